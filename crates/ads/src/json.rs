@@ -67,8 +67,8 @@ impl Resource {
 ///
 /// # Errors
 /// When it does not match the type.
-pub fn check_json(kind: &str, written: &Value) -> Result<(), JsonError> {
-    DynamicMessage::deserialize(descriptor(kind)?, written).map(drop).map_err(|error| JsonError::Malformed {
+pub fn check_json(kind: &str, json: &Value) -> Result<(), JsonError> {
+    DynamicMessage::deserialize(descriptor(kind)?, json).map(drop).map_err(|error| JsonError::Malformed {
         name: "the message".to_owned(),
         kind: kind.to_owned(),
         cause: error.to_string(),

@@ -45,8 +45,9 @@ pub(crate) const PARTIAL_NACK_PREFIX: &str = "Error in resource(s) ";
 /// The NACK message for these resources, from which the server parses their names. The rest of the response counts
 /// as accepted.
 #[must_use]
-pub fn nack_message(refused: &[RejectedResource]) -> String {
-    let line =
-        |refused: &RejectedResource| format!("{}: {}", refused.name, refused.why.replace(['\n', '\r'], " "));
-    format!("{PARTIAL_NACK_PREFIX}{}", refused.iter().map(line).collect::<Vec<_>>().join("\n"))
+pub fn nack_message(rejected: &[RejectedResource]) -> String {
+    let line = |rejected: &RejectedResource| {
+        format!("{}: {}", rejected.name, rejected.why.replace(['\n', '\r'], " "))
+    };
+    format!("{PARTIAL_NACK_PREFIX}{}", rejected.iter().map(line).collect::<Vec<_>>().join("\n"))
 }

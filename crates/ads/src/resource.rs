@@ -248,24 +248,27 @@ impl Snapshot {
     /// Replaces the resources of a type, reusing the allocation of each unchanged resource, and of the map if none
     /// changed.
     pub fn renew(&mut self, kind: ResourceType, resources: impl IntoIterator<Item = Arc<Resource>>) {
-        let before = self.resources.get(&kind);
+        let previous = self.resources.get(&kind);
         let named = resources.into_iter().map(|resource| (Arc::clone(&resource.name), resource));
         let mut resources: ResourceMap = named.collect();
-        let (mut earlier, mut same) = (before.into_iter().flat_map(|before| before.iter()).peekable(), true);
+        let (mut previous_entries, mut same) =
+            (previous.into_iter().flat_map(|previous| previous.iter()).peekable(), true);
         for (name, resource) in &mut resources {
-            while earlier.next_if(|(gone, _)| *gone < name).is_some() {}
-            match earlier.next_if(|(other, known)| *other == name && known.version == resource.version) {
-                Some((_, known)) => *resource = Arc::clone(known),
+            while previous_entries.next_if(|(old_name, _)| *old_name < name).is_some() {}
+            match previous_entries
+                .next_if(|(other, existing)| *other == name && existing.version == resource.version)
+            {
+                Some((_, existing)) => *resource = Arc::clone(existing),
                 None => same = false,
             }
         }
-        if !(same && before.is_some_and(|before| before.len() == resources.len())) {
+        if !(same && previous.is_some_and(|previous| previous.len() == resources.len())) {
             self.put(kind, Arc::new(resources));
         }
     }
 
     /// Whether it has only the types of another engine.
-    pub(crate) fn is_foreign_to(&self, engine: Engine) -> bool {
+    pub(crate) fn is_for_other_engine(&self, engine: Engine) -> bool {
         !self.resources.is_empty() && self.resources.keys().all(|kind| kind.engine() != engine)
     }
 }

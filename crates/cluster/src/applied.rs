@@ -16,15 +16,15 @@ pub(crate) fn insert(body: &mut Value, pointer: &str, field: &str, value: String
 }
 
 /// Whether the live object contains every desired field. Fields added by others are ignored.
-pub(crate) fn covers(live: &Value, desired: &Value) -> bool {
+pub(crate) fn contains_desired(live: &Value, desired: &Value) -> bool {
     match (live, desired) {
         (Value::Object(live), Value::Object(desired)) => desired.iter().all(|(field, desired)| {
             // Ownership was checked earlier, and others may have added owners.
-            field == "ownerReferences" || live.get(field).is_some_and(|live| covers(live, desired))
+            field == "ownerReferences" || live.get(field).is_some_and(|live| contains_desired(live, desired))
         }),
         (Value::Array(live), Value::Array(desired)) => {
             live.len() == desired.len()
-                && live.iter().zip(desired).all(|(live, desired)| covers(live, desired))
+                && live.iter().zip(desired).all(|(live, desired)| contains_desired(live, desired))
         }
         (live, desired) => live == desired,
     }

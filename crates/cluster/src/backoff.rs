@@ -7,17 +7,17 @@ use std::time::Duration;
 
 /// Exponential backoff, with jitter so that clients that fail together do not retry together.
 pub(crate) struct Backoff {
-    first: Duration,
+    initial_delay: Duration,
     after_response: ExponentialBackoff,
     while_unreachable: ExponentialBackoff,
 }
 
 impl Backoff {
-    pub(crate) fn new(first: Duration) -> Self {
+    pub(crate) fn new(initial_delay: Duration) -> Self {
         Self {
-            first,
-            after_response: exponential(first, MAX_BACKOFF),
-            while_unreachable: exponential(first, MAX_BACKOFF_UNREACHABLE),
+            initial_delay,
+            after_response: exponential(initial_delay, MAX_BACKOFF),
+            while_unreachable: exponential(initial_delay, MAX_BACKOFF_UNREACHABLE),
         }
     }
 
@@ -32,18 +32,18 @@ impl Backoff {
         if failure.code.is_some() {
             return self.wait().await;
         }
-        self.after_response = exponential(self.first, MAX_BACKOFF);
+        self.after_response = exponential(self.initial_delay, MAX_BACKOFF);
         tokio::time::sleep(self.while_unreachable.next().unwrap_or(MAX_BACKOFF_UNREACHABLE)).await;
     }
 
     /// Resets the delays after a success.
     pub(crate) fn reset(&mut self) {
-        *self = Self::new(self.first);
+        *self = Self::new(self.initial_delay);
     }
 }
 
 /// Delays that double each time, with up to 100 % jitter added.
-pub(crate) fn exponential(first: Duration, longest: Duration) -> ExponentialBackoff {
-    let builder = ExponentialBuilder::default().with_min_delay(first).with_max_delay(longest);
+pub(crate) fn exponential(initial_delay: Duration, max_delay: Duration) -> ExponentialBackoff {
+    let builder = ExponentialBuilder::default().with_min_delay(initial_delay).with_max_delay(max_delay);
     builder.without_max_times().with_jitter().build()
 }

@@ -58,11 +58,11 @@ enum SyncStage {
 pub(crate) struct WatchCache {
     stage: SyncStage,
     /// Whether the next batch is the first synced one.
-    is_first: bool,
+    is_first_batch: bool,
     /// `None` until discovery has responded.
     kinds: Option<BTreeMap<Kind, WatchedKind>>,
     /// Whether the installed CRDs have been reported.
-    has_definitions: bool,
+    crds_reported: bool,
     /// The kinds last reported as not served.
     unserved: Arc<[Kind]>,
     /// The objects that were delivered.
@@ -80,7 +80,7 @@ pub(crate) struct WatchCache {
     /// The delivered objects that refer to each Service, Backend, Secret or ConfigMap.
     referrers: HashMap<ObjectKey, HashSet<ObjectKey>>,
     /// The number of delivered EndpointSlices of each Service.
-    endpoints: HashMap<ObjectKey, usize>,
+    endpoint_slice_counts: HashMap<ObjectKey, usize>,
     problems: BTreeMap<ProblemSubject, String>,
     batch: Batch,
     commands: Vec<Command>,
@@ -93,9 +93,9 @@ impl WatchCache {
     pub(crate) fn new(now: Instant) -> Self {
         Self {
             stage: SyncStage::Listing,
-            is_first: true,
+            is_first_batch: true,
             kinds: None,
-            has_definitions: false,
+            crds_reported: false,
             unserved: Arc::default(),
             delivered: HashMap::new(),
             tombstones: Tombstones::default(),
@@ -104,7 +104,7 @@ impl WatchCache {
             pending: HashMap::new(),
             referenced: HashMap::new(),
             referrers: HashMap::new(),
-            endpoints: HashMap::new(),
+            endpoint_slice_counts: HashMap::new(),
             problems: BTreeMap::new(),
             batch: Batch::default(),
             commands: Vec::new(),
@@ -135,16 +135,16 @@ impl WatchCache {
             let problems = std::mem::take(&mut self.batch.problems);
             return (!problems.is_empty()).then(|| Batch { problems, ..Batch::default() });
         }
-        if self.batch.is_empty() && !self.is_first {
+        if self.batch.is_empty() && !self.is_first_batch {
             return None;
         }
-        self.is_first = false;
+        self.is_first_batch = false;
         Some(Batch { synced: true, ..std::mem::take(&mut self.batch) })
     }
 
     /// The earliest time at which a deferred object times out.
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        self.deferred.values().filter_map(|deferred| deferred.until).min()
+        self.deferred.values().filter_map(|deferred| deferred.deadline).min()
     }
 
     fn handle(&mut self, message: FeedMessage) {
@@ -156,8 +156,8 @@ impl WatchCache {
             FeedMessage::DiscoveryFailed(message) => {
                 self.set_problem(ProblemSubject::Discovery, Some(message));
             }
-            FeedMessage::Definitions(versions) => {
-                self.has_definitions = true;
+            FeedMessage::CrdVersions(versions) => {
+                self.crds_reported = true;
                 self.batch.changes.push(Change::Report(Report::BundleVersions(Arc::new(versions))));
             }
             FeedMessage::Watch { kind, task_id, event } => self.handle_watch_event(kind, task_id, event),
@@ -179,8 +179,8 @@ impl WatchCache {
         }
         match event {
             Event::Listing => self.begin_list(kind),
-            Event::Listed(object) | Event::Applied(object) => self.changed(kind, object),
-            Event::Deleted(object) => self.deleted(kind, &object),
+            Event::Listed(object) | Event::Applied(object) => self.handle_change(kind, object),
+            Event::Deleted(object) => self.handle_deletion(kind, &object),
             Event::Complete => self.finish_list(kind),
             Event::Failed(failure) => {
                 if failure.is_not_found() {
@@ -196,7 +196,7 @@ impl WatchCache {
 
     /// Moves to the next stage if the current one is complete.
     fn advance(&mut self) {
-        if self.stage == SyncStage::Listing && self.has_definitions && self.is_listed() {
+        if self.stage == SyncStage::Listing && self.crds_reported && self.is_listed() {
             self.stage = SyncStage::Reading;
             // Sorted, so that Gateways are processed before what attaches to them.
             let deferred: BTreeSet<ObjectKey> = self.deferred.keys().cloned().collect();

@@ -33,9 +33,10 @@ pub enum ConnectError {
 ///
 /// # Errors
 /// When the kubeconfig or the pod's ServiceAccount cannot be read or used.
-pub async fn connect(access: &ConnectOptions) -> Result<Client, ConnectError> {
-    let options = KubeConfigOptions { context: access.context.clone(), ..KubeConfigOptions::default() };
-    let config = match (&access.kubeconfig, &access.context) {
+pub async fn connect(connect_options: &ConnectOptions) -> Result<Client, ConnectError> {
+    let options =
+        KubeConfigOptions { context: connect_options.context.clone(), ..KubeConfigOptions::default() };
+    let config = match (&connect_options.kubeconfig, &connect_options.context) {
         (None, None) => Config::incluster()?,
         (Some(path), _) => Config::from_custom_kubeconfig(Kubeconfig::read_from(path)?, &options).await?,
         (None, Some(_)) => Config::from_custom_kubeconfig(Kubeconfig::read()?, &options).await?,

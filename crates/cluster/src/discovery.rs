@@ -26,8 +26,8 @@ use tokio::time::timeout;
 /// Reports the served kinds and their CRDs' bundle versions, at the start and on every change. `refresh` triggers a
 /// new discovery request.
 pub(crate) async fn run(client: Client, messages: Sender<FeedMessage>, refresh: Arc<Notify>) {
-    let definitions = crds::run(client.clone(), &messages, &refresh);
-    tokio::join!(definitions, poll(client, &messages, &refresh));
+    let crd_watch = crds::run(client.clone(), &messages, &refresh);
+    tokio::join!(crd_watch, poll(client, &messages, &refresh));
 }
 
 async fn poll(client: Client, messages: &Sender<FeedMessage>, refresh: &Notify) {
@@ -38,11 +38,11 @@ async fn poll(client: Client, messages: &Sender<FeedMessage>, refresh: &Notify) 
     loop {
         let mut failed = None;
         let message = match served(&client, reported.as_ref()).await {
-            Ok(now) => {
+            Ok(current) => {
                 backoff.reset();
-                (has_failed || reported.as_ref() != Some(&now)).then(|| {
-                    reported = Some(now.clone());
-                    FeedMessage::Served(now)
+                (has_failed || reported.as_ref() != Some(&current)).then(|| {
+                    reported = Some(current.clone());
+                    FeedMessage::Served(current)
                 })
             }
             Err(failure) => {
@@ -69,15 +69,15 @@ async fn poll(client: Client, messages: &Sender<FeedMessage>, refresh: &Notify) 
 }
 
 /// The kinds served now. A previously served kind is kept unless its removal is confirmed.
-async fn served(client: &Client, before: Option<&ServedKinds>) -> Result<ServedKinds, ReadError> {
+async fn served(client: &Client, previous: Option<&ServedKinds>) -> Result<ServedKinds, ReadError> {
     let document = client.list_api_groups_aggregated().await.map_err(|error| ReadError::from(&error))?;
     if document.items.is_empty() {
         let message =
             "the API server has no aggregated discovery (it needs Kubernetes 1.27 or later)".to_owned();
         return Err(ReadError { message, code: None });
     }
-    let mut served = read(&document);
-    for (kind, version) in before.into_iter().flatten() {
+    let mut served = preferred_versions(&document);
+    for (kind, version) in previous.into_iter().flatten() {
         if !served.contains_key(kind) && !is_removed(client, *kind, version).await {
             served.insert(*kind, version);
         }
@@ -95,7 +95,7 @@ async fn is_removed(client: &Client, kind: Kind, version: &str) -> bool {
 }
 
 /// Our preferred version of each kind, among those served.
-fn read(document: &APIGroupDiscoveryList) -> ServedKinds {
+fn preferred_versions(document: &APIGroupDiscoveryList) -> ServedKinds {
     let mut served = ServedKinds::new();
     for kind in Kind::ALL.iter().copied() {
         let preferred = kind.versions().iter().copied();

@@ -50,9 +50,9 @@ impl LeaderElection {
     #[must_use]
     pub fn start(client: Client, candidate: Candidate) -> LeaderElection {
         let (is_leader, leading) = watch::channel(false);
-        let (end, ended) = oneshot::channel();
+        let (end, stop_receiver) = oneshot::channel();
         let elector = Elector { lock: LeaseLock::new(client, candidate), is_leader, last_warning: None };
-        LeaderElection { leading, end, task: tokio::spawn(elector.run(ended)) }
+        LeaderElection { leading, end, task: tokio::spawn(elector.run(stop_receiver)) }
     }
 
     /// Whether this controller is the leader.
@@ -77,11 +77,11 @@ struct Elector {
 }
 
 impl Elector {
-    async fn run(mut self, mut ended: oneshot::Receiver<()>) {
+    async fn run(mut self, mut stop_receiver: oneshot::Receiver<()>) {
         tokio::select! {
             () = self.campaign() => {}
             // Dropping the `LeaderElection` also ends it.
-            _ = &mut ended => {}
+            _ = &mut stop_receiver => {}
         }
         if self.is_leader.send_replace(false) {
             info!(lease = %self.lock, "giving up leadership: shutting down");
@@ -112,10 +112,10 @@ impl Elector {
     /// Acquires the Lease, leads for as long as it can be renewed, and repeats.
     async fn campaign(&mut self) {
         loop {
-            let renewed = self.acquire().await;
+            let renewed_at = self.acquire().await;
             info!(lease = %self.lock, "became the leader");
             self.is_leader.send_replace(true);
-            self.renew(renewed).await;
+            self.renew(renewed_at).await;
             self.is_leader.send_replace(false);
             warn!(lease = %self.lock, "lost leadership: the lease was not renewed in time");
         }
@@ -136,14 +136,14 @@ impl Elector {
     }
 
     /// Renews until another candidate holds the Lease or the renew deadline passes.
-    async fn renew(&mut self, mut renewed: Instant) {
-        let mut next = renewed + RETRY_PERIOD;
+    async fn renew(&mut self, mut renewed_at: Instant) {
+        let mut next = renewed_at + RETRY_PERIOD;
         loop {
-            sleep_until(next.min(renewed + RENEW_DEADLINE)).await;
+            sleep_until(next.min(renewed_at + RENEW_DEADLINE)).await;
             let start = Instant::now();
             next = start + RETRY_PERIOD;
-            match timeout_at(renewed + RENEW_DEADLINE, self.lock.acquire_or_renew()).await {
-                Ok(Ok(true)) => renewed = start,
+            match timeout_at(renewed_at + RENEW_DEADLINE, self.lock.acquire_or_renew()).await {
+                Ok(Ok(true)) => renewed_at = start,
                 Ok(Ok(false)) | Err(_) => return,
                 Ok(Err(error)) => self.warn_once(error),
             }

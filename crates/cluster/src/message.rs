@@ -20,7 +20,7 @@ pub(crate) enum FeedMessage {
     /// Discovery failed.
     DiscoveryFailed(String),
     /// The installed Gateway API CRDs. Empty if listing CRDs is forbidden.
-    Definitions(BundleVersions),
+    CrdVersions(BundleVersions),
     /// A watch event. `task_id` distinguishes it from earlier watches of the kind.
     Watch { kind: Kind, task_id: u64, event: Event },
     /// A read completed. `task_id` distinguishes it from earlier reads of the same dependency.
@@ -76,7 +76,7 @@ impl From<&kube::Error> for ReadError {
     fn from(error: &kube::Error) -> Self {
         match error {
             kube::Error::Api(status) => Self { message: status.message.clone(), code: Some(status.code) },
-            other => Self { message: chain(other), code: None },
+            other => Self { message: error_chain(other), code: None },
         }
     }
 }
@@ -95,7 +95,7 @@ impl From<&kube::runtime::watcher::Error> for ReadError {
 }
 
 /// An error and its causes in one line.
-fn chain(error: &dyn std::error::Error) -> String {
+fn error_chain(error: &dyn std::error::Error) -> String {
     let mut line = error.to_string();
     let mut cause = error.source();
     while let Some(error) = cause {

@@ -21,7 +21,7 @@ pub(crate) struct RawObject {
     /// Only the metadata that identifies the object and its version.
     identity: Box<ObjectMeta>,
     /// The object without its status and without bookkeeping metadata that changes on every write.
-    pub(crate) written: Value,
+    pub(crate) content: Value,
     /// The status, if any.
     pub(crate) status: Option<Value>,
     /// A hash that is equal for objects that differ only in their status.
@@ -29,17 +29,17 @@ pub(crate) struct RawObject {
 }
 
 impl RawObject {
-    fn new(mut written: Value) -> Self {
-        let status = written.as_object_mut().and_then(|fields| fields.remove("status"));
-        let identity = Box::new(identity(&written));
-        if let Some(metadata) = written.get_mut("metadata").and_then(Value::as_object_mut) {
+    fn new(mut content: Value) -> Self {
+        let status = content.as_object_mut().and_then(|fields| fields.remove("status"));
+        let identity = Box::new(identity(&content));
+        if let Some(metadata) = content.get_mut("metadata").and_then(Value::as_object_mut) {
             metadata.remove("resourceVersion");
             metadata.remove("managedFields");
             if let Some(annotations) = metadata.get_mut("annotations").and_then(Value::as_object_mut) {
                 annotations.remove(LAST_APPLIED);
             }
         }
-        Self { fingerprint: fingerprint(&written), identity, written, status }
+        Self { fingerprint: fingerprint(&content), identity, content, status }
     }
 
     /// The name, or an empty string if there is none.
@@ -80,9 +80,9 @@ fn identity(object: &Value) -> ObjectMeta {
 }
 
 /// Randomly keyed, so that nobody can craft a collision.
-fn fingerprint(written: &Value) -> u64 {
+fn fingerprint(content: &Value) -> u64 {
     static KEYS: LazyLock<RandomState> = LazyLock::new(RandomState::new);
-    KEYS.hash_one(written)
+    KEYS.hash_one(content)
 }
 
 impl fmt::Debug for RawObject {
@@ -104,7 +104,7 @@ impl From<PartialObjectMeta<Self>> for RawObject {
         let ObjectMeta { name, namespace, uid, resource_version, generation, .. } = partial.metadata;
         let identity =
             ObjectMeta { name, namespace, uid, resource_version, generation, ..ObjectMeta::default() };
-        Self { identity: Box::new(identity), written: Value::Null, status: None, fingerprint: 0 }
+        Self { identity: Box::new(identity), content: Value::Null, status: None, fingerprint: 0 }
     }
 }
 
@@ -167,6 +167,6 @@ mod tests {
         assert_ne!(object("1", 80, "x").fingerprint, object("2", 81, "x").fingerprint);
         assert_eq!(object("1", 80, "x").resource_version(), "1");
         assert_eq!(object("1", 80, "x").status, Some(json!({"phase": "x"})));
-        assert_eq!(object("1", 80, "x").written["metadata"]["annotations"], json!({"k": "v"}));
+        assert_eq!(object("1", 80, "x").content["metadata"]["annotations"], json!({"k": "v"}));
     }
 }

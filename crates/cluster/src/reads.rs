@@ -77,22 +77,23 @@ async fn fetch(
     version: &str,
 ) -> Result<Vec<RawObject>, kube::Error> {
     let resource = resource(dependency.kind(), version);
-    let within = |namespace: &str| Api::<RawObject>::namespaced_with(client.clone(), namespace, &resource);
+    let in_namespace =
+        |namespace: &str| Api::<RawObject>::namespaced_with(client.clone(), namespace, &resource);
     match dependency {
         Dependency::Object(key) => {
             let api = if key.namespace.is_empty() {
                 Api::all_with(client.clone(), &resource)
             } else {
-                within(&key.namespace)
+                in_namespace(&key.namespace)
             };
             Ok(api.get_opt(&key.name).await?.into_iter().collect())
         }
         Dependency::EndpointsOf(service) => {
             let of_service = ListParams::default().labels(&format!("{SERVICE_NAME}={}", service.name));
-            Ok(within(&service.namespace).list(&of_service).await?.items)
+            Ok(in_namespace(&service.namespace).list(&of_service).await?.items)
         }
         Dependency::InNamespace(_, namespace) => {
-            Ok(within(namespace).list(&ListParams::default()).await?.items)
+            Ok(in_namespace(namespace).list(&ListParams::default()).await?.items)
         }
     }
 }

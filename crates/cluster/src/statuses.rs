@@ -19,7 +19,7 @@ use portcullis_api::Kind;
 use serde_json::{Map, Value};
 
 pub(crate) use pruned::PrunedFields;
-pub(crate) use withdraw::{names_no_owner, withdraw};
+pub(crate) use withdraw::{lacks_controller_name, withdraw};
 
 use level::Level;
 
@@ -47,17 +47,17 @@ pub(crate) enum MergeResult {
 }
 
 impl MergeResult {
-    fn of(before: &Value, after: Map<String, Value>) -> MergeResult {
-        let same = match before {
-            Value::Object(before) => *before == after,
-            _ => after.values().all(|value| value.as_array().is_some_and(Vec::is_empty)),
+    fn of(live: &Value, updated: Map<String, Value>) -> MergeResult {
+        let same = match live {
+            Value::Object(live) => *live == updated,
+            _ => updated.values().all(|value| value.as_array().is_some_and(Vec::is_empty)),
         };
-        if same { MergeResult::Unchanged } else { MergeResult::Write(Value::Object(after)) }
+        if same { MergeResult::Unchanged } else { MergeResult::Write(Value::Object(updated)) }
     }
 }
 
 /// The status fields, besides conditions, that the object's controller owns entirely.
-fn own_fields(kind: Kind) -> &'static [&'static str] {
+fn owned_fields(kind: Kind) -> &'static [&'static str] {
     match kind {
         Kind::GatewayClass => &["supportedFeatures"],
         Kind::Gateway => &["addresses", "attachedListenerSets"],
@@ -67,30 +67,30 @@ fn own_fields(kind: Kind) -> &'static [&'static str] {
 
 /// Merges `desired` into the live status, preserving what others wrote.
 ///
-/// `before` is the live `status` (null if there is none), `desired` has no `lastTransitionTime`s, and `generation`
-/// is the `metadata.generation` that was read together with `before`.
+/// `live` is the live `status` (null if there is none), `desired` has no `lastTransitionTime`s, and `generation`
+/// is the `metadata.generation` that was read together with `live`.
 pub(crate) fn merge(
     kind: Kind,
     generation: i64,
-    before: &Value,
+    live: &Value,
     desired: &Value,
     context: &MergeContext<'_>,
 ) -> MergeResult {
     let mut desired = desired.clone();
     context.pruned.strip(&mut desired);
     let observed_generation = max_observed_generation(&desired).unwrap_or(generation);
-    let mut after = before.as_object().cloned().unwrap_or_default();
+    let mut updated = live.as_object().cloned().unwrap_or_default();
     let merger = Merger { kind, observed_generation, context };
     let merged = match kind {
         Kind::GatewayClass | Kind::Backend | Kind::Gateway | Kind::ListenerSet => {
-            merger.top_level(before, &desired, &mut after)
+            merger.top_level(live, &desired, &mut updated)
         }
-        kind if kind.is_policy() => merger.entries(&entries::ANCESTORS, before, &desired, &mut after),
-        Kind::EnvoyProxy => merger.entries(&entries::ENVOY_PROXY_ANCESTORS, before, &desired, &mut after),
-        _ => merger.entries(&entries::PARENTS, before, &desired, &mut after),
+        kind if kind.is_policy() => merger.entries(&entries::ANCESTORS, live, &desired, &mut updated),
+        Kind::EnvoyProxy => merger.entries(&entries::ENVOY_PROXY_ANCESTORS, live, &desired, &mut updated),
+        _ => merger.entries(&entries::PARENTS, live, &desired, &mut updated),
     };
     match merged {
-        Ok(()) => MergeResult::of(before, after),
+        Ok(()) => MergeResult::of(live, updated),
         Err(NewerGeneration) => MergeResult::Stale,
     }
 }
@@ -111,22 +111,22 @@ impl Merger<'_> {
     /// Merges a status that has top-level conditions, and possibly listeners.
     fn top_level(
         &self,
-        before: &Value,
+        live: &Value,
         desired: &Value,
-        after: &mut Map<String, Value>,
+        updated: &mut Map<String, Value>,
     ) -> Result<(), NewerGeneration> {
-        for field in own_fields(self.kind) {
+        for field in owned_fields(self.kind) {
             match desired.get(field) {
-                Some(value) => after.insert((*field).to_owned(), value.clone()),
-                None => after.remove(*field),
+                Some(value) => updated.insert((*field).to_owned(), value.clone()),
+                None => updated.remove(*field),
             };
         }
         let level = Level::Object(self.kind);
-        let conditions = self.conditions(level, list(before, "conditions"), list(desired, "conditions"))?;
-        after.insert("conditions".to_owned(), conditions.into());
+        let conditions = self.conditions(level, list(live, "conditions"), list(desired, "conditions"))?;
+        updated.insert("conditions".to_owned(), conditions.into());
         if matches!(self.kind, Kind::Gateway | Kind::ListenerSet) {
-            let listeners = self.listeners(list(before, "listeners"), list(desired, "listeners"))?;
-            after.insert("listeners".to_owned(), listeners.into());
+            let listeners = self.listeners(list(live, "listeners"), list(desired, "listeners"))?;
+            updated.insert("listeners".to_owned(), listeners.into());
         }
         Ok(())
     }
@@ -134,21 +134,21 @@ impl Merger<'_> {
 
 /// The highest `observedGeneration` in a status.
 fn max_observed_generation(status: &Value) -> Option<i64> {
-    let mut holders = vec![status];
+    let mut parents = vec![status];
     for field in ["listeners", entries::PARENTS.field, entries::ANCESTORS.field] {
-        holders.extend(list(status, field));
+        parents.extend(list(status, field));
     }
-    let conditions = holders.into_iter().flat_map(|holder| list(holder, "conditions"));
+    let conditions = parents.into_iter().flat_map(|parent| list(parent, "conditions"));
     conditions.filter_map(conditions::observed_generation).max()
 }
 
 /// The list in a field, or an empty one if the field is absent.
-fn list<'a>(holder: &'a Value, field: &str) -> &'a [Value] {
-    holder.get(field).and_then(Value::as_array).map_or(&[], Vec::as_slice)
+fn list<'a>(parent: &'a Value, field: &str) -> &'a [Value] {
+    parent.get(field).and_then(Value::as_array).map_or(&[], Vec::as_slice)
 }
 
-fn text<'a>(holder: &'a Value, field: &str) -> Option<&'a str> {
-    holder.get(field)?.as_str()
+fn text<'a>(parent: &'a Value, field: &str) -> Option<&'a str> {
+    parent.get(field)?.as_str()
 }
 
 #[cfg(test)]

@@ -61,11 +61,11 @@ impl<K: Eq + Hash> WriteTasks<K> {
 
 impl CancellationToken {
     /// Awaits the future, or returns `None` as soon as the task is cancelled.
-    pub(crate) async fn wait<T>(&mut self, awaited: impl Future<Output = T>) -> Option<T> {
+    pub(crate) async fn wait<T>(&mut self, future: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             biased;
             _ = self.0.wait_for(|active| !active) => None,
-            outcome = awaited => Some(outcome),
+            outcome = future => Some(outcome),
         }
     }
 }

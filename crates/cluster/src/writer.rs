@@ -47,14 +47,14 @@ impl StatusWriter {
     #[must_use]
     pub fn start(client: Client, controllers: Vec<Arc<str>>, leading: watch::Receiver<bool>) -> StatusWriter {
         let (messages, inbox) = mpsc::unbounded_channel();
-        let (count, counts) = watch::channel(WriteCounts::default());
-        tokio::spawn(WorkQueue::new(client, controllers, leading, count).run(inbox));
+        let (counts_sender, counts) = watch::channel(WriteCounts::default());
+        tokio::spawn(WorkQueue::new(client, controllers, leading, counts_sender).run(inbox));
         StatusWriter { messages, counts }
     }
 
     /// Records the live state of objects, in order.
-    pub fn observe(&self, seen: Vec<Observation>) {
-        self.send(Message::Observed(seen));
+    pub fn observe(&self, observations: Vec<Observation>) {
+        self.send(Message::Observed(observations));
     }
 
     /// Sets the desired statuses, without `lastTransitionTime`s. `None` withdraws our part of a status.

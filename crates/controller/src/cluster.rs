@@ -69,15 +69,15 @@ impl ClusterController {
         let (proxy, reports) = native::start(options, Inherited::default())?;
         let election = LeaderElection::start(client.clone(), self.candidate.clone());
         let data_plane = Arc::clone(&proxy) as Arc<dyn DataPlane>;
-        let locating = locate(locality, &client, &proxy);
+        let zone_lookup = spawn_zone_lookup(locality, &client, &proxy);
         let mut control_loop =
             ControlLoop::new(&self.addresses, false, engine, data_plane, client, election.leading());
         let mut engines = Engines::Embedded(Arc::clone(&proxy), reports);
-        let ended = control_loop.run_until_shutdown(&mut engines, &mut signals).await;
+        let outcome = control_loop.run_until_shutdown(&mut engines, &mut signals).await;
         // Release the lease first, so that another controller can write while this one drains.
         election.end().await;
-        drop((control_loop, locating));
-        ended?;
+        drop((control_loop, zone_lookup));
+        outcome?;
         native::shutdown(&proxy, drain, &mut signals).await;
         Ok(())
     }
@@ -108,24 +108,24 @@ impl ClusterController {
             ControlLoop::new(&self.addresses, true, engine, data_plane, client, election.leading());
         control_loop.objects = Some(objects);
         let mut engines = Engines::Fleets { health, fleets: Arc::clone(&fleets), changes };
-        let ended = control_loop.run_until_shutdown(&mut engines, &mut signals).await;
+        let outcome = control_loop.run_until_shutdown(&mut engines, &mut signals).await;
         fleets.close();
         election.end().await;
-        ended
+        outcome
     }
 }
 
 /// Looks up the node's zone in the background and passes it to the proxy, unless the zone is configured. Dropping
 /// the result cancels the lookup.
-fn locate(locality: Locality, client: &Client, proxy: &Arc<ProxyHandle>) -> JoinSet<()> {
-    let mut locating = JoinSet::new();
-    let Locality { zone: None, node: Some(node) } = locality else { return locating };
+fn spawn_zone_lookup(locality: Locality, client: &Client, proxy: &Arc<ProxyHandle>) -> JoinSet<()> {
+    let mut zone_lookup = JoinSet::new();
+    let Locality { zone: None, node: Some(node) } = locality else { return zone_lookup };
     let (client, proxy) = (client.clone(), Arc::clone(proxy));
-    locating.spawn(async move {
+    zone_lookup.spawn(async move {
         let zone = portcullis_cluster::zone_of(client, &node).await;
         proxy.locate(Locality { zone, node: Some(node) });
     });
-    locating
+    zone_lookup
 }
 
 /// The data plane, and the channel of its reports.
@@ -154,7 +154,7 @@ impl Engines {
     }
 
     /// Marks the controller ready once the initial sync is complete.
-    fn begin(&self) {
+    fn mark_ready(&self) {
         if let Self::Fleets { health, .. } = self {
             health.apply(&Arc::default());
         }
@@ -201,8 +201,8 @@ impl ControlLoop {
         let controllers = engine.controllers();
         let reconciler = Reconciler::new(engine, data_plane, 0, None, SourceMap::default());
         let feed = Feed::start(client.clone());
-        let absence = if has_fleets { fleets::RECONNECT_GRACE } else { Duration::ZERO };
-        let statuses = Statuses::start(client.clone(), controllers.clone(), leading.clone(), absence);
+        let reconnect_grace = if has_fleets { fleets::RECONNECT_GRACE } else { Duration::ZERO };
+        let statuses = Statuses::start(client.clone(), controllers.clone(), leading.clone(), reconnect_grace);
         let gateways = Gateways::new(addresses, has_fleets, &controllers, client, leading.clone());
         Self { feed, reconciler, statuses, gateways, objects: None, leading, buffered: Some(Vec::new()) }
     }
@@ -226,10 +226,10 @@ impl ControlLoop {
                     EngineEvent::Changes(changes) => self.reconcile(changes, false).await?,
                 },
                 batch = self.feed.next() => {
-                    let began = batch.synced && self.buffered.is_some();
-                    self.take(batch).await?;
-                    if began {
-                        engines.begin();
+                    let is_initial_sync = batch.synced && self.buffered.is_some();
+                    self.apply_batch(batch).await?;
+                    if is_initial_sync {
+                        engines.mark_ready();
                     }
                 }
                 overdue = self.statuses.overdue() => self.statuses.update_desired(&self.reconciler, overdue),
@@ -243,7 +243,7 @@ impl ControlLoop {
         }
     }
 
-    async fn take(&mut self, batch: Batch) -> Result<(), FatalError> {
+    async fn apply_batch(&mut self, batch: Batch) -> Result<(), FatalError> {
         batch.problems.iter().for_each(log);
         let reallocate = self.gateways.observe(&batch.seen);
         self.statuses.observe(batch.seen);
@@ -276,9 +276,9 @@ impl ControlLoop {
             return;
         }
         self.statuses.update_desired(&self.reconciler, result.changed_objects);
-        self.gateways.expose(&self.reconciler, &result.changes, resync);
+        self.gateways.update_services(&self.reconciler, &result.changes, resync);
         if let Some(objects) =
-            self.objects.as_ref().filter(|objects| resync || objects.is_touched_by(&result.changes))
+            self.objects.as_ref().filter(|objects| resync || objects.is_affected_by(&result.changes))
         {
             objects.update(&self.reconciler);
         }

@@ -21,7 +21,7 @@ pub struct ObjectStatus {
 /// Whether a condition is healthy. Conditions with negative polarity, such as `Conflicted`, are healthy when
 /// `False`.
 pub fn is_healthy(kind: &str, status: &str) -> bool {
-    let wrong_while_true = matches!(
+    let has_negative_polarity = matches!(
         kind,
         "Conflicted"
             | "OverlappingTLSConfig"
@@ -30,7 +30,7 @@ pub fn is_healthy(kind: &str, status: &str) -> bool {
             | "portcullis.dev/PolicyNotApplied"
             | "portcullis.dev/Refused"
     );
-    status == if wrong_while_true { "False" } else { "True" }
+    status == if has_negative_polarity { "False" } else { "True" }
 }
 
 /// The current time as conditions store it, in whole seconds.
@@ -100,22 +100,22 @@ impl ConditionTracker {
     pub(crate) fn update(&mut self, object: &ObjectKey, status: Option<Value>, now: &str) -> Vec<Transition> {
         let Some(mut status) = status else {
             self.latest.remove(object);
-            self.before_unknown.retain(|(known, ..), _| known != object);
+            self.before_unknown.retain(|(previous, ..), _| previous != object);
             return Vec::new();
         };
         let before = &self.latest.get(object).map_or(Value::Null, PackedJson::value);
         let mut transitions = Vec::new();
         let mut set_transition_times = |part: String, before: Option<&Value>, after: &mut Value| {
-            set_transition_times(before, after, now, |condition, known| {
-                transitions.push(transition(object, &part, condition, known));
+            set_transition_times(before, after, now, |condition, previous| {
+                transitions.push(transition(object, &part, condition, previous));
             });
         };
         set_transition_times(String::new(), Some(before), &mut status);
         for (list, name) in PARTS {
             for entry in status.get_mut(list).and_then(Value::as_array_mut).into_iter().flatten() {
-                let known = before.get(list).and_then(Value::as_array).into_iter().flatten();
-                let known = known.into_iter().find(|known| known.get(name) == entry.get(name));
-                set_transition_times(part_name(entry.get(name)), known, entry);
+                let previous = before.get(list).and_then(Value::as_array).into_iter().flatten();
+                let previous = previous.into_iter().find(|previous| previous.get(name) == entry.get(name));
+                set_transition_times(part_name(entry.get(name)), previous, entry);
             }
         }
         self.latest.insert(object.clone(), PackedJson::new(&status));
@@ -191,18 +191,20 @@ fn set_transition_times(
     now: &str,
     mut on_change: impl FnMut(&Value, Option<&Value>),
 ) {
-    let known = before.and_then(|holder| holder.get("conditions")).and_then(Value::as_array);
+    let previous = before.and_then(|holder| holder.get("conditions")).and_then(Value::as_array);
     let conditions = after.get_mut("conditions").and_then(Value::as_array_mut);
     for condition in conditions.into_iter().flatten() {
-        let known = known.into_iter().flatten().find(|known| known.get("type") == condition.get("type"));
-        let same_status = known.filter(|known| known.get("status") == condition.get("status"));
-        let since = same_status.and_then(|known| known.get("lastTransitionTime")).and_then(Value::as_str);
+        let previous =
+            previous.into_iter().flatten().find(|previous| previous.get("type") == condition.get("type"));
+        let same_status = previous.filter(|previous| previous.get("status") == condition.get("status"));
+        let since =
+            same_status.and_then(|previous| previous.get("lastTransitionTime")).and_then(Value::as_str);
         let since = Value::from(since.unwrap_or(now));
         if let Some(fields) = condition.as_object_mut() {
             fields.insert("lastTransitionTime".to_owned(), since);
         }
-        if same_status.is_none_or(|known| known.get("reason") != condition.get("reason")) {
-            on_change(condition, known);
+        if same_status.is_none_or(|previous| previous.get("reason") != condition.get("reason")) {
+            on_change(condition, previous);
         }
     }
 }

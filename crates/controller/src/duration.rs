@@ -1,4 +1,4 @@
-//! Durations as options and the echo backend's query spell them.
+//! Parses durations, for command-line options and the echo backend's query parameters.
 
 use std::time::Duration;
 

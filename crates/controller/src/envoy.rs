@@ -64,7 +64,7 @@ impl LocalEnvoy {
             reports,
         };
         let state = Arc::new(Mutex::new(state));
-        tokio::spawn(listen(events, Arc::clone(&state), port_offset));
+        tokio::spawn(process_events(events, Arc::clone(&state), port_offset));
         (
             Arc::new(Self { server, port_offset, state, relays: Mutex::default() }),
             EnvoyReports { reports: reports_rx, nacks },
@@ -97,8 +97,9 @@ impl DataPlane for LocalEnvoy {
         changes.extend(state.nacks.set_over_limit("", rules_over_limit(model)));
         state.send(changes);
         self.server.publish(Audience::Everyone, Arc::new(snapshot));
-        let beyond = |address: &&BindAddress| address.port.checked_add(self.port_offset).is_none();
-        let out_of_range: BTreeSet<BindAddress> = model.ports.keys().filter(beyond).copied().collect();
+        let is_out_of_range = |address: &&BindAddress| address.port.checked_add(self.port_offset).is_none();
+        let out_of_range: BTreeSet<BindAddress> =
+            model.ports.keys().filter(is_out_of_range).copied().collect();
         for address in out_of_range.difference(&state.out_of_range) {
             // The control loop may have ended.
             let _ = state.reports.send(Report { address: *address, result: Err(BindFailure::PortTooHigh) });
@@ -117,7 +118,7 @@ impl State {
 }
 
 /// Converts xDS events to reports, and logs NACKs.
-async fn listen(mut events: UnboundedReceiver<Event>, state: Arc<Mutex<State>>, port_offset: u16) {
+async fn process_events(mut events: UnboundedReceiver<Event>, state: Arc<Mutex<State>>, port_offset: u16) {
     while let Some(event) = events.recv().await {
         let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
         for report in reports_of(&event, port_offset) {
@@ -133,7 +134,7 @@ async fn listen(mut events: UnboundedReceiver<Event>, state: Arc<Mutex<State>>, 
 pub(crate) fn log_nack(event: &Event) {
     match event {
         Event::Refused { reason: NackReason::Invalid, kind, resource, message, .. } => {
-            refused(*kind, resource, message);
+            log_rejected_resource(*kind, resource, message);
         }
         Event::Refused { reason: NackReason::AccessLog, resource, message, .. } => {
             tracing::error!(listener = %resource.name, "Envoy rejected an access log and serves without it: {message}");
@@ -170,7 +171,7 @@ fn reports_of(event: &Event, port_offset: u16) -> Vec<Report> {
     }
 }
 
-fn refused(kind: ResourceType, resource: &Resource, message: &str) {
+fn log_rejected_resource(kind: ResourceType, resource: &Resource, message: &str) {
     let origins: Vec<String> = resource.origins.iter().map(ToString::to_string).collect();
     tracing::error!(
         resource = %resource.name,

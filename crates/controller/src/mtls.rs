@@ -22,9 +22,9 @@ pub(crate) fn read(directory: &Path) -> Result<IssuedCertificate, String> {
 }
 
 /// The trusted CAs.
-pub(crate) fn roots(own: &IssuedCertificate) -> Result<RootCertStore, String> {
+pub(crate) fn roots(credentials: &IssuedCertificate) -> Result<RootCertStore, String> {
     let mut roots = RootCertStore::empty();
-    for certificate in CertificateDer::pem_slice_iter(own.authorities.as_bytes()) {
+    for certificate in CertificateDer::pem_slice_iter(credentials.authorities.as_bytes()) {
         let certificate = certificate.map_err(|error| format!("ca.crt: {error}"))?;
         roots.add(certificate).map_err(|error| format!("ca.crt: {error}"))?;
     }
@@ -32,48 +32,48 @@ pub(crate) fn roots(own: &IssuedCertificate) -> Result<RootCertStore, String> {
 }
 
 /// The certificate chain to present.
-pub(crate) fn chain(own: &IssuedCertificate) -> Result<Vec<CertificateDer<'static>>, String> {
-    let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(own.chain.as_bytes()).collect();
+pub(crate) fn chain(credentials: &IssuedCertificate) -> Result<Vec<CertificateDer<'static>>, String> {
+    let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(credentials.chain.as_bytes()).collect();
     chain.map_err(|error| format!("tls.crt: {error}"))
 }
 
 /// The private key.
-pub(crate) fn key(own: &IssuedCertificate) -> Result<PrivateKeyDer<'static>, String> {
-    PrivateKeyDer::from_pem_slice(own.key.as_bytes()).map_err(|error| format!("tls.key: {error}"))
+pub(crate) fn key(credentials: &IssuedCertificate) -> Result<PrivateKeyDer<'static>, String> {
+    PrivateKeyDer::from_pem_slice(credentials.key.as_bytes()).map_err(|error| format!("tls.key: {error}"))
 }
 
-/// Polls a directory and sends the result of `make` whenever its files change, until all receivers are dropped.
-/// `own` is the content already loaded.
+/// Polls a directory and sends the result of `build` whenever its files change, until all receivers are dropped.
+/// `credentials` is the content already loaded.
 pub(crate) fn follow<T: Send + Sync + 'static>(
     directory: &Path,
-    mut own: Option<IssuedCertificate>,
+    mut credentials: Option<IssuedCertificate>,
     sender: watch::Sender<Option<Arc<T>>>,
-    make: impl Fn(&IssuedCertificate) -> Result<T, String> + Send + 'static,
+    build: impl Fn(&IssuedCertificate) -> Result<T, String> + Send + 'static,
 ) {
     let directory = directory.to_owned();
     tokio::spawn(async move {
-        let mut known = None;
+        let mut last_error = None;
         loop {
-            let found = read(&directory).and_then(|new| match own.as_ref() == Some(&new) {
+            let found = read(&directory).and_then(|new| match credentials.as_ref() == Some(&new) {
                 true => Ok(None),
-                false => make(&new).map(|made| Some((new, made))),
+                false => build(&new).map(|built| Some((new, built))),
             });
             match found {
-                Ok(None) => known = None,
-                Ok(Some((new, made))) => {
-                    if own.replace(new).is_some() {
+                Ok(None) => last_error = None,
+                Ok(Some((new, built))) => {
+                    if credentials.replace(new).is_some() {
                         tracing::info!("reloaded the xDS certificates");
                     }
-                    sender.send_replace(Some(Arc::new(made)));
-                    known = None;
+                    sender.send_replace(Some(Arc::new(built)));
+                    last_error = None;
                 }
                 // The files may be in the middle of an update.
                 Err(problem) => {
-                    if known.as_ref() != Some(&problem) {
+                    if last_error.as_ref() != Some(&problem) {
                         let directory = directory.display();
                         tracing::warn!(%directory, "cannot load the xDS certificates: {problem}");
                     }
-                    known = Some(problem);
+                    last_error = Some(problem);
                 }
             }
             tokio::select! {

@@ -24,7 +24,7 @@ pub(crate) type NackMessages = BTreeMap<Origin, BTreeSet<Arc<str>>>;
 #[derive(Default)]
 pub(crate) struct Nacks {
     /// Rejected resources.
-    refused: HashMap<ResourceId, Messages>,
+    rejected: HashMap<ResourceId, Messages>,
     /// Rules that were dropped from route tables, which serve without them.
     dropped: HashMap<ResourceId, Messages>,
     /// Rules that exceed Envoy's limits and are not sent, by `node.cluster`.
@@ -39,39 +39,39 @@ impl Nacks {
     pub(crate) fn handle_event(&mut self, event: &Event) -> Vec<Change> {
         match event {
             Event::Refused { node, kind, resource, reason, message } if *reason != NackReason::CannotBind => {
-                let subject =
+                let resource_id =
                     (Arc::clone(&node.cluster), Arc::clone(&node.id), *kind, Arc::clone(&resource.name));
                 let messages: Arc<str> =
                     format!("{}: {message}", rejection(*kind, &resource.name, *reason)).into();
                 let origins = resource.origins.iter();
-                self.refused
-                    .insert(subject, origins.map(|one| (one.clone(), Arc::clone(&messages))).collect());
+                self.rejected
+                    .insert(resource_id, origins.map(|one| (one.clone(), Arc::clone(&messages))).collect());
             }
             Event::Dropped { node, table, rules } => {
-                let subject = (
+                let resource_id = (
                     Arc::clone(&node.cluster),
                     Arc::clone(&node.id),
                     ResourceType::Routes,
                     Arc::clone(table),
                 );
                 match rules.is_empty() {
-                    true => self.dropped.remove(&subject),
-                    false => self.dropped.insert(subject, rules.iter().map(dropped).collect()),
+                    true => self.dropped.remove(&resource_id),
+                    false => self.dropped.insert(resource_id, rules.iter().map(dropped).collect()),
                 };
             }
             Event::Applied { node, kind, resources } => {
-                if self.refused.is_empty() {
+                if self.rejected.is_empty() {
                     return Vec::new();
                 }
                 for resource in resources {
                     let (cluster, id) = (Arc::clone(&node.cluster), Arc::clone(&node.id));
-                    self.refused.remove(&(cluster, id, *kind, Arc::clone(&resource.name)));
+                    self.rejected.remove(&(cluster, id, *kind, Arc::clone(&resource.name)));
                 }
             }
             Event::Disconnected { node } => {
                 let is_other = |(cluster, id, ..): &ResourceId| (cluster, id) != (&node.cluster, &node.id);
-                self.refused.retain(|subject, _| is_other(subject));
-                self.dropped.retain(|subject, _| is_other(subject));
+                self.rejected.retain(|resource_id, _| is_other(resource_id));
+                self.dropped.retain(|resource_id, _| is_other(resource_id));
             }
             Event::Refused { .. } | Event::Connected { .. } | Event::Settled { .. } => return Vec::new(),
         }
@@ -81,16 +81,16 @@ impl Nacks {
     /// Forgets the NACKs of resources that are no longer in `snapshot`. `cluster` is the snapshot's fleet, or
     /// `None` if all proxies share it.
     pub(crate) fn publish(&mut self, cluster: Option<&str>, snapshot: Option<&Snapshot>) -> Vec<Change> {
-        if self.refused.is_empty() && self.dropped.is_empty() {
+        if self.rejected.is_empty() && self.dropped.is_empty() {
             return Vec::new();
         }
-        let is_there =
+        let is_in_snapshot =
             |kind: ResourceType, name: &str| snapshot.is_some_and(|all| all.get(kind, name).is_some());
-        let stays = |(of, _, kind, name): &ResourceId| {
-            cluster.is_some_and(|cluster| **of != *cluster) || is_there(*kind, name)
+        let should_keep = |(of, _, kind, name): &ResourceId| {
+            cluster.is_some_and(|cluster| **of != *cluster) || is_in_snapshot(*kind, name)
         };
-        self.refused.retain(|subject, _| stays(subject));
-        self.dropped.retain(|subject, _| stays(subject));
+        self.rejected.retain(|resource_id, _| should_keep(resource_id));
+        self.dropped.retain(|resource_id, _| should_keep(resource_id));
         self.report()
     }
 
@@ -111,7 +111,7 @@ impl Nacks {
     pub(crate) fn local(&self) -> NackMessages {
         let mut by_object = NackMessages::new();
         for (origin, messages) in
-            self.refused.values().chain(self.dropped.values()).chain(self.over_limit.values()).flatten()
+            self.rejected.values().chain(self.dropped.values()).chain(self.over_limit.values()).flatten()
         {
             by_object.entry(origin.clone()).or_default().insert(Arc::clone(messages));
         }
@@ -141,8 +141,8 @@ fn rejection(kind: ResourceType, name: &str, reason: NackReason) -> String {
     if reason == NackReason::AccessLog {
         return format!("Envoy rejected an access log of {name} and serves without it");
     }
-    let who = if ResourceType::NATIVE.contains(&kind) { "the proxy" } else { "Envoy" };
-    format!("{who} rejected {} {name}", format!("{kind:?}").trim_start_matches("Native"))
+    let proxy_name = if ResourceType::NATIVE.contains(&kind) { "the proxy" } else { "Envoy" };
+    format!("{proxy_name} rejected {} {name}", format!("{kind:?}").trim_start_matches("Native"))
 }
 
 /// The route and the message for a dropped rule.

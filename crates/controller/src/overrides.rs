@@ -24,10 +24,10 @@ impl ProcessOverrides {
     /// The drain timing: from these overrides, else from the EnvoyProxy, else the defaults.
     pub fn drain(&self, settings: Option<&EnvoyProxySpec>) -> Drain {
         let configured = settings.filter(|settings| settings.shutdown.is_some()).map(|settings| {
-            let ending = DrainConfig::of(Some(settings));
+            let drain_config = DrainConfig::of(Some(settings));
             Drain {
-                delay: ending.delay.saturating_add(ending.at_least),
-                timeout: ending.at_most.saturating_sub(ending.at_least),
+                delay: drain_config.delay.saturating_add(drain_config.at_least),
+                timeout: drain_config.at_most.saturating_sub(drain_config.at_least),
             }
         });
         let configured =

@@ -154,7 +154,7 @@ impl Reconciler {
                     BindOutcome::Failed { failure: cause(&failure), message: message.into() }
                 }
             };
-            changes.push(Change::Report(Report::Bind(point(address), outcome)));
+            changes.push(Change::Report(Report::Bind(bind_point(address), outcome)));
         }
         self.apply(changes).await
     }
@@ -170,7 +170,7 @@ impl Reconciler {
         }
         self.bind_errors.retain(|address, _| addresses.contains(address));
         let retracted =
-            gone.iter().map(|address| Change::Retract(ReportKey::Bind(point(*address)))).collect();
+            gone.iter().map(|address| Change::Retract(ReportKey::Bind(bind_point(*address)))).collect();
         (self.started, self.served) = (true, addresses);
         self.data_plane.apply(&model);
         retracted
@@ -178,7 +178,7 @@ impl Reconciler {
 
     /// Whether an address of the model is bound.
     pub(crate) fn is_bound(&self, address: BindAddress) -> bool {
-        self.store.bind(point(address)) == Some(&BindOutcome::Bound)
+        self.store.bind(bind_point(address)) == Some(&BindOutcome::Bound)
     }
 
     /// The current objects and reports.
@@ -209,11 +209,11 @@ impl Reconciler {
     fn log_changes(&mut self, objects: &BTreeSet<ObjectKey>) {
         let now = crate::conditions::now();
         let resolved = self.resolver.resolved();
-        let known: Vec<&str> = self.bind_errors.values().map(String::as_str).collect();
+        let logged_bind_errors: Vec<&str> = self.bind_errors.values().map(String::as_str).collect();
         let mut change_log = ChangeLog::default();
         for object in objects {
             let status = resolved.statuses.get(object).map(Arc::as_ref);
-            change_log.transitions(&self.statuses.track(object, status, &now), &known);
+            change_log.transitions(&self.statuses.track(object, status, &now), &logged_bind_errors);
             let findings = resolved.diagnostics.get(object).map(|findings| &**findings).unwrap_or_default();
             let current: Vec<Diagnostic> =
                 findings.iter().filter(|finding| should_log(finding)).cloned().collect();
@@ -235,7 +235,7 @@ impl Reconciler {
 }
 
 /// Converts an address of the model to its key in the store.
-pub(crate) fn point(address: BindAddress) -> BindPoint {
+pub(crate) fn bind_point(address: BindAddress) -> BindPoint {
     let transport = match address.transport {
         portcullis_model::Transport::Tcp => Transport::Tcp,
         portcullis_model::Transport::Udp => Transport::Udp,

@@ -52,8 +52,8 @@ impl RemoteProxy {
         let state_file = StateFile::open(&self.state_dir, &self.cluster)?;
         let bindings = Bindings::follow(reports);
         let mut updates = Updates::new(Arc::clone(&proxy), bindings, state_file.writer());
-        if let Some(held) = state_file.read() {
-            updates.restore(&held);
+        if let Some(saved) = state_file.read() {
+            updates.restore(&saved);
         }
         let client = Client {
             node: self.node(),
@@ -62,14 +62,14 @@ impl RemoteProxy {
             tls: client_tls::follow(&self.certificates),
         };
         {
-            let mut following = pin!(client.run(&mut updates));
+            let mut xds_client = pin!(client.run(&mut updates));
             tokio::select! {
-                never = &mut following => match never {},
+                never = &mut xds_client => match never {},
                 () = wait_for_shutdown(&mut signals, &proxy) => systemd::stopping(),
             }
             // Keep applying endpoint updates while draining.
             tokio::select! {
-                never = &mut following => match never {},
+                never = &mut xds_client => match never {},
                 () = native::shutdown(&proxy, self.drain, &mut signals) => {}
             }
         }

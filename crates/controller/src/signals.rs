@@ -33,14 +33,14 @@ pub(crate) struct Signals {
 impl Signals {
     /// Installs the handlers.
     pub(crate) fn listen() -> Result<Self, FatalError> {
-        let take = |kind| {
+        let install = |kind| {
             signal(kind).map_err(|error| FatalError::new(format!("cannot install signal handlers: {error}")))
         };
         Ok(Self {
-            terminate: take(SignalKind::terminate())?,
-            interrupt: take(SignalKind::interrupt())?,
-            hangup: take(SignalKind::hangup())?,
-            user: take(SignalKind::user_defined1())?,
+            terminate: install(SignalKind::terminate())?,
+            interrupt: install(SignalKind::interrupt())?,
+            hangup: install(SignalKind::hangup())?,
+            user: install(SignalKind::user_defined1())?,
         })
     }
 

@@ -122,8 +122,8 @@ impl Standalone {
         let data_plane = Arc::clone(&proxy) as Arc<dyn DataPlane>;
         let mut reconciler = self.reconciler(Engine::native_from_files(), data_plane, loaded).await?;
         on_startup(&self.wait_for_binds(&mut reconciler, &mut reports, proxy.admin()).await?)?;
-        let takeover_listener = self.succeed(predecessor, &proxy).await?;
-        let mut succeeded = pin!(succeeded(takeover_listener.as_ref(), &proxy));
+        let takeover_listener = self.complete_takeover(predecessor, &proxy).await?;
+        let mut wait_for_takeover = pin!(wait_for_takeover(takeover_listener.as_ref(), &proxy));
         let drain = loop {
             tokio::select! {
                 action = signals.next() => match action {
@@ -134,7 +134,7 @@ impl Standalone {
                     SignalAction::Reload => native::reload(&proxy),
                 },
                 // The new process is already accepting, so load balancers need no delay.
-                () = &mut succeeded => break Drain { delay: Duration::ZERO, ..self.overrides.drain(settings.as_deref()) },
+                () = &mut wait_for_takeover => break Drain { delay: Duration::ZERO, ..self.overrides.drain(settings.as_deref()) },
                 Some(report) = reports.recv() => drop(reconciler.apply_bind_reports(vec![report]).await?),
                 changes = files.next() => drop(reconciler.reload(changes).await?),
             }
@@ -174,7 +174,7 @@ impl Standalone {
             results.push(report);
         }
         reconciler.apply_bind_reports(results).await?;
-        self.warn_of_ports(reconciler);
+        self.warn_about_unused_proxy_protocol_ports(reconciler);
         let model = reconciler.model();
         let bound = model.ports.keys().copied().filter(|address| reconciler.is_bound(*address)).collect();
         Ok(Startup {
@@ -189,21 +189,21 @@ impl Standalone {
     /// The listening sockets from systemd and from a previous process, and the connection to that process.
     async fn inherit(&self) -> Result<(Option<Predecessor>, Inherited), FatalError> {
         let mut sockets = systemd::sockets()?;
-        let taken = match &self.takeover {
+        let received = match &self.takeover {
             Some(path) => takeover::request(path).await?,
             None => None,
         };
         let unusable = |error| FatalError::new(format!("cannot use an inherited socket: {error}"));
-        let Some(taken) = taken else {
+        let Some(received) = received else {
             return Ok((None, Inherited::new(sockets).map_err(unusable)?));
         };
-        sockets.extend(taken.sockets);
+        sockets.extend(received.sockets);
         let inherited = Inherited::new(sockets).map_err(unusable)?;
-        Ok((Some(taken.predecessor), inherited.with_quic_identity(taken.identity)))
+        Ok((Some(received.predecessor), inherited.with_quic_identity(received.identity)))
     }
 
     /// Once this process serves: signals readiness, releases the previous process, and listens for the next one.
-    async fn succeed(
+    async fn complete_takeover(
         &self,
         predecessor: Option<Predecessor>,
         proxy: &Arc<ProxyHandle>,
@@ -217,7 +217,7 @@ impl Standalone {
     }
 
     /// Warns about a `--proxy-protocol` port that no listener has, which is probably a typo.
-    fn warn_of_ports(&self, reconciler: &Reconciler) {
+    fn warn_about_unused_proxy_protocol_ports(&self, reconciler: &Reconciler) {
         let model = reconciler.model();
         let has = |port: u16| model.ports.keys().any(|address| address.port == port);
         for port in self.proxy_protocol_ports.iter().filter(|port| !has(**port)) {
@@ -227,9 +227,9 @@ impl Standalone {
 }
 
 /// Waits until a new process has taken over. Never completes without `--takeover`.
-async fn succeeded(takeover_listener: Option<&TakeoverListener>, proxy: &Arc<ProxyHandle>) {
+async fn wait_for_takeover(takeover_listener: Option<&TakeoverListener>, proxy: &Arc<ProxyHandle>) {
     match takeover_listener {
-        Some(takeover_listener) => takeover_listener.succeeded(proxy).await,
+        Some(takeover_listener) => takeover_listener.wait_for_takeover(proxy).await,
         None => std::future::pending().await,
     }
 }

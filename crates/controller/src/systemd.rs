@@ -10,10 +10,10 @@ use crate::FatalError;
 
 /// The sockets that the service manager opened for this process.
 pub(crate) fn sockets() -> Result<Vec<OwnedFd>, FatalError> {
-    let mut given = ListenFd::from_env();
-    let sockets = (0..given.len()).map(|index| match given.take_tcp_listener(index) {
+    let mut listen_fds = ListenFd::from_env();
+    let sockets = (0..listen_fds.len()).map(|index| match listen_fds.take_tcp_listener(index) {
         Ok(listener) => Ok(listener.map(OwnedFd::from)),
-        Err(_) => given.take_udp_socket(index).map(|socket| socket.map(OwnedFd::from)),
+        Err(_) => listen_fds.take_udp_socket(index).map(|socket| socket.map(OwnedFd::from)),
     });
     let sockets = sockets.collect::<Result<Vec<_>, _>>().map_err(|error| {
         FatalError::new(format!("the service manager passed a socket that is neither TCP nor UDP: {error}"))

@@ -38,14 +38,14 @@ const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) struct Predecessor(UnixStream);
 
 /// What the new process receives from the old one.
-pub(crate) struct Inheritance {
+pub(crate) struct InheritedSockets {
     pub(crate) predecessor: Predecessor,
     pub(crate) sockets: Vec<OwnedFd>,
     pub(crate) identity: Identity,
 }
 
 /// Requests the listening sockets of the process at `path`. Returns `None` if there is none.
-pub(crate) async fn request(path: &Path) -> Result<Option<Inheritance>, FatalError> {
+pub(crate) async fn request(path: &Path) -> Result<Option<InheritedSockets>, FatalError> {
     let mut stream = match UnixStream::connect(path).await {
         Ok(stream) => stream,
         Err(error) if is_not_listening(&error) => return Ok(None),
@@ -59,7 +59,7 @@ pub(crate) async fn request(path: &Path) -> Result<Option<Inheritance>, FatalErr
     let received = received.await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
     let (identity, sockets) = received.map_err(|error| request_failed(path, &error))?;
     tracing::info!(sockets = sockets.len(), "taking over");
-    Ok(Some(Inheritance { predecessor: Predecessor(stream), sockets, identity }))
+    Ok(Some(InheritedSockets { predecessor: Predecessor(stream), sockets, identity }))
 }
 
 fn is_not_listening(error: &io::Error) -> bool {
@@ -78,13 +78,13 @@ impl Predecessor {
     /// Reports that this process is serving, with its QUIC addresses, and waits until the old process has released
     /// its sockets and the path. Returns the relays to its QUIC connections, which are lost if it does not respond.
     pub(crate) async fn release(mut self, quic: &[SocketAddr]) -> DrainingRelays {
-        let left = timeout(MESSAGE_TIMEOUT, async {
+        let handshake = timeout(MESSAGE_TIMEOUT, async {
             self.0.write_all(&[SERVING]).await?;
             message::write(&mut self.0, &serde_json::to_vec(quic)?).await?;
-            let (payload, ends) = message::receive(&mut self.0).await?;
-            DrainingRelays::from_parts(&payload, ends).map_err(io::Error::other)
+            let (payload, relay_sockets) = message::receive(&mut self.0).await?;
+            DrainingRelays::from_parts(&payload, relay_sockets).map_err(io::Error::other)
         });
-        match left.await {
+        match handshake.await {
             Ok(Ok(relays)) => return relays,
             Ok(Err(error)) => {
                 tracing::warn!(%error, "the old process did not confirm the takeover");
@@ -120,7 +120,7 @@ impl TakeoverListener {
     }
 
     /// Waits until a new process is serving on this process's sockets.
-    pub(crate) async fn succeeded(&self, proxy: &Arc<ProxyHandle>) {
+    pub(crate) async fn wait_for_takeover(&self, proxy: &Arc<ProxyHandle>) {
         loop {
             match self.listener.accept().await {
                 Ok((stream, _)) => match self.hand_over(stream, proxy).await {
@@ -142,8 +142,8 @@ impl TakeoverListener {
         if !matches!(stream.peer_cred()?.uid(), peer if peer == user || peer == 0) {
             return Err(io::ErrorKind::PermissionDenied.into());
         }
-        let late = |_| io::Error::from(io::ErrorKind::TimedOut);
-        if timeout(MESSAGE_TIMEOUT, stream.read_u8()).await.map_err(late)?? != HELLO {
+        let timed_out = |_| io::Error::from(io::ErrorKind::TimedOut);
+        if timeout(MESSAGE_TIMEOUT, stream.read_u8()).await.map_err(timed_out)?? != HELLO {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidData,
                 "it uses a different takeover protocol version",
@@ -151,22 +151,22 @@ impl TakeoverListener {
         }
         let handover = proxy.prepare_handover()?;
         let identity = serde_json::to_vec(&handover.identity)?;
-        let given = message::send(&mut stream, &identity, &handover.sockets);
-        timeout(MESSAGE_TIMEOUT, given).await.map_err(late)??;
-        if timeout(STARTUP_TIMEOUT, stream.read_u8()).await.map_err(late)?? != SERVING {
+        let sending = message::send(&mut stream, &identity, &handover.sockets);
+        timeout(MESSAGE_TIMEOUT, sending).await.map_err(timed_out)??;
+        if timeout(STARTUP_TIMEOUT, stream.read_u8()).await.map_err(timed_out)?? != SERVING {
             return Err(io::ErrorKind::InvalidData.into());
         }
-        let quic = timeout(MESSAGE_TIMEOUT, message::read(&mut stream)).await.map_err(late)??;
+        let quic = timeout(MESSAGE_TIMEOUT, message::read(&mut stream)).await.map_err(timed_out)??;
         let quic: Vec<SocketAddr> = serde_json::from_slice(&quic)?;
         let relays = proxy.complete_handover(handover, &quic).into_parts();
-        self.leave();
+        self.remove_socket_file();
         if let Err(error) = send_relays(&mut stream, relays).await {
             tracing::warn!(%error, "cannot hand over HTTP/3 connections to the new process");
         }
         Ok(())
     }
 
-    fn leave(&self) {
+    fn remove_socket_file(&self) {
         // It does not matter if it was already removed.
         let _ = fs::remove_file(&self.path);
     }
@@ -177,6 +177,6 @@ async fn send_relays(
     stream: &mut UnixStream,
     relays: Result<(Vec<u8>, Vec<OwnedFd>), HandoverError>,
 ) -> io::Result<()> {
-    let (payload, ends) = relays.map_err(io::Error::other)?;
-    timeout(MESSAGE_TIMEOUT, message::send(stream, &payload, &ends)).await?
+    let (payload, relay_sockets) = relays.map_err(io::Error::other)?;
+    timeout(MESSAGE_TIMEOUT, message::send(stream, &payload, &relay_sockets)).await?
 }

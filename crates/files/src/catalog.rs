@@ -33,7 +33,7 @@ pub(crate) struct Catalog {
     duplicates: BTreeMap<ObjectKey, Vec<Diagnostic>>,
     namespaces: namespaces::Namespaces,
     /// Objects whose definitions changed since the last [`Catalog::take_changes`].
-    touched: BTreeSet<ObjectKey>,
+    dirty: BTreeSet<ObjectKey>,
 }
 
 #[derive(Default)]
@@ -79,9 +79,9 @@ impl Catalog {
             }
         };
         if has_unidentified {
-            let named: HashSet<ObjectKey> =
+            let defined_keys: HashSet<ObjectKey> =
                 definitions.iter().map(|definition| definition.key.clone()).collect();
-            let is_kept = |old: &&Definition| !old.is_substitute && !named.contains(&old.key);
+            let is_kept = |old: &&Definition| !old.is_substitute && !defined_keys.contains(&old.key);
             let kept: Vec<Definition> = file.definitions.iter().filter(is_kept).cloned().collect();
             // A route that lost its name or kind is probably one of these, which is then its last good version.
             let has_last_good = |new: &Definition| kept.iter().any(|old| old.key.kind == new.key.kind);
@@ -99,7 +99,7 @@ impl Catalog {
             if let Err(location) = paths.binary_search(&path) {
                 paths.insert(location, Arc::clone(&path));
             }
-            self.touched.insert(key);
+            self.dirty.insert(key);
         }
         self.set_diagnostics(path, diagnostics);
     }
@@ -132,13 +132,13 @@ impl Catalog {
                 self.defined_in.remove(key);
             }
         }
-        self.touched.insert(key.clone());
+        self.dirty.insert(key.clone());
     }
 
     /// The changes since the last call.
     pub(crate) fn take_changes(&mut self) -> Vec<Change> {
         let mut changes = Vec::new();
-        for key in std::mem::take(&mut self.touched) {
+        for key in std::mem::take(&mut self.dirty) {
             self.update_object(&key, &mut changes);
             let admission_error =
                 self.definitions(&key).next().and_then(|(_, first)| first.admission_error.clone());
@@ -202,12 +202,13 @@ impl Catalog {
     fn duplicates_of(&self, key: &ObjectKey) -> Vec<Diagnostic> {
         let mut definitions = self.definitions(key);
         let Some((first_file, first)) = definitions.next() else { return Vec::new() };
-        let used = first.source.locate(&FieldPath::ROOT);
+        let first_position = first.source.locate(&FieldPath::ROOT);
         let others = definitions.filter(|(file, _)| {
             std::ptr::eq(*file, first_file) || file.file_id.is_none() || file.file_id != first_file.file_id
         });
         let diagnostics = others.map(|(_, definition)| {
-            let message = format!("{key} is already defined at {used}; the first definition is used");
+            let message =
+                format!("{key} is already defined at {first_position}; the first definition is used");
             let location = definition.source.locate(&FieldPath::ROOT);
             Diagnostic::new(&DUPLICATE, FieldPath::ROOT, message).about(key.clone()).at(location)
         });
@@ -216,8 +217,9 @@ impl Catalog {
 
     /// All current diagnostics, sorted by file and position.
     pub(crate) fn diagnostics(&self) -> Vec<Diagnostic> {
-        let of_files = self.diagnostics.values().flatten();
-        let mut all: Vec<Diagnostic> = of_files.chain(self.duplicates.values().flatten()).cloned().collect();
+        let file_diagnostics = self.diagnostics.values().flatten();
+        let mut all: Vec<Diagnostic> =
+            file_diagnostics.chain(self.duplicates.values().flatten()).cloned().collect();
         portcullis_api::unsupported::check_targets(&mut all, self.served.iter());
         all.sort_by(|a, b| a.position.cmp(&b.position));
         all

@@ -64,7 +64,7 @@ pub(crate) fn read(
     let mut documents = DocumentCollector::new(file, namespace);
     yaml::parse(&text, |document| match document {
         Ok(node) => documents.document(&node),
-        Err(damaged) => documents.damaged(damaged),
+        Err(invalid_document) => documents.invalid_document(invalid_document),
     });
     let (diagnostics, mut parse_errors) =
         (documents.diagnostics.into_vec(), documents.parse_errors.into_vec());
@@ -78,7 +78,7 @@ pub(crate) fn read(
     };
     if let Some(position) = first.position.clone().filter(|_| first.rule == &NOT_YAML) {
         let lines = lines_up_to(&text, position.line);
-        if let Some(template) = templates::unparsed(file, &text, &lines) {
+        if let Some(template) = templates::syntax_error_cause(file, &text, &lines) {
             return Err(unusable(vec![template.at(position)]));
         }
         explain::syntax_error(first, &lines);
@@ -143,7 +143,7 @@ impl<'a> DocumentCollector<'a> {
     }
 
     /// Handles a document that makes its file unusable. If it is a protecting policy, its targets are kept.
-    fn damaged(&mut self, InvalidDocument { parse_errors, rest }: InvalidDocument) {
+    fn invalid_document(&mut self, InvalidDocument { parse_errors, rest }: InvalidDocument) {
         parse_errors.into_iter().for_each(|parse_error| self.parse_error(parse_error));
         let Some(node) = rest.filter(|_| self.rejected_nodes <= MAX_REJECTED_NODES) else { return };
         let kind = node.get("kind").and_then(Node::as_str);

@@ -4,11 +4,11 @@ use std::io::Error;
 
 /// An I/O error as part of a sentence, such as `permission denied`.
 pub fn describe_io_error(error: &Error) -> String {
-    without_number(&error.to_string())
+    without_os_error_code(&error.to_string())
 }
 
 /// Removes the OS error number and lowercases the first letter.
-fn without_number(text: &str) -> String {
+fn without_os_error_code(text: &str) -> String {
     let text = match text.split_once(" (os error ") {
         Some((words, _)) => words,
         None => text,

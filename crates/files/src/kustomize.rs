@@ -24,7 +24,7 @@ pub(crate) struct Kustomization {
 impl Kustomization {
     /// Parses a document if it is a kustomization, judging by its `apiVersion`, or else by its kind or file name.
     pub(crate) fn of(file: &Path, node: &Node) -> Option<Self> {
-        let is_one = match (text(node, "apiVersion"), text(node, "kind")) {
+        let is_kustomization = match (text(node, "apiVersion"), text(node, "kind")) {
             (Some(version), _) => version.starts_with("kustomize.config.k8s.io/"),
             (None, Some(kind)) => kind == "Kustomization",
             (None, None) => {
@@ -32,7 +32,7 @@ impl Kustomization {
                     && node.get("spec").is_none()
             }
         };
-        if !is_one {
+        if !is_kustomization {
             return None;
         }
         let patches = || {
@@ -79,11 +79,13 @@ fn patches_routing(patch: &Node) -> bool {
 /// Whether a selector may select a Gateway API object. Its group and kind are regular expressions.
 fn selects_routing(selector: &Node) -> bool {
     let is_literal = |kind: &str| kind.chars().all(|c| c.is_ascii_alphanumeric());
-    let ours = || Kind::ALL.iter().filter(|kind| mentions_gateway_api(&kind.api_version()));
+    let gateway_api_kinds = || Kind::ALL.iter().filter(|kind| mentions_gateway_api(&kind.api_version()));
     match (text(selector, "group"), text(selector, "kind")) {
         (Some(group), _) if !group.is_empty() && !group.contains('*') => group.contains("gateway"),
-        (_, Some(kind)) if is_literal(kind) => ours().any(|known| known.as_str() == kind),
-        (_, Some(kinds)) => kinds.contains(['.', '[']) || ours().any(|known| kinds.contains(known.as_str())),
+        (_, Some(kind)) if is_literal(kind) => gateway_api_kinds().any(|known| known.as_str() == kind),
+        (_, Some(kinds)) => {
+            kinds.contains(['.', '[']) || gateway_api_kinds().any(|known| kinds.contains(known.as_str()))
+        }
         (_, None) => true,
     }
 }
@@ -105,7 +107,10 @@ impl Patches {
         if relative.is_empty() {
             self.0.remove(file);
         } else {
-            self.0.insert(file.to_owned(), relative.iter().map(|patch| beside(file, patch)).collect());
+            self.0.insert(
+                file.to_owned(),
+                relative.iter().map(|patch| resolve_relative(file, patch)).collect(),
+            );
         }
     }
 
@@ -135,9 +140,9 @@ impl Patches {
         diagnostics.retain(|found| {
             let in_patch = found.position.as_ref().is_some_and(|position| files.contains(&position.file));
             let is_patched = found.object.as_ref().is_some_and(|key| patched.contains(key));
-            let is_of_fragment =
+            let is_expected_in_patch =
                 is_patched || !found.is_error() || [&NO_KIND, &NOT_AN_OBJECT].contains(&found.rule);
-            if in_patch { !is_of_fragment } else { !(is_patched && found.rule == &DUPLICATE) }
+            if in_patch { !is_expected_in_patch } else { !(is_patched && found.rule == &DUPLICATE) }
         });
         if !errors.is_empty() {
             diagnostics.extend(errors);
@@ -147,7 +152,7 @@ impl Patches {
 }
 
 /// Resolves a path relative to a file's directory.
-fn beside(file: &Path, relative: &Path) -> PathBuf {
+fn resolve_relative(file: &Path, relative: &Path) -> PathBuf {
     let mut path = file.parent().unwrap_or(file).to_owned();
     for component in relative.components() {
         match component {

@@ -78,14 +78,14 @@ impl Layout {
     fn locate(&self, path: &FieldPath) -> Location {
         let steps = path.steps();
         let mut found = self.descend(steps);
-        if let Some((Step::Field(first), below)) = steps.split_first()
+        if let Some((Step::Field(first), rest)) = steps.split_first()
             && **first == *"data"
         {
             let merged: Vec<Step> =
-                std::iter::once(Step::Field("stringData".into())).chain(below.iter().cloned()).collect();
-            let as_text = self.descend(&merged);
-            if as_text.0 > found.0 {
-                found = as_text;
+                std::iter::once(Step::Field("stringData".into())).chain(rest.iter().cloned()).collect();
+            let in_string_data = self.descend(&merged);
+            if in_string_data.0 > found.0 {
+                found = in_string_data;
             }
         }
         self.fields.get(found.1).map_or(Location { line: 1, column: 1 }, |field| field.location)
@@ -112,7 +112,7 @@ impl Layout {
             let field = self.fields.get(child)?;
             let found = match step {
                 Step::Field(name) | Step::Key(name) => self.name(field) == Some(name),
-                Step::Index(wanted) => index == *wanted,
+                Step::Index(expected) => index == *expected,
             };
             if found {
                 return Some((child, field.subtree_size as usize));

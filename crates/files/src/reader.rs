@@ -32,7 +32,7 @@ pub(crate) struct Reader {
 /// The side results of a rescan.
 pub(crate) struct RescanResult {
     /// Files that appear to be still being written.
-    pub(crate) fresh: Vec<PathBuf>,
+    pub(crate) still_being_written: Vec<PathBuf>,
     /// Whether directories or symlinks were added or removed.
     pub(crate) structure_changed: bool,
 }
@@ -64,7 +64,7 @@ impl Reader {
         let result = reader.tree.scan_roots(ScanCause::Changed, &|_| false, watch);
         reader.apply_scan(result);
         if let Some(path) = standard_input.first() {
-            reader.put_file(path, bounded(io::stdin().lock(), 0).map(|bytes| (bytes, None)));
+            reader.put_file(path, read_limited(io::stdin().lock(), 0).map(|bytes| (bytes, None)));
         }
         reader
     }
@@ -90,13 +90,16 @@ impl Reader {
     }
 
     fn apply_scan(&mut self, result: ScanResult) -> RescanResult {
-        for path in &result.gone {
+        for path in &result.deleted {
             self.remove(path);
         }
         for path in &result.changed {
             self.put_file(path, read(path));
         }
-        RescanResult { fresh: result.fresh, structure_changed: result.structure_changed }
+        RescanResult {
+            still_being_written: result.still_being_written,
+            structure_changed: result.structure_changed,
+        }
     }
 
     /// Records a file's bytes, or the error in reading it.
@@ -150,11 +153,11 @@ impl Reader {
 
     /// All current diagnostics: those about paths first, then the rest by file and position.
     pub(crate) fn diagnostics(&self) -> Vec<Diagnostic> {
-        let mut of_files = self.catalog.diagnostics();
+        let mut file_diagnostics = self.catalog.diagnostics();
         let objects = |path: &Path| self.catalog.keys(path).cloned().collect();
-        self.patches.explain(&mut of_files, objects, |path| self.tree.display_path(path));
+        self.patches.explain(&mut file_diagnostics, objects, |path| self.tree.display_path(path));
         let mut diagnostics = self.tree.diagnostics();
-        diagnostics.extend(cap_diagnostics(of_files));
+        diagnostics.extend(cap_diagnostics(file_diagnostics));
         diagnostics
     }
 }
@@ -162,11 +165,11 @@ impl Reader {
 fn read(path: &Path) -> io::Result<(Vec<u8>, Option<FileId>)> {
     let file = File::open(path)?;
     let metadata = file.metadata()?;
-    Ok((bounded(file, metadata.len())?, Some((metadata.dev(), metadata.ino()))))
+    Ok((read_limited(file, metadata.len())?, Some((metadata.dev(), metadata.ino()))))
 }
 
 /// Reads to the end, or to one byte past the size limit.
-fn bounded(source: impl Read, expected: u64) -> io::Result<Vec<u8>> {
+fn read_limited(source: impl Read, expected: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::with_capacity(usize::try_from(expected.min(MAX_FILE_BYTES)).unwrap_or(0));
     source.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)?;
     Ok(bytes)

@@ -6,7 +6,7 @@
 mod links;
 mod scan;
 
-pub(crate) use links::Hop;
+pub(crate) use links::PathEntry;
 
 use crate::rules::NO_FILES;
 use portcullis_api::{Diagnostic, FieldPath, Position, Rule};
@@ -48,9 +48,9 @@ pub(crate) struct ScanResult {
     /// Files that are new or may have changed.
     pub(crate) changed: Vec<PathBuf>,
     /// New files in a new directory that were written just now.
-    pub(crate) fresh: Vec<PathBuf>,
+    pub(crate) still_being_written: Vec<PathBuf>,
     /// Files that were deleted.
-    pub(crate) gone: Vec<PathBuf>,
+    pub(crate) deleted: Vec<PathBuf>,
     /// Whether directories or symlinks were added or removed.
     pub(crate) structure_changed: bool,
 }
@@ -72,14 +72,14 @@ pub(crate) struct Tree {
     /// Each directory's path from a root, mapped to its canonical path.
     pub(crate) folders: BTreeMap<PathBuf, PathBuf>,
     /// For each root and each symlink under one, the directory entries that its resolution depends on.
-    pub(crate) links: BTreeMap<PathBuf, Vec<Hop>>,
+    pub(crate) links: BTreeMap<PathBuf, Vec<PathEntry>>,
     files: BTreeMap<PathBuf, KnownFile>,
     /// Paths that cannot be scanned.
     errors: BTreeMap<PathBuf, Diagnostic>,
     /// Entries that are skipped although a user might expect them to be read.
     skipped: BTreeMap<PathBuf, Diagnostic>,
     /// Paths to a directory that was already visited by another path.
-    repeated: BTreeMap<PathBuf, ()>,
+    duplicate_paths: BTreeMap<PathBuf, ()>,
 }
 
 /// A callback that starts watching a directory. It is called before the directory is read.
@@ -101,9 +101,9 @@ impl Tree {
 
     /// The path as the user would write it.
     pub(crate) fn display_path(&self, path: &Path) -> PathBuf {
-        let below =
+        let keys_under =
             |root: &Root| path.strip_prefix(&root.path).ok().map(|rest| (root.display_path.clone(), rest));
-        match self.roots.iter().find_map(below) {
+        match self.roots.iter().find_map(keys_under) {
             Some((root, rest)) if rest.as_os_str().is_empty() => root,
             Some((root, rest)) => root.join(rest),
             None => path.to_owned(),
@@ -113,8 +113,8 @@ impl Tree {
     /// The diagnostics about paths, as opposed to file contents.
     pub(crate) fn diagnostics(&self) -> Vec<Diagnostic> {
         let folders = self.roots.iter().filter(|root| self.folders.contains_key(&root.path));
-        let folders = folders.filter(|root| below(&self.repeated, &root.path).next().is_none());
-        let empty = folders.filter(|root| below(&self.files, &root.path).next().is_none());
+        let folders = folders.filter(|root| keys_under(&self.duplicate_paths, &root.path).next().is_none());
+        let empty = folders.filter(|root| keys_under(&self.files, &root.path).next().is_none());
         let empty =
             empty.map(|root| self.path_error(&root.path, &NO_FILES, "no .yaml, .yml or .json file here"));
         self.errors.values().chain(self.skipped.values()).cloned().chain(empty).collect()
@@ -138,22 +138,22 @@ impl Tree {
         busy: &dyn Fn(&Path) -> bool,
         watch: Watch<'_>,
     ) -> ScanResult {
-        let had_folder = self.folders.contains_key(path) || self.repeated.contains_key(path);
+        let had_folder = self.folders.contains_key(path) || self.duplicate_paths.contains_key(path);
         // Which path visits a directory depends on all the others, so the whole tree must be rescanned.
-        let may_move = !self.repeated.is_empty() && (had_folder || path.is_dir());
+        let may_move = !self.duplicate_paths.is_empty() && (had_folder || path.is_dir());
         if may_move
             || (had_folder && self.roots.iter().any(|root| root.path != path && root.path.starts_with(path)))
         {
             return self.scan_roots(cause, busy, watch);
         }
-        let repeated = self.repeated.len();
+        let duplicate_paths = self.duplicate_paths.len();
         let mut result = self.scan_paths(&[path.to_owned()], cause, busy, watch);
-        if self.repeated.len() > repeated {
-            let again = self.scan_roots(cause, busy, watch);
-            result.changed.extend(again.changed);
+        if self.duplicate_paths.len() > duplicate_paths {
+            let rescan = self.scan_roots(cause, busy, watch);
+            result.changed.extend(rescan.changed);
             result.changed.retain(|file| self.files.contains_key(file));
-            result.gone.extend(again.gone);
-            result.fresh.extend(again.fresh);
+            result.deleted.extend(rescan.deleted);
+            result.still_being_written.extend(rescan.still_being_written);
         }
         result
     }
@@ -178,11 +178,12 @@ impl Tree {
     ) -> ScanResult {
         let forgotten = paths.iter().fold(false, |any, path| self.forget(path) | any);
         // Whatever was read from or under a path that cannot be scanned is kept.
-        let is_kept = |path: &&PathBuf| path.ancestors().skip(1).any(|above| self.errors.contains_key(above));
+        let is_kept =
+            |path: &&PathBuf| path.ancestors().skip(1).any(|ancestor| self.errors.contains_key(ancestor));
         let before: Vec<PathBuf> = paths
             .iter()
             .filter(|path| !is_kept(path))
-            .flat_map(|path| below(&self.files, path))
+            .flat_map(|path| keys_under(&self.files, path))
             .cloned()
             .collect();
         // A file named by an event has changed, whatever its fingerprint says.
@@ -195,13 +196,14 @@ impl Tree {
         let mut scan = Scan::new(self, if is_file { ScanCause::EventsLost } else { cause }, busy, watch);
         scan.visit_all(&reached);
         let Scan { mut result, present, kept, .. } = scan;
-        let has_structure =
-            |path: &PathBuf| below(&self.folders, path).chain(below(&self.links, path)).next().is_some();
+        let has_structure = |path: &PathBuf| {
+            keys_under(&self.folders, path).chain(keys_under(&self.links, path)).next().is_some()
+        };
         result.structure_changed = forgotten || paths.iter().any(has_structure);
         for old in before {
-            let is_gone = !present.contains(&old) && !kept.iter().any(|kept| old.starts_with(kept));
-            if is_gone && self.files.remove(&old).is_some() {
-                result.gone.push(old);
+            let is_deleted = !present.contains(&old) && !kept.iter().any(|kept| old.starts_with(kept));
+            if is_deleted && self.files.remove(&old).is_some() {
+                result.deleted.push(old);
             }
         }
         result
@@ -210,17 +212,17 @@ impl Tree {
     /// Forgets the directories, symlinks and errors at or under a path. Returns whether there was a directory or
     /// symlink.
     fn forget(&mut self, path: &Path) -> bool {
-        fn drop_below<T>(map: &mut BTreeMap<PathBuf, T>, path: &Path) -> bool {
-            let obsolete: Vec<PathBuf> = below(map, path).cloned().collect();
+        fn remove_under<T>(map: &mut BTreeMap<PathBuf, T>, path: &Path) -> bool {
+            let obsolete: Vec<PathBuf> = keys_under(map, path).cloned().collect();
             for path in &obsolete {
                 map.remove(path);
             }
             !obsolete.is_empty()
         }
-        drop_below(&mut self.errors, path);
-        drop_below(&mut self.skipped, path);
-        drop_below(&mut self.repeated, path);
-        drop_below(&mut self.folders, path) | drop_below(&mut self.links, path)
+        remove_under(&mut self.errors, path);
+        remove_under(&mut self.skipped, path);
+        remove_under(&mut self.duplicate_paths, path);
+        remove_under(&mut self.folders, path) | remove_under(&mut self.links, path)
     }
 
     fn is_root(&self, path: &Path) -> bool {
@@ -229,7 +231,7 @@ impl Tree {
 }
 
 /// The keys at or under a path.
-fn below<'a, T>(map: &'a BTreeMap<PathBuf, T>, path: &'a Path) -> impl Iterator<Item = &'a PathBuf> {
+fn keys_under<'a, T>(map: &'a BTreeMap<PathBuf, T>, path: &'a Path) -> impl Iterator<Item = &'a PathBuf> {
     map.range(path.to_owned()..).map(|(key, _)| key).take_while(move |key| key.starts_with(path))
 }
 
@@ -252,7 +254,9 @@ fn is_template(name: &OsStr) -> bool {
 
 /// Case-insensitive, as on Windows and macOS.
 fn has_extension(name: &OsStr, extensions: &[&str]) -> bool {
-    Path::new(name).extension().is_some_and(|its| extensions.iter().any(|one| its.eq_ignore_ascii_case(one)))
+    Path::new(name)
+        .extension()
+        .is_some_and(|extension| extensions.iter().any(|one| extension.eq_ignore_ascii_case(one)))
 }
 
 impl Fingerprint {

@@ -1,10 +1,10 @@
 //! Reloads files when they change.
 //!
-//! [`notifier`] subscribes to file system events, [`events`] classifies them, [`interests`] maps them to our paths,
+//! [`notifier`] subscribes to file system events, [`events`] classifies them, [`index`] maps them to our paths,
 //! and [`reloader`] debounces them and reads the files.
 
 mod events;
-mod interests;
+mod index;
 mod notifier;
 mod reloader;
 

@@ -112,7 +112,7 @@ pub(crate) struct Entry {
     pub(crate) value: Node,
 }
 
-/// Passes each document of a text to `emit`, in order. They are streamed because nodes emit twenty times the memory
+/// Passes each document of a text to `emit`, in order. They are streamed because nodes take twenty times the memory
 /// of their text.
 pub(crate) fn parse(text: &str, mut emit: impl FnMut(Document)) {
     let mut budget = Budget::of_text(text.len());

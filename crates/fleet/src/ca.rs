@@ -79,8 +79,8 @@ impl CertificateAuthority {
         let signer = Signer::read(data, SIGNER)?;
         let next = data.contains_key(NEXT.0).then(|| Signer::read(data, NEXT)).transpose()?;
         let bundle = text(data, BUNDLE)?;
-        let present = [Some(&signer), next.as_ref()];
-        let is_previous = |pem: &String| !present.iter().flatten().any(|signer| signer.certificate == *pem);
+        let signers = [Some(&signer), next.as_ref()];
+        let is_previous = |pem: &String| !signers.iter().flatten().any(|signer| signer.certificate == *pem);
         let previous = certificates(bundle).filter(is_previous).collect();
         Ok(CertificateAuthority { signer, next, previous })
     }
@@ -103,8 +103,8 @@ impl CertificateAuthority {
     /// The trust bundle, as PEM.
     #[must_use]
     pub fn bundle(&self) -> String {
-        let present = std::iter::once(&self.signer).chain(&self.next);
-        present.map(|signer| &signer.certificate).chain(&self.previous).map(String::as_str).collect()
+        let signers = std::iter::once(&self.signer).chain(&self.next);
+        signers.map(|signer| &signer.certificate).chain(&self.previous).map(String::as_str).collect()
     }
 
     /// The next step of the rotation, if one is due. `overlap` is how long a new CA certificate is trusted before
@@ -138,8 +138,8 @@ impl CertificateAuthority {
     /// Adds another CA's trust bundle, so that peers with certificates from a lost CA stay connected.
     #[must_use]
     pub fn with_trust_from(mut self, other: &CertificateAuthority) -> CertificateAuthority {
-        let known = self.bundle();
-        self.previous.extend(certificates(&other.bundle()).filter(|pem| !known.contains(pem.as_str())));
+        let own_bundle = self.bundle();
+        self.previous.extend(certificates(&other.bundle()).filter(|pem| !own_bundle.contains(pem.as_str())));
         self
     }
 }

@@ -99,8 +99,8 @@ impl Fleet {
     /// template, so a listener change restarts the pods only if it takes this very port.
     #[must_use]
     pub fn metrics_port(&self) -> u16 {
-        let taken: BTreeSet<u16> = self.ports.iter().map(|port| port.number).collect();
-        (program::FIRST_METRICS_PORT..u16::MAX).find(|port| !taken.contains(port)).unwrap_or(u16::MAX)
+        let used_ports: BTreeSet<u16> = self.ports.iter().map(|port| port.number).collect();
+        (program::FIRST_METRICS_PORT..u16::MAX).find(|port| !used_ports.contains(port)).unwrap_or(u16::MAX)
     }
 
     /// The metadata, with labels and owner reference, for an object of this fleet.

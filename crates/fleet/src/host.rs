@@ -71,11 +71,11 @@ impl Envoy {
     pub async fn start(program: &Path, options: Options) -> Result<Envoy, HostError> {
         let version = version(program).await?;
         let (state_sender, state) = watch::channel(State::Starting);
-        let (drain, drained) = oneshot::channel();
+        let (drain, drain_receiver) = oneshot::channel();
         let supervisor = Supervisor::new(program, options, state_sender)?;
         let admin = supervisor.admin();
         tracing::info!(program = %program.display(), %version, "starting Envoy");
-        let supervisor = tokio::spawn(supervisor.run(drained));
+        let supervisor = tokio::spawn(supervisor.run(drain_receiver));
         Ok(Envoy { version, admin, state, drain, supervisor })
     }
 

@@ -7,7 +7,7 @@ use crate::syntax;
 
 /// Fields that Connection cannot remove. They frame or route the message, and RFC 9110 §7.6.1 forbids listing a
 /// field that is meant for every recipient. Listing one of them has no effect.
-const KEPT: KnownSet = KnownSet::of(&[Known::Host, Known::ContentLength, Known::ContentType]);
+const NOT_REMOVABLE: KnownSet = KnownSet::of(&[Known::Host, Known::ContentLength, Known::ContentType]);
 
 /// The options in a head's Connection field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -21,7 +21,7 @@ pub struct ConnectionOptions {
     /// The sender accepts trailers: TE lists `trailers` (RFC 9110 §10.1.4).
     pub trailers: bool,
     /// Whether it lists other fields, which are then hop-by-hop too.
-    pub(crate) nominates: bool,
+    pub(crate) lists_other_fields: bool,
 }
 
 impl ConnectionOptions {
@@ -35,7 +35,7 @@ impl ConnectionOptions {
             } else if token.eq_ignore_ascii_case(b"upgrade") {
                 options.upgrade = true;
             } else {
-                options.nominates = true;
+                options.lists_other_fields = true;
             }
         }
         options.trailers = fields.known_values(Known::Te).flat_map(syntax::list).any(accepts_trailers);
@@ -72,8 +72,8 @@ pub(crate) fn upgrade(fields: &Fields, options: ConnectionOptions, version: Vers
 
 /// Removes the fields that Connection lists, and those that are always hop-by-hop.
 pub(crate) fn strip(fields: &mut Fields, options: ConnectionOptions) {
-    if options.nominates {
-        drop_nominated(fields);
+    if options.lists_other_fields {
+        remove_listed_fields(fields);
     }
     if fields.known.intersects(KnownSet::NOT_FORWARDED) {
         fields.entries.retain(|e| e.known.is_none_or(|known| !KnownSet::NOT_FORWARDED.contains(known)));
@@ -81,13 +81,13 @@ pub(crate) fn strip(fields: &mut Fields, options: ConnectionOptions) {
     }
 }
 
-fn drop_nominated(fields: &mut Fields) {
+fn remove_listed_fields(fields: &mut Fields) {
     let is_connection = |e: &&crate::fields::Entry| e.known == Some(Known::Connection);
     let lists: Vec<Span> = fields.entries.iter().filter(is_connection).map(|e| e.value).collect();
     let text = std::mem::take(&mut fields.text);
     for name in lists.iter().flat_map(|list| syntax::list(list.of(&text))) {
         match Known::from_name(name) {
-            Some(known) if KEPT.union(KnownSet::NOT_FORWARDED).contains(known) => {}
+            Some(known) if NOT_REMOVABLE.union(KnownSet::NOT_FORWARDED).contains(known) => {}
             Some(known) => {
                 fields.remove_known(known);
             }

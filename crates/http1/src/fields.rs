@@ -108,9 +108,9 @@ impl Fields {
 
     /// The values of this name, in order.
     pub fn get_all<'a, 'n>(&'a self, name: &'n [u8]) -> impl Iterator<Item = &'a [u8]> + use<'a, 'n> {
-        let wanted = NameMatcher::new(name);
-        let entries = if wanted.may_be_in(self.known) { self.entries.as_slice() } else { &[] };
-        entries.iter().filter(move |e| wanted.is(e, &self.text)).map(|e| e.value.of(&self.text))
+        let matcher = NameMatcher::new(name);
+        let entries = if matcher.may_be_in(self.known) { self.entries.as_slice() } else { &[] };
+        entries.iter().filter(move |e| matcher.is(e, &self.text)).map(|e| e.value.of(&self.text))
     }
 
     /// Name, value and known name of each line, in order.
@@ -133,30 +133,30 @@ impl Fields {
     /// Makes `value` the only value of this name. It replaces the first such line and the others are removed. If
     /// there is none, a line is appended.
     pub fn set(&mut self, name: &[u8], value: &[u8]) {
-        let wanted = NameMatcher::new(name);
-        let line = self.append_line(name, value, wanted.known);
-        self.place(line, |e, text| wanted.is(e, text));
+        let matcher = NameMatcher::new(name);
+        let line = self.append_line(name, value, matcher.known);
+        self.replace_or_append(line, |e, text| matcher.is(e, text));
     }
 
     /// Like [`Fields::set`] for Host, with a span of the text as the value.
     pub(crate) fn set_host(&mut self, authority: Span) {
         let name = self.begin_line(b"Host");
         let start = self.text.len();
-        self.append_again(authority);
+        self.append_span(authority);
         let line = self.end_line(name, start, Some(Known::Host));
-        self.place(line, |e, _| e.known == Some(Known::Host));
+        self.replace_or_append(line, |e, _| e.known == Some(Known::Host));
     }
 
     /// Removes every line with this name, and returns whether there was one.
     pub fn remove(&mut self, name: &[u8]) -> bool {
-        let wanted = NameMatcher::new(name);
-        if !wanted.may_be_in(self.known) {
+        let matcher = NameMatcher::new(name);
+        if !matcher.may_be_in(self.known) {
             return false;
         }
         let before = self.entries.len();
         let text = &self.text;
-        self.entries.retain(|e| !wanted.is(e, text));
-        if let Some(known) = wanted.known {
+        self.entries.retain(|e| !matcher.is(e, text));
+        if let Some(known) = matcher.known {
             self.known.remove(known);
         }
         self.entries.len() < before
@@ -199,10 +199,10 @@ impl Fields {
             if self.text.len() > start {
                 self.text.extend_from_slice(b"; ");
             }
-            self.append_again(cookie.value);
+            self.append_span(cookie.value);
         }
         let line = self.end_line(name, start, Some(Known::Cookie));
-        self.place(line, |e, _| is_cookie(e));
+        self.replace_or_append(line, |e, _| is_cookie(e));
     }
 
     /// Whether any line of `known`, read as a comma-separated list, holds `token` in any case.
@@ -219,7 +219,7 @@ impl Fields {
     }
 
     /// Appends a copy of a span of the text.
-    fn append_again(&mut self, part: Span) {
+    fn append_span(&mut self, part: Span) {
         let range = part.start as usize..part.end as usize;
         if self.text.get(range.clone()).is_some() {
             self.text.extend_from_within(range);
@@ -251,19 +251,19 @@ impl Fields {
 
     /// Replaces the first line for which `replaces` is true and removes the other such lines. If there is none,
     /// appends `line`.
-    fn place(&mut self, line: Entry, replaces: impl Fn(&Entry, &[u8]) -> bool) {
-        let mut placed = false;
+    fn replace_or_append(&mut self, line: Entry, replaces: impl Fn(&Entry, &[u8]) -> bool) {
+        let mut replaced = false;
         let text = &self.text;
         self.entries.retain_mut(|e| {
             if !replaces(e, text) {
                 return true;
             }
-            if !placed {
+            if !replaced {
                 *e = line;
             }
-            !std::mem::replace(&mut placed, true)
+            !std::mem::replace(&mut replaced, true)
         });
-        if !placed {
+        if !replaced {
             self.entries.push(line);
         }
     }
@@ -288,7 +288,7 @@ impl<'a> NameMatcher<'a> {
     fn is(self, entry: &Entry, text: &[u8]) -> bool {
         match (self.known, entry.known) {
             (None, None) => entry.name.of(text).eq_ignore_ascii_case(self.name),
-            (wanted, known) => wanted == known,
+            (expected, actual) => expected == actual,
         }
     }
 }

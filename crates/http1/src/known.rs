@@ -3,7 +3,7 @@
 use crate::syntax;
 
 /// The length of the longest name.
-const LONGEST: usize = 30;
+const MAX_NAME_LEN: usize = 30;
 
 /// Declares [`Known`] with the lower-case name of each member.
 macro_rules! known {
@@ -77,7 +77,7 @@ impl Known {
 
     /// The known field with this name, ignoring case and reading underscores as hyphens.
     pub(crate) fn from_alias(name: &[u8]) -> Option<Self> {
-        let mut hyphens = [0; LONGEST];
+        let mut hyphens = [0; MAX_NAME_LEN];
         let hyphens = hyphens.get_mut(..name.len())?;
         for (to, from) in hyphens.iter_mut().zip(name) {
             *to = if *from == b'_' { b'-' } else { *from };
@@ -127,7 +127,7 @@ impl Known {
             (30, b'a') => &[Self::AccessControlRequestHeaders],
             _ => &[],
         };
-        candidates.iter().copied().find(|known| token_is(name, known.name().as_bytes()))
+        candidates.iter().copied().find(|known| token_eq_ignore_case(name, known.name().as_bytes()))
     }
 
     /// The set of this member alone.
@@ -141,7 +141,7 @@ impl Known {
 ///
 /// Setting bit 5 makes letters lower case and leaves `-` and digits; no other token character becomes one of these,
 /// so whole words can be compared. The two words overlap where the length is between powers of two.
-fn token_is(token: &[u8], lower: &[u8]) -> bool {
+fn token_eq_ignore_case(token: &[u8], lower: &[u8]) -> bool {
     fn ends<const N: usize>(bytes: &[u8]) -> Option<(&[u8; N], &[u8; N])> {
         bytes.first_chunk().zip(bytes.last_chunk())
     }

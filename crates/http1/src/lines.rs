@@ -12,15 +12,15 @@ pub(crate) struct Lines {
     /// Where the current line begins.
     start: usize,
     /// How far the current line has been scanned for LF.
-    seen: usize,
+    scanned: usize,
     /// The number of complete lines.
     count: usize,
 }
 
 impl Lines {
     /// Whether no input has been scanned yet.
-    pub(crate) fn is_fresh(self) -> bool {
-        self.seen == 0
+    pub(crate) fn is_at_start(self) -> bool {
+        self.scanned == 0
     }
 
     /// Where the line after the last one begins.
@@ -37,11 +37,11 @@ impl Lines {
     /// that the line does not end within `limit` bytes of the input.
     pub(crate) fn next(&mut self, input: &[u8], limit: usize) -> Result<Option<Span>, HeadError> {
         let within = input.get(..limit).unwrap_or(input);
-        let Some(ahead) = memchr::memchr(b'\n', within.get(self.seen..).unwrap_or_default()) else {
-            self.seen = within.len();
+        let Some(ahead) = memchr::memchr(b'\n', within.get(self.scanned..).unwrap_or_default()) else {
+            self.scanned = within.len();
             return if within.len() == limit { Err(HeadError::BlockTooLarge) } else { Ok(None) };
         };
-        let lf = self.seen + ahead;
+        let lf = self.scanned + ahead;
         let line = within.get(self.start..lf).unwrap_or_default();
         let [content @ .., b'\r'] = line else {
             return Err(HeadError::BareLf);
@@ -49,7 +49,7 @@ impl Lines {
         let span = Span::new(self.start, self.start + content.len());
         self.count += 1;
         self.start = lf + 1;
-        self.seen = lf + 1;
+        self.scanned = lf + 1;
         Ok(Some(span))
     }
 }

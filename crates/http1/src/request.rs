@@ -38,7 +38,7 @@ impl RequestParser {
     /// idle.
     #[must_use]
     pub fn in_head(&self) -> bool {
-        !self.lines.is_fresh()
+        !self.lines.is_at_start()
     }
 
     /// Continues parsing. `input` starts at the beginning of the head, and may only grow between calls. Once the
@@ -48,7 +48,7 @@ impl RequestParser {
     /// # Errors
     /// If the head is invalid, as soon as that is known.
     pub fn parse(&mut self, input: &[u8], head: &mut RequestHead) -> Result<Option<usize>, HeadError> {
-        if self.lines.is_fresh() {
+        if self.lines.is_at_start() {
             head.clear();
         }
         let result = self.advance(input, head);

@@ -52,7 +52,7 @@ impl ResponseParser {
         exchange: Exchange<'_>,
         head: &mut ResponseHead,
     ) -> Result<Option<usize>, HeadError> {
-        if self.lines.is_fresh() {
+        if self.lines.is_at_start() {
             head.clear();
         }
         let result = self.advance(input, exchange, head);

@@ -84,10 +84,10 @@ pub(crate) fn count_controls(bytes: &[u8]) -> usize {
 
 /// RFC 3986 §3.2.2: `reg-name`, including IPv4 addresses. Percent-encodings must be complete.
 pub(crate) fn is_reg_name(bytes: &[u8]) -> bool {
-    all(bytes, REG_NAME) && (memchr::memchr(b'%', bytes).is_none() || whole_escapes(bytes))
+    all(bytes, REG_NAME) && (memchr::memchr(b'%', bytes).is_none() || has_complete_escapes(bytes))
 }
 
-fn whole_escapes(mut bytes: &[u8]) -> bool {
+fn has_complete_escapes(mut bytes: &[u8]) -> bool {
     while let Some(at) = memchr::memchr(b'%', bytes) {
         match bytes.get(at + 1..at + 3) {
             Some([high, low]) if high.is_ascii_hexdigit() && low.is_ascii_hexdigit() => {}

@@ -72,19 +72,19 @@ pub(crate) struct TrailerParser {
 impl TrailerParser {
     /// Consumes the part of `input` that belongs to the section. Returns its length and whether the section is
     /// complete.
-    pub(crate) fn take(&mut self, input: &[u8], limits: HeadLimits) -> Result<(usize, bool), HeadError> {
-        let mut taken = 0;
+    pub(crate) fn feed(&mut self, input: &[u8], limits: HeadLimits) -> Result<(usize, bool), HeadError> {
+        let mut consumed = 0;
         loop {
-            let rest = input.get(taken..).unwrap_or_default();
-            let room = limits.block_bytes().saturating_sub(self.text.len());
-            let line_len = memchr::memchr(b'\n', rest).map_or(rest.len(), |lf| lf + 1).min(room);
+            let rest = input.get(consumed..).unwrap_or_default();
+            let remaining = limits.block_bytes().saturating_sub(self.text.len());
+            let line_len = memchr::memchr(b'\n', rest).map_or(rest.len(), |lf| lf + 1).min(remaining);
             self.text.extend_from_slice(rest.get(..line_len).unwrap_or_default());
-            taken += line_len;
+            consumed += line_len;
             match self.lines.next(&self.text, limits.block_bytes())? {
-                None => return Ok((taken, false)),
+                None => return Ok((consumed, false)),
                 Some(line) if line.is_empty() => {
                     self.finish();
-                    return Ok((taken, true));
+                    return Ok((consumed, true));
                 }
                 Some(line) => {
                     lines::field(&self.text, line, &mut self.fields, limits)?;
@@ -127,10 +127,10 @@ mod tests {
     fn memory_is_kept_from_section_to_section() {
         let mut parser = TrailerParser::default();
         let long = "X: 1\r\n".repeat(200) + "\r\n";
-        assert_eq!(parser.take(long.as_bytes(), HeadLimits::default()), Ok((long.len(), true)));
+        assert_eq!(parser.feed(long.as_bytes(), HeadLimits::default()), Ok((long.len(), true)));
         parser.clear();
         assert!(parser.text.capacity() >= long.len());
-        assert_eq!(parser.take(b"X: 1\r\n", HeadLimits::default()), Ok((6, false)));
+        assert_eq!(parser.feed(b"X: 1\r\n", HeadLimits::default()), Ok((6, false)));
         parser.clear();
         assert!(parser.text.capacity() >= long.len());
     }

@@ -41,7 +41,7 @@ const REPLACED: KnownSet = KnownSet::NOT_FORWARDED.union(Known::ContentLength.se
 
 /// Appends a request head in origin form (or asterisk or authority form, as received).
 ///
-/// `more` holds complete field lines, each with its CRLF, that are written last. If there is no Host, an empty one
+/// `extra_lines` holds complete field lines, each with its CRLF, that are written last. If there is no Host, an empty one
 /// is sent (RFC 9112 §3.2). A client's `TE: trailers` is repeated, because trailers are forwarded (RFC 9110
 /// §10.1.4).
 pub fn write_request(
@@ -49,9 +49,9 @@ pub fn write_request(
     head: &RequestHead,
     framing: Framing,
     connection: ConnectionField,
-    more: &[u8],
+    extra_lines: &[u8],
 ) {
-    reserve(out, &head.fields, more);
+    reserve(out, &head.fields, extra_lines);
     out.extend_from_slice(head.method_name());
     out.push(b' ');
     match head.form() {
@@ -72,28 +72,28 @@ pub fn write_request(
     let te: &[u8] = if head.connection.trailers { b"TE: trailers\r\n" } else { b"" };
     out.extend_from_slice(te);
     write_connection(out, connection, !te.is_empty(), head.upgrade());
-    out.extend_from_slice(more);
+    out.extend_from_slice(extra_lines);
     out.extend_from_slice(b"\r\n");
 }
 
 /// Appends a response head.
 ///
 /// With [`Framing::None`], an existing Content-Length is kept if it describes another response (for HEAD and in
-/// 304; RFC 9110 §8.6), and dropped from 1xx and 204. `more` holds complete field lines, each with its CRLF.
+/// 304; RFC 9110 §8.6), and dropped from 1xx and 204. `extra_lines` holds complete field lines, each with its CRLF.
 pub fn write_response(
     out: &mut Vec<u8>,
     head: &ResponseHead,
     framing: Framing,
     connection: ConnectionField,
-    more: &[u8],
+    extra_lines: &[u8],
 ) {
-    reserve(out, &head.fields, more);
+    reserve(out, &head.fields, extra_lines);
     write_status_line(out, head.status(), head.reason());
     let keeps_length = framing == Framing::None && !matches!(head.status(), 100..=199 | 204);
     write_fields(out, &head.fields, if keeps_length { KnownSet::NOT_FORWARDED } else { REPLACED });
     write_framing(out, framing);
     write_connection(out, connection, false, head.upgrade());
-    out.extend_from_slice(more);
+    out.extend_from_slice(extra_lines);
     out.extend_from_slice(b"\r\n");
 }
 
@@ -103,8 +103,8 @@ pub fn write_continue(out: &mut Vec<u8>) {
 }
 
 /// Reserves space for the whole head, so that most heads allocate at most once.
-fn reserve(out: &mut Vec<u8>, fields: &Fields, more: &[u8]) {
-    out.reserve(fields.text.len() + more.len() + 128);
+fn reserve(out: &mut Vec<u8>, fields: &Fields, extra_lines: &[u8]) {
+    out.reserve(fields.text.len() + extra_lines.len() + 128);
 }
 
 /// Appends a status line; an empty `reason` means the standard one.

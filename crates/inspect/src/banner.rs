@@ -14,10 +14,10 @@ use crate::render::Paint;
 use samples::{Sample, has_routes, samples};
 
 /// The most samples that are printed; more would scroll the first away.
-const SHOWN: usize = 20;
+const MAX_SAMPLES: usize = 20;
 
 /// `check` and `status` assume that every port can be bound, so only the log has bind errors.
-const NOTHING: &str = "Not serving yet: see the log for ports that cannot be bound, and `portcullis check` for other problems.\n";
+const PORT_UNBOUND: &str = "Not serving yet: see the log for ports that cannot be bound, and `portcullis check` for other problems.\n";
 
 /// There is no port to bind: no Gateway, or none with an accepted listener.
 const NO_LISTENER: &str =
@@ -76,19 +76,19 @@ fn announcement(
     paint: Paint,
 ) -> String {
     let mut samples = samples.into_iter();
-    let shown: Vec<Sample> = samples.by_ref().take(SHOWN).collect();
+    let shown: Vec<Sample> = samples.by_ref().take(MAX_SAMPLES).collect();
     let mut text = match progress {
         _ if !shown.is_empty() => format!("{}\n", paint.strong("Serving. Try:")),
         Progress::NoListener => NO_LISTENER.to_owned(),
-        Progress::PortUnbound => NOTHING.to_owned(),
+        Progress::PortUnbound => PORT_UNBOUND.to_owned(),
         Progress::NoRoute => NO_ROUTE.to_owned(),
         Progress::Routes => WITHOUT_SAMPLE.to_owned(),
     };
     let width =
         shown.iter().map(|sample| escape::line(&sample.command).chars().count()).max().unwrap_or_default();
     for sample in shown {
-        let leads_to = paint.faint(format!("# {}", sample.leads_to));
-        let _ = writeln!(text, "  {:<width$}  {leads_to}", escape::line(&sample.command));
+        let destination = paint.faint(format!("# {}", sample.destination));
+        let _ = writeln!(text, "  {:<width$}  {destination}", escape::line(&sample.command));
     }
     if let more @ 1.. = samples.count() {
         let _ = writeln!(text, "  and {more} more rules");
@@ -115,7 +115,7 @@ mod tests {
         assert_eq!(
             announcement([], Progress::PortUnbound, 0, admin, Paint::PLAIN),
             format!(
-                "{NOTHING}Metrics, health, endpoints: http://127.0.0.1:9975/metrics /readyz /livez /endpoints\n"
+                "{PORT_UNBOUND}Metrics, health, endpoints: http://127.0.0.1:9975/metrics /readyz /livez /endpoints\n"
             )
         );
         assert!(announcement([], Progress::PortUnbound, 2, None, Paint::PLAIN).contains("2 echo backends"));

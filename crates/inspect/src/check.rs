@@ -38,7 +38,10 @@ impl Report {
     }
 
     fn new(found: Vec<Diagnostic>, offline: &Offline) -> Self {
-        Self { diagnostics: sorted(portcullis_files::cap_diagnostics(found)), objects: offline.written() }
+        Self {
+            diagnostics: sorted(portcullis_files::cap_diagnostics(found)),
+            objects: offline.defined_object_count(),
+        }
     }
 
     /// The diagnostics and a summary line. Notes are only counted unless `notes` is set.
@@ -90,7 +93,7 @@ mod tests {
 
     fn checked(yaml: &str) -> String {
         let (offline, _) = Offline::of(yaml);
-        text(&findings(&offline, 0), false, offline.written(), Paint::PLAIN)
+        text(&findings(&offline, 0), false, offline.defined_object_count(), Paint::PLAIN)
     }
 
     #[test]

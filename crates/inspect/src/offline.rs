@@ -76,7 +76,7 @@ impl Offline {
     }
 
     /// The number of accepted objects that are defined in files, which excludes implicit Namespaces.
-    pub(crate) fn written(&self) -> usize {
+    pub(crate) fn defined_object_count(&self) -> usize {
         let place = |object: &Object| self.sources.locate(&object.key(), &FieldPath::ROOT);
         self.store.objects().filter(|object| place(object).is_some()).count()
     }

@@ -34,17 +34,20 @@ pub fn to_xds(paths: &[PathBuf], port_offset: u16) -> Result<(Value, Offline), F
 pub fn to_bootstrap(paths: &[PathBuf]) -> Result<(Value, Offline), FatalError> {
     let (offline, engine) = (Offline::read_for(bootstrap::engine(), paths), bootstrap::engine());
     let sinks = metric_sinks::of(&process_metric_collectors(&offline.store, &engine), &Settings::default());
-    Ok((started_with(process_settings(&offline.store, &engine).as_deref(), sinks)?, offline))
+    Ok((bootstrap_manifest(process_settings(&offline.store, &engine).as_deref(), sinks)?, offline))
 }
 
 /// Wraps the bootstrap in an EnvoyProxy. Its socket paths are placeholders.
-fn started_with(settings: Option<&EnvoyProxySpec>, sinks: Vec<MetricSink>) -> Result<Value, FatalError> {
-    let written = render::yaml(&bootstrap::started_with(settings, sinks).map_err(FatalError::new)?)?;
+fn bootstrap_manifest(
+    settings: Option<&EnvoyProxySpec>,
+    sinks: Vec<MetricSink>,
+) -> Result<Value, FatalError> {
+    let bootstrap_yaml = render::yaml(&bootstrap::started_with(settings, sinks).map_err(FatalError::new)?)?;
     Ok(json!({
         "apiVersion": "gateway.envoyproxy.io/v1alpha1",
         "kind": "EnvoyProxy",
         "metadata": { "name": "bootstrap" },
-        "spec": { "bootstrap": { "type": "Replace", "value": written } },
+        "spec": { "bootstrap": { "type": "Replace", "value": bootstrap_yaml } },
     }))
 }
 

@@ -82,8 +82,8 @@ impl LogFormat {
     /// # Errors
     /// When an operator is unknown or incomplete.
     pub fn text(line: &str) -> Result<LogFormat, FormatError> {
-        let ended = line.ends_with('\n');
-        let line = if ended { line.to_owned() } else { format!("{line}\n") };
+        let has_newline = line.ends_with('\n');
+        let line = if has_newline { line.to_owned() } else { format!("{line}\n") };
         Ok(LogFormat::Text(FormatString::new(&line)?))
     }
 
@@ -91,7 +91,7 @@ impl LogFormat {
     #[must_use]
     pub fn standard() -> LogFormat {
         let fields =
-            STANDARD.iter().map(|(key, value)| Some((Arc::from(*key), FormatString::new(value).ok()?)));
+            DEFAULT_FIELDS.iter().map(|(key, value)| Some((Arc::from(*key), FormatString::new(value).ok()?)));
         LogFormat::Json(fields.flatten().collect())
     }
 
@@ -106,7 +106,7 @@ impl LogFormat {
 }
 
 /// Source: Envoy Gateway's documentation of `AccessLogFormat`, "default format".
-const STANDARD: [(&str, &str); 24] = [
+const DEFAULT_FIELDS: [(&str, &str); 24] = [
     ("start_time", "%START_TIME%"),
     ("method", "%REQ(:METHOD)%"),
     ("x-envoy-origin-path", "%REQ(X-ENVOY-ORIGINAL-PATH?:PATH)%"),

@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Alpn, TlsOptions, UpstreamTls};
 
-/// What a Gateway offers to backends that use TLS, unless the backend's own settings say otherwise. Gateways with different
-/// defaults share no backend connection.
+/// A Gateway's default TLS settings for backends, which a backend's own settings override. Gateways with different
+/// defaults do not share backend connections.
 ///
 /// Source: `EnvoyProxy.spec.backendTLS`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Deserialize, Serialize)]
@@ -17,7 +17,8 @@ pub struct BackendTlsDefaults {
     pub alpn: Option<Vec<Alpn>>,
 }
 
-/// Which options of an [`UpstreamTls`] neither its policy nor its Backend sets, so that the Gateway's defaults apply.
+/// The options of an [`UpstreamTls`] that are set by neither its policy nor its Backend, and so come from the
+/// Gateway's defaults.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct InheritedTls {

@@ -67,7 +67,7 @@ impl Certificate {
     /// When either is missing or malformed, or they do not match.
     pub fn parse(origin: Origin, chain: &[u8], key: &[u8]) -> Result<Certificate, CertificateError> {
         let chain = parse_chain(chain)?;
-        let missing = || pem::mistake(key).map_or(CertificateError::NoKey, CertificateError::NotKey);
+        let missing = || pem::diagnose(key).map_or(CertificateError::NoKey, CertificateError::NotKey);
         let key = pem::private_key(key).ok_or_else(missing)?.ok_or(CertificateError::UnsupportedKey)?;
         Certificate::from_der(origin, chain, key)
     }
@@ -171,7 +171,7 @@ fn parse_chain(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, CertificateE
     let chain = pem::certificates(text).map_err(CertificateError::MalformedCertificate)?;
     if chain.is_empty() {
         return Err(
-            pem::mistake(text).map_or(CertificateError::NoCertificate, CertificateError::NotCertificate)
+            pem::diagnose(text).map_or(CertificateError::NoCertificate, CertificateError::NotCertificate)
         );
     }
     Ok(chain)

@@ -28,12 +28,12 @@ impl KeyType {
             matches!(suite, EcdheRsaAes128GcmSha256 | EcdheRsaAes256GcmSha384 | EcdheRsaChacha20Poly1305)
         };
         let has_suite = options.cipher_suites.iter().any(|suite| is_rsa(suite) == (self == KeyType::Rsa));
-        let over_1_2 = options.min_version == TlsVersion::V1_2 && has_suite;
-        let over_1_3 = options.max_version == TlsVersion::V1_3;
+        let supports_tls_1_2 = options.min_version == TlsVersion::V1_2 && has_suite;
+        let supports_tls_1_3 = options.max_version == TlsVersion::V1_3;
         options.signature_schemes.iter().any(|scheme| {
             use SignatureScheme as Scheme;
             // TLS 1.3 has no PKCS #1 signatures in the handshake (RFC 8446 §4.2.3).
-            let (key, in_1_3) = match scheme {
+            let (key, valid_in_tls_1_3) = match scheme {
                 Scheme::EcdsaSecp256r1Sha256 => (KeyType::P256, true),
                 Scheme::EcdsaSecp384r1Sha384 => (KeyType::P384, true),
                 Scheme::Ed25519 => (KeyType::Ed25519, true),
@@ -44,7 +44,7 @@ impl KeyType {
                     (KeyType::Rsa, false)
                 }
             };
-            key == self && (over_1_2 || over_1_3 && in_1_3)
+            key == self && (supports_tls_1_2 || supports_tls_1_3 && valid_in_tls_1_3)
         })
     }
 }

@@ -46,12 +46,12 @@ impl Port {
             listeners.sort_by(|one, other| one.id.cmp(&other.id));
         }
         let (mut gone, mut changes) = (gone.into_iter().peekable(), Vec::new());
-        let left = |old| ListenerChange { old: Some(old), new: None };
+        let removal = |old| ListenerChange { old: Some(old), new: None };
         for new in new {
-            changes.extend(std::iter::from_fn(|| gone.next_if(|old| old.id < new.id)).map(left));
+            changes.extend(std::iter::from_fn(|| gone.next_if(|old| old.id < new.id)).map(removal));
             changes.push(ListenerChange { old: gone.next_if(|old| old.id == new.id), new: Some(new) });
         }
-        changes.extend(gone.map(left));
+        changes.extend(gone.map(removal));
         changes
     }
 
@@ -91,7 +91,8 @@ pub struct Listener {
     pub tuning: Arc<ListenerOptions>,
     /// The attached HTTPRoutes, in no particular order. L4 routes are in `protocol`.
     pub routes: SharedList<Route>,
-    /// The GRPCRoutes attached to it, in no particular order. gRPC calls try these first; nothing else does.
+    /// The attached GRPCRoutes, in no particular order. Only gRPC calls are matched against them, before the
+    /// HTTPRoutes.
     pub grpc_routes: SharedList<Route>,
 }
 

@@ -81,11 +81,12 @@ impl CallMatch {
         if self.service.is_none() && self.method.is_none() {
             return true;
         }
-        let fits = |wanted: &Option<ValueMatch>, name: &str| {
-            wanted.as_ref().is_none_or(|wanted| wanted.matches(name.as_bytes()))
+        let name_matches = |condition: &Option<ValueMatch>, name: &str| {
+            condition.as_ref().is_none_or(|condition| condition.matches(name.as_bytes()))
         };
-        CallMatch::split(path)
-            .is_some_and(|(service, method)| fits(&self.service, service) && fits(&self.method, method))
+        CallMatch::split(path).is_some_and(|(service, method)| {
+            name_matches(&self.service, service) && name_matches(&self.method, method)
+        })
     }
 }
 

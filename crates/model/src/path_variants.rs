@@ -1,4 +1,4 @@
-//! The other paths that a backend may read a path as.
+//! The alternative ways in which a backend may interpret a path.
 //!
 //! Envoy computes the same in `crates/xds/src/ambiguous_paths/check.lua`; the differential test compares the two.
 

@@ -48,8 +48,8 @@ impl Pattern {
     /// The size limit of one pattern's automaton, in bytes. Both engines reject larger patterns.
     pub const MAX_BYTES: usize = 256 * 1024;
 
-    /// Up to this many [`repetition_bytes`](Self::repetition_bytes) a pattern costs about what any other does. Room for
-    /// two UUIDs.
+    /// A pattern with up to this many [`repetition_bytes`](Self::repetition_bytes) costs about as much as any
+    /// other. It is enough for two UUIDs.
     pub const FREE_REPETITION_BYTES: usize = 6 * 1024;
 
     /// Compiles an expression, or shares the automaton of an equal one that is in use.
@@ -72,18 +72,18 @@ impl Pattern {
         repetition::added_bytes(text)
     }
 
-    /// A pattern that matches all that an expression matches, and more, within [`Self::FREE_REPETITION_BYTES`]. Its
-    /// text is no shorter, so it ranks no lower.
+    /// A pattern that matches everything the expression matches, and possibly more, within
+    /// [`Self::FREE_REPETITION_BYTES`]. Its text is at least as long, so its precedence is no lower.
     ///
     /// # Errors
     /// As [`Pattern::new`], except for the size of repetitions.
     pub fn superset(text: &str) -> Result<Pattern, PatternError> {
-        /// Repetitions that are still required, where that is cheap: short texts then stay with other rules.
-        const REQUIRED: u32 = 32;
+        /// The minimum repetition count that is kept if it is cheap, so that short texts still match other rules.
+        const MIN_REPETITIONS: u32 = 32;
         let ast = parse(text)?;
-        let close = repetition::relaxed(text, &ast, REQUIRED);
-        if Self::repetition_bytes(&close) <= Self::FREE_REPETITION_BYTES {
-            Self::new(&close)
+        let relaxed = repetition::relaxed(text, &ast, MIN_REPETITIONS);
+        if Self::repetition_bytes(&relaxed) <= Self::FREE_REPETITION_BYTES {
+            Self::new(&relaxed)
         } else {
             Self::new(&repetition::relaxed(text, &ast, 1))
         }
@@ -95,7 +95,7 @@ impl Pattern {
     /// As [`Pattern::new`], with the size estimated.
     pub fn validate(text: &str) -> Result<(), PatternError> {
         Self::superset(text)?;
-        // The estimate includes the slack of allocation, and the limit does not.
+        // The estimate includes unused allocated capacity, and the limit does not.
         let fits = Self::repetition_bytes(text) <= 2 * Self::MAX_BYTES;
         if fits { Ok(()) } else { Err(PatternError(Reason::TooLarge)) }
     }
@@ -123,13 +123,13 @@ impl Eq for Pattern {}
 
 /// Parses an expression of the common subset.
 fn parse(text: &str) -> Result<Ast, PatternError> {
-    let ast = ast::parse::Parser::new().parse(text).map_err(|error| parse_fault(&error))?;
+    let ast = ast::parse::Parser::new().parse(text).map_err(|error| parse_error(&error))?;
     reject_rust_only(&ast)?;
     Ok(ast)
 }
 
 /// A one-line message, because conditions and diagnostics quote it. The parser's own message spans several lines.
-fn parse_fault(error: &ast::Error) -> PatternError {
+fn parse_error(error: &ast::Error) -> PatternError {
     PatternError::syntax(format!("{} at character {}", error.kind(), error.span().start.column))
 }
 

@@ -1,4 +1,4 @@
-//! PEM as people paste it together (RFC 7468 §2, "lax" parsing).
+//! Lenient parsing of hand-assembled PEM (RFC 7468 §2, "lax" parsing).
 //!
 //! Tolerated: a byte order mark, blocks joined without a newline, indentation, CRLF, newlines that became spaces or `\n`,
 //! text between blocks. A block that is commented out with `#` is skipped. A damaged block is an error and is never
@@ -68,7 +68,7 @@ pub(crate) fn private_key(pem: &[u8]) -> Option<Option<PrivateKeyDer<'static>>> 
 }
 
 /// What an entry contains instead of the expected block, if that can be determined.
-pub(crate) fn mistake(pem: &[u8]) -> Option<PemMistake> {
+pub(crate) fn diagnose(pem: &[u8]) -> Option<PemMistake> {
     match pem {
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => return Some(PemMistake::Utf16),
         [0x30, 0x81 | 0x82, ..] | [0x30, _, 0x02, 0x01, ..] => return Some(PemMistake::Binary),
@@ -103,7 +103,7 @@ fn blocks(text: &str) -> Vec<Block<'_>> {
     let mut between = parts.next().unwrap_or_default();
     for part in parts {
         blocks.extend(without_begin(between));
-        // Other text before BEGIN may be meant to disable the block, and a CA must not be trusted against that.
+        // Other text before BEGIN may be meant to disable the block, so such a CA must not be trusted.
         let before = between.rsplit('\n').next().unwrap_or_default();
         let starts_line = before.chars().all(|c| c.is_whitespace() || matches!(c, '"' | '\''));
         let (label, rest) = label(part);
@@ -200,7 +200,7 @@ mod tests {
             (traditional.into_bytes(), Some(PemMistake::Encrypted)),
             (b"nothing".to_vec(), None),
         ] {
-            assert_eq!(mistake(&pem), expected, "{pem:?}");
+            assert_eq!(diagnose(&pem), expected, "{pem:?}");
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::{Action, ExternalAuth, FailureReason, Filter, Listener, Rule};
 
-/// Something that keeps a rule's requests from its backends.
+/// Something that restricts which of a rule's requests reach its backends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Protection<'r> {
     /// No request passes: the rule is invalid, or a filter or policy of it cannot be enforced.

@@ -24,16 +24,16 @@ impl Retry {
     /// The default base interval: longer than most reconnections take, and short enough to go unnoticed.
     pub const DEFAULT_BACKOFF: Duration = Duration::from_millis(25);
     /// The maximum backoff, as a multiple of the base interval.
-    const LONGEST: u32 = 10;
+    const MAX_BACKOFF_FACTOR: u32 = 10;
 
     /// The backoff before retry `number`, counted from 0. `random` adds up to 50 % of jitter, so that requests that
     /// failed together are not retried together.
     #[must_use]
     pub fn pause(&self, number: u32, random: u64) -> Duration {
-        let longest = self.backoff.saturating_mul(Retry::LONGEST);
-        let doubled = self.backoff.saturating_mul(2u32.saturating_pow(number)).min(longest);
+        let max_backoff = self.backoff.saturating_mul(Retry::MAX_BACKOFF_FACTOR);
+        let doubled = self.backoff.saturating_mul(2u32.saturating_pow(number)).min(max_backoff);
         let thousandths = u32::try_from(random % 501).unwrap_or(0);
-        doubled.saturating_add(doubled / 1000 * thousandths).min(longest)
+        doubled.saturating_add(doubled / 1000 * thousandths).min(max_backoff)
     }
 }
 

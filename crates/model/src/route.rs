@@ -80,8 +80,8 @@ impl Rule {
         let backends = self.backends();
         // A rule that fails every request neither authorizes nor mirrors.
         let serves = !matches!(self.action, Action::Fail(_));
-        let beside = self.filters.iter().filter_map(Filter::cluster);
-        backends.iter().filter_map(WeightedBackend::cluster).chain(beside.filter(move |_| serves))
+        let filter_clusters = self.filters.iter().filter_map(Filter::cluster);
+        backends.iter().filter_map(WeightedBackend::cluster).chain(filter_clusters.filter(move |_| serves))
     }
 
     /// Its CORS filter, if any.

@@ -79,12 +79,12 @@ impl Serialize for Age {
 
 impl Serialize for Certificate {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        let mut shown = to.serialize_struct("Certificate", 4)?;
-        shown.serialize_field("origin", self.origin())?;
-        shown.serialize_field("names", self.names())?;
-        shown.serialize_field("notAfter", &self.not_after())?;
-        shown.serialize_field("key", REDACTED)?;
-        shown.end()
+        let mut fields = to.serialize_struct("Certificate", 4)?;
+        fields.serialize_field("origin", self.origin())?;
+        fields.serialize_field("names", self.names())?;
+        fields.serialize_field("notAfter", &self.not_after())?;
+        fields.serialize_field("key", REDACTED)?;
+        fields.end()
     }
 }
 
@@ -103,13 +103,13 @@ impl Serialize for CaSet {
 
 impl Serialize for Model {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        let mut shown = to.serialize_struct("Model", 4)?;
-        shown.serialize_field("ports", &by_address(&self.ports))?;
+        let mut fields = to.serialize_struct("Model", 4)?;
+        fields.serialize_field("ports", &by_address(&self.ports))?;
         let fleets = self.fleets.iter().map(|(fleet, ports)| (fleet.to_string(), by_address(ports)));
-        shown.serialize_field("fleets", &fleets.collect::<BTreeMap<_, _>>())?;
-        shown.serialize_field("clusters", &self.clusters.values().collect::<Vec<_>>())?;
-        shown.serialize_field("endpoints", &self.endpoints.values().collect::<Vec<_>>())?;
-        shown.end()
+        fields.serialize_field("fleets", &fleets.collect::<BTreeMap<_, _>>())?;
+        fields.serialize_field("clusters", &self.clusters.values().collect::<Vec<_>>())?;
+        fields.serialize_field("endpoints", &self.endpoints.values().collect::<Vec<_>>())?;
+        fields.end()
     }
 }
 

@@ -58,7 +58,7 @@ impl<T> SharedList<T> {
     /// The item at an index.
     #[must_use]
     pub fn get(&self, index: usize) -> Option<&Arc<T>> {
-        self.root.as_ref()?.run_from(index).first()
+        self.root.as_ref()?.leaf_items_from(index).first()
     }
 
     /// The index of an item in a sorted list, like [`slice::binary_search_by`].
@@ -98,8 +98,8 @@ impl<T> SharedList<T> {
     }
 
     /// Inserts, replaces or removes the item at a result of [`SharedList::search`].
-    pub fn set(&mut self, place: Result<usize, usize>, item: Option<Arc<T>>) {
-        match (place, item) {
+    pub fn set(&mut self, position: Result<usize, usize>, item: Option<Arc<T>>) {
+        match (position, item) {
             (Ok(index), Some(item)) => self.replace(index, item),
             (Ok(index), None) => self.remove(index),
             (Err(index), Some(item)) => self.insert(index, item),

@@ -40,22 +40,22 @@ impl<K, V> SharedMap<K, V> {
 }
 
 impl<K: Ord, V> SharedMap<K, V> {
-    fn place(&self, key: &K) -> Result<usize, usize> {
+    fn position(&self, key: &K) -> Result<usize, usize> {
         self.0.search(|(other, _)| other.cmp(key))
     }
 
-    fn at(&self, place: Result<usize, usize>) -> Option<&V> {
-        self.0.get(place.ok()?).map(|entry| &entry.1)
+    fn at(&self, position: Result<usize, usize>) -> Option<&V> {
+        self.0.get(position.ok()?).map(|entry| &entry.1)
     }
 
     /// The value of a key.
     pub fn get(&self, key: &K) -> Option<&V> {
-        self.at(self.place(key))
+        self.at(self.position(key))
     }
 
     /// Whether a key has a value.
     pub fn contains_key(&self, key: &K) -> bool {
-        self.place(key).is_ok()
+        self.position(key).is_ok()
     }
 
     /// Inserts or replaces a value.
@@ -65,9 +65,9 @@ impl<K: Ord, V> SharedMap<K, V> {
 
     /// Computes a key's new value from its current one. `None` removes the key.
     pub fn update(&mut self, key: K, make: impl FnOnce(Option<&V>) -> Option<V>) {
-        let place = self.place(&key);
-        let entry = make(self.at(place)).map(|value| Arc::new((key, value)));
-        self.0.set(place, entry);
+        let position = self.position(&key);
+        let entry = make(self.at(position)).map(|value| Arc::new((key, value)));
+        self.0.set(position, entry);
     }
 }
 

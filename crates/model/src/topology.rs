@@ -45,18 +45,18 @@ impl Selection {
     /// The selection for a proxy in this locality. Hints of one kind are ignored if an endpoint lacks them or none
     /// matches. Otherwise a few endpoints could get all traffic just because the others have no hints.
     #[must_use]
-    pub fn of(endpoints: &Endpoints, at: &Locality) -> Selection {
+    pub fn of(endpoints: &Endpoints, locality: &Locality) -> Selection {
         let ready = || endpoints.endpoints.iter().filter(|endpoint| endpoint.state == EndpointState::Ready);
         if ready().next().is_none() {
             return Selection::Draining;
         }
-        let fits = |selection: Selection, hints: fn(&Hints) -> &[Arc<str>]| {
+        let is_usable = |selection: Selection, hints: fn(&Hints) -> &[Arc<str>]| {
             ready().all(|endpoint| !hints(&endpoint.hints).is_empty())
-                && ready().any(|endpoint| selection.includes(endpoint, at))
+                && ready().any(|endpoint| selection.includes(endpoint, locality))
         };
-        if fits(Selection::SameNode, |hints| &hints.nodes) {
+        if is_usable(Selection::SameNode, |hints| &hints.nodes) {
             Selection::SameNode
-        } else if fits(Selection::SameZone, |hints| &hints.zones) {
+        } else if is_usable(Selection::SameZone, |hints| &hints.zones) {
             Selection::SameZone
         } else {
             Selection::Ready
@@ -65,7 +65,7 @@ impl Selection {
 
     /// Whether an endpoint is selected.
     #[must_use]
-    pub fn includes(self, endpoint: &Endpoint, at: &Locality) -> bool {
+    pub fn includes(self, endpoint: &Endpoint, locality: &Locality) -> bool {
         let names = |hints: &[Arc<str>], place: &Option<Arc<str>>| {
             place.as_ref().is_some_and(|place| hints.contains(place))
         };
@@ -73,8 +73,8 @@ impl Selection {
             Selection::Draining => endpoint.state == EndpointState::Draining,
             _ if endpoint.state != EndpointState::Ready => false,
             Selection::Ready => true,
-            Selection::SameNode => names(&endpoint.hints.nodes, &at.node),
-            Selection::SameZone => names(&endpoint.hints.zones, &at.zone),
+            Selection::SameNode => names(&endpoint.hints.nodes, &locality.node),
+            Selection::SameZone => names(&endpoint.hints.zones, &locality.zone),
         }
     }
 }
@@ -104,9 +104,9 @@ mod tests {
 
     /// The ready endpoints for the node, if all have node hints; else those for the zone, if all have zone hints;
     /// else all ready ones; else the draining ones. Empty sets are skipped.
-    fn oracle(endpoints: &Endpoints, at: &Locality) -> BTreeSet<EndpointAddress> {
-        let with = |wanted: &dyn Fn(&Endpoint) -> bool| -> BTreeSet<EndpointAddress> {
-            let found = endpoints.endpoints.iter().filter(|endpoint| wanted(endpoint));
+    fn oracle(endpoints: &Endpoints, locality: &Locality) -> BTreeSet<EndpointAddress> {
+        let with = |predicate: &dyn Fn(&Endpoint) -> bool| -> BTreeSet<EndpointAddress> {
+            let found = endpoints.endpoints.iter().filter(|endpoint| predicate(endpoint));
             found.map(|endpoint| endpoint.address.clone()).collect()
         };
         let ready = |endpoint: &Endpoint| endpoint.state == EndpointState::Ready;
@@ -114,10 +114,10 @@ mod tests {
         let hinted_nodes = with(&|endpoint| ready(endpoint) && !endpoint.hints.nodes.is_empty());
         let hinted_zones = with(&|endpoint| ready(endpoint) && !endpoint.hints.zones.is_empty());
         let node = with(&|endpoint| {
-            ready(endpoint) && endpoint.hints.nodes.iter().any(|n| Some(n) == at.node.as_ref())
+            ready(endpoint) && endpoint.hints.nodes.iter().any(|n| Some(n) == locality.node.as_ref())
         });
         let zone = with(&|endpoint| {
-            ready(endpoint) && endpoint.hints.zones.iter().any(|z| Some(z) == at.zone.as_ref())
+            ready(endpoint) && endpoint.hints.zones.iter().any(|z| Some(z) == locality.zone.as_ref())
         });
         let mut order = Vec::new();
         if hinted_nodes == all {
@@ -144,12 +144,12 @@ mod tests {
             node in prop::option::of(0..3u8),
         ) {
             let name = |number: u8| number.to_string().into();
-            let at = Locality { zone: zone.map(name), node: node.map(name) };
+            let locality = Locality { zone: zone.map(name), node: node.map(name) };
             let endpoints = endpoints(given);
-            let selection = Selection::of(&endpoints, &at);
-            let taken = endpoints.endpoints.iter().filter(|endpoint| selection.includes(endpoint, &at));
-            let taken: BTreeSet<EndpointAddress> = taken.map(|endpoint| endpoint.address.clone()).collect();
-            prop_assert_eq!(taken, oracle(&endpoints, &at));
+            let selection = Selection::of(&endpoints, &locality);
+            let selected = endpoints.endpoints.iter().filter(|endpoint| selection.includes(endpoint, &locality));
+            let selected: BTreeSet<EndpointAddress> = selected.map(|endpoint| endpoint.address.clone()).collect();
+            prop_assert_eq!(selected, oracle(&endpoints, &locality));
         }
     }
 }

@@ -22,9 +22,9 @@ pub struct CaBundle {
 struct CaCertificate {
     der: CertificateDer<'static>,
     /// Whether it may sign other certificates (RFC 5280 §4.2.1.9). If not, it is only trusted as a pinned leaf.
-    is_authority: bool,
-    /// Seconds of the Unix epoch.
-    valid: (i64, i64),
+    is_ca: bool,
+    /// `notBefore` and `notAfter`, in seconds since the Unix epoch.
+    validity_period: (i64, i64),
 }
 
 /// Why an object's CA certificates cannot be used.
@@ -50,7 +50,7 @@ impl CaBundle {
     pub fn parse(origin: Origin, pem: &[u8]) -> Result<CaBundle, CaError> {
         let certificates = pem::certificates(pem).map_err(CaError::Malformed)?;
         if certificates.is_empty() {
-            return Err(pem::mistake(pem).map_or(CaError::NoCertificate, CaError::NotCertificate));
+            return Err(pem::diagnose(pem).map_or(CaError::NoCertificate, CaError::NotCertificate));
         }
         CaBundle::from_der(origin, certificates)
     }
@@ -87,15 +87,15 @@ impl CaCertificate {
             return None;
         }
         let validity = parsed.validity();
-        let valid = (validity.not_before.timestamp(), validity.not_after.timestamp());
+        let validity_period = (validity.not_before.timestamp(), validity.not_after.timestamp());
         let constraints = parsed.basic_constraints().ok()?;
         // X.509 v1 certificates have no extensions, and some old CAs still use them.
-        let is_authority =
+        let is_ca =
             constraints.map_or(parsed.version() == X509Version::V1, |constraints| constraints.value.ca);
-        if is_authority {
+        if is_ca {
             RootCertStore::empty().add(der.clone()).ok()?;
         }
-        Some(CaCertificate { der, is_authority, valid })
+        Some(CaCertificate { der, is_ca, validity_period })
     }
 }
 
@@ -113,19 +113,19 @@ pub struct CaSet {
 }
 
 impl CaSet {
-    /// The certificates of all these bundles; none without a bundle.
+    /// Combines the certificates of these bundles. `None` if there are no bundles.
     #[must_use]
     pub fn new(bundles: Vec<Arc<CaBundle>>) -> Option<CaSet> {
         if bundles.is_empty() {
             return None;
         }
         let mut roots = RootCertStore::empty();
-        let authorities = bundles.iter().flat_map(|bundle| &bundle.certificates).filter(|ca| ca.is_authority);
+        let authorities = bundles.iter().flat_map(|bundle| &bundle.certificates).filter(|ca| ca.is_ca);
         roots.add_parsable_certificates(authorities.map(|ca| ca.der.clone()));
         Some(CaSet { bundles, roots: Arc::new(roots) })
     }
 
-    /// The objects that it came from, with what each holds.
+    /// The bundles that it was built from.
     #[must_use]
     pub fn bundles(&self) -> &[Arc<CaBundle>] {
         &self.bundles
@@ -144,7 +144,7 @@ impl CaSet {
 
     /// The certificates that may sign others, in order.
     pub fn authorities(&self) -> impl Iterator<Item = &CertificateDer<'static>> {
-        self.certificates().filter(|ca| ca.is_authority).map(|ca| &ca.der)
+        self.certificates().filter(|ca| ca.is_ca).map(|ca| &ca.der)
     }
 
     /// All certificates in order: CAs and pinned leaves.
@@ -157,7 +157,7 @@ impl CaSet {
     #[must_use]
     pub fn is_pinned(&self, leaf: &[u8], now: i64) -> bool {
         let same = self.certificates().find(|ca| *ca.der == *leaf);
-        same.is_some_and(|ca| (ca.valid.0..=ca.valid.1).contains(&now))
+        same.is_some_and(|ca| (ca.validity_period.0..=ca.validity_period.1).contains(&now))
     }
 
     fn certificates(&self) -> impl Iterator<Item = &CaCertificate> {

@@ -26,9 +26,10 @@ pub struct UpstreamTls {
     pub trust: Trust,
     /// Versions, cipher suites, curves and signature schemes. Its `alpn` is unused.
     pub options: TlsOptions,
-    /// Which of the options yield to a Gateway's defaults: engines use [`UpstreamTls::with_defaults`].
+    /// Which options are inherited from a Gateway's defaults. Engines use [`UpstreamTls::with_defaults`].
     pub inherits: InheritedTls,
-    /// The application protocols that are offered, maybe none; `None`: the Gateway's default, else those of the route.
+    /// The ALPN protocols to offer, possibly none. `None` uses the Gateway's default, or else the route's
+    /// protocols.
     pub alpn: Option<Vec<Alpn>>,
     /// The client certificate, which takes precedence over the Gateway's.
     pub identity: Option<Arc<Certificate>>,
@@ -73,7 +74,7 @@ impl SubjectName {
         let Ok((_, parsed)) = X509Certificate::from_der(certificate) else { return false };
         let Ok(Some(names)) = parsed.subject_alternative_name() else { return false };
         names.value.general_names.iter().any(|name| match (self, name) {
-            (SubjectName::Dns(expected), GeneralName::DNSName(name)) => meets(name, expected),
+            (SubjectName::Dns(expected), GeneralName::DNSName(name)) => dns_name_matches(name, expected),
             (SubjectName::Uri(expected), GeneralName::URI(uri)) => **expected == **uri,
             _ => false,
         })
@@ -82,7 +83,7 @@ impl SubjectName {
 
 /// Whether a certificate's DNS name matches an expected one. A wildcard in a certificate covers only the leftmost
 /// label (RFC 9525 §6.3).
-fn meets(name: &str, expected: &HostPattern) -> bool {
+fn dns_name_matches(name: &str, expected: &HostPattern) -> bool {
     let name = HostPattern::parse(name);
     match (&name, expected) {
         (HostPattern::Any, _) | (_, HostPattern::Any) => false,

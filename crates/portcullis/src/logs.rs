@@ -43,9 +43,9 @@ pub(crate) struct Level(Option<reload::Handle<EnvFilter, Registry>>);
 impl LogOptions {
     /// Initializes logging. Call it once.
     pub(crate) fn start(&self) -> Result<Level, FatalError> {
-        let wanted = self.log.as_deref().unwrap_or("info");
-        let filter = filter(wanted).map_err(|error| {
-            FatalError::usage(format!("--log {wanted}: {error}"))
+        let directives_text = self.log.as_deref().unwrap_or("info");
+        let filter = filter(directives_text).map_err(|error| {
+            FatalError::usage(format!("--log {directives_text}: {error}"))
                 .hint("for example --log info,portcullis_proxy=debug")
         })?;
         let (filter, level) = reload::Layer::new(filter);
@@ -106,7 +106,7 @@ fn filter(text: &str) -> Result<EnvFilter, String> {
     }
     // Of two directives for the same target the later one wins.
     let directives: Vec<String> =
-        [QUIET.to_owned()].into_iter().chain(implied(text)).chain([text.to_owned()]).collect();
+        [QUIET_LIBRARIES.to_owned()].into_iter().chain(implied(text)).chain([text.to_owned()]).collect();
     EnvFilter::try_new(directives.join(",")).map_err(|error| error.to_string())
 }
 
@@ -130,7 +130,7 @@ fn implied(filter: &str) -> impl Iterator<Item = String> {
 /// Silences library warnings that are redundant, or that a peer can trigger at will to flood the log. `notify`
 /// warns about deleted directories, `kube_runtime` about each retry of a watch that we report once, and the others
 /// about invalid input, which is counted by reason.
-const QUIET: &str = "notify=error,kube_runtime=error,h2=error,rustls=error";
+const QUIET_LIBRARIES: &str = "notify=error,kube_runtime=error,h2=error,rustls=error";
 
 #[cfg(test)]
 mod tests {

@@ -65,7 +65,7 @@ pub(crate) fn take_over(worker: &Rc<Worker>, stream: std::net::TcpStream, accept
 fn serve(worker: &Rc<Worker>, stream: TcpStream, Accepted { peer, slot, assignment }: Accepted) {
     let worker = Rc::clone(worker);
     tokio::task::spawn_local(async move {
-        let _held = (assignment, worker.open_connection());
+        let _guards = (assignment, worker.open_connection());
         connection::serve(&worker, stream, peer, slot.port()).await;
     });
 }
@@ -76,7 +76,7 @@ async fn after_error(worker: &Rc<Worker>, error: &io::Error) {
     let errno = error.raw_os_error().map(Errno::from_raw_os_error);
     if matches!(errno, Some(Errno::MFILE | Errno::NFILE | Errno::NOBUFS | Errno::NOMEM)) {
         worker.metrics.refused(Reason::OutOfDescriptors);
-        if worker.shared.exhaustion.begins(Instant::now()) {
+        if worker.shared.exhaustion.record_pause(Instant::now()) {
             tracing::warn!(%error, "out of file descriptors or memory; accepting is paused");
             tokio::task::spawn_local(log_recovery(Rc::clone(worker)));
         }
@@ -88,7 +88,7 @@ async fn after_error(worker: &Rc<Worker>, error: &io::Error) {
 async fn log_recovery(worker: Rc<Worker>) {
     let Shared { exhaustion, options, .. } = &*worker.shared;
     loop {
-        match exhaustion.ended(Instant::now(), options.limits.accept_pause) {
+        match exhaustion.take_if_ended(Instant::now(), options.limits.accept_pause) {
             Err(later) => tokio::time::sleep_until(later.into()).await,
             Ok(period) => {
                 let (pauses, lasted) =

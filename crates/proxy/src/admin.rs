@@ -125,7 +125,7 @@ fn route(head: &Parts, shared: &Shared) -> (u16, &'static str, String) {
         "/readyz" => match shared.phase() {
             Phase::Starting => (503, TEXT, "no configuration yet\n".into()),
             Phase::Serving => (200, TEXT, "ok\n".into()),
-            Phase::Leaving | Phase::Draining => (503, TEXT, "draining\n".into()),
+            Phase::NotReady | Phase::Draining => (503, TEXT, "draining\n".into()),
         },
         "/metrics" if shared.config().sinks.exposition == Some(Exposition::Hidden) => {
             (404, TEXT, "an EnvoyProxy says telemetry.metrics.prometheus.disable\n".into())

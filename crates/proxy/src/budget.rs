@@ -5,57 +5,57 @@ use std::rc::Rc;
 
 /// A number of bytes that a worker's requests may reserve for buffered bodies.
 pub(crate) struct Budget {
-    left: Cell<usize>,
+    remaining: Cell<usize>,
 }
 
 /// One request's part of a budget. It is released on drop.
 pub(crate) struct Reservation {
     budget: Rc<Budget>,
-    held: usize,
+    reserved: usize,
 }
 
 impl Budget {
     /// A budget of this many bytes.
     pub(crate) fn new(bytes: usize) -> Rc<Budget> {
-        Rc::new(Budget { left: Cell::new(bytes) })
+        Rc::new(Budget { remaining: Cell::new(bytes) })
     }
 }
 
 impl Reservation {
     /// An empty reservation.
     pub(crate) fn of(budget: &Rc<Budget>) -> Reservation {
-        Reservation { budget: Rc::clone(budget), held: 0 }
+        Reservation { budget: Rc::clone(budget), reserved: 0 }
     }
 
     /// The reserved bytes.
-    pub(crate) fn held(&self) -> usize {
-        self.held
+    pub(crate) fn reserved(&self) -> usize {
+        self.reserved
     }
 
     /// The bytes that are left in the budget.
     pub(crate) fn available(&self) -> usize {
-        self.budget.left.get()
+        self.budget.remaining.get()
     }
 
     /// Reserves more. Returns false if the budget has too little left.
     pub(crate) fn grow(&mut self, bytes: usize) -> bool {
-        let Some(left) = self.budget.left.get().checked_sub(bytes) else { return false };
-        self.budget.left.set(left);
-        self.held += bytes;
+        let Some(remaining) = self.budget.remaining.get().checked_sub(bytes) else { return false };
+        self.budget.remaining.set(remaining);
+        self.reserved += bytes;
         true
     }
 
     /// Releases part of the reservation.
     pub(crate) fn shrink(&mut self, bytes: usize) {
-        let bytes = bytes.min(self.held);
-        self.held -= bytes;
-        self.budget.left.set(self.budget.left.get() + bytes);
+        let bytes = bytes.min(self.reserved);
+        self.reserved -= bytes;
+        self.budget.remaining.set(self.budget.remaining.get() + bytes);
     }
 }
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        self.shrink(self.held);
+        self.shrink(self.reserved);
     }
 }
 
@@ -97,6 +97,6 @@ mod tests {
         assert!(other.grow(4) && !other.grow(1));
         drop(other);
         assert!(one.grow(7));
-        assert_eq!(one.held(), 10);
+        assert_eq!(one.reserved(), 10);
     }
 }

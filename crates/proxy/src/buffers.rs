@@ -54,13 +54,13 @@ impl Buffers {
 
     /// Pools the buffer if it has a standard size.
     fn give_back(&self, data: Box<[u8]>) {
-        let (pool, most) = match data.len() {
+        let (pool, max_pooled) = match data.len() {
             READ => (&self.read, POOL_SIZE),
             BULK => (&self.bulk, BULK_POOL_SIZE),
             _ => return,
         };
         let mut pool = pool.borrow_mut();
-        if pool.len() < most {
+        if pool.len() < max_pooled {
             pool.push(data);
         }
     }
@@ -100,7 +100,7 @@ impl InBuf {
         stream: &mut S,
         limit: usize,
     ) -> Poll<io::Result<usize>> {
-        self.make_room(limit);
+        self.reserve(limit);
         let mut free = ReadBuf::new(self.data.get_mut(self.end..).unwrap_or_default());
         let polled = Pin::new(stream).poll_read(cx, &mut free);
         let read = free.filled().len();
@@ -115,13 +115,13 @@ impl InBuf {
     /// Reads `len` bytes, at most [`BULK`], from a source that does not block.
     pub(crate) fn fill_from(&mut self, mut source: impl io::Read, len: usize) -> io::Result<()> {
         self.expect_bulk();
-        self.make_room(BULK);
+        self.reserve(BULK);
         source.read_exact(self.data.get_mut(self.end..self.end + len).ok_or(io::ErrorKind::OutOfMemory)?)?;
         self.end += len;
         Ok(())
     }
 
-    fn make_room(&mut self, limit: usize) {
+    fn reserve(&mut self, limit: usize) {
         let large = std::mem::take(&mut self.large);
         if self.is_empty() && large != (self.data.len() == BULK) {
             self.release();
@@ -155,10 +155,10 @@ impl InBuf {
 
     /// Takes the contents, to hand them to another protocol.
     pub(crate) fn take(&mut self) -> Vec<u8> {
-        let taken = self.filled().to_vec();
-        self.consume(taken.len());
+        let bytes = self.filled().to_vec();
+        self.consume(bytes.len());
         self.release();
-        taken
+        bytes
     }
 }
 
@@ -212,15 +212,15 @@ impl OutBuf {
         mut data: &[u8],
     ) -> io::Result<()> {
         while !data.is_empty() {
-            let waiting = self.data.get(self.written..).unwrap_or_default();
-            let parts = [io::IoSlice::new(waiting), io::IoSlice::new(data)];
+            let pending_bytes = self.data.get(self.written..).unwrap_or_default();
+            let parts = [io::IoSlice::new(pending_bytes), io::IoSlice::new(data)];
             let written = match Pin::new(&mut *stream).poll_write_vectored(cx, &parts)? {
                 Poll::Ready(0) => return Err(io::ErrorKind::WriteZero.into()),
                 Poll::Ready(written) => written,
                 Poll::Pending => break,
             };
-            data = data.get(written.saturating_sub(waiting.len())..).unwrap_or_default();
-            self.written += written.min(waiting.len());
+            data = data.get(written.saturating_sub(pending_bytes.len())..).unwrap_or_default();
+            self.written += written.min(pending_bytes.len());
         }
         self.append(data);
         Ok(())
@@ -310,9 +310,9 @@ mod tests {
             _: &mut Context<'_>,
             buf: &mut ReadBuf<'_>,
         ) -> Poll<io::Result<()>> {
-            let taken = self.0.len().min(buf.remaining());
-            buf.put_slice(&self.0[..taken]);
-            self.0.drain(..taken);
+            let len = self.0.len().min(buf.remaining());
+            buf.put_slice(&self.0[..len]);
+            self.0.drain(..len);
             Poll::Ready(Ok(()))
         }
     }

@@ -70,14 +70,14 @@ impl Connection {
         }
         let config = self.worker.config();
         let served = config.port(&self.address).ok_or(Reason::NoListener)?;
-        if let Some(listener) = served.l4.everything() {
+        if let Some(listener) = served.l4.catch_all() {
             return Ok(Box::pin(l4::serve(self, Stream::Plaintext(stream), input, Arc::clone(listener))));
         }
-        if self.speaks_tls(served, &mut stream, &mut input).await? {
-            if served.l4.takes_tls()
-                && let Some(named) = self.named(served, &mut stream, &mut input).await?
+        if self.uses_tls(served, &mut stream, &mut input).await? {
+            if served.l4.has_tls_listeners()
+                && let Some(sni_match) = self.sni_match(served, &mut stream, &mut input).await?
             {
-                return Ok(Box::pin(l4::serve_tls(self, config, stream, input, named)));
+                return Ok(Box::pin(l4::serve_tls(self, config, stream, input, sni_match)));
             }
             return Box::pin(self.start_tls(served, stream, input)).await;
         }
@@ -85,7 +85,7 @@ impl Connection {
     }
 
     /// The L4 listener that matches the connection's SNI. `None` if an HTTP listener does.
-    async fn named(
+    async fn sni_match(
         &self,
         served: &ServedPort,
         stream: &mut TcpStream,
@@ -160,14 +160,14 @@ impl Connection {
     }
 
     /// Whether the client uses TLS: known from the port's listeners, or from the first byte if they are mixed.
-    async fn speaks_tls(
+    async fn uses_tls(
         &self,
         served: &ServedPort,
         stream: &mut TcpStream,
         input: &mut InBuf,
     ) -> Result<bool, Reason> {
-        if !served.clear || served.tls.is_empty() {
-            return Ok(!served.clear);
+        if !served.has_plaintext || served.tls.is_empty() {
+            return Ok(!served.has_plaintext);
         }
         while input.is_empty() {
             self.fill(stream, input).await?;

@@ -13,7 +13,7 @@ use portcullis_model::{BindAddress, Locality, Model, Transport};
 use tokio::sync::oneshot;
 
 use crate::admin::{self, AdminSocket};
-use crate::inherited::{Inherited, share};
+use crate::inherited::{Inherited, distribute};
 use crate::listen::OpenPort;
 use crate::listen::bind::{BindFailure, bind_datagrams, bind_set};
 use crate::proxy::Report;
@@ -44,14 +44,14 @@ struct State {
     /// Whether the previous process still receives on the QUIC ports.
     awaits_handover: bool,
     /// QUIC ports that left the configuration but are still draining on some worker.
-    ending: HashMap<BindAddress, Quic>,
+    draining_quic: HashMap<BindAddress, Quic>,
 }
 
 impl State {
     /// Notifies the workers of a new configuration.
     fn refresh(&mut self) {
-        let settled = self.builder.take_updated();
-        self.workers.iter().for_each(|worker| worker.send(Command::Refresh(Arc::clone(&settled))));
+        let updated = self.builder.take_updated();
+        self.workers.iter().for_each(|worker| worker.send(Command::Refresh(Arc::clone(&updated))));
     }
 }
 
@@ -93,7 +93,7 @@ impl Control {
             draining: false,
             quic,
             awaits_handover,
-            ending: HashMap::new(),
+            draining_quic: HashMap::new(),
         };
         Ok(Control { shared: Arc::clone(shared), state: Mutex::new(state) })
     }
@@ -107,19 +107,19 @@ impl Control {
         let mut state = self.state();
         let config = state.builder.build(Arc::clone(model));
         self.shared.logs.open(config.representatives(model));
-        let gone: Vec<BindAddress> = state
+        let removed: Vec<BindAddress> = state
             .bindings
             .iter()
-            .filter(|entry| !is_for(&config, *entry))
+            .filter(|entry| !matches_config(&config, *entry))
             .map(|(address, _)| *address)
             .collect();
         self.shared.publish(config);
         state.refresh();
-        state.ending.retain(|_, quic| quic.port.strong_count() > 0);
-        for address in gone {
+        state.draining_quic.retain(|_, quic| quic.port.strong_count() > 0);
+        for address in removed {
             let bound = state.bindings.remove(&address).and_then(Result::ok);
             if let Some(quic) = bound.and_then(|bound| bound.quic) {
-                state.ending.insert(address, quic);
+                state.draining_quic.insert(address, quic);
             }
             state.workers.iter().for_each(|worker| worker.send(Command::Close(address)));
         }
@@ -141,7 +141,7 @@ impl Control {
     /// Retries failed binds, and returns whether any still fail.
     fn retry(&self) -> bool {
         let mut state = self.state();
-        state.ending.retain(|_, quic| quic.port.strong_count() > 0);
+        state.draining_quic.retain(|_, quic| quic.port.strong_count() > 0);
         let failed = |(address, binding): (&BindAddress, &Binding)| binding.is_err().then_some(*address);
         let failed: Vec<BindAddress> = state.bindings.iter().filter_map(failed).collect();
         for address in &failed {
@@ -156,14 +156,15 @@ impl Control {
         }
         let binding = self.open(state, address);
         let result = binding.as_ref().map(|bound| bound.local).map_err(Clone::clone);
-        let known = state.bindings.get(&address).map(|known| known.as_ref().map(|bound| bound.local));
-        if known != Some(result.as_ref().copied()) {
+        let previous =
+            state.bindings.get(&address).map(|previous| previous.as_ref().map(|bound| bound.local));
+        if previous != Some(result.as_ref().copied()) {
             match &result {
                 Ok(local) => tracing::info!(%local, transport = %address.transport, "listening"),
                 Err(error) => {
-                    let real = self.real(address).map(tracing::field::display);
+                    let socket_address = self.socket_address(address).map(tracing::field::display);
                     // The receiver of the report logs it, with a hint.
-                    tracing::debug!(listener_port = address.port, address = real, %error, "cannot listen");
+                    tracing::debug!(listener_port = address.port, address = socket_address, %error, "cannot listen");
                 }
             }
             // The receiver may be gone.
@@ -173,13 +174,13 @@ impl Control {
     }
 
     /// The socket address for an address of the model. `None` if the port offset overflows.
-    fn real(&self, address: BindAddress) -> Option<SocketAddr> {
+    fn socket_address(&self, address: BindAddress) -> Option<SocketAddr> {
         let port = address.port.checked_add(self.shared.options.port_offset)?;
         Some(SocketAddr::new(address.ip, port))
     }
 
     fn open(&self, state: &mut State, address: BindAddress) -> Binding {
-        let real = self.real(address).ok_or(BindFailure::PortTooHigh)?;
+        let socket_address = self.socket_address(address).ok_or(BindFailure::PortTooHigh)?;
         let overlapped = state.bindings.iter().any(|(other, binding)| {
             let wildcard = other.ip.is_unspecified() || address.ip.is_unspecified();
             let family = other.ip.is_ipv4() == address.ip.is_ipv4();
@@ -192,24 +193,24 @@ impl Control {
         if address.transport == Transport::Udp {
             let quic = self.shared.config().ports.get(&address).is_some_and(|served| served.quic);
             let open = if quic { open_quic } else { open_datagrams };
-            return open(state, address, real, overlapped);
+            return open(state, address, socket_address, overlapped);
         }
-        let mut sockets = state.inherited.take(real);
+        let mut sockets = state.inherited.take(socket_address);
         if sockets.is_empty() {
-            sockets = bind_set(real, state.workers.len(), overlapped)?;
+            sockets = bind_set(socket_address, state.workers.len(), overlapped)?;
         }
         let first = sockets.first().map(TcpListener::local_addr);
         let local = first.unwrap_or_else(|| Err(io::ErrorKind::NotFound.into()))?;
         let proxy_protocol = self.shared.options.proxy_protocol_ports.contains(&address.port);
         let port = Arc::new(OpenPort::new(address, local, proxy_protocol));
-        let kept = sockets.iter().map(|socket| socket.try_clone().map(OwnedFd::from));
-        let kept = kept.collect::<io::Result<_>>()?;
-        for (index, socket) in share(sockets, state.workers.len())? {
+        let duplicates = sockets.iter().map(|socket| socket.try_clone().map(OwnedFd::from));
+        let duplicates = duplicates.collect::<io::Result<_>>()?;
+        for (index, socket) in distribute(sockets, state.workers.len())? {
             if let Some(worker) = state.workers.get(index) {
                 worker.send(Command::Listen(Arc::clone(&port), socket));
             }
         }
-        Ok(Bound { local, quic: None, sockets: kept })
+        Ok(Bound { local, quic: None, sockets: duplicates })
     }
 
     /// What a new process needs to start serving.
@@ -261,14 +262,14 @@ impl Control {
         state.draining = true;
         // Stop retrying binds, and do not keep sockets open that the workers close.
         state.bindings.clear();
-        state.ending.clear();
+        state.draining_quic.clear();
         state.inherited = Inherited::default();
         state.workers.iter().for_each(|worker| worker.send(Command::Drain));
     }
 }
 
 /// Whether a binding still fits the configuration.
-fn is_for(config: &Config, (address, binding): (&BindAddress, &Binding)) -> bool {
+fn matches_config(config: &Config, (address, binding): (&BindAddress, &Binding)) -> bool {
     let quic = |port: &ServedPort| address.transport == Transport::Udp && port.quic;
     let port = config.ports.get(address);
     port.is_some_and(|port| binding.as_ref().map_or(true, |bound| bound.quic.is_some() == quic(port)))
@@ -276,50 +277,60 @@ fn is_for(config: &Config, (address, binding): (&BindAddress, &Binding)) -> bool
 
 /// Gives each worker a UDP socket for an address. Inherited sockets are distributed without duplication, because
 /// two workers reading one socket would split a client's flow.
-fn open_datagrams(state: &mut State, address: BindAddress, real: SocketAddr, overlapped: bool) -> Binding {
-    let (sockets, local) = datagram_sockets(state, real, overlapped)?;
+fn open_datagrams(
+    state: &mut State,
+    address: BindAddress,
+    socket_address: SocketAddr,
+    overlapped: bool,
+) -> Binding {
+    let (sockets, local) = datagram_sockets(state, socket_address, overlapped)?;
     let port = Arc::new(OpenPort::new(address, local, false));
-    let kept = sockets.iter().map(|socket| socket.try_clone().map(OwnedFd::from));
-    let kept = kept.collect::<io::Result<_>>()?;
+    let duplicates = sockets.iter().map(|socket| socket.try_clone().map(OwnedFd::from));
+    let duplicates = duplicates.collect::<io::Result<_>>()?;
     for (worker, socket) in state.workers.iter().cycle().zip(sockets) {
         worker.send(Command::Datagrams(Arc::clone(&port), socket));
     }
-    Ok(Bound { local, quic: None, sockets: kept })
+    Ok(Bound { local, quic: None, sockets: duplicates })
 }
 
 /// Gives each worker its sockets for QUIC.
-fn open_quic(state: &mut State, address: BindAddress, real: SocketAddr, overlapped: bool) -> Binding {
-    let known = state.ending.remove(&address).and_then(|quic| Some((quic.port.upgrade()?, quic)));
+fn open_quic(
+    state: &mut State,
+    address: BindAddress,
+    socket_address: SocketAddr,
+    overlapped: bool,
+) -> Binding {
+    let previous = state.draining_quic.remove(&address).and_then(|quic| Some((quic.port.upgrade()?, quic)));
     let workers = state.workers.len();
-    let (port, quic) = match known {
-        Some(known) => known,
+    let (port, quic) = match previous {
+        Some(previous) => previous,
         None => {
-            let (sockets, local) = datagram_sockets(state, real, overlapped)?;
+            let (sockets, local) = datagram_sockets(state, socket_address, overlapped)?;
             let port = Arc::new(OpenPort::new(address, local, false));
             let port_state = PortState::of(workers, state.awaits_handover);
             let quic = Quic { port: Arc::downgrade(&port), sockets, port_state };
             (port, quic)
         }
     };
-    let kept = quic.sockets.iter().map(|socket| socket.try_clone().map(OwnedFd::from));
-    let kept = kept.collect::<io::Result<_>>()?;
+    let duplicates = quic.sockets.iter().map(|socket| socket.try_clone().map(OwnedFd::from));
+    let duplicates = duplicates.collect::<io::Result<_>>()?;
     for (index, worker) in state.workers.iter().enumerate() {
         let sockets = Sockets::of(&quic.sockets, index, workers)?;
         let (port, keys, port_state) = (Arc::clone(&port), state.quic.clone(), quic.port_state.clone());
         worker.send(Command::Quic(Box::new(EndpointSetup { port, sockets, keys, port_state })));
     }
-    Ok(Bound { local: port.local, quic: Some(quic), sockets: kept })
+    Ok(Bound { local: port.local, quic: Some(quic), sockets: duplicates })
 }
 
 /// The UDP sockets of an address, inherited or newly bound, and their local address.
 fn datagram_sockets(
     state: &mut State,
-    real: SocketAddr,
+    socket_address: SocketAddr,
     overlapped: bool,
 ) -> Result<(Vec<UdpSocket>, SocketAddr), BindFailure> {
-    let mut sockets = state.inherited.take_datagrams(real);
+    let mut sockets = state.inherited.take_datagrams(socket_address);
     if sockets.is_empty() {
-        sockets = bind_datagrams(real, state.workers.len(), overlapped)?;
+        sockets = bind_datagrams(socket_address, state.workers.len(), overlapped)?;
     }
     let first = sockets.first().map(UdpSocket::local_addr);
     let local = first.unwrap_or_else(|| Err(io::ErrorKind::NotFound.into()))?;

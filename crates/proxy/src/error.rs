@@ -101,8 +101,8 @@ impl ProxyError {
                     | Reason::UpstreamProtocol
             ),
             Stage::ReceiveResponse => {
-                let unanswered = matches!(self.replay, Replay::Never) && self.code.is_none();
-                unanswered && matches!(self.reason, Reason::UpstreamReset)
+                let no_response = matches!(self.replay, Replay::Never) && self.code.is_none();
+                no_response && matches!(self.reason, Reason::UpstreamReset)
             }
             _ => false,
         }

@@ -2,7 +2,7 @@
 //!
 //! Read in this order: [`identity`] (forwarding headers), [`route`] (route matching), [`filters`] (the request hooks),
 //! [`forward`] (the backend), [`attempts`] (retries), [`endpoint`] (the upstream protocol), [`relay`] (both bodies, in one task),
-//! [`response`] (the way out, and local replies), [`mirror`] (mirrored requests).
+//! [`response`] (sending responses and local replies), [`mirror`] (mirrored requests).
 
 mod attempts;
 mod call;
@@ -63,13 +63,13 @@ pub(crate) trait Downstream {
     fn begin(&mut self, head: &ResponseHead, body: Framing, request_ended: bool) -> Result<(), ProxyError>;
 
     /// How many bytes of the response body can be written now; at least 1 when ready.
-    fn poll_room(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, ProxyError>>;
+    fn poll_capacity(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, ProxyError>>;
 
     /// Writes response body bytes, at most as many as there is room for.
     fn data(&mut self, data: &[u8]) -> Result<(), ProxyError>;
 
     /// The same, but it may write to the socket directly instead of copying.
-    fn pass(&mut self, _: &mut Context<'_>, data: &[u8]) -> Result<(), ProxyError> {
+    fn write_through(&mut self, _: &mut Context<'_>, data: &[u8]) -> Result<(), ProxyError> {
         self.data(data)
     }
 
@@ -85,7 +85,7 @@ pub(crate) trait Downstream {
     fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ProxyError>>;
 
     /// Whether the response head was sent, so that no other response is possible.
-    fn begun(&self) -> bool;
+    fn response_started(&self) -> bool;
 
     /// Increases whenever the client sends or receives something.
     fn progress(&self) -> u64;
@@ -129,13 +129,13 @@ pub(crate) async fn run<D: Downstream>(
         Err(failure) => {
             record.reason = failure.error.reason;
             let mut error = failure.error;
-            if !down.begun() && error.reason != Reason::ClientClosed {
+            if !down.response_started() && error.reason != Reason::ClientClosed {
                 let local = filters
                     .take_response()
                     .unwrap_or(Local::Error { status: failure.status, reason: error.reason });
                 error = send_local(ctx, scratch, down, record, filters, local).await.err().unwrap_or(error);
             }
-            if !down.begun() {
+            if !down.response_started() {
                 record.status = 0; // no response was sent after all
             }
             Err(error)

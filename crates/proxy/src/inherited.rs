@@ -76,7 +76,7 @@ impl Inherited {
 
 /// Pairs worker indices with sockets so that every worker has a socket and every socket a worker. Connections to a
 /// socket without a worker would hang.
-pub(crate) fn share(sockets: Vec<TcpListener>, workers: usize) -> io::Result<Vec<(usize, TcpListener)>> {
+pub(crate) fn distribute(sockets: Vec<TcpListener>, workers: usize) -> io::Result<Vec<(usize, TcpListener)>> {
     let copies = (sockets.len()..workers).map(|index| match sockets.get(index % sockets.len().max(1)) {
         Some(socket) => socket.try_clone(),
         None => Err(io::ErrorKind::NotFound.into()),
@@ -115,9 +115,9 @@ mod tests {
         for (sockets, workers, expected) in
             [(1, 3, vec![0, 1, 2]), (2, 2, vec![0, 1]), (3, 2, vec![0, 1, 0]), (2, 3, vec![0, 1, 2])]
         {
-            let shared = share(listeners(sockets), workers).unwrap();
+            let shared = distribute(listeners(sockets), workers).unwrap();
             assert_eq!(shared.iter().map(|(worker, _)| *worker).collect::<Vec<_>>(), expected);
         }
-        assert_eq!(share(Vec::new(), 0).unwrap().len(), 0);
+        assert_eq!(distribute(Vec::new(), 0).unwrap().len(), 0);
     }
 }

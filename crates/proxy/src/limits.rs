@@ -60,7 +60,7 @@ pub enum LimitError {
 
 /// Parsing and display of a [`Limits`] field.
 trait Quantity: Sized {
-    fn shown(self) -> LimitValue;
+    fn to_value(self) -> LimitValue;
     fn parse(text: &str) -> Option<Self>;
     const UNIT: &'static str;
 
@@ -87,15 +87,15 @@ impl fmt::Display for Bytes {
 }
 
 /// The range of head size limits: from the smallest that common clients need to the largest worth buffering.
-const HEADS: (Bytes, Bytes) = (Bytes(1 << 10), Bytes(16 << 20));
+const HEAD_SIZE_RANGE: (Bytes, Bytes) = (Bytes(1 << 10), Bytes(16 << 20));
 /// The range of log queue sizes; they are never unbounded.
-const QUEUES: (Bytes, Bytes) = (Bytes(1 << 10), Bytes(1 << 30));
+const QUEUE_SIZE_RANGE: (Bytes, Bytes) = (Bytes(1 << 10), Bytes(1 << 30));
 /// The range of flow-control windows. The maximum is RFC 9113's 2^31 - 1, rounded down to KiB.
-const WINDOWS: (Bytes, Bytes) = (Bytes(1 << 10), Bytes((1 << 31) - (1 << 10)));
+const WINDOW_SIZE_RANGE: (Bytes, Bytes) = (Bytes(1 << 10), Bytes((1 << 31) - (1 << 10)));
 
 impl Quantity for Duration {
     const UNIT: &'static str = "time (such as 500ms, 10s or 2m)";
-    fn shown(self) -> LimitValue {
+    fn to_value(self) -> LimitValue {
         LimitValue::Time(self)
     }
     fn parse(text: &str) -> Option<Duration> {
@@ -115,7 +115,7 @@ impl Quantity for Duration {
 
 impl Quantity for Bytes {
     const UNIT: &'static str = "size (such as 65536, 64Ki or 10Mi)";
-    fn shown(self) -> LimitValue {
+    fn to_value(self) -> LimitValue {
         LimitValue::Bytes(self.0)
     }
     fn bytes(&self) -> Option<Bytes> {
@@ -138,7 +138,7 @@ impl Quantity for Bytes {
 
 impl Quantity for usize {
     const UNIT: &'static str = "number from 1";
-    fn shown(self) -> LimitValue {
+    fn to_value(self) -> LimitValue {
         LimitValue::Count(self)
     }
     fn parse(text: &str) -> Option<usize> {
@@ -166,7 +166,7 @@ macro_rules! limits {
             pub fn table() -> Vec<LimitInfo> {
                 vec![$(LimitInfo {
                     name: $name,
-                    default: Quantity::shown($default),
+                    default: Quantity::to_value($default),
                     range: [$($range)?].first().copied(),
                     reason: $reason,
                 },)*]
@@ -206,10 +206,10 @@ limits! {
     connections_per_port: usize = 50_000, "connections-per-port",
         "Open client connections per address and port. Further ones are closed immediately. Keeps one port from \
          using every file descriptor.";
-    head_bytes: Bytes = Bytes(64 << 10), in HEADS, "head-bytes",
+    head_bytes: Bytes = Bytes(64 << 10), in HEAD_SIZE_RANGE, "head-bytes",
         "Size of the request line and headers, for every HTTP version. Larger requests get 431. The default leaves \
          room for large cookies.";
-    client_hello_bytes: Bytes = Bytes(64 << 10), in HEADS, "client-hello-bytes",
+    client_hello_bytes: Bytes = Bytes(64 << 10), in HEAD_SIZE_RANGE, "client-hello-bytes",
         "Size of the ClientHello on ports with TLS listeners. A larger one closes the connection. The default is \
          far above what post-quantum key shares and encrypted names need.";
     head_fields: usize = 256, "head-fields",
@@ -279,9 +279,9 @@ limits! {
     upstream_h2_streams: usize = 100, "upstream-h2-streams",
         "Concurrent streams per HTTP/2 connection to an endpoint, or the endpoint's limit if that is lower. Further \
          requests open another connection. RFC 9113 recommends that endpoints allow at least 100.";
-    upstream_h2_window_bytes: Bytes = Bytes(256 << 10), in WINDOWS, "upstream-h2-window-bytes",
+    upstream_h2_window_bytes: Bytes = Bytes(256 << 10), in WINDOW_SIZE_RANGE, "upstream-h2-window-bytes",
         "Flow-control window of an upstream HTTP/2 stream: how much of a response is buffered for a slow client.";
-    upstream_h2_connection_window_bytes: Bytes = Bytes(16 << 20), in WINDOWS, "upstream-h2-connection-window-bytes",
+    upstream_h2_connection_window_bytes: Bytes = Bytes(16 << 20), in WINDOW_SIZE_RANGE, "upstream-h2-connection-window-bytes",
         "Flow-control window of an upstream HTTP/2 connection. Large enough that many slow clients with full stream \
          windows do not block the others.";
     upstream_h2_idle_timeout: Duration = Duration::from_secs(60), "upstream-h2-idle-timeout",
@@ -301,7 +301,7 @@ limits! {
     mirror_timeout: Duration = Duration::from_secs(15), "mirror-timeout",
         "Time for a mirror to respond once the request was sent. No client waits for it. Frees requests to a mirror \
          that hangs.";
-    access_log_bytes: Bytes = Bytes(16 << 20), in QUEUES, "access-log-bytes",
+    access_log_bytes: Bytes = Bytes(16 << 20), in QUEUE_SIZE_RANGE, "access-log-bytes",
         "Queue size of each access log. Lines that do not fit are dropped and counted. The default holds about \
          16,000 JSON lines.";
     telemetry_batches: usize = 64, "telemetry-batches",
@@ -316,7 +316,7 @@ limits! {
     auth_answer_bytes: Bytes = Bytes(64 << 10), "auth-answer-bytes",
         "Body size of an authorization service's denial that is returned to the client. Of a larger response, only \
          the status and headers are returned.";
-    upstream_head_bytes: Bytes = Bytes(64 << 10), in HEADS, "upstream-head-bytes",
+    upstream_head_bytes: Bytes = Bytes(64 << 10), in HEAD_SIZE_RANGE, "upstream-head-bytes",
         "Size of a response's status line and headers. A larger response becomes 502.";
     interim_responses: usize = 16, "interim-responses",
         "Number of 1xx responses that a backend may send before the final one. More result in 502.";
@@ -328,9 +328,9 @@ limits! {
     h2_control_frames: usize = 10_000, "h2-control-frames",
         "Frames without a request (SETTINGS, PING, PRIORITY, CONTINUATION, unknown types) per HTTP/2 connection in \
          any ten seconds. More close the connection. Far above what clients send to measure latency.";
-    h2_window_bytes: Bytes = Bytes(256 << 10), in WINDOWS, "h2-window-bytes",
+    h2_window_bytes: Bytes = Bytes(256 << 10), in WINDOW_SIZE_RANGE, "h2-window-bytes",
         "Flow-control window of an HTTP/2 stream: how much of a request body is buffered for a slow backend.";
-    h2_connection_window_bytes: Bytes = Bytes(1 << 20), in WINDOWS, "h2-connection-window-bytes",
+    h2_connection_window_bytes: Bytes = Bytes(1 << 20), in WINDOW_SIZE_RANGE, "h2-connection-window-bytes",
         "Flow-control window of an HTTP/2 connection, shared by all its streams.";
     h3_streams: usize = 128, "h3-streams",
         "Concurrent requests per HTTP/3 connection. RFC 9114 recommends at least 100.";
@@ -342,11 +342,11 @@ limits! {
     h3_ping: Duration = Duration::from_secs(20), "h3-ping",
         "Keepalive interval for HTTP/3 connections with open requests, so that an idle request keeps its \
          connection. Shorter than the 30 s idle timeout of common clients; zero disables it.";
-    h3_window_bytes: Bytes = Bytes(256 << 10), in WINDOWS, "h3-window-bytes",
+    h3_window_bytes: Bytes = Bytes(256 << 10), in WINDOW_SIZE_RANGE, "h3-window-bytes",
         "Flow-control window of an HTTP/3 request: how much of its body is buffered for a slow backend.";
-    h3_connection_window_bytes: Bytes = Bytes(1 << 20), in WINDOWS, "h3-connection-window-bytes",
+    h3_connection_window_bytes: Bytes = Bytes(1 << 20), in WINDOW_SIZE_RANGE, "h3-connection-window-bytes",
         "Flow-control window of an HTTP/3 connection, shared by all its requests.";
-    h3_send_bytes: Bytes = Bytes(1 << 20), in WINDOWS, "h3-send-bytes",
+    h3_send_bytes: Bytes = Bytes(1 << 20), in WINDOW_SIZE_RANGE, "h3-send-bytes",
         "Unacknowledged response bytes per HTTP/3 connection. Enough for 80 Mbit/s at a round-trip time of 100 ms. \
          Limits the memory of clients that do not read.";
     quic_handshakes: usize = 256, "quic-handshakes",

@@ -152,7 +152,7 @@ impl ProxyHandle {
     /// process. QUIC connections continue until they close, with their packets forwarded by the new process.
     pub fn complete_handover(&self, handover: HandoverState, quic: &[SocketAddr]) -> DrainingRelays {
         let relays = self.control.hand_over_quic(handover, quic);
-        self.shared.leave();
+        self.shared.mark_handed_over();
         self.control_thread.close_admin();
         self.admin_socket.lock().unwrap_or_else(PoisonError::into_inner).take();
         relays
@@ -176,7 +176,7 @@ impl ProxyHandle {
     /// Shuts down gracefully: reports not ready, keeps accepting for `delay`, then waits up to `timeout` for
     /// connections to finish. Blocks, and returns true if all did. Dropping the handle closes the rest.
     pub fn drain(&self, drain: Drain) -> bool {
-        self.shared.advance(Phase::Leaving);
+        self.shared.advance(Phase::NotReady);
         std::thread::sleep(drain.delay);
         self.shared.advance(Phase::Draining);
         self.control.drain();

@@ -10,8 +10,8 @@ use crate::buffers::{Buffers, InBuf};
 use crate::exchange::Outgoing;
 use crate::limits::Limits;
 
-/// The most that a worker keeps in its pool.
-const KEPT: usize = 256;
+/// The maximum number of scratch buffers in a worker's pool.
+const POOL_SIZE: usize = 256;
 
 /// The heads, parsers and buffers of one exchange.
 pub(crate) struct Scratch {
@@ -23,21 +23,21 @@ pub(crate) struct Scratch {
     pub(crate) input: InBuf,
 }
 
-/// A worker's pool of unused ones.
+/// A worker's pool of unused scratch buffers.
 pub(crate) struct Scratches {
     #[expect(clippy::vec_box, reason = "connections hold one only while they have a request")]
     free: RefCell<Vec<Box<Scratch>>>,
     buffers: Rc<Buffers>,
-    copies: Rc<Budget>,
+    body_budget: Rc<Budget>,
     response_head: HeadLimits,
     limits: Limits,
 }
 
 impl Scratches {
-    pub(crate) fn new(buffers: &Rc<Buffers>, copies: &Rc<Budget>, limits: &Limits) -> Scratches {
+    pub(crate) fn new(buffers: &Rc<Buffers>, body_budget: &Rc<Budget>, limits: &Limits) -> Scratches {
         let response_head = HeadLimits { block: limits.upstream_head_bytes.0, fields: limits.head_fields };
-        let (buffers, copies, limits) = (Rc::clone(buffers), Rc::clone(copies), limits.clone());
-        Scratches { free: RefCell::default(), buffers, copies, response_head, limits }
+        let (buffers, body_budget, limits) = (Rc::clone(buffers), Rc::clone(body_budget), limits.clone());
+        Scratches { free: RefCell::default(), buffers, body_budget, response_head, limits }
     }
 
     pub(crate) fn take(&self) -> Box<Scratch> {
@@ -45,7 +45,7 @@ impl Scratches {
         free.unwrap_or_else(|| {
             Box::new(Scratch {
                 request: RequestHead::new(),
-                outgoing: Outgoing::new(&self.buffers, &self.copies, &self.limits),
+                outgoing: Outgoing::new(&self.buffers, &self.body_budget, &self.limits),
                 parser: ResponseParser::new(self.response_head),
                 response: ResponseHead::new(),
                 decoder: BodyDecoder::default(),
@@ -57,7 +57,7 @@ impl Scratches {
     /// Returns one to the pool after a clean exchange. Others are simply dropped.
     pub(crate) fn give_back(&self, mut scratch: Box<Scratch>) {
         let mut free = self.free.borrow_mut();
-        if free.len() < KEPT {
+        if free.len() < POOL_SIZE {
             scratch.outgoing.reset();
             scratch.input.clear();
             free.push(scratch);

@@ -20,7 +20,7 @@ pub(crate) struct Shared {
     pub(crate) access_log: Option<BuiltinLog>,
     /// The access logs that listeners configure.
     pub(crate) logs: ConfiguredLogs,
-    /// What came from a controller.
+    /// Counters of the xDS messages received from a controller.
     pub(crate) xds: XdsMetrics,
     pub(crate) balance: WorkerBalancer,
     pub(crate) exhaustion: FdExhaustion,
@@ -31,7 +31,7 @@ pub(crate) struct Shared {
     generation: AtomicU64,
     phase: AtomicU8,
     /// Whether a new process has taken over UDP traffic.
-    left: watch::Sender<bool>,
+    handed_over: watch::Sender<bool>,
 }
 
 /// The lifecycle phase of a proxy.
@@ -43,7 +43,7 @@ pub(crate) enum Phase {
     /// Serving and ready.
     Serving,
     /// Still accepting, but reporting not ready.
-    Leaving,
+    NotReady,
     /// No longer accepting; open connections are finishing.
     Draining,
 }
@@ -62,7 +62,7 @@ impl Shared {
             config: ArcSwap::default(),
             generation: AtomicU64::new(0),
             phase: AtomicU8::new(Phase::Starting as u8),
-            left: watch::Sender::new(false),
+            handed_over: watch::Sender::new(false),
         }
     }
 
@@ -85,7 +85,7 @@ impl Shared {
         match self.phase.load(Ordering::Acquire) {
             0 => Phase::Starting,
             1 => Phase::Serving,
-            2 => Phase::Leaving,
+            2 => Phase::NotReady,
             _ => Phase::Draining,
         }
     }
@@ -96,13 +96,13 @@ impl Shared {
     }
 
     /// Signals that a new process has taken over UDP traffic.
-    pub(crate) fn leave(&self) {
-        self.left.send_replace(true);
+    pub(crate) fn mark_handed_over(&self) {
+        self.handed_over.send_replace(true);
     }
 
-    /// Watches for [`Shared::leave`].
-    pub(crate) fn left(&self) -> watch::Receiver<bool> {
-        self.left.subscribe()
+    /// Watches for [`Shared::mark_handed_over`].
+    pub(crate) fn handed_over(&self) -> watch::Receiver<bool> {
+        self.handed_over.subscribe()
     }
 
     /// The number of open client connections.

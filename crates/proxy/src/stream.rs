@@ -97,9 +97,9 @@ impl<S: AsyncRead + Unpin> AsyncRead for Prefixed<S> {
         if this.prefix.is_empty() {
             return Pin::new(&mut this.stream).poll_read(cx, buf);
         }
-        let taken = this.prefix.len().min(buf.remaining());
-        buf.put_slice(this.prefix.get(..taken).unwrap_or_default());
-        this.prefix.drain(..taken);
+        let len = this.prefix.len().min(buf.remaining());
+        buf.put_slice(this.prefix.get(..len).unwrap_or_default());
+        this.prefix.drain(..len);
         if this.prefix.is_empty() {
             this.prefix = Vec::new();
         }

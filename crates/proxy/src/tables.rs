@@ -58,7 +58,7 @@ pub(crate) struct ServedPort {
     /// If this is a UDP port, it serves HTTP/3.
     pub(crate) quic: bool,
     /// Some listener serves plaintext HTTP.
-    pub(crate) clear: bool,
+    pub(crate) has_plaintext: bool,
     /// One representative listener of each kind.
     representatives: Port,
 }

@@ -37,9 +37,9 @@ pub(crate) enum End {
     /// Both sides closed cleanly.
     Closed,
     /// The client's connection broke.
-    ClientBroke,
+    ClientError,
     /// The endpoint's connection broke.
-    EndpointBroke,
+    EndpointError,
     /// The idle timeout expired.
     Idle,
 }
@@ -52,8 +52,8 @@ struct Pipe<'w> {
     bulk: bool,
     /// The source has ended.
     ended: bool,
-    shut: bool,
-    moved: u64,
+    shut_down: bool,
+    transferred: u64,
 }
 
 /// Which end of a pipe broke.
@@ -64,7 +64,7 @@ enum BrokenEnd {
 
 impl Pipe<'_> {
     fn new(splicer: &Splicer, buffer: InBuf) -> Pipe<'_> {
-        Pipe { splicer, buffer, bulk: false, ended: false, shut: false, moved: 0 }
+        Pipe { splicer, buffer, bulk: false, ended: false, shut_down: false, transferred: 0 }
     }
 
     /// Relays with `splice` if possible, and returns whether any bytes were moved.
@@ -80,10 +80,10 @@ impl Pipe<'_> {
         if from.poll_read_ready(cx).is_pending() {
             return Ok(false); // also when the task has to yield
         }
-        let taken = self.splicer.pass(from, to, &mut self.buffer)?;
-        self.moved += (taken - self.buffer.filled().len()) as u64;
-        self.bulk = !(1..READ).contains(&taken);
-        Ok(taken > 0)
+        let read_len = self.splicer.transfer(from, to, &mut self.buffer)?;
+        self.transferred += (read_len - self.buffer.filled().len()) as u64;
+        self.bulk = !(1..READ).contains(&read_len);
+        Ok(read_len > 0)
     }
 
     /// Ready once the source has closed and the sink was shut down. The other direction may continue.
@@ -94,19 +94,19 @@ impl Pipe<'_> {
         to: &mut impl TunnelStream,
     ) -> Poll<Result<(), BrokenEnd>> {
         let sink = |result: io::Result<usize>| result.map_err(|_| BrokenEnd::Sink);
-        while !self.shut {
+        while !self.shut_down {
             while !self.buffer.is_empty() {
                 match sink(ready!(Pin::new(&mut *to).poll_write(cx, self.buffer.filled())))? {
                     0 => return Poll::Ready(Err(BrokenEnd::Sink)),
                     written => {
-                        self.moved += written as u64;
+                        self.transferred += written as u64;
                         self.buffer.consume(written);
                     }
                 }
             }
             if self.ended {
                 ready!(Pin::new(&mut *to).poll_shutdown(cx)).map_err(|_| BrokenEnd::Sink)?;
-                self.shut = true;
+                self.shut_down = true;
                 break;
             }
             if self.splice(cx, from, to)? {
@@ -141,10 +141,10 @@ pub(crate) async fn upgraded(
     from_endpoint: InBuf,
 ) -> (u64, u64) {
     metrics.tunnels.add(1);
-    let (moved, _) = run(splicer, client, from_client, endpoint, from_endpoint, None).await;
-    metrics.bytes_received.add(moved.received);
-    metrics.bytes_sent.add(moved.sent);
-    (moved.received, moved.sent)
+    let (transferred, _) = run(splicer, client, from_client, endpoint, from_endpoint, None).await;
+    metrics.bytes_received.add(transferred.received);
+    metrics.bytes_sent.add(transferred.sent);
+    (transferred.received, transferred.sent)
 }
 
 /// Relays in both directions until both close. `idle` is an optional timeout for inactivity in both directions.
@@ -157,7 +157,7 @@ pub(crate) async fn run(
     idle: Option<(&Timer, Duration)>,
 ) -> (BytesRelayed, End) {
     let (mut up, mut down) = (Pipe::new(splicer, from_client), Pipe::new(splicer, from_endpoint));
-    let mut seen = None;
+    let mut last_progress = None;
     let end = poll_fn(|cx| {
         let upward = up.poll(cx, client, endpoint);
         let downward = down.poll(cx, endpoint, client);
@@ -165,16 +165,16 @@ pub(crate) async fn run(
         let ended = match (upward, downward) {
             (Poll::Ready(Ok(())), Poll::Ready(Ok(()))) => End::Closed,
             (Poll::Ready(Err(BrokenEnd::Source)), _) | (_, Poll::Ready(Err(BrokenEnd::Sink))) => {
-                End::ClientBroke
+                End::ClientError
             }
             (Poll::Ready(Err(BrokenEnd::Sink)), _) | (_, Poll::Ready(Err(BrokenEnd::Source))) => {
-                End::EndpointBroke
+                End::EndpointError
             }
             _ => {
                 let Some((timer, after)) = idle else { return Poll::Pending };
-                let moved = Some((up.moved, down.moved, up.ended, down.ended));
-                if seen != moved {
-                    seen = moved;
+                let progress = Some((up.transferred, down.transferred, up.ended, down.ended));
+                if last_progress != progress {
+                    last_progress = progress;
                     timer.set(after);
                 }
                 return timer.poll_expired(cx).map(|()| End::Idle);
@@ -183,5 +183,5 @@ pub(crate) async fn run(
         Poll::Ready(ended)
     })
     .await;
-    (BytesRelayed { received: up.moved, sent: down.moved }, end)
+    (BytesRelayed { received: up.transferred, sent: down.transferred }, end)
 }

@@ -30,9 +30,9 @@ pub(crate) struct Worker {
     pub(crate) splicer: Splicer,
     pub(crate) pools: Pools,
     /// The memory budget for bodies buffered for retries and mirrors.
-    pub(crate) copies: Rc<Budget>,
+    pub(crate) body_budget: Rc<Budget>,
     /// Limits concurrent mirrored requests.
-    pub(crate) mirrored: Rc<ConcurrencyLimit>,
+    pub(crate) mirror_limit: Rc<ConcurrencyLimit>,
     /// Telemetry that waits for export.
     pub(crate) exports: ExportQueue<ExportChannel>,
     /// Notified of every new configuration.
@@ -56,14 +56,14 @@ impl Worker {
         let metrics = shared.metrics.get(index).cloned().unwrap_or_default();
         let policy = AddressPolicy { admin: shared.options.admin, scope: shared.options.upstreams.clone() };
         let buffers = Rc::default();
-        let copies = Budget::new(shared.options.limits.copied_bytes.0);
+        let body_budget = Budget::new(shared.options.limits.copied_bytes.0);
         Worker {
             index,
             metrics,
-            scratches: Scratches::new(&buffers, &copies, &shared.options.limits),
+            scratches: Scratches::new(&buffers, &body_budget, &shared.options.limits),
             buffers,
-            mirrored: ConcurrencyLimit::new(shared.options.limits.mirror_requests),
-            copies,
+            mirror_limit: ConcurrencyLimit::new(shared.options.limits.mirror_requests),
+            body_budget,
             pools: Pools::new(&shared.options.limits, policy, &shared.options.clock),
             splicer: Splicer::default(),
             exports: ExportQueue::default(),

@@ -79,7 +79,7 @@ impl<T: Aggregate> Total<T> {
 impl<T: Aggregate> Query for Total<T> {
     type Value = Aggregated<T>;
 
-    const REVISES: bool = true;
+    const INCREMENTAL: bool = true;
 
     fn compute(&self, view: &View<'_>) -> Aggregated<T> {
         let mut aggregated = Aggregated { sum: T::Sum::default(), contributions: SharedMap::default() };
@@ -92,7 +92,12 @@ impl<T: Aggregate> Query for Total<T> {
         aggregated
     }
 
-    fn revise(&self, view: &View<'_>, old: &Aggregated<T>, changed: &Changes) -> Option<Aggregated<T>> {
+    fn update_incrementally(
+        &self,
+        view: &View<'_>,
+        old: &Aggregated<T>,
+        changed: &Changes,
+    ) -> Option<Aggregated<T>> {
         let mut aggregated = Aggregated { sum: old.sum.clone(), contributions: old.contributions.clone() };
         let edited = changed.only::<T::Part>()?.into_iter().map(|part| (T::object(part), true));
         let is_child = |object| self.0.parents().iter().any(|parent| view.is_child(object, parent));

@@ -87,19 +87,19 @@ pub(crate) fn resolve_as(
 
 /// Explains why a group and kind are not a backend, with a fix if they look like a supported kind.
 fn unknown_kind(group: &str, kind: &str) -> String {
-    let meant =
+    let intended =
         [Kind::Service, Kind::Backend].into_iter().find(|known| known.as_str().eq_ignore_ascii_case(kind));
-    match meant {
+    match intended {
         None => "is not a supported kind of backend".to_owned(),
-        Some(meant) if meant.group() == group => format!("has a misspelt kind: write kind: {meant}"),
-        Some(meant) if group.is_empty() => {
-            format!("is referred to without its group: add group: {}", meant.group())
+        Some(intended) if intended.group() == group => format!("has a misspelt kind: write kind: {intended}"),
+        Some(intended) if group.is_empty() => {
+            format!("is referred to without its group: add group: {}", intended.group())
         }
         Some(Kind::Service) => {
             format!("is referred to with group {group}: for a Kubernetes Service, leave the group out")
         }
-        Some(meant) => {
-            format!("is referred to with group {group}: only group {} is supported", meant.group())
+        Some(intended) => {
+            format!("is referred to with group {group}: only group {} is supported", intended.group())
         }
     }
 }

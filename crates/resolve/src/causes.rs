@@ -41,7 +41,7 @@ causes! {
     CLASS_MISSING = "PC0303" Warning "",
         "the Gateway's class does not exist or belongs to another controller",
         "create a GatewayClass with this name, or correct spec.gatewayClassName";
-    CLASS_REFUSED = "PC0304" Warning "Pending",
+    GATEWAY_CLASS_INVALID = "PC0304" Warning "Pending",
         "the Gateway's class has invalid parameters, so the Gateway keeps its last good settings or serves nothing",
         "see the GatewayClass's conditions";
     GATEWAY_PARAMETERS = "PC0305" Error "InvalidParameters",
@@ -189,7 +189,7 @@ causes! {
     PROXY_FIELD_OF_CLASS = "PC0359" Warning "",
         "a field of the EnvoyProxy takes effect only if a GatewayClass refers to it",
         "refer to the EnvoyProxy in the GatewayClass's parametersRef";
-    ENGINE_REFUSED = "PC0360" Error "RefusedByEngine",
+    ENGINE_REJECTED = "PC0360" Error "RefusedByEngine",
         "the proxy rejected the configuration generated from this object, and keeps the previous version if there is one",
         "the message is the proxy's own error; the configuration is sent again when the object changes";
     PROXY_OPERATOR = "PC0361" Warning "",
@@ -250,7 +250,7 @@ causes! {
     RULE_HEADER_NO_EFFECT = "PC0420" Warning "",
         "a filter modifies a hop-by-hop or framing header, which has no effect",
         "remove Connection, Content-Length, Keep-Alive, Proxy-Connection, TE, Transfer-Encoding and Upgrade from the filter";
-    RULE_BESIDE_REDIRECT = "PC0421" Info "",
+    RULE_FILTER_UNUSED_BY_REDIRECT = "PC0421" Info "",
         "a redirecting rule sends no request to a backend, so request header modifiers and mirrors have no effect",
         "remove RequestHeaderModifier and RequestMirror from the rule";
     RULE_PATTERN_BUDGET = "PC0422" Error "UnsupportedValue",
@@ -279,7 +279,7 @@ causes! {
     BACKEND_VALUE = "PC0505" Error "UnsupportedValue",
         "the backend's type is not supported",
         "use a Service that has its own endpoints";
-    BACKEND_GUARDED = "PC0506" Error "",
+    BACKEND_TLS_UNUSABLE = "PC0506" Error "",
         "the backend requires TLS but its TLS settings cannot be used, so requests fail with 500",
         "see the conditions of the BackendTLSPolicy, or the diagnostics for the Backend's spec.tls";
     BACKEND_LOOPBACK = "PC0507" Info "",

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use portcullis_api::gateway::{ClientValidation as Written, ClientValidationMode, FrontendTls};
+use portcullis_api::gateway::{ClientValidation as ApiClientValidation, ClientValidationMode, FrontendTls};
 use portcullis_api::references::ObjectRef;
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{CaBundle, CaSet, ClientMode, ClientValidation};
@@ -38,18 +38,18 @@ impl Query for ClientValidationOf {
 
     fn compute(&self, view: &View<'_>) -> Option<RequiredValidation> {
         let gateway = view.gateway(&self.gateway)?;
-        let (written, path) = written(gateway.spec.tls.as_ref()?.frontend.as_ref()?, self.port)?;
+        let (configured, path) = configured(gateway.spec.tls.as_ref()?.frontend.as_ref()?, self.port)?;
         let path = path.field("caCertificateRefs");
         let from = Referrer::of(&self.gateway);
         let mut unresolved = Vec::new();
         let mut bundles = Vec::new();
-        for (index, reference) in written.ca_certificate_refs.iter().enumerate() {
+        for (index, reference) in configured.ca_certificate_refs.iter().enumerate() {
             match bundle(view, &from, reference) {
                 Ok(bundle) => bundles.push(bundle),
                 Err((cause, message)) => unresolved.push(Finding::new(cause, path.index(index), message)),
             }
         }
-        let mode = mode(&written.mode);
+        let mode = mode(&configured.mode);
         let validation = CaSet::new(bundles)
             .map(|authorities| Arc::new(ClientValidation { mode, authorities: Arc::new(authorities) }));
         Some(RequiredValidation { validation, unresolved })
@@ -57,7 +57,7 @@ impl Query for ClientValidationOf {
 }
 
 /// The validation that applies to a port, and its field path.
-fn written(frontend: &FrontendTls, port: u16) -> Option<(&Written, FieldPath)> {
+fn configured(frontend: &FrontendTls, port: u16) -> Option<(&ApiClientValidation, FieldPath)> {
     let root = FieldPath::of("spec").fields("tls.frontend");
     let on_port = frontend.per_port.iter().position(|entry| entry.port.get() == port);
     let (tls, path) = match on_port.and_then(|index| Some((index, frontend.per_port.get(index)?))) {
@@ -68,8 +68,8 @@ fn written(frontend: &FrontendTls, port: u16) -> Option<(&Written, FieldPath)> {
 }
 
 /// An unknown mode is treated as the strictest.
-fn mode(written: &ClientValidationMode) -> ClientMode {
-    match written {
+fn mode(configured: &ClientValidationMode) -> ClientMode {
+    match configured {
         ClientValidationMode::AllowInsecureFallback => ClientMode::AllowInsecureFallback,
         _ => ClientMode::AllowValidOnly,
     }

@@ -2,7 +2,7 @@
 
 use portcullis_api::{FieldPath, ObjectKey};
 
-use crate::causes::ENGINE_REFUSED;
+use crate::causes::ENGINE_REJECTED;
 use crate::finding::{Conditions, Finding, condition, messages};
 use crate::view::View;
 
@@ -13,12 +13,12 @@ pub(crate) fn findings(view: &View<'_>, object: &ObjectKey) -> Vec<Finding> {
     let path = FieldPath::of("spec");
     let message = view.engine_errors(object).iter();
     let one_line = |message: &str| message.split_whitespace().collect::<Vec<_>>().join(" ");
-    message.map(|message| Finding::new(&ENGINE_REFUSED, path.clone(), one_line(message))).collect()
+    message.map(|message| Finding::new(&ENGINE_REJECTED, path.clone(), one_line(message))).collect()
 }
 
 /// Adds the condition, which is written only while True.
 pub(crate) fn add_condition(conditions: &mut Conditions, findings: &[Finding]) {
     if !findings.is_empty() {
-        conditions.yes(condition::REFUSED, ENGINE_REFUSED.reason, messages(findings));
+        conditions.yes(condition::REFUSED, ENGINE_REJECTED.reason, messages(findings));
     }
 }

@@ -29,6 +29,6 @@ pub(crate) use metric_sinks::metric_collectors;
 pub use metric_sinks::{MetricCollector, process_metric_collectors};
 pub(crate) use outcome::{outcome, rejected_status};
 pub(crate) use parameters::{of_class, of_gateway};
-pub(crate) use process::RoutesToServices;
+pub(crate) use process::UsesClusterIps;
 pub use process::process_settings;
 pub(crate) use settings::{ProxyConfigOf, SettingsOf};

@@ -112,8 +112,8 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let unknown = findings.iter().filter(|finding| finding.cause == &BUNDLE_VERSION_UNKNOWN);
     let message = "the Gateway API's version is supported";
     conditions.resolved(condition::SUPPORTED_VERSION, "SupportedVersion", message, unknown);
-    let is_there = |name: &&&str| **name != TRUST_BUNDLES || view.is_served(Kind::ClusterTrustBundle);
-    let features = view.engine().capabilities.features.iter().filter(is_there);
+    let is_available = |name: &&&str| **name != TRUST_BUNDLES || view.is_served(Kind::ClusterTrustBundle);
+    let features = view.engine().capabilities.features.iter().filter(is_available);
     let supported_features = features.map(|name| SupportedFeature { name: (*name).into() }).collect();
     let status = GatewayClassStatus { conditions: conditions.finish(), supported_features };
     Outcome::new(key, Some(Status::GatewayClass(status)), &findings)

@@ -34,16 +34,16 @@ pub(crate) fn resolve(
     let rules: Vec<ResolvedRule> =
         (0..rules).map(|index| RuleOf { route: key, index, blocked }.read(view)).collect();
     let mut findings: Vec<Finding> = Vec::new();
-    let mut understood = Vec::with_capacity(rules.len());
+    let mut model_rules = Vec::with_capacity(rules.len());
     for rule in &rules {
-        understood.extend(rule.rule.clone());
+        model_rules.extend(rule.rule.clone());
         findings.extend(rule.invalid.iter().chain(&rule.unresolved).chain(&rule.notes).cloned());
     }
     let route = Route {
         origin: origin(key),
         age: age(common.metadata),
         hostnames: common.hostnames(),
-        rules: understood,
+        rules: model_rules,
     };
     let invalid: Vec<&[Finding]> = rules.iter().map(|rule| rule.invalid.as_slice()).collect();
     let (rejection, dropped) = summarize_rule_errors(&invalid);

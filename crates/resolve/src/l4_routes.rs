@@ -36,8 +36,8 @@ pub(crate) fn read(view: &View<'_>, key: &ObjectKey, blocked: Option<&Blocked>) 
     let mut resolved_route = match key.kind {
         Kind::TlsRoute => {
             let (terminated, unresolved, findings) = reader.read(RouteProtocol::Stream);
-            let (passed_through, _, _) = reader.read(RouteProtocol::PassedThrough);
-            ResolvedRoute::plain(ServedRoute::Tls { terminated, passed_through }, unresolved, findings)
+            let (passthrough, _, _) = reader.read(RouteProtocol::Passthrough);
+            ResolvedRoute::plain(ServedRoute::Tls { terminated, passthrough }, unresolved, findings)
         }
         kind => {
             let route_protocol =

@@ -43,12 +43,17 @@ pub(crate) trait Query: Clone + Eq + Hash + Debug + Send + Sync + 'static {
         None
     }
 
-    /// Whether the query implements [`Query::revise`].
-    const REVISES: bool = false;
+    /// Whether the query implements [`Query::update_incrementally`].
+    const INCREMENTAL: bool = false;
 
     /// Updates the old result incrementally, given that only `changed` has changed. New reads are added to the
     /// earlier ones, until [`View::forget`]. The result must equal that of [`Query::compute`].
-    fn revise(&self, view: &View<'_>, old: &Self::Value, changed: &Changes) -> Option<Self::Value> {
+    fn update_incrementally(
+        &self,
+        view: &View<'_>,
+        old: &Self::Value,
+        changed: &Changes,
+    ) -> Option<Self::Value> {
         let _ = (view, old, changed);
         None
     }
@@ -73,7 +78,7 @@ pub(crate) enum Barrier {
 
 /// The dependencies of a query that have changed.
 pub(crate) struct Changes {
-    queries: Vec<Arc<dyn Erased>>,
+    queries: Vec<Arc<dyn ErasedQuery>>,
     /// Objects that may have been added to or removed from the [`View::children`] that it read.
     pub(crate) moved: Vec<ObjectKey>,
 }
@@ -88,16 +93,16 @@ impl Changes {
 type Value = Arc<dyn Any + Send + Sync>;
 
 /// A type-erased query.
-trait Erased: Debug + Send + Sync {
+trait ErasedQuery: Debug + Send + Sync {
     fn run(&self, view: &View<'_>, old: Option<&Value>) -> Value;
-    fn revises(&self) -> bool;
+    fn is_incremental(&self) -> bool;
     fn as_barrier(&self) -> Option<Barrier>;
     fn rerun(&self, view: &View<'_>, old: &Value, changed: &Changes) -> Option<Value>;
     fn same(&self, one: &Value, other: &Value) -> bool;
     fn as_any(&self) -> &(dyn Any + Send + Sync);
 }
 
-impl<Q: Query> Erased for Q {
+impl<Q: Query> ErasedQuery for Q {
     fn run(&self, view: &View<'_>, old: Option<&Value>) -> Value {
         let mut new = self.compute(view);
         if let Some(old) = old.and_then(|old| old.downcast_ref()) {
@@ -110,12 +115,12 @@ impl<Q: Query> Erased for Q {
         self.barrier()
     }
 
-    fn revises(&self) -> bool {
-        Q::REVISES
+    fn is_incremental(&self) -> bool {
+        Q::INCREMENTAL
     }
 
     fn rerun(&self, view: &View<'_>, old: &Value, changed: &Changes) -> Option<Value> {
-        let value = self.revise(view, old.downcast_ref::<Q::Value>()?, changed)?;
+        let value = self.update_incrementally(view, old.downcast_ref::<Q::Value>()?, changed)?;
         Some(Arc::new(value))
     }
 
@@ -221,9 +226,9 @@ impl Memo {
     }
 
     fn refresh(&self, view: &View<'_>, node: NodeId) {
-        let (maybe_dirty, revises) = self.graph.borrow_mut().take_maybe_dirty(node);
+        let (maybe_dirty, is_incremental) = self.graph.borrow_mut().take_maybe_dirty(node);
         for dependency in maybe_dirty {
-            if self.graph.borrow().is_dirty(node) && !revises {
+            if self.graph.borrow().is_dirty(node) && !is_incremental {
                 break;
             }
             self.refresh(view, dependency);
@@ -233,21 +238,22 @@ impl Memo {
         }
         let Some(query) = self.graph.borrow().query(node) else { return };
         self.runs.set(self.runs.get() + 1);
-        if revises && self.revise(view, node, &query) {
+        if is_incremental && self.update_incrementally(view, node, &query) {
             return;
         }
         let old = self.graph.borrow().value(node);
-        let (value, reads) = self.reading(node, || query.run(view, old.as_ref()));
+        let (value, reads) = self.run_recording_reads(node, || query.run(view, old.as_ref()));
         let mut graph = self.graph.borrow_mut();
         graph.finish(node, value);
         graph.replace_reads(node, &reads);
     }
 
     /// Updates a query's result incrementally. Returns false if it must be recomputed.
-    fn revise(&self, view: &View<'_>, node: NodeId, query: &Arc<dyn Erased>) -> bool {
+    fn update_incrementally(&self, view: &View<'_>, node: NodeId, query: &Arc<dyn ErasedQuery>) -> bool {
         let Some(old) = self.graph.borrow().value(node) else { return false };
         let Some(changed) = self.graph.borrow_mut().take_changes(node) else { return false };
-        let (Some(value), reads) = self.reading(node, || query.rerun(view, &old, &changed)) else {
+        let (Some(value), reads) = self.run_recording_reads(node, || query.rerun(view, &old, &changed))
+        else {
             return false;
         };
         let mut graph = self.graph.borrow_mut();
@@ -257,7 +263,7 @@ impl Memo {
     }
 
     /// Runs a query and returns its result and its reads, sorted and without duplicates.
-    fn reading<T>(&self, reader: NodeId, run: impl FnOnce() -> T) -> (T, Vec<NodeId>) {
+    fn run_recording_reads<T>(&self, reader: NodeId, run: impl FnOnce() -> T) -> (T, Vec<NodeId>) {
         self.reads.borrow_mut().push(Reads { reader, nodes: Vec::new() });
         let value = run();
         let mut nodes = self.reads.borrow_mut().pop().map_or_else(Vec::new, |reads| reads.nodes);
@@ -326,12 +332,17 @@ mod tests {
     }
 
     /// A query's result after changes, and how many queries ran to compute it.
-    fn ask<Q: Query>(memo: &Memo, store: &Store, query: &Q, changes: &ChangeSet) -> (Arc<Q::Value>, u64) {
+    fn run_query<Q: Query>(
+        memo: &Memo,
+        store: &Store,
+        query: &Q,
+        changes: &ChangeSet,
+    ) -> (Arc<Q::Value>, u64) {
         memo.invalidate(&View::new(store, &Engine::native_from_files(), memo), changes);
         let before = memo.runs();
-        let answer = memo.get(&View::new(store, &Engine::native_from_files(), memo), query);
+        let result = memo.get(&View::new(store, &Engine::native_from_files(), memo), query);
         memo.collect();
-        (answer, memo.runs() - before)
+        (result, memo.runs() - before)
     }
 
     fn namespace(name: &str) -> ObjectKey {
@@ -344,23 +355,23 @@ mod tests {
         let (memo, mut store) = (Memo::default(), Store::new());
         memo.pin(&Sum);
         let changes = store.apply([put("a", 1, ""), put("b", 2, "")]);
-        assert_eq!(*ask(&memo, &store, &Sum, &changes).0, 3);
+        assert_eq!(*run_query(&memo, &store, &Sum, &changes).0, 3);
         let summed = SUMMED.load(Ordering::Relaxed);
 
         let changes = store.apply([put("b", 2, "another")]);
         assert_eq!(
-            ask(&memo, &store, &Sum, &changes),
+            run_query(&memo, &store, &Sum, &changes),
             (Arc::new(3), 1),
             "the changed object alone was read again"
         );
         assert_eq!(SUMMED.load(Ordering::Relaxed), summed, "an equal result stops the propagation");
 
         let changes = store.apply([put("b", 5, "")]);
-        assert_eq!(*ask(&memo, &store, &Sum, &changes).0, 6);
+        assert_eq!(*run_query(&memo, &store, &Sum, &changes).0, 6);
         let nodes = memo.graph.borrow().len();
         let changes = store.apply([Change::Remove(namespace("b"))]);
         assert!(changes.buckets.contains(&Bucket::all(Kind::Namespace)));
-        assert_eq!(*ask(&memo, &store, &Sum, &changes).0, 1);
+        assert_eq!(*run_query(&memo, &store, &Sum, &changes).0, 1);
         assert_eq!(
             memo.graph.borrow().len(),
             nodes - 2,
@@ -375,8 +386,8 @@ mod tests {
         let guarded = Guarded(namespace("a"), namespace("b"));
         memo.pin(&guarded);
         let changes = store.apply([put("a", 1, ""), put("b", 2, "")]);
-        assert_eq!(ask(&memo, &store, &guarded, &changes), (Arc::new(Some(2)), 2));
+        assert_eq!(run_query(&memo, &store, &guarded, &changes), (Arc::new(Some(2)), 2));
         let changes = store.apply([put("a", 2, ""), put("b", 3, "")]);
-        assert_eq!(ask(&memo, &store, &guarded, &changes), (Arc::new(None), 1));
+        assert_eq!(run_query(&memo, &store, &guarded, &changes), (Arc::new(None), 1));
     }
 }

@@ -16,6 +16,6 @@ fn kind_name(kind: Kind) -> Arc<str> {
 }
 
 /// The namespace of a reference, which defaults to that of the referring object.
-pub(crate) fn namespace_or(named: Option<&Namespace>, home: &Arc<str>) -> Arc<str> {
-    named.map_or_else(|| Arc::clone(home), Namespace::shared)
+pub(crate) fn namespace_or(named: Option<&Namespace>, default: &Arc<str>) -> Arc<str> {
+    named.map_or_else(|| Arc::clone(default), Namespace::shared)
 }

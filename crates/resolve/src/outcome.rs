@@ -47,13 +47,13 @@ impl Outcome {
             }
         }
         let diagnostics = if diagnostics.is_empty() { Arc::default() } else { diagnostics.into() };
-        Outcome { status: status.map(shared), diagnostics }
+        Outcome { status: status.map(intern_status), diagnostics }
     }
 }
 
 /// Interns recent route statuses, because the routes of one parent mostly have equal ones.
-fn shared(status: Status) -> Arc<Status> {
-    const REMEMBERED: usize = 8;
+fn intern_status(status: Status) -> Arc<Status> {
+    const CACHE_SIZE: usize = 8;
     thread_local! {
         static RECENT: RefCell<VecDeque<Arc<Status>>> = const { RefCell::new(VecDeque::new()) };
     }
@@ -64,7 +64,7 @@ fn shared(status: Status) -> Arc<Status> {
         recent.iter().find(|known| ***known == status).cloned().unwrap_or_else(|| {
             let status = Arc::new(status);
             recent.push_front(Arc::clone(&status));
-            recent.truncate(REMEMBERED);
+            recent.truncate(CACHE_SIZE);
             status
         })
     })

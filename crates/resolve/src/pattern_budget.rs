@@ -1,9 +1,9 @@
 //! The memory budget for the regular expressions of routes.
 //!
-//! An expression compiles to a size in proportion to its text, except for counted repetitions. Those to which
-//! repetitions add more than [`Pattern::FREE_REPETITION_BYTES`] are *large* and share [`PATTERN_BUDGET_BYTES`]; all others
-//! are always compiled, and their routes never read the budget. Sizes are estimated from the text, so the outcome depends
-//! on the objects alone.
+//! An expression's compiled size is proportional to its text, except for counted repetitions. An expression is
+//! *large* if repetitions add more than [`Pattern::FREE_REPETITION_BYTES`]. Large expressions share
+//! [`PATTERN_BUDGET_BYTES`]; all others are always compiled, and their routes do not depend on the budget. Sizes
+//! are estimated from the text, so the outcome depends only on the objects.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -133,7 +133,7 @@ impl Query for RoutesWithinBudget {
         let (mut left, mut within) = (PATTERN_BUDGET_BYTES, BTreeSet::new());
         let count = namespaces.len();
         for (index, routes) in namespaces.into_iter().enumerate() {
-            left -= grant(routes, left / (count - index), &mut within);
+            left -= allocate(routes, left / (count - index), &mut within);
         }
         within
     }
@@ -146,7 +146,7 @@ fn total(routes: &[(&ObjectKey, &PatternCost)]) -> usize {
 }
 
 /// Distributes a namespace's share to its routes, oldest first and then smallest first. Returns the bytes used.
-fn grant(
+fn allocate(
     mut routes: Vec<(&ObjectKey, &PatternCost)>,
     share: usize,
     within: &mut BTreeSet<ObjectKey>,

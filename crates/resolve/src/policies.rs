@@ -22,5 +22,5 @@ pub(crate) use ancestor_limit::{UnappliedPolicies, enforced_status};
 pub(crate) use ancestors::reference as ancestor_reference;
 pub(crate) use blocks::{PolicyBlock, blocks_on, blocks_on_listener, report_blocks};
 pub(crate) use precedence::{effective_policy, winner};
-pub(crate) use targets::{Target, misdirected_policy};
+pub(crate) use targets::{Target, mistargeted_policy};
 pub(crate) use unenforced::outcome;

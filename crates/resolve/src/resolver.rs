@@ -190,13 +190,13 @@ impl Resolver {
                 ports = Some(view.get(&query));
             }
         }
-        self.follow_endpoints(store);
+        self.track_endpoints(store);
         changed.model |= self.backends.publish(&mut self.resolved.model);
         if let Some(bindings) = ports
-            && (bindings.here != self.resolved.model.ports || bindings.fleets != *self.resolved.model.fleets)
+            && (bindings.local != self.resolved.model.ports || bindings.fleets != *self.resolved.model.fleets)
         {
             let model = Arc::make_mut(&mut self.resolved.model);
-            model.ports.clone_from(&bindings.here);
+            model.ports.clone_from(&bindings.local);
             model.fleets = Arc::new(bindings.fleets.clone());
             changed.model = true;
         }
@@ -229,9 +229,9 @@ impl Resolver {
     }
 
     /// Starts tracking the endpoints of new clusters, and stops tracking those of removed ones.
-    fn follow_endpoints(&mut self, store: &Store) {
+    fn track_endpoints(&mut self, store: &Store) {
         let endpoint_changes = self.backends.take_endpoint_changes();
-        for key in endpoint_changes.gone {
+        for key in endpoint_changes.removed {
             if let Some(node) = self.by_endpoints.remove(&key) {
                 self.memo.unpin(node);
             }

@@ -15,7 +15,7 @@ pub const MAX_MESSAGE_BYTES: usize = 32_768;
 pub const MAX_STATUS_MESSAGE_BYTES: usize = 128 << 10;
 
 /// What a truncated message ends in.
-const MARK: &str = "... (truncated)";
+const TRUNCATION_SUFFIX: &str = "... (truncated)";
 
 /// Truncates the messages that exceed either limit. The longest are cut first, all to the same length.
 pub(crate) fn truncate(status: &mut Arc<Status>) {
@@ -25,7 +25,7 @@ pub(crate) fn truncate(status: &mut Arc<Status>) {
     let (status, mut lengths) = (Arc::make_mut(status), Vec::new());
     for_each_message(status, |message| lengths.push(message.len()));
     let limit = limit(lengths);
-    for_each_message(status, |message| cut(message, limit));
+    for_each_message(status, |message| truncate_message(message, limit));
 }
 
 /// The length of all messages together.
@@ -45,21 +45,21 @@ fn message_bytes(status: &Status) -> usize {
 /// The greatest length at which messages of these lengths meet both limits.
 fn limit(mut lengths: Vec<usize>) -> usize {
     lengths.sort_unstable();
-    let mut room = MAX_STATUS_MESSAGE_BYTES;
+    let mut remaining = MAX_STATUS_MESSAGE_BYTES;
     for (index, length) in lengths.iter().enumerate() {
-        let share = room / (lengths.len() - index);
+        let share = remaining / (lengths.len() - index);
         if *length > share {
             return share.min(MAX_MESSAGE_BYTES);
         }
-        room -= length;
+        remaining -= length;
     }
     MAX_MESSAGE_BYTES
 }
 
-fn cut(message: &mut Arc<str>, limit: usize) {
+fn truncate_message(message: &mut Arc<str>, limit: usize) {
     if message.len() > limit {
-        let kept = message.get(..message.floor_char_boundary(limit.saturating_sub(MARK.len())));
-        *message = format!("{}{MARK}", kept.unwrap_or_default()).into();
+        let kept = message.get(..message.floor_char_boundary(limit.saturating_sub(TRUNCATION_SUFFIX.len())));
+        *message = format!("{}{TRUNCATION_SUFFIX}", kept.unwrap_or_default()).into();
     }
 }
 
@@ -103,7 +103,7 @@ mod tests {
     fn a_message_is_cut_between_characters_and_says_so() {
         let after = |text: &str, limit| {
             let mut message = Arc::from(text);
-            cut(&mut message, limit);
+            truncate_message(&mut message, limit);
             message.to_string()
         };
         assert_eq!(after(&"é".repeat(10), 20), "é".repeat(10));

@@ -1,4 +1,4 @@
-//! Paths that a backend may read as those of a protected rule.
+//! Detects paths that a backend may normalise to the path of a protected rule.
 
 use std::sync::Arc;
 

@@ -75,12 +75,12 @@ impl<T> ByHeader<T> {
     }
 
     fn count(&self, name: &HeaderName, value: &[u8]) -> usize {
-        let found = self.headers.iter().find(|(known, _)| known == name);
+        let found = self.headers.iter().find(|(existing, _)| existing == name);
         found.map_or(0, |(_, values)| values.get(value).len())
     }
 
     fn values_mut(&mut self, name: &HeaderName) -> Option<&mut Buckets<Candidate<T>>> {
-        self.headers.iter_mut().find(|(known, _)| known == name).map(|(_, values)| values)
+        self.headers.iter_mut().find(|(existing, _)| existing == name).map(|(_, values)| values)
     }
 }
 

@@ -35,7 +35,7 @@ impl<V> ByListener<V> {
     pub fn set(&mut self, id: &ListenerId, value: Option<V>) {
         match value.map(|value| Arc::new((id.clone(), value))) {
             Some(entry) => match self.0.get_mut(id) {
-                Some(known) => *known = entry,
+                Some(existing) => *existing = entry,
                 None => self.0.insert(entry),
             },
             None if self.get(id).is_some() => self.0.remove(id),

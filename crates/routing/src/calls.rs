@@ -8,7 +8,7 @@ use crate::candidate::{Candidate, Entry};
 use crate::keyed::KeyedMap;
 use crate::leaf::{Leaf, insert_leaf, remove_from_leaf};
 use crate::paths::PathKey;
-use crate::precedence::Shape;
+use crate::precedence::Specificity;
 use crate::ranked::{self, Ranked};
 use crate::table::Table;
 use crate::{HeaderSource, Request};
@@ -96,9 +96,9 @@ impl<T> Table for CallTable<T> {
     }
 
     fn find<'t, H: HeaderSource + ?Sized>(&'t self, request: &Request<'_, H>) -> Option<&'t Candidate<T>> {
-        let fits =
+        let is_match =
             |other: &Candidate<T>| other.matches_call(request.path) && other.matches_predicates(request);
-        ranked::first(self.find_exact(request), &self.others, fits)
+        ranked::first(self.find_exact(request), &self.others, is_match)
     }
 
     fn insert(&mut self, entry: &Arc<Entry<T>>) {
@@ -106,7 +106,7 @@ impl<T> Table for CallTable<T> {
             let PathMatch::Call(call) = &matched.path else { continue };
             let candidate = Candidate {
                 entry: Arc::clone(entry),
-                shape: Shape::of(matched, &PathKey::Call(call)),
+                specificity: Specificity::of(matched, &PathKey::Call(call)),
                 match_index: u32::try_from(index).unwrap_or(u32::MAX),
             };
             match Index::of(call) {

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use portcullis_model::{Match, PathMatch, Route, RouteOrder, Rule};
 
-use crate::precedence::{Rank, Shape};
-use crate::predicates::unmet;
+use crate::precedence::{Rank, Specificity};
+use crate::predicates::failed_predicate;
 use crate::ranked::Ranked;
 use crate::{HeaderSource, Mismatch, Request};
 
@@ -43,7 +43,7 @@ impl<T> Entry<T> {
 #[derive(Debug)]
 pub(crate) struct Candidate<T> {
     pub(crate) entry: Arc<Entry<T>>,
-    pub(crate) shape: Shape,
+    pub(crate) specificity: Specificity,
     pub(crate) match_index: u32,
 }
 
@@ -59,10 +59,10 @@ impl<T> Candidate<T> {
         self.entry.rule.matches.get(self.match_index as usize)
     }
 
-    /// Whether all predicates other than the path match. Most matches have none, which the shape shows without
+    /// Whether all predicates other than the path match. Most matches have none, which `specificity` shows without
     /// reading the match.
     pub(crate) fn matches_predicates<H: HeaderSource + ?Sized>(&self, request: &Request<'_, H>) -> bool {
-        self.shape.is_path_only() || self.unmet(request).is_none()
+        self.specificity.is_path_only() || self.failed_predicate(request).is_none()
     }
 
     /// Whether a path matches this candidate's gRPC service and method.
@@ -73,15 +73,18 @@ impl<T> Candidate<T> {
         })
     }
 
-    pub(crate) fn unmet<H: HeaderSource + ?Sized>(&self, request: &Request<'_, H>) -> Option<Mismatch<'_>> {
-        self.matched().map_or(Some(Mismatch::Path), |matched| unmet(matched, request))
+    pub(crate) fn failed_predicate<H: HeaderSource + ?Sized>(
+        &self,
+        request: &Request<'_, H>,
+    ) -> Option<Mismatch<'_>> {
+        self.matched().map_or(Some(Mismatch::Path), |matched| failed_predicate(matched, request))
     }
 }
 
 impl<T> Ranked for Candidate<T> {
     fn rank(&self) -> Rank<'_> {
         Rank {
-            shape: (self.entry.order == RouteOrder::BySpecificity).then_some(self.shape),
+            specificity: (self.entry.order == RouteOrder::BySpecificity).then_some(self.specificity),
             age: self.entry.route.age,
             name: self.entry.route.origin.qualified_name(),
             rule: self.entry.rule.id.index,

@@ -119,8 +119,8 @@ impl<V: Clone> HostMap<V> {
                 (&mut self.suffixes, name)
             }
         };
-        let made = || Named { name: name.as_str().as_bytes().into(), value: make() };
-        map.get_or_insert_with(name.as_str(), made).map(|named| &mut named.value)
+        let create = || Named { name: name.as_str().as_bytes().into(), value: make() };
+        map.get_or_insert_with(name.as_str(), create).map(|named| &mut named.value)
     }
 
     pub(crate) fn remove(&mut self, pattern: &HostPattern) {

@@ -4,19 +4,19 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 /// The inline capacity: 32 bytes, less the length and the tag.
-const SHORT: usize = 30;
+const INLINE_CAPACITY: usize = 30;
 
 /// A key's bytes. Short keys are stored inline, so comparing them needs no extra memory access. Cloning never
 /// allocates, which matters because an update clones the keys of a whole shard.
 #[derive(Clone)]
 pub(crate) enum Key {
-    Short(u8, [u8; SHORT]),
+    Short(u8, [u8; INLINE_CAPACITY]),
     Long(Arc<[u8]>),
 }
 
 impl From<&[u8]> for Key {
     fn from(bytes: &[u8]) -> Key {
-        let mut short = [0; SHORT];
+        let mut short = [0; INLINE_CAPACITY];
         let (Some(place), Ok(len)) = (short.get_mut(..bytes.len()), u8::try_from(bytes.len())) else {
             return Key::Long(bytes.into());
         };

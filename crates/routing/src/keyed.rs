@@ -7,7 +7,7 @@ use smallvec::SmallVec;
 use crate::sharded::Shards;
 
 /// The size up to which a linear scan is faster than hashing.
-const FEW: usize = 8;
+const MAX_LINEAR_LEN: usize = 8;
 
 /// A value that holds its own key.
 pub(crate) trait Keyed {
@@ -77,7 +77,7 @@ impl<V: Keyed<Key = [u8]> + Clone> KeyedMap<V> {
     /// Inserts a value whose key is not there.
     pub(crate) fn insert(&mut self, value: V) {
         match self {
-            KeyedMap::Few(values) if values.len() < FEW => values.push(value),
+            KeyedMap::Few(values) if values.len() < MAX_LINEAR_LEN => values.push(value),
             KeyedMap::Few(values) => {
                 let all = std::mem::take(values).into_iter().chain([value]);
                 *self = KeyedMap::Many(all.collect());
@@ -93,7 +93,7 @@ impl<V: Keyed<Key = [u8]> + Clone> KeyedMap<V> {
             KeyedMap::Many(shards) => {
                 shards.remove(key);
                 // Half of the threshold, so that adding and removing one value does not convert the map each time.
-                if shards.len() <= FEW / 2 {
+                if shards.len() <= MAX_LINEAR_LEN / 2 {
                     *self = KeyedMap::Few(shards.iter().cloned().collect());
                 }
             }
@@ -131,7 +131,7 @@ mod tests {
         for number in 0..5_000 {
             map.get_or_insert_with(&key(number), || (key(number), 0)).unwrap().1 = number;
             assert_eq!(map.iter().count(), number + 1);
-            assert_eq!(matches!(map, KeyedMap::Few(_)), number < FEW);
+            assert_eq!(matches!(map, KeyedMap::Few(_)), number < MAX_LINEAR_LEN);
         }
         let copy = map.clone();
         map.remove("absent");
@@ -139,7 +139,7 @@ mod tests {
             map.remove(&key(gone));
             assert_eq!(map.get(&key(gone)), None);
             assert_eq!(map.get("k4999").is_some(), gone < 4_999);
-            assert_eq!(matches!(map, KeyedMap::Few(_)), gone >= 4_999 - FEW / 2);
+            assert_eq!(matches!(map, KeyedMap::Few(_)), gone >= 4_999 - MAX_LINEAR_LEN / 2);
         }
         assert!(map.is_empty() && !copy.is_empty());
         for number in 0..5_000 {

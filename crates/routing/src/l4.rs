@@ -23,21 +23,22 @@ pub struct L4Entry<T> {
 }
 
 impl<T> L4Table<T> {
-    /// Builds the table of a listener's routes. Routes that are pointer-equal to those in `before` are shared and
+    /// Builds the table of a listener's routes. Routes that are pointer-equal to those in `previous` are shared and
     /// not compiled again.
     #[must_use]
     pub fn build(
         routes: &[Arc<L4Route>],
-        before: Option<&L4Table<T>>,
+        previous: Option<&L4Table<T>>,
         compile: impl Fn(&Arc<L4Route>) -> T,
     ) -> L4Table<T> {
-        let known: hashbrown::HashMap<*const L4Route, &Arc<L4Entry<T>>, foldhash::fast::RandomState> = before
-            .iter()
-            .flat_map(|table| &table.routes)
-            .map(|known| (Arc::as_ptr(&known.route), known))
-            .collect();
-        let entry = |route: &Arc<L4Route>| match known.get(&Arc::as_ptr(route)) {
-            Some(known) => Arc::clone(known),
+        let existing: hashbrown::HashMap<*const L4Route, &Arc<L4Entry<T>>, foldhash::fast::RandomState> =
+            previous
+                .iter()
+                .flat_map(|table| &table.routes)
+                .map(|existing| (Arc::as_ptr(&existing.route), existing))
+                .collect();
+        let entry = |route: &Arc<L4Route>| match existing.get(&Arc::as_ptr(route)) {
+            Some(existing) => Arc::clone(existing),
             None => Arc::new(L4Entry { route: Arc::clone(route), compiled: compile(route) }),
         };
         let mut entries: Vec<Arc<L4Entry<T>>> = routes.iter().map(entry).collect();
@@ -115,8 +116,8 @@ mod tests {
     #[test]
     fn a_route_that_stays_is_not_compiled_again() {
         let (one, other) = (route("one", 1, &[""]), route("other", 2, &[""]));
-        let before = L4Table::build(&[Arc::clone(&one)], None, |_| 1);
-        let after = L4Table::build(&[one, other], Some(&before), |_| 2);
+        let previous = L4Table::build(&[Arc::clone(&one)], None, |_| 1);
+        let after = L4Table::build(&[one, other], Some(&previous), |_| 2);
         assert_eq!(after.lookup(None).map(|entry| entry.compiled), Some(1));
     }
 }

@@ -62,7 +62,7 @@ impl<'t, T> Matched<'t, T> {
     /// regular expressions.
     #[must_use]
     pub fn prefix_len(&self) -> Option<usize> {
-        self.candidate.shape.prefix_len()
+        self.candidate.specificity.prefix_len()
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use portcullis_model::{Match, Route, RouteOrder, Rule};
 
 use crate::paths::PathKey;
-use crate::precedence::{Rank, Shape};
+use crate::precedence::{Rank, Specificity};
 
 /// A match with its rule and route.
 #[derive(Clone, Copy, Debug)]
@@ -33,9 +33,9 @@ pub fn in_order<'r>(order: RouteOrder, routes: impl IntoIterator<Item = &'r Arc<
 fn matches_of(order: RouteOrder, route: &Arc<Route>) -> impl Iterator<Item = (Rank<'_>, Ordered<'_>)> {
     route.rules.iter().flat_map(move |rule| {
         rule.matches.iter().enumerate().map(move |(match_index, matched)| {
-            let shape = || Shape::of(matched, &PathKey::of(&matched.path));
+            let specificity = || Specificity::of(matched, &PathKey::of(&matched.path));
             let rank = Rank {
-                shape: (order == RouteOrder::BySpecificity).then(shape),
+                specificity: (order == RouteOrder::BySpecificity).then(specificity),
                 age: route.age,
                 name: route.origin.qualified_name(),
                 rule: rule.id.index,

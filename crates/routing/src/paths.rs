@@ -11,7 +11,7 @@ use crate::depths::Depths;
 use crate::keyed::KeyedMap;
 use crate::leaf::{Leaf, insert_leaf, remove_from_leaf};
 use crate::patterns::Patterns;
-use crate::precedence::Shape;
+use crate::precedence::Specificity;
 use crate::ranked::Ranked;
 use crate::table::Table;
 use crate::{HeaderSource, Request, canonical_path};
@@ -131,7 +131,7 @@ impl<T> Table for PathTable<T> {
             let key = PathKey::of(&matched.path);
             let candidate = Candidate {
                 entry: Arc::clone(entry),
-                shape: Shape::of(matched, &key),
+                specificity: Specificity::of(matched, &key),
                 match_index: u32::try_from(index).unwrap_or(u32::MAX),
             };
             match &key {

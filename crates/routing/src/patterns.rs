@@ -7,18 +7,18 @@ use smallvec::SmallVec;
 
 use crate::candidate::Candidate;
 use crate::precedence::Rank;
-use crate::prefilter::{GRAM, Prefilter, first_bytes};
+use crate::prefilter::{NGRAM_LEN, Prefilter, first_bytes};
 use crate::ranked::{self, Buckets, MAX_LINEAR_SCAN, Ranked};
 use crate::{HeaderSource, Request};
 
 /// Regular expression matches, each stored in exactly one list. One is evaluated only if the path contains its
 /// literals.
 pub(crate) struct Patterns<T> {
-    /// The first few, and those without a literal of [`GRAM`] bytes. They are scanned linearly.
+    /// The first few, and those without a literal of [`NGRAM_LEN`] bytes. They are scanned linearly.
     linear: Vec<Arc<Filtered<T>>>,
     /// The others, each under the n-gram of its literals that had the fewest patterns when it was inserted. Unlike
     /// an automaton over all literals, this index can be updated incrementally.
-    by_gram: Buckets<Arc<Filtered<T>>>,
+    by_ngram: Buckets<Arc<Filtered<T>>>,
 }
 
 struct Filtered<T> {
@@ -39,13 +39,13 @@ impl<T> Ranked for Arc<Filtered<T>> {
 
 impl<T> Default for Patterns<T> {
     fn default() -> Self {
-        Patterns { linear: Vec::new(), by_gram: Buckets::default() }
+        Patterns { linear: Vec::new(), by_ngram: Buckets::default() }
     }
 }
 
 impl<T> Clone for Patterns<T> {
     fn clone(&self) -> Self {
-        Patterns { linear: self.linear.clone(), by_gram: self.by_gram.clone() }
+        Patterns { linear: self.linear.clone(), by_ngram: self.by_ngram.clone() }
     }
 }
 
@@ -56,21 +56,22 @@ impl<T> Patterns<T> {
     ) -> Option<&'t Candidate<T>> {
         let path = request.path.as_bytes();
         let first = first_bytes(path);
-        let fits = |one: &Arc<Filtered<T>>| {
-            one.prefilter.admits(first, path)
+        let is_match = |one: &Arc<Filtered<T>>| {
+            one.prefilter.may_match(first, path)
                 && one.pattern.matches(path)
                 && one.candidate.matches_predicates(request)
         };
-        let mut best = ranked::first(None, &self.linear, fits);
-        if !self.by_gram.is_empty() {
-            best = self.lists_for(path).into_iter().fold(best, |best, list| ranked::first(best, list, fits));
+        let mut best = ranked::first(None, &self.linear, is_match);
+        if !self.by_ngram.is_empty() {
+            best =
+                self.lists_for(path).into_iter().fold(best, |best, list| ranked::first(best, list, is_match));
         }
         best.map(|one| &one.candidate)
     }
 
     /// The lists for a path's n-grams, deduplicated so that a repetitive path does not take quadratic time.
     fn lists_for(&self, path: &[u8]) -> SmallVec<[&[Arc<Filtered<T>>]; 32]> {
-        let lists = path.windows(GRAM).map(|gram| self.by_gram.get(gram));
+        let lists = path.windows(NGRAM_LEN).map(|ngram| self.by_ngram.get(ngram));
         let mut lists: SmallVec<[_; 32]> = lists.filter(|list| !list.is_empty()).collect();
         lists.sort_unstable_by_key(|list| list.as_ptr());
         lists.dedup_by_key(|list| list.as_ptr());
@@ -80,9 +81,9 @@ impl<T> Patterns<T> {
     pub(crate) fn insert(&mut self, pattern: &Pattern, candidate: Candidate<T>) {
         let new =
             Arc::new(Filtered { prefilter: Prefilter::of(pattern), pattern: pattern.clone(), candidate });
-        let rarest = new.prefilter.grams().min_by_key(|gram| self.by_gram.get(gram).len());
+        let rarest = new.prefilter.ngrams().min_by_key(|ngram| self.by_ngram.get(ngram).len());
         match rarest.filter(|_| self.linear.len() >= MAX_LINEAR_SCAN) {
-            Some(gram) => self.by_gram.insert(gram, Arc::clone(&new)),
+            Some(ngram) => self.by_ngram.insert(ngram, Arc::clone(&new)),
             None => ranked::insert(&mut self.linear, new),
         }
     }
@@ -90,12 +91,12 @@ impl<T> Patterns<T> {
     /// Removes a route's pattern. Returns whether no pattern is left.
     pub(crate) fn remove(&mut self, pattern: &Pattern, route: &Arc<Route>) -> bool {
         self.linear.retain(|one| !one.belongs_to(route));
-        Prefilter::of(pattern).grams().for_each(|gram| self.by_gram.remove(gram, route));
-        self.linear.is_empty() && self.by_gram.is_empty()
+        Prefilter::of(pattern).ngrams().for_each(|ngram| self.by_ngram.remove(ngram, route));
+        self.linear.is_empty() && self.by_ngram.is_empty()
     }
 
     /// All matches, in no particular order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Candidate<T>> {
-        self.by_gram.lists().flatten().chain(&self.linear).map(|one| &one.candidate)
+        self.by_ngram.lists().flatten().chain(&self.linear).map(|one| &one.candidate)
     }
 }

@@ -45,7 +45,7 @@ pub enum Criterion {
 
 /// The properties of a match that determine its precedence. Smaller sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Shape {
+pub(crate) struct Specificity {
     kind: PathKind,
     /// The length of the path, or of the gRPC service.
     length: Reverse<u32>,
@@ -63,9 +63,9 @@ enum PathKind {
     Call,
 }
 
-impl Shape {
-    /// The shape of a match with this path.
-    pub(crate) fn of(matched: &Match, path: &PathKey<'_>) -> Shape {
+impl Specificity {
+    /// The specificity of a match with this path.
+    pub(crate) fn of(matched: &Match, path: &PathKey<'_>) -> Specificity {
         let characters =
             |value: &Option<ValueMatch>| value.as_ref().map_or(0, |value| value.as_str().chars().count());
         let (kind, length_of) = match path {
@@ -80,7 +80,7 @@ impl Shape {
         };
         let count = |count: usize| Reverse(u16::try_from(count).unwrap_or(u16::MAX));
         let length = |length: usize| Reverse(u32::try_from(length).unwrap_or(u32::MAX));
-        Shape {
+        Specificity {
             kind,
             length: length(length_of),
             method: length(method),
@@ -90,7 +90,7 @@ impl Shape {
     }
 
     /// The first criterion by which two differ, if they do.
-    fn deciding_criterion(&self, other: &Shape) -> Option<Criterion> {
+    fn deciding_criterion(&self, other: &Specificity) -> Option<Criterion> {
         let (length, method) = match self.kind {
             PathKind::Call => (Criterion::Service, Criterion::Call),
             _ => (Criterion::PathLength, Criterion::Method),
@@ -126,7 +126,7 @@ impl Shape {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Rank<'t> {
     /// `None` for all matches if rules are tried in written order.
-    pub(crate) shape: Option<Shape>,
+    pub(crate) specificity: Option<Specificity>,
     pub(crate) age: Age,
     /// The route.
     pub(crate) name: QualifiedName<'t>,
@@ -137,8 +137,8 @@ pub(crate) struct Rank<'t> {
 impl Rank<'_> {
     /// The first criterion by which two differ.
     pub(crate) fn deciding_criterion(&self, other: &Rank<'_>) -> Criterion {
-        let shapes = self.shape.zip(other.shape);
-        if let Some(criterion) = shapes.and_then(|(one, two)| one.deciding_criterion(&two)) {
+        let specificities = self.specificity.zip(other.specificity);
+        if let Some(criterion) = specificities.and_then(|(one, two)| one.deciding_criterion(&two)) {
             return criterion;
         }
         let differences = [

@@ -20,23 +20,24 @@ pub enum Mismatch<'t> {
 }
 
 /// The first predicate other than the path that a request fails.
-pub(crate) fn unmet<'t, H: HeaderSource + ?Sized>(
-    wanted: &'t Match,
+pub(crate) fn failed_predicate<'t, H: HeaderSource + ?Sized>(
+    expected: &'t Match,
     request: &Request<'_, H>,
 ) -> Option<Mismatch<'t>> {
-    if let Some(method) = wanted.method.as_deref().filter(|method| *method != request.method) {
+    if let Some(method) = expected.method.as_deref().filter(|method| *method != request.method) {
         return Some(Mismatch::Method(method));
     }
-    let met = |header: &HeaderMatch| {
-        header_fits(header, request.headers) || request.announces(header.name.as_str())
+    let is_satisfied = |header: &HeaderMatch| {
+        header_matches(header, request.headers) || request.announces(header.name.as_str())
     };
-    let headers = || wanted.headers.iter().find(|header| !met(header));
-    let query = || wanted.query.iter().find(|query| !request.parameters().fits(&query.name, &query.value));
+    let headers = || expected.headers.iter().find(|header| !is_satisfied(header));
+    let query =
+        || expected.query.iter().find(|query| !request.parameters().has_match(&query.name, &query.value));
     headers().map(Mismatch::Header).or_else(|| query().map(Mismatch::Query))
 }
 
-fn header_fits<H: HeaderSource + ?Sized>(wanted: &HeaderMatch, headers: &H) -> bool {
-    with_header(headers, &wanted.name, |value| wanted.value.matches(value)) == Some(true)
+fn header_matches<H: HeaderSource + ?Sized>(expected: &HeaderMatch, headers: &H) -> bool {
+    with_header(headers, &expected.name, |value| expected.value.matches(value)) == Some(true)
 }
 
 /// Calls `inspect` with a header's value, if present. Repeated fields are joined with commas (RFC 9110 §5.3).

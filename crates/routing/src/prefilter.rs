@@ -6,7 +6,7 @@ use regex_syntax::hir::literal::{ExtractKind, Extractor};
 use regex_syntax::hir::{Hir, HirKind};
 
 /// The length in bytes of the n-grams that index patterns. It is enough to distinguish thousands.
-pub(crate) const GRAM: usize = 4;
+pub(crate) const NGRAM_LEN: usize = 4;
 
 /// The literals that a path must contain for a pattern to be worth evaluating.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -38,12 +38,15 @@ impl Prefilter {
     }
 
     /// The n-grams that occur in every matching path, last first, because paths tend to share their beginnings.
-    pub(crate) fn grams(&self) -> impl Iterator<Item = &[u8]> {
-        [&self.prefix, &self.inner, &self.suffix].into_iter().flat_map(|literal| literal.windows(GRAM)).rev()
+    pub(crate) fn ngrams(&self) -> impl Iterator<Item = &[u8]> {
+        [&self.prefix, &self.inner, &self.suffix]
+            .into_iter()
+            .flat_map(|literal| literal.windows(NGRAM_LEN))
+            .rev()
     }
 
     /// Whether the pattern may match a path that begins with these [`first_bytes`].
-    pub(crate) fn admits(&self, first: u64, path: &[u8]) -> bool {
+    pub(crate) fn may_match(&self, first: u64, path: &[u8]) -> bool {
         first & self.mask == self.head
             && path.starts_with(&self.prefix)
             && path.ends_with(&self.suffix)
@@ -97,15 +100,15 @@ mod tests {
 
     #[test]
     fn rejects_paths_that_lack_a_literal() {
-        let admits = |pattern: &str, path: &str| {
+        let may_match = |pattern: &str, path: &str| {
             let filter = Prefilter::of(&Pattern::new(pattern).unwrap());
-            filter.admits(first_bytes(path.as_bytes()), path.as_bytes())
+            filter.may_match(first_bytes(path.as_bytes()), path.as_bytes())
         };
-        assert!(admits("/user/[0-9]+", "/user/x"));
-        assert!(!admits("/user/[0-9]+", "/use"));
-        assert!(!admits("/long-prefix/.*", "/long-prefiy/"));
-        assert!(!admits(r"/.*\.jpg", "/a.jpeg"));
-        assert!(admits("/.*/admin/.*", "/x/admin/y"));
-        assert!(!admits("/.*/admin/.*", "/x/admim/y"));
+        assert!(may_match("/user/[0-9]+", "/user/x"));
+        assert!(!may_match("/user/[0-9]+", "/use"));
+        assert!(!may_match("/long-prefix/.*", "/long-prefiy/"));
+        assert!(!may_match(r"/.*\.jpg", "/a.jpeg"));
+        assert!(may_match("/.*/admin/.*", "/x/admin/y"));
+        assert!(!may_match("/.*/admin/.*", "/x/admim/y"));
     }
 }

@@ -15,9 +15,9 @@ impl<'q> Parameters<'q> {
         Parameters(parts.map(|part| part.split_once('=').unwrap_or((part, ""))).collect())
     }
 
-    /// Whether the first parameter of a name has such a value (HTTPQueryParamMatch: "If multiple entries
+    /// Whether the first parameter with this name matches `value` (HTTPQueryParamMatch: "If multiple entries
     /// specify equivalent … query param names, only the first … MUST be considered").
-    pub(crate) fn fits(&self, name: &str, value: &ValueMatch) -> bool {
+    pub(crate) fn has_match(&self, name: &str, value: &ValueMatch) -> bool {
         self.first(name).is_some_and(|raw| match value {
             ValueMatch::Exact(text) => decoded(raw).eq(text.bytes()),
             ValueMatch::Regex(pattern) if raw.contains('%') => {
@@ -61,39 +61,39 @@ mod tests {
     use super::*;
     use portcullis_model::Pattern;
 
-    fn fits(query: &str, name: &str, value: &str) -> bool {
-        Parameters::parse(query).fits(name, &ValueMatch::Exact(value.into()))
+    fn has_match(query: &str, name: &str, value: &str) -> bool {
+        Parameters::parse(query).has_match(name, &ValueMatch::Exact(value.into()))
     }
 
     /// HTTPQueryParamMatch: the first of repeated parameters counts.
     #[test]
     fn the_first_of_a_name_counts() {
-        assert!(fits("a=1&a=2", "a", "1"));
-        assert!(!fits("a=1&a=2", "a", "2"));
-        assert!(fits("b=2&%61=1", "a", "1"));
-        assert!(fits("%62=2&a=1", "a", "1"));
+        assert!(has_match("a=1&a=2", "a", "1"));
+        assert!(!has_match("a=1&a=2", "a", "2"));
+        assert!(has_match("b=2&%61=1", "a", "1"));
+        assert!(has_match("%62=2&a=1", "a", "1"));
     }
 
     #[test]
     fn names_and_values_are_decoded_once_and_compared_exactly() {
-        assert!(fits("a=%31", "a", "1"));
-        assert!(fits("a=%2531", "a", "%31"));
-        assert!(fits("a=%c3%A4", "a", "ä"));
-        assert!(fits("a=x+y", "a", "x+y"));
-        assert!(fits("a=100%", "a", "100%"));
-        assert!(fits("a=%zz", "a", "%zz"));
-        assert!(fits("a==b", "a", "=b"));
-        assert!(fits("&&a&", "a", ""));
-        assert!(!fits("A=1", "a", "1"));
-        assert!(!fits("", "a", ""));
+        assert!(has_match("a=%31", "a", "1"));
+        assert!(has_match("a=%2531", "a", "%31"));
+        assert!(has_match("a=%c3%A4", "a", "ä"));
+        assert!(has_match("a=x+y", "a", "x+y"));
+        assert!(has_match("a=100%", "a", "100%"));
+        assert!(has_match("a=%zz", "a", "%zz"));
+        assert!(has_match("a==b", "a", "=b"));
+        assert!(has_match("&&a&", "a", ""));
+        assert!(!has_match("A=1", "a", "1"));
+        assert!(!has_match("", "a", ""));
         assert_eq!(Parameters::parse("a=%31&a=2").decoded_first("a").as_deref(), Some(&b"1"[..]));
     }
 
     #[test]
     fn patterns_see_the_decoded_value() {
         let value = ValueMatch::Regex(Pattern::new("[0-9]+").unwrap());
-        assert!(Parameters::parse("a=%31%32").fits("a", &value));
-        assert!(Parameters::parse("a=12").fits("a", &value));
-        assert!(!Parameters::parse("a=12x").fits("a", &value));
+        assert!(Parameters::parse("a=%31%32").has_match("a", &value));
+        assert!(Parameters::parse("a=12").has_match("a", &value));
+        assert!(!Parameters::parse("a=12x").has_match("a", &value));
     }
 }

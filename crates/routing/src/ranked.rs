@@ -28,10 +28,10 @@ pub(crate) fn insert<V: Ranked>(list: &mut Vec<V>, new: V) {
 pub(crate) fn first<'t, V: Ranked>(
     best: Option<&'t V>,
     list: &'t [V],
-    fits: impl Fn(&V) -> bool,
+    is_match: impl Fn(&V) -> bool,
 ) -> Option<&'t V> {
-    let mut before = list.iter().take_while(|one| best.is_none_or(|best| one.rank() < best.rank()));
-    before.find(|one| fits(one)).or(best)
+    let mut higher_ranked = list.iter().take_while(|one| best.is_none_or(|best| one.rank() < best.rank()));
+    higher_ranked.find(|one| is_match(one)).or(best)
 }
 
 /// Non-empty lists of matches by key.
@@ -74,8 +74,8 @@ impl<V: Ranked> Buckets<V> {
     }
 
     pub(crate) fn insert(&mut self, key: &[u8], new: V) {
-        let made = || Bucket { key: key.into(), list: Arc::new(Vec::with_capacity(1)) };
-        if let Some(bucket) = self.0.get_or_insert_with(key, made) {
+        let create = || Bucket { key: key.into(), list: Arc::new(Vec::with_capacity(1)) };
+        if let Some(bucket) = self.0.get_or_insert_with(key, create) {
             insert(Arc::make_mut(&mut bucket.list), new);
         }
     }

@@ -58,14 +58,14 @@ impl Findings {
         }
         let mut candidates: Vec<_> = table.candidates().collect();
         candidates.sort_by(|one, two| one.rank().cmp(&two.rank()));
-        let mut earlier = Earlier::default();
+        let mut higher_ranked = HigherRanked::default();
         for candidate in candidates {
             let key = (Arc::as_ptr(&candidate.entry.rule), candidate.match_index);
-            match earlier.cover_of(candidate) {
+            match higher_ranked.find_shadowing(candidate) {
                 Some(by) => drop(self.covered.entry(key).or_insert_with(|| shadowed_by(candidate, by))),
                 None => drop(self.reached.insert(key)),
             }
-            earlier.add(candidate);
+            higher_ranked.add(candidate);
         }
     }
 }
@@ -81,18 +81,19 @@ fn shadowed_by(candidate: &Candidate<()>, by: &Candidate<()>) -> Shadowed {
 
 /// The higher-precedence matches of a hostname.
 #[derive(Default)]
-struct Earlier<'t> {
+struct HigherRanked<'t> {
     equal: HashMap<MatchKey, &'t Candidate<()>, RandomState>,
     /// Regular expressions that match every path beginning with a literal.
-    open: Vec<(&'t str, &'t Candidate<()>)>,
+    catch_all: Vec<(&'t str, &'t Candidate<()>)>,
 }
 
-impl<'t> Earlier<'t> {
-    fn cover_of(&self, candidate: &Candidate<()>) -> Option<&'t Candidate<()>> {
+impl<'t> HigherRanked<'t> {
+    fn find_shadowing(&self, candidate: &Candidate<()>) -> Option<&'t Candidate<()>> {
         let matched = candidate.matched()?;
         let equal = || self.equal.get(&MatchKey::of(matched)).copied();
-        let found =
-            equal().or_else(|| self.open.iter().find(|open| covers(open, matched)).map(|(_, one)| *one));
+        let found = equal().or_else(|| {
+            self.catch_all.iter().find(|catch_all| covers(catch_all, matched)).map(|(_, one)| *one)
+        });
         found.filter(|by| !Arc::ptr_eq(&by.entry.rule, &candidate.entry.rule))
     }
 
@@ -103,7 +104,7 @@ impl<'t> Earlier<'t> {
             let literal = pattern.as_str().strip_suffix(".*");
             let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"/-_~%".contains(&byte);
             if let Some(literal) = literal.filter(|literal| literal.bytes().all(is_plain)) {
-                self.open.push((literal, candidate));
+                self.catch_all.push((literal, candidate));
             }
         }
     }
@@ -112,12 +113,13 @@ impl<'t> Earlier<'t> {
 /// Whether a `/literal.*` expression matches every request that a prefix match does.
 fn covers((literal, candidate): &(&str, &Candidate<()>), matched: &Match) -> bool {
     let PathKey::Prefix(prefix) = PathKey::of(&matched.path) else { return false };
-    let Some(open) = candidate.matched() else { return false };
-    let below = if prefix.is_empty() { "/".starts_with(literal) } else { prefix.starts_with(literal) };
-    below
-        && (open.method.is_none() || open.method == matched.method)
-        && open.headers.iter().all(|header| matched.headers.contains(header))
-        && open.query.iter().all(|query| matched.query.contains(query))
+    let Some(catch_all) = candidate.matched() else { return false };
+    let is_under_literal =
+        if prefix.is_empty() { "/".starts_with(literal) } else { prefix.starts_with(literal) };
+    is_under_literal
+        && (catch_all.method.is_none() || catch_all.method == matched.method)
+        && catch_all.headers.iter().all(|header| matched.headers.contains(header))
+        && catch_all.query.iter().all(|query| matched.query.contains(query))
 }
 
 /// A normalised match. Equivalent matches have equal keys.

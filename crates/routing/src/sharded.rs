@@ -12,12 +12,12 @@ use self::shard::Shard;
 use crate::keyed::Keyed;
 
 /// Shards per row. An update copies one shard, its row and the list of rows.
-const ROW: usize = 16;
+const SHARDS_PER_ROW: usize = 16;
 /// The number of shards up to which the rows stay in the CPU cache.
-const CACHED: usize = 256;
-/// The mean shard size above which the number of shards is quadrupled, while it is below [`CACHED`].
+const MAX_CACHED_SHARDS: usize = 256;
+/// The mean shard size above which the number of shards is quadrupled, while it is below [`MAX_CACHED_SHARDS`].
 const SMALL_SHARD_VALUES: usize = 16;
-/// The same from [`CACHED`] shards on. It is larger, because lookups matter more than updates.
+/// The same from [`MAX_CACHED_SHARDS`] shards on. It is larger, because lookups matter more than updates.
 const SHARD_VALUES: usize = 64;
 
 /// A map of values by their keys.
@@ -51,10 +51,10 @@ impl<V: Keyed + Clone> FromIterator<V> for Shards<V> {
 
 impl<V> Shards<V> {
     fn empty(count: usize) -> Self {
-        let row = repeat_n(Shard::default(), count.min(ROW)).collect();
+        let row = repeat_n(Shard::default(), count.min(SHARDS_PER_ROW)).collect();
         Shards {
             hasher: RandomState::default(),
-            rows: repeat_n(row, count.div_ceil(ROW)).collect(),
+            rows: repeat_n(row, count.div_ceil(SHARDS_PER_ROW)).collect(),
             count,
             len: 0,
         }
@@ -102,7 +102,7 @@ impl<V: Keyed + Clone> Shards<V> {
     fn locate(&self, key: &V::Key) -> (usize, usize, u32) {
         let hash = self.hasher.hash_one(key);
         let shard = (hash >> 32) as usize & (self.count - 1);
-        (shard / ROW, shard % ROW, (hash & 0xffff_ffff) as u32)
+        (shard / SHARDS_PER_ROW, shard % SHARDS_PER_ROW, (hash & 0xffff_ffff) as u32)
     }
 
     fn shard_mut(&mut self, key: &V::Key) -> Option<(&mut Shard<V>, u32)> {
@@ -119,13 +119,14 @@ impl<V: Keyed + Clone> Shards<V> {
     }
 
     fn reshard_for(&mut self, len: usize) {
-        let most = |count| count * if count < CACHED { SMALL_SHARD_VALUES } else { SHARD_VALUES };
-        let wanted = match self.count {
-            count if len > most(count) => count * 4,
-            count if len < most(count / 4) / 4 => count / 4,
+        let max_len =
+            |count| count * if count < MAX_CACHED_SHARDS { SMALL_SHARD_VALUES } else { SHARD_VALUES };
+        let new_count = match self.count {
+            count if len > max_len(count) => count * 4,
+            count if len < max_len(count / 4) / 4 => count / 4,
             _ => return,
         };
-        let old = std::mem::replace(self, Shards::empty(wanted));
+        let old = std::mem::replace(self, Shards::empty(new_count));
         old.iter().for_each(|value| self.place(value.clone()));
     }
 }
@@ -176,8 +177,8 @@ mod tests {
     #[test]
     fn shards_are_evenly_filled() {
         let shards = shards(10_000);
-        let most = shards.shards().map(|shard| shard.iter().count()).max();
-        assert!(most.is_some_and(|most| (40..3 * SHARD_VALUES).contains(&most)), "{most:?}");
+        let max_len = shards.shards().map(|shard| shard.iter().count()).max();
+        assert!(max_len.is_some_and(|max_len| (40..3 * SHARD_VALUES).contains(&max_len)), "{max_len:?}");
     }
 
     #[test]

@@ -79,8 +79,8 @@ impl<P: Table> TablesByHost<P> {
         entries: &[Arc<Entry<P::Compiled>>],
     ) {
         for pattern in &route.hostnames {
-            let made = || Arc::new(P::new(pattern.clone(), order));
-            let Some(table) = self.0.get_or_insert_with(pattern, made) else { continue };
+            let create = || Arc::new(P::new(pattern.clone(), order));
+            let Some(table) = self.0.get_or_insert_with(pattern, create) else { continue };
             let table = Arc::make_mut(table);
             entries.iter().for_each(|entry| table.insert(entry));
         }

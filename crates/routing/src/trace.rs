@@ -90,7 +90,7 @@ fn evaluate<'t, T, H: HeaderSource + ?Sized>(
 ) -> Tried<'t, T> {
     let verdict = match (first_mismatch(candidate, request), winner) {
         (Some(mismatch), _) => Verdict::Unmatched(mismatch),
-        (None, Some(winner)) if winner.candidate.shape.is_call() != candidate.shape.is_call() => {
+        (None, Some(winner)) if winner.candidate.specificity.is_call() != candidate.specificity.is_call() => {
             Verdict::Lost(Criterion::Kind)
         }
         (None, Some(winner)) if winner.hostname() != hostname => Verdict::Lost(Criterion::Hostname),
@@ -107,14 +107,14 @@ fn first_mismatch<'t, T, H: HeaderSource + ?Sized>(
     candidate: &'t Candidate<T>,
     request: &Request<'_, H>,
 ) -> Option<Mismatch<'t>> {
-    let fits = candidate.matched().is_some_and(|matched| path_fits(&matched.path, request.path));
-    if fits { candidate.unmet(request) } else { Some(Mismatch::Path) }
+    let is_match = candidate.matched().is_some_and(|matched| path_matches(&matched.path, request.path));
+    if is_match { candidate.failed_predicate(request) } else { Some(Mismatch::Path) }
 }
 
 /// Whether a canonical path matches. This follows the field documentation, independently of the table's indexes.
-fn path_fits(wanted: &PathMatch, path: &str) -> bool {
-    match PathKey::of(wanted) {
-        PathKey::Exact(wanted) => wanted == path,
+fn path_matches(expected: &PathMatch, path: &str) -> bool {
+    match PathKey::of(expected) {
+        PathKey::Exact(expected) => expected == path,
         PathKey::Pattern(pattern) => pattern.matches(path.as_bytes()),
         PathKey::Prefix(prefix) => match path.strip_prefix(&*prefix) {
             Some(rest) => prefix.is_empty() || rest.is_empty() || rest.starts_with('/'),

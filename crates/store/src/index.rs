@@ -32,7 +32,7 @@ impl Index {
     pub(crate) fn replace(&mut self, key: &ObjectKey, old: Versions<'_>, new: Versions<'_>) -> Vec<Bucket> {
         let (before, after) = (old.buckets(key), new.buckets(key));
         for bucket in before.difference(&after) {
-            self.leave(bucket, key);
+            self.remove_member(bucket, key);
         }
         for bucket in after.difference(&before) {
             self.members.entry(bucket.clone()).or_default().insert(key.clone());
@@ -40,7 +40,7 @@ impl Index {
         before.symmetric_difference(&after).cloned().collect()
     }
 
-    fn leave(&mut self, bucket: &Bucket, key: &ObjectKey) {
+    fn remove_member(&mut self, bucket: &Bucket, key: &ObjectKey) {
         if let Some(members) = self.members.get_mut(bucket) {
             members.remove(key);
             if members.is_empty() {
@@ -98,10 +98,10 @@ fn buckets(key: &ObjectKey, object: &Object) -> HashSet<Bucket, foldhash::fast::
         let target = kind.intended_target(selector.group.as_str(), selector.kind.as_str());
         buckets.extend(target.map(|target| Bucket::selecting(kind, target)));
     }
-    references::parents(object, &key.namespace, &mut |parent| {
+    references::visit_parents(object, &key.namespace, &mut |parent| {
         buckets.insert(Bucket::attached(kind, parent));
     });
-    references::others(object, &key.namespace, &mut |target| {
+    references::visit_references(object, &key.namespace, &mut |target| {
         buckets.insert(Bucket::referring(kind, target));
     });
     each_regular_expression(object, &mut |text| {

@@ -81,7 +81,7 @@ impl Targets<'_> {
         }
     }
 
-    fn all<'r, R: Reference + 'r>(&mut self, references: impl IntoIterator<Item = &'r R>) {
+    fn visit_all<'r, R: Reference + 'r>(&mut self, references: impl IntoIterator<Item = &'r R>) {
         for reference in references {
             self.visit(reference);
         }
@@ -91,12 +91,12 @@ impl Targets<'_> {
 /// Calls `visit` with every object that this one attaches or refers to, possibly more than once.
 pub fn each_target(object: &Object, visit: &mut dyn FnMut(ObjectKey)) {
     let key = object.key();
-    parents(object, &key.namespace, visit);
-    others(object, &key.namespace, visit);
+    visit_parents(object, &key.namespace, visit);
+    visit_references(object, &key.namespace, visit);
 }
 
 /// The objects that this one attaches to.
-pub(crate) fn parents(object: &Object, own_namespace: &str, visit: &mut dyn FnMut(ObjectKey)) {
+pub(crate) fn visit_parents(object: &Object, own_namespace: &str, visit: &mut dyn FnMut(ObjectKey)) {
     let mut targets = Targets { own_namespace, visit };
     match object {
         Object::ListenerSet(set) => targets.visit(&set.spec.parent_ref),
@@ -111,18 +111,18 @@ pub(crate) fn parents(object: &Object, own_namespace: &str, visit: &mut dyn FnMu
         }
         other => match other.policy() {
             Some(policy) => targets.visit_policy_targets(other.kind(), policy.references()),
-            None => targets.all(other.route_parents().into_iter().flatten()),
+            None => targets.visit_all(other.route_parents().into_iter().flatten()),
         },
     }
 }
 
 /// The objects that this one refers to other than as its parent.
-pub(crate) fn others(object: &Object, own_namespace: &str, visit: &mut dyn FnMut(ObjectKey)) {
+pub(crate) fn visit_references(object: &Object, own_namespace: &str, visit: &mut dyn FnMut(ObjectKey)) {
     let mut targets = Targets { own_namespace, visit };
     match object {
         Object::GatewayClass(class) => {
             let mut targets = Targets { own_namespace: PARAMETERS_NAMESPACE, visit: targets.visit };
-            targets.all(&class.spec.parameters_ref);
+            targets.visit_all(&class.spec.parameters_ref);
         }
         Object::Gateway(gateway) => visit_gateway(gateway, &mut targets),
         Object::ListenerSet(set) => visit_listeners(&set.spec.listeners, &mut targets),
@@ -144,14 +144,14 @@ pub(crate) fn others(object: &Object, own_namespace: &str, visit: &mut dyn FnMut
                 }
             }
         }
-        Object::TlsRoute(route) => targets.all(route.spec.rules.iter().flat_map(|r| &r.backend_refs)),
-        Object::TcpRoute(route) => targets.all(route.spec.rules.iter().flat_map(|r| &r.backend_refs)),
-        Object::UdpRoute(route) => targets.all(route.spec.rules.iter().flat_map(|r| &r.backend_refs)),
-        Object::BackendTlsPolicy(policy) => targets.all(&policy.spec.validation.ca_certificate_refs),
+        Object::TlsRoute(route) => targets.visit_all(route.spec.rules.iter().flat_map(|r| &r.backend_refs)),
+        Object::TcpRoute(route) => targets.visit_all(route.spec.rules.iter().flat_map(|r| &r.backend_refs)),
+        Object::UdpRoute(route) => targets.visit_all(route.spec.rules.iter().flat_map(|r| &r.backend_refs)),
+        Object::BackendTlsPolicy(policy) => targets.visit_all(&policy.spec.validation.ca_certificate_refs),
         Object::Backend(backend) => {
             if let Some(tls) = &backend.spec.tls {
-                targets.all(&tls.ca_certificate_refs);
-                targets.all(&tls.client_certificate_ref);
+                targets.visit_all(&tls.ca_certificate_refs);
+                targets.visit_all(&tls.client_certificate_ref);
             }
         }
         Object::EnvoyProxy(proxy) => visit_envoy_proxy(&proxy.spec, &mut targets),
@@ -161,53 +161,53 @@ pub(crate) fn others(object: &Object, own_namespace: &str, visit: &mut dyn FnMut
 
 fn visit_gateway(gateway: &Gateway, targets: &mut Targets<'_>) {
     let spec = &gateway.spec;
-    targets.all(spec.infrastructure.iter().filter_map(|i| i.parameters_ref.as_ref()));
+    targets.visit_all(spec.infrastructure.iter().filter_map(|i| i.parameters_ref.as_ref()));
     if let Some(tls) = &spec.tls {
-        targets.all(tls.backend.iter().filter_map(|backend| backend.client_certificate_ref.as_ref()));
+        targets.visit_all(tls.backend.iter().filter_map(|backend| backend.client_certificate_ref.as_ref()));
         if let Some(frontend) = &tls.frontend {
             let ports = frontend.per_port.iter().map(|port| &port.tls);
             let validations = ports.chain([&frontend.default]).filter_map(|tls| tls.validation.as_ref());
-            targets.all(validations.flat_map(|validation| &validation.ca_certificate_refs));
+            targets.visit_all(validations.flat_map(|validation| &validation.ca_certificate_refs));
         }
     }
     visit_listeners(&spec.listeners, targets);
 }
 
 fn visit_envoy_proxy(spec: &EnvoyProxySpec, targets: &mut Targets<'_>) {
-    targets.all(spec.backend_tls.iter().filter_map(|tls| tls.client_certificate_ref.as_ref()));
+    targets.visit_all(spec.backend_tls.iter().filter_map(|tls| tls.client_certificate_ref.as_ref()));
     let Some(telemetry) = &spec.telemetry else { return };
     let logs = telemetry.access_log.iter().flat_map(|log| &log.settings);
     for sink in logs.flat_map(|log| &log.sinks) {
-        targets.all(sink.als.iter().flat_map(|als| &als.backend_refs));
-        targets.all(sink.open_telemetry.iter().flat_map(|sink| &sink.backend_refs));
+        targets.visit_all(sink.als.iter().flat_map(|als| &als.backend_refs));
+        targets.visit_all(sink.open_telemetry.iter().flat_map(|sink| &sink.backend_refs));
     }
     for sink in telemetry.metrics.iter().flat_map(|metrics| &metrics.sinks) {
-        targets.all(sink.open_telemetry.iter().flat_map(|sink| &sink.backend_refs));
+        targets.visit_all(sink.open_telemetry.iter().flat_map(|sink| &sink.backend_refs));
     }
-    targets.all(telemetry.tracing.iter().flat_map(|tracing| &tracing.provider.backend_refs));
+    targets.visit_all(telemetry.tracing.iter().flat_map(|tracing| &tracing.provider.backend_refs));
 }
 
 fn visit_listeners(listeners: &[Listener], targets: &mut Targets<'_>) {
     for listener in listeners {
-        targets.all(listener.tls.iter().flat_map(|tls| &tls.certificate_refs));
+        targets.visit_all(listener.tls.iter().flat_map(|tls| &tls.certificate_refs));
         for filter in listener.filters.iter().flat_map(|filters| &filters.requests) {
-            targets.all(filter.external_auth.iter().map(|auth| &auth.backend_ref));
-            targets.all(&filter.extension_ref);
+            targets.visit_all(filter.external_auth.iter().map(|auth| &auth.backend_ref));
+            targets.visit_all(&filter.extension_ref);
         }
     }
 }
 
 fn visit_http_filters(filters: &[HttpFilter], targets: &mut Targets<'_>) {
     for filter in filters {
-        targets.all(filter.request_mirror.iter().map(|mirror| &mirror.backend_ref));
-        targets.all(filter.external_auth.iter().map(|auth| &auth.backend_ref));
-        targets.all(&filter.extension_ref);
+        targets.visit_all(filter.request_mirror.iter().map(|mirror| &mirror.backend_ref));
+        targets.visit_all(filter.external_auth.iter().map(|auth| &auth.backend_ref));
+        targets.visit_all(&filter.extension_ref);
     }
 }
 
 fn visit_grpc_filters(filters: &[GrpcFilter], targets: &mut Targets<'_>) {
     for filter in filters {
-        targets.all(filter.request_mirror.iter().map(|mirror| &mirror.backend_ref));
-        targets.all(&filter.extension_ref);
+        targets.visit_all(filter.request_mirror.iter().map(|mirror| &mirror.backend_ref));
+        targets.visit_all(&filter.extension_ref);
     }
 }

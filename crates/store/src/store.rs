@@ -34,16 +34,16 @@ impl Store {
 
     /// Applies the changes in order, atomically. Returns the net difference.
     pub fn apply(&mut self, changes: impl IntoIterator<Item = Change>) -> ChangeSet {
-        let mut before = Before::default();
+        let mut previous = PreviousValues::default();
         for change in changes {
             match change {
-                Change::Put(object) => self.replace(object.key(), Some(object), &mut before),
-                Change::Remove(key) => self.replace(key, None, &mut before),
-                Change::Report(report) => self.replace_report(report.key(), Some(report), &mut before),
-                Change::Retract(key) => self.replace_report(key, None, &mut before),
+                Change::Put(object) => self.replace(object.key(), Some(object), &mut previous),
+                Change::Remove(key) => self.replace(key, None, &mut previous),
+                Change::Report(report) => self.replace_report(report.key(), Some(report), &mut previous),
+                Change::Retract(key) => self.replace_report(key, None, &mut previous),
             }
         }
-        self.difference(before)
+        self.difference(previous)
     }
 
     /// The object with this key.
@@ -105,7 +105,7 @@ impl Store {
     /// Why a fleet's Gateways are pending, if they are.
     pub fn fleet_pending_reason(&self, fleet: &ObjectKey) -> Option<&Arc<str>> {
         match self.report(&ReportKey::FleetAwaits(fleet.clone())) {
-            Some(Report::FleetAwaits(_, what)) => Some(what),
+            Some(Report::FleetAwaits(_, reason)) => Some(reason),
             _ => None,
         }
     }
@@ -216,33 +216,33 @@ impl Store {
         self.rejected.keys()
     }
 
-    fn replace(&mut self, key: ObjectKey, new: Option<Object>, before: &mut Before) {
+    fn replace(&mut self, key: ObjectKey, new: Option<Object>, previous: &mut PreviousValues) {
         let old = match new {
             Some(object) => self.objects.insert(key.clone(), object),
             None => self.objects.remove(&key),
         };
-        before.objects.entry(key).or_insert(old);
+        previous.objects.entry(key).or_insert(old);
     }
 
-    fn replace_report(&mut self, key: ReportKey, new: Option<Report>, before: &mut Before) {
+    fn replace_report(&mut self, key: ReportKey, new: Option<Report>, previous: &mut PreviousValues) {
         let old = match new {
             Some(report) => self.reports.insert(key.clone(), report),
             None => self.reports.remove(&key),
         };
-        if let Entry::Vacant(first) = before.reports.entry(key) {
+        if let Entry::Vacant(first) = previous.reports.entry(key) {
             first.insert(old);
         }
     }
 
-    fn difference(&mut self, before: Before) -> ChangeSet {
+    fn difference(&mut self, previous: PreviousValues) -> ChangeSet {
         let mut set = ChangeSet::default();
-        for (key, old) in before.objects {
+        for (key, old) in previous.objects {
             let new = self.objects.get(&key);
-            let same = match (&old, new) {
-                (Some(old), Some(new)) => same(old, new),
+            let is_equivalent = match (&old, new) {
+                (Some(old), Some(new)) => is_equivalent(old, new),
                 (old, new) => old.is_none() && new.is_none(),
             };
-            if !same {
+            if !is_equivalent {
                 let rejected = self.rejected.get(&key);
                 let (old, new) =
                     (Versions { admitted: old.as_ref(), rejected }, Versions { admitted: new, rejected });
@@ -250,7 +250,7 @@ impl Store {
                 set.objects.insert(key);
             }
         }
-        for (key, old) in before.reports {
+        for (key, old) in previous.reports {
             if self.reports.get(&key) != old.as_ref() {
                 if let ReportKey::Refused(object) = &key {
                     record_buckets(&mut set, object, self.reindex_rejected(object));
@@ -285,14 +285,14 @@ fn record_buckets(set: &mut ChangeSet, key: &ObjectKey, buckets: Vec<Bucket>) {
 
 /// The value of each changed key before its first change.
 #[derive(Default)]
-struct Before {
+struct PreviousValues {
     objects: Map<ObjectKey, Option<Object>>,
     reports: Map<ReportKey, Option<Report>>,
 }
 
 /// Whether two versions of an object are equal apart from `resourceVersion` and `managedFields`, which change with
 /// every write.
-fn same(old: &Object, new: &Object) -> bool {
+fn is_equivalent(old: &Object, new: &Object) -> bool {
     if old == new {
         return true;
     }

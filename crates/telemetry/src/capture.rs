@@ -139,7 +139,7 @@ impl<C> RequestCapture<C> {
 
     /// The tracer and the trace, if the request is sampled.
     pub(crate) fn sampled(&self) -> Option<(&Tracer<C>, &Trace)> {
-        self.plan.tracer.as_ref().zip(self.trace.as_ref().filter(|trace| trace.own.sampled))
+        self.plan.tracer.as_ref().zip(self.trace.as_ref().filter(|trace| trace.server_span.sampled))
     }
 
     /// The logs of all listeners of the port.
@@ -154,7 +154,7 @@ impl<C> RequestCapture<C> {
             text: &self.text,
             ranges: &self.ranges,
             server_name: self.server_name.as_deref(),
-            span: self.trace.as_ref().map(|trace| trace.own),
+            span: self.trace.as_ref().map(|trace| trace.server_span),
         }
     }
 }

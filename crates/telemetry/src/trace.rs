@@ -14,7 +14,7 @@ pub(crate) use tracer::Tracer;
 
 /// The spans of one request.
 pub struct Trace {
-    pub(crate) own: SpanContext,
+    pub(crate) server_span: SpanContext,
     /// The client's span, if it sent one.
     parent: Option<u64>,
     attempts: Vec<Attempt>,
@@ -32,11 +32,11 @@ impl Trace {
     /// Starts the span of an attempt, with `random` as its ID, and propagates it in `traceparent`.
     pub fn attempt_begins(&mut self, random: u64, endpoint: &dyn Display, head: &mut RequestHead) {
         let span = random.max(1);
-        head.fields.set(TRACEPARENT, SpanContext { span, ..self.own }.to_string().as_bytes());
+        head.fields.set(TRACEPARENT, SpanContext { span, ..self.server_span }.to_string().as_bytes());
         if self.parent.is_none() {
             head.fields.remove(b"tracestate"); // invalid without a traceparent (Trace Context §4.2)
         }
-        if self.own.sampled {
+        if self.server_span.sampled {
             let endpoint = endpoint.to_string();
             self.attempts.push(Attempt {
                 span,

@@ -55,7 +55,7 @@ impl LogWriter {
 
     /// A writer for the process's own log. Its losses are `portcullis_log_lost_total`.
     ///
-    /// If the thread cannot be started.
+    /// Fails if the thread cannot be started.
     pub fn process_log(destination: Destination) -> io::Result<LogWriter> {
         let losses = Losses::of_process_log(&destination, &PROCESS_LOG_LOST);
         LogWriter::start(Output::new(destination), losses, LogWriter::PROCESS_LOG_BYTES)
@@ -64,7 +64,7 @@ impl LogWriter {
     /// A writer for an access log, which queues at most `capacity` bytes and adds its losses to `lost`. A file is opened by
     /// `reopen`, or else for the first line.
     ///
-    /// If the thread cannot be started.
+    /// Fails if the thread cannot be started.
     pub fn access_log(path: Option<&Path>, capacity: usize, lost: &Arc<AtomicU64>) -> io::Result<LogWriter> {
         let destination = Destination::of(path);
         let losses = Losses::of_access_log(&destination, lost);
@@ -86,8 +86,8 @@ impl LogWriter {
     pub fn write(&self, line: Vec<u8>) {
         let cost = cost(&line);
         let before = self.shared.queued.fetch_add(cost, Ordering::Relaxed);
-        let has_room = before == 0 || before.saturating_add(cost) <= self.capacity;
-        if !has_room || self.queue.send(Message::Line(line)).is_err() {
+        let has_capacity = before == 0 || before.saturating_add(cost) <= self.capacity;
+        if !has_capacity || self.queue.send(Message::Line(line)).is_err() {
             self.shared.queued.fetch_sub(cost, Ordering::Relaxed);
             self.shared.losses.add(1, None);
         }

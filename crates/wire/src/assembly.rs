@@ -52,10 +52,10 @@ impl CompleteModel {
             ResourceType::NativeCluster => !names.any(|name| self.looked_up.clusters.contains(name)),
             ResourceType::NativeEndpoints => {
                 for name in names.filter(|name| self.looked_up.endpoints.contains(*name)) {
-                    let Ok(Some(now)) = store.endpoints.get(kind, name) else { return false };
-                    if self.model.endpoints.get(&now.key) != Some(now) {
+                    let Ok(Some(current)) = store.endpoints.get(kind, name) else { return false };
+                    if self.model.endpoints.get(&current.key) != Some(current) {
                         let endpoints = &mut Arc::make_mut(&mut self.model).endpoints;
-                        Arc::make_mut(endpoints).insert(now.key.clone(), Arc::clone(now));
+                        Arc::make_mut(endpoints).insert(current.key.clone(), Arc::clone(current));
                     }
                 }
                 true
@@ -66,7 +66,7 @@ impl CompleteModel {
 }
 
 impl ModelAssembler {
-    /// An assembly without resources.
+    /// An assembler without resources.
     #[must_use]
     pub fn new() -> ModelAssembler {
         ModelAssembler::default()
@@ -81,11 +81,11 @@ impl ModelAssembler {
     ) -> Vec<RejectedResource> {
         let is_current = !self.changed && self.missing.is_none() && !self.store.is_partly_outdated();
         let names: Vec<String> = changed.iter().map(|one| &one.name).chain(removed).cloned().collect();
-        let refused = self.store.apply(kind, changed, removed);
+        let rejected = self.store.apply(kind, changed, removed);
         let current = self.complete.as_mut().filter(|_| is_current);
         self.changed =
             !current.is_some_and(|complete| complete.apply_incrementally(kind, &names, &self.store));
-        refused
+        rejected
     }
 
     /// The current model. `None` until every type has arrived and every reference resolves. While a later change is

@@ -46,7 +46,7 @@ impl NativeTranslator {
             for (kind, resources) in self.frontends.resources() {
                 self.snapshot.renew(kind, resources);
             }
-            self.follow_tls_defaults();
+            self.update_tls_defaults();
         }
         self.model = Arc::clone(model);
         self.upstreams(model);
@@ -55,7 +55,7 @@ impl NativeTranslator {
     }
 
     /// Invalidates the TLS clusters if the listeners' TLS defaults have changed.
-    fn follow_tls_defaults(&mut self) {
+    fn update_tls_defaults(&mut self) {
         let mut distinct = ListenerDefaults::new();
         for listener in self.frontends.listeners() {
             if !distinct.contains(&listener.backend_tls) {
@@ -97,11 +97,11 @@ impl NativeTranslator {
     /// Updates the used certificates and CA bundles.
     fn secrets(&mut self) {
         let mut secrets = Secrets(BTreeMap::new());
-        self.frontends.listeners().for_each(|listener| secrets.of_listener(listener));
-        self.clusters.values().for_each(|cluster| secrets.of_cluster(&cluster.source));
+        self.frontends.listeners().for_each(|listener| secrets.add_listener(listener));
+        self.clusters.values().for_each(|cluster| secrets.add_cluster(&cluster.source));
         let cached = |(name, secret): (Reference, Secret)| {
             let previous = self.secrets.remove(&name).filter(|(previous, _)| *previous == secret);
-            let resource = previous.map_or_else(|| encoded(&name, &secret), |(_, resource)| resource);
+            let resource = previous.map_or_else(|| encode_secret(&name, &secret), |(_, resource)| resource);
             (name, (secret, resource))
         };
         let secrets: BTreeMap<_, _> = secrets.0.into_iter().map(cached).collect();
@@ -112,12 +112,12 @@ impl NativeTranslator {
 }
 
 /// Whether both models have the same ports, by allocation.
-fn has_same_ports(before: &Model, now: &Model) -> bool {
-    before.ports.len() == now.ports.len()
-        && before
+fn has_same_ports(previous: &Model, current: &Model) -> bool {
+    previous.ports.len() == current.ports.len()
+        && previous
             .ports
             .iter()
-            .zip(&now.ports)
+            .zip(&current.ports)
             .all(|(one, other)| one.0 == other.0 && Arc::ptr_eq(one.1, other.1))
 }
 
@@ -132,7 +132,7 @@ fn assignment(endpoints: &Arc<Endpoints>) -> Arc<Resource> {
     cbor::resource(ResourceType::NativeEndpoints, names::endpoints(&endpoints.key), endpoints, origins)
 }
 
-fn encoded(name: &Reference, secret: &Secret) -> Arc<Resource> {
+fn encode_secret(name: &Reference, secret: &Secret) -> Arc<Resource> {
     let body = match secret {
         Secret::Certificate(certificate) => SecretBody::certificate(certificate),
         Secret::Authorities(bundle) => Some(SecretBody::authorities(bundle)),
@@ -145,15 +145,15 @@ fn encoded(name: &Reference, secret: &Secret) -> Arc<Resource> {
 struct Secrets(BTreeMap<Reference, Secret>);
 
 impl Secrets {
-    fn of_listener(&mut self, listener: &Listener) {
+    fn add_listener(&mut self, listener: &Listener) {
         listener.client_certificate.iter().for_each(|certificate| self.certificate(certificate));
         if let Some(server) = listener.protocol.tls() {
-            server.certificates.iter().for_each(|frontends| self.certificate(frontends));
+            server.certificates.iter().for_each(|certificate| self.certificate(certificate));
             server.clients.iter().for_each(|clients| self.authorities(&clients.authorities));
         }
     }
 
-    fn of_cluster(&mut self, cluster: &Cluster) {
+    fn add_cluster(&mut self, cluster: &Cluster) {
         let Some(tls) = &cluster.tls else { return };
         tls.identity.iter().for_each(|certificate| self.certificate(certificate));
         if let Trust::Given(set) = &tls.trust {

@@ -38,7 +38,7 @@ fn failure() -> Failure {
     }
 }
 
-fn failing(id: RuleId, matches: Vec<Match>) -> Rule {
+fn failing_rule(id: RuleId, matches: Vec<Match>) -> Rule {
     Rule {
         id,
         matches,
@@ -58,7 +58,7 @@ pub(crate) fn downgrade_rule(rule: &Rule, supported: FilterKinds) -> Option<Rule
     let (route, index) = (&rule.id.route, rule.id.index);
     if !missing.iter().all(is_optional) {
         tracing::warn!(%route, index, ?missing, "a proxy lacks a filter of this rule and responds 500; upgrade it");
-        return Some(failing(rule.id.clone(), rule.matches.clone()));
+        return Some(failing_rule(rule.id.clone(), rule.matches.clone()));
     }
     tracing::debug!(%route, index, ?missing, "a proxy lacks an optional filter of this rule and serves without it");
     let mut rule = rule.clone();
@@ -88,7 +88,7 @@ pub(crate) fn downgrade_listener(listener: &ListenerBody, supported: FilterKinds
 /// Decodes a rule. If it cannot be decoded and has a protection, or a filter that may be one, it becomes a 500 rule.
 pub(crate) fn decode_rule(body: &[u8]) -> Result<Arc<Rule>, String> {
     cbor::read(body).or_else(|error| {
-        let Some(rule) = cbor::read(body).ok().as_ref().and_then(close_rule) else { return Err(error) };
+        let Some(rule) = cbor::read(body).ok().as_ref().and_then(fail_closed_rule) else { return Err(error) };
         let (route, index) = (&rule.id.route, rule.id.index);
         tracing::warn!(%route, index, error, "cannot decode a rule with filters, so it responds 500; upgrade this proxy");
         Ok(Arc::new(rule))
@@ -98,18 +98,19 @@ pub(crate) fn decode_rule(body: &[u8]) -> Result<Arc<Rule>, String> {
 /// Decodes a listener. If its filters cannot be decoded, it responds 500 to every request.
 pub(crate) fn decode_listener(body: &[u8]) -> Result<ListenerBody, String> {
     cbor::read(body).or_else(|error| {
-        let Some(listener) = cbor::read(body).ok().and_then(close_listener) else { return Err(error) };
+        let Some(listener) = cbor::read(body).ok().and_then(fail_closed_listener) else { return Err(error) };
         tracing::warn!(listener = %listener.id(), error, "cannot decode a listener's filters, so it responds 500; upgrade this proxy");
         Ok(listener)
     })
 }
 
-fn close_rule(rule: &Value) -> Option<Rule> {
+fn fail_closed_rule(rule: &Value) -> Option<Rule> {
     let forward = field(rule, "action").and_then(|action| field(action, "forward"));
     let backends = forward.into_iter().flat_map(|forward| items(forward, "backends"));
     let filters = backends.chain([rule]).flat_map(|owner| items(owner, "filters"));
     let filters: Option<Vec<Filter>> = filters.map(decode).collect();
-    let closed = failing(decode(field(rule, "id")?)?, items(rule, "matches").iter().map(widened).collect());
+    let closed =
+        failing_rule(decode(field(rule, "id")?)?, items(rule, "matches").iter().map(widened_match).collect());
     let is_harmless = filters.is_some_and(|filters| {
         let action = field(rule, "action")
             .and_then(decode)
@@ -120,7 +121,7 @@ fn close_rule(rule: &Value) -> Option<Rule> {
 }
 
 /// A match, without the conditions that cannot be decoded. It covers at least the same requests.
-fn widened(matched: &Value) -> Match {
+fn widened_match(matched: &Value) -> Match {
     Match {
         path: field(matched, "path").and_then(decode).unwrap_or_else(|| PathMatch::Prefix("".into())),
         method: field(matched, "method").and_then(decode),
@@ -129,7 +130,7 @@ fn widened(matched: &Value) -> Match {
     }
 }
 
-fn close_listener(mut listener: Value) -> Option<ListenerBody> {
+fn fail_closed_listener(mut listener: Value) -> Option<ListenerBody> {
     let (_, filters) = listener.as_map_mut()?.iter_mut().find(|(key, _)| key.as_text() == Some("filters"))?;
     *filters = Value::serialized(&ListenerFilters::Fail(failure())).ok()?;
     decode(&listener)

@@ -66,7 +66,7 @@ pub(crate) fn of(listeners: &[&Arc<Listener>], point: LogPoint, upstreams: &Upst
     let loggers = |log: &AccessLog| {
         let owners = listeners.iter().filter(|listener| listener.access_logs.contains(log));
         let owners: Vec<_> = owners.collect();
-        let filter = (owners.len() < listeners.len()).then(|| expression(&of_hosts(&owners)));
+        let filter = (owners.len() < listeners.len()).then(|| expression(&virtual_host_condition(&owners)));
         let Some(owner) = owners.first() else { return Vec::new() };
         loggers(log, filter, &LoggerContext { entry_kind: EntryKind::of(owner), listener: owner, upstreams })
     };
@@ -146,7 +146,7 @@ pub(crate) fn expression(expression: &str) -> FilterSpecifier {
 }
 
 /// A CEL expression for requests to the virtual hosts of these listeners, or to no virtual host.
-fn of_hosts(owners: &[&&Arc<Listener>]) -> String {
+fn virtual_host_condition(owners: &[&&Arc<Listener>]) -> String {
     let own = owners.iter().map(|listener| {
         let prefix = names::host_prefix(&listener.id);
         format!(" || xds.virtual_host_name.startsWith('{prefix}')")

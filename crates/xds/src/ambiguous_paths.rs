@@ -48,13 +48,13 @@ pub(crate) use proto::Metadata;
 use crate::names;
 use crate::values::{any, boolean, text};
 
-/// The filters behind the gate go by the gate's name.
+/// The name of the gate, which the filters behind it share.
 const GATED: &str = "portcullis.path_check";
 const IN_CHAIN: &str = "portcullis.path_check_in_chain";
 const SCRIPT: &str = include_str!("ambiguous_paths/check.lua");
 
-/// Targets whose path has no variants. The gate opens for all others, so also for bytes that are not UTF-8.
-const ORDINARY: &str = concat!(
+/// Request targets whose path has no variants. The check runs for all others, including those that are not UTF-8.
+const UNAMBIGUOUS_PATH: &str = concat!(
     r"(?:/(?:[!-$&-.0-:<->@-~]|%(?i:[0146-9A-F][0-9A-F]|2[0-9A-E]|3[0-9AC-F]|5[0-9ABD-F]))+)*/?",
     r"(?:\?[!-~]*)?"
 );
@@ -70,7 +70,7 @@ pub(crate) fn gate() -> HttpFilter {
     let action = ExecuteFilterAction { filter_chain, ..ExecuteFilterAction::default() };
     let action = XdsExtension { name: "check".to_owned(), typed_config: Some(any(&action)) };
     let on_match = OnMatch { on_match: Some(on_match::OnMatch::Action(action)), ..OnMatch::default() };
-    let matchers = vec![FieldMatcher { predicate: Some(is_unusual()), on_match: Some(on_match) }];
+    let matchers = vec![FieldMatcher { predicate: Some(may_be_ambiguous()), on_match: Some(on_match) }];
     let matcher =
         Matcher { matcher_type: Some(MatcherType::MatcherList(MatcherList { matchers })), on_no_match: None };
     let composite = Composite { matcher: Some(matcher), ..Composite::default() };
@@ -82,10 +82,12 @@ pub(crate) fn gate() -> HttpFilter {
     }
 }
 
-fn is_unusual() -> Predicate {
+fn may_be_ambiguous() -> Predicate {
     let input = HttpRequestHeaderMatchInput { header_name: ":path".to_owned() };
-    let regex =
-        RegexMatcher { regex: ORDINARY.to_owned(), engine_type: Some(EngineType::GoogleRe2(GoogleRe2 {})) };
+    let regex = RegexMatcher {
+        regex: UNAMBIGUOUS_PATH.to_owned(),
+        engine_type: Some(EngineType::GoogleRe2(GoogleRe2 {})),
+    };
     let value = StringMatcher { match_pattern: Some(MatchPattern::SafeRegex(regex)), ignore_case: false };
     let ordinary = MatchType::SinglePredicate(SinglePredicate {
         input: Some(XdsExtension { name: "path".to_owned(), typed_config: Some(any(&input)) }),

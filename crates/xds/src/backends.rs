@@ -14,29 +14,33 @@ pub(crate) struct Backends<'m> {
 
 impl<'m> Backends<'m> {
     pub(crate) fn of(model: &'m Model) -> Backends<'m> {
-        let allocations = model.clusters.values().map(place).chain(model.endpoints.values().map(place));
+        let allocations =
+            model.clusters.values().map(address_of).chain(model.endpoints.values().map(address_of));
         Backends { model, allocations: allocations.collect() }
     }
 
     /// The current version of a cluster.
-    pub(crate) fn cluster<'c>(&'c self, before: &'c Arc<Cluster>) -> Option<&'c Arc<Cluster>> {
-        self.kept(before).or_else(|| self.model.clusters.get(&before.key))
+    pub(crate) fn cluster<'c>(&'c self, previous: &'c Arc<Cluster>) -> Option<&'c Arc<Cluster>> {
+        self.if_unchanged(previous).or_else(|| self.model.clusters.get(&previous.key))
     }
 
     /// The current endpoints for a key, given the previous ones.
     pub(crate) fn endpoints(
         &self,
         key: &EndpointsKey,
-        before: Option<&Arc<Endpoints>>,
+        previous: Option<&Arc<Endpoints>>,
     ) -> Option<Arc<Endpoints>> {
-        before.and_then(|before| self.kept(before)).or_else(|| self.model.endpoints.get(key)).cloned()
+        previous
+            .and_then(|previous| self.if_unchanged(previous))
+            .or_else(|| self.model.endpoints.get(key))
+            .cloned()
     }
 
-    fn kept<'p, T>(&self, part: &'p Arc<T>) -> Option<&'p Arc<T>> {
-        self.allocations.contains(&place(part)).then_some(part)
+    fn if_unchanged<'p, T>(&self, part: &'p Arc<T>) -> Option<&'p Arc<T>> {
+        self.allocations.contains(&address_of(part)).then_some(part)
     }
 }
 
-fn place<T>(part: &Arc<T>) -> usize {
+fn address_of<T>(part: &Arc<T>) -> usize {
     Arc::as_ptr(part).addr()
 }

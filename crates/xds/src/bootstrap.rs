@@ -52,32 +52,32 @@ pub enum BootstrapError {
 /// When the change fails, the result is invalid, or it alters the node, the admin endpoint or the xDS
 /// configuration.
 pub fn changed(default: &Value, change: &BootstrapChange) -> Result<Value, BootstrapError> {
-    let before = read(default)?;
+    let before = from_json(default)?;
     let after = match change {
-        BootstrapChange::Replace(value) => read(value)?,
-        BootstrapChange::Merge(value) => merged(&before, &read(value)?)?,
+        BootstrapChange::Replace(value) => from_json(value)?,
+        BootstrapChange::Merge(value) => merged(&before, &from_json(value)?)?,
         BootstrapChange::Patch(operations) => {
-            let mut json = written(&before)?;
+            let mut json = to_json(&before)?;
             patch::apply(&mut json, operations)?;
-            read(&json)?
+            from_json(&json)?
         }
     };
-    let (before, after) = (written(&before)?, written(&after)?);
+    let (before, after) = (to_json(&before)?, to_json(&after)?);
     protected::check(&before, &after).map_err(BootstrapError::Protected)?;
     Ok(after)
 }
 
-fn read(json: &Value) -> Result<DynamicMessage, JsonError> {
+fn from_json(json: &Value) -> Result<DynamicMessage, JsonError> {
     let mut json = json.clone();
-    any::hide(&mut json);
+    any::wrap_all(&mut json);
     DynamicMessage::deserialize(descriptor(BOOTSTRAP)?, &json).map_err(|error| malformed(error.to_string()))
 }
 
-fn written(message: &DynamicMessage) -> Result<Value, JsonError> {
+fn to_json(message: &DynamicMessage) -> Result<Value, JsonError> {
     let options = SerializeOptions::new().use_proto_field_name(true);
     let json = message.serialize_with_options(serde_json::value::Serializer, &options);
     let mut json = json.map_err(|error| malformed(error.to_string()))?;
-    any::show(&mut json);
+    any::unwrap_all(&mut json);
     Ok(json)
 }
 

@@ -47,11 +47,11 @@ const MAX_CONCURRENT: u32 = 50_000;
 /// on a connection that the backend is closing.
 const HTTP1_IDLE: Duration = Duration::from_secs(4);
 
-/// The resource of a cluster. `known` are its endpoints.
+/// The resource of a cluster. `backend_endpoints` are its endpoints.
 pub(crate) fn resource(
     name: &Arc<str>,
     used: &UsedCluster,
-    known: Option<&Endpoints>,
+    backend_endpoints: Option<&Endpoints>,
     settings: &Settings,
 ) -> Arc<Resource> {
     let policy = &used.cluster.policy;
@@ -59,10 +59,10 @@ pub(crate) fn resource(
     let connect_timeout = policy.connect_timeout.unwrap_or(CONNECT_TIMEOUT).max(Duration::from_millis(1));
     let mut cluster = base(name, connect_timeout);
     cluster.lb_policy = load_balancing::policy(&policy.load_balancer).into();
-    match known.filter(|known| endpoints::has_names(known)) {
-        Some(known) => {
-            cluster.cluster_discovery_type = Some(inline(true));
-            cluster.load_assignment = Some(endpoints::assignment(known, &settings.locality));
+    match backend_endpoints.filter(|backend_endpoints| endpoints::has_names(backend_endpoints)) {
+        Some(backend_endpoints) => {
+            cluster.cluster_discovery_type = Some(inline_discovery_type(true));
+            cluster.load_assignment = Some(endpoints::assignment(backend_endpoints, &settings.locality));
         }
         None => {
             cluster.cluster_discovery_type = Some(ClusterDiscoveryType::Type(DiscoveryType::Eds.into()));
@@ -78,21 +78,21 @@ pub(crate) fn resource(
         cluster.alt_stat_name =
             names::cluster(&used.cluster, used.client.as_deref(), None, ClusterVariant::Plain).to_string();
     }
-    let wanted = used.cluster.tls.as_ref().map(|tls| tls.with_defaults(used.tls_defaults.as_deref()));
+    let upstream_tls = used.cluster.tls.as_ref().map(|tls| tls.with_defaults(used.tls_defaults.as_deref()));
     // Envoy cannot omit ALPN. With a fixed protocol it offers that one alone.
-    let negotiates = wanted.as_ref().is_some_and(|tls| !tls.alpn.as_ref().is_some_and(Vec::is_empty));
+    let negotiates = upstream_tls.as_ref().is_some_and(|tls| !tls.alpn.as_ref().is_some_and(Vec::is_empty));
     if let Some(mut options) = http_options(protocol, negotiates, used.variant) {
         options.hash_policy = load_balancing::http_hash_policy(&policy.load_balancer);
         cluster.typed_extension_protocol_options = HashMap::from([(HTTP_OPTIONS.to_owned(), any(&options))]);
     }
-    if let Some(wanted) = &wanted {
+    if let Some(upstream_tls) = &upstream_tls {
         let system = &settings.system_authorities;
-        let context = tls::upstream(wanted, used.client.as_deref(), offered(protocol), system);
+        let context = tls::upstream(upstream_tls, used.client.as_deref(), alpn_protocols(protocol), system);
         cluster.transport_socket = Some(transport_socket("envoy.transport_sockets.tls", &context));
     }
-    cluster.track_cluster_stats = tracked(used.statistics);
+    cluster.track_cluster_stats = track_cluster_stats(used.statistics);
     if protocol != UpstreamProtocol::Udp {
-        cluster.outlier_detection = Some(ejection());
+        cluster.outlier_detection = Some(outlier_detection());
     }
     Arc::new(encode(Arc::clone(name), &cluster, origins(used)))
 }
@@ -104,7 +104,7 @@ pub(crate) fn resource(
 pub fn static_cluster(
     name: &str,
     cluster: &Arc<Cluster>,
-    named: Option<&Endpoints>,
+    dns_endpoints: Option<&Endpoints>,
     settings: &Settings,
 ) -> Result<Value, JsonError> {
     let client = cluster.tls.as_ref().and_then(|tls| tls.identity.clone());
@@ -115,11 +115,11 @@ pub fn static_cluster(
         statistics: Statistics::default(),
         variant: ClusterVariant::Plain,
     };
-    resource(&name.into(), &used, named, settings).json_with_keys()
+    resource(&name.into(), &used, dns_endpoints, settings).json_with_keys()
 }
 
 /// The optional statistics.
-fn tracked(statistics: Statistics) -> Option<TrackClusterStats> {
+fn track_cluster_stats(statistics: Statistics) -> Option<TrackClusterStats> {
     let Statistics { endpoints, sizes, .. } = statistics;
     (endpoints || sizes).then(|| TrackClusterStats {
         request_response_sizes: sizes,
@@ -131,12 +131,12 @@ fn tracked(statistics: Statistics) -> Option<TrackClusterStats> {
 /// The cluster without endpoints.
 pub(crate) fn no_endpoints() -> Arc<Resource> {
     let mut cluster = base(names::NO_ENDPOINTS, CONNECT_TIMEOUT);
-    cluster.cluster_discovery_type = Some(inline(false));
+    cluster.cluster_discovery_type = Some(inline_discovery_type(false));
     Arc::new(encode(names::NO_ENDPOINTS.into(), &cluster, Vec::new()))
 }
 
 /// The type of a cluster with inline endpoints, which may be DNS names.
-fn inline(has_names: bool) -> ClusterDiscoveryType {
+fn inline_discovery_type(has_names: bool) -> ClusterDiscoveryType {
     if !has_names {
         return ClusterDiscoveryType::Type(DiscoveryType::Static.into());
     }
@@ -150,16 +150,19 @@ fn inline(has_names: bool) -> ClusterDiscoveryType {
 }
 
 fn base(name: &str, connect_timeout: Duration) -> EnvoyCluster {
-    let most = Some(number(MAX_CONCURRENT));
-    let bounds = Thresholds {
-        max_connections: most,
-        max_pending_requests: most,
-        max_requests: most,
-        max_retries: most,
+    let limit = Some(number(MAX_CONCURRENT));
+    let thresholds = Thresholds {
+        max_connections: limit,
+        max_pending_requests: limit,
+        max_requests: limit,
+        max_retries: limit,
         ..Thresholds::default()
     };
     EnvoyCluster {
-        circuit_breakers: Some(CircuitBreakers { thresholds: vec![bounds], ..CircuitBreakers::default() }),
+        circuit_breakers: Some(CircuitBreakers {
+            thresholds: vec![thresholds],
+            ..CircuitBreakers::default()
+        }),
         name: name.to_owned(),
         connect_timeout: Some(duration(connect_timeout)),
         lb_policy: LbPolicy::LeastRequest.into(),
@@ -180,7 +183,7 @@ fn http_options(
 ) -> Option<HttpProtocolOptions> {
     let http1 = Http1ProtocolOptions { enable_trailers: true, ..Http1ProtocolOptions::default() };
     let http2 = Http2ProtocolOptions { allow_connect: true, ..Http2ProtocolOptions::default() };
-    let chosen = match protocol {
+    let protocol_options = match protocol {
         UpstreamProtocol::Http1 if negotiates => UpstreamProtocolOptions::AutoConfig(AutoHttpConfig {
             http_protocol_options: Some(http1),
             http2_protocol_options: Some(http2),
@@ -197,7 +200,7 @@ fn http_options(
         ..CommonOptions::default()
     };
     Some(HttpProtocolOptions {
-        upstream_protocol_options: Some(chosen),
+        upstream_protocol_options: Some(protocol_options),
         common_http_protocol_options: Some(common),
         retry_policy: (variant == ClusterVariant::Retries).then(default_retries),
         ..HttpProtocolOptions::default()
@@ -209,7 +212,7 @@ fn explicit(config: ProtocolConfig) -> UpstreamProtocolOptions {
 }
 
 /// The ALPN protocols to offer. Envoy sets its own when it negotiates the HTTP version.
-fn offered(protocol: UpstreamProtocol) -> Vec<String> {
+fn alpn_protocols(protocol: UpstreamProtocol) -> Vec<String> {
     match protocol {
         UpstreamProtocol::Http2 => vec!["h2".to_owned()],
         _ => Vec::new(),
@@ -217,7 +220,7 @@ fn offered(protocol: UpstreamProtocol) -> Vec<String> {
 }
 
 /// Outlier detection counts only connection failures, as in the native proxy, and never response codes.
-fn ejection() -> OutlierDetection {
+fn outlier_detection() -> OutlierDetection {
     let never = || Some(number(0));
     OutlierDetection {
         split_external_local_origin_errors: true,

@@ -20,27 +20,27 @@ pub(crate) fn has_names(endpoints: &Endpoints) -> bool {
 }
 
 /// The assignment for a proxy in this locality.
-pub(crate) fn assignment(endpoints: &Endpoints, at: &Locality) -> ClusterLoadAssignment {
-    let lb_endpoints = chosen(endpoints, at);
-    let together = LocalityLbEndpoints { lb_endpoints, ..LocalityLbEndpoints::default() };
+pub(crate) fn assignment(endpoints: &Endpoints, locality: &Locality) -> ClusterLoadAssignment {
+    let lb_endpoints = selected(endpoints, locality);
+    let group = LocalityLbEndpoints { lb_endpoints, ..LocalityLbEndpoints::default() };
     ClusterLoadAssignment {
         cluster_name: names::endpoints(&endpoints.key).to_string(),
-        endpoints: if together.lb_endpoints.is_empty() { Vec::new() } else { vec![together] },
+        endpoints: if group.lb_endpoints.is_empty() { Vec::new() } else { vec![group] },
         ..ClusterLoadAssignment::default()
     }
 }
 
 /// The endpoints that a proxy in this locality uses.
-pub(crate) fn chosen(endpoints: &Endpoints, at: &Locality) -> Vec<LbEndpoint> {
-    let selection = Selection::of(endpoints, at);
-    let chosen = endpoints.endpoints.iter().filter(|endpoint| selection.includes(endpoint, at));
-    chosen.map(|endpoint| lb_endpoint(&endpoint.address, endpoints.key.transport)).collect()
+pub(crate) fn selected(endpoints: &Endpoints, locality: &Locality) -> Vec<LbEndpoint> {
+    let selection = Selection::of(endpoints, locality);
+    let selected = endpoints.endpoints.iter().filter(|endpoint| selection.includes(endpoint, locality));
+    selected.map(|endpoint| lb_endpoint(&endpoint.address, endpoints.key.transport)).collect()
 }
 
 /// A closed UDP port.
 pub(crate) fn closed_port() -> LbEndpoint {
-    let discarding = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
-    lb_endpoint(&EndpointAddress::Socket(discarding), Transport::Udp)
+    let closed_address = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
+    lb_endpoint(&EndpointAddress::Socket(closed_address), Transport::Udp)
 }
 
 fn lb_endpoint(address: &EndpointAddress, transport: Transport) -> LbEndpoint {
@@ -49,9 +49,11 @@ fn lb_endpoint(address: &EndpointAddress, transport: Transport) -> LbEndpoint {
         Transport::Udp => socket_address::Protocol::Udp,
     };
     let address = match address {
-        EndpointAddress::Socket(address) => values::named(address.ip().to_string(), address.port(), protocol),
+        EndpointAddress::Socket(address) => {
+            values::host_port(address.ip().to_string(), address.port(), protocol)
+        }
         EndpointAddress::Name { hostname, port } => {
-            values::named(hostname.as_str().to_owned(), *port, protocol)
+            values::host_port(hostname.as_str().to_owned(), *port, protocol)
         }
         EndpointAddress::Unix(path) => values::unix(path),
     };
@@ -63,7 +65,7 @@ fn lb_endpoint(address: &EndpointAddress, transport: Transport) -> LbEndpoint {
 }
 
 /// The resource of a backend's endpoints.
-pub(crate) fn resource(endpoints: &Endpoints, at: &Locality) -> Arc<Resource> {
+pub(crate) fn resource(endpoints: &Endpoints, locality: &Locality) -> Arc<Resource> {
     let origins = vec![endpoints.key.origin.clone()];
-    Arc::new(encode(names::endpoints(&endpoints.key), &assignment(endpoints, at), origins))
+    Arc::new(encode(names::endpoints(&endpoints.key), &assignment(endpoints, locality), origins))
 }

@@ -40,12 +40,12 @@ fn translator(filter: &Filter) -> Box<dyn Translate + '_> {
 /// How one filter is configured in Envoy. A filter implements the methods that it needs.
 trait Translate {
     /// The Envoy HTTP filters that implement it. `index` counts the rule's earlier filters of the same kind.
-    fn http_filters(&self, _index: usize, _rule: &Rule, _site: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+    fn http_filters(&self, _index: usize, _rule: &Rule, _context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
         Vec::new()
     }
 
     /// Adds to the router's settings for requests that match `path`.
-    fn configure_router(&self, _router: &mut RouterSettings, _path: &PathMatch, _site: &RuleContext<'_>) {}
+    fn configure_router(&self, _router: &mut RouterSettings, _path: &PathMatch, _context: &RuleContext<'_>) {}
 
     /// Adds to the changes of request and response headers.
     fn modify_headers(&self, _headers: &mut HeaderSettings) {}
@@ -57,7 +57,7 @@ trait Translate {
 }
 
 /// The filters of a rule and then those of one of its backends, in the order in which the router applies them.
-fn of_router<'f>(rule: &'f Rule, backend: &'f [Filter]) -> impl Iterator<Item = &'f Filter> {
+fn router_filters<'f>(rule: &'f Rule, backend: &'f [Filter]) -> impl Iterator<Item = &'f Filter> {
     rule.filters.iter().chain(backend)
 }
 
@@ -77,7 +77,7 @@ impl RouterSettings {
         context: &RuleContext<'_>,
     ) -> RouterSettings {
         let mut router = RouterSettings::default();
-        for filter in of_router(rule, backend) {
+        for filter in router_filters(rule, backend) {
             translator(filter).configure_router(&mut router, path, context);
         }
         router
@@ -97,11 +97,11 @@ impl HeaderSettings {
     /// The changes for requests that go to a backend with these filters.
     pub(crate) fn new(rule: &Rule, backend: &[Filter]) -> HeaderSettings {
         let mut headers = HeaderSettings::default();
-        for filter in of_router(rule, backend) {
+        for filter in router_filters(rule, backend) {
             translator(filter).modify_headers(&mut headers);
             headers.host = filter.host().map(str::to_owned).or(headers.host);
         }
-        headers.request.forget_host();
+        headers.request.remove_host();
         headers
     }
 }

@@ -12,5 +12,6 @@ pub(crate) const INHERITED_PER_LISTENER: usize = 256;
 /// Matches that one listener may copy into virtual hosts that cannot be match trees: about 20 MB of configuration.
 pub const LIST_COPIES: usize = 100_000;
 
-/// Route tables that the TLS listeners of a port share. More make a change smaller and the whole larger.
+/// The number of route tables that the TLS listeners of a port share. More tables make each update smaller but the
+/// total configuration larger.
 pub(crate) const TLS_TABLES: u8 = 16;

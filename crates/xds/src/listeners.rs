@@ -45,11 +45,11 @@ pub(crate) fn resource(
         }
     }
     let name = names::listener(address);
-    let real = SocketAddr::new(address.ip, address.port.checked_add(settings.port_offset)?);
+    let socket_address = SocketAddr::new(address.ip, address.port.checked_add(settings.port_offset)?);
     let listener = match address.transport {
-        Transport::Tcp => stream(&name, address, real, port, settings, upstreams),
-        Transport::Udp => quic::listener(&name, address, real, port, settings, upstreams)
-            .unwrap_or_else(|| udp::listener(&name, real, port, settings, upstreams)),
+        Transport::Tcp => tcp_listener(&name, address, socket_address, port, settings, upstreams),
+        Transport::Udp => quic::listener(&name, address, socket_address, port, settings, upstreams)
+            .unwrap_or_else(|| udp::listener(&name, socket_address, port, settings, upstreams)),
     };
     let origins = port.listeners.iter().map(|listener| listener.id.owner.clone());
     let mut origins: Vec<Origin> = origins.collect();
@@ -60,24 +60,24 @@ pub(crate) fn resource(
     Some(Arc::new(encode(name, &listener, origins).with_listener_recovery(Arc::new(source))))
 }
 
-fn stream(
+fn tcp_listener(
     name: &str,
     address: &BindAddress,
-    real: SocketAddr,
+    socket_address: SocketAddr,
     port: &Port,
     settings: &Settings,
     upstreams: &Upstreams<'_>,
 ) -> EnvoyListener {
     let chains = chains::of_port(address, port, settings, upstreams);
-    let looks_for_tls = chains.iter().any(is_for_tls);
+    let needs_tls_inspector = chains.iter().any(is_for_tls);
     let expects_header = settings.proxy_protocol_ports.contains(&address.port);
     let proxy_protocol =
         expects_header.then(|| filter("envoy.filters.listener.proxy_protocol", &ProxyProtocol::default()));
     let inspector =
-        looks_for_tls.then(|| filter("envoy.filters.listener.tls_inspector", &TlsInspector::default()));
+        needs_tls_inspector.then(|| filter("envoy.filters.listener.tls_inspector", &TlsInspector::default()));
     EnvoyListener {
         name: name.to_owned(),
-        address: Some(tcp(real)),
+        address: Some(tcp(socket_address)),
         enable_reuse_port: Some(boolean(true)),
         listener_filters: proxy_protocol.into_iter().chain(inspector).collect(),
         filter_chains: chains,
@@ -87,7 +87,7 @@ fn stream(
 }
 
 fn is_for_tls(chain: &FilterChain) -> bool {
-    chain.filter_chain_match.as_ref().is_some_and(|wanted| wanted.transport_protocol == chains::TLS)
+    chain.filter_chain_match.as_ref().is_some_and(|chain_match| chain_match.transport_protocol == chains::TLS)
 }
 
 fn filter<M: Message + Name>(name: &str, config: &M) -> ListenerFilter {
@@ -109,6 +109,6 @@ pub(crate) fn over_tls(port: &Port) -> Vec<&Arc<Listener>> {
     of(port, |listener| matches!(listener.protocol, Https(_) | Http3(_)))
 }
 
-fn of(port: &Port, which: impl Fn(&Listener) -> bool) -> Vec<&Arc<Listener>> {
-    port.listeners.iter().filter(|listener| which(listener)).collect()
+fn of(port: &Port, predicate: impl Fn(&Listener) -> bool) -> Vec<&Arc<Listener>> {
+    port.listeners.iter().filter(|listener| predicate(listener)).collect()
 }

@@ -30,17 +30,17 @@ pub(crate) fn plaintext_routes(address: &BindAddress) -> Arc<str> {
 pub(crate) fn tls_routes(address: &BindAddress, of: &Listener) -> Arc<str> {
     let digest = Sha256::digest(of.hostname.to_string());
     let number = digest.first().map_or(0, |byte| byte % TLS_TABLES);
-    format!("{}/https/{number}{}", listener(address), guard(of)).into()
+    format!("{}/https/{number}{}", listener(address), mtls_suffix(of)).into()
 }
 
 /// Identifies the connections of a TLS listener. A connection keeps the value that it was accepted with, so the
 /// value includes the hostname and the client certificate requirement: after either changes, older connections are
 /// no longer served.
 pub(crate) fn tls_listener(of: &Listener) -> String {
-    format!("{}/{}{}", listener_id(&of.id), of.hostname, guard(of))
+    format!("{}/{}{}", listener_id(&of.id), of.hostname, mtls_suffix(of))
 }
 
-fn guard(of: &Listener) -> &'static str {
+fn mtls_suffix(of: &Listener) -> &'static str {
     let clients = of.protocol.tls().and_then(|server| server.clients.as_ref());
     if clients.is_some_and(|clients| clients.mode == ClientMode::AllowValidOnly) { "?guarded" } else { "" }
 }

@@ -35,11 +35,11 @@ impl fmt::Display for RuleOverLimit {
 #[must_use]
 pub fn rules_over_limit(model: &Model) -> Vec<RuleOverLimit> {
     let mut found = BTreeSet::new();
-    for sharing in
+    for port_listeners in
         model.ports.values().flat_map(|port| [listeners::plaintext(port), listeners::over_tls(port)])
     {
-        let hostnames: Hostnames<'_> = sharing.iter().map(|listener| &listener.hostname).collect();
-        for listener in &sharing {
+        let hostnames: Hostnames<'_> = port_listeners.iter().map(|listener| &listener.hostname).collect();
+        for listener in &port_listeners {
             let rules = routes::rules_over_limit(listener, &hostnames).into_iter();
             found.extend(rules.map(|(route, index)| RuleOverLimit {
                 route,

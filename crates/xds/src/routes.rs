@@ -74,14 +74,14 @@ pub(crate) type UsedClusters = Vec<(Arc<str>, UsedCluster)>;
 /// Updates the clusters to those of a newer model. False if the resource that uses them must be rebuilt: one was
 /// removed, has a new name because its client certificate changed, or started or stopped hashing the client's
 /// address.
-pub(crate) fn renew(used: &mut UsedClusters, backends: &Backends<'_>) -> bool {
+pub(crate) fn refresh_clusters(used: &mut UsedClusters, backends: &Backends<'_>) -> bool {
     used.iter_mut().all(|(_, used)| {
         let by_address = |cluster: &Cluster| hashes_source_address(&cluster.policy.load_balancer);
-        let is_compatible = |now: &&Arc<Cluster>| {
-            has_same_identity(&used.cluster, now) && by_address(&used.cluster) == by_address(now)
+        let is_compatible = |current: &&Arc<Cluster>| {
+            has_same_identity(&used.cluster, current) && by_address(&used.cluster) == by_address(current)
         };
-        let now = backends.cluster(&used.cluster).filter(is_compatible).cloned();
-        now.map(|now| used.cluster = now).is_some()
+        let current = backends.cluster(&used.cluster).filter(is_compatible).cloned();
+        current.map(|current| used.cluster = current).is_some()
     })
 }
 
@@ -94,10 +94,10 @@ pub(crate) fn distinct(mut used: UsedClusters) -> UsedClusters {
 
 /// Whether a cluster gets the same client certificate as before: none without TLS, else the backend's own, else the
 /// listener's, which has not changed.
-fn has_same_identity(before: &Cluster, now: &Cluster) -> bool {
-    match (&before.tls, &now.tls) {
-        (Some(before), Some(now)) => same(&before.identity, &now.identity),
-        (before, now) => before.is_none() && now.is_none(),
+fn has_same_identity(previous: &Cluster, current: &Cluster) -> bool {
+    match (&previous.tls, &current.tls) {
+        (Some(previous), Some(current)) => same(&previous.identity, &current.identity),
+        (previous, current) => previous.is_none() && current.is_none(),
     }
 }
 
@@ -112,7 +112,7 @@ pub(crate) fn same<T>(one: &Option<Arc<T>>, other: &Option<Arc<T>>) -> bool {
 /// Records the clusters that a resource uses while it is built.
 pub(crate) struct Upstreams<'m> {
     backends: &'m Backends<'m>,
-    at: &'m Locality,
+    locality: &'m Locality,
     statistics: Statistics,
     used: RefCell<UsedClusters>,
     shared: RefCell<Vec<Arc<Resource>>>,
@@ -124,10 +124,14 @@ pub(crate) struct Upstreams<'m> {
 
 impl<'m> Upstreams<'m> {
     /// For a model's backends, and proxies in this locality with these statistics.
-    pub(crate) fn of(backends: &'m Backends<'m>, at: &'m Locality, statistics: Statistics) -> Upstreams<'m> {
+    pub(crate) fn of(
+        backends: &'m Backends<'m>,
+        locality: &'m Locality,
+        statistics: Statistics,
+    ) -> Upstreams<'m> {
         Upstreams {
             backends,
-            at,
+            locality,
             statistics,
             used: RefCell::default(),
             shared: RefCell::default(),
@@ -138,7 +142,7 @@ impl<'m> Upstreams<'m> {
 
     /// A copy with nothing recorded.
     fn empty_copy(&self) -> Upstreams<'m> {
-        Upstreams::of(self.backends, self.at, self.statistics)
+        Upstreams::of(self.backends, self.locality, self.statistics)
     }
 
     /// Records the used and generated clusters of a part that was built separately.
@@ -155,8 +159,13 @@ impl<'m> Upstreams<'m> {
     /// Generates one weighted cluster for all backends of a UDP route, and returns its name.
     pub(crate) fn shared(&self, route: &Origin, backends: &[&WeightedBackend]) -> String {
         let name = names::shared(route);
-        let cluster =
-            clusters::shared::resource(Arc::clone(&name), route, backends, self.backends.model, self.at);
+        let cluster = clusters::shared::resource(
+            Arc::clone(&name),
+            route,
+            backends,
+            self.backends.model,
+            self.locality,
+        );
         self.shared.borrow_mut().push(cluster);
         name.to_string()
     }
@@ -201,14 +210,14 @@ impl<'m> Upstreams<'m> {
         clients: &Arc<ClientValidation>,
         make: impl FnOnce() -> Arc<Resource>,
     ) -> String {
-        let mut known = self.validations.borrow_mut();
+        let mut cached = self.validations.borrow_mut();
         if let Some((_, secret)) =
-            known.iter().rfind(|(other, _)| Arc::ptr_eq(other, clients) || other == clients)
+            cached.iter().rfind(|(other, _)| Arc::ptr_eq(other, clients) || other == clients)
         {
             return secret.name.to_string();
         }
         let secret = make();
-        known.push((Arc::clone(clients), Arc::clone(&secret)));
+        cached.push((Arc::clone(clients), Arc::clone(&secret)));
         secret.name.to_string()
     }
 

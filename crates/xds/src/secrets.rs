@@ -35,7 +35,7 @@ pub(crate) fn resource(certificate: &Certificate) -> Arc<Resource> {
         PrivateKeyDer::Sec1(_) => "EC PRIVATE KEY",
         _ => "PRIVATE KEY",
     };
-    let certificate_of = TlsCertificate {
+    let tls_certificate = TlsCertificate {
         certificate_chain: Some(text(chain)),
         private_key: Some(text(pem(label, private.secret_der()))),
         ocsp_staple: key.ocsp.clone().map(bytes),
@@ -43,7 +43,7 @@ pub(crate) fn resource(certificate: &Certificate) -> Arc<Resource> {
     };
     let name = names::certificate(certificate.origin());
     let secret =
-        Secret { name: name.to_string(), r#type: Some(secret::Type::TlsCertificate(certificate_of)) };
+        Secret { name: name.to_string(), r#type: Some(secret::Type::TlsCertificate(tls_certificate)) };
     Arc::new(encode(name, &secret, vec![certificate.origin().clone()]))
 }
 

@@ -82,12 +82,12 @@ pub(crate) fn upstream(
     system: &Path,
 ) -> UpstreamTlsContext {
     // Per-endpoint names are not supported (`Capabilities::endpoint_names`). The empty name matches no certificate.
-    let sent = match &tls.server_name {
+    let sni = match &tls.server_name {
         UpstreamName::Given(name) => name.as_str(),
         UpstreamName::OfEndpoints(_) => "",
     };
     let expected = match tls.names.is_empty() {
-        true => vec![subject(SanType::Dns, exact(sent))],
+        true => vec![subject(SanType::Dns, exact(sni))],
         false => tls.names.iter().map(subject_name).collect(),
     };
     let mut validation =
@@ -108,7 +108,7 @@ pub(crate) fn upstream(
     };
     UpstreamTlsContext {
         common_tls_context: Some(common),
-        sni: sent.to_owned(),
+        sni: sni.to_owned(),
         ..UpstreamTlsContext::default()
     }
 }

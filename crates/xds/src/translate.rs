@@ -51,15 +51,15 @@ impl Translator {
 
     /// The resources of a model.
     pub fn update(&mut self, model: &Arc<Model>) -> &Snapshot {
-        let before = std::mem::take(&mut self.previous);
+        let old_cache = std::mem::take(&mut self.previous);
         let backends = Backends::of(model);
-        let (listeners, tables) = self.served(&backends, before.listeners, before.tables);
+        let (listeners, tables) = self.listeners_and_tables(&backends, old_cache.listeners, old_cache.tables);
         let cached = || listeners.values().chain(tables.values());
         let used = routes::distinct(cached().flat_map(|cached| &cached.used).cloned().collect());
         let shared: Vec<_> = cached().flat_map(|cached| cached.shared.clone()).collect();
-        let secrets = certificates(model, &used, before.secrets);
-        let clusters = self.clusters(&backends, used, before.clusters);
-        let assigned: Vec<_> = clusters.iter().filter_map(|cluster| cluster.assignment.clone()).collect();
+        let secrets = certificates(model, &used, old_cache.secrets);
+        let clusters = self.clusters(&backends, used, old_cache.clusters);
+        let assignments: Vec<_> = clusters.iter().filter_map(|cluster| cluster.assignment.clone()).collect();
         let validations = listeners.values().flat_map(|cached| &cached.validations);
         let resources = [
             (
@@ -74,7 +74,7 @@ impl Translator {
                     .chain(clusters.iter().map(|cluster| Arc::clone(&cluster.resource)))
                     .collect(),
             ),
-            (ResourceType::Endpoints, assigned),
+            (ResourceType::Endpoints, assignments),
             (ResourceType::Listener, listeners.values().map(|cached| Arc::clone(&cached.resource)).collect()),
             (ResourceType::Routes, tables.values().map(|cached| Arc::clone(&cached.resource)).collect()),
         ];
@@ -86,39 +86,39 @@ impl Translator {
     }
 
     /// The listeners and route tables, reusing those whose input is unchanged.
-    fn served(
+    fn listeners_and_tables(
         &self,
         backends: &Backends<'_>,
         mut listeners: BTreeMap<BindAddress, Cached>,
         mut tables: BTreeMap<Arc<str>, Cached>,
     ) -> (BTreeMap<BindAddress, Cached>, BTreeMap<Arc<str>, Cached>) {
-        let (settings, at) = (&self.settings, &self.settings.locality);
-        let (mut bound, mut routed) = (BTreeMap::new(), BTreeMap::new());
+        let (settings, locality) = (&self.settings, &self.settings.locality);
+        let (mut new_listeners, mut new_tables) = (BTreeMap::new(), BTreeMap::new());
         for (address, port) in &backends.model.ports {
-            let from = Input { listeners: port.listeners.iter().cloned().collect(), others: Arc::default() };
+            let input = Input { listeners: port.listeners.iter().cloned().collect(), others: Arc::default() };
             let make = |_: &Input, upstreams: &Upstreams<'_>, _: &mut VirtualHostCache| {
                 listeners::resource(address, port, settings, upstreams)
             };
-            let cached = Cached::update(listeners.remove(address), from, backends, at, make);
-            bound.extend(cached.map(|cached| (*address, cached)));
+            let cached = Cached::update(listeners.remove(address), input, backends, locality, make);
+            new_listeners.extend(cached.map(|cached| (*address, cached)));
             if address.transport == Transport::Udp {
                 continue; // HTTP/3 uses the tables of the TCP port
             }
-            for (name, from, tls) in tables_of(address, port) {
-                let make = |from: &Input, upstreams: &Upstreams<'_>, hosts: &mut VirtualHostCache| {
+            for (name, input, tls) in tables_of(address, port) {
+                let make = |input: &Input, upstreams: &Upstreams<'_>, hosts: &mut VirtualHostCache| {
                     Some(table(
                         &name,
-                        from,
+                        input,
                         Scheme { tls, port_offset: settings.port_offset },
                         upstreams,
                         hosts,
                     ))
                 };
-                let cached = Cached::update(tables.remove(&name), from, backends, at, make);
-                routed.extend(cached.map(|cached| (name, cached)));
+                let cached = Cached::update(tables.remove(&name), input, backends, locality, make);
+                new_tables.extend(cached.map(|cached| (name, cached)));
             }
         }
-        (bound, routed)
+        (new_listeners, new_tables)
     }
 
     fn no_endpoints(&self) -> Option<Arc<Resource>> {
@@ -151,29 +151,31 @@ impl Translator {
             &used.cluster.key.endpoints,
             previous.and_then(|previous| previous.endpoints.as_ref()),
         );
-        let unmoved = previous.filter(|previous| routes::same(&previous.endpoints, &endpoints));
+        let with_same_endpoints = previous.filter(|previous| routes::same(&previous.endpoints, &endpoints));
         let assign = || {
-            let apart = endpoints.as_ref().filter(|endpoints| !endpoints::has_names(endpoints))?;
-            Some(endpoints::resource(apart, &self.settings.locality))
+            let eds_endpoints = endpoints.as_ref().filter(|endpoints| !endpoints::has_names(endpoints))?;
+            Some(endpoints::resource(eds_endpoints, &self.settings.locality))
         };
-        let assignment = unmoved.map_or_else(assign, |previous| previous.assignment.clone());
-        let stays_apart = previous.filter(|previous| previous.assignment.is_some() && assignment.is_some());
-        let resource = match unmoved.or(stays_apart).filter(|previous| previous.used.is(&used)) {
-            Some(previous) => Arc::clone(&previous.resource),
-            None => clusters::resource(name, &used, endpoints.as_deref(), &self.settings),
-        };
+        let assignment = with_same_endpoints.map_or_else(assign, |previous| previous.assignment.clone());
+        let still_uses_eds =
+            previous.filter(|previous| previous.assignment.is_some() && assignment.is_some());
+        let resource =
+            match with_same_endpoints.or(still_uses_eds).filter(|previous| previous.used.is_same(&used)) {
+                Some(previous) => Arc::clone(&previous.resource),
+                None => clusters::resource(name, &used, endpoints.as_deref(), &self.settings),
+            };
         CachedCluster { used, endpoints, resource, assignment }
     }
 }
 
 fn table(
     name: &Arc<str>,
-    from: &Input,
+    input: &Input,
     scheme: Scheme,
     upstreams: &Upstreams<'_>,
     hosts: &mut VirtualHostCache,
 ) -> Arc<Resource> {
-    let (listeners, others) = (from.listeners.clone(), Arc::clone(&from.others));
+    let (listeners, others) = (input.listeners.clone(), Arc::clone(&input.others));
     let mut source = TableSource { listeners, others, scheme, clusters: Vec::new() };
     let table = source.table(name, upstreams, hosts);
     source.clusters = upstreams.clusters();
@@ -187,10 +189,13 @@ fn certificates(
     mut previous: BTreeMap<Origin, (Arc<Certificate>, Arc<Resource>)>,
 ) -> BTreeMap<Origin, (Arc<Certificate>, Arc<Resource>)> {
     let listeners = model.ports.values().flat_map(|port| &port.listeners);
-    let served = listeners.filter_map(|listener| listener.protocol.tls()).flat_map(|tls| &tls.certificates);
-    let presented = used.iter().filter_map(|(_, used)| used.client.as_ref());
-    let all: BTreeMap<&Origin, &Arc<Certificate>> =
-        served.chain(presented).map(|certificate| (certificate.origin(), certificate)).collect();
+    let server_certificates =
+        listeners.filter_map(|listener| listener.protocol.tls()).flat_map(|tls| &tls.certificates);
+    let client_certificates = used.iter().filter_map(|(_, used)| used.client.as_ref());
+    let all: BTreeMap<&Origin, &Arc<Certificate>> = server_certificates
+        .chain(client_certificates)
+        .map(|certificate| (certificate.origin(), certificate))
+        .collect();
     let cached = |(origin, certificate): (&Origin, &Arc<Certificate>)| {
         let same = |(previous, _): &(Arc<Certificate>, _)| Arc::ptr_eq(previous, certificate);
         let cached = previous.remove(origin).filter(same);

@@ -72,15 +72,15 @@ pub(crate) fn ads_config_source() -> ConfigSource {
 }
 
 pub(crate) fn tcp(address: std::net::SocketAddr) -> Address {
-    named(address.ip().to_string(), address.port(), socket_address::Protocol::Tcp)
+    host_port(address.ip().to_string(), address.port(), socket_address::Protocol::Tcp)
 }
 
 pub(crate) fn udp(address: std::net::SocketAddr) -> Address {
-    named(address.ip().to_string(), address.port(), socket_address::Protocol::Udp)
+    host_port(address.ip().to_string(), address.port(), socket_address::Protocol::Udp)
 }
 
 /// A socket address. The host may be a DNS name where Envoy resolves names.
-pub(crate) fn named(host: String, port: u16, protocol: socket_address::Protocol) -> Address {
+pub(crate) fn host_port(host: String, port: u16, protocol: socket_address::Protocol) -> Address {
     Address {
         address: Some(address::Address::SocketAddress(SocketAddress {
             protocol: protocol.into(),
@@ -137,6 +137,8 @@ pub(crate) fn matcher(pattern: string_matcher::MatchPattern) -> StringMatcher {
 pub(crate) fn value_match(value: &ValueMatch) -> StringMatcher {
     match value {
         ValueMatch::Exact(text) => exact(text),
-        ValueMatch::Regex(wanted) => matcher(string_matcher::MatchPattern::SafeRegex(pattern(wanted))),
+        ValueMatch::Regex(regex_pattern) => {
+            matcher(string_matcher::MatchPattern::SafeRegex(pattern(regex_pattern)))
+        }
     }
 }

@@ -15,7 +15,7 @@ use crate::resource::ResourceType;
 /// The first line of a cache file, with its format version.
 const MAGIC: &[u8] = b"portcullis resources 1\n";
 /// Length in bytes of the checksum that follows it.
-const DIGEST: usize = 32;
+const DIGEST_BYTES: usize = 32;
 
 /// Resource versions by type and name.
 pub type Versions = HashMap<ResourceType, HashMap<String, String>>;
@@ -103,12 +103,12 @@ impl ResourceCache {
                 resource: Some(Any { type_url: kind.url().to_owned(), value: content.body.to_vec() }),
                 ..Resource::default()
             };
-            let of_type = DeltaDiscoveryResponse {
+            let response = DeltaDiscoveryResponse {
                 type_url: kind.url().to_owned(),
                 resources: resources.iter().map(resource).collect(),
                 ..DeltaDiscoveryResponse::default()
             };
-            content.extend(of_type.encode_length_delimited_to_vec());
+            content.extend(response.encode_length_delimited_to_vec());
         }
         [MAGIC, Sha256::digest(&content).as_slice(), content.as_slice()].concat()
     }
@@ -121,7 +121,7 @@ impl ResourceCache {
         let (digest, mut content) = bytes
             .strip_prefix(MAGIC)
             .ok_or(CacheFileError::Form)?
-            .split_at_checked(DIGEST)
+            .split_at_checked(DIGEST_BYTES)
             .ok_or(CacheFileError::Damaged)?;
         if Sha256::digest(content).as_slice() != digest {
             return Err(CacheFileError::Damaged);
@@ -130,17 +130,17 @@ impl ResourceCache {
         if of != fleet {
             return Err(CacheFileError::OtherFleet);
         }
-        let mut held = ResourceCache::default();
+        let mut cache = ResourceCache::default();
         while !content.is_empty() {
-            let of_type = DeltaDiscoveryResponse::decode_length_delimited(&mut content);
-            let of_type = of_type.map_err(|_| CacheFileError::Damaged)?;
-            let Some(kind) = ResourceType::of_url(&of_type.type_url) else { continue };
-            for resource in of_type.resources {
+            let response = DeltaDiscoveryResponse::decode_length_delimited(&mut content);
+            let response = response.map_err(|_| CacheFileError::Damaged)?;
+            let Some(kind) = ResourceType::of_url(&response.type_url) else { continue };
+            for resource in response.resources {
                 let body = resource.resource.map(|body| body.value).unwrap_or_default();
-                held.put(kind, &ReceivedResource { name: resource.name, version: resource.version, body });
+                cache.put(kind, &ReceivedResource { name: resource.name, version: resource.version, body });
             }
         }
-        Ok(held)
+        Ok(cache)
     }
 }
 
@@ -148,23 +148,23 @@ impl ResourceCache {
 mod tests {
     use super::*;
 
-    fn held() -> ResourceCache {
-        let mut held = ResourceCache::default();
+    fn cache() -> ResourceCache {
+        let mut cache = ResourceCache::default();
         for (kind, name) in [(ResourceType::NativePort, "a"), (ResourceType::NativeSecret, "b")] {
             let received = ReceivedResource {
                 name: name.to_owned(),
                 version: "1".to_owned(),
                 body: b"content".to_vec(),
             };
-            held.put(kind, &received);
+            cache.put(kind, &received);
         }
-        held
+        cache
     }
 
     #[test]
     fn a_cache_file_round_trips() {
-        let file = held().to_file("site/web");
-        assert_eq!(ResourceCache::from_file(&file, "site/web"), Ok(held()));
+        let file = cache().to_file("site/web");
+        assert_eq!(ResourceCache::from_file(&file, "site/web"), Ok(cache()));
         assert_eq!(
             ResourceCache::from_file(&ResourceCache::default().to_file(""), ""),
             Ok(ResourceCache::default())
@@ -173,7 +173,7 @@ mod tests {
 
     #[test]
     fn a_truncated_or_corrupt_file_is_rejected() {
-        let file = held().to_file("site/web");
+        let file = cache().to_file("site/web");
         assert_eq!(ResourceCache::from_file(&file, "site/other"), Err(CacheFileError::OtherFleet));
         assert_eq!(ResourceCache::from_file(b"", "site/web"), Err(CacheFileError::Form));
         for length in MAGIC.len()..file.len() {
@@ -192,11 +192,11 @@ mod tests {
 
     #[test]
     fn a_clone_does_not_see_later_changes() {
-        let mut now = held();
+        let mut now = cache();
         let before = now.clone();
         now.remove(ResourceType::NativePort, "a");
-        assert_eq!(before, held());
-        let names = |held: &ResourceCache| held.of(ResourceType::NativePort).count();
+        assert_eq!(before, cache());
+        let names = |cache: &ResourceCache| cache.of(ResourceType::NativePort).count();
         assert_eq!((names(&before), names(&now)), (1, 0));
         assert_eq!(now.versions()[&ResourceType::NativeSecret]["b"], "1");
     }

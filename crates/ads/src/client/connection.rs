@@ -28,7 +28,7 @@ pub(super) enum ConnectError {
     #[error("timed out")]
     Timeout,
     #[error("the TLS configuration is no longer available")]
-    Trust,
+    NoTlsConfig,
     #[error("HTTP/2 error: {0}")]
     Http(#[from] tonic::transport::Error),
 }
@@ -38,7 +38,7 @@ impl Client {
     pub(super) async fn connect(&self) -> Result<Channel, ConnectError> {
         let mut tls = self.tls.clone();
         let tls = tls.wait_for(Option::is_some).await.map(|tls| tls.clone()).ok().flatten();
-        let tls = TlsConnector::from(tls.ok_or(ConnectError::Trust)?);
+        let tls = TlsConnector::from(tls.ok_or(ConnectError::NoTlsConfig)?);
         let name = ServerName::try_from(self.host.clone());
         let name = name.map_err(|_| ConnectError::Name(self.host.clone()))?;
         let connected =

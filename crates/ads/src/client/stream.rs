@@ -44,7 +44,7 @@ pub(super) async fn run_stream(
     connected: &mut bool,
 ) -> StreamEnd {
     let (requests, receiver) = unbounded_channel();
-    let node = describe(&client.node, handler.supported_filters());
+    let node = node_message(&client.node, handler.supported_filters());
     for request in first_requests(node, handler.held()) {
         let _ = requests.send(request); // cannot fail: the receiver is still in scope
     }
@@ -53,13 +53,13 @@ pub(super) async fn run_stream(
     let opened = service.delta_aggregated_resources(UnboundedReceiverStream::new(receiver)).await;
     let mut responses = match opened {
         Ok(opened) => opened.into_inner(),
-        Err(status) => return ended(&status),
+        Err(status) => return stream_end(&status),
     };
     loop {
         let response = match responses.message().await {
             Ok(Some(response)) => response,
             Ok(None) => return StreamEnd::Closed,
-            Err(status) => return ended(&status),
+            Err(status) => return stream_end(&status),
         };
         if !std::mem::replace(connected, true) {
             let controller = format!("{}:{}", client.host, client.port);
@@ -72,11 +72,11 @@ pub(super) async fn run_stream(
 }
 
 /// A wildcard subscription for each type, with the versions that the proxy has.
-fn first_requests(node: core::Node, mut held: Versions) -> Vec<DeltaDiscoveryRequest> {
+fn first_requests(node: core::Node, mut versions: Versions) -> Vec<DeltaDiscoveryRequest> {
     let request = |kind: ResourceType| DeltaDiscoveryRequest {
         type_url: kind.url().to_owned(),
         resource_names_subscribe: vec![WILDCARD.to_owned()],
-        initial_resource_versions: held.remove(&kind).unwrap_or_default(),
+        initial_resource_versions: versions.remove(&kind).unwrap_or_default(),
         ..DeltaDiscoveryRequest::default()
     };
     let mut requests: Vec<DeltaDiscoveryRequest> = ResourceType::NATIVE.into_iter().map(request).collect();
@@ -87,7 +87,7 @@ fn first_requests(node: core::Node, mut held: Versions) -> Vec<DeltaDiscoveryReq
 }
 
 /// The proxy's identity and features.
-fn describe(node: &Node, filters: FilterKinds) -> core::Node {
+fn node_message(node: &Node, filters: FilterKinds) -> core::Node {
     core::Node {
         id: node.id.to_string(),
         cluster: node.cluster.to_string(),
@@ -113,8 +113,8 @@ async fn handle_response(
                 body: resource.resource.map(|body| body.value).unwrap_or_default(),
             });
             let update = Update { kind, changed: changed.collect(), removed: removed_resources, bytes };
-            let refused: Vec<RejectedResource> = handler.take(update).await;
-            (!refused.is_empty()).then(|| nack_message(&refused))
+            let rejected: Vec<RejectedResource> = handler.take(update).await;
+            (!rejected.is_empty()).then(|| nack_message(&rejected))
         }
         None => Some(format!("not subscribed to resources of type {type_url}")),
     };
@@ -128,7 +128,7 @@ async fn handle_response(
     }
 }
 
-fn ended(status: &Status) -> StreamEnd {
+fn stream_end(status: &Status) -> StreamEnd {
     let message = status.message();
     match status.code() {
         Code::PermissionDenied | Code::Unauthenticated => StreamEnd::Denied(message.to_owned()),

@@ -10,22 +10,26 @@ use super::nack::Nack;
 use crate::recovery::Fallback;
 use crate::resource::{Resource, ResourceType};
 
-/// The listener that was `sent`, without some access logs. `tried` is the fallback that `sent` was, if any.
-pub(crate) fn without_logs(sent: &Resource, nack: &Nack, tried: Option<&Fallback>) -> Option<Fallback> {
+/// The listener that was `sent`, without some access logs. `previous_fallback` is the fallback that `sent` was, if any.
+pub(crate) fn without_logs(
+    sent: &Resource,
+    nack: &Nack,
+    previous_fallback: Option<&Fallback>,
+) -> Option<Fallback> {
     let listener = sent.listener.as_ref().filter(|_| nack.reason == NackReason::Invalid)?;
     let resource = listener.without_logs(&nack.message)?;
-    let message = match tried {
-        Some(Fallback::WithoutLogs(_, before)) => format!("{before}; {}", nack.message).into(),
+    let message = match previous_fallback {
+        Some(Fallback::WithoutLogs(_, previous)) => format!("{previous}; {}", nack.message).into(),
         _ => Arc::clone(&nack.message),
     };
     (resource.version != sent.version).then_some(Fallback::WithoutLogs(resource, message))
 }
 
 /// What replaces the version that Envoy has. `accepted` is that version, unless Envoy received it on an earlier stream.
-pub(crate) fn protecting(rejected: &Resource, accepted: Option<&Resource>) -> Fallback {
+pub(crate) fn for_rejected(rejected: &Resource, accepted: Option<&Resource>) -> Fallback {
     if rejected.body.type_url == ResourceType::Cluster.url() {
-        let wanted = backend_tls(rejected);
-        let is_weaker = wanted.is_some() && wanted != accepted.and_then(backend_tls);
+        let required_tls = backend_tls(rejected);
+        let is_weaker = required_tls.is_some() && required_tls != accepted.and_then(backend_tls);
         return if is_weaker { Fallback::Removed } else { Fallback::LastGood };
     }
     rejected.listener.as_ref().map_or(Fallback::LastGood, |listener| listener.fallback(accepted))

@@ -39,14 +39,14 @@ pub(crate) fn is_partial(message: &str) -> bool {
 
 /// The `resources` that the message names, each with its own error. Envoy names listeners and clusters if it could
 /// parse the response. For other types, and for proto validation errors, it names none.
-pub(crate) fn named(message: &str, resources: &[Arc<Resource>]) -> Vec<Nack> {
+pub(crate) fn parse_rejected(message: &str, resources: &[Arc<Resource>]) -> Vec<Nack> {
     let list = LISTS.iter().find_map(|(start, separator)| Some((message.split_once(start)?.1, separator)));
     let Some((list, separator)) = list else {
         return Vec::new();
     };
     let mut found: Vec<(usize, &Arc<Resource>)> = resources
         .iter()
-        .filter_map(|resource| Some((entry(list, separator, &resource.name)?, resource)))
+        .filter_map(|resource| Some((entry_offset(list, separator, &resource.name)?, resource)))
         .collect();
     found.sort_by_key(|(start, _)| *start);
     let ends: Vec<usize> = found.iter().skip(1).map(|(start, _)| *start).chain([list.len()]).collect();
@@ -59,7 +59,7 @@ pub(crate) fn named(message: &str, resources: &[Arc<Resource>]) -> Vec<Nack> {
 }
 
 /// The offset of a name's entry in the list.
-fn entry(list: &str, separator: &str, name: &str) -> Option<usize> {
+fn entry_offset(list: &str, separator: &str, name: &str) -> Option<usize> {
     let starts = |at: usize| at == 0 || list.get(..at).is_some_and(|before| before.ends_with(separator));
     list.match_indices(name)
         .map(|(at, _)| at)
@@ -79,8 +79,8 @@ mod tests {
 
     fn parsed(message: &str, names: &[&str]) -> Vec<(String, NackReason, String)> {
         let resources: Vec<_> = names.iter().map(|name| resource(name)).collect();
-        let named = named(message, &resources).into_iter();
-        named.map(|r| (r.resource.name.to_string(), r.reason, r.message.to_string())).collect()
+        let nacks = parse_rejected(message, &resources).into_iter();
+        nacks.map(|r| (r.resource.name.to_string(), r.reason, r.message.to_string())).collect()
     }
 
     /// The messages are Envoy 1.40's. A name that is part of another name does not count.
@@ -88,11 +88,12 @@ mod tests {
     fn named_resources_are_found_with_their_errors() {
         let bind =
             "Error adding/updating listener(s) b: cannot bind '127.0.0.1:80': Address already in use\n";
-        let said = "cannot bind '127.0.0.1:80': Address already in use".to_owned();
-        assert_eq!(parsed(bind, &["a", "b", "b2"]), [("b".to_owned(), NackReason::CannotBind, said)]);
+        let reason_text = "cannot bind '127.0.0.1:80': Address already in use".to_owned();
+        assert_eq!(parsed(bind, &["a", "b", "b2"]), [("b".to_owned(), NackReason::CannotBind, reason_text)]);
 
         let two = "Error adding/updating listener(s) x: no filter, or b: none\ny: no address\n";
-        let invalid = |name: &str, said: &str| (name.to_owned(), NackReason::Invalid, said.to_owned());
+        let invalid =
+            |name: &str, reason_text: &str| (name.to_owned(), NackReason::Invalid, reason_text.to_owned());
         let both = [invalid("x", "no filter, or b: none"), invalid("y", "no address")];
         assert_eq!(parsed(two, &["y", "x", "z"]), both);
 

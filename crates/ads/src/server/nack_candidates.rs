@@ -16,7 +16,7 @@ pub(crate) struct NackCandidates {
     /// The response that is testing a group.
     testing: Option<Nonce>,
     /// When that test times out.
-    until: Option<Instant>,
+    deadline: Option<Instant>,
 }
 
 impl NackCandidates {
@@ -65,16 +65,16 @@ impl NackCandidates {
     }
 
     /// Sets a deadline for the current test, unless it has one.
-    pub(crate) fn limit(&mut self, until: Instant) {
-        self.until = self.testing.and(self.until.or(Some(until)));
+    pub(crate) fn set_deadline(&mut self, deadline: Instant) {
+        self.deadline = self.testing.and(self.deadline.or(Some(deadline)));
     }
 
-    pub(crate) fn until(&self) -> Option<Instant> {
-        self.until
+    pub(crate) fn deadline(&self) -> Option<Instant> {
+        self.deadline
     }
 
     /// Ends the current test.
     pub(crate) fn end_test(&mut self) {
-        (self.testing, self.until) = (None, None);
+        (self.testing, self.deadline) = (None, None);
     }
 }

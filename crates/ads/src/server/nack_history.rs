@@ -21,37 +21,37 @@ type ProxyGroup = (Arc<str>, Arc<str>);
 impl NackHistory {
     /// What a node rejected on its last stream; another Envoy version may accept it. A new node starts without the
     /// rules that its group rejected, and tries them once it is serving.
-    pub(crate) fn recall(&self, node: &Node) -> RejectedState {
+    pub(crate) fn restore(&self, node: &Node) -> RejectedState {
         if let Some(rejected) = lock(&self.nodes).remove(node) {
             return rejected;
         }
-        let known = lock(&self.group).get(&group(node)).cloned().unwrap_or_default();
-        let tables = known.into_iter().map(|(table, dropped)| (table, (dropped.for_new_proxy)()));
+        let group_reports = lock(&self.group).get(&group(node)).cloned().unwrap_or_default();
+        let tables = group_reports.into_iter().map(|(table, dropped)| (table, (dropped.for_new_proxy)()));
         RejectedState { tables: tables.collect(), ..RejectedState::default() }
     }
 
     /// Stores what a node rejected.
-    pub(crate) fn keep(&self, node: &Arc<Node>, rejected: RejectedState) {
+    pub(crate) fn save(&self, node: &Arc<Node>, rejected: RejectedState) {
         if rejected.quarantined.is_empty() && rejected.tables.is_empty() {
             return;
         }
         let mut nodes = lock(&self.nodes);
-        make_room(&mut nodes);
+        clear_if_full(&mut nodes);
         nodes.insert(Arc::clone(node), rejected);
     }
 
     /// Records a table's dropped rules for the node's group.
-    pub(crate) fn share(&self, node: &Node, table: &Arc<str>, dropped: &DroppedRulesReport) {
-        let mut known = lock(&self.group);
+    pub(crate) fn record_dropped_rules(&self, node: &Node, table: &Arc<str>, dropped: &DroppedRulesReport) {
+        let mut group_reports = lock(&self.group);
         if dropped.rules.is_empty() {
-            if let Some(tables) = known.get_mut(&group(node)) {
+            if let Some(tables) = group_reports.get_mut(&group(node)) {
                 tables.remove(table);
             }
             return;
         }
-        make_room(&mut known);
-        let tables = known.entry(group(node)).or_default();
-        make_room(tables);
+        clear_if_full(&mut group_reports);
+        let tables = group_reports.entry(group(node)).or_default();
+        clear_if_full(tables);
         tables.insert(Arc::clone(table), dropped.clone());
     }
 }
@@ -61,7 +61,7 @@ fn group(node: &Node) -> ProxyGroup {
 }
 
 /// Bounds a map by clearing it. At worst, something is rejected once more.
-fn make_room<K, V>(map: &mut HashMap<K, V>) {
+fn clear_if_full<K, V>(map: &mut HashMap<K, V>) {
     if map.len() >= limits::MAX_NACK_HISTORY {
         map.clear();
     }

@@ -25,7 +25,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use envoy_types::pb::envoy::service::discovery::v3::{
-    DeltaDiscoveryRequest, DeltaDiscoveryResponse, Resource as Sent,
+    DeltaDiscoveryRequest, DeltaDiscoveryResponse, Resource as DiscoveryResource,
 };
 use envoy_types::pb::google::rpc::Status;
 use portcullis_model::FilterKinds;
@@ -44,7 +44,7 @@ use types::Subscriptions;
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum SessionEvent {
     Applied(ResourceType, Vec<Arc<Resource>>),
-    Refused(ResourceType, Nack),
+    Rejected(ResourceType, Nack),
     /// The rules now dropped from a route table.
     Dropped(Arc<str>, DroppedRulesReport),
     Settled(Generation),
@@ -69,13 +69,13 @@ pub(crate) struct Session {
     newest: VersionedSnapshot,
     target: VersionedSnapshot,
     /// The first response whose ACK is awaited: the round's first, or the first since the last timeout.
-    awaited: Nonce,
+    first_awaited_nonce: Nonce,
     /// When that wait times out.
     ack_deadline: Option<Instant>,
     /// The dependencies that the round's resources are still waiting for.
     warming: HashSet<Reference>,
     settled: Generation,
-    notices: Vec<SessionEvent>,
+    pending_events: Vec<SessionEvent>,
 }
 
 /// What an Envoy rejected, kept from one stream to the next.
@@ -99,11 +99,11 @@ impl Session {
             nonce: 0,
             newest: VersionedSnapshot::default(),
             target: VersionedSnapshot::default(),
-            awaited: 0,
+            first_awaited_nonce: 0,
             ack_deadline: None,
             warming: HashSet::new(),
             settled: 0,
-            notices: Vec::new(),
+            pending_events: Vec::new(),
         }
     }
 
@@ -113,7 +113,7 @@ impl Session {
         if self.types.engine() == Engine::Native {
             return RejectedState::default();
         }
-        let rejected = self.types.each().map(|(kind, of)| (kind, std::mem::take(of.quarantined())));
+        let rejected = self.types.iter_mut().map(|(kind, of)| (kind, std::mem::take(of.quarantined())));
         let quarantined = rejected.filter(|(_, quarantined)| !quarantined.is_empty()).collect();
         let mut tables = std::mem::take(self.types.of(ResourceType::Routes).tables());
         tables.retain(|_, rules| rules.has_dropped_rules());
@@ -128,12 +128,12 @@ impl Session {
     /// Records a newer snapshot. One for another engine is ignored, so the proxy keeps its configuration.
     pub(crate) fn publish(&mut self, versioned: VersionedSnapshot) {
         if versioned.generation <= self.newest.generation
-            || versioned.snapshot.is_foreign_to(self.types.engine())
+            || versioned.snapshot.is_for_other_engine(self.types.engine())
         {
             return;
         }
-        for (kind, endpoints) in self.types.each().filter(|(kind, _)| kind.is_endpoints()) {
-            endpoints.touch(self.newest.changes(&versioned, kind));
+        for (kind, endpoints) in self.types.iter_mut().filter(|(kind, _)| kind.is_endpoints()) {
+            endpoints.mark_changed(self.newest.changes(&versioned, kind));
         }
         self.newest = versioned;
         if self.target.generation == 0 {
@@ -171,7 +171,7 @@ impl Session {
             None => subscription.handle_ack(nonce),
         };
         if !applied.is_empty() {
-            self.notices.push(SessionEvent::Applied(kind, applied));
+            self.pending_events.push(SessionEvent::Applied(kind, applied));
         }
         for nack in nacks {
             if nack.reason != NackReason::AccessLog {
@@ -179,27 +179,27 @@ impl Session {
                     self.warming.remove(&reference);
                 }
             }
-            self.notices.push(SessionEvent::Refused(kind, nack));
+            self.pending_events.push(SessionEvent::Rejected(kind, nack));
         }
-        self.note_dropped(kind);
+        self.report_dropped_rules(kind);
         if !kind.is_endpoints() {
             self.ack_deadline = None; // progress restarts the timeout
         }
     }
 
-    fn note_dropped(&mut self, kind: ResourceType) {
+    fn report_dropped_rules(&mut self, kind: ResourceType) {
         let reports = self.types.of(kind).reports().into_iter();
-        self.notices.extend(reports.map(|(table, dropped)| SessionEvent::Dropped(table, dropped)));
+        self.pending_events.extend(reports.map(|(table, dropped)| SessionEvent::Dropped(table, dropped)));
     }
 
-    /// Takes the pending notices.
-    pub(crate) fn notices(&mut self) -> impl Iterator<Item = SessionEvent> {
-        std::mem::take(&mut self.notices).into_iter()
+    /// Takes the pending events.
+    pub(crate) fn pending_events(&mut self) -> impl Iterator<Item = SessionEvent> {
+        std::mem::take(&mut self.pending_events).into_iter()
     }
 
     /// When to call [`Session::next`] again even without a request.
-    pub(crate) fn wake(&mut self) -> Option<Instant> {
-        let retries = self.types.each().filter_map(|(_, subscription)| subscription.next_retry());
+    pub(crate) fn next_wakeup(&mut self) -> Option<Instant> {
+        let retries = self.types.iter_mut().filter_map(|(_, subscription)| subscription.next_retry());
         retries.chain(self.ack_deadline).min()
     }
 
@@ -208,14 +208,14 @@ impl Session {
         if self.newest.generation == 0 {
             return None; // the proxy waits, rather than get an empty configuration
         }
-        for (_, subscription) in self.types.each() {
+        for (_, subscription) in self.types.iter_mut() {
             subscription.retry(now);
         }
         loop {
             match self.step(now) {
                 Step::Send(response) => return Some(*response),
                 Step::Wait => return None,
-                Step::TimedOut => self.await_from_now(),
+                Step::TimedOut => self.reset_ack_wait(),
                 Step::Done if self.newest.generation > self.target.generation => self.next_round(),
                 Step::Done => {
                     self.settle();
@@ -226,13 +226,13 @@ impl Session {
     }
 
     fn step(&mut self, now: Instant) -> Step {
-        for &(changes, awaited) in stages::of(self.types.engine()) {
-            for &(kind, part) in changes {
-                if let Some(response) = self.send(kind, part, now) {
+        for &(changes, awaited_types) in stages::of(self.types.engine()) {
+            for &(kind, change_kind) in changes {
+                if let Some(response) = self.send(kind, change_kind, now) {
                     return Step::Send(Box::new(response));
                 }
             }
-            match self.ack_deadline(awaited, now) {
+            match self.ack_deadline(awaited_types, now) {
                 None => {}
                 Some(until) if until > now => return Step::Wait,
                 Some(_) => {
@@ -244,11 +244,19 @@ impl Session {
         Step::Done
     }
 
-    fn send(&mut self, kind: ResourceType, part: ChangeKind, now: Instant) -> Option<DeltaDiscoveryResponse> {
+    fn send(
+        &mut self,
+        kind: ResourceType,
+        change_kind: ChangeKind,
+        now: Instant,
+    ) -> Option<DeltaDiscoveryResponse> {
         let nonce = self.nonce + 1;
         let (newest, target, filters) = (&self.newest, &self.target, self.filters);
-        let batch = self.types.of(kind).take(part, nonce, |name| find(kind, name, newest, target, filters));
-        self.note_dropped(kind); // the proxy may turn out to have the right variant already
+        let batch = self
+            .types
+            .of(kind)
+            .next_batch(change_kind, nonce, |name| find(kind, name, newest, target, filters));
+        self.report_dropped_rules(kind); // the proxy may turn out to have the right variant already
         let batch = batch?;
         self.nonce = nonce;
         if kind.is_endpoints() {
@@ -260,7 +268,7 @@ impl Session {
             if reference.kind == ResourceType::Endpoints {
                 // Envoy subscribes to a name only once, but a new or changed cluster waits for endpoints even if
                 // Envoy already has them.
-                self.types.of(reference.kind).repeat(&reference.name);
+                self.types.of(reference.kind).force_resend(&reference.name);
             }
             self.warming.insert(reference);
         }
@@ -272,34 +280,35 @@ impl Session {
         let Session { types, warming, .. } = self;
         warming.retain(|reference| !types.of(reference.kind).is_up_to_date(&reference.name));
         // Route tables come after clusters, so clusters do not wait for them.
-        let warms = |reference: &Reference| reference.kind.is_endpoints() || kinds.contains(&reference.kind);
-        let awaits =
-            warming.iter().any(warms) || kinds.iter().any(|kind| types.of(*kind).awaits(self.awaited));
-        awaits.then(|| *self.ack_deadline.get_or_insert(now + limits::ACK_TIMEOUT))
+        let blocks_stage =
+            |reference: &Reference| reference.kind.is_endpoints() || kinds.contains(&reference.kind);
+        let is_waiting = warming.iter().any(blocks_stage)
+            || kinds.iter().any(|kind| types.of(*kind).has_unacked_since(self.first_awaited_nonce));
+        is_waiting.then(|| *self.ack_deadline.get_or_insert(now + limits::ACK_TIMEOUT))
     }
 
     /// Stops waiting for the responses sent so far.
-    fn await_from_now(&mut self) {
-        self.awaited = self.nonce + 1;
+    fn reset_ack_wait(&mut self) {
+        self.first_awaited_nonce = self.nonce + 1;
         self.ack_deadline = None;
         self.warming.clear();
-        for (_, subscription) in self.types.each() {
+        for (_, subscription) in self.types.iter_mut() {
             subscription.end_test();
         }
     }
 
     fn next_round(&mut self) {
-        for (kind, subscription) in self.types.each() {
-            subscription.touch(self.target.changes(&self.newest, kind));
+        for (kind, subscription) in self.types.iter_mut() {
+            subscription.mark_changed(self.target.changes(&self.newest, kind));
         }
         self.target = self.newest.clone();
-        self.await_from_now();
+        self.reset_ack_wait();
     }
 
     fn settle(&mut self) {
-        if self.types.are_listening() && self.settled < self.target.generation {
+        if self.types.has_initial_subscriptions() && self.settled < self.target.generation {
             self.settled = self.target.generation;
-            self.notices.push(SessionEvent::Settled(self.settled));
+            self.pending_events.push(SessionEvent::Settled(self.settled));
         }
     }
 }
@@ -317,8 +326,8 @@ fn find(
         _ => target.get(kind, name),
     };
     match found {
-        Some(resource) => Lookup::Is(resource.for_proxy(filters)),
-        None if newest.get(kind, name).is_some() => Lookup::Later,
+        Some(resource) => Lookup::Found(resource.for_proxy(filters)),
+        None if newest.get(kind, name).is_some() => Lookup::NextRound,
         None => Lookup::Absent,
     }
 }
@@ -332,7 +341,7 @@ fn response(
     DeltaDiscoveryResponse {
         system_version_info: generation.to_string(),
         type_url: kind.url().to_owned(),
-        resources: batch.resources.iter().map(|resource| sent(resource)).collect(),
+        resources: batch.resources.iter().map(|resource| to_discovery_resource(resource)).collect(),
         removed_resources: batch.removed.iter().map(ToString::to_string).collect(),
         nonce: nonce.to_string(),
         ..DeltaDiscoveryResponse::default()
@@ -340,11 +349,11 @@ fn response(
 }
 
 /// A resource as it appears in a response.
-pub(crate) fn sent(resource: &Resource) -> Sent {
-    Sent {
+pub(crate) fn to_discovery_resource(resource: &Resource) -> DiscoveryResource {
+    DiscoveryResource {
         name: resource.name.to_string(),
         version: resource.version.to_string(),
         resource: Some(resource.body.clone()),
-        ..Sent::default()
+        ..DiscoveryResource::default()
     }
 }

@@ -14,7 +14,7 @@ use super::Shared;
 use super::event::{Event, Node};
 use super::peer::{Authoriser, Peer};
 use super::published::Published;
-use super::session::{Session, SessionEvent, sent};
+use super::session::{Session, SessionEvent, to_discovery_resource};
 use crate::features;
 use crate::recovery::misdirected_table;
 use crate::resource::{Resource, ResourceType};
@@ -37,12 +37,12 @@ impl Stream {
         let ended = match self.first().await {
             Ok(Some((node, kind, first))) => {
                 self.emit(Event::Connected { node: Arc::clone(&node) });
-                let mut session = Session::new(kind.engine(), self.shared.nack_history.recall(&node));
+                let mut session = Session::new(kind.engine(), self.shared.nack_history.restore(&node));
                 if let Some(announced) = &first.node {
                     session.filters = features::supported_filters(&announced.client_features);
                 }
                 let ended = self.serve(&mut session, &node, &first).await;
-                self.shared.nack_history.keep(&node, session.rejected());
+                self.shared.nack_history.save(&node, session.rejected());
                 self.emit(Event::Disconnected { node });
                 ended
             }
@@ -79,13 +79,13 @@ impl Stream {
         request(session, first)?;
         let mut idle = false;
         loop {
-            for notice in session.notices() {
-                if let SessionEvent::Dropped(table, dropped) = &notice {
-                    self.shared.nack_history.share(node, table, dropped);
+            for session_event in session.pending_events() {
+                if let SessionEvent::Dropped(table, dropped) = &session_event {
+                    self.shared.nack_history.record_dropped_rules(node, table, dropped);
                 }
-                self.emit(event(node, notice));
+                self.emit(event(node, session_event));
             }
-            let wake = session.wake();
+            let next_wakeup = session.next_wakeup();
             tokio::select! {
                 message = self.requests.message() => match message? {
                     Some(message) => request(session, &message)?,
@@ -104,7 +104,7 @@ impl Stream {
                     continue;
                 }
                 () = self.responses.closed() => return Ok(()),
-                () = sleep(wake) => {}
+                () = sleep(next_wakeup) => {}
             }
             idle = false;
         }
@@ -119,8 +119,9 @@ impl Stream {
 /// have since been protected or deleted. Instead of being removed, the table is replaced by one that responds 421.
 fn retire_removed_tables(mut response: DeltaDiscoveryResponse) -> DeltaDiscoveryResponse {
     if response.type_url == ResourceType::Routes.url() {
-        let retired =
-            |name: String| sent(&Resource::new((*name).into(), &misdirected_table(&name), Vec::new()));
+        let retired = |name: String| {
+            to_discovery_resource(&Resource::new((*name).into(), &misdirected_table(&name), Vec::new()))
+        };
         response.resources.extend(response.removed_resources.drain(..).map(retired));
     }
     response
@@ -156,11 +157,11 @@ fn kind(request: &DeltaDiscoveryRequest) -> Result<ResourceType, Status> {
         .ok_or_else(|| Status::unimplemented(format!("unknown resource type {}", request.type_url)))
 }
 
-fn event(node: &Arc<Node>, notice: SessionEvent) -> Event {
+fn event(node: &Arc<Node>, session_event: SessionEvent) -> Event {
     let node = Arc::clone(node);
-    match notice {
+    match session_event {
         SessionEvent::Applied(kind, resources) => Event::Applied { node, kind, resources },
-        SessionEvent::Refused(kind, nack) => {
+        SessionEvent::Rejected(kind, nack) => {
             Event::Refused { node, kind, resource: nack.resource, reason: nack.reason, message: nack.message }
         }
         SessionEvent::Dropped(table, dropped) => Event::Dropped { node, table, rules: dropped.rules },

@@ -20,11 +20,11 @@ pub(crate) type Nonce = u64;
 /// The result of looking up a name.
 pub(crate) enum Lookup {
     /// The resource.
-    Is(Arc<Resource>),
+    Found(Arc<Resource>),
     /// It does not exist.
     Absent,
     /// It exists only from the next round on.
-    Later,
+    NextRound,
 }
 
 /// Which changes are to be sent.
@@ -35,7 +35,7 @@ pub(crate) enum ChangeKind {
     /// Removed resources.
     Removals,
     /// Both, for a type whose additions may depend on its removals.
-    Both,
+    AdditionsAndRemovals,
 }
 
 /// The content of a response.
@@ -54,7 +54,7 @@ pub(crate) struct TooManyNames;
 #[derive(Default)]
 struct SentVersion {
     /// The version that it has accepted.
-    has: Option<Arc<str>>,
+    accepted_version: Option<Arc<str>>,
     /// The accepted resource, unless it was accepted on an earlier stream.
     last_good: Option<Arc<Resource>>,
     /// The unacknowledged update: a resource or its removal.
@@ -66,7 +66,7 @@ impl SentVersion {
     fn latest(&self) -> Option<&Arc<str>> {
         match &self.sent {
             Some((_, resource)) => resource.as_ref().map(|resource| &resource.version),
-            None => self.has.as_ref(),
+            None => self.accepted_version.as_ref(),
         }
     }
 }
@@ -103,12 +103,12 @@ impl Subscription {
     }
 
     /// Marks names as possibly changed.
-    pub(crate) fn touch(&mut self, names: impl IntoIterator<Item = Arc<str>>) {
+    pub(crate) fn mark_changed(&mut self, names: impl IntoIterator<Item = Arc<str>>) {
         self.pending.extend(names);
     }
 
     /// Sends a resource again, if the proxy subscribes to it.
-    pub(crate) fn repeat(&mut self, name: &str) {
+    pub(crate) fn force_resend(&mut self, name: &str) {
         if let Some(name) = self.names.get(name) {
             self.resend.insert(Arc::clone(name));
             self.pending.insert(Arc::clone(name));

@@ -35,17 +35,17 @@ fn differences(old: &ResourceMap, new: &ResourceMap) -> Vec<Arc<str>> {
     let mut names = Vec::new();
     let mut old = old.iter().peekable();
     for (name, resource) in new {
-        while let Some((gone, _)) = old.next_if(|(before, _)| *before < name) {
-            names.push(Arc::clone(gone));
+        while let Some((removed, _)) = old.next_if(|(previous, _)| *previous < name) {
+            names.push(Arc::clone(removed));
         }
-        let same = old
-            .next_if(|(before, _)| *before == name)
-            .is_some_and(|(_, before)| Arc::ptr_eq(before, resource) || before.version == resource.version);
+        let same = old.next_if(|(previous, _)| *previous == name).is_some_and(|(_, previous)| {
+            Arc::ptr_eq(previous, resource) || previous.version == resource.version
+        });
         if !same {
             names.push(Arc::clone(name));
         }
     }
-    names.extend(old.map(|(gone, _)| Arc::clone(gone)));
+    names.extend(old.map(|(removed, _)| Arc::clone(removed)));
     names
 }
 

@@ -42,10 +42,12 @@ impl AddressAllocator {
     }
 
     /// Records the addresses in Gateways' statuses. Returns whether any changed.
-    pub fn observe(&mut self, seen: &[Observation]) -> bool {
+    pub fn observe(&mut self, observations: &[Observation]) -> bool {
         let mut changed = false;
-        for Observation { key, held } in seen.iter().filter(|seen| seen.key.kind == Kind::Gateway) {
-            let addresses = status_addresses(held.as_ref());
+        for Observation { key, held: observed } in
+            observations.iter().filter(|observation| observation.key.kind == Kind::Gateway)
+        {
+            let addresses = status_addresses(observed.as_ref());
             changed |= match addresses.is_empty() {
                 true => self.in_status.remove(key).is_some(),
                 false => self.in_status.insert(key.clone(), addresses.clone()).as_ref() != Some(&addresses),
@@ -63,16 +65,17 @@ impl AddressAllocator {
     /// Recomputes the allocation and returns the reports that changed.
     ///
     /// Call it only once all Gateways are known, or it may reassign the address of one that is not loaded yet.
-    pub fn update(&mut self, store: &Store, leads: bool) -> Vec<Change> {
+    pub fn update(&mut self, store: &Store, is_leader: bool) -> Vec<Change> {
         let requests = AddressRequests::of(store, &self.controllers);
-        let allocated = self.allocate(&requests, leads);
+        let allocated = self.allocate(&requests, is_leader);
         let owners: BTreeMap<IpAddr, &ObjectKey> = allocated
             .iter()
             .flat_map(|(gateway, addresses)| addresses.iter().map(move |ip| (*ip, gateway)))
             .collect();
         let mut conflicts = BTreeMap::new();
-        for (gateway, named) in &requests.named {
-            let others = named.iter().filter(|ip| owners.get(*ip).is_some_and(|owner| *owner != gateway));
+        for (gateway, spec_addresses) in &requests.spec_addresses {
+            let others =
+                spec_addresses.iter().filter(|ip| owners.get(*ip).is_some_and(|owner| *owner != gateway));
             let others: Arc<[IpAddr]> = others.copied().collect();
             if !others.is_empty() {
                 conflicts.insert(gateway.clone(), others);
@@ -86,27 +89,29 @@ impl AddressAllocator {
     }
 
     /// Computes the allocation: Gateways keep their current addresses, oldest first, and the rest get free ones.
-    fn allocate(&self, requests: &AddressRequests, leads: bool) -> BTreeMap<ObjectKey, Arc<[IpAddr]>> {
+    fn allocate(&self, requests: &AddressRequests, is_leader: bool) -> BTreeMap<ObjectKey, Arc<[IpAddr]>> {
         let mut used = BTreeSet::new();
         let mut kept = Vec::new();
         for gateway in &requests.needing_address {
-            let known = self
+            let current = self
                 .allocated
                 .get(gateway)
-                .filter(|allocated| leads && !allocated.is_empty())
+                .filter(|allocated| is_leader && !allocated.is_empty())
                 .map(|allocated| &**allocated);
-            let known = known.or_else(|| self.in_status.get(gateway).map(Vec::as_slice)).unwrap_or_default();
-            let named = requests.named.get(gateway).map(Vec::as_slice).unwrap_or_default();
-            let known = known.iter().copied().filter(|ip| self.pool.contains(*ip) && !named.contains(ip));
-            let own = known.filter(|ip| used.insert(*ip));
-            kept.push((gateway, first_of_each_family(&own.collect::<Vec<_>>())));
+            let current =
+                current.or_else(|| self.in_status.get(gateway).map(Vec::as_slice)).unwrap_or_default();
+            let spec_addresses = requests.spec_addresses.get(gateway).map(Vec::as_slice).unwrap_or_default();
+            let current =
+                current.iter().copied().filter(|ip| self.pool.contains(*ip) && !spec_addresses.contains(ip));
+            let retained = current.filter(|ip| used.insert(*ip));
+            kept.push((gateway, first_of_each_family(&retained.collect::<Vec<_>>())));
         }
-        used.extend(requests.named.values().flatten());
+        used.extend(requests.spec_addresses.values().flatten());
         let families: Vec<Family> = Family::ALL.into_iter().filter(|family| self.pool.has(*family)).collect();
         let mut free: Vec<_> = families.iter().map(|family| self.pool.hosts(*family)).collect();
         let mut allocated = BTreeMap::new();
         for (gateway, mut addresses) in kept {
-            for (family, free) in families.iter().zip(&mut free).filter(|_| leads) {
+            for (family, free) in families.iter().zip(&mut free).filter(|_| is_leader) {
                 if !addresses.iter().any(|ip| Family::of(*ip) == *family) {
                     addresses.extend(next_free(free, &mut used));
                 }
@@ -138,7 +143,7 @@ struct AddressRequests {
     /// Our Gateways that need a pool address, oldest first.
     needing_address: Vec<ObjectKey>,
     /// The addresses named in specs. Those of other controllers' Gateways are reserved too.
-    named: BTreeMap<ObjectKey, Vec<IpAddr>>,
+    spec_addresses: BTreeMap<ObjectKey, Vec<IpAddr>>,
 }
 
 impl AddressRequests {
@@ -152,10 +157,10 @@ impl AddressRequests {
                 needing_address.push((gateway.metadata.creation_timestamp.clone(), key.clone()));
             }
             // Cluster IPs come from the API server, not from the pool.
-            let named = gateway.spec.addresses.iter().filter(|address| !address.is_in_cluster());
-            let named: Vec<IpAddr> = named.filter_map(GatewayAddress::ip).collect();
-            if !named.is_empty() {
-                requests.named.insert(key, named);
+            let spec_addresses = gateway.spec.addresses.iter().filter(|address| !address.is_in_cluster());
+            let spec_addresses: Vec<IpAddr> = spec_addresses.filter_map(GatewayAddress::ip).collect();
+            if !spec_addresses.is_empty() {
+                requests.spec_addresses.insert(key, spec_addresses);
             }
         }
         needing_address.sort();
@@ -194,11 +199,11 @@ pub(crate) fn diff_reports(
     key: fn(ObjectKey) -> ReportKey,
     changes: &mut Vec<Change>,
 ) {
-    let gone = before.keys().filter(|gateway| !after.contains_key(*gateway));
-    changes.extend(gone.map(|gateway| Change::Retract(key(gateway.clone()))));
-    let differ = after.iter().filter(|(gateway, addresses)| before.get(*gateway) != Some(*addresses));
+    let removed = before.keys().filter(|gateway| !after.contains_key(*gateway));
+    changes.extend(removed.map(|gateway| Change::Retract(key(gateway.clone()))));
+    let updated = after.iter().filter(|(gateway, addresses)| before.get(*gateway) != Some(*addresses));
     changes.extend(
-        differ.map(|(gateway, addresses)| Change::Report(report(gateway.clone(), Arc::clone(addresses)))),
+        updated.map(|(gateway, addresses)| Change::Report(report(gateway.clone(), Arc::clone(addresses)))),
     );
 }
 

@@ -11,10 +11,10 @@ const PROBE_TARGETS: [IpAddr; 2] =
 /// In a `hostNetwork` pod this equals `status.hostIPs`. No packet is sent.
 #[must_use]
 pub fn node_addresses() -> Vec<IpAddr> {
-    PROBE_TARGETS.into_iter().filter_map(source_towards).collect()
+    PROBE_TARGETS.into_iter().filter_map(source_address_for).collect()
 }
 
-fn source_towards(target: IpAddr) -> Option<IpAddr> {
+fn source_address_for(target: IpAddr) -> Option<IpAddr> {
     let any: IpAddr =
         if target.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     let socket = UdpSocket::bind(SocketAddr::new(any, 0)).ok()?;

@@ -39,10 +39,10 @@ pub(crate) fn external_addresses(service: &Service, node: &[IpAddr]) -> Vec<Publ
         .and_then(|status| status.load_balancer.as_ref()?.ingress.as_deref())
         .unwrap_or_default();
     let mut addresses: Vec<PublishedAddress> = Vec::new();
-    for point in ingress {
-        let ip = point.ip.as_ref().and_then(|ip| ip.parse().ok()).map(PublishedAddress::Ip);
+    for entry in ingress {
+        let ip = entry.ip.as_ref().and_then(|ip| ip.parse().ok()).map(PublishedAddress::Ip);
         let hostname = || {
-            let name = point.hostname.as_deref().filter(|name| !name.is_empty());
+            let name = entry.hostname.as_deref().filter(|name| !name.is_empty());
             name.map(|name| PublishedAddress::Hostname(name.into()))
         };
         addresses.extend(ip.or_else(hostname));

@@ -26,7 +26,7 @@ pub(super) struct DeferredObject {
     change: DeferredChange,
     dependencies: HashSet<Dependency>,
     /// The deadline. `None` while the initial lists are in progress.
-    pub(super) until: Option<Instant>,
+    pub(super) deadline: Option<Instant>,
     /// Whether it came from the initial lists.
     pub(super) is_initial: bool,
 }
@@ -54,18 +54,19 @@ impl WatchCache {
     pub(super) fn receive(&mut self, received: ReceivedObject) {
         self.add_references(&received.targets);
         let key = received.key.clone();
-        let earlier = self.drop_deferred(&key);
+        let superseded = self.drop_deferred(&key);
         if !is_deferrable(key.kind) {
             return self.deliver(received);
         }
-        let is_initial =
-            self.stage == SyncStage::Listing || earlier.as_ref().is_some_and(|earlier| earlier.is_initial);
+        let is_initial = self.stage == SyncStage::Listing
+            || superseded.as_ref().is_some_and(|superseded| superseded.is_initial);
         let change = DeferredChange::Version(Box::new(received));
-        let deferred = DeferredObject { change, dependencies: HashSet::new(), until: None, is_initial };
+        let deferred = DeferredObject { change, dependencies: HashSet::new(), deadline: None, is_initial };
         self.deferred.insert(key.clone(), deferred);
         if self.stage != SyncStage::Listing {
-            let until = earlier.and_then(|earlier| earlier.until).unwrap_or(self.now + MAX_DEFERRAL);
-            self.await_dependencies(&key, until);
+            let deadline =
+                superseded.and_then(|superseded| superseded.deadline).unwrap_or(self.now + MAX_DEFERRAL);
+            self.await_dependencies(&key, deadline);
         }
     }
 
@@ -80,17 +81,19 @@ impl WatchCache {
         if !needs_confirmation {
             return self.forget(key);
         }
-        let until =
-            self.drop_deferred(key).and_then(|earlier| earlier.until).unwrap_or(self.now + MAX_DEFERRAL);
+        let deadline = self
+            .drop_deferred(key)
+            .and_then(|superseded| superseded.deadline)
+            .unwrap_or(self.now + MAX_DEFERRAL);
         let change = DeferredChange::Deleted(resource_version);
         let deferred =
-            DeferredObject { change, dependencies: HashSet::new(), until: None, is_initial: false };
+            DeferredObject { change, dependencies: HashSet::new(), deadline: None, is_initial: false };
         self.deferred.insert(key.clone(), deferred);
-        self.await_dependencies(key, until);
+        self.await_dependencies(key, deadline);
     }
 
     /// Makes an object wait for its unknown references. If there are none, it is ready.
-    pub(super) fn await_dependencies(&mut self, key: &ObjectKey, until: Instant) {
+    pub(super) fn await_dependencies(&mut self, key: &ObjectKey, deadline: Instant) {
         let Some(deferred) = self.deferred.get(key) else { return };
         let dependencies = match &deferred.change {
             DeferredChange::Version(received) => self.dependencies_of(received),
@@ -102,7 +105,7 @@ impl WatchCache {
             self.wait_for(dependency, key);
         }
         if let Some(deferred) = self.deferred.get_mut(key) {
-            deferred.until = Some(until);
+            deferred.deadline = Some(deadline);
             deferred.dependencies = dependencies;
             if deferred.dependencies.is_empty() {
                 self.ready.push_back(key.clone());
@@ -113,24 +116,25 @@ impl WatchCache {
     /// What must be read before this version can be resolved: the references that the delivered version does not
     /// have.
     fn dependencies_of(&self, received: &ReceivedObject) -> HashSet<Dependency> {
-        let before = self.delivered.get(&received.key).map(|known| &*known.targets).unwrap_or_default();
-        let new = received.targets.iter().filter(|target| before.binary_search(target).is_err());
+        let delivered_targets =
+            self.delivered.get(&received.key).map(|delivered| &*delivered.targets).unwrap_or_default();
+        let new = received.targets.iter().filter(|target| delivered_targets.binary_search(target).is_err());
         let mut dependencies = HashSet::new();
         for target in new.filter(|target| self.watched_kind(target.kind).is_some()) {
             if !self.delivered.contains_key(target) {
                 dependencies.insert(Dependency::Object(target.clone()));
             }
-            if target.kind == Kind::Service && !self.endpoints.contains_key(target) {
+            if target.kind == Kind::Service && !self.endpoint_slice_counts.contains_key(target) {
                 dependencies.insert(Dependency::EndpointsOf(target.clone()));
             }
             if target.kind == Kind::Service && !self.delivered.contains_key(target) {
                 // Its BackendTLSPolicy may be unknown too, and without that we would connect in plaintext.
                 self.require_namespace(Kind::BackendTlsPolicy, &target.namespace, &mut dependencies);
             }
-            let wants_grant = target.kind.is_namespaced()
+            let needs_grant = target.kind.is_namespaced()
                 && target.namespace != received.key.namespace
                 && !matches!(target.kind, Kind::Gateway | Kind::ListenerSet);
-            if wants_grant {
+            if needs_grant {
                 self.require_namespace(Kind::ReferenceGrant, &target.namespace, &mut dependencies);
             }
         }
@@ -200,7 +204,8 @@ impl WatchCache {
 
     /// Delivers the objects whose deadline has passed.
     pub(super) fn release_overdue(&mut self) {
-        let is_overdue = |deferred: &DeferredObject| deferred.until.is_some_and(|until| until <= self.now);
+        let is_overdue =
+            |deferred: &DeferredObject| deferred.deadline.is_some_and(|deadline| deadline <= self.now);
         let overdue = self.deferred.iter().filter(|(_, deferred)| is_overdue(deferred));
         let mut overdue: Vec<ObjectKey> = overdue.map(|(key, _)| key.clone()).collect();
         overdue.sort();
@@ -218,19 +223,19 @@ impl WatchCache {
 
     /// Discards a deferred change because the object was deleted or replaced.
     pub(super) fn drop_deferred(&mut self, key: &ObjectKey) -> Option<Superseded> {
-        let DeferredObject { change, dependencies, until, is_initial } = self.deferred.remove(key)?;
+        let DeferredObject { change, dependencies, deadline, is_initial } = self.deferred.remove(key)?;
         for dependency in dependencies {
             self.remove_waiter(&dependency, key);
         }
         if let DeferredChange::Version(received) = change {
             self.drop_references(Some(&received.targets));
         }
-        Some(Superseded { until, is_initial })
+        Some(Superseded { deadline, is_initial })
     }
 }
 
 /// What a deferred change passes on to the one that replaces it.
 pub(super) struct Superseded {
-    until: Option<Instant>,
+    deadline: Option<Instant>,
     is_initial: bool,
 }

@@ -40,20 +40,21 @@ impl WatchCache {
         if self.tombstones.predates_deletion(&key, &resource_version) {
             return;
         }
-        let is_update = |old_age: &ResourceVersion, old_version: Option<&str>| {
-            resource_version.is_newer_than(old_age)
-                || (resource_version == *old_age && old_version.is_some_and(|old| old != version))
+        let is_update = |old_resource_version: &ResourceVersion, old_version: Option<&str>| {
+            resource_version.is_newer_than(old_resource_version)
+                || (resource_version == *old_resource_version
+                    && old_version.is_some_and(|old| old != version))
         };
         if let Some(deferred) = self.deferred.get(&key) {
             if !is_update(deferred.resource_version(), deferred.version()) {
                 return;
             }
-        } else if let Some(known) = self.delivered.get_mut(&key) {
-            if !is_update(&known.resource_version, Some(known.version)) {
+        } else if let Some(delivered) = self.delivered.get_mut(&key) {
+            if !is_update(&delivered.resource_version, Some(delivered.version)) {
                 return;
             }
-            if known.fingerprint == raw.fingerprint && known.version == version {
-                known.resource_version = resource_version;
+            if delivered.fingerprint == raw.fingerprint && delivered.version == version {
+                delivered.resource_version = resource_version;
                 self.observe(&key, Some(observed(version, &raw)));
                 return;
             }
@@ -62,7 +63,7 @@ impl WatchCache {
     }
 
     /// Handles a deletion reported by a watch.
-    pub(super) fn deleted(&mut self, kind: Kind, raw: &RawObject) {
+    pub(super) fn handle_deletion(&mut self, kind: Kind, raw: &RawObject) {
         let key = raw.key(kind);
         let resource_version = ResourceVersion::new(raw.resource_version());
         if self.newest(&key).is_some_and(|newest| !newest.is_provably_newer_than(&resource_version)) {
@@ -73,16 +74,16 @@ impl WatchCache {
     /// The newest version received.
     pub(super) fn newest(&self, key: &ObjectKey) -> Option<&ResourceVersion> {
         let deferred = self.deferred.get(key).map(DeferredObject::resource_version);
-        deferred.or_else(|| self.delivered.get(key).map(|known| &known.resource_version))
+        deferred.or_else(|| self.delivered.get(key).map(|delivered| &delivered.resource_version))
     }
 
     /// Delivers an object that has nothing left to wait for.
     pub(super) fn deliver(&mut self, received: ReceivedObject) {
         let ReceivedObject { key, resource_version, fingerprint, observed, admission, targets } = received;
         let old = self.delivered.remove(&key);
-        self.count_endpoints(old.as_ref().and_then(|old| old.service.as_ref()), false);
+        self.count_endpoint_slice(old.as_ref().and_then(|old| old.service.as_ref()), false);
         let service = service_of(&key, &admission);
-        self.count_endpoints(service.as_ref(), true);
+        self.count_endpoint_slice(service.as_ref(), true);
         let is_rejected = matches!(admission, Admission::Rejected(_));
         match admission {
             Admission::Admitted(object) => {
@@ -115,16 +116,16 @@ impl WatchCache {
     /// Drops an object that was deleted or is no longer needed.
     pub(super) fn forget(&mut self, key: &ObjectKey) {
         self.drop_deferred(key);
-        if let Some(known) = self.delivered.remove(key) {
-            self.batch.changes.push(if known.is_rejected {
+        if let Some(delivered) = self.delivered.remove(key) {
+            self.batch.changes.push(if delivered.is_rejected {
                 Change::Retract(ReportKey::Refused(key.clone()))
             } else {
                 Change::Remove(key.clone())
             });
-            self.count_endpoints(known.service.as_ref(), false);
-            self.update_referrers(key, Some(&known.targets), None);
+            self.count_endpoint_slice(delivered.service.as_ref(), false);
+            self.update_referrers(key, Some(&delivered.targets), None);
             self.observe(key, None);
-            self.drop_references(Some(&known.targets));
+            self.drop_references(Some(&delivered.targets));
         }
         self.on_forgotten(key);
     }
@@ -153,8 +154,8 @@ impl WatchCache {
         }
     }
 
-    /// Reports the ancestor entries in a status. A policy's list may have no room for ours, and in an EnvoyProxy's
-    /// list we have to remove the entries of deleted objects.
+    /// Reports the ancestor entries in a status. A policy's list may be too full for our entry, and in an
+    /// EnvoyProxy's list we have to remove the entries of deleted objects.
     fn report_ancestors(&mut self, policy: &ObjectKey, observed: Option<&ObservedObject>) {
         let status = observed.map(ObservedObject::status).unwrap_or_default();
         let entries = AncestorEntry::read(&status, &policy.namespace);
@@ -165,12 +166,12 @@ impl WatchCache {
         });
     }
 
-    fn count_endpoints(&mut self, service: Option<&ObjectKey>, is_added: bool) {
+    fn count_endpoint_slice(&mut self, service: Option<&ObjectKey>, is_added: bool) {
         let Some(service) = service else { return };
-        let count = self.endpoints.entry(service.clone()).or_default();
+        let count = self.endpoint_slice_counts.entry(service.clone()).or_default();
         *count = if is_added { *count + 1 } else { count.saturating_sub(1) };
         if *count == 0 {
-            self.endpoints.remove(service);
+            self.endpoint_slice_counts.remove(service);
         }
     }
 }

@@ -39,10 +39,10 @@ impl WatchCache {
     /// kept until the new list completes.
     pub(super) fn set_served(&mut self, served: &ServedKinds) {
         self.report_unserved(served);
-        let mut before = self.kinds.take().unwrap_or_default();
+        let mut previous = self.kinds.take().unwrap_or_default();
         let mut kinds = BTreeMap::new();
         for (&kind, &version) in served {
-            let old = before.remove(&kind);
+            let old = previous.remove(&kind);
             if let Some(old) = old.as_ref().filter(|old| old.version != version) {
                 tracing::info!(%kind, from = old.version, to = version, "watching the kind in another API version");
             }
@@ -62,7 +62,7 @@ impl WatchCache {
             kinds.insert(kind, watched);
         }
         self.kinds = Some(kinds);
-        for kind in before.into_keys() {
+        for kind in previous.into_keys() {
             tracing::info!(%kind, "the kind is no longer served");
             self.commands.push(Command::Unwatch(kind));
             self.set_problem(ProblemSubject::Kind(kind), None);
@@ -111,7 +111,7 @@ impl WatchCache {
     }
 
     /// Handles an object that a watch reports as listed, added or modified.
-    pub(super) fn changed(&mut self, kind: Kind, raw: RawObject) {
+    pub(super) fn handle_change(&mut self, kind: Kind, raw: RawObject) {
         match watch_scope(kind) {
             WatchScope::Whole => self.accept(kind, raw),
             WatchScope::Referenced => self.handle_metadata(&raw.key(kind), raw.resource_version()),

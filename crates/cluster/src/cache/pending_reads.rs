@@ -12,7 +12,7 @@ use tokio::time::Instant;
 #[derive(Debug)]
 pub(super) struct PendingRead {
     /// When the read began. Later waiters need the next read, because this one's result may be too old for them.
-    since: Instant,
+    started_at: Instant,
     /// The ID of the read in flight.
     task_id: Option<u64>,
     /// Whether the object changed since the read began, in which case a "not found" may be stale.
@@ -22,8 +22,8 @@ pub(super) struct PendingRead {
 }
 
 impl PendingRead {
-    fn new(since: Instant) -> Self {
-        Self { since, task_id: None, is_outdated: false, waiters: Vec::new(), next_waiters: Vec::new() }
+    fn new(started_at: Instant) -> Self {
+        Self { started_at, task_id: None, is_outdated: false, waiters: Vec::new(), next_waiters: Vec::new() }
     }
 }
 
@@ -37,7 +37,7 @@ impl WatchCache {
         let pending = self.pending.entry(dependency.clone()).or_insert_with(|| PendingRead::new(now));
         if pending.task_id.is_none() {
             pending.task_id = Some(task_id);
-            pending.since = now;
+            pending.started_at = now;
             self.commands.push(Command::Read { dependency, version, task_id });
         }
     }
@@ -46,7 +46,7 @@ impl WatchCache {
     pub(super) fn wait_for(&mut self, dependency: &Dependency, key: &ObjectKey) {
         let is_initial_sync = self.stage == SyncStage::Reading; // any read since the lists began is recent enough
         if let Some(pending) = self.pending.get_mut(dependency) {
-            if is_initial_sync || pending.task_id.is_none() || pending.since == self.now {
+            if is_initial_sync || pending.task_id.is_none() || pending.started_at == self.now {
                 pending.waiters.push(key.clone());
             } else {
                 pending.next_waiters.push(key.clone());
@@ -110,7 +110,7 @@ impl WatchCache {
     pub(super) fn read_completed(&mut self, dependency: &Dependency, task_id: u64) {
         if let Dependency::Object(key) = dependency {
             self.set_problem(ProblemSubject::Object(key.clone()), None);
-            self.read_if_older(key);
+            self.read_if_stale(key);
         }
         let Some(pending) =
             self.pending.get_mut(dependency).filter(|pending| pending.task_id == Some(task_id))

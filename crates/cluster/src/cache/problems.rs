@@ -6,11 +6,11 @@ use crate::batch::{ProblemSubject, ReadProblem};
 impl WatchCache {
     /// Sets or clears a subject's error, and reports it if it changed.
     pub(super) fn set_problem(&mut self, subject: ProblemSubject, message: Option<String>) {
-        let before = match &message {
+        let previous = match &message {
             Some(message) => self.problems.insert(subject.clone(), message.clone()),
             None => self.problems.remove(&subject),
         };
-        if before == message {
+        if previous == message {
             return;
         }
         self.batch.problems.push(ReadProblem { subject, message });

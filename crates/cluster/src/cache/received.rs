@@ -37,9 +37,10 @@ impl ReceivedObject {
         let resource_version = ResourceVersion::new(raw.resource_version());
         let observed = observed(version, &raw);
         let fingerprint = raw.fingerprint;
-        let admission = admission(&key, version, raw.written);
+        let admission = admission(&key, version, raw.content);
         let targets = match &admission {
-            // A policy that blocks its targets does not wait for them: they must not be served first.
+            // A policy that blocks its targets is delivered without waiting for them, so that they are never served
+            // unprotected.
             Admission::Admitted(_) if key.kind.is_envoy_gateway_policy() => Arc::default(),
             Admission::Admitted(object) if is_deferrable(key.kind) => targets(&key, object),
             _ => Arc::default(),
@@ -59,14 +60,14 @@ pub(super) fn observed(version: &'static str, raw: &RawObject) -> ObservedObject
     }
 }
 
-fn admission(key: &ObjectKey, version: &str, mut written: Value) -> Admission {
-    if let Some(fields) = written.as_object_mut() {
+fn admission(key: &ObjectKey, version: &str, mut content: Value) -> Admission {
+    if let Some(fields) = content.as_object_mut() {
         // List items may omit these fields.
         fields.insert("apiVersion".to_owned(), key.kind.api_version_of(version).into());
         fields.insert("kind".to_owned(), key.kind.as_str().into());
     }
-    let copy = if is_deferrable(key.kind) { written.clone() } else { Value::Null };
-    let admitted = admit(written);
+    let copy = if is_deferrable(key.kind) { content.clone() } else { Value::Null };
+    let admitted = admit(content);
     match admitted.object {
         Some(object) if object.key() == *key => Admission::Admitted(object),
         _ => {

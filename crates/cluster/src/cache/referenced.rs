@@ -24,9 +24,9 @@ impl WatchCache {
     /// Counts a new reference to each target, and reads those referenced for the first time.
     pub(super) fn add_references(&mut self, targets: &[ObjectKey]) {
         for target in referenced(targets) {
-            let content = self.referenced.entry(target.clone()).or_default();
-            content.referrers += 1;
-            if content.referrers == 1 {
+            let entry = self.referenced.entry(target.clone()).or_default();
+            entry.referrers += 1;
+            if entry.referrers == 1 {
                 self.read(Dependency::Object(target.clone()));
             }
         }
@@ -35,9 +35,9 @@ impl WatchCache {
     /// Drops a reference to each target, and forgets those that are no longer referenced.
     pub(super) fn drop_references(&mut self, targets: Option<&[ObjectKey]>) {
         for target in referenced(targets.unwrap_or_default()) {
-            let Some(content) = self.referenced.get_mut(target) else { continue };
-            content.referrers -= 1;
-            if content.referrers == 0 {
+            let Some(entry) = self.referenced.get_mut(target) else { continue };
+            entry.referrers -= 1;
+            if entry.referrers == 0 {
                 self.referenced.remove(target);
                 self.cancel_read(&Dependency::Object(target.clone()));
                 self.set_problem(ProblemSubject::Object(target.clone()), None);
@@ -48,28 +48,28 @@ impl WatchCache {
 
     /// Handles a version seen by the metadata watch.
     pub(super) fn handle_metadata(&mut self, key: &ObjectKey, resource_version: &str) {
-        let Some(content) = self.referenced.get_mut(key) else { return };
+        let Some(entry) = self.referenced.get_mut(key) else { return };
         let resource_version = ResourceVersion::new(resource_version);
-        if content.newest.as_ref().is_none_or(|newest| resource_version.is_newer_than(newest)) {
-            content.newest = Some(resource_version);
+        if entry.newest.as_ref().is_none_or(|newest| resource_version.is_newer_than(newest)) {
+            entry.newest = Some(resource_version);
         }
         self.mark_listed(key);
-        if !self.mark_outdated(&Dependency::Object(key.clone())) && self.is_older(key) {
+        if !self.mark_outdated(&Dependency::Object(key.clone())) && self.is_stale(key) {
             self.read(Dependency::Object(key.clone()));
         }
     }
 
     /// Reads a delivered object again if the watch has seen a newer version.
-    pub(super) fn read_if_older(&mut self, key: &ObjectKey) {
+    pub(super) fn read_if_stale(&mut self, key: &ObjectKey) {
         let dependency = Dependency::Object(key.clone());
-        if self.delivered.contains_key(key) && self.is_older(key) && !self.pending.contains_key(&dependency) {
+        if self.delivered.contains_key(key) && self.is_stale(key) && !self.pending.contains_key(&dependency) {
             self.read(dependency);
         }
     }
 
-    fn is_older(&self, key: &ObjectKey) -> bool {
-        let newest = self.referenced.get(key).and_then(|content| content.newest.as_ref());
-        let known = self.delivered.get(key).map(|known| &known.resource_version);
-        newest.is_some_and(|newest| known.is_none_or(|known| newest.is_newer_than(known)))
+    fn is_stale(&self, key: &ObjectKey) -> bool {
+        let newest = self.referenced.get(key).and_then(|entry| entry.newest.as_ref());
+        let delivered = self.delivered.get(key).map(|delivered| &delivered.resource_version);
+        newest.is_some_and(|newest| delivered.is_none_or(|delivered| newest.is_newer_than(delivered)))
     }
 }

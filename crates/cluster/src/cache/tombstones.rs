@@ -21,20 +21,22 @@ pub(super) struct Tombstones {
 impl Tombstones {
     /// Records a deletion and drops expired tombstones.
     pub(super) fn insert(&mut self, key: ObjectKey, resource_version: ResourceVersion, now: Instant) {
-        while let Some((_, old)) = self.order.pop_front_if(|(until, _)| *until <= now) {
+        while let Some((_, old)) = self.order.pop_front_if(|(expires_at, _)| *expires_at <= now) {
             // An object deleted twice keeps the tombstone of its second deletion.
-            if self.entries.get(&old).is_some_and(|(_, until)| *until <= now) {
+            if self.entries.get(&old).is_some_and(|(_, expires_at)| *expires_at <= now) {
                 self.entries.remove(&old);
             }
         }
-        let until = now + TOMBSTONE_TTL;
-        self.order.push_back((until, key.clone()));
-        self.entries.insert(key, (resource_version, until));
+        let expires_at = now + TOMBSTONE_TTL;
+        self.order.push_back((expires_at, key.clone()));
+        self.entries.insert(key, (resource_version, expires_at));
     }
 
     /// Whether this version predates the object's deletion.
     pub(super) fn predates_deletion(&self, key: &ObjectKey, resource_version: &ResourceVersion) -> bool {
-        self.entries.get(key).is_some_and(|(end, _)| !resource_version.is_newer_than(end))
+        self.entries
+            .get(key)
+            .is_some_and(|(deleted_version, _)| !resource_version.is_newer_than(deleted_version))
     }
 }
 
@@ -102,7 +104,7 @@ mod tests {
         let mut cache = WatchCache::new(now);
         let kinds = [Kind::HttpRoute, Kind::Service, Kind::EndpointSlice, Kind::Namespace];
         let served = ServedKinds::from(kinds.map(|kind| (kind, "v1")));
-        cache.process(now, [FeedMessage::Served(served), FeedMessage::Definitions(BundleVersions::new())]);
+        cache.process(now, [FeedMessage::Served(served), FeedMessage::CrdVersions(BundleVersions::new())]);
         let watch = |command| match command {
             Command::Watch { kind, task_id, .. } => Some((kind, task_id)),
             _ => None,

@@ -19,13 +19,13 @@ const GROUP: &str = "gateway.networking.k8s.io";
 /// Source: Gateway API, "Versioning", the section on CRDs.
 const BUNDLE_VERSION: &str = "gateway.networking.k8s.io/bundle-version";
 
-type Definition = PartialObjectMeta<RawObject>;
+type CrdMetadata = PartialObjectMeta<RawObject>;
 
 /// Triggers discovery whenever the CRD of one of our kinds changes, and reports the bundle versions.
 pub(super) async fn run(client: Client, messages: &Sender<FeedMessage>, refresh: &Notify) {
     let definitions = ApiResource::erase::<CustomResourceDefinition>(&());
     let (sender, mut events) = channel(1);
-    let api = watch::all::<Definition>(client, &definitions);
+    let api = watch::all::<CrdMetadata>(client, &definitions);
     let handle = async {
         let mut definitions = CrdWatch::default();
         while let Some(event) = events.recv().await {
@@ -33,13 +33,13 @@ pub(super) async fn run(client: Client, messages: &Sender<FeedMessage>, refresh:
                 refresh.notify_one();
             }
             if let Some(versions) = definitions.take_update()
-                && messages.send(FeedMessage::Definitions(versions)).await.is_err()
+                && messages.send(FeedMessage::CrdVersions(versions)).await.is_err()
             {
                 return;
             }
         }
     };
-    tokio::join!(watch::run(api, None, sender, |event: Event<Definition>| event), handle);
+    tokio::join!(watch::run(api, None, sender, |event: Event<CrdMetadata>| event), handle);
 }
 
 /// The state of the CRD watch.
@@ -54,16 +54,16 @@ struct CrdWatch {
 
 impl CrdWatch {
     /// Handles an event. Returns whether it concerns one of our kinds.
-    fn handle(&mut self, event: Event<Definition>) -> bool {
+    fn handle(&mut self, event: Event<CrdMetadata>) -> bool {
         match event {
             Event::Listing => {
                 self.versions.clear();
                 self.is_complete = false;
                 false
             }
-            Event::Listed(definition) | Event::Applied(definition) => self.record(&definition),
-            Event::Deleted(definition) => {
-                let kind = kind_of(&definition);
+            Event::Listed(crd) | Event::Applied(crd) => self.record(&crd),
+            Event::Deleted(crd) => {
+                let kind = kind_of(&crd);
                 kind.inspect(|kind| drop(self.versions.remove(kind))).is_some()
             }
             Event::Complete => {
@@ -90,10 +90,10 @@ impl CrdWatch {
         }
     }
 
-    fn record(&mut self, definition: &Definition) -> bool {
-        let Some(kind) = kind_of(definition) else { return false };
+    fn record(&mut self, crd: &CrdMetadata) -> bool {
+        let Some(kind) = kind_of(crd) else { return false };
         if kind.group() == GROUP {
-            let annotations = definition.metadata.annotations.as_ref();
+            let annotations = crd.metadata.annotations.as_ref();
             let version = annotations.and_then(|annotations| annotations.get(BUNDLE_VERSION));
             self.versions.insert(kind, version.map(|version| Arc::from(version.as_str())));
         }
@@ -111,8 +111,8 @@ impl CrdWatch {
 }
 
 /// The kind that a CRD defines, judging by its name, if it is one of ours.
-fn kind_of(definition: &Definition) -> Option<Kind> {
-    let (plural, group) = definition.metadata.name.as_deref()?.split_once('.')?;
+fn kind_of(crd: &CrdMetadata) -> Option<Kind> {
+    let (plural, group) = crd.metadata.name.as_deref()?.split_once('.')?;
     Kind::ALL.iter().copied().find(|kind| kind.plural() == plural && kind.group() == group)
 }
 
@@ -121,7 +121,7 @@ mod tests {
     use super::*;
     use crate::message::ReadError;
 
-    fn definition(version: &str) -> Definition {
+    fn crd(version: &str) -> CrdMetadata {
         let metadata = serde_json::json!({"metadata": {
             "name": "httproutes.gateway.networking.k8s.io", "annotations": {BUNDLE_VERSION: version},
         }});
@@ -132,7 +132,7 @@ mod tests {
         Some(BundleVersions::from([(Kind::HttpRoute, Some(Arc::from(version)))]))
     }
 
-    fn denial() -> Event<Definition> {
+    fn denial() -> Event<CrdMetadata> {
         Event::Failed(ReadError { message: "forbidden".to_owned(), code: Some(403) })
     }
 
@@ -149,7 +149,7 @@ mod tests {
     #[test]
     fn a_later_denial_keeps_the_reported_versions() {
         let mut definitions = CrdWatch::default();
-        for event in [Event::Listing, Event::Listed(definition("v1.6.0")), Event::Complete] {
+        for event in [Event::Listing, Event::Listed(crd("v1.6.0")), Event::Complete] {
             definitions.handle(event);
         }
         assert_eq!(definitions.take_update(), reported("v1.6.0"));
@@ -157,7 +157,7 @@ mod tests {
             definitions.handle(event);
             assert_eq!(definitions.take_update(), None);
         }
-        for event in [Event::Listing, Event::Listed(definition("v1.7.0")), Event::Complete] {
+        for event in [Event::Listing, Event::Listed(crd("v1.7.0")), Event::Complete] {
             definitions.handle(event);
         }
         assert_eq!(definitions.take_update(), reported("v1.7.0"));

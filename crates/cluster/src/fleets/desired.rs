@@ -47,9 +47,9 @@ impl FleetInputs<'_> {
             if !is_ours(self.store, gateway, self.controllers) {
                 continue;
             }
-            let Some((owner, governed)) = (self.governed)(&object.key()) else { continue };
+            let Some((owner, envoy_proxy)) = (self.governed)(&object.key()) else { continue };
             let Some(uid) = self.uid(&owner) else { continue };
-            match governed {
+            match envoy_proxy {
                 EffectiveEnvoyProxy::Unusable(why) => {
                     // It is also unknown whether the class merges its Gateways, so its fleet is kept too.
                     let class =
@@ -72,8 +72,8 @@ impl FleetInputs<'_> {
             (owner, desired_fleet)
         });
         let mut desired: BTreeMap<ObjectKey, DesiredFleet> = computed.collect();
-        for (owner, stay) in unchanged {
-            desired.entry(owner).or_insert(stay);
+        for (owner, unchanged_fleet) in unchanged {
+            desired.entry(owner).or_insert(unchanged_fleet);
         }
         desired
     }

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::DesiredFleet;
 use super::observed::{ObjectId, ObservedState};
-use crate::applied::{covers, hash, insert};
+use crate::applied::{contains_desired, hash, insert};
 use crate::raw::RawObject;
 
 /// Holds a hash of the applied body, so that a removed field is detected.
@@ -86,7 +86,7 @@ fn apply(
     insert(&mut body, "/metadata/annotations", APPLIED, applied);
     match observed {
         Some(object) if owner(object) == Some(uid) && is_managed(object) => {
-            if covers(&object.written, &body) {
+            if contains_desired(&object.content, &body) {
                 return None;
             }
             insert(&mut body, "/metadata", "uid", object.uid().to_owned());
@@ -107,17 +107,17 @@ fn is_created_by(object: &RawObject, controller: &str) -> bool {
 }
 
 fn is_managed(object: &RawObject) -> bool {
-    let labels = object.written.pointer("/metadata/labels");
+    let labels = object.content.pointer("/metadata/labels");
     labels.and_then(|labels| labels.get(MANAGED_BY.0)).is_some_and(|by| by == MANAGED_BY.1)
 }
 
 fn annotation<'a>(object: &'a RawObject, name: &str) -> Option<&'a str> {
-    object.written.pointer("/metadata/annotations")?.get(name)?.as_str()
+    object.content.pointer("/metadata/annotations")?.get(name)?.as_str()
 }
 
 /// The uid of the Gateway or GatewayClass that controls an object.
 fn owner(object: &RawObject) -> Option<&str> {
-    let owners = object.written.pointer("/metadata/ownerReferences")?.as_array()?;
+    let owners = object.content.pointer("/metadata/ownerReferences")?.as_array()?;
     let is_fleet = |owner: &&Value| {
         let kind = owner.get("kind").and_then(Value::as_str);
         let controls = owner.get("controller").and_then(Value::as_bool) == Some(true);

@@ -43,9 +43,9 @@ impl Executor {
             loop {
                 let Some(outcome) = self.attempt(action, &mut cancellation).await else { return };
                 let Err(error) = outcome else { break };
-                let why: Arc<str> = message(action, &error).into();
-                tracing::warn!(owner = &*owner, "cannot reconcile a fleet, retrying: {why}");
-                let _ = self.sender.send(Message::Failed(Arc::clone(&owner), why)).await;
+                let reason: Arc<str> = message(action, &error).into();
+                tracing::warn!(owner = &*owner, "cannot reconcile a fleet, retrying: {reason}");
+                let _ = self.sender.send(Message::Failed(Arc::clone(&owner), reason)).await;
                 cancellation.wait(sleep(delays.next().unwrap_or(MAX_BACKOFF))).await;
             }
         }

@@ -27,7 +27,7 @@ pub(super) struct ObjectId {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum WatchTarget {
     /// Objects of this resource that have our label.
-    Of(Resource),
+    Resource(Resource),
     /// Nodes, whose addresses are those of `NodePort` Services.
     Nodes,
 }
@@ -45,7 +45,7 @@ pub(super) struct ObservedState {
 impl ObservedState {
     /// Whether every fleet resource has been listed.
     pub(super) fn is_complete(&self) -> bool {
-        Resource::ALL.iter().all(|resource| self.complete.contains(&WatchTarget::Of(*resource)))
+        Resource::ALL.iter().all(|resource| self.complete.contains(&WatchTarget::Resource(*resource)))
     }
 
     pub(super) fn get(&self, id: &ObjectId) -> Option<&RawObject> {
@@ -76,7 +76,7 @@ impl ObservedState {
             }
             Event::Applied(object) => self.put(target, object),
             Event::Deleted(object) => match target {
-                WatchTarget::Of(resource) => drop(self.objects.remove(&id(resource, &object))),
+                WatchTarget::Resource(resource) => drop(self.objects.remove(&id(resource, &object))),
                 WatchTarget::Nodes => drop(self.nodes.remove(object.name())),
             },
             Event::Failed(failure) => {
@@ -91,40 +91,42 @@ impl ObservedState {
 
     fn clear(&mut self, target: WatchTarget) {
         match target {
-            WatchTarget::Of(resource) => self.objects.retain(|id, _| id.resource != resource),
+            WatchTarget::Resource(resource) => self.objects.retain(|id, _| id.resource != resource),
             WatchTarget::Nodes => self.nodes.clear(),
         }
     }
 
     fn put(&mut self, target: WatchTarget, object: RawObject) {
         match target {
-            WatchTarget::Of(resource) => drop(self.objects.insert(id(resource, &object), object)),
+            WatchTarget::Resource(resource) => drop(self.objects.insert(id(resource, &object), object)),
             WatchTarget::Nodes => drop(self.nodes.insert(object.name().to_owned(), addresses(&object))),
         }
     }
 }
 
 fn id(resource: Resource, object: &RawObject) -> ObjectId {
-    let namespace = object.written.pointer("/metadata/namespace").and_then(Value::as_str);
+    let namespace = object.content.pointer("/metadata/namespace").and_then(Value::as_str);
     ObjectId { resource, namespace: namespace.unwrap_or_default().to_owned(), name: object.name().to_owned() }
 }
 
 /// The external addresses of a node, else its internal ones.
 fn addresses(node: &RawObject) -> Vec<IpAddr> {
     let addresses = node.status.as_ref().and_then(|status| status.get("addresses")?.as_array());
-    let of = |kind: &str| {
-        let entries =
-            addresses.into_iter().flatten().filter(|entry| entry.get("type").is_some_and(|is| is == kind));
+    let of_type = |kind: &str| {
+        let entries = addresses
+            .into_iter()
+            .flatten()
+            .filter(|entry| entry.get("type").is_some_and(|address_type| address_type == kind));
         entries.filter_map(|entry| entry.get("address")?.as_str()?.parse().ok()).collect::<Vec<IpAddr>>()
     };
-    let external = of("ExternalIP");
-    if external.is_empty() { of("InternalIP") } else { external }
+    let external = of_type("ExternalIP");
+    if external.is_empty() { of_type("InternalIP") } else { external }
 }
 
 /// Watches until the receiver is dropped.
 pub(super) async fn start_watch(client: Client, target: WatchTarget, sender: Sender<Message>) {
     let (resource, labels) = match target {
-        WatchTarget::Of(resource) => (api_resource(resource), Some(FLEET)),
+        WatchTarget::Resource(resource) => (api_resource(resource), Some(FLEET)),
         WatchTarget::Nodes => (ApiResource::erase::<Node>(&()), None),
     };
     let api = watch::all::<RawObject>(client, &resource);

@@ -93,19 +93,19 @@ impl Reconciler {
     /// Runs until the `FleetWriter` or the leadership channel is dropped.
     pub(super) async fn run(mut self) {
         for resource in Resource::ALL {
-            self.start_watch(WatchTarget::Of(resource));
+            self.start_watch(WatchTarget::Resource(resource));
         }
-        let mut due: Option<Instant> = None;
+        let mut reconcile_at: Option<Instant> = None;
         loop {
             let debounce = async {
-                match due {
-                    Some(due) => sleep_until(due).await,
+                match reconcile_at {
+                    Some(reconcile_at) => sleep_until(reconcile_at).await,
                     None => std::future::pending().await,
                 }
             };
             tokio::select! {
                 () = debounce => {
-                    due = None;
+                    reconcile_at = None;
                     self.reconcile();
                     continue;
                 }
@@ -113,7 +113,7 @@ impl Reconciler {
                 changed = self.leading.changed() => if changed.is_err() { return },
                 Some(message) = self.inbox.recv() => self.handle(message),
             }
-            due.get_or_insert_with(|| Instant::now() + DEBOUNCE);
+            reconcile_at.get_or_insert_with(|| Instant::now() + DEBOUNCE);
         }
     }
 
@@ -124,7 +124,7 @@ impl Reconciler {
     fn handle(&mut self, message: Message) {
         match message {
             Message::Watch(target, event) => self.observed.handle_event(target, event),
-            Message::Failed(owner, why) => drop(self.failures.insert(owner, why)),
+            Message::Failed(owner, reason) => drop(self.failures.insert(owner, reason)),
             Message::Done(owner) => drop(self.failures.remove(&owner)),
         }
     }
@@ -161,25 +161,27 @@ impl Reconciler {
     }
 
     fn write(&mut self, desired: &DesiredFleets) {
-        let mut due: BTreeMap<Arc<str>, Vec<Action>> = BTreeMap::new();
+        let mut pending_actions: BTreeMap<Arc<str>, Vec<Action>> = BTreeMap::new();
         for desired_fleet in desired.values() {
             let (DesiredFleet::Objects { uid, .. } | DesiredFleet::Stay { uid, .. }) = desired_fleet;
-            due.insert(Arc::clone(uid), actions(&self.observed, &self.controller, desired_fleet));
+            pending_actions.insert(Arc::clone(uid), actions(&self.observed, &self.controller, desired_fleet));
         }
-        let owners: BTreeSet<&str> = due.keys().map(|owner| &**owner).collect();
+        let owners: BTreeSet<&str> = pending_actions.keys().map(|owner| &**owner).collect();
         for (owner, action) in orphaned(&self.observed, &self.controller, &owners) {
-            due.entry(owner.into()).or_default().push(action);
+            pending_actions.entry(owner.into()).or_default().push(action);
         }
-        due.retain(|_, actions| !actions.is_empty());
-        self.started.retain(|owner, _| due.contains_key(owner));
-        self.tasks.retain(|owner| due.contains_key(owner));
-        for (owner, actions) in due {
+        pending_actions.retain(|_, actions| !actions.is_empty());
+        self.started.retain(|owner, _| pending_actions.contains_key(owner));
+        self.tasks.retain(|owner| pending_actions.contains_key(owner));
+        for (owner, actions) in pending_actions {
             let fingerprints = actions
                 .iter()
                 .map(|action| self.observed.get(action.id()).map(|observed| observed.fingerprint))
                 .collect();
-            let before = self.started.get(&owner);
-            if before.is_some_and(|before| before.actions == actions && before.fingerprints == fingerprints) {
+            let previous = self.started.get(&owner);
+            if previous
+                .is_some_and(|previous| previous.actions == actions && previous.fingerprints == fingerprints)
+            {
                 continue;
             }
             self.tasks.begin(Arc::clone(&owner), |cancellation| {
@@ -192,17 +194,18 @@ impl Reconciler {
     }
 
     fn report_statuses(&mut self, desired: &DesiredFleets) {
-        let now = desired.iter().map(|(fleet, desired_fleet)| {
+        let current = desired.iter().map(|(fleet, desired_fleet)| {
             let (DesiredFleet::Objects { uid, .. } | DesiredFleet::Stay { uid, .. }) = desired_fleet;
             (fleet.clone(), fleet_status(&self.observed, fleet, desired_fleet, self.failures.get(uid)))
         });
-        let now: BTreeMap<ObjectKey, FleetStatus> = now.collect();
-        let nothing = |fleet: &ObjectKey| FleetStatus { fleet: fleet.clone(), addresses: None, awaits: None };
-        let gone = self.statuses.keys().filter(|fleet| !now.contains_key(*fleet)).map(nothing);
-        let new = now.values().filter(|status| self.statuses.get(&status.fleet) != Some(status)).cloned();
-        for status in gone.chain(new) {
+        let current: BTreeMap<ObjectKey, FleetStatus> = current.collect();
+        let empty_status =
+            |fleet: &ObjectKey| FleetStatus { fleet: fleet.clone(), addresses: None, awaits: None };
+        let removed = self.statuses.keys().filter(|fleet| !current.contains_key(*fleet)).map(empty_status);
+        let new = current.values().filter(|status| self.statuses.get(&status.fleet) != Some(status)).cloned();
+        for status in removed.chain(new) {
             let _ = self.status_sender.send(status);
         }
-        self.statuses = now;
+        self.statuses = current;
     }
 }

@@ -25,37 +25,37 @@ pub(super) fn fleet_status(
     desired: &DesiredFleet,
     failure: Option<&Arc<str>>,
 ) -> FleetStatus {
-    let none = FleetStatus { fleet: fleet.clone(), addresses: None, awaits: None };
+    let empty = FleetStatus { fleet: fleet.clone(), addresses: None, awaits: None };
     match desired {
-        DesiredFleet::Stay { why, .. } => FleetStatus { awaits: Some(Arc::clone(why)), ..none },
+        DesiredFleet::Stay { why, .. } => FleetStatus { awaits: Some(Arc::clone(why)), ..empty },
         DesiredFleet::Objects { manifests, .. } => {
             let service = manifests.iter().find(|manifest| manifest.resource == Resource::Service);
             let addresses = service.and_then(|service| addresses(observed, service));
-            let awaits = failure.cloned().or_else(|| workload(observed, manifests));
-            FleetStatus { addresses, awaits, ..none }
+            let awaits = failure.cloned().or_else(|| not_ready_reason(observed, manifests));
+            FleetStatus { addresses, awaits, ..empty }
         }
     }
 }
 
 fn addresses(observed: &ObservedState, service: &Manifest) -> Option<Arc<[PublishedAddress]>> {
     let object = observed.get(&id(service))?;
-    let mut whole = object.written.clone();
-    if let (Value::Object(whole), Some(status)) = (&mut whole, &object.status) {
-        whole.insert("status".to_owned(), status.clone());
+    let mut with_status = object.content.clone();
+    if let (Value::Object(with_status), Some(status)) = (&mut with_status, &object.status) {
+        with_status.insert("status".to_owned(), status.clone());
     }
-    let service = Service::deserialize(&whole).ok()?;
+    let service = Service::deserialize(&with_status).ok()?;
     let is_in_cluster = service.spec.as_ref().is_some_and(|spec| spec.type_.as_deref() == Some("ClusterIP"));
     let mut addresses = external_addresses(&service, &observed.nodes());
     if addresses.is_empty() && is_in_cluster {
-        let own = service.spec.and_then(|spec| spec.cluster_ips).unwrap_or_default();
-        addresses = own.iter().filter_map(|ip| ip.parse().ok()).map(PublishedAddress::Ip).collect();
+        let cluster_ips = service.spec.and_then(|spec| spec.cluster_ips).unwrap_or_default();
+        addresses = cluster_ips.iter().filter_map(|ip| ip.parse().ok()).map(PublishedAddress::Ip).collect();
     }
     addresses.truncate(MAX_ADDRESSES);
     Some(addresses.into())
 }
 
 /// Why the workload has no ready pod, or `None` if it has one.
-fn workload(observed: &ObservedState, manifests: &[Manifest]) -> Option<Arc<str>> {
+fn not_ready_reason(observed: &ObservedState, manifests: &[Manifest]) -> Option<Arc<str>> {
     let is_workload =
         |manifest: &&Manifest| matches!(manifest.resource, Resource::Deployment | Resource::DaemonSet);
     let manifest = manifests.iter().find(is_workload)?;

@@ -34,7 +34,7 @@ fn desired_fleet(manifests: Vec<Manifest>) -> DesiredFleet {
 fn observed(objects: &[(Resource, Value)]) -> ObservedState {
     let mut observed = ObservedState::default();
     for resource in Resource::ALL {
-        let target = WatchTarget::Of(resource);
+        let target = WatchTarget::Resource(resource);
         observed.handle_event(target, Event::Listing);
         for (_, object) in objects.iter().filter(|(of, _)| *of == resource) {
             observed.handle_event(target, Event::Listed(raw(object)));

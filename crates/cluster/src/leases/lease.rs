@@ -91,33 +91,33 @@ impl LeaseLock {
 
     /// Whether the observed Lease has a holder and has not expired.
     fn is_valid(&self) -> bool {
-        let Some((lease, since)) = &self.observed else { return false };
+        let Some((lease, changed_at)) = &self.observed else { return false };
         let seconds = lease.spec.as_ref().and_then(|spec| spec.lease_duration_seconds).unwrap_or_default();
         let duration = Duration::from_secs(u64::try_from(seconds).unwrap_or_default());
-        holder(lease).is_some_and(|holder| !holder.is_empty()) && Instant::now() < *since + duration
+        holder(lease).is_some_and(|holder| !holder.is_empty()) && Instant::now() < *changed_at + duration
     }
 
     /// Records the Lease. Its expiry timer restarts only if its spec changed.
     fn observe(&mut self, lease: Lease) {
-        let known = self.observed.as_ref().is_some_and(|(known, _)| known.spec == lease.spec);
+        let is_unchanged = self.observed.as_ref().is_some_and(|(previous, _)| previous.spec == lease.spec);
         match &mut self.observed {
-            Some((observed, _)) if known => *observed = lease,
+            Some((observed, _)) if is_unchanged => *observed = lease,
             observed => *observed = Some((lease, Instant::now())),
         }
     }
 
     /// The spec that acquires or renews the Lease for us.
-    fn our_spec(&self, before: &Lease) -> LeaseSpec {
-        let spec = before.spec.clone().unwrap_or_default();
+    fn our_spec(&self, current: &Lease) -> LeaseSpec {
+        let spec = current.spec.clone().unwrap_or_default();
         let now = MicroTime(Timestamp::now());
-        let ours = self.is_ours(before);
+        let is_holder = self.is_ours(current);
         LeaseSpec {
             holder_identity: Some(self.candidate.identity.clone()),
             lease_duration_seconds: i32::try_from(LEASE_DURATION.as_secs()).ok(),
             renew_time: Some(now.clone()),
-            acquire_time: spec.acquire_time.clone().filter(|_| ours).or(Some(now)),
+            acquire_time: spec.acquire_time.clone().filter(|_| is_holder).or(Some(now)),
             lease_transitions: Some(
-                spec.lease_transitions.unwrap_or_default().saturating_add((!ours).into()),
+                spec.lease_transitions.unwrap_or_default().saturating_add((!is_holder).into()),
             ),
             ..spec
         }

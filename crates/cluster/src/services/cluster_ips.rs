@@ -15,14 +15,14 @@ use crate::addresses::{diff_reports, is_ours};
 pub struct ClusterIpTracker {
     controllers: Vec<Arc<str>>,
     /// As last reported.
-    known: BTreeMap<ObjectKey, Arc<[IpAddr]>>,
+    cluster_ips: BTreeMap<ObjectKey, Arc<[IpAddr]>>,
 }
 
 impl ClusterIpTracker {
     /// Creates an empty tracker. `controllers` are the `controllerName`s of our classes.
     #[must_use]
     pub fn new(controllers: Vec<Arc<str>>) -> ClusterIpTracker {
-        ClusterIpTracker { controllers, known: BTreeMap::new() }
+        ClusterIpTracker { controllers, cluster_ips: BTreeMap::new() }
     }
 
     /// Whether these changes can affect the cluster IPs.
@@ -34,10 +34,10 @@ impl ClusterIpTracker {
 
     /// Returns the reports that changed.
     pub fn update(&mut self, store: &Store) -> Vec<Change> {
-        let known = addresses(store, &self.controllers);
+        let cluster_ips = addresses(store, &self.controllers);
         let mut changes = Vec::new();
-        diff_reports(&self.known, &known, Report::InCluster, ReportKey::InCluster, &mut changes);
-        self.known = known;
+        diff_reports(&self.cluster_ips, &cluster_ips, Report::InCluster, ReportKey::InCluster, &mut changes);
+        self.cluster_ips = cluster_ips;
         changes
     }
 }
@@ -45,7 +45,7 @@ impl ClusterIpTracker {
 /// The cluster IPs of the Gateways that request a routability. Other Gateways do not list them in their status.
 fn addresses(store: &Store, controllers: &[Arc<str>]) -> BTreeMap<ObjectKey, Arc<[IpAddr]>> {
     let requesting = requesting(store, controllers);
-    let mut known: BTreeMap<ObjectKey, Vec<IpAddr>> = BTreeMap::new();
+    let mut cluster_ips: BTreeMap<ObjectKey, Vec<IpAddr>> = BTreeMap::new();
     if requesting.is_empty() {
         return BTreeMap::new();
     }
@@ -54,10 +54,10 @@ fn addresses(store: &Store, controllers: &[Arc<str>]) -> BTreeMap<ObjectKey, Arc
         let gateway = owners(&service.metadata).find_map(|owner| requesting.get(owner));
         let Some((gateway, spec)) = gateway.zip(service.spec.as_ref()) else { continue };
         let ips = spec.cluster_ips.iter().flatten().filter_map(|ip| ip.parse::<IpAddr>().ok());
-        known.entry(gateway.clone()).or_default().extend(ips);
+        cluster_ips.entry(gateway.clone()).or_default().extend(ips);
     }
-    known.retain(|_, ips| !ips.is_empty());
-    known.into_iter().map(|(gateway, ips)| (gateway, ips.into())).collect()
+    cluster_ips.retain(|_, ips| !ips.is_empty());
+    cluster_ips.into_iter().map(|(gateway, ips)| (gateway, ips.into())).collect()
 }
 
 /// Our Gateways that request a routability, by uid.

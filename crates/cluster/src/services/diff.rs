@@ -14,7 +14,7 @@ use serde_json::Value;
 use super::desired::DesiredObjects;
 use super::names;
 use crate::addresses::is_ours;
-use crate::applied::{covers, hash, insert};
+use crate::applied::{contains_desired, hash, insert};
 use crate::fleets::declared_ports;
 
 /// Holds a hash of the applied body, so that a removed field is detected.
@@ -55,7 +55,7 @@ pub(super) fn actions(
     desired_keys: &mut HashSet<ObjectKey>,
     sent: &mut HashMap<ObjectKey, SentAction>,
 ) -> Vec<Action> {
-    let mut due = Vec::new();
+    let mut pending_actions = Vec::new();
     desired_keys.clear();
     for object in store.list(Kind::Gateway) {
         let Object::Gateway(gateway) = object else { continue };
@@ -65,20 +65,21 @@ pub(super) fn actions(
         let desired = desired(store, &object.key(), gateway, accepted);
         let Some(service) = service_name(store, gateway) else { continue };
         for (key, body) in desired.objects(&service) {
-            due.extend(apply(store, gateway, &key, body));
+            pending_actions.extend(apply(store, gateway, &key, body));
             desired_keys.insert(key);
         }
     }
     for kind in [Kind::Service, Kind::EndpointSlice] {
         let stale = store.list(kind).filter(|object| is_created_by_us(object.metadata()));
-        due.extend(stale.filter(|object| !desired_keys.contains(&object.key())).filter_map(delete));
+        pending_actions
+            .extend(stale.filter(|object| !desired_keys.contains(&object.key())).filter_map(delete));
     }
     sent.retain(|key, _| desired_keys.contains(key) || store.get(key).is_some());
-    due.retain(|action| {
-        let now = SentAction { action: action.clone(), observed: store.get(action.key()).cloned() };
-        sent.insert(action.key().clone(), now.clone()).as_ref() != Some(&now)
+    pending_actions.retain(|action| {
+        let current = SentAction { action: action.clone(), observed: store.get(action.key()).cloned() };
+        sent.insert(action.key().clone(), current.clone()).as_ref() != Some(&current)
     });
-    due
+    pending_actions
 }
 
 fn desired<'a>(
@@ -94,10 +95,11 @@ fn desired<'a>(
 /// The addresses that the Gateway is bound to: the usable ones in its spec, plus its allocated or shared ones.
 fn addresses(store: &Store, key: &ObjectKey, gateway: &Gateway) -> Vec<IpAddr> {
     let entries = &gateway.spec.addresses;
-    let named = entries.iter().filter(|entry| !entry.is_in_cluster()).filter_map(GatewayAddress::ip);
+    let spec_addresses = entries.iter().filter(|entry| !entry.is_in_cluster()).filter_map(GatewayAddress::ip);
     let own = store.cluster_ips(key).unwrap_or_default();
-    let mut addresses: Vec<IpAddr> =
-        named.filter(|ip| !store.conflicting_addresses(key).contains(ip) && !own.contains(ip)).collect();
+    let mut addresses: Vec<IpAddr> = spec_addresses
+        .filter(|ip| !store.conflicting_addresses(key).contains(ip) && !own.contains(ip))
+        .collect();
     if entries.is_empty() || entries.iter().any(|entry| entry.is_unspecified() || entry.is_in_cluster()) {
         addresses
             .extend(store.allocated_addresses(key).or_else(|| store.default_addresses()).unwrap_or_default());
@@ -105,8 +107,8 @@ fn addresses(store: &Store, key: &ObjectKey, gateway: &Gateway) -> Vec<IpAddr> {
     let ports: Vec<u16> = gateway.spec.listeners.iter().map(|listener| listener.port.get()).collect();
     addresses.retain(|ip| {
         !ports.iter().any(|port| {
-            let point = BindPoint { transport: Transport::Tcp, address: SocketAddr::new(*ip, *port) };
-            matches!(store.bind(point), Some(BindOutcome::Failed { failure: BindFailure::NotLocal, .. }))
+            let bind_point = BindPoint { transport: Transport::Tcp, address: SocketAddr::new(*ip, *port) };
+            matches!(store.bind(bind_point), Some(BindOutcome::Failed { failure: BindFailure::NotLocal, .. }))
         })
     });
     addresses.sort_unstable();
@@ -171,5 +173,5 @@ fn matches_desired(object: &Object, body: &Value) -> bool {
         Object::EndpointSlice(slice) => serde_json::to_value(&**slice),
         _ => return false,
     };
-    observed.is_ok_and(|observed| covers(&observed, body))
+    observed.is_ok_and(|observed| contains_desired(&observed, body))
 }

@@ -17,38 +17,39 @@ impl Merger<'_> {
     pub(super) fn conditions(
         &self,
         level: Level,
-        before: &[Value],
+        live: &[Value],
         desired: &[Value],
     ) -> Result<Vec<Value>, NewerGeneration> {
         let is_ours = |condition: &Value| {
-            let named = text(condition, "type").unwrap_or_default();
-            level.types().contains(&named) || desired.iter().any(|ours| text(ours, "type") == Some(named))
+            let condition_type = text(condition, "type").unwrap_or_default();
+            level.types().contains(&condition_type)
+                || desired.iter().any(|ours| text(ours, "type") == Some(condition_type))
         };
-        let foreign = before.iter().filter(|condition| !is_ours(condition)).count();
-        let room = MAX_CONDITIONS.saturating_sub(foreign);
-        let mut unplaced: Vec<Option<&Value>> = desired.iter().take(room).map(Some).collect();
-        let mut after = Vec::with_capacity(before.len().max(unplaced.len()));
-        for condition in before {
+        let foreign = live.iter().filter(|condition| !is_ours(condition)).count();
+        let capacity = MAX_CONDITIONS.saturating_sub(foreign);
+        let mut unmerged: Vec<Option<&Value>> = desired.iter().take(capacity).map(Some).collect();
+        let mut updated = Vec::with_capacity(live.len().max(unmerged.len()));
+        for condition in live {
             if !is_ours(condition) {
-                after.push(condition.clone());
+                updated.push(condition.clone());
                 continue;
             }
             if observed_generation(condition) > Some(self.observed_generation) {
                 return Err(NewerGeneration);
             }
-            let slot = unplaced.iter_mut().find(|slot| slot.is_some_and(|ours| same_type(ours, condition)));
+            let slot = unmerged.iter_mut().find(|slot| slot.is_some_and(|ours| same_type(ours, condition)));
             if let Some(ours) = slot.and_then(Option::take) {
-                after.push(self.with_transition_time(ours, Some(condition)));
+                updated.push(self.with_transition_time(ours, Some(condition)));
             }
         }
-        after.extend(unplaced.into_iter().flatten().map(|ours| self.with_transition_time(ours, None)));
-        Ok(after)
+        updated.extend(unmerged.into_iter().flatten().map(|ours| self.with_transition_time(ours, None)));
+        Ok(updated)
     }
 
     /// Sets `lastTransitionTime`: that of the previous condition, unless the status changed.
-    fn with_transition_time(&self, ours: &Value, before: Option<&Value>) -> Value {
-        let same_status = before.filter(|before| before.get("status") == ours.get("status"));
-        let since = same_status.and_then(|before| text(before, "lastTransitionTime"));
+    fn with_transition_time(&self, ours: &Value, live: Option<&Value>) -> Value {
+        let same_status = live.filter(|live| live.get("status") == ours.get("status"));
+        let since = same_status.and_then(|live| text(live, "lastTransitionTime"));
         let mut with_transition_time = ours.clone();
         if let Some(fields) = with_transition_time.as_object_mut() {
             fields.insert("lastTransitionTime".to_owned(), since.unwrap_or(self.context.now).into());

@@ -62,25 +62,26 @@ impl Merger<'_> {
     pub(super) fn entries(
         &self,
         entries: &EntryList,
-        before: &Value,
+        live: &Value,
         desired: &Value,
-        after: &mut Map<String, Value>,
+        updated: &mut Map<String, Value>,
     ) -> Result<(), NewerGeneration> {
-        let (before, desired) = (list(before, entries.field), list(desired, entries.field));
+        let (live, desired) = (list(live, entries.field), list(desired, entries.field));
         let is_ours = |entry: &Value| match entries.owner {
             Owner::Controller => self.is_ours(entry),
-            Owner::Reference => desired.iter().any(|ours| entries.same(ours, entry)),
+            Owner::Reference => desired.iter().any(|ours| entries.is_same_entry(ours, entry)),
         };
-        let foreign = before.iter().filter(|entry| !is_ours(entry)).count();
-        let room = entries.max.saturating_sub(foreign);
-        let mut unplaced: Vec<Option<&Value>> = desired.iter().take(room).map(Some).collect();
-        let mut merged = Vec::with_capacity(foreign + unplaced.len());
-        for entry in before {
+        let foreign = live.iter().filter(|entry| !is_ours(entry)).count();
+        let capacity = entries.max.saturating_sub(foreign);
+        let mut unmerged: Vec<Option<&Value>> = desired.iter().take(capacity).map(Some).collect();
+        let mut merged = Vec::with_capacity(foreign + unmerged.len());
+        for entry in live {
             if !is_ours(entry) {
                 merged.push(entry.clone());
                 continue;
             }
-            let slot = unplaced.iter_mut().find(|slot| slot.is_some_and(|ours| entries.same(ours, entry)));
+            let slot =
+                unmerged.iter_mut().find(|slot| slot.is_some_and(|ours| entries.is_same_entry(ours, entry)));
             let ours = slot.and_then(Option::take).filter(|ours| entries.should_keep(ours));
             let conditions = self.conditions(
                 entries.level,
@@ -89,11 +90,11 @@ impl Merger<'_> {
             )?;
             merged.extend(ours.map(|ours| with_conditions(ours, conditions)));
         }
-        for ours in unplaced.into_iter().flatten().filter(|ours| entries.should_keep(ours)) {
+        for ours in unmerged.into_iter().flatten().filter(|ours| entries.should_keep(ours)) {
             let conditions = self.conditions(entries.level, &[], list(ours, "conditions"))?;
             merged.push(with_conditions(ours, conditions));
         }
-        after.insert(entries.field.to_owned(), merged.into());
+        updated.insert(entries.field.to_owned(), merged.into());
         Ok(())
     }
 
@@ -108,7 +109,7 @@ impl EntryList {
         self.owner == Owner::Controller || !list(entry, "conditions").is_empty()
     }
 
-    fn same(&self, one: &Value, other: &Value) -> bool {
+    fn is_same_entry(&self, one: &Value, other: &Value) -> bool {
         let reference = |entry: &Value| entry.get(self.reference).map(Reference::of);
         one.get("controllerName") == other.get("controllerName") && reference(one) == reference(other)
     }
@@ -117,7 +118,7 @@ impl EntryList {
 /// A parent reference with the CRDs' defaults applied.
 #[derive(PartialEq, Eq)]
 struct Reference {
-    texts: [Option<String>; 5],
+    fields: [Option<String>; 5],
     port: Option<i64>,
 }
 
@@ -125,7 +126,7 @@ impl Reference {
     fn of(reference: &Value) -> Reference {
         let or = |field, default: Option<&str>| text(reference, field).or(default).map(str::to_owned);
         Reference {
-            texts: [
+            fields: [
                 or("group", Some(portcullis_api::kind::GATEWAY_API)),
                 or("kind", Some("Gateway")),
                 or("namespace", None),

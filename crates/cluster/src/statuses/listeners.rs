@@ -7,20 +7,16 @@ use super::{Merger, NewerGeneration, list, text};
 
 impl Merger<'_> {
     /// One entry per listener, in spec order, keeping the conditions and fields that others added.
-    pub(super) fn listeners(
-        &self,
-        before: &[Value],
-        desired: &[Value],
-    ) -> Result<Vec<Value>, NewerGeneration> {
+    pub(super) fn listeners(&self, live: &[Value], desired: &[Value]) -> Result<Vec<Value>, NewerGeneration> {
         let merged = desired.iter().map(|ours| {
             let name = text(ours, "name");
-            let known = before.iter().find(|entry| text(entry, "name") == name);
+            let existing = live.iter().find(|entry| text(entry, "name") == name);
             let conditions = self.conditions(
                 Level::Listener,
-                known.map_or(&[], |entry| list(entry, "conditions")),
+                existing.map_or(&[], |entry| list(entry, "conditions")),
                 list(ours, "conditions"),
             )?;
-            let mut fields = known.and_then(Value::as_object).cloned().unwrap_or_default();
+            let mut fields = existing.and_then(Value::as_object).cloned().unwrap_or_default();
             for field in ["name", "attachedRoutes"] {
                 fields.insert(field.to_owned(), ours.get(field).cloned().unwrap_or_default());
             }

@@ -16,9 +16,9 @@ pub(crate) struct PrunedFields {
 impl PrunedFields {
     /// Compares a written status with the API server's response. Returns whether a new pruned field was found.
     pub(crate) fn learn(&mut self, written: &Value, returned: &Value) -> bool {
-        let known = self.paths.len();
-        missing(written, returned, &mut Vec::new(), &mut self.paths);
-        self.paths.len() > known
+        let count_before = self.paths.len();
+        collect_missing(written, returned, &mut Vec::new(), &mut self.paths);
+        self.paths.len() > count_before
     }
 
     /// Removes the pruned fields.
@@ -29,13 +29,18 @@ impl PrunedFields {
     }
 }
 
-fn missing(written: &Value, returned: &Value, path: &mut Vec<String>, paths: &mut BTreeSet<Vec<String>>) {
+fn collect_missing(
+    written: &Value,
+    returned: &Value,
+    path: &mut Vec<String>,
+    paths: &mut BTreeSet<Vec<String>>,
+) {
     match (written, returned) {
         (Value::Object(written), Value::Object(returned)) => {
             for (field, value) in written {
                 path.push(field.clone());
                 match returned.get(field) {
-                    Some(returned) => missing(value, returned, path, paths),
+                    Some(returned) => collect_missing(value, returned, path, paths),
                     None => {
                         paths.insert(path.clone());
                     }
@@ -46,7 +51,7 @@ fn missing(written: &Value, returned: &Value, path: &mut Vec<String>, paths: &mu
         (Value::Array(written), Value::Array(returned)) if written.len() == returned.len() => {
             path.push("*".to_owned());
             for (written, returned) in written.iter().zip(returned) {
-                missing(written, returned, path, paths);
+                collect_missing(written, returned, path, paths);
             }
             path.pop();
         }

@@ -4,7 +4,7 @@ use portcullis_api::Kind;
 use serde_json::{Map, Value, json};
 
 use super::level::Level;
-use super::{MergeContext, MergeResult, list, merge, own_fields, text};
+use super::{MergeContext, MergeResult, list, merge, owned_fields, text};
 use crate::writer::FIELD_MANAGER;
 
 /// Which status fields only we own, according to `metadata.managedFields`.
@@ -34,13 +34,13 @@ impl<'a> FieldOwnership<'a> {
     }
 
     /// Whether we are the only owner of the field at this path under `status`.
-    fn covers(&self, path: &[&str]) -> bool {
+    fn is_sole_owner(&self, path: &[&str]) -> bool {
         let has = |ownership: &[&Value]| ownership.iter().any(|fields| at(fields, path).is_some());
         has(&self.ours) && !has(&self.others)
     }
 
     /// The ownership of the fields under a list item, such as a listener.
-    fn below(&self, path: &[&str]) -> FieldOwnership<'a> {
+    fn descend(&self, path: &[&str]) -> FieldOwnership<'a> {
         let narrow =
             |ownership: &[&'a Value]| ownership.iter().filter_map(|fields| at(fields, path)).collect();
         FieldOwnership { ours: narrow(&self.ours), others: narrow(&self.others) }
@@ -64,29 +64,29 @@ fn item(key: &str, value: &str) -> String {
 pub(crate) fn withdraw(
     kind: Kind,
     generation: i64,
-    before: &Value,
+    live: &Value,
     managed_fields: &Value,
     context: &MergeContext<'_>,
 ) -> MergeResult {
-    if !names_no_owner(kind) {
-        return merge(kind, generation, before, &Value::Null, context);
+    if !lacks_controller_name(kind) {
+        return merge(kind, generation, live, &Value::Null, context);
     }
-    let Some(mut after) = before.as_object().cloned() else { return MergeResult::Unchanged };
+    let Some(mut updated) = live.as_object().cloned() else { return MergeResult::Unchanged };
     let ownership = &FieldOwnership::of(managed_fields, FIELD_MANAGER);
-    for field in own_fields(kind) {
-        if ownership.covers(&[&format!("f:{field}")]) {
-            after.remove(*field);
+    for field in owned_fields(kind) {
+        if ownership.is_sole_owner(&[&format!("f:{field}")]) {
+            updated.remove(*field);
         }
     }
     let level = Level::Object(kind);
-    replace(&mut after, "conditions", conditions(level, list(before, "conditions"), ownership));
-    let listeners = list(before, "listeners").iter().filter_map(|entry| listener(entry, ownership));
-    replace(&mut after, "listeners", listeners.collect());
-    MergeResult::of(before, after)
+    replace(&mut updated, "conditions", conditions(level, list(live, "conditions"), ownership));
+    let listeners = list(live, "listeners").iter().filter_map(|entry| listener(entry, ownership));
+    replace(&mut updated, "listeners", listeners.collect());
+    MergeResult::of(live, updated)
 }
 
 /// Whether statuses of this kind do not say which controller wrote them.
-pub(crate) fn names_no_owner(kind: Kind) -> bool {
+pub(crate) fn lacks_controller_name(kind: Kind) -> bool {
     matches!(kind, Kind::GatewayClass | Kind::Gateway | Kind::ListenerSet | Kind::Backend)
 }
 
@@ -96,25 +96,25 @@ fn replace(status: &mut Map<String, Value>, field: &str, list: Vec<Value>) {
     }
 }
 
-fn conditions(level: Level, before: &[Value], ownership: &FieldOwnership<'_>) -> Vec<Value> {
-    let after = before.iter().filter_map(|condition| {
-        let named = text(condition, "type").unwrap_or_default();
-        let ours = level.types().contains(&named)
-            && ownership.covers(&["f:conditions", &item("type", named), "f:status"]);
+fn conditions(level: Level, live: &[Value], ownership: &FieldOwnership<'_>) -> Vec<Value> {
+    let updated = live.iter().filter_map(|condition| {
+        let condition_type = text(condition, "type").unwrap_or_default();
+        let ours = level.types().contains(&condition_type)
+            && ownership.is_sole_owner(&["f:conditions", &item("type", condition_type), "f:status"]);
         if !ours {
             return Some(condition.clone());
         }
-        level.defaults().contains(&named).then(|| pending(named))
+        level.defaults().contains(&condition_type).then(|| pending(condition_type))
     });
-    after.collect()
+    updated.collect()
 }
 
 /// A listener's entry without our conditions, or `None` if nothing foreign remains in it.
 fn listener(entry: &Value, ownership: &FieldOwnership<'_>) -> Option<Value> {
     let key = item("name", text(entry, "name").unwrap_or_default());
-    let ownership = ownership.below(&["f:listeners", &key]);
+    let ownership = ownership.descend(&["f:listeners", &key]);
     let kept = conditions(Level::Listener, list(entry, "conditions"), &ownership);
-    if kept.is_empty() && ownership.covers(&["f:name"]) {
+    if kept.is_empty() && ownership.is_sole_owner(&["f:name"]) {
         return None;
     }
     let mut entry = entry.clone();

@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::retry;
 use super::task::Task;
 use crate::resource_version::ResourceVersion;
-use crate::statuses::{MergeContext, MergeResult, PrunedFields, merge, names_no_owner, withdraw};
+use crate::statuses::{MergeContext, MergeResult, PrunedFields, lacks_controller_name, merge, withdraw};
 use crate::{ObservedObject, PackedJson};
 
 /// The desired status of an object.
@@ -20,7 +20,7 @@ pub(super) enum DesiredStatus {
     #[default]
     Unknown,
     /// Our part should be absent.
-    Nothing,
+    Absent,
     /// This status.
     Status(PackedJson),
 }
@@ -55,11 +55,11 @@ impl Entry {
 
     /// Records the live state, unless a newer one is known.
     pub(super) fn observe(&mut self, observed: ObservedObject) {
-        if self.observed.as_ref().is_none_or(|known| !is_older(&observed, known)) {
+        if self.observed.as_ref().is_none_or(|current| !is_older(&observed, current)) {
             self.stale &= self
                 .observed
                 .as_ref()
-                .is_some_and(|known| known.resource_version == observed.resource_version);
+                .is_some_and(|current| current.resource_version == observed.resource_version);
             self.observed = Some(observed);
         }
     }
@@ -84,24 +84,24 @@ impl Entry {
         } else {
             self.altered_write = None;
         }
-        self.succeeded(observed);
+        self.record_success(observed);
     }
 
     /// Records that our status was withdrawn.
     pub(super) fn record_withdrawal(&mut self, observed: ObservedObject) {
         self.withdrawn = Some(Arc::clone(&observed.uid));
-        self.succeeded(observed);
+        self.record_success(observed);
     }
 
     /// Records the object as read after a conflict. The conflict counts towards the backoff until a write succeeds.
-    pub(super) fn read(&mut self, observed: ObservedObject) {
+    pub(super) fn record_read(&mut self, observed: ObservedObject) {
         self.stale = false;
         self.observe(observed);
     }
 
-    fn succeeded(&mut self, observed: ObservedObject) {
+    fn record_success(&mut self, observed: ObservedObject) {
         self.delays = None;
-        self.read(observed);
+        self.record_read(observed);
     }
 
     /// Records that a request was started.
@@ -112,7 +112,7 @@ impl Entry {
 
     /// Records a conflict: the object is read again, unless a newer version arrives first. Consecutive conflicts
     /// back off.
-    pub(super) fn conflict(&mut self) -> Option<Duration> {
+    pub(super) fn record_conflict(&mut self) -> Option<Duration> {
         self.stale = self.sent_version
             == self.observed.as_ref().map(|observed| Arc::clone(&observed.resource_version));
         match &mut self.delays {
@@ -125,7 +125,7 @@ impl Entry {
     }
 
     /// Records a failure and returns the delay before the retry.
-    pub(super) fn failure(&mut self) -> Option<Duration> {
+    pub(super) fn record_failure(&mut self) -> Option<Duration> {
         self.delays.get_or_insert_with(retry::delays).next()
     }
 
@@ -141,8 +141,10 @@ impl Entry {
             DesiredStatus::Status(desired) => {
                 merge(key.kind, observed.generation, status, &desired.value(), context)
             }
-            DesiredStatus::Nothing if names_no_owner(key.kind) => return self.withdrawal(key.kind, observed),
-            DesiredStatus::Nothing => withdraw(key.kind, observed.generation, status, &Value::Null, context),
+            DesiredStatus::Absent if lacks_controller_name(key.kind) => {
+                return self.withdrawal(key.kind, observed);
+            }
+            DesiredStatus::Absent => withdraw(key.kind, observed.generation, status, &Value::Null, context),
         };
         match merged {
             MergeResult::Write(status) if !self.repeats_altered_write(&status, observed) => {
@@ -160,8 +162,8 @@ impl Entry {
 
     /// Ownership of the conditions has to be read from the object's `managedFields`.
     fn withdrawal(&self, kind: Kind, observed: &ObservedObject) -> Option<Task> {
-        let clean = observed.status.is_none() || self.withdrawn.as_ref() == Some(&observed.uid);
-        (!clean).then(|| Task::Withdraw { kind, observed: observed.clone() })
+        let is_withdrawn = observed.status.is_none() || self.withdrawn.as_ref() == Some(&observed.uid);
+        (!is_withdrawn).then(|| Task::Withdraw { kind, observed: observed.clone() })
     }
 }
 

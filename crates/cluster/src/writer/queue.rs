@@ -30,7 +30,7 @@ pub(super) struct WorkQueue {
     client: Client,
     controllers: Arc<[Arc<str>]>,
     leading: watch::Receiver<bool>,
-    count: watch::Sender<WriteCounts>,
+    counts_sender: watch::Sender<WriteCounts>,
     objects: HashMap<ObjectKey, Entry>,
     /// Objects to compare, in order.
     queue: VecDeque<ObjectKey>,
@@ -40,7 +40,7 @@ pub(super) struct WorkQueue {
     /// The fields that the served schemas prune, by kind and version.
     pruned: HashMap<(Kind, &'static str), PrunedFields>,
     /// When each error was last logged as a warning, by kind and HTTP status.
-    warned: HashMap<(Kind, u16), Instant>,
+    last_warnings: HashMap<(Kind, u16), Instant>,
 }
 
 impl WorkQueue {
@@ -48,19 +48,19 @@ impl WorkQueue {
         client: Client,
         controllers: Vec<Arc<str>>,
         leading: watch::Receiver<bool>,
-        count: watch::Sender<WriteCounts>,
+        counts_sender: watch::Sender<WriteCounts>,
     ) -> WorkQueue {
         WorkQueue {
             client,
             controllers: controllers.into(),
             leading,
-            count,
+            counts_sender,
             objects: HashMap::new(),
             queue: VecDeque::new(),
             delayed: BTreeSet::new(),
             requests: JoinSet::new(),
             pruned: HashMap::new(),
-            warned: HashMap::new(),
+            last_warnings: HashMap::new(),
         }
     }
 
@@ -115,11 +115,13 @@ impl WorkQueue {
 
     fn handle(&mut self, message: Message) {
         match message {
-            Message::Observed(seen) => seen.into_iter().for_each(|seen| self.observe(seen)),
+            Message::Observed(observations) => {
+                observations.into_iter().for_each(|observation| self.observe(observation))
+            }
             Message::Desired(desired) => {
                 for (key, status) in desired {
                     self.objects.entry(key.clone()).or_default().desired =
-                        status.map_or(DesiredStatus::Nothing, DesiredStatus::Status);
+                        status.map_or(DesiredStatus::Absent, DesiredStatus::Status);
                     self.enqueue(key);
                 }
             }
@@ -194,20 +196,20 @@ impl WorkQueue {
             TaskResult::Written { status, observed } => {
                 let pruned = self.pruned.entry((key.kind, observed.version)).or_default();
                 entry.record_write(&status, observed, pruned);
-                self.count.send_modify(|counts| counts.written += 1);
+                self.counts_sender.send_modify(|counts| counts.written += 1);
             }
-            TaskResult::Read(observed) => entry.read(observed),
-            TaskResult::Clean(observed) => entry.record_withdrawal(observed),
+            TaskResult::Read(observed) => entry.record_read(observed),
+            TaskResult::NothingToWithdraw(observed) => entry.record_withdrawal(observed),
             // If the object was deleted, the watch will say so too. A freshly started API server may not know the
             // kind yet.
-            TaskResult::Gone => delay = entry.failure(),
+            TaskResult::NotFound => delay = entry.record_failure(),
             TaskResult::Conflict => {
-                delay = entry.conflict();
-                self.count.send_modify(|counts| counts.conflicts += 1);
+                delay = entry.record_conflict();
+                self.counts_sender.send_modify(|counts| counts.conflicts += 1);
             }
             TaskResult::Failed(error) => {
-                delay = entry.failure();
-                self.count.send_modify(|counts| counts.failures += 1);
+                delay = entry.record_failure();
+                self.counts_sender.send_modify(|counts| counts.failures += 1);
                 self.log_failure(key, &error);
             }
         }
@@ -222,17 +224,18 @@ impl WorkQueue {
     /// Warns once about an error that affects every object of a kind, such as a missing permission.
     fn log_failure(&mut self, key: &ObjectKey, error: &ApiError) {
         let now = Instant::now();
-        let last = self.warned.get(&(key.kind, error.code()));
+        let last = self.last_warnings.get(&(key.kind, error.code()));
         if last.is_some_and(|last| now.duration_since(*last) < WARNING_INTERVAL) {
             debug!(object = %key, refusal = %error, "cannot write the status");
             return;
         }
-        self.warned.insert((key.kind, error.code()), now);
+        self.last_warnings.insert((key.kind, error.code()), now);
         warn!(object = %key, refusal = %error, "cannot write the status, retrying");
     }
 
     fn publish_pending(&self) {
         let pending = self.queue.len() + self.requests.len() + self.delayed.len();
-        self.count.send_if_modified(|counts| std::mem::replace(&mut counts.pending, pending) != pending);
+        self.counts_sender
+            .send_if_modified(|counts| std::mem::replace(&mut counts.pending, pending) != pending);
     }
 }

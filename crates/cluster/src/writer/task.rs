@@ -34,11 +34,11 @@ pub(super) enum TaskResult {
     /// The object as read.
     Read(ObservedObject),
     /// There was nothing of ours to withdraw.
-    Clean(ObservedObject),
+    NothingToWithdraw(ObservedObject),
     /// The object was modified concurrently.
     Conflict,
     /// The object does not exist.
-    Gone,
+    NotFound,
     /// Any other error.
     Failed(ApiError),
 }
@@ -58,7 +58,9 @@ pub(super) async fn perform(
                 let (object, observed) = get(&client, &key, observed.version).await?;
                 match what_to_withdraw(kind, &object, &observed, &controllers) {
                     MergeResult::Write(status) => put(&client, &key, &observed, status).await,
-                    MergeResult::Unchanged | MergeResult::Stale => Ok(TaskResult::Clean(observed)),
+                    MergeResult::Unchanged | MergeResult::Stale => {
+                        Ok(TaskResult::NothingToWithdraw(observed))
+                    }
                 }
             }
         }
@@ -66,7 +68,7 @@ pub(super) async fn perform(
     match tokio::time::timeout(REQUEST_TIMEOUT, result).await {
         Ok(Ok(result)) => result,
         Ok(Err(ApiError::Conflict)) => TaskResult::Conflict,
-        Ok(Err(ApiError::NotFound)) => TaskResult::Gone,
+        Ok(Err(ApiError::NotFound)) => TaskResult::NotFound,
         Ok(Err(error)) => TaskResult::Failed(error),
         Err(_) => TaskResult::Failed(ApiError::timeout(REQUEST_TIMEOUT)),
     }

@@ -88,7 +88,7 @@ impl Fleets {
         client: Client,
         leading: watch::Receiver<bool>,
     ) -> Result<FleetObjects, FatalError> {
-        let trust = match &config.certificates {
+        let tls_state = match &config.certificates {
             Some(directory) => server_tls::follow_files(directory)?,
             None => {
                 let secret = &config.ca_secret;
@@ -102,9 +102,9 @@ impl Fleets {
                 .hint("choose another address with --xds-listen")
         })?;
         tracing::info!(%address, "xDS server listening");
-        tokio::spawn(serve(self.server.clone(), listener, trust.clone()));
+        tokio::spawn(serve(self.server.clone(), listener, tls_state.clone()));
 
-        Ok(FleetObjects::start(config, controllers, client, leading, trust))
+        Ok(FleetObjects::start(config, controllers, client, leading, tls_state))
     }
 
     /// Exchanges NACKs with the other controllers.
@@ -115,14 +115,18 @@ impl Fleets {
         identity: String,
         leading: watch::Receiver<bool>,
     ) {
-        let beside = &config.ca_secret;
-        let secret = ManagedSecret::new(client, &beside.namespace, &format!("{}-refusals", beside.name));
+        let ca_secret_name = &config.ca_secret;
+        let secret = ManagedSecret::new(
+            client,
+            &ca_secret_name.namespace,
+            &format!("{}-refusals", ca_secret_name.name),
+        );
         let peer_nacks =
-            PeerNackStore { secret, identity, leading, here: self.state().local_nacks.subscribe() };
+            PeerNackStore { secret, identity, leading, local_messages: self.state().local_nacks.subscribe() };
         let fleets = Arc::clone(self);
-        tokio::spawn(peer_nacks.run(move |elsewhere| {
+        tokio::spawn(peer_nacks.run(move |from_peers| {
             let mut state = fleets.state();
-            let changes = state.nacks.set_peer_nacks(elsewhere);
+            let changes = state.nacks.set_peer_nacks(from_peers);
             state.send(changes);
         }));
     }
@@ -148,15 +152,16 @@ impl Fleets {
 }
 
 /// Serves once certificates are available. Proxies that connect earlier retry.
-async fn serve(server: Server, listener: TcpListener, mut trust: TlsReceiver) {
-    let Ok(Some(first)) = trust.wait_for(Option::is_some).await.map(|trusted| trusted.clone()) else {
+async fn serve(server: Server, listener: TcpListener, mut tls_state: TlsReceiver) {
+    let Ok(Some(first)) = tls_state.wait_for(Option::is_some).await.map(|current_tls| current_tls.clone())
+    else {
         return;
     };
     let (send, tls) = watch::channel(Arc::clone(&first.server));
     let follow = async move {
-        while trust.changed().await.is_ok() {
-            if let Some(trusted) = &*trust.borrow_and_update() {
-                send.send_replace(Arc::clone(&trusted.server));
+        while tls_state.changed().await.is_ok() {
+            if let Some(current_tls) = &*tls_state.borrow_and_update() {
+                send.send_replace(Arc::clone(&current_tls.server));
             }
         }
         pending::<()>().await; // keep the last certificates
@@ -202,14 +207,16 @@ impl Fleets {
         model: &Arc<Model>,
         now: Instant,
     ) -> Vec<Change> {
-        let (Some(own), Some(owner)) = (model.of_fleet(fleet), object_key(fleet)) else { return Vec::new() };
+        let (Some(fleet_model), Some(owner)) = (model.of_fleet(fleet), object_key(fleet)) else {
+            return Vec::new();
+        };
         let served = state.fleets.entry(fleet.clone());
         let mut is_new = false;
         let served = served.or_insert_with(|| {
             is_new = true;
             PublishedFleet {
                 name: identity::name(&owner).into(),
-                translator: self.translation.begin(),
+                translator: self.translation.new_translator(),
                 ports: Arc::clone(ports),
                 model: Arc::clone(model),
             }
@@ -221,8 +228,8 @@ impl Fleets {
             return Vec::new();
         }
         (served.ports, served.model) = (Arc::clone(ports), Arc::clone(model));
-        let over_limit = served.translator.over_limit(&own);
-        let snapshot = Arc::new(served.translator.update(&Arc::new(own)));
+        let over_limit = served.translator.over_limit(&fleet_model);
+        let snapshot = Arc::new(served.translator.update(&Arc::new(fleet_model)));
         let name = Arc::clone(&served.name);
         let audience = Audience::Cluster(Arc::clone(&name));
         let generation = self.server.publish(audience, Arc::clone(&snapshot));
@@ -243,9 +250,9 @@ impl State {
 
     /// Sends changes to the control loop, which may have ended, and NACKs to other controllers.
     fn send(&self, changes: Vec<Change>) {
-        let here = self.nacks.local();
-        if *self.local_nacks.borrow() != here {
-            self.local_nacks.send_replace(here);
+        let local_messages = self.nacks.local();
+        if *self.local_nacks.borrow() != local_messages {
+            self.local_nacks.send_replace(local_messages);
         }
         if !changes.is_empty() {
             let _ = self.changes.send(changes);
@@ -268,7 +275,7 @@ async fn process_events(
                 None => return,
             },
             () = deadline_changed.notified() => {}
-            () = until(next) => {
+            () = sleep_until_deadline(next) => {
                 let mut state = locked();
                 let changes = state.acks.expire(Instant::now());
                 state.send(changes);
@@ -277,7 +284,7 @@ async fn process_events(
     }
 }
 
-async fn until(next: Option<Instant>) {
+async fn sleep_until_deadline(next: Option<Instant>) {
     match next {
         Some(next) => sleep_until(next.into()).await,
         None => pending().await,

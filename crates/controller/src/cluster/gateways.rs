@@ -33,11 +33,11 @@ impl Gateways {
         client: Client,
         leading: watch::Receiver<bool>,
     ) -> Self {
-        let ours = || controllers.to_vec();
+        let our_controllers = || controllers.to_vec();
 
         let pool = &config.pool;
-        let allocator =
-            (!pool.is_empty()).then(|| AddressAllocator::new(AddressPool::new(pool.clone()), ours()));
+        let allocator = (!pool.is_empty())
+            .then(|| AddressAllocator::new(AddressPool::new(pool.clone()), our_controllers()));
         let node = match (&allocator, config.node.is_empty()) {
             // With a pool there is no fallback: a Gateway without an allocation has no address.
             (Some(_), _) => Vec::new(),
@@ -49,8 +49,15 @@ impl Gateways {
         let published = config.publish_service.as_ref().map(|service| {
             watch_published(client.clone(), (&service.namespace, &service.name), node.clone())
         });
-        let services = (!has_fleets).then(|| ServiceWriter::new(client, ours(), leading.clone()));
-        Self { allocator, published, node, in_cluster: ClusterIpTracker::new(ours()), services, leading }
+        let services = (!has_fleets).then(|| ServiceWriter::new(client, our_controllers(), leading.clone()));
+        Self {
+            allocator,
+            published,
+            node,
+            in_cluster: ClusterIpTracker::new(our_controllers()),
+            services,
+            leading,
+        }
     }
 
     /// The address reports to start with.
@@ -80,10 +87,10 @@ impl Gateways {
 
     /// The changes in address allocation, by this controller or by the cluster.
     pub(super) fn allocate(&mut self, store: &Store, changes: &ChangeSet, resync: bool) -> Vec<Change> {
-        let leads = *self.leading.borrow();
+        let is_leader = *self.leading.borrow();
         let mut allocated = match &mut self.allocator {
             Some(allocator) if resync || AddressAllocator::is_affected_by(changes) => {
-                allocator.update(store, leads)
+                allocator.update(store, is_leader)
             }
             _ => Vec::new(),
         };
@@ -94,7 +101,7 @@ impl Gateways {
     }
 
     /// Brings the Services up to date.
-    pub(super) fn expose(&mut self, reconciler: &Reconciler, changes: &ChangeSet, resync: bool) {
+    pub(super) fn update_services(&mut self, reconciler: &Reconciler, changes: &ChangeSet, resync: bool) {
         if let Some(services) =
             self.services.as_mut().filter(|services| resync || services.is_affected_by(changes))
         {

@@ -26,51 +26,51 @@ const MAX_DEFERRAL: Duration = Duration::from_secs(1);
 pub(super) struct Statuses {
     writer: StatusWriter,
     /// The objects observed since the last update of desired statuses.
-    seen: BTreeSet<ObjectKey>,
+    observed: BTreeSet<ObjectKey>,
     /// The objects for which the proxy has not reported yet.
     deferred: Deferred,
     /// The end of the period in which proxies may still be reconnecting.
-    expected: Instant,
+    reconnect_deadline: Instant,
 }
 
 impl Statuses {
-    /// `controllers` are our controller names. `absence` is how long proxies may take to reconnect after a
+    /// `controllers` are our controller names. `reconnect_grace` is how long proxies may take to reconnect after a
     /// controller restart.
     pub(super) fn start(
         client: Client,
         controllers: Vec<Arc<str>>,
         leading: watch::Receiver<bool>,
-        absence: Duration,
+        reconnect_grace: Duration,
     ) -> Self {
         let writer = StatusWriter::start(client, controllers, leading);
-        let expected = Instant::now() + absence;
-        Self { writer, seen: BTreeSet::new(), deferred: Deferred::default(), expected }
+        let reconnect_deadline = Instant::now() + reconnect_grace;
+        Self { writer, observed: BTreeSet::new(), deferred: Deferred::default(), reconnect_deadline }
     }
 
     /// Records the statuses that the API server holds.
-    pub(super) fn observe(&mut self, seen: Vec<Observation>) {
-        self.seen.extend(seen.iter().map(|seen| seen.key.clone()));
-        self.writer.observe(seen);
+    pub(super) fn observe(&mut self, observed: Vec<Observation>) {
+        self.observed.extend(observed.iter().map(|observed| observed.key.clone()));
+        self.writer.observe(observed);
     }
 
     /// Sets the desired status of the objects that were observed or changed. An observed object without a desired
     /// status may still carry one that we wrote earlier.
     pub(super) fn update_desired(&mut self, reconciler: &Reconciler, changed_objects: BTreeSet<ObjectKey>) {
-        let mut objects = std::mem::take(&mut self.seen);
+        let mut objects = std::mem::take(&mut self.observed);
         objects.extend(changed_objects);
         let now = Instant::now();
-        let mut wanted = Vec::with_capacity(objects.len());
+        let mut desired = Vec::with_capacity(objects.len());
         for object in objects {
             let status = reconciler.status(&object);
             if !status.is_some_and(awaits_the_proxy) {
                 self.deferred.finish(&object);
-            } else if self.deferred.defers(&object, now, (now + MAX_DEFERRAL).max(self.expected)) {
+            } else if self.deferred.defers(&object, now, (now + MAX_DEFERRAL).max(self.reconnect_deadline)) {
                 continue;
             }
-            wanted.push((object, status.map(|status| PackedJson::new(&status_json(status)))));
+            desired.push((object, status.map(|status| PackedJson::new(&status_json(status)))));
         }
-        if !wanted.is_empty() {
-            self.writer.set_desired(wanted);
+        if !desired.is_empty() {
+            self.writer.set_desired(desired);
         }
     }
 
@@ -86,17 +86,17 @@ impl Statuses {
 
 /// Whether a `Programmed` condition is still `Unknown`.
 fn awaits_the_proxy(status: &Status) -> bool {
-    let is_unsure = |conditions: &[Condition]| {
+    let is_unknown = |conditions: &[Condition]| {
         condition_status(conditions, "Programmed") == Some(&ConditionStatus::Unknown)
     };
     let listeners = match status {
-        Status::Gateway(status) if is_unsure(&status.conditions) => return true,
-        Status::ListenerSet(status) if is_unsure(&status.conditions) => return true,
+        Status::Gateway(status) if is_unknown(&status.conditions) => return true,
+        Status::ListenerSet(status) if is_unknown(&status.conditions) => return true,
         Status::Gateway(status) => &status.listeners,
         Status::ListenerSet(status) => &status.listeners,
         Status::GatewayClass(_) | Status::Route(_) | Status::Policy(_) | Status::EnvoyProxy(_) => {
             return false;
         }
     };
-    listeners.iter().any(|listener| is_unsure(&listener.conditions))
+    listeners.iter().any(|listener| is_unknown(&listener.conditions))
 }

@@ -83,17 +83,17 @@ impl EchoBackends {
 
     /// Runs one server for each port of a Service. Returns whether anything changed.
     async fn sync_service(&mut self, key: &ObjectKey, service: &Service) -> Result<bool, FatalError> {
-        let wanted: BTreeSet<ServicePort> = ports(service).map(|(_, port)| port).collect();
-        let known = self.servers.get(key).map(|ports| ports.keys().copied().collect()).unwrap_or_default();
-        if wanted == known {
+        let desired: BTreeSet<ServicePort> = ports(service).map(|(_, port)| port).collect();
+        let running = self.servers.get(key).map(|ports| ports.keys().copied().collect()).unwrap_or_default();
+        if desired == running {
             return Ok(false);
         }
-        for port in wanted.difference(&known) {
+        for port in desired.difference(&running) {
             let servers = self.start(key, *port).await?;
             self.servers.entry(key.clone()).or_default().insert(*port, servers);
         }
         if let Some(ports) = self.servers.get_mut(key) {
-            ports.retain(|port, _| wanted.contains(port));
+            ports.retain(|port, _| desired.contains(port));
         }
         Ok(true)
     }

@@ -28,7 +28,7 @@ pub(crate) struct EchoHandler {
 /// A request as it was received.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Echoed<'a> {
+struct EchoResponse<'a> {
     #[serde(flatten)]
     identity: Option<&'a ServiceIdentity>,
     method: String,
@@ -67,11 +67,11 @@ impl Handler for EchoHandler {
 }
 
 impl EchoHandler {
-    fn echo(&self, request: &Request) -> Echoed<'_> {
+    fn echo(&self, request: &Request) -> EchoResponse<'_> {
         let Request { head, body, body_bytes, trailers, remote } = request;
         let host_header = || head.headers.get(HOST).map(|host| text(host.as_bytes()));
         let has_body = *body_bytes > 0;
-        Echoed {
+        EchoResponse {
             identity: self.identity.as_ref(),
             method: head.method.to_string(),
             path: head.uri.path().to_owned(),

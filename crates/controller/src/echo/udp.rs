@@ -7,7 +7,7 @@ use tokio::net::UdpSocket;
 use crate::FatalError;
 
 /// The largest datagram, in bytes.
-const DATAGRAM: usize = 65_535;
+const MAX_DATAGRAM_BYTES: usize = 65_535;
 
 /// Binds the socket.
 pub(super) async fn bind(address: SocketAddr) -> Result<UdpSocket, FatalError> {
@@ -18,7 +18,7 @@ pub(super) async fn bind(address: SocketAddr) -> Result<UdpSocket, FatalError> {
 
 /// Sends each datagram back, until dropped.
 pub(super) async fn serve(socket: UdpSocket) {
-    let mut buffer = vec![0; DATAGRAM];
+    let mut buffer = vec![0; MAX_DATAGRAM_BYTES];
     while let Ok((length, client)) = socket.recv_from(&mut buffer).await {
         // UDP is best effort.
         let _ = socket.send_to(buffer.get(..length).unwrap_or_default(), client).await;

@@ -15,8 +15,8 @@ pub fn engine() -> Engine {
 
 /// Makes `engine` reject an EnvoyProxy whose bootstrap is invalid.
 pub fn with_validation(engine: Engine) -> Engine {
-    engine.with_bootstrap_validator(BootstrapValidator(|wanted| {
-        changed(&default_bootstrap(), wanted).map(drop)
+    engine.with_bootstrap_validator(BootstrapValidator(|custom| {
+        changed(&default_bootstrap(), custom).map(drop)
     }))
 }
 
@@ -31,27 +31,27 @@ pub fn started_with(settings: Option<&EnvoyProxySpec>, sinks: Vec<MetricSink>) -
     options.metrics = Metrics { sinks, ..Metrics::of(settings) };
     let default_bootstrap = options.canonical_bootstrap();
     match settings.and_then(|settings| settings.bootstrap.as_ref()) {
-        Some(wanted) => changed(&default_bootstrap, wanted),
+        Some(custom) => changed(&default_bootstrap, custom),
         None => changed_bootstrap(&default_bootstrap, &BootstrapChange::Patch(Vec::new()))
             .map_err(|error| error.to_string()),
     }
 }
 
 /// Applies an EnvoyProxy's `spec.bootstrap` to a bootstrap.
-pub(crate) fn changed(default: &Value, wanted: &Bootstrap) -> Result<Value, String> {
-    changed_bootstrap(default, &change(wanted)?).map_err(|error| error.to_string())
+pub(crate) fn changed(default: &Value, custom: &Bootstrap) -> Result<Value, String> {
+    changed_bootstrap(default, &change(custom)?).map_err(|error| error.to_string())
 }
 
-fn change(wanted: &Bootstrap) -> Result<BootstrapChange, String> {
+fn change(custom: &Bootstrap) -> Result<BootstrapChange, String> {
     let value = || {
-        let text = wanted.value.as_deref().ok_or("value is missing")?;
+        let text = custom.value.as_deref().ok_or("value is missing")?;
         serde_saphyr::from_str(text).map_err(|error| format!("value is not valid YAML: {error}"))
     };
-    match &wanted.bootstrap_type {
+    match &custom.bootstrap_type {
         None | Some(BootstrapType::Replace) => value().map(BootstrapChange::Replace),
         Some(BootstrapType::Merge) => value().map(BootstrapChange::Merge),
         Some(BootstrapType::JsonPatch) => {
-            Ok(BootstrapChange::Patch(wanted.json_patches.iter().map(operation).collect()))
+            Ok(BootstrapChange::Patch(custom.json_patches.iter().map(operation).collect()))
         }
         Some(BootstrapType::Other(other)) => Err(format!("unknown type {other:?}")),
     }

@@ -22,7 +22,7 @@ use tempfile::TempDir;
 pub const QUEUE_BYTES: usize = 16 << 20;
 
 /// The destination of a log that cannot be relayed.
-const NOWHERE: &str = "/dev/null";
+const DEV_NULL: &str = "/dev/null";
 
 /// The relays of one Envoy. None is stopped earlier, because Envoy never closes a log.
 #[derive(Default)]
@@ -49,9 +49,9 @@ impl LogRelays {
         let mut before = std::mem::take(&mut self.listeners);
         for listener in all().filter(|listener| !listener.access_logs.is_empty()) {
             if !self.listeners.contains_key(&listener.id) {
-                let known = before.remove(&listener.id).filter(|(known, _)| Arc::ptr_eq(known, listener));
-                let made = known.unwrap_or_else(|| (Arc::clone(listener), self.listener(listener)));
-                self.listeners.insert(listener.id.clone(), made);
+                let cached = before.remove(&listener.id).filter(|(cached, _)| Arc::ptr_eq(cached, listener));
+                let pair = cached.unwrap_or_else(|| (Arc::clone(listener), self.listener(listener)));
+                self.listeners.insert(listener.id.clone(), pair);
             }
         }
         if self.by_path.is_empty() && self.listeners.values().all(|(one, other)| Arc::ptr_eq(one, other)) {
@@ -83,8 +83,8 @@ impl LogRelays {
         let each = arguments.iter().map(|argument| {
             let follows_option = std::mem::replace(&mut is_path, &**argument == "--log-path");
             match argument.strip_prefix("--log-path ") {
-                Some(path) => format!("--log-path {}", self.own_log(&path.into())),
-                None if follows_option => self.own_log(argument).to_string(),
+                Some(path) => format!("--log-path {}", self.process_log_path(&path.into())),
+                None if follows_option => self.process_log_path(argument).to_string(),
                 None => argument.to_string(),
             }
         });
@@ -92,8 +92,8 @@ impl LogRelays {
     }
 
     /// Falls back to standard error, because Envoy does not start if it cannot open its own log.
-    fn own_log(&mut self, wanted: &Arc<str>) -> Arc<str> {
-        let path = self.path(wanted);
+    fn process_log_path(&mut self, configured_path: &Arc<str>) -> Arc<str> {
+        let path = self.path(configured_path);
         let Err(error) = OpenOptions::new().create(true).append(true).open(&*path) else { return path };
         tracing::warn!(%path, %error, "cannot open Envoy's log file; Envoy logs to standard error");
         "/dev/stderr".into()
@@ -111,7 +111,7 @@ impl LogRelays {
             Ok(relay) => Arc::clone(&self.by_path.entry(Arc::clone(path)).or_insert(relay).fifo),
             Err(error) => {
                 tracing::error!(%path, %error, "cannot relay this log; Envoy serves without it");
-                NOWHERE.into()
+                DEV_NULL.into()
             }
         }
     }
@@ -134,7 +134,7 @@ fn may_block(path: &Path) -> bool {
     match Destination::of(Some(path)) {
         Destination::Stdout | Destination::Stderr => true,
         Destination::File(_) => {
-            path != Path::new(NOWHERE)
+            path != Path::new(DEV_NULL)
                 && path.metadata().is_ok_and(|metadata| is_special(metadata.file_type()))
         }
     }

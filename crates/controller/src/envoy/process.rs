@@ -26,7 +26,7 @@ pub(crate) struct StartOptions<'s> {
     /// The number of worker threads; by default one per CPU.
     pub(crate) workers: Option<usize>,
     /// Where metrics and health checks are served.
-    pub(crate) observed_at: Option<SocketAddr>,
+    pub(crate) admin_address: Option<SocketAddr>,
     /// The EnvoyProxy that applies.
     pub(crate) settings: Option<&'s EnvoyProxySpec>,
     /// The metric sinks.
@@ -34,21 +34,21 @@ pub(crate) struct StartOptions<'s> {
 }
 
 impl StartOptions<'_> {
-    fn options(&self, socket: PathBuf, plane: &LocalEnvoy) -> Result<Options, FatalError> {
+    fn options(&self, socket: PathBuf, local_envoy: &LocalEnvoy) -> Result<Options, FatalError> {
         let mut options = Options::new("local", "local", socket);
         options.concurrency =
             self.workers.and_then(|workers| u32::try_from(workers).ok()).and_then(NonZeroU32::new);
-        options.observed_at = self.observed_at;
+        options.observed_at = self.admin_address;
         options.metrics = Metrics { sinks: self.metric_sinks.clone(), ..Metrics::of(self.settings) };
         options.launcher = launcher()?;
         if let Some(settings) = self.settings {
-            options.extra_args = plane.relays().arguments(&settings.extra_args);
+            options.extra_args = local_envoy.relays().arguments(&settings.extra_args);
             // The API server defaults this field, so the default value counts as unset.
             if settings.logging.as_ref().is_some_and(|logging| *logging != default_logging()) {
                 (options.log_level, options.component_log_level) = envoy_log_levels(Some(settings));
             }
-            if let Some(wanted) = &settings.bootstrap {
-                let changed = bootstrap::changed(&options.canonical_bootstrap(), wanted);
+            if let Some(custom_bootstrap) = &settings.bootstrap {
+                let changed = bootstrap::changed(&options.canonical_bootstrap(), custom_bootstrap);
                 options.changed_bootstrap =
                     Some(changed.map_err(|error| FatalError::new(format!("spec.bootstrap: {error}")))?);
             }
@@ -72,8 +72,11 @@ pub(crate) struct EnvoyProcess {
 }
 
 impl EnvoyProcess {
-    /// Starts an Envoy that gets its configuration from `plane`.
-    pub(crate) async fn start(start: &StartOptions<'_>, plane: &LocalEnvoy) -> Result<Self, FatalError> {
+    /// Starts an Envoy that gets its configuration from `local_envoy`.
+    pub(crate) async fn start(
+        start: &StartOptions<'_>,
+        local_envoy: &LocalEnvoy,
+    ) -> Result<Self, FatalError> {
         let unusable = |error: std::io::Error| {
             FatalError::new(format!("cannot create the xDS socket for Envoy: {error}"))
         };
@@ -81,13 +84,13 @@ impl EnvoyProcess {
         let directory = tempfile::Builder::new().prefix("portcullis-").tempdir().map_err(unusable)?;
         let socket = directory.path().join("discovery.sock");
         let listener = UnixListener::bind(&socket).map_err(unusable)?;
-        let server = plane.server().clone();
+        let server = local_envoy.server().clone();
         tokio::spawn(async move {
             if let Err(error) = server.serve_unix(listener).await {
                 tracing::error!("{error}");
             }
         });
-        let options = start.options(socket, plane)?;
+        let options = start.options(socket, local_envoy)?;
         let envoy = Envoy::start(start.program, options).await.map_err(|error| {
             FatalError::new(error.to_string())
                 .hint("--envoy takes the path of an Envoy binary, 1.40 or later")
@@ -112,8 +115,8 @@ impl EnvoyProcess {
     }
 
     /// Drains and stops Envoy.
-    pub(crate) async fn end(self, patience: ShutdownTimeouts) {
-        self.envoy.drain(patience).await;
+    pub(crate) async fn drain_and_stop(self, timeouts: ShutdownTimeouts) {
+        self.envoy.drain(timeouts).await;
         if let Err(error) = self.directory.close() {
             tracing::debug!(%error, "cannot remove the directory of Envoy's socket");
         }
@@ -122,7 +125,7 @@ impl EnvoyProcess {
 
 /// The command that executes Envoy with its lifetime tied to this process.
 fn launcher() -> Result<Vec<OsString>, FatalError> {
-    let own = std::env::current_exe()
+    let current_exe = std::env::current_exe()
         .map_err(|error| FatalError::new(format!("cannot find the path of this binary: {error}")))?;
-    Ok(vec![own.into(), LAUNCH.into(), std::process::id().to_string().into()])
+    Ok(vec![current_exe.into(), LAUNCH.into(), std::process::id().to_string().into()])
 }

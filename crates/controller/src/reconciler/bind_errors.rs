@@ -11,14 +11,14 @@ const UNPRIVILEGED: u16 = 1024;
 /// One line with the cause and a fix. It names the address that was tried, which includes the port offset.
 pub(crate) fn message(address: BindAddress, port_offset: u16, failure: &BindFailure) -> String {
     let BindAddress { ip, port, transport } = address;
-    let Some(real) = port.checked_add(port_offset) else {
+    let Some(actual_port) = port.checked_add(port_offset) else {
         return format!(
             "cannot listen on {ip}: port {port} and --port-offset {port_offset} add up to more than 65535; lower \
              --port-offset, or give the listener a lower port"
         );
     };
-    let address = SocketAddr::new(ip, real);
-    let over = match transport {
+    let address = SocketAddr::new(ip, actual_port);
+    let transport_suffix = match transport {
         Transport::Tcp => "",
         Transport::Udp => "/udp",
     };
@@ -35,7 +35,7 @@ pub(crate) fn message(address: BindAddress, port_offset: u16, failure: &BindFail
         BindFailure::PortTooHigh => "lower --port-offset",
         BindFailure::Other(_) => "binding will be retried",
     };
-    format!("cannot listen on {address}{over}: {failure}; {remedy}")
+    format!("cannot listen on {address}{transport_suffix}: {failure}; {remedy}")
 }
 
 /// The cause as statuses report it.

@@ -24,9 +24,9 @@ pub(super) struct ChangeLog {
 
 impl ChangeLog {
     /// Logs an object's condition transitions, with one line for the conditions of a part that share a message. A
-    /// healthy condition is logged only if it was unhealthy before, and `Unknown` never. `known` lists messages
+    /// healthy condition is logged only if it was unhealthy before, and `Unknown` never. `already_logged` lists messages
     /// that are already in the log.
-    pub(super) fn transitions(&mut self, transitions: &[Transition], known: &[&str]) {
+    pub(super) fn transitions(&mut self, transitions: &[Transition], already_logged: &[&str]) {
         let is_bad = |transition: &Transition| {
             transition.status != "Unknown" && !is_healthy(&transition.condition, &transition.status)
         };
@@ -36,20 +36,20 @@ impl ChangeLog {
             let is_summary = transition.part.is_empty()
                 && parts_are_bad
                 && SUMMARY_REASONS.contains(&transition.reason.as_str());
-            is_summary || known.iter().any(|message| transition.message.contains(message))
+            is_summary || already_logged.iter().any(|message| transition.message.contains(message))
         };
-        for together in
+        for group in
             transitions.chunk_by(|one, next| (&one.part, &one.message) == (&next.part, &next.message))
         {
-            let Some(Transition { object, part, message, .. }) = together.first() else { continue };
+            let Some(Transition { object, part, message, .. }) = group.first() else { continue };
             let part = (!part.is_empty()).then_some(part);
             if let Some(bad) =
-                format_conditions(together, |transition| is_bad(transition) && !is_redundant(transition))
+                format_conditions(group, |transition| is_bad(transition) && !is_redundant(transition))
                 && count_line(&mut self.problems, &bad)
             {
                 tracing::warn!(%object, part, "{bad}: {message}");
             }
-            if let Some(recoveries) = format_conditions(together, is_recovery)
+            if let Some(recoveries) = format_conditions(group, is_recovery)
                 && count_line(&mut self.recoveries, &recoveries)
             {
                 tracing::info!(%object, part, "{recoveries}");
@@ -90,8 +90,8 @@ fn count_line(counts: &mut BTreeMap<String, usize>, category: &str) -> bool {
     *count <= MAX_LINES
 }
 
-fn format_conditions(transitions: &[Transition], wanted: impl Fn(&Transition) -> bool) -> Option<String> {
-    let format_conditions = transitions.iter().filter(|transition| wanted(transition));
+fn format_conditions(transitions: &[Transition], include: impl Fn(&Transition) -> bool) -> Option<String> {
+    let format_conditions = transitions.iter().filter(|transition| include(transition));
     let format_conditions = format_conditions
         .map(|transition| format!("{}={}/{}", transition.condition, transition.status, transition.reason));
     Some(format_conditions.collect::<Vec<_>>().join(" "))

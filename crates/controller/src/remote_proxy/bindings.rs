@@ -15,47 +15,47 @@ use crate::reconciler::bind_message;
 const BIND_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The bind error of each address, or `None` if it is bound.
-type Known = BTreeMap<BindAddress, Option<BindFailure>>;
+type BindResults = BTreeMap<BindAddress, Option<BindFailure>>;
 
 /// Tracks the bind results.
 pub(super) struct Bindings {
-    known: watch::Sender<Known>,
+    results: watch::Sender<BindResults>,
 }
 
 impl Bindings {
     /// Spawns a task that records bind reports and logs failures.
     pub(super) fn follow(mut reports: UnboundedReceiver<Report>) -> Self {
-        let known = watch::Sender::new(Known::new());
-        let sender = known.clone();
+        let results = watch::Sender::new(BindResults::new());
+        let sender = results.clone();
         tokio::spawn(async move {
             while let Some(Report { address, result }) = reports.recv().await {
                 let failure = result.err();
                 if let Some(failure) = &failure {
                     tracing::warn!("{}", bind_message(address, 0, failure));
                 }
-                sender.send_modify(|known| drop(known.insert(address, failure)));
+                sender.send_modify(|results| drop(results.insert(address, failure)));
             }
         });
-        Self { known }
+        Self { results }
     }
 
     /// Forgets the results of addresses that are not in `model`.
     pub(super) fn keep(&self, model: &Model) {
-        self.known.send_modify(|known| known.retain(|address, _| model.ports.contains_key(address)));
+        self.results.send_modify(|results| results.retain(|address, _| model.ports.contains_key(address)));
     }
 
     /// Waits for the bind result of an address in the current model, and returns its error, if any.
     pub(super) async fn failure(&self, address: BindAddress) -> Option<BindFailure> {
-        let mut known = self.known.subscribe();
-        let reported = known.wait_for(|known| known.contains_key(&address));
+        let mut results = self.results.subscribe();
+        let reported = results.wait_for(|results| results.contains_key(&address));
         let reported = timeout(BIND_TIMEOUT, reported).await.ok()?.ok()?;
         reported.get(&address).cloned().flatten()
     }
 
     /// The addresses that currently cannot be bound.
     pub(super) fn failed(&self) -> Vec<BindAddress> {
-        let known = self.known.borrow();
-        known.iter().filter(|(_, failure)| failure.is_some()).map(|(address, _)| *address).collect()
+        let results = self.results.borrow();
+        results.iter().filter(|(_, failure)| failure.is_some()).map(|(address, _)| *address).collect()
     }
 }
 

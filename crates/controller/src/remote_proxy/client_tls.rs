@@ -24,12 +24,12 @@ pub(super) fn follow(directory: &Path) -> watch::Receiver<Option<Arc<ClientConfi
 }
 
 /// A client configuration that accepts any controller certificate from a trusted CA.
-fn client(own: &IssuedCertificate) -> Result<ClientConfig, String> {
+fn client(credentials: &IssuedCertificate) -> Result<ClientConfig, String> {
     let algorithms = aws_lc_rs::default_provider().signature_verification_algorithms;
-    let verifier = Arc::new(ControllerVerifier { roots: mtls::roots(own)?, algorithms });
+    let verifier = Arc::new(ControllerVerifier { roots: mtls::roots(credentials)?, algorithms });
     let config = ClientConfig::builder_with_protocol_versions(&[&TLS13]);
     let config = config.dangerous().with_custom_certificate_verifier(verifier);
-    let config = config.with_client_auth_cert(mtls::chain(own)?, mtls::key(own)?);
+    let config = config.with_client_auth_cert(mtls::chain(credentials)?, mtls::key(credentials)?);
     let mut config = config.map_err(|error| format!("tls.key: {error}"))?;
     config.alpn_protocols = vec![b"h2".to_vec()];
     Ok(config)
@@ -104,8 +104,8 @@ mod tests {
         let (ours, other) =
             (CertificateAuthority::new(now).unwrap(), CertificateAuthority::new(now).unwrap());
         let algorithms = aws_lc_rs::default_provider().signature_verification_algorithms;
-        let own = ours.for_fleet("edge/web", None, now).unwrap();
-        let verifier = ControllerVerifier { roots: mtls::roots(&own).unwrap(), algorithms };
+        let credentials = ours.for_fleet("edge/web", None, now).unwrap();
+        let verifier = ControllerVerifier { roots: mtls::roots(&credentials).unwrap(), algorithms };
         let verdict = |shown: &IssuedCertificate| {
             let leaf = CertificateDer::from_pem_slice(shown.chain.as_bytes()).unwrap();
             let name = ServerName::try_from("anywhere.test").unwrap();
@@ -113,6 +113,6 @@ mod tests {
         };
         assert_eq!(verdict(&ours.for_controller(None, now).unwrap()), Ok(()));
         assert!(verdict(&other.for_controller(None, now).unwrap()).is_err());
-        assert!(verdict(&own).is_err());
+        assert!(verdict(&credentials).is_err());
     }
 }

@@ -25,7 +25,7 @@ pub(super) struct StateFile {
     file: PathBuf,
     fleet: Arc<str>,
     newest: watch::Sender<Option<ResourceCache>>,
-    writing: JoinHandle<()>,
+    write_task: JoinHandle<()>,
 }
 
 /// Sets the content of the file.
@@ -34,7 +34,7 @@ pub(super) type Writer = watch::Sender<Option<ResourceCache>>;
 impl StateFile {
     /// Spawns the task that writes the latest configuration.
     ///
-    /// If the directory cannot be created.
+    /// Fails if the directory cannot be created.
     pub(super) fn open(directory: &Path, fleet: &str) -> Result<StateFile, FatalError> {
         std::fs::create_dir_all(directory).map_err(|error| {
             FatalError::new(format!("cannot create {}: {error}", directory.display()))
@@ -42,8 +42,8 @@ impl StateFile {
         })?;
         let (file, fleet) = (directory.join(FILE), Arc::from(fleet));
         let (newest, latest) = watch::channel(None);
-        let writing = tokio::spawn(write_all(file.clone(), Arc::clone(&fleet), latest));
-        Ok(StateFile { file, fleet, newest, writing })
+        let write_task = tokio::spawn(write_all(file.clone(), Arc::clone(&fleet), latest));
+        Ok(StateFile { file, fleet, newest, write_task })
     }
 
     /// The saved configuration, if the file is intact and belongs to this fleet.
@@ -58,7 +58,7 @@ impl StateFile {
             }
         };
         match ResourceCache::from_file(&bytes, &self.fleet) {
-            Ok(held) => Some(held),
+            Ok(cache) => Some(cache),
             Err(error) => {
                 tracing::error!(%file, "the saved configuration is unusable: {error}; waiting for a controller");
                 None
@@ -74,7 +74,7 @@ impl StateFile {
     /// Waits for the final write. All writers must have been dropped.
     pub(super) async fn end(self) {
         drop(self.newest);
-        if timeout(FINAL_WRITE_TIMEOUT, self.writing).await.is_err() {
+        if timeout(FINAL_WRITE_TIMEOUT, self.write_task).await.is_err() {
             tracing::warn!("timed out saving the last configuration");
         }
     }
@@ -84,10 +84,10 @@ impl StateFile {
 async fn write_all(file: PathBuf, fleet: Arc<str>, mut latest: watch::Receiver<Option<ResourceCache>>) {
     let mut failing = None;
     while latest.changed().await.is_ok() {
-        let Some(held) = latest.borrow_and_update().clone() else { continue };
+        let Some(cache) = latest.borrow_and_update().clone() else { continue };
         let (to, fleet) = (file.clone(), Arc::clone(&fleet));
-        let written = tokio::task::spawn_blocking(move || write(&to, &held.to_file(&fleet))).await;
-        let problem = written.unwrap_or_else(|ended| Err(io::Error::other(ended))).err();
+        let written = tokio::task::spawn_blocking(move || write(&to, &cache.to_file(&fleet))).await;
+        let problem = written.unwrap_or_else(|error| Err(io::Error::other(error))).err();
         let problem = problem.map(|error| error.to_string());
         if let Some(error) = problem.as_ref().filter(|error| failing.as_ref() != Some(*error)) {
             let file = file.display();
@@ -96,13 +96,13 @@ async fn write_all(file: PathBuf, fleet: Arc<str>, mut latest: watch::Receiver<O
         failing = problem;
         tokio::select! {
             () = sleep(WRITE_INTERVAL) => {}
-            () = ended(&latest) => {}
+            () = closed(&latest) => {}
         }
     }
 }
 
 /// Completes when all senders are dropped.
-async fn ended(latest: &watch::Receiver<Option<ResourceCache>>) {
+async fn closed(latest: &watch::Receiver<Option<ResourceCache>>) {
     let mut latest = latest.clone();
     while latest.changed().await.is_ok() {}
 }
@@ -129,12 +129,12 @@ mod tests {
         let state_file = StateFile::open(&directory.path().join("state"), "site/web").unwrap();
         assert_eq!(state_file.read(), None);
         let writer = state_file.writer();
-        let mut held = ResourceCache::default();
+        let mut cache = ResourceCache::default();
         for version in ["1", "2"] {
             let (name, version) = ("a".to_owned(), version.to_owned());
             let resource = portcullis_ads::ReceivedResource { name, version, body: Vec::new() };
-            held.put(portcullis_ads::ResourceType::NativePort, &resource);
-            writer.send_replace(Some(held.clone()));
+            cache.put(portcullis_ads::ResourceType::NativePort, &resource);
+            writer.send_replace(Some(cache.clone()));
             tokio::task::yield_now().await;
         }
         drop(writer);
@@ -142,7 +142,7 @@ mod tests {
         let file = directory.path().join("state").join(FILE);
         assert_eq!(std::fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
         let again = StateFile::open(&directory.path().join("state"), "site/web").unwrap();
-        assert_eq!(again.read(), Some(held));
+        assert_eq!(again.read(), Some(cache));
         let of_another = StateFile::open(&directory.path().join("state"), "site/other").unwrap();
         assert_eq!(of_another.read(), None);
     }

@@ -16,8 +16,8 @@ use super::state_file::Writer;
 
 /// Assembles received resources into a model and serves it.
 pub(super) struct Updates {
-    assembly: ModelAssembler,
-    held: ResourceCache,
+    assembler: ModelAssembler,
+    cache: ResourceCache,
     served: Option<Arc<Model>>,
     proxy: Arc<ProxyHandle>,
     bindings: Bindings,
@@ -27,24 +27,24 @@ pub(super) struct Updates {
 impl Updates {
     /// Starts with no resources.
     pub(super) fn new(proxy: Arc<ProxyHandle>, bindings: Bindings, state_file: Writer) -> Self {
-        let (assembly, held) = (ModelAssembler::new(), ResourceCache::default());
-        Self { assembly, held, served: None, proxy, bindings, state_file }
+        let (assembler, cache) = (ModelAssembler::new(), ResourceCache::default());
+        Self { assembler, cache, served: None, proxy, bindings, state_file }
     }
 
     /// Loads a saved configuration. Resources that cannot be decoded, for example from another release, are
     /// skipped.
-    pub(super) fn restore(&mut self, held: &ResourceCache) {
+    pub(super) fn restore(&mut self, cache: &ResourceCache) {
         for kind in ResourceType::NATIVE {
-            let changed: Vec<ReceivedResource> = held.of(kind).collect();
+            let changed: Vec<ReceivedResource> = cache.of(kind).collect();
             for RejectedResource { name, why } in self.put(kind, changed, &[]) {
                 tracing::warn!(?kind, name, "skipping part of the saved configuration: {why}");
             }
         }
         self.serve();
-        match self.assembly.awaits() {
+        match self.assembler.awaits() {
             None => tracing::info!("serving the saved configuration until a controller sends updates"),
-            Some(awaited) => {
-                tracing::warn!("the saved configuration is incomplete: it lacks {awaited}");
+            Some(missing) => {
+                tracing::warn!("the saved configuration is incomplete: it lacks {missing}");
             }
         }
     }
@@ -56,27 +56,27 @@ impl Updates {
         changed: Vec<ReceivedResource>,
         removed: &[String],
     ) -> Vec<RejectedResource> {
-        removed.iter().for_each(|name| self.held.remove(kind, name));
-        let mut taken = ResourceCache::default();
-        changed.iter().for_each(|resource| taken.put(kind, resource));
-        let refused = self.assembly.apply(kind, changed, removed);
+        removed.iter().for_each(|name| self.cache.remove(kind, name));
+        let mut accepted = ResourceCache::default();
+        changed.iter().for_each(|resource| accepted.put(kind, resource));
+        let rejected = self.assembler.apply(kind, changed, removed);
         // A rejected resource keeps its previous version.
-        refused.iter().for_each(|refused| taken.remove(kind, &refused.name));
-        self.held.extend(taken);
-        refused
+        rejected.iter().for_each(|rejected| accepted.remove(kind, &rejected.name));
+        self.cache.extend(accepted);
+        rejected
     }
 
     /// Serves the latest complete model, and saves its resources.
     fn serve(&mut self) {
-        let Some(model) = self.assembly.model() else { return };
+        let Some(model) = self.assembler.model() else { return };
         if self.served.as_ref().is_some_and(|served| Arc::ptr_eq(served, &model)) {
             return;
         }
         self.bindings.keep(&model);
         self.proxy.apply(&model);
         self.served = Some(model);
-        if self.assembly.awaits().is_none() {
-            self.state_file.send_replace(Some(self.held.clone()));
+        if self.assembler.awaits().is_none() {
+            self.state_file.send_replace(Some(self.cache.clone()));
         }
     }
 
@@ -90,20 +90,20 @@ impl Updates {
 
     /// The bind errors of those `ports` that are in the current model.
     async fn unbound(&self, ports: &[String]) -> Vec<RejectedResource> {
-        let mut refused = Vec::new();
+        let mut rejected = Vec::new();
         for name in ports {
             let is_served = |address: &BindAddress| {
                 self.served.as_ref().is_some_and(|model| model.ports.contains_key(address))
             };
             let Some(address) = address_of(name).filter(is_served) else { continue };
             if let Some(failure) = self.bindings.failure(address).await {
-                refused.push(RejectedResource {
+                rejected.push(RejectedResource {
                     name: name.clone(),
                     why: bindings::nack_message(address, &failure),
                 });
             }
         }
-        refused
+        rejected
     }
 }
 
@@ -113,29 +113,30 @@ impl UpdateHandler for Updates {
         let unbound: Vec<String> =
             self.bindings.failed().iter().map(|address| name_of(address).to_string()).collect();
         self.forget_ports(&unbound);
-        self.held.versions()
+        self.cache.versions()
     }
 
     async fn take(&mut self, update: Update) -> Vec<RejectedResource> {
         let Update { kind, changed, removed, bytes } = update;
         let resources = changed.len() + removed.len();
         let names: Vec<String> = changed.iter().map(|resource| resource.name.clone()).collect();
-        let mut refused = self.put(kind, changed, &removed);
+        let mut rejected = self.put(kind, changed, &removed);
         self.serve();
         if kind == ResourceType::NativePort {
-            let faulty: HashSet<&str> = refused.iter().map(|refused| refused.name.as_str()).collect();
-            let taken: Vec<String> =
-                names.into_iter().filter(|name| !faulty.contains(name.as_str())).collect();
-            let unbound = self.unbound(&taken).await;
-            let ports: Vec<String> = unbound.iter().map(|refused| refused.name.clone()).collect();
+            let rejected_names: HashSet<&str> =
+                rejected.iter().map(|rejected| rejected.name.as_str()).collect();
+            let accepted: Vec<String> =
+                names.into_iter().filter(|name| !rejected_names.contains(name.as_str())).collect();
+            let unbound = self.unbound(&accepted).await;
+            let ports: Vec<String> = unbound.iter().map(|rejected| rejected.name.clone()).collect();
             self.forget_ports(&ports);
-            refused.extend(unbound);
+            rejected.extend(unbound);
         }
-        for RejectedResource { name, why } in &refused {
+        for RejectedResource { name, why } in &rejected {
             tracing::warn!(?kind, name, "rejected a resource and kept its previous version: {why}");
         }
         let count = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
-        self.proxy.count_xds_message(count(bytes), count(resources), count(refused.len()));
-        refused
+        self.proxy.count_xds_message(count(bytes), count(resources), count(rejected.len()));
+        rejected
     }
 }

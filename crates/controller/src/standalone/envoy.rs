@@ -40,22 +40,22 @@ impl Standalone {
         let engine = bootstrap::engine();
         let settings = process_settings(&store, &engine);
         let metric_sinks = metric_sinks::of(&process_metric_collectors(&store, &engine), &xds_settings);
-        let (plane, mut reports_rx) = LocalEnvoy::new(xds_settings);
-        let data_plane = Arc::clone(&plane) as Arc<dyn DataPlane>;
+        let (local_envoy, mut reports_rx) = LocalEnvoy::new(xds_settings);
+        let data_plane = Arc::clone(&local_envoy) as Arc<dyn DataPlane>;
         let mut reconciler = self.reconciler(engine, data_plane, loaded).await?;
 
         let workers = self.overrides.workers(settings.as_deref());
         let start = StartOptions {
             program,
             workers,
-            observed_at: admin,
+            admin_address: admin,
             settings: settings.as_deref(),
             metric_sinks,
         };
-        let running = EnvoyProcess::start(&start, &plane).await?;
+        let running = EnvoyProcess::start(&start, &local_envoy).await?;
         tokio::select! {
-            settled = self.wait_for_binds(&mut reconciler, &mut reports_rx.reports, admin) => on_startup(&settled?)?,
-            ended = running.failed() => return Err(ended),
+            startup = self.wait_for_binds(&mut reconciler, &mut reports_rx.reports, admin) => on_startup(&startup?)?,
+            exited = running.failed() => return Err(exited),
             () = signals.shutdown() => return Ok(()),
         }
         systemd::serving();
@@ -64,8 +64,8 @@ impl Standalone {
         let drain = self.overrides.drain(settings.as_deref());
         let delay = settings.map_or(Duration::ZERO, |settings| DrainConfig::of(Some(&settings)).delay);
         let at_least = drain.delay.saturating_sub(delay);
-        let patience = ShutdownTimeouts { at_least, at_most: at_least.saturating_add(drain.timeout) };
-        end(running, &plane, delay, patience, &mut signals).await;
+        let timeouts = ShutdownTimeouts { at_least, at_most: at_least.saturating_add(drain.timeout) };
+        drain_and_stop(running, &local_envoy, delay, timeouts, &mut signals).await;
         Ok(())
     }
 
@@ -93,20 +93,20 @@ impl Standalone {
 }
 
 /// Waits for `delay`, then drains Envoy. A second signal aborts the drain.
-async fn end(
+async fn drain_and_stop(
     running: EnvoyProcess,
-    plane: &LocalEnvoy,
+    local_envoy: &LocalEnvoy,
     delay: Duration,
-    patience: ShutdownTimeouts,
+    timeouts: ShutdownTimeouts,
     signals: &mut Signals,
 ) {
-    let ended = async {
+    let exited = async {
         tokio::time::sleep(delay).await;
-        running.end(patience).await;
-        plane.flush_logs().await;
+        running.drain_and_stop(timeouts).await;
+        local_envoy.flush_logs().await;
     };
     tokio::select! {
-        () = ended => tracing::info!("Envoy has exited"),
+        () = exited => tracing::info!("Envoy has exited"),
         () = signals.shutdown() => tracing::warn!("exiting before the drain completed"),
     }
 }

@@ -14,17 +14,17 @@ use tokio::net::UnixStream;
 /// Descriptors per message; the kernel's limit is 253.
 const BATCH: usize = 64;
 /// The tag of a message with descriptors.
-const SOME: u8 = b's';
+const BATCH_TAG: u8 = b's';
 /// The tag of the final message, which has none.
-const END: u8 = b'e';
+const END_TAG: u8 = b'e';
 
 /// Sends sockets, followed by the end marker.
 pub(super) async fn send(stream: &UnixStream, sockets: &[OwnedFd]) -> io::Result<()> {
     for batch in sockets.chunks(BATCH) {
         let batch: Vec<BorrowedFd<'_>> = batch.iter().map(AsFd::as_fd).collect();
-        send_message(stream, SOME, &batch).await?;
+        send_message(stream, BATCH_TAG, &batch).await?;
     }
-    send_message(stream, END, &[]).await
+    send_message(stream, END_TAG, &[]).await
 }
 
 async fn send_message(stream: &UnixStream, tag: u8, descriptors: &[BorrowedFd<'_>]) -> io::Result<()> {
@@ -44,8 +44,8 @@ pub(super) async fn receive(stream: &UnixStream) -> io::Result<Vec<OwnedFd>> {
     let mut sockets = Vec::new();
     loop {
         match stream.async_io(Interest::READABLE, || receive_message(stream, &mut sockets)).await? {
-            SOME => {}
-            END => return Ok(sockets),
+            BATCH_TAG => {}
+            END_TAG => return Ok(sockets),
             _ => return Err(io::ErrorKind::InvalidData.into()),
         }
     }

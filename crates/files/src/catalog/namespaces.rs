@@ -13,7 +13,7 @@ pub(crate) struct Namespaces {
     object_counts: HashMap<Arc<str>, usize>,
     /// The Namespaces that we created implicitly.
     implicit: BTreeSet<Arc<str>>,
-    touched: BTreeSet<Arc<str>>,
+    dirty: BTreeSet<Arc<str>>,
 }
 
 impl Namespaces {
@@ -23,7 +23,7 @@ impl Namespaces {
         if key.kind.is_namespaced() {
             *self.object_counts.entry(Arc::clone(namespace)).or_default() += 1;
         }
-        self.touched.insert(Arc::clone(namespace));
+        self.dirty.insert(Arc::clone(namespace));
     }
 
     /// Records that an object is no longer served.
@@ -37,12 +37,12 @@ impl Namespaces {
                 self.object_counts.remove(namespace);
             }
         }
-        self.touched.insert(Arc::clone(namespace));
+        self.dirty.insert(Arc::clone(namespace));
     }
 
     /// Creates and removes implicit Namespaces. `defined` says whether a file defines an object.
     pub(super) fn take_changes(&mut self, defined: impl Fn(&ObjectKey) -> bool, changes: &mut Vec<Change>) {
-        for name in std::mem::take(&mut self.touched) {
+        for name in std::mem::take(&mut self.dirty) {
             let key = ObjectKey::new(Kind::Namespace, "", Arc::clone(&name));
             if defined(&key) {
                 self.implicit.remove(&name);

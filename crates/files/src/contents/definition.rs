@@ -32,13 +32,13 @@ impl Definition {
     /// A rejected document under its own key, if it has one, and under a substitute key if its own is unusable.
     pub(super) fn rejected(
         key: Option<ObjectKey>,
-        found: &[Diagnostic],
+        diagnostics: &[Diagnostic],
         node: &Node,
         source: &Source,
     ) -> Vec<Self> {
-        let fails_closed =
-            key.as_ref().is_none_or(|key| is_salvaged(key.kind)) && found.iter().any(Diagnostic::is_error);
-        let admission_error = fails_closed.then(|| admission_error(found, node));
+        let fails_closed = key.as_ref().is_none_or(|key| is_salvaged(key.kind))
+            && diagnostics.iter().any(Diagnostic::is_error);
+        let admission_error = fails_closed.then(|| admission_error(diagnostics, node));
         let substitute =
             admission_error.as_ref().and_then(|admission_error| substitute_key(&admission_error.written));
         let definition = |key, admission_error, is_substitute| Self {
@@ -54,12 +54,17 @@ impl Definition {
     }
 
     /// Marks a policy as coming from a file that is unusable for these reasons.
-    pub(super) fn unusable(self, node: &Node, why: &[Diagnostic]) -> Self {
-        Self { object: None, admission_error: Some(admission_error(why, node)), is_substitute: true, ..self }
+    pub(super) fn unusable(self, node: &Node, diagnostics: &[Diagnostic]) -> Self {
+        Self {
+            object: None,
+            admission_error: Some(admission_error(diagnostics, node)),
+            is_substitute: true,
+            ..self
+        }
     }
 }
 
-fn admission_error(found: &[Diagnostic], node: &Node) -> Arc<AdmissionError> {
-    let errors = found.iter().filter(|diagnostic| diagnostic.is_error()).take(QUOTED_ERRORS);
+fn admission_error(diagnostics: &[Diagnostic], node: &Node) -> Arc<AdmissionError> {
+    let errors = diagnostics.iter().filter(|diagnostic| diagnostic.is_error()).take(QUOTED_ERRORS);
     Arc::new(AdmissionError { diagnostics: errors.cloned().collect(), written: node.to_json() })
 }

@@ -18,9 +18,9 @@ pub(super) fn with_cause(diagnostic: Diagnostic, object: &Node) -> Diagnostic {
         return Diagnostic { message, ..diagnostic }.with_hint(invisible::HINT);
     }
     // YAML parsed a plain scalar as a boolean or number. The hint quotes the text (`on`), not its value (`true`).
-    let wants_string =
+    let expects_string =
         [&WRONG_TYPE, &UNREADABLE].contains(&diagnostic.rule) && diagnostic.message.contains("string");
-    if wants_string && scalar.as_str().is_none() && !scalar.text.is_empty() {
+    if expects_string && scalar.as_str().is_none() && !scalar.text.is_empty() {
         return diagnostic.with_hint(format!("write it in quotes: \"{}\"", scalar.text));
     }
     diagnostic

@@ -24,7 +24,7 @@ pub(super) fn chart(file: &Path, node: &Node) -> Option<Diagnostic> {
 
 /// The single diagnostic for a file that is not valid YAML because it is a template. `lines` lead up to its first
 /// syntax error.
-pub(super) fn unparsed(file: &Path, text: &str, lines: &[(u32, &str)]) -> Option<Diagnostic> {
+pub(super) fn syntax_error_cause(file: &Path, text: &str, lines: &[(u32, &str)]) -> Option<Diagnostic> {
     let (_, failing) = lines.last()?;
     let is_action = |line: &str| line.starts_with("{{") || line.starts_with("{%");
     let in_chart = chart_of(file).is_some();

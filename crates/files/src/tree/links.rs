@@ -10,7 +10,7 @@ const MAX_LINKS: usize = 40;
 
 /// An entry in a canonical directory. If it changes, the path may resolve differently.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Hop {
+pub(crate) struct PathEntry {
     pub(crate) folder: PathBuf,
     pub(crate) name: OsString,
 }
@@ -19,22 +19,22 @@ pub(crate) struct Hop {
 ///
 /// For the kubelet's `/conf/a.yaml -> ..data/a.yaml` with `..data -> ..2026`, these are the hops of `/conf`, then
 /// `a.yaml`, `..data` and `..2026` in `/conf`, and `a.yaml` in `/conf/..2026`.
-pub(crate) fn resolve(path: &Path, watch: Watch<'_>) -> Vec<Hop> {
-    let mut hops = Vec::new();
-    let mut real = PathBuf::from("/");
-    let mut ahead = steps(path);
+pub(crate) fn resolve(path: &Path, watch: Watch<'_>) -> Vec<PathEntry> {
+    let mut path_entries = Vec::new();
+    let mut canonical = PathBuf::from("/");
+    let mut remaining = steps(path);
     let mut links = 0;
-    while let Some(step) = ahead.pop() {
+    while let Some(step) = remaining.pop() {
         let name = match step {
             Step::Up => {
-                real.pop();
+                canonical.pop();
                 continue;
             }
             Step::Down(name) => name,
         };
-        watch(&real);
-        hops.push(Hop { folder: real.clone(), name: name.clone() });
-        let next = real.join(name);
+        watch(&canonical);
+        path_entries.push(PathEntry { folder: canonical.clone(), name: name.clone() });
+        let next = canonical.join(name);
         match fs::symlink_metadata(&next) {
             Ok(metadata) if metadata.is_symlink() => {
                 links += 1;
@@ -43,15 +43,15 @@ pub(crate) fn resolve(path: &Path, watch: Watch<'_>) -> Vec<Hop> {
                     break;
                 }
                 if target.is_absolute() {
-                    real = PathBuf::from("/");
+                    canonical = PathBuf::from("/");
                 }
-                ahead.extend(steps(&target));
+                remaining.extend(steps(&target));
             }
-            Ok(_) => real = next,
+            Ok(_) => canonical = next,
             Err(_) => break,
         }
     }
-    hops
+    path_entries
 }
 
 enum Step {

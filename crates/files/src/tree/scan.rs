@@ -42,8 +42,11 @@ impl<'a> Scan<'a> {
 
     pub(super) fn visit_all(&mut self, paths: &[&PathBuf]) {
         for path in paths {
-            let depth =
-                path.ancestors().skip(1).take_while(|above| self.tree.folders.contains_key(*above)).count();
+            let depth = path
+                .ancestors()
+                .skip(1)
+                .take_while(|ancestor| self.tree.folders.contains_key(*ancestor))
+                .count();
             self.visit(path, depth);
         }
         while let Some((link, depth)) = self.deferred.pop_front() {
@@ -57,8 +60,8 @@ impl<'a> Scan<'a> {
         let is_link = fs::symlink_metadata(path).is_ok_and(|metadata| metadata.is_symlink());
         let name = path.file_name().unwrap_or_default();
         if is_root || is_link {
-            let hops = links::resolve(path, self.watch);
-            self.tree.links.insert(path.to_owned(), hops);
+            let path_entries = links::resolve(path, self.watch);
+            self.tree.links.insert(path.to_owned(), path_entries);
         }
         match fs::metadata(path) {
             Ok(metadata) if metadata.is_dir() && is_link && !is_root => {
@@ -107,12 +110,12 @@ impl<'a> Scan<'a> {
         if self.tree.folders.contains_key(path) {
             return; // a root inside another root
         }
-        let real = match fs::canonicalize(path) {
-            Ok(real) => real,
+        let canonical = match fs::canonicalize(path) {
+            Ok(canonical) => canonical,
             Err(error) => return self.path_error(path, &UNREADABLE, describe_io_error(&error)),
         };
-        if self.visited().contains(&real) {
-            self.tree.repeated.insert(path.to_owned(), ());
+        if self.visited().contains(&canonical) {
+            self.tree.duplicate_paths.insert(path.to_owned(), ());
             return;
         }
         if depth >= MAX_FOLDERS {
@@ -122,14 +125,14 @@ impl<'a> Scan<'a> {
                 format!("more than {MAX_FOLDERS} directories deep; skipped"),
             );
         }
-        (self.watch)(&real);
+        (self.watch)(&canonical);
         let mut entries = match fs::read_dir(path).and_then(Iterator::collect::<io::Result<Vec<_>>>) {
             Ok(entries) => entries,
             Err(error) if error.kind() == ErrorKind::NotFound => return,
             Err(error) => return self.path_error(path, &UNREADABLE, describe_io_error(&error)),
         };
-        self.visited().insert(real.clone());
-        self.tree.folders.insert(path.to_owned(), real);
+        self.visited().insert(canonical.clone());
+        self.tree.folders.insert(path.to_owned(), canonical);
         entries.sort_by_cached_key(DirEntry::file_name);
         for entry in entries {
             let name = entry.file_name();
@@ -153,16 +156,16 @@ impl<'a> Scan<'a> {
         if known.is_some() && !metadata.is_file() {
             return; // a pipe can be read only once
         }
-        let is_fresh = changed_within(metadata, RACY_WINDOW);
-        if self.cause == ScanCause::Created && known.is_none() && is_fresh {
-            self.result.fresh.push(path.to_owned());
+        let is_recent = changed_within(metadata, RACY_WINDOW);
+        if self.cause == ScanCause::Created && known.is_none() && is_recent {
+            self.result.still_being_written.push(path.to_owned());
             return;
         }
-        let same = known.is_some_and(|known| known.fingerprint == fingerprint && !known.racy);
-        if same && self.cause != ScanCause::EventsLost {
+        let is_unchanged = known.is_some_and(|known| known.fingerprint == fingerprint && !known.racy);
+        if is_unchanged && self.cause != ScanCause::EventsLost {
             return;
         }
-        self.tree.files.insert(path.to_owned(), KnownFile { fingerprint, racy: is_fresh });
+        self.tree.files.insert(path.to_owned(), KnownFile { fingerprint, racy: is_recent });
         self.result.changed.push(path.to_owned());
     }
 

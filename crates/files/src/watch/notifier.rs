@@ -25,9 +25,9 @@ impl Notifier {
     pub(super) fn to(messages: Sender<Message>) -> Self {
         let watcher = notify::recommended_watcher(move |event: notify::Result<notify::Event>| {
             // Every `open` causes an event. Drop those before they wake the reloader.
-            let matters =
+            let is_relevant =
                 event.as_ref().map_or(true, |event| event.need_rescan() || Effect::of(&event.kind).is_some());
-            if matters {
+            if is_relevant {
                 // Sending fails only once the reloader has stopped.
                 let _ = messages.send(Message::Event(event));
             }
@@ -42,12 +42,12 @@ impl Notifier {
         self.incomplete
     }
 
-    pub(super) fn has(&self, folder: &Path) -> bool {
+    pub(super) fn is_watched(&self, folder: &Path) -> bool {
         self.watched.contains(folder)
     }
 
     /// Starts watching a directory, unless it is watched already.
-    pub(super) fn ensure(&mut self, folder: &Path) {
+    pub(super) fn ensure_watched(&mut self, folder: &Path) {
         let Some(watcher) = &mut self.watcher else { return };
         if self.watched.contains(folder) {
             return;
@@ -70,19 +70,19 @@ impl Notifier {
         let obsolete: Vec<PathBuf> =
             self.watched.iter().filter(|path| path.starts_with(folder)).cloned().collect();
         for path in obsolete {
-            self.end(&path);
+            self.stop_watching(&path);
         }
     }
 
     /// Stops all watches except these.
-    pub(super) fn retain(&mut self, wanted: &HashSet<PathBuf>) {
-        let obsolete: Vec<PathBuf> = self.watched.difference(wanted).cloned().collect();
+    pub(super) fn retain(&mut self, needed: &HashSet<PathBuf>) {
+        let obsolete: Vec<PathBuf> = self.watched.difference(needed).cloned().collect();
         for path in obsolete {
-            self.end(&path);
+            self.stop_watching(&path);
         }
     }
 
-    fn end(&mut self, folder: &Path) {
+    fn stop_watching(&mut self, folder: &Path) {
         self.watched.remove(folder);
         if let Some(watcher) = &mut self.watcher {
             // A deleted directory's watch has ended already.

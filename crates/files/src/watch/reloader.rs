@@ -2,7 +2,7 @@
 
 use super::Update;
 use super::events::Effect;
-use super::interests::Interests;
+use super::index::WatchIndex;
 use super::notifier::Notifier;
 use crate::limits::{COALESCE_WINDOW, DEBOUNCE, POLL_INTERVAL, RENAME_TIMEOUT, WRITE_IDLE_TIMEOUT};
 use crate::load::LoadResult;
@@ -28,13 +28,13 @@ pub(super) enum Message {
 pub(super) struct Reloader {
     reader: Reader,
     notifier: Notifier,
-    interests: Interests,
+    watch_index: WatchIndex,
     messages: Receiver<Message>,
     updates: mpsc::Sender<Update>,
     /// Files that are being written, with the time of the last write event.
     busy: HashMap<PathBuf, Instant>,
     /// Paths to rescan.
-    due: BTreeMap<PathBuf, ScanCause>,
+    pending_scans: BTreeMap<PathBuf, ScanCause>,
     batch: Option<Batch>,
     /// The tracker IDs of renames whose second event has not arrived yet.
     pending_renames: HashSet<usize>,
@@ -69,17 +69,17 @@ impl Reloader {
         messages: Receiver<Message>,
         updates: mpsc::Sender<Update>,
     ) -> (LoadResult, Self) {
-        let mut reader = Reader::start(paths, &mut |folder| notifier.ensure(folder));
+        let mut reader = Reader::start(paths, &mut |folder| notifier.ensure_watched(folder));
         let mut loaded = LoadResult::of(&mut reader);
-        let interests = Interests::of(&reader.tree);
+        let watch_index = WatchIndex::of(&reader.tree);
         let mut reloader = Self {
             reader,
             notifier,
-            interests,
+            watch_index,
             messages,
             updates,
             busy: HashMap::new(),
-            due: BTreeMap::new(),
+            pending_scans: BTreeMap::new(),
             batch: None,
             pending_renames: HashSet::new(),
             last_scan: Instant::now(),
@@ -128,18 +128,18 @@ impl Reloader {
     fn handle_event(&mut self, event: notify::Result<notify::Event>) {
         let event = match event {
             Ok(event) if !event.need_rescan() => event,
-            _ => return self.mark_all(ScanCause::EventsLost), // events were lost
+            _ => return self.schedule_full_scan(ScanCause::EventsLost), // events were lost
         };
         let Some(effect) = Effect::of(&event.kind) else { return };
         self.track_rename(&event);
         for path in &event.paths {
-            if effect == Effect::Removed && self.notifier.has(path) {
-                for owner in self.interests.within(path) {
-                    self.mark(owner, ScanCause::Changed);
+            if effect == Effect::Removed && self.notifier.is_watched(path) {
+                for owner in self.watch_index.within(path) {
+                    self.schedule_scan(owner, ScanCause::Changed);
                 }
                 self.notifier.forget(path);
             }
-            for owner in self.interests.affected(path) {
+            for owner in self.watch_index.affected(path) {
                 self.apply_effect(owner, effect);
             }
         }
@@ -147,41 +147,42 @@ impl Reloader {
 
     /// Tracks renames whose second event is outstanding, so that the file is not treated as deleted meanwhile.
     fn track_rename(&mut self, event: &notify::Event) {
-        let (EventKind::Modify(ModifyKind::Name(half)), Some(number)) = (event.kind, event.tracker()) else {
+        let (EventKind::Modify(ModifyKind::Name(half)), Some(tracker_id)) = (event.kind, event.tracker())
+        else {
             return;
         };
         match half {
-            RenameMode::From => drop(self.pending_renames.insert(number)),
-            RenameMode::To => drop(self.pending_renames.remove(&number)),
+            RenameMode::From => drop(self.pending_renames.insert(tracker_id)),
+            RenameMode::To => drop(self.pending_renames.remove(&tracker_id)),
             RenameMode::Both | RenameMode::Any | RenameMode::Other => {}
         }
     }
 
     fn apply_effect(&mut self, path: PathBuf, effect: Effect) {
         match effect {
-            Effect::FileCreated if is_complete(&path) => self.mark(path, ScanCause::Changed),
+            Effect::FileCreated if is_complete(&path) => self.schedule_scan(path, ScanCause::Changed),
             Effect::FileCreated | Effect::Written => {
                 if path.file_name().is_some_and(is_manifest) || self.reader.tree.links.contains_key(&path) {
-                    self.due.remove(&path);
+                    self.pending_scans.remove(&path);
                     self.busy.insert(path, Instant::now());
                     if let Some(batch) = &mut self.batch {
                         batch.last = Instant::now();
                     }
                 }
             }
-            Effect::DirectoryCreated => self.mark(path, ScanCause::Created),
+            Effect::DirectoryCreated => self.schedule_scan(path, ScanCause::Created),
             Effect::Touched => {
                 if !self.busy.contains_key(&path) {
-                    self.mark(path, ScanCause::Changed);
+                    self.schedule_scan(path, ScanCause::Changed);
                 }
             }
             Effect::Completed => {
                 self.busy.remove(&path);
-                self.mark(path, ScanCause::Changed);
+                self.schedule_scan(path, ScanCause::Changed);
             }
             Effect::Removed => {
                 self.busy.remove(&path);
-                self.mark(path, ScanCause::Changed);
+                self.schedule_scan(path, ScanCause::Changed);
                 if let Some(batch) = &mut self.batch {
                     batch.removal = true;
                 }
@@ -190,16 +191,16 @@ impl Reloader {
     }
 
     /// Adds a path to the current batch.
-    fn mark(&mut self, path: PathBuf, cause: ScanCause) {
+    fn schedule_scan(&mut self, path: PathBuf, cause: ScanCause) {
         let now = Instant::now();
-        let strongest = self.due.entry(path).or_insert(cause);
+        let strongest = self.pending_scans.entry(path).or_insert(cause);
         *strongest = cause.max(*strongest);
         self.batch.get_or_insert(Batch { first: now, last: now, removal: false }).last = now;
     }
 
-    fn mark_all(&mut self, cause: ScanCause) {
+    fn schedule_full_scan(&mut self, cause: ScanCause) {
         for root in self.reader.roots() {
-            self.mark(root, cause);
+            self.schedule_scan(root, cause);
         }
     }
 
@@ -213,10 +214,10 @@ impl Reloader {
             .collect();
         for path in idle {
             self.busy.remove(&path);
-            self.mark(path, ScanCause::Changed);
+            self.schedule_scan(path, ScanCause::Changed);
         }
         if self.notifier.incomplete() && self.last_scan + POLL_INTERVAL <= now {
-            self.mark_all(ScanCause::Changed);
+            self.schedule_full_scan(ScanCause::Changed);
         }
     }
 
@@ -227,18 +228,18 @@ impl Reloader {
         self.last_scan = Instant::now();
         let Self { reader, notifier, busy, .. } = self;
         let mut structure_changed = false;
-        let mut fresh = Vec::new();
-        for (path, cause) in std::mem::take(&mut self.due) {
+        let mut still_being_written = Vec::new();
+        for (path, cause) in std::mem::take(&mut self.pending_scans) {
             let is_busy = |path: &Path| busy.contains_key(path);
-            let result = reader.scan(&path, cause, &is_busy, &mut |folder| notifier.ensure(folder));
+            let result = reader.scan(&path, cause, &is_busy, &mut |folder| notifier.ensure_watched(folder));
             structure_changed |= result.structure_changed;
-            fresh.extend(result.fresh);
+            still_being_written.extend(result.still_being_written);
         }
         let now = Instant::now();
-        self.busy.extend(fresh.into_iter().map(|path| (path, now)));
+        self.busy.extend(still_being_written.into_iter().map(|path| (path, now)));
         if structure_changed {
-            self.interests = Interests::of(&self.reader.tree);
-            self.notifier.retain(&self.interests.watched());
+            self.watch_index = WatchIndex::of(&self.reader.tree);
+            self.notifier.retain(&self.watch_index.watched());
         }
         self.send_update()
     }

@@ -75,7 +75,7 @@ struct OpenCollection {
     anchor: usize,
     size: Size,
     /// The part of `size` that is in the items of a `List`, each of which has its own limit.
-    listed: usize,
+    list_item_nodes: usize,
     /// Whether it is the value of an `items` key.
     is_items: bool,
     items: Items,
@@ -86,12 +86,12 @@ struct OpenCollection {
 struct FinishedNode {
     node: Node,
     size: Size,
-    listed: usize,
+    list_item_nodes: usize,
 }
 
 impl FinishedNode {
     fn scalar(node: Node, bytes: usize) -> Self {
-        Self { node, size: Size { nodes: 1, bytes, defaults: 0 }, listed: 0 }
+        Self { node, size: Size { nodes: 1, bytes, defaults: 0 }, list_item_nodes: 0 }
     }
 }
 
@@ -208,7 +208,7 @@ impl<'b> Composer<'b> {
             location,
             anchor,
             size: Size { nodes: 1, ..Size::default() },
-            listed: 0,
+            list_item_nodes: 0,
             is_items,
             items,
         });
@@ -216,7 +216,8 @@ impl<'b> Composer<'b> {
     }
 
     fn end(&mut self) -> Result<Option<Node>, FatalError> {
-        let Some(OpenCollection { location, anchor, mut size, listed, items, .. }) = self.open.pop() else {
+        let Some(OpenCollection { location, anchor, mut size, list_item_nodes, items, .. }) = self.open.pop()
+        else {
             return Ok(None);
         };
         let content = match items {
@@ -231,7 +232,7 @@ impl<'b> Composer<'b> {
                 Content::Mapping(mapping::entries(pairs, &mut self.parse_errors).into())
             }
         };
-        self.finish(FinishedNode { node: Node { location, content }, size, listed }, anchor, false)
+        self.finish(FinishedNode { node: Node { location, content }, size, list_item_nodes }, anchor, false)
     }
 
     /// Adds a finished node to its parent. `merge` says whether, as a key, it is the merge key.
@@ -244,12 +245,12 @@ impl<'b> Composer<'b> {
         if anchor > 0 {
             self.anchors.insert(anchor, finished.clone());
         }
-        let FinishedNode { node, size, listed } = finished;
+        let FinishedNode { node, size, list_item_nodes } = finished;
         let Some(open) = self.open.last_mut() else { return Ok(Some(node)) };
         let is_listed_object = open.is_items && matches!(node.content, Content::Mapping(_));
         open.size += size;
-        open.listed += if is_listed_object { size.nodes } else { listed };
-        if open.size.nodes - open.listed > MAX_OBJECT_NODES {
+        open.list_item_nodes += if is_listed_object { size.nodes } else { list_item_nodes };
+        if open.size.nodes - open.list_item_nodes > MAX_OBJECT_NODES {
             return Err(FatalError(ParseError::object_too_large(open.location)));
         }
         if open.size.nodes > MAX_DOCUMENT_NODES {

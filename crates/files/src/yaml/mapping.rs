@@ -33,7 +33,10 @@ pub(super) fn entries(pairs: Vec<Pair>, parse_errors: &mut Vec<ParseError>) -> V
         } else {
             match text(&key.node) {
                 Ok(name) => {
-                    mapping.written(Entry { key: name, location: key.node.location, value }, parse_errors);
+                    mapping.insert_explicit(
+                        Entry { key: name, location: key.node.location, value },
+                        parse_errors,
+                    );
                 }
                 Err((message, hint)) => {
                     let hint = hint.map(str::to_owned);
@@ -69,7 +72,7 @@ struct Mapping {
 }
 
 impl Mapping {
-    fn written(&mut self, entry: Entry, parse_errors: &mut Vec<ParseError>) {
+    fn insert_explicit(&mut self, entry: Entry, parse_errors: &mut Vec<ParseError>) {
         let location = entry.location;
         match self.index.entry(entry.key.clone()) {
             Slot::Occupied(mut slot) => {
@@ -91,11 +94,11 @@ impl Mapping {
 
     fn merge(&mut self, value: Node, parse_errors: &mut Vec<ParseError>) {
         match value.content {
-            Content::Mapping(entries) => self.merged(&entries),
+            Content::Mapping(entries) => self.insert_merged(&entries),
             Content::Sequence(items) => {
                 for item in items.iter().rev() {
                     match &item.content {
-                        Content::Mapping(entries) => self.merged(entries), // the earlier mapping wins
+                        Content::Mapping(entries) => self.insert_merged(entries), // the earlier mapping wins
                         _ => parse_errors.push(ParseError::new(item.location, NO_MAPPING)),
                     }
                 }
@@ -104,7 +107,7 @@ impl Mapping {
         }
     }
 
-    fn merged(&mut self, entries: &[Entry]) {
+    fn insert_merged(&mut self, entries: &[Entry]) {
         for entry in entries.iter().cloned() {
             match self.index.entry(entry.key.clone()) {
                 Slot::Occupied(slot) => replace(&mut self.entries, slot.get().0, entry),

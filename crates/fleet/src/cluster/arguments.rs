@@ -46,14 +46,14 @@ impl DrainConfig {
 
     /// The `preStop` command that drains Envoy.
     pub(super) fn pre_stop_command(self) -> Vec<String> {
-        let words = [
+        let arguments = [
             (PROGRAM.1, "drain".to_owned()),
             ("--admin", ADMIN_SOCKET.to_owned()),
             ("--delay", format_duration(self.delay)),
             ("--at-least", format_duration(self.at_least)),
             ("--at-most", format_duration(self.at_most)),
         ];
-        words.into_iter().flat_map(|(name, value)| [name.to_owned(), value]).collect()
+        arguments.into_iter().flat_map(|(name, value)| [name.to_owned(), value]).collect()
     }
 }
 
@@ -114,12 +114,14 @@ pub fn envoy_log_levels(settings: Option<&EnvoyProxySpec>) -> (String, String) {
     let default = levels.and_then(|levels| levels.get("default")).unwrap_or(&LogLevel::Warn);
     let others = levels.into_iter().flatten().filter(|(component, _)| &***component != "default");
     // Envoy's "misc" messages concern neither traffic nor configuration.
-    let silenced = levels.is_none_or(|levels| !levels.contains_key("misc")).then(|| "misc:error".to_owned());
+    let misc_level =
+        levels.is_none_or(|levels| !levels.contains_key("misc")).then(|| "misc:error".to_owned());
     // Envoy refuses to start with both this option and component levels.
     let mut extra = settings.iter().flat_map(|settings| &settings.extra_args);
-    let silenced = silenced.filter(|_| extra.all(|argument| &**argument != "--enable-fine-grain-logging"));
+    let misc_level =
+        misc_level.filter(|_| extra.all(|argument| &**argument != "--enable-fine-grain-logging"));
     let components = others.map(|(component, level)| format!("{component}:{level}"));
-    let components: Vec<String> = components.chain(silenced).collect();
+    let components: Vec<String> = components.chain(misc_level).collect();
     (default.as_str().to_owned(), components.join(","))
 }
 

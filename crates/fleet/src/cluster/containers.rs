@@ -41,10 +41,10 @@ pub(super) fn proxy(fleet: &Fleet, inputs: &PodInputs, builder: &mut ManifestBui
         ("readinessProbe", probe(fleet, "/readyz", 5, 2)),
         ("terminationMessagePolicy", "FallbackToLogsOnError".into()),
         ("resources", resources(fleet, &inputs.program)),
-        ("securityContext", security(fleet)),
+        ("securityContext", security_context(fleet)),
         ("volumeMounts", {
-            let more = to_json(settings.map(|settings| &*settings.volume_mounts));
-            merge_list(builder, fleet, "volumeMounts", mounts(&inputs.program), &more)
+            let overrides = to_json(settings.map(|settings| &*settings.volume_mounts));
+            merge_list(builder, fleet, "volumeMounts", mounts(&inputs.program), &overrides)
         }),
     ];
     if let Value::Object(container) = &mut container {
@@ -55,21 +55,21 @@ pub(super) fn proxy(fleet: &Fleet, inputs: &PodInputs, builder: &mut ManifestBui
 
 /// The init containers. For Envoy, one of them installs our binary, which drains it on shutdown.
 pub(super) fn init(fleet: &Fleet, inputs: &PodInputs, builder: &mut ManifestBuilder) -> Vec<Value> {
-    let ours = match &inputs.program {
+    let defaults = match &inputs.program {
         Program::Envoy(envoy) => vec![json!({
             "name": "portcullis-drain",
             "image": envoy.own_image,
             "imagePullPolicy": "IfNotPresent",
             "args": ["install", PROGRAM.0],
             "resources": {"requests": {"cpu": "10m", "memory": "16Mi"}},
-            "securityContext": pods::restricted(),
+            "securityContext": pods::restricted_security_context(),
             "volumeMounts": [{"name": pods::PROGRAM_VOLUME, "mountPath": PROGRAM.0}],
         })],
         Program::Native(_) => Vec::new(),
     };
     let deployment = fleet.kubernetes().and_then(|settings| settings.deployment.as_ref());
-    let more = to_json(deployment.map(|deployment| &*deployment.init_containers));
-    match merge_list(builder, fleet, "initContainers", ours, &more) {
+    let overrides = to_json(deployment.map(|deployment| &*deployment.init_containers));
+    match merge_list(builder, fleet, "initContainers", defaults, &overrides) {
         Value::Array(containers) => containers,
         _ => Vec::new(),
     }
@@ -80,11 +80,11 @@ pub(super) fn merge_list(
     builder: &mut ManifestBuilder,
     fleet: &Fleet,
     name: &str,
-    ours: Vec<Value>,
-    more: &[Value],
+    defaults: Vec<Value>,
+    overrides: &[Value],
 ) -> Value {
     Merge::STRATEGIC_PATCH
-        .list(name, ours, more)
+        .list(name, defaults, overrides)
         .unwrap_or_else(|error| {
             let (resource, _) = fleet.workload();
             builder.error(format!("provider.kubernetes.envoy{}", resource.kind()), error.to_string());
@@ -111,16 +111,16 @@ fn identity_env() -> Vec<Value> {
 
 /// The configured image, or else our default, in the configured repository if there is one.
 fn image<'a>(fleet: &'a Fleet, program: &'a Program) -> Cow<'a, str> {
-    let ours = program.image();
-    let Some(settings) = fleet.container_settings() else { return ours.into() };
+    let defaults = program.image();
+    let Some(settings) = fleet.container_settings() else { return defaults.into() };
     match (&settings.image, &settings.image_repository) {
         (Some(image), _) => (&**image).into(),
         (None, Some(repository)) => {
-            let name = ours.rfind('/').map_or(0, |slash| slash + 1);
-            let version = ours.get(name..).and_then(|name| name.get(name.find(['@', ':'])?..));
+            let name = defaults.rfind('/').map_or(0, |slash| slash + 1);
+            let version = defaults.get(name..).and_then(|name| name.get(name.find(['@', ':'])?..));
             format!("{repository}{}", version.unwrap_or_default()).into()
         }
-        (None, None) => ours.into(),
+        (None, None) => defaults.into(),
     }
 }
 
@@ -141,9 +141,9 @@ fn resources(fleet: &Fleet, program: &Program) -> Value {
     settings.map_or_else(default, |resources| resources.as_json().clone())
 }
 
-fn security(fleet: &Fleet) -> Value {
+fn security_context(fleet: &Fleet) -> Value {
     let settings = fleet.container_settings().and_then(|settings| settings.security_context.as_ref());
-    pods::with_overrides(pods::restricted(), settings.map(Embedded::as_json))
+    pods::with_overrides(pods::restricted_security_context(), settings.map(Embedded::as_json))
 }
 
 fn mounts(program: &Program) -> Vec<Value> {

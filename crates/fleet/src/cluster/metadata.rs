@@ -35,15 +35,15 @@ pub(super) fn metadata(
 }
 
 /// The labels of an object.
-pub(super) fn labels(fleet: &Fleet, more: Option<&Map<String, Value>>) -> Map<String, Value> {
-    let mut labels = with(&fleet.labels, more);
+pub(super) fn labels(fleet: &Fleet, overrides: Option<&Map<String, Value>>) -> Map<String, Value> {
+    let mut labels = merged(&fleet.labels, overrides);
     labels.extend(own_labels(fleet).into_iter().map(|(name, value)| (name.to_owned(), value.into())));
     labels
 }
 
 /// The annotations of an object.
-pub(super) fn annotations(fleet: &Fleet, more: Option<&Map<String, Value>>) -> Map<String, Value> {
-    with(&fleet.annotations, more)
+pub(super) fn annotations(fleet: &Fleet, overrides: Option<&Map<String, Value>>) -> Map<String, Value> {
+    merged(&fleet.annotations, overrides)
 }
 
 /// The fleet's immutable pod selector.
@@ -69,8 +69,11 @@ fn identity(fleet: &Fleet) -> String {
     names::label_value(&format!("{kind}.{}", fleet.owner.name))
 }
 
-fn with(inherited: &BTreeMap<String, String>, more: Option<&Map<String, Value>>) -> Map<String, Value> {
+fn merged(
+    inherited: &BTreeMap<String, String>,
+    overrides: Option<&Map<String, Value>>,
+) -> Map<String, Value> {
     let inherited = inherited.iter().map(|(name, value)| (name.clone(), Value::from(value.as_str())));
-    let more = more.into_iter().flatten().map(|(name, value)| (name.clone(), value.clone()));
-    inherited.chain(more).collect()
+    let overrides = overrides.into_iter().flatten().map(|(name, value)| (name.clone(), value.clone()));
+    inherited.chain(overrides).collect()
 }

@@ -12,7 +12,7 @@ const MAX_LENGTH: usize = 63;
 #[must_use]
 pub fn service_names(gateway: &str, class: &str) -> Vec<String> {
     let plain = format!("{gateway}-{class}");
-    let changed = plain.contains('.')
+    let needs_hash = plain.contains('.')
         || plain.len() > MAX_LENGTH
         || !plain.starts_with(|c: char| c.is_ascii_lowercase());
     let mut prefix = plain.replace('.', "-");
@@ -20,7 +20,7 @@ pub fn service_names(gateway: &str, class: &str) -> Vec<String> {
         prefix.insert_str(0, "gateway-");
     }
     let with_hash = hashed(&prefix, &format!("{gateway}/{class}"));
-    if changed { vec![with_hash] } else { vec![plain, with_hash] }
+    if needs_hash { vec![with_hash] } else { vec![plain, with_hash] }
 }
 
 /// The name of the fleet that serves all Gateways of a class.
@@ -42,8 +42,8 @@ pub fn hashed(prefix: &str, whole: &str) -> String {
     while !prefix.is_char_boundary(end) {
         end -= 1;
     }
-    let cut = prefix.get(..end).unwrap_or_default().trim_end_matches(['-', '.', '_']);
-    format!("{cut}-{hash}")
+    let truncated = prefix.get(..end).unwrap_or_default().trim_end_matches(['-', '.', '_']);
+    format!("{truncated}-{hash}")
 }
 
 /// The first `length` bytes of the SHA-256 digest, in hexadecimal.

@@ -46,14 +46,14 @@ pub(super) fn template(fleet: &Fleet, inputs: &PodInputs, builder: &mut Manifest
 
 fn spec(fleet: &Fleet, inputs: &PodInputs, builder: &mut ManifestBuilder) -> Map<String, Value> {
     let settings = fleet.pod_settings();
-    let ours = json!({
+    let defaults = json!({
         "serviceAccountName": fleet.service_account(),
         "automountServiceAccountToken": false,
         "enableServiceLinks": false,
         "terminationGracePeriodSeconds": DrainConfig::of(fleet.settings.as_deref()).grace_period_seconds(),
         "containers": [containers::proxy(fleet, inputs, builder)],
     });
-    let Value::Object(mut spec) = ours else { return Map::new() };
+    let Value::Object(mut spec) = defaults else { return Map::new() };
     let mut set = |field: &str, value: Value| drop(spec.insert(field.to_owned(), value));
     let security = settings.and_then(|settings| settings.security_context.as_ref());
     set("securityContext", with_overrides(pod_security(), security.map(Embedded::as_json)));
@@ -63,8 +63,11 @@ fn spec(fleet: &Fleet, inputs: &PodInputs, builder: &mut ManifestBuilder) -> Map
     }
     let volumes = to_json(settings.map(|settings| &*settings.volumes));
     set("volumes", merge_list(builder, fleet, "volumes", self::volumes(fleet, inputs), &volumes));
-    let spread = to_json(settings.map(|settings| &*settings.topology_spread_constraints));
-    set("topologySpreadConstraints", if spread.is_empty() { self::spread(fleet) } else { spread.into() });
+    let topology_spread = to_json(settings.map(|settings| &*settings.topology_spread_constraints));
+    set(
+        "topologySpreadConstraints",
+        if topology_spread.is_empty() { self::topology_spread(fleet) } else { topology_spread.into() },
+    );
     let Some(settings) = settings else { return spec };
     if let Some(affinity) = &settings.affinity {
         set("affinity", affinity.as_json().clone());
@@ -108,7 +111,7 @@ fn pod_security() -> Value {
 }
 
 /// The container security context, with everything unnecessary dropped.
-pub(super) fn restricted() -> Value {
+pub(super) fn restricted_security_context() -> Value {
     json!({
         "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "runAsNonRoot": true,
         "capabilities": {"drop": ["ALL"]}, "seccompProfile": {"type": "RuntimeDefault"},
@@ -116,13 +119,13 @@ pub(super) fn restricted() -> Value {
 }
 
 /// Overrides our top-level fields with the user's.
-pub(super) fn with_overrides(ours: Value, settings: Option<&Value>) -> Value {
-    match (ours, settings) {
-        (Value::Object(mut ours), Some(Value::Object(settings))) => {
-            ours.extend(settings.clone());
-            ours.into()
+pub(super) fn with_overrides(defaults: Value, settings: Option<&Value>) -> Value {
+    match (defaults, settings) {
+        (Value::Object(mut defaults), Some(Value::Object(settings))) => {
+            defaults.extend(settings.clone());
+            defaults.into()
         }
-        (ours, _) => ours,
+        (defaults, _) => defaults,
     }
 }
 
@@ -141,7 +144,7 @@ fn volumes(fleet: &Fleet, inputs: &PodInputs) -> Vec<Value> {
 }
 
 /// Spreads the pods over nodes and zones, so that one failure leaves the rest running.
-fn spread(fleet: &Fleet) -> Value {
+fn topology_spread(fleet: &Fleet) -> Value {
     let keys = ["kubernetes.io/hostname", "topology.kubernetes.io/zone"];
     let constraint = |key| {
         json!({

@@ -43,7 +43,7 @@ fn deployment<'a>(fleet: &'a Fleet, spec: &mut Map<String, Value>) -> ObjectOver
         spec.insert("replicas".to_owned(), replicas.into());
     }
     let strategy = deployment.and_then(|deployment| deployment.strategy.as_ref());
-    let strategy = strategy.map_or_else(rolling, |strategy| strategy.as_json().clone());
+    let strategy = strategy.map_or_else(rolling_update_strategy, |strategy| strategy.as_json().clone());
     spec.insert("strategy".to_owned(), strategy);
     ObjectOverrides {
         field: "envoyDeployment",
@@ -54,7 +54,7 @@ fn deployment<'a>(fleet: &'a Fleet, spec: &mut Map<String, Value>) -> ObjectOver
 }
 
 /// A pod is removed only once its replacement is ready.
-fn rolling() -> Value {
+fn rolling_update_strategy() -> Value {
     json!({"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 0, "maxSurge": "25%"}})
 }
 

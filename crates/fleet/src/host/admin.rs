@@ -54,7 +54,7 @@ impl Admin {
     async fn request(&self, method: Method, path: &str) -> Result<(StatusCode, Bytes), HostError> {
         let result = match timeout(limits::ADMIN_TIMEOUT, self.exchange(method, path)).await {
             Ok(result) => result,
-            Err(late) => Err(late.into()),
+            Err(elapsed) => Err(elapsed.into()),
         };
         result.map_err(|cause| HostError::Admin { path: path.to_owned(), cause })
     }
@@ -73,8 +73,8 @@ impl Admin {
         tokio::pin!(response);
         tokio::select! {
             response = &mut response => response,
-            ended = connection => {
-                ended?;
+            result = connection => {
+                result?;
                 response.await // the response may have arrived just before the connection closed
             }
         }

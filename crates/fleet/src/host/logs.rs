@@ -13,26 +13,26 @@ pub(crate) const FORMAT: &str = "%l\t%n\t%v";
 const TARGET: &str = "envoy";
 
 /// Forwards every line until the stream ends. Returns the last few error messages.
-pub(crate) async fn relay(stream: impl AsyncRead + Unpin) -> Vec<String> {
-    let mut last = VecDeque::new();
+pub(crate) async fn forward(stream: impl AsyncRead + Unpin) -> Vec<String> {
+    let mut last_errors = VecDeque::new();
     let mut lines = BufReader::new(stream).split(b'\n');
     while let Ok(Some(line)) = lines.next_segment().await {
         let line = String::from_utf8_lossy(&line);
-        let (level, component, message) = parts(&line);
+        let (level, component, message) = split_line(&line);
         emit(level, component, message);
         if matches!(level, "error" | "critical" | "") && !message.is_empty() {
-            last.push_back(message.to_owned());
-            if last.len() > limits::LAST_ERROR_LINES {
-                last.pop_front();
+            last_errors.push_back(message.to_owned());
+            if last_errors.len() > limits::LAST_ERROR_LINES {
+                last_errors.pop_front();
             }
         }
     }
-    last.into()
+    last_errors.into()
 }
 
 /// A line that does not match the format continues a multi-line message, or was written before Envoy parsed its
 /// options.
-fn parts(line: &str) -> (&str, &str, &str) {
+fn split_line(line: &str) -> (&str, &str, &str) {
     let mut parts = line.splitn(3, '\t');
     match (parts.next(), parts.next(), parts.next()) {
         (Some(level), Some(component), Some(message)) => (level, component, message),
@@ -67,8 +67,8 @@ mod tests {
             text += &format!("critical\tmain\terror {n}\twith a tab\n");
         }
         text += "warning\tconfig\tnothing\n";
-        let last = relay(text.as_bytes()).await;
-        assert_eq!(last.len(), limits::LAST_ERROR_LINES);
-        assert_eq!(last.first().map(String::as_str), Some("error 1\twith a tab"));
+        let last_errors = forward(text.as_bytes()).await;
+        assert_eq!(last_errors.len(), limits::LAST_ERROR_LINES);
+        assert_eq!(last_errors.first().map(String::as_str), Some("error 1\twith a tab"));
     }
 }

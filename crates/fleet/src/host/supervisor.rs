@@ -106,7 +106,7 @@ impl Supervisor {
         let stderr = child.stderr.take();
         let log = tokio::spawn(async move {
             match stderr {
-                Some(stderr) => logs::relay(stderr).await,
+                Some(stderr) => logs::forward(stderr).await,
                 None => Vec::new(),
             }
         });
@@ -132,10 +132,11 @@ impl Supervisor {
             timeouts = drain => return WaitOutcome::ShutdownRequested(timeouts.ok()),
             () = ready => return WaitOutcome::ShutdownRequested(None),
         };
-        let how = status.map_or_else(|error| error.to_string(), |status: ExitStatus| status.to_string());
-        let last = timeout(limits::TERMINATION_TIMEOUT, &mut process.log).await;
-        let parts = last.ok().and_then(Result::ok).unwrap_or_default();
-        WaitOutcome::Exited([how].into_iter().chain(parts).collect::<Vec<_>>().join("; "))
+        let exit_status =
+            status.map_or_else(|error| error.to_string(), |status: ExitStatus| status.to_string());
+        let last_errors = timeout(limits::TERMINATION_TIMEOUT, &mut process.log).await;
+        let parts = last_errors.ok().and_then(Result::ok).unwrap_or_default();
+        WaitOutcome::Exited([exit_status].into_iter().chain(parts).collect::<Vec<_>>().join("; "))
     }
 
     /// Drains and stops the process. Without timeouts, it is killed immediately.

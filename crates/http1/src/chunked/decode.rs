@@ -80,9 +80,10 @@ impl ChunkDecoder {
                 (State::End, _) => return Ok((used, Piece::End)),
                 (_, []) => return Ok((used, Piece::More)),
                 (State::Trailers, _) => {
-                    let taken = self.trailers.take(rest, self.limits.trailers).map_err(BodyError::Trailer)?;
-                    used += taken.0;
-                    if taken.1 {
+                    let (consumed, is_complete) =
+                        self.trailers.feed(rest, self.limits.trailers).map_err(BodyError::Trailer)?;
+                    used += consumed;
+                    if is_complete {
                         self.state = State::End;
                     }
                 }

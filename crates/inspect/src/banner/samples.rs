@@ -19,7 +19,7 @@ pub(crate) struct Sample {
     /// The command that sends it.
     pub(crate) command: String,
     /// Its backends, or its local reply.
-    pub(crate) leads_to: String,
+    pub(crate) destination: String,
 }
 
 /// One sample per rule of each bound listener, ordered by port, listener, route and rule. A rule whose matches all
@@ -60,7 +60,7 @@ fn of_listener(
         route.rules.iter().filter_map(move |rule| {
             let site = Site { address, listener, host: &host, port };
             let command = rule.matches.iter().find_map(|candidate| site.command(candidate))?;
-            Some(Sample { command, leads_to: leads_to(model, rule) })
+            Some(Sample { command, destination: destination(model, rule) })
         })
     });
     l4::samples(listener, address, port).into_iter().chain(of_routes)
@@ -81,16 +81,16 @@ struct Site<'a> {
 }
 
 impl Site<'_> {
-    fn command(&self, wanted: &Match) -> Option<String> {
+    fn command(&self, matcher: &Match) -> Option<String> {
         let mut command = String::from("curl");
-        if let Some(method) = &wanted.method {
+        if let Some(method) = &matcher.method {
             let _ = match &**method {
                 "GET" => Ok(()),
                 "HEAD" => write!(command, " -I"),
                 method => write!(command, " -X {method}"),
             };
         }
-        for header in &wanted.headers {
+        for header in &matcher.headers {
             let ValueMatch::Exact(value) = &header.value else { return None };
             let _ = write!(command, " -H {}", quoted(&format!("{}: {value}", header.name.as_str())));
         }
@@ -105,7 +105,7 @@ impl Site<'_> {
         if let Some(resolve) = self.resolve(&host) {
             let _ = write!(command, " --resolve {resolve}");
         }
-        let url = format!("{scheme}://{host}:{}{}{}", self.port, path(&wanted.path)?, query(wanted)?);
+        let url = format!("{scheme}://{host}:{}{}{}", self.port, path(&matcher.path)?, query(matcher)?);
         let _ = write!(command, " {}", quoted(&url));
         Some(command)
     }
@@ -126,17 +126,17 @@ impl Site<'_> {
     /// The `--resolve` argument for a name that is not in DNS. curl resolves names under `localhost` itself (RFC
     /// 6761).
     fn resolve(&self, host: &str) -> Option<String> {
-        let known =
+        let resolves_locally =
             host == "localhost" || host.ends_with(".localhost") || matches!(self.host, HostPattern::Any);
-        (!known).then(|| match reachable(self.address.ip) {
+        (!resolves_locally).then(|| match reachable(self.address.ip) {
             IpAddr::V6(ip) => format!("{host}:{}:[{ip}]", self.port),
             ip => format!("{host}:{}:{ip}", self.port),
         })
     }
 }
 
-fn path(wanted: &PathMatch) -> Option<&str> {
-    match wanted {
+fn path(matcher: &PathMatch) -> Option<&str> {
+    match matcher {
         PathMatch::Exact(path) => Some(path),
         PathMatch::Prefix(prefix) if prefix.is_empty() => Some("/"),
         PathMatch::Prefix(prefix) => Some(prefix),
@@ -144,12 +144,12 @@ fn path(wanted: &PathMatch) -> Option<&str> {
     }
 }
 
-fn query(wanted: &Match) -> Option<String> {
+fn query(matcher: &Match) -> Option<String> {
     let mut query = String::new();
-    for (place, parameter) in wanted.query.iter().enumerate() {
+    for (index, parameter) in matcher.query.iter().enumerate() {
         let ValueMatch::Exact(value) = &parameter.value else { return None };
-        let before = if place == 0 { '?' } else { '&' };
-        let _ = write!(query, "{before}{}={}", encoded(&parameter.name), encoded(value));
+        let separator = if index == 0 { '?' } else { '&' };
+        let _ = write!(query, "{separator}{}={}", encoded(&parameter.name), encoded(value));
     }
     Some(query)
 }
@@ -179,14 +179,14 @@ fn quoted(text: &str) -> String {
     format!("'{}'", text.replace('\'', r"'\''"))
 }
 
-fn leads_to(model: &Model, rule: &Rule) -> String {
+fn destination(model: &Model, rule: &Rule) -> String {
     match &rule.action {
         Action::Redirect(redirect) => format!("{} redirect", redirect.status),
         Action::Fail(failure) => format!("{}: {}", failure.status, failure.message),
         Action::Forward(forward) => {
-            let alone = forward.backends.len() == 1;
+            let is_single_backend = forward.backends.len() == 1;
             let backends = forward.backends.iter().filter(|backend| backend.weight > 0).map(|backend| {
-                let weight = if alone { String::new() } else { format!(" ({})", backend.weight) };
+                let weight = if is_single_backend { String::new() } else { format!(" ({})", backend.weight) };
                 let failure = match &backend.target {
                     Target::Cluster(cluster) if has_endpoint(model, cluster) => String::new(),
                     Target::Cluster(_) => " 503: no endpoint".to_owned(),

@@ -11,8 +11,8 @@ use portcullis_proxy::{CompiledRedirect, Reason, rewritten};
 use portcullis_routing::{HeaderSource, Matched, Request};
 
 use super::explanation::{
-    BackendView, Change, CorsView, EndpointView, Explanation, FilterView, HeadersView, Nearer, Object,
-    Outcome, RetryView, TimeoutsView,
+    BackendView, Change, CorsView, EndpointView, Explanation, FilterView, HeadersView, Object, Outcome,
+    RetryView, TimeoutsView, TopologyHint,
 };
 use super::query::RequestQuery;
 
@@ -96,15 +96,15 @@ fn respond(explanation: &mut Explanation, status: u16, reason: &'static str, mes
 /// If no backend with a weight can serve, records the local reply of the one with the largest weight. Missing
 /// endpoints are transient, so that outcome remains `Forward`.
 fn record_if_no_backend_serves(explanation: &mut Explanation) {
-    let sharing = || explanation.backends.iter().filter(|backend| backend.weight > 0);
-    if sharing().any(|backend| backend.status.is_none()) {
+    let weighted = || explanation.backends.iter().filter(|backend| backend.weight > 0);
+    if weighted().any(|backend| backend.status.is_none()) {
         return;
     }
-    let lacking = sharing().any(|backend| backend.reason == Some(Reason::NoEndpoint.as_str()));
-    let greatest = sharing().rev().max_by_key(|backend| backend.weight).cloned();
-    if let Some(BackendView { status: Some(status), reason: Some(reason), message, .. }) = greatest {
+    let lacks_endpoints = weighted().any(|backend| backend.reason == Some(Reason::NoEndpoint.as_str()));
+    let heaviest = weighted().rev().max_by_key(|backend| backend.weight).cloned();
+    if let Some(BackendView { status: Some(status), reason: Some(reason), message, .. }) = heaviest {
         respond(explanation, status, reason, &message.unwrap_or_default());
-        explanation.outcome = if lacking { Outcome::Forward } else { Outcome::Respond };
+        explanation.outcome = if lacks_endpoints { Outcome::Forward } else { Outcome::Respond };
     }
 }
 
@@ -121,7 +121,7 @@ fn view(
     };
     let endpoints: Vec<EndpointView> =
         endpoints.iter().flat_map(|endpoints| endpoint_views(endpoints, &query.locality)).collect();
-    let refusal = match &backend.target {
+    let local_reply = match &backend.target {
         Target::Fail(Failure { status, reason, message }) => {
             Some((*status, reason.as_str(), message.as_ref().to_owned()))
         }
@@ -130,7 +130,7 @@ fn view(
         }
         Target::Cluster(_) => None,
     };
-    let (status, reason, message) = refusal
+    let (status, reason, message) = local_reply
         .map_or((None, None, None), |(status, reason, message)| (Some(status), Some(reason), Some(message)));
     let chain = listener.filter_chain(rule, Some(backend));
     let (host, path) = url.forwarded(&chain);
@@ -150,14 +150,14 @@ fn view(
 }
 
 /// The endpoints, and whether a proxy at this locality uses each.
-pub(super) fn endpoint_views(endpoints: &Endpoints, at: &Locality) -> Vec<EndpointView> {
-    let selection = Selection::of(endpoints, at);
+pub(super) fn endpoint_views(endpoints: &Endpoints, locality: &Locality) -> Vec<EndpointView> {
+    let selection = Selection::of(endpoints, locality);
     let view = |endpoint: &Endpoint| {
-        let used = selection.includes(endpoint, at);
+        let used = selection.includes(endpoint, locality);
         let (state, nearer) = match (endpoint.state, selection) {
             (EndpointState::Draining, _) => ("draining", None),
-            (EndpointState::Ready, Selection::SameNode) => ("ready", Some(Nearer::Node)),
-            (EndpointState::Ready, Selection::SameZone) => ("ready", Some(Nearer::Zone)),
+            (EndpointState::Ready, Selection::SameNode) => ("ready", Some(TopologyHint::Node)),
+            (EndpointState::Ready, Selection::SameZone) => ("ready", Some(TopologyHint::Zone)),
             (EndpointState::Ready, _) => ("ready", None),
         };
         let address = endpoint.address.to_string();

@@ -42,22 +42,26 @@ pub(super) fn overlay<'a>(
     backends: impl Iterator<Item = (&'a Object, Option<u16>, &'a mut [EndpointView])>,
 ) {
     for (object, port, endpoints) in backends {
-        let is_it = |known: &&ReportedBackend| is_of(known, object, port) && known.protocol == protocol;
-        let Some(known) = report.backends.iter().find(is_it) else { continue };
+        let is_same_backend = |reported: &&ReportedBackend| {
+            matches_reference(reported, object, port) && reported.protocol == protocol
+        };
+        let Some(reported) = report.backends.iter().find(is_same_backend) else { continue };
         for endpoint in endpoints {
-            if let Some(known) = known.endpoints.iter().find(|known| known.address == endpoint.address) {
-                endpoint.used = known.used;
-                endpoint.ejected_for_seconds = known.ejected_for_seconds;
-                endpoint.slow_start = known.slow_start;
+            if let Some(reported) =
+                reported.endpoints.iter().find(|reported| reported.address == endpoint.address)
+            {
+                endpoint.used = reported.used;
+                endpoint.ejected_for_seconds = reported.ejected_for_seconds;
+                endpoint.slow_start = reported.slow_start;
             }
         }
     }
 }
 
 /// The report has no port for a `Backend`, even if the reference has one.
-fn is_of(known: &ReportedBackend, object: &Object, port: Option<u16>) -> bool {
-    *known.kind == *object.kind
-        && *known.namespace == *object.namespace
-        && *known.name == *object.name
-        && (known.port.is_none() || known.port == port)
+fn matches_reference(reported: &ReportedBackend, object: &Object, port: Option<u16>) -> bool {
+    *reported.kind == *object.kind
+        && *reported.namespace == *object.namespace
+        && *reported.name == *object.name
+        && (reported.port.is_none() || reported.port == port)
 }

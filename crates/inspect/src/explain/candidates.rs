@@ -84,12 +84,12 @@ pub(super) fn of(
     request: &HeaderRequest<'_>,
 ) -> Vec<Candidate> {
     let shadows = shadowed(table.listener());
-    let won = traced.matched.map(|matched| Arc::as_ptr(matched.entry()));
+    let winner = traced.matched.map(|matched| Arc::as_ptr(matched.entry()));
     let mut rules: Vec<&Tried<'_, ()>> = Vec::new();
-    let mut places = std::collections::HashMap::new();
-    for tried in traced.tried.iter().filter(|tried| won != Some(Arc::as_ptr(tried.entry))) {
-        let place = *places.entry(Arc::as_ptr(tried.entry)).or_insert(rules.len());
-        match rules.get_mut(place) {
+    let mut indexes = std::collections::HashMap::new();
+    for tried in traced.tried.iter().filter(|tried| winner != Some(Arc::as_ptr(tried.entry))) {
+        let position = *indexes.entry(Arc::as_ptr(tried.entry)).or_insert(rules.len());
+        match rules.get_mut(position) {
             Some(nearest) if nearness(tried) > nearness(nearest) => *nearest = tried,
             Some(_) => {}
             None => rules.push(tried),
@@ -122,12 +122,12 @@ fn candidate(tried: &Tried<'_, ()>, shadows: &[Shadowed], request: &HeaderReques
         }
     };
     let route = Object::of(&rule.id.route);
-    let shadowed_by = covering(rule, shadows);
+    let shadowed_by = shadowing_rule(rule, shadows);
     Some(Candidate { route, rule: RuleView::of(rule), matched, verdict, by, detail, shadowed_by })
 }
 
 /// The rule that shadows `rule`, if all of its matches are shadowed.
-fn covering(rule: &Arc<Rule>, shadows: &[Shadowed]) -> Option<Shadow> {
+fn shadowing_rule(rule: &Arc<Rule>, shadows: &[Shadowed]) -> Option<Shadow> {
     let of_rule: Vec<_> = shadows.iter().filter(|shadow| Arc::ptr_eq(&shadow.rule, rule)).collect();
     let by = &of_rule.first()?.by;
     let view = || Shadow { route: Object::of(&by.id.route), rule: RuleView::of(by) };
@@ -185,18 +185,18 @@ fn unmatched(
             let values: Vec<_> =
                 values.map(|(_, value)| String::from_utf8_lossy(value.as_bytes()).into_owned()).collect();
             let got = if values.is_empty() { "none".to_owned() } else { format!("{:?}", values.join(",")) };
-            ("header", format!("header {name}: want {}, got {got}", wanted(&header.value)))
+            ("header", format!("header {name}: want {}, got {got}", expected_text(&header.value)))
         }
         Mismatch::Query(query) => {
             let got = request.parameter(&query.name);
             let got = got.map_or("none".to_owned(), |got| format!("{:?}", String::from_utf8_lossy(&got)));
-            let (name, want) = (&query.name, wanted(&query.value));
+            let (name, want) = (&query.name, expected_text(&query.value));
             ("queryParam", format!("query parameter {name}: want {want}, got {got}"))
         }
     }
 }
 
-fn wanted(value: &ValueMatch) -> String {
+fn expected_text(value: &ValueMatch) -> String {
     match value {
         ValueMatch::Exact(text) => format!("{text:?}"),
         ValueMatch::Regex(pattern) => format!("a match of {}", pattern.as_str()),

@@ -289,7 +289,7 @@ pub(crate) struct EndpointView {
     pub(crate) used: bool,
     /// Set if it is unused because endpoints closer to the proxy are preferred.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) nearer: Option<Nearer>,
+    pub(crate) nearer: Option<TopologyHint>,
     /// The remaining ejection time on a running proxy, in seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) ejected_for_seconds: Option<u64>,
@@ -301,7 +301,7 @@ pub(crate) struct EndpointView {
 /// The topology hint by which other endpoints are preferred.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum Nearer {
+pub(crate) enum TopologyHint {
     /// They are hinted for the proxy's node.
     Node,
     /// They are hinted for the proxy's zone.

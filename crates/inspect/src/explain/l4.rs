@@ -21,7 +21,7 @@ use super::action::endpoint_views;
 use super::explanation::{ListenerView, LosingListener, Object, Outcome, Rejection, Tls};
 use super::listeners::{binds, certificate};
 pub(super) use explanation::Explanation;
-use explanation::{BackendView, Loser, TlsMode};
+use explanation::{BackendView, LosingRoute, TlsMode};
 pub use query::ConnectionQuery;
 use query::Scheme;
 pub(super) use text::text;
@@ -59,9 +59,9 @@ fn trace(model: &Model, query: &ConnectionQuery, explanation: &mut Explanation) 
     explanation.losers = table
         .routes()
         .filter(|other| route.is_none_or(|route| !Arc::ptr_eq(route, other)))
-        .map(|other| Loser {
+        .map(|other| LosingRoute {
             route: Object::of(&other.origin),
-            detail: why_not(other, route.map(|it| &**it), sni),
+            detail: loss_reason(other, route.map(|it| &**it), sni),
         })
         .collect();
     let route = route.ok_or_else(|| no_route(listener))?;
@@ -78,17 +78,17 @@ fn reached_port<'m>(model: &'m Model, query: &ConnectionQuery) -> Result<(Socket
             && query.server_address().is_none_or(|ip| binds(bind.ip, ip))
     });
     let mut reached = reached.map(|(bind, port)| (SocketAddr::new(bind.ip, bind.port), &**port));
-    let takes = |(_, port): &(SocketAddr, &Port)| found(port, query).is_some();
+    let has_listener = |(_, port): &(SocketAddr, &Port)| find_listener(port, query).is_some();
     let first = reached.next().ok_or_else(|| {
         let what = query.scheme.transport_name();
         let message = format!("no listener is bound to {what} port {}", query.port);
         Rejection::closed(Reason::NoListener, message)
     })?;
-    if takes(&first) { Ok(first) } else { Ok(reached.find(takes).unwrap_or(first)) }
+    if has_listener(&first) { Ok(first) } else { Ok(reached.find(has_listener).unwrap_or(first)) }
 }
 
 /// The listener that handles a connection or datagram.
-fn found<'p>(port: &'p Port, query: &ConnectionQuery) -> Option<&'p Arc<Listener>> {
+fn find_listener<'p>(port: &'p Port, query: &ConnectionQuery) -> Option<&'p Arc<Listener>> {
     if let Some(everything) = port.listeners.iter().find(|listener| forwards_everything(listener)) {
         return Some(everything);
     }
@@ -110,19 +110,19 @@ fn listener<'p>(
     query: &ConnectionQuery,
     explanation: &mut Explanation,
 ) -> Result<&'p Arc<Listener>, Rejection> {
-    let found = found(port, query);
+    let found = find_listener(port, query);
     let name = query.server_name();
-    let rivals = port.listeners.iter().filter(|rival| {
-        let takes =
-            name.is_some_and(|name| rival.hostname.matches(name)) || rival.hostname == HostPattern::Any;
-        let speaks_tls = !matches!(rival.protocol, ListenerProtocol::Http);
-        takes && speaks_tls && found.is_some_and(|found| found.id != rival.id)
+    let other_listeners = port.listeners.iter().filter(|other_listener| {
+        let matches_host = name.is_some_and(|name| other_listener.hostname.matches(name))
+            || other_listener.hostname == HostPattern::Any;
+        let speaks_tls = !matches!(other_listener.protocol, ListenerProtocol::Http);
+        matches_host && speaks_tls && found.is_some_and(|found| found.id != other_listener.id)
     });
-    explanation.rival_listeners = rivals
-        .map(|rival| {
+    explanation.rival_listeners = other_listeners
+        .map(|other_listener| {
             let winner = found.map(|found| found.hostname.to_string()).unwrap_or_default();
-            let lost = format!("{} is less specific than {winner}", rival.hostname);
-            LosingListener { listener: ListenerView::of(rival), lost }
+            let lost = format!("{} is less specific than {winner}", other_listener.hostname);
+            LosingListener { listener: ListenerView::of(other_listener), lost }
         })
         .collect();
     found.ok_or_else(|| match (query.scheme, name) {
@@ -174,13 +174,13 @@ fn no_route(listener: &Listener) -> Rejection {
 }
 
 /// Why a route lost.
-fn why_not(route: &L4Route, winner: Option<&L4Route>, server_name: Option<&str>) -> String {
+fn loss_reason(route: &L4Route, winner: Option<&L4Route>, server_name: Option<&str>) -> String {
     let best = |route: &L4Route| {
-        let taking = route
+        let matching = route
             .hostnames
             .iter()
             .filter(|host| server_name.map_or(**host == HostPattern::Any, |name| host.matches(name)));
-        taking.max_by_key(|host| host.rank()).cloned()
+        matching.max_by_key(|host| host.rank()).cloned()
     };
     match (best(route), winner.and_then(best)) {
         (None, _) => "none of its hostnames matches the server name".to_owned(),
@@ -193,11 +193,12 @@ fn why_not(route: &L4Route, winner: Option<&L4Route>, server_name: Option<&str>)
 fn record_backends(
     model: &Model,
     route: &L4Route,
-    at: &Locality,
+    locality: &Locality,
     explanation: &mut Explanation,
 ) -> Result<(), Rejection> {
     let total: u64 = route.backends.iter().map(|backend| u64::from(backend.weight)).sum();
-    explanation.backends = route.backends.iter().map(|backend| view(model, backend, total, at)).collect();
+    explanation.backends =
+        route.backends.iter().map(|backend| view(model, backend, total, locality)).collect();
     match (route.backends.len(), total) {
         (0, _) => Err(Rejection::closed(Reason::NoBackends, "the route has no backends".to_owned())),
         (_, 0) => {
@@ -208,9 +209,9 @@ fn record_backends(
     }
 }
 
-fn view(model: &Model, backend: &WeightedBackend, total: u64, at: &Locality) -> BackendView {
+fn view(model: &Model, backend: &WeightedBackend, total: u64, locality: &Locality) -> BackendView {
     let endpoints = match &backend.target {
-        Target::Cluster(key) => model.endpoints.get(&key.endpoints).map(|all| endpoint_views(all, at)),
+        Target::Cluster(key) => model.endpoints.get(&key.endpoints).map(|all| endpoint_views(all, locality)),
         Target::Fail(_) => None,
     };
     let endpoints = endpoints.unwrap_or_default();

@@ -33,7 +33,7 @@ impl ReachedPort {
                 address: SocketAddr::new(bind.ip, bind.port),
                 table: PortTable::build(port, |_, _, _| ()),
             });
-        let takes = |reached_port: &ReachedPort| {
+        let matches_host = |reached_port: &ReachedPort| {
             let host = query.host().ok();
             host.and_then(|host| reached_port.table.listener_for_host(query.scheme, &host).map(drop))
                 .is_some()
@@ -42,7 +42,7 @@ impl ReachedPort {
             let message = format!("no listener is bound to port {}", query.port);
             Rejection::closed(Reason::NoListener, message)
         })?;
-        if takes(&first) { Ok(first) } else { Ok(ports.find(takes).unwrap_or(first)) }
+        if matches_host(&first) { Ok(first) } else { Ok(ports.find(matches_host).unwrap_or(first)) }
     }
 
     /// Simulates the TLS handshake, if there is one, and returns the listener that the SNI selects.
@@ -51,12 +51,12 @@ impl ReachedPort {
         query: &RequestQuery,
         explanation: &mut Explanation,
     ) -> Result<Option<Arc<Listener>>, Rejection> {
-        let speaks = |scheme| self.table.hostnames(scheme).next().is_some();
+        let serves_scheme = |scheme| self.table.hostnames(scheme).next().is_some();
         let handshake = |message| Err(Rejection::closed(Reason::TlsHandshake, message));
         match query.scheme {
-            Scheme::Http if speaks(Scheme::Http) => return Ok(None),
+            Scheme::Http if serves_scheme(Scheme::Http) => return Ok(None),
             Scheme::Http => return handshake(format!("port {} only accepts TLS", query.port)),
-            Scheme::Https if speaks(Scheme::Https) => {}
+            Scheme::Https if serves_scheme(Scheme::Https) => {}
             Scheme::Https => return handshake(format!("port {} does not accept TLS", query.port)),
         }
         let server_name = query.server_name();
@@ -92,13 +92,13 @@ impl ReachedPort {
         host: &str,
         explanation: &mut Explanation,
     ) -> Result<&Arc<ListenerTable<()>>, Rejection> {
-        let mut taking = self.table.listeners_for_host(query.scheme, host);
-        let best = taking.next();
+        let mut matching = self.table.listeners_for_host(query.scheme, host);
+        let best = matching.next();
         let winner = best.map(|best| best.listener().hostname.to_string()).unwrap_or_default();
-        explanation.rival_listeners = taking
-            .map(|rival| LosingListener {
-                listener: ListenerView::of(rival.listener()),
-                lost: format!("{} is less specific than {winner}", rival.listener().hostname),
+        explanation.rival_listeners = matching
+            .map(|other_listener| LosingListener {
+                listener: ListenerView::of(other_listener.listener()),
+                lost: format!("{} is less specific than {winner}", other_listener.listener().hostname),
             })
             .collect();
         let found = match connection {
@@ -130,8 +130,8 @@ pub(super) fn certificate(listener: &Listener, server_name: Option<&str>) -> Opt
     let names_server = |certificate: &Certificate| {
         server_name.is_some_and(|name| certificate.names().iter().any(|pattern| pattern.matches(name)))
     };
-    let fitting = server.certificates.iter().find(|certificate| names_server(certificate));
-    let chosen = fitting.or_else(|| server.certificates.first())?;
+    let matching_certificate = server.certificates.iter().find(|certificate| names_server(certificate));
+    let chosen = matching_certificate.or_else(|| server.certificates.first())?;
     let not_after = Timestamp::from_second(chosen.not_after()).unwrap_or(Timestamp::MAX);
     Some(CertificateView {
         object: Object::of(chosen.origin()),

@@ -83,11 +83,11 @@ impl RequestQuery {
             Some((path, query)) => (path, Some(query.to_owned())),
             None => (target, None),
         };
-        let well_known = if scheme == Scheme::Http { 80 } else { 443 };
+        let default_port = if scheme == Scheme::Http { 80 } else { 443 };
         Ok(RequestQuery {
             method: method.to_owned(),
             scheme,
-            port: server.port.unwrap_or(well_known),
+            port: server.port.unwrap_or(default_port),
             port_offset: 0,
             locality: Locality::default(),
             path: if path.is_empty() { "/".to_owned() } else { path.to_owned() },
@@ -119,11 +119,12 @@ impl RequestQuery {
     /// the granted ones added. The host is kept.
     #[must_use]
     pub(super) fn filtered(&self, filters: &[ExternalAuth]) -> RequestQuery {
-        let summary = filters.iter().flat_map(|filter| match &filter.protocol {
+        let controlled_headers = filters.iter().flat_map(|filter| match &filter.protocol {
             AuthProtocol::Http { response_headers, .. } => response_headers.as_slice(),
             AuthProtocol::Grpc => &[],
         });
-        let replaced: Vec<&HeaderName> = summary.chain(self.granted.iter().map(|(name, _)| name)).collect();
+        let replaced: Vec<&HeaderName> =
+            controlled_headers.chain(self.granted.iter().map(|(name, _)| name)).collect();
         let is_host = |name: &HeaderName| name.as_str() == "host";
         let kept = self.headers.iter().filter(|(name, _)| is_host(name) || !replaced.contains(&name));
         let granted = self.granted.iter().filter(|(name, _)| !is_host(name));
@@ -207,28 +208,28 @@ fn with_host(mut headers: Vec<(HeaderName, HeaderValue)>, authority: &str) -> Ve
 mod tests {
     use super::*;
 
-    fn ask(url: &str) -> RequestQuery {
+    fn parse_url(url: &str) -> RequestQuery {
         RequestQuery::new("GET", url, &[]).unwrap()
     }
 
     #[test]
     fn a_url_is_parsed() {
-        let query = ask("https://A.example:8443/x/y?q=1#f");
+        let query = parse_url("https://A.example:8443/x/y?q=1#f");
         assert_eq!((query.scheme, query.server.as_str(), query.port), (Scheme::Https, "a.example", 8443));
         assert_eq!((query.path.as_str(), query.query()), ("/x/y", "q=1"));
         assert_eq!(query.host().unwrap(), "a.example");
-        let bare = ask("a.example?q");
+        let bare = parse_url("a.example?q");
         assert_eq!((bare.scheme, bare.port, bare.path.as_str(), bare.query()), (Scheme::Http, 80, "/", "q"));
-        assert_eq!(ask("https://a.example").port, 443);
+        assert_eq!(parse_url("https://a.example").port, 443);
     }
 
     /// Like the proxy, it rejects what clients must encode and accepts what many leave unencoded.
     #[test]
     fn a_target_is_printable_ascii() {
-        assert_eq!(ask("a.example/\"x\"?|").canonical_path().unwrap(), "/\"x\"");
-        assert_eq!(ask("a.example/%C3%BC").canonical_path().unwrap(), "/%C3%BC");
+        assert_eq!(parse_url("a.example/\"x\"?|").canonical_path().unwrap(), "/\"x\"");
+        assert_eq!(parse_url("a.example/%C3%BC").canonical_path().unwrap(), "/%C3%BC");
         for url in ["a.example/ü", "a.example/?a b", "a.example/%zz"] {
-            assert!(ask(url).canonical_path().is_err(), "{url}");
+            assert!(parse_url(url).canonical_path().is_err(), "{url}");
         }
     }
 
@@ -243,8 +244,8 @@ mod tests {
 
     #[test]
     fn an_ip_address_is_not_an_sni() {
-        assert_eq!(ask("https://127.0.0.1/").server_name(), None);
-        assert_eq!(ask("https://[::1]:8443/").server_address(), Some(IpAddr::V6(Ipv6Addr::LOCALHOST)));
+        assert_eq!(parse_url("https://127.0.0.1/").server_name(), None);
+        assert_eq!(parse_url("https://[::1]:8443/").server_address(), Some(IpAddr::V6(Ipv6Addr::LOCALHOST)));
     }
 
     #[test]

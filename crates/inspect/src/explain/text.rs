@@ -7,7 +7,7 @@ use portcullis_telemetry::escape;
 use super::candidates::{Candidate, CandidateVerdict, MatchView};
 use super::explanation::{
     BackendView, Change, CorsView, EndpointView, Explanation, FilterView, HeadersView, ListenerView,
-    LosingListener, Nearer, Object, Outcome, RetryView, RuleView, Tls,
+    LosingListener, Object, Outcome, RetryView, RuleView, Tls, TopologyHint,
 };
 use crate::render::{Paint, Painted};
 
@@ -131,9 +131,9 @@ pub(super) fn tls(tls: &Tls, page: &mut Page) {
     page.row("TLS", &format!("server name {name}{}", listener.unwrap_or_default()));
     if let Some(certificate) = &tls.certificate {
         let names = certificate.names.join(", ");
-        let misfit = if certificate.names_server { "" } else { ", which is not the server name" };
+        let mismatch = if certificate.names_server { "" } else { ", which is not the server name" };
         let (object, end) = (object(&certificate.object), &certificate.not_after);
-        page.row("", &format!("certificate of {object} for {names}{misfit}, until {end}"));
+        page.row("", &format!("certificate of {object} for {names}{mismatch}, until {end}"));
     }
 }
 
@@ -239,7 +239,7 @@ fn backend(backend: &BackendView) -> Vec<String> {
     let mut lines = vec![format!("{share}% {}{port} {target}", object(&backend.object))];
     lines.extend(backend.filters.iter().map(|one| format!("  {}", filter(one))));
     for endpoint in &backend.endpoints {
-        lines.push(format!("  {} {}{}", endpoint.address, endpoint.state, use_of(endpoint)));
+        lines.push(format!("  {} {}{}", endpoint.address, endpoint.state, endpoint_note(endpoint)));
     }
     if let (Some(status), Some(reason)) = (backend.status, backend.reason) {
         lines.push(format!("  {status} ({reason}): {}", backend.message.as_deref().unwrap_or_default()));
@@ -248,13 +248,17 @@ fn backend(backend: &BackendView) -> Vec<String> {
 }
 
 /// Why an endpoint gets no requests, or fewer than others.
-pub(super) fn use_of(endpoint: &EndpointView) -> String {
+pub(super) fn endpoint_note(endpoint: &EndpointView) -> String {
     let text = match (endpoint.ejected_for_seconds, endpoint.nearer) {
         (Some(seconds), _) => return format!(", ejected for {seconds}s after consecutive failures"),
         _ if endpoint.used && endpoint.slow_start => ", in slow start",
         _ if endpoint.used => "",
-        (None, Some(Nearer::Node)) => ", not used while endpoints hinted for the proxy's node are ready",
-        (None, Some(Nearer::Zone)) => ", not used while endpoints hinted for the proxy's zone are ready",
+        (None, Some(TopologyHint::Node)) => {
+            ", not used while endpoints hinted for the proxy's node are ready"
+        }
+        (None, Some(TopologyHint::Zone)) => {
+            ", not used while endpoints hinted for the proxy's zone are ready"
+        }
         (None, None) if endpoint.state == "ready" => {
             ", not used while endpoints closer to the proxy are ready"
         }

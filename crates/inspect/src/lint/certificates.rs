@@ -6,50 +6,52 @@ use jiff::Timestamp;
 use portcullis_api::{Diagnostic, FieldPath, Kind, ObjectKey};
 use portcullis_model::{Certificate, HostPattern, Listener, Model};
 
-use super::rules::{CERTIFICATE_ENDS_SOON, CERTIFICATE_EXPIRED, CERTIFICATE_OTHER_HOST};
+use super::rules::{CERTIFICATE_EXPIRED, CERTIFICATE_EXPIRES_SOON, CERTIFICATE_HOSTNAME_MISMATCH};
 
 /// How long before expiry to warn, in seconds: 14 days. ACME clients renew 30 days before, so by then renewal has
 /// failed.
-const SOON: i64 = 14 * 24 * 60 * 60;
+const EXPIRY_WARNING_SECONDS: i64 = 14 * 24 * 60 * 60;
 
 pub(super) fn lint(model: &Model, now: i64) -> Vec<Diagnostic> {
     // A listener appears once for each of its addresses.
-    let (mut seen, mut shown) = (BTreeSet::new(), BTreeSet::new());
+    let (mut checked_expiry, mut checked_names) = (BTreeSet::new(), BTreeSet::new());
     let mut found = Vec::new();
     for listener in model.ports.values().flat_map(|port| &port.listeners) {
         let Some(tls) = listener.protocol.tls() else { continue };
         for certificate in &tls.certificates {
-            if shown.insert((&listener.id, certificate.origin())) {
-                found.extend(of_names(listener, certificate));
+            if checked_names.insert((&listener.id, certificate.origin())) {
+                found.extend(check_hostname(listener, certificate));
             }
-            if seen.insert(certificate.origin().clone()) {
-                found.extend(of_end(certificate, now));
+            if checked_expiry.insert(certificate.origin().clone()) {
+                found.extend(check_expiry(certificate, now));
             }
         }
     }
     found
 }
 
-fn of_end(certificate: &Certificate, now: i64) -> Option<Diagnostic> {
-    let end = certificate.not_after();
-    let left = end.saturating_sub(now);
-    let (rule, verb) = match left {
+fn check_expiry(certificate: &Certificate, now: i64) -> Option<Diagnostic> {
+    let not_after_seconds = certificate.not_after();
+    let remaining = not_after_seconds.saturating_sub(now);
+    let (rule, verb) = match remaining {
         ..=0 => (&CERTIFICATE_EXPIRED, "expired"),
-        1..=SOON => (&CERTIFICATE_ENDS_SOON, "expires"),
+        1..=EXPIRY_WARNING_SECONDS => (&CERTIFICATE_EXPIRES_SOON, "expires"),
         _ => return None,
     };
-    let when = Timestamp::from_second(end).map(|end| end.to_string()).unwrap_or_default();
+    let when = Timestamp::from_second(not_after_seconds)
+        .map(|not_after_seconds| not_after_seconds.to_string())
+        .unwrap_or_default();
     Some(about(certificate, Diagnostic::new(rule, chain(), format!("{verb} at {when}"))))
 }
 
 /// A listener with an exact hostname presents its certificate for that name only.
-fn of_names(listener: &Listener, certificate: &Certificate) -> Option<Diagnostic> {
+fn check_hostname(listener: &Listener, certificate: &Certificate) -> Option<Diagnostic> {
     let HostPattern::Exact(name) = &listener.hostname else { return None };
-    let fits = certificate.names().iter().any(|pattern| pattern.matches(name.as_str()));
-    (!fits).then(|| {
+    let name_matches = certificate.names().iter().any(|pattern| pattern.matches(name.as_str()));
+    (!name_matches).then(|| {
         let message =
             format!("{} has no name that matches {} of {}", certificate.origin(), name.as_str(), listener.id);
-        about(certificate, Diagnostic::new(&CERTIFICATE_OTHER_HOST, chain(), message))
+        about(certificate, Diagnostic::new(&CERTIFICATE_HOSTNAME_MISMATCH, chain(), message))
     })
 }
 

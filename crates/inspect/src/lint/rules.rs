@@ -20,9 +20,9 @@ rules! {
         "remove it, or make it more specific than the one that the message names";
     CERTIFICATE_EXPIRED = "PC0710" Warning: "a certificate that has expired",
         "renew it: it is still served, and clients will reject it";
-    CERTIFICATE_ENDS_SOON = "PC0711" Warning: "a certificate that expires soon",
+    CERTIFICATE_EXPIRES_SOON = "PC0711" Warning: "a certificate that expires soon",
         "renew it";
-    CERTIFICATE_OTHER_HOST = "PC0712" Warning: "a certificate without the listener's hostname",
+    CERTIFICATE_HOSTNAME_MISMATCH = "PC0712" Warning: "a certificate without the listener's hostname",
         "clients will reject it: add the hostname to its subject alternative names";
     UNUSED_BACKEND = "PC0720" Info: "a backend that nothing refers to",
         "no action is needed";

@@ -16,10 +16,11 @@ const TLS_USERS: [Kind; 4] = [Kind::Gateway, Kind::ListenerSet, Kind::Backend, K
 
 pub(super) fn lint(store: &Store, resolved: &Resolved) -> Vec<Diagnostic> {
     let backends = store.list(Kind::Service).chain(store.list(Kind::Backend));
-    let mut found: Vec<Diagnostic> = backends.filter_map(|object| of_backend(store, &object.key())).collect();
-    found.extend(store.list(Kind::Secret).filter_map(|object| of_secret(store, object)));
-    found.extend(of_listeners(resolved));
-    found.extend(of_endpoints(store, resolved));
+    let mut found: Vec<Diagnostic> =
+        backends.filter_map(|object| unused_backend(store, &object.key())).collect();
+    found.extend(store.list(Kind::Secret).filter_map(|object| unused_secret(store, object)));
+    found.extend(unused_listeners(resolved));
+    found.extend(missing_endpoints(store, resolved));
     found
 }
 
@@ -27,7 +28,7 @@ fn is_referred_to(store: &Store, key: &ObjectKey, by: &[Kind]) -> bool {
     by.iter().any(|kind| store.count(&Bucket::referring(*kind, key.clone())) > 0)
 }
 
-fn of_backend(store: &Store, key: &ObjectKey) -> Option<Diagnostic> {
+fn unused_backend(store: &Store, key: &ObjectKey) -> Option<Diagnostic> {
     let unused = !is_referred_to(store, key, &ROUTES) && !is_referred_to(store, key, &[Kind::EnvoyProxy]);
     unused.then(|| {
         let message = format!("no route refers to {key}");
@@ -35,7 +36,7 @@ fn of_backend(store: &Store, key: &ObjectKey) -> Option<Diagnostic> {
     })
 }
 
-fn of_secret(store: &Store, object: &Object) -> Option<Diagnostic> {
+fn unused_secret(store: &Store, object: &Object) -> Option<Diagnostic> {
     let Object::Secret(secret) = object else { return None };
     let key = object.key();
     let unused = is_certificate(secret) && !is_referred_to(store, &key, &TLS_USERS);
@@ -49,7 +50,7 @@ fn is_certificate(secret: &Secret) -> bool {
     secret.data.contains_key("tls.crt")
 }
 
-fn of_listeners(resolved: &Resolved) -> Vec<Diagnostic> {
+fn unused_listeners(resolved: &Resolved) -> Vec<Diagnostic> {
     let mut found = Vec::new();
     for (key, status) in &resolved.statuses {
         let listeners = match &**status {
@@ -75,7 +76,7 @@ fn is_idle(listener: &ListenerStatus) -> bool {
         && condition_status(&listener.conditions, "Accepted") == Some(&ConditionStatus::True)
 }
 
-fn of_endpoints(store: &Store, resolved: &Resolved) -> Vec<Diagnostic> {
+fn missing_endpoints(store: &Store, resolved: &Resolved) -> Vec<Diagnostic> {
     let empty = resolved.model.endpoints.values().filter(|endpoints| endpoints.endpoints.is_empty());
     let services = empty.filter(|endpoints| *endpoints.key.origin.kind == *Kind::Service.as_str());
     let findings = services.map(|endpoints| {

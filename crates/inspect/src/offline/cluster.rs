@@ -23,7 +23,7 @@ pub(super) fn read(access: &ConnectOptions) -> Result<Offline, FatalError> {
     let batch = runtime()?.block_on(initial_sync(access))?;
     let mut store = Store::new();
     store.apply(batch.changes);
-    store.apply(batch.seen.iter().filter_map(allotted));
+    store.apply(batch.seen.iter().filter_map(allocated_addresses));
     let resolver = Resolver::new(engine(&store).assuming_bound(), &store);
     Ok(Offline { store, sources: SourceMap::default(), admission: Vec::new(), resolver })
 }
@@ -74,7 +74,7 @@ async fn initial_sync(access: &ConnectOptions) -> Result<Batch, FatalError> {
 }
 
 /// The addresses in a Gateway's status, which the controller allocated.
-fn allotted(seen: &Observation) -> Option<Change> {
+fn allocated_addresses(seen: &Observation) -> Option<Change> {
     let addresses = status_addresses(seen.held.as_ref().filter(|_| seen.key.kind == Kind::Gateway));
     (!addresses.is_empty()).then(|| Change::Report(Report::Allotted(seen.key.clone(), addresses.into())))
 }
@@ -101,7 +101,7 @@ mod tests {
         };
         let status =
             json!({"addresses": [{"type": "IPAddress", "value": "10.0.0.7"}, {"value": "lb.example.com"}]});
-        match allotted(&seen(Kind::Gateway, status.clone())) {
+        match allocated_addresses(&seen(Kind::Gateway, status.clone())) {
             Some(Change::Report(Report::Allotted(gateway, addresses))) => {
                 assert_eq!(
                     (gateway.to_string().as_str(), &*addresses),
@@ -110,8 +110,8 @@ mod tests {
             }
             other => panic!("{other:?}"),
         }
-        assert!(allotted(&seen(Kind::ListenerSet, status)).is_none());
-        assert!(allotted(&seen(Kind::Gateway, json!({}))).is_none());
+        assert!(allocated_addresses(&seen(Kind::ListenerSet, status)).is_none());
+        assert!(allocated_addresses(&seen(Kind::Gateway, json!({}))).is_none());
     }
 
     #[test]

@@ -12,9 +12,9 @@ use portcullis_store::Store;
 use super::parents::named_listeners;
 
 /// Diagnostics that summarize those of the same object's listeners.
-const OF_LISTENERS: [&str; 4] = ["PC0312", "PC0313", "PC0314", "PC0343"];
+const LISTENER_SUMMARY_CODES: [&str; 4] = ["PC0312", "PC0313", "PC0314", "PC0343"];
 /// Diagnostics on an object whose parent has its own error.
-const OF_PARENT: [&str; 2] = ["PC0341", "PC0342"];
+const PARENT_ERROR_CODES: [&str; 2] = ["PC0341", "PC0342"];
 /// No listener allows the route's kind, which also happens if the listener's protocol is unknown.
 const ROUTE_NOT_ALLOWED: &str = "PC0402";
 /// The listener's protocol is not supported.
@@ -23,7 +23,7 @@ const LISTENER_PROTOCOL: &str = "PC0320";
 /// Removes the diagnostics that are caused by others.
 pub(crate) fn without_consequences(found: Vec<Diagnostic>, store: &Store) -> Vec<Diagnostic> {
     let causes = Causes::of(&found, store);
-    found.into_iter().filter(|finding| !causes.explain(finding)).collect()
+    found.into_iter().filter(|finding| !causes.is_consequence(finding)).collect()
 }
 
 /// The errors that can cause other diagnostics.
@@ -53,11 +53,11 @@ impl<'a> Causes<'a> {
         causes
     }
 
-    fn explain(&self, finding: &Diagnostic) -> bool {
+    fn is_consequence(&self, finding: &Diagnostic) -> bool {
         let Some(object) = &finding.object else { return false };
         match finding.rule.code {
-            code if OF_LISTENERS.contains(&code) => self.listeners.contains(object),
-            code if OF_PARENT.contains(&code) => {
+            code if LISTENER_SUMMARY_CODES.contains(&code) => self.listeners.contains(object),
+            code if PARENT_ERROR_CODES.contains(&code) => {
                 self.parent_of_set(object).is_some_and(|parent| self.objects.contains(&parent))
             }
             ROUTE_NOT_ALLOWED => self.is_unserved(finding),

@@ -79,10 +79,10 @@ impl ForCluster {
     /// Whether a diagnostic is about a placeholder or otherwise does not apply in a cluster.
     fn is_irrelevant(&self, finding: &Diagnostic) -> bool {
         let code = finding.rule.code;
-        let is_of_files = code.starts_with("PC01") || code.starts_with("PC02");
+        let is_load_error = code.starts_with("PC01") || code.starts_with("PC02");
         let is_placeholder = |key: &ObjectKey| self.external.contains(key);
         noise::is_noise(finding, &self.offline.store)
-            || !is_of_files && finding.object.as_ref().is_some_and(is_placeholder)
+            || !is_load_error && finding.object.as_ref().is_some_and(is_placeholder)
             || code == POLICY_TARGET_MISSING
                 && self.external.is_policy_target_of(finding, &self.offline.store)
             || (PARENT_MISSING.contains(&code) || code == KEY_EXCLUDED)

@@ -14,7 +14,7 @@ use super::Offline;
 /// All, or some, of the listeners that a route is attached to are not served.
 const NOT_SERVED: [&str; 2] = ["PC0405", "PC0406"];
 /// The most routes that `explain` lists.
-const LISTED: usize = 10;
+const MAX_LISTED_ROUTES: usize = 10;
 
 /// A route that would be considered, if its listener were served.
 #[derive(Clone, Debug, Serialize)]
@@ -32,9 +32,9 @@ impl fmt::Display for UnservedRoute {
 impl Offline {
     /// The routes for a host and listener port that are attached to listeners which are not served.
     pub(crate) fn unserved_routes(&self, host: &str, port: Option<u16>) -> Vec<UnservedRoute> {
-        let takes_host = |hostname: &str| HostPattern::parse(hostname).matches(host);
+        let matches_host = |hostname: &str| HostPattern::parse(hostname).matches(host);
         let is_addressed = |(_, listener): &(usize, &Listener)| {
-            Some(listener.port.get()) == port && listener.hostname.as_deref().is_none_or(takes_host)
+            Some(listener.port.get()) == port && listener.hostname.as_deref().is_none_or(matches_host)
         };
         let findings = self.resolver.resolved().diagnostics.values().flat_map(|found| found.iter());
         let routes =
@@ -42,12 +42,12 @@ impl Offline {
                 let route = finding.object.as_ref()?;
                 let hostnames = self.store.get(route)?.route_hostnames();
                 let is_for_host =
-                    hostnames.is_empty() || hostnames.iter().any(|hostname| takes_host(hostname));
+                    hostnames.is_empty() || hostnames.iter().any(|hostname| matches_host(hostname));
                 let (_, listeners) = named_listeners(&self.store, finding)?;
                 (is_for_host && listeners.iter().any(is_addressed))
                     .then(|| UnservedRoute { route: route.to_string(), message: finding.message.clone() })
             });
-        routes.take(LISTED).collect()
+        routes.take(MAX_LISTED_ROUTES).collect()
     }
 }
 

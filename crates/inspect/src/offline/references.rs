@@ -12,7 +12,7 @@ use portcullis_store::Store;
 use serde_json::Value;
 
 /// The codes of diagnostics on references, each with the reference's default kind.
-const OF_REFERENCES: [(&str, Kind); 8] = [
+const REFERENCE_CODES: [(&str, Kind); 8] = [
     ("PC0303", Kind::GatewayClass),
     ("PC0315", Kind::Secret),
     ("PC0344", Kind::Gateway),
@@ -27,7 +27,7 @@ const OF_REFERENCES: [(&str, Kind); 8] = [
 pub(crate) struct References<'a> {
     store: &'a Store,
     /// The position of each rejected object's first error.
-    refused: BTreeMap<&'a ObjectKey, &'a Position>,
+    rejected: BTreeMap<&'a ObjectKey, &'a Position>,
 }
 
 /// A reference as it is written, defaults included.
@@ -40,28 +40,28 @@ struct Reference {
 impl<'a> References<'a> {
     /// `admission` are the admission diagnostics.
     pub(crate) fn new(store: &'a Store, admission: &'a [Diagnostic]) -> Self {
-        let mut refused = BTreeMap::new();
-        for refusal in admission.iter().filter(|refusal| refusal.is_error()) {
-            if let (Some(object), Some(position)) = (&refusal.object, &refusal.position)
+        let mut rejected = BTreeMap::new();
+        for diagnostic in admission.iter().filter(|diagnostic| diagnostic.is_error()) {
+            if let (Some(object), Some(position)) = (&diagnostic.object, &diagnostic.position)
                 && store.get(object).is_none()
             {
-                refused.entry(object).or_insert(position);
+                rejected.entry(object).or_insert(position);
             }
         }
-        Self { store, refused }
+        Self { store, rejected }
     }
 
     /// Improves the message or hint of a diagnostic on a reference.
     pub(crate) fn explain(&self, finding: Diagnostic) -> Diagnostic {
         let Some(reference) = reference(self.store, &finding) else { return finding };
         let Reference { target, section, port } = &reference;
-        if let Some(position) = self.refused.get(target) {
+        if let Some(position) = self.rejected.get(target) {
             let place = format!("{}:{}", position.file.display(), position.line);
             let message = format!("{target} was rejected, see {place}");
             return Diagnostic { message, ..finding }.with_hint("fix the error there");
         }
         let hint = match self.store.get(target) {
-            None => self.near(target),
+            None => self.suggest_similar(target),
             Some(found) if finding.rule.code == "PC0401" => section_hint(found, section.as_deref()),
             Some(Object::Service(service)) if port.is_some() => ports_hint(service),
             Some(_) => None,
@@ -73,21 +73,21 @@ impl<'a> References<'a> {
     }
 
     /// Suggests an object of the same kind with a similar name, preferably in the same namespace.
-    fn near(&self, missing: &ObjectKey) -> Option<String> {
+    fn suggest_similar(&self, missing: &ObjectKey) -> Option<String> {
         let keys: Vec<ObjectKey> = self.store.list(missing.kind).map(Object::key).collect();
-        let (here, elsewhere): (Vec<_>, Vec<_>) =
+        let (same_namespace, other_namespaces): (Vec<_>, Vec<_>) =
             keys.iter().partition(|key| key.namespace == missing.namespace);
-        if let Some(name) = nearest(&missing.name, here.iter().map(|key| &*key.name)) {
+        if let Some(name) = nearest(&missing.name, same_namespace.iter().map(|key| &*key.name)) {
             return Some(format!("did you mean {name}?"));
         }
-        let name = nearest(&missing.name, elsewhere.iter().map(|key| &*key.name))?;
-        let key = elsewhere.iter().find(|key| *key.name == *name)?;
+        let name = nearest(&missing.name, other_namespaces.iter().map(|key| &*key.name))?;
+        let key = other_namespaces.iter().find(|key| *key.name == *name)?;
         Some(format!("there is {name} in namespace {}", key.namespace))
     }
 }
 
 fn reference(store: &Store, finding: &Diagnostic) -> Option<Reference> {
-    let (_, kind) = OF_REFERENCES.iter().find(|(code, _)| *code == finding.rule.code)?;
+    let (_, kind) = REFERENCE_CODES.iter().find(|(code, _)| *code == finding.rule.code)?;
     let owner = finding.object.as_ref()?;
     let object = json(store.get(owner)?)?;
     read(at(&object, &finding.path)?, *kind, owner)
@@ -128,11 +128,11 @@ fn at<'a>(object: &'a Value, path: &FieldPath) -> Option<&'a Value> {
     })
 }
 
-fn read(written: &Value, kind: Kind, owner: &ObjectKey) -> Option<Reference> {
-    if let Some(name) = written.as_str() {
+fn read(reference_json: &Value, kind: Kind, owner: &ObjectKey) -> Option<Reference> {
+    if let Some(name) = reference_json.as_str() {
         return Some(Reference { target: ObjectKey::new(kind, "", name), section: None, port: None });
     }
-    let text = |field: &str| written.get(field).and_then(Value::as_str);
+    let text = |field: &str| reference_json.get(field).and_then(Value::as_str);
     let kind = match text("kind") {
         None => kind,
         Some(name) => Kind::of(text("group").unwrap_or(kind.group()), name)?,
@@ -141,7 +141,7 @@ fn read(written: &Value, kind: Kind, owner: &ObjectKey) -> Option<Reference> {
     Some(Reference {
         target: ObjectKey::new(kind, namespace, text("name")?),
         section: text("sectionName").map(str::to_owned),
-        port: written.get("port").and_then(Value::as_u64),
+        port: reference_json.get("port").and_then(Value::as_u64),
     })
 }
 

@@ -28,9 +28,9 @@ fn write_one(text: &mut String, diagnostic: &Diagnostic, paint: Paint) {
     let _ = writeln!(text, "{label}: {}", paint.strong(&diagnostic.message));
     let place = diagnostic.position.as_ref().map(ToString::to_string);
     let path = (!diagnostic.path.is_root()).then(|| diagnostic.path.to_string());
-    let whereabouts: Vec<String> = [place, diagnostic.subject(), path].into_iter().flatten().collect();
-    if !whereabouts.is_empty() {
-        let _ = writeln!(text, "  {} {}", paint.faint("-->"), escape::line(&whereabouts.join("  ")));
+    let location: Vec<String> = [place, diagnostic.subject(), path].into_iter().flatten().collect();
+    if !location.is_empty() {
+        let _ = writeln!(text, "  {} {}", paint.faint("-->"), escape::line(&location.join("  ")));
     }
     if !diagnostic.hint().is_empty() {
         let _ = writeln!(text, "  {}: {}", paint.hint("hint"), escape::line(diagnostic.hint()));

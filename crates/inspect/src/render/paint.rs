@@ -27,9 +27,9 @@ impl Paint {
     }
 
     fn when(terminal: bool) -> Self {
-        let refused = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
+        let no_color = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
         let dumb = std::env::var_os("TERM").is_some_and(|value| value == "dumb");
-        Self { coloured: terminal && !refused && !dumb }
+        Self { coloured: terminal && !no_color && !dumb }
     }
 
     /// Bold red.

@@ -10,11 +10,13 @@ use serde_json::{Value, json};
 /// One run of `check` as a SARIF log.
 pub fn sarif(diagnostics: &[Diagnostic]) -> Value {
     let rules: BTreeMap<&str, &Rule> = diagnostics.iter().map(|d| (d.rule.code, d.rule)).collect();
-    let places: BTreeMap<&str, usize> =
-        rules.keys().enumerate().map(|(place, code)| (*code, place)).collect();
+    let rule_indexes: BTreeMap<&str, usize> =
+        rules.keys().enumerate().map(|(index, code)| (*code, index)).collect();
     let results: Vec<Value> = diagnostics
         .iter()
-        .map(|diagnostic| result(diagnostic, places.get(diagnostic.rule.code).copied().unwrap_or_default()))
+        .map(|diagnostic| {
+            result(diagnostic, rule_indexes.get(diagnostic.rule.code).copied().unwrap_or_default())
+        })
         .collect();
     json!({
         "$schema": "https://json.schemastore.org/sarif-2.1.0.json",

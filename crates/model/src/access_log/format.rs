@@ -108,19 +108,19 @@ impl<'t> Command<'t> {
         let end = text.find(|c: char| !(c.is_ascii_uppercase() || c.is_ascii_digit() || c == '_'))?;
         let (name, rest) = text.split_at_checked(end).filter(|(name, _)| !name.is_empty())?;
         let Some(inner) = rest.strip_prefix('(') else {
-            let (length, rest) = ended(rest)?;
+            let (length, rest) = parse_command_end(rest)?;
             return Some((Command { name, argument: None, length }, rest));
         };
         // An argument may contain percent signs and parentheses: it extends to the first `)` that ends the command.
         inner.match_indices(')').find_map(|(at, _)| {
-            let (length, rest) = ended(inner.get(at + 1..)?)?;
+            let (length, rest) = parse_command_end(inner.get(at + 1..)?)?;
             Some((Command { name, argument: inner.get(..at), length }, rest))
         })
     }
 }
 
-/// The length, and what follows the closing `%`.
-fn ended(text: &str) -> Option<(Option<usize>, &str)> {
+/// Parses the optional `:LENGTH` and the closing `%`. Also returns the remaining text.
+fn parse_command_end(text: &str) -> Option<(Option<usize>, &str)> {
     if let Some(rest) = text.strip_prefix('%') {
         return Some((None, rest));
     }
@@ -164,8 +164,8 @@ mod tests {
     #[test]
     fn an_argument_extends_to_the_parenthesis_that_ends_the_command() {
         let time = StartTime::new("%Y/%m/%d (%H)").unwrap();
-        let wanted = [Part::Operator { operator: Operator::StartTime(time), length: None }];
-        assert_eq!(parts("%START_TIME(%Y/%m/%d (%H))%"), wanted);
+        let expected = [Part::Operator { operator: Operator::StartTime(time), length: None }];
+        assert_eq!(parts("%START_TIME(%Y/%m/%d (%H))%"), expected);
     }
 
     #[test]

@@ -17,16 +17,16 @@ impl StartTime {
     /// pattern has a conversion that only Envoy implements.
     #[must_use]
     pub fn new(pattern: &str) -> Option<StartTime> {
-        let mut own = String::new();
+        let mut jiff_pattern = String::new();
         let mut rest = pattern;
         while let Some((before, after)) = rest.split_once('%') {
-            own.push_str(before);
-            let (conversion, after) = converted(after)?;
-            own.push_str(&conversion);
+            jiff_pattern.push_str(before);
+            let (conversion, after) = translate_conversion(after)?;
+            jiff_pattern.push_str(&conversion);
             rest = after;
         }
-        own.push_str(rest);
-        let time = StartTime { pattern: own.into() };
+        jiff_pattern.push_str(rest);
+        let time = StartTime { pattern: jiff_pattern.into() };
         let mut written = String::new();
         time.write(Timestamp::UNIX_EPOCH, &mut written).is_ok().then_some(time)
     }
@@ -44,7 +44,7 @@ impl StartTime {
 }
 
 /// Translates the conversion after a `%` to jiff's syntax. Also returns the remaining text.
-fn converted(text: &str) -> Option<(String, &str)> {
+fn translate_conversion(text: &str) -> Option<(String, &str)> {
     if let Some(rest) = text.strip_prefix("E3S") {
         return Some(("%S.%3f".to_owned(), rest));
     }
@@ -84,8 +84,8 @@ mod tests {
             ("%Q", None),
             ("%", None),
         ];
-        for (pattern, wanted) in cases {
-            assert_eq!(written(pattern).as_deref(), wanted, "{pattern}");
+        for (pattern, expected) in cases {
+            assert_eq!(written(pattern).as_deref(), expected, "{pattern}");
         }
     }
 }

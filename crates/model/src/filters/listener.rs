@@ -23,16 +23,16 @@ impl ListenerFilters {
     /// Whether there are no filters.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        matches!(self, ListenerFilters::Ask(asked) if asked.is_empty())
+        matches!(self, ListenerFilters::Ask(auth_filters) if auth_filters.is_empty())
     }
 
     /// The clusters that the filters send requests to.
     pub fn clusters(&self) -> impl Iterator<Item = &ClusterKey> {
-        let asked = match self {
-            ListenerFilters::Ask(asked) => asked.iter(),
+        let auth_filters = match self {
+            ListenerFilters::Ask(auth_filters) => auth_filters.iter(),
             ListenerFilters::Fail(_) => slice::Iter::default(),
         };
-        asked.map(|auth| &auth.cluster)
+        auth_filters.map(|auth| &auth.cluster)
     }
 }
 

@@ -48,10 +48,10 @@ mod tests {
     /// HTTPRequestMirrorFilter.fraction: of `denominator` requests `numerator` are mirrored.
     #[test]
     fn the_sampled_fraction_is_exact() {
-        let taken = |numerator, denominator| {
+        let sampled = |numerator, denominator| {
             (0..1000).filter(|random| MirrorShare { numerator, denominator }.samples(*random)).count()
         };
-        assert_eq!([taken(0, 100), taken(42, 100), taken(5, 1000), taken(7, 7)], [0, 420, 5, 1000]);
+        assert_eq!([sampled(0, 100), sampled(42, 100), sampled(5, 1000), sampled(7, 7)], [0, 420, 5, 1000]);
         assert!((0..10).all(|random| MirrorShare::ALL.samples(random)));
     }
 }

@@ -58,22 +58,27 @@ pub struct RedirectPortTooHigh {
 }
 
 impl Redirect {
-    /// The target for a listener with the scheme `own` on `port`, to which the engine adds `offset`.
+    /// The target for a listener with the scheme `listener_scheme` on `port`, to which the engine adds `offset`.
     ///
     /// The offset applies to the listener's port, and to any port if the redirect keeps the host: such a redirect
     /// points to a listener of the same Gateway, which has the offset too.
     ///
     /// # Errors
     /// When the resulting port exceeds 65535.
-    pub fn target(&self, own: &str, port: u16, offset: u16) -> Result<RedirectTarget, RedirectPortTooHigh> {
-        let scheme = self.scheme.clone().unwrap_or_else(|| own.into());
+    pub fn target(
+        &self,
+        listener_scheme: &str,
+        port: u16,
+        offset: u16,
+    ) -> Result<RedirectTarget, RedirectPortTooHigh> {
+        let scheme = self.scheme.clone().unwrap_or_else(|| listener_scheme.into());
         let well_known = well_known(&scheme);
-        let moved = |port: u16| port.checked_add(offset).ok_or(RedirectPortTooHigh { port, offset });
+        let with_offset = |port: u16| port.checked_add(offset).ok_or(RedirectPortTooHigh { port, offset });
         let port = match (self.port, &self.scheme) {
-            (None, None) => moved(port)?,
-            (Some(port), _) if self.hostname.is_none() => moved(port)?,
+            (None, None) => with_offset(port)?,
+            (Some(port), _) if self.hostname.is_none() => with_offset(port)?,
             (Some(port), _) => port,
-            (None, Some(_)) if self.hostname.is_none() => moved(well_known)?,
+            (None, Some(_)) if self.hostname.is_none() => with_offset(well_known)?,
             (None, Some(_)) => well_known,
         };
         Ok(RedirectTarget { scheme, port: (port != well_known).then_some(port) })

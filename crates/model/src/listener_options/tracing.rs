@@ -136,11 +136,11 @@ mod tests {
 
     #[test]
     fn the_sampled_range_is_proportional_to_the_fraction() {
-        let taken = |share: SamplingFraction| {
+        let sampled = |share: SamplingFraction| {
             [0, u64::MAX / 4, u64::MAX / 4 + 1, u64::MAX].map(|random| share.samples(random))
         };
-        assert_eq!(taken(SamplingFraction::NONE), [false; 4]);
-        assert_eq!(taken(SamplingFraction::new(1, 4).unwrap()), [true, true, false, false]);
-        assert_eq!(taken(SamplingFraction::ALL), [true; 4]);
+        assert_eq!(sampled(SamplingFraction::NONE), [false; 4]);
+        assert_eq!(sampled(SamplingFraction::new(1, 4).unwrap()), [true, true, false, false]);
+        assert_eq!(sampled(SamplingFraction::ALL), [true; 4]);
     }
 }

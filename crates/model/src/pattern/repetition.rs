@@ -43,7 +43,7 @@ fn size(hir: &Hir, max_copies: u32) -> usize {
 /// The expression with each `{min,max}` rewritten to `{min,}`, and `min` lowered to `max_min`: it matches all that the
 /// original matches. Empty groups keep it as long as the original, because length decides precedence.
 pub(super) fn relaxed(text: &str, ast: &Ast, max_min: u32) -> String {
-    let Ok(repetitions) = ast::visit(ast, Counted(Vec::new()));
+    let Ok(repetitions) = ast::visit(ast, RepetitionCollector(Vec::new()));
     let mut relaxed = text.to_owned();
     for repetition in repetitions.iter().rev() {
         let lazy = if repetition.is_greedy { "" } else { "?" };
@@ -66,9 +66,9 @@ struct Repetition {
 }
 
 /// Collects counted repetitions in the order of their operators.
-struct Counted(Vec<Repetition>);
+struct RepetitionCollector(Vec<Repetition>);
 
-impl ast::Visitor for Counted {
+impl ast::Visitor for RepetitionCollector {
     type Output = Vec<Repetition>;
     type Err = std::convert::Infallible;
 

@@ -22,32 +22,36 @@ impl<T> SharedList<T> {
     #[must_use]
     pub fn since(&self, earlier: &SharedList<T>) -> Difference<T> {
         let height = |list: &SharedList<T>| list.root.as_ref().map_or(0, |root| root.height());
-        between((earlier.root.as_slice(), height(earlier)), (self.root.as_slice(), height(self)))
+        diff_levels((earlier.root.as_slice(), height(earlier)), (self.root.as_slice(), height(self)))
     }
 }
 
 /// Nodes of one height, and that height.
 type Level<'l, T> = (&'l [Arc<Node<T>>], usize);
 
-fn between<T>((old, old_height): Level<'_, T>, (new, new_height): Level<'_, T>) -> Difference<T> {
+fn diff_levels<T>((old, old_height): Level<'_, T>, (new, new_height): Level<'_, T>) -> Difference<T> {
     if old_height > new_height {
-        return between((&within(old, Node::children), old_height - 1), (new, new_height));
+        return diff_levels((&flatten_parts(old, Node::children), old_height - 1), (new, new_height));
     }
     if new_height > old_height {
-        return between((old, old_height), (&within(new, Node::children), new_height - 1));
+        return diff_levels((old, old_height), (&flatten_parts(new, Node::children), new_height - 1));
     }
     let [old, new] = unshared(old, new);
     if old.is_empty() && new.is_empty() {
         return Difference { gone: Vec::new(), new: Vec::new() };
     }
-    if let Some(below) = old_height.checked_sub(1) {
-        return between((&within(&old, Node::children), below), (&within(&new, Node::children), below));
+    if let Some(child_height) = old_height.checked_sub(1) {
+        return diff_levels(
+            (&flatten_parts(&old, Node::children), child_height),
+            (&flatten_parts(&new, Node::children), child_height),
+        );
     }
-    let [gone, new] = unshared(&within(&old, Node::items), &within(&new, Node::items)).map(Cow::into_owned);
+    let [gone, new] =
+        unshared(&flatten_parts(&old, Node::items), &flatten_parts(&new, Node::items)).map(Cow::into_owned);
     Difference { gone, new }
 }
 
-fn within<T, P: Clone>(nodes: &[Arc<Node<T>>], parts: impl Fn(&Node<T>) -> &[P]) -> Cow<'_, [P]> {
+fn flatten_parts<T, P: Clone>(nodes: &[Arc<Node<T>>], parts: impl Fn(&Node<T>) -> &[P]) -> Cow<'_, [P]> {
     match nodes {
         [only] => Cow::Borrowed(parts(only)),
         _ => nodes.iter().flat_map(|node| parts(node)).cloned().collect(),

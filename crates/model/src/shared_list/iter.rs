@@ -30,15 +30,15 @@ impl<'l, T> Iterator for Items<'l, T> {
 
     fn next(&mut self) -> Option<&'l Arc<T>> {
         self.leaf.next().or_else(|| {
-            self.leaf = self.root?.run_from(self.next).iter();
+            self.leaf = self.root?.leaf_items_from(self.next).iter();
             self.next += self.leaf.len();
             self.leaf.next()
         })
     }
 
     fn size_hint(&self) -> (usize, Option<usize>) {
-        let left = self.root.map_or(0, Node::len) - self.next + self.leaf.len();
-        (left, Some(left))
+        let remaining = self.root.map_or(0, Node::len) - self.next + self.leaf.len();
+        (remaining, Some(remaining))
     }
 }
 

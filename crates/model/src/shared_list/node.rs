@@ -55,10 +55,10 @@ impl<T> Node<T> {
     }
 
     /// The items from an index to the end of its leaf.
-    pub(super) fn run_from(&self, index: usize) -> &[Arc<T>] {
+    pub(super) fn leaf_items_from(&self, index: usize) -> &[Arc<T>] {
         let (at, index) = locate(self.children(), index);
         match self.children().get(at) {
-            Some(child) => child.run_from(index),
+            Some(child) => child.leaf_items_from(index),
             None => self.items().get(index..).unwrap_or_default(),
         }
     }
@@ -75,12 +75,12 @@ impl<T> Node<T> {
     /// Returns the node's second half if it had to be split.
     pub(super) fn insert(&mut self, index: usize, item: Arc<T>) -> Option<Node<T>> {
         match self {
-            Node::Leaf(items) => widen(items, index, item).map(Node::Leaf),
+            Node::Leaf(items) => insert_or_split(items, index, item).map(Node::Leaf),
             Node::Branch(children, len) => {
                 *len += 1;
                 let (at, index) = locate(children, index);
                 let split = Arc::make_mut(children.get_mut(at)?).insert(index, item)?;
-                let half = Node::branch(widen(children, at + 1, Arc::new(split))?);
+                let half = Node::branch(insert_or_split(children, at + 1, Arc::new(split))?);
                 *len -= half.len();
                 Some(half)
             }
@@ -127,7 +127,7 @@ fn locate<T>(children: &[Arc<Node<T>>], mut index: usize) -> (usize, usize) {
 }
 
 /// Inserts a part, and splits off the second half if there are too many.
-fn widen<P>(parts: &mut Vec<P>, at: usize, part: P) -> Option<Vec<P>> {
+fn insert_or_split<P>(parts: &mut Vec<P>, at: usize, part: P) -> Option<Vec<P>> {
     parts.reserve_exact(1);
     parts.insert(at.min(parts.len()), part);
     let half = (parts.len() > WIDTH).then(|| parts.split_off(WIDTH / 2));

@@ -81,7 +81,7 @@ impl Controller {
 
     /// The options of the embedded proxy.
     ///
-    /// If a fleet option was given, so that it is not silently ignored.
+    /// Fails if a fleet option was given, so that it is not silently ignored.
     fn embedded(&self) -> Result<ProxyOptions, FatalError> {
         match self.fleets.first_given() {
             None => self.proxy(),
@@ -99,7 +99,7 @@ impl Controller {
 
     /// The engine that fleets run.
     ///
-    /// If an option was given that does not apply to fleets, so that it is not silently ignored.
+    /// Fails if an option was given that does not apply to fleets, so that it is not silently ignored.
     fn fleets(&self) -> Result<FleetEngine, FatalError> {
         let engine = self.fleets.engine();
         let first_per_process_option =

@@ -35,8 +35,8 @@ impl Drain {
         self.logs.start()?;
         runtime()?.block_on(async {
             tokio::time::sleep(self.delay).await;
-            let patience = ShutdownTimeouts { at_least: self.at_least, at_most: self.at_most };
-            Admin::new(self.admin.clone()).drain(patience).await;
+            let timeouts = ShutdownTimeouts { at_least: self.at_least, at_most: self.at_most };
+            Admin::new(self.admin.clone()).drain(timeouts).await;
             Ok(Outcome::Clean)
         })
     }

@@ -30,8 +30,8 @@ impl Install {
 
 /// Replaces the file by renaming, because a restarted container may find its earlier copy still running.
 fn copy(target: &Path) -> io::Result<()> {
-    let beside = target.with_extension("new");
-    fs::copy(std::env::current_exe()?, &beside)?;
-    fs::set_permissions(&beside, Permissions::from_mode(0o755))?;
-    fs::rename(beside, target)
+    let temporary = target.with_extension("new");
+    fs::copy(std::env::current_exe()?, &temporary)?;
+    fs::set_permissions(&temporary, Permissions::from_mode(0o755))?;
+    fs::rename(temporary, target)
 }

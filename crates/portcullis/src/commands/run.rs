@@ -108,8 +108,8 @@ enum EngineOptions<'a> {
 
 /// Prints all errors and warnings, when the manifests prevent startup. Notes are only for `check`.
 fn reject(diagnostics: &[Diagnostic]) -> Outcome {
-    let is_wrong = |diagnostic: &&Diagnostic| diagnostic.severity() > Severity::Info;
-    let wrong: Vec<Diagnostic> = diagnostics.iter().filter(is_wrong).cloned().collect();
+    let is_problem = |diagnostic: &&Diagnostic| diagnostic.severity() > Severity::Info;
+    let wrong: Vec<Diagnostic> = diagnostics.iter().filter(is_problem).cloned().collect();
     // Write directly, so that a slow reader gets everything. No signal handler is installed yet, so SIGTERM still
     // ends the wait.
     logs::flush();

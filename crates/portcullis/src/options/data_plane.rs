@@ -83,7 +83,7 @@ impl DataPlaneOptions {
 
     /// The xDS settings for Envoy.
     ///
-    /// If an option was given that only the native proxy supports, so that it is not silently ignored.
+    /// Fails if an option was given that only the native proxy supports, so that it is not silently ignored.
     pub(crate) fn envoy(&self, port_offset: u16) -> Result<Settings, FatalError> {
         let native = [
             ("--access-log", self.access_log.is_some()),
@@ -175,18 +175,18 @@ impl DataPlaneOptions {
                 FatalError::usage(format!("--limit {setting}: expected NAME=VALUE"))
                     .hint("for example --limit head-timeout=5s")
             })?;
-            limits.set(name, value).map_err(|error| unusable(setting, &error))?;
+            limits.set(name, value).map_err(|error| limit_error(setting, &error))?;
         }
         Ok(limits)
     }
 }
 
 /// The error for an invalid `--limit`, with a suggestion for a misspelled name.
-fn unusable(setting: &str, error: &LimitError) -> FatalError {
+fn limit_error(setting: &str, error: &LimitError) -> FatalError {
     let failure = FatalError::usage(format!("--limit {setting}: {error}"));
     let LimitError::Unknown(name) = error else { return failure };
     match nearest(name, Limits::table().iter().map(|limit| limit.name)) {
-        Some(meant) => failure.hint(format!("did you mean {meant}?")),
+        Some(suggestion) => failure.hint(format!("did you mean {suggestion}?")),
         None => failure.hint("docs/reference/limits.md lists the limits"),
     }
 }

@@ -15,9 +15,9 @@ pub(crate) fn port_offset(text: &str) -> Result<u16, String> {
     ports(text, 0)
 }
 
-fn ports(text: &str, least: u16) -> Result<u16, String> {
-    let number = text.parse().ok().filter(|number| *number >= least);
-    number.ok_or_else(|| format!("expected a number from {least} to {}", u16::MAX))
+fn ports(text: &str, min: u16) -> Result<u16, String> {
+    let number = text.parse().ok().filter(|number| *number >= min);
+    number.ok_or_else(|| format!("expected a number from {min} to {}", u16::MAX))
 }
 
 /// A CIDR, or a single address.

@@ -130,6 +130,6 @@ fn parser(connection: &Connection) -> RequestParser {
     RequestParser::new(HeadLimits { block: limits.head_bytes.0, fields: limits.head_fields })
 }
 
-fn gone(stage: Stage) -> ProxyError {
+fn client_closed(stage: Stage) -> ProxyError {
     ProxyError::downstream(stage, Reason::ClientClosed)
 }

@@ -86,7 +86,7 @@ pub(super) fn serve(connection: Connection, stream: Stream, prefix: Vec<u8>) -> 
     let opening = Box::pin(open(connection, Prefixed::new(prefix, stream.clone())));
     async move {
         let Some(mut driver) = opening.await else { return };
-        poll_fn(|cx| stream.turn(cx, |cx| driver.poll(cx))).await;
+        poll_fn(|cx| stream.batch_writes(cx, |cx| driver.poll(cx))).await;
         if driver.closed_gracefully {
             Box::pin(linger::wait_for_close(stream, &driver.shared.worker, &driver.timer)).await;
         }
@@ -174,8 +174,8 @@ impl Driver {
     /// Ready when the client has open streams but fails the keepalive.
     fn poll_alive(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let (streams, stats) = (&self.shared.streams, &self.stats);
-        let silent = || (streams.get() > 0).then(|| stats.last_read().elapsed());
-        self.keepalive.as_mut().map_or(Poll::Pending, |keepalive| keepalive.poll(cx, silent))
+        let silent_for = || (streams.get() > 0).then(|| stats.last_read().elapsed());
+        self.keepalive.as_mut().map_or(Poll::Pending, |keepalive| keepalive.poll(cx, silent_for))
     }
 
     /// Ends a connection that floods control frames or resets.

@@ -33,7 +33,7 @@ use self::control::Control;
 use self::driver::Driver;
 use self::flood::FloodLimit;
 use self::frame::Code;
-use self::handshake::{Established, establish, refusal};
+use self::handshake::{Established, establish, failure_reason};
 use super::resets::ResetCounter;
 use crate::exchange::Client;
 use crate::quic::Handshake;
@@ -70,8 +70,8 @@ impl Shared {
     }
 
     /// Records that the client opened a stream of this type. False if it is not the first.
-    fn opens(&self, of: u64) -> bool {
-        let (opened, bit) = (self.opened.get(), 1 << of);
+    fn record_stream_type(&self, stream_type: u64) -> bool {
+        let (opened, bit) = (self.opened.get(), 1 << stream_type);
         self.opened.set(opened | bit);
         opened & bit == 0
     }
@@ -99,13 +99,13 @@ pub(crate) async fn serve(
         Ok(connecting) => {
             within(&timer, establish(connecting)).await.unwrap_or(Err(Some(Reason::ClientTimeout)))
         }
-        Err(error) => Err(refusal(&error)),
+        Err(error) => Err(failure_reason(&error)),
     };
     drop(handshake);
     match established {
-        Ok((quic, chosen, client_auth)) => {
+        Ok((quic, selection, client_auth)) => {
             worker.metrics.tls_handshakes.add(1);
-            run(worker, address, timer, (quic, chosen, client_auth)).await;
+            run(worker, address, timer, (quic, selection, client_auth)).await;
         }
         Err(reason) => {
             let _ = reason.inspect(|reason| worker.metrics.refused(*reason));
@@ -117,7 +117,7 @@ async fn run(
     worker: &Rc<Worker>,
     address: BindAddress,
     timer: Timer,
-    (quic, chosen, client_auth): Established,
+    (quic, selection, client_auth): Established,
 ) {
     let limits = &worker.shared.options.limits;
     // A client must allow three unidirectional streams (RFC 9114 §6.2). One that allows none times out.
@@ -133,7 +133,7 @@ async fn run(
     let peer = quic.remote_address();
     let mut client = Client::new(peer, worker.shared.options.trusts(peer.ip()));
     client.scheme = Scheme::Https;
-    client.tls_listener = Some(chosen.listener);
+    client.tls_listener = Some(selection.listener);
     client.client_auth = client_auth.clone();
     let shared = Rc::new(Shared {
         worker: Rc::clone(worker),
@@ -148,8 +148,8 @@ async fn run(
         opened: Cell::new(0),
     });
     let control = Control::new(control, limits);
-    let mut driver = Driver::new(Rc::clone(&shared), control, timer, &chosen.tls);
-    drop(chosen.tls); // a connection must not keep an old configuration alive
+    let mut driver = Driver::new(Rc::clone(&shared), control, timer, &selection.tls);
+    drop(selection.tls); // a connection must not keep an old configuration alive
     tokio::select! {
         biased; // so that the connection sees a revocation in the same poll
         () = revoked(client_auth.as_deref(), worker, &address) => {}

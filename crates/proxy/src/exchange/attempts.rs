@@ -87,7 +87,7 @@ impl<'r> Attempts<'r> {
 
     /// What follows a failure. `None` if it is final.
     pub(super) fn after(&mut self, error: &ProxyError, outgoing: &Outgoing) -> Option<Next> {
-        if error.is_client_fault() || self.passed() || !outgoing.can_rewind() {
+        if error.is_client_fault() || self.expired() || !outgoing.can_rewind() {
             return None;
         }
         if self.reconnects(error, outgoing) && !std::mem::replace(&mut self.fresh, true) {
@@ -129,7 +129,7 @@ impl<'r> Attempts<'r> {
         Next::Retry
     }
 
-    fn passed(&self) -> bool {
+    fn expired(&self) -> bool {
         self.deadline.is_some_and(|at| at <= Instant::now())
     }
 
@@ -147,7 +147,7 @@ impl<'r> Attempts<'r> {
         let waited = poll_fn(|cx| poll_backoff(cx, ctx, down, end)).await;
         ctx.timer.clear();
         waited?;
-        if self.passed() {
+        if self.expired() {
             return Err(ProxyError::upstream(Stage::Connect, Replay::Never, Reason::RequestTimeout));
         }
         ctx.worker.pools.refresh(self.cluster, &mut self.picker);
@@ -159,7 +159,7 @@ impl<'r> Attempts<'r> {
 fn requirement(request: &RequestHead) -> ProtocolRequirement {
     match request.upgrade() {
         None => ProtocolRequirement::Any,
-        Some(_) if websocket::wants(request).is_some() => ProtocolRequirement::WebSocket,
+        Some(_) if websocket::upgrade_protocol(request).is_some() => ProtocolRequirement::WebSocket,
         Some(_) => ProtocolRequirement::Upgrade,
     }
 }
@@ -176,8 +176,8 @@ fn poll_backoff<D: Downstream>(
     end: Instant,
 ) -> Poll<Result<(), ProxyError>> {
     loop {
-        if let Poll::Ready(gone) = down.poll_disconnected(cx) {
-            return Poll::Ready(Err(gone));
+        if let Poll::Ready(client_closed) = down.poll_disconnected(cx) {
+            return Poll::Ready(Err(client_closed));
         }
         let now = Instant::now();
         if end <= now {

@@ -23,7 +23,7 @@ impl Deadlines {
         [request, attempt].into_iter().flatten().min_by_key(|(at, _)| *at)
     }
 
-    pub(super) fn passed(&self) -> bool {
+    pub(super) fn expired(&self) -> bool {
         self.first().is_some_and(|(at, _)| at <= Instant::now())
     }
 }

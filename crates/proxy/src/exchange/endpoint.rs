@@ -28,12 +28,12 @@ pub(super) trait Endpoint {
     fn poll_head(&mut self, cx: &mut Context<'_>, scratch: &mut Scratch)
     -> Poll<Result<Framing, ProxyError>>;
 
-    /// Moves up to `room` bytes of the response body, or its end, to the sink.
+    /// Moves up to `capacity` bytes of the response body, or its end, to the sink.
     fn poll_body<S: BodySink>(
         &mut self,
         cx: &mut Context<'_>,
         scratch: &mut Scratch,
-        room: usize,
+        capacity: usize,
         sink: &mut S,
     ) -> Poll<Result<BodyProgress, ProxyError>>;
 
@@ -66,7 +66,7 @@ pub(super) trait BodySink {
 
 impl<D: Downstream> BodySink for D {
     fn write(&mut self, cx: &mut Context<'_>, data: &[u8]) -> Result<(), ProxyError> {
-        self.pass(cx, data)
+        self.write_through(cx, data)
     }
 
     fn write_shared(&mut self, data: Bytes) -> Result<(), ProxyError> {

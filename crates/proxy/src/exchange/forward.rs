@@ -182,8 +182,8 @@ impl Exchange<'_> {
                     self.release(endpoint.upstream, &scratch.request);
                 }
             }
-            Connected::Http2(place) => {
-                let endpoint = Http2::new(place, Rc::clone(&self.target), limits);
+            Connected::Http2(slot) => {
+                let endpoint = Http2::new(slot, Rc::clone(&self.target), limits);
                 // Boxed, so that it does not enlarge the task of every connection.
                 let (endpoint, outcome) =
                     Box::pin(self.relay(scratch, down, record, filters, endpoint)).await?;
@@ -263,7 +263,7 @@ async fn connect<D: Downstream>(
     ctx.worker.metrics.upstream_connects.add(1);
     let mut connecting = pin!(ctx.worker.pools.connect(endpoint, requirement, ctx.timer, timeout));
     let connected = poll_fn(|cx| match down.poll_disconnected(cx) {
-        Poll::Ready(gone) => Poll::Ready(Err(gone)),
+        Poll::Ready(client_closed) => Poll::Ready(Err(client_closed)),
         Poll::Pending => connecting.as_mut().poll(cx),
     });
     connected.await.map_err(|error| {
@@ -275,7 +275,7 @@ async fn connect<D: Downstream>(
         if error.reason != Reason::ConnectTimeout || timeout >= MIN_CONNECT_TIME {
             endpoint.target.health.note_failure(&error);
         }
-        match deadlines.first().filter(|_| error.reason == Reason::ConnectTimeout && deadlines.passed()) {
+        match deadlines.first().filter(|_| error.reason == Reason::ConnectTimeout && deadlines.expired()) {
             Some((_, reason)) => ProxyError { reason, ..error },
             None => error,
         }

@@ -35,14 +35,14 @@ pub(super) fn begin(
     for mirror in
         router.sample_mirrors(&scratch.request, || worker.random()).filter_map(|id| bound.service(id))
     {
-        let Some(permit) = worker.mirrored.take() else {
+        let Some(permit) = worker.mirror_limit.take() else {
             worker.metrics.mirrors_lost.add(1);
             continue;
         };
         worker.metrics.mirrored.add(1);
         let head = router.mirrored_head(&scratch.request, prefix_len);
         let limit = worker.shared.options.limits.mirror_bytes.0;
-        let queue = Queue::new(&worker.copies, limit, head.framing() == Framing::None);
+        let queue = Queue::new(&worker.body_budget, limit, head.framing() == Framing::None);
         scratch.outgoing.mirror(MirrorSender::new(&queue));
         let (worker, mirror) = (Rc::clone(worker), Arc::clone(mirror));
         tokio::task::spawn_local(async move {
@@ -65,7 +65,7 @@ async fn send(worker: &Rc<Worker>, mirror: &Backend, head: RequestHead, queue: R
         timeout: worker.shared.options.limits.mirror_timeout,
         timer: timer.another(),
         sent: false,
-        begun: false,
+        response_started: false,
         progress: 0,
     };
     let mut record = Record::new(client.address, Version::Http11);
@@ -94,11 +94,11 @@ struct MirrorClient {
     timer: Timer,
     /// The whole body has been handed over.
     sent: bool,
-    begun: bool,
+    response_started: bool,
     progress: u64,
 }
 
-fn gone() -> ProxyError {
+fn client_closed() -> ProxyError {
     ProxyError::downstream(Stage::ReceiveBody, Reason::ClientClosed)
 }
 
@@ -111,20 +111,20 @@ impl Downstream for MirrorClient {
                 into.end(&self.queue.trailers());
                 Poll::Ready(Ok(()))
             }
-            None => Poll::Ready(Err(gone())),
+            None => Poll::Ready(Err(client_closed())),
         }
     }
 
     /// A mirrored request is cancelled when its body was dropped, or when its response takes too long.
     fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<ProxyError> {
-        if self.queue.poll_lost(cx).is_ready() {
-            return Poll::Ready(gone());
+        if self.queue.poll_cancelled(cx).is_ready() {
+            return Poll::Ready(client_closed());
         }
-        if !self.sent && self.queue.is_taken() {
+        if !self.sent && self.queue.is_drained() {
             self.sent = true;
             self.timer.set(self.timeout);
         }
-        self.timer.poll_expired(cx).map(|()| gone())
+        self.timer.poll_expired(cx).map(|()| client_closed())
     }
 
     fn reads_paused(&self) -> bool {
@@ -134,11 +134,11 @@ impl Downstream for MirrorClient {
     fn interim(&mut self, _: &ResponseHead) {}
 
     fn begin(&mut self, _: &ResponseHead, _: Framing, _: bool) -> Result<(), ProxyError> {
-        self.begun = true;
+        self.response_started = true;
         Ok(())
     }
 
-    fn poll_room(&mut self, _: &mut Context<'_>) -> Poll<Result<usize, ProxyError>> {
+    fn poll_capacity(&mut self, _: &mut Context<'_>) -> Poll<Result<usize, ProxyError>> {
         Poll::Ready(Ok(READ))
     }
 
@@ -154,8 +154,8 @@ impl Downstream for MirrorClient {
         Poll::Ready(Ok(()))
     }
 
-    fn begun(&self) -> bool {
-        self.begun
+    fn response_started(&self) -> bool {
+        self.response_started
     }
 
     fn progress(&self) -> u64 {

@@ -52,12 +52,12 @@ pub(super) enum Wire {
 }
 
 impl Outgoing {
-    pub(crate) fn new(buffers: &Rc<Buffers>, copies: &Rc<Budget>, limits: &Limits) -> Outgoing {
+    pub(crate) fn new(buffers: &Rc<Buffers>, body_budget: &Rc<Budget>, limits: &Limits) -> Outgoing {
         Outgoing {
             wire: Wire::Http1,
             out: OutBuf::new(buffers),
             frames: Frames::default(),
-            replay: ReplayBuffer::new(copies, limits.replay_bytes.0),
+            replay: ReplayBuffer::new(body_budget, limits.replay_bytes.0),
             mirrors: Vec::new(),
             framing: Framing::None,
             ended: true,
@@ -192,18 +192,17 @@ impl Outgoing {
 
     /// Whether the head is still unwritten, and the body is small enough to share a packet with it.
     pub(super) fn awaits_small_body(&self) -> bool {
-        let is_small =
-            matches!(self.framing, Framing::Length(length) if length <= READ.min(self.replay.room()) as u64);
-        is_small && self.wire == Wire::Http1 && self.body == 0 && !self.ended && self.untouched()
+        let is_small = matches!(self.framing, Framing::Length(length) if length <= READ.min(self.replay.remaining_capacity()) as u64);
+        is_small && self.wire == Wire::Http1 && self.body == 0 && !self.ended && self.is_unsent()
     }
 
     /// Whether the body has turned out to be large, and nothing retains its chunks.
-    pub(crate) fn takes_bulk(&self) -> bool {
+    pub(crate) fn wants_bulk_reads(&self) -> bool {
         self.body >= READ as u64 / 2 && !self.is_shared()
     }
 
     fn is_shared(&self) -> bool {
-        self.wire == Wire::Http2 || self.replay.keeps() || !self.mirrors.is_empty()
+        self.wire == Wire::Http2 || self.replay.is_replayable() || !self.mirrors.is_empty()
     }
 
     /// Adds body bytes. The endpoint must have accepted the previous ones.
@@ -275,11 +274,11 @@ impl Outgoing {
     /// Whether the request can be sent again: no body has arrived, or all of it was kept.
     pub(crate) fn can_rewind(&self) -> bool {
         let body_began = self.body > 0 || (self.ended && !self.is_bodiless());
-        !body_began || self.replay.keeps()
+        !body_began || self.replay.is_replayable()
     }
 
     /// Whether nothing has been written to an HTTP/1 endpoint.
-    pub(crate) fn untouched(&self) -> bool {
+    pub(crate) fn is_unsent(&self) -> bool {
         self.whole && self.out.is_unwritten()
     }
 
@@ -291,7 +290,7 @@ impl Outgoing {
     /// The same, if it has a body and an HTTP/1 endpoint has received part of it. Only a retry policy repeats such
     /// a request.
     pub(super) fn commit_if_written(&mut self) {
-        if self.wire == Wire::Http1 && self.replay.keeps() && !self.untouched() {
+        if self.wire == Wire::Http1 && self.replay.is_replayable() && !self.is_unsent() {
             self.commit();
         }
     }

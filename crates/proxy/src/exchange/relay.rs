@@ -76,7 +76,7 @@ enum Waiting {
     /// The client to send or read.
     Client,
     /// The endpoint to read.
-    Room,
+    Endpoint,
     /// The endpoint to respond, or a filter to finish.
     Response,
 }
@@ -146,7 +146,7 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
             Err(error) => return Poll::Ready(Err(error)),
         };
         let client = (sending == Waiting::Client && !self.is_grpc_call) || receiving == Waiting::Client;
-        self.poll_deadlines(cx, client, sending == Waiting::Room)
+        self.poll_deadlines(cx, client, sending == Waiting::Endpoint)
     }
 
     /// Sends the part of the request that has arrived.
@@ -164,7 +164,7 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
                     self.send_failed = true;
                     break;
                 }
-                Poll::Pending => return self.poll_client(cx, Waiting::Room),
+                Poll::Pending => return self.poll_client(cx, Waiting::Endpoint),
             }
             if self.scratch.outgoing.ended() {
                 self.request_sent = true;
@@ -186,7 +186,7 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
     /// While waiting for the endpoint, a client's disconnect cancels the request.
     fn poll_client(&mut self, cx: &mut Context<'_>, waiting: Waiting) -> Result<Waiting, ProxyError> {
         match self.down.poll_disconnected(cx) {
-            Poll::Ready(gone) => Err(gone),
+            Poll::Ready(client_closed) => Err(client_closed),
             Poll::Pending => Ok(waiting),
         }
     }
@@ -280,18 +280,18 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
         let unavailable = || response.fields.known_value(Known::GrpcStatus) == Some(GRPC_UNAVAILABLE);
         (policy.codes.contains(&response.status()) || unavailable())
             && self.scratch.outgoing.can_rewind()
-            && !self.deadlines.passed()
+            && !self.deadlines.expired()
     }
 
     /// Relays some of the response body. Returns what it waits for, if it is blocked.
     fn poll_body(&mut self, cx: &mut Context<'_>) -> Result<Option<Waiting>, ProxyError> {
-        let room = match self.down.poll_room(cx)? {
-            Poll::Ready(room) => room,
+        let capacity = match self.down.poll_capacity(cx)? {
+            Poll::Ready(capacity) => capacity,
             Poll::Pending if self.endpoint.is_at_end(self.scratch) => 0,
             Poll::Pending => return Ok(Some(Waiting::Client)),
         };
-        match self.endpoint.poll_body(cx, self.scratch, room, self.down)? {
-            Poll::Ready(BodyProgress::Data(passed)) => self.record.sent += passed as u64,
+        match self.endpoint.poll_body(cx, self.scratch, capacity, self.down)? {
+            Poll::Ready(BodyProgress::Data(len)) => self.record.sent += len as u64,
             Poll::Ready(BodyProgress::End) => self.state = State::Flush,
             Poll::Pending => return Ok(Some(Waiting::Response)),
         }
@@ -318,24 +318,24 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
     fn poll_deadlines(
         &mut self,
         cx: &mut Context<'_>,
-        client: bool,
-        room: bool,
+        waits_for_client: bool,
+        waits_for_endpoint: bool,
     ) -> Poll<Result<(), ProxyError>> {
-        let client = self.client_idle.until(client, self.down.progress());
+        let client = self.client_idle.until(waits_for_client, self.down.progress());
         let progress = (self.scratch.outgoing.progress(), self.endpoint.received());
-        let endpoint = self.endpoint_idle.until(room, progress);
+        let endpoint = self.endpoint_idle.until(waits_for_endpoint, progress);
         let idle_timeouts =
             [client.map(|at| (at, Reason::ClientTimeout)), endpoint.map(|at| (at, Reason::SendTimeout))];
-        let ends =
+        let earliest =
             idle_timeouts.into_iter().chain([self.deadlines.first()]).flatten().min_by_key(|(at, _)| *at);
         let next_poll = self.down.reads_paused().then(|| Instant::now() + DISCONNECT_POLL);
-        let Some(at) = ends.map(|(at, _)| at).into_iter().chain(next_poll).min() else {
+        let Some(at) = earliest.map(|(at, _)| at).into_iter().chain(next_poll).min() else {
             self.ctx.timer.clear();
             return Poll::Pending;
         };
         self.ctx.timer.set_at(at);
         ready!(self.ctx.timer.poll_expired(cx));
-        Poll::Ready(Err(match ends {
+        Poll::Ready(Err(match earliest {
             Some((_, Reason::ClientTimeout)) => {
                 ProxyError::downstream(Stage::ReceiveBody, Reason::ClientTimeout)
             }

@@ -1,4 +1,4 @@
-//! The way out of the proxy. Every response, forwarded or local, is started by [`poll_send_head`].
+//! Sending responses to the client. Every response, forwarded or local, is started by [`poll_send_head`].
 
 use std::future::poll_fn;
 use std::task::{Context, Poll, ready};
@@ -149,7 +149,7 @@ pub(super) async fn send_local<D: Downstream>(
         filters.active.discard_response();
         ctx.timer.set(ctx.worker.shared.options.limits.body_timeout);
         let send = poll_fn(|cx| {
-            if !down.begun() {
+            if !down.response_started() {
                 ready!(poll_send_head(cx, ctx, &mut scratch.response, down, record, filters, &mut options))?;
             }
             ready!(body.poll_write(cx, down, record, filters))?;
@@ -158,7 +158,7 @@ pub(super) async fn send_local<D: Downstream>(
         let sent = within(ctx.timer, send).await;
         ctx.timer.clear();
         // This repeats at most once: after a hook has stopped a request, responses bypass the hooks.
-        match filters.take_response().filter(|_| !down.begun()) {
+        match filters.take_response().filter(|_| !down.response_started()) {
             Some(replacement) => local = replacement,
             None => {
                 return sent
@@ -215,9 +215,9 @@ impl BodyWriter {
             return Poll::Ready(Ok(()));
         }
         while !self.chunk.data.is_empty() {
-            let room = ready!(down.poll_room(cx))?.min(self.chunk.data.len());
-            record.sent += room as u64;
-            down.shared(self.chunk.data.split_to(room))?;
+            let capacity = ready!(down.poll_capacity(cx))?.min(self.chunk.data.len());
+            record.sent += capacity as u64;
+            down.shared(self.chunk.data.split_to(capacity))?;
         }
         self.phase = Phase::Empty;
         if self.chunk.is_last {

@@ -69,14 +69,14 @@ impl Downstream for SubrequestClient<'_> {
         Ok(())
     }
 
-    fn poll_room(&mut self, _: &mut Context<'_>) -> Poll<Result<usize, ProxyError>> {
+    fn poll_capacity(&mut self, _: &mut Context<'_>) -> Poll<Result<usize, ProxyError>> {
         Poll::Ready(Ok(READ))
     }
 
     /// Keeps one byte more than the limit, to detect that it was exceeded.
     fn data(&mut self, data: &[u8]) -> Result<(), ProxyError> {
-        let room = (self.limit + 1).saturating_sub(self.body.len());
-        self.body.extend_from_slice(data.get(..room).unwrap_or(data));
+        let capacity = (self.limit + 1).saturating_sub(self.body.len());
+        self.body.extend_from_slice(data.get(..capacity).unwrap_or(data));
         Ok(())
     }
 
@@ -89,7 +89,7 @@ impl Downstream for SubrequestClient<'_> {
         Poll::Ready(Ok(()))
     }
 
-    fn begun(&self) -> bool {
+    fn response_started(&self) -> bool {
         self.head.is_some()
     }
 

@@ -17,7 +17,7 @@ pub(crate) fn begin(request: &mut RequestHead, nonce: [u8; 16]) {
 
 /// The upgrade protocol of a request, if it is exactly WebSocket. Other upgrades are not passed to HTTP/2
 /// endpoints, since any server may ignore them (RFC 9110 §7.8).
-pub(super) fn wants(request: &RequestHead) -> Option<&'static str> {
+pub(super) fn upgrade_protocol(request: &RequestHead) -> Option<&'static str> {
     request.upgrade().filter(|upgrade| upgrade.eq_ignore_ascii_case(WEBSOCKET.as_bytes())).map(|_| WEBSOCKET)
 }
 

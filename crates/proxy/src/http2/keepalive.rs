@@ -11,7 +11,7 @@ use crate::timer::Timer;
 pub(crate) struct Keepalive {
     pings: PingPong,
     /// Neither duration is zero.
-    silence: Duration,
+    interval: Duration,
     timeout: Duration,
     timer: Timer,
     /// A PING is unacknowledged.
@@ -22,30 +22,34 @@ impl Keepalive {
     /// `None` if either duration is zero, which disables keepalive.
     pub(crate) fn new(
         pings: Option<PingPong>,
-        silence: Duration,
+        interval: Duration,
         timeout: Duration,
         timer: Timer,
     ) -> Option<Keepalive> {
-        let pings = pings.filter(|_| !silence.is_zero() && !timeout.is_zero())?;
-        timer.set(silence);
-        Some(Keepalive { pings, silence, timeout, timer, ping_pending: false })
+        let pings = pings.filter(|_| !interval.is_zero() && !timeout.is_zero())?;
+        timer.set(interval);
+        Some(Keepalive { pings, interval, timeout, timer, ping_pending: false })
     }
 
-    /// Ready when the peer is dead. `silent` returns how long it has been silent, or `None` if nothing is expected
+    /// Ready when the peer is dead. `silent_for` returns how long it has been silent, or `None` if nothing is expected
     /// from it.
-    pub(crate) fn poll(&mut self, cx: &mut Context<'_>, silent: impl Fn() -> Option<Duration>) -> Poll<()> {
+    pub(crate) fn poll(
+        &mut self,
+        cx: &mut Context<'_>,
+        silent_for: impl Fn() -> Option<Duration>,
+    ) -> Poll<()> {
         loop {
             if self.ping_pending && matches!(self.pings.poll_pong(cx), Poll::Ready(Ok(_))) {
                 self.ping_pending = false;
-                self.timer.set(self.silence);
+                self.timer.set(self.interval);
             }
             ready!(self.timer.poll_expired(cx));
             if self.ping_pending {
                 return Poll::Ready(());
             }
-            let silent = silent().unwrap_or_default();
-            if silent < self.silence {
-                self.timer.set(self.silence.saturating_sub(silent));
+            let silent_for = silent_for().unwrap_or_default();
+            if silent_for < self.interval {
+                self.timer.set(self.interval.saturating_sub(silent_for));
             } else if self.pings.send_ping(Ping::opaque()).is_ok() {
                 self.ping_pending = true;
                 self.timer.set(self.timeout);

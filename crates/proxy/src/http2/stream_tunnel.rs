@@ -15,13 +15,13 @@ pub(crate) struct StreamTunnel {
     receive: RecvStream,
     send: SendStream<Bytes>,
     /// Data that was received and not yet read.
-    held: Bytes,
+    buffered: Bytes,
 }
 
 impl StreamTunnel {
-    /// `held` is data that was already received.
-    pub(crate) fn new(receive: RecvStream, send: SendStream<Bytes>, held: Bytes) -> StreamTunnel {
-        StreamTunnel { receive, send, held }
+    /// `buffered` is data that was already received.
+    pub(crate) fn new(receive: RecvStream, send: SendStream<Bytes>, buffered: Bytes) -> StreamTunnel {
+        StreamTunnel { receive, send, buffered }
     }
 
     /// Resets the stream, so that the peer sees an abort rather than a clean close.
@@ -39,17 +39,17 @@ impl crate::tunnel::TunnelStream for StreamTunnel {}
 impl AsyncRead for StreamTunnel {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
-        while this.held.is_empty() {
+        while this.buffered.is_empty() {
             match ready!(this.receive.poll_data(cx)) {
-                Some(data) => this.held = data.map_err(|_| broken())?,
+                Some(data) => this.buffered = data.map_err(|_| broken())?,
                 None => return Poll::Ready(Ok(())),
             }
         }
-        let taken = this.held.len().min(buf.remaining());
-        buf.put_slice(this.held.get(..taken).unwrap_or_default());
-        this.held.advance(taken);
+        let len = this.buffered.len().min(buf.remaining());
+        buf.put_slice(this.buffered.get(..len).unwrap_or_default());
+        this.buffered.advance(len);
         // It fails only for more than was received.
-        let _ = this.receive.flow_control().release_capacity(taken);
+        let _ = this.receive.flow_control().release_capacity(len);
         Poll::Ready(Ok(()))
     }
 }
@@ -57,15 +57,15 @@ impl AsyncRead for StreamTunnel {
 impl AsyncWrite for StreamTunnel {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         let send = &mut self.get_mut().send;
-        let wanted = buf.len().min(READ);
-        send.reserve_capacity(wanted);
-        while send.capacity() == 0 && wanted > 0 {
+        let requested = buf.len().min(READ);
+        send.reserve_capacity(requested);
+        while send.capacity() == 0 && requested > 0 {
             let Some(Ok(_)) = ready!(send.poll_capacity(cx)) else { return Poll::Ready(Err(broken())) };
         }
-        let taken = wanted.min(send.capacity());
-        let data = Bytes::copy_from_slice(buf.get(..taken).unwrap_or_default());
+        let len = requested.min(send.capacity());
+        let data = Bytes::copy_from_slice(buf.get(..len).unwrap_or_default());
         send.send_data(data, false).map_err(|_| broken())?;
-        Poll::Ready(Ok(taken))
+        Poll::Ready(Ok(len))
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

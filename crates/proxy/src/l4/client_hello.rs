@@ -81,9 +81,9 @@ struct Fields<'a>(&'a [u8]);
 
 impl<'a> Fields<'a> {
     fn take(&mut self, length: usize) -> Option<&'a [u8]> {
-        let (taken, rest) = self.0.split_at_checked(length)?;
+        let (field, rest) = self.0.split_at_checked(length)?;
         self.0 = rest;
-        Some(taken)
+        Some(field)
     }
 
     fn byte(&mut self) -> Option<u8> {
@@ -94,13 +94,13 @@ impl<'a> Fields<'a> {
         Some(u16::from_be_bytes(self.take(2)?.try_into().ok()?))
     }
 
-    /// A field with a one-byte length prefix; `long` reads one with two bytes.
-    fn short(&mut self) -> Option<&'a [u8]> {
+    /// A field with a one-byte length prefix; `u16_prefixed` reads one with two bytes.
+    fn u8_prefixed(&mut self) -> Option<&'a [u8]> {
         let length = self.byte()?;
         self.take(length.into())
     }
 
-    fn long(&mut self) -> Option<&'a [u8]> {
+    fn u16_prefixed(&mut self) -> Option<&'a [u8]> {
         let length = self.number()?;
         self.take(length.into())
     }
@@ -110,16 +110,16 @@ impl<'a> Fields<'a> {
 fn server_name(body: &[u8]) -> Option<Option<String>> {
     let mut hello = Fields(body);
     hello.take(2 + 32)?; // version and random
-    hello.short()?; // session
-    hello.long()?; // cipher suites
-    hello.short()?; // compression
+    hello.u8_prefixed()?; // session
+    hello.u16_prefixed()?; // cipher suites
+    hello.u8_prefixed()?; // compression
     if hello.0.is_empty() {
         return Some(None); // before TLS 1.3 there may be no extensions
     }
-    let mut extensions = Fields(hello.long()?);
+    let mut extensions = Fields(hello.u16_prefixed()?);
     let mut name = None;
     while !extensions.0.is_empty() {
-        let (kind, content) = (extensions.number()?, extensions.long()?);
+        let (kind, content) = (extensions.number()?, extensions.u16_prefixed()?);
         if kind == SERVER_NAME {
             name = host_name(content)?;
         }
@@ -129,9 +129,9 @@ fn server_name(body: &[u8]) -> Option<Option<String>> {
 
 /// The canonical host name in an SNI extension.
 fn host_name(content: &[u8]) -> Option<Option<String>> {
-    let mut names = Fields(Fields(content).long()?);
+    let mut names = Fields(Fields(content).u16_prefixed()?);
     while !names.0.is_empty() {
-        let (kind, name) = (names.byte()?, names.long()?);
+        let (kind, name) = (names.byte()?, names.u16_prefixed()?);
         if kind == HOST_NAME {
             let name = std::str::from_utf8(name).ok()?.trim_end_matches('.').to_ascii_lowercase();
             return Some((!name.is_empty() && name.parse::<IpAddr>().is_err()).then_some(name));

@@ -25,7 +25,7 @@ pub(crate) async fn serve(
         Ok(cluster) => {
             drop(listener); // do not keep the configuration alive for the whole connection
             match select::connect(worker, &cluster, &connection.timer, &mut record).await {
-                Ok(endpoint) => pass(&connection, &mut stream, input, endpoint, &mut record).await,
+                Ok(endpoint) => relay(&connection, &mut stream, input, endpoint, &mut record).await,
                 Err(reason) => reason,
             }
         }
@@ -36,7 +36,7 @@ pub(crate) async fn serve(
 
 /// Relays in both directions. If one side breaks, the other is reset, so that a failure does not look like a clean
 /// close.
-pub(super) async fn pass(
+pub(super) async fn relay(
     connection: &Connection,
     stream: &mut Stream,
     input: InBuf,
@@ -47,16 +47,17 @@ pub(super) async fn pass(
     let from_endpoint = InBuf::new(&worker.buffers);
     let idle = worker.shared.options.limits.tcp_idle_timeout;
     let idle = Some((&connection.timer, idle));
-    let (moved, end) = tunnel::run(&worker.splicer, stream, input, &mut endpoint, from_endpoint, idle).await;
-    (record.received, record.sent) = (moved.received, moved.sent);
+    let (transferred, end) =
+        tunnel::run(&worker.splicer, stream, input, &mut endpoint, from_endpoint, idle).await;
+    (record.received, record.sent) = (transferred.received, transferred.sent);
     match end {
         End::Closed => Reason::Ok,
         End::Idle => Reason::Idle,
-        End::ClientBroke => {
+        End::ClientError => {
             endpoint.reset();
             Reason::ClientClosed
         }
-        End::EndpointBroke => {
+        End::EndpointError => {
             stream.reset();
             record.log_failure(Reason::UpstreamReset, worker);
             Reason::UpstreamReset

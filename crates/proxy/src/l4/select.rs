@@ -23,13 +23,14 @@ pub(crate) fn backend(
     let entry = listener.route(server_name).ok_or(Reason::NoRule)?;
     record.route = Some(Arc::clone(&entry.route));
     let backend = entry.compiled.next(worker.index);
-    let unserved = if entry.route.backends.is_empty() { Reason::NoBackends } else { Reason::ZeroWeight };
-    match &backend.ok_or(unserved)?.target {
+    let no_backend_reason =
+        if entry.route.backends.is_empty() { Reason::NoBackends } else { Reason::ZeroWeight };
+    match &backend.ok_or(no_backend_reason)?.target {
         CompiledTarget::Cluster(cluster) => {
             record.cluster = Some(Arc::clone(cluster));
             Ok(Arc::clone(cluster))
         }
-        CompiledTarget::Fail(refusal) => Err(refusal.reason),
+        CompiledTarget::Fail(response) => Err(response.reason),
     }
 }
 

@@ -8,7 +8,7 @@ use portcullis_model::ListenerProtocol;
 use tokio::net::TcpStream;
 
 use super::client_hello::{ClientHello, ClientHelloReader};
-use super::connection::pass;
+use super::connection::relay;
 use super::{L4Listener, select};
 use crate::buffers::InBuf;
 use crate::connection::Connection;
@@ -54,9 +54,9 @@ pub(crate) async fn serve(
     config: Rc<Version>,
     stream: TcpStream,
     input: InBuf,
-    named: SniMatch,
+    sni_match: SniMatch,
 ) {
-    let SniMatch { listener, server_name } = named;
+    let SniMatch { listener, server_name } = sni_match;
     let client = connection.client.address;
     let mut record = SessionRecord::new(L4Protocol::Tls, client, Arc::clone(&listener.listener));
     let ended = forward(&connection, config, stream, input, listener, server_name.as_deref(), &mut record);
@@ -89,5 +89,5 @@ async fn forward(
     };
     drop((config, listener)); // do not keep the configuration alive for the whole connection
     let endpoint = select::connect(worker, &cluster, timer, record).await?;
-    Ok(pass(connection, &mut stream, input, endpoint, record).await)
+    Ok(relay(connection, &mut stream, input, endpoint, record).await)
 }

@@ -58,19 +58,19 @@ pub(crate) async fn serve(
         buffer: RefCell::new(Buffer::new()),
         ended: Notify::new(),
     });
-    let mut left = flows.worker.shared.left();
+    let mut handed_over = flows.worker.shared.handed_over();
     loop {
         tokio::select! {
             biased;
             _ = closing.wait_for(|closing| *closing) => break,
-            _ = left.wait_for(|left| *left) => break,
+            _ = handed_over.wait_for(|handed_over| *handed_over) => break,
             ready = flows.socket.readable() => ready?,
         }
         flows.receive();
         tokio::task::yield_now().await;
     }
-    let left = *left.borrow();
-    if left {
+    let handed_over = *handed_over.borrow();
+    if handed_over {
         let _ = closing.wait_for(|closing| *closing).await; // only existing flows continue
     }
     if flows.worker.draining() {
@@ -79,7 +79,7 @@ pub(crate) async fn serve(
             tokio::select! {
                 biased;
                 () = flows.ended.notified() => {}
-                ready = flows.socket.readable(), if !left => {
+                ready = flows.socket.readable(), if !handed_over => {
                     ready?;
                     flows.receive();
                     tokio::task::yield_now().await;
@@ -95,17 +95,17 @@ pub(crate) async fn serve(
 
 impl Flows {
     fn receive(self: &Rc<Flows>) {
-        self.socket.pause();
+        self.socket.end_burst();
         for _ in 0..READS_PER_YIELD {
             let mut buffer = self.buffer.borrow_mut();
             let Ok((batch, peer)) = self.socket.try_receive(&mut buffer) else { return };
-            self.take(peer, batch);
+            self.dispatch(peer, batch);
         }
     }
 
-    fn take(self: &Rc<Flows>, peer: Peer, batch: Batch<'_>) {
-        let known = self.flows.borrow().get(&peer).cloned();
-        if let Some(flow) = known {
+    fn dispatch(self: &Rc<Flows>, peer: Peer, batch: Batch<'_>) {
+        let existing = self.flows.borrow().get(&peer).cloned();
+        if let Some(flow) = existing {
             if self.still_serves(&flow) && flow.forward(self, batch) {
                 return;
             }
@@ -134,7 +134,7 @@ impl Flows {
 
     fn listener(&self) -> Option<Arc<L4Listener>> {
         let config = self.worker.config();
-        config.port(&self.port.address)?.l4.everything().cloned()
+        config.port(&self.port.address)?.l4.catch_all().cloned()
     }
 
     fn begin(self: &Rc<Flows>, peer: Peer) -> Option<Rc<Flow>> {
@@ -153,7 +153,7 @@ impl Flows {
     }
 
     fn forget(&self, peer: &Peer, flow: &Rc<Flow>) {
-        if self.flows.borrow_mut().end(peer, |known| Rc::ptr_eq(known, flow)) {
+        if self.flows.borrow_mut().end(peer, |existing| Rc::ptr_eq(existing, flow)) {
             self.ended.notify_one();
         }
     }

@@ -75,13 +75,13 @@ fn bind_all(
     overlapped: bool,
     open: fn(SocketAddr) -> io::Result<Socket>,
 ) -> io::Result<Vec<Socket>> {
-    let mut ours = overlapped && address.port() != 0;
+    let mut reuse_port = overlapped && address.port() != 0;
     let bind = |_| {
         let socket = open(address)?;
-        socket.set_reuse_port(ours)?;
+        socket.set_reuse_port(reuse_port)?;
         socket.bind(&address.into())?;
         socket.set_reuse_port(true)?;
-        (address, ours) = (socket.local_addr()?.as_socket().unwrap_or(address), true);
+        (address, reuse_port) = (socket.local_addr()?.as_socket().unwrap_or(address), true);
         Ok(socket)
     };
     (0..workers).map(bind).collect()

@@ -32,16 +32,20 @@ impl FdExhaustion {
     }
 
     /// Records a pause. Returns true if it starts a period, whose end the caller must then watch for.
-    pub(crate) fn begins(&self, now: Instant) -> bool {
+    pub(crate) fn record_pause(&self, now: Instant) -> bool {
         let mut period = self.period();
-        let begins = period.is_none();
-        let noted = period.get_or_insert(ExhaustionPeriod { began: now, last: now, pauses: 0 });
-        (noted.last, noted.pauses) = (now, noted.pauses + 1);
-        begins
+        let is_first = period.is_none();
+        let current = period.get_or_insert(ExhaustionPeriod { began: now, last: now, pauses: 0 });
+        (current.last, current.pauses) = (now, current.pauses + 1);
+        is_first
     }
 
     /// The period if it has ended, or else the time to check again.
-    pub(crate) fn ended(&self, now: Instant, pause: Duration) -> Result<Option<ExhaustionPeriod>, Instant> {
+    pub(crate) fn take_if_ended(
+        &self,
+        now: Instant,
+        pause: Duration,
+    ) -> Result<Option<ExhaustionPeriod>, Instant> {
         let mut period = self.period();
         match *period {
             Some(ExhaustionPeriod { last, .. }) if now < last + pause * QUIET_INTERVALS => {
@@ -60,15 +64,15 @@ mod tests {
     fn a_period_ends_after_twenty_intervals_without_a_pause() {
         let (exhaustion, pause, start) =
             (FdExhaustion::default(), Duration::from_millis(100), Instant::now());
-        assert!(exhaustion.begins(start));
+        assert!(exhaustion.record_pause(start));
         for number in 1..=30 {
-            assert!(!exhaustion.begins(start + pause * number));
+            assert!(!exhaustion.record_pause(start + pause * number));
         }
         let last = start + pause * 30;
-        assert_eq!(exhaustion.ended(last, pause), Err(last + pause * 20));
-        assert_eq!(exhaustion.ended(last + pause * 19, pause), Err(last + pause * 20));
-        let period = exhaustion.ended(last + pause * 20, pause).unwrap().unwrap();
+        assert_eq!(exhaustion.take_if_ended(last, pause), Err(last + pause * 20));
+        assert_eq!(exhaustion.take_if_ended(last + pause * 19, pause), Err(last + pause * 20));
+        let period = exhaustion.take_if_ended(last + pause * 20, pause).unwrap().unwrap();
         assert_eq!((period.pauses, period.lasted()), (31, pause * 30));
-        assert!(exhaustion.begins(last + pause * 21), "the next is another one");
+        assert!(exhaustion.record_pause(last + pause * 21), "the next is another one");
     }
 }

@@ -28,7 +28,7 @@ const TYPE: u8 = 0x30;
 const INITIAL: u8 = 0x00;
 const ZERO_RTT: u8 = 0x10;
 /// The longest ID of version 1, in bytes.
-pub(super) const LONGEST: usize = 20;
+pub(super) const MAX_ID_BYTES: usize = 20;
 
 /// Domain separators for the owner's mask and for the tag.
 const MASK: u8 = 0;
@@ -59,11 +59,11 @@ pub(super) enum Destination<'a> {
     /// The ID is one of ours.
     Owner(Owner),
     /// A client-chosen ID of a new connection (RFC 9000 §7.2).
-    Chosen {
+    ClientChosen {
         /// At most 20 bytes.
         id: &'a [u8],
         /// Whether this is an Initial packet rather than 0-RTT.
-        begins: bool,
+        is_initial: bool,
     },
     /// The packet cannot belong to any connection.
     Unknown,
@@ -132,12 +132,14 @@ impl Key {
             return Some(Destination::Owner(owner));
         }
         let kind = first & TYPE;
-        let begins_one = datagram.get(1..LONG_HEADER_ID)? == VERSION_1 && matches!(kind, INITIAL | ZERO_RTT);
-        (begins_one && id.len() <= LONGEST).then_some(Destination::Chosen { id, begins: kind == INITIAL })
+        let starts_connection =
+            datagram.get(1..LONG_HEADER_ID)? == VERSION_1 && matches!(kind, INITIAL | ZERO_RTT);
+        (starts_connection && id.len() <= MAX_ID_BYTES)
+            .then_some(Destination::ClientChosen { id, is_initial: kind == INITIAL })
     }
 
     /// Hashes an ID to one of `number` workers.
-    pub(super) fn share(&self, id: &[u8], number: u16) -> u16 {
+    pub(super) fn hash_to_worker(&self, id: &[u8], number: u16) -> u16 {
         let parts = id.chunks(NONCE).map(|part| self.part_of_block(AUTHENTICATION, part, [u8::MAX; OWNER]));
         let sum = parts.fold(0_u16, |sum, [high, low, ..]| sum ^ u16::from_be_bytes([high, low]));
         sum.checked_rem(number).unwrap_or_default()
@@ -223,17 +225,17 @@ mod tests {
 
         /// All initial datagrams of a connection go to the same worker.
         #[test]
-        fn a_client_chosen_id_always_hashes_to_the_same_worker(id in prop::collection::vec(any::<u8>(), 0..=LONGEST), number in 1_u16..9) {
-            let share = key(1).share(&id, number);
-            prop_assert!(share < number);
-            prop_assert_eq!(key(1).share(&id, number), share);
+        fn a_client_chosen_id_always_hashes_to_the_same_worker(id in prop::collection::vec(any::<u8>(), 0..=MAX_ID_BYTES), number in 1_u16..9) {
+            let hash_to_worker = key(1).hash_to_worker(&id, number);
+            prop_assert!(hash_to_worker < number);
+            prop_assert_eq!(key(1).hash_to_worker(&id, number), hash_to_worker);
         }
     }
 
     #[test]
     fn a_connection_begins_with_an_initial_of_version_1() {
         let id = [9; 8];
-        let chosen = |begins| Destination::Chosen { id: &id, begins };
+        let chosen = |is_initial| Destination::ClientChosen { id: &id, is_initial };
         assert_eq!(key(1).destination(&long(INITIAL, &id, b"")), chosen(true));
         assert_eq!(key(1).destination(&long(ZERO_RTT, &id, b"")), chosen(false));
         assert_eq!(key(1).destination(&long(0x20, &id, b"")), Destination::Unknown, "a handshake packet");

@@ -74,9 +74,9 @@ impl Crypto {
         let accepted = acceptor.accept().ok().flatten().ok_or(Reason::TlsHandshake)?;
         let config = self.shared.config();
         let served = config.ports.get(&self.address).ok_or(Reason::NoListener)?;
-        let chosen = choose(&served.table, &served.tls, &accepted.client_hello())?;
-        let config = quic(Arc::clone(&chosen.config), self.suite).map_err(|_| Reason::Internal)?;
-        Ok((chosen, config))
+        let selection = choose(&served.table, &served.tls, &accepted.client_hello())?;
+        let config = quic(Arc::clone(&selection.config), self.suite).map_err(|_| Reason::Internal)?;
+        Ok((selection, config))
     }
 }
 
@@ -106,7 +106,7 @@ impl crypto::ServerConfig for Crypto {
             params: *params,
             hello: Some(Vec::new()),
             inner,
-            chosen: None,
+            selection: None,
         })
     }
 }
@@ -119,7 +119,7 @@ struct Session {
     /// The ClientHello so far; `None` once it was complete.
     hello: Option<Vec<u8>>,
     inner: Box<dyn crypto::Session>,
-    chosen: Option<Selection>,
+    selection: Option<Selection>,
 }
 
 /// The error for a rejected client. It has no detail that a scanner could use.
@@ -145,9 +145,9 @@ fn is_complete(hello: &[u8]) -> Result<bool, Reason> {
 impl Session {
     /// Restarts the session with the selected listener's settings.
     fn begin(&mut self, hello: &[u8]) -> Result<(), TransportError> {
-        let (chosen, config) = self.crypto.choose(hello).map_err(|reason| self.refuse(reason))?;
+        let (selection, config) = self.crypto.choose(hello).map_err(|reason| self.refuse(reason))?;
         self.inner = crypto::ServerConfig::start_session(Arc::new(config), self.version, &self.params);
-        self.chosen = Some(chosen);
+        self.selection = Some(selection);
         Ok(())
     }
 
@@ -165,7 +165,7 @@ impl crypto::Session for Session {
     /// Returns a [`Selection`].
     fn handshake_data(&self) -> Option<Box<dyn Any>> {
         self.inner.handshake_data()?;
-        Some(Box::new(self.chosen.clone()?))
+        Some(Box::new(self.selection.clone()?))
     }
 
     fn peer_identity(&self) -> Option<Box<dyn Any>> {

@@ -128,7 +128,7 @@ impl Acceptor {
     /// Returns true if the port is served again.
     async fn drain(&self, endpoint: &Endpoint, closing: &mut watch::Receiver<bool>) -> bool {
         let limit = self.worker.shared.options.limits.revoked_client_time;
-        let too_late = async {
+        let deadline = async {
             match self.worker.draining() {
                 true => std::future::pending().await,
                 false => tokio::time::sleep(limit).await,
@@ -143,7 +143,7 @@ impl Acceptor {
             biased; // handle pending connections first
             () = accepting => false,
             () = endpoint.wait_idle() => false,
-            () = too_late => false,
+            () = deadline => false,
             Ok(_) = closing.wait_for(|closing| !*closing) => true,
         }
     }

@@ -54,9 +54,9 @@ impl DrainingRelays {
         keys: &Keys,
         served: &[SocketAddr],
     ) -> DrainingRelays {
-        let left = ports_to_hand_over.into_iter().filter(|port| served.contains(&port.address));
+        let handed_over = ports_to_hand_over.into_iter().filter(|port| served.contains(&port.address));
         let relays =
-            left.flat_map(|port| port.port_state.hand_over(port.pairs, port.address, keys.generation));
+            handed_over.flat_map(|port| port.port_state.hand_over(port.pairs, port.address, keys.generation));
         DrainingRelays(relays.collect())
     }
 

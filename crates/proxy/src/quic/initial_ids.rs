@@ -17,12 +17,12 @@ pub(super) struct InitialIds(VecDeque<(Instant, ConnectionId, u16)>);
 
 impl InitialIds {
     /// Records an ID, which has at most 20 bytes.
-    pub(super) fn note(&mut self, id: &[u8], worker: u16, now: Instant) {
+    pub(super) fn record(&mut self, id: &[u8], worker: u16, now: Instant) {
         if self.0.back().is_some_and(|(_, last, _)| **last == *id) {
             return;
         }
-        let is_over = |at: &Instant| now.duration_since(*at) > LIFETIME;
-        if self.0.len() >= CAPACITY || self.0.front().is_some_and(|(at, ..)| is_over(at)) {
+        let is_expired = |at: &Instant| now.duration_since(*at) > LIFETIME;
+        if self.0.len() >= CAPACITY || self.0.front().is_some_and(|(at, ..)| is_expired(at)) {
             self.0.pop_front();
         }
         self.0.push_back((now, ConnectionId::new(id), worker));
@@ -42,9 +42,9 @@ mod tests {
     #[test]
     fn only_recent_ids_are_kept() {
         let (mut initial_ids, start) = (InitialIds::default(), Instant::now());
-        initial_ids.note(&[1; 8], 0, start);
-        initial_ids.note(&[2; 8], 1, start + LIFETIME);
-        initial_ids.note(&[2; 8], 1, start + LIFETIME);
+        initial_ids.record(&[1; 8], 0, start);
+        initial_ids.record(&[2; 8], 1, start + LIFETIME);
+        initial_ids.record(&[2; 8], 1, start + LIFETIME);
         let left: Vec<_> = initial_ids.take(start + LIFETIME + Duration::from_millis(1)).collect();
         assert_eq!(left, [(ConnectionId::new(&[2; 8]), 1)]);
         assert_eq!(initial_ids.take(start).count(), 0);
@@ -54,7 +54,7 @@ mod tests {
     fn a_flood_does_not_grow_the_list() {
         let (mut initial_ids, now) = (InitialIds::default(), Instant::now());
         for number in 0..10_000_u64 {
-            initial_ids.note(&number.to_be_bytes(), 0, now);
+            initial_ids.record(&number.to_be_bytes(), 0, now);
         }
         assert_eq!(initial_ids.take(now).count(), CAPACITY);
     }

@@ -89,8 +89,8 @@ impl Reader {
 }
 
 impl WorkerState {
-    fn new(waits: bool) -> WorkerState {
-        let source = if waits { Source::Nothing } else { Source::Network(Arc::default()) };
+    fn new(awaits_handover: bool) -> WorkerState {
+        let source = if awaits_handover { Source::Nothing } else { Source::Network(Arc::default()) };
         let reader = Reader { source, initial_ids: InitialIds::default(), waker: None };
         WorkerState { forwarded: Mutex::new(ForwardQueue::new()), reader: Mutex::new(reader) }
     }
@@ -105,9 +105,9 @@ impl WorkerState {
 }
 
 impl PortState {
-    /// With `waits`, the workers receive nothing until [`PortState::begin`].
-    pub(crate) fn of(workers: usize, waits: bool) -> PortState {
-        let workers = (0..workers).map(|_| WorkerState::new(waits)).collect();
+    /// With `awaits_handover`, the workers receive nothing until [`PortState::begin`].
+    pub(crate) fn of(workers: usize, awaits_handover: bool) -> PortState {
+        let workers = (0..workers).map(|_| WorkerState::new(awaits_handover)).collect();
         PortState(Arc::new(Shared { workers, handed_over: AtomicBool::new(false) }))
     }
 
@@ -173,19 +173,19 @@ impl PortState {
     /// the relays to this process, of `generation`, and to its predecessors.
     pub(super) fn hand_over(&self, pairs: Vec<Pair>, address: SocketAddr, generation: u8) -> Vec<Relays> {
         self.0.handed_over.store(true, Ordering::Release);
-        let (mut initial_ids, mut ends, mut before) = (Vec::new(), Vec::new(), None);
+        let (mut initial_ids, mut ends, mut previous) = (Vec::new(), Vec::new(), None);
         for (worker_state, pair) in self.0.workers.iter().zip(pairs) {
             let mut reader = worker_state.reader();
-            if let Source::Network(predecessors) = reader.change(Source::PendingRelay(pair.ours)) {
-                before = Some(predecessors);
+            if let Source::Network(predecessors) = reader.change(Source::PendingRelay(pair.receiver)) {
+                previous = Some(predecessors);
             }
             initial_ids
                 .extend(reader.initial_ids.take(Instant::now()).map(|(id, worker)| (id.to_vec(), worker)));
-            ends.push(pair.theirs);
+            ends.push(pair.sender);
         }
         let info = RelayInfo { address, generation, workers: ends.len(), initial_ids };
         let mut relays = vec![Relays { info, ends }];
-        relays.extend(before.iter().flat_map(|predecessors| predecessors.relays(address)));
+        relays.extend(previous.iter().flat_map(|predecessors| predecessors.relays(address)));
         relays
     }
 }

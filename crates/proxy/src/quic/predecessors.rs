@@ -9,7 +9,7 @@ use quinn::ConnectionId;
 use quinn::udp::RecvMeta;
 use serde::{Deserialize, Serialize};
 
-use super::connection_id::{LONGEST, Owner};
+use super::connection_id::{MAX_ID_BYTES, Owner};
 use super::relay::{Relay, Sent};
 
 /// The sockets over which an old process receives the packets of its connections on one port.
@@ -69,7 +69,7 @@ impl Predecessors {
     }
 
     /// The worker that owns a client-chosen ID, which has at most 20 bytes.
-    pub(super) fn of_chosen(&self, id: &[u8]) -> Option<RelayIndex> {
+    pub(super) fn of_client_id(&self, id: &[u8]) -> Option<RelayIndex> {
         if self.0.is_empty() {
             return None;
         }
@@ -102,7 +102,7 @@ impl Predecessors {
 
 impl Process {
     fn new(info: RelayInfo, ends: Vec<OwnedFd>) -> Process {
-        let initial_ids = info.initial_ids.into_iter().filter(|(id, _)| id.len() <= LONGEST);
+        let initial_ids = info.initial_ids.into_iter().filter(|(id, _)| id.len() <= MAX_ID_BYTES);
         Process {
             generation: info.generation,
             relays: ends.into_iter().map(Relay::new).collect(),
@@ -128,7 +128,7 @@ mod tests {
         let initial_ids = initial_ids.iter().map(|(id, worker)| (id.to_vec(), *worker)).collect();
         let address = SocketAddr::from(([127, 0, 0, 1], 1));
         let info = RelayInfo { address, generation, workers: 1, initial_ids };
-        (Relays { info, ends: vec![pair.theirs.try_clone().unwrap()] }, pair)
+        (Relays { info, ends: vec![pair.sender.try_clone().unwrap()] }, pair)
     }
 
     /// Generations wrap around, and descriptions from another process are validated.
@@ -138,12 +138,12 @@ mod tests {
         let (before, _ended) = relays(7, &[(&[4; 8], 0)]);
         let predecessors = Predecessors::new([latest, before]);
         let at = predecessors.of(Owner { generation: 7, worker: 0 });
-        assert!(at.is_some() && at == predecessors.of_chosen(&[1; 8]));
+        assert!(at.is_some() && at == predecessors.of_client_id(&[1; 8]));
         assert_eq!(predecessors.of(Owner { generation: 7, worker: 1 }), None);
         assert_eq!(predecessors.of(Owner { generation: 8, worker: 0 }), None);
-        assert_eq!((predecessors.of_chosen(&[2; 8]), predecessors.of_chosen(&[4; 8])), (None, None));
+        assert_eq!((predecessors.of_client_id(&[2; 8]), predecessors.of_client_id(&[4; 8])), (None, None));
         drop(pair);
         assert_eq!(predecessors.send(at.unwrap(), &RecvMeta::default(), b"x"), Sent::Ended);
-        assert_eq!(predecessors.of_chosen(&[1; 8]), None, "nothing is left of it");
+        assert_eq!(predecessors.of_client_id(&[1; 8]), None, "nothing is left of it");
     }
 }

@@ -29,28 +29,28 @@ const HEADER: usize = ADDRESS + 2 + 4 + ADDRESS + 1 + 4;
 /// The two ends of a relay to this process.
 pub(super) struct Pair {
     /// The receiving end.
-    pub(super) ours: UnixDatagram,
+    pub(super) receiver: UnixDatagram,
     /// The sending end, for later processes.
-    pub(super) theirs: OwnedFd,
+    pub(super) sender: OwnedFd,
 }
 
 impl Pair {
     pub(super) fn open() -> io::Result<Pair> {
-        let (ours, theirs) = UnixDatagram::pair()?;
-        ours.set_nonblocking(true)?;
-        let end = SockRef::from(&theirs);
+        let (receiver, sender) = UnixDatagram::pair()?;
+        receiver.set_nonblocking(true)?;
+        let end = SockRef::from(&sender);
         end.set_nonblocking(true)?;
         end.set_send_buffer_size(BUFFER_BYTES)?;
-        Ok(Pair { ours, theirs: theirs.into() })
+        Ok(Pair { receiver, sender: sender.into() })
     }
 }
 
 /// The result of sending over a relay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Sent {
-    Passed,
+    Forwarded,
     /// The buffer is full.
-    Lost,
+    Dropped,
     /// The other process has closed the relay.
     Ended,
 }
@@ -87,8 +87,8 @@ impl Relay {
         let mut nothing = SendAncillaryBuffer::default();
         let flags = SendFlags::NOSIGNAL | SendFlags::DONTWAIT;
         match sendmsg(&self.end, &parts, &mut nothing, flags) {
-            Ok(_) => Sent::Passed,
-            Err(Errno::AGAIN | Errno::NOBUFS | Errno::NOMEM | Errno::MSGSIZE | Errno::INTR) => Sent::Lost,
+            Ok(_) => Sent::Forwarded,
+            Err(Errno::AGAIN | Errno::NOBUFS | Errno::NOMEM | Errno::MSGSIZE | Errno::INTR) => Sent::Dropped,
             Err(_) => {
                 self.ended.store(true, Ordering::Relaxed);
                 Sent::Ended
@@ -223,24 +223,24 @@ mod tests {
     #[tokio::test]
     async fn datagrams_arrive_in_order_until_their_receiver_has_ended() {
         let pair = Pair::open().unwrap();
-        let relay = Relay::new(pair.theirs);
+        let relay = Relay::new(pair.sender);
         let also = Relay::new(relay.end().unwrap());
         let from = SocketAddr::from(([192, 0, 2, 1], 9));
         let first = meta(from, Some([192, 0, 2, 2].into()), 1, (5, 2));
         let second = meta(from, None, 0, (3, 3));
-        assert_eq!(relay.send(&first, b"aabbc"), Sent::Passed);
-        assert_eq!(also.send(&second, b"ddd"), Sent::Passed);
-        let ours = tokio::net::UnixDatagram::from_std(pair.ours).unwrap();
+        assert_eq!(relay.send(&first, b"aabbc"), Sent::Forwarded);
+        assert_eq!(also.send(&second, b"ddd"), Sent::Forwarded);
+        let receiver = tokio::net::UnixDatagram::from_std(pair.receiver).unwrap();
         let (mut one, mut two) = ([0; 64], [0; 64]);
         let mut metas = [RecvMeta::default(); 2];
         let received = poll_fn(|cx| {
             let mut bufs = [IoSliceMut::new(&mut one), IoSliceMut::new(&mut two)];
-            poll_receive(&ours, cx, &mut bufs, &mut metas)
+            poll_receive(&receiver, cx, &mut bufs, &mut metas)
         });
         assert_eq!(received.await.unwrap(), 2);
         assert_eq!((metadata(&metas[0]), &one[..5]), (metadata(&first), &b"aabbc"[..]));
         assert_eq!((metadata(&metas[1]), &two[..3]), (metadata(&second), &b"ddd"[..]));
-        drop(ours);
+        drop(receiver);
         assert!(!relay.is_ended());
         assert_eq!((relay.send(&first, b"aabbc"), relay.is_ended()), (Sent::Ended, true));
         assert_eq!(also.send(&second, b"ddd"), Sent::Ended);
@@ -250,9 +250,9 @@ mod tests {
     #[test]
     fn datagrams_are_dropped_when_the_relay_is_full() {
         let pair = Pair::open().unwrap();
-        let relay = Relay::new(pair.theirs);
+        let relay = Relay::new(pair.sender);
         let meta = meta(SocketAddr::from(([192, 0, 2, 1], 9)), None, 0, (1200, 1200));
-        let lost = (0..100_000).find(|_| relay.send(&meta, &[0; 1200]) == Sent::Lost);
+        let lost = (0..100_000).find(|_| relay.send(&meta, &[0; 1200]) == Sent::Dropped);
         assert!(lost.is_some_and(|passed| passed > 16), "{lost:?}");
     }
 }

@@ -27,7 +27,7 @@ pub(crate) struct Sockets {
     /// At least one. The worker sends with the first.
     pub(crate) own: Vec<UdpSocket>,
     /// Whether another worker receives on it, so that this one only sends.
-    pub(crate) borrowed: bool,
+    pub(crate) send_only: bool,
     /// Whether there are fewer sockets than workers. New connections are then assigned by their ID, not by the
     /// receiving socket.
     pub(crate) has_fewer_sockets: bool,
@@ -36,14 +36,14 @@ pub(crate) struct Sockets {
 impl Sockets {
     /// A worker's share of the port's sockets.
     pub(crate) fn of(all: &[UdpSocket], worker: usize, workers: usize) -> io::Result<Sockets> {
-        let dealt = all.iter().skip(worker).step_by(workers.max(1));
-        let mut own = dealt.map(UdpSocket::try_clone).collect::<io::Result<Vec<_>>>()?;
-        let borrowed = own.is_empty();
-        if borrowed {
-            let lender = all.get(worker.checked_rem(all.len()).unwrap_or_default());
-            own.push(lender.ok_or(io::ErrorKind::NotFound)?.try_clone()?);
+        let assigned = all.iter().skip(worker).step_by(workers.max(1));
+        let mut own = assigned.map(UdpSocket::try_clone).collect::<io::Result<Vec<_>>>()?;
+        let send_only = own.is_empty();
+        if send_only {
+            let shared_socket = all.get(worker.checked_rem(all.len()).unwrap_or_default());
+            own.push(shared_socket.ok_or(io::ErrorKind::NotFound)?.try_clone()?);
         }
-        Ok(Sockets { own, borrowed, has_fewer_sockets: all.len() < workers })
+        Ok(Sockets { own, send_only, has_fewer_sockets: all.len() < workers })
     }
 }
 
@@ -51,9 +51,9 @@ impl Sockets {
 pub(super) struct Socket {
     first: Arc<dyn AsyncUdpSocket>,
     more: Vec<Arc<dyn AsyncUdpSocket>>,
-    borrowed: bool,
+    send_only: bool,
     /// Rotates which socket is read first.
-    turn: AtomicUsize,
+    next_socket: AtomicUsize,
     owner: Owner,
     key: Key,
     port_state: PortState,
@@ -86,8 +86,8 @@ impl Socket {
         Ok(Socket {
             first,
             more: own.collect::<io::Result<_>>()?,
-            borrowed: sockets.borrowed,
-            turn: AtomicUsize::new(0),
+            send_only: sockets.send_only,
+            next_socket: AtomicUsize::new(0),
             owner,
             key,
             hash_over,
@@ -98,9 +98,14 @@ impl Socket {
     }
 
     /// Receives datagrams that other workers forwarded.
-    fn take(&self, cx: &mut Context<'_>, bufs: &mut [IoSliceMut<'_>], meta: &mut [RecvMeta]) -> usize {
+    fn receive_forwarded(
+        &self,
+        cx: &mut Context<'_>,
+        bufs: &mut [IoSliceMut<'_>],
+        meta: &mut [RecvMeta],
+    ) -> usize {
         let mut forwarded = self.forwarded.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut taken = 0;
+        let mut count = 0;
         for (buf, meta) in bufs.iter_mut().zip(meta) {
             let Poll::Ready(Some(datagram)) = forwarded.poll_recv(cx) else { break };
             *meta = datagram.meta;
@@ -108,9 +113,9 @@ impl Socket {
                 Some(buf) => buf.copy_from_slice(&datagram.bytes),
                 None => meta.len = 0,
             }
-            taken += 1;
+            count += 1;
         }
-        taken
+        count
     }
 
     /// Receives from the sockets in rotation, and forwards what belongs elsewhere.
@@ -121,12 +126,12 @@ impl Socket {
         bufs: &mut [IoSliceMut<'_>],
         meta: &mut [RecvMeta],
     ) -> Poll<io::Result<usize>> {
-        let own = std::iter::once(&self.first).chain(&self.more).filter(|_| !self.borrowed);
-        let turn = self.turn.fetch_add(1, Ordering::Relaxed) % (self.more.len() + 1);
-        for socket in own.clone().skip(turn).chain(own.take(turn)) {
+        let own = std::iter::once(&self.first).chain(&self.more).filter(|_| !self.send_only);
+        let next_socket = self.next_socket.fetch_add(1, Ordering::Relaxed) % (self.more.len() + 1);
+        for socket in own.clone().skip(next_socket).chain(own.take(next_socket)) {
             let Poll::Ready(received) = socket.poll_recv(cx, bufs, meta)? else { continue };
             for (buf, meta) in bufs.iter_mut().zip(meta).take(received) {
-                self.sort((predecessors, initial_ids), buf, meta);
+                self.demultiplex((predecessors, initial_ids), buf, meta);
             }
             return Poll::Ready(Ok(received));
         }
@@ -137,13 +142,14 @@ impl Socket {
     fn target(&self, predecessors: &Predecessors, initial_ids: &mut InitialIds, datagram: &[u8]) -> Target {
         match self.key.destination(datagram) {
             Destination::Owner(owner) => self.target_of_owner(predecessors, owner),
-            Destination::Chosen { id, begins } => {
-                if let Some(at) = predecessors.of_chosen(id) {
+            Destination::ClientChosen { id, is_initial } => {
+                if let Some(at) = predecessors.of_client_id(id) {
                     return Target::Predecessors(at);
                 }
-                let worker = self.hash_over.map_or(self.owner.worker, |workers| self.key.share(id, workers));
-                if begins {
-                    initial_ids.note(id, worker, Instant::now());
+                let worker =
+                    self.hash_over.map_or(self.owner.worker, |workers| self.key.hash_to_worker(id, workers));
+                if is_initial {
+                    initial_ids.record(id, worker, Instant::now());
                 }
                 self.target_of_worker(worker)
             }
@@ -168,23 +174,23 @@ impl Socket {
     }
 
     /// Forwards the datagrams that belong elsewhere and compacts the rest. With GRO, one buffer holds several.
-    fn sort(
+    fn demultiplex(
         &self,
         (predecessors, initial_ids): (&Predecessors, &mut InitialIds),
         buf: &mut [u8],
         meta: &mut RecvMeta,
     ) {
-        let (whole, stride) = (meta.len, meta.stride.max(1));
+        let (total_len, stride) = (meta.len, meta.stride.max(1));
         let (mut kept, mut at) = (0, 0);
-        while at < whole {
+        while at < total_len {
             let mut target = |at: usize| {
-                let end = whole.min(at.saturating_add(stride));
+                let end = total_len.min(at.saturating_add(stride));
                 (self.target(predecessors, initial_ids, buf.get(at..end).unwrap_or_default()), end)
             };
             let (to, mut end) = target(at);
-            while end < whole
-                && let (also, next) = target(end)
-                && also == to
+            while end < total_len
+                && let (next_target, next) = target(end)
+                && next_target == to
             {
                 end = next;
             }
@@ -203,7 +209,7 @@ impl Socket {
     fn forward(&self, predecessors: &Predecessors, to: Target, meta: &RecvMeta, datagrams: &[u8]) -> bool {
         let stride = meta.stride.max(1);
         let count = datagrams.len().div_ceil(stride) as u64;
-        let passed = match to {
+        let forwarded_count = match to {
             Target::Here => return false,
             Target::Discard => 0,
             Target::Worker(worker) => {
@@ -212,13 +218,13 @@ impl Socket {
                 forwarded.count() as u64
             }
             Target::Predecessors(at) => match predecessors.send(at, meta, datagrams) {
-                Sent::Passed => count,
-                Sent::Lost => 0,
+                Sent::Forwarded => count,
+                Sent::Dropped => 0,
                 Sent::Ended => return false,
             },
         };
-        self.metrics.quic_handed_over.add(passed);
-        self.metrics.datagrams_dropped.add(count - passed);
+        self.metrics.quic_handed_over.add(forwarded_count);
+        self.metrics.datagrams_dropped.add(count - forwarded_count);
         true
     }
 }
@@ -268,9 +274,9 @@ impl AsyncUdpSocket for Socket {
         bufs: &mut [IoSliceMut<'_>],
         meta: &mut [RecvMeta],
     ) -> Poll<io::Result<usize>> {
-        let taken = self.take(cx, bufs, meta);
-        if taken > 0 {
-            return Poll::Ready(Ok(taken));
+        let count = self.receive_forwarded(cx, bufs, meta);
+        if count > 0 {
+            return Poll::Ready(Ok(count));
         }
         let Some(mut reader) = self.port_state.reader(self.owner.worker) else { return Poll::Pending };
         reader.watch(cx);
@@ -312,7 +318,7 @@ mod tests {
             let all: Vec<_> = (0..sockets).map(|_| UdpSocket::bind("127.0.0.1:0").unwrap()).collect();
             let of = |worker| Sockets::of(&all, worker, workers).unwrap();
             let address = |socket: &UdpSocket| socket.local_addr().unwrap();
-            let receives = |worker| of(worker).own.into_iter().filter(move |_| !of(worker).borrowed);
+            let receives = |worker| of(worker).own.into_iter().filter(move |_| !of(worker).send_only);
             let mut received: Vec<_> =
                 (0..workers).flat_map(receives).map(|socket| address(&socket)).collect();
             received.sort_unstable();
@@ -328,7 +334,7 @@ mod tests {
     /// The socket of the first of two workers.
     fn socket(keys: &Keys, has_fewer_sockets: bool) -> Socket {
         let own = vec![UdpSocket::bind("127.0.0.1:0").unwrap()];
-        let sockets = Sockets { own, borrowed: false, has_fewer_sockets };
+        let sockets = Sockets { own, send_only: false, has_fewer_sockets };
         let owner = Owner { generation: keys.generation, worker: 0 };
         Socket::new(sockets, (owner, keys.ids.clone()), PortState::of(2, true), Arc::default()).unwrap()
     }

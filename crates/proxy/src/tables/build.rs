@@ -44,8 +44,8 @@ impl Builder {
         for (address, port) in &model.ports {
             let transport = address.transport;
             let served = match self.model.ports.get(address).zip(self.config.ports.get(address)) {
-                Some((old, before)) if Arc::ptr_eq(port, old) => Arc::clone(before),
-                Some((old, before)) => self.port(port, transport, (old, before), &mut tables),
+                Some((old, previous)) if Arc::ptr_eq(port, old) => Arc::clone(previous),
+                Some((old, previous)) => self.port(port, transport, (old, previous), &mut tables),
                 None => self.port(port, transport, (&Port::default(), &ServedPort::default()), &mut tables),
             };
             config.ports.insert(*address, served);
@@ -72,27 +72,27 @@ impl Builder {
         &self,
         port: &Arc<Port>,
         transport: Transport,
-        (old, before): (&Port, &ServedPort),
+        (old, previous): (&Port, &ServedPort),
         tables: &mut Tables,
     ) -> Arc<ServedPort> {
         let compile = |listener: &Listener, _: &Arc<Route>, rule: &Arc<Rule>| {
             CompiledRule::compile(listener, rule, &self.clusters, self.port_offset, self.workers)
         };
         let table =
-            tables.entry(Arc::as_ptr(port)).or_insert_with(|| Arc::new(before.table.update(port, compile)));
+            tables.entry(Arc::as_ptr(port)).or_insert_with(|| Arc::new(previous.table.update(port, compile)));
         let changes = port.since(old);
-        let representatives = representatives(port, &before.representatives, &changes);
+        let representatives = representatives(port, &previous.representatives, &changes);
         Arc::new(ServedPort {
             table: Arc::clone(table),
             logs: PortLogs::new(&representatives, &|target| ExportChannel::open(target, &self.clusters)),
-            listener_filters: before.listener_filters.update(&changes, &self.clusters),
-            tls: before.tls.update(&changes, transport, self.port_offset),
-            l4: before.l4.update(&changes, |listener, route| {
+            listener_filters: previous.listener_filters.update(&changes, &self.clusters),
+            tls: previous.tls.update(&changes, transport, self.port_offset),
+            l4: previous.l4.update(&changes, |listener, route| {
                 let gateway = GatewayTls::of(listener);
                 WeightedBackends::compile(&route.backends, &self.clusters, &gateway, self.workers)
             }),
             quic: representatives.serves_http3(),
-            clear: representatives
+            has_plaintext: representatives
                 .listeners
                 .iter()
                 .any(|one| Scheme::of(&one.protocol) == Some(Scheme::Http)),

@@ -14,7 +14,7 @@ pub(crate) struct L4Port {
     listeners: ByListener<Arc<L4Listener>>,
     /// The TCP or UDP listener, which takes all traffic. If there are briefly two, the one that stays must not be
     /// lost.
-    everything: Vec<Arc<L4Listener>>,
+    catch_all: Vec<Arc<L4Listener>>,
 }
 
 /// A listener with its routes.
@@ -33,19 +33,21 @@ impl L4Port {
         let mut next = self.clone();
         for change in changes {
             let Some(id) = change.id() else { continue };
-            let below = change.new.as_ref().filter(|new| Scheme::of(&new.protocol).is_none());
-            let served = below.map(|listener| {
-                let known = self.listeners.get(id);
-                let known = known.filter(|known| GatewayTls::of(&known.listener) == GatewayTls::of(listener));
-                let (routes, known) = (listener.protocol.l4_routes(), known.map(|known| &known.routes));
-                let routes = L4Table::build(routes, known, |route| compile(listener, route));
+            let l4_listener = change.new.as_ref().filter(|new| Scheme::of(&new.protocol).is_none());
+            let served = l4_listener.map(|listener| {
+                let previous = self.listeners.get(id);
+                let previous = previous
+                    .filter(|previous| GatewayTls::of(&previous.listener) == GatewayTls::of(listener));
+                let (routes, previous) =
+                    (listener.protocol.l4_routes(), previous.map(|previous| &previous.routes));
+                let routes = L4Table::build(routes, previous, |route| compile(listener, route));
                 Arc::new(L4Listener { listener: Arc::clone(listener), routes })
             });
-            next.everything.retain(|other| other.listener.id != *id);
-            if below.is_some_and(|new| {
+            next.catch_all.retain(|other| other.listener.id != *id);
+            if l4_listener.is_some_and(|new| {
                 matches!(new.protocol, ListenerProtocol::Tcp(_) | ListenerProtocol::Udp(_))
             }) {
-                next.everything.extend(served.clone());
+                next.catch_all.extend(served.clone());
             }
             next.listeners.set(id, served);
         }
@@ -53,8 +55,8 @@ impl L4Port {
     }
 
     /// Whether some listener terminates TLS or passes it through.
-    pub(crate) fn takes_tls(&self) -> bool {
-        self.everything.is_empty() && !self.listeners.is_empty()
+    pub(crate) fn has_tls_listeners(&self) -> bool {
+        self.catch_all.is_empty() && !self.listeners.is_empty()
     }
 
     /// The listener with this ID. `None` if it is an HTTP listener.
@@ -63,8 +65,8 @@ impl L4Port {
     }
 
     /// The TCP or UDP listener, which takes all traffic.
-    pub(crate) fn everything(&self) -> Option<&Arc<L4Listener>> {
-        self.everything.last()
+    pub(crate) fn catch_all(&self) -> Option<&Arc<L4Listener>> {
+        self.catch_all.last()
     }
 }
 

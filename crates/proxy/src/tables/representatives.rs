@@ -13,9 +13,9 @@ fn kind(listener: &Listener) -> (&str, &Arc<[AccessLog]>, Option<*const Certific
 
 /// A port with one listener of each kind, starting with its first. All listeners are visited only if the changes
 /// add a kind or remove a representative.
-pub(super) fn representatives(port: &Port, before: &Port, changes: &[ListenerChange]) -> Port {
+pub(super) fn representatives(port: &Port, previous: &Port, changes: &[ListenerChange]) -> Port {
     let first = |port: &Port| port.listeners.first().map(Arc::as_ptr);
-    updated(before, changes)
+    updated(previous, changes)
         .filter(|representatives| first(representatives) == first(port) && !order_matters(representatives))
         .unwrap_or_else(|| {
             let mut seen = BTreeSet::new();
@@ -30,17 +30,19 @@ fn order_matters(representatives: &Port) -> bool {
     logging.map(|representative| kind(representative).2).collect::<BTreeSet<_>>().len() > 1
 }
 
-fn updated(before: &Port, changes: &[ListenerChange]) -> Option<Port> {
-    let mut listeners = before.listeners.clone();
+fn updated(previous: &Port, changes: &[ListenerChange]) -> Option<Port> {
+    let mut listeners = previous.listeners.clone();
     for ListenerChange { old, new } in changes {
-        let was = old
+        let old_index = old
             .as_ref()
             .and_then(|old| listeners.iter().position(|representative| Arc::ptr_eq(representative, old)));
-        let is = new
+        let new_index = new
             .as_ref()
             .map(|new| (listeners.iter().position(|representative| kind(representative) == kind(new)), new));
-        match (was, is) {
-            (Some(was), Some((Some(is), new))) if was == is => listeners.replace(is, Arc::clone(new)),
+        match (old_index, new_index) {
+            (Some(old_index), Some((Some(new_index), new))) if old_index == new_index => {
+                listeners.replace(new_index, Arc::clone(new))
+            }
             (None, None | Some((Some(_), _))) => {}
             _ => return None,
         }
@@ -69,8 +71,8 @@ mod tests {
             listeners: (0..3).filter_map(|name| forms[name].get((code >> (2 * name)) & 3)).cloned().collect(),
         };
         for (old, new) in (0..64 * 64).map(|code| (port(code / 64), port(code % 64))) {
-            let before = representatives(&old, &Port::default(), &old.since(&Port::default()));
-            let after = representatives(&new, &before, &new.since(&old)).listeners;
+            let previous = representatives(&old, &Port::default(), &old.since(&Port::default()));
+            let after = representatives(&new, &previous, &new.since(&old)).listeners;
             assert!(after.since(&new.listeners).new.is_empty());
             assert_eq!(after.first(), new.listeners.first());
             assert!(

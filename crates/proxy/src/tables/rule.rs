@@ -213,7 +213,7 @@ impl WeightedBackends {
     }
 
     /// Whether this cluster is a backend with a weight above 0.
-    pub(crate) fn leads_to(&self, cluster: &Arc<Cluster>) -> bool {
+    pub(crate) fn routes_to(&self, cluster: &Arc<Cluster>) -> bool {
         self.backends.iter().any(|backend| match &backend.target {
             CompiledTarget::Cluster(own) => Arc::ptr_eq(own, cluster),
             CompiledTarget::Fail(_) => false,
@@ -249,8 +249,8 @@ impl RoundRobin {
         // Wrap at the total: an overflow of the counter would repeat some slots.
         let following = if following >= self.total { 0 } else { following };
         count.store(u32::try_from(following).unwrap_or(0), Ordering::Relaxed); // no other worker writes it
-        let place = number * self.stride % self.total.max(1);
-        self.ends.partition_point(|end| *end <= place)
+        let slot = number * self.stride % self.total.max(1);
+        self.ends.partition_point(|end| *end <= slot)
     }
 }
 

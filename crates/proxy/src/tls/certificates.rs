@@ -9,9 +9,9 @@ use rustls::sign::{CertifiedKey, Signer, SigningKey};
 use rustls::{SignatureAlgorithm, SignatureScheme};
 
 /// The certificates of a listener in the order of its `certificateRefs`.
-pub(super) struct Certificates(Vec<Presented>);
+pub(super) struct Certificates(Vec<Candidate>);
 
-struct Presented {
+struct Candidate {
     names: Vec<HostPattern>,
     key: Arc<CertifiedKey>,
 }
@@ -20,14 +20,14 @@ impl Certificates {
     pub(super) fn new(server: &TlsServer) -> Certificates {
         let schemes: Arc<[SignatureScheme]> =
             server.options.signature_schemes.iter().map(|scheme| scheme_of(*scheme)).collect();
-        let present = |certificate: &Arc<Certificate>| {
+        let to_candidate = |certificate: &Arc<Certificate>| {
             let certified = certificate.certified_key();
-            let key = Restricted { key: Arc::clone(&certified.key), schemes: Arc::clone(&schemes) };
+            let key = RestrictedKey { key: Arc::clone(&certified.key), schemes: Arc::clone(&schemes) };
             let mut key = CertifiedKey::new(certified.cert.clone(), Arc::new(key));
             key.ocsp.clone_from(&certified.ocsp);
-            Presented { names: certificate.names().to_vec(), key: Arc::new(key) }
+            Candidate { names: certificate.names().to_vec(), key: Arc::new(key) }
         };
-        Certificates(server.certificates.iter().map(present).collect())
+        Certificates(server.certificates.iter().map(to_candidate).collect())
     }
 }
 
@@ -36,10 +36,10 @@ impl ResolvesServerCert for Certificates {
     /// then the first.
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let host = hello.server_name().unwrap_or_default();
-        let fits = |one: &&Presented| one.names.iter().any(|name| name.matches(host));
-        let verifiable = |one: &&Presented| one.key.key.choose_scheme(hello.signature_schemes()).is_some();
-        let able = || self.0.iter().filter(verifiable);
-        let chosen = able().find(fits).or_else(|| able().next()).or_else(|| self.0.first());
+        let matches_host = |one: &&Candidate| one.names.iter().any(|name| name.matches(host));
+        let verifiable = |one: &&Candidate| one.key.key.choose_scheme(hello.signature_schemes()).is_some();
+        let usable = || self.0.iter().filter(verifiable);
+        let chosen = usable().find(matches_host).or_else(|| usable().next()).or_else(|| self.0.first());
         chosen.map(|one| Arc::clone(&one.key))
     }
 }
@@ -51,12 +51,12 @@ impl fmt::Debug for Certificates {
 }
 
 /// A key that signs only with the listener's schemes, in the listener's order: rustls has no such setting.
-struct Restricted {
+struct RestrictedKey {
     key: Arc<dyn SigningKey>,
     schemes: Arc<[SignatureScheme]>,
 }
 
-impl SigningKey for Restricted {
+impl SigningKey for RestrictedKey {
     fn choose_scheme(&self, offered: &[SignatureScheme]) -> Option<Box<dyn Signer>> {
         let common = self.schemes.iter().filter(|scheme| offered.contains(scheme));
         common.copied().find_map(|scheme| self.key.choose_scheme(&[scheme]))
@@ -67,7 +67,7 @@ impl SigningKey for Restricted {
     }
 }
 
-impl fmt::Debug for Restricted {
+impl fmt::Debug for RestrictedKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "a signing key")
     }

@@ -26,7 +26,7 @@ pub(crate) struct TlsListener {
     /// each has a single group and we select among them.
     by_group: Vec<(NamedGroup, Arc<ServerConfig>)>,
     /// The ALPN protocol, if the listener has only one. It also applies to clients that offer none.
-    pub(crate) only: Option<Alpn>,
+    pub(crate) sole_alpn: Option<Alpn>,
     /// Client certificate validation; `None` accepts everyone.
     pub(super) validator: Option<ClientValidator>,
 }
@@ -49,12 +49,12 @@ impl TlsListener {
                 config(&server.options, transport, group, &certificates, validator.as_ref(), tickets);
             config.map(|config| (group.name(), config))
         });
-        let only = match *server.options.alpn.as_slice() {
-            [only] => Some(only),
+        let sole_alpn = match *server.options.alpn.as_slice() {
+            [sole_alpn] => Some(sole_alpn),
             _ => None,
         };
         let by_group = by_group.collect::<Result<_, _>>()?;
-        Ok(TlsListener { by_group, only, validator })
+        Ok(TlsListener { by_group, sole_alpn, validator })
     }
 
     /// Validates the chain of a QUIC client; `None` without mTLS. quinn does not report resumption, so the chain is

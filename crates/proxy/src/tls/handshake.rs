@@ -40,7 +40,7 @@ pub(crate) async fn accept<R>(
     let Selection { listener, tls, config } = choose(table, port, &start.client_hello())?;
     let stream = start.into_stream(config).await.map_err(|error| reason(&error))?;
     let session = stream.get_ref().1;
-    let (validator, only) = (tls.validator.as_ref(), tls.only);
+    let (validator, sole_alpn) = (tls.validator.as_ref(), tls.sole_alpn);
     let client_auth = validator.map(|validator| {
         let chain = session.peer_certificates().unwrap_or_default();
         let fresh = session.handshake_kind() != Some(HandshakeKind::Resumed);
@@ -50,7 +50,7 @@ pub(crate) async fn accept<R>(
     let alpn = match session.alpn_protocol() {
         Some(b"h2") => Some(Alpn::H2),
         Some(_) => Some(Alpn::Http11),
-        None => only,
+        None => sole_alpn,
     };
     let is_logged = !listener.access_logs.is_empty();
     let server_name = session.server_name().filter(|_| is_logged).map(Arc::from);

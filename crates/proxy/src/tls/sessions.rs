@@ -62,9 +62,9 @@ impl TlsPort {
         let mut next = self.0.clone();
         for change in changes {
             let Some(id) = change.id() else { continue };
-            let ending =
+            let terminating =
                 change.new.as_ref().and_then(|new| Some((new, tls_settings(&new.protocol, transport)?)));
-            let Some((listener, server)) = ending else {
+            let Some((listener, server)) = terminating else {
                 next.set(id, None);
                 continue;
             };
@@ -84,8 +84,9 @@ impl TlsPort {
 
 /// The `Alt-Svc` value that TCP responses of an HTTP/3 listener carry (RFC 7838 §3).
 fn alt_svc(listener: &Listener, transport: Transport, port_offset: u16) -> Option<Box<[u8]>> {
-    let is_beside = transport == Transport::Tcp && matches!(listener.protocol, ListenerProtocol::Http3(_));
-    let port = listener.port.checked_add(port_offset).filter(|_| is_beside)?;
+    let advertises_http3 =
+        transport == Transport::Tcp && matches!(listener.protocol, ListenerProtocol::Http3(_));
+    let port = listener.port.checked_add(port_offset).filter(|_| advertises_http3)?;
     Some(format!("h3=\":{port}\"; ma={ALT_SVC_AGE}").into_bytes().into())
 }
 

@@ -22,29 +22,30 @@ pub(crate) struct Splicer(Cell<Option<(File, OwnedFd)>>);
 impl Splicer {
     /// Moves up to [`BULK`] bytes and returns how many were taken from the source. Those that the sink did not
     /// accept go into `rest`. If it returns 0, an ordinary read must check for end of stream.
-    pub(super) fn pass(
+    pub(super) fn transfer(
         &self,
         from: &TcpStream,
         to: &TcpStream,
         rest: &mut InBuf,
     ) -> Result<usize, BrokenEnd> {
-        let Some((exit, entry)) = self.0.take().or_else(|| open().ok()) else { return Ok(0) };
-        let taken =
-            moved(splice(from, None, &entry, None, BULK, SpliceFlags::NONBLOCK)).ok_or(BrokenEnd::Source)?;
-        let given = match taken {
+        let Some((read_end, write_end)) = self.0.take().or_else(|| open().ok()) else { return Ok(0) };
+        let read_len = spliced_len(splice(from, None, &write_end, None, BULK, SpliceFlags::NONBLOCK))
+            .ok_or(BrokenEnd::Source)?;
+        let written = match read_len {
             0 => 0,
-            _ => moved(splice(&exit, None, to, None, taken, SpliceFlags::NONBLOCK)).ok_or(BrokenEnd::Sink)?,
+            _ => spliced_len(splice(&read_end, None, to, None, read_len, SpliceFlags::NONBLOCK))
+                .ok_or(BrokenEnd::Sink)?,
         };
-        if given < taken {
-            rest.fill_from(&exit, taken - given).map_err(|_| BrokenEnd::Source)?;
+        if written < read_len {
+            rest.fill_from(&read_end, read_len - written).map_err(|_| BrokenEnd::Source)?;
         }
-        self.0.set(Some((exit, entry))); // only an empty pipe is reused
-        Ok(taken)
+        self.0.set(Some((read_end, write_end))); // only an empty pipe is reused
+        Ok(read_len)
     }
 }
 
 /// `None` if the connection is broken. In sandboxes that lack or forbid `splice`, nothing is moved.
-fn moved(spliced: Result<usize, Errno>) -> Option<usize> {
+fn spliced_len(spliced: Result<usize, Errno>) -> Option<usize> {
     match spliced {
         Err(Errno::AGAIN | Errno::INTR | Errno::INVAL | Errno::NOSYS | Errno::PERM) => Some(0),
         other => other.ok(),
@@ -52,8 +53,8 @@ fn moved(spliced: Result<usize, Errno>) -> Option<usize> {
 }
 
 fn open() -> io::Result<(File, OwnedFd)> {
-    let (exit, entry) = pipe_with(PipeFlags::CLOEXEC | PipeFlags::NONBLOCK)?;
+    let (read_end, write_end) = pipe_with(PipeFlags::CLOEXEC | PipeFlags::NONBLOCK)?;
     // The pipe holds fragments that may be smaller than a page. A smaller pipe works too.
-    let _ = fcntl_setpipe_size(&entry, 2 * BULK);
-    Ok((exit.into(), entry))
+    let _ = fcntl_setpipe_size(&write_end, 2 * BULK);
+    Ok((read_end.into(), write_end))
 }

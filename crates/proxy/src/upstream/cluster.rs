@@ -139,7 +139,7 @@ impl Cluster {
     }
 
     /// Whether a target still belongs to this cluster, even if it takes no new requests.
-    pub(crate) fn knows(&self, target: u64) -> bool {
+    pub(crate) fn contains_target(&self, target: u64) -> bool {
         let targets = self.targets.load();
         targets.used.iter().chain(&targets.kept).any(|known| known.id == target)
     }

@@ -70,15 +70,15 @@ pub(crate) async fn connect(
     dns: &Dns,
     policy: &AddressPolicy,
 ) -> Result<UpstreamStream, ProxyError> {
-    let noted = |error: ConnectError| {
+    let record_error = |error: ConnectError| {
         if let Some(cause) = error.cause {
             target.note_connect_error(error.reason, cause.to_string());
         }
         failed(error.reason)
     };
-    let socket = socket(&target.address, dns, policy).await.map_err(noted)?;
+    let socket = socket(&target.address, dns, policy).await.map_err(record_error)?;
     let Some(tls) = &target.tls else { return Ok(UpstreamStream::Plaintext(socket)) };
-    tls.connect(socket, &target.address, requirement).await.map(UpstreamStream::Tls).map_err(noted)
+    tls.connect(socket, &target.address, requirement).await.map(UpstreamStream::Tls).map_err(record_error)
 }
 
 async fn socket(

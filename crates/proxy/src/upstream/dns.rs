@@ -19,22 +19,22 @@ const MIN_TTL: Duration = Duration::from_secs(1);
 #[derive(Default)]
 pub(crate) struct Dns {
     resolver: OnceCell<Option<TokioResolver>>,
-    answers: RefCell<Map<String, Rc<Answer>>>,
+    cache: RefCell<Map<String, Rc<CacheEntry>>>,
 }
 
-struct Answer {
+struct CacheEntry {
     addresses: Vec<IpAddr>,
     valid_until: Instant,
     /// Which address is tried next.
-    turn: Cell<usize>,
+    next_index: Cell<usize>,
 }
 
-impl Answer {
+impl CacheEntry {
     /// The addresses, rotated by one on each call.
     fn rotated(&self) -> Vec<IpAddr> {
-        let turn = self.turn.replace(self.turn.get().wrapping_add(1));
+        let next_index = self.next_index.replace(self.next_index.get().wrapping_add(1));
         let mut addresses = self.addresses.clone();
-        let first = turn.checked_rem(addresses.len()).unwrap_or(0);
+        let first = next_index.checked_rem(addresses.len()).unwrap_or(0);
         addresses.rotate_left(first);
         addresses
     }
@@ -43,28 +43,28 @@ impl Answer {
 impl Dns {
     /// The addresses of a name, in the order to try them. Empty if it does not resolve.
     pub(crate) async fn resolve(&self, name: &str) -> Vec<IpAddr> {
-        let known = self.answers.borrow().get(name).cloned();
-        if let Some(answer) = known.as_ref().filter(|answer| Instant::now() < answer.valid_until) {
-            return answer.rotated();
+        let known = self.cache.borrow().get(name).cloned();
+        if let Some(entry) = known.as_ref().filter(|entry| Instant::now() < entry.valid_until) {
+            return entry.rotated();
         }
         match self.lookup(name).await {
-            Some(answer) => {
-                let answer = Rc::new(answer);
-                self.answers.borrow_mut().insert(name.to_owned(), Rc::clone(&answer));
-                answer.rotated()
+            Some(entry) => {
+                let entry = Rc::new(entry);
+                self.cache.borrow_mut().insert(name.to_owned(), Rc::clone(&entry));
+                entry.rotated()
             }
             None => known
-                .filter(|answer| Instant::now() < answer.valid_until + MAX_STALE)
-                .map_or_else(Vec::new, |answer| answer.rotated()),
+                .filter(|entry| Instant::now() < entry.valid_until + MAX_STALE)
+                .map_or_else(Vec::new, |entry| entry.rotated()),
         }
     }
 
     /// Removes answers that are too old even for an outage.
     pub(crate) fn sweep(&self, now: Instant) {
-        self.answers.borrow_mut().retain(|_, answer| now < answer.valid_until + MAX_STALE);
+        self.cache.borrow_mut().retain(|_, entry| now < entry.valid_until + MAX_STALE);
     }
 
-    async fn lookup(&self, name: &str) -> Option<Answer> {
+    async fn lookup(&self, name: &str) -> Option<CacheEntry> {
         let resolver = self.resolver.get_or_init(|| {
             let built = TokioResolver::builder_tokio().and_then(ResolverBuilder::build);
             built.inspect_err(|error| tracing::error!(%error, "cannot create the DNS resolver")).ok()
@@ -73,7 +73,7 @@ impl Dns {
         let lookup = lookup.inspect_err(|error| tracing::debug!(name, %error, "DNS lookup failed")).ok()?;
         let addresses: Vec<IpAddr> = lookup.iter().collect();
         let valid_until = lookup.valid_until().max(Instant::now() + MIN_TTL);
-        (!addresses.is_empty()).then_some(Answer { addresses, valid_until, turn: Cell::new(0) })
+        (!addresses.is_empty()).then_some(CacheEntry { addresses, valid_until, next_index: Cell::new(0) })
     }
 }
 
@@ -175,12 +175,12 @@ mod tests {
         let dns = dns(&server);
         assert_eq!(ends_in(&dns.resolve("a.test").await), [1]);
         server.code.store(NAME_ERROR, Ordering::SeqCst);
-        let valid_until = dns.answers.borrow()["a.test"].valid_until;
+        let valid_until = dns.cache.borrow()["a.test"].valid_until;
         tokio::time::sleep_until(valid_until.into()).await;
         dns.sweep(valid_until);
         assert_eq!(ends_in(&dns.resolve("a.test").await), [1]);
         assert!(dns.resolve("b.test").await.is_empty());
         dns.sweep(valid_until + MAX_STALE);
-        assert!(dns.answers.borrow().is_empty(), "but not for ever");
+        assert!(dns.cache.borrow().is_empty(), "but not for ever");
     }
 }

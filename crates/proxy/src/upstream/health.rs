@@ -86,7 +86,7 @@ impl Health {
 
     /// An endpoint that belongs to no set, and so is never ejected.
     #[cfg(test)]
-    pub(super) fn alone(address: &EndpointAddress) -> Arc<Health> {
+    pub(super) fn standalone(address: &EndpointAddress) -> Arc<Health> {
         let policy = HealthPolicy::new(&Limits::default());
         Arc::new(Health::new(address, HealthState::Healthy, policy, &Weak::new()))
     }

@@ -41,7 +41,7 @@ pub(super) struct Settings {
 /// An endpoint's HTTP/2 connections, oldest first.
 #[derive(Default)]
 pub(super) struct Http2Pool {
-    links: RefCell<Vec<Rc<Http2Connection>>>,
+    connections: RefCell<Vec<Rc<Http2Connection>>>,
     opening: opening::Slot,
 }
 
@@ -56,14 +56,14 @@ pub(crate) struct Http2Connection {
     /// The endpoint's SETTINGS have arrived; they precede all other frames.
     has_settings: Cell<bool>,
     /// When the endpoint last sent something. Cancelling a stream does not count.
-    heard: Cell<Instant>,
+    last_received: Cell<Instant>,
     /// When a stream last ended.
     last_stream_end: Cell<Instant>,
 }
 
 /// A reservation for one stream on a connection.
 pub(crate) struct StreamSlot {
-    link: Rc<Http2Connection>,
+    conn: Rc<Http2Connection>,
     /// The connection has served a request before.
     pub(crate) reused: bool,
 }
@@ -108,19 +108,22 @@ impl Settings {
 impl Http2Pool {
     /// Reserves a stream on the oldest connection with capacity, so that newer ones can become idle and close.
     pub(super) fn slot(&self) -> Option<StreamSlot> {
-        let mut links = self.links.borrow_mut();
-        links.retain(|link| link.is_open());
-        links.iter().find(|link| link.has_room()).map(Http2Connection::slot)
+        let mut connections = self.connections.borrow_mut();
+        connections.retain(|conn| conn.is_open());
+        connections.iter().find(|conn| conn.has_capacity()).map(Http2Connection::slot)
     }
 
     /// Reserves a stream for extended CONNECT, which the endpoint must have enabled (RFC 8441 §3).
     pub(super) fn tunnel(&self) -> TunnelSlot {
-        let mut links = self.links.borrow_mut();
-        links.retain(|link| link.is_open());
-        let takes = links.iter().find(|link| link.supports_extended_connect() && link.has_room());
-        match takes {
-            Some(link) => TunnelSlot::StreamSlot(link.slot()),
-            None if links.iter().any(|link| link.has_settings.get() && !link.supports_extended_connect()) => {
+        let mut connections = self.connections.borrow_mut();
+        connections.retain(|conn| conn.is_open());
+        let usable = connections.iter().find(|conn| conn.supports_extended_connect() && conn.has_capacity());
+        match usable {
+            Some(conn) => TunnelSlot::StreamSlot(conn.slot()),
+            None if connections
+                .iter()
+                .any(|conn| conn.has_settings.get() && !conn.supports_extended_connect()) =>
+            {
                 TunnelSlot::Refused
             }
             None => TunnelSlot::Unknown,
@@ -128,8 +131,8 @@ impl Http2Pool {
     }
 
     /// One request opens the next connection, and the others wait for it.
-    pub(super) fn turn(&self) -> OpenDecision<'_> {
-        PendingConnection::turn(&self.opening)
+    pub(super) fn open_or_wait(&self) -> OpenDecision<'_> {
+        PendingConnection::open_or_wait(&self.opening)
     }
 
     /// Performs the HTTP/2 handshake and reserves a stream. With `has_settings` it waits for the endpoint's SETTINGS,
@@ -147,29 +150,29 @@ impl Http2Pool {
         if let Some(pings) = pings.as_mut().filter(|_| has_settings) {
             driver::await_settings(&mut connection, pings).await?;
         }
-        let link = Rc::new(Http2Connection {
+        let conn = Rc::new(Http2Connection {
             send,
             limit: settings.streams,
             streams: Cell::new(0),
             broken: Cell::new(false),
             used: Cell::new(false),
             has_settings: Cell::new(has_settings),
-            heard: Cell::new(Instant::now()),
+            last_received: Cell::new(Instant::now()),
             last_stream_end: Cell::new(Instant::now()),
         });
-        tokio::task::spawn_local(driver::drive(connection, pings, Rc::downgrade(&link), *settings, timer));
-        let slot = link.slot();
-        self.links.borrow_mut().push(link);
+        tokio::task::spawn_local(driver::drive(connection, pings, Rc::downgrade(&conn), *settings, timer));
+        let slot = conn.slot();
+        self.connections.borrow_mut().push(conn);
         Ok(slot)
     }
 
     /// Closes connections that have been idle for too long.
     pub(super) fn sweep(&self, idle_timeout: Duration) {
-        self.links.borrow_mut().retain(|link| link.is_open() && !link.is_idle_for(idle_timeout));
+        self.connections.borrow_mut().retain(|conn| conn.is_open() && !conn.is_idle_for(idle_timeout));
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.links.borrow().is_empty()
+        self.connections.borrow().is_empty()
     }
 }
 
@@ -180,7 +183,7 @@ impl Http2Connection {
         !self.broken.get() && !matches!(self.send.clone().poll_ready(&mut cx), Poll::Ready(Err(_)))
     }
 
-    fn has_room(&self) -> bool {
+    fn has_capacity(&self) -> bool {
         self.streams.get() < self.limit.min(self.send.current_max_send_streams())
     }
 
@@ -193,13 +196,13 @@ impl Http2Connection {
     }
 
     /// How long the endpoint has been silent. `None` without open streams.
-    fn silent(&self) -> Option<Duration> {
-        (self.streams.get() > 0).then(|| self.heard.get().elapsed())
+    fn silent_for(&self) -> Option<Duration> {
+        (self.streams.get() > 0).then(|| self.last_received.get().elapsed())
     }
 
     fn slot(self: &Rc<Http2Connection>) -> StreamSlot {
         self.streams.set(self.streams.get() + 1);
-        StreamSlot { link: Rc::clone(self), reused: self.used.replace(true) }
+        StreamSlot { conn: Rc::clone(self), reused: self.used.replace(true) }
     }
 }
 
@@ -210,7 +213,7 @@ impl StreamSlot {
         request: Request<()>,
         ended: bool,
     ) -> Result<(ResponseFuture, SendStream<Bytes>), ProxyError> {
-        let sent = self.link.send.clone().send_request(request, ended);
+        let sent = self.conn.send.clone().send_request(request, ended);
         sent.map_err(|error| {
             // Another connection helps only if this one failed, not if the request itself is invalid.
             let replay =
@@ -220,38 +223,38 @@ impl StreamSlot {
     }
 
     /// Records activity from the endpoint.
-    pub(crate) fn heard(&self) {
-        self.link.has_settings.set(true);
-        self.link.heard.set(Instant::now());
+    pub(crate) fn record_activity(&self) {
+        self.conn.has_settings.set(true);
+        self.conn.last_received.set(Instant::now());
     }
 
     /// Whether the endpoint is known to support extended CONNECT.
     pub(super) fn supports_extended_connect(&self) -> bool {
-        self.link.supports_extended_connect()
+        self.conn.supports_extended_connect()
     }
 }
 
 impl Drop for StreamSlot {
     fn drop(&mut self) {
-        self.link.streams.set(self.link.streams.get().saturating_sub(1));
-        self.link.last_stream_end.set(Instant::now());
+        self.conn.streams.set(self.conn.streams.get().saturating_sub(1));
+        self.conn.last_stream_end.set(Instant::now());
     }
 }
 
-/// Converts a stream error. `answered` means that part of a response has arrived; `reused` that the connection
+/// Converts a stream error. `response_started` means that part of a response has arrived; `reused` that the connection
 /// served an earlier request.
-pub(crate) fn failed(error: &h2::Error, stage: Stage, answered: bool, reused: bool) -> ProxyError {
+pub(crate) fn failed(error: &h2::Error, stage: Stage, response_started: bool, reused: bool) -> ProxyError {
     // RFC 9113 §8.7: a stream that was refused, or is above the last stream ID of a GOAWAY, was not processed. `h2`
     // reports the endpoint's GOAWAY as the error of such streams only.
     let refused = error.is_reset() && error.reason() == Some(Code::REFUSED_STREAM);
-    if error.is_remote() && !answered && (refused || error.is_go_away()) {
+    if error.is_remote() && !response_started && (refused || error.is_go_away()) {
         let code = refused.then_some(Code::REFUSED_STREAM);
         return ProxyError {
             code,
             ..ProxyError::upstream(stage, Replay::Unprocessed, Reason::UpstreamRefused)
         };
     }
-    let closed = error.is_io() && reused && !answered;
+    let closed = error.is_io() && reused && !response_started;
     let replay = if closed { Replay::ReusedClosed } else { Replay::Never };
     let reason = match error.is_io() || error.is_remote() {
         true => Reason::UpstreamReset,

@@ -39,8 +39,8 @@ impl EndpointPicker {
         let index = match hashed {
             Some(index) => index,
             None => {
-                let turn = cluster.turn.replace(cluster.turn.get().wrapping_add(1));
-                RoundRobin { endpoints: &targets, clock }.at(turn)?
+                let next_index = cluster.next_index.replace(cluster.next_index.get().wrapping_add(1));
+                RoundRobin { endpoints: &targets, clock }.at(next_index)?
             }
         };
         cluster.requests.set(cluster.requests.get() + 1);
@@ -78,11 +78,11 @@ impl EndpointPicker {
         if Rc::ptr_eq(targets, &self.targets) {
             return;
         }
-        let before = self.endpoint().cloned();
-        let stays = before.and_then(|before| targets.iter().position(|one| Rc::ptr_eq(one, &before)));
+        let current = self.endpoint().cloned();
+        let position = current.and_then(|current| targets.iter().position(|one| Rc::ptr_eq(one, &current)));
         self.targets = Rc::clone(targets);
-        self.index = stays.unwrap_or(self.index);
-        if stays.is_none() || self.was_tried(self.index) {
+        self.index = position.unwrap_or(self.index);
+        if position.is_none() || self.was_tried(self.index) {
             self.index = self.after(false);
         }
     }

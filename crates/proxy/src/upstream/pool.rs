@@ -47,7 +47,7 @@ pub(super) struct LocalCluster {
     targets: RefCell<Rc<[Rc<LocalTarget>]>>,
     pub(super) hash: RefCell<Option<Arc<ConsistentHash>>>,
     pub(super) connect_timeout: Cell<Duration>,
-    pub(super) turn: Cell<usize>,
+    pub(super) next_index: Cell<usize>,
     pub(super) requests: Cell<usize>,
     used: Cell<Instant>,
 }
@@ -56,7 +56,7 @@ pub(super) struct LocalCluster {
 pub(crate) struct LocalTarget {
     pub(crate) target: Arc<Target>,
     idle: RefCell<Vec<Idle>>,
-    links: Http2Pool,
+    h2_pool: Http2Pool,
     /// ALPN last selected HTTP/1, so requests open their own connections instead of waiting for a shared one.
     chooses_http1: Cell<bool>,
 }
@@ -100,7 +100,7 @@ impl LocalTarget {
         LocalTarget {
             target,
             idle: RefCell::default(),
-            links: Http2Pool::default(),
+            h2_pool: Http2Pool::default(),
             chooses_http1: Cell::new(false),
         }
     }
@@ -120,13 +120,17 @@ impl LocalTarget {
     }
 
     /// Decides whether this request opens a connection or waits for one.
-    fn turn(&self) -> OpenDecision<'_> {
-        if self.chooses_http1.get() { OpenDecision::Open(Opener::alone()) } else { self.links.turn() }
+    fn open_or_wait(&self) -> OpenDecision<'_> {
+        if self.chooses_http1.get() {
+            OpenDecision::Open(Opener::standalone())
+        } else {
+            self.h2_pool.open_or_wait()
+        }
     }
 
     /// Whether the pool holds no connection.
     fn is_unused(&self) -> bool {
-        self.idle.borrow().is_empty() && self.links.is_empty()
+        self.idle.borrow().is_empty() && self.h2_pool.is_empty()
     }
 }
 
@@ -183,7 +187,7 @@ impl Pools {
                 targets: RefCell::new(Rc::default()),
                 hash: RefCell::default(),
                 connect_timeout: Cell::new(self.connect_timeout),
-                turn: Cell::new(0),
+                next_index: Cell::new(0),
                 requests: Cell::new(0),
                 used: Cell::new(Instant::now()),
             })
@@ -224,12 +228,12 @@ impl Pools {
         requirement: ProtocolRequirement,
     ) -> Option<Connected> {
         if endpoint.needs_extended_connect(requirement) {
-            return match endpoint.links.tunnel() {
+            return match endpoint.h2_pool.tunnel() {
                 TunnelSlot::StreamSlot(slot) => Some(Connected::Http2(slot)),
                 TunnelSlot::Refused | TunnelSlot::Unknown => None,
             };
         }
-        let shared = if endpoint.is_multiplexed(requirement) { endpoint.links.slot() } else { None };
+        let shared = if endpoint.is_multiplexed(requirement) { endpoint.h2_pool.slot() } else { None };
         match (shared, endpoint.target.protocol) {
             (Some(slot), _) => Some(Connected::Http2(slot)),
             (None, UpstreamProtocol::Http1) => self.reuse_idle(endpoint).map(Connected::Http1),
@@ -312,10 +316,10 @@ impl Pools {
     /// A stream on an HTTP/2 connection, or an HTTP/1 connection if ALPN selects that.
     async fn connect_shared(&self, endpoint: &LocalTarget, timer: &Timer) -> Result<Connected, ProxyError> {
         loop {
-            if let Some(slot) = endpoint.links.slot() {
+            if let Some(slot) = endpoint.h2_pool.slot() {
                 return Ok(Connected::Http2(slot));
             }
-            let opener = match endpoint.turn() {
+            let opener = match endpoint.open_or_wait() {
                 OpenDecision::Open(opener) => opener,
                 OpenDecision::Wait(opening) => {
                     opening.wait().await?;
@@ -330,7 +334,7 @@ impl Pools {
     /// A stream for extended CONNECT, if the endpoint supports it.
     async fn connect_tunnel(&self, endpoint: &LocalTarget, timer: &Timer) -> Result<Connected, ProxyError> {
         let refused = connect::failed(Reason::Unsupported);
-        match endpoint.links.tunnel() {
+        match endpoint.h2_pool.tunnel() {
             TunnelSlot::StreamSlot(slot) => return Ok(Connected::Http2(slot)),
             TunnelSlot::Refused => return Err(refused),
             TunnelSlot::Unknown => {}
@@ -339,7 +343,7 @@ impl Pools {
         if stream.is_tls() && !stream.chose_http2() {
             return Err(connect::failed(Reason::UpstreamProtocol));
         }
-        let slot = endpoint.links.establish(stream, &self.http2, timer.another(), true).await?;
+        let slot = endpoint.h2_pool.establish(stream, &self.http2, timer.another(), true).await?;
         if slot.supports_extended_connect() { Ok(Connected::Http2(slot)) } else { Err(refused) }
     }
 
@@ -356,7 +360,7 @@ impl Pools {
         if !http2 {
             return Ok(Connected::Http1(Upstream::new(stream)));
         }
-        endpoint.links.establish(stream, &self.http2, timer.another(), false).await.map(Connected::Http2)
+        endpoint.h2_pool.establish(stream, &self.http2, timer.another(), false).await.map(Connected::Http2)
     }
 
     /// Returns a connection to the pool after a complete request and response.
@@ -375,7 +379,7 @@ impl Pools {
             let mut idle = endpoint.idle.borrow_mut();
             let expired = idle.partition_point(|idle| idle.since.elapsed() >= self.idle_timeout);
             idle.drain(..expired);
-            endpoint.links.sweep(self.http2.idle_timeout);
+            endpoint.h2_pool.sweep(self.http2.idle_timeout);
             true
         });
         self.clusters.borrow_mut().retain(|_, cluster| {
@@ -402,7 +406,7 @@ mod tests {
     async fn pooled() -> (Pools, LocalTarget, std::net::TcpStream) {
         let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
         let address = EndpointAddress::Socket(listener.local_addr().unwrap());
-        let target = Target::new(&Health::alone(&address), UpstreamProtocol::Http1, None);
+        let target = Target::new(&Health::standalone(&address), UpstreamProtocol::Http1, None);
         let endpoint = LocalTarget::new(Arc::new(target));
         let pools = Pools::new(&Limits::default(), AddressPolicy::default(), &Clock::manual());
         let timer = crate::timer::Wheel::new().timer();

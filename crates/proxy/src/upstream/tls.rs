@@ -73,8 +73,8 @@ impl TlsClient {
         let certificate = tls.identity.as_deref().or(gateway.certificate.as_deref());
         let mut config = match certificate {
             Some(certificate) => {
-                let shown = SingleCertAndKey::from((**certificate.certified_key()).clone());
-                builder.with_client_cert_resolver(Arc::new(shown))
+                let resolver = SingleCertAndKey::from((**certificate.certified_key()).clone());
+                builder.with_client_cert_resolver(Arc::new(resolver))
             }
             None => builder.with_no_client_auth(),
         };
@@ -104,13 +104,13 @@ impl TlsClient {
 
 /// The ALPN protocols to offer (RFC 7301): `listed`, or else those that fit the protocol.
 fn offered(listed: Option<&[Alpn]>, protocol: UpstreamProtocol) -> Vec<Vec<u8>> {
-    let spoken: &[Alpn] = match protocol {
+    let defaults: &[Alpn] = match protocol {
         UpstreamProtocol::Http1 => &[Alpn::H2, Alpn::Http11],
         UpstreamProtocol::Http2 => &[Alpn::H2],
         // At L4 the client's application protocol is unknown.
         UpstreamProtocol::Tcp | UpstreamProtocol::Tls | UpstreamProtocol::Udp => &[],
     };
-    listed.unwrap_or(spoken).iter().map(|protocol| protocol.as_str().into()).collect()
+    listed.unwrap_or(defaults).iter().map(|protocol| protocol.as_str().into()).collect()
 }
 
 fn reason(error: &io::Error) -> Reason {

@@ -33,16 +33,19 @@ impl AttachedRoutes {
         self.http.len() + self.grpc.len() + self.l4.len()
     }
 
-    /// Inserts or replaces the route if `has` is true, and removes it otherwise.
-    fn set(&mut self, served: &ServedRoute, has: bool) {
+    /// Inserts or replaces the route if `is_attached` is true, and removes it otherwise.
+    fn set(&mut self, served: &ServedRoute, is_attached: bool) {
         let (list, route) = match served {
             ServedRoute::Http(route) => (&mut self.http, route),
             ServedRoute::Grpc(route) => (&mut self.grpc, route),
             ServedRoute::L4(route) | ServedRoute::Tls { terminated: route, .. } => {
-                return self.l4.update(route.origin.clone(), |_| has.then(|| served.clone()));
+                return self.l4.update(route.origin.clone(), |_| is_attached.then(|| served.clone()));
             }
         };
-        list.set(list.search(|other| other.origin.cmp(&route.origin)), has.then(|| Arc::clone(route)));
+        list.set(
+            list.search(|other| other.origin.cmp(&route.origin)),
+            is_attached.then(|| Arc::clone(route)),
+        );
     }
 }
 
@@ -73,17 +76,20 @@ impl Aggregate for RoutesOf {
     }
 
     fn replace(&self, sum: &mut Self::Sum, old: Option<&AttachedRoute>, new: Option<&AttachedRoute>) {
-        let stays = |name| new.is_some_and(|new| new.listeners(&self.parent).any(|other| other == name));
-        for (attached_route, has) in [(old, false), (new, true)] {
+        let stays_attached =
+            |name| new.is_some_and(|new| new.listeners(&self.parent).any(|other| other == name));
+        for (attached_route, is_attached) in [(old, false), (new, true)] {
             let Some((attached_route, route)) =
                 attached_route.zip(attached_route.and_then(AttachedRoute::served))
             else {
                 continue;
             };
-            for name in attached_route.listeners(&self.parent).filter(|name| has || !stays(*name)) {
+            for name in
+                attached_route.listeners(&self.parent).filter(|name| is_attached || !stays_attached(*name))
+            {
                 let attached = sum.entry(Arc::clone(name)).or_default();
-                attached.set(route, has);
-                let is_invalid = has && !attached_route.is_accepted();
+                attached.set(route, is_attached);
+                let is_invalid = is_attached && !attached_route.is_accepted();
                 if is_invalid || !attached.invalid.is_empty() {
                     attached.invalid.update(route.origin().clone(), |_| is_invalid.then_some(()));
                 }

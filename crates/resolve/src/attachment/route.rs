@@ -59,7 +59,7 @@ impl AttachedRoute {
     /// The listeners of `parent` that serve the route. May contain duplicates.
     pub(super) fn listeners(&self, parent: &ObjectKey) -> impl Iterator<Item = &Arc<str>> {
         let attachments = self.served().map_or(&[][..], |_| &self.attachments);
-        let here = attachments.iter().filter(move |attachment| attachment.parent == *parent);
-        here.flat_map(|attachment| attachment.listeners.iter().flatten())
+        let to_parent = attachments.iter().filter(move |attachment| attachment.parent == *parent);
+        to_parent.flat_map(|attachment| attachment.listeners.iter().flatten())
     }
 }

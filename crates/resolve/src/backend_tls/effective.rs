@@ -8,7 +8,7 @@ use portcullis_model::UpstreamTls;
 use super::inline::InlineTlsOf;
 use super::policy::PolicyTlsOf;
 use crate::memo::Query;
-use crate::policies::{Target, effective_policy, misdirected_policy};
+use crate::policies::{Target, effective_policy, mistargeted_policy};
 use crate::view::View;
 
 /// The TLS settings for a backend's port, given by name. `None` if neither a policy nor the backend requires TLS, and an
@@ -32,7 +32,7 @@ impl Query for BackendTls {
         let target = Target::new(backend.clone(), self.port.clone().filter(|port| !port.is_empty()));
         let Some(policy) = effective_policy(view, Kind::BackendTlsPolicy, target) else {
             // It may have been meant for any port, so ports without a policy get no traffic.
-            let policy = misdirected_policy(view, Kind::BackendTlsPolicy, backend)?;
+            let policy = mistargeted_policy(view, Kind::BackendTlsPolicy, backend)?;
             return Some(Err(format!("a target of {policy} names {backend} incorrectly").into()));
         };
         let resolved = view.get(&PolicyTlsOf { policy: policy.clone() });

@@ -155,10 +155,11 @@ impl Reader<'_> {
         }
         let mut names = BTreeMap::new();
         for endpoint in &backend.spec.endpoints {
-            let own = endpoint.hostname.as_ref().map(PreciseHostname::as_str);
-            let own = own.or(endpoint.fqdn.as_ref().map(|fqdn| fqdn.hostname.as_str()));
+            let endpoint_hostname = endpoint.hostname.as_ref().map(PreciseHostname::as_str);
+            let endpoint_hostname =
+                endpoint_hostname.or(endpoint.fqdn.as_ref().map(|fqdn| fqdn.hostname.as_str()));
             let Some(address) = address(endpoint) else { continue };
-            match own.and_then(Hostname::new) {
+            match endpoint_hostname.and_then(Hostname::new) {
                 Some(name) => drop(names.insert(address, name)),
                 None if automatic => {
                     self.fail(
@@ -176,8 +177,8 @@ impl Reader<'_> {
             let message = "the engine sends the same SNI to all endpoints, but they have different hostnames";
             self.fail("autoSNIFromEndpointHostname", message);
         }
-        let same = names.into_values().next().filter(|_| automatic);
-        Some(same.map_or_else(|| UpstreamName::OfEndpoints(BTreeMap::new()), UpstreamName::Given))
+        let shared_name = names.into_values().next().filter(|_| automatic);
+        Some(shared_name.map_or_else(|| UpstreamName::OfEndpoints(BTreeMap::new()), UpstreamName::Given))
     }
 
     fn alpn(&mut self, tls: &BackendTls) -> Option<Vec<Alpn>> {
@@ -211,8 +212,11 @@ impl Reader<'_> {
         }
     }
 
-    fn options(&mut self, written: &BTreeMap<Arc<str>, Arc<str>>) -> Option<portcullis_model::TlsOptions> {
-        match tls_options::parse_for_backends(written, &self.view.engine().capabilities) {
+    fn options(
+        &mut self,
+        raw_options: &BTreeMap<Arc<str>, Arc<str>>,
+    ) -> Option<portcullis_model::TlsOptions> {
+        match tls_options::parse_for_backends(raw_options, &self.view.engine().capabilities) {
             Ok(options) => {
                 for dropped in &options.dropped {
                     let Some(field) = of_backend::field_of(&dropped.key) else { continue };

@@ -13,8 +13,8 @@ use portcullis_model::{
 };
 
 use super::hints::Distribution;
-use super::services::{find_port, is_over};
-use crate::envoy_proxy::RoutesToServices;
+use super::services::{find_port, uses_transport};
+use crate::envoy_proxy::UsesClusterIps;
 use crate::memo::Query;
 use crate::view::View;
 
@@ -58,11 +58,11 @@ pub(super) fn in_scope(view: &View<'_>, address: &EndpointAddress) -> bool {
 /// `routingType: Service`, its cluster IPs instead, if it has any.
 fn of_service(view: &View<'_>, key: &ObjectKey, port: u16, transport: Transport) -> Vec<Endpoint> {
     let Some(service) = view.service(key) else { return Vec::new() };
-    if *view.get(&RoutesToServices)
-        && let own = own_addresses(&service, port, transport)
-        && !own.is_empty()
+    if *view.get(&UsesClusterIps)
+        && let cluster_endpoints = cluster_ip_endpoints(&service, port, transport)
+        && !cluster_endpoints.is_empty()
     {
-        return own;
+        return cluster_endpoints;
     }
     let slices = view.attached(Kind::EndpointSlice, key);
     let slices = slices.iter().filter_map(|slice| view.endpoint_slice(slice));
@@ -70,12 +70,12 @@ fn of_service(view: &View<'_>, key: &ObjectKey, port: u16, transport: Transport)
 }
 
 /// The cluster IPs of a Service. Headless Services have none.
-fn own_addresses(service: &Service, port: u16, transport: Transport) -> Vec<Endpoint> {
+fn cluster_ip_endpoints(service: &Service, port: u16, transport: Transport) -> Vec<Endpoint> {
     let Some(spec) = service.spec.as_ref().filter(|_| find_port(service, port, transport).is_some()) else {
         return Vec::new();
     };
-    let written = spec.cluster_ips.iter().flatten().chain(&spec.cluster_ip);
-    let addresses = written.filter_map(|ip| ip.parse::<IpAddr>().ok());
+    let cluster_ips = spec.cluster_ips.iter().flatten().chain(&spec.cluster_ip);
+    let addresses = cluster_ips.filter_map(|ip| ip.parse::<IpAddr>().ok());
     addresses.map(|ip| Endpoint::ready(EndpointAddress::Socket(SocketAddr::new(ip, port)))).collect()
 }
 
@@ -86,7 +86,7 @@ fn of_slice(slice: &EndpointSlice, service: &Service, port: u16, transport: Tran
     let ports = slice.ports.iter().flatten();
     let mut numbers = ports
         .filter(|port| port.name.as_deref().unwrap_or_default() == name)
-        .filter(|port| is_over(port.protocol.as_deref(), transport))
+        .filter(|port| uses_transport(port.protocol.as_deref(), transport))
         .filter_map(|port| u16::try_from(port.port?).ok().filter(|port| *port != 0));
     let Some(number) = numbers.next() else { return Vec::new() };
     let distribution = Distribution::of(service);

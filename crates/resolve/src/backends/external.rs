@@ -8,8 +8,8 @@ use super::endpoints::{address, in_scope};
 use super::{RouteProtocol, UnresolvedBackend, protocols};
 use crate::backend_tls::{BackendTls, InlineTlsOf};
 use crate::causes::{
-    BACKEND_ENDPOINT_IGNORED, BACKEND_FALLBACK_NO_EFFECT, BACKEND_GUARDED, BACKEND_LOOPBACK,
-    BACKEND_NOT_FOUND, BACKEND_OUT_OF_SCOPE, BACKEND_PROTOCOL, BACKEND_VALUE, BACKEND_WSS_NO_EFFECT,
+    BACKEND_ENDPOINT_IGNORED, BACKEND_FALLBACK_NO_EFFECT, BACKEND_LOOPBACK, BACKEND_NOT_FOUND,
+    BACKEND_OUT_OF_SCOPE, BACKEND_PROTOCOL, BACKEND_TLS_UNUSABLE, BACKEND_VALUE, BACKEND_WSS_NO_EFFECT,
 };
 use crate::finding::Finding;
 use crate::outcome::Outcome;
@@ -33,7 +33,7 @@ pub(super) fn resolve(
     if route_protocol.allows_backend_tls()
         && let Some(Err(why)) = tls.as_ref()
     {
-        return Err(UnresolvedBackend::unusable_tls(&BACKEND_GUARDED, why));
+        return Err(UnresolvedBackend::unusable_tls(&BACKEND_TLS_UNUSABLE, why));
     }
     let mut addresses = backend.spec.endpoints.iter().filter_map(address).peekable();
     if addresses.peek().is_some() && addresses.all(|address| !in_scope(view, &address)) {
@@ -67,8 +67,8 @@ pub(crate) fn backend_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     {
         findings.push(Finding::plain(&BACKEND_WSS_NO_EFFECT, spec.field("appProtocols")));
     }
-    let own = view.get(&InlineTlsOf { backend: key.clone() });
-    findings.extend(own.iter().flat_map(|own| own.findings.iter().cloned()));
+    let inline_tls = view.get(&InlineTlsOf { backend: key.clone() });
+    findings.extend(inline_tls.iter().flat_map(|inline_tls| inline_tls.findings.iter().cloned()));
     Outcome::new(key, None, &findings)
 }
 
@@ -77,7 +77,7 @@ fn endpoint_findings(view: &View<'_>, backend: &Backend, path: &FieldPath) -> Ve
     for (index, endpoint) in backend.spec.endpoints.iter().enumerate() {
         match address(endpoint) {
             Some(address) if !in_scope(view, &address) => {
-                let message = format!("backends are not allowed {}", place(&address));
+                let message = format!("backends are not allowed {}", describe_address(&address));
                 findings.push(Finding::new(&BACKEND_OUT_OF_SCOPE, path.index(index), message));
             }
             Some(EndpointAddress::Socket(socket)) if socket.ip().is_loopback() => {
@@ -91,7 +91,7 @@ fn endpoint_findings(view: &View<'_>, backend: &Backend, path: &FieldPath) -> Ve
     findings
 }
 
-fn place(address: &EndpointAddress) -> String {
+fn describe_address(address: &EndpointAddress) -> String {
     match address {
         EndpointAddress::Socket(address) => format!("at {address}: it is a loopback or link-local address"),
         EndpointAddress::Name { hostname, port } => format!("at {}:{port}", hostname.as_str()),

@@ -8,7 +8,7 @@ use portcullis_model::Hints;
 
 /// Annotations that turn on load-based hints (KEP-2433). Kubernetes then omits hints on purpose, so none may be
 /// inferred.
-const BY_LOAD: [&str; 2] =
+const TOPOLOGY_MODE_ANNOTATIONS: [&str; 2] =
     ["service.kubernetes.io/topology-mode", "service.kubernetes.io/topology-aware-hints"];
 
 /// A Service's traffic distribution preference.
@@ -27,7 +27,8 @@ pub(super) enum Distribution {
 impl Distribution {
     pub(super) fn of(service: &Service) -> Distribution {
         let annotations = service.metadata.annotations.as_ref();
-        if annotations.is_some_and(|all| BY_LOAD.iter().any(|name| all.contains_key(*name))) {
+        if annotations.is_some_and(|all| TOPOLOGY_MODE_ANNOTATIONS.iter().any(|name| all.contains_key(*name)))
+        {
             return Distribution::Any;
         }
         match service.spec.as_ref().and_then(|spec| spec.traffic_distribution.as_deref()) {
@@ -40,11 +41,11 @@ impl Distribution {
     /// The hints of an endpoint. If the slice has none, as in files and hand-written slices, they default to the
     /// endpoint's own zone and node, as Kubernetes would set them.
     pub(super) fn hints(self, endpoint: &Endpoint) -> Hints {
-        let written = endpoint.hints.as_ref().map(read).filter(|hints| *hints != Hints::default());
-        written.unwrap_or_else(|| Hints {
-            zones: if self == Distribution::Any { Vec::new() } else { place(endpoint.zone.as_ref()) },
+        let explicit = endpoint.hints.as_ref().map(read).filter(|hints| *hints != Hints::default());
+        explicit.unwrap_or_else(|| Hints {
+            zones: if self == Distribution::Any { Vec::new() } else { hint_list(endpoint.zone.as_ref()) },
             nodes: if self == Distribution::SameNode {
-                place(endpoint.node_name.as_ref())
+                hint_list(endpoint.node_name.as_ref())
             } else {
                 Vec::new()
             },
@@ -59,6 +60,6 @@ fn read(hints: &EndpointHints) -> Hints {
     }
 }
 
-fn place(name: Option<&String>) -> Vec<Arc<str>> {
+fn hint_list(name: Option<&String>) -> Vec<Arc<str>> {
     name.map(|name| name.as_str().into()).into_iter().collect()
 }

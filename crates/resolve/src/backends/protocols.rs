@@ -14,7 +14,7 @@ pub(crate) enum RouteProtocol {
     /// A TCP byte stream.
     Stream,
     /// The client's own TLS, passed through unchanged.
-    PassedThrough,
+    Passthrough,
     /// UDP datagrams.
     Datagrams,
 }
@@ -36,7 +36,7 @@ impl RouteProtocol {
 
     /// Whether a BackendTLSPolicy or a Backend's `spec.tls` applies.
     pub(super) fn allows_backend_tls(self) -> bool {
-        !matches!(self, RouteProtocol::PassedThrough | RouteProtocol::Datagrams)
+        !matches!(self, RouteProtocol::Passthrough | RouteProtocol::Datagrams)
     }
 
     /// Whether the backend's `appProtocol` matters.
@@ -45,12 +45,12 @@ impl RouteProtocol {
     }
 
     /// The upstream protocol if the backend specifies none.
-    fn plain(self) -> UpstreamProtocol {
+    fn default_upstream(self) -> UpstreamProtocol {
         match self {
             RouteProtocol::Http => UpstreamProtocol::Http1,
             RouteProtocol::Grpc => UpstreamProtocol::Http2,
             RouteProtocol::Stream => UpstreamProtocol::Tcp,
-            RouteProtocol::PassedThrough => UpstreamProtocol::Tls,
+            RouteProtocol::Passthrough => UpstreamProtocol::Tls,
             RouteProtocol::Datagrams => UpstreamProtocol::Udp,
         }
     }
@@ -71,12 +71,12 @@ pub(super) fn of_service(
     over_tls: bool,
 ) -> Option<UpstreamProtocol> {
     if !route_protocol.is_http() {
-        return Some(route_protocol.plain());
+        return Some(route_protocol.default_upstream());
     }
     match app.to_ascii_lowercase().as_str() {
-        "" | "http" => Some(route_protocol.plain()),
+        "" | "http" => Some(route_protocol.default_upstream()),
         "h2c" | "kubernetes.io/h2c" | "grpc" => Some(UpstreamProtocol::Http2),
-        "https" if over_tls => Some(route_protocol.plain()),
+        "https" if over_tls => Some(route_protocol.default_upstream()),
         "ws" | "kubernetes.io/ws" => route_protocol.websocket(),
         "wss" | "kubernetes.io/wss" if over_tls => route_protocol.websocket(),
         _ => None,
@@ -91,7 +91,7 @@ pub(super) fn of_backend(
     over_tls: bool,
 ) -> Result<UpstreamProtocol, &AppProtocol> {
     let Some(first) = list.first().filter(|_| route_protocol.is_http()) else {
-        return Ok(route_protocol.plain());
+        return Ok(route_protocol.default_upstream());
     };
     let usable = list.iter().rev().find_map(|app| match app {
         AppProtocol::H2c => Some(UpstreamProtocol::Http2),

@@ -8,7 +8,7 @@ use portcullis_model::{Transport, UpstreamProtocol};
 use super::UnresolvedBackend;
 use super::protocols::{self, RouteProtocol};
 use crate::backend_tls::BackendTls;
-use crate::causes::{BACKEND_GUARDED, BACKEND_NOT_FOUND, BACKEND_PROTOCOL, BACKEND_VALUE};
+use crate::causes::{BACKEND_NOT_FOUND, BACKEND_PROTOCOL, BACKEND_TLS_UNUSABLE, BACKEND_VALUE};
 use crate::view::View;
 
 /// The referenced Service port and its upstream protocol, or why it cannot be used.
@@ -34,13 +34,13 @@ pub(super) fn resolve(
     };
     let transport = route_protocol.transport();
     let Some(port) = find_port(&service, number, transport) else {
-        let wanted = protocol_of(transport);
+        let expected = protocol_of(transport);
         return Err(UnresolvedBackend::new(
             &BACKEND_NOT_FOUND,
-            format!("{name} has no {wanted} port {number}"),
+            format!("{name} has no {expected} port {number}"),
         ));
     };
-    if !is_over(port.protocol.as_deref(), transport) {
+    if !uses_transport(port.protocol.as_deref(), transport) {
         let protocol = port.protocol.as_deref().unwrap_or(TCP);
         return Err(UnresolvedBackend::new(
             &BACKEND_PROTOCOL,
@@ -56,7 +56,7 @@ pub(super) fn resolve(
     };
     match tls.as_ref() {
         Some(Err(why)) if route_protocol.allows_backend_tls() => {
-            Err(UnresolvedBackend::unusable_tls(&BACKEND_GUARDED, why))
+            Err(UnresolvedBackend::unusable_tls(&BACKEND_TLS_UNUSABLE, why))
         }
         _ => Ok((number, protocol)),
     }
@@ -77,7 +77,7 @@ fn protocol_of(transport: Transport) -> &'static str {
 }
 
 /// Whether the `protocol` of a port is this transport.
-pub(super) fn is_over(protocol: Option<&str>, transport: Transport) -> bool {
+pub(super) fn uses_transport(protocol: Option<&str>, transport: Transport) -> bool {
     protocol.unwrap_or(TCP) == protocol_of(transport)
 }
 
@@ -85,5 +85,7 @@ pub(super) fn is_over(protocol: Option<&str>, transport: Transport) -> bool {
 pub(super) fn find_port(service: &Service, number: u16, transport: Transport) -> Option<&ServicePort> {
     let ports = service.spec.as_ref().and_then(|spec| spec.ports.as_deref()).unwrap_or_default();
     let of_number = || ports.iter().filter(|port| port.port == i32::from(number));
-    of_number().find(|port| is_over(port.protocol.as_deref(), transport)).or_else(|| of_number().next())
+    of_number()
+        .find(|port| uses_transport(port.protocol.as_deref(), transport))
+        .or_else(|| of_number().next())
 }

@@ -23,10 +23,10 @@ const STANDARD_OUTPUT: &str = "/dev/stdout";
 /// The access logs that are valid and have at least one usable sink.
 pub(super) fn of(view: &View<'_>, config: &ProxyConfig) -> Arc<[AccessLog]> {
     let spec = &config.spec;
-    let Some(written) = written(spec).filter(|written| written.disable != Some(true)) else {
+    let Some(configured) = configured(spec).filter(|configured| configured.disable != Some(true)) else {
         return Arc::default();
     };
-    if written.settings.is_empty() {
+    if configured.settings.is_empty() {
         return [AccessLog {
             subject: LogSubject::Everything,
             format: LogFormat::standard(),
@@ -36,10 +36,10 @@ pub(super) fn of(view: &View<'_>, config: &ProxyConfig) -> Arc<[AccessLog]> {
         }]
         .into();
     }
-    written.settings.iter().filter_map(|setting| log(view, &config.proxy, setting)).collect()
+    configured.settings.iter().filter_map(|setting| log(view, &config.proxy, setting)).collect()
 }
 
-fn written(spec: &EnvoyProxySpec) -> Option<&access_log::AccessLog> {
+fn configured(spec: &EnvoyProxySpec) -> Option<&access_log::AccessLog> {
     spec.telemetry.as_ref()?.access_log.as_ref()
 }
 
@@ -86,19 +86,19 @@ fn format(format: Option<&Format>) -> Result<LogFormat, FormatError> {
 
 /// Reports invalid settings, and those that the engine does not support.
 pub(super) fn findings(spec: &EnvoyProxySpec, engine: &Capabilities) -> Vec<Finding> {
-    let settings = written(spec).map(|written| &*written.settings).unwrap_or_default();
-    let place = |index| FieldPath::of("spec").fields("telemetry.accessLog.settings").index(index);
+    let settings = configured(spec).map(|configured| &*configured.settings).unwrap_or_default();
+    let base_path = |index| FieldPath::of("spec").fields("telemetry.accessLog.settings").index(index);
     settings
         .iter()
         .enumerate()
-        .flat_map(|(index, setting)| of_setting(setting, &place(index), engine))
+        .flat_map(|(index, setting)| of_setting(setting, &base_path(index), engine))
         .collect()
 }
 
-fn of_setting(setting: &AccessLogSetting, place: &FieldPath, engine: &Capabilities) -> Vec<Finding> {
-    let mut findings = of_format(setting.format.as_ref(), &place.field("format"), engine);
-    findings.extend(log_services::findings(setting, place));
-    let path = place.field("type");
+fn of_setting(setting: &AccessLogSetting, base_path: &FieldPath, engine: &Capabilities) -> Vec<Finding> {
+    let mut findings = of_format(setting.format.as_ref(), &base_path.field("format"), engine);
+    findings.extend(log_services::findings(setting, base_path));
+    let path = base_path.field("type");
     match subject(setting.log_type.as_ref()) {
         None => {
             let message = format!("{path} must be Listener, Route or Upstream");
@@ -113,10 +113,10 @@ fn of_setting(setting: &AccessLogSetting, place: &FieldPath, engine: &Capabiliti
     findings
 }
 
-fn of_format(format: Option<&Format>, place: &FieldPath, engine: &Capabilities) -> Vec<Finding> {
+fn of_format(format: Option<&Format>, base_path: &FieldPath, engine: &Capabilities) -> Vec<Finding> {
     let Some(format) = format else { return Vec::new() };
-    let text = format.text.iter().map(|text| (place.field("text"), text));
-    let json = format.json.iter().map(|(key, value)| (place.field("json").field(key), value));
+    let text = format.text.iter().map(|text| (base_path.field("text"), text));
+    let json = format.json.iter().map(|(key, value)| (base_path.field("json").field(key), value));
     of_formats(text.chain(json), engine)
 }
 

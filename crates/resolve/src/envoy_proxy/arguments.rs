@@ -76,9 +76,9 @@ const FINE_GRAIN: &str = "enable-fine-grain-logging";
 
 /// Reports reserved arguments, and those with which Envoy would not start.
 pub(super) fn findings(spec: &EnvoyProxySpec) -> Vec<Finding> {
-    let finding = |index: usize, what: String| {
+    let finding = |index: usize, problem: String| {
         let path = FieldPath::of("spec").field("extraArgs").index(index);
-        Finding::new(&PROXY_VALUE, path, format!("spec.extraArgs[{index}]: {what}"))
+        Finding::new(&PROXY_VALUE, path, format!("spec.extraArgs[{index}]: {problem}"))
     };
     let arguments: Vec<&str> = spec.extra_args.iter().map(|argument| &**argument).collect();
     let ours =
@@ -90,7 +90,10 @@ pub(super) fn findings(spec: &EnvoyProxySpec) -> Vec<Finding> {
     }
     let has_components =
         spec.logging.iter().flat_map(|logging| logging.level.keys()).any(|name| &**name != "default");
-    first_error(&arguments, has_components).map(|(index, what)| finding(index, what)).into_iter().collect()
+    first_error(&arguments, has_components)
+        .map(|(index, problem)| finding(index, problem))
+        .into_iter()
+        .collect()
 }
 
 /// Reports a thread count with which a fleet's pods would not start.
@@ -108,23 +111,23 @@ fn first_error(arguments: &[&str], has_components: bool) -> Option<(usize, Strin
     {
         let (option, joined) =
             argument.split_once(' ').map_or((argument, None), |(one, value)| (one, Some(value)));
-        let Some((name, wanted)) =
+        let Some((name, expected)) =
             ALLOWED_OPTIONS.iter().find(|(name, _)| option.strip_prefix("--") == Some(name))
         else {
             let hint =
                 if option.contains('=') { "; write the option and its value as two arguments" } else { "" };
             return Some((index, format!("Envoy has no option {option:?}{hint}")));
         };
-        let value = match wanted {
+        let value = match expected {
             Value::None => joined,
             _ => joined.or_else(|| rest.next().map(|(_, value)| value)),
         };
-        let error = if !seen.insert(name) && !matches!(wanted, Value::Tag) {
+        let error = if !seen.insert(name) && !matches!(expected, Value::Tag) {
             Some("is given twice".to_owned())
         } else if *name == FINE_GRAIN && has_components {
             Some("cannot be combined with component levels in spec.logging.level".to_owned())
         } else {
-            wanted.error(value)
+            expected.error(value)
         };
         if let Some(error) = error {
             return Some((index, format!("--{name} {error}")));
@@ -139,7 +142,7 @@ impl Value {
         let is_tag = |(name, value): (&str, &str)| {
             name.bytes().all(|byte| byte.is_ascii_alphanumeric()) && !value.is_empty() && !value.contains('.')
         };
-        let (fits, wanted) = match self {
+        let (is_valid, expected) = match self {
             Value::None => (given.is_none(), "no value".to_owned()),
             Value::Text => (given.is_some(), "a value".to_owned()),
             Value::Number => (given.is_some_and(|given| given.parse::<u32>().is_ok()), "a number".to_owned()),
@@ -149,7 +152,7 @@ impl Value {
                 "NAME:VALUE, a name of letters and digits and a value without dots".to_owned(),
             ),
         };
-        (!fits).then(|| format!("takes {wanted}"))
+        (!is_valid).then(|| format!("takes {expected}"))
     }
 }
 
@@ -189,7 +192,7 @@ mod tests {
             (&["--stats-tag", "a:b.c"], Some((0, tag))),
         ] {
             let found = first_error(arguments, false);
-            assert_eq!(found.as_ref().map(|(index, what)| (*index, &**what)), error, "{arguments:?}");
+            assert_eq!(found.as_ref().map(|(index, problem)| (*index, &**problem)), error, "{arguments:?}");
         }
         let fine = ["--enable-fine-grain-logging"];
         assert_eq!([false, true].map(|components| first_error(&fine, components).is_some()), [false, true]);

@@ -60,12 +60,12 @@ pub(super) fn header_findings(spec: &EnvoyProxySpec) -> Vec<Finding> {
             .is_some_and(|name| !name.is_hop_by_hop_or_framing() && name.as_str() != "host")
             && HeaderValue::new(header.value.as_bytes()).is_some()
     };
-    let wrong = |Collector { path, headers, .. }| {
+    let invalid = |Collector { path, headers, .. }| {
         let name = &headers.iter().find(|header| !can_be_sent(header))?.name;
         let message = format!("{path}: the header {name} is reserved, or its value has control characters");
         Some(Finding::new(&PROXY_VALUE, path, message))
     };
-    collectors(spec).into_iter().filter_map(wrong).collect()
+    collectors(spec).into_iter().filter_map(invalid).collect()
 }
 
 fn of_collector(view: &View<'_>, proxy: &ObjectKey, collector: &Collector<'_>) -> Vec<Finding> {
@@ -82,8 +82,8 @@ fn of_collector(view: &View<'_>, proxy: &ObjectKey, collector: &Collector<'_>) -
             found.push(Finding::new(&PROXY_FIELD_NOT_YET, path, message));
         }
         match resolved {
-            Err(refusal) => {
-                let message = format!("{path}: {}", refusal.message);
+            Err(error) => {
+                let message = format!("{path}: {}", error.message);
                 found.push(Finding::new(&PROXY_BACKEND, path, message));
             }
             Ok(_) if chosen || backend.weight == 0 => {

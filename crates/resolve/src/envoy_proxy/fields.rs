@@ -80,50 +80,54 @@ const DEPRECATED: &[(&str, &str)] = &[
 /// The fields that an EnvoyProxy sets, with their paths. Values without effect (`false`, or a default that the API
 /// server fills in) are left out.
 pub(super) fn set(spec: &EnvoyProxySpec) -> Vec<(&'static str, FieldPath)> {
-    let written = serde_json::to_value(spec).unwrap_or_default();
-    let found = FIELDS.iter().flat_map(|path| places(&written, path).into_iter().map(|place| (*path, place)));
-    found.filter(|(path, _)| !is_default(path, &written)).collect()
+    let spec_json = serde_json::to_value(spec).unwrap_or_default();
+    let found = FIELDS
+        .iter()
+        .flat_map(|path| matching_paths(&spec_json, path).into_iter().map(|field_path| (*path, field_path)));
+    found.filter(|(path, _)| !is_default(path, &spec_json)).collect()
 }
 
-fn is_default(path: &str, written: &Value) -> bool {
+fn is_default(path: &str, spec_json: &Value) -> bool {
     let default = match path {
         "logging.level" => json!({"default": "warn"}),
         "routingType" => json!("Endpoint"),
         "mergeGateways" | "preserveRouteOrder" | "telemetry.accessLog.disable" => json!(false),
         _ => return false,
     };
-    written.pointer(&format!("/{}", path.replace('.', "/"))) == Some(&default)
+    spec_json.pointer(&format!("/{}", path.replace('.', "/"))) == Some(&default)
 }
 
 /// The deprecated fields that an EnvoyProxy sets, with their paths and replacements.
 pub(super) fn deprecated(spec: &EnvoyProxySpec) -> Vec<(FieldPath, &'static str)> {
-    let written = serde_json::to_value(spec).unwrap_or_default();
+    let spec_json = serde_json::to_value(spec).unwrap_or_default();
     let of_field = |(path, replacement): &(&str, &'static str)| {
-        let places = places(&written, path).into_iter();
-        places.map(|place| (place, *replacement)).collect::<Vec<_>>()
+        let matching_paths = matching_paths(&spec_json, path).into_iter();
+        matching_paths.map(|field_path| (field_path, *replacement)).collect::<Vec<_>>()
     };
     DEPRECATED.iter().flat_map(of_field).collect()
 }
 
 /// Every field path in a serialised spec that matches `path`.
-fn places(written: &Value, path: &str) -> Vec<FieldPath> {
-    let mut found = vec![(FieldPath::of("spec"), written)];
+fn matching_paths(spec_json: &Value, path: &str) -> Vec<FieldPath> {
+    let mut found = vec![(FieldPath::of("spec"), spec_json)];
     for part in path.split('.') {
         let (name, is_list) = part.strip_suffix("[]").map_or((part, false), |name| (name, true));
         let mut next = Vec::new();
-        for (place, value) in found {
+        for (field_path, value) in found {
             let Some(value) = value.get(name) else { continue };
-            let place = place.field(name);
+            let field_path = field_path.field(name);
             match value.as_array().filter(|_| is_list) {
                 Some(items) => {
-                    next.extend(items.iter().enumerate().map(|(index, item)| (place.index(index), item)));
+                    next.extend(
+                        items.iter().enumerate().map(|(index, item)| (field_path.index(index), item)),
+                    );
                 }
-                None => next.push((place, value)),
+                None => next.push((field_path, value)),
             }
         }
         found = next;
     }
-    found.into_iter().map(|(place, _)| place).collect()
+    found.into_iter().map(|(field_path, _)| field_path).collect()
 }
 
 #[cfg(test)]

@@ -12,10 +12,10 @@ use crate::finding::Finding;
 
 /// The moves, in the order in which they are applied.
 pub(super) fn of(spec: &EnvoyProxySpec) -> Vec<FilterMove> {
-    spec.filter_order.iter().filter_map(one).collect()
+    spec.filter_order.iter().filter_map(filter_move).collect()
 }
 
-fn one(position: &FilterPosition) -> Option<FilterMove> {
+fn filter_move(position: &FilterPosition) -> Option<FilterMove> {
     let place = match (&position.before, &position.after) {
         (Some(other), _) => FilterPlace::Before(other.as_str().into()),
         (None, Some(other)) => FilterPlace::After(other.as_str().into()),

@@ -33,11 +33,11 @@ pub(super) fn of(view: &View<'_>, proxy: &ObjectKey, setting: &AccessLogSetting)
 }
 
 /// Reports invalid header names.
-pub(super) fn findings(setting: &AccessLogSetting, place: &FieldPath) -> Vec<Finding> {
+pub(super) fn findings(setting: &AccessLogSetting, base_path: &FieldPath) -> Vec<Finding> {
     let sinks = setting.sinks.iter().enumerate();
     let headers = sinks.filter_map(|(index, sink)| Some((index, sink.als.as_ref()?.http.as_ref()?)));
-    let wrong = headers.flat_map(|(index, headers)| {
-        let path = place.field("sinks").index(index).fields("als.http");
+    let invalid = headers.flat_map(|(index, headers)| {
+        let path = base_path.field("sinks").index(index).fields("als.http");
         let AlsHeaders { request_headers, response_headers, response_trailers } = headers;
         let all = request_headers.iter().chain(response_headers).chain(response_trailers);
         all.filter(|name| HeaderName::new(name).is_none()).map(move |name| {
@@ -45,7 +45,7 @@ pub(super) fn findings(setting: &AccessLogSetting, place: &FieldPath) -> Vec<Fin
             Finding::new(&PROXY_VALUE, path.clone(), message)
         })
     });
-    wrong.collect()
+    invalid.collect()
 }
 
 fn als(view: &View<'_>, proxy: &ObjectKey, sink: &AlsSink) -> Option<LogService> {

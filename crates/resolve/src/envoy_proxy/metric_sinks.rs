@@ -29,8 +29,8 @@ pub struct MetricCollector {
 pub(super) fn of(view: &View<'_>, config: &ProxyConfig) -> Vec<MetricSink> {
     let metrics = config.spec.telemetry.as_ref().and_then(|telemetry| telemetry.metrics.as_ref());
     let sinks = metrics.iter().flat_map(|metrics| &metrics.sinks);
-    let written = sinks.filter_map(|sink| sink.open_telemetry.as_ref());
-    written.filter_map(|sink| service(view, config, sink)).collect()
+    let configured = sinks.filter_map(|sink| sink.open_telemetry.as_ref());
+    configured.filter_map(|sink| service(view, config, sink)).collect()
 }
 
 fn service(view: &View<'_>, config: &ProxyConfig, sink: &OpenTelemetryMetrics) -> Option<MetricSink> {
@@ -50,9 +50,9 @@ pub(crate) fn metric_collectors(view: &View<'_>, config: &ProxyConfig) -> Vec<Me
         let endpoints = view.get(&EndpointsOf { key: sink.cluster.endpoints.clone() });
         let is_name = |address: &EndpointAddress| matches!(address, EndpointAddress::Name { .. });
         let named = endpoints.endpoints.iter().any(|endpoint| is_name(&endpoint.address));
-        let own = view.get(&ClusterOf { key: sink.cluster.clone() });
-        let tls = own.tls.as_ref().map(|tls| Arc::new(tls.with_defaults(defaults.as_deref())));
-        let cluster = Arc::new(Cluster::new(own.key.clone(), tls));
+        let base_cluster = view.get(&ClusterOf { key: sink.cluster.clone() });
+        let tls = base_cluster.tls.as_ref().map(|tls| Arc::new(tls.with_defaults(defaults.as_deref())));
+        let cluster = Arc::new(Cluster::new(base_cluster.key.clone(), tls));
         MetricCollector { sink, cluster, named: named.then(|| Arc::clone(&*endpoints)) }
     };
     of(view, config).into_iter().map(collector).collect()

@@ -21,9 +21,12 @@ pub(super) fn exposition(spec: &EnvoyProxySpec) -> Option<Exposition> {
     if prometheus.disable == Some(true) {
         return Some(Exposition::Hidden);
     }
-    let gzip = prometheus.compression.as_ref().filter(|how| how.compression_type == CompressionType::Gzip)?;
-    let least = gzip.min_content_length.as_ref().and_then(ByteQuantity::bytes);
-    Some(Exposition::Gzip(least.unwrap_or(MIN_COMPRESSED_BYTES)))
+    let gzip = prometheus
+        .compression
+        .as_ref()
+        .filter(|compression_config| compression_config.compression_type == CompressionType::Gzip)?;
+    let min_length = gzip.min_content_length.as_ref().and_then(ByteQuantity::bytes);
+    Some(Exposition::Gzip(min_length.unwrap_or(MIN_COMPRESSED_BYTES)))
 }
 
 /// Reports values with which Envoy would not start, and those that the engine does not support.
@@ -31,22 +34,22 @@ pub(super) fn findings(spec: &EnvoyProxySpec, engine: &Capabilities) -> Vec<Find
     let metrics = spec.telemetry.as_ref().and_then(|telemetry| telemetry.metrics.as_ref());
     let Some(metrics) = metrics else { return Vec::new() };
     let path = FieldPath::of("spec").fields("telemetry.metrics");
-    let patterns = metrics.matches.iter().enumerate().filter_map(|(index, wanted)| {
-        let is_pattern = wanted.match_type == Some(StringMatchType::RegularExpression);
-        let is_exact = matches!(wanted.match_type, None | Some(StringMatchType::Exact));
-        let error = match wanted.value.is_empty() && !is_exact && engine.every_telemetry_format {
+    let patterns = metrics.matches.iter().enumerate().filter_map(|(index, matcher)| {
+        let is_pattern = matcher.match_type == Some(StringMatchType::RegularExpression);
+        let is_exact = matches!(matcher.match_type, None | Some(StringMatchType::Exact));
+        let error = match matcher.value.is_empty() && !is_exact && engine.every_telemetry_format {
             true => "must not be empty".to_owned(),
-            false => is_pattern.then(|| Pattern::validate(&wanted.value).err()).flatten()?.to_string(),
+            false => is_pattern.then(|| Pattern::validate(&matcher.value).err()).flatten()?.to_string(),
         };
         let path = path.field("matches").index(index).field("value");
         let message = format!("{path}: {error}");
         Some(Finding::new(&PROXY_VALUE, path, message))
     });
-    let unsupported = beyond_gzip(metrics, &path).filter(|_| !engine.every_telemetry_format);
+    let unsupported = unsupported_compression(metrics, &path).filter(|_| !engine.every_telemetry_format);
     patterns.chain(compression(metrics, &path)).chain(unsupported).collect()
 }
 
-fn beyond_gzip(metrics: &Metrics, path: &FieldPath) -> Option<Finding> {
+fn unsupported_compression(metrics: &Metrics, path: &FieldPath) -> Option<Finding> {
     let kind = &metrics.prometheus.as_ref()?.compression.as_ref()?.compression_type;
     let path = path.fields("prometheus.compression.type");
     let message = format!("{path}: this engine supports only Gzip, so metrics are not compressed");
@@ -54,9 +57,9 @@ fn beyond_gzip(metrics: &Metrics, path: &FieldPath) -> Option<Finding> {
 }
 
 fn compression(metrics: &Metrics, path: &FieldPath) -> Option<Finding> {
-    let least = metrics.prometheus.as_ref()?.compression.as_ref()?.min_content_length.as_ref()?;
+    let min_length = metrics.prometheus.as_ref()?.compression.as_ref()?.min_content_length.as_ref()?;
     let too_large = |bytes| u32::try_from(bytes).is_err();
-    if least.bytes().is_some_and(|bytes| bytes >= MIN_COMPRESSED_BYTES && !too_large(bytes)) {
+    if min_length.bytes().is_some_and(|bytes| bytes >= MIN_COMPRESSED_BYTES && !too_large(bytes)) {
         return None;
     }
     let path = path.fields("prometheus.compression.minContentLength");

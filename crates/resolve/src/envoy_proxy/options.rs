@@ -23,21 +23,21 @@ pub(super) fn of(view: &View<'_>, gateway: &ObjectKey, config: &ProxyConfig) -> 
         Some(FieldEffect::OfProcess) => view.get(&ProcessConfig).is_some(),
         _ => false,
     };
-    let (spec, mut tuning) = (&config.spec, ListenerOptions::default());
+    let (spec, mut listener_options) = (&config.spec, ListenerOptions::default());
     // Each field checked here represents the group of fields that have the same effect.
     if takes_effect("filterOrder") {
-        tuning.filter_order = filter_order::of(spec);
+        listener_options.filter_order = filter_order::of(spec);
     }
     if takes_effect("telemetry.requestID") {
-        tuning.statistics = statistics(spec);
-        tuning.request_id = request_id(spec).unwrap_or_default();
+        listener_options.statistics = statistics(spec);
+        listener_options.request_id = request_id(spec).unwrap_or_default();
     }
     if takes_effect("telemetry.metrics.sinks") {
-        tuning.exposition = metrics::exposition(spec);
-        tuning.metric_sinks = metric_sinks::of(view, config);
-        tuning.tracing = tracing::of(view, gateway, config);
+        listener_options.exposition = metrics::exposition(spec);
+        listener_options.metric_sinks = metric_sinks::of(view, config);
+        listener_options.tracing = tracing::of(view, gateway, config);
     }
-    Arc::new(tuning)
+    Arc::new(listener_options)
 }
 
 fn statistics(spec: &EnvoyProxySpec) -> Statistics {
@@ -53,8 +53,8 @@ fn statistics(spec: &EnvoyProxySpec) -> Statistics {
 
 /// Source: `RequestIDSettings.tracing` field documentation.
 fn request_id(spec: &EnvoyProxySpec) -> Option<RequestIdUse> {
-    let written = spec.telemetry.as_ref()?.request_id.as_ref()?;
-    let (packs, samples) = match written.tracing.as_ref()? {
+    let configured = spec.telemetry.as_ref()?.request_id.as_ref()?;
+    let (packs, samples) = match configured.tracing.as_ref()? {
         RequestIdTracing::PackAndSample => (true, true),
         RequestIdTracing::Pack => (true, false),
         RequestIdTracing::Sample => (false, true),

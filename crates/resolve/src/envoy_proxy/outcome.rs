@@ -184,7 +184,7 @@ fn process_wide_fields(view: &View<'_>, key: &ObjectKey, spec: &EnvoyProxySpec) 
         return Vec::new();
     }
     let process_config = view.get(&ProcessConfig);
-    if process_config.as_ref().as_ref().is_some_and(|config| config.is_made_of(key)) {
+    if process_config.as_ref().as_ref().is_some_and(|config| config.is_derived_from(key)) {
         return Vec::new();
     }
     let finding = |(_, path): (&str, FieldPath)| {

@@ -36,9 +36,9 @@ impl Query for ProcessConfig {
 
 /// Whether traffic to Services goes to their cluster IPs. All Gateways share endpoints, so they must agree.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct RoutesToServices;
+pub(crate) struct UsesClusterIps;
 
-impl Query for RoutesToServices {
+impl Query for UsesClusterIps {
     type Value = bool;
 
     fn compute(&self, view: &View<'_>) -> bool {

@@ -32,7 +32,7 @@ pub(crate) struct ProxyConfig {
 
 impl ProxyConfig {
     /// Whether `proxy` contributed to this configuration.
-    pub(crate) fn is_made_of(&self, proxy: &ObjectKey) -> bool {
+    pub(crate) fn is_derived_from(&self, proxy: &ObjectKey) -> bool {
         self.proxy == *proxy || self.base.as_ref() == Some(proxy)
     }
 }
@@ -97,7 +97,7 @@ pub(crate) struct Settings {
     /// The access logs for requests, connections and UDP flows.
     pub(crate) access_logs: Arc<[AccessLog]>,
     /// Filter order, metrics and tracing.
-    pub(crate) tuning: Arc<ListenerOptions>,
+    pub(crate) listener_options: Arc<ListenerOptions>,
 }
 
 impl Query for SettingsOf {
@@ -116,7 +116,7 @@ impl Query for SettingsOf {
             ip_family: spec.ip_family.clone(),
             backend_tls: upstream_tls::defaults(spec, &view.engine().capabilities),
             access_logs: access_logs::of(view, config),
-            tuning: options::of(view, &self.gateway, config),
+            listener_options: options::of(view, &self.gateway, config),
             client_certificate: certificate.map(|reference| (config.proxy.clone(), reference)),
         }
     }
@@ -125,18 +125,18 @@ impl Query for SettingsOf {
 impl Settings {
     /// The clusters that telemetry goes to.
     pub(crate) fn collectors(&self) -> impl Iterator<Item = &ClusterKey> {
-        self.tuning.collectors(&self.access_logs)
+        self.listener_options.collectors(&self.access_logs)
     }
 
     /// The wildcard addresses that a fleet's proxies bind.
     ///
     /// Source: `EnvoyProxySpec.ipFamily` field documentation: IPv4 only, unless it says otherwise.
     pub(crate) fn wildcards(&self) -> Vec<IpAddr> {
-        let (four, six) = (IpAddr::V4(Ipv4Addr::UNSPECIFIED), IpAddr::V6(Ipv6Addr::UNSPECIFIED));
+        let (ipv4, ipv6) = (IpAddr::V4(Ipv4Addr::UNSPECIFIED), IpAddr::V6(Ipv6Addr::UNSPECIFIED));
         match &self.ip_family {
-            Some(IpFamily::DualStack) => vec![four, six],
-            Some(IpFamily::Ipv6) => vec![six],
-            Some(IpFamily::Ipv4 | IpFamily::Other(_)) | None => vec![four],
+            Some(IpFamily::DualStack) => vec![ipv4, ipv6],
+            Some(IpFamily::Ipv6) => vec![ipv6],
+            Some(IpFamily::Ipv4 | IpFamily::Other(_)) | None => vec![ipv4],
         }
     }
 

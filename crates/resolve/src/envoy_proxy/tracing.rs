@@ -22,15 +22,15 @@ use crate::engine::Capabilities;
 use crate::finding::Finding;
 use crate::view::View;
 
-fn written(spec: &EnvoyProxySpec) -> Option<&api::Tracing> {
+fn configured(spec: &EnvoyProxySpec) -> Option<&api::Tracing> {
     spec.telemetry.as_ref()?.tracing.as_ref()
 }
 
 /// The tracing settings of a Gateway. `None` if there is no usable collector.
 pub(super) fn of(view: &View<'_>, gateway: &ObjectKey, config: &ProxyConfig) -> Option<Tracing> {
-    let written =
-        written(&config.spec).filter(|written| is_supported(written, &view.engine().capabilities))?;
-    let provider = &written.provider;
+    let configured = configured(&config.spec)
+        .filter(|configured| is_supported(configured, &view.engine().capabilities))?;
+    let provider = &configured.provider;
     let route_protocol = tracing_protocol(&provider.provider_type);
     let collector = collectors::cluster(view, &config.proxy, &provider.backend_refs, route_protocol)?;
     Some(Tracing {
@@ -41,45 +41,55 @@ pub(super) fn of(view: &View<'_>, gateway: &ObjectKey, config: &ProxyConfig) -> 
             .service_name
             .clone()
             .unwrap_or_else(|| format!("{}.{}", gateway.name, gateway.namespace).into()),
-        client_share: share(written.client_sampling_fraction.as_ref()).unwrap_or(SamplingFraction::NONE),
-        random_share: random(written),
-        overall_share: share(written.overall_sampling_fraction.as_ref()).unwrap_or(SamplingFraction::ALL),
-        tags: tags(written),
-        span_names: written.span_name.as_ref().and_then(|names| {
+        client_share: sampling_fraction_of(configured.client_sampling_fraction.as_ref())
+            .unwrap_or(SamplingFraction::NONE),
+        random_share: random_sampling(configured),
+        overall_share: sampling_fraction_of(configured.overall_sampling_fraction.as_ref())
+            .unwrap_or(SamplingFraction::ALL),
+        tags: tags(configured),
+        span_names: configured.span_name.as_ref().and_then(|names| {
             let request = FormatString::new(&names.client).ok()?;
             Some(SpanNames { request, attempt: FormatString::new(&names.server).ok()? })
         }),
     })
 }
 
-fn is_supported(written: &api::Tracing, engine: &Capabilities) -> bool {
-    engine.every_telemetry_format || written.provider.provider_type == TracingProviderType::OpenTelemetry
+fn is_supported(configured: &api::Tracing, engine: &Capabilities) -> bool {
+    engine.every_telemetry_format || configured.provider.provider_type == TracingProviderType::OpenTelemetry
 }
 
-fn share(fraction: Option<&Fraction>) -> Option<SamplingFraction> {
+fn sampling_fraction_of(fraction: Option<&Fraction>) -> Option<SamplingFraction> {
     fraction.and_then(|fraction| SamplingFraction::new(fraction.numerator, fraction.denominator))
 }
 
-fn random(written: &api::Tracing) -> SamplingFraction {
-    let rate = written.sampling_rate.and_then(|rate| SamplingFraction::new(rate, 100));
-    rate.or_else(|| share(written.sampling_fraction.as_ref())).unwrap_or(SamplingFraction::ALL)
+fn random_sampling(configured: &api::Tracing) -> SamplingFraction {
+    let rate = configured.sampling_rate.and_then(|rate| SamplingFraction::new(rate, 100));
+    rate.or_else(|| sampling_fraction_of(configured.sampling_fraction.as_ref()))
+        .unwrap_or(SamplingFraction::ALL)
 }
 
 fn tracer(provider: &TracingProvider) -> Option<Tracer> {
     Some(match &provider.provider_type {
         TracingProviderType::OpenTelemetry => {
-            let own = provider.open_telemetry.as_ref();
+            let provider_config = provider.open_telemetry.as_ref();
             Tracer::OpenTelemetry {
-                headers: own.map(|own| headers(&own.headers)).unwrap_or_default(),
-                attributes: own.map(|own| own.resource_attributes.clone()).unwrap_or_default(),
-                sampler: own.and_then(|own| sampler(own.sampler.as_ref()?)),
+                headers: provider_config
+                    .map(|provider_config| headers(&provider_config.headers))
+                    .unwrap_or_default(),
+                attributes: provider_config
+                    .map(|provider_config| provider_config.resource_attributes.clone())
+                    .unwrap_or_default(),
+                sampler: provider_config
+                    .and_then(|provider_config| sampler(provider_config.sampler.as_ref()?)),
             }
         }
         TracingProviderType::Zipkin => {
-            let own = provider.zipkin.as_ref();
+            let provider_config = provider.zipkin.as_ref();
             Tracer::Zipkin {
-                wide_ids: own.is_some_and(|own| own.enable_128_bit_trace_id == Some(true)),
-                shares_spans: own.is_none_or(|own| own.disable_shared_span_context != Some(true)),
+                wide_ids: provider_config
+                    .is_some_and(|provider_config| provider_config.enable_128_bit_trace_id == Some(true)),
+                shares_spans: provider_config
+                    .is_none_or(|provider_config| provider_config.disable_shared_span_context != Some(true)),
             }
         }
         TracingProviderType::Datadog => Tracer::Datadog,
@@ -88,19 +98,22 @@ fn tracer(provider: &TracingProvider) -> Option<Tracer> {
 }
 
 /// Headers sent to a collector. Values are trimmed, because a YAML block scalar ends in an unintended newline.
-pub(super) fn headers(written: &[SinkHeader]) -> Vec<(HeaderName, Arc<str>)> {
+pub(super) fn headers(configured: &[SinkHeader]) -> Vec<(HeaderName, Arc<str>)> {
     let header = |header: &SinkHeader| {
         Some((HeaderName::new(header.name.as_str())?, header.value.trim_ascii().into()))
     };
-    written.iter().filter_map(header).collect()
+    configured.iter().filter_map(header).collect()
 }
 
-fn sampler(written: &api::Sampler) -> Option<Sampler> {
-    let ratio =
-        || Sampler::ByTraceId(share(written.sampling_percentage.as_ref()).unwrap_or(SamplingFraction::ALL));
+fn sampler(configured: &api::Sampler) -> Option<Sampler> {
+    let ratio = || {
+        Sampler::ByTraceId(
+            sampling_fraction_of(configured.sampling_percentage.as_ref()).unwrap_or(SamplingFraction::ALL),
+        )
+    };
     let never = || Sampler::ByTraceId(SamplingFraction::NONE);
     let by_parent = |otherwise| Sampler::ByParent(Box::new(otherwise));
-    Some(match &written.sampler_type {
+    Some(match &configured.sampler_type {
         SamplerType::AlwaysOn => Sampler::AlwaysOn,
         SamplerType::AlwaysOff => never(),
         SamplerType::TraceIdRatio => ratio(),
@@ -112,9 +125,9 @@ fn sampler(written: &api::Sampler) -> Option<Sampler> {
 }
 
 /// `tags` override `customTags` of the same name.
-fn tags(written: &api::Tracing) -> BTreeMap<Arc<str>, Tag> {
-    let custom = written.custom_tags.iter().filter_map(|(name, tag)| Some((name.clone(), custom(tag)?)));
-    let formatted = written
+fn tags(configured: &api::Tracing) -> BTreeMap<Arc<str>, Tag> {
+    let custom = configured.custom_tags.iter().filter_map(|(name, tag)| Some((name.clone(), custom(tag)?)));
+    let formatted = configured
         .tags
         .iter()
         .filter_map(|(name, format)| Some((name.clone(), Tag::Formatted(FormatString::new(format).ok()?))));
@@ -141,22 +154,22 @@ fn custom(tag: &CustomTag) -> Option<Tag> {
 
 /// Reports invalid settings, and those without effect.
 pub(super) fn findings(spec: &EnvoyProxySpec, engine: &Capabilities) -> Vec<Finding> {
-    let Some(written) = written(spec) else { return Vec::new() };
+    let Some(configured) = configured(spec) else { return Vec::new() };
     let path = FieldPath::of("spec").fields("telemetry.tracing");
-    let mut findings = formats(written, &path, engine);
-    let invalid = written.custom_tags.iter().filter(|(_, tag)| custom(tag).is_none());
+    let mut findings = formats(configured, &path, engine);
+    let invalid = configured.custom_tags.iter().filter(|(_, tag)| custom(tag).is_none());
     findings.extend(invalid.map(|(name, _)| {
         let path = path.field("customTags").field(name);
         let message = format!("{path} has a missing or invalid source");
         Finding::new(&PROXY_VALUE, path, message)
     }));
     let provider = path.field("provider");
-    if !is_supported(written, engine) {
+    if !is_supported(configured, engine) {
         let path = provider.field("type");
         let message = format!("{path}: this engine supports only OpenTelemetry, so nothing is traced");
         findings.push(Finding::new(&PROXY_FORMAT, path, message));
-    } else if written.provider.service_name.is_some()
-        && written.provider.provider_type == TracingProviderType::Zipkin
+    } else if configured.provider.service_name.is_some()
+        && configured.provider.provider_type == TracingProviderType::Zipkin
     {
         let path = provider.field("serviceName");
         let message = format!("{path} has no effect: Envoy reports its cluster name to Zipkin");
@@ -165,9 +178,9 @@ pub(super) fn findings(spec: &EnvoyProxySpec, engine: &Capabilities) -> Vec<Find
     findings
 }
 
-fn formats(written: &api::Tracing, path: &FieldPath, engine: &Capabilities) -> Vec<Finding> {
-    let tags = written.tags.iter().map(|(name, format)| (path.field("tags").field(name), format));
-    let names = written.span_name.iter().flat_map(|names| {
+fn formats(configured: &api::Tracing, path: &FieldPath, engine: &Capabilities) -> Vec<Finding> {
+    let tags = configured.tags.iter().map(|(name, format)| (path.field("tags").field(name), format));
+    let names = configured.span_name.iter().flat_map(|names| {
         let path = path.field("spanName");
         [(path.field("client"), &names.client), (path.field("server"), &names.server)]
     });

@@ -14,37 +14,37 @@ use crate::tls_options::{OptionError, of_backend, parse_for_backends};
 /// The backend TLS defaults. `None` if the EnvoyProxy sets no option, or [`findings`] rejects it.
 pub(super) fn defaults(spec: &EnvoyProxySpec, engine: &Capabilities) -> Option<Arc<BackendTlsDefaults>> {
     let tls = spec.backend_tls.as_ref()?;
-    let written = of_backend::of_proxy(tls);
+    let configured = of_backend::of_proxy(tls);
     let alpn = tls.alpn_protocols.as_deref().map(|listed| of_backend::protocols(listed).0);
-    let options = parse_for_backends(&written, engine).ok()?.options;
-    (!written.is_empty() || alpn.is_some()).then(|| Arc::new(BackendTlsDefaults { options, alpn }))
+    let options = parse_for_backends(&configured, engine).ok()?.options;
+    (!configured.is_empty() || alpn.is_some()).then(|| Arc::new(BackendTlsDefaults { options, alpn }))
 }
 
 /// Reports invalid values, and those that the engine does not support.
 pub(super) fn findings(spec: &EnvoyProxySpec, engine: &Capabilities) -> Vec<Finding> {
     let Some(tls) = &spec.backend_tls else { return Vec::new() };
-    let place = FieldPath::of("spec").field("backendTLS");
-    let at = |option: &str| place.field(of_backend::field_of(option).unwrap_or_default());
+    let base_path = FieldPath::of("spec").field("backendTLS");
+    let at = |option: &str| base_path.field(of_backend::field_of(option).unwrap_or_default());
     let dropped = |path: FieldPath, what: &str| {
         let message = format!("{path}: ignored, because the engine does not support it: {what}");
         Finding::new(&LISTENER_OPTION_DROPPED, path, message)
     };
-    let wrong = |path: FieldPath, why: &str| {
+    let invalid = |path: FieldPath, why: &str| {
         let message = format!("{path}: {why}");
         Finding::new(&PROXY_VALUE, path, message)
     };
     let mut findings: Vec<Finding> = match parse_for_backends(&of_backend::of_proxy(tls), engine) {
         Ok(read) => read.dropped.iter().map(|one| dropped(at(&one.key), &one.value)).collect(),
-        Err(errors) => errors.iter().map(|OptionError { key, why }| wrong(at(key), why)).collect(),
+        Err(errors) => errors.iter().map(|OptionError { key, why }| invalid(at(key), why)).collect(),
     };
     let Some(listed) = &tls.alpn_protocols else { return findings };
     let (supported, others) = of_backend::protocols(listed);
-    let path = place.field("alpnProtocols");
+    let path = base_path.field("alpnProtocols");
     match (others.is_empty(), supported.is_empty()) {
         (true, true) if !engine.omits_alpn => findings.push(Finding::plain(&BACKEND_ALPN_ALWAYS, path)),
         (true, _) => {}
         (false, true) => findings
-            .push(wrong(path, &format!("none of these protocols is supported: {}", others.join(", ")))),
+            .push(invalid(path, &format!("none of these protocols is supported: {}", others.join(", ")))),
         (false, false) => findings.push(dropped(path, &others.join(", "))),
     }
     findings

@@ -29,7 +29,7 @@ pub(crate) struct AddressPlan {
     /// The addresses to bind that the spec requests by value.
     pub(crate) requested: Vec<IpAddr>,
     /// Requested addresses that were assigned to another Gateway. They are not bound.
-    pub(crate) taken: Vec<IpAddr>,
+    pub(crate) conflicting: Vec<IpAddr>,
     /// Requested addresses that no Service of the Gateway's fleet has.
     pub(crate) missing: Vec<IpAddr>,
     /// Where clients reach the Gateway, in order and without duplicates.
@@ -37,7 +37,7 @@ pub(crate) struct AddressPlan {
     /// Whether any entry requests a routability. The status then shows it for every address.
     pub(crate) routable: bool,
     /// Whether it is still unknown if some entry can be satisfied.
-    pub(crate) undecided: bool,
+    pub(crate) is_pending: bool,
     /// Entries with an unsupported type or value. They make the Gateway invalid.
     pub(crate) unsupported: Vec<Finding>,
     /// Entries whose routability cannot be satisfied. They are skipped.
@@ -83,10 +83,11 @@ impl Query for Addresses {
         let fleet = view.get(&FleetOf { gateway: self.gateway.clone() });
         let (defaults, published) = match fleet.as_ref() {
             Some(fleet) => {
-                let given =
+                let assigned =
                     view.default_addresses(&self.gateway).into_iter().filter(|ip| !ip.is_unspecified());
-                let given = || given.map(PublishedAddress::Ip).collect();
-                let reachable = view.fleet_addresses(fleet).map_or_else(given, <[PublishedAddress]>::to_vec);
+                let assigned = || assigned.map(PublishedAddress::Ip).collect();
+                let reachable =
+                    view.fleet_addresses(fleet).map_or_else(assigned, <[PublishedAddress]>::to_vec);
                 (settings.wildcards(), Some(reachable))
             }
             None => {
@@ -99,15 +100,15 @@ impl Query for Addresses {
             defaults,
             in_fleet: fleet.is_some(),
             published,
-            taken: view.conflicting_addresses(&self.gateway),
+            conflicting: view.conflicting_addresses(&self.gateway),
             in_cluster: view.cluster_ips(&self.gateway),
-            named: gateway.spec.addresses.iter().filter_map(GatewayAddress::ip).collect(),
+            requested_ips: gateway.spec.addresses.iter().filter_map(GatewayAddress::ip).collect(),
             has_cluster: view.engine().source != Source::Files,
         };
         let routable = gateway.spec.addresses.iter().any(|address| address.routability.is_some());
         // The fleet's addresses are unknown until it has a Service.
-        let undecided = fleet.as_ref().as_ref().is_some_and(|fleet| view.fleet_addresses(fleet).is_none());
-        let mut plan = AddressPlan { routable, undecided, ..AddressPlan::default() };
+        let is_pending = fleet.as_ref().as_ref().is_some_and(|fleet| view.fleet_addresses(fleet).is_none());
+        let mut plan = AddressPlan { routable, is_pending, ..AddressPlan::default() };
         for (index, address) in gateway.spec.addresses.iter().enumerate() {
             plan.add(&sources, address, &FieldPath::of("spec").field("addresses").index(index));
         }
@@ -133,11 +134,11 @@ struct AddressSources<'a> {
     /// Whether a fleet serves the Gateway. The spec then does not affect what is bound.
     in_fleet: bool,
     /// Requested addresses that another Gateway has.
-    taken: &'a [IpAddr],
+    conflicting: &'a [IpAddr],
     /// The addresses of the Gateway's own Services. `None` while unknown.
     in_cluster: Option<&'a [IpAddr]>,
     /// The addresses that the spec requests by value.
-    named: Vec<IpAddr>,
+    requested_ips: Vec<IpAddr>,
     /// Whether the source is a cluster, so that Services exist.
     has_cluster: bool,
 }
@@ -146,7 +147,7 @@ impl AddressSources<'_> {
     /// The published addresses that satisfy an entry: all of its type if it has no value.
     fn published(&self, address: &GatewayAddress) -> Vec<PublishedAddress> {
         let value = address.value.as_deref().unwrap_or_default();
-        let fits = |published: &&PublishedAddress| match (published, &address.address_type) {
+        let satisfies = |published: &&PublishedAddress| match (published, &address.address_type) {
             (PublishedAddress::Ip(ip), AddressType::IpAddress) => {
                 value.is_empty() || value.parse() == Ok(*ip)
             }
@@ -156,18 +157,18 @@ impl AddressSources<'_> {
             }
             _ => false,
         };
-        self.published.iter().flatten().filter(fits).cloned().collect()
+        self.published.iter().flatten().filter(satisfies).cloned().collect()
     }
 }
 
 fn deduplicated<T: Clone + PartialEq>(items: &[T]) -> Vec<T> {
-    let mut once = Vec::with_capacity(items.len());
+    let mut unique = Vec::with_capacity(items.len());
     for item in items {
-        if !once.contains(item) {
-            once.push(item.clone());
+        if !unique.contains(item) {
+            unique.push(item.clone());
         }
     }
-    once
+    unique
 }
 
 impl AddressPlan {
@@ -201,7 +202,7 @@ impl AddressPlan {
         match address.value.as_deref() {
             None | Some("") => self.add_defaults(sources, routability),
             Some(value) => match value.parse() {
-                Ok(address) if sources.taken.contains(&address) => self.taken.push(address),
+                Ok(address) if sources.conflicting.contains(&address) => self.conflicting.push(address),
                 Ok(address) if sources.in_fleet => self.missing.push(address),
                 // The entry requests no routability, so the status shows the actual one.
                 Ok(address) if sources.in_cluster.unwrap_or_default().contains(&address) => {
@@ -225,16 +226,16 @@ impl AddressPlan {
     /// Satisfies cluster routability with the cluster IP of one of the Gateway's own Services, which forwards to
     /// the bound address.
     fn add_in_cluster(&mut self, sources: &AddressSources<'_>, address: &GatewayAddress, path: &FieldPath) {
-        let Some(own) = sources.in_cluster else {
-            self.undecided |= sources.has_cluster;
+        let Some(cluster_ips) = sources.in_cluster else {
+            self.is_pending |= sources.has_cluster;
             if !sources.has_cluster {
                 self.skip(path, format!("{path} requests a cluster address, but there is no cluster"));
             }
             return;
         };
         let found = match address.is_unspecified() {
-            true => own.iter().find(|ip| !sources.named.contains(ip)),
-            false => own.iter().find(|ip| address.ip() == Some(**ip)),
+            true => cluster_ips.iter().find(|ip| !sources.requested_ips.contains(ip)),
+            false => cluster_ips.iter().find(|ip| address.ip() == Some(**ip)),
         };
         match found {
             Some(ip) => {
@@ -256,11 +257,11 @@ impl AddressPlan {
 
     fn add_defaults(&mut self, sources: &AddressSources<'_>, routability: &'static str) {
         self.bind.extend(&sources.defaults);
-        let places: Vec<AddressLocation> = match &sources.published {
+        let locations: Vec<AddressLocation> = match &sources.published {
             Some(published) => published.iter().cloned().map(AddressLocation::Published).collect(),
             None => sources.defaults.iter().copied().map(AddressLocation::Local).collect(),
         };
-        self.reachable.extend(places.into_iter().map(|at| ReachableAddress { at, routability }));
+        self.reachable.extend(locations.into_iter().map(|at| ReachableAddress { at, routability }));
     }
 }
 
@@ -294,8 +295,10 @@ impl Query for Binding {
     fn compute(&self, view: &View<'_>) -> Bound {
         let plan = view.get(&Addresses { gateway: self.gateway.clone() });
         let fleet = view.get(&FleetOf { gateway: self.gateway.clone() });
-        if let Some(what) = fleet.as_ref().as_ref().and_then(|fleet| view.fleet_pending_reason(fleet)) {
-            return Bound::Waiting(Arc::clone(what));
+        if let Some(pending_message) =
+            fleet.as_ref().as_ref().and_then(|fleet| view.fleet_pending_reason(fleet))
+        {
+            return Bound::Waiting(Arc::clone(pending_message));
         }
         let (mut errors, mut engine_errors, mut pending, mut bound) = (Vec::new(), None, false, false);
         for ip in &plan.bind {

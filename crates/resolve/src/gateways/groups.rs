@@ -33,7 +33,7 @@ pub(crate) struct Member {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Relation {
     /// They share nothing.
-    Apart,
+    Unrelated,
     /// They receive traffic on the same address.
     Shared,
     /// They are merged into one set of listeners (EnvoyProxy `mergeGateways`).
@@ -64,14 +64,14 @@ impl Group {
     /// How two members, given by index, are related.
     pub(crate) fn relation(&self, one: usize, other: usize) -> Relation {
         let (Some(one), Some(other)) = (self.members.get(one), self.members.get(other)) else {
-            return Relation::Apart;
+            return Relation::Unrelated;
         };
         if one.merged.is_some() && one.merged == other.merged {
             return Relation::Merged;
         }
         let share = one.addresses.iter().any(|address| other.covers(*address))
             || other.addresses.iter().any(|address| one.covers(*address));
-        if share { Relation::Shared } else { Relation::Apart }
+        if share { Relation::Shared } else { Relation::Unrelated }
     }
 }
 
@@ -155,17 +155,17 @@ fn pool_addresses(members: &mut [Member]) {
 /// served.
 fn components(members: Vec<Member>) -> Vec<Vec<Member>> {
     let mut sets = DisjointSets((0..members.len()).collect());
-    let mut holders: BTreeMap<Option<ObjectKey>, BTreeMap<IpAddr, usize>> = BTreeMap::new();
+    let mut by_network: BTreeMap<Option<ObjectKey>, BTreeMap<IpAddr, usize>> = BTreeMap::new();
     for (index, member) in members.iter().enumerate() {
-        let holder = holders.entry(member.fleet.clone()).or_default();
+        let by_address = by_network.entry(member.fleet.clone()).or_default();
         for address in &member.addresses {
-            sets.join(*holder.entry(*address).or_insert(index), index);
+            sets.join(*by_address.entry(*address).or_insert(index), index);
         }
     }
-    for holder in holders.values() {
-        for (address, wide) in holder.iter().filter(|(address, _)| address.is_unspecified()) {
-            for (_, index) in holder.iter().filter(|(other, _)| other.is_ipv4() == address.is_ipv4()) {
-                sets.join(*wide, *index);
+    for by_address in by_network.values() {
+        for (address, wildcard_index) in by_address.iter().filter(|(address, _)| address.is_unspecified()) {
+            for (_, index) in by_address.iter().filter(|(other, _)| other.is_ipv4() == address.is_ipv4()) {
+                sets.join(*wildcard_index, *index);
             }
         }
     }

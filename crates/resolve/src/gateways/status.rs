@@ -13,7 +13,7 @@ use super::{Addresses, ClientCertificate, FleetOf, GatewayInfo, ManagedGateway, 
 use crate::aggregate::Total;
 use crate::causes::{
     ADDRESS_NOT_ASSIGNED, ADDRESS_NOT_USABLE, ADDRESSES_NOT_ASSIGNED, ADDRESSES_PARTLY_ASSIGNED,
-    CLASS_MISSING, CLASS_REFUSED, CLIENT_VALIDATION_INSECURE, Cause, DEFAULT_GATEWAY_NO_EFFECT,
+    CLASS_MISSING, CLIENT_VALIDATION_INSECURE, Cause, DEFAULT_GATEWAY_NO_EFFECT, GATEWAY_CLASS_INVALID,
     GATEWAY_INVALID, GATEWAY_LISTENERS_NOT_RESOLVED, GATEWAY_LISTENERS_NOT_VALID, GATEWAY_POLICY_UNAPPLIED,
     NAMESPACE_SELECTOR,
 };
@@ -58,12 +58,12 @@ impl Query for GatewayProgrammed {
         if let Some(message) = unusable(view, &self.gateway) {
             return ProgrammedState::No(&ADDRESS_NOT_USABLE, message.into());
         }
-        let awaited = states.iter().find_map(|state| match &state.programmed {
-            Programmed::Waiting(what) => Some(Arc::clone(what)),
+        let pending_reason = states.iter().find_map(|state| match &state.programmed {
+            Programmed::Waiting(pending_message) => Some(Arc::clone(pending_message)),
             _ => None,
         });
-        if let Some(what) = awaited {
-            ProgrammedState::Waiting(what)
+        if let Some(pending_message) = pending_reason {
+            ProgrammedState::Waiting(pending_message)
         } else if states.iter().any(|state| state.programmed == Programmed::Yes) {
             ProgrammedState::Yes
         } else if states.iter().any(|state| state.programmed == Programmed::Pending) {
@@ -78,16 +78,16 @@ impl GatewayProgrammed {
     /// The state of a Gateway that has no reachable address, unless the cause is an unusable requested address.
     fn without_address(&self, view: &View<'_>, plan: &AddressPlan) -> Option<ProgrammedState> {
         let has_unusable_request =
-            !plan.unsupported.is_empty() || !plan.taken.is_empty() || !plan.missing.is_empty();
-        if !plan.reachable.is_empty() || (has_unusable_request && !plan.undecided) {
+            !plan.unsupported.is_empty() || !plan.conflicting.is_empty() || !plan.missing.is_empty();
+        if !plan.reachable.is_empty() || (has_unusable_request && !plan.is_pending) {
             return None;
         }
         let fleet = view.get(&FleetOf { gateway: self.gateway.clone() });
         // Whatever blocks the creation of its fleet also blocks its address.
-        let awaited = fleet.as_ref().as_ref().and_then(|fleet| view.fleet_pending_reason(fleet));
-        Some(match awaited {
-            Some(what) => ProgrammedState::Waiting(Arc::clone(what)),
-            None if plan.undecided => ProgrammedState::Pending,
+        let pending_reason = fleet.as_ref().as_ref().and_then(|fleet| view.fleet_pending_reason(fleet));
+        Some(match pending_reason {
+            Some(pending_message) => ProgrammedState::Waiting(Arc::clone(pending_message)),
+            None if plan.is_pending => ProgrammedState::Pending,
             None => ProgrammedState::No(&ADDRESS_NOT_ASSIGNED, ADDRESS_NOT_ASSIGNED.rule.summary.into()),
         })
     }
@@ -96,11 +96,11 @@ impl GatewayProgrammed {
 /// Describes the requested addresses that cannot be used, if any.
 fn unusable(view: &View<'_>, gateway: &ObjectKey) -> Option<String> {
     let plan = view.get(&Addresses { gateway: gateway.clone() });
-    let foreign: Vec<IpAddr> =
+    let not_local: Vec<IpAddr> =
         plan.requested.iter().copied().filter(|ip| is_not_local(view, gateway, *ip)).collect();
     let reasons = [
-        ("addresses that this machine does not have", &foreign),
-        ("addresses assigned to other Gateways", &plan.taken),
+        ("addresses that this machine does not have", &not_local),
+        ("addresses assigned to other Gateways", &plan.conflicting),
         ("addresses that no Service of the Gateway has", &plan.missing),
     ];
     let messages =
@@ -135,21 +135,21 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         let finding = Finding::new(&CLASS_MISSING, FieldPath::of("spec").field("gatewayClassName"), message);
         return Outcome::new(key, None, &[finding]);
     };
-    let mut writer = Writer {
+    let mut builder = StatusBuilder {
         view,
         key,
         conditions: Conditions::at(gateway.metadata.generation.unwrap_or(1)),
         findings: Vec::new(),
     };
-    writer.accepted(info);
-    writer.programmed(info);
-    writer.resolved();
-    writer.addresses_assigned();
-    writer.insecure(&gateway);
-    writer.unapplied();
-    writer.engine_rejections();
-    writer.notes(&gateway);
-    let Writer { conditions, mut findings, .. } = writer;
+    builder.accepted(info);
+    builder.programmed(info);
+    builder.resolved();
+    builder.addresses_assigned();
+    builder.insecure(&gateway);
+    builder.unapplied();
+    builder.engine_rejections();
+    builder.notes(&gateway);
+    let StatusBuilder { conditions, mut findings, .. } = builder;
     findings.extend(listeners::findings(view, key));
     let status = GatewayStatus {
         addresses: addresses(view, key),
@@ -182,14 +182,14 @@ fn addresses(view: &View<'_>, gateway: &ObjectKey) -> Vec<GatewayStatusAddress> 
     shown.collect()
 }
 
-struct Writer<'a> {
+struct StatusBuilder<'a> {
     view: &'a View<'a>,
     key: &'a ObjectKey,
     conditions: Conditions,
     findings: Vec<Finding>,
 }
 
-impl Writer<'_> {
+impl StatusBuilder<'_> {
     fn reject(&mut self, condition_type: &'static str, finding: Finding) {
         self.conditions.no(condition_type, finding.cause.reason, finding.message.clone());
         self.findings.push(finding);
@@ -199,9 +199,11 @@ impl Writer<'_> {
     fn accepted(&mut self, info: &GatewayInfo) {
         let plan = self.view.get(&Addresses { gateway: self.key.clone() });
         if info.class.has_invalid_parameters {
-            self.findings
-                .push(Finding::plain(&CLASS_REFUSED, FieldPath::of("spec").field("gatewayClassName")));
-            self.conditions.pending(condition::ACCEPTED, CLASS_REFUSED.rule.summary);
+            self.findings.push(Finding::plain(
+                &GATEWAY_CLASS_INVALID,
+                FieldPath::of("spec").field("gatewayClassName"),
+            ));
+            self.conditions.pending(condition::ACCEPTED, GATEWAY_CLASS_INVALID.rule.summary);
             return;
         }
         self.findings.extend(plan.unsupported.iter().cloned());
@@ -244,7 +246,7 @@ impl Writer<'_> {
 
     fn programmed(&mut self, info: &GatewayInfo) {
         if info.class.has_invalid_parameters {
-            self.conditions.pending(condition::PROGRAMMED, CLASS_REFUSED.rule.summary);
+            self.conditions.pending(condition::PROGRAMMED, GATEWAY_CLASS_INVALID.rule.summary);
             return;
         }
         match &*self.view.get(&GatewayProgrammed { gateway: self.key.clone() }) {
@@ -255,8 +257,8 @@ impl Writer<'_> {
                 self.conditions
                     .pending(condition::PROGRAMMED, "the engine has not confirmed the Gateway yet");
             }
-            ProgrammedState::Waiting(what) => {
-                self.conditions.no(condition::PROGRAMMED, "Pending", Arc::clone(what));
+            ProgrammedState::Waiting(pending_message) => {
+                self.conditions.no(condition::PROGRAMMED, "Pending", Arc::clone(pending_message));
             }
             ProgrammedState::No(cause, message) => {
                 let finding = Finding::new(cause, FieldPath::of("spec"), message.clone());
@@ -294,7 +296,7 @@ impl Writer<'_> {
     /// Written only if an address requests a routability and all addresses are known. Source: GEP-5093.
     fn addresses_assigned(&mut self) {
         let plan = self.view.get(&Addresses { gateway: self.key.clone() });
-        if !plan.routable || plan.undecided {
+        if !plan.routable || plan.is_pending {
             return;
         }
         let Some(first) = plan.unassigned.first() else {
@@ -324,12 +326,12 @@ impl Writer<'_> {
     fn unapplied(&mut self) {
         let policies = self.view.get(&UnappliedPolicies { gateway: self.key.clone() });
         let cause = &GATEWAY_POLICY_UNAPPLIED;
-        let without_room = |policy: &ObjectKey| {
+        let to_finding = |policy: &ObjectKey| {
             let message =
                 format!("{policy} is not in effect for this Gateway, because its status.ancestors is full");
             Finding::new(cause, FieldPath::of("spec"), message)
         };
-        let findings: Vec<Finding> = policies.iter().map(without_room).collect();
+        let findings: Vec<Finding> = policies.iter().map(to_finding).collect();
         if !findings.is_empty() {
             self.conditions.yes(condition::POLICY_NOT_APPLIED, cause.reason, messages(&findings));
         }

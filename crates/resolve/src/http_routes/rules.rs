@@ -17,7 +17,7 @@ use super::matches;
 use super::widening::Widen;
 use crate::backends::{self, UnresolvedBackend};
 use crate::causes::{
-    RULE_BESIDE_REDIRECT, RULE_NO_BACKENDS, RULE_SESSION_NO_EFFECT, RULE_VALUE, RULE_ZERO_WEIGHT,
+    RULE_FILTER_UNUSED_BY_REDIRECT, RULE_NO_BACKENDS, RULE_SESSION_NO_EFFECT, RULE_VALUE, RULE_ZERO_WEIGHT,
 };
 use crate::filters::{Filters, Scope, may_protect, replaces_prefix};
 use crate::finding::{Finding, messages};
@@ -169,9 +169,10 @@ impl ResolvedRule {
         }
         if !self.invalid.is_empty() || !filters.unresolved.is_empty() {
         } else if filters.redirect.is_some() {
-            let concerns = |filter: &Filter| matches!(filter, Filter::RequestHeaders(_) | Filter::Mirror(_));
-            if filters.filters.iter().any(concerns) {
-                self.notes.push(Finding::plain(&RULE_BESIDE_REDIRECT, path.field("filters")));
+            let needs_backend_request =
+                |filter: &Filter| matches!(filter, Filter::RequestHeaders(_) | Filter::Mirror(_));
+            if filters.filters.iter().any(needs_backend_request) {
+                self.notes.push(Finding::plain(&RULE_FILTER_UNUSED_BY_REDIRECT, path.field("filters")));
             }
         } else if rule.backend_refs.is_empty() {
             self.notes.push(Finding::plain(&RULE_NO_BACKENDS, path.field("backendRefs")));

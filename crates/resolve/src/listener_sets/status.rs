@@ -94,8 +94,8 @@ fn attached(
     }
     let served = states.iter().any(|state| state.programmed == Programmed::Yes);
     match (&*view.get(&GatewayProgrammed { gateway: gateway.clone() }), served) {
-        (ProgrammedState::Waiting(what), _) => {
-            conditions.no(condition::PROGRAMMED, "Pending", what.clone());
+        (ProgrammedState::Waiting(pending_message), _) => {
+            conditions.no(condition::PROGRAMMED, "Pending", pending_message.clone());
         }
         (ProgrammedState::No(..), _) => {
             let cause = &SET_PARENT_NOT_PROGRAMMED;

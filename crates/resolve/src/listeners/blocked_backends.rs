@@ -54,8 +54,8 @@ impl BlockedBackends<'_> {
     }
 
     fn rule(&self, rule: &Arc<Rule>) -> Arc<Rule> {
-        let beside = rule.mirrors().map(|mirror| &mirror.cluster);
-        if beside.chain(rule.auths().map(|auth| &auth.cluster)).any(|cluster| self.is_blocked(cluster)) {
+        let mirrored = rule.mirrors().map(|mirror| &mirror.cluster);
+        if mirrored.chain(rule.auths().map(|auth| &auth.cluster)).any(|cluster| self.is_blocked(cluster)) {
             let action = Action::Fail(failure());
             return Arc::new(Rule { filters: Vec::new(), action, ..(**rule).clone() });
         }

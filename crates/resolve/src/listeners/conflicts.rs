@@ -48,17 +48,17 @@ pub(crate) struct AcceptedListeners<'a> {
     /// How two Gateways are related.
     relation: &'a dyn Fn(GatewayIndex, GatewayIndex) -> Relation,
     /// A hostname that no listener has, used to find the conflicts that do not depend on hostnames.
-    elsewhere: HostPattern,
+    unused_hostname: HostPattern,
     by_host: HashMap<HostPattern, Vec<(Protocol, GatewayIndex)>, FixedState>,
     by_protocol: HashMap<Protocol, Vec<GatewayIndex>, FixedState>,
 }
 
 impl<'a> AcceptedListeners<'a> {
     pub(crate) fn new(relation: &'a dyn Fn(GatewayIndex, GatewayIndex) -> Relation) -> AcceptedListeners<'a> {
-        let elsewhere = HostPattern::parse("*.*"); // not a valid hostname in any spec
+        let unused_hostname = HostPattern::parse("*.*"); // not a valid hostname in any spec
         AcceptedListeners {
             relation,
-            elsewhere,
+            unused_hostname,
             by_host: HashMap::default(),
             by_protocol: HashMap::default(),
         }
@@ -75,24 +75,25 @@ impl<'a> AcceptedListeners<'a> {
     /// The conflict between a claim and the accepted listeners. Conflicts within its own Gateway take precedence.
     fn loss(&self, claim: &Claim, gateway: GatewayIndex) -> Option<Loss> {
         let (mut own, mut shared) = (None, None::<GatewayIndex>);
-        let mut meet = |other: Claim, holder: GatewayIndex| {
+        let mut check_against = |other: Claim, holder: GatewayIndex| {
             if let Some(found) = conflict(claim, &other) {
                 let relation =
                     if holder == gateway { Relation::Merged } else { (self.relation)(gateway, holder) };
                 match relation {
                     Relation::Merged => own = own.max(Some(found)),
                     Relation::Shared => shared = Some(shared.map_or(holder, |other| other.min(holder))),
-                    Relation::Apart => {}
+                    Relation::Unrelated => {}
                 }
             }
         };
         for (protocol, holder) in self.by_host.get(&claim.hostname).into_iter().flatten() {
-            meet(Claim { protocol: *protocol, ..claim.clone() }, *holder);
+            check_against(Claim { protocol: *protocol, ..claim.clone() }, *holder);
         }
         for (protocol, holders) in &self.by_protocol {
-            let elsewhere = Claim { port: claim.port, protocol: *protocol, hostname: self.elsewhere.clone() };
+            let other_host =
+                Claim { port: claim.port, protocol: *protocol, hostname: self.unused_hostname.clone() };
             for holder in holders {
-                meet(elsewhere.clone(), *holder);
+                check_against(other_host.clone(), *holder);
             }
         }
         own.map(Loss::Conflict).or(shared.map(Loss::Shared))
@@ -105,19 +106,21 @@ impl<'a> AcceptedListeners<'a> {
     /// Listeners" (no winner inside an object).
     pub(crate) fn evaluate(&mut self, claimants: &[Claimant]) -> Losses {
         let mut losses = Losses::new();
-        for (place, claimant) in claimants.iter().enumerate() {
-            let mut left: Vec<&Candidate> = Vec::new();
+        for (claimant_index, claimant) in claimants.iter().enumerate() {
+            let mut remaining: Vec<&Candidate> = Vec::new();
             for entry in &claimant.entries {
                 match self.loss(&entry.claim, claimant.gateway) {
-                    Some(loss) => losses.push((place, Arc::clone(&entry.name), loss)),
+                    Some(loss) => losses.push((claimant_index, Arc::clone(&entry.name), loss)),
                     None if entry.rejected => {}
-                    None => left.push(entry),
+                    None => remaining.push(entry),
                 }
             }
-            for (index, entry) in left.iter().enumerate() {
-                let others = left.iter().enumerate().filter(|(other, _)| *other != index);
+            for (index, entry) in remaining.iter().enumerate() {
+                let others = remaining.iter().enumerate().filter(|(other, _)| *other != index);
                 match others.filter_map(|(_, other)| conflict(&entry.claim, &other.claim)).max() {
-                    Some(found) => losses.push((place, Arc::clone(&entry.name), Loss::Conflict(found))),
+                    Some(found) => {
+                        losses.push((claimant_index, Arc::clone(&entry.name), Loss::Conflict(found)))
+                    }
                     None => self.add(&entry.claim, claimant.gateway),
                 }
             }
@@ -137,8 +140,8 @@ mod tests {
     fn oracle(claimants: &[Claimant], relation: &dyn Fn(GatewayIndex, GatewayIndex) -> Relation) -> Losses {
         let mut accepted: Vec<(Claim, GatewayIndex)> = Vec::new();
         let mut losses = Losses::new();
-        for (place, claimant) in claimants.iter().enumerate() {
-            let mut left = Vec::new();
+        for (claimant_index, claimant) in claimants.iter().enumerate() {
+            let mut remaining = Vec::new();
             for entry in &claimant.entries {
                 let meets =
                     |holder: &(Claim, GatewayIndex)| conflict(&entry.claim, &holder.0).map(|c| (c, holder.1));
@@ -153,15 +156,17 @@ mod tests {
                     .map(|(_, gateway)| *gateway)
                     .filter(|gateway| relation(claimant.gateway, *gateway) == Relation::Shared);
                 match own.map(Loss::Conflict).or(shared.min().map(Loss::Shared)) {
-                    Some(loss) => losses.push((place, Arc::clone(&entry.name), loss)),
-                    None if !entry.rejected => left.push(entry),
+                    Some(loss) => losses.push((claimant_index, Arc::clone(&entry.name), loss)),
+                    None if !entry.rejected => remaining.push(entry),
                     None => {}
                 }
             }
-            for entry in &left {
-                let others = left.iter().filter(|other| other.name != entry.name);
+            for entry in &remaining {
+                let others = remaining.iter().filter(|other| other.name != entry.name);
                 match others.filter_map(|other| conflict(&entry.claim, &other.claim)).max() {
-                    Some(found) => losses.push((place, Arc::clone(&entry.name), Loss::Conflict(found))),
+                    Some(found) => {
+                        losses.push((claimant_index, Arc::clone(&entry.name), Loss::Conflict(found)))
+                    }
                     None => accepted.push((entry.claim.clone(), claimant.gateway)),
                 }
             }
@@ -179,8 +184,8 @@ mod tests {
         let candidate = (protocol, hostname, prop::bool::weighted(0.2));
         let claimant = (0_usize..4, prop::collection::vec(candidate, 1..4));
         prop::collection::vec(claimant, 0..6).prop_map(|list| {
-            let claimant = |(place, (gateway, entries)): (usize, Drawn)| Claimant {
-                owner: ObjectKey::new(Kind::ListenerSet, "default", format!("s{place}")),
+            let claimant = |(claimant_index, (gateway, entries)): (usize, Drawn)| Claimant {
+                owner: ObjectKey::new(Kind::ListenerSet, "default", format!("s{claimant_index}")),
                 gateway,
                 entries: entries
                     .into_iter()
@@ -206,7 +211,7 @@ mod tests {
                 (one, other) if one == other => Relation::Merged,
                 (1, 3) => Relation::Merged,
                 (0, 1 | 3) => Relation::Shared,
-                _ => Relation::Apart,
+                _ => Relation::Unrelated,
             };
             prop_assert_eq!(AcceptedListeners::new(&relation).evaluate(&claimants), oracle(&claimants, &relation));
         }

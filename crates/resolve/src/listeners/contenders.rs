@@ -156,9 +156,9 @@ impl Aggregate for AllPortClaims {
                 .flatten()
                 .flat_map(|port_claim| std::iter::repeat(port_claim).zip(&port_claim.entries))
             {
-                let here = sum.entry(entry.claim.port).or_default();
-                here.count(port_claim, entry, added);
-                if here.protocols.is_empty() {
+                let on_port = sum.entry(entry.claim.port).or_default();
+                on_port.count(port_claim, entry, added);
+                if on_port.protocols.is_empty() {
                     sum.remove(&entry.claim.port);
                 }
             }

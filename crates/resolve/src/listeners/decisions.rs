@@ -116,8 +116,8 @@ impl Query for Losses {
 }
 
 fn by_listener(claimants: &[Claimant], losses: Vec<(usize, Arc<str>, Loss)>) -> LossesByListener {
-    let owner = |place: usize| claimants.get(place).map(|claimant| claimant.owner.clone());
-    losses.into_iter().filter_map(|(place, name, loss)| Some(((owner(place)?, name), loss))).collect()
+    let owner = |index: usize| claimants.get(index).map(|claimant| claimant.owner.clone());
+    losses.into_iter().filter_map(|(index, name, loss)| Some(((owner(index)?, name), loss))).collect()
 }
 
 /// The claims of a group's Gateways, without ListenerSets, by port and in order of precedence.

@@ -212,8 +212,8 @@ impl Reader<'_> {
     /// Whether client certificates are required but there is no usable CA to verify them.
     fn lacks_client_ca(&self, port: u16) -> bool {
         let Some(gateway) = self.gateway.clone() else { return false };
-        let demanded = self.view.get(&ClientValidationOf { gateway, port });
-        demanded.as_ref().as_ref().is_some_and(|demanded| demanded.validation.is_none())
+        let required = self.view.get(&ClientValidationOf { gateway, port });
+        required.as_ref().as_ref().is_some_and(|required| required.validation.is_none())
     }
 
     fn read_tls(&self, tls: Option<&ListenerTls>, protocol: Protocol, declared: &mut DeclaredListener) {

@@ -11,7 +11,7 @@ use crate::finding::Finding;
 /// The route kinds that are compatible with a protocol and supported by the engine.
 ///
 /// Source: `AllowedRoutes.kinds` field documentation.
-fn fitting(protocol: Protocol, engine: &Capabilities) -> Vec<Kind> {
+fn compatible(protocol: Protocol, engine: &Capabilities) -> Vec<Kind> {
     let kinds: &[Kind] = match protocol {
         Protocol::Http | Protocol::Https | Protocol::Http3 => &[Kind::HttpRoute, Kind::GrpcRoute],
         Protocol::Tls => &[Kind::TlsRoute],
@@ -29,18 +29,19 @@ pub(super) fn supported(
     engine: &Capabilities,
     path: &FieldPath,
 ) -> (Vec<Kind>, Vec<Finding>) {
-    let mut fitting = fitting(protocol, engine);
+    let mut compatible = compatible(protocol, engine);
     if listed.is_empty() {
-        return (fitting, Vec::new());
+        return (compatible, Vec::new());
     }
-    // What is inside terminated TLS is plain TCP. Never by default, and never on Passthrough (semantics 1.13).
+    // Terminated TLS carries plain TCP, so TCPRoutes may attach, but only if listed explicitly and never in
+    // Passthrough mode (semantics 1.13).
     if protocol == Protocol::Tls && terminates_tls {
-        fitting.extend(self::fitting(Protocol::Tcp, engine));
+        compatible.extend(self::compatible(Protocol::Tcp, engine));
     }
     let mut supported = Vec::new();
     let mut findings = Vec::new();
     for (index, entry) in listed.iter().enumerate() {
-        match Kind::of(entry.group.as_str(), entry.kind.as_str()).filter(|kind| fitting.contains(kind)) {
+        match Kind::of(entry.group.as_str(), entry.kind.as_str()).filter(|kind| compatible.contains(kind)) {
             Some(kind) if supported.contains(&kind) => {}
             Some(kind) => supported.push(kind),
             None => {

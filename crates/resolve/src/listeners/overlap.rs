@@ -13,14 +13,14 @@ pub(crate) enum Overlap {
     Certificates,
 }
 
-/// The names that one listener has and that cover a name of another. Every listener with a name at or below one of
-/// these overlaps another.
+/// The names of one listener that match a name of another. A listener overlaps another if one of its names equals
+/// one of these, or is matched by a wildcard among them.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub(super) struct OverlappingNames(SharedMap<HostPattern, ()>);
 
 impl OverlappingNames {
     /// Whether a listener with these names overlaps another.
-    pub(super) fn meets(&self, names: &[HostPattern]) -> bool {
+    pub(super) fn overlaps_any(&self, names: &[HostPattern]) -> bool {
         !self.0.is_empty()
             && names.iter().flat_map(HostPattern::covering).any(|name| self.0.contains_key(&name))
     }
@@ -29,20 +29,20 @@ impl OverlappingNames {
 /// Reference counts of listeners' names. Updating one listener costs its number of names times their labels.
 #[derive(Clone, Default)]
 pub(super) struct NameCounts {
-    owners: SharedMap<HostPattern, Owners>,
+    owners: SharedMap<HostPattern, ListenerCounts>,
     pub(super) overlapping: OverlappingNames,
 }
 
-/// How many listeners have exactly this name, and how many have it or a name below it.
+/// How many listeners have exactly this name, and how many have it or a name that it matches as a wildcard.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-struct Owners {
-    at: isize,
-    within: isize,
+struct ListenerCounts {
+    exact: isize,
+    covered: isize,
 }
 
-impl Owners {
+impl ListenerCounts {
     fn overlaps(self) -> bool {
-        self.at > 0 && self.within > 1
+        self.exact > 0 && self.covered > 1
     }
 }
 
@@ -53,23 +53,24 @@ impl NameCounts {
 
     /// Counts the names of listeners that are added (1) or removed (-1).
     pub(super) fn count<'n>(&mut self, owners: impl IntoIterator<Item = (&'n [HostPattern], isize)>) {
-        let mut steps: BTreeMap<HostPattern, Owners> = BTreeMap::new();
-        for (names, by) in owners {
+        let mut changes: BTreeMap<HostPattern, ListenerCounts> = BTreeMap::new();
+        for (names, delta) in owners {
             let own: BTreeSet<&HostPattern> = names.iter().collect();
             for name in names.iter().flat_map(HostPattern::covering).collect::<BTreeSet<_>>() {
-                let at = if own.contains(&name) { by } else { 0 };
-                let step = steps.entry(name).or_default();
-                *step = Owners { at: step.at + at, within: step.within + by };
+                let exact = if own.contains(&name) { delta } else { 0 };
+                let change = changes.entry(name).or_default();
+                *change = ListenerCounts { exact: change.exact + exact, covered: change.covered + delta };
             }
         }
-        for (name, step) in steps.into_iter().filter(|(_, step)| *step != Owners::default()) {
+        for (name, change) in changes.into_iter().filter(|(_, change)| *change != ListenerCounts::default()) {
             self.owners.update(name.clone(), |old| {
                 let old = old.copied().unwrap_or_default();
-                let new = Owners { at: old.at + step.at, within: old.within + step.within };
+                let new =
+                    ListenerCounts { exact: old.exact + change.exact, covered: old.covered + change.covered };
                 if old.overlaps() != new.overlaps() {
                     self.overlapping.0.update(name, |_| new.overlaps().then_some(()));
                 }
-                (new.within > 0).then_some(new)
+                (new.covered > 0).then_some(new)
             });
         }
     }
@@ -81,10 +82,12 @@ mod tests {
     use proptest::prelude::*;
 
     fn oracle(owners: &[Vec<HostPattern>]) -> Vec<bool> {
-        let meets =
+        let overlaps_any =
             |a: &[HostPattern], b: &[HostPattern]| a.iter().any(|a| b.iter().any(|b| a.intersects(b)));
         let others = |index: usize| owners.iter().enumerate().filter(move |(other, _)| *other != index);
-        (0..owners.len()).map(|index| others(index).any(|(_, names)| meets(&owners[index], names))).collect()
+        (0..owners.len())
+            .map(|index| others(index).any(|(_, names)| overlaps_any(&owners[index], names)))
+            .collect()
     }
 
     fn names() -> impl Strategy<Value = Vec<HostPattern>> {
@@ -111,7 +114,7 @@ mod tests {
             counts.count([(&gone[..], 1)]);
             owners.iter().for_each(|names| counts.count([(&names[..], 1)]));
             counts.count([(&gone[..], -1)]);
-            let overlapping: Vec<bool> = owners.iter().map(|names| counts.overlapping.meets(names)).collect();
+            let overlapping: Vec<bool> = owners.iter().map(|names| counts.overlapping.overlaps_any(names)).collect();
             prop_assert_eq!(overlapping, oracle(&owners));
         }
     }

@@ -25,8 +25,12 @@ pub(super) fn overlap(view: &View<'_>, owner: &ObjectKey, listener: &DeclaredLis
     let leader = view.get(&GroupOf { gateway: parent_of(view, owner)? }).leader().cloned()?;
     let overlapping = view.get(&Overlaps { leader, port: listener.port });
     let by_hostname =
-        || overlapping.hostnames.meets(slice::from_ref(&names.hostname)).then_some(Overlap::Hostnames);
-    overlapping.certificates.meets(&names.certificates).then_some(Overlap::Certificates).or_else(by_hostname)
+        || overlapping.hostnames.overlaps_any(slice::from_ref(&names.hostname)).then_some(Overlap::Hostnames);
+    overlapping
+        .certificates
+        .overlaps_any(&names.certificates)
+        .then_some(Overlap::Certificates)
+        .or_else(by_hostname)
 }
 
 /// The hostname and certificate names of an accepted listener that terminates TLS.
@@ -73,7 +77,7 @@ impl Query for TlsNamesOf {
 
 /// One value for a port's hostnames and one for the names in its certificates.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub(super) struct Both<T> {
+pub(super) struct ByNameKind<T> {
     hostnames: T,
     certificates: T,
 }
@@ -86,7 +90,7 @@ struct AllNames {
 
 impl Aggregate for AllNames {
     type Part = TlsNamesOf;
-    type Sum = BTreeMap<u16, Both<NameCounts>>;
+    type Sum = BTreeMap<u16, ByNameKind<NameCounts>>;
 
     const WITH_PARENTS: bool = true;
 
@@ -103,13 +107,13 @@ impl Aggregate for AllNames {
     }
 
     fn replace(&self, sum: &mut Self::Sum, old: Option<&Vec<TlsNames>>, new: Option<&Vec<TlsNames>>) {
-        let gone = old.into_iter().flatten().map(|names| (names, -1));
-        let all = gone.chain(new.into_iter().flatten().map(|names| (names, 1)));
+        let removed = old.into_iter().flatten().map(|names| (names, -1));
+        let all = removed.chain(new.into_iter().flatten().map(|names| (names, 1)));
         for port in all.clone().map(|(names, _)| names.port).collect::<BTreeSet<u16>>() {
-            let here = || all.clone().filter(|(names, _)| names.port == port);
-            let Both { hostnames, certificates } = sum.entry(port).or_default();
-            hostnames.count(here().map(|(names, by)| (slice::from_ref(&names.hostname), by)));
-            certificates.count(here().map(|(names, by)| (names.certificates.as_slice(), by)));
+            let on_port = || all.clone().filter(|(names, _)| names.port == port);
+            let ByNameKind { hostnames, certificates } = sum.entry(port).or_default();
+            hostnames.count(on_port().map(|(names, delta)| (slice::from_ref(&names.hostname), delta)));
+            certificates.count(on_port().map(|(names, delta)| (names.certificates.as_slice(), delta)));
             if hostnames.is_empty() {
                 sum.remove(&port);
             }
@@ -126,18 +130,21 @@ pub(super) struct Overlaps {
 }
 
 impl Query for Overlaps {
-    type Value = Both<OverlappingNames>;
+    type Value = ByNameKind<OverlappingNames>;
 
     fn barrier(&self) -> Option<Barrier> {
         Some(Barrier::Overlaps)
     }
 
-    fn compute(&self, view: &View<'_>) -> Both<OverlappingNames> {
+    fn compute(&self, view: &View<'_>) -> ByNameKind<OverlappingNames> {
         let group = view.get(&GroupOf { gateway: self.leader.clone() });
         // A barrier runs even after its group has merged into another.
-        let leads = group.leader() == Some(&self.leader);
-        let names = leads.then(|| view.get(&Total(AllNames { gateways: group.gateways() })));
-        let here = names.and_then(|names| names.sum.get(&self.port).cloned()).unwrap_or_default();
-        Both { hostnames: here.hostnames.overlapping, certificates: here.certificates.overlapping }
+        let is_leader = group.leader() == Some(&self.leader);
+        let names = is_leader.then(|| view.get(&Total(AllNames { gateways: group.gateways() })));
+        let on_port = names.and_then(|names| names.sum.get(&self.port).cloned()).unwrap_or_default();
+        ByNameKind {
+            hostnames: on_port.hostnames.overlapping,
+            certificates: on_port.certificates.overlapping,
+        }
     }
 }

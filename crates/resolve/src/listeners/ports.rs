@@ -22,14 +22,14 @@ pub(super) struct ServedBy {
 /// The rank of a listener's object, and the listener's index in it.
 type Position = (Arc<Rank>, usize);
 
-type Placed = Vec<(Position, Arc<Listener>)>;
+type PositionedListeners = Vec<(Position, Arc<Listener>)>;
 
 impl Query for ServedBy {
-    type Value = Placed;
+    type Value = PositionedListeners;
 
-    fn compute(&self, view: &View<'_>) -> Placed {
+    fn compute(&self, view: &View<'_>) -> PositionedListeners {
         let rank = view.get(&RankOf { owner: self.owner.clone() });
-        let Some(rank) = rank.as_ref() else { return Placed::new() };
+        let Some(rank) = rank.as_ref() else { return PositionedListeners::new() };
         let declared = view.get(&DeclaredListeners { owner: self.owner.clone() });
         let served = declared.iter().enumerate().filter_map(|(index, listener)| {
             let (gateway, owner, name) = (rank.gateway.clone(), self.owner.clone(), listener.name.shared());
@@ -41,18 +41,18 @@ impl Query for ServedBy {
 
 /// A port, with the position of each of its listeners.
 #[derive(Clone, Default)]
-pub(super) struct Merged {
+pub(super) struct MergedPort {
     pub(super) port: Arc<Port>,
     positions: SharedList<Position>,
 }
 
-impl Merged {
+impl MergedPort {
     fn set(&mut self, position: &Position, listener: Option<&Arc<Listener>>) {
-        let place = self.positions.search(|other| other.cmp(position));
-        if place.is_ok() != listener.is_some() {
-            self.positions.set(place, listener.map(|_| Arc::new(position.clone())));
+        let slot = self.positions.search(|other| other.cmp(position));
+        if slot.is_ok() != listener.is_some() {
+            self.positions.set(slot, listener.map(|_| Arc::new(position.clone())));
         }
-        Arc::make_mut(&mut self.port).listeners.set(place, listener.cloned());
+        Arc::make_mut(&mut self.port).listeners.set(slot, listener.cloned());
     }
 }
 
@@ -64,7 +64,7 @@ pub(super) struct PortsOf {
 
 impl Aggregate for PortsOf {
     type Part = ServedBy;
-    type Sum = BTreeMap<(u16, Transport), Merged>;
+    type Sum = BTreeMap<(u16, Transport), MergedPort>;
 
     const WITH_PARENTS: bool = true;
 
@@ -80,27 +80,34 @@ impl Aggregate for PortsOf {
         &part.owner
     }
 
-    fn replace(&self, sum: &mut Self::Sum, old: Option<&Placed>, new: Option<&Placed>) {
-        let (old, new) = (by_place(old), by_place(new));
-        let come = new.keys().filter(|place| old.get(place) != new.get(place));
-        for place @ (at, position) in come.chain(old.keys().filter(|place| !new.contains_key(place))) {
-            let merged = sum.entry(*at).or_default();
-            merged.set(position, new.get(place).copied());
+    fn replace(
+        &self,
+        sum: &mut Self::Sum,
+        old: Option<&PositionedListeners>,
+        new: Option<&PositionedListeners>,
+    ) {
+        let (old, new) = (by_port_and_position(old), by_port_and_position(new));
+        let added_or_changed = new.keys().filter(|key| old.get(key) != new.get(key));
+        for key @ (port_key, position) in
+            added_or_changed.chain(old.keys().filter(|key| !new.contains_key(key)))
+        {
+            let merged = sum.entry(*port_key).or_default();
+            merged.set(position, new.get(key).copied());
             if merged.positions.is_empty() {
-                sum.remove(at);
+                sum.remove(port_key);
             }
         }
     }
 }
 
-type ByPlace<'p> = BTreeMap<((u16, Transport), &'p Position), &'p Arc<Listener>>;
+type ByPortAndPosition<'p> = BTreeMap<((u16, Transport), &'p Position), &'p Arc<Listener>>;
 
-fn by_place(placed: Option<&Placed>) -> ByPlace<'_> {
-    let mut by_place = ByPlace::new();
-    for (position, listener) in placed.into_iter().flatten() {
+fn by_port_and_position(positioned: Option<&PositionedListeners>) -> ByPortAndPosition<'_> {
+    let mut by_port_and_position = ByPortAndPosition::new();
+    for (position, listener) in positioned.into_iter().flatten() {
         for transport in listener.protocol.transports() {
-            by_place.insert(((listener.port, *transport), position), listener);
+            by_port_and_position.insert(((listener.port, *transport), position), listener);
         }
     }
-    by_place
+    by_port_and_position
 }

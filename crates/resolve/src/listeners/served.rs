@@ -68,14 +68,14 @@ impl Query for ServedListener {
         let unapplied = UnappliedPolicies { gateway: self.gateway.clone() };
         let blocked = BlockedBackends { view, policies: view.get(&unapplied) };
         let l4 = || with_failure(blocked.l4(attached.l4(ServedRoute::l4)), failure.as_ref());
-        let passed_through = || with_failure(attached.l4(ServedRoute::passed_through), failure.as_ref());
+        let passthrough = || with_failure(attached.l4(ServedRoute::passthrough), failure.as_ref());
         let protocol = match listener.protocol? {
             Protocol::Http => ListenerProtocol::Http,
             Protocol::Https => ListenerProtocol::Https(server()),
             Protocol::Tls if listener.tls.is_some() || !listener.fail_closed.is_empty() => {
                 ListenerProtocol::TlsTerminate(server(), l4())
             }
-            Protocol::Tls => ListenerProtocol::TlsPassthrough(passed_through()),
+            Protocol::Tls => ListenerProtocol::TlsPassthrough(passthrough()),
             Protocol::Tcp => ListenerProtocol::Tcp(l4()),
             Protocol::Udp => ListenerProtocol::Udp(l4()),
             Protocol::Http3 => ListenerProtocol::Http3(server()),
@@ -105,7 +105,7 @@ impl Query for ServedListener {
             backend_tls: settings.backend_tls.clone(),
             route_order: settings.route_order,
             access_logs: Arc::clone(&settings.access_logs),
-            tuning: Arc::clone(&settings.tuning),
+            tuning: Arc::clone(&settings.listener_options),
             routes: blocked.requests(attached.http.clone()),
             grpc_routes: blocked.requests(attached.grpc.clone()),
         }))
@@ -128,7 +128,7 @@ pub(crate) struct Served;
 /// The ports bound on this machine, and those bound by each fleet in its own network.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Bindings {
-    pub(crate) here: Ports,
+    pub(crate) local: Ports,
     pub(crate) fleets: BTreeMap<Origin, Arc<Ports>>,
 }
 
@@ -153,7 +153,7 @@ impl Query for Served {
             match group.members.first().and_then(|member| member.fleet.as_ref()) {
                 // The Gateways of one fleet share its addresses, so they form one group.
                 Some(fleet) => drop(bindings.fleets.insert(origin(fleet), ports)),
-                None => bindings.here.extend(ports.iter().map(|(at, port)| (*at, Arc::clone(port)))),
+                None => bindings.local.extend(ports.iter().map(|(at, port)| (*at, Arc::clone(port)))),
             }
         }
         bindings
@@ -174,14 +174,14 @@ impl Query for GroupPorts {
         let addresses = group.members.iter().flat_map(|member| member.addresses.iter().copied());
         let mut ports = Ports::new();
         for ip in addresses.collect::<BTreeSet<IpAddr>>() {
-            let here = group.members.iter().filter(|member| member.covers(ip));
-            let gateways: Arc<[ObjectKey]> = here.map(|member| member.gateway.clone()).collect();
+            let covering = group.members.iter().filter(|member| member.covers(ip));
+            let gateways: Arc<[ObjectKey]> = covering.map(|member| member.gateway.clone()).collect();
             let served = view.get(&Total(PortsOf { gateways }));
-            for (&(port, transport), here) in &served.sum {
+            for (&(port, transport), merged) in &served.sum {
                 // A UDP port has either one listener or only QUIC listeners, so the first one decides.
-                let is_quic = transport == Transport::Udp && here.port.serves_http3();
-                let here = served.sum.get(&(port, Transport::Tcp)).filter(|_| is_quic).unwrap_or(here);
-                ports.insert(BindAddress { ip, port, transport }, Arc::clone(&here.port));
+                let is_quic = transport == Transport::Udp && merged.port.serves_http3();
+                let merged = served.sum.get(&(port, Transport::Tcp)).filter(|_| is_quic).unwrap_or(merged);
+                ports.insert(BindAddress { ip, port, transport }, Arc::clone(&merged.port));
             }
         }
         ports

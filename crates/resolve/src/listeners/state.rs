@@ -83,7 +83,7 @@ fn bound(view: &View<'_>, gateway: &ObjectKey, listener: &DeclaredListener) -> P
             Bound::Rejected(why) => return Programmed::Rejected(why.clone()),
             Bound::Unavailable(why) => return Programmed::PortUnavailable(why.clone()),
             Bound::Pending => found = Programmed::Pending,
-            Bound::Waiting(what) => return Programmed::Waiting(Arc::clone(what)),
+            Bound::Waiting(pending_message) => return Programmed::Waiting(Arc::clone(pending_message)),
             Bound::NoAddress => return Programmed::NoAddress,
         }
     }

@@ -65,8 +65,8 @@ fn conditions(
         (Programmed::Pending, _) => {
             conditions.pending(condition::PROGRAMMED, "the engine has not confirmed the listener yet");
         }
-        (Programmed::Waiting(what), _) => {
-            conditions.no(condition::PROGRAMMED, "Pending", Arc::clone(what));
+        (Programmed::Waiting(pending_message), _) => {
+            conditions.no(condition::PROGRAMMED, "Pending", Arc::clone(pending_message));
         }
         (_, Acceptance::Rejected(cause, message)) if shows_on_programmed(cause) => {
             conditions.no(condition::PROGRAMMED, cause.reason, message.clone());

@@ -12,9 +12,9 @@ use std::sync::Arc;
 use hashbrown::HashTable;
 use smallvec::SmallVec;
 
-use self::node::{Digest, Node, QueryEntry, State, Subject};
+use self::node::{Digest, Node, NodeKind, QueryEntry, State};
 use self::nodes::Nodes;
-use super::{Erased, Query, Value};
+use super::{ErasedQuery, Query, Value};
 use crate::view::Input;
 
 /// Identifies a node. IDs of dropped nodes are reused.
@@ -24,7 +24,7 @@ pub(crate) struct NodeId(u32);
 #[derive(Default)]
 pub(crate) struct Graph {
     nodes: Nodes,
-    by_subject: HashTable<NodeId>,
+    by_key: HashTable<NodeId>,
     /// Nodes that have lost their last reader.
     orphans: Vec<NodeId>,
     invalidation: invalidation::Invalidation,
@@ -39,39 +39,37 @@ impl Graph {
         self.nodes.get_mut(id)
     }
 
-    fn add(&mut self, subject: Subject, digest: Digest) -> NodeId {
-        let id = self.nodes.insert(Node::new(subject, digest));
+    fn add(&mut self, kind: NodeKind, digest: Digest) -> NodeId {
+        let id = self.nodes.insert(Node::new(kind, digest));
         let rehash = |id: &NodeId| self.nodes.get(*id).map_or(0, |node| node.digest.hash());
-        self.by_subject.insert_unique(digest.hash(), id, rehash);
+        self.by_key.insert_unique(digest.hash(), id, rehash);
         id
     }
 
-    fn find(&self, digest: Digest, is_it: impl Fn(&Subject) -> bool) -> Option<NodeId> {
-        self.by_subject
-            .find(digest.hash(), |id| self.node(*id).is_some_and(|node| is_it(&node.subject)))
-            .copied()
+    fn find(&self, digest: Digest, is_match: impl Fn(&NodeKind) -> bool) -> Option<NodeId> {
+        self.by_key.find(digest.hash(), |id| self.node(*id).is_some_and(|node| is_match(&node.kind))).copied()
     }
 
     fn find_input(&self, input: &Input) -> Option<NodeId> {
-        self.find(Digest::of(input), |subject| matches!(subject, Subject::Input(other) if other == input))
+        self.find(Digest::of(input), |kind| matches!(kind, NodeKind::Input(other) if other == input))
     }
 
     pub(super) fn input_node(&mut self, input: Input) -> NodeId {
         self.find_input(&input).unwrap_or_else(|| {
             let digest = Digest::of(&input);
-            self.add(Subject::Input(input), digest)
+            self.add(NodeKind::Input(input), digest)
         })
     }
 
     pub(super) fn query_node<Q: Query>(&mut self, query: &Q) -> NodeId {
         let digest = Digest::of((TypeId::of::<Q>(), query));
-        let found = self.find(digest, |subject| {
-            matches!(subject, Subject::Query(other) if other.query.as_any().downcast_ref() == Some(query))
+        let found = self.find(digest, |kind| {
+            matches!(kind, NodeKind::Query(other) if other.query.as_any().downcast_ref() == Some(query))
         });
         found.unwrap_or_else(|| {
             let query_entry =
                 QueryEntry { query: Arc::new(query.clone()), value: None, reads: SmallVec::new() };
-            self.add(Subject::Query(query_entry), digest)
+            self.add(NodeKind::Query(query_entry), digest)
         })
     }
 
@@ -79,11 +77,11 @@ impl Graph {
         self.node(id)?.query_entry()?.value.clone()
     }
 
-    pub(super) fn query(&self, id: NodeId) -> Option<Arc<dyn Erased>> {
+    pub(super) fn query(&self, id: NodeId) -> Option<Arc<dyn ErasedQuery>> {
         Some(Arc::clone(&self.node(id)?.query_entry()?.query))
     }
 
-    pub(super) fn pinned(&self, id: NodeId) -> Option<&dyn Erased> {
+    pub(super) fn pinned(&self, id: NodeId) -> Option<&dyn ErasedQuery> {
         Some(&*self.node(id).filter(|node| node.pinned)?.query_entry()?.query)
     }
 
@@ -112,8 +110,8 @@ impl Graph {
         let Some(node) = self.node(id).filter(|node| node.state != State::Clean) else {
             return (Vec::new(), false);
         };
-        let revises = node.revises && !node.input_changed && self.value(id).is_some();
-        (self.invalidation.take_maybe_dirty(id), revises)
+        let is_incremental = node.is_incremental && !node.input_changed && self.value(id).is_some();
+        (self.invalidation.take_maybe_dirty(id), is_incremental)
     }
 
     /// Marks a node clean unless it is dirty, and returns whether it is now clean. Its maybe-dirty dependencies
@@ -147,10 +145,10 @@ impl Graph {
             let is_unread = |node: &mut Node| node.readers.is_empty() && !node.pinned;
             let Some(node) = self.nodes.remove_if(id, is_unread) else { continue };
             self.invalidation.forget(id);
-            if let Ok(entry) = self.by_subject.find_entry(node.digest.hash(), |other| *other == id) {
+            if let Ok(entry) = self.by_key.find_entry(node.digest.hash(), |other| *other == id) {
                 entry.remove();
             }
-            let Subject::Query(query_entry) = node.subject else { continue };
+            let NodeKind::Query(query_entry) = node.kind else { continue };
             for read in query_entry.reads {
                 self.remove_reader(id, read);
             }
@@ -159,6 +157,6 @@ impl Graph {
 
     #[cfg(test)]
     pub(super) fn len(&self) -> usize {
-        self.by_subject.len()
+        self.by_key.len()
     }
 }

@@ -24,12 +24,16 @@ pub(super) struct Selector {
 
 impl Selector {
     /// `None` if the policy cannot target the selected kind.
-    pub(super) fn read(policy: &ObjectKey, written: &TargetSelector) -> Option<Selector> {
-        let kind = policy.kind.intended_target(written.group.as_str(), written.kind.as_str())?;
-        let namespaces = match &written.namespaces {
+    pub(super) fn read(policy: &ObjectKey, configured: &TargetSelector) -> Option<Selector> {
+        let kind = policy.kind.intended_target(configured.group.as_str(), configured.kind.as_str())?;
+        let namespaces = match &configured.namespaces {
             None => AllowedNamespaces::Namespace(Arc::clone(&policy.namespace)),
-            Some(written) => {
-                match AllowedNamespaces::read(&written.from, written.selector.as_ref(), &policy.namespace) {
+            Some(configured) => {
+                match AllowedNamespaces::read(
+                    &configured.from,
+                    configured.selector.as_ref(),
+                    &policy.namespace,
+                ) {
                     // An invalid selector selects more, never less. Other namespaces still need a grant.
                     AllowedNamespaces::Selected(selector) if selector.validate().is_err() => {
                         AllowedNamespaces::All
@@ -39,7 +43,7 @@ impl Selector {
                 }
             }
         };
-        Some(Selector { policy: policy.clone(), kind, namespaces, labels: written.labels() })
+        Some(Selector { policy: policy.clone(), kind, namespaces, labels: configured.labels() })
     }
 
     /// Whether it applies to a namespace.

@@ -90,7 +90,7 @@ pub(super) fn versions<'a>(
         (admitted, rejected)
     } else {
         let admitted = view.object(key).and_then(Object::policy);
-        // Only policies that protect are salvaged.
+        // A rejected policy is partially parsed (salvaged) only if it is of a security-relevant kind.
         let rejected = view.salvaged(key).and_then(Object::policy);
         (
             admitted.map(|spec| PolicyVersion::envoy_gateway(key, spec, Protection::of(key.kind, spec))),
@@ -175,7 +175,7 @@ impl Query for SelectorsIn {
 
 /// A policy that was meant for an object but misses it: it misspells the group or kind, or names a section that the
 /// object does not have.
-pub(crate) fn misdirected_policy(view: &View<'_>, kind: Kind, key: &ObjectKey) -> Option<ObjectKey> {
+pub(crate) fn mistargeted_policy(view: &View<'_>, kind: Kind, key: &ObjectKey) -> Option<ObjectKey> {
     let exists = |section: &Arc<str>| view.object(key).is_some_and(|object| has_section(object, section));
     view.attached(kind, key).into_iter().find(|policy| {
         let mut targets = all_targets(view, policy);

@@ -21,7 +21,7 @@ pub(super) struct Backends {
 #[derive(Default)]
 pub(super) struct EndpointChanges {
     pub(super) new: BTreeSet<EndpointsKey>,
-    pub(super) gone: BTreeSet<EndpointsKey>,
+    pub(super) removed: BTreeSet<EndpointsKey>,
 }
 
 impl Backends {
@@ -37,37 +37,37 @@ impl Backends {
 
     fn acquire(&mut self, cluster: &Arc<Cluster>) {
         let key = &cluster.key;
-        if let Some((held, uses)) = self.clusters.get_mut(key) {
-            *uses += 1;
-            if !Arc::ptr_eq(held, cluster) {
-                *held = Arc::clone(cluster);
+        if let Some((current, ref_count)) = self.clusters.get_mut(key) {
+            *ref_count += 1;
+            if !Arc::ptr_eq(current, cluster) {
+                *current = Arc::clone(cluster);
                 self.unpublished_clusters.insert(key.clone(), Some(Arc::clone(cluster)));
             }
             return;
         }
         self.unpublished_clusters.insert(key.clone(), Some(Arc::clone(cluster)));
         self.clusters.insert(key.clone(), (Arc::clone(cluster), 1));
-        let uses = self.endpoints.entry(key.endpoints.clone()).or_insert(0);
-        *uses += 1;
-        if *uses == 1 && !self.endpoint_changes.gone.remove(&key.endpoints) {
+        let ref_count = self.endpoints.entry(key.endpoints.clone()).or_insert(0);
+        *ref_count += 1;
+        if *ref_count == 1 && !self.endpoint_changes.removed.remove(&key.endpoints) {
             self.endpoint_changes.new.insert(key.endpoints.clone());
         }
     }
 
     fn release(&mut self, key: &ClusterKey) {
-        let Some((_, uses)) = self.clusters.get_mut(key) else { return };
-        *uses -= 1;
-        if *uses > 0 {
+        let Some((_, ref_count)) = self.clusters.get_mut(key) else { return };
+        *ref_count -= 1;
+        if *ref_count > 0 {
             return;
         }
         self.clusters.remove(key);
         self.unpublished_clusters.insert(key.clone(), None);
-        let Some(uses) = self.endpoints.get_mut(&key.endpoints) else { return };
-        *uses -= 1;
-        if *uses == 0 {
+        let Some(ref_count) = self.endpoints.get_mut(&key.endpoints) else { return };
+        *ref_count -= 1;
+        if *ref_count == 0 {
             self.endpoints.remove(&key.endpoints);
             if !self.endpoint_changes.new.remove(&key.endpoints) {
-                self.endpoint_changes.gone.insert(key.endpoints.clone());
+                self.endpoint_changes.removed.insert(key.endpoints.clone());
             }
         }
     }
@@ -75,7 +75,7 @@ impl Backends {
     /// The changes since the last call.
     pub(super) fn take_endpoint_changes(&mut self) -> EndpointChanges {
         let endpoint_changes = std::mem::take(&mut self.endpoint_changes);
-        for key in &endpoint_changes.gone {
+        for key in &endpoint_changes.removed {
             self.unpublished_endpoints.insert(key.clone(), None);
         }
         endpoint_changes

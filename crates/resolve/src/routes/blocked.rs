@@ -22,7 +22,7 @@ pub(crate) struct Blocked {
 impl Blocked {
     /// `None` for a route that is not blocked, which is the common case.
     pub(crate) fn of(view: &View<'_>, route: &ObjectKey) -> Option<Box<Blocked>> {
-        let rejection = view.rejection(route).map(|refusal| rejected::message(&refusal.diagnostics).into());
+        let rejection = view.rejection(route).map(|error| rejected::message(&error.diagnostics).into());
         let policies = policies::blocks_on(view, route);
         (rejection.is_some() || !policies.is_empty()).then(|| Box::new(Blocked { rejection, policies }))
     }

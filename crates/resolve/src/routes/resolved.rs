@@ -45,7 +45,7 @@ pub(crate) enum ServedRoute {
     /// gRPC calls.
     Grpc(Arc<Route>),
     /// TLS connections. There are two forms, because backend TLS applies only if TLS is terminated.
-    Tls { terminated: Arc<L4Route>, passed_through: Arc<L4Route> },
+    Tls { terminated: Arc<L4Route>, passthrough: Arc<L4Route> },
     /// Connections or datagrams.
     L4(Arc<L4Route>),
 }
@@ -84,9 +84,9 @@ impl ServedRoute {
     }
 
     /// The route, if it carries passed-through TLS connections.
-    pub(crate) fn passed_through(&self) -> Option<&Arc<L4Route>> {
+    pub(crate) fn passthrough(&self) -> Option<&Arc<L4Route>> {
         match self {
-            ServedRoute::Tls { passed_through, .. } => Some(passed_through),
+            ServedRoute::Tls { passthrough, .. } => Some(passthrough),
             ServedRoute::Http(_) | ServedRoute::Grpc(_) | ServedRoute::L4(_) => None,
         }
     }
@@ -95,8 +95,8 @@ impl ServedRoute {
         match self {
             ServedRoute::Http(route) | ServedRoute::Grpc(route) => http_routes::clusters(route).collect(),
             ServedRoute::L4(route) => route.clusters().cloned().collect(),
-            ServedRoute::Tls { terminated, passed_through } => {
-                terminated.clusters().chain(passed_through.clusters()).cloned().collect()
+            ServedRoute::Tls { terminated, passthrough } => {
+                terminated.clusters().chain(passthrough.clusters()).cloned().collect()
             }
         }
     }

@@ -1,6 +1,7 @@
 //! Routes that are attached to listeners which are not served.
 //!
-//! Such a route stays `Accepted=True` and is counted (semantics 1.6, 1.16, 2.2), so its message has to say it.
+//! Such a route stays `Accepted=True` and counts in `attachedRoutes` (semantics 1.6, 1.16, 2.2), so the condition's
+//! message must say that it is not served.
 
 use portcullis_api::FieldPath;
 
@@ -11,7 +12,7 @@ use crate::listeners::{Unserved, UnservedListeners};
 use crate::view::View;
 
 /// The most listeners that a message names.
-const NAMED: usize = 3;
+const MAX_NAMED_LISTENERS: usize = 3;
 
 /// Describes the unserved listeners of one parent of a route.
 pub(super) struct UnservedRoute {
@@ -33,8 +34,12 @@ pub(super) fn of(view: &View<'_>, attachment: &Attachment) -> Option<UnservedRou
         true => (&ROUTE_NOT_SERVED, "nothing serves"),
         false => (&ROUTE_PARTLY_SERVED, "only some listeners serve"),
     };
-    let named = unserved.iter().take(NAMED).map(|one| format!("listener {}: {}", one.listener, one.why));
-    let more = (unserved.len() > NAMED).then(|| format!("and {} more", unserved.len() - NAMED));
+    let named = unserved
+        .iter()
+        .take(MAX_NAMED_LISTENERS)
+        .map(|one| format!("listener {}: {}", one.listener, one.why));
+    let more = (unserved.len() > MAX_NAMED_LISTENERS)
+        .then(|| format!("and {} more", unserved.len() - MAX_NAMED_LISTENERS));
     let reasons = named.chain(more).collect::<Vec<_>>().join("; ");
     let parent = &attachment.parent;
     let message = format!(

@@ -57,7 +57,7 @@ pub(crate) fn merged(tls: &BackendTls, policy: Option<&RawOptions>) -> RawOption
         curves: &tls.ecdh_curves,
         signatures: &tls.signature_algorithms,
     };
-    for (option, value) in written(&settings) {
+    for (option, value) in configured(&settings) {
         if !sets(&options, option) {
             options.insert(key(option).into(), value);
         }
@@ -73,7 +73,7 @@ pub(crate) fn of_proxy(tls: &UpstreamTls) -> RawOptions {
         curves: &tls.ecdh_curves,
         signatures: &tls.signature_algorithms,
     };
-    written(&settings).into_iter().map(|(option, value)| (key(option).into(), value)).collect()
+    configured(&settings).into_iter().map(|(option, value)| (key(option).into(), value)).collect()
 }
 
 /// Which settings a backend with these options inherits from the Gateway's defaults. Setting either version sets
@@ -101,7 +101,7 @@ fn key(option: &str) -> String {
 }
 
 /// The settings that are given, by option.
-fn written(settings: &Settings<'_>) -> Vec<(&'static str, Arc<str>)> {
+fn configured(settings: &Settings<'_>) -> Vec<(&'static str, Arc<str>)> {
     let list = |list: &[Arc<str>]| (!list.is_empty()).then(|| list.join(","));
     let [min, max] = settings.versions.map(|given| given.and_then(version));
     let suites: Vec<Arc<str>> = settings.ciphers.iter().map(|name| openssl(name).into()).collect();

@@ -53,7 +53,7 @@ fn text(format: &FormatString, values: &Values<'_>, line: &mut String, escape: i
             Part::Operator { operator, length } => {
                 let start = line.len();
                 if values.write(operator, line) {
-                    cut(line, start, *length);
+                    truncate_from(line, start, *length);
                     escape(line, start);
                 } else {
                     line.push_str(ABSENT);
@@ -78,7 +78,7 @@ fn json(format: &FormatString, values: &Values<'_>, value: &mut String, line: &m
         } else if operator.is_number() && length.is_none() {
             line.extend_from_slice(value.as_bytes());
         } else {
-            cut(value, 0, *length);
+            truncate_from(value, 0, *length);
             quoted(value, line);
         }
     } else {
@@ -88,7 +88,7 @@ fn json(format: &FormatString, values: &Values<'_>, value: &mut String, line: &m
 }
 
 /// Truncates what was written since `start` to `length` bytes.
-fn cut(text: &mut String, start: usize, length: Option<usize>) {
+fn truncate_from(text: &mut String, start: usize, length: Option<usize>) {
     if let Some(length) = length.filter(|length| start.saturating_add(*length) < text.len()) {
         text.truncate(text.floor_char_boundary(start.saturating_add(length)));
     }

@@ -13,29 +13,29 @@ use crate::entry::L4Protocol;
 use crate::writer::process_log_lost;
 
 /// Reads one counter of a worker.
-type Read = fn(&WorkerMetrics) -> u64;
+type ReadCounter = fn(&WorkerMetrics) -> u64;
 
 /// Counters without labels: name, help text and the per-worker counter.
 #[rustfmt::skip]
-const PLAIN: [(&str, &str, Read); 18] = [
+const UNLABELLED_COUNTERS: [(&str, &str, ReadCounter); 18] = [
     ("connections", "Client connections accepted.", WorkerMetrics::connections),
-    ("tls_handshakes", "TLS handshakes that succeeded.", |of| of.tls_handshakes.get()),
-    ("request_body_bytes", "Bytes of request bodies.", |of| of.bytes_received.get()),
-    ("response_body_bytes", "Bytes of response bodies.", |of| of.bytes_sent.get()),
-    ("tunnels", "Upgraded connections.", |of| of.tunnels.get()),
-    ("session_received_bytes", "Bytes from clients of TLS, TCP and UDP listeners.", |of| of.session_bytes_received.get()),
-    ("session_sent_bytes", "Bytes to clients of TLS, TCP and UDP listeners.", |of| of.session_bytes_sent.get()),
-    ("udp_dropped_datagrams", "UDP datagrams that were not forwarded.", |of| of.datagrams_dropped.get()),
-    ("quic_handed_over_datagrams", "QUIC datagrams forwarded to another worker or to a previous process.", |of| of.quic_handed_over.get()),
-    ("quic_retries", "QUIC Retry packets sent to validate client addresses.", |of| of.quic_retries.get()),
-    ("upstream_connects", "Connections opened to endpoints.", |of| of.upstream_connects.get()),
-    ("upstream_connect_failures", "Connections to endpoints that failed.", |of| of.upstream_connect_failures.get()),
-    ("upstream_reuses", "Requests sent on a pooled connection.", |of| of.upstream_reuses.get()),
-    ("upstream_replays", "Requests sent again after a pooled connection had closed.", |of| of.replays.get()),
-    ("upstream_retries", "Attempts that followed a failed one.", |of| of.retries.get()),
-    ("upstream_mirrored", "Mirrored requests started.", |of| of.mirrored.get()),
-    ("upstream_mirrors_lost", "Mirrored requests that failed, were too slow or exceeded a limit.", |of| of.mirrors_lost.get()),
-    ("telemetry_lost", "Log records, spans and metrics that could not be exported.", |of| of.telemetry_lost.get()),
+    ("tls_handshakes", "TLS handshakes that succeeded.", |worker| worker.tls_handshakes.get()),
+    ("request_body_bytes", "Bytes of request bodies.", |worker| worker.bytes_received.get()),
+    ("response_body_bytes", "Bytes of response bodies.", |worker| worker.bytes_sent.get()),
+    ("tunnels", "Upgraded connections.", |worker| worker.tunnels.get()),
+    ("session_received_bytes", "Bytes from clients of TLS, TCP and UDP listeners.", |worker| worker.session_bytes_received.get()),
+    ("session_sent_bytes", "Bytes to clients of TLS, TCP and UDP listeners.", |worker| worker.session_bytes_sent.get()),
+    ("udp_dropped_datagrams", "UDP datagrams that were not forwarded.", |worker| worker.datagrams_dropped.get()),
+    ("quic_handed_over_datagrams", "QUIC datagrams forwarded to another worker or to a previous process.", |worker| worker.quic_handed_over.get()),
+    ("quic_retries", "QUIC Retry packets sent to validate client addresses.", |worker| worker.quic_retries.get()),
+    ("upstream_connects", "Connections opened to endpoints.", |worker| worker.upstream_connects.get()),
+    ("upstream_connect_failures", "Connections to endpoints that failed.", |worker| worker.upstream_connect_failures.get()),
+    ("upstream_reuses", "Requests sent on a pooled connection.", |worker| worker.upstream_reuses.get()),
+    ("upstream_replays", "Requests sent again after a pooled connection had closed.", |worker| worker.replays.get()),
+    ("upstream_retries", "Attempts that followed a failed one.", |worker| worker.retries.get()),
+    ("upstream_mirrored", "Mirrored requests started.", |worker| worker.mirrored.get()),
+    ("upstream_mirrors_lost", "Mirrored requests that failed, were too slow or exceeded a limit.", |worker| worker.mirrors_lost.get()),
+    ("telemetry_lost", "Log records, spans and metrics that could not be exported.", |worker| worker.telemetry_lost.get()),
 ];
 
 /// Everything that metrics are read from.
@@ -61,7 +61,7 @@ impl MetricSources<'_> {
     #[must_use]
     pub fn collect(&self) -> Vec<MetricFamily> {
         let mut all = Catalog { families: Vec::new(), sources: self };
-        for (name, help, of) in PLAIN {
+        for (name, help, of) in UNLABELLED_COUNTERS {
             all.count(name, help, all.sum(of));
         }
         all.connections();
@@ -123,7 +123,9 @@ impl Catalog<'_> {
         let refused = MetricValue::Counter(self.by_reason(&[], WorkerMetrics::refusals));
         self.add("refused", "Connections and streams refused before a request, by reason.", refused);
         let ended = L4Protocol::ALL.map(|session| {
-            self.by_reason(&[("protocol", session.as_str())], |of, reason| of.sessions_ended(session, reason))
+            self.by_reason(&[("protocol", session.as_str())], |worker, reason| {
+                worker.sessions_ended(session, reason)
+            })
         });
         let help = "Connections and UDP flows of TLS, TCP and UDP listeners, by how they ended.";
         self.add("sessions", help, MetricValue::Counter(ended.concat()));
@@ -134,16 +136,20 @@ impl Catalog<'_> {
         let ended = MetricValue::Counter(self.by_reason(&[], WorkerMetrics::requests_ended));
         self.add("requests", "Requests by the reason of their outcome.", ended);
         let classes = ["none", "1xx", "2xx", "3xx", "4xx", "5xx"].into_iter().enumerate();
-        let classes =
-            classes.map(|(class, label)| series(&[("class", label)], self.sum(|of| of.statuses(class))));
+        let classes = classes
+            .map(|(class, label)| series(&[("class", label)], self.sum(|worker| worker.statuses(class))));
         let classes = MetricValue::Counter(classes.collect());
         self.add("responses", "Responses by status class; none for requests without a response.", classes);
-        let versions = [(Http10, "1.0"), (Http11, "1.1"), (Http2, "2"), (Http3, "3")]
-            .map(|(version, label)| series(&[("version", label)], self.sum(|of| of.versions(version))));
+        let versions =
+            [(Http10, "1.0"), (Http11, "1.1"), (Http2, "2"), (Http3, "3")].map(|(version, label)| {
+                series(&[("version", label)], self.sum(|worker| worker.versions(version)))
+            });
         self.add("requests_by_protocol", "Requests by HTTP version.", MetricValue::Counter(versions.into()));
         let durations = MetricValue::Durations(Durations {
-            buckets: (0..=DURATION_BUCKETS.len()).map(|bucket| self.sum(|of| of.durations(bucket))).collect(),
-            micros: self.sum(|of| of.duration_sum_micros.get()),
+            buckets: (0..=DURATION_BUCKETS.len())
+                .map(|bucket| self.sum(|worker| worker.durations(bucket)))
+                .collect(),
+            micros: self.sum(|worker| worker.duration_sum_micros.get()),
         });
         self.add(
             "request_duration_seconds",

@@ -121,13 +121,13 @@ impl WorkerMetrics {
 
     /// Counts a finished request. `status` is 0 if there was no response.
     #[inline]
-    pub fn request(&self, status: u16, version: Version, reason: Reason, took: Duration) {
+    pub fn request(&self, status: u16, version: Version, reason: Reason, elapsed: Duration) {
         count(&self.ended.0, reason as usize, 1);
         count(&self.statuses, usize::from(status / 100), 1);
         count(&self.versions, version as usize, 1);
-        let millis = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
+        let millis = u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX);
         count(&self.durations, DURATION_BUCKETS.partition_point(|end| *end < millis), 1);
-        self.duration_sum_micros.add(u64::try_from(took.as_micros()).unwrap_or(0));
+        self.duration_sum_micros.add(u64::try_from(elapsed.as_micros()).unwrap_or(0));
     }
 
     pub(crate) fn requests_ended(&self, reason: Reason) -> u64 {

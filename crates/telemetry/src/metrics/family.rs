@@ -59,23 +59,25 @@ impl MetricValue {
     /// The increase since an earlier reading. Gauges keep their current value.
     pub(crate) fn since(&self, earlier: &MetricValue) -> MetricValue {
         match (self, earlier) {
-            (MetricValue::Counter(now), MetricValue::Counter(then)) => {
-                let grown = |(labels, value): &Series| {
-                    let before =
-                        then.iter().find(|(same, _)| same == labels).map_or(0, |(_, before)| *before);
+            (MetricValue::Counter(now), MetricValue::Counter(previous)) => {
+                let delta = |(labels, value): &Series| {
+                    let before = previous
+                        .iter()
+                        .find(|(other_labels, _)| other_labels == labels)
+                        .map_or(0, |(_, before)| *before);
                     (labels.clone(), value.saturating_sub(before))
                 };
-                MetricValue::Counter(now.iter().map(grown).collect())
+                MetricValue::Counter(now.iter().map(delta).collect())
             }
-            (MetricValue::Durations(now), MetricValue::Durations(then)) => {
+            (MetricValue::Durations(now), MetricValue::Durations(previous)) => {
                 MetricValue::Durations(Durations {
                     buckets: now
                         .buckets
                         .iter()
-                        .zip(&then.buckets)
-                        .map(|(now, then)| now.saturating_sub(*then))
+                        .zip(&previous.buckets)
+                        .map(|(now, previous)| now.saturating_sub(*previous))
                         .collect(),
-                    micros: now.micros.saturating_sub(then.micros),
+                    micros: now.micros.saturating_sub(previous.micros),
                 })
             }
             (now, _) => now.clone(),

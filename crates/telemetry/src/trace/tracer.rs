@@ -45,7 +45,7 @@ pub(crate) struct Tracer<C> {
 struct Attribute {
     name: Arc<str>,
     format: Option<FormatString>,
-    otherwise: Option<Arc<str>>,
+    fallback: Option<Arc<str>>,
 }
 
 impl<C> Tracer<C> {
@@ -99,8 +99,8 @@ impl<C> Tracer<C> {
                 (is_forced || random_share.samples(random())) && overall_share.samples(random())
             }
         };
-        let own = SpanContext { trace, span: random().max(1), sampled };
-        Trace { own, parent: parent.map(|parent| parent.span), attempts: Vec::new() }
+        let server_span = SpanContext { trace, span: random().max(1), sampled };
+        Trace { server_span, parent: parent.map(|parent| parent.span), attempts: Vec::new() }
     }
 
     /// Queues the spans of a finished request.
@@ -112,9 +112,9 @@ impl<C> Tracer<C> {
         queue: &ExportQueue<C>,
     ) {
         let now = Instant::now();
-        let base = |own: u64, parent: Option<u64>, failure: Option<&str>| Span {
-            trace_id: trace.own.trace.to_be_bytes().into(),
-            span_id: own.to_be_bytes().into(),
+        let base = |span_id: u64, parent: Option<u64>, failure: Option<&str>| Span {
+            trace_id: trace.server_span.trace.to_be_bytes().into(),
+            span_id: span_id.to_be_bytes().into(),
             parent_span_id: parent.map(|parent| parent.to_be_bytes().into()).unwrap_or_default(),
             status: failure.map(|why| Status { message: why.to_owned(), code: StatusCode::Error.into() }),
             ..Span::default()
@@ -126,7 +126,7 @@ impl<C> Tracer<C> {
                 start_time_unix_nano: unix_nanos(attempt.started),
                 end_time_unix_nano: unix_nanos(attempt.ended.unwrap_or(now)),
                 attributes: vec![attribute("upstream_address", &attempt.endpoint)],
-                ..base(attempt.span, Some(trace.own.span), attempt.failure)
+                ..base(attempt.span, Some(trace.server_span.span), attempt.failure)
             };
             queue.push(&self.collector, span);
         }
@@ -137,7 +137,7 @@ impl<C> Tracer<C> {
             start_time_unix_nano: unix_nanos(entry.started),
             end_time_unix_nano: unix_nanos(now),
             attributes: self.attributes.iter().filter_map(|attribute| attribute.evaluate(values)).collect(),
-            ..base(trace.own.span, trace.parent, matches!(entry.status, 0 | 500..).then_some(why))
+            ..base(trace.server_span.span, trace.parent, matches!(entry.status, 0 | 500..).then_some(why))
         };
         queue.push(&self.collector, span);
     }
@@ -148,15 +148,13 @@ fn samples(sampler: &Sampler, trace: u128, parent: Option<SpanContext>) -> bool 
         Sampler::AlwaysOn => true,
         // Only the last seven bytes of a trace ID are guaranteed to be random.
         Sampler::ByTraceId(share) => share.samples((trace as u64) << 8),
-        Sampler::ByParent(otherwise) => {
-            parent.map_or_else(|| samples(otherwise, trace, None), |it| it.sampled)
-        }
+        Sampler::ByParent(fallback) => parent.map_or_else(|| samples(fallback, trace, None), |it| it.sampled),
     }
 }
 
 impl Attribute {
     fn of((name, tag): (Arc<str>, Tag)) -> Attribute {
-        let (format, otherwise) = match tag {
+        let (format, fallback) = match tag {
             Tag::Literal(text) => (None, Some(text)),
             Tag::Environment(variable, text) => {
                 (None, Some(std::env::var(&*variable).map_or(text, Arc::from)))
@@ -166,14 +164,14 @@ impl Attribute {
             }
             Tag::Formatted(format) => (Some(format), None),
         };
-        Attribute { name, format, otherwise }
+        Attribute { name, format, fallback }
     }
 
     /// `None` if the value is empty.
     fn evaluate(&self, values: &Values<'_>) -> Option<KeyValue> {
         let found = self.format.as_ref().map(|format| render(format, values));
-        let found = found.filter(|text| text != ABSENT || self.otherwise.is_none());
-        let text = found.or_else(|| self.otherwise.as_deref().map(str::to_owned))?;
+        let found = found.filter(|text| text != ABSENT || self.fallback.is_none());
+        let text = found.or_else(|| self.fallback.as_deref().map(str::to_owned))?;
         (!text.is_empty()).then(|| attribute(&self.name, text))
     }
 }

@@ -18,7 +18,7 @@ use rustix::pipe::PIPE_BUF;
 /// The most that is written to a regular file at once, in bytes.
 const FILE_BATCH: usize = 64 * 1024;
 /// How long an output may stall before the thread checks whether its writer was dropped.
-const STALL: Timespec = Timespec { tv_sec: 1, tv_nsec: 0 };
+const STALL_POLL_INTERVAL: Timespec = Timespec { tv_sec: 1, tv_nsec: 0 };
 
 /// Where log lines go.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -108,7 +108,7 @@ impl Output {
         Ok(file)
     }
 
-    /// How many bytes of lines are to be written together. A pipe keeps up to `PIPE_BUF` in one piece, whoever else writes to it.
+    /// The batch size in bytes. Writes to a pipe are atomic only up to `PIPE_BUF`.
     pub(super) fn batch_bytes(&self) -> usize {
         if self.is_regular.load(Ordering::Relaxed) { FILE_BATCH } else { PIPE_BUF }
     }
@@ -180,7 +180,7 @@ fn write_all(
 /// The standard streams are shared with other processes and so cannot be made non-blocking. A pipe that is ready takes
 /// `PIPE_BUF` bytes without blocking.
 fn write_when_ready(fd: BorrowedFd<'_>, bytes: &[u8], closed: &AtomicBool) -> Result<usize, Errno> {
-    while poll(&mut [PollFd::new(&fd, PollFlags::OUT)], Some(&STALL))? == 0 {
+    while poll(&mut [PollFd::new(&fd, PollFlags::OUT)], Some(&STALL_POLL_INTERVAL))? == 0 {
         if closed.load(Ordering::Relaxed) {
             return Err(Errno::TIMEDOUT);
         }

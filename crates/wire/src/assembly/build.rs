@@ -9,7 +9,7 @@ use portcullis_model::{
 };
 
 use super::CompleteModel;
-use super::routes::{AttachedRoute, Routes, of_listeners};
+use super::routes::{AttachedRoute, Routes, routes_by_listener};
 use super::store::{Missing, ResourceStore};
 use super::upstreams::Upstreams;
 use crate::body::{ListenerBody, PortBody, ProtocolBody, Reference, ServerBody};
@@ -17,27 +17,27 @@ use crate::body::{ListenerBody, PortBody, ProtocolBody, Reference, ServerBody};
 /// Builds a model from the received resources.
 pub(super) struct Builder<'a> {
     store: &'a ResourceStore,
-    before: Option<&'a CompleteModel>,
+    previous: Option<&'a CompleteModel>,
     upstreams: Upstreams<'a>,
     routes: Routes<'a>,
     listeners: HashMap<Reference, Arc<Listener>>,
 }
 
 /// Reuses the previous allocation if its value is equal.
-pub(super) fn reuse<T: PartialEq>(before: Option<&Arc<T>>, new: T) -> Arc<T> {
-    match before {
-        Some(before) if **before == new => Arc::clone(before),
+pub(super) fn reuse<T: PartialEq>(previous: Option<&Arc<T>>, new: T) -> Arc<T> {
+    match previous {
+        Some(previous) if **previous == new => Arc::clone(previous),
         _ => Arc::new(new),
     }
 }
 
 impl<'a> Builder<'a> {
-    pub(super) fn new(store: &'a ResourceStore, before: Option<&'a CompleteModel>) -> Builder<'a> {
+    pub(super) fn new(store: &'a ResourceStore, previous: Option<&'a CompleteModel>) -> Builder<'a> {
         Builder {
             store,
-            before,
-            upstreams: Upstreams::new(store, before.map(|complete| &*complete.model)),
-            routes: Routes::new(store, before.map(|complete| &complete.routes)),
+            previous,
+            upstreams: Upstreams::new(store, previous.map(|complete| &*complete.model)),
+            routes: Routes::new(store, previous.map(|complete| &complete.routes)),
             listeners: HashMap::new(),
         }
     }
@@ -48,7 +48,7 @@ impl<'a> Builder<'a> {
     /// When a referenced resource has not arrived.
     pub(super) fn build(mut self) -> Result<CompleteModel, Missing> {
         self.store.received()?;
-        let attached = of_listeners(self.store);
+        let attached = routes_by_listener(self.store);
         let mut ports = Ports::new();
         let mut equal_ports: HashMap<&[Reference], Arc<Port>> = HashMap::new();
         for (_, (address, body)) in self.store.ports.iter() {
@@ -56,8 +56,8 @@ impl<'a> Builder<'a> {
                 Some(port) => Arc::clone(port),
                 None => {
                     let port = self.port(body, &attached)?;
-                    let before = self.before.and_then(|complete| complete.model.ports.get(address));
-                    reuse(before, port)
+                    let previous = self.previous.and_then(|complete| complete.model.ports.get(address));
+                    reuse(previous, port)
                 }
             };
             equal_ports.entry(&body.listeners).or_insert_with(|| Arc::clone(&port));
@@ -79,10 +79,10 @@ impl<'a> Builder<'a> {
         clusters: BTreeMap<portcullis_model::ClusterKey, Arc<portcullis_model::Cluster>>,
         endpoints: BTreeMap<portcullis_model::EndpointsKey, Arc<portcullis_model::Endpoints>>,
     ) -> Arc<Model> {
-        let before = self.before.map(|complete| &complete.model);
-        let clusters = reuse(before.map(|model| &model.clusters), clusters.into());
-        let endpoints = reuse(before.map(|model| &model.endpoints), endpoints.into());
-        match before {
+        let previous = self.previous.map(|complete| &complete.model);
+        let clusters = reuse(previous.map(|model| &model.clusters), clusters.into());
+        let endpoints = reuse(previous.map(|model| &model.endpoints), endpoints.into());
+        match previous {
             Some(model)
                 if model.ports == ports
                     && Arc::ptr_eq(&model.clusters, &clusters)
@@ -101,8 +101,8 @@ impl<'a> Builder<'a> {
     ) -> Result<Port, Missing> {
         let mut listeners = Vec::with_capacity(body.listeners.len());
         for name in &body.listeners {
-            if let Some(known) = self.listeners.get(name) {
-                listeners.push(Arc::clone(known));
+            if let Some(existing) = self.listeners.get(name) {
+                listeners.push(Arc::clone(existing));
                 continue;
             }
             let Some(body) = self.store.listeners.get(ResourceType::NativeListener, name)? else { continue };
@@ -110,8 +110,8 @@ impl<'a> Builder<'a> {
             for route in attached.get(&**name).into_iter().flatten() {
                 routes.extend(self.routes.get(route, &mut self.upstreams)?);
             }
-            let before = self.before.and_then(|complete| complete.listeners.get(name));
-            let listener = reuse(before, self.listener(body, routes, before)?);
+            let previous = self.previous.and_then(|complete| complete.listeners.get(name));
+            let listener = reuse(previous, self.listener(body, routes, previous)?);
             self.listeners.insert(Arc::clone(name), Arc::clone(&listener));
             listeners.push(listener);
         }
@@ -122,20 +122,20 @@ impl<'a> Builder<'a> {
         &mut self,
         body: &ListenerBody,
         attached: Vec<AttachedRoute>,
-        before: Option<&Arc<Listener>>,
+        previous: Option<&Arc<Listener>>,
     ) -> Result<Listener, Missing> {
         let (mut routes, mut grpc_routes, mut l4_routes) = (Vec::new(), Vec::new(), Vec::new());
         for attached in attached {
             match attached {
-                AttachedRoute::Requests(route) => routes.push(route),
-                AttachedRoute::Calls(route) => grpc_routes.push(route),
-                AttachedRoute::Connections(route) => l4_routes.push(route),
+                AttachedRoute::Http(route) => routes.push(route),
+                AttachedRoute::Grpc(route) => grpc_routes.push(route),
+                AttachedRoute::L4(route) => l4_routes.push(route),
             }
         }
         routes.sort_by(|one, other| one.origin.cmp(&other.origin));
         grpc_routes.sort_by(|one, other| one.origin.cmp(&other.origin));
         l4_routes.sort_by(|one, other| one.origin.cmp(&other.origin));
-        let server = before.and_then(|listener| listener.protocol.tls());
+        let server = previous.and_then(|listener| listener.protocol.tls());
         let server = |body: &Option<ServerBody>| self.server(body.as_ref(), server);
         let protocol = match &body.protocol {
             ProtocolBody::Http => ListenerProtocol::Http,
@@ -149,8 +149,8 @@ impl<'a> Builder<'a> {
         for collector in body.tuning.collectors(&body.access_logs) {
             self.upstreams.cluster(collector)?; // telemetry for an unusable collector is dropped
         }
-        let access_logs = before.map(|listener| &listener.access_logs);
-        let access_logs = access_logs.filter(|before| **before == body.access_logs);
+        let access_logs = previous.map(|listener| &listener.access_logs);
+        let access_logs = access_logs.filter(|previous| **previous == body.access_logs);
         Ok(Listener {
             id: body.id(),
             port: body.port,
@@ -171,17 +171,17 @@ impl<'a> Builder<'a> {
     fn server(
         &self,
         body: Option<&ServerBody>,
-        before: Option<&Arc<TlsServer>>,
+        previous: Option<&Arc<TlsServer>>,
     ) -> Result<Option<Arc<TlsServer>>, Missing> {
         let Some(body) = body else { return Ok(None) };
         let mut certificates = Vec::with_capacity(body.certificates.len());
         for name in &body.certificates {
             certificates.extend(self.upstreams.certificate(name)?);
         }
-        let known = before.and_then(|server| server.clients.as_ref());
+        let existing = previous.and_then(|server| server.clients.as_ref());
         let clients = match &body.clients {
             None => None,
-            Some(clients) => match self.upstreams.clients(clients, known)? {
+            Some(clients) => match self.upstreams.clients(clients, existing)? {
                 None => return Ok(None),
                 clients => clients,
             },
@@ -189,7 +189,7 @@ impl<'a> Builder<'a> {
         if certificates.is_empty() {
             return Ok(None);
         }
-        Ok(Some(reuse(before, TlsServer { certificates, options: body.options.clone(), clients })))
+        Ok(Some(reuse(previous, TlsServer { certificates, options: body.options.clone(), clients })))
     }
 
     fn filters(&mut self, filters: &ListenerFilters) -> Result<ListenerFilters, Missing> {

@@ -16,20 +16,20 @@ use crate::body::{Reference, RouteBody, RouteTraffic};
 /// A route of the model.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) enum AttachedRoute {
-    Requests(Arc<Route>),
-    Calls(Arc<Route>),
-    Connections(Arc<L4Route>),
+    Http(Arc<Route>),
+    Grpc(Arc<Route>),
+    L4(Arc<L4Route>),
 }
 
 /// Builds the routes that are attached to listeners.
 pub(super) struct Routes<'a> {
     store: &'a ResourceStore,
-    before: Option<&'a HashMap<Reference, AttachedRoute>>,
+    previous: Option<&'a HashMap<Reference, AttachedRoute>>,
     attached: HashMap<Reference, AttachedRoute>,
 }
 
 /// The routes attached to each listener.
-pub(super) fn of_listeners(store: &ResourceStore) -> HashMap<&str, Vec<&Reference>> {
+pub(super) fn routes_by_listener(store: &ResourceStore) -> HashMap<&str, Vec<&Reference>> {
     let mut attached: HashMap<&str, Vec<&Reference>> = HashMap::new();
     for (name, route) in store.routes.iter() {
         for listener in &route.listeners {
@@ -51,9 +51,9 @@ pub(super) fn failure() -> Failure {
 impl<'a> Routes<'a> {
     pub(super) fn new(
         store: &'a ResourceStore,
-        before: Option<&'a HashMap<Reference, AttachedRoute>>,
+        previous: Option<&'a HashMap<Reference, AttachedRoute>>,
     ) -> Routes<'a> {
-        Routes { store, before, attached: HashMap::new() }
+        Routes { store, previous, attached: HashMap::new() }
     }
 
     pub(super) fn attached(self) -> HashMap<Reference, AttachedRoute> {
@@ -66,28 +66,25 @@ impl<'a> Routes<'a> {
         name: &Reference,
         upstreams: &mut Upstreams<'_>,
     ) -> Result<Option<AttachedRoute>, Missing> {
-        if let Some(known) = self.attached.get(name) {
-            return Ok(Some(known.clone()));
+        if let Some(existing) = self.attached.get(name) {
+            return Ok(Some(existing.clone()));
         }
         let Some(body) = self.store.routes.get(ResourceType::NativeRoute, name)? else { return Ok(None) };
-        let before = self.before.and_then(|before| before.get(name));
+        let previous = self.previous.and_then(|previous| previous.get(name));
         let attached = match &body.carries {
             RouteTraffic::Requests(rules) => {
-                let before = before.and_then(AttachedRoute::requests);
-                AttachedRoute::Requests(reuse(before, self.route(name, body, *rules, upstreams)?))
+                let previous = previous.and_then(AttachedRoute::as_http);
+                AttachedRoute::Http(reuse(previous, self.route(name, body, *rules, upstreams)?))
             }
             RouteTraffic::Calls(rules) => {
-                let before = before.and_then(AttachedRoute::calls);
-                AttachedRoute::Calls(reuse(before, self.route(name, body, *rules, upstreams)?))
+                let previous = previous.and_then(AttachedRoute::as_grpc);
+                AttachedRoute::Grpc(reuse(previous, self.route(name, body, *rules, upstreams)?))
             }
             RouteTraffic::Connections(backends) => {
-                let before = before.and_then(AttachedRoute::connections);
+                let previous = previous.and_then(AttachedRoute::as_l4);
                 let backends = usable(backends, upstreams)?;
                 let (origin, hostnames) = (body.origin.clone(), body.hostnames.clone());
-                AttachedRoute::Connections(reuse(
-                    before,
-                    L4Route { origin, age: body.age, hostnames, backends },
-                ))
+                AttachedRoute::L4(reuse(previous, L4Route { origin, age: body.age, hostnames, backends }))
             }
         };
         self.attached.insert(Arc::clone(name), attached.clone());
@@ -98,17 +95,17 @@ impl<'a> Routes<'a> {
         &self,
         name: &str,
         body: &RouteBody,
-        needed: usize,
+        rule_count: usize,
         upstreams: &mut Upstreams<'_>,
     ) -> Result<Route, Missing> {
-        let (mut rules, mut received) = (Vec::with_capacity(needed.min(64)), 0);
+        let (mut rules, mut received) = (Vec::with_capacity(rule_count.min(64)), 0);
         for rule in self.store.rules.with_prefix(&format!("{name}#")) {
             received += 1;
             if let Some(rule) = rule {
                 rules.push(self::rule(rule, upstreams)?);
             }
         }
-        if received < needed {
+        if received < rule_count {
             return Err(Missing::Rule(name.into()));
         }
         rules.sort_by_key(|rule| rule.id.index);
@@ -118,26 +115,26 @@ impl<'a> Routes<'a> {
 }
 
 impl AttachedRoute {
-    fn requests(&self) -> Option<&Arc<Route>> {
-        if let AttachedRoute::Requests(route) = self { Some(route) } else { None }
+    fn as_http(&self) -> Option<&Arc<Route>> {
+        if let AttachedRoute::Http(route) = self { Some(route) } else { None }
     }
 
-    fn calls(&self) -> Option<&Arc<Route>> {
-        if let AttachedRoute::Calls(route) = self { Some(route) } else { None }
+    fn as_grpc(&self) -> Option<&Arc<Route>> {
+        if let AttachedRoute::Grpc(route) = self { Some(route) } else { None }
     }
 
-    fn connections(&self) -> Option<&Arc<L4Route>> {
-        if let AttachedRoute::Connections(route) = self { Some(route) } else { None }
+    fn as_l4(&self) -> Option<&Arc<L4Route>> {
+        if let AttachedRoute::L4(route) = self { Some(route) } else { None }
     }
 }
 
 /// The rule as this proxy can serve it. If the cluster of one of its filters is unusable, it responds 500.
 fn rule(rule: &Arc<Rule>, upstreams: &mut Upstreams<'_>) -> Result<Arc<Rule>, Missing> {
-    let mut all = true;
+    let mut all_usable = true;
     for cluster in rule.clusters() {
-        all &= upstreams.cluster(cluster)?.is_some();
+        all_usable &= upstreams.cluster(cluster)?.is_some();
     }
-    if all {
+    if all_usable {
         return Ok(Arc::clone(rule));
     }
     for cluster in filter_clusters(rule) {

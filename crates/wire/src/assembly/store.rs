@@ -63,7 +63,7 @@ impl ResourceStore {
         removed: &[String],
     ) -> Vec<RejectedResource> {
         let outdated = self.is_partly_outdated();
-        let refused = match kind {
+        let rejected = match kind {
             ResourceType::NativeSecret => self.secrets.apply(changed, removed, outdated, secret),
             ResourceType::NativeCluster => self.clusters.apply(changed, removed, outdated, cluster),
             ResourceType::NativeEndpoints => self.endpoints.apply(changed, removed, outdated, endpoints),
@@ -84,7 +84,7 @@ impl ResourceStore {
         if outdated && !self.is_partly_outdated() {
             self.forget_removed();
         }
-        refused
+        rejected
     }
 
     /// Whether any resource stays in use although its next version was rejected.
@@ -172,17 +172,17 @@ impl<T: PartialEq> TypeStore<T> {
         let ReceivedResource { name, body, .. } = received;
         let key: Reference = name.as_str().into();
         self.removed_names.remove(&key);
-        let known = self.entries.entry(Arc::clone(&key)).or_default();
+        let existing = self.entries.entry(Arc::clone(&key)).or_default();
         match read(&name, &body) {
             Ok(read) => {
                 self.outdated.remove(&key);
-                if known.as_ref() != Some(&read) {
-                    *known = Some(read);
+                if existing.as_ref() != Some(&read) {
+                    *existing = Some(read);
                 }
                 None
             }
             Err(why) => {
-                if known.is_some() {
+                if existing.is_some() {
                     self.outdated.insert(key);
                 }
                 Some(RejectedResource { name, why })
@@ -207,32 +207,40 @@ impl<T> TypeStore<T> {
     }
 
     /// The entries whose names have this prefix, with `None` for rejected and removed ones.
-    pub(super) fn with_prefix<'k>(&'k self, with: &'k str) -> impl Iterator<Item = Option<&'k T>> {
-        let from = (Bound::Included(with), Bound::Unbounded);
-        let there = self.entries.range::<str, _>(from);
-        let there =
-            there.take_while(move |(name, _)| name.starts_with(with)).map(|(_, entry)| entry.as_ref());
+    pub(super) fn with_prefix<'k>(&'k self, prefix: &'k str) -> impl Iterator<Item = Option<&'k T>> {
+        let from = (Bound::Included(prefix), Bound::Unbounded);
+        let present = self.entries.range::<str, _>(from);
+        let present =
+            present.take_while(move |(name, _)| name.starts_with(prefix)).map(|(_, entry)| entry.as_ref());
         let removed_names =
-            self.removed_names.range::<str, _>(from).take_while(move |name| name.starts_with(with));
-        there.chain(removed_names.map(|_| None))
+            self.removed_names.range::<str, _>(from).take_while(move |name| name.starts_with(prefix));
+        present.chain(removed_names.map(|_| None))
     }
 }
 
 /// Checks that a decoded body matches its resource's name.
-fn check_name<B>(name: &str, read: B, own: impl FnOnce(&B) -> Option<Reference>) -> Result<B, String> {
-    match own(&read) {
-        Some(own) if *own == *name => Ok(read),
+fn check_name<B>(
+    name: &str,
+    read: B,
+    expected_name: impl FnOnce(&B) -> Option<Reference>,
+) -> Result<B, String> {
+    match expected_name(&read) {
+        Some(expected_name) if *expected_name == *name => Ok(read),
         _ => Err("the content does not match the resource name".to_owned()),
     }
 }
 
 fn secret(name: &str, body: &[u8]) -> Result<Secret, String> {
     let secret = cbor::read::<SecretBody>(body)?.read()?;
-    let own = match &secret {
+    let expected_name = match &secret {
         Secret::Certificate(certificate) => names::certificate(certificate.origin()),
         Secret::Authorities(bundle) => names::authorities(bundle.origin()),
     };
-    if *own == *name { Ok(secret) } else { Err("the content does not match the resource name".to_owned()) }
+    if *expected_name == *name {
+        Ok(secret)
+    } else {
+        Err("the content does not match the resource name".to_owned())
+    }
 }
 
 fn cluster(name: &str, body: &[u8]) -> Result<ClusterBody, String> {

@@ -17,7 +17,7 @@ use crate::names;
 /// The clusters that the model uses.
 pub(super) struct Upstreams<'a> {
     store: &'a ResourceStore,
-    before: Option<&'a Model>,
+    previous: Option<&'a Model>,
     /// `None` for an unusable cluster.
     clusters: HashMap<ClusterKey, Option<Arc<Cluster>>>,
     endpoints: BTreeMap<EndpointsKey, Arc<Endpoints>>,
@@ -35,10 +35,10 @@ pub(super) struct LookedUp {
 type Used = (BTreeMap<ClusterKey, Arc<Cluster>>, BTreeMap<EndpointsKey, Arc<Endpoints>>);
 
 impl<'a> Upstreams<'a> {
-    pub(super) fn new(store: &'a ResourceStore, before: Option<&'a Model>) -> Upstreams<'a> {
+    pub(super) fn new(store: &'a ResourceStore, previous: Option<&'a Model>) -> Upstreams<'a> {
         Upstreams {
             store,
-            before,
+            previous,
             clusters: HashMap::new(),
             endpoints: BTreeMap::new(),
             looked_up: LookedUp::default(),
@@ -69,15 +69,15 @@ impl<'a> Upstreams<'a> {
         let Some(body) = self.store.clusters.get(ResourceType::NativeCluster, name)? else {
             return Ok(None);
         };
-        let before = self.before.and_then(|model| model.clusters.get(key));
+        let previous = self.previous.and_then(|model| model.clusters.get(key));
         let tls = match &body.tls {
             None => None,
-            Some(body) => match self.tls(body, before.and_then(|cluster| cluster.tls.as_ref()))? {
+            Some(body) => match self.tls(body, previous.and_then(|cluster| cluster.tls.as_ref()))? {
                 None => return Ok(None),
                 tls => tls,
             },
         };
-        Ok(Some(reuse(before, Cluster { key: key.clone(), tls, policy: body.policy.clone() })))
+        Ok(Some(reuse(previous, Cluster { key: key.clone(), tls, policy: body.policy.clone() })))
     }
 
     /// Records a cluster's endpoints as used. Rejected ones count as empty.
@@ -86,8 +86,8 @@ impl<'a> Upstreams<'a> {
             let name = names::endpoints(key);
             let store = self.store.endpoints.get(ResourceType::NativeEndpoints, &name)?;
             self.looked_up.endpoints.insert(name);
-            let before = self.before.and_then(|model| model.endpoints.get(key));
-            let empty = || reuse(before, Endpoints { key: key.clone(), endpoints: Vec::new() });
+            let previous = self.previous.and_then(|model| model.endpoints.get(key));
+            let empty = || reuse(previous, Endpoints { key: key.clone(), endpoints: Vec::new() });
             self.endpoints.insert(key.clone(), store.map_or_else(empty, Arc::clone));
         }
         Ok(())
@@ -97,16 +97,16 @@ impl<'a> Upstreams<'a> {
     fn tls(
         &self,
         body: &UpstreamTlsBody,
-        before: Option<&Arc<UpstreamTls>>,
+        previous: Option<&Arc<UpstreamTls>>,
     ) -> Result<Option<Arc<UpstreamTls>>, Missing> {
-        let known = before.and_then(|tls| match &tls.trust {
+        let existing = previous.and_then(|tls| match &tls.trust {
             Trust::Given(set) => Some(set),
             Trust::System | Trust::Unchecked => None,
         });
         let trust = match &body.trust {
             TrustBody::System => Some(Trust::System),
             TrustBody::Unchecked => Some(Trust::Unchecked),
-            TrustBody::Given(names) => self.authorities(names, known)?.map(Trust::Given),
+            TrustBody::Given(names) => self.authorities(names, existing)?.map(Trust::Given),
         };
         let identity = match &body.identity {
             None => Some(None),
@@ -124,19 +124,19 @@ impl<'a> Upstreams<'a> {
             alpn,
             identity,
         };
-        Ok(Some(reuse(before, tls)))
+        Ok(Some(reuse(previous, tls)))
     }
 
     /// A listener's client validation. `None` if none of its CAs is usable.
     pub(super) fn clients(
         &self,
         body: &ClientsBody,
-        before: Option<&Arc<ClientValidation>>,
+        previous: Option<&Arc<ClientValidation>>,
     ) -> Result<Option<Arc<ClientValidation>>, Missing> {
-        let known = before.map(|clients| &clients.authorities);
-        let authorities = self.authorities(&body.authorities, known)?;
+        let existing = previous.map(|clients| &clients.authorities);
+        let authorities = self.authorities(&body.authorities, existing)?;
         let clients = authorities.map(|authorities| ClientValidation { mode: body.mode, authorities });
-        Ok(clients.map(|clients| reuse(before, clients)))
+        Ok(clients.map(|clients| reuse(previous, clients)))
     }
 
     pub(super) fn certificate(&self, name: &str) -> Result<Option<Arc<Certificate>>, Missing> {
@@ -150,7 +150,7 @@ impl<'a> Upstreams<'a> {
     fn authorities(
         &self,
         names: &[Reference],
-        before: Option<&Arc<CaSet>>,
+        previous: Option<&Arc<CaSet>>,
     ) -> Result<Option<Arc<CaSet>>, Missing> {
         let mut bundles: Vec<Arc<CaBundle>> = Vec::with_capacity(names.len());
         for name in names {
@@ -160,8 +160,8 @@ impl<'a> Upstreams<'a> {
                 bundles.push(Arc::clone(bundle));
             }
         }
-        Ok(match before {
-            Some(before) if before.bundles() == bundles => Some(Arc::clone(before)),
+        Ok(match previous {
+            Some(previous) if previous.bundles() == bundles => Some(Arc::clone(previous)),
             _ => CaSet::new(bundles).map(Arc::new),
         })
     }
@@ -169,13 +169,13 @@ impl<'a> Upstreams<'a> {
 
 /// Updates a model's endpoints to the latest received ones.
 pub(super) fn update_endpoints(model: &mut Arc<Model>, store: &ResourceStore) {
-    let moved = |(key, before): (&EndpointsKey, &Arc<Endpoints>)| {
-        let now = store.endpoints.get(ResourceType::NativeEndpoints, &names::endpoints(key)).ok()??;
-        (!Arc::ptr_eq(before, now)).then(|| (key.clone(), Arc::clone(now)))
+    let changed = |(key, previous): (&EndpointsKey, &Arc<Endpoints>)| {
+        let current = store.endpoints.get(ResourceType::NativeEndpoints, &names::endpoints(key)).ok()??;
+        (!Arc::ptr_eq(previous, current)).then(|| (key.clone(), Arc::clone(current)))
     };
-    let moved: Vec<_> = model.endpoints.iter().filter_map(moved).collect();
-    if !moved.is_empty() {
+    let changed: Vec<_> = model.endpoints.iter().filter_map(changed).collect();
+    if !changed.is_empty() {
         let model = Arc::make_mut(model);
-        Arc::make_mut(&mut model.endpoints).extend(moved);
+        Arc::make_mut(&mut model.endpoints).extend(changed);
     }
 }

@@ -63,7 +63,7 @@ pub(crate) struct ClientsBody {
 impl ListenerBody {
     pub(crate) fn of(listener: &Listener) -> ListenerBody {
         let ListenerId { gateway, owner, name } = listener.id.clone();
-        let shown = listener.client_certificate.as_ref();
+        let client_certificate = listener.client_certificate.as_ref();
         ListenerBody {
             gateway,
             owner,
@@ -72,7 +72,8 @@ impl ListenerBody {
             hostname: listener.hostname.clone(),
             protocol: ProtocolBody::of(&listener.protocol),
             filters: listener.filters.clone(),
-            client_certificate: shown.map(|certificate| names::certificate(certificate.origin())),
+            client_certificate: client_certificate
+                .map(|certificate| names::certificate(certificate.origin())),
             backend_tls: listener.backend_tls.clone(),
             route_order: listener.route_order,
             access_logs: Arc::clone(&listener.access_logs),

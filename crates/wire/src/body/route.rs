@@ -30,18 +30,18 @@ pub(crate) enum RouteTraffic {
 }
 
 impl RouteBody {
-    pub(crate) fn of_requests(route: &Route, calls: bool, listeners: Vec<Reference>) -> RouteBody {
+    pub(crate) fn from_route(route: &Route, is_grpc: bool, listeners: Vec<Reference>) -> RouteBody {
         let rules = route.rules.len();
         RouteBody {
             listeners,
             origin: route.origin.clone(),
             age: route.age,
             hostnames: route.hostnames.clone(),
-            carries: if calls { RouteTraffic::Calls(rules) } else { RouteTraffic::Requests(rules) },
+            carries: if is_grpc { RouteTraffic::Calls(rules) } else { RouteTraffic::Requests(rules) },
         }
     }
 
-    pub(crate) fn of_connections(route: &L4Route, listeners: Vec<Reference>) -> RouteBody {
+    pub(crate) fn from_l4_route(route: &L4Route, listeners: Vec<Reference>) -> RouteBody {
         RouteBody {
             listeners,
             origin: route.origin.clone(),

@@ -63,12 +63,12 @@ impl SecretBody {
             PrivateKeyDer::Sec1(_) => KeyBody::Sec1(bytes),
             _ => return None,
         };
-        let signed = certificate.certified_key();
+        let certified_key = certificate.certified_key();
         Some(SecretBody::Certificate(CertificateBody {
             origin: certificate.origin().clone(),
-            chain: signed.cert.iter().map(|der| Bytes(der.to_vec())).collect(),
+            chain: certified_key.cert.iter().map(|der| Bytes(der.to_vec())).collect(),
             key,
-            staple: signed.ocsp.clone().map(Bytes),
+            staple: certified_key.ocsp.clone().map(Bytes),
         }))
     }
 

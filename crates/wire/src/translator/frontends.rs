@@ -30,7 +30,7 @@ impl Frontends {
         for listener in model.ports.values().flat_map(|port| &port.listeners) {
             if !listeners.contains_key(&listener.id) {
                 let previous = self.listeners.remove(&listener.id);
-                let encode = |body: &ListenerBody| encoded(listener, body);
+                let encode = |body: &ListenerBody| encode_listener(listener, body);
                 let cached = Cached::update(previous, listener, || ListenerBody::of(listener), encode);
                 listeners.insert(listener.id.clone(), cached);
             }
@@ -82,7 +82,7 @@ fn encode_port(address: &BindAddress, port: &Port, body: &PortBody) -> Arc<Resou
     cbor::resource(ResourceType::NativePort, names::listener(address), body, owners.into_iter().collect())
 }
 
-fn encoded(listener: &Listener, body: &ListenerBody) -> Arc<Resource> {
+fn encode_listener(listener: &Listener, body: &ListenerBody) -> Arc<Resource> {
     let origins = vec![listener.id.owner.clone()];
     let (kind, name) = (ResourceType::NativeListener, names::listener_id(&listener.id).into());
     if body.filters.is_empty() {
@@ -99,7 +99,7 @@ fn routes(
 ) -> BTreeMap<Reference, CachedRoute> {
     let mut variants: HashMap<Origin, Vec<(AnyRoute, Vec<Reference>)>> = HashMap::new();
     for listener in listeners.values() {
-        for any_route in AnyRoute::by(&listener.source) {
+        for any_route in AnyRoute::attached_to(&listener.source) {
             let variants = variants.entry(any_route.origin().clone()).or_default();
             let name = Arc::clone(listener.name());
             match variants.iter_mut().find(|(variant, _)| *variant == any_route) {

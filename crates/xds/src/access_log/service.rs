@@ -51,9 +51,11 @@ pub(super) fn logger(
             let config = OpenTelemetryAccessLogConfig {
                 log_name: service.name.to_string(),
                 grpc_service: Some(grpc(&service.cluster, headers, listener, upstreams)),
-                resource_attributes: listed(resource),
+                resource_attributes: key_value_list(resource),
                 body: body.as_ref().map(|body| value(body.as_str())),
-                attributes: listed(&attributes.iter().map(|(key, one)| (key, one.as_str())).collect()),
+                attributes: key_value_list(
+                    &attributes.iter().map(|(key, one)| (key, one.as_str())).collect(),
+                ),
                 ..OpenTelemetryAccessLogConfig::default()
             };
             Some(("envoy.access_loggers.open_telemetry", any(&config)))
@@ -65,7 +67,7 @@ fn names(names: &[HeaderName]) -> Vec<String> {
     names.iter().map(|name| name.as_str().to_owned()).collect()
 }
 
-fn listed<K: Display, V: Display>(values: &BTreeMap<K, V>) -> Option<KeyValueList> {
+fn key_value_list<K: Display, V: Display>(values: &BTreeMap<K, V>) -> Option<KeyValueList> {
     let value = |(key, one): (&K, &V)| KeyValue {
         key: key.to_string(),
         value: Some(value(&one.to_string())),

@@ -6,25 +6,25 @@ use serde_json::{Value, json};
 const TEXT: &str = "type.googleapis.com/google.protobuf.StringValue";
 
 /// Replaces every `Any` with a string.
-pub(super) fn hide(json: &mut Value) {
+pub(super) fn wrap_all(json: &mut Value) {
     if json.get("@type").is_some() {
         *json = json!({ "@type": TEXT, "value": json.to_string() });
     } else {
-        inside(json, hide);
+        for_each_child(json, wrap_all);
     }
 }
 
 /// Restores them.
-pub(super) fn show(json: &mut Value) {
+pub(super) fn unwrap_all(json: &mut Value) {
     if json.get("@type").and_then(Value::as_str) == Some(TEXT) {
         let text = json.get("value").and_then(Value::as_str).unwrap_or_default();
         *json = serde_json::from_str(text).unwrap_or_default();
     } else {
-        inside(json, show);
+        for_each_child(json, unwrap_all);
     }
 }
 
-fn inside(json: &mut Value, each: fn(&mut Value)) {
+fn for_each_child(json: &mut Value, each: fn(&mut Value)) {
     match json {
         Value::Object(fields) => fields.values_mut().for_each(each),
         Value::Array(items) => items.iter_mut().for_each(each),

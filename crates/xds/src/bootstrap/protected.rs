@@ -9,13 +9,14 @@ pub(super) fn check(before: &Value, after: &Value) -> Result<(), String> {
             return Err(field.to_owned());
         }
     }
-    if discovered(before) != discovered(after) {
+    if dynamic_resources(before) != dynamic_resources(after) {
         return Err("dynamic_resources".to_owned());
     }
-    for name in controllers(before) {
-        let place = |bootstrap| cluster(bootstrap, name).and_then(|cluster| cluster.get("load_assignment"));
-        let (kept, found) = (place(before), place(after));
-        if kept != found {
+    for name in controller_clusters(before) {
+        let load_assignment =
+            |bootstrap| cluster(bootstrap, name).and_then(|cluster| cluster.get("load_assignment"));
+        let (expected, found) = (load_assignment(before), load_assignment(after));
+        if expected != found {
             return Err(format!("the load_assignment of cluster {name}"));
         }
     }
@@ -23,7 +24,7 @@ pub(super) fn check(before: &Value, after: &Value) -> Result<(), String> {
 }
 
 /// The dynamic resources, without their initial fetch timeouts.
-fn discovered(bootstrap: &Value) -> Option<Map<String, Value>> {
+fn dynamic_resources(bootstrap: &Value) -> Option<Map<String, Value>> {
     let mut resources = bootstrap.get("dynamic_resources")?.as_object()?.clone();
     for source in ["cds_config", "lds_config"] {
         if let Some(source) = resources.get_mut(source).and_then(Value::as_object_mut) {
@@ -34,7 +35,7 @@ fn discovered(bootstrap: &Value) -> Option<Map<String, Value>> {
 }
 
 /// The names of the controller's clusters.
-fn controllers(bootstrap: &Value) -> impl Iterator<Item = &str> {
+fn controller_clusters(bootstrap: &Value) -> impl Iterator<Item = &str> {
     let services = bootstrap.pointer("/dynamic_resources/ads_config/grpc_services").and_then(Value::as_array);
     services.into_iter().flatten().filter_map(|service| service.pointer("/envoy_grpc/cluster_name")?.as_str())
 }

@@ -12,7 +12,7 @@ use envoy_types::pb::envoy::config::endpoint::v3::{ClusterLoadAssignment, Locali
 use portcullis_ads::Resource;
 use portcullis_model::{Endpoints, Locality, Model, Origin, Target, WeightedBackend};
 
-use super::{CONNECT_TIMEOUT, base, inline};
+use super::{CONNECT_TIMEOUT, base, inline_discovery_type};
 use crate::endpoints;
 use crate::values::{encode, number};
 
@@ -22,25 +22,27 @@ pub(crate) fn resource(
     route: &Origin,
     backends: &[&WeightedBackend],
     model: &Model,
-    at: &Locality,
+    locality: &Locality,
 ) -> Arc<Resource> {
-    let known = |backend: &WeightedBackend| match &backend.target {
+    let endpoints_of = |backend: &WeightedBackend| match &backend.target {
         Target::Cluster(key) => model.endpoints.get(&key.endpoints),
         Target::Fail(_) => None,
     };
     let localities = backends.iter().enumerate().map(|(index, backend)| {
-        let chosen = known(backend).map(|known| endpoints::chosen(known, at)).unwrap_or_default();
+        let selected =
+            endpoints_of(backend).map(|all| endpoints::selected(all, locality)).unwrap_or_default();
         LocalityLbEndpoints {
             locality: Some(EnvoyLocality { zone: index.to_string(), ..EnvoyLocality::default() }),
             load_balancing_weight: Some(number(backend.weight)),
-            lb_endpoints: if chosen.is_empty() { vec![endpoints::closed_port()] } else { chosen },
+            lb_endpoints: if selected.is_empty() { vec![endpoints::closed_port()] } else { selected },
             ..LocalityLbEndpoints::default()
         }
     });
     let has_names = |endpoints: &Arc<Endpoints>| endpoints::has_names(endpoints);
     let mut cluster = base(&name, CONNECT_TIMEOUT);
-    cluster.cluster_discovery_type =
-        Some(inline(backends.iter().filter_map(|backend| known(backend)).any(has_names)));
+    cluster.cluster_discovery_type = Some(inline_discovery_type(
+        backends.iter().filter_map(|backend| endpoints_of(backend)).any(has_names),
+    ));
     cluster.load_assignment = Some(ClusterLoadAssignment {
         cluster_name: name.to_string(),
         endpoints: localities.collect(),

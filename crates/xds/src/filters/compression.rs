@@ -22,7 +22,7 @@ use crate::routes::RuleContext;
 use crate::values::{any, number};
 
 impl Translate for &Compression {
-    fn http_filters(&self, _index: usize, _rule: &Rule, _site: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+    fn http_filters(&self, _index: usize, _rule: &Rule, _context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
         let digest = names::digest(self);
         let per_route = |choice| any(&CompressorPerRoute { r#override: Some(choice) });
         let enabled = CompressorOverrides {

@@ -17,7 +17,7 @@ use portcullis_model::{Cors, HeaderName, Listed, Match, OriginPattern, Origins};
 use super::Translate;
 use super::external_auth::denials;
 use crate::routes::formatted;
-use crate::routes::matching::{header, narrowed, quoted, route_match};
+use crate::routes::matching::{header, narrowed, regex_escape, route_match};
 use crate::routes::proto::{Action, Route};
 use crate::values::{exact, matcher, regex};
 
@@ -37,33 +37,33 @@ impl Translate for &Cors {
 /// The routes that respond to preflight requests for a match.
 pub(crate) fn preflights(cors: &Cors, matched: &Match, name: &str) -> Vec<Route> {
     let allowed = allowed(cors);
-    let responses = announcing(matched).into_iter().map(|matched| Route {
+    let responses = preflight_matches(matched).into_iter().map(|matched| Route {
         name: name.to_owned(),
         r#match: Some(matched),
         action: Some(Action::DirectResponse(DirectResponseAction { status: 204, ..Default::default() })),
         ..Route::default()
     });
-    let both = responses.flat_map(|denied| {
-        let mut admitted = add_allow_headers(cors, narrowed(denied.clone(), &allowed));
-        add_preflight_headers(cors, &mut admitted);
-        [admitted, add_vary(cors, denied)]
+    let route_pairs = responses.flat_map(|denied| {
+        let mut allowed_route = add_allow_headers(cors, narrowed(denied.clone(), &allowed));
+        add_preflight_headers(cors, &mut allowed_route);
+        [allowed_route, add_vary(cors, denied)]
     });
-    both.collect()
+    route_pairs.collect()
 }
 
 /// A rule's own routes, first for allowed origins and then for all others.
 fn routes(cors: &Cors, plain: Vec<Route>) -> Vec<Route> {
     let allowed = allowed(cors);
-    let admitted = plain
+    let allowed_route = plain
         .clone()
         .into_iter()
         .map(|route| add_allow_headers(cors, narrowed(strip_backend_headers(route), &allowed)));
     let others = plain.into_iter().map(|route| add_vary(cors, strip_backend_headers(route)));
-    admitted.chain(others).map(cover_denials).collect()
+    allowed_route.chain(others).map(apply_to_denials).collect()
 }
 
 /// Moves the response header changes to the filter that also covers denials, if the route has it.
-fn cover_denials(mut route: Route) -> Route {
+fn apply_to_denials(mut route: Route) -> Route {
     if let Some(switch) = route.typed_per_filter_config.get_mut(denials::NAME) {
         let removed = take(&mut route.response_headers_to_remove);
         *switch = denials::response_mutations(removed, take(&mut route.response_headers_to_add));
@@ -72,15 +72,17 @@ fn cover_denials(mut route: Route) -> Route {
 }
 
 /// Matches the preflights for a match. Its required headers may be announced or present.
-pub(crate) fn announcing(matched: &Match) -> Vec<RouteMatch> {
-    let announcement = preflight(&Match { headers: Vec::new(), ..matched.clone() }, &matched.method);
-    let names = matched.headers.iter().map(|wanted| announced(&wanted.name));
-    let announcing =
-        RouteMatch { headers: announcement.headers.iter().cloned().chain(names).collect(), ..announcement };
+pub(crate) fn preflight_matches(matched: &Match) -> Vec<RouteMatch> {
+    let preflight_match = preflight(&Match { headers: Vec::new(), ..matched.clone() }, &matched.method);
+    let names = matched.headers.iter().map(|header_match| lists_request_header(&header_match.name));
+    let preflight_matches = RouteMatch {
+        headers: preflight_match.headers.iter().cloned().chain(names).collect(),
+        ..preflight_match
+    };
     if matched.headers.is_empty() {
-        vec![announcing]
+        vec![preflight_matches]
     } else {
-        vec![announcing, preflight(matched, &matched.method)]
+        vec![preflight_matches, preflight(matched, &matched.method)]
     }
 }
 
@@ -94,8 +96,8 @@ fn preflight(matched: &Match, method: &Option<Arc<str>>) -> RouteMatch {
     preflight
 }
 
-fn announced(name: &HeaderName) -> HeaderMatcher {
-    let list = format!(r"(?i)(?:.*,)?\s*{}\s*(?:,.*)?", quoted(name.as_str()));
+fn lists_request_header(name: &HeaderName) -> HeaderMatcher {
+    let list = format!(r"(?i)(?:.*,)?\s*{}\s*(?:,.*)?", regex_escape(name.as_str()));
     header(REQUEST_HEADERS, matcher(MatchPattern::SafeRegex(regex(list))))
 }
 
@@ -120,10 +122,10 @@ fn allowed(cors: &Cors) -> HeaderMatcher {
 fn expression(pattern: &OriginPattern) -> String {
     let text = pattern.to_string();
     let (origin, port) = text.rsplit_once(':').unwrap_or((&text, ""));
-    let is_known =
+    let is_default_port =
         matches!((origin.split_once("://"), port), (Some(("http", _)), "80") | (Some(("https", _)), "443"));
-    let origin = quoted(origin).replace(r"\*", "[^/@?#,]+");
-    if is_known { format!("{origin}(?::{port})?") } else { format!("{origin}:{port}") }
+    let origin = regex_escape(origin).replace(r"\*", "[^/@?#,]+");
+    if is_default_port { format!("{origin}(?::{port})?") } else { format!("{origin}:{port}") }
 }
 
 /// Removes the backend's CORS headers.

@@ -57,7 +57,7 @@ impl HeaderChanges {
     }
 
     /// Leaves out Host, which Envoy does not allow among header changes.
-    pub(super) fn forget_host(&mut self) {
+    pub(super) fn remove_host(&mut self) {
         self.0.remove("host");
     }
 

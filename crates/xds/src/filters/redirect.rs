@@ -20,8 +20,8 @@ pub(crate) fn routes(
     matched: &Match,
     context: &RuleContext<'_>,
 ) -> Option<Vec<Route>> {
-    let own = if context.tls { "https" } else { "http" };
-    let target = redirect.target(own, context.listener.port, context.port_offset).ok()?;
+    let request_scheme = if context.tls { "https" } else { "http" };
+    let target = redirect.target(request_scheme, context.listener.port, context.port_offset).ok()?;
     let host = host(redirect.hostname.as_ref(), context.pattern, target.port.is_some());
     let action = RedirectAction {
         scheme_rewrite_specifier: redirect
@@ -44,7 +44,7 @@ pub(crate) fn routes(
         // If the request has a port, the scheme's default port is set explicitly, because Envoy would keep the
         // request's.
         Host::FromRequestWithPort => {
-            let with_port = narrowed(base.clone(), &names_a_port());
+            let with_port = narrowed(base.clone(), &authority_has_port());
             let explicit =
                 RedirectAction { port_redirect: target.well_known_port().into(), ..action.clone() };
             vec![redirecting(with_port, explicit), redirecting(base, action)]
@@ -61,8 +61,8 @@ enum Host {
     FromRequestWithPort,
 }
 
-fn host(given: Option<&Hostname>, pattern: &HostPattern, has_port: bool) -> Host {
-    match (given, pattern) {
+fn host(hostname: Option<&Hostname>, pattern: &HostPattern, has_port: bool) -> Host {
+    match (hostname, pattern) {
         (Some(name), _) => Host::Literal(name.as_str().to_owned()),
         (None, _) if has_port => Host::FromRequest,
         (None, HostPattern::Exact(name)) => Host::Literal(name.as_str().to_owned()),
@@ -70,7 +70,7 @@ fn host(given: Option<&Hostname>, pattern: &HostPattern, has_port: bool) -> Host
     }
 }
 
-fn names_a_port() -> HeaderMatcher {
+fn authority_has_port() -> HeaderMatcher {
     header(":authority", matcher(MatchPattern::SafeRegex(regex(".*:[0-9]+"))))
 }
 

@@ -6,11 +6,11 @@ use portcullis_model::{PathMatch, PathRewrite, RewriteUrl};
 
 use super::{RouterSettings, Translate};
 use crate::routes::RuleContext;
-use crate::routes::matching::{prefix, quoted};
+use crate::routes::matching::{prefix, regex_escape};
 use crate::values::regex;
 
 impl Translate for &RewriteUrl {
-    fn configure_router(&self, router: &mut RouterSettings, path: &PathMatch, _site: &RuleContext<'_>) {
+    fn configure_router(&self, router: &mut RouterSettings, path: &PathMatch, _context: &RuleContext<'_>) {
         // The last rewrite wins: each starts from the path that the rule matched.
         if let Some(change) = &self.path {
             router.path_rewrite = rewrite(change, path);
@@ -30,10 +30,12 @@ fn rewrite(change: &PathRewrite, matched: &PathMatch) -> Option<RegexMatchAndSub
             Some(match (prefix.is_empty(), trimmed.len() == replacement.len()) {
                 // The capture is never empty, because a path starts with a slash.
                 (true, _) => substitute(r"^(/.*)$".to_owned(), format!(r"{trimmed}\1")),
-                (false, true) => substitute(format!(r"^{}(.*)$", quoted(&prefix)), format!(r"{trimmed}\1")),
+                (false, true) => {
+                    substitute(format!(r"^{}(.*)$", regex_escape(&prefix)), format!(r"{trimmed}\1"))
+                }
                 // The replacement's trailing slash replaces the one that may follow the prefix.
                 (false, false) => {
-                    substitute(format!(r"^{}/?(.*)$", quoted(&prefix)), format!(r"{replacement}\1"))
+                    substitute(format!(r"^{}/?(.*)$", regex_escape(&prefix)), format!(r"{replacement}\1"))
                 }
             })
         }

@@ -34,13 +34,13 @@ pub(super) fn of_port(
 
 /// The hostnames of all listeners that accept TLS connections.
 fn server_names(port: &Port) -> Hostnames<'_> {
-    let takes_tls = |listener: &&Arc<Listener>| {
+    let accepts_tls = |listener: &&Arc<Listener>| {
         !matches!(
             listener.protocol,
             ListenerProtocol::Http | ListenerProtocol::Tcp(_) | ListenerProtocol::Udp(_)
         )
     };
-    port.listeners.iter().filter(takes_tls).map(|listener| &listener.hostname).collect()
+    port.listeners.iter().filter(accepts_tls).map(|listener| &listener.hostname).collect()
 }
 
 struct PortContext<'m> {
@@ -76,18 +76,18 @@ impl PortContext<'_> {
                 vec![self.https(listener, server.as_deref())]
             }
             ListenerProtocol::TlsTerminate(server, routes) => {
-                self.by_name(listener, routes, |chain| match server {
+                self.chains_by_sni(listener, routes, |chain| match server {
                     Some(server) => with_tls(chain, server, self.upstreams),
                     None => FilterChain { filters: Vec::new(), ..chain },
                 })
             }
-            ListenerProtocol::TlsPassthrough(routes) => self.by_name(listener, routes, |chain| chain),
+            ListenerProtocol::TlsPassthrough(routes) => self.chains_by_sni(listener, routes, |chain| chain),
             ListenerProtocol::Tcp(routes) => {
                 let table = l4::table(routes);
-                let chosen = l4::chosen(&table, &HostPattern::Any);
+                let route = l4::select_route(&table, &HostPattern::Any);
                 vec![FilterChain {
                     name: names::listener_id(&listener.id),
-                    filters: l4::connections(listener, chosen, self.upstreams),
+                    filters: l4::connections(listener, route, self.upstreams),
                     ..FilterChain::default()
                 }]
             }
@@ -96,16 +96,16 @@ impl PortContext<'_> {
 
     /// The chain for HTTPS. Without a certificate it closes connections, so that no broader listener gets them.
     fn https(&self, listener: &Arc<Listener>, server: Option<&TlsServer>) -> FilterChain {
-        let chain = named(names::listener_id(&listener.id), &listener.hostname);
+        let chain = sni_chain(names::listener_id(&listener.id), &listener.hostname);
         let Some(server) = server else { return chain };
         let table = names::tls_routes(self.address, listener);
-        let over = match (&listener.protocol, listener.port.checked_add(self.settings.port_offset)) {
+        let downstream = match (&listener.protocol, listener.port.checked_add(self.settings.port_offset)) {
             (ListenerProtocol::Http3(_), Some(port)) => Downstream::TlsWithQuic(server, port),
             _ => Downstream::Tls(server),
         };
         with_tls(
             FilterChain {
-                filters: vec![http::manager(&table, &over, &[listener], self.upstreams, self.settings)],
+                filters: vec![http::manager(&table, &downstream, &[listener], self.upstreams, self.settings)],
                 ..chain
             },
             server,
@@ -114,7 +114,7 @@ impl PortContext<'_> {
     }
 
     /// A chain for each server name that may select a different route.
-    fn by_name(
+    fn chains_by_sni(
         &self,
         listener: &Arc<Listener>,
         routes: &L4Routes,
@@ -124,15 +124,15 @@ impl PortContext<'_> {
         let table = l4::table(routes);
         let chain = |pattern: &HostPattern| {
             let name = format!("{}/{}", names::listener_id(&listener.id), domain(pattern)?);
-            let filters = l4::connections(listener, l4::chosen(&table, pattern), self.upstreams);
-            Some(finish(FilterChain { filters, ..named(name, pattern) }))
+            let filters = l4::connections(listener, l4::select_route(&table, pattern), self.upstreams);
+            Some(finish(FilterChain { filters, ..sni_chain(name, pattern) }))
         };
         patterns(listener, hostnames, &self.names).into_iter().filter_map(chain).collect()
     }
 }
 
 /// An empty chain for a server name, which closes connections.
-fn named(name: String, pattern: &HostPattern) -> FilterChain {
+fn sni_chain(name: String, pattern: &HostPattern) -> FilterChain {
     let server_names = match pattern {
         HostPattern::Any => Vec::new(),
         pattern => domain(pattern).into_iter().collect(),

@@ -44,7 +44,7 @@ const ALT_SVC_MAX_AGE: u32 = 86_400;
 /// How long a draining connection stays open after its client is notified. For HTTP/2 and 3 one round trip is
 /// enough to receive the requests in flight. For HTTP/1 the close follows a `connection: close` response only after
 /// this time, which delays clients that read until EOF.
-const DRAIN: Duration = Duration::from_secs(1);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The downstream transport.
 pub(super) enum Downstream<'s> {
@@ -107,9 +107,9 @@ pub(super) fn manager(
         request_id_extension: request_id(listeners),
         ..request_settings(settings)
     };
-    let connected =
+    let tls_listener =
         listeners.first().filter(|_| downstream.server().is_some()).map(|one| names::tls_listener(one));
-    packed(&identify(manager, downstream.server(), connected.as_deref()))
+    network_filter(&with_client_identity(manager, downstream.server(), tls_listener.as_deref()))
 }
 
 /// A connection manager that responds 421 to every HTTP/3 request for a listener.
@@ -119,7 +119,7 @@ pub(super) fn misdirected(
     upstreams: &Upstreams<'_>,
 ) -> Filter {
     let listeners = &[listener];
-    packed(&HttpConnectionManager {
+    network_filter(&HttpConnectionManager {
         codec_type: CodecType::Http3.into(),
         stat_prefix: "http".to_owned(),
         route_specifier: Some(RouteSpecifier::RouteConfig(misdirected_table(""))),
@@ -130,7 +130,7 @@ pub(super) fn misdirected(
     })
 }
 
-fn packed(manager: &HttpConnectionManager) -> Filter {
+fn network_filter(manager: &HttpConnectionManager) -> Filter {
     Filter {
         name: "envoy.filters.network.http_connection_manager".to_owned(),
         config_type: Some(filter::ConfigType::TypedConfig(any(manager))),
@@ -161,7 +161,7 @@ fn request_settings(settings: &Settings) -> HttpConnectionManager {
         // Bodies have no total timeout here; rules set their own.
         stream_idle_timeout: Some(duration(settings.stream_idle_timeout)),
         delayed_close_timeout: Some(duration(Duration::from_secs(1))),
-        drain_timeout: Some(duration(DRAIN)),
+        drain_timeout: Some(duration(DRAIN_TIMEOUT)),
         common_http_protocol_options: Some(HttpProtocolOptions {
             idle_timeout: Some(duration(settings.idle_timeout)),
             max_headers_count: Some(number(MAX_HEADER_FIELDS)),
@@ -197,7 +197,7 @@ fn http3(settings: &Settings) -> Http3ProtocolOptions {
 }
 
 /// The settings that identify the client to backends. Client-supplied values are never trusted.
-fn identify(
+fn with_client_identity(
     manager: HttpConnectionManager,
     server: Option<&TlsServer>,
     listener: Option<&str>,
@@ -217,7 +217,7 @@ fn identify(
             unix_sockets: false,
         }),
         generate_request_id: Some(boolean(true)),
-        early_header_mutation_extensions: vec![forwarded(listener)],
+        early_header_mutation_extensions: vec![forwarding_headers(listener)],
         forward_client_cert_details: details.into(),
         set_current_client_cert_details: validated.then(|| SetCurrentClientCertDetails {
             subject: Some(boolean(true)),
@@ -235,7 +235,7 @@ fn unused_address() -> CidrRange {
 }
 
 /// Overwrites the forwarding headers and the TLS listener header, whatever the client sent.
-fn forwarded(listener: Option<&str>) -> TypedExtensionConfig {
+fn forwarding_headers(listener: Option<&str>) -> TypedExtensionConfig {
     let set = [
         ("x-forwarded-for", "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"),
         ("x-forwarded-host", "%REQ(:authority)%"),
@@ -276,12 +276,12 @@ fn local_replies() -> LocalReplyConfig {
 
 /// How request IDs interact with tracing, unless that is the default.
 fn request_id(listeners: &[&Arc<Listener>]) -> Option<RequestIdExtension> {
-    let wanted = listeners.first().map(|listener| listener.tuning.request_id).unwrap_or_default();
+    let options = listeners.first().map(|listener| listener.tuning.request_id).unwrap_or_default();
     let config = UuidRequestIdConfig {
-        pack_trace_reason: Some(boolean(wanted.packs)),
-        use_request_id_for_trace_sampling: Some(boolean(wanted.samples)),
+        pack_trace_reason: Some(boolean(options.packs)),
+        use_request_id_for_trace_sampling: Some(boolean(options.samples)),
     };
-    (wanted != RequestIdUse::default()).then(|| RequestIdExtension { typed_config: Some(any(&config)) })
+    (options != RequestIdUse::default()).then(|| RequestIdExtension { typed_config: Some(any(&config)) })
 }
 
 fn upgrade(protocol: &str) -> UpgradeConfig {

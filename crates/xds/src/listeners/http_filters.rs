@@ -23,7 +23,7 @@ const EXT_AUTHZ: &str = "envoy.filters.http.ext_authz";
 const GRPC_STATS: &str = "envoy.filters.http.grpc_stats";
 
 /// A filter with its kind. Filters of one kind move together.
-type Placed = (&'static str, HttpFilter);
+type KindAndFilter = (&'static str, HttpFilter);
 
 /// The filters of a connection manager that serves these listeners.
 pub(super) fn of(
@@ -33,12 +33,12 @@ pub(super) fn of(
 ) -> Vec<HttpFilter> {
     let mutations = alt_svc.into_iter().map(|filter| (HEADER_MUTATION, filter));
     let authorization = [(EXT_AUTHZ, ambiguous_paths::gate()), (EXT_AUTHZ, chain::placeholder())];
-    let counts = listeners.iter().any(|listener| listener.tuning.statistics.calls);
-    let statistics = counts.then(|| (GRPC_STATS, calls()));
-    let mut filters: Vec<Placed> = mutations.chain(authorization).chain(statistics).collect();
+    let has_grpc_stats = listeners.iter().any(|listener| listener.tuning.statistics.calls);
+    let statistics = has_grpc_stats.then(|| (GRPC_STATS, grpc_stats()));
+    let mut filters: Vec<KindAndFilter> = mutations.chain(authorization).chain(statistics).collect();
     let moves = listeners.first().map(|listener| &*listener.tuning.filter_order).unwrap_or_default();
     for one in moves {
-        filters = moved(filters, one);
+        filters = apply_move(filters, one);
     }
     let filters = filters.into_iter().map(|(_, filter)| filter);
     let last = [super::connection_auth::filter(), router(listeners, upstreams)];
@@ -46,7 +46,7 @@ pub(super) fn of(
 }
 
 /// Applies one `filterOrder` move, if both kinds are present.
-fn moved<T>(filters: Vec<(&'static str, T)>, one: &FilterMove) -> Vec<(&'static str, T)> {
+fn apply_move<T>(filters: Vec<(&'static str, T)>, one: &FilterMove) -> Vec<(&'static str, T)> {
     let (FilterPlace::Before(other) | FilterPlace::After(other)) = &one.place;
     if one.filter == *other || !filters.iter().any(|(kind, _)| *kind == &**other) {
         return filters;
@@ -58,12 +58,12 @@ fn moved<T>(filters: Vec<(&'static str, T)>, one: &FilterMove) -> Vec<(&'static 
         FilterPlace::Before(_) => rest.iter().position(is_other),
         FilterPlace::After(_) => rest.iter().rposition(is_other).map(|last| last + 1),
     };
-    let behind = rest.split_off(at.unwrap_or(rest.len()));
-    rest.into_iter().chain(moving).chain(behind).collect()
+    let tail = rest.split_off(at.unwrap_or(rest.len()));
+    rest.into_iter().chain(moving).chain(tail).collect()
 }
 
 /// Counts gRPC calls by service and method.
-fn calls() -> HttpFilter {
+fn grpc_stats() -> HttpFilter {
     let config = FilterConfig {
         emit_filter_state: true,
         // Dots separate the parts of a statistic's name.
@@ -103,7 +103,7 @@ mod tests {
                 _ => FilterPlace::After(kind(other)),
             },
         });
-        let filters = moves.fold(filters, |filters, one| moved(filters, &one));
+        let filters = moves.fold(filters, |filters, one| apply_move(filters, &one));
         filters.into_iter().map(|(_, number)| number).collect()
     }
 

@@ -28,7 +28,7 @@ pub(super) fn table(routes: &L4Routes) -> L4Table<()> {
 
 /// The route for the server names of a pattern that no narrower pattern matches. A wildcard's own text serves as
 /// such a name.
-pub(super) fn chosen<'t>(table: &'t L4Table<()>, pattern: &HostPattern) -> Option<&'t Arc<L4Route>> {
+pub(super) fn select_route<'t>(table: &'t L4Table<()>, pattern: &HostPattern) -> Option<&'t Arc<L4Route>> {
     let name = Some(pattern).filter(|pattern| **pattern != HostPattern::Any).map(ToString::to_string);
     Some(&table.lookup(name.as_deref())?.route)
 }
@@ -40,8 +40,8 @@ pub(super) fn connections(
     upstreams: &Upstreams<'_>,
 ) -> Vec<Filter> {
     let Some(route) = route else { return Vec::new() };
-    let shares = route.backends.iter().filter(|backend| backend.weight > 0);
-    let clusters = shares.map(|backend| {
+    let weighted_backends = route.backends.iter().filter(|backend| backend.weight > 0);
+    let clusters = weighted_backends.map(|backend| {
         let name = match &backend.target {
             Target::Cluster(key) => upstreams.cluster(key, listener),
             Target::Fail(_) => names::ABSENT.to_owned(),
@@ -102,8 +102,8 @@ mod tests {
             ("other.example", "any"),
             ("", "any"),
         ] {
-            let chosen = chosen(&table, &HostPattern::parse(pattern));
-            assert_eq!(chosen.map(|route| &*route.origin.name), Some(expected), "{pattern}");
+            let found = select_route(&table, &HostPattern::parse(pattern));
+            assert_eq!(found.map(|route| &*route.origin.name), Some(expected), "{pattern}");
         }
     }
 }

@@ -24,21 +24,23 @@ const ALPN: &str = "h3";
 pub(super) fn listener(
     name: &str,
     address: &BindAddress,
-    real: SocketAddr,
+    socket_address: SocketAddr,
     port: &Port,
     settings: &Settings,
     upstreams: &Upstreams<'_>,
 ) -> Option<EnvoyListener> {
-    let served: Vec<(&Arc<Listener>, Option<&TlsServer>)> =
-        port.listeners.iter().filter_map(|listener| served(listener)).collect();
-    let any = served.iter().find_map(|(_, server)| *server)?;
+    let quic_listeners: Vec<(&Arc<Listener>, Option<&TlsServer>)> =
+        port.listeners.iter().filter_map(|listener| with_quic_tls(listener)).collect();
+    let fallback_server = quic_listeners.iter().find_map(|(_, server)| *server)?;
     let chain = |(listener, server): &(&Arc<Listener>, Option<&TlsServer>)| match server {
-        Some(server) => requests(address, listener, server, settings, upstreams),
-        None => with_tls(listener, http::misdirected(listener, settings, upstreams), any, upstreams),
+        Some(server) => http3_chain(address, listener, server, settings, upstreams),
+        None => {
+            with_tls(listener, http::misdirected(listener, settings, upstreams), fallback_server, upstreams)
+        }
     };
     Some(EnvoyListener {
         name: name.to_owned(),
-        address: Some(udp(real)),
+        address: Some(udp(socket_address)),
         enable_reuse_port: Some(boolean(true)),
         udp_listener_config: Some(UdpListenerConfig {
             quic_options: Some(QuicProtocolOptions {
@@ -50,7 +52,7 @@ pub(super) fn listener(
             downstream_socket_config: Some(socket()),
             ..UdpListenerConfig::default()
         }),
-        filter_chains: served.iter().map(chain).collect(),
+        filter_chains: quic_listeners.iter().map(chain).collect(),
         access_log: access_log::of_connections(port, upstreams),
         ..EnvoyListener::default()
     })
@@ -58,7 +60,7 @@ pub(super) fn listener(
 
 /// A listener that owns hostnames on this port, with its TLS settings if it serves HTTP/3. An HTTPS listener is
 /// included so that its hostnames do not fall to a broader listener.
-fn served(listener: &Arc<Listener>) -> Option<(&Arc<Listener>, Option<&TlsServer>)> {
+fn with_quic_tls(listener: &Arc<Listener>) -> Option<(&Arc<Listener>, Option<&TlsServer>)> {
     match &listener.protocol {
         ListenerProtocol::Http3(server) => Some((listener, server.as_deref())),
         ListenerProtocol::Https(_) => Some((listener, None)),
@@ -74,15 +76,15 @@ pub(super) fn limits(settings: &Settings) -> v3::QuicProtocolOptions {
 }
 
 /// The chain of an HTTP/3 listener. It shares the route table of the TCP side.
-fn requests(
+fn http3_chain(
     address: &BindAddress,
     listener: &Arc<Listener>,
     server: &TlsServer,
     settings: &Settings,
     upstreams: &Upstreams<'_>,
 ) -> FilterChain {
-    let beside = BindAddress { transport: Transport::Tcp, ..*address };
-    let table = names::tls_routes(&beside, listener);
+    let tcp_address = BindAddress { transport: Transport::Tcp, ..*address };
+    let table = names::tls_routes(&tcp_address, listener);
     let manager = http::manager(&table, &Downstream::Quic(server), &[listener], upstreams, settings);
     with_tls(listener, manager, server, upstreams)
 }

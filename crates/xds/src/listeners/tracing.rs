@@ -70,7 +70,7 @@ fn provider(tracing: &Tracing, listener: &Listener, upstreams: &Upstreams<'_>) -
                 grpc_service: Some(grpc(&tracing.collector, headers, listener, upstreams)),
                 service_name: tracing.service_name.to_string(),
                 resource_detectors: detector(attributes).into_iter().collect(),
-                sampler: sampler.as_ref().map(sampled),
+                sampler: sampler.as_ref().map(sampler_config),
                 ..OpenTelemetryConfig::default()
             };
             ("envoy.tracers.opentelemetry", any(&config))
@@ -107,16 +107,17 @@ fn typed(name: &str, config: Any) -> Http {
 }
 
 /// The OpenTelemetry sampler, which applies after the sampling percentages.
-fn sampled(sampler: &Sampler) -> TypedExtensionConfig {
+fn sampler_config(sampler: &Sampler) -> TypedExtensionConfig {
     match sampler {
         Sampler::AlwaysOn => extension("always_on", &AlwaysOnSamplerConfig {}),
         Sampler::ByTraceId(share) => extension(
             "trace_id_ratio_based",
             &TraceIdRatioBasedSamplerConfig { sampling_percentage: Some(millionths(*share)) },
         ),
-        Sampler::ByParent(otherwise) => {
-            extension("parent_based", &ParentBasedSamplerConfig { wrapped_sampler: Some(sampled(otherwise)) })
-        }
+        Sampler::ByParent(root_sampler) => extension(
+            "parent_based",
+            &ParentBasedSamplerConfig { wrapped_sampler: Some(sampler_config(root_sampler)) },
+        ),
     }
 }
 
@@ -150,8 +151,8 @@ encoded_as!(
 
 /// The resource detector for static attributes.
 fn detector(attributes: &BTreeMap<Arc<str>, Arc<str>>) -> Option<TypedExtensionConfig> {
-    let written = attributes.iter().map(|(name, value)| (name.to_string(), value.to_string()));
-    let config = StaticAttributes { attributes: written.collect() };
+    let entries = attributes.iter().map(|(name, value)| (name.to_string(), value.to_string()));
+    let config = StaticAttributes { attributes: entries.collect() };
     (!attributes.is_empty()).then(|| TypedExtensionConfig {
         name: "envoy.tracers.opentelemetry.resource_detectors.static_config".to_owned(),
         typed_config: Some(any(&config)),

@@ -28,7 +28,7 @@ const MAX_DATAGRAM_BYTES: u64 = 65_535;
 /// The listener of a UDP port. Without a route, datagrams are dropped.
 pub(super) fn listener(
     name: &str,
-    real: SocketAddr,
+    socket_address: SocketAddr,
     port: &Port,
     settings: &Settings,
     upstreams: &Upstreams<'_>,
@@ -36,7 +36,7 @@ pub(super) fn listener(
     let target = port.listeners.iter().find_map(|listener| match &listener.protocol {
         ListenerProtocol::Udp(routes) => {
             let table = l4::table(routes);
-            let route = l4::chosen(&table, &HostPattern::Any)?;
+            let route = l4::select_route(&table, &HostPattern::Any)?;
             Some((cluster(listener, route, upstreams), upstreams.hash_source_address(&route.backends)))
         }
         _ => None,
@@ -54,7 +54,7 @@ pub(super) fn listener(
     };
     EnvoyListener {
         name: name.to_owned(),
-        address: Some(udp(real)),
+        address: Some(udp(socket_address)),
         enable_reuse_port: Some(boolean(true)),
         udp_listener_config: Some(UdpListenerConfig {
             downstream_socket_config: Some(socket()),
@@ -67,8 +67,8 @@ pub(super) fn listener(
 
 /// The cluster of a route: that of its only backend, or a weighted one for several.
 fn cluster(listener: &Listener, route: &L4Route, upstreams: &Upstreams<'_>) -> String {
-    let shares: Vec<_> = route.backends.iter().filter(|backend| backend.weight > 0).collect();
-    match &*shares {
+    let weighted_backends: Vec<_> = route.backends.iter().filter(|backend| backend.weight > 0).collect();
+    match &*weighted_backends {
         [] => names::ABSENT.to_owned(),
         [only] => match &only.target {
             Target::Cluster(key) => upstreams.cluster(key, listener),

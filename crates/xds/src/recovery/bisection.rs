@@ -14,18 +14,21 @@ pub(crate) struct Bisection<T> {
 struct Group<T> {
     candidates: Vec<T>,
     /// Whether this group must hold a fault if the next one, its other half, passes.
-    completes: bool,
+    faulty_if_sibling_passes: bool,
 }
 
 impl<T> Bisection<T> {
     /// Starts with candidates that may all be valid.
-    pub(crate) fn among(candidates: Vec<T>) -> Bisection<T> {
-        Bisection { groups: vec![Group { candidates, completes: false }] }
+    pub(crate) fn new(candidates: Vec<T>) -> Bisection<T> {
+        Bisection { groups: vec![Group { candidates, faulty_if_sibling_passes: false }] }
     }
 
     /// Starts with candidates of which at least one is faulty, and returns it if there is only one. Those that the
     /// error message names are tested last.
-    pub(crate) fn begin(candidates: Vec<T>, is_named: impl Fn(&T) -> bool) -> (Bisection<T>, Option<T>) {
+    pub(crate) fn after_failure(
+        candidates: Vec<T>,
+        is_named: impl Fn(&T) -> bool,
+    ) -> (Bisection<T>, Option<T>) {
         let (named, others): (Vec<T>, Vec<T>) = candidates.into_iter().partition(is_named);
         let mut bisection = Bisection { groups: Vec::new() };
         let faulty = if named.is_empty() || others.is_empty() {
@@ -38,7 +41,7 @@ impl<T> Bisection<T> {
     }
 
     /// Whether the search is finished.
-    pub(crate) fn is_over(&self) -> bool {
+    pub(crate) fn is_finished(&self) -> bool {
         self.groups.is_empty()
     }
 
@@ -48,21 +51,21 @@ impl<T> Bisection<T> {
     }
 
     /// The undecided candidates that are not part of the current test.
-    pub(crate) fn waiting(&self) -> impl Iterator<Item = &T> {
+    pub(crate) fn not_under_test(&self) -> impl Iterator<Item = &T> {
         self.groups.iter().rev().skip(1).flat_map(|group| &group.candidates)
     }
 
     /// Records the result of the current test. Returns the item that it proves faulty, if any.
     pub(crate) fn record_result(&mut self, failed: bool) -> Option<T> {
-        let sent = self.groups.pop()?;
+        let tested = self.groups.pop()?;
         if failed {
             if let Some(other) = self.groups.last_mut() {
-                other.completes = false; // this half explains the failure
+                other.faulty_if_sibling_passes = false; // this half explains the failure
             }
-            return self.record_failure(sent.candidates);
+            return self.record_failure(tested.candidates);
         }
-        let completed = self.groups.pop_if(|other| other.completes)?;
-        self.record_failure(completed.candidates)
+        let sibling = self.groups.pop_if(|other| other.faulty_if_sibling_passes)?;
+        self.record_failure(sibling.candidates)
     }
 
     /// Narrows down a group that holds a fault.
@@ -76,8 +79,8 @@ impl<T> Bisection<T> {
     }
 
     fn split(&mut self, first: Vec<T>, second: Vec<T>) {
-        self.groups.push(Group { candidates: second, completes: true });
-        self.groups.push(Group { candidates: first, completes: false });
+        self.groups.push(Group { candidates: second, faulty_if_sibling_passes: true });
+        self.groups.push(Group { candidates: first, faulty_if_sibling_passes: false });
     }
 }
 
@@ -92,14 +95,14 @@ mod tests {
     /// Runs a search to its end. Returns the faulty items and the number of tests.
     fn find(candidates: usize, bad: &BTreeSet<usize>, named: &BTreeSet<usize>) -> (BTreeSet<usize>, usize) {
         let all: Vec<usize> = (0..candidates).collect();
-        let (mut bisection, first) = Bisection::begin(all, |one| named.contains(one));
+        let (mut bisection, first) = Bisection::after_failure(all, |one| named.contains(one));
         let mut faulty: BTreeSet<usize> = first.into_iter().collect();
         let mut tests = 0;
-        while !bisection.is_over() {
+        while !bisection.is_finished() {
             tests += 1;
-            let waiting: BTreeSet<usize> = bisection.waiting().copied().collect();
-            let sent = (0..candidates).filter(|one| !waiting.contains(one) && !faulty.contains(one));
-            let failed = sent.into_iter().any(|one| bad.contains(&one));
+            let not_under_test: BTreeSet<usize> = bisection.not_under_test().copied().collect();
+            let tested = (0..candidates).filter(|one| !not_under_test.contains(one) && !faulty.contains(one));
+            let failed = tested.into_iter().any(|one| bad.contains(&one));
             faulty.extend(bisection.record_result(failed));
         }
         (faulty, tests)

@@ -66,43 +66,43 @@ impl RejectedRule {
 /// Whether widening removes all conditions of a match.
 fn widens_to_all(matched: &Match) -> bool {
     let wide = widened(matched);
-    let takes_all_paths = match &wide.path {
+    let matches_all_paths = match &wide.path {
         PathMatch::Prefix(path) => matches!(&**path, "" | "/"),
         PathMatch::Call(call) => *call == CallMatch::default(),
         PathMatch::Exact(_) | PathMatch::Regex(_) => false,
     };
-    takes_all_paths && wide.headers.is_empty() && wide != *matched
+    matches_all_paths && wide.headers.is_empty() && wide != *matched
 }
 
 /// The regular expressions of a match, both as written and as rewritten for match trees.
 fn expressions(matched: &Match) -> impl Iterator<Item = String> {
-    let (path, called) = match &matched.path {
+    let (path, grpc_names) = match &matched.path {
         PathMatch::Regex(pattern) => (Some(pattern), [None, None]),
-        PathMatch::Call(wanted) => (None, [wanted.service.as_ref(), wanted.method.as_ref()]),
+        PathMatch::Call(call) => (None, [call.service.as_ref(), call.method.as_ref()]),
         PathMatch::Exact(_) | PathMatch::Prefix(_) => (None, [None, None]),
     };
     let headers = matched.headers.iter().map(|header| &header.value);
     let query = matched.query.iter().map(|query| &query.value);
     let in_values =
-        called.into_iter().flatten().chain(headers).chain(query).filter_map(|value| match value {
+        grpc_names.into_iter().flatten().chain(headers).chain(query).filter_map(|value| match value {
             ValueMatch::Regex(pattern) => Some(pattern),
             ValueMatch::Exact(_) => None,
         });
     let rewritten = path.and_then(|path| path_pattern(path.as_str()));
-    let written = path.into_iter().chain(in_values).map(|pattern| pattern.as_str().to_owned());
-    written.chain(rewritten)
+    let original = path.into_iter().chain(in_values).map(|pattern| pattern.as_str().to_owned());
+    original.chain(rewritten)
 }
 
 /// Whether an error message quotes one of the rule's regular expressions.
-pub(crate) fn quotes(error_message: &str, rule: &Rule) -> bool {
+pub(crate) fn quotes_regex_of(error_message: &str, rule: &Rule) -> bool {
     rule.matches.iter().flat_map(expressions).any(|expression| error_message.contains(&expression))
 }
 
 /// Whether two rules of a route are equal apart from their position in it.
 pub(crate) fn is_equivalent(one: &Arc<Rule>, other: &Arc<Rule>) -> bool {
-    let meaning = |rule: &Rule| (rule.timeouts, rule.id.route.clone());
+    let key = |rule: &Rule| (rule.timeouts, rule.id.route.clone());
     Arc::ptr_eq(one, other)
-        || (meaning(one) == meaning(other)
+        || (key(one) == key(other)
             && one.action == other.action
             && one.matches == other.matches
             && one.filters == other.filters

@@ -28,8 +28,8 @@ impl ListenerRecovery for ListenerSource {
                 files: log.files.iter().filter(|file| !is_named(file)).cloned().collect(),
                 ..log.clone()
             };
-            let has_it = listener.access_logs.iter().any(|log| log.files.iter().any(is_named));
-            has_it.then(|| Listener {
+            let has_file = listener.access_logs.iter().any(|log| log.files.iter().any(is_named));
+            has_file.then(|| Listener {
                 access_logs: listener.access_logs.iter().map(kept).collect(),
                 ..listener.clone()
             })
@@ -42,18 +42,19 @@ impl ListenerRecovery for ListenerSource {
     }
 
     fn fallback(&self, accepted: Option<&Resource>) -> Fallback {
-        let Some(good) = accepted.and_then(Resource::listener_recovery::<ListenerSource>) else {
-            let usual = TlsServer { certificates: Vec::new(), options: TlsOptions::default(), clients: None };
+        let Some(last_good) = accepted.and_then(Resource::listener_recovery::<ListenerSource>) else {
+            let default_tls =
+                TlsServer { certificates: Vec::new(), options: TlsOptions::default(), clients: None };
             let mut servers = self.port.listeners.iter().filter_map(|listener| listener.protocol.tls());
-            let may_be_weaker = servers.any(|server| is_stricter(server, &usual));
+            let may_be_weaker = servers.any(|server| is_stricter(server, &default_tls));
             return if may_be_weaker { Fallback::Removed } else { Fallback::LastGood };
         };
-        let wanted = self.port.listeners.iter();
-        let wanted: HashMap<_, _> =
-            wanted.map(|one| ((&one.hostname, one.protocol.as_str()), &one.protocol)).collect();
-        let closed = good.changed(|listener| {
-            let wanted = wanted.get(&(&listener.hostname, listener.protocol.as_str()))?;
-            let is_weaker = closes_more(wanted, &listener.protocol);
+        let desired = self.port.listeners.iter();
+        let desired: HashMap<_, _> =
+            desired.map(|one| ((&one.hostname, one.protocol.as_str()), &one.protocol)).collect();
+        let closed = last_good.changed(|listener| {
+            let desired = desired.get(&(&listener.hostname, listener.protocol.as_str()))?;
+            let is_weaker = rejects_more_connections(desired, &listener.protocol);
             is_weaker
                 .then(|| Listener { protocol: without_connections(&listener.protocol), ..listener.clone() })
         });
@@ -63,7 +64,7 @@ impl ListenerRecovery for ListenerSource {
 
 /// Whether a listener may close connections that its earlier version serves, because of TLS settings or a failing
 /// L4 route.
-fn closes_more(protocol: &ListenerProtocol, earlier: &ListenerProtocol) -> bool {
+fn rejects_more_connections(protocol: &ListenerProtocol, earlier: &ListenerProtocol) -> bool {
     let by_tls = |earlier: &Arc<TlsServer>| protocol.tls().is_none_or(|server| is_stricter(server, earlier));
     let mut changed = protocol.l4_routes().iter().filter(|route| !earlier.l4_routes().contains(route));
     earlier.tls().is_some_and(by_tls)
@@ -91,13 +92,16 @@ fn without_connections(protocol: &ListenerProtocol) -> ListenerProtocol {
 
 /// Envoy's current route table, with the port's current hostnames, and with 500 for every listener that the
 /// rejected table protects more. `None` if that is no change.
-pub(crate) fn table(rejected: &TableSource, good: Option<&TableSource>) -> Option<TableSource> {
-    let before = good.iter().flat_map(|good| &good.listeners).map(|listener| (&listener.hostname, listener));
-    let before: HashMap<_, _> = before.collect();
-    let mut differs = good.is_some_and(|good| good.others != rejected.others);
+pub(crate) fn table(rejected: &TableSource, last_good: Option<&TableSource>) -> Option<TableSource> {
+    let previous_listeners = last_good
+        .iter()
+        .flat_map(|last_good| &last_good.listeners)
+        .map(|listener| (&listener.hostname, listener));
+    let previous_listeners: HashMap<_, _> = previous_listeners.collect();
+    let mut differs = last_good.is_some_and(|last_good| last_good.others != rejected.others);
     let mut listeners = Vec::new();
     for listener in &rejected.listeners {
-        let earlier = before.get(&listener.hostname).copied();
+        let earlier = previous_listeners.get(&listener.hostname).copied();
         if listener_protects_more(listener, earlier.map(|earlier| &**earlier)) {
             differs = true;
             listeners.push(Arc::new(closed(listener)));
@@ -105,7 +109,7 @@ pub(crate) fn table(rejected: &TableSource, good: Option<&TableSource>) -> Optio
             listeners.extend(earlier.cloned());
         }
     }
-    let clusters = good.map(|good| good.clusters.clone()).unwrap_or_default();
+    let clusters = last_good.map(|last_good| last_good.clusters.clone()).unwrap_or_default();
     differs.then(|| TableSource {
         listeners,
         others: Arc::clone(&rejected.others),
@@ -124,12 +128,14 @@ fn listener_protects_more(listener: &Listener, earlier: Option<&Listener>) -> bo
     if !listener.filters.is_empty() && earlier.is_none_or(|earlier| earlier.filters != listener.filters) {
         return true;
     }
-    let had = earlier.iter().flat_map(|earlier| earlier.routes.iter().chain(&earlier.grpc_routes));
-    let had: HashMap<_, _> = had.map(|route| (&route.origin, route)).collect();
+    let previous = earlier.iter().flat_map(|earlier| earlier.routes.iter().chain(&earlier.grpc_routes));
+    let previous: HashMap<_, _> = previous.map(|route| (&route.origin, route)).collect();
     listener.routes.iter().chain(&listener.grpc_routes).any(|route| {
-        let had = had.get(&route.origin).filter(|had| had.hostnames == route.hostnames);
-        let had = |rule: &Rule| had?.rules.iter().find(|had| had.id == rule.id).map(|had| &**had);
-        route.rules.iter().any(|rule| protects_more(rule, had(rule)))
+        let previous = previous.get(&route.origin).filter(|previous| previous.hostnames == route.hostnames);
+        let previous = |rule: &Rule| {
+            previous?.rules.iter().find(|previous| previous.id == rule.id).map(|previous| &**previous)
+        };
+        route.rules.iter().any(|rule| protects_more(rule, previous(rule)))
     })
 }
 

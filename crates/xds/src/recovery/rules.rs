@@ -17,7 +17,7 @@ use portcullis_ads::{DroppedRule, Resource};
 use portcullis_model::{Origin, Rule, RuleId};
 
 use super::bisection::Bisection;
-use super::dropped::{RejectedRule, Replacement, is_equivalent, quotes};
+use super::dropped::{RejectedRule, Replacement, is_equivalent, quotes_regex_of};
 use super::fallback;
 use crate::routes::{Replacements, TableSource, VirtualHostCache, WidenedRules, failing};
 
@@ -110,21 +110,23 @@ impl RuleSearch {
         let widened = self.dropped.iter().filter(|(_, dropped)| dropped.replacement == Replacement::Widened);
         let mut widened: WidenedRules = widened.map(|(id, _)| id.clone()).collect();
         let Some(search) = &self.search else { return (replacements, widened) };
-        let (had, wanted) = (self.accepted.as_ref().map(Variant::rules).unwrap_or_default(), source.rules());
-        let mut wait = |id: &RuleId| {
-            let unprotected =
-                wanted.get(id).filter(|rule| fallback::protects_more(rule, had.get(id).map(|had| &**had)));
+        let (accepted_rules, desired_rules) =
+            (self.accepted.as_ref().map(Variant::rules).unwrap_or_default(), source.rules());
+        let mut defer = |id: &RuleId| {
+            let unprotected = desired_rules
+                .get(id)
+                .filter(|rule| fallback::protects_more(rule, accepted_rules.get(id).map(|old| &**old)));
             if unprotected.is_some()
                 || self.accepted.as_ref().is_some_and(|accepted| accepted.widened.contains(id))
             {
                 widened.insert(id.clone());
             }
             let closed = unprotected.map(|rule| Arc::new(failing(rule, Arc::default())));
-            replacements.insert(id.clone(), closed.or_else(|| had.get(id).cloned()));
+            replacements.insert(id.clone(), closed.or_else(|| accepted_rules.get(id).cloned()));
         };
         match self.replaced {
-            Some(_) => search.undecided().for_each(&mut wait),
-            None => search.waiting().for_each(&mut wait),
+            Some(_) => search.undecided().for_each(&mut defer),
+            None => search.not_under_test().for_each(&mut defer),
         }
         (replacements, widened)
     }
@@ -150,8 +152,8 @@ impl RuleSearch {
                     return false;
                 }
                 let rules = source.rules();
-                let is_named = |id: &RuleId| rules.get(id).is_some_and(|rule| quotes(message, rule));
-                let (search, faulty) = Bisection::begin(candidates, is_named);
+                let is_named = |id: &RuleId| rules.get(id).is_some_and(|rule| quotes_regex_of(message, rule));
+                let (search, faulty) = Bisection::after_failure(candidates, is_named);
                 self.search = Some(search);
                 faulty
             }
@@ -173,14 +175,14 @@ impl RuleSearch {
 
     /// The rules that Envoy does not have yet, at any position in their route.
     fn candidates(&self, source: &TableSource) -> Vec<RuleId> {
-        let had = self.accepted.as_ref().map(Variant::rules).unwrap_or_default();
+        let accepted_rules = self.accepted.as_ref().map(Variant::rules).unwrap_or_default();
         let mut by_route: HashMap<&Origin, Vec<&Arc<Rule>>> = HashMap::new();
-        for (id, rule) in &had {
+        for (id, rule) in &accepted_rules {
             by_route.entry(&id.route).or_default().push(rule);
         }
         let is_known = |rule: &Arc<Rule>| {
-            let had = by_route.get(&rule.id.route).into_iter().flatten();
-            had.into_iter().any(|had| is_equivalent(had, rule))
+            let accepted_rules = by_route.get(&rule.id.route).into_iter().flatten();
+            accepted_rules.into_iter().any(|old| is_equivalent(old, rule))
         };
         let rules = source.rules().into_iter();
         let candidates = rules.filter(|(id, rule)| !self.dropped.contains_key(id) && !is_known(rule));
@@ -201,15 +203,15 @@ impl RuleSearch {
 }
 
 impl RuleIsolation for RuleSearch {
-    fn variant(&mut self, complete: &Arc<Resource>, has: Option<&Arc<str>>) -> Arc<Resource> {
+    fn variant(&mut self, complete: &Arc<Resource>, accepted_version: Option<&Arc<str>>) -> Arc<Resource> {
         let Some(source) = &complete.table_recovery::<TableSource>() else { return Arc::clone(complete) };
-        if self.complete.as_ref().is_none_or(|before| before.version != complete.version) {
+        if self.complete.as_ref().is_none_or(|previous| previous.version != complete.version) {
             self.switch_table(complete, source);
         }
         loop {
             let variant = self.current_variant(complete, source);
             // A variant that Envoy already has need not be sent.
-            if has != Some(&variant.version) || !self.ack(&variant.version) {
+            if accepted_version != Some(&variant.version) || !self.ack(&variant.version) {
                 return variant;
             }
         }
@@ -228,12 +230,12 @@ impl RuleIsolation for RuleSearch {
             (None, None) if !self.untried.is_empty() => {
                 let untried = mem::take(&mut self.untried);
                 untried.iter().for_each(|id| drop(self.dropped.remove(id)));
-                self.search = Some(Bisection::among(untried));
+                self.search = Some(Bisection::new(untried));
             }
             (None, None) => return false,
             (Some(_), _) => {}
         }
-        self.search.take_if(|search| search.is_over());
+        self.search.take_if(|search| search.is_finished());
         self.sent = None;
         true
     }
@@ -246,12 +248,12 @@ impl RuleIsolation for RuleSearch {
             return NackOutcome::Continue; // the NACK is for an earlier variant
         }
         let (complete, source) = (Arc::clone(complete), Arc::clone(&sent.source));
-        let goes_on = match self.replaced.clone() {
+        let can_continue = match self.replaced.clone() {
             Some(id) => self.replace(&id),
             None => self.record_failure(&source, message),
         };
         self.sent = None;
-        if goes_on {
+        if can_continue {
             return NackOutcome::Continue;
         }
         (self.search, self.replaced) = (None, None);

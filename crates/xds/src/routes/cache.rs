@@ -7,7 +7,7 @@ use portcullis_model::{HostPattern, Listener, ListenerId, ListenerProtocol, Rout
 use prost::bytes::Bytes;
 
 use super::layout::HostGroup;
-use super::{Upstreams, UsedClusters, renew};
+use super::{Upstreams, UsedClusters, refresh_clusters};
 
 #[cfg(test)]
 thread_local! {
@@ -23,7 +23,7 @@ pub(crate) struct VirtualHostCache(HashMap<ListenerId, ListenerHosts>);
 #[derive(Debug)]
 struct ListenerHosts {
     /// The listener's settings that all its virtual hosts depend on.
-    bare: Listener,
+    without_routes: Listener,
     hosts: HashMap<HostPattern, CachedHost>,
 }
 
@@ -41,24 +41,24 @@ struct CachedHost {
 /// Rebuilds the virtual hosts of one listener. Those that are not requested are evicted.
 pub(super) struct CacheUpdate<'k> {
     hosts: &'k mut HashMap<HostPattern, CachedHost>,
-    before: HashMap<HostPattern, CachedHost>,
+    previous: HashMap<HostPattern, CachedHost>,
 }
 
 impl VirtualHostCache {
     /// Starts rebuilding a listener. Its cached virtual hosts are kept if only its routes changed.
-    pub(super) fn renew(&mut self, listener: &Listener) -> CacheUpdate<'_> {
-        let bare = bare(listener);
-        let empty = || ListenerHosts { bare: bare.clone(), hosts: HashMap::new() };
-        let known = self.0.entry(listener.id.clone()).or_insert_with(empty);
-        let before = std::mem::take(&mut known.hosts);
-        let before = if known.bare == bare { before } else { HashMap::new() };
-        known.bare = bare;
-        known.hosts.reserve(before.len());
-        CacheUpdate { hosts: &mut known.hosts, before }
+    pub(super) fn begin_update(&mut self, listener: &Listener) -> CacheUpdate<'_> {
+        let without_routes = without_routes(listener);
+        let empty = || ListenerHosts { without_routes: without_routes.clone(), hosts: HashMap::new() };
+        let cached = self.0.entry(listener.id.clone()).or_insert_with(empty);
+        let previous = std::mem::take(&mut cached.hosts);
+        let previous = if cached.without_routes == without_routes { previous } else { HashMap::new() };
+        cached.without_routes = without_routes;
+        cached.hosts.reserve(previous.len());
+        CacheUpdate { hosts: &mut cached.hosts, previous }
     }
 
     /// Evicts the virtual hosts of all other listeners.
-    pub(super) fn keep(&mut self, listeners: &[Arc<Listener>]) {
+    pub(super) fn retain_listeners(&mut self, listeners: &[Arc<Listener>]) {
         let ids: HashSet<&ListenerId> = listeners.iter().map(|listener| &listener.id).collect();
         self.0.retain(|id, _| ids.contains(id));
     }
@@ -73,13 +73,13 @@ impl CacheUpdate<'_> {
         upstreams: &Upstreams<'_>,
         make: impl FnOnce(&Upstreams<'_>) -> Bytes,
     ) -> Bytes {
-        let known = self.before.remove(pattern).filter(|known| known.is_of(group));
-        if let Some(mut known) = known
-            && renew(&mut known.used, upstreams.backends)
+        let cached = self.previous.remove(pattern).filter(|cached| cached.is_built_from(group));
+        if let Some(mut cached) = cached
+            && refresh_clusters(&mut cached.used, upstreams.backends)
         {
-            upstreams.record(&known.used, Vec::new());
-            let encoded = known.encoded.clone();
-            self.hosts.insert(pattern.clone(), known);
+            upstreams.record(&cached.used, Vec::new());
+            let encoded = cached.encoded.clone();
+            self.hosts.insert(pattern.clone(), cached);
             return encoded;
         }
         #[cfg(test)]
@@ -90,14 +90,14 @@ impl CacheUpdate<'_> {
         let (used, shared) = own.used();
         // Not cached if a missing cluster may appear later, or if a generated cluster holds endpoints.
         if !has_missing && shared.is_empty() {
-            let made = CachedHost {
+            let entry = CachedHost {
                 hostnames: group.hostnames.iter().copied().cloned().collect(),
                 is_list: group.is_list,
                 routes: routes(group).cloned().collect(),
                 used: used.clone(),
                 encoded: encoded.clone(),
             };
-            self.hosts.insert(pattern.clone(), made);
+            self.hosts.insert(pattern.clone(), entry);
         }
         upstreams.record(&used, shared);
         encoded
@@ -106,7 +106,7 @@ impl CacheUpdate<'_> {
 
 /// A listener without its routes, which are compared per virtual host, and without TLS settings, which do not
 /// affect them.
-fn bare(listener: &Listener) -> Listener {
+fn without_routes(listener: &Listener) -> Listener {
     Listener {
         protocol: ListenerProtocol::Http,
         routes: Default::default(),
@@ -120,7 +120,7 @@ fn routes<'g>(group: &'g HostGroup<'_>) -> impl Iterator<Item = &'g Arc<Route>> 
 }
 
 impl CachedHost {
-    fn is_of(&self, group: &HostGroup<'_>) -> bool {
+    fn is_built_from(&self, group: &HostGroup<'_>) -> bool {
         self.is_list == group.is_list
             && self.hostnames.iter().eq(group.hostnames.iter().copied())
             && self.routes.iter().map(Arc::as_ptr).eq(routes(group).map(Arc::as_ptr))

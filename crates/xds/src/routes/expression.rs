@@ -42,7 +42,7 @@ pub(super) fn of_element(pattern: &str) -> Option<String> {
 }
 
 fn without(pattern: &str, excluded: &[u8]) -> Option<String> {
-    written(pattern, &|bytes| other_bytes(bytes, excluded))
+    rewritten(pattern, &|bytes| other_bytes(bytes, excluded))
 }
 
 fn other_bytes(bytes: &ClassBytes, excluded: &[u8]) -> String {
@@ -53,8 +53,8 @@ fn other_bytes(bytes: &ClassBytes, excluded: &[u8]) -> String {
 /// An expression for a query value whose bytes may be percent-encoded. `None` if it has an anchor in the middle, or
 /// word boundaries.
 pub(super) fn of_parameter(pattern: &str) -> Option<String> {
-    let asks_for_words = parsed(pattern)?.properties().look_set().contains_word();
-    (!asks_for_words).then(|| written(pattern, &|bytes| encoded(bytes, b"%&#"))).flatten()
+    let has_word_boundary = parsed(pattern)?.properties().look_set().contains_word();
+    (!has_word_boundary).then(|| rewritten(pattern, &|bytes| encoded(bytes, b"%&#"))).flatten()
 }
 
 /// An expression for a literal whose bytes may be percent-encoded. Those in `special` must be.
@@ -85,7 +85,7 @@ fn parsed(pattern: &str) -> Option<Hir> {
     ParserBuilder::new().unicode(false).utf8(false).build().parse(pattern).ok()
 }
 
-fn written(pattern: &str, set: &dyn Fn(&ClassBytes) -> String) -> Option<String> {
+fn rewritten(pattern: &str, set: &dyn Fn(&ClassBytes) -> String) -> Option<String> {
     let mut out = String::new();
     grouped(&parsed(pattern)?, set, Position::Part { first: true, last: true }, &mut out)?;
     Some(out)
@@ -102,7 +102,7 @@ enum Position {
 
 impl Position {
     /// The position of one of its children.
-    fn piece(self, is_first: bool, is_last: bool) -> Position {
+    fn child(self, is_first: bool, is_last: bool) -> Position {
         match self {
             Position::Part { first, last } => {
                 Position::Part { first: first && is_first, last: last && is_last }
@@ -124,7 +124,7 @@ impl Position {
 }
 
 /// Writes an expression.
-fn write(hir: &Hir, set: &dyn Fn(&ClassBytes) -> String, ends: Position, out: &mut String) -> Option<()> {
+fn write(hir: &Hir, set: &dyn Fn(&ClassBytes) -> String, position: Position, out: &mut String) -> Option<()> {
     match hir.kind() {
         HirKind::Empty => {}
         HirKind::Literal(literal) => {
@@ -135,22 +135,22 @@ fn write(hir: &Hir, set: &dyn Fn(&ClassBytes) -> String, ends: Position, out: &m
         HirKind::Class(Class::Unicode(class)) => out.push_str(&set(&class.to_byte_class()?)),
         HirKind::Look(Look::WordAscii) => out.push_str(r"\b"),
         HirKind::Look(Look::WordAsciiNegate) => out.push_str(r"\B"),
-        HirKind::Look(look) => out.push_str(ends.anchor(*look)?),
-        HirKind::Capture(capture) => grouped(&capture.sub, set, ends, out)?,
+        HirKind::Look(look) => out.push_str(position.anchor(*look)?),
+        HirKind::Capture(capture) => grouped(&capture.sub, set, position, out)?,
         HirKind::Repetition(repetition) => {
-            grouped(&repetition.sub, set, ends.piece(false, false), out)?;
-            out.push_str(&times(repetition));
+            grouped(&repetition.sub, set, position.child(false, false), out)?;
+            out.push_str(&quantifier(repetition));
         }
         HirKind::Concat(parts) => {
             let last = parts.len().saturating_sub(1);
             for (index, part) in parts.iter().enumerate() {
-                grouped(part, set, ends.piece(index == 0, index == last), out)?;
+                grouped(part, set, position.child(index == 0, index == last), out)?;
             }
         }
         HirKind::Alternation(choices) => {
             for (index, choice) in choices.iter().enumerate() {
                 out.push_str(if index > 0 { "|" } else { "" });
-                write(choice, set, ends, out)?;
+                write(choice, set, position, out)?;
             }
         }
     }
@@ -158,14 +158,19 @@ fn write(hir: &Hir, set: &dyn Fn(&ClassBytes) -> String, ends: Position, out: &m
 }
 
 /// Writes an expression as a non-capturing group.
-fn grouped(hir: &Hir, set: &dyn Fn(&ClassBytes) -> String, ends: Position, out: &mut String) -> Option<()> {
+fn grouped(
+    hir: &Hir,
+    set: &dyn Fn(&ClassBytes) -> String,
+    position: Position,
+    out: &mut String,
+) -> Option<()> {
     out.push_str("(?:");
-    write(hir, set, ends, out)?;
+    write(hir, set, position, out)?;
     out.push(')');
     Some(())
 }
 
-fn times(Repetition { min, max, .. }: &Repetition) -> String {
+fn quantifier(Repetition { min, max, .. }: &Repetition) -> String {
     match max {
         Some(max) => format!("{{{min},{max}}}"),
         None => format!("{{{min},}}"),
@@ -202,15 +207,16 @@ fn digits(values: &[u8]) -> String {
     format!("[{}]", both.collect::<String>())
 }
 
-/// A character class of the bytes that `may` allows. Empty if there are none.
-fn ranges(bytes: &ClassBytes, may: impl Fn(u8) -> bool) -> String {
-    let there: Vec<u8> = (0..=u8::MAX).filter(|byte| contains(bytes, *byte) && may(*byte)).collect();
-    let runs = there.chunk_by(|one, next| one + 1 == *next);
-    let written: String = runs
+/// A character class of the bytes that `is_allowed` allows. Empty if there are none.
+fn ranges(bytes: &ClassBytes, is_allowed: impl Fn(u8) -> bool) -> String {
+    let allowed_bytes: Vec<u8> =
+        (0..=u8::MAX).filter(|byte| contains(bytes, *byte) && is_allowed(*byte)).collect();
+    let runs = allowed_bytes.chunk_by(|one, next| one + 1 == *next);
+    let rewritten: String = runs
         .filter_map(|run| match (run.first()?, run.last()?) {
             (first, last) if first == last => Some(format!(r"\x{first:02x}")),
             (first, last) => Some(format!(r"\x{first:02x}-\x{last:02x}")),
         })
         .collect();
-    if written.is_empty() { written } else { format!("[{written}]") }
+    if rewritten.is_empty() { rewritten } else { format!("[{rewritten}]") }
 }

@@ -24,9 +24,9 @@ pub(crate) fn domain(pattern: &HostPattern) -> Option<String> {
 
 /// A domain with and without a trailing dot. The dotted form is the same host, and would otherwise match a broader
 /// listener.
-pub(super) fn spellings(domain: String) -> Vec<String> {
-    let rooted = (domain != "*").then(|| format!("{domain}."));
-    std::iter::once(domain).chain(rooted).collect()
+pub(super) fn with_trailing_dot(domain: String) -> Vec<String> {
+    let dotted = (domain != "*").then(|| format!("{domain}."));
+    std::iter::once(domain).chain(dotted).collect()
 }
 
 /// The hostnames that a listener may route differently, sorted: its own and those of its routes, except those that
@@ -40,10 +40,10 @@ pub(crate) fn patterns<'m>(
     let mut patterns: BTreeSet<_> = hostnames.filter_map(|hostname| hostname.meet(own)).collect();
     patterns.insert(own);
     if others.len() > 1 {
-        let is_taken = |pattern: &HostPattern| {
+        let has_narrower_listener = |pattern: &HostPattern| {
             pattern.covering().take_while(|broader| broader != own).any(|broader| others.contains(&broader))
         };
-        patterns.retain(|pattern| !is_taken(pattern));
+        patterns.retain(|pattern| !has_narrower_listener(pattern));
     }
     patterns
 }

@@ -38,7 +38,7 @@ impl<'r> Index<'r> {
         let grpc = listener.grpc_routes.iter().map(|route| (route, true));
         for (route, is_grpc) in grpc.chain(listener.routes.iter().map(|route| (route, false))) {
             let matches = || route.rules.iter().flat_map(|rule| &rule.matches);
-            let (count, needs_list) = (matches().count(), !matches().all(tree::can_hold));
+            let (count, needs_list) = (matches().count(), !matches().all(tree::can_express));
             for hostname in &route.hostnames {
                 let host = index.entry(hostname).or_insert_with(|| HostRoutes::empty(hostname));
                 let routes = if is_grpc { &mut host.grpc } else { &mut host.http };

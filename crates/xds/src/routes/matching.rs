@@ -15,34 +15,31 @@ use super::{expression, query};
 use crate::values::{exact, matcher, pattern, regex, value_match};
 
 /// A rule's match as an Envoy `RouteMatch`.
-pub(crate) fn route_match(wanted: &Match) -> RouteMatch {
-    let method = wanted.method.as_ref().map(|method| header(":method", exact(method)));
-    let headers = wanted.headers.iter().map(|wanted| match wanted.name.as_str() {
-        "host" => header(":authority", value_match(&wanted.value)),
-        name => header(name, value_match(&wanted.value)),
+pub(crate) fn route_match(spec: &Match) -> RouteMatch {
+    let method = spec.method.as_ref().map(|method| header(":method", exact(method)));
+    let headers = spec.headers.iter().map(|spec| match spec.name.as_str() {
+        "host" => header(":authority", value_match(&spec.value)),
+        name => header(name, value_match(&spec.value)),
     });
     // Query parameters use a regular expression if possible, and otherwise Envoy's own matcher.
-    let (expressed, compared): (Vec<_>, Vec<_>) = wanted
-        .query
-        .iter()
-        .map(|wanted| (wanted, query::expression(wanted)))
-        .partition(|(_, it)| it.is_some());
-    let expressed = expressed.into_iter().filter_map(|(_, expression)| {
+    let (as_regex, as_matcher): (Vec<_>, Vec<_>) =
+        spec.query.iter().map(|spec| (spec, query::expression(spec))).partition(|(_, it)| it.is_some());
+    let as_regex = as_regex.into_iter().filter_map(|(_, expression)| {
         Some(header(":path", matcher(MatchPattern::SafeRegex(regex(expression?)))))
     });
-    let query = compared.into_iter().map(|(wanted, _)| QueryParameterMatcher {
-        name: wanted.name.to_string(),
+    let query = as_matcher.into_iter().map(|(spec, _)| QueryParameterMatcher {
+        name: spec.name.to_string(),
         query_parameter_match_specifier: Some(QueryParameterMatchSpecifier::StringMatch(value_match(
-            &wanted.value,
+            &spec.value,
         ))),
     });
-    let call = match &wanted.path {
-        PathMatch::Call(call) => std::iter::once(is_grpc_call()).chain(has_names(call)).collect(),
+    let call = match &spec.path {
+        PathMatch::Call(call) => std::iter::once(is_grpc_call()).chain(non_empty_grpc_names(call)).collect(),
         _ => Vec::new(),
     };
     RouteMatch {
-        path_specifier: Some(path(&wanted.path)),
-        headers: call.into_iter().chain(method).chain(headers).chain(expressed).collect(),
+        path_specifier: Some(path(&spec.path)),
+        headers: call.into_iter().chain(method).chain(headers).chain(as_regex).collect(),
         query_parameters: query.collect(),
         ..RouteMatch::default()
     }
@@ -55,9 +52,10 @@ pub(crate) fn is_grpc_call() -> HeaderMatcher {
 }
 
 /// Requires a non-empty service and method, if the rule's expressions would also match empty ones.
-fn has_names(call: &CallMatch) -> Option<HeaderMatcher> {
-    let takes_empty = call.service.iter().chain(&call.method).any(|name| name.matches(b""));
-    takes_empty.then(|| header(":path", matcher(MatchPattern::SafeRegex(regex(with_query("/[^?]+/[^/?]+"))))))
+fn non_empty_grpc_names(call: &CallMatch) -> Option<HeaderMatcher> {
+    let matches_empty = call.service.iter().chain(&call.method).any(|name| name.matches(b""));
+    matches_empty
+        .then(|| header(":path", matcher(MatchPattern::SafeRegex(regex(with_query("/[^?]+/[^/?]+"))))))
 }
 
 /// Matches every request.
@@ -93,10 +91,10 @@ pub(crate) fn prefix(path: &str) -> String {
     path.strip_suffix('/').unwrap_or(&path).to_owned()
 }
 
-fn path(wanted: &PathMatch) -> PathSpecifier {
-    match wanted {
+fn path(spec: &PathMatch) -> PathSpecifier {
+    match spec {
         PathMatch::Exact(path) => PathSpecifier::Path(canonical(path).into_owned()),
-        PathMatch::Regex(wanted) => PathSpecifier::SafeRegex(pattern(wanted)),
+        PathMatch::Regex(spec) => PathSpecifier::SafeRegex(pattern(spec)),
         PathMatch::Prefix(path) => match prefix(path) {
             root if root.is_empty() => PathSpecifier::Prefix("/".to_owned()),
             path => PathSpecifier::PathSeparatedPrefix(path),
@@ -115,10 +113,10 @@ fn with_query(path: &str) -> String {
 }
 
 /// Like [`pattern_expression`], for any path match.
-pub(crate) fn path_expression(wanted: &PathMatch) -> Option<String> {
-    match path(wanted) {
-        PathSpecifier::Path(path) => Some(with_query(&quoted(&path))),
-        PathSpecifier::PathSeparatedPrefix(path) => Some(format!("{}(?:[/?].*)?", quoted(&path))),
+pub(crate) fn path_expression(spec: &PathMatch) -> Option<String> {
+    match path(spec) {
+        PathSpecifier::Path(path) => Some(with_query(&regex_escape(&path))),
+        PathSpecifier::PathSeparatedPrefix(path) => Some(format!("{}(?:[/?].*)?", regex_escape(&path))),
         PathSpecifier::SafeRegex(pattern) => pattern_expression(&pattern.regex),
         PathSpecifier::Prefix(_) => Some("/.*".to_owned()),
         _ => None,
@@ -126,8 +124,8 @@ pub(crate) fn path_expression(wanted: &PathMatch) -> Option<String> {
 }
 
 /// The path of a gRPC call. The last slash separates service and method.
-fn call(wanted: &CallMatch) -> PathSpecifier {
-    match (&wanted.service, &wanted.method) {
+fn call(spec: &CallMatch) -> PathSpecifier {
+    match (&spec.service, &spec.method) {
         (None, None) => PathSpecifier::Prefix(String::new()),
         (Some(ValueMatch::Exact(service)), Some(ValueMatch::Exact(method))) => {
             PathSpecifier::Path(format!("/{service}/{method}"))
@@ -141,10 +139,10 @@ fn call(wanted: &CallMatch) -> PathSpecifier {
 }
 
 /// A service or method name as part of a path expression, where its own `^` and `$` would never match.
-fn name(wanted: &Option<ValueMatch>, any: &str, as_part: fn(&str) -> Option<String>) -> String {
-    match wanted {
+fn name(spec: &Option<ValueMatch>, any: &str, as_part: fn(&str) -> Option<String>) -> String {
+    match spec {
         None => any.to_owned(),
-        Some(ValueMatch::Exact(name)) => quoted(name),
+        Some(ValueMatch::Exact(name)) => regex_escape(name),
         Some(ValueMatch::Regex(pattern)) => {
             as_part(pattern.as_str()).unwrap_or_else(|| format!("(?:{})", pattern.as_str()))
         }
@@ -152,7 +150,7 @@ fn name(wanted: &Option<ValueMatch>, any: &str, as_part: fn(&str) -> Option<Stri
 }
 
 /// Escapes a literal for use in a regular expression.
-pub(crate) fn quoted(text: &str) -> String {
+pub(crate) fn regex_escape(text: &str) -> String {
     let special = |c: char| r"\.+*?()|[]{}^$".contains(c);
     text.chars().flat_map(|c| special(c).then_some('\\').into_iter().chain([c])).collect()
 }

@@ -19,7 +19,7 @@ const OPTIONS: &str = "OPTIONS";
 
 /// The routes for preflight requests.
 pub(super) fn routes(ordered: &[Ordered<'_>], context: &RuleContext<'_>) -> Vec<Route> {
-    let each = decisive(ordered).into_iter().flat_map(|index| {
+    let each = relevant_matches(ordered).into_iter().flat_map(|index| {
         let (earlier, rest) = ordered.split_at(index);
         let Some((requested, later)) = rest.split_first() else { return Vec::new() };
         match responding_cors(requested.rule) {
@@ -27,7 +27,7 @@ pub(super) fn routes(ordered: &[Ordered<'_>], context: &RuleContext<'_>) -> Vec<
                 let routes = cors::preflights(cors, requested.matched, &rule::name(requested));
                 routes.into_iter().map(|route| rule::exempt(route, context)).collect()
             }
-            None => plain(earlier, requested, later, context),
+            None => routes_without_cors(earlier, requested, later, context),
         }
     });
     each.collect()
@@ -35,16 +35,16 @@ pub(super) fn routes(ordered: &[Ordered<'_>], context: &RuleContext<'_>) -> Vec<
 
 /// The indexes of the matches that affect preflights: those with CORS, and earlier ones without it whose paths
 /// overlap an affecting one.
-fn decisive(ordered: &[Ordered<'_>]) -> Vec<usize> {
-    let mut decisive: Vec<(usize, &Match)> = Vec::new();
+fn relevant_matches(ordered: &[Ordered<'_>]) -> Vec<usize> {
+    let mut relevant_matches: Vec<(usize, &Match)> = Vec::new();
     for (index, requested) in ordered.iter().enumerate().rev() {
-        let decides = responding_cors(requested.rule).is_some()
-            || decisive.iter().any(|(_, later)| overlaps(&requested.matched.path, &later.path));
-        if decides {
-            decisive.push((index, requested.matched));
+        let is_relevant = responding_cors(requested.rule).is_some()
+            || relevant_matches.iter().any(|(_, later)| overlaps(&requested.matched.path, &later.path));
+        if is_relevant {
+            relevant_matches.push((index, requested.matched));
         }
     }
-    decisive.into_iter().rev().map(|(index, _)| index).collect()
+    relevant_matches.into_iter().rev().map(|(index, _)| index).collect()
 }
 
 /// A rule's CORS filter, unless the rule fails every request.
@@ -53,34 +53,36 @@ pub(super) fn responding_cors(rule: &Rule) -> Option<&Cors> {
 }
 
 /// The routes for preflights that announce a match without CORS. They are routed like ordinary OPTIONS requests.
-fn plain(
+fn routes_without_cors(
     earlier: &[Ordered<'_>],
     requested: &Ordered<'_>,
     later: &[Ordered<'_>],
     context: &RuleContext<'_>,
 ) -> Vec<Route> {
-    let wanted = requested.matched;
-    let overlap = |other: &&Ordered<'_>| overlaps(&wanted.path, &other.matched.path);
+    let requested_match = requested.matched;
+    let overlap = |other: &&Ordered<'_>| overlaps(&requested_match.path, &other.matched.path);
     // Earlier matches were already tried, except those for OPTIONS alone.
     let earlier = earlier.iter().filter(|other| other.matched.method.as_deref() == Some(OPTIONS));
-    let takes = |other: &&Ordered<'_>| other.matched.method.as_deref().is_none_or(|method| method == OPTIONS);
-    let rest = std::iter::once(requested).chain(later).filter(takes);
+    let accepts_options =
+        |other: &&Ordered<'_>| other.matched.method.as_deref().is_none_or(|method| method == OPTIONS);
+    let rest = std::iter::once(requested).chain(later).filter(accepts_options);
     let candidates = earlier.chain(rest).filter(overlap);
     let mut routes = Vec::new();
-    for announcement in cors::announcing(wanted) {
-        let mut narrow =
-            |route: Route, of: Option<&Match>| routes.extend(both(route, of, wanted, &announcement));
-        let mut all_are_taken = false;
+    for preflight_match in cors::preflight_matches(requested_match) {
+        let mut narrow = |route: Route, of: Option<&Match>| {
+            routes.extend(restrict_to_preflight(route, of, requested_match, &preflight_match))
+        };
+        let mut is_fully_matched = false;
         for candidate in candidates.clone() {
             rule::routes(candidate, context)
                 .into_iter()
                 .for_each(|route| narrow(route, Some(candidate.matched)));
-            all_are_taken = takes_all(candidate.matched, wanted);
-            if all_are_taken {
+            is_fully_matched = matches_all_requests(candidate.matched, requested_match);
+            if is_fully_matched {
                 break;
             }
         }
-        if !all_are_taken {
+        if !is_fully_matched {
             narrow(rule::not_found(context), None);
         }
     }
@@ -88,21 +90,28 @@ fn plain(
 }
 
 /// Restricts a route to preflights with this announcement. `None` if no regular expression can express that.
-fn both(route: Route, of: Option<&Match>, wanted: &Match, announcement: &RouteMatch) -> Option<Route> {
+fn restrict_to_preflight(
+    route: Route,
+    of: Option<&Match>,
+    requested_match: &Match,
+    preflight_match: &RouteMatch,
+) -> Option<Route> {
     let mut route = route;
     let matched = route.r#match.as_mut()?;
-    matched.headers.extend(announcement.headers.iter().cloned());
-    matched.query_parameters.extend(announcement.query_parameters.iter().cloned());
-    if !of.is_some_and(|of| covers(&wanted.path, &of.path)) {
-        let path = MatchPattern::SafeRegex(regex(path_expression(&wanted.path)?));
+    matched.headers.extend(preflight_match.headers.iter().cloned());
+    matched.query_parameters.extend(preflight_match.query_parameters.iter().cloned());
+    if !of.is_some_and(|of| covers(&requested_match.path, &of.path)) {
+        let path = MatchPattern::SafeRegex(regex(path_expression(&requested_match.path)?));
         matched.headers.push(header(":path", matcher(path)));
     }
     Some(route)
 }
 
 /// Whether a match accepts every request for the paths of another.
-fn takes_all(candidate: &Match, wanted: &Match) -> bool {
-    candidate.headers.is_empty() && candidate.query.is_empty() && covers(&candidate.path, &wanted.path)
+fn matches_all_requests(candidate: &Match, requested_match: &Match) -> bool {
+    candidate.headers.is_empty()
+        && candidate.query.is_empty()
+        && covers(&candidate.path, &requested_match.path)
 }
 
 /// Whether two path matches may overlap.

@@ -18,7 +18,7 @@ use prost::bytes::Bytes;
 use crate::ambiguous_paths::Metadata;
 use crate::values::encoded_as;
 pub(super) use matcher::{
-    FieldMatcher, MatchMap, Matcher, MatcherList, MatcherTree, MatcherType, OnMatch, Then,
+    FieldMatcher, MatchMap, Matcher, MatcherList, MatcherTree, MatcherType, OnMatch, OnMatchKind,
 };
 
 /// `envoy.config.route.v3.RouteConfiguration`

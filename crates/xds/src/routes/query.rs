@@ -11,9 +11,9 @@ const NAME: &[u8] = b"&=#";
 const VALUE: &[u8] = b"&#";
 
 /// Matches a `:path` whose first parameter with this name has the wanted value. `None` if it cannot be expressed.
-pub(super) fn expression(wanted: &QueryMatch) -> Option<String> {
-    let name = wanted.name.as_bytes();
-    let value = match &wanted.value {
+pub(super) fn expression(query_match: &QueryMatch) -> Option<String> {
+    let name = query_match.name.as_bytes();
+    let value = match &query_match.value {
         ValueMatch::Exact(text) if text.is_empty() => "=?".to_owned(),
         ValueMatch::Exact(text) => format!("={}", of_text(text.as_bytes(), VALUE)),
         ValueMatch::Regex(pattern) => {

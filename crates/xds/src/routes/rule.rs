@@ -86,9 +86,9 @@ fn forwarding(
     ordered: &Ordered<'_>,
     context: &RuleContext<'_>,
 ) -> Vec<Route> {
-    let shares: Vec<&WeightedBackend> =
+    let weighted_backends: Vec<&WeightedBackend> =
         forward.backends.iter().filter(|backend| backend.weight > 0).collect();
-    match &*shares {
+    match &*weighted_backends {
         [] => vec![direct_response(base, 503)],
         [only] => vec![single(base, rule, only, ordered, context)],
         several if several.iter().any(|backend| filters::needs_own_route(&backend.filters)) => {

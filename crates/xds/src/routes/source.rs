@@ -54,14 +54,15 @@ impl TableSource {
         earlier: Option<&TableSource>,
         hosts: &mut VirtualHostCache,
     ) -> Resource {
-        let listeners: Vec<_> = self.listeners.iter().map(|listener| with(listener, replacements)).collect();
+        let listeners: Vec<_> =
+            self.listeners.iter().map(|listener| with_replacements(listener, replacements)).collect();
         let clusters = earlier.into_iter().chain([self]).flat_map(|source| &source.clusters);
         let clusters = clusters.map(|cluster| (cluster.key.clone(), Arc::clone(cluster))).collect();
         let model = Model { clusters: Arc::new(clusters), ..Model::default() };
-        let at = Locality::default();
+        let locality = Locality::default();
         let statistics = self.listeners.first().map(|listener| listener.tuning.statistics);
         let backends = Backends::of(&model);
-        let upstreams = Upstreams::of(&backends, &at, statistics.unwrap_or_default());
+        let upstreams = Upstreams::of(&backends, &locality, statistics.unwrap_or_default());
         self.table_of(name, &listeners, widened, &upstreams, hosts)
     }
 
@@ -88,13 +89,13 @@ fn origins(listener: &Listener) -> impl Iterator<Item = Origin> {
     std::iter::once(listener.id.owner.clone()).chain(routes(listener).map(|route| route.origin.clone()))
 }
 
-fn with(listener: &Arc<Listener>, replacements: &Replacements) -> Arc<Listener> {
-    let concerned = |route: &Arc<Route>| route.rules.iter().any(|rule| replacements.contains_key(&rule.id));
-    if !routes(listener).any(concerned) {
+fn with_replacements(listener: &Arc<Listener>, replacements: &Replacements) -> Arc<Listener> {
+    let affected = |route: &Arc<Route>| route.rules.iter().any(|rule| replacements.contains_key(&rule.id));
+    if !routes(listener).any(affected) {
         return Arc::clone(listener);
     }
     let changed = |route: &Arc<Route>| {
-        if !concerned(route) {
+        if !affected(route) {
             return Arc::clone(route);
         }
         let rules = route.rules.iter().filter_map(|rule| match replacements.get(&rule.id) {

@@ -6,7 +6,7 @@ use portcullis_model::{HostPattern, Listener, Origin};
 use prost::Message;
 use prost::bytes::Bytes;
 
-use super::hosts::{Hostnames, spellings};
+use super::hosts::{Hostnames, with_trailing_dot};
 use super::index::Index;
 use super::layout::{HostGroup, Layout};
 use super::proto::{RouteTable, VirtualHost};
@@ -44,22 +44,22 @@ impl Table<'_> {
         &self,
         name: &str,
         upstreams: &Upstreams<'_>,
-        known: &mut VirtualHostCache,
+        cache: &mut VirtualHostCache,
     ) -> RouteTable {
-        known.keep(self.listeners);
+        cache.retain_listeners(self.listeners);
         let own: Hostnames<'_> = self.listeners.iter().map(|listener| &listener.hostname).collect();
         let all: Hostnames<'_> = own.iter().copied().chain(self.port).collect();
         let checked = &CheckedListeners::of(&self.listeners.iter().collect::<Vec<_>>());
         let hosts = self.listeners.iter().enumerate().flat_map(|(index, listener)| {
-            let hosts = self.hosts(listener, &all, upstreams, known);
+            let hosts = self.hosts(listener, &all, upstreams, cache);
             hosts.into_iter().map(move |host| checked.host(index, host))
         });
-        let elsewhere = self.port.iter().filter(|hostname| !own.contains(hostname));
+        let in_other_tables = self.port.iter().filter(|hostname| !own.contains(hostname));
         let removed =
             INTERNAL_HEADERS.into_iter().chain(self.scheme.tls.then_some(misdirected::LISTENER_HEADER));
         RouteTable {
             name: name.to_owned(),
-            virtual_hosts: hosts.chain(of_other_tables(elsewhere)).collect(),
+            virtual_hosts: hosts.chain(of_other_tables(in_other_tables)).collect(),
             request_headers_to_remove: removed.map(str::to_owned).collect(),
             validate_clusters: Some(boolean(false)),
             ignore_port_in_host_matching: true,
@@ -73,10 +73,10 @@ impl Table<'_> {
         listener: &Listener,
         others: &Hostnames<'_>,
         upstreams: &Upstreams<'_>,
-        known: &mut VirtualHostCache,
+        cache: &mut VirtualHostCache,
     ) -> Vec<Bytes> {
         let index = Index::of(listener);
-        let mut update = known.renew(listener);
+        let mut update = cache.begin_update(listener);
         let host = |group: &HostGroup<'_>| {
             let pattern = *group.hostnames.first()?;
             Some(update.host(pattern, group, upstreams, |upstreams| {
@@ -98,16 +98,16 @@ fn layout<'i>(listener: &'i Listener, index: &'i Index<'i>, others: &Hostnames<'
 /// too large. `others` are the hostnames of the listeners that share its port and scheme.
 pub(crate) fn rules_over_limit(listener: &Listener, others: &Hostnames<'_>) -> Vec<(Origin, usize)> {
     let rules = listener.grpc_routes.iter().chain(&listener.routes).flat_map(|route| &route.rules);
-    let concerned: Vec<_> = rules.filter(|rule| !rule.matches.iter().all(tree::can_hold)).collect();
-    if concerned.is_empty() || !layout(listener, &Index::of(listener), others).exceeds_limit {
+    let affected: Vec<_> = rules.filter(|rule| !rule.matches.iter().all(tree::can_express)).collect();
+    if affected.is_empty() || !layout(listener, &Index::of(listener), others).exceeds_limit {
         return Vec::new();
     }
-    concerned.into_iter().map(|rule| (rule.id.route.clone(), rule.id.index)).collect()
+    affected.into_iter().map(|rule| (rule.id.route.clone(), rule.id.index)).collect()
 }
 
 /// The virtual host that responds 421 for the hostnames of listeners in other tables.
 fn of_other_tables<'h>(hostnames: impl Iterator<Item = &'h HostPattern>) -> Option<Bytes> {
-    let domains: Vec<String> = hostnames.filter_map(domain).flat_map(spellings).collect();
+    let domains: Vec<String> = hostnames.filter_map(domain).flat_map(with_trailing_dot).collect();
     let routes = vec![rule::catch_all(421)];
     let host = VirtualHost { name: "misdirected".to_owned(), domains, routes, ..VirtualHost::default() };
     (!host.domains.is_empty()).then(|| encoded(&host))

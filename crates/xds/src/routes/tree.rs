@@ -16,7 +16,7 @@ use envoy_types::pb::xds::core::v3::TypedExtensionConfig;
 use portcullis_model::{HostPattern, Match, PathMatch, ValueMatch};
 use portcullis_routing::Ordered;
 
-use super::proto::{FieldMatcher, Matcher, MatcherList, MatcherType, OnMatch, Route, RouteList, Then};
+use super::proto::{FieldMatcher, Matcher, MatcherList, MatcherType, OnMatch, OnMatchKind, Route, RouteList};
 use super::{RuleContext, matching, rule};
 use crate::values::any;
 use predicate::{Conditions, Predicate};
@@ -35,21 +35,21 @@ pub(super) struct HostMatches<'r> {
 
 /// Whether a tree can express a match. It sees path and query as one header, for which some regular expressions
 /// with assertions cannot be rewritten.
-pub(super) fn can_hold(matched: &Match) -> bool {
-    let asserts = |value: &ValueMatch| match value {
+pub(super) fn can_express(matched: &Match) -> bool {
+    let has_assertion = |value: &ValueMatch| match value {
         ValueMatch::Regex(pattern) => pattern.as_str().contains(['^', '$', '\\']),
         ValueMatch::Exact(_) => false,
     };
     let may_need_list = match &matched.path {
         PathMatch::Regex(pattern) => [r"\b", r"\B"].iter().any(|word| pattern.as_str().contains(word)),
-        PathMatch::Call(call) => call.service.iter().chain(&call.method).any(asserts),
+        PathMatch::Call(call) => call.service.iter().chain(&call.method).any(has_assertion),
         PathMatch::Exact(_) | PathMatch::Prefix(_) => false,
     };
-    !(may_need_list || matched.query.iter().any(|query| asserts(&query.value)))
+    !(may_need_list || matched.query.iter().any(|query| has_assertion(&query.value)))
         || Conditions::of(&matching::route_match(matched)).is_some()
 }
 
-/// The tree of a virtual host whose matches it [`can_hold`]. It tries `first`, CORS preflights, GRPCRoutes,
+/// The tree of a virtual host whose matches it [`can_express`]. It tries `first`, CORS preflights, GRPCRoutes,
 /// HTTPRoutes and `last`. `hosts` are sorted most specific first. `is_shared` means that the virtual host has
 /// several hostnames.
 pub(super) fn of(
@@ -68,10 +68,10 @@ pub(super) fn of(
     let grpc =
         first_of(grpc).map(|then| Step { when: predicate::of_header(&matching::is_grpc_call()), then });
     let http = hostnames::steps(hosts, |host| routes(host, &host.http));
-    let alone = |route: Option<Route>| entries(route.as_slice()).map(Entry::step).collect::<Vec<_>>();
-    let steps = alone(first).into_iter().chain(preflight::step(hosts, context)).chain(grpc).chain(http);
-    Some(match first_of(steps.chain(alone(last)))?.on_match {
-        Some(Then::Matcher(matcher)) => *matcher,
+    let as_steps = |route: Option<Route>| entries(route.as_slice()).map(Entry::step).collect::<Vec<_>>();
+    let steps = as_steps(first).into_iter().chain(preflight::step(hosts, context)).chain(grpc).chain(http);
+    Some(match first_of(steps.chain(as_steps(last)))?.on_match {
+        Some(OnMatchKind::Matcher(matcher)) => *matcher,
         action => Matcher { on_no_match: Some(Box::new(OnMatch { on_match: action })), matcher_type: None },
     })
 }
@@ -91,7 +91,8 @@ impl Step {
 /// Tries these steps until one finds a route. They form one flat list, because Envoy limits message nesting to 100.
 fn first_of(steps: impl IntoIterator<Item = Step>) -> Option<OnMatch> {
     let mut steps: Vec<Step> = steps.into_iter().collect();
-    let is_final = |step: &Step| step.when.is_none() && matches!(step.then.on_match, Some(Then::Action(_)));
+    let is_final =
+        |step: &Step| step.when.is_none() && matches!(step.then.on_match, Some(OnMatchKind::Action(_)));
     if let Some(at) = steps.iter().position(is_final) {
         steps.truncate(at + 1);
     }
@@ -111,7 +112,7 @@ fn first_of(steps: impl IntoIterator<Item = Step>) -> Option<OnMatch> {
 fn by_path(routes: &[Route]) -> Option<OnMatch> {
     let mut runs: Vec<Run> = Vec::new();
     for entry in entries(routes) {
-        match runs.last_mut().filter(|run| run.takes(&entry)) {
+        match runs.last_mut().filter(|run| run.can_append(&entry)) {
             Some(run) => run.push(entry),
             None => runs.push(Run::of(entry)),
         }
@@ -121,25 +122,25 @@ fn by_path(routes: &[Route]) -> Option<OnMatch> {
 
 /// One route, or several that split requests by weight.
 struct Entry {
-    wanted: Conditions,
+    conditions: Conditions,
     action: TypedExtensionConfig,
 }
 
 impl Entry {
     fn step(self) -> Step {
-        Step { when: self.wanted.all(), then: self.action.into() }
+        Step { when: self.conditions.all(), then: self.action.into() }
     }
 }
 
 /// The entries of a route list. If a tree cannot express a route, its requests must not reach a later one, so all
 /// get 500.
 fn entries(routes: &[Route]) -> impl Iterator<Item = Entry> {
-    let shares =
-        |route: &Route| route.r#match.as_ref().is_some_and(|wanted| wanted.runtime_fraction.is_some());
-    routes.chunk_by(move |one, _| shares(one)).map(|group| {
+    let has_fraction =
+        |route: &Route| route.r#match.as_ref().is_some_and(|matched| matched.runtime_fraction.is_some());
+    routes.chunk_by(move |one, _| has_fraction(one)).map(|group| {
         match group.first().and_then(|route| Conditions::of(route.r#match.as_ref()?)) {
-            Some(wanted) => Entry { wanted, action: action(group) },
-            None => Entry { wanted: Conditions::everything(), action: action(&[rule::catch_all(500)]) },
+            Some(conditions) => Entry { conditions, action: action(group) },
+            None => Entry { conditions: Conditions::everything(), action: action(&[rule::catch_all(500)]) },
         }
     })
 }
@@ -147,7 +148,7 @@ fn entries(routes: &[Route]) -> impl Iterator<Item = Entry> {
 /// Routes as a tree's action. The tree has evaluated their match, so only the weight threshold remains.
 fn action(group: &[Route]) -> TypedExtensionConfig {
     let bare = |route: &Route| {
-        let fraction = route.r#match.as_ref().and_then(|wanted| wanted.runtime_fraction.clone());
+        let fraction = route.r#match.as_ref().and_then(|matched| matched.runtime_fraction.clone());
         Route {
             r#match: Some(RouteMatch { runtime_fraction: fraction, ..matching::everything() }),
             ..route.clone()

@@ -8,7 +8,7 @@ use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use portcullis_model::{HostPattern, ListenerFilters, Route as ModelRoute};
 use portcullis_routing::{Ordered, in_order};
 
-use super::hosts::spellings;
+use super::hosts::with_trailing_dot;
 use super::layout::HostGroup;
 use super::matching::header;
 use super::proto::{Matcher, Route, VirtualHost};
@@ -26,7 +26,7 @@ pub(super) fn of(group: &HostGroup<'_>, context: &RuleContext<'_>, widened: &Wid
     let rules = group.routes.iter().flat_map(|host| host.routes()).flat_map(|route| &route.rules);
     let needs_list = !group.is_list && group.routes.iter().any(|host| host.needs_list);
     let replaced = WidenedMatches::of(rules, |rule, matched| {
-        widened.contains(&rule.id) || (needs_list && !tree::can_hold(matched))
+        widened.contains(&rule.id) || (needs_list && !tree::can_express(matched))
     });
     let hosts: Vec<HostMatches<'_>> = (group.routes.iter())
         .map(|host| HostMatches {
@@ -45,8 +45,8 @@ pub(super) fn of(group: &HostGroup<'_>, context: &RuleContext<'_>, widened: &Wid
     let shared = if group.hostnames.len() > 1 { "+" } else { "" };
     let name = format!("{prefix}{}{shared}", domains().next().unwrap_or_default());
     let virtual_clusters =
-        if listener.tuning.statistics.hosts { counters(group, &prefix) } else { Vec::new() };
-    let domains = domains().flat_map(spellings).collect();
+        if listener.tuning.statistics.hosts { hostname_virtual_clusters(group, &prefix) } else { Vec::new() };
+    let domains = domains().flat_map(with_trailing_dot).collect();
     VirtualHost { name, domains, routes, virtual_clusters, typed_per_filter_config, matcher }
 }
 
@@ -85,14 +85,17 @@ fn routing(
 /// The routes for these matches, in their order.
 fn list(ordered: &[Ordered<'_>], context: &RuleContext<'_>) -> Vec<Route> {
     let cors = ordered.iter().any(|ordered| ordered.rule.cors().is_some());
-    let announced = if cors { preflights::routes(ordered, context) } else { Vec::new() };
-    announced.into_iter().chain(ordered.iter().flat_map(|ordered| rule::routes(ordered, context))).collect()
+    let preflight_routes = if cors { preflights::routes(ordered, context) } else { Vec::new() };
+    preflight_routes
+        .into_iter()
+        .chain(ordered.iter().flat_map(|ordered| rule::routes(ordered, context)))
+        .collect()
 }
 
 /// A virtual cluster for each hostname, for statistics. Envoy uses the first that matches, so the most specific
 /// come first.
-fn counters(group: &HostGroup<'_>, prefix: &str) -> Vec<VirtualCluster> {
-    let counter = |hostname: &&HostPattern| {
+fn hostname_virtual_clusters(group: &HostGroup<'_>, prefix: &str) -> Vec<VirtualCluster> {
+    let virtual_cluster = |hostname: &&HostPattern| {
         let requests = match group.hostnames.len() {
             1 => HeaderMatcher {
                 name: ":authority".to_owned(),
@@ -103,5 +106,5 @@ fn counters(group: &HostGroup<'_>, prefix: &str) -> Vec<VirtualCluster> {
         };
         Some(VirtualCluster { name: format!("{prefix}{}", domain(hostname)?), headers: vec![requests] })
     };
-    group.hostnames.iter().rev().filter_map(counter).collect()
+    group.hostnames.iter().rev().filter_map(virtual_cluster).collect()
 }

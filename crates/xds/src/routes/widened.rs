@@ -11,7 +11,7 @@ use portcullis_model::{
 use portcullis_routing::Ordered;
 
 use super::expression::literal_prefix;
-use super::matching::quoted;
+use super::matching::regex_escape;
 
 /// Bytes of a path's literal prefix that are kept: few enough for any limit on the size of regular expressions.
 const PREFIX_BYTES: usize = 32;
@@ -39,7 +39,7 @@ pub(crate) fn widened(matched: &Match) -> Match {
 
 fn starting_with(prefix: &str) -> PathMatch {
     let prefix = prefix.get(..PREFIX_BYTES).unwrap_or(prefix);
-    let pattern = Pattern::new(&format!("{}.*", quoted(prefix))).ok().filter(|_| prefix.len() > 1);
+    let pattern = Pattern::new(&format!("{}.*", regex_escape(prefix))).ok().filter(|_| prefix.len() > 1);
     pattern.map_or_else(|| PathMatch::Prefix("".into()), PathMatch::Regex)
 }
 
@@ -59,12 +59,12 @@ impl<'r> WidenedMatches<'r> {
         rules: impl Iterator<Item = &'r Arc<Rule>>,
         is_widened: impl Fn(&Rule, &Match) -> bool,
     ) -> WidenedMatches<'r> {
-        let concerned = rules.filter(|rule| rule.matches.iter().any(|matched| is_widened(rule, matched)));
+        let affected = rules.filter(|rule| rule.matches.iter().any(|matched| is_widened(rule, matched)));
         let replaced = |rule: &'r Arc<Rule>| {
             let each = rule.matches.iter().map(|matched| is_widened(rule, matched).then(|| widened(matched)));
             (&rule.id, (Arc::new(failing(rule, Arc::default())), each.collect()))
         };
-        WidenedMatches(concerned.map(replaced).collect())
+        WidenedMatches(affected.map(replaced).collect())
     }
 
     /// A match, or its replacement.

@@ -6,12 +6,12 @@ use portcullis_ads::Resource;
 use portcullis_model::{HostPattern, Listener, Locality};
 
 use crate::backends::Backends;
-use crate::routes::{Upstreams, UsedCluster, UsedClusters, VirtualHostCache, renew, same};
+use crate::routes::{Upstreams, UsedCluster, UsedClusters, VirtualHostCache, refresh_clusters, same};
 
 /// A cached listener or route table.
 #[derive(Debug)]
 pub(super) struct Cached {
-    from: Input,
+    input: Input,
     pub(super) resource: Arc<Resource>,
     /// The clusters that it uses.
     pub(super) used: UsedClusters,
@@ -35,29 +35,32 @@ impl Cached {
     /// Otherwise builds a new one, reusing its cached virtual hosts.
     pub(super) fn update(
         previous: Option<Cached>,
-        from: Input,
+        input: Input,
         backends: &Backends<'_>,
-        at: &Locality,
+        locality: &Locality,
         make: impl FnOnce(&Input, &Upstreams<'_>, &mut VirtualHostCache) -> Option<Arc<Resource>>,
     ) -> Option<Cached> {
         let mut hosts = VirtualHostCache::default();
         if let Some(mut previous) = previous {
-            if previous.from.is(&from) && previous.shared.is_empty() && renew(&mut previous.used, backends) {
+            if previous.input.is_same(&input)
+                && previous.shared.is_empty()
+                && refresh_clusters(&mut previous.used, backends)
+            {
                 return Some(previous);
             }
             hosts = previous.hosts;
         }
-        let statistics = from.listeners.first().map(|listener| listener.tuning.statistics);
-        let upstreams = Upstreams::of(backends, at, statistics.unwrap_or_default());
-        let resource = make(&from, &upstreams, &mut hosts)?;
+        let statistics = input.listeners.first().map(|listener| listener.tuning.statistics);
+        let upstreams = Upstreams::of(backends, locality, statistics.unwrap_or_default());
+        let resource = make(&input, &upstreams, &mut hosts)?;
         let validations = upstreams.validations();
         let (used, shared) = upstreams.used();
-        Some(Cached { from, resource, used, shared, validations, hosts })
+        Some(Cached { input, resource, used, shared, validations, hosts })
     }
 }
 
 impl Input {
-    fn is(&self, other: &Input) -> bool {
+    fn is_same(&self, other: &Input) -> bool {
         let same = |(one, other): (&Arc<Listener>, &Arc<Listener>)| Arc::ptr_eq(one, other);
         self.listeners.len() == other.listeners.len()
             && self.listeners.iter().zip(&other.listeners).all(same)
@@ -67,7 +70,7 @@ impl Input {
 
 impl UsedCluster {
     /// Whether it is the same cluster with the same client certificate, TLS defaults and statistics.
-    pub(super) fn is(&self, other: &UsedCluster) -> bool {
+    pub(super) fn is_same(&self, other: &UsedCluster) -> bool {
         Arc::ptr_eq(&self.cluster, &other.cluster)
             && same(&self.client, &other.client)
             && self.tls_defaults == other.tls_defaults

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use envoy_types::pb::envoy::service::discovery::v3::{
-    DeltaDiscoveryRequest, DeltaDiscoveryResponse, Resource as Sent,
+    DeltaDiscoveryRequest, DeltaDiscoveryResponse, Resource as DiscoveryResource,
 };
 use envoy_types::pb::google::rpc::Status;
 
@@ -33,7 +33,7 @@ pub(super) struct Client {
     /// The versions that it has, by type and name.
     pub(super) has: BTreeMap<(ResourceType, String), String>,
     pub(super) names: BTreeMap<ResourceType, BTreeSet<String>>,
-    pub(super) notices: Vec<SessionEvent>,
+    pub(super) pending_events: Vec<SessionEvent>,
     inbox: VecDeque<DeltaDiscoveryResponse>,
     poisoned: BTreeSet<String>,
 }
@@ -53,7 +53,7 @@ impl Client {
             newest: VersionedSnapshot::default(),
             has: BTreeMap::new(),
             names: BTreeMap::new(),
-            notices: Vec::new(),
+            pending_events: Vec::new(),
             inbox: VecDeque::new(),
             poisoned,
         };
@@ -101,13 +101,13 @@ impl Client {
         let mut request = DeltaDiscoveryRequest { type_url: kind.url().to_owned(), ..Default::default() };
         with(&mut request);
         self.session.request(kind, &request, self.now).unwrap();
-        self.notices.extend(self.session.notices());
+        self.pending_events.extend(self.session.pending_events());
     }
 
     /// Moves the next response, if any, into its inbox.
     pub(super) fn receive(&mut self) -> Option<&DeltaDiscoveryResponse> {
         let response = self.session.next(self.now);
-        self.notices.extend(self.session.notices());
+        self.pending_events.extend(self.session.pending_events());
         self.inbox.push_back(response?);
         self.inbox.back()
     }
@@ -116,7 +116,7 @@ impl Client {
     pub(super) fn process(&mut self, mode: ReplyMode) -> bool {
         let Some(response) = self.inbox.pop_front() else { return false };
         let kind = ResourceType::of_url(&response.type_url).unwrap();
-        let bad = |resource: &&Sent| self.poisoned.contains(&resource.version);
+        let bad = |resource: &&DiscoveryResource| self.poisoned.contains(&resource.version);
         let rejected: Vec<_> = response.resources.iter().filter(bad).map(|r| r.name.clone()).collect();
         let handle_reply = match (rejected.is_empty(), mode) {
             (true, ReplyMode::Silent) => None,
@@ -156,7 +156,7 @@ impl Client {
     pub(super) fn finish(&mut self, mode: ReplyMode) {
         loop {
             while self.receive().is_some() || self.process(mode) {}
-            match self.session.wake() {
+            match self.session.next_wakeup() {
                 Some(at) => self.now = at.max(self.now) + Duration::from_millis(1),
                 None => return,
             }
@@ -183,10 +183,10 @@ pub(super) fn is_wildcard(kind: ResourceType) -> bool {
 }
 
 fn error_text(kind: ResourceType, names: &[String]) -> String {
-    let said: Vec<_> = names.iter().map(|name| format!("{name}: it is bad")).collect();
+    let errors: Vec<_> = names.iter().map(|name| format!("{name}: it is bad")).collect();
     match kind {
-        ResourceType::Cluster => format!("Error adding/updating cluster(s) {}", said.join(", ")),
-        ResourceType::Listener => format!("Error adding/updating listener(s) {}\n", said.join("\n")),
+        ResourceType::Cluster => format!("Error adding/updating cluster(s) {}", errors.join(", ")),
+        ResourceType::Listener => format!("Error adding/updating listener(s) {}\n", errors.join("\n")),
         native if native.engine() == Engine::Native => {
             let rejected = |name: &String| received::RejectedResource {
                 name: name.clone(),

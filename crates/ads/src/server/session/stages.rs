@@ -5,7 +5,7 @@ use crate::resource::ResourceType::{
     NativeRule, NativeSecret, Routes, Secret,
 };
 use crate::resource::{Engine, ResourceType};
-use crate::server::subscription::ChangeKind::{self, Additions, Both, Removals};
+use crate::server::subscription::ChangeKind::{self, Additions, AdditionsAndRemovals, Removals};
 
 /// Changes that are sent together, and the types whose ACK the next stage waits for.
 pub(super) type Stage = (&'static [(ResourceType, ChangeKind)], &'static [ResourceType]);
@@ -14,7 +14,7 @@ const ENVOY: &[Stage] = &[
     (&[(Endpoints, Additions), (Secret, Additions), (Cluster, Additions)], &[Cluster]),
     // One listener may take over the address of a removed one, so both go in one response. Tables come first: a new
     // TLS listener may refer to a table that Envoy already has, and would not wait for its update.
-    (&[(Routes, Additions), (Listener, Both)], &[Cluster, Listener, Routes]),
+    (&[(Routes, Additions), (Listener, AdditionsAndRemovals)], &[Cluster, Listener, Routes]),
     (&[(Routes, Removals), (Cluster, Removals)], &[Routes, Cluster]),
     // Envoy unsubscribes from these by itself when it no longer needs them.
     (&[(Endpoints, Removals), (Secret, Removals)], &[Secret]),
@@ -34,7 +34,7 @@ const NATIVE: &[Stage] = &[
             (NativeRule, Additions),
             (NativeRoute, Additions),
             (NativeListener, Additions),
-            (NativePort, Both),
+            (NativePort, AdditionsAndRemovals),
         ],
         &AWAITED,
     ),

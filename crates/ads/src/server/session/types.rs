@@ -30,12 +30,12 @@ impl Subscriptions {
         found.map_or(&mut self.none, |(_, subscription)| subscription)
     }
 
-    pub(super) fn each(&mut self) -> impl Iterator<Item = (ResourceType, &mut Subscription)> {
+    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = (ResourceType, &mut Subscription)> {
         self.all.iter_mut().map(|(kind, subscription)| (*kind, subscription))
     }
 
     /// Whether the proxy has subscribed to the types that it needs in order to listen.
-    pub(super) fn are_listening(&mut self) -> bool {
+    pub(super) fn has_initial_subscriptions(&mut self) -> bool {
         let needed: &[ResourceType] = match self.engine {
             Engine::Envoy => &[ResourceType::Cluster, ResourceType::Listener],
             Engine::Native => &ResourceType::NATIVE,

@@ -28,7 +28,7 @@ pub(crate) struct Quarantine {
 
 impl Subscription {
     /// Whether a response since `from` is unacknowledged, or a NACK is still being bisected.
-    pub(crate) fn awaits(&self, from: Nonce) -> bool {
+    pub(crate) fn has_unacked_since(&self, from: Nonce) -> bool {
         self.unacked.range(from..).next().is_some() || !self.candidates.is_finished()
     }
 
@@ -39,26 +39,26 @@ impl Subscription {
 
     /// The same at a later time, unless a reply arrives first.
     pub(crate) fn end_test_at(&mut self, at: Instant) {
-        self.candidates.limit(at);
+        self.candidates.set_deadline(at);
     }
 
     /// Handles an ACK. Returns the accepted resources, and the listeners among them that are served without access
     /// logs.
     pub(crate) fn handle_ack(&mut self, nonce: Nonce) -> (Vec<Arc<Resource>>, Vec<Nack>) {
         self.candidates.record_reply(nonce);
-        let (mut applied, mut lacking) = (Vec::new(), Vec::new());
+        let (mut applied, mut access_log_nacks) = (Vec::new(), Vec::new());
         for name in self.unacked.remove(&nonce).unwrap_or_default() {
             match self.take_in_flight(&name, nonce) {
                 Some(Some(resource)) => {
                     self.record_accepted(&resource);
-                    match self.replaced_by(&resource) {
+                    match self.quarantine_for_fallback(&resource) {
                         None => applied.push(resource),
                         Some(Quarantine {
                             rejected, fallback: Fallback::WithoutLogs(_, message), ..
                         }) => {
                             applied.push(Arc::clone(rejected));
                             let (resource, message) = (Arc::clone(rejected), Arc::clone(message));
-                            lacking.push(Nack { resource, reason: NackReason::AccessLog, message });
+                            access_log_nacks.push(Nack { resource, reason: NackReason::AccessLog, message });
                         }
                         Some(_) => {} // a fallback was accepted, so the rejection stands
                     }
@@ -69,11 +69,11 @@ impl Subscription {
                 None => {}
             }
         }
-        (applied, lacking)
+        (applied, access_log_nacks)
     }
 
     /// The quarantine entry of which this resource is the fallback.
-    fn replaced_by(&self, resource: &Resource) -> Option<&Quarantine> {
+    fn quarantine_for_fallback(&self, resource: &Resource) -> Option<&Quarantine> {
         let is_sent =
             |one: &&Quarantine| one.fallback.resource().is_some_and(|it| it.version == resource.version);
         self.quarantined.get(&resource.name).filter(is_sent)
@@ -81,7 +81,7 @@ impl Subscription {
 
     fn record_accepted(&mut self, resource: &Arc<Resource>) {
         if let Some(sent_versions) = self.sent_versions.get_mut(&resource.name) {
-            sent_versions.has = Some(Arc::clone(&resource.version));
+            sent_versions.accepted_version = Some(Arc::clone(&resource.version));
             sent_versions.last_good = Some(Arc::clone(resource));
         }
         if self.quarantined.get(&resource.name).is_some_and(|q| q.rejected.version == resource.version) {
@@ -127,7 +127,7 @@ impl Subscription {
         } else {
             self.pending.extend(removed);
         }
-        let mut nacks = nack::named(message, &resources);
+        let mut nacks = nack::parse_rejected(message, &resources);
         if let ([], [only], false) = (&nacks[..], &resources[..], superseded) {
             match self.isolate_rules(only, message) {
                 NackOutcome::Continue => {
@@ -150,30 +150,34 @@ impl Subscription {
     /// or was already reported.
     fn fall_back(&mut self, mut nack: Nack, now: Instant) -> Option<Nack> {
         let sent = Arc::clone(&nack.resource);
-        let tried = self.replaced_by(&sent).map(|one| (Arc::clone(&one.rejected), one.fallback.clone()));
-        let tried = tried.map(|(rejected, fallback)| {
+        let previous_fallback =
+            self.quarantine_for_fallback(&sent).map(|one| (Arc::clone(&one.rejected), one.fallback.clone()));
+        let previous_fallback = previous_fallback.map(|(rejected, fallback)| {
             nack.resource = rejected;
             fallback
         });
         self.quarantine(&nack, now);
         let name = &sent.name;
-        let has_any = self.sent_versions.get(name).is_some_and(|sent_versions| sent_versions.has.is_some());
+        let has_accepted_version = self
+            .sent_versions
+            .get(name)
+            .is_some_and(|sent_versions| sent_versions.accepted_version.is_some());
         let quarantine = self.quarantined.get_mut(name)?;
-        if let Some(Fallback::Closed(_)) = tried {
+        if let Some(Fallback::Closed(_)) = previous_fallback {
             quarantine.fallback = Fallback::Removed;
             return None;
         }
-        if let Some(fallback) = fallback::without_logs(&sent, &nack, tried.as_ref()) {
+        if let Some(fallback) = fallback::without_logs(&sent, &nack, previous_fallback.as_ref()) {
             quarantine.fallback = fallback;
             self.resend.insert(Arc::clone(name)); // an ACK is needed even if Envoy already has it
             return None;
         }
         quarantine.fallback = match self.tables.get(name) {
-            _ if !has_any => Fallback::LastGood,
+            _ if !has_accepted_version => Fallback::LastGood,
             Some(rules) => {
                 rules.fail_closed().map_or(Fallback::LastGood, |table| Fallback::Closed(Arc::new(table)))
             }
-            None => fallback::protecting(&nack.resource, quarantine.last_good.as_deref()),
+            None => fallback::for_rejected(&nack.resource, quarantine.last_good.as_deref()),
         };
         Some(nack)
     }
@@ -202,7 +206,7 @@ impl Subscription {
             return (Vec::new(), self.handle_nack(nonce, message, now));
         }
         // May be empty, if the named resources were superseded.
-        let nacks = nack::named(message, &resources);
+        let nacks = nack::parse_rejected(message, &resources);
         for nack in &nacks {
             let name = &nack.resource.name;
             self.take_in_flight(name, nonce);
@@ -216,12 +220,12 @@ impl Subscription {
         let name = &nack.resource.name;
         // A version that was accepted once but is rejected now must not be resent forever.
         let is_rejected = |last_good: &Resource| last_good.version == nack.resource.version;
-        let taken = self.sent_versions.get_mut(name).and_then(|sent_versions| {
+        let last_accepted = self.sent_versions.get_mut(name).and_then(|sent_versions| {
             sent_versions.last_good.take_if(|last_good| is_rejected(last_good));
             sent_versions.last_good.clone()
         });
-        let before = self.quarantined.get(name).and_then(|quarantine| quarantine.last_good.clone());
-        let last_good = taken.or(before.filter(|last_good| !is_rejected(last_good)));
+        let previous = self.quarantined.get(name).and_then(|quarantine| quarantine.last_good.clone());
+        let last_good = last_accepted.or(previous.filter(|last_good| !is_rejected(last_good)));
         let retry = (nack.reason == NackReason::CannotBind).then(|| now + limits::BIND_RETRY);
         let (rejected, fallback) = (Arc::clone(&nack.resource), Fallback::LastGood);
         self.quarantined.insert(Arc::clone(name), Quarantine { rejected, last_good, fallback, retry });
@@ -229,7 +233,7 @@ impl Subscription {
 
     /// Releases the resources whose retry is due.
     pub(crate) fn retry(&mut self, now: Instant) {
-        if self.candidates.until().is_some_and(|until| until <= now) {
+        if self.candidates.deadline().is_some_and(|deadline| deadline <= now) {
             self.end_test();
         }
         let pending = &mut self.pending;
@@ -247,7 +251,7 @@ impl Subscription {
         self.quarantined
             .values()
             .filter_map(|quarantine| quarantine.retry)
-            .chain(self.candidates.until())
+            .chain(self.candidates.deadline())
             .min()
     }
 }

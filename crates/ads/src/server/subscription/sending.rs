@@ -15,18 +15,18 @@ const UNKNOWN: &str = "";
 /// What to send for a name.
 enum PendingUpdate {
     Nothing,
-    Later,
+    NextRound,
     Send(Arc<Resource>),
     /// The proxy subscribed to a name that does not exist.
-    SayAbsent,
+    ReportAbsent,
     Remove,
 }
 
 impl Subscription {
     /// The content of response `nonce`, if anything is due.
-    pub(crate) fn take(
+    pub(crate) fn next_batch(
         &mut self,
-        part: ChangeKind,
+        change_kind: ChangeKind,
         nonce: Nonce,
         find: impl Fn(&str) -> Lookup,
     ) -> Option<Batch> {
@@ -35,14 +35,14 @@ impl Subscription {
         }
         let mut batch = Batch::default();
         for name in mem::take(&mut self.pending) {
-            if self.candidates.contains(&name) || !self.put(&name, part, &find, &mut batch) {
+            if self.candidates.contains(&name) || !self.add_to_batch(&name, change_kind, &find, &mut batch) {
                 self.pending.insert(name);
             }
         }
-        while batch.is_empty() && part != ChangeKind::Removals {
+        while batch.is_empty() && change_kind != ChangeKind::Removals {
             let Some(group) = self.candidates.next_group(nonce) else { break };
             for name in group {
-                if !self.put(&name, part, &find, &mut batch) {
+                if !self.add_to_batch(&name, change_kind, &find, &mut batch) {
                     self.pending.insert(name);
                 }
             }
@@ -50,19 +50,19 @@ impl Subscription {
                 self.candidates.record_reply(nonce); // nothing is left to send for this group
             }
         }
-        let response_due = part != ChangeKind::Removals && mem::take(&mut self.response_due);
+        let response_due = change_kind != ChangeKind::Removals && mem::take(&mut self.response_due);
         if batch.is_empty() && !response_due {
             return None;
         }
-        self.remember(nonce, &batch);
+        self.record_sent(nonce, &batch);
         Some(batch)
     }
 
     /// Adds what is due for a name to the batch. False if it has to wait.
-    fn put(
+    fn add_to_batch(
         &mut self,
         name: &Arc<str>,
-        part: ChangeKind,
+        change_kind: ChangeKind,
         find: impl Fn(&str) -> Lookup,
         batch: &mut Batch,
     ) -> bool {
@@ -77,24 +77,31 @@ impl Subscription {
             return true;
         }
         let found = match found {
-            Lookup::Is(resource) => Lookup::Is(self.variant(name, resource)),
-            Lookup::Absent | Lookup::Later => found,
+            Lookup::Found(resource) => Lookup::Found(self.variant(name, resource)),
+            Lookup::Absent | Lookup::NextRound => found,
         };
-        match self.due(name, found) {
+        match self.pending_update(name, found) {
             PendingUpdate::Nothing => {}
-            PendingUpdate::Send(resource) if part != ChangeKind::Removals => batch.resources.push(resource),
-            PendingUpdate::SayAbsent if part != ChangeKind::Removals => batch.removed.push(Arc::clone(name)),
-            PendingUpdate::Remove if part != ChangeKind::Additions => batch.removed.push(Arc::clone(name)),
-            PendingUpdate::Later
+            PendingUpdate::Send(resource) if change_kind != ChangeKind::Removals => {
+                batch.resources.push(resource)
+            }
+            PendingUpdate::ReportAbsent if change_kind != ChangeKind::Removals => {
+                batch.removed.push(Arc::clone(name))
+            }
+            PendingUpdate::Remove if change_kind != ChangeKind::Additions => {
+                batch.removed.push(Arc::clone(name))
+            }
+            PendingUpdate::NextRound
             | PendingUpdate::Send(_)
-            | PendingUpdate::SayAbsent
+            | PendingUpdate::ReportAbsent
             | PendingUpdate::Remove => return false,
         }
         // The proxy may have discarded it, and this response may be rejected or not contain it.
         if self.resend.remove(name)
-            && let Some(SentVersion { has: Some(has), .. }) = self.sent_versions.get_mut(name)
+            && let Some(SentVersion { accepted_version: Some(accepted_version), .. }) =
+                self.sent_versions.get_mut(name)
         {
-            *has = UNKNOWN.into();
+            *accepted_version = UNKNOWN.into();
         }
         true
     }
@@ -105,21 +112,21 @@ impl Subscription {
         let Some(recovery) = whole.table.as_ref().filter(|_| !is_rejected) else { return whole };
         let sent_versions = self.sent_versions.get(name).filter(|sent_versions| sent_versions.sent.is_none());
         let rules = self.tables.entry(Arc::clone(name)).or_insert_with(|| recovery.isolation());
-        let variant =
-            rules.variant(&whole, sent_versions.and_then(|sent_versions| sent_versions.has.as_ref()));
+        let variant = rules
+            .variant(&whole, sent_versions.and_then(|sent_versions| sent_versions.accepted_version.as_ref()));
         self.reports.extend(rules.take_report().map(|dropped| (Arc::clone(name), dropped)));
         variant
     }
 
-    fn due(&self, name: &str, found: Lookup) -> PendingUpdate {
+    fn pending_update(&self, name: &str, found: Lookup) -> PendingUpdate {
         let latest = self.sent_versions.get(name).and_then(SentVersion::latest);
         let resend = self.resend.contains(name);
-        let absent = if resend { PendingUpdate::SayAbsent } else { PendingUpdate::Nothing };
+        let absent = if resend { PendingUpdate::ReportAbsent } else { PendingUpdate::Nothing };
         let resource = match found {
-            Lookup::Later if latest.is_none() => return PendingUpdate::Later,
+            Lookup::NextRound if latest.is_none() => return PendingUpdate::NextRound,
             Lookup::Absent if latest.is_none() => return absent,
-            Lookup::Absent | Lookup::Later => return PendingUpdate::Remove,
-            Lookup::Is(resource) => match self.quarantined.get(name) {
+            Lookup::Absent | Lookup::NextRound => return PendingUpdate::Remove,
+            Lookup::Found(resource) => match self.quarantined.get(name) {
                 Some(one) if one.rejected.version == resource.version => match &one.fallback {
                     Fallback::Removed => {
                         return if latest.is_some() { PendingUpdate::Remove } else { absent };
@@ -137,14 +144,14 @@ impl Subscription {
         }
     }
 
-    fn remember(&mut self, nonce: Nonce, batch: &Batch) {
+    fn record_sent(&mut self, nonce: Nonce, batch: &Batch) {
         let sent = batch.resources.iter().map(|resource| (&resource.name, Some(Arc::clone(resource))));
         let removed = batch.removed.iter().map(|name| (name, None));
         let mut names = Vec::with_capacity(batch.resources.len() + batch.removed.len());
-        for (name, what) in sent.chain(removed) {
+        for (name, update) in sent.chain(removed) {
             let sent_versions = self.sent_versions.entry(Arc::clone(name)).or_default();
-            if sent_versions.sent.replace((nonce, what)).is_some() {
-                sent_versions.has = Some(UNKNOWN.into());
+            if sent_versions.sent.replace((nonce, update)).is_some() {
+                sent_versions.accepted_version = Some(UNKNOWN.into());
             }
             names.push(Arc::clone(name));
         }

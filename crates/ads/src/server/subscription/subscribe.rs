@@ -24,7 +24,7 @@ impl Subscription {
         if first {
             for (name, version) in &request.initial_resource_versions {
                 let sent_versions =
-                    SentVersion { has: Some(version.as_str().into()), ..SentVersion::default() };
+                    SentVersion { accepted_version: Some(version.as_str().into()), ..SentVersion::default() };
                 self.sent_versions.insert(name.as_str().into(), sent_versions);
                 self.pending.insert(name.as_str().into());
             }
@@ -37,8 +37,8 @@ impl Subscription {
         }
         // xDS transport protocol, "How the client specifies what resources to return": a first request without
         // names is a wildcard for listeners and clusters. For native proxies it is one for every type.
-        let takes_all = matches!(kind, ResourceType::Cluster | ResourceType::Listener);
-        let legacy = first && (takes_all || kind.engine() == Engine::Native);
+        let allows_wildcard = matches!(kind, ResourceType::Cluster | ResourceType::Listener);
+        let legacy = first && (allows_wildcard || kind.engine() == Engine::Native);
         if legacy && request.resource_names_subscribe.is_empty() {
             self.subscribe_to_all(all);
         }

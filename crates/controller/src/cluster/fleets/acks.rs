@@ -11,14 +11,14 @@ use portcullis_store::{BindFailure, BindOutcome, Change, Report, ReportKey};
 
 use crate::active_reports::ActiveReports;
 use crate::envoy::bind_failure;
-use crate::reconciler::point;
+use crate::reconciler::bind_point;
 
 /// How long proxies may take to reconnect, after a disconnect or a controller restart, before they are reported
 /// absent. A proxy retries at least every three seconds.
 pub(in crate::cluster) const RECONNECT_GRACE: Duration = Duration::from_secs(15);
 
 /// The resource types that represent a bound address, for each engine. The resource name encodes the address.
-const BOUND: [ResourceType; 2] = [ResourceType::Listener, ResourceType::NativePort];
+const LISTENER_TYPES: [ResourceType; 2] = [ResourceType::Listener, ResourceType::NativePort];
 
 /// The status message of a fleet without a connected proxy.
 const NO_PROXY: &str = "no proxy of the Gateway is connected to this controller yet";
@@ -37,7 +37,7 @@ struct Fleet {
     owner: ObjectKey,
     generation: Generation,
     /// The listener versions that its proxies should have.
-    wanted: Versions,
+    desired: Versions,
     proxies: HashMap<Arc<str>, Proxy>,
     /// When the fleet is reported absent if it still has no proxy.
     absent_after: Instant,
@@ -54,7 +54,7 @@ struct Proxy {
     /// The number of open streams. A new one may start before the old one's end is noticed.
     streams: usize,
     applied: Versions,
-    refused: BTreeMap<Arc<str>, Nack>,
+    rejected: BTreeMap<Arc<str>, Nack>,
 }
 
 struct Nack {
@@ -75,8 +75,8 @@ impl FleetAckState {
         (generation, snapshot): (Generation, &Snapshot),
         now: Instant,
     ) -> Vec<Change> {
-        let addresses = BOUND.into_iter().flat_map(|kind| snapshot.of(kind));
-        let wanted = addresses.map(|one| (Arc::clone(&one.name), Arc::clone(&one.version))).collect();
+        let addresses = LISTENER_TYPES.into_iter().flat_map(|kind| snapshot.of(kind));
+        let desired = addresses.map(|one| (Arc::clone(&one.name), Arc::clone(&one.version))).collect();
         // After a restart, give proxies time to reconnect.
         let absent_after =
             if now < self.started + RECONNECT_GRACE { self.started + RECONNECT_GRACE } else { now };
@@ -84,13 +84,13 @@ impl FleetAckState {
         let fleet = self.fleets.entry(Arc::clone(name)).or_insert_with(|| Fleet {
             owner,
             generation,
-            wanted: Versions::new(),
+            desired: Versions::new(),
             proxies: unpublished.remove(name).unwrap_or_default(),
             absent_after,
             pods: pods.get(name).cloned(),
             reported: ActiveReports::default(),
         });
-        (fleet.generation, fleet.wanted) = (generation, wanted);
+        (fleet.generation, fleet.desired) = (generation, desired);
         fleet.report_changes(now)
     }
 
@@ -132,7 +132,7 @@ impl FleetAckState {
             }
             Event::Settled { node, generation } if *generation == fleet.generation => {
                 if let Some(proxy) = fleet.proxies.get_mut(&node.id) {
-                    proxy.settle(&fleet.wanted);
+                    proxy.mark_in_sync(&fleet.desired);
                 }
             }
             _ => {}
@@ -164,14 +164,14 @@ fn update_proxy(proxies: &mut HashMap<Arc<str>, Proxy>, node: &Node, event: &Eve
                 }
             }
         }
-        Event::Applied { kind, resources, .. } if BOUND.contains(kind) => {
+        Event::Applied { kind, resources, .. } if LISTENER_TYPES.contains(kind) => {
             if let Some(proxy) = proxies.get_mut(&node.id) {
                 resources.iter().for_each(|resource| proxy.apply(resource));
             }
         }
-        Event::Refused { kind, resource, reason, message, .. } if BOUND.contains(kind) => {
+        Event::Refused { kind, resource, reason, message, .. } if LISTENER_TYPES.contains(kind) => {
             if let Some(proxy) = proxies.get_mut(&node.id) {
-                proxy.refuse(resource, *reason, message);
+                proxy.record_nack(resource, *reason, message);
             }
         }
         Event::Applied { .. } | Event::Refused { .. } | Event::Dropped { .. } | Event::Settled { .. } => {}
@@ -180,27 +180,27 @@ fn update_proxy(proxies: &mut HashMap<Arc<str>, Proxy>, node: &Node, event: &Eve
 
 impl Proxy {
     fn apply(&mut self, resource: &Resource) {
-        self.refused.remove(&resource.name);
+        self.rejected.remove(&resource.name);
         self.applied.insert(Arc::clone(&resource.name), Arc::clone(&resource.version));
     }
 
-    fn refuse(&mut self, resource: &Resource, reason: NackReason, message: &Arc<str>) {
+    fn record_nack(&mut self, resource: &Resource, reason: NackReason, message: &Arc<str>) {
         let failure = match reason {
             NackReason::CannotBind => crate::reconciler::cause(&bind_failure(message)),
             NackReason::Invalid => BindFailure::Refused,
             NackReason::AccessLog => return, // the listener still serves
         };
-        let refused = Nack { version: Arc::clone(&resource.version), failure, message: Arc::clone(message) };
-        self.refused.insert(Arc::clone(&resource.name), refused);
+        let rejected = Nack { version: Arc::clone(&resource.version), failure, message: Arc::clone(message) };
+        self.rejected.insert(Arc::clone(&resource.name), rejected);
     }
 
     /// The proxy is in sync: it has every resource that it did not reject.
-    fn settle(&mut self, wanted: &Versions) {
-        self.refused.retain(|name, refused| wanted.get(name) == Some(&refused.version));
-        let had: Versions = std::mem::take(&mut self.applied);
-        for (name, version) in wanted {
-            let kept = match self.refused.contains_key(name) {
-                true => had.get(name),
+    fn mark_in_sync(&mut self, desired: &Versions) {
+        self.rejected.retain(|name, rejected| desired.get(name) == Some(&rejected.version));
+        let previously_applied: Versions = std::mem::take(&mut self.applied);
+        for (name, version) in desired {
+            let kept = match self.rejected.contains_key(name) {
+                true => previously_applied.get(name),
                 false => Some(version),
             };
             if let Some(version) = kept {
@@ -226,38 +226,38 @@ impl Fleet {
             // The proxies are connected to another controller. They only become ready once they have their whole
             // configuration.
             true if self.pods == Some(None) => {
-                self.wanted.keys().filter_map(|name| self.bound(name)).collect()
+                self.desired.keys().filter_map(|name| self.bound(name)).collect()
             }
             true if now < self.absent_after && !self.is_reported_absent() => return Vec::new(),
             true => {
                 let what = self.pods.clone().flatten().unwrap_or_else(|| NO_PROXY.into());
                 vec![Report::FleetAwaits(self.owner.clone(), what)]
             }
-            false => self.wanted.iter().filter_map(|(name, version)| self.report(name, version)).collect(),
+            false => self.desired.iter().filter_map(|(name, version)| self.report(name, version)).collect(),
         };
         self.reported.replace(reports)
     }
 
     fn bound(&self, name: &str) -> Option<Report> {
-        Some(Report::FleetBind(self.owner.clone(), point(address_of(name)?), BindOutcome::Bound))
+        Some(Report::FleetBind(self.owner.clone(), bind_point(address_of(name)?), BindOutcome::Bound))
     }
 
     /// The bind report of a listener: bound if a proxy has it and none rejects it. During an update, the previous
     /// version keeps serving.
     fn report(&self, name: &Arc<str>, version: &Arc<str>) -> Option<Report> {
-        let point = point(address_of(name)?);
-        let key = ReportKey::FleetBind(self.owner.clone(), point);
-        let refuses = |proxy: &&Proxy| proxy.refused.get(name).is_some_and(|one| one.version == *version);
-        let refusing =
-            self.proxies.values().find(|proxy| refuses(proxy) && !proxy.applied.contains_key(name));
-        if let Some(refused) = refusing.and_then(|proxy| proxy.refused.get(name)) {
+        let bind_point = bind_point(address_of(name)?);
+        let key = ReportKey::FleetBind(self.owner.clone(), bind_point);
+        let rejects = |proxy: &&Proxy| proxy.rejected.get(name).is_some_and(|one| one.version == *version);
+        let rejecting_proxy =
+            self.proxies.values().find(|proxy| rejects(proxy) && !proxy.applied.contains_key(name));
+        if let Some(rejected) = rejecting_proxy.and_then(|proxy| proxy.rejected.get(name)) {
             let outcome =
-                BindOutcome::Failed { failure: refused.failure, message: Arc::clone(&refused.message) };
-            return Some(Report::FleetBind(self.owner.clone(), point, outcome));
+                BindOutcome::Failed { failure: rejected.failure, message: Arc::clone(&rejected.message) };
+            return Some(Report::FleetBind(self.owner.clone(), bind_point, outcome));
         }
-        let has = |proxy: &Proxy| proxy.applied.get(name) == Some(version);
+        let has_version = |proxy: &Proxy| proxy.applied.get(name) == Some(version);
         let serves = |proxy: &Proxy| proxy.applied.contains_key(name);
-        match self.proxies.values().any(has) {
+        match self.proxies.values().any(has_version) {
             true => self.bound(name),
             false if self.proxies.values().any(serves) => self.reported.get(&key).cloned(),
             false => None,

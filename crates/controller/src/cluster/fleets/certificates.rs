@@ -23,46 +23,46 @@ pub(super) type DesiredSecrets = BTreeMap<String, Value>;
 /// Issues and renews the certificates while this controller is the leader.
 pub(super) struct Certificates {
     client: Client,
-    trust: TlsReceiver,
+    tls_state: TlsReceiver,
     leading: watch::Receiver<bool>,
-    wanted: watch::Receiver<Arc<DesiredSecrets>>,
+    desired: watch::Receiver<Arc<DesiredSecrets>>,
     /// The last known content of each Secret, by fleet name.
-    known: BTreeMap<String, (Value, IssuedCertificate)>,
+    cached: BTreeMap<String, (Value, IssuedCertificate)>,
 }
 
 impl Certificates {
     /// Spawns the task on the current runtime. The sender sets the desired Secrets.
     pub(super) fn start(
         client: Client,
-        trust: TlsReceiver,
+        tls_state: TlsReceiver,
         leading: watch::Receiver<bool>,
     ) -> watch::Sender<Arc<DesiredSecrets>> {
-        let (want, wanted) = watch::channel(Arc::default());
-        tokio::spawn(Self { client, trust, leading, wanted, known: BTreeMap::new() }.run());
-        want
+        let (desired_tx, desired) = watch::channel(Arc::default());
+        tokio::spawn(Self { client, tls_state, leading, desired, cached: BTreeMap::new() }.run());
+        desired_tx
     }
 
     async fn run(mut self) {
         loop {
-            let wanted = Arc::clone(&self.wanted.borrow_and_update());
-            let trusted = self.trust.borrow_and_update().clone();
-            let authority = trusted.as_ref().and_then(|trusted| trusted.ca.as_ref());
-            let mut pause = INTERVAL;
-            self.known.retain(|fleet, (metadata, _)| wanted.get(fleet) == Some(metadata));
-            if let Some(authority) = authority.filter(|_| *self.leading.borrow_and_update()) {
-                for (fleet, metadata) in wanted.iter() {
-                    if let Err(problem) = self.issue(authority, fleet, metadata).await {
+            let desired = Arc::clone(&self.desired.borrow_and_update());
+            let current_tls = self.tls_state.borrow_and_update().clone();
+            let issuer = current_tls.as_ref().and_then(|current_tls| current_tls.ca.as_ref());
+            let mut delay = INTERVAL;
+            self.cached.retain(|fleet, (metadata, _)| desired.get(fleet) == Some(metadata));
+            if let Some(issuer) = issuer.filter(|_| *self.leading.borrow_and_update()) {
+                for (fleet, metadata) in desired.iter() {
+                    if let Err(problem) = self.issue(issuer, fleet, metadata).await {
                         tracing::warn!(fleet, "cannot write the fleet's client certificate: {problem}");
-                        pause = RETRY_INTERVAL;
+                        delay = RETRY_INTERVAL;
                     }
                 }
             }
             tokio::select! {
-                changed = self.wanted.changed() => if changed.is_err() { return },
-                changed = self.trust.changed() => if changed.is_err() { return },
+                changed = self.desired.changed() => if changed.is_err() { return },
+                changed = self.tls_state.changed() => if changed.is_err() { return },
                 changed = self.leading.changed() => if changed.is_err() { return },
                 // Read the Secrets again, in case one was deleted.
-                () = sleep(pause) => self.known.clear(),
+                () = sleep(delay) => self.cached.clear(),
             }
         }
     }
@@ -70,33 +70,33 @@ impl Certificates {
     /// Ensures that a fleet's Secret holds a current certificate.
     async fn issue(
         &mut self,
-        authority: &CertificateAuthority,
+        issuer: &CertificateAuthority,
         fleet: &str,
         metadata: &Value,
     ) -> Result<(), String> {
         let now = SystemTime::now();
-        let known = self.known.get(fleet).map(|(_, issued)| issued.clone());
-        let still = |has: &IssuedCertificate| {
-            authority.for_fleet(fleet, Some(has.clone()), now).is_ok_and(|one| one == *has)
+        let cached = self.cached.get(fleet).map(|(_, issued)| issued.clone());
+        let is_still_valid = |existing: &IssuedCertificate| {
+            issuer.for_fleet(fleet, Some(existing.clone()), now).is_ok_and(|one| one == *existing)
         };
-        if known.as_ref().is_some_and(still) {
+        if cached.as_ref().is_some_and(is_still_valid) {
             return Ok(());
         }
         let secret =
             ManagedSecret::owned(self.client.clone(), metadata).map_err(|error| error.to_string())?;
-        let held = secret.read().await?;
-        let has = held.as_ref().and_then(issued);
-        let issued = authority.for_fleet(fleet, has.clone(), now).map_err(|error| error.to_string())?;
-        if has.as_ref() != Some(&issued) {
-            secret.write(held.as_ref(), &issued.data()).await?;
+        let observed = secret.read().await?;
+        let existing = observed.as_ref().and_then(issued);
+        let issued = issuer.for_fleet(fleet, existing.clone(), now).map_err(|error| error.to_string())?;
+        if existing.as_ref() != Some(&issued) {
+            secret.write(observed.as_ref(), &issued.data()).await?;
         }
-        self.known.insert(fleet.to_owned(), (metadata.clone(), issued));
+        self.cached.insert(fleet.to_owned(), (metadata.clone(), issued));
         Ok(())
     }
 }
 
-fn issued(held: &ObservedSecret) -> Option<IssuedCertificate> {
-    let mut data = held.data();
+fn issued(observed: &ObservedSecret) -> Option<IssuedCertificate> {
+    let mut data = observed.data();
     IssuedCertificate::read(|name| {
         data.remove(name).and_then(|bytes| String::from_utf8(bytes).ok()).ok_or(())
     })

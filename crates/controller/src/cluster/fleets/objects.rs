@@ -24,9 +24,9 @@ use crate::envoy::metric_sinks;
 use crate::reconciler::Reconciler;
 
 /// The kinds that determine which fleets exist and how they are deployed.
-const FLEETS: [Kind; 4] = [Kind::Gateway, Kind::GatewayClass, Kind::ListenerSet, Kind::EnvoyProxy];
+const FLEET_KINDS: [Kind; 4] = [Kind::Gateway, Kind::GatewayClass, Kind::ListenerSet, Kind::EnvoyProxy];
 /// The kinds that determine metric sinks, which are part of Envoy's bootstrap.
-const COLLECTORS: [Kind; 5] =
+const METRIC_SINK_KINDS: [Kind; 5] =
     [Kind::Service, Kind::Backend, Kind::ReferenceGrant, Kind::BackendTlsPolicy, Kind::ConfigMap];
 
 /// Keeps the objects of all fleets up to date.
@@ -59,9 +59,9 @@ impl FleetObjects {
         controllers: Vec<Arc<str>>,
         client: Client,
         leading: watch::Receiver<bool>,
-        trust: TlsReceiver,
+        tls_state: TlsReceiver,
     ) -> Self {
-        let certificates = Certificates::start(client.clone(), trust, leading.clone());
+        let certificates = Certificates::start(client.clone(), tls_state, leading.clone());
         let controller = controllers.first().cloned().unwrap_or_default();
         let writer = FleetWriter::start(client, controller, leading);
         let (namespace, pod_settings) = (config.ca_secret.namespace.clone(), PodSettings::new(config));
@@ -69,10 +69,10 @@ impl FleetObjects {
     }
 
     /// Whether the changes can affect any fleet's objects.
-    pub(in crate::cluster) fn is_touched_by(&self, changes: &ChangeSet) -> bool {
+    pub(in crate::cluster) fn is_affected_by(&self, changes: &ChangeSet) -> bool {
         let is_of = |kinds: &[Kind]| changes.objects.iter().any(|object| kinds.contains(&object.kind));
-        is_of(&FLEETS)
-            || self.sends_metrics.get() && is_of(&COLLECTORS)
+        is_of(&FLEET_KINDS)
+            || self.sends_metrics.get() && is_of(&METRIC_SINK_KINDS)
             || changes.reports.iter().any(|report| matches!(report, ReportKey::Refused(_)))
     }
 
@@ -81,7 +81,7 @@ impl FleetObjects {
         let accepted = |set: &ObjectKey| is_accepted(reconciler, set);
         self.sends_metrics.set(false);
         let sinks: RefCell<BTreeMap<ObjectKey, Vec<MetricSink>>> = RefCell::default();
-        let governed = |gateway: &ObjectKey| {
+        let effective_settings = |gateway: &ObjectKey| {
             let fleet_settings = reconciler.fleet_settings(gateway)?;
             if fleet_settings.settings.iter().flatten().any(|settings| sends_metrics(settings)) {
                 self.sends_metrics.set(true);
@@ -96,22 +96,24 @@ impl FleetObjects {
             store: reconciler.store(),
             controllers: &self.controllers,
             accepted: &accepted,
-            governed: &governed,
+            governed: &effective_settings,
             namespace: &self.namespace,
         };
-        let wanted = RefCell::new(DesiredSecrets::new());
-        let demands = fleets.desired(&|fleet| {
-            let supply =
+        let desired_secrets = RefCell::new(DesiredSecrets::new());
+        let desired_fleets = fleets.desired(&|fleet| {
+            let pod_inputs =
                 self.pod_settings.of(fleet, sinks.borrow_mut().remove(&fleet.owner).unwrap_or_default());
-            wanted.borrow_mut().insert(identity::name(&fleet.owner), fleet.metadata(&supply.certificates));
-            supply
+            desired_secrets
+                .borrow_mut()
+                .insert(identity::name(&fleet.owner), fleet.metadata(&pod_inputs.certificates));
+            pod_inputs
         });
-        self.writer.set_desired(demands);
-        let wanted = wanted.into_inner();
+        self.writer.set_desired(desired_fleets);
+        let desired_secrets = desired_secrets.into_inner();
         self.certificates.send_if_modified(|before| {
-            let is_new = **before != wanted;
+            let is_new = **before != desired_secrets;
             if is_new {
-                *before = Arc::new(wanted);
+                *before = Arc::new(desired_secrets);
             }
             is_new
         });
@@ -181,27 +183,28 @@ impl PodSettings {
     }
 
     fn envoy(&self, fleet: &Fleet, sinks: Vec<MetricSink>) -> cluster::Envoy {
-        let certified = RemoteDiscovery {
+        let remote_discovery = RemoteDiscovery {
             host: self.host.clone(),
             port: self.port,
             certificates: CERTIFICATES.into(),
             files: BOOTSTRAP_FOLDER.into(),
         };
-        let files = certified.files().into_iter().map(|(name, json)| (name, json.to_string()));
+        let files = remote_discovery.files().into_iter().map(|(name, json)| (name, json.to_string()));
         let files: BTreeMap<&'static str, String> = files.collect();
         let bootstrap = Bootstrap {
             node: None,
             admin: ADMIN_SOCKET.into(),
-            discovery: Discovery::Certified(certified),
+            discovery: Discovery::Certified(remote_discovery),
             max_connections: host::MAX_CONNECTIONS,
             observed_at: Some(([0, 0, 0, 0], fleet.metrics_port()).into()),
             metrics: Metrics { sinks, ..Metrics::of(fleet.settings.as_deref()) },
             runtime: serde_json::Map::new(),
         };
         let bootstrap = bootstrap.json();
-        let wanted = fleet.settings.as_ref().and_then(|settings| settings.bootstrap.as_ref());
+        let custom_bootstrap = fleet.settings.as_ref().and_then(|settings| settings.bootstrap.as_ref());
         // An invalid bootstrap is reported on its EnvoyProxy, which then applies to no fleet.
-        let changed = wanted.and_then(|wanted| crate::envoy::bootstrap::changed(&bootstrap, wanted).ok());
+        let changed = custom_bootstrap
+            .and_then(|custom_bootstrap| crate::envoy::bootstrap::changed(&bootstrap, custom_bootstrap).ok());
         cluster::Envoy {
             image: self.image.clone(),
             own_image: self.own_image.clone(),

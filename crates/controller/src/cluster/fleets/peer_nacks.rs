@@ -40,21 +40,21 @@ pub(super) struct PeerNackStore {
     pub(super) identity: String,
     pub(super) leading: watch::Receiver<bool>,
     /// The NACKs of this controller's proxies.
-    pub(super) here: watch::Receiver<NackMessages>,
+    pub(super) local_messages: watch::Receiver<NackMessages>,
 }
 
 impl PeerNackStore {
     /// Keeps this controller's entry current, and passes the other controllers' entries to `on_update`.
     pub(super) async fn run(mut self, on_update: impl Fn(Vec<NackMessages>)) {
-        let mut held = self.secret.watch();
+        let mut observed = self.secret.watch();
         loop {
-            let state = held.borrow_and_update().clone();
+            let state = observed.borrow_and_update().clone();
             if let Some(state) = state {
                 on_update(self.exchange(state.as_ref()).await);
             }
             let changed = tokio::select! {
-                changed = held.changed() => changed,
-                changed = self.here.changed() => changed,
+                changed = observed.changed() => changed,
+                changed = self.local_messages.changed() => changed,
                 () = sleep(INTERVAL) => Ok(()),
             };
             if changed.is_err() {
@@ -63,15 +63,15 @@ impl PeerNackStore {
         }
     }
 
-    async fn exchange(&self, held: Option<&ObservedSecret>) -> Vec<NackMessages> {
-        let read = held.and_then(|held| serde_json::from_slice(held.data().get(KEY)?).ok());
+    async fn exchange(&self, observed: Option<&ObservedSecret>) -> Vec<NackMessages> {
+        let read = observed.and_then(|observed| serde_json::from_slice(observed.data().get(KEY)?).ok());
         let read: Entries = read.unwrap_or_default();
-        let most = if *self.leading.borrow() { 0 } else { MAX_OBJECTS };
-        let own = self.here.borrow().clone().into_iter().take(most).collect();
-        let mut entries = renewed(read.clone(), &self.identity, own, Timestamp::now());
+        let max_objects = if *self.leading.borrow() { 0 } else { MAX_OBJECTS };
+        let own_nacks = self.local_messages.borrow().clone().into_iter().take(max_objects).collect();
+        let mut entries = renewed(read.clone(), &self.identity, own_nacks, Timestamp::now());
         if entries.get(&self.identity) != read.get(&self.identity)
             && let Ok(text) = serde_json::to_string(&entries)
-            && let Err(problem) = self.secret.write(held, &[(KEY, text)].into()).await
+            && let Err(problem) = self.secret.write(observed, &[(KEY, text)].into()).await
         {
             tracing::info!("cannot share proxy NACKs with the leader yet: {problem}");
         }

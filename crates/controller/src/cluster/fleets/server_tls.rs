@@ -47,8 +47,8 @@ pub(super) struct CaManager {
     leading: watch::Receiver<bool>,
     /// How long a new CA is trusted before it signs certificates.
     overlap: Duration,
-    known: Option<CertificateAuthority>,
-    own: Option<IssuedCertificate>,
+    current_ca: Option<CertificateAuthority>,
+    server_cert: Option<IssuedCertificate>,
     sender: watch::Sender<Option<Arc<ServerTls>>>,
 }
 
@@ -59,23 +59,23 @@ impl CaManager {
         leading: watch::Receiver<bool>,
         overlap: Duration,
     ) -> TlsReceiver {
-        let (sender, trust) = watch::channel(None);
-        let keeper = Self { secret, leading, overlap, known: None, own: None, sender };
-        tokio::spawn(keeper.run());
-        trust
+        let (sender, tls_state) = watch::channel(None);
+        let manager = Self { secret, leading, overlap, current_ca: None, server_cert: None, sender };
+        tokio::spawn(manager.run());
+        tls_state
     }
 
     async fn run(mut self) {
-        let mut held = self.secret.watch();
+        let mut observed = self.secret.watch();
         loop {
-            let state = held.borrow_and_update().clone();
+            let state = observed.borrow_and_update().clone();
             if let Some(state) = state
-                && let Err(problem) = self.step(state.as_ref()).await
+                && let Err(problem) = self.sync_ca(state.as_ref()).await
             {
                 tracing::warn!("cannot update the xDS CA: {problem}");
             }
             tokio::select! {
-                changed = held.changed() => if changed.is_err() { return },
+                changed = observed.changed() => if changed.is_err() { return },
                 changed = self.leading.changed() => if changed.is_err() { return },
                 () = sleep(INTERVAL) => {}
                 () = self.sender.closed() => return,
@@ -84,43 +84,43 @@ impl CaManager {
     }
 
     /// Loads the Secret's content. The leader also creates or rotates the CA.
-    async fn step(&mut self, held: Option<&ObservedSecret>) -> Result<(), String> {
+    async fn sync_ca(&mut self, observed: Option<&ObservedSecret>) -> Result<(), String> {
         let now = SystemTime::now();
         let to_message = |error: CaError| error.to_string();
         let is_leader = *self.leading.borrow();
-        let Some(held) = held else {
+        let Some(observed) = observed else {
             if !is_leader {
                 return Ok(());
             }
             let mut new = CertificateAuthority::new(now).map_err(to_message)?;
-            if let Some(lost) = &self.known {
-                new = new.with_trust_from(lost);
+            if let Some(previous_ca) = &self.current_ca {
+                new = new.with_trust_from(previous_ca);
             }
             self.secret.write(None, &new.data()).await?;
             tracing::info!("created the xDS CA");
             return Ok(());
         };
-        let ca = CertificateAuthority::read(&held.data());
+        let ca = CertificateAuthority::read(&observed.data());
         let ca =
             ca.map_err(|error| format!("{error} in its Secret; delete the Secret to create a new CA"))?;
         self.publish(&ca, now).map_err(to_message)?;
         if is_leader && let Some(renewed) = ca.renewed(now, self.overlap).map_err(to_message)? {
-            self.secret.write(Some(held), &renewed.data()).await?;
+            self.secret.write(Some(observed), &renewed.data()).await?;
             tracing::info!("rotated the xDS CA");
         }
         Ok(())
     }
 
     fn publish(&mut self, ca: &CertificateAuthority, now: SystemTime) -> Result<(), CaError> {
-        let own = ca.for_controller(self.own.clone(), now)?;
-        if self.own.as_ref() == Some(&own) {
+        let server_cert = ca.for_controller(self.server_cert.clone(), now)?;
+        if self.server_cert.as_ref() == Some(&server_cert) {
             return Ok(());
         }
-        match server(&own) {
+        match server(&server_cert) {
             Ok(server) => {
-                let trusted = ServerTls { ca: Some(ca.clone()), server };
-                self.sender.send_replace(Some(Arc::new(trusted)));
-                (self.known, self.own) = (Some(ca.clone()), Some(own));
+                let current_tls = ServerTls { ca: Some(ca.clone()), server };
+                self.sender.send_replace(Some(Arc::new(current_tls)));
+                (self.current_ca, self.server_cert) = (Some(ca.clone()), Some(server_cert));
             }
             Err(problem) => tracing::error!("the xDS CA is unusable: {problem}"),
         }
@@ -130,29 +130,30 @@ impl CaManager {
 
 /// Watches `ca.crt`, `tls.crt` and `tls.key` in a directory.
 pub(super) fn follow_files(directory: &Path) -> Result<TlsReceiver, FatalError> {
-    let trusted = |own: &IssuedCertificate| Ok(ServerTls { ca: None, server: server(own)? });
-    let read = mtls::read(directory).and_then(|own| Ok((trusted(&own)?, own)));
-    let (first, own) = read.map_err(|problem| {
+    let current_tls =
+        |server_cert: &IssuedCertificate| Ok(ServerTls { ca: None, server: server(server_cert)? });
+    let read = mtls::read(directory).and_then(|server_cert| Ok((current_tls(&server_cert)?, server_cert)));
+    let (first, server_cert) = read.map_err(|problem| {
         FatalError::new(format!("--xds-certificates {}: {problem}", directory.display())).hint(format!(
             "the directory must contain ca.crt, tls.crt and tls.key, and the certificate must have the URI SAN {}",
             identity::CONTROLLER
         ))
     })?;
-    let (sender, trust) = watch::channel(Some(Arc::new(first)));
-    mtls::follow(directory, Some(own), sender, trusted);
-    Ok(trust)
+    let (sender, tls_state) = watch::channel(Some(Arc::new(first)));
+    mtls::follow(directory, Some(server_cert), sender, current_tls);
+    Ok(tls_state)
 }
 
 /// A server configuration that requires a client certificate from a trusted CA.
-fn server(own: &IssuedCertificate) -> Result<Arc<ServerConfig>, String> {
-    let verifier = WebPkiClientVerifier::builder(Arc::new(mtls::roots(own)?)).build();
+fn server(server_cert: &IssuedCertificate) -> Result<Arc<ServerConfig>, String> {
+    let verifier = WebPkiClientVerifier::builder(Arc::new(mtls::roots(server_cert)?)).build();
     let verifier = verifier.map_err(|error| format!("ca.crt: {error}"))?;
-    let chain = mtls::chain(own)?;
+    let chain = mtls::chain(server_cert)?;
     if !chain.first().is_some_and(|certificate| identity::is_controller(certificate)) {
         return Err(format!("tls.crt: the certificate lacks the URI SAN {}", identity::CONTROLLER));
     }
     let config = ServerConfig::builder_with_protocol_versions(&[&TLS13]).with_client_cert_verifier(verifier);
-    let config = config.with_single_cert(chain, mtls::key(own)?);
+    let config = config.with_single_cert(chain, mtls::key(server_cert)?);
     let mut config = config.map_err(|error| format!("tls.key: {error}"))?;
     config.alpn_protocols = vec![b"h2".to_vec()];
     Ok(Arc::new(config))

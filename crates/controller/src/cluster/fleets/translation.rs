@@ -32,7 +32,7 @@ impl FleetEngine {
     }
 
     /// Creates the translator for a new fleet.
-    pub(super) fn begin(&self) -> FleetTranslator {
+    pub(super) fn new_translator(&self) -> FleetTranslator {
         match self {
             Self::Envoy(settings) => FleetTranslator::Envoy(Box::new(Translator::new(settings.clone()))),
             Self::Native => FleetTranslator::Native(Box::new(NativeTranslator::new())),

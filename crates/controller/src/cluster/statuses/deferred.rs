@@ -8,37 +8,38 @@ use tokio::time::Instant;
 /// The objects for which the proxy has not reported yet.
 #[derive(Debug, Default)]
 pub(super) struct Deferred {
-    waits: BTreeMap<ObjectKey, Wait>,
+    deferrals: BTreeMap<ObjectKey, Deferral>,
 }
 
 #[derive(Debug)]
-struct Wait {
+struct Deferral {
     until: Instant,
     /// The deadline passed and the incomplete status was written. Further changes are written at once.
-    is_over: bool,
+    is_expired: bool,
 }
 
 impl Deferred {
     /// Whether to defer an object's status now. `until` is the deadline if this starts a new deferral.
     pub(super) fn defers(&mut self, object: &ObjectKey, now: Instant, until: Instant) -> bool {
-        let wait = self.waits.entry(object.clone()).or_insert(Wait { until, is_over: false });
-        wait.is_over |= wait.until <= now;
-        !wait.is_over
+        let deferral = self.deferrals.entry(object.clone()).or_insert(Deferral { until, is_expired: false });
+        deferral.is_expired |= deferral.until <= now;
+        !deferral.is_expired
     }
 
     /// Ends an object's deferral, because the proxy has reported.
     pub(super) fn finish(&mut self, object: &ObjectKey) {
-        self.waits.remove(object);
+        self.deferrals.remove(object);
     }
 
     /// The earliest deadline that has not been handled. It may be in the past.
     pub(super) fn next(&self) -> Option<Instant> {
-        self.waits.values().filter(|wait| !wait.is_over).map(|wait| wait.until).min()
+        self.deferrals.values().filter(|deferral| !deferral.is_expired).map(|deferral| deferral.until).min()
     }
 
     /// The objects whose deadline has passed and has not been handled.
     pub(super) fn overdue(&self, now: Instant) -> BTreeSet<ObjectKey> {
-        let overdue = self.waits.iter().filter(|(_, wait)| !wait.is_over && wait.until <= now);
+        let overdue =
+            self.deferrals.iter().filter(|(_, deferral)| !deferral.is_expired && deferral.until <= now);
         overdue.map(|(object, _)| object.clone()).collect()
     }
 }

@@ -10,17 +10,17 @@ use super::Sample;
 pub(super) fn samples(listener: &Listener, address: BindAddress, port: u16) -> Vec<Sample> {
     let mut routes: Vec<&L4Route> = listener.protocol.l4_routes().iter().map(|route| &**route).collect();
     routes.sort_by(|one, other| one.seniority(other));
-    let mut taken: Vec<&HostPattern> = Vec::new();
+    let mut seen_hostnames: Vec<&HostPattern> = Vec::new();
     let mut samples = Vec::new();
     for route in routes {
         for hostname in route.hostnames.iter().filter(|name| name.intersects(&listener.hostname)) {
-            if taken.contains(&hostname) {
+            if seen_hostnames.contains(&hostname) {
                 continue; // an older route has it
             }
-            taken.push(hostname);
+            seen_hostnames.push(hostname);
             samples.push(Sample {
                 command: command(listener, hostname, address, port),
-                leads_to: backends(route),
+                destination: backends(route),
             });
         }
     }
@@ -44,6 +44,6 @@ fn command(listener: &Listener, hostname: &HostPattern, address: BindAddress, po
 }
 
 fn backends(route: &L4Route) -> String {
-    let shares = route.backends.iter().filter(|backend| backend.weight > 0);
-    shares.map(|backend| backend.origin.to_string()).collect::<Vec<_>>().join(", ")
+    let weighted = route.backends.iter().filter(|backend| backend.weight > 0);
+    weighted.map(|backend| backend.origin.to_string()).collect::<Vec<_>>().join(", ")
 }

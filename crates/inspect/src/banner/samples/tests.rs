@@ -94,7 +94,7 @@ fn a_sample_satisfies_every_condition_of_the_match() {
         samples(&model(&EVERYWHERE, vec![listener]), 8000, |_| true).collect::<Vec<_>>(),
         [Sample {
             command: r"curl -X POST -H 'x-kind: it'\''s' -k --resolve www.shop.test:8080:127.0.0.1 'https://www.shop.test:8080/a?q=1%262'".into(),
-            leads_to: "Service/shop/a".into(),
+            destination: "Service/shop/a".into(),
         }]
     );
 }
@@ -125,7 +125,7 @@ fn a_sample_shows_its_backends_or_local_reply() {
         rule(3, vec![any()], forward(vec![backend("empty", 1)])),
     ];
     let model = model(&EVERYWHERE, vec![listener("", ListenerProtocol::Http, &[""], rules)]);
-    let leads: Vec<String> = samples(&model, 0, |_| true).map(|sample| sample.leads_to).collect();
+    let leads: Vec<String> = samples(&model, 0, |_| true).map(|sample| sample.destination).collect();
     assert_eq!(
         leads,
         [

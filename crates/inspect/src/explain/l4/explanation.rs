@@ -39,7 +39,7 @@ pub(in crate::explain) struct Explanation {
     pub(super) backends: Vec<BackendView>,
     /// The listener's other routes, the oldest first.
     #[serde(rename = "candidates")]
-    pub(super) losers: Vec<Loser>,
+    pub(super) losers: Vec<LosingRoute>,
     /// Routes for this host and port that are attached to listeners which are not served.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(in crate::explain) not_served: Vec<UnservedRoute>,
@@ -81,7 +81,7 @@ pub(super) struct BackendView {
 
 /// A route that lost, and why.
 #[derive(Clone, Debug, Serialize)]
-pub(super) struct Loser {
+pub(super) struct LosingRoute {
     pub(super) route: Object,
     pub(super) detail: String,
 }

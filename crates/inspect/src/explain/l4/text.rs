@@ -2,7 +2,7 @@
 
 use super::explanation::{BackendView, Explanation, TlsMode};
 use crate::explain::explanation::Outcome;
-use crate::explain::text::{Page, object, tls, use_of};
+use crate::explain::text::{Page, endpoint_note, object, tls};
 use crate::render::Paint;
 
 /// Renders an explanation as lines of text.
@@ -12,7 +12,7 @@ pub(in crate::explain) fn text(explanation: &Explanation, paint: Paint) -> Strin
     page.title(&format!("{}://{}:{}", view.scheme, view.host, view.port));
     let message = explanation.message.as_deref().unwrap_or_default();
     let summary = match (explanation.outcome, explanation.reason) {
-        (Outcome::Forward, _) => paint.good(passed(explanation)),
+        (Outcome::Forward, _) => paint.good(forwarding_summary(explanation)),
         (_, Some(reason)) => paint.error(format!("not forwarded ({reason}): {message}")),
         (_, None) => paint.warning(message.to_owned()),
     };
@@ -29,7 +29,7 @@ pub(in crate::explain) fn text(explanation: &Explanation, paint: Paint) -> Strin
     page.text
 }
 
-fn passed(explanation: &Explanation) -> String {
+fn forwarding_summary(explanation: &Explanation) -> String {
     match (explanation.connection.scheme, explanation.tls_mode) {
         ("udp", _) => "forwarded to an endpoint, as are this client's later datagrams".to_owned(),
         (_, Some(TlsMode::Terminate)) => {
@@ -44,7 +44,7 @@ fn backend(backend: &BackendView) -> Vec<String> {
     let share = (backend.share * 10.0).round() / 10.0;
     let mut lines = vec![format!("{share}% {}{port}", object(&backend.object))];
     let endpoints = backend.endpoints.iter();
-    lines.extend(endpoints.map(|one| format!("  {} {}{}", one.address, one.state, use_of(one))));
+    lines.extend(endpoints.map(|one| format!("  {} {}{}", one.address, one.state, endpoint_note(one))));
     if let (Some(reason), Some(message)) = (backend.reason, &backend.message) {
         lines.push(format!("  not forwarded ({reason}): {message}"));
     }

@@ -12,7 +12,7 @@ use crate::lint::{EXTERNAL_OBJECT, OBJECT_PROBABLY_MISSING};
 use crate::offline::references::{json, target};
 
 /// The most objects in a namespace that are compared with a missing name, to keep the cost linear.
-const COMPARED: usize = 200;
+const MAX_COMPARED_NAMES: usize = 200;
 
 /// The missing objects and their references.
 pub(super) struct External(BTreeMap<ObjectKey, Uses>);
@@ -42,10 +42,10 @@ impl External {
                 ));
             }
             targets.retain(|target| store.get(target).is_none_or(is_filled_in_later));
-            let written = if targets.is_empty() { None } else { json(object) };
+            let object_json = if targets.is_empty() { None } else { json(object) };
             for target in targets {
                 let mut references = Vec::new();
-                if let Some(spec) = written.as_ref().and_then(|written| written.get("spec")) {
+                if let Some(spec) = object_json.as_ref().and_then(|object_json| object_json.get("spec")) {
                     find_references(spec, &FieldPath::of("spec"), &target, &mut references);
                 }
                 absent.entry(target).or_insert_with(|| Uses::new(object, &references)).add(&references);
@@ -186,8 +186,10 @@ fn finding(store: &Store, key: &ObjectKey, path: FieldPath) -> Diagnostic {
     } else {
         Bucket::all(key.kind)
     };
-    let near =
-        store.keys(&bucket).take(COMPARED).find(|other| strsim::osa_distance(&key.name, &other.name) == 1);
+    let near = store
+        .keys(&bucket)
+        .take(MAX_COMPARED_NAMES)
+        .find(|other| strsim::osa_distance(&key.name, &other.name) == 1);
     if let Some(near) = near {
         return Diagnostic::new(&OBJECT_PROBABLY_MISSING, path, message)
             .with_hint(format!("did you mean {}?", near.name));

@@ -17,10 +17,12 @@ pub(super) fn is_noise(finding: &Diagnostic, store: &Store) -> bool {
         return true;
     }
     let Some(object) = &finding.object else { return false };
-    let is_of_layout = [&DUPLICATE, &PLACEHOLDER].contains(&finding.rule);
+    let is_file_layout_issue = [&DUPLICATE, &PLACEHOLDER].contains(&finding.rule);
     match object.kind {
-        Kind::Namespace => is_of_layout || *object.name == *RENAMED_NAMESPACE,
-        Kind::Service | Kind::Secret | Kind::ConfigMap => is_of_layout && !is_referred_to(object, store),
+        Kind::Namespace => is_file_layout_issue || *object.name == *RENAMED_NAMESPACE,
+        Kind::Service | Kind::Secret | Kind::ConfigMap => {
+            is_file_layout_issue && !is_referred_to(object, store)
+        }
         _ => false,
     }
 }

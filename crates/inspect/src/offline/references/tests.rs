@@ -43,7 +43,7 @@ fn messages(code: &str, from: &str, to: &str) -> Vec<String> {
 
 #[test]
 fn every_code_exists_in_resolve() {
-    for (code, _) in OF_REFERENCES {
+    for (code, _) in REFERENCE_CODES {
         assert!(CAUSES.iter().any(|cause| cause.rule.code == code), "{code}");
     }
 }

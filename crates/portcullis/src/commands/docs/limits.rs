@@ -18,7 +18,7 @@ pub(super) fn page() -> String {
          `/metrics`.\n\n| limit | default | meaning, and reason for the default |\n|---|---|---|\n",
     );
     for limit in Limits::table() {
-        let range = limit.range.map_or_else(String::new, |(least, most)| format!(" From {least} to {most}."));
+        let range = limit.range.map_or_else(String::new, |(min, max)| format!(" From {min} to {max}."));
         let _ = writeln!(page, "| `{}` | {} | {}{range} |", limit.name, value(limit.default), limit.reason);
     }
     page.push_str(&input::section());

@@ -9,7 +9,7 @@ use portcullis_http1::{
     ResponseHead, Version, write_chunk, write_last_chunk, write_response,
 };
 
-use super::gone;
+use super::client_closed;
 use crate::buffers::{BULK, InBuf, OutBuf, READ};
 use crate::connection::Connection;
 use crate::error::{ProxyError, Stage};
@@ -42,7 +42,7 @@ pub(super) struct Http1 {
     complete: bool,
     /// The whole response has been written to the socket.
     ended: bool,
-    moved: u64,
+    bytes_transferred: u64,
 }
 
 impl Http1 {
@@ -63,7 +63,7 @@ impl Http1 {
             response_framing: None,
             complete: false,
             ended: false,
-            moved: 0,
+            bytes_transferred: 0,
         }
     }
 
@@ -114,7 +114,7 @@ impl Http1 {
     pub(super) fn poll_fill(&mut self, cx: &mut Context<'_>, limit: usize) -> Poll<io::Result<usize>> {
         let filled = self.input.poll_fill(cx, &mut self.stream, limit);
         if let Poll::Ready(Ok(read)) = filled {
-            self.moved += read as u64;
+            self.bytes_transferred += read as u64;
             self.half_closed |= read == 0;
         }
         filled
@@ -163,12 +163,12 @@ impl Downstream for Http1 {
                 }
                 Piece::More => self.input.consume(used),
             }
-            if into.takes_bulk() {
+            if into.wants_bulk_reads() {
                 self.input.expect_bulk();
             }
             match self.poll_fill(cx, READ) {
                 Poll::Ready(Ok(read)) if read > 0 => {}
-                Poll::Ready(_) => return Poll::Ready(Err(gone(Stage::ReceiveBody))),
+                Poll::Ready(_) => return Poll::Ready(Err(client_closed(Stage::ReceiveBody))),
                 Poll::Pending => return Poll::Pending,
             }
         }
@@ -179,12 +179,12 @@ impl Downstream for Http1 {
         while !self.half_closed && self.input.filled().len() < READ {
             match self.poll_fill(cx, READ) {
                 Poll::Ready(Ok(_)) => {}
-                Poll::Ready(Err(_)) => return Poll::Ready(gone(Stage::RelayResponse)),
+                Poll::Ready(Err(_)) => return Poll::Ready(client_closed(Stage::RelayResponse)),
                 Poll::Pending => break,
             }
         }
         if self.reads_paused() && self.stream.is_broken() {
-            return Poll::Ready(gone(Stage::RelayResponse));
+            return Poll::Ready(client_closed(Stage::RelayResponse));
         }
         Poll::Pending
     }
@@ -212,22 +212,24 @@ impl Downstream for Http1 {
         Ok(())
     }
 
-    fn poll_room(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, ProxyError>> {
+    fn poll_capacity(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, ProxyError>> {
         if self.out.pending() >= HIGH_WATER {
             std::task::ready!(self.poll_flush(cx))?;
         }
         Poll::Ready(Ok(if self.out.pending() < HIGH_WATER / 2 { BULK } else { READ }))
     }
 
-    fn pass(&mut self, cx: &mut Context<'_>, data: &[u8]) -> Result<(), ProxyError> {
+    fn write_through(&mut self, cx: &mut Context<'_>, data: &[u8]) -> Result<(), ProxyError> {
         if data.len() <= READ
             || !matches!(self.response_framing, Some(Framing::Length(_) | Framing::UntilClose))
         {
             return self.data(data);
         }
         let before = self.out.pending() + data.len();
-        self.out.write_through(cx, &mut self.stream, data).map_err(|_| gone(Stage::RelayResponse))?;
-        self.moved += (before - self.out.pending()) as u64;
+        self.out
+            .write_through(cx, &mut self.stream, data)
+            .map_err(|_| client_closed(Stage::RelayResponse))?;
+        self.bytes_transferred += (before - self.out.pending()) as u64;
         Ok(())
     }
 
@@ -253,21 +255,21 @@ impl Downstream for Http1 {
     fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ProxyError>> {
         let before = self.out.pending();
         let written = self.out.poll_write(cx, &mut self.stream);
-        self.moved += (before - self.out.pending()) as u64;
-        std::task::ready!(written).map_err(|_| gone(Stage::RelayResponse))?;
+        self.bytes_transferred += (before - self.out.pending()) as u64;
+        std::task::ready!(written).map_err(|_| client_closed(Stage::RelayResponse))?;
         // Even if the buffer was empty: TLS may still hold records for which the socket had no room.
         let flushed = tokio::io::AsyncWrite::poll_flush(std::pin::Pin::new(&mut self.stream), cx);
-        std::task::ready!(flushed).map_err(|_| gone(Stage::RelayResponse))?;
+        std::task::ready!(flushed).map_err(|_| client_closed(Stage::RelayResponse))?;
         self.out.release();
         self.ended = self.complete;
         Poll::Ready(Ok(()))
     }
 
-    fn begun(&self) -> bool {
+    fn response_started(&self) -> bool {
         self.response_framing.is_some()
     }
 
     fn progress(&self) -> u64 {
-        self.moved
+        self.bytes_transferred
     }
 }

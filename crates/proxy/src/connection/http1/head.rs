@@ -41,7 +41,7 @@ struct HeadReader<'a> {
     connection: &'a Connection,
     parser: RequestParser,
     /// Part of the head has arrived, so the head timeout is running.
-    begun: bool,
+    head_started: bool,
     or_http2: bool,
     noticed_drain: bool,
     /// Taken when data arrives, so that an idle connection holds none.
@@ -58,7 +58,7 @@ pub(super) async fn next(connection: &Connection, http1: &mut Http1, first: bool
     let mut reader = HeadReader {
         connection,
         parser: parser(connection),
-        begun: first, // the first head's timeout starts at accept
+        head_started: first, // the first head's timeout starts at accept
         or_http2,
         noticed_drain: false,
         scratch: None,
@@ -75,8 +75,8 @@ impl HeadReader<'_> {
             if let Some(next) = self.parse(http1) {
                 return Poll::Ready(next);
             }
-            if !http1.input.is_empty() && !self.begun {
-                self.begun = true;
+            if !http1.input.is_empty() && !self.head_started {
+                self.head_started = true;
                 self.connection.timer.set(limits.head_timeout);
             }
             match http1.poll_fill(cx, limits.head_bytes.0) {
@@ -122,8 +122,8 @@ impl HeadReader<'_> {
 
     fn poll_timeout(&mut self, cx: &mut Context<'_>, http1: &Http1) -> Poll<Next> {
         let limits = &self.connection.worker.shared.options.limits;
-        let leaves = self.connection.worker.draining() || self.connection.client.is_revoked();
-        if !self.begun && !self.noticed_drain && leaves {
+        let must_drain = self.connection.worker.draining() || self.connection.client.is_revoked();
+        if !self.head_started && !self.noticed_drain && must_drain {
             self.noticed_drain = true;
             self.connection.timer.set(limits.drain_idle_timeout);
         }

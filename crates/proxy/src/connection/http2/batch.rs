@@ -24,25 +24,25 @@ pub(super) struct Batched(Rc<RefCell<Batch>>);
 struct Batch {
     stream: Stream,
     out: OutBuf,
-    in_turn: bool,
+    batching: bool,
 }
 
 impl Batched {
     pub(super) fn new(stream: Stream, buffers: &Rc<Buffers>) -> Batched {
-        Batched(Rc::new(RefCell::new(Batch { stream, out: OutBuf::new(buffers), in_turn: false })))
+        Batched(Rc::new(RefCell::new(Batch { stream, out: OutBuf::new(buffers), batching: false })))
     }
 
     /// Polls once, then sends what was written meanwhile. Ready when that poll is, or when the connection is
     /// broken.
-    pub(super) fn turn(
+    pub(super) fn batch_writes(
         &self,
         cx: &mut Context<'_>,
-        turn: impl FnOnce(&mut Context<'_>) -> Poll<()>,
+        poll: impl FnOnce(&mut Context<'_>) -> Poll<()>,
     ) -> Poll<()> {
-        self.0.borrow_mut().in_turn = true;
-        let polled = turn(cx);
+        self.0.borrow_mut().batching = true;
+        let polled = poll(cx);
         let mut batch = self.0.borrow_mut();
-        batch.in_turn = false;
+        batch.batching = false;
         if matches!(batch.poll_send(cx), Poll::Ready(Err(_))) { Poll::Ready(()) } else { polled }
     }
 }
@@ -73,7 +73,7 @@ impl AsyncWrite for Batched {
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let mut batch = self.0.borrow_mut();
-        if batch.in_turn { Poll::Ready(Ok(())) } else { batch.poll_send(cx) }
+        if batch.batching { Poll::Ready(Ok(())) } else { batch.poll_send(cx) }
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

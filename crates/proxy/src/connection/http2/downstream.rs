@@ -21,17 +21,17 @@ pub(super) struct Http2 {
     body: RecvStream,
     /// The response body, once the head was sent. `None` if there is no body.
     send_stream: Option<SendStream<Bytes>>,
-    begun: bool,
+    response_started: bool,
     ended: bool,
     /// The latest bytes, held back so that END_STREAM can be sent with them.
     last: Option<Bytes>,
     method: Method,
     /// The request is an extended CONNECT (RFC 8441).
     connect: bool,
-    moved: u64,
+    bytes_transferred: u64,
 }
 
-fn gone(stage: Stage) -> ProxyError {
+fn client_closed(stage: Stage) -> ProxyError {
     ProxyError::downstream(stage, Reason::ClientClosed)
 }
 
@@ -41,12 +41,12 @@ impl Http2 {
             respond,
             body,
             send_stream: None,
-            begun: false,
+            response_started: false,
             ended: false,
             last: None,
             method: head.method(),
             connect: head.upgrade().is_some(),
-            moved: 0,
+            bytes_transferred: 0,
         }
     }
 
@@ -61,8 +61,8 @@ impl Http2 {
         *response.status_mut() = StatusCode::OK;
         response.headers_mut().remove(SEC_WEBSOCKET_ACCEPT);
         let sent = self.respond.send_response(response, false);
-        self.send_stream = Some(sent.map_err(|_| gone(Stage::RelayResponse))?);
-        self.begun = true;
+        self.send_stream = Some(sent.map_err(|_| client_closed(Stage::RelayResponse))?);
+        self.response_started = true;
         Ok(())
     }
 
@@ -94,8 +94,8 @@ impl Http2 {
 
     fn send(&mut self, data: Bytes, end: bool) -> Result<(), ProxyError> {
         let Some(send_stream) = &mut self.send_stream else { return Ok(()) };
-        self.moved += data.len() as u64;
-        send_stream.send_data(data, end).map_err(|_| gone(Stage::RelayResponse))
+        self.bytes_transferred += data.len() as u64;
+        send_stream.send_data(data, end).map_err(|_| client_closed(Stage::RelayResponse))
     }
 
     fn send_last(&mut self) -> Result<(), ProxyError> {
@@ -118,11 +118,11 @@ impl Downstream for Http2 {
     fn poll_body(&mut self, cx: &mut Context<'_>, into: &mut Outgoing) -> Poll<Result<(), ProxyError>> {
         let failed = |error: h2::Error| match error.is_reset() && !error.is_remote() {
             true => ProxyError::downstream(Stage::ReceiveBody, Reason::BadRequest),
-            false => gone(Stage::ReceiveBody),
+            false => client_closed(Stage::ReceiveBody),
         };
         match ready!(self.body.poll_data(cx)) {
             Some(Ok(data)) => {
-                self.moved += data.len() as u64;
+                self.bytes_transferred += data.len() as u64;
                 let len = data.len();
                 into.shared(data)?;
                 // This only fails when more is released than was received.
@@ -140,10 +140,10 @@ impl Downstream for Http2 {
     fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<ProxyError> {
         let reset = match &mut self.send_stream {
             Some(send_stream) => send_stream.poll_reset(cx),
-            None if self.begun => return Poll::Pending,
+            None if self.response_started => return Poll::Pending,
             None => self.respond.poll_reset(cx),
         };
-        reset.map(|_| gone(Stage::RelayResponse))
+        reset.map(|_| client_closed(Stage::RelayResponse))
     }
 
     /// Frames are always read, so a reset is always noticed.
@@ -169,23 +169,23 @@ impl Downstream for Http2 {
         let empty = matches!(body, Framing::None | Framing::Length(0));
         let ended = empty || !has_body(self.method, head.status());
         let sent = self.respond.send_response(response(head), ended);
-        let send_stream = sent.map_err(|_| gone(Stage::RelayResponse))?;
-        (self.begun, self.ended) = (true, ended);
+        let send_stream = sent.map_err(|_| client_closed(Stage::RelayResponse))?;
+        (self.response_started, self.ended) = (true, ended);
         self.send_stream = (!ended).then_some(send_stream);
         Ok(())
     }
 
-    fn poll_room(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, ProxyError>> {
+    fn poll_capacity(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, ProxyError>> {
         let Some(send_stream) = &mut self.send_stream else { return Poll::Ready(Ok(READ)) };
-        let held = self.last.as_ref().map_or(0, Bytes::len);
-        send_stream.reserve_capacity(held + READ);
-        while send_stream.capacity() <= held {
+        let buffered = self.last.as_ref().map_or(0, Bytes::len);
+        send_stream.reserve_capacity(buffered + READ);
+        while send_stream.capacity() <= buffered {
             match ready!(send_stream.poll_capacity(cx)) {
                 Some(Ok(_)) => {}
-                _ => return Poll::Ready(Err(gone(Stage::RelayResponse))),
+                _ => return Poll::Ready(Err(client_closed(Stage::RelayResponse))),
             }
         }
-        Poll::Ready(Ok(send_stream.capacity() - held))
+        Poll::Ready(Ok(send_stream.capacity() - buffered))
     }
 
     fn data(&mut self, data: &[u8]) -> Result<(), ProxyError> {
@@ -208,7 +208,7 @@ impl Downstream for Http2 {
                 self.send_last()?;
                 let trailers = http2::headers(trailers, None);
                 let sent = self.send_stream.as_mut().map(|send_stream| send_stream.send_trailers(trailers));
-                sent.unwrap_or(Ok(())).map_err(|_| gone(Stage::RelayResponse))
+                sent.unwrap_or(Ok(())).map_err(|_| client_closed(Stage::RelayResponse))
             }
             None => {
                 let last = self.last.take().unwrap_or_default();
@@ -221,11 +221,11 @@ impl Downstream for Http2 {
         Poll::Ready(self.send_last())
     }
 
-    fn begun(&self) -> bool {
-        self.begun
+    fn response_started(&self) -> bool {
+        self.response_started
     }
 
     fn progress(&self) -> u64 {
-        self.moved
+        self.bytes_transferred
     }
 }

@@ -100,7 +100,7 @@ struct Frames {
     /// Bytes until the next frame's header.
     skip: usize,
     header: [u8; HEADER],
-    have: usize,
+    header_len: usize,
     since: Instant,
     count: usize,
     /// A header block has started, and its last frame is not complete.
@@ -117,7 +117,7 @@ impl Frames {
             limit,
             skip: prefix,
             header: [0; HEADER],
-            have: 0,
+            header_len: 0,
             since: Instant::now(),
             count: 0,
             in_head: false,
@@ -134,18 +134,18 @@ impl Frames {
                 self.end_payload();
             }
             bytes = bytes.get(skipped..).unwrap_or_default();
-            let missing = (HEADER - self.have).min(bytes.len());
+            let missing = (HEADER - self.header_len).min(bytes.len());
             let (part, rest) = bytes.split_at_checked(missing).unwrap_or_default();
-            for (to, from) in self.header.iter_mut().skip(self.have).zip(part) {
+            for (to, from) in self.header.iter_mut().skip(self.header_len).zip(part) {
                 *to = *from;
             }
-            self.have += missing;
+            self.header_len += missing;
             bytes = rest;
-            if self.have == HEADER {
+            if self.header_len == HEADER {
                 let [high, middle, low, kind, flags, ..] = self.header;
                 self.skip = usize::from(high) << 16 | usize::from(middle) << 8 | usize::from(low);
-                self.have = 0;
-                self.note(kind, flags);
+                self.header_len = 0;
+                self.record_frame(kind, flags);
                 if self.skip == 0 {
                     self.end_payload();
                 }
@@ -160,7 +160,7 @@ impl Frames {
         }
     }
 
-    fn note(&mut self, kind: u8, flags: u8) {
+    fn record_frame(&mut self, kind: u8, flags: u8) {
         if matches!(kind, HEADERS | CONTINUATION) {
             self.in_head |= kind == HEADERS;
             self.ends_head = flags & END_HEADERS != 0;

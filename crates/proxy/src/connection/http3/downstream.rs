@@ -31,10 +31,10 @@ pub(super) struct Http3<'s> {
     shared: &'s Shared,
     stopped: Stopped,
     /// The client has stopped reading.
-    gone: bool,
+    client_closed: bool,
     /// Frames that wait for flow control.
     out: VecDeque<Bytes>,
-    begun: bool,
+    response_started: bool,
     ended: bool,
     finished: bool,
     /// The stream was reset, so no acknowledgement will come.
@@ -47,10 +47,10 @@ pub(super) struct Http3<'s> {
     remaining_body: Option<u64>,
     /// The client's protocol violation, for which the connection must be closed.
     broken: Option<Code>,
-    moved: u64,
+    bytes_transferred: u64,
 }
 
-fn gone(stage: Stage) -> ProxyError {
+fn client_closed(stage: Stage) -> ProxyError {
     ProxyError::downstream(stage, Reason::ClientClosed)
 }
 
@@ -74,9 +74,9 @@ impl<'s> Http3<'s> {
             send,
             receiver,
             shared,
-            gone: false,
+            client_closed: false,
             out: VecDeque::new(),
-            begun: false,
+            response_started: false,
             ended: false,
             finished: false,
             was_reset: false,
@@ -85,14 +85,14 @@ impl<'s> Http3<'s> {
             trailers: Fields::new(),
             remaining_body,
             broken: None,
-            moved: 0,
+            bytes_transferred: 0,
         }
     }
 
     /// Responds to an invalid request.
     pub(super) fn reject(&mut self, status: u16) {
         match self.push_section(Some(status), &Fields::new()) {
-            Ok(()) => (self.begun, self.ended) = (true, true),
+            Ok(()) => (self.response_started, self.ended) = (true, true),
             Err(_) => self.reset(Code::Internal),
         }
     }
@@ -134,7 +134,7 @@ impl<'s> Http3<'s> {
     pub(super) async fn delivered(&mut self) {
         self.receiver.stop(Code::NoError);
         let written = std::future::poll_fn(|cx| self.poll_flush(cx)).await;
-        if written.is_ok() && !self.gone && !self.was_reset {
+        if written.is_ok() && !self.client_closed && !self.was_reset {
             // Either way the stream has ended.
             let _ = self.stopped.as_mut().await;
         }
@@ -158,7 +158,7 @@ impl<'s> Http3<'s> {
         let mut fields = head.fields.clone();
         fields.remove(b"sec-websocket-accept");
         self.push_section(Some(200), &fields)?;
-        self.begun = true;
+        self.response_started = true;
         Ok(())
     }
 
@@ -166,7 +166,7 @@ impl<'s> Http3<'s> {
     fn poll_out(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ProxyError>> {
         while !self.out.is_empty() {
             let written = ready!(pin!(self.send.write_chunks(self.out.make_contiguous())).poll(cx));
-            let written = written.map_err(|_| gone(Stage::RelayResponse))?;
+            let written = written.map_err(|_| client_closed(Stage::RelayResponse))?;
             self.out.drain(..written.chunks);
         }
         Poll::Ready(Ok(()))
@@ -174,7 +174,7 @@ impl<'s> Http3<'s> {
 
     fn take(&mut self, data: Bytes, into: &mut Outgoing) -> Result<(), ProxyError> {
         let length = data.len() as u64;
-        self.moved += length;
+        self.bytes_transferred += length;
         if let Some(remaining_body) = &mut self.remaining_body {
             *remaining_body = remaining_body.checked_sub(length).ok_or(malformed(Stage::ReceiveBody))?;
         }
@@ -183,7 +183,7 @@ impl<'s> Http3<'s> {
 
     fn failed(&mut self, broken: ReceiveError) -> ProxyError {
         match broken {
-            ReceiveError::Gone => gone(Stage::ReceiveBody),
+            ReceiveError::Gone => client_closed(Stage::ReceiveBody),
             ReceiveError::TooLarge => ProxyError::downstream(Stage::ReceiveBody, Reason::HeadTooLarge),
             ReceiveError::Protocol(code) => {
                 self.broken = Some(code);
@@ -222,11 +222,11 @@ impl Downstream for Http3<'_> {
     }
 
     fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<ProxyError> {
-        if !self.gone && !self.finished {
+        if !self.client_closed && !self.finished {
             let _ = ready!(self.stopped.as_mut().poll(cx));
-            self.gone = true;
+            self.client_closed = true;
         }
-        if self.gone { Poll::Ready(gone(Stage::RelayResponse)) } else { Poll::Pending }
+        if self.client_closed { Poll::Ready(client_closed(Stage::RelayResponse)) } else { Poll::Pending }
     }
 
     /// Datagrams are always read, so a reset is always noticed.
@@ -251,11 +251,11 @@ impl Downstream for Http3<'_> {
         }
         let empty = matches!(body, Framing::None | Framing::Length(0));
         self.push_section(Some(head.status()), &head.fields)?;
-        (self.begun, self.ended) = (true, empty || !has_body(self.method, head.status()));
+        (self.response_started, self.ended) = (true, empty || !has_body(self.method, head.status()));
         Ok(())
     }
 
-    fn poll_room(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, ProxyError>> {
+    fn poll_capacity(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, ProxyError>> {
         ready!(self.poll_out(cx))?;
         Poll::Ready(Ok(READ))
     }
@@ -266,7 +266,7 @@ impl Downstream for Http3<'_> {
 
     fn shared(&mut self, data: Bytes) -> Result<(), ProxyError> {
         if !self.ended && !data.is_empty() {
-            self.moved += data.len() as u64;
+            self.bytes_transferred += data.len() as u64;
             let mut header = Vec::with_capacity(8);
             write_header(&mut header, kind::DATA, data.len());
             self.out.push_back(header.into());
@@ -296,11 +296,11 @@ impl Downstream for Http3<'_> {
         Poll::Ready(Ok(()))
     }
 
-    fn begun(&self) -> bool {
-        self.begun
+    fn response_started(&self) -> bool {
+        self.response_started
     }
 
     fn progress(&self) -> u64 {
-        self.moved
+        self.bytes_transferred
     }
 }

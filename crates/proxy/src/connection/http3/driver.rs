@@ -42,7 +42,7 @@ pub(super) struct Driver {
     timer: Timer,
     listener: Weak<TlsListener>,
     /// The configuration that was last checked. Weak, so that it is not kept alive.
-    seen: rc::Weak<Version>,
+    checked_config: rc::Weak<Version>,
     phase: Phase,
     /// The first stream ID that has not been accepted.
     next: u64,
@@ -55,7 +55,7 @@ enum Event {
     Opened(SendStream, RecvStream),
     OpenedUnidirectional(RecvStream),
     /// The timer expired, or the proxy started draining.
-    Time,
+    Timeout,
     /// Something may have changed that the loop checks anyway.
     Recheck,
     /// The client violated HTTP/3.
@@ -76,7 +76,7 @@ impl Driver {
             control,
             timer,
             listener,
-            seen: rc::Weak::new(),
+            checked_config: rc::Weak::new(),
             phase: Phase::Open,
             next: 0,
             timer_state: None,
@@ -96,7 +96,7 @@ impl Driver {
             let event = tokio::select! {
                 biased;
                 sent = self.control.send() => sent.map_or_else(Event::ReceiveError, |()| Event::Recheck),
-                () = time(&self.timer, &shared.worker, self.phase) => Event::Time,
+                () = timeout_or_drain(&self.timer, &shared.worker, self.phase) => Event::Timeout,
                 () = refreshed => Event::Recheck,
                 () = shared.changed.notified() => Event::Recheck,
                 stream = shared.quic.accept_uni() => stream.map_or(Event::Ended, Event::OpenedUnidirectional),
@@ -109,8 +109,8 @@ impl Driver {
                 Event::OpenedUnidirectional(stream) => {
                     tokio::task::spawn_local(unidirectional::receive(Rc::clone(&shared), stream));
                 }
-                Event::Time if self.expired() => return,
-                Event::Time | Event::Recheck => {}
+                Event::Timeout if self.expired() => return,
+                Event::Timeout | Event::Recheck => {}
                 Event::ReceiveError(code) => return shared.fail(code),
                 Event::Ended => return,
             }
@@ -128,10 +128,10 @@ impl Driver {
             return true;
         }
         let (config, client) = (worker.config(), client.borrow());
-        if std::ptr::eq(Rc::as_ptr(&config), self.seen.as_ptr()) {
+        if std::ptr::eq(Rc::as_ptr(&config), self.checked_config.as_ptr()) {
             return false;
         }
-        self.seen = Rc::downgrade(&config);
+        self.checked_config = Rc::downgrade(&config);
         let id = client.tls_listener.as_ref().map(|listener| &listener.id);
         let served = config.port(address).zip(id).and_then(|(served, id)| served.tls.listener(id));
         served.is_none_or(|tls| !std::ptr::eq(Arc::as_ptr(tls), self.listener.as_ptr()))
@@ -199,7 +199,7 @@ impl Driver {
 }
 
 /// Resolves when the timer expires, or when the proxy drains and the connection has not noticed yet.
-async fn time(timer: &Timer, worker: &Worker, phase: Phase) {
+async fn timeout_or_drain(timer: &Timer, worker: &Worker, phase: Phase) {
     poll_fn(|cx| match phase {
         Phase::Open if worker.draining() => Poll::Ready(()),
         _ => timer.poll_expired(cx),

@@ -82,7 +82,7 @@ pub(super) fn write_header(into: &mut Vec<u8>, kind: u64, length: usize) {
 #[derive(Default)]
 pub(super) struct Header {
     bytes: [u8; 16],
-    have: usize,
+    len: usize,
 }
 
 impl Header {
@@ -90,18 +90,18 @@ impl Header {
     pub(super) fn take(&mut self, bytes: &mut Bytes) -> Option<(u64, u64)> {
         loop {
             if let Some(found) = self.read() {
-                self.have = 0;
+                self.len = 0;
                 return Some(found);
             }
             let next = *bytes.first()?;
-            *self.bytes.get_mut(self.have)? = next;
-            self.have += 1;
+            *self.bytes.get_mut(self.len)? = next;
+            self.len += 1;
             bytes.advance(1);
         }
     }
 
     fn read(&self) -> Option<(u64, u64)> {
-        let bytes = self.bytes.get(..self.have)?;
+        let bytes = self.bytes.get(..self.len)?;
         let (kind, length) = varint(bytes)?;
         let (size, _) = varint(bytes.get(length..)?)?;
         Some((kind, size))
@@ -109,7 +109,7 @@ impl Header {
 
     /// Whether part of a header has arrived.
     pub(super) fn begun(&self) -> bool {
-        self.have > 0
+        self.len > 0
     }
 }
 

@@ -19,19 +19,19 @@ pub(super) type Established = (Connection, Selection, Option<Rc<ClientAuth>>);
 
 /// Completes the handshake. The error is `None` if its reason has already been counted.
 pub(super) async fn establish(connecting: Connecting) -> Result<Established, Option<Reason>> {
-    let quic = connecting.await.map_err(|error| refusal(&error))?;
-    let chosen = quic.handshake_data().and_then(|data| data.downcast::<Selection>().ok());
-    let chosen = *chosen.ok_or(Some(Reason::Internal))?;
+    let quic = connecting.await.map_err(|error| failure_reason(&error))?;
+    let selection = quic.handshake_data().and_then(|data| data.downcast::<Selection>().ok());
+    let selection = *selection.ok_or(Some(Reason::Internal))?;
     let identity =
         quic.peer_identity().and_then(|chain| chain.downcast::<Vec<CertificateDer<'static>>>().ok());
     let chain = identity.map(|chain| *chain).unwrap_or_default();
-    let client_auth = chosen.tls.admit(&chosen.listener.id, &chain).transpose();
+    let client_auth = selection.tls.admit(&selection.listener.id, &chain).transpose();
     let client_auth = client_auth.inspect_err(|_| quic.close(Code::Internal.into(), b""))?;
-    Ok((quic, chosen, client_auth.map(Rc::new)))
+    Ok((quic, selection, client_auth.map(Rc::new)))
 }
 
 /// Why a handshake failed. `None` if the TLS layer has already counted it.
-pub(super) fn refusal(error: &ConnectionError) -> Option<Reason> {
+pub(super) fn failure_reason(error: &ConnectionError) -> Option<Reason> {
     let is_about_certificate =
         |code| CERTIFICATE_ALERTS.iter().any(|alert| TransportErrorCode::crypto(*alert) == code);
     match error {

@@ -45,7 +45,7 @@ enum State {
 
 /// The position within the request (RFC 9114 §4.1).
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum Position {
     BeforeHead,
     Body,
     AfterTrailers,
@@ -57,7 +57,7 @@ enum Place {
 pub(super) struct Frames {
     header: Header,
     state: State,
-    place: Place,
+    position: Position,
     /// The largest field section, in bytes.
     limit: usize,
     flood: Rc<FloodLimit>,
@@ -65,7 +65,13 @@ pub(super) struct Frames {
 
 impl Frames {
     pub(super) fn new(limit: usize, flood: Rc<FloodLimit>) -> Frames {
-        Frames { header: Header::default(), state: State::Between, place: Place::BeforeHead, limit, flood }
+        Frames {
+            header: Header::default(),
+            state: State::Between,
+            position: Position::BeforeHead,
+            limit,
+            flood,
+        }
     }
 
     /// The next part. `None` if `bytes` is used up first.
@@ -103,13 +109,17 @@ impl Frames {
     }
 
     fn begin(&mut self, kind: u64, length: u64) -> Result<(), ReceiveError> {
-        self.state = match (kind, self.place) {
-            (kind::HEADERS, Place::BeforeHead | Place::Body) => {
-                self.place = if self.place == Place::BeforeHead { Place::Body } else { Place::AfterTrailers };
+        self.state = match (kind, self.position) {
+            (kind::HEADERS, Position::BeforeHead | Position::Body) => {
+                self.position = if self.position == Position::BeforeHead {
+                    Position::Body
+                } else {
+                    Position::AfterTrailers
+                };
                 let left = usize::try_from(length).ok().filter(|length| *length <= self.limit);
                 State::Fields { left: left.ok_or(ReceiveError::TooLarge)?, section: Vec::new() }
             }
-            (kind::DATA, Place::Body | Place::Tunnel) => {
+            (kind::DATA, Position::Body | Position::Tunnel) => {
                 if length == 0 {
                     self.count()?;
                 }
@@ -145,7 +155,7 @@ fn upto(bytes: &Bytes, left: u64) -> usize {
 /// Whether a frame type is defined, and therefore an error where it is unexpected. Unknown types are skipped (RFC
 /// 9114 §9).
 fn is_known(kind: u64) -> bool {
-    let here = [
+    let defined = [
         kind::DATA,
         kind::HEADERS,
         kind::CANCEL_PUSH,
@@ -154,7 +164,7 @@ fn is_known(kind: u64) -> bool {
         kind::GOAWAY,
         kind::MAX_PUSH_ID,
     ];
-    here.contains(&kind) || kind::RESERVED_FROM_HTTP2.contains(&kind)
+    defined.contains(&kind) || kind::RESERVED_FROM_HTTP2.contains(&kind)
 }
 
 /// The receiving side of a request stream.
@@ -163,7 +173,7 @@ pub(super) struct RequestReceiver {
     frames: Frames,
     bytes: Bytes,
     /// A part that was peeked at.
-    held: Option<Part>,
+    peeked: Option<Part>,
     ended: bool,
 }
 
@@ -173,14 +183,14 @@ impl RequestReceiver {
             stream,
             frames: Frames::new(limit, flood),
             bytes: Bytes::new(),
-            held: None,
+            peeked: None,
             ended: false,
         }
     }
 
     /// The request's next part; none at its end.
     pub(super) fn poll_part(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Part>, ReceiveError>> {
-        if let Some(part) = self.held.take() {
+        if let Some(part) = self.peeked.take() {
             return Poll::Ready(Ok(Some(part)));
         }
         loop {
@@ -188,8 +198,8 @@ impl RequestReceiver {
                 return Poll::Ready(Ok(Some(part)));
             }
             if !ready!(self.poll_bytes(cx))? {
-                let whole = self.frames.may_end();
-                return Poll::Ready(whole.then_some(None).ok_or(ReceiveError::Protocol(Code::Frame)));
+                let complete = self.frames.may_end();
+                return Poll::Ready(complete.then_some(None).ok_or(ReceiveError::Protocol(Code::Frame)));
             }
         }
     }
@@ -205,7 +215,7 @@ impl RequestReceiver {
             match self.frames.next(&mut self.bytes)? {
                 Some(Part::Data(more)) => gathered.extend_from_slice(&more),
                 other => {
-                    self.held = other;
+                    self.peeked = other;
                     break;
                 }
             }
@@ -215,14 +225,14 @@ impl RequestReceiver {
 
     /// Whether the request has another part, without consuming it.
     pub(super) fn poll_more(&mut self, cx: &mut Context<'_>) -> Poll<Result<bool, ReceiveError>> {
-        self.held = ready!(self.poll_part(cx))?;
-        Poll::Ready(Ok(self.held.is_some()))
+        self.peeked = ready!(self.poll_part(cx))?;
+        Poll::Ready(Ok(self.peeked.is_some()))
     }
 
     /// From now on, only DATA frames are allowed.
     pub(super) fn become_tunnel(&mut self) -> Result<(), ReceiveError> {
-        let unexpected = self.frames.place != Place::Body;
-        self.frames.place = Place::Tunnel;
+        let unexpected = self.frames.position != Position::Body;
+        self.frames.position = Position::Tunnel;
         if unexpected { Err(ReceiveError::Protocol(Code::FrameUnexpected)) } else { Ok(()) }
     }
 
@@ -287,7 +297,7 @@ mod tests {
 
     #[test]
     fn a_request_is_a_head_a_body_and_trailers_however_its_bytes_are_cut() {
-        let whole = [
+        let complete = [
             frame(0x21, b"grease"),
             frame(kind::HEADERS, b"head"),
             frame(kind::DATA, b"bo"),
@@ -303,11 +313,14 @@ mod tests {
                 Part::Fields(b"trailers".to_vec()),
             ]
         };
-        for piece_size in 1..=whole.len() {
-            assert_eq!(parts(&whole, piece_size), Ok((expected(), true)), "{piece_size}");
+        for piece_size in 1..=complete.len() {
+            assert_eq!(parts(&complete, piece_size), Ok((expected(), true)), "{piece_size}");
         }
-        for end in [1, 3, 9, 11, whole.len() - 1] {
-            assert!(matches!(parts(&whole[..end], end), Ok((_, false))), "{end} bytes are no whole frames");
+        for end in [1, 3, 9, 11, complete.len() - 1] {
+            assert!(
+                matches!(parts(&complete[..end], end), Ok((_, false))),
+                "{end} bytes are no whole frames"
+            );
         }
     }
 

@@ -81,7 +81,7 @@ fn is_pseudo(name: &[u8]) -> bool {
 fn pseudo_fields(fields: &Section) -> Result<(PseudoFields<'_>, Option<&[u8]>), HeadError> {
     let (mut method, mut scheme, mut authority, mut path, mut protocol) = (None, None, None, None, None);
     for (name, value) in fields.iter().take_while(|(name, _)| is_pseudo(name)) {
-        let place = match name {
+        let slot = match name {
             b":method" => &mut method,
             b":scheme" => &mut scheme,
             b":authority" => &mut authority,
@@ -89,7 +89,7 @@ fn pseudo_fields(fields: &Section) -> Result<(PseudoFields<'_>, Option<&[u8]>), 
             b":protocol" => &mut protocol,
             _ => return Err(HeadError::PseudoField),
         };
-        if place.replace(value).is_some() || value.is_empty() {
+        if slot.replace(value).is_some() || value.is_empty() {
             return Err(HeadError::PseudoField);
         }
     }

@@ -32,8 +32,8 @@ pub(super) fn read(mut payload: &[u8]) -> Result<Option<u64>, Code> {
         payload = payload.get(length..).unwrap_or_default();
         let (value, length) = varint(payload).ok_or(Code::Frame)?;
         payload = payload.get(length..).unwrap_or_default();
-        let wrong = setting == ENABLE_CONNECT_PROTOCOL && value > 1; // RFC 9220 §5
-        if wrong || RESERVED_FROM_HTTP2.contains(&setting) || seen.contains(&setting) {
+        let invalid = setting == ENABLE_CONNECT_PROTOCOL && value > 1; // RFC 9220 §5
+        if invalid || RESERVED_FROM_HTTP2.contains(&setting) || seen.contains(&setting) {
             return Err(Code::Settings);
         }
         seen.push(setting);
@@ -61,9 +61,10 @@ mod tests {
     fn settings_are_pairs_without_those_of_http2_and_none_twice() {
         assert_eq!(read(&pairs(&[(6, 4096), (0x1f * 3 + 0x21, 9), (8, 1)])), Ok(Some(4096)));
         assert_eq!(read(b""), Ok(None));
-        for wrong in [&[(6, 1), (6, 1)][..], &[(0, 1)], &[(2, 1)], &[(3, 1)], &[(4, 1)], &[(5, 1)], &[(8, 2)]]
+        for invalid in
+            [&[(6, 1), (6, 1)][..], &[(0, 1)], &[(2, 1)], &[(3, 1)], &[(4, 1)], &[(5, 1)], &[(8, 2)]]
         {
-            assert_eq!(read(&pairs(wrong)), Err(Code::Settings), "{wrong:?}");
+            assert_eq!(read(&pairs(invalid)), Err(Code::Settings), "{invalid:?}");
         }
         assert_eq!(read(&[6]), Err(Code::Frame));
     }

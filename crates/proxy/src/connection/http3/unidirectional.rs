@@ -25,9 +25,11 @@ pub(super) async fn receive(shared: Rc<Shared>, mut stream: RecvStream) {
         return shared.fail(Code::ExcessiveLoad);
     }
     let mut bytes = Bytes::new();
-    let Some(of) = kind_of(&mut stream, &mut bytes).await else { return };
-    let ended = match of {
-        CONTROL | QPACK_ENCODER | QPACK_DECODER if !shared.opens(of) => Err(Code::StreamCreation),
+    let Some(stream_type) = read_stream_type(&mut stream, &mut bytes).await else { return };
+    let ended = match stream_type {
+        CONTROL | QPACK_ENCODER | QPACK_DECODER if !shared.record_stream_type(stream_type) => {
+            Err(Code::StreamCreation)
+        }
         CONTROL => control(&shared, &mut stream, bytes).await,
         QPACK_ENCODER => {
             let read = |bytes: &[u8]| instructions::read_encoder_stream(bytes);
@@ -49,18 +51,18 @@ pub(super) async fn receive(shared: Rc<Shared>, mut stream: RecvStream) {
     shared.fail(ended.err().unwrap_or(Code::ClosedCriticalStream));
 }
 
-async fn more(stream: &mut RecvStream) -> Option<Bytes> {
+async fn read_chunk(stream: &mut RecvStream) -> Option<Bytes> {
     stream.read_chunk(READ, true).await.ok().flatten().map(|chunk| chunk.bytes)
 }
 
 /// Reads the stream type, and leaves the bytes that follow it in `rest`. `None` if the stream ends first.
-async fn kind_of(stream: &mut RecvStream, rest: &mut Bytes) -> Option<u64> {
-    let mut begun = Vec::new();
+async fn read_stream_type(stream: &mut RecvStream, rest: &mut Bytes) -> Option<u64> {
+    let mut prefix = Vec::new();
     loop {
-        begun.extend_from_slice(&more(stream).await?);
-        if let Some((kind, length)) = varint(&begun) {
-            begun.drain(..length);
-            *rest = begun.into();
+        prefix.extend_from_slice(&read_chunk(stream).await?);
+        if let Some((kind, length)) = varint(&prefix) {
+            prefix.drain(..length);
+            *rest = prefix.into();
             return Some(kind);
         }
     }
@@ -68,12 +70,12 @@ async fn kind_of(stream: &mut RecvStream, rest: &mut Bytes) -> Option<u64> {
 
 /// Reads the client's control stream: SETTINGS first, then the few frames that concern a server.
 async fn control(shared: &Shared, stream: &mut RecvStream, mut bytes: Bytes) -> Result<(), Code> {
-    let (mut header, mut settled, mut pushes) = (Header::default(), false, Pushes::default());
+    let (mut header, mut has_settings, mut pushes) = (Header::default(), false, Pushes::default());
     loop {
-        let (of, length) = loop {
+        let (frame_type, length) = loop {
             match header.take(&mut bytes) {
                 Some(found) => break found,
-                None => match more(stream).await {
+                None => match read_chunk(stream).await {
                     Some(next) => bytes = next,
                     None => return Ok(()),
                 },
@@ -82,9 +84,9 @@ async fn control(shared: &Shared, stream: &mut RecvStream, mut bytes: Bytes) -> 
         if !shared.flood.count() {
             return Err(Code::ExcessiveLoad);
         }
-        match of {
-            kind::SETTINGS if !settled => settled = true,
-            _ if !settled => return Err(Code::MissingSettings),
+        match frame_type {
+            kind::SETTINGS if !has_settings => has_settings = true,
+            _ if !has_settings => return Err(Code::MissingSettings),
             kind::GOAWAY | kind::MAX_PUSH_ID => {}
             kind::CANCEL_PUSH => return Err(Code::Id), // none was promised
             kind::SETTINGS | kind::DATA | kind::HEADERS | kind::PUSH_PROMISE => {
@@ -99,7 +101,7 @@ async fn control(shared: &Shared, stream: &mut RecvStream, mut bytes: Bytes) -> 
             }
         }
         let Some(payload) = payload(stream, &mut bytes, length).await? else { return Ok(()) };
-        match of {
+        match frame_type {
             kind::SETTINGS => shared.max_section_size.set(settings::read(&payload)?.unwrap_or(u64::MAX)),
             kind::GOAWAY => pushes.go_away(identifier(&payload)?)?,
             _ => pushes.allow(identifier(&payload)?)?,
@@ -118,7 +120,7 @@ async fn payload(stream: &mut RecvStream, bytes: &mut Bytes, length: u64) -> Res
         if payload.len() == length {
             return Ok(Some(payload));
         }
-        match more(stream).await {
+        match read_chunk(stream).await {
             Some(next) => *bytes = next,
             None => return Ok(None),
         }
@@ -128,13 +130,13 @@ async fn payload(stream: &mut RecvStream, bytes: &mut Bytes, length: u64) -> Res
 /// Skips a payload. False if the stream ends first.
 async fn skip(stream: &mut RecvStream, bytes: &mut Bytes, mut left: u64) -> bool {
     loop {
-        let passed = bytes.len().min(usize::try_from(left).unwrap_or(usize::MAX));
-        drop(bytes.split_to(passed));
-        left -= passed as u64;
+        let skipped = bytes.len().min(usize::try_from(left).unwrap_or(usize::MAX));
+        drop(bytes.split_to(skipped));
+        left -= skipped as u64;
         if left == 0 {
             return true;
         }
-        match more(stream).await {
+        match read_chunk(stream).await {
             Some(next) => *bytes = next,
             None => return false,
         }
@@ -155,22 +157,22 @@ struct Pushes {
     /// The last MAX_PUSH_ID.
     allowed: Option<u64>,
     /// The push ID of the last GOAWAY.
-    left: Option<u64>,
+    goaway_id: Option<u64>,
 }
 
 impl Pushes {
     /// RFC 9114 §7.2.7: MAX_PUSH_ID must not decrease.
     fn allow(&mut self, push: u64) -> Result<(), Code> {
         match self.allowed.replace(push) {
-            Some(before) if push < before => Err(Code::Id),
+            Some(previous) if push < previous => Err(Code::Id),
             _ => Ok(()),
         }
     }
 
     /// RFC 9114 §5.2: the ID of GOAWAY must not increase.
     fn go_away(&mut self, push: u64) -> Result<(), Code> {
-        match self.left.replace(push) {
-            Some(before) if push > before => Err(Code::Id),
+        match self.goaway_id.replace(push) {
+            Some(previous) if push > previous => Err(Code::Id),
             _ => Ok(()),
         }
     }
@@ -184,7 +186,7 @@ async fn read_instructions(
 ) -> Result<(), qpack::Error> {
     loop {
         read(&bytes)?;
-        match more(stream).await {
+        match read_chunk(stream).await {
             Some(next) => bytes = next,
             None => return Ok(()),
         }

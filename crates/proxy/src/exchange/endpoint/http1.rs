@@ -30,7 +30,7 @@ impl Http1 {
     /// Whether no part of the request can have reached the endpoint. With TLS, it is unknown how much a failed
     /// write has sent.
     fn unsent(&self, scratch: &Scratch) -> bool {
-        scratch.outgoing.untouched() && !self.upstream.stream.is_tls()
+        scratch.outgoing.is_unsent() && !self.upstream.stream.is_tls()
     }
 
     /// Reads more of the response. False at the end of the connection.
@@ -82,13 +82,13 @@ impl Endpoint for Http1 {
         &mut self,
         cx: &mut Context<'_>,
         scratch: &mut Scratch,
-        room: usize,
+        capacity: usize,
         sink: &mut S,
     ) -> Poll<Result<BodyProgress, ProxyError>> {
         let input = scratch.input.filled();
-        let input = input.get(..room).unwrap_or(input);
+        let input = input.get(..capacity).unwrap_or(input);
         let (used, piece) = scratch.decoder.decode(input).map_err(|_| malformed(Stage::RelayResponse))?;
-        let passed = match piece {
+        let progress = match piece {
             Piece::Data(data) => {
                 sink.write(cx, data)?;
                 BodyProgress::Data(data.len())
@@ -102,7 +102,7 @@ impl Endpoint for Http1 {
         let more = matches!(piece, Piece::More);
         scratch.input.consume(used);
         scratch.input.release();
-        if more && room >= BULK && self.received >= READ as u64 {
+        if more && capacity >= BULK && self.received >= READ as u64 {
             scratch.input.expect_bulk();
         }
         if more && !ready!(self.poll_fill(cx, scratch)) {
@@ -112,7 +112,7 @@ impl Endpoint for Http1 {
             end(scratch, sink)?;
             return Poll::Ready(Ok(BodyProgress::End));
         }
-        Poll::Ready(Ok(passed))
+        Poll::Ready(Ok(progress))
     }
 
     fn is_at_end(&self, scratch: &Scratch) -> bool {

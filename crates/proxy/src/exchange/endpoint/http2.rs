@@ -24,7 +24,7 @@ use crate::upstream::{self, LocalTarget, StreamSlot, UpstreamStream, UpstreamTun
 
 /// A stream on a shared connection.
 pub(in crate::exchange) struct Http2 {
-    place: StreamSlot,
+    slot: StreamSlot,
     target: Rc<LocalTarget>,
     /// For the response head.
     limits: HeadLimits,
@@ -44,9 +44,9 @@ enum ResponseState {
 }
 
 impl Http2 {
-    pub(in crate::exchange) fn new(place: StreamSlot, target: Rc<LocalTarget>, limits: &Limits) -> Http2 {
+    pub(in crate::exchange) fn new(slot: StreamSlot, target: Rc<LocalTarget>, limits: &Limits) -> Http2 {
         Http2 {
-            place,
+            slot,
             target,
             limits: HeadLimits { block: limits.upstream_head_bytes.0, fields: limits.head_fields },
             stream: None,
@@ -58,20 +58,20 @@ impl Http2 {
 
     /// The stream, which has become a tunnel.
     pub(in crate::exchange) fn into_tunnel(self) -> Option<UpstreamStream> {
-        let (ResponseState::Body(receive, held), Some(send)) = (self.response, self.stream) else {
+        let (ResponseState::Body(receive, buffered), Some(send)) = (self.response, self.stream) else {
             return None;
         };
-        let tunnel = UpstreamTunnel::new(receive, send, held, self.place);
+        let tunnel = UpstreamTunnel::new(receive, send, buffered, self.slot);
         Some(UpstreamStream::Tunnel(Box::new(tunnel)))
     }
 
-    fn heard(&mut self, bytes: usize) {
+    fn record_activity(&mut self, bytes: usize) {
         self.received += 1 + bytes as u64;
-        self.place.heard();
+        self.slot.record_activity();
     }
 
     fn failed(&self, error: &h2::Error, stage: Stage) -> ProxyError {
-        upstream::failed(error, stage, self.received > 0, self.place.reused)
+        upstream::failed(error, stage, self.received > 0, self.slot.reused)
     }
 
     /// Converts a response head into the scratch.
@@ -86,7 +86,9 @@ impl Http2 {
         for (name, value) in &parts.headers {
             scratch.response.fields.push(name.as_str().as_bytes(), value.as_bytes());
         }
-        if let Some(protocol) = websocket::wants(&scratch.request).filter(|_| parts.status.is_success()) {
+        if let Some(protocol) =
+            websocket::upgrade_protocol(&scratch.request).filter(|_| parts.status.is_success())
+        {
             websocket::add_accept(&scratch.request, &mut scratch.response);
             scratch.response.finish_switch(protocol.as_bytes());
             return Ok(Framing::Tunnel);
@@ -115,10 +117,10 @@ impl Endpoint for Http2 {
             Some(stream) => stream,
             None => {
                 // The data after a tunnel's head is not a request body.
-                let tunnel = websocket::wants(request).is_some();
+                let tunnel = websocket::upgrade_protocol(request).is_some();
                 let ended = request.framing() == Framing::None;
                 let (response, stream) =
-                    self.place.send(request::head(request, &self.target.target)?, ended && !tunnel)?;
+                    self.slot.send(request::head(request, &self.target.target)?, ended && !tunnel)?;
                 (self.response, self.sent) = (ResponseState::Head(response), ended);
                 self.stream.insert(stream)
             }
@@ -157,7 +159,7 @@ impl Endpoint for Http2 {
         let informational = future.poll_informational(cx);
         let parts = match informational {
             Poll::Ready(Some(Ok(response))) => {
-                self.heard(0);
+                self.record_activity(0);
                 return Poll::Ready(self.read(&response.into_parts().0, false, scratch));
             }
             Poll::Ready(Some(Err(error))) => Err(error),
@@ -165,7 +167,7 @@ impl Endpoint for Http2 {
             Poll::Pending => return Poll::Pending,
         };
         let response = parts.map_err(|error| self.failed(&error, Stage::ReceiveResponse))?;
-        self.heard(0);
+        self.record_activity(0);
         let (parts, body) = response.into_parts();
         let framing = self.read(&parts, body.is_end_stream(), scratch)?;
         self.response = ResponseState::Body(body, Bytes::new());
@@ -176,16 +178,16 @@ impl Endpoint for Http2 {
         &mut self,
         cx: &mut Context<'_>,
         _: &mut Scratch,
-        room: usize,
+        capacity: usize,
         sink: &mut S,
     ) -> Poll<Result<BodyProgress, ProxyError>> {
-        let ResponseState::Body(body, held) = &mut self.response else { return Poll::Pending };
-        if held.is_empty() {
+        let ResponseState::Body(body, buffered) = &mut self.response else { return Poll::Pending };
+        if buffered.is_empty() {
             match ready!(body.poll_data(cx)) {
                 Some(Ok(data)) => {
-                    *held = data;
-                    let len = held.len();
-                    self.heard(len);
+                    *buffered = data;
+                    let len = buffered.len();
+                    self.record_activity(len);
                 }
                 Some(Err(error)) => return Poll::Ready(Err(self.failed(&error, Stage::RelayResponse))),
                 None => {
@@ -196,17 +198,17 @@ impl Endpoint for Http2 {
                 }
             }
         }
-        let ResponseState::Body(body, held) = &mut self.response else { return Poll::Pending };
-        let data = held.split_to(room.min(held.len()));
-        let passed = data.len();
+        let ResponseState::Body(body, buffered) = &mut self.response else { return Poll::Pending };
+        let data = buffered.split_to(capacity.min(buffered.len()));
+        let forwarded = data.len();
         // This only fails when more is released than was received.
-        let _ = body.flow_control().release_capacity(passed);
+        let _ = body.flow_control().release_capacity(forwarded);
         sink.write_shared(data)?;
-        Poll::Ready(Ok(BodyProgress::Data(passed)))
+        Poll::Ready(Ok(BodyProgress::Data(forwarded)))
     }
 
     fn is_at_end(&self, _: &Scratch) -> bool {
-        matches!(&self.response, ResponseState::Body(body, held) if held.is_empty() && body.is_end_stream())
+        matches!(&self.response, ResponseState::Body(body, buffered) if buffered.is_empty() && body.is_end_stream())
     }
 
     fn received(&self) -> u64 {

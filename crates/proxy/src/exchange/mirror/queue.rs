@@ -14,14 +14,14 @@ use crate::budget::{Budget, Reservation};
 pub(super) struct Queue(RefCell<State>);
 
 struct State {
-    waiting: VecDeque<Bytes>,
-    share: Reservation,
+    chunks: VecDeque<Bytes>,
+    reservation: Reservation,
     /// The most bytes that may be queued.
     limit: usize,
     trailers: Fields,
     ended: bool,
     /// The rest of the body will not come: the queue overflowed, or the request was cancelled.
-    lost: bool,
+    cancelled: bool,
     waker: Option<Waker>,
 }
 
@@ -32,12 +32,12 @@ impl Queue {
     /// An empty queue, which has already ended if the request is `bodiless`.
     pub(super) fn new(budget: &Rc<Budget>, limit: usize, bodiless: bool) -> Rc<Queue> {
         Rc::new(Queue(RefCell::new(State {
-            waiting: VecDeque::new(),
-            share: Reservation::of(budget),
+            chunks: VecDeque::new(),
+            reservation: Reservation::of(budget),
             limit,
             trailers: Fields::new(),
             ended: bodiless,
-            lost: false,
+            cancelled: false,
             waker: None,
         })))
     }
@@ -45,34 +45,34 @@ impl Queue {
     /// The next bytes, `Some(None)` at the end, or `None` if the mirror was dropped.
     pub(super) fn poll_next(&self, cx: &mut Context<'_>) -> Poll<Option<Option<Bytes>>> {
         let mut state = self.0.borrow_mut();
-        if state.lost {
+        if state.cancelled {
             return Poll::Ready(None);
         }
-        if let Some(data) = state.waiting.pop_front() {
-            state.share.shrink(data.len());
+        if let Some(data) = state.chunks.pop_front() {
+            state.reservation.shrink(data.len());
             return Poll::Ready(Some(Some(data)));
         }
         if state.ended {
             return Poll::Ready(Some(None));
         }
-        state.listen(cx);
+        state.register_waker(cx);
         Poll::Pending
     }
 
     /// Ready when the mirror was dropped.
-    pub(super) fn poll_lost(&self, cx: &mut Context<'_>) -> Poll<()> {
+    pub(super) fn poll_cancelled(&self, cx: &mut Context<'_>) -> Poll<()> {
         let mut state = self.0.borrow_mut();
-        if state.lost {
+        if state.cancelled {
             return Poll::Ready(());
         }
-        state.listen(cx);
+        state.register_waker(cx);
         Poll::Pending
     }
 
     /// Whether the whole body has been read.
-    pub(super) fn is_taken(&self) -> bool {
+    pub(super) fn is_drained(&self) -> bool {
         let state = self.0.borrow();
-        state.ended && state.waiting.is_empty()
+        state.ended && state.chunks.is_empty()
     }
 
     pub(super) fn trailers(&self) -> Fields {
@@ -81,7 +81,7 @@ impl Queue {
 }
 
 impl State {
-    fn listen(&mut self, cx: &Context<'_>) {
+    fn register_waker(&mut self, cx: &Context<'_>) {
         if self.waker.as_ref().is_none_or(|waker| !waker.will_wake(cx.waker())) {
             self.waker = Some(cx.waker().clone());
         }
@@ -93,10 +93,10 @@ impl State {
         }
     }
 
-    fn lose(&mut self) {
-        self.lost = true;
-        self.waiting.clear();
-        self.share.shrink(self.share.held());
+    fn cancel(&mut self) {
+        self.cancelled = true;
+        self.chunks.clear();
+        self.reservation.shrink(self.reservation.reserved());
     }
 }
 
@@ -108,13 +108,13 @@ impl MirrorSender {
     /// Queues bytes of the body.
     pub(in crate::exchange) fn push(&self, data: &Bytes) {
         let mut state = self.0.0.borrow_mut();
-        if state.lost || data.is_empty() {
+        if state.cancelled || data.is_empty() {
             return;
         }
-        if state.share.held() + data.len() <= state.limit && state.share.grow(data.len()) {
-            state.waiting.push_back(data.clone());
+        if state.reservation.reserved() + data.len() <= state.limit && state.reservation.grow(data.len()) {
+            state.chunks.push_back(data.clone());
         } else {
-            state.lose();
+            state.cancel();
         }
         state.wake();
     }
@@ -132,7 +132,7 @@ impl Drop for MirrorSender {
     fn drop(&mut self) {
         let mut state = self.0.0.borrow_mut();
         if !state.ended {
-            state.lose();
+            state.cancel();
             state.wake();
         }
     }

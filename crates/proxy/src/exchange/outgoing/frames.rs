@@ -37,11 +37,11 @@ impl Frames {
         self.pending
     }
 
-    /// Takes the next bytes, at most `room`.
-    pub(in crate::exchange) fn take(&mut self, room: usize) -> Option<Bytes> {
+    /// Takes the next bytes, at most `capacity`.
+    pub(in crate::exchange) fn take(&mut self, capacity: usize) -> Option<Bytes> {
         let mut next = self.waiting.pop_front()?;
-        if next.len() > room {
-            self.waiting.push_front(next.split_off(room));
+        if next.len() > capacity {
+            self.waiting.push_front(next.split_off(capacity));
         }
         self.pending -= next.len();
         Some(next)

@@ -9,12 +9,12 @@ use crate::budget::{Budget, Reservation};
 
 /// The body from its start, as long as it may be retried and fits the limit.
 pub(super) struct ReplayBuffer {
-    on: bool,
+    enabled: bool,
     /// No part of the body is missing.
-    whole: bool,
+    complete: bool,
     data: Vec<Bytes>,
     trailers: Fields,
-    share: Reservation,
+    reservation: Reservation,
     /// The default limit per request, in bytes.
     limit: usize,
     /// The limit for this request, in bytes.
@@ -25,11 +25,11 @@ impl ReplayBuffer {
     pub(super) fn new(budget: &Rc<Budget>, limit: usize) -> ReplayBuffer {
         let (data, trailers) = (Vec::new(), Fields::new());
         ReplayBuffer {
-            on: false,
-            whole: true,
+            enabled: false,
+            complete: true,
             data,
             trailers,
-            share: Reservation::of(budget),
+            reservation: Reservation::of(budget),
             limit,
             allowed: limit,
         }
@@ -38,33 +38,35 @@ impl ReplayBuffer {
     /// Prepares for the next request, whose body is not kept by default.
     pub(super) fn reset(&mut self) {
         self.forget();
-        (self.on, self.whole, self.allowed) = (false, true, self.limit);
+        (self.enabled, self.complete, self.allowed) = (false, true, self.limit);
     }
 
     /// Keeps the body from now on.
     pub(super) fn keep(&mut self) {
-        self.on = true;
+        self.enabled = true;
     }
 
     /// Keeps the body from now on, up to this many bytes.
     pub(super) fn keep_up_to(&mut self, bytes: usize) {
-        (self.on, self.allowed) = (true, bytes);
+        (self.enabled, self.allowed) = (true, bytes);
     }
 
     /// How many more bytes could be kept.
-    pub(super) fn room(&self) -> usize {
-        self.allowed.saturating_sub(self.share.held()).min(self.share.available())
+    pub(super) fn remaining_capacity(&self) -> usize {
+        self.allowed.saturating_sub(self.reservation.reserved()).min(self.reservation.available())
     }
 
     /// Whether the body is being kept.
-    pub(super) fn keeps(&self) -> bool {
-        self.on && self.whole
+    pub(super) fn is_replayable(&self) -> bool {
+        self.enabled && self.complete
     }
 
     pub(super) fn push(&mut self, data: Bytes) {
-        if !self.on || data.is_empty() {
-            self.whole &= self.on || data.is_empty();
-        } else if self.whole && self.share.held() + data.len() <= self.allowed && self.share.grow(data.len())
+        if !self.enabled || data.is_empty() {
+            self.complete &= self.enabled || data.is_empty();
+        } else if self.complete
+            && self.reservation.reserved() + data.len() <= self.allowed
+            && self.reservation.grow(data.len())
         {
             self.data.push(data);
         } else {
@@ -73,22 +75,22 @@ impl ReplayBuffer {
     }
 
     pub(super) fn end(&mut self, trailers: &Fields) {
-        if self.keeps() {
+        if self.is_replayable() {
             self.trailers.clone_from(trailers);
         }
     }
 
     /// Drops the body, which will not or cannot be replayed.
     pub(super) fn forget(&mut self) {
-        self.whole = false;
+        self.complete = false;
         self.data = Vec::new();
         self.trailers.clear();
-        self.share.shrink(self.share.held());
+        self.reservation.shrink(self.reservation.reserved());
     }
 
     /// The body so far, if it is complete.
     pub(super) fn body(&self) -> Option<(&[Bytes], &Fields)> {
-        self.keeps().then_some((&*self.data, &self.trailers))
+        self.is_replayable().then_some((&*self.data, &self.trailers))
     }
 }
 

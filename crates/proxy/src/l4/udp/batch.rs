@@ -63,7 +63,7 @@ impl<'a> Batch<'a> {
 }
 
 /// Enables GRO on a socket only once it sees a burst of equal-sized datagrams from one sender, because GRO makes
-/// each read slightly dearer.
+/// each read slightly more expensive.
 pub(super) struct GroDetector<S> {
     enabled: Cell<bool>,
     last: Cell<Option<(S, usize)>>,
@@ -83,12 +83,12 @@ impl<S: Copy + PartialEq> GroDetector<S> {
     }
 
     /// Marks the end of a burst.
-    pub(super) fn pause(&self) {
+    pub(super) fn end_burst(&self) {
         self.last.set(None);
     }
 
     /// Records a datagram, and enables GRO after a burst. Without kernel support, datagrams keep arriving singly.
-    pub(super) fn note(&self, socket: &impl AsFd, from: S, length: usize) {
+    pub(super) fn observe(&self, socket: &impl AsFd, from: S, length: usize) {
         if self.enabled.get() {
             return;
         }
@@ -168,7 +168,7 @@ pub(super) fn try_send(
         return send_one(socket, batch.bytes, to).map(|()| 0);
     }
     if use_gso.get() {
-        match send_controlled(socket, batch.bytes, to, u16::try_from(batch.size).ok()) {
+        match send_with_cmsgs(socket, batch.bytes, to, u16::try_from(batch.size).ok()) {
             // Too large for the path (EINVAL, EMSGSIZE), or no checksum offload (EIO).
             Err(error) if is_gso_unsupported(&error) => use_gso.set(false),
             sent => return sent.map(|()| 0),
@@ -195,12 +195,12 @@ fn send_one(socket: &UdpSocket, datagram: &[u8], to: Option<Peer>) -> io::Result
     match to {
         None => socket.try_send(datagram).map(drop),
         Some(Peer { client, destination: None }) => socket.try_send_to(datagram, client).map(drop),
-        to => send_controlled(socket, datagram, to, None),
+        to => send_with_cmsgs(socket, datagram, to, None),
     }
 }
 
 /// Sends with control messages. `size` is the GSO segment size.
-fn send_controlled(socket: &UdpSocket, bytes: &[u8], to: Option<Peer>, size: Option<u16>) -> io::Result<()> {
+fn send_with_cmsgs(socket: &UdpSocket, bytes: &[u8], to: Option<Peer>, size: Option<u16>) -> io::Result<()> {
     let (v4, v6) = (to.and_then(from_v4), to.and_then(from_v6));
     let source = v4.as_ref().map(ControlMessage::Ipv4PacketInfo);
     let source = source.or(v6.as_ref().map(ControlMessage::Ipv6PacketInfo));

@@ -85,7 +85,8 @@ impl Flow {
             State::Dropped => false,
             State::Open { cluster, target, .. } => {
                 let route = listener.route(None);
-                route.is_some_and(|entry| entry.compiled.leads_to(cluster)) && cluster.knows(*target)
+                route.is_some_and(|entry| entry.compiled.routes_to(cluster))
+                    && cluster.contains_target(*target)
             }
         }
     }
@@ -102,7 +103,9 @@ impl Flow {
         self.touch(&flows.worker);
         self.received.set(self.received.get() + batch.bytes().len() as u64);
         let lost = match &mut *self.state.borrow_mut() {
-            State::Waiting(kept) => batch.datagrams().filter(|datagram| !keep(kept, datagram)).count() as u64,
+            State::Waiting(queue) => {
+                batch.datagrams().filter(|datagram| !enqueue(queue, datagram)).count() as u64
+            }
             State::Open { socket, .. } => match batch::try_send(socket, batch, &self.gso_upstream, None) {
                 // An ICMP error for an earlier datagram.
                 Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
@@ -120,20 +123,20 @@ impl Flow {
     /// Attaches the endpoint's socket and sends the queued datagrams.
     fn open(&self, flows: &Flows, socket: &Rc<UdpSocket>, cluster: Arc<Cluster>, target: u64) {
         let open = State::Open { socket: Rc::clone(socket), cluster, target };
-        let State::Waiting(waited) = self.state.replace(open) else { return };
-        let lost = waited.iter().filter(|datagram| socket.try_send(datagram).is_err()).count();
+        let State::Waiting(queued) = self.state.replace(open) else { return };
+        let lost = queued.iter().filter(|datagram| socket.try_send(datagram).is_err()).count();
         flows.worker.metrics.datagrams_dropped.add(lost as u64);
     }
 }
 
 /// Queues a datagram, and returns whether there was room.
-fn keep(kept: &mut Vec<Vec<u8>>, datagram: &[u8]) -> bool {
+fn enqueue(queue: &mut Vec<Vec<u8>>, datagram: &[u8]) -> bool {
     let (count, bytes) = QUEUE_LIMIT;
-    let room = kept.len() < count && kept.iter().map(Vec::len).sum::<usize>() < bytes;
-    if room {
-        kept.push(datagram.to_vec());
+    let fits = queue.len() < count && queue.iter().map(Vec::len).sum::<usize>() < bytes;
+    if fits {
+        queue.push(datagram.to_vec());
     }
-    room
+    fits
 }
 
 /// Serves a flow to its end.
@@ -195,8 +198,8 @@ async fn serve(
         Err(reason) => {
             record.log_failure(reason, worker);
             // Keep dropping until the flow times out; a new flow would select another backend and skew the weights.
-            if let State::Waiting(waited) = flow.state.replace(State::Dropped) {
-                worker.metrics.datagrams_dropped.add(waited.len() as u64);
+            if let State::Waiting(queued) = flow.state.replace(State::Dropped) {
+                worker.metrics.datagrams_dropped.add(queued.len() as u64);
             }
             poll_fn(|cx| flow.timer.poll_expired(cx)).await;
             reason
@@ -208,15 +211,15 @@ async fn serve(
 async fn relay_replies(flows: &Flows, peer: Peer, flow: &Flow, socket: &UdpSocket) -> Reason {
     let gro = GroDetector::new();
     loop {
-        gro.pause();
+        gro.end_burst();
         if socket.readable().await.is_err() {
             return Reason::UpstreamReset;
         }
         for _ in 0..READS_PER_YIELD {
             match relay_reply(flows, peer, flow, socket, &gro) {
                 Ok(None) => {}
-                Ok(Some((waits, size))) => {
-                    let batch = Batch::new(&waits, size);
+                Ok(Some((blocked, size))) => {
+                    let batch = Batch::new(&blocked, size);
                     let sent = flows.socket.send(batch, &flow.gso_downstream, peer).await;
                     let lost = sent.unwrap_or_else(|_| batch.count());
                     flows.worker.metrics.datagrams_dropped.add(lost);
@@ -246,7 +249,7 @@ fn relay_reply(
     } else {
         batch::try_receive_one(socket, &mut buffer)?
     };
-    gro.note(socket, (), batch.size());
+    gro.observe(socket, (), batch.size());
     flow.touch(&flows.worker);
     flow.replied.set(true);
     flow.sent.set(flow.sent.get() + batch.bytes().len() as u64);

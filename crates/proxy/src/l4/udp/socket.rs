@@ -42,8 +42,8 @@ impl Socket {
     }
 
     /// Marks the end of a burst, for GRO detection.
-    pub(super) fn pause(&self) {
-        self.gro.pause();
+    pub(super) fn end_burst(&self) {
+        self.gro.end_burst();
     }
 
     /// Receives datagrams from a client.
@@ -56,7 +56,7 @@ impl Socket {
             let (batch, client) = batch::try_receive_one_from(&self.socket, buffer)?;
             (batch, Peer { client, destination: None })
         };
-        self.gro.note(&self.socket, peer.client, batch.size());
+        self.gro.observe(&self.socket, peer.client, batch.size());
         Ok((batch, peer))
     }
 

@@ -14,7 +14,7 @@ pub struct FlowTable<K, F> {
     limit: usize,
     flows: HashMap<K, Numbered<F>, foldhash::fast::RandomState>,
     /// Candidates for eviction, oldest first. Some may since have ended or received a reply.
-    unanswered: VecDeque<(K, u64)>,
+    unreplied: VecDeque<(K, u64)>,
     inserted: u64,
 }
 
@@ -43,7 +43,7 @@ impl<K: Copy + Eq + Hash, F: Clone> FlowTable<K, F> {
     /// A table for this many flows.
     #[must_use]
     pub fn new(limit: usize) -> FlowTable<K, F> {
-        FlowTable { limit, flows: HashMap::default(), unanswered: VecDeque::new(), inserted: 0 }
+        FlowTable { limit, flows: HashMap::default(), unreplied: VecDeque::new(), inserted: 0 }
     }
 
     /// The flow of a client.
@@ -79,34 +79,33 @@ impl<K: Copy + Eq + Hash, F: Clone> FlowTable<K, F> {
         make: impl FnOnce() -> F,
         has_reply: impl Fn(&F) -> bool,
     ) -> Result<FlowInsertion<F>, FlowsFull> {
-        let own = self.flows.remove(&client).map(|own| own.flow);
-        let displaced = if own.is_none() { self.make_room(&has_reply)? } else { own };
+        let previous = self.flows.remove(&client).map(|previous| previous.flow);
+        let displaced = if previous.is_none() { self.evict_if_full(&has_reply)? } else { previous };
         let flow = make();
         self.inserted += 1;
         self.flows.insert(client, Numbered { number: self.inserted, flow: flow.clone() });
-        self.unanswered.push_back((client, self.inserted));
-        if self.unanswered.len() > self.limit.saturating_mul(2) {
-            self.unanswered
-                .retain(|(client, number)| is_unanswered(&self.flows, client, *number, &has_reply));
+        self.unreplied.push_back((client, self.inserted));
+        if self.unreplied.len() > self.limit.saturating_mul(2) {
+            self.unreplied.retain(|(client, number)| is_unreplied(&self.flows, client, *number, &has_reply));
         }
         Ok(FlowInsertion { flow, displaced })
     }
 
     /// Removes a client's flow if `matches` matches it, and returns whether it did.
     pub fn end(&mut self, client: &K, matches: impl Fn(&F) -> bool) -> bool {
-        let there = self.get(client).is_some_and(matches);
-        if there {
+        let found = self.get(client).is_some_and(matches);
+        if found {
             self.flows.remove(client);
         }
-        there
+        found
     }
 
-    fn make_room(&mut self, has_reply: impl Fn(&F) -> bool) -> Result<Option<F>, FlowsFull> {
+    fn evict_if_full(&mut self, has_reply: impl Fn(&F) -> bool) -> Result<Option<F>, FlowsFull> {
         if self.flows.len() < self.limit {
             return Ok(None);
         }
-        while let Some((client, number)) = self.unanswered.pop_front() {
-            if is_unanswered(&self.flows, &client, number, &has_reply) {
+        while let Some((client, number)) = self.unreplied.pop_front() {
+            if is_unreplied(&self.flows, &client, number, &has_reply) {
                 return Ok(self.flows.remove(&client).map(|oldest| oldest.flow));
             }
         }
@@ -115,7 +114,7 @@ impl<K: Copy + Eq + Hash, F: Clone> FlowTable<K, F> {
 }
 
 /// Whether the client's flow still has this number and has had no reply.
-fn is_unanswered<K: Eq + Hash, F>(
+fn is_unreplied<K: Eq + Hash, F>(
     flows: &HashMap<K, Numbered<F>, foldhash::fast::RandomState>,
     client: &K,
     number: u64,

@@ -29,22 +29,22 @@ impl<H: Deref<Target: AsRef<Health>>> RoundRobin<'_, H> {
     #[cold]
     fn reassign(&self, index: usize, round: usize) -> usize {
         let (now, len) = (self.clock.now(), self.endpoints.len());
-        if self.takes(index, round, now) {
+        if self.accepts_turn(index, round, now) {
             return index;
         }
-        let open = || (0..len).filter(|other| *other != index && self.takes(*other, round, now));
-        let is_in = |index: &usize| !self.is_ejected(*index, now);
-        let nth = round.wrapping_add(index).checked_rem(open().count()).unwrap_or(0);
+        let candidates = || (0..len).filter(|other| *other != index && self.accepts_turn(*other, round, now));
+        let is_available = |index: &usize| !self.is_ejected(*index, now);
+        let nth = round.wrapping_add(index).checked_rem(candidates().count()).unwrap_or(0);
         // If all are in slow start, each takes its own turns.
-        let substitute = open().nth(nth).or_else(|| Some(index).filter(is_in));
-        substitute.or_else(|| (0..len).find(is_in)).unwrap_or(index)
+        let substitute = candidates().nth(nth).or_else(|| Some(index).filter(is_available));
+        substitute.or_else(|| (0..len).find(is_available)).unwrap_or(index)
     }
 
     /// Whether it takes its turn of this round.
-    fn takes(&self, index: usize, round: usize, now: u64) -> bool {
+    fn accepts_turn(&self, index: usize, round: usize, now: u64) -> bool {
         let Some(health) = self.endpoints.get(index).map(|one| (**one).as_ref()) else { return false };
-        let place = (round.wrapping_mul(GOLDEN) & 0xffff_ffff) as u64;
-        place < health.state(now).share(now, health.policy.slow_start)
+        let position = (round.wrapping_mul(GOLDEN) & 0xffff_ffff) as u64;
+        position < health.state(now).share(now, health.policy.slow_start)
     }
 
     pub(in crate::upstream) fn is_ejected(&self, index: usize, now: u64) -> bool {
@@ -62,11 +62,11 @@ impl<H: Deref<Target: AsRef<Health>>> RoundRobin<'_, H> {
     ) -> usize {
         let (now, len) = (self.clock.now(), self.endpoints.len());
         let following = || (1..=len).map(|step| index.wrapping_add(step).checked_rem(len).unwrap_or(0));
-        let is_in = |index: usize| !self.is_ejected(index, now);
+        let is_available = |index: usize| !self.is_ejected(index, now);
         following()
-            .find(|index| !was_tried(*index) && is_in(*index))
+            .find(|index| !was_tried(*index) && is_available(*index))
             .or_else(|| following().find(|index| last_resort && !was_tried(*index)))
-            .or_else(|| following().find(|index| is_in(*index)))
+            .or_else(|| following().find(|index| is_available(*index)))
             .or_else(|| following().next())
             .unwrap_or(index)
     }

@@ -17,7 +17,7 @@ pub(crate) struct Totals {
     /// The number of ejections.
     pub(crate) ejections: AtomicU64,
     /// Ejections skipped because too few endpoints would have remained.
-    pub(crate) spared: AtomicU64,
+    pub(crate) ejections_skipped: AtomicU64,
 }
 
 /// The endpoints of a backend, across all protocols. At most half of the active ones are ejected, so that a fault
@@ -48,7 +48,7 @@ pub(super) struct Member {
     pub(super) used: bool,
     pub(super) state: EndpointState,
     /// The number of recent ejections.
-    times: u32,
+    ejection_count: u32,
     /// When the last ejection ends or ended.
     until: u64,
 }
@@ -81,8 +81,8 @@ impl EndpointSet {
         if state.at == *at && state.endpoints.as_ref().is_some_and(|known| Arc::ptr_eq(known, endpoints)) {
             return;
         }
-        let joins = state.members.iter().any(|member| member.used);
-        let initial = match joins && self.policy.slow_start > 0 {
+        let has_active = state.members.iter().any(|member| member.used);
+        let initial = match has_active && self.policy.slow_start > 0 {
             true => HealthState::SlowStart { since: self.clock.now() },
             false => HealthState::Healthy,
         };
@@ -95,7 +95,7 @@ impl EndpointSet {
                 Some(member) => Member { used, state: endpoint.state, ..member },
                 None => {
                     let health = Arc::new(Health::new(address, initial, self.policy, &self.this));
-                    Member { health, used, state: endpoint.state, times: 0, until: 0 }
+                    Member { health, used, state: endpoint.state, ejection_count: 0, until: 0 }
                 }
             }
         });
@@ -118,20 +118,21 @@ impl EndpointSet {
     pub(super) fn eject(&self, health: &Health) {
         let mut state = self.state();
         let now = self.clock.now();
-        let most = state.used().count() / 2;
-        let is_full = state.ejected(now) >= most;
+        let max_ejected = state.used().count() / 2;
+        let is_full = state.ejected(now) >= max_ejected;
         let found = state.members.iter_mut().find(|member| member.health.id == health.id);
         let Some(member) = found.filter(|member| member.used && !member.is_ejected(now)) else { return };
         if is_full {
-            self.totals.spared.fetch_add(1, Ordering::Relaxed);
+            self.totals.ejections_skipped.fetch_add(1, Ordering::Relaxed);
             tracing::debug!(backend = %self.key, endpoint = %health.address, "not ejecting a failing endpoint, because too few would remain");
             return;
         }
         if now >= member.until.saturating_add(self.policy.max_ejection) {
-            member.times = 0; // it has been healthy for long enough
+            member.ejection_count = 0; // it has been healthy for long enough
         }
-        let time = self.policy.ejection.saturating_mul(1 << member.times).min(self.policy.max_ejection);
-        member.times = member.times.saturating_add(1).min(32);
+        let time =
+            self.policy.ejection.saturating_mul(1 << member.ejection_count).min(self.policy.max_ejection);
+        member.ejection_count = member.ejection_count.saturating_add(1).min(32);
         member.until = now.saturating_add(time);
         health.set_state(HealthState::Ejected { until: member.until });
         self.totals.ejections.fetch_add(1, Ordering::Relaxed);

@@ -63,7 +63,7 @@ impl EndpointSets {
 
     /// The number of ejections, and of those skipped because too few endpoints would have remained.
     pub(crate) fn totals(&self) -> (u64, u64) {
-        (self.totals.ejections.load(Ordering::Relaxed), self.totals.spared.load(Ordering::Relaxed))
+        (self.totals.ejections.load(Ordering::Relaxed), self.totals.ejections_skipped.load(Ordering::Relaxed))
     }
 
     /// The status of every endpoint, sorted by backend and address.

@@ -62,8 +62,8 @@ impl HealthState {
             HealthState::Healthy => WHOLE,
             HealthState::Ejected { .. } => 0,
             HealthState::SlowStart { since } => {
-                let passed = u128::from(now.saturating_sub(since)) * u128::from(WHOLE);
-                let share = passed.checked_div(u128::from(slow_start)).unwrap_or(u128::from(WHOLE));
+                let elapsed = u128::from(now.saturating_sub(since)) * u128::from(WHOLE);
+                let share = elapsed.checked_div(u128::from(slow_start)).unwrap_or(u128::from(WHOLE));
                 u64::try_from(share).unwrap_or(WHOLE).clamp(INITIAL_SHARE, WHOLE)
             }
         }

@@ -37,20 +37,20 @@ pub(super) async fn await_settings(
 pub(super) async fn drive(
     mut connection: Connection<UpstreamStream, Bytes>,
     pings: Option<PingPong>,
-    link: Weak<Http2Connection>,
+    conn: Weak<Http2Connection>,
     settings: Settings,
     timer: Timer,
 ) {
     let mut keepalive = Keepalive::new(pings, settings.ping, settings.ping_timeout, timer);
-    let silent = || link.upgrade().and_then(|link| link.silent());
+    let silent_for = || conn.upgrade().and_then(|conn| conn.silent_for());
     poll_fn(|cx| {
         if Pin::new(&mut connection).poll(cx).is_ready() {
             return Poll::Ready(());
         }
-        keepalive.as_mut().map_or(Poll::Pending, |keepalive| keepalive.poll(cx, silent))
+        keepalive.as_mut().map_or(Poll::Pending, |keepalive| keepalive.poll(cx, silent_for))
     })
     .await;
-    if let Some(link) = link.upgrade() {
-        link.broken.set(true);
+    if let Some(conn) = conn.upgrade() {
+        conn.broken.set(true);
     }
 }

@@ -28,17 +28,17 @@ pub(in crate::upstream) enum OpenDecision<'l> {
 
 /// Permission to open a connection. Dropping it wakes the waiting requests.
 pub(in crate::upstream) struct Opener<'l> {
-    held: Option<(&'l Slot, Rc<PendingConnection>)>,
+    pending: Option<(&'l Slot, Rc<PendingConnection>)>,
 }
 
 impl PendingConnection {
-    pub(super) fn turn(slot: &Slot) -> OpenDecision<'_> {
+    pub(super) fn open_or_wait(slot: &Slot) -> OpenDecision<'_> {
         let mut current = slot.borrow_mut();
         match &*current {
             Some(opening) => OpenDecision::Wait(Rc::clone(opening)),
             None => {
                 let opening = Rc::clone(current.insert(Rc::default()));
-                OpenDecision::Open(Opener { held: Some((slot, opening)) })
+                OpenDecision::Open(Opener { pending: Some((slot, opening)) })
             }
         }
     }
@@ -56,12 +56,12 @@ impl PendingConnection {
 
 impl Opener<'_> {
     /// An opener that no other request waits for.
-    pub(in crate::upstream) fn alone() -> Opener<'static> {
-        Opener { held: None }
+    pub(in crate::upstream) fn standalone() -> Opener<'static> {
+        Opener { pending: None }
     }
 
     pub(in crate::upstream) fn failed(&self, error: ProxyError) {
-        if let Some((_, opening)) = &self.held {
+        if let Some((_, opening)) = &self.pending {
             opening.failed.set(Some(error));
         }
     }
@@ -69,7 +69,7 @@ impl Opener<'_> {
 
 impl Drop for Opener<'_> {
     fn drop(&mut self) {
-        if let Some((slot, opening)) = self.held.take() {
+        if let Some((slot, opening)) = self.pending.take() {
             slot.take();
             opening.ended.set(true);
             opening.done.notify_waiters();

@@ -15,14 +15,14 @@ pub(crate) struct UpstreamTunnel {
 }
 
 impl UpstreamTunnel {
-    /// `held` is data that was already received.
+    /// `buffered` is data that was already received.
     pub(crate) fn new(
         receive: RecvStream,
         send: SendStream<Bytes>,
-        held: Bytes,
+        buffered: Bytes,
         slot: StreamSlot,
     ) -> UpstreamTunnel {
-        UpstreamTunnel { stream: StreamTunnel::new(receive, send, held), _slot: slot }
+        UpstreamTunnel { stream: StreamTunnel::new(receive, send, buffered), _slot: slot }
     }
 }
 

@@ -63,7 +63,7 @@ impl Graph {
     /// Marks the readers of a changed query dirty. For a barrier, this resumes the propagation.
     pub(super) fn notify_readers(&mut self, id: NodeId) {
         for reader in self.readers(id) {
-            if self.node(reader).is_some_and(|reader| reader.revises) {
+            if self.node(reader).is_some_and(|reader| reader.is_incremental) {
                 self.invalidation.pending.entry(reader).or_default().queries.push(id);
             }
             self.make_dirty(reader);

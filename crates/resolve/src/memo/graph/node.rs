@@ -9,7 +9,7 @@ use smallvec::SmallVec;
 
 use super::NodeId;
 use super::readers::Readers;
-use crate::memo::{Barrier, Erased, Value};
+use crate::memo::{Barrier, ErasedQuery, Value};
 use crate::view::Input;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -22,14 +22,14 @@ pub(super) enum State {
     Dirty,
 }
 
-pub(super) enum Subject {
+pub(super) enum NodeKind {
     Input(Input),
     Query(QueryEntry),
 }
 
 /// A query with its last result.
 pub(super) struct QueryEntry {
-    pub(super) query: Arc<dyn Erased>,
+    pub(super) query: Arc<dyn ErasedQuery>,
     pub(super) value: Option<Value>,
     /// For a query that updates incrementally, this may include dependencies that it has since dropped. Their
     /// `readers` are authoritative.
@@ -37,36 +37,44 @@ pub(super) struct QueryEntry {
 }
 
 pub(super) struct Node {
-    pub(super) subject: Subject,
+    pub(super) kind: NodeKind,
     pub(super) digest: Digest,
     pub(super) state: State,
     pub(super) pinned: bool,
-    pub(super) revises: bool,
+    pub(super) is_incremental: bool,
     /// Whether an input that it read has changed since it last ran.
     pub(super) input_changed: bool,
     pub(super) readers: Readers,
 }
 
 impl Node {
-    pub(super) fn new(subject: Subject, digest: Digest) -> Node {
-        let (state, revises) = match &subject {
-            Subject::Query(query_entry) => (State::Dirty, query_entry.query.revises()),
-            Subject::Input(_) => (State::Clean, false),
+    pub(super) fn new(kind: NodeKind, digest: Digest) -> Node {
+        let (state, is_incremental) = match &kind {
+            NodeKind::Query(query_entry) => (State::Dirty, query_entry.query.is_incremental()),
+            NodeKind::Input(_) => (State::Clean, false),
         };
-        Node { subject, digest, state, pinned: false, revises, input_changed: false, readers: Readers::NONE }
+        Node {
+            kind,
+            digest,
+            state,
+            pinned: false,
+            is_incremental,
+            input_changed: false,
+            readers: Readers::NONE,
+        }
     }
 
     pub(super) fn query_entry(&self) -> Option<&QueryEntry> {
-        match &self.subject {
-            Subject::Query(query_entry) => Some(query_entry),
-            Subject::Input(_) => None,
+        match &self.kind {
+            NodeKind::Query(query_entry) => Some(query_entry),
+            NodeKind::Input(_) => None,
         }
     }
 
     pub(super) fn query_entry_mut(&mut self) -> Option<&mut QueryEntry> {
-        match &mut self.subject {
-            Subject::Query(query_entry) => Some(query_entry),
-            Subject::Input(_) => None,
+        match &mut self.kind {
+            NodeKind::Query(query_entry) => Some(query_entry),
+            NodeKind::Input(_) => None,
         }
     }
 
@@ -75,13 +83,13 @@ impl Node {
     }
 }
 
-/// Half of a subject's hash, so that it fits in one word with the node's flags.
+/// Half of the hash of an input or query, so that it fits in one word with the node's flags.
 #[derive(Clone, Copy)]
 pub(super) struct Digest(u32);
 
 impl Digest {
-    pub(super) fn of(subject: impl Hash) -> Digest {
-        Digest((FixedState::default().hash_one(subject) >> 32) as u32)
+    pub(super) fn of(kind: impl Hash) -> Digest {
+        Digest((FixedState::default().hash_one(kind) >> 32) as u32)
     }
 
     /// Repeats the digest, because the hash table uses both the high and the low bits.

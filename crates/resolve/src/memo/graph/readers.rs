@@ -6,17 +6,17 @@ use hashbrown::HashSet;
 use super::NodeId;
 
 /// The number of readers that fit inline in the space of a pointer.
-const FEW: usize = 3;
+const INLINE_CAPACITY: usize = 3;
 
 /// A set of nodes.
 pub(super) enum Readers {
     /// A length and an inline array.
-    Few(u8, [NodeId; FEW]),
+    Few(u8, [NodeId; INLINE_CAPACITY]),
     Many(Box<HashSet<NodeId, FixedState>>),
 }
 
 impl Readers {
-    pub(super) const NONE: Readers = Readers::Few(0, [NodeId(0); FEW]);
+    pub(super) const NONE: Readers = Readers::Few(0, [NodeId(0); INLINE_CAPACITY]);
 
     pub(super) fn is_empty(&self) -> bool {
         matches!(self, Readers::Few(0, _))

@@ -10,7 +10,7 @@ impl Graph {
     /// Replaces a query's dependencies with `reads`, which must be sorted.
     pub(crate) fn replace_reads(&mut self, id: NodeId, reads: &[NodeId]) {
         let Some(query_entry) = self.node_mut(id).and_then(Node::query_entry_mut) else { return };
-        if *query_entry.reads == *reads && !query_entry.query.revises() {
+        if *query_entry.reads == *reads && !query_entry.query.is_incremental() {
             return;
         }
         let old = mem::replace(&mut query_entry.reads, SmallVec::from_slice(reads));

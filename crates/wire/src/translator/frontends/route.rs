@@ -13,9 +13,9 @@ use crate::{cbor, names, unsupported};
 /// A route of any kind.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) enum AnyRoute {
-    Requests(Arc<Route>),
-    Calls(Arc<Route>),
-    Connections(Arc<L4Route>),
+    Http(Arc<Route>),
+    Grpc(Arc<Route>),
+    L4(Arc<L4Route>),
 }
 
 /// An encoded route and what it was built from.
@@ -28,40 +28,41 @@ pub(super) struct CachedRoute {
 
 impl AnyRoute {
     /// The routes attached to a listener.
-    pub(super) fn by(listener: &Listener) -> impl Iterator<Item = AnyRoute> {
-        let requests = listener.routes.iter().map(|route| AnyRoute::Requests(Arc::clone(route)));
-        let calls = listener.grpc_routes.iter().map(|route| AnyRoute::Calls(Arc::clone(route)));
+    pub(super) fn attached_to(listener: &Listener) -> impl Iterator<Item = AnyRoute> {
+        let http_routes = listener.routes.iter().map(|route| AnyRoute::Http(Arc::clone(route)));
+        let grpc = listener.grpc_routes.iter().map(|route| AnyRoute::Grpc(Arc::clone(route)));
         let l4_routes = listener.protocol.l4_routes().iter();
-        requests.chain(calls).chain(l4_routes.map(|route| AnyRoute::Connections(Arc::clone(route))))
+        http_routes.chain(grpc).chain(l4_routes.map(|route| AnyRoute::L4(Arc::clone(route))))
     }
 
     pub(super) fn origin(&self) -> &Origin {
         match self {
-            AnyRoute::Requests(route) | AnyRoute::Calls(route) => &route.origin,
-            AnyRoute::Connections(route) => &route.origin,
+            AnyRoute::Http(route) | AnyRoute::Grpc(route) => &route.origin,
+            AnyRoute::L4(route) => &route.origin,
         }
     }
 
     fn rules(&self) -> &[Arc<Rule>] {
         match self {
-            AnyRoute::Requests(route) | AnyRoute::Calls(route) => &route.rules,
-            AnyRoute::Connections(_) => &[],
+            AnyRoute::Http(route) | AnyRoute::Grpc(route) => &route.rules,
+            AnyRoute::L4(_) => &[],
         }
     }
 
     fn body(&self, listeners: Vec<Reference>) -> RouteBody {
         match self {
-            AnyRoute::Requests(route) => RouteBody::of_requests(route, false, listeners),
-            AnyRoute::Calls(route) => RouteBody::of_requests(route, true, listeners),
-            AnyRoute::Connections(route) => RouteBody::of_connections(route, listeners),
+            AnyRoute::Http(route) => RouteBody::from_route(route, false, listeners),
+            AnyRoute::Grpc(route) => RouteBody::from_route(route, true, listeners),
+            AnyRoute::L4(route) => RouteBody::from_l4_route(route, listeners),
         }
     }
 
-    fn is(&self, other: &AnyRoute) -> bool {
+    fn ptr_eq(&self, other: &AnyRoute) -> bool {
         match (self, other) {
-            (AnyRoute::Requests(one), AnyRoute::Requests(other))
-            | (AnyRoute::Calls(one), AnyRoute::Calls(other)) => Arc::ptr_eq(one, other),
-            (AnyRoute::Connections(one), AnyRoute::Connections(other)) => Arc::ptr_eq(one, other),
+            (AnyRoute::Http(one), AnyRoute::Http(other)) | (AnyRoute::Grpc(one), AnyRoute::Grpc(other)) => {
+                Arc::ptr_eq(one, other)
+            }
+            (AnyRoute::L4(one), AnyRoute::L4(other)) => Arc::ptr_eq(one, other),
             _ => false,
         }
     }
@@ -76,7 +77,9 @@ impl CachedRoute {
         listeners: Vec<Reference>,
     ) -> CachedRoute {
         let mut previous = match previous {
-            Some(previous) if previous.any_route.is(&any_route) && previous.body.listeners == listeners => {
+            Some(previous)
+                if previous.any_route.ptr_eq(&any_route) && previous.body.listeners == listeners =>
+            {
                 return previous;
             }
             previous => previous,
@@ -84,7 +87,7 @@ impl CachedRoute {
         let mut rule = |rule: &Arc<Rule>| {
             let index = rule.id.index;
             let previous = previous.as_mut().and_then(|previous| previous.rules.remove(&index));
-            (index, Cached::update(previous, rule, || Arc::clone(rule), |rule| encoded(name, rule)))
+            (index, Cached::update(previous, rule, || Arc::clone(rule), |rule| encode_rule(name, rule)))
         };
         let rules = any_route.rules().iter().map(&mut rule).collect();
         let body = any_route.body(listeners);
@@ -109,15 +112,15 @@ impl CachedRoute {
     /// The clusters that it uses.
     pub(super) fn clusters(&self) -> Box<dyn Iterator<Item = &ClusterKey> + '_> {
         match &self.any_route {
-            AnyRoute::Requests(route) | AnyRoute::Calls(route) => {
+            AnyRoute::Http(route) | AnyRoute::Grpc(route) => {
                 Box::new(route.rules.iter().flat_map(|rule| rule.clusters()))
             }
-            AnyRoute::Connections(route) => Box::new(route.clusters()),
+            AnyRoute::L4(route) => Box::new(route.clusters()),
         }
     }
 }
 
-fn encoded(route: &Reference, rule: &Arc<Rule>) -> Arc<Resource> {
+fn encode_rule(route: &Reference, rule: &Arc<Rule>) -> Arc<Resource> {
     let origins = vec![rule.id.route.clone()];
     let (kind, name) = (ResourceType::NativeRule, names::rule(route, rule.id.index));
     if rule.filter_kinds().is_empty() {

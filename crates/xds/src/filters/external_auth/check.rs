@@ -50,7 +50,7 @@ const RESPONSE_METADATA: [&str; 8] = [
 
 /// The `ext_authz` filter for a service in this cluster.
 pub(super) fn config(auth: &ExternalAuth, cluster: String, owner: Owner) -> ExtAuthz {
-    let seen = auth.request_headers.iter().map(|name| exact(name.as_str()));
+    let allowed_headers = auth.request_headers.iter().map(|name| exact(name.as_str()));
     ExtAuthz {
         services: Some(service(auth, cluster)),
         transport_api_version: 2, // V3
@@ -63,7 +63,8 @@ pub(super) fn config(auth: &ExternalAuth, cluster: String, owner: Owner) -> ExtA
             allow_partial_message: false,
             pack_as_bytes: auth.protocol == AuthProtocol::Grpc,
         }),
-        allowed_headers: (seen.len() > 0).then(|| ListStringMatcher { patterns: seen.collect() }),
+        allowed_headers: (allowed_headers.len() > 0)
+            .then(|| ListStringMatcher { patterns: allowed_headers.collect() }),
         disallowed_headers: Some(ListStringMatcher { patterns: vec![exact(LISTENER_HEADER)] }),
         // Otherwise client input that a service echoes could contain a line break, and inject a header or request.
         validate_mutations: true,

@@ -1,9 +1,9 @@
 //! Headers that only the authorization service may set. The client's values are removed, whether or not the service
 //! returns any.
 //!
-//! After the check, their origin could not be told apart, so they are removed before it. A header that the service
-//! must see, such as an `Authorization` that it exchanges for another, is saved under a temporary name for the
-//! check request.
+//! After the check, the client's values could not be distinguished from the service's, so they are removed before
+//! it. A header that the service must see, such as an `Authorization` that it exchanges for another, is saved under
+//! a temporary name for the check request.
 
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::{
     HeaderMutation as Mutation, header_mutation::Action,
@@ -18,10 +18,10 @@ use crate::routes::formatted;
 
 /// Removes the client's values from the request.
 pub(super) fn before(auth: &ExternalAuth) -> Option<SwitchedConfig> {
-    let kept = forwarded(auth).flat_map(|name| {
+    let saved = forwarded(auth).flat_map(|name| {
         [Action::Remove(saved_name(name)), Action::Append(formatted(&saved_name(name), &value_of(name)))]
     });
-    mutation(kept.chain(service_headers(auth).map(|name| Action::Remove(name.to_owned()))))
+    mutation(saved.chain(service_headers(auth).map(|name| Action::Remove(name.to_owned()))))
 }
 
 /// The saved values that the service must see, as headers of the check request.

@@ -33,7 +33,7 @@ pub(super) fn detection() -> SwitchedConfig {
         pattern: Some(regex(format!(r"^(?:{SCHEME})?\C*"))),
         substitution: r"\1".to_owned(),
     };
-    let noted = KeyValuePair {
+    let metadata_entry = KeyValuePair {
         metadata_namespace: NAMESPACE.to_owned(),
         key: KEY.to_owned(),
         regex_value_rewrite: Some(scheme),
@@ -41,7 +41,7 @@ pub(super) fn detection() -> SwitchedConfig {
     };
     let rule = |header: &str| Rule {
         header: header.to_owned(),
-        on_header_present: Some(noted.clone()),
+        on_header_present: Some(metadata_entry.clone()),
         ..Rule::default()
     };
     let on = Config { request_rules: HEADERS.map(rule).into(), ..Config::default() };

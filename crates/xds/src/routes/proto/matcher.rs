@@ -58,13 +58,13 @@ pub(crate) struct MatchMap {
 /// `xds.type.matcher.v3.Matcher.OnMatch`
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct OnMatch {
-    #[prost(oneof = "Then", tags = "1, 2")]
-    pub(crate) on_match: Option<Then>,
+    #[prost(oneof = "OnMatchKind", tags = "1, 2")]
+    pub(crate) on_match: Option<OnMatchKind>,
 }
 
 /// The `on_match` oneof.
 #[derive(Clone, PartialEq, prost::Oneof)]
-pub(crate) enum Then {
+pub(crate) enum OnMatchKind {
     #[prost(message, tag = "1")]
     Matcher(Box<Matcher>),
     #[prost(message, tag = "2")]
@@ -73,12 +73,12 @@ pub(crate) enum Then {
 
 impl From<Matcher> for OnMatch {
     fn from(matcher: Matcher) -> OnMatch {
-        OnMatch { on_match: Some(Then::Matcher(Box::new(matcher))) }
+        OnMatch { on_match: Some(OnMatchKind::Matcher(Box::new(matcher))) }
     }
 }
 
 impl From<TypedExtensionConfig> for OnMatch {
     fn from(action: TypedExtensionConfig) -> OnMatch {
-        OnMatch { on_match: Some(Then::Action(action)) }
+        OnMatch { on_match: Some(OnMatchKind::Action(action)) }
     }
 }

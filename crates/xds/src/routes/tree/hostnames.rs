@@ -8,7 +8,7 @@ use portcullis_model::HostPattern;
 use super::predicate::{self, Predicate};
 use super::radix::{self, Node};
 use super::{HostMatches, Step, first_of};
-use crate::routes::matching::quoted;
+use crate::routes::matching::regex_escape;
 use crate::routes::proto::OnMatch;
 
 /// A hostname reversed, so that a wildcard's key is a prefix of the keys that it covers.
@@ -30,7 +30,7 @@ pub(in crate::routes) fn authorities(hostname: &HostPattern) -> String {
 }
 
 fn expression(before: &str, name: &str) -> String {
-    format!(r"(?i){before}{}\.?(?::[0-9]*)?", quoted(name))
+    format!(r"(?i){before}{}\.?(?::[0-9]*)?", regex_escape(name))
 }
 
 fn is(hostname: &HostPattern) -> Predicate {

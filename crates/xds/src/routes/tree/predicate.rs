@@ -36,12 +36,12 @@ pub(super) enum PathKind {
 
 impl Conditions {
     /// The conditions of a route match. `None` if headers alone cannot express them.
-    pub(super) fn of(wanted: &RouteMatch) -> Option<Conditions> {
-        if !wanted.query_parameters.is_empty() {
+    pub(super) fn of(spec: &RouteMatch) -> Option<Conditions> {
+        if !spec.query_parameters.is_empty() {
             return None;
         }
-        let others = wanted.headers.iter().map(of_header).collect::<Option<Vec<_>>>()?;
-        Some(Conditions { path_kind: path_kind(wanted.path_specifier.as_ref()?)?, others })
+        let others = spec.headers.iter().map(of_header).collect::<Option<Vec<_>>>()?;
+        Some(Conditions { path_kind: path_kind(spec.path_specifier.as_ref()?)?, others })
     }
 
     /// Matches every request.
@@ -66,12 +66,15 @@ pub(super) fn all(predicates: Vec<Predicate>) -> Option<Predicate> {
     combined(predicates, MatchType::AndMatcher)
 }
 
-/// The disjunction of a radix tree's predicates. `None` if it is empty. `begins` guards the branch with a given
+/// The disjunction of a radix tree's predicates. `None` if it is empty. `has_key_prefix` guards the branch with a given
 /// key.
-pub(super) fn any_in(nodes: Vec<Node<Predicate>>, begins: &impl Fn(&str) -> Predicate) -> Option<Predicate> {
+pub(super) fn any_in(
+    nodes: Vec<Node<Predicate>>,
+    has_key_prefix: &impl Fn(&str) -> Predicate,
+) -> Option<Predicate> {
     let each = nodes.into_iter().filter_map(|node| match node {
         Node::Leaf(predicate) => Some(predicate),
-        Node::Branch(key, nodes) => all(vec![begins(&key), any_in(nodes, begins)?]),
+        Node::Branch(key, nodes) => all(vec![has_key_prefix(&key), any_in(nodes, has_key_prefix)?]),
     });
     combined(each.collect(), MatchType::OrMatcher)
 }
@@ -123,8 +126,8 @@ pub(super) fn is(path: &str) -> Predicate {
 
 /// Matches this path prefix with any query.
 pub(super) fn has_prefix(path: &str) -> Predicate {
-    let [below, asked] = ['/', '?'].map(|end| MatchPattern::Prefix(format!("{path}{end}")));
-    one_of(PATH, [MatchPattern::Exact(path.to_owned()), below, asked])
+    let [with_subpath, with_query] = ['/', '?'].map(|end| MatchPattern::Prefix(format!("{path}{end}")));
+    one_of(PATH, [MatchPattern::Exact(path.to_owned()), with_subpath, with_query])
 }
 
 fn one_of<const N: usize>(name: &str, patterns: [MatchPattern; N]) -> Predicate {
@@ -133,26 +136,26 @@ fn one_of<const N: usize>(name: &str, patterns: [MatchPattern; N]) -> Predicate 
 }
 
 /// A header matcher as a predicate. A missing header matches no predicate, and so matches every negated one.
-pub(super) fn of_header(wanted: &HeaderMatcher) -> Option<Predicate> {
-    if wanted.invert_match != wanted.treat_missing_header_as_empty {
+pub(super) fn of_header(spec: &HeaderMatcher) -> Option<Predicate> {
+    if spec.invert_match != spec.treat_missing_header_as_empty {
         return None;
     }
-    let (pattern, ignore_case) = match wanted.header_match_specifier.as_ref()? {
+    let (pattern, ignore_case) = match spec.header_match_specifier.as_ref()? {
         HeaderMatchSpecifier::PresentMatch(true) => {
             (MatchPattern::SafeRegex(regex("(?s).*".to_owned())), false)
         }
         HeaderMatchSpecifier::StringMatch(text) => (pattern(text.match_pattern.as_ref()?)?, text.ignore_case),
         _ => return None,
     };
-    let fits = single(&wanted.name, pattern, ignore_case);
-    Some(if wanted.invert_match { not(fits) } else { fits })
+    let predicate = single(&spec.name, pattern, ignore_case);
+    Some(if spec.invert_match { not(predicate) } else { predicate })
 }
 
 fn pattern(text: &RouteText) -> Option<MatchPattern> {
     Some(match text {
         RouteText::Exact(text) => MatchPattern::Exact(text.clone()),
         RouteText::Prefix(text) => MatchPattern::Prefix(text.clone()),
-        RouteText::SafeRegex(wanted) => MatchPattern::SafeRegex(regex(wanted.regex.clone())),
+        RouteText::SafeRegex(spec) => MatchPattern::SafeRegex(regex(spec.regex.clone())),
         _ => return None,
     })
 }

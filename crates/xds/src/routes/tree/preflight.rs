@@ -26,27 +26,29 @@ const PARTS: usize = 4;
 pub(super) fn step(hosts: &[HostMatches<'_>], context: &RuleContext<'_>) -> Option<Step> {
     let paths = CorsPaths::of(hosts)?;
     // For each hostname so far, by key: the predicate that a request announces a match without CORS.
-    let mut passing: BTreeMap<String, (&HostPattern, Predicate)> = BTreeMap::new();
+    let mut non_cors_by_host: BTreeMap<String, (&HostPattern, Predicate)> = BTreeMap::new();
     let mut responses = BTreeMap::new();
     for host in hosts {
-        let deciding: Vec<&Ordered<'_>> =
+        let relevant: Vec<&Ordered<'_>> =
             host.http.iter().filter(|one| paths.overlaps(one.matched)).collect();
         let key = hostnames::reversed(host.hostname);
-        if let Some(then) = first_announced(&deciding, context) {
-            let narrower = passing.range::<String, _>((Bound::Excluded(&key), Bound::Unbounded));
+        if let Some(then) = respond_if_cors(&relevant, context) {
+            let narrower = non_cors_by_host.range::<String, _>((Bound::Excluded(&key), Bound::Unbounded));
             let narrower = narrower.take_while(|(other, _)| other.starts_with(&key));
             let narrower = narrower.map(|(_, found)| found.clone());
             let when = hostnames::any(narrower.filter(|(other, _)| host.hostname.intersects(other)));
             responses.insert(host.hostname, first_of([Step { when: when.map(predicate::not), then }]));
         }
-        passing.extend(passes(&deciding).map(|passes| (key, (host.hostname, passes))));
+        non_cors_by_host.extend(
+            matches_non_cors(&relevant).map(|matches_non_cors| (key, (host.hostname, matches_non_cors))),
+        );
     }
     let then = first_of(hostnames::steps(hosts, |host| responses.get(host.hostname)?.clone()))?;
     Some(Step { when: predicate::of_header(&header(":method", exact("OPTIONS"))), then })
 }
 
 /// Responds to a preflight if the first of these matches that it announces has CORS.
-fn first_announced(matches: &[&Ordered<'_>], context: &RuleContext<'_>) -> Option<OnMatch> {
+fn respond_if_cors(matches: &[&Ordered<'_>], context: &RuleContext<'_>) -> Option<OnMatch> {
     let runs: Vec<_> = matches.chunk_by(|one, next| has_cors(one) == has_cors(next)).collect();
     in_parts(&runs, context)
 }
@@ -60,7 +62,8 @@ fn in_parts(runs: &[&[&Ordered<'_>]], context: &RuleContext<'_>) -> Option<OnMat
     let (mut steps, mut earlier) = (Vec::new(), Vec::new());
     for part in runs.chunks(runs.len().div_ceil(PARTS).max(1)) {
         steps.extend(
-            in_parts(part, context).map(|then| Step { when: passes(&earlier).map(predicate::not), then }),
+            in_parts(part, context)
+                .map(|then| Step { when: matches_non_cors(&earlier).map(predicate::not), then }),
         );
         earlier.extend(part.iter().copied().flatten());
     }
@@ -77,11 +80,11 @@ fn responses(ordered: &Ordered<'_>) -> Vec<Route> {
 }
 
 /// The predicate that a request announces one of these matches without CORS. `None` if all have CORS.
-fn passes(matches: &[&Ordered<'_>]) -> Option<Predicate> {
+fn matches_non_cors(matches: &[&Ordered<'_>]) -> Option<Predicate> {
     let each = matches.iter().filter(|ordered| !has_cors(ordered)).flat_map(|ordered| {
         let key = literal(ordered.matched).unwrap_or_default();
-        let announcements = cors::announcing(ordered.matched).into_iter();
-        announcements.filter_map(move |wanted| Some((key.clone(), Conditions::of(&wanted)?.all()?)))
+        let preflights = cors::preflight_matches(ordered.matched).into_iter();
+        preflights.filter_map(move |route_match| Some((key.clone(), Conditions::of(&route_match)?.all()?)))
     });
     predicate::any_in(radix::of(each.collect()), &predicate::path_starts_with)
 }
@@ -110,7 +113,7 @@ impl CorsPaths {
         let Some(path) = literal(matched) else { return true };
         let below = format!("{path}/");
         self.0.contains(&path)
-            || super::run::above(&path).any(|above| self.0.contains(above))
+            || super::run::ancestors(&path).any(|ancestor| self.0.contains(ancestor))
             || self.0.range(below.clone()..).next().is_some_and(|other| other.starts_with(&below))
     }
 }

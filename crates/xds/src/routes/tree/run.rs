@@ -18,7 +18,7 @@ pub(super) enum Run {
 
 impl Run {
     pub(super) fn of(entry: Entry) -> Run {
-        let mut run = match &entry.wanted.path_kind {
+        let mut run = match &entry.conditions.path_kind {
             PathKind::Exact(_) => Run::Exact(BTreeMap::new()),
             PathKind::Prefix(_) => Run::Prefix(BTreeMap::new()),
             PathKind::Pattern(_) | PathKind::Any => return Run::Listed(vec![entry]),
@@ -28,19 +28,21 @@ impl Run {
     }
 
     /// Whether the next entry can join the run without overtaking an earlier one.
-    pub(super) fn takes(&self, entry: &Entry) -> bool {
-        match (self, &entry.wanted.path_kind) {
+    pub(super) fn can_append(&self, entry: &Entry) -> bool {
+        match (self, &entry.conditions.path_kind) {
             (Run::Exact(_), PathKind::Exact(_)) | (Run::Listed(_), PathKind::Pattern(_) | PathKind::Any) => {
                 true
             }
-            (Run::Prefix(run), PathKind::Prefix(path)) => !above(path).any(|above| run.contains_key(above)),
+            (Run::Prefix(run), PathKind::Prefix(path)) => {
+                !ancestors(path).any(|ancestor| run.contains_key(ancestor))
+            }
             _ => false,
         }
     }
 
     /// Adds an entry that can join the run.
     pub(super) fn push(&mut self, entry: Entry) {
-        let entries = match (self, &entry.wanted.path_kind) {
+        let entries = match (self, &entry.conditions.path_kind) {
             (Run::Exact(run), PathKind::Exact(path)) | (Run::Prefix(run), PathKind::Prefix(path)) => {
                 run.entry(path.clone()).or_default()
             }
@@ -62,15 +64,16 @@ impl Run {
 }
 
 /// The ancestors of a path, from its parent to the root, which is empty.
-pub(super) fn above(path: &str) -> impl Iterator<Item = &str> {
-    std::iter::successors(path.rsplit_once('/'), |(above, _)| above.rsplit_once('/')).map(|(above, _)| above)
+pub(super) fn ancestors(path: &str) -> impl Iterator<Item = &str> {
+    std::iter::successors(path.rsplit_once('/'), |(parent, _)| parent.rsplit_once('/'))
+        .map(|(parent, _)| parent)
 }
 
 /// A prefix map of entries. Envoy matches string prefixes, longest first, so each one also checks for a segment
 /// boundary.
 fn tree(run: BTreeMap<String, Vec<Entry>>, ends: impl Fn(&str) -> predicate::Predicate) -> OnMatch {
-    let places = run.into_iter().filter_map(|(path, entries)| {
-        let then = first_of(entries.into_iter().map(|entry| entry.anywhere().step()))?;
+    let branches = run.into_iter().filter_map(|(path, entries)| {
+        let then = first_of(entries.into_iter().map(|entry| entry.without_path().step()))?;
         if path.is_empty() {
             return Some(("/".to_owned(), then));
         }
@@ -79,15 +82,15 @@ fn tree(run: BTreeMap<String, Vec<Entry>>, ends: impl Fn(&str) -> predicate::Pre
     });
     let tree = MatcherTree {
         input: Some(header(":path")),
-        prefix_match_map: Some(MatchMap { map: places.collect() }),
+        prefix_match_map: Some(MatchMap { map: branches.collect() }),
     };
     Matcher { on_no_match: None, matcher_type: Some(MatcherType::Tree(tree)) }.into()
 }
 
 impl Entry {
     /// The entry without its path condition.
-    fn anywhere(mut self) -> Entry {
-        self.wanted.path_kind = PathKind::Any;
+    fn without_path(mut self) -> Entry {
+        self.conditions.path_kind = PathKind::Any;
         self
     }
 }

@@ -35,7 +35,7 @@ fn additions_are_sent_together_and_removals_after_their_ack() {
     }
     assert_eq!(next(&mut client), None);
     client.finish(ReplyMode::Named);
-    assert!(client.notices.contains(&SessionEvent::Settled(1)));
+    assert!(client.pending_events.contains(&SessionEvent::Settled(1)));
 
     publish(&mut client, &resources([(NativePort, "b", 0)]));
     assert_eq!(next(&mut client), Some((NativePort, vec!["b".to_owned()], vec!["a".to_owned()])));
@@ -89,12 +89,12 @@ fn the_rest_of_a_nacked_response_is_accepted() {
     assert_eq!(next(&mut client), None);
     assert_eq!(rejected(&client), ["d"]);
     assert_eq!(client.has.len(), 6);
-    let applied = client.notices.iter().find_map(|notice| match notice {
+    let applied = client.pending_events.iter().find_map(|notice| match notice {
         SessionEvent::Applied(NativeRule, resources) => Some(resources.len()),
         _ => None,
     });
     assert_eq!(applied, Some(6));
-    assert!(client.notices.contains(&SessionEvent::Settled(1)));
+    assert!(client.pending_events.contains(&SessionEvent::Settled(1)));
 }
 
 /// A native proxy waits for every referenced resource until it has accepted or rejected it.
@@ -102,7 +102,7 @@ fn the_rest_of_a_nacked_response_is_accepted() {
 fn a_rejected_resource_is_sent_again_on_the_next_stream() {
     let mut client = client(&resources([(NativeRule, "a", 0), (NativeRule, "b", POISON)]));
     client.finish(ReplyMode::Named);
-    client.notices.clear();
+    client.pending_events.clear();
     client.reconnect();
     client.finish(ReplyMode::Named);
     assert_eq!(rejected(&client), ["b"]);

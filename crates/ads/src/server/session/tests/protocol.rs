@@ -52,10 +52,10 @@ pub(super) fn removes(kind: ResourceType, names: &[&str]) -> Option<Summary> {
 /// The names of the rejected resources.
 pub(super) fn rejected(client: &Client) -> Vec<String> {
     let name = |notice: &SessionEvent| match notice {
-        SessionEvent::Refused(_, nack) => Some(nack.resource.name.to_string()),
+        SessionEvent::Rejected(_, nack) => Some(nack.resource.name.to_string()),
         _ => None,
     };
-    client.notices.iter().filter_map(name).collect()
+    client.pending_events.iter().filter_map(name).collect()
 }
 
 /// An empty snapshot, in contrast, is sent.
@@ -101,10 +101,10 @@ fn an_equal_snapshot_sends_nothing() {
     let mut client = client(&same);
     client.finish(ReplyMode::Named);
     publish(&mut client, &same);
-    client.notices.clear();
+    client.pending_events.clear();
     assert_eq!(next(&mut client), None);
-    client.notices.extend(client.session.notices());
-    assert_eq!(client.notices, [SessionEvent::Settled(2)]);
+    client.pending_events.extend(client.session.pending_events());
+    assert_eq!(client.pending_events, [SessionEvent::Settled(2)]);
 }
 
 /// The resource is sent once it exists.
@@ -176,11 +176,11 @@ fn acks_of_superseded_or_unknown_responses_are_ignored() {
     while next(&mut client).is_some() {}
     publish(&mut client, &resources([(Endpoints, "a", 1)]));
     while next(&mut client).is_some() {}
-    client.notices.clear();
+    client.pending_events.clear();
     for nonce in ["1", "77", "x"] {
         client.request(Endpoints, |request| nonce.clone_into(&mut request.response_nonce));
     }
-    assert_eq!(client.notices, []);
+    assert_eq!(client.pending_events, []);
 }
 
 /// The other six listeners are sent again and accepted.
@@ -193,9 +193,9 @@ fn a_nack_that_names_a_resource_quarantines_only_that_one() {
     client.finish(ReplyMode::Named);
     assert_eq!(rejected(&client), ["d"]);
     assert_eq!(client.has.len(), 6);
-    assert!(client.notices.contains(&SessionEvent::Settled(1)));
+    assert!(client.pending_events.contains(&SessionEvent::Settled(1)));
 
-    client.notices.clear();
+    client.pending_events.clear();
     poisonous.insert((Listener, "a"), 1);
     publish(&mut client, &poisonous);
     client.finish(ReplyMode::Named);
@@ -246,7 +246,7 @@ fn a_nack_is_remembered_across_streams() {
     let last_good = client.has.clone();
     publish(&mut client, &resources([(Cluster, "a", 0), (Cluster, "b", POISON)]));
     client.finish(ReplyMode::Named);
-    client.notices.clear();
+    client.pending_events.clear();
     client.has.clear();
     client.reconnect();
     client.finish(ReplyMode::Named);
@@ -267,8 +267,8 @@ fn a_listener_that_cannot_bind_is_tried_again() {
         request.error_detail =
             Some(envoy_types::pb::google::rpc::Status { message: message.to_owned(), ..Default::default() });
     });
-    let said = client.notices.iter().find_map(|notice| match notice {
-        SessionEvent::Refused(Listener, nack) => Some((nack.reason, nack.message.to_string())),
+    let said = client.pending_events.iter().find_map(|notice| match notice {
+        SessionEvent::Rejected(Listener, nack) => Some((nack.reason, nack.message.to_string())),
         _ => None,
     });
     assert_eq!(
@@ -276,7 +276,7 @@ fn a_listener_that_cannot_bind_is_tried_again() {
         (NackReason::CannotBind, "cannot bind '0.0.0.0:80': Address already in use".to_owned())
     );
     assert_eq!(next(&mut client), None);
-    assert_eq!(client.session.wake(), Some(client.now + limits::BIND_RETRY));
+    assert_eq!(client.session.next_wakeup(), Some(client.now + limits::BIND_RETRY));
     client.now += limits::BIND_RETRY;
     assert_eq!(next(&mut client), adds(Listener, &["a"]));
 }

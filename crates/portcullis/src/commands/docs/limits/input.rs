@@ -92,8 +92,8 @@ fn of_files() -> [Row; 8] {
 
 fn table(rows: &[Row]) -> String {
     let mut table = String::from("\n| what | limit | when exceeded |\n|---|---|---|\n");
-    for (what, limit, past) in rows {
-        let _ = writeln!(table, "| {what} | {limit} | {past} |");
+    for (what, limit, when_exceeded) in rows {
+        let _ = writeln!(table, "| {what} | {limit} | {when_exceeded} |");
     }
     table
 }

@@ -17,7 +17,7 @@ use crate::exchange::Downstream as _;
 pub(in super::super) struct Tunnel<'h, 's> {
     http3: &'h mut Http3<'s>,
     /// Data that was received and not yet read.
-    held: Bytes,
+    buffered: Bytes,
 }
 
 fn broken() -> io::Error {
@@ -28,7 +28,7 @@ impl<'h, 's> Tunnel<'h, 's> {
     /// `None` if the client has already sent frames that a tunnel does not allow.
     pub(in super::super) fn begin(http3: &'h mut Http3<'s>) -> Option<Tunnel<'h, 's>> {
         match http3.receiver.become_tunnel() {
-            Ok(()) => Some(Tunnel { http3, held: Bytes::new() }),
+            Ok(()) => Some(Tunnel { http3, buffered: Bytes::new() }),
             Err(broken) => {
                 http3.failed(broken);
                 None
@@ -42,22 +42,22 @@ impl crate::tunnel::TunnelStream for Tunnel<'_, '_> {}
 impl AsyncRead for Tunnel<'_, '_> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
-        while this.held.is_empty() {
-            let wrong = match ready!(this.http3.receiver.poll_part(cx)) {
+        while this.buffered.is_empty() {
+            let error = match ready!(this.http3.receiver.poll_part(cx)) {
                 Ok(Some(Part::Data(data))) => {
-                    this.held = data;
+                    this.buffered = data;
                     continue;
                 }
                 Ok(None) => return Poll::Ready(Ok(())),
                 Ok(Some(Part::Fields(_))) => ReceiveError::Protocol(Code::FrameUnexpected),
-                Err(wrong) => wrong,
+                Err(error) => error,
             };
-            this.http3.failed(wrong);
+            this.http3.failed(error);
             return Poll::Ready(Err(broken()));
         }
-        let taken = this.held.len().min(buf.remaining());
-        buf.put_slice(this.held.get(..taken).unwrap_or_default());
-        this.held.advance(taken);
+        let len = this.buffered.len().min(buf.remaining());
+        buf.put_slice(this.buffered.get(..len).unwrap_or_default());
+        this.buffered.advance(len);
         Poll::Ready(Ok(()))
     }
 }
@@ -66,11 +66,11 @@ impl AsyncWrite for Tunnel<'_, '_> {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         let http3 = &mut self.get_mut().http3;
         ready!(http3.poll_out(cx)).map_err(|_| broken())?;
-        let taken = buf.get(..buf.len().min(READ)).unwrap_or_default();
-        http3.data(taken).map_err(|_| broken())?;
+        let chunk = buf.get(..buf.len().min(READ)).unwrap_or_default();
+        http3.data(chunk).map_err(|_| broken())?;
         match http3.poll_out(cx) {
             Poll::Ready(Err(_)) => Poll::Ready(Err(broken())),
-            _ => Poll::Ready(Ok(taken.len())),
+            _ => Poll::Ready(Ok(chunk.len())),
         }
     }
 

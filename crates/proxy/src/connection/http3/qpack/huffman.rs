@@ -31,7 +31,7 @@ struct Group {
 static GROUPS: LazyLock<Vec<Group>> = LazyLock::new(|| {
     let mut next = 0;
     let group = |length: usize| {
-        let of_length = |(_, its): &(u16, &u8)| usize::from(**its) == length;
+        let of_length = |(_, code_length): &(u16, &u8)| usize::from(**code_length) == length;
         let symbols: Vec<u16> = (0u16..).zip(&LENGTHS).filter(of_length).map(|(symbol, _)| symbol).collect();
         let first = next;
         next = (first + symbols.len() as u32) << 1;
@@ -48,8 +48,8 @@ pub(super) fn decode(coded: &[u8], into: &mut Vec<u8>) -> Option<()> {
             code = code << 1 | u32::from(byte >> bit & 1);
             length += 1;
             let group = GROUPS.get(length)?;
-            let place = code.checked_sub(group.first).and_then(|place| usize::try_from(place).ok());
-            if let Some(symbol) = place.and_then(|place| group.symbols.get(place)) {
+            let offset = code.checked_sub(group.first).and_then(|offset| usize::try_from(offset).ok());
+            if let Some(symbol) = offset.and_then(|offset| group.symbols.get(offset)) {
                 into.push(u8::try_from(*symbol).ok()?);
                 (code, length) = (0, 0);
             }

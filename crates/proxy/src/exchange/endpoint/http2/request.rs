@@ -19,7 +19,7 @@ pub(super) fn head(head: &RequestHead, target: &Target) -> Result<Request<()>, P
     let mut request = Request::new(());
     *request.version_mut() = Version::HTTP_2;
     *request.method_mut() = Method::from_bytes(head.method_name()).map_err(|_| invalid)?;
-    let tunnel = websocket::wants(head);
+    let tunnel = websocket::upgrade_protocol(head);
     if let Some(protocol) = tunnel {
         *request.method_mut() = Method::CONNECT;
         request.extensions_mut().insert(Protocol::from_static(protocol));

@@ -1,0 +1,63 @@
+//! Maps an event's path to the paths of ours that it affects.
+
+use crate::tree::{Tree, is_hidden};
+use std::collections::{HashMap, HashSet};
+use std::path::{Path, PathBuf};
+
+/// Keyed by canonical path, as in events. Rebuilt when directories or symlinks change.
+#[derive(Debug, Default)]
+pub(super) struct WatchIndex {
+    /// Our paths to each directory.
+    folders: HashMap<PathBuf, Vec<PathBuf>>,
+    /// The roots and symlinks whose resolution depends on each path.
+    path_entries: HashMap<PathBuf, Vec<PathBuf>>,
+}
+
+impl WatchIndex {
+    pub(super) fn of(tree: &Tree) -> Self {
+        let mut index = Self::default();
+        for (folder, canonical) in &tree.folders {
+            index.folders.entry(canonical.clone()).or_default().push(folder.clone());
+        }
+        for (owner, path_entries) in &tree.links {
+            for path_entry in path_entries {
+                index
+                    .path_entries
+                    .entry(path_entry.folder.join(&path_entry.name))
+                    .or_default()
+                    .push(owner.clone());
+            }
+        }
+        index
+    }
+
+    /// Every directory that must be watched.
+    pub(super) fn watched(&self) -> HashSet<PathBuf> {
+        let entry_parents =
+            self.path_entries.keys().filter_map(|path_entry| path_entry.parent()).map(Path::to_owned);
+        self.folders.keys().cloned().chain(entry_parents).collect()
+    }
+
+    /// The paths that an event at this path affects.
+    pub(super) fn affected(&self, path: &Path) -> HashSet<PathBuf> {
+        let mut affected: HashSet<PathBuf> =
+            self.path_entries.get(path).into_iter().flatten().cloned().collect();
+        if let (Some(parent), Some(name)) = (path.parent(), path.file_name())
+            && !is_hidden(name)
+            && let Some(folders) = self.folders.get(parent)
+        {
+            affected.extend(folders.iter().map(|folder| folder.join(name)));
+        }
+        affected
+    }
+
+    /// The paths that resolve to, or through, a directory at or under this path.
+    pub(super) fn within(&self, path: &Path) -> HashSet<PathBuf> {
+        let folders = self.folders.iter().filter(|(canonical, _)| canonical.starts_with(path));
+        let path_entries = self
+            .path_entries
+            .iter()
+            .filter(|(path_entry, _)| path_entry.parent().is_some_and(|parent| parent.starts_with(path)));
+        folders.chain(path_entries).flat_map(|(_, owners)| owners).cloned().collect()
+    }
+}
