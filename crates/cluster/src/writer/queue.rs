@@ -116,7 +116,7 @@ impl WorkQueue {
     fn handle(&mut self, message: Message) {
         match message {
             Message::Observed(observations) => {
-                observations.into_iter().for_each(|observation| self.observe(observation))
+                observations.into_iter().for_each(|observation| self.observe(observation));
             }
             Message::Desired(desired) => {
                 for (key, status) in desired {

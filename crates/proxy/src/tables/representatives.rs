@@ -41,7 +41,7 @@ fn updated(previous: &Port, changes: &[ListenerChange]) -> Option<Port> {
             .map(|new| (listeners.iter().position(|representative| kind(representative) == kind(new)), new));
         match (old_index, new_index) {
             (Some(old_index), Some((Some(new_index), new))) if old_index == new_index => {
-                listeners.replace(new_index, Arc::clone(new))
+                listeners.replace(new_index, Arc::clone(new));
             }
             (None, None | Some((Some(_), _))) => {}
             _ => return None,

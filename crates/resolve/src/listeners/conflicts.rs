@@ -119,7 +119,7 @@ impl<'a> AcceptedListeners<'a> {
                 let others = remaining.iter().enumerate().filter(|(other, _)| *other != index);
                 match others.filter_map(|(_, other)| conflict(&entry.claim, &other.claim)).max() {
                     Some(found) => {
-                        losses.push((claimant_index, Arc::clone(&entry.name), Loss::Conflict(found)))
+                        losses.push((claimant_index, Arc::clone(&entry.name), Loss::Conflict(found)));
                     }
                     None => self.add(&entry.claim, claimant.gateway),
                 }
@@ -165,7 +165,7 @@ mod tests {
                 let others = remaining.iter().filter(|other| other.name != entry.name);
                 match others.filter_map(|other| conflict(&entry.claim, &other.claim)).max() {
                     Some(found) => {
-                        losses.push((claimant_index, Arc::clone(&entry.name), Loss::Conflict(found)))
+                        losses.push((claimant_index, Arc::clone(&entry.name), Loss::Conflict(found)));
                     }
                     None => accepted.push((entry.claim.clone(), claimant.gateway)),
                 }

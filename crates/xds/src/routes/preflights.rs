@@ -70,7 +70,7 @@ fn routes_without_cors(
     let mut routes = Vec::new();
     for preflight_match in cors::preflight_matches(requested_match) {
         let mut narrow = |route: Route, of: Option<&Match>| {
-            routes.extend(restrict_to_preflight(route, of, requested_match, &preflight_match))
+            routes.extend(restrict_to_preflight(route, of, requested_match, &preflight_match));
         };
         let mut is_fully_matched = false;
         for candidate in candidates.clone() {

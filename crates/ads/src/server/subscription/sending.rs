@@ -83,13 +83,13 @@ impl Subscription {
         match self.pending_update(name, found) {
             PendingUpdate::Nothing => {}
             PendingUpdate::Send(resource) if change_kind != ChangeKind::Removals => {
-                batch.resources.push(resource)
+                batch.resources.push(resource);
             }
             PendingUpdate::ReportAbsent if change_kind != ChangeKind::Removals => {
-                batch.removed.push(Arc::clone(name))
+                batch.removed.push(Arc::clone(name));
             }
             PendingUpdate::Remove if change_kind != ChangeKind::Additions => {
-                batch.removed.push(Arc::clone(name))
+                batch.removed.push(Arc::clone(name));
             }
             PendingUpdate::NextRound
             | PendingUpdate::Send(_)
