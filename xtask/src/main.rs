@@ -10,6 +10,7 @@ mod instructions;
 mod measure;
 mod mutants;
 mod process;
+mod static_binary;
 mod test;
 mod tools;
 

@@ -1,0 +1,21 @@
+//! The statically linked `dist` binary, which goes into the image and the release archive.
+
+use std::path::PathBuf;
+
+use crate::process::{self, Failure};
+
+/// The arguments for cargo. `deploy/image/Containerfile` has the same ones.
+///
+/// Only the final link needs the flag, so the dependencies are shared with other `dist` builds.
+const CARGO_ARGUMENTS: &str =
+    "rustc --profile dist --locked --package portcullis --bin portcullis -- -C target-feature=+crt-static";
+
+/// Builds the binary and returns its path.
+///
+/// # Errors
+/// When the build fails.
+pub(crate) fn build() -> Result<PathBuf, Failure> {
+    process::run(&mut process::cargo(&CARGO_ARGUMENTS.split(' ').collect::<Vec<_>>()))?;
+    let target = std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
+    Ok(process::root().join(target).join("dist/portcullis"))
+}
