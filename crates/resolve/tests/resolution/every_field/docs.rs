@@ -27,22 +27,22 @@ fn documented_rows() -> Vec<DocumentedRow> {
 /// The fields in a cell. Those that begin with a dot are siblings of the first.
 fn fields(cell: &str) -> Vec<String> {
     let names: Vec<&str> = cell.split('`').skip(1).step_by(2).collect();
-    let beside = names[0].rsplit_once('.').map_or("", |(parent, _)| parent);
+    let parent_path = names[0].rsplit_once('.').map_or("", |(parent, _)| parent);
     let whole =
-        |name: &&str| if name.starts_with('.') { format!("{beside}{name}") } else { (*name).to_owned() };
+        |name: &&str| if name.starts_with('.') { format!("{parent_path}{name}") } else { (*name).to_owned() };
     names.iter().map(whole).collect()
 }
 
 /// The entries that may describe a field with these effects under `run` and in fleets.
 fn words(run: FieldEffect, fleets: FieldEffect) -> &'static [&'static str] {
     match (run, fleets) {
-        (Takes, _) | (OfProcess, OfProcess) => &["in effect"],
-        (OfProcess, _) => &["process", "governs all"],
-        (OtherEngine, _) => &["refused"],
-        (NotYet, _) => &["not yet"],
-        (ForPolicies, _) => &["policies"],
-        (ForFleets, _) => &["fleets"],
-        (Always, _) => &["always"],
+        (Takes, _) | (OfProcess, OfProcess) => &["yes"],
+        (OfProcess, _) => &["at startup", "proxy-wide"],
+        (OtherEngine, _) => &["rejected"],
+        (NotYet, _) => &["no"],
+        (ForPolicies, _) => &["needs a policy"],
+        (ForFleets, _) => &["fleets only"],
+        (Always, _) => &["always on"],
     }
 }
 
@@ -64,19 +64,19 @@ fn the_documented_effects_match_the_engines() {
             failures.push(format!("{field} is in no row"));
             continue;
         };
-        for (word, wanted) in [
+        for (word, allowed) in [
             (&row.native, words(*effect, native_fleets[field])),
             (&row.envoy, words(envoy[field], envoy_fleets[field])),
         ] {
-            if !wanted.contains(&word.as_str()) {
-                failures.push(format!("{field} is told as {word}, and is one of {wanted:?}"));
+            if !allowed.contains(&word.as_str()) {
+                failures.push(format!("{field} is documented as {word}, but should be one of {allowed:?}"));
             }
         }
     }
-    let strange = rows
+    let unknown = rows
         .iter()
         .flat_map(|row| &row.fields)
         .filter(|named| !native.keys().any(|field| below(field, named)));
-    failures.extend(strange.map(|named| format!("{named} is not a tracked field")));
+    failures.extend(unknown.map(|named| format!("{named} is not a tracked field")));
     assert!(failures.is_empty(), "{} failures:\n{}", failures.len(), failures.join("\n"));
 }
