@@ -6,12 +6,12 @@
 //! `docs/internals/benchmarks.md` describes the method. [`cluster`] and [`fleet`] are separate benchmarks without
 //! peers.
 
+mod baselines;
 mod case;
 mod certificate;
 mod cluster;
 mod fleet;
 mod harness;
-mod known;
 mod manifests;
 mod metric;
 mod outcome;

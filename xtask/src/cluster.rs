@@ -106,7 +106,7 @@ fn remove(name: &str, all: bool) -> Result<(), Failure> {
     let names = if all { state::names()? } else { vec![name.to_owned()] };
     for name in names {
         state::remove(&name)?;
-        println!("cluster {name} is removed");
+        println!("removed cluster {name}");
     }
     Ok(())
 }

@@ -49,19 +49,19 @@ impl Options {
 /// Runs the suite and fails unless it passed.
 pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     tools::need(&[CURL, GO, IP])?;
-    let judgement = block_on(conformance::run(options.run.as_deref(), options.engine()))??;
-    println!("suite log: {}", judgement.log.display());
-    println!("controller log: {}", judgement.controller_log.display());
-    if let Some(report) = &judgement.report {
+    let outcome = block_on(conformance::run(options.run.as_deref(), options.engine()))??;
+    println!("suite log: {}", outcome.log.display());
+    println!("controller log: {}", outcome.controller_log.display());
+    if let Some(report) = &outcome.report {
         println!("report: {}", report.display());
     }
-    if !judgement.passed {
+    if !outcome.passed {
         return Err(Failure::Other("the conformance suite failed".to_owned()));
     }
-    if judgement.unused.is_empty() {
+    if outcome.unused.is_empty() {
         return Ok(());
     }
-    let unused: Vec<String> = judgement.unused.iter().map(ToString::to_string).collect();
+    let unused: Vec<String> = outcome.unused.iter().map(ToString::to_string).collect();
     Err(Failure::Other(format!(
         "deploy/rbac.yaml grants permissions that were not used: {}",
         unused.join(", ")

@@ -19,7 +19,7 @@ pub(crate) fn run() -> Result<(), Failure> {
         "--",
     ]);
     process::run(compile.arg(protos).arg(OUTPUT))?;
-    println!("{OUTPUT} is written");
+    println!("wrote {OUTPUT}");
     Ok(())
 }
 

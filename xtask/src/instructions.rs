@@ -2,10 +2,10 @@
 //! they do not depend on the machine's load. The workloads are in `testing/instructions`.
 
 mod callgrind;
+mod compare;
 mod page;
 mod profile;
 mod record;
-mod verdict;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -41,17 +41,17 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     if options.record {
         let record = Record { setting, counts: count(&program, true)? };
         record.write()?;
-        return verdict::judge(&record.counts, None);
+        return compare::check(&record.counts, None);
     }
     let record = Record::read()?;
     let recorded = (record.setting == setting).then_some(&record.counts);
     if recorded.is_none() {
         println!(
-            "recorded with {}\nthis is {setting}\nso only the growth with size is judged",
+            "recorded with {}\nthis is {setting}\nso only the growth with size is checked",
             record.setting
         );
     }
-    let attempt = || verdict::judge(&count(&program, false)?, recorded);
+    let attempt = || compare::check(&count(&program, false)?, recorded);
     // A regression fails every time; a port collision does not.
     attempt().or_else(|failure| {
         println!("{failure}\ncounting once more");
@@ -69,7 +69,7 @@ fn build() -> Result<PathBuf, Failure> {
         let message: serde_json::Value = serde_json::from_str(line).ok()?;
         message.get("executable")?.as_str().map(PathBuf::from)
     });
-    program.ok_or_else(|| Failure::Other("cargo has built no program".into()))
+    program.ok_or_else(|| Failure::Other("cargo built no binary".into()))
 }
 
 fn count(program: &Path, all_sizes: bool) -> Result<Counts, Failure> {
@@ -85,7 +85,7 @@ fn count(program: &Path, all_sizes: bool) -> Result<Counts, Failure> {
     std::thread::scope(|scope| {
         let mut counts = Counts::new();
         for thread in SCENARIOS.map(|scenario| scope.spawn(move || of_scenario(scenario))) {
-            counts.extend(thread.join().map_err(|_| Failure::Other("counting has panicked".into()))??);
+            counts.extend(thread.join().map_err(|_| Failure::Other("a counting thread panicked".into()))??);
         }
         Ok(counts)
     })

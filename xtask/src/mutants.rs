@@ -12,7 +12,7 @@ const CRATES: [&str; 3] = ["portcullis-resolve", "portcullis-routing", "portcull
 /// Which share of all mutants to try.
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// A part of them, as `K/N`: every N-th in the order of the source, beginning with the K-th, counted from 0.
+    /// Run one shard, as `K/N`: every N-th mutant in source order, starting with the K-th (counted from 0).
     #[arg(long)]
     shard: Option<String>,
     /// Only this package.

@@ -39,13 +39,13 @@ pub use published::Audience;
 use crate::limits;
 use crate::resource::Snapshot;
 use nack_history::NackHistory;
-use published::Published;
+use published::PublishedSnapshots;
 use service::Service;
 use version::VersionedSnapshot;
 
 /// State shared by all streams.
-pub(crate) struct Shared {
-    published: watch::Sender<Published>,
+pub(crate) struct ServerState {
+    published: watch::Sender<PublishedSnapshots>,
     events: UnboundedSender<Event>,
     nack_history: NackHistory,
 }
@@ -53,7 +53,7 @@ pub(crate) struct Shared {
 /// A handle to the server. Clones refer to the same server.
 #[derive(Clone)]
 pub struct Server {
-    shared: Arc<Shared>,
+    shared: Arc<ServerState>,
 }
 
 /// Why the server stopped.
@@ -67,9 +67,11 @@ impl Server {
     #[must_use]
     pub fn new() -> (Server, UnboundedReceiver<Event>) {
         let (events, receiver) = mpsc::unbounded_channel();
-        let (published, _) = watch::channel(Published::default());
+        let (published, _) = watch::channel(PublishedSnapshots::default());
         (
-            Server { shared: Arc::new(Shared { published, events, nack_history: NackHistory::default() }) },
+            Server {
+                shared: Arc::new(ServerState { published, events, nack_history: NackHistory::default() }),
+            },
             receiver,
         )
     }

@@ -110,7 +110,7 @@ pub enum HeadError {
     #[error("Transfer-Encoding in HTTP/1.0")]
     TransferEncodingInHttp10,
     /// RFC 9110 §15.2.2, §7.8: a 101 without an upgrade request, or to a protocol that was not offered.
-    #[error("protocol switch that was not asked for")]
+    #[error("101 response to a request without Upgrade")]
     UnexpectedSwitch,
 }
 

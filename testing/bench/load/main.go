@@ -29,7 +29,7 @@ var (
 	connections = flag.Int("connections", 64, "how many connections there are")
 	streams     = flag.Int("streams", 1, "requests at a time on each, with HTTP/2 and HTTP/3")
 	duration    = flag.Duration("duration", time.Second, "for how long to ask")
-	rate        = flag.Float64("rate", 0, "requests a second, whether or not answers come")
+	rate        = flag.Float64("rate", 0, "requests a second, regardless of responses")
 	routeFile   = flag.String("file", "", "the file of manifests that changes")
 	template    = flag.String("template", "", "what is written there, with a rising number for @VERSION@")
 )

@@ -48,7 +48,7 @@ func (t *tally) print(took time.Duration) {
 	}
 	at := func(permille int) float64 { return t.times[(len(t.times)*permille-1)/1000].Seconds() * 1e3 }
 	check(json.NewEncoder(os.Stdout).Encode(map[string]any{
-		"answers": len(t.times), "wrong": t.wrong, "size": t.size, "changes": t.changes, "seconds": took.Seconds(),
+		"responses": len(t.times), "wrong": t.wrong, "size": t.size, "changes": t.changes, "seconds": took.Seconds(),
 		"mean": sum.Seconds() * 1e3 / float64(len(t.times)), "p50": at(500), "p99": at(990), "p999": at(999), "max": at(1000),
 	}))
 }

@@ -58,7 +58,7 @@ impl Collector {
         thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
             runtime.expect("a runtime starts").block_on(async move {
-                listener.set_nonblocking(true).expect("sockets may be so");
+                listener.set_nonblocking(true).expect("the socket becomes non-blocking");
                 let listener = tokio::net::TcpListener::from_std(listener).expect("within a runtime");
                 while let Ok((stream, _)) = listener.accept().await {
                     tokio::spawn(calls(stream, reply.clone(), sender.clone()));
@@ -91,17 +91,17 @@ impl Collector {
         (listener, Collector { address, received }, sender)
     }
 
-    /// Waits for a request that matches `wanted`. Returns all requests received up to and including it.
+    /// Waits for a request that matches `expected`. Returns all requests received up to and including it.
     ///
     /// # Panics
     /// If none arrives within 40 seconds.
     #[must_use]
-    pub fn until(&self, wanted: impl Fn(&CollectedRequest) -> bool) -> Vec<CollectedRequest> {
+    pub fn until(&self, expected: impl Fn(&CollectedRequest) -> bool) -> Vec<CollectedRequest> {
         let end = Instant::now() + Duration::from_secs(40);
         let mut received_so_far = Vec::new();
         while let Ok(received) = self.received.recv_timeout(end.saturating_duration_since(Instant::now())) {
             received_so_far.push(received);
-            if received_so_far.last().is_some_and(&wanted) {
+            if received_so_far.last().is_some_and(&expected) {
                 return received_so_far;
             }
         }

@@ -12,9 +12,9 @@ use portcullis_store::{Change, Report, Store};
 
 /// Replaces a file atomically by renaming a temporary file, as deployment tools do.
 pub fn replace(path: &Path, text: &str) {
-    let beside = path.with_extension("new");
-    fs::write(&beside, text).unwrap();
-    fs::rename(&beside, path).unwrap();
+    let temporary = path.with_extension("new");
+    fs::write(&temporary, text).unwrap();
+    fs::rename(&temporary, path).unwrap();
 }
 
 /// Resolves these manifests to a model, with loopback as the default address.

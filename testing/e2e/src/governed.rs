@@ -75,11 +75,11 @@ impl ConfiguredGateway {
         self.running.admin_get("/metrics").unwrap().text()
     }
 
-    /// Waits until the metrics page contains `wanted` and returns it. Workers publish their counters with a delay.
-    pub fn metrics_with(&self, wanted: &str) -> String {
-        wait_for(wanted, || {
+    /// Waits until the metrics page contains `expected` and returns it. Workers publish their counters with a delay.
+    pub fn metrics_with(&self, expected: &str) -> String {
+        wait_for(expected, || {
             let metrics = self.metrics();
-            if metrics.contains(wanted) { Ok(metrics) } else { Err(metrics) }
+            if metrics.contains(expected) { Ok(metrics) } else { Err(metrics) }
         })
     }
 }

@@ -180,7 +180,7 @@ impl Portcullis {
         let end = Instant::now() + Duration::from_secs(30);
         while Instant::now() < end {
             if let Some(status) = self.child.try_wait().expect("it can be waited for") {
-                panic!("portcullis ended at once: {status}");
+                panic!("portcullis exited during startup: {status}");
             }
             if ready(self) {
                 return;

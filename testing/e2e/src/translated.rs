@@ -17,11 +17,11 @@ use crate::program;
 /// If `translate` prints no JSON.
 #[must_use]
 pub fn snapshot(what: &str, paths: &[&Path]) -> Snapshot {
-    let words = ["translate", "--to", "xds", "-o", "json"].map(AsRef::as_ref);
-    let output = program::output(words.into_iter().chain(paths.iter().map(|path| path.as_os_str())));
-    let said = String::from_utf8_lossy(&output.stderr);
-    let shown = serde_json::from_slice(&output.stdout);
-    let mut resources: Value = shown.unwrap_or_else(|error| panic!("{what}: {error}: {said}"));
+    let arguments = ["translate", "--to", "xds", "-o", "json"].map(AsRef::as_ref);
+    let output = program::output(arguments.into_iter().chain(paths.iter().map(|path| path.as_os_str())));
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    let parsed = serde_json::from_slice(&output.stdout);
+    let mut resources: Value = parsed.unwrap_or_else(|error| panic!("{what}: {error}: {stderr}"));
     let mut keys = BTreeMap::new();
     paths.iter().for_each(|path| gather_keys(path, &mut keys));
     for secret in resources["secrets"].as_array_mut().into_iter().flatten() {
@@ -41,8 +41,8 @@ pub fn snapshot(what: &str, paths: &[&Path]) -> Snapshot {
 #[must_use]
 pub fn runtime() -> Value {
     let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
-    let words = ["translate", "--to", "bootstrap", "-o", "json"].map(AsRef::as_ref);
-    let output = program::output(words.into_iter().chain([file.path().as_os_str()]));
+    let arguments = ["translate", "--to", "bootstrap", "-o", "json"].map(AsRef::as_ref);
+    let output = program::output(arguments.into_iter().chain([file.path().as_os_str()]));
     let proxy: Value = serde_json::from_slice(&output.stdout).unwrap();
     let bootstrap = proxy["spec"]["bootstrap"]["value"].as_str().unwrap();
     let bootstrap: Value = serde_saphyr::from_str(bootstrap).unwrap();

@@ -47,36 +47,46 @@ impl Verdict {
     /// Reads the output of `explain -o json`. Of several possible backends it picks the observed one, if that is
     /// listed.
     #[must_use]
-    pub fn predicted(said: &Value, observed: &Verdict) -> Verdict {
-        let listener = match said["listener"].is_object() {
-            true => format!("{}/{}", name(&said["listener"]["owner"]), text(&said["listener"]["name"])),
+    pub fn predicted(explanation: &Value, observed: &Verdict) -> Verdict {
+        let listener = match explanation["listener"].is_object() {
+            true => format!(
+                "{}/{}",
+                name(&explanation["listener"]["owner"]),
+                text(&explanation["listener"]["name"])
+            ),
             false => "-".to_owned(),
         };
-        let rule = said["rule"]["index"].as_u64().map_or_else(|| "-".to_owned(), |index| index.to_string());
-        Verdict { listener, route: name(&said["route"]), rule, outcome: outcome(said, observed) }
+        let rule =
+            explanation["rule"]["index"].as_u64().map_or_else(|| "-".to_owned(), |index| index.to_string());
+        Verdict {
+            listener,
+            route: name(&explanation["route"]),
+            rule,
+            outcome: outcome(explanation, observed),
+        }
     }
 }
 
 /// The Service that the echo backend simulates, or else the endpoint, with the host and path that it received.
 fn forwarded(response: &Response, endpoint: &str) -> String {
-    let seen: Value = serde_json::from_slice(&response.body).expect("a backend answers with JSON");
-    let who = seen["service"].as_str().unwrap_or(endpoint);
-    format!("{who} {} {}", text(&seen["host"]), text(&seen["path"]))
+    let seen: Value = serde_json::from_slice(&response.body).expect("the backend responds with JSON");
+    let receiver = seen["service"].as_str().unwrap_or(endpoint);
+    format!("{receiver} {} {}", text(&seen["host"]), text(&seen["path"]))
 }
 
-fn outcome(said: &Value, observed: &Verdict) -> String {
-    let status = &said["status"];
-    match text(&said["outcome"]) {
-        "redirect" => format!("{status} {}", text(&said["location"])),
+fn outcome(explanation: &Value, observed: &Verdict) -> String {
+    let status = &explanation["status"];
+    match text(&explanation["outcome"]) {
+        "redirect" => format!("{status} {}", text(&explanation["location"])),
         "forward" if observed.outcome == DOWN => DOWN.to_owned(),
         "forward" => {
-            let mut all: Vec<String> = items(&said["backends"]).iter().flat_map(backend).collect();
-            if let Some(reason) = said["reason"].as_str() {
+            let mut all: Vec<String> = items(&explanation["backends"]).iter().flat_map(backend).collect();
+            if let Some(reason) = explanation["reason"].as_str() {
                 all.push(format!("{status} {reason}"));
             }
             all.iter().find(|one| **one == observed.outcome).cloned().unwrap_or_else(|| all.join(" or "))
         }
-        _ => format!("{status} {}", text(&said["reason"])),
+        _ => format!("{status} {}", text(&explanation["reason"])),
     }
 }
 
@@ -87,7 +97,7 @@ fn backend(backend: &Value) -> Vec<String> {
     let service = format!("{}/{}", text(&object["namespace"]), text(&object["name"]));
     let endpoints = items(&backend["endpoints"]).iter().map(|endpoint| text(&endpoint["address"]).to_owned());
     let seen = format!("{} {}", text(&backend["host"]), text(&backend["path"]));
-    std::iter::once(service).chain(endpoints).map(|who| format!("{who} {seen}")).collect()
+    std::iter::once(service).chain(endpoints).map(|receiver| format!("{receiver} {seen}")).collect()
 }
 
 fn name(object: &Value) -> String {

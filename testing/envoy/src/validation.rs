@@ -17,7 +17,7 @@ const BATCH_SIZE: usize = 32;
 /// # Errors
 /// If Envoy cannot be run.
 pub fn refusal(program: &Path, bootstrap: &Value) -> Result<Option<String>, Error> {
-    ask(program, bootstrap).map_err(file(program))
+    validate(program, bootstrap).map_err(file(program))
 }
 
 /// The snapshots that Envoy rejects, each with the error message. `runtime` holds the runtime keys that they depend
@@ -30,8 +30,8 @@ pub fn refused(
     runtime: &Value,
     snapshots: &[Snapshot],
 ) -> Result<Vec<(String, String)>, Error> {
-    let judged = snapshots.chunks(BATCH_SIZE).map(|some| bisect(program, runtime, some));
-    Ok(judged.collect::<Result<Vec<_>, _>>()?.concat())
+    let rejected = snapshots.chunks(BATCH_SIZE).map(|some| bisect(program, runtime, some));
+    Ok(rejected.collect::<Result<Vec<_>, _>>()?.concat())
 }
 
 /// Finds the rejected snapshots by bisection.
@@ -42,7 +42,7 @@ fn bisect(program: &Path, runtime: &Value, snapshots: &[Snapshot]) -> Result<Vec
     });
     match (refusal(program, &bootstrap)?, snapshots) {
         (None, _) => Ok(Vec::new()),
-        (Some(words), [one]) => Ok(vec![(one.what.clone(), words)]),
+        (Some(message), [one]) => Ok(vec![(one.what.clone(), message)]),
         (Some(_), several) => {
             let (some, others) = several.split_at(several.len() / 2);
             Ok([bisect(program, runtime, some)?, bisect(program, runtime, others)?].concat())
@@ -50,12 +50,12 @@ fn bisect(program: &Path, runtime: &Value, snapshots: &[Snapshot]) -> Result<Vec
     }
 }
 
-fn ask(program: &Path, bootstrap: &Value) -> io::Result<Option<String>> {
+fn validate(program: &Path, bootstrap: &Value) -> io::Result<Option<String>> {
     let mut file = tempfile::Builder::new().suffix(".json").tempfile()?;
     file.write_all(bootstrap.to_string().as_bytes())?;
     let mut command = Command::new(program);
     command.args(["--mode", "validate", "--log-level", "error", "--config-path"]).arg(file.path());
     let output = command.stdin(Stdio::null()).output()?;
-    let said = || String::from_utf8_lossy(&output.stderr).trim().to_owned();
-    Ok((!output.status.success()).then(said))
+    let stderr = || String::from_utf8_lossy(&output.stderr).trim().to_owned();
+    Ok((!output.status.success()).then(stderr))
 }

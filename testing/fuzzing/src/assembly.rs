@@ -34,10 +34,10 @@ pub(crate) fn run(bytes: &[u8]) {
     for (kind, valid) in &*VALID {
         assert_eq!(assembly.apply(*kind, vec![valid.clone()], &[]), []);
     }
-    let before = assembly.model().expect("the quick start is whole");
-    let refused = assembly.apply(kind, vec![changed], &[]);
-    let model = assembly.model().expect("what was whole is served on");
-    assert!(refused.is_empty() || model.ports == before.ports, "what is refused changes nothing");
+    let before = assembly.model().expect("the quick start gives a complete model");
+    let rejected = assembly.apply(kind, vec![changed], &[]);
+    let model = assembly.model().expect("the model stays complete");
+    assert!(rejected.is_empty() || model.ports == before.ports, "a rejected resource changes nothing");
     let routes = model.ports.values().flat_map(|port| &port.listeners).flat_map(|listener| &listener.routes);
     for key in routes.flat_map(|route| &route.rules).flat_map(|rule| rule.clusters()) {
         assert!(model.clusters.contains_key(key) && model.endpoints.contains_key(&key.endpoints), "{key}");

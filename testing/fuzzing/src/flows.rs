@@ -12,7 +12,7 @@ use portcullis_proxy::{FlowTable, FlowsFull};
 #[derive(Debug)]
 struct Flow {
     number: usize,
-    answered: Cell<bool>,
+    has_response: Cell<bool>,
 }
 
 /// The reference model: all flows with their clients, oldest first.
@@ -28,43 +28,43 @@ impl Model {
 
     /// Makes room for a client's new flow and returns the evicted flow, if any.
     fn begin(&mut self, client: u8, limit: usize) -> Result<Option<usize>, FlowsFull> {
-        let goes = match self.place(client) {
+        let evicted = match self.place(client) {
             None if self.flows.len() < limit => return Ok(None),
-            None => self.flows.iter().position(|(_, flow)| !flow.answered.get()).ok_or(FlowsFull)?,
+            None => self.flows.iter().position(|(_, flow)| !flow.has_response.get()).ok_or(FlowsFull)?,
             Some(own) => own,
         };
-        Ok(Some(self.flows.remove(goes).1.number))
+        Ok(Some(self.flows.remove(evicted).1.number))
     }
 }
 
 pub(crate) fn run(input: &[u8]) {
-    let Some((limit, happens)) = input.split_first() else { return };
+    let Some((limit, events)) = input.split_first() else { return };
     let limit = usize::from(limit % 8);
     let (mut table, mut model) = (FlowTable::new(limit), Model::default());
-    let mut begun: Vec<(u8, Rc<Flow>)> = Vec::new();
-    for happening in happens {
-        let client = happening >> 4;
-        match happening & 3 {
+    let mut created: Vec<(u8, Rc<Flow>)> = Vec::new();
+    for event in events {
+        let client = event >> 4;
+        match event & 3 {
             0 | 1 => {
-                let make = || Rc::new(Flow { number: begun.len(), answered: Cell::new(false) });
-                let ours = table.begin(client, make, |flow| flow.answered.get());
-                let goes = ours.as_ref().map(|began| began.displaced.as_ref().map(|flow| flow.number));
-                assert_eq!(goes.map_err(|full| *full), model.begin(client, limit));
+                let make = || Rc::new(Flow { number: created.len(), has_response: Cell::new(false) });
+                let ours = table.begin(client, make, |flow| flow.has_response.get());
+                let evicted = ours.as_ref().map(|began| began.displaced.as_ref().map(|flow| flow.number));
+                assert_eq!(evicted.map_err(|full| *full), model.begin(client, limit));
                 if let Ok(began) = ours {
                     model.flows.push((client, Rc::clone(&began.flow)));
-                    begun.push((client, began.flow));
+                    created.push((client, began.flow));
                 }
             }
-            2 => table.get(&client).into_iter().for_each(|flow| flow.answered.set(true)),
+            2 => table.get(&client).into_iter().for_each(|flow| flow.has_response.set(true)),
             // Remove the client's latest flow, or an earlier one that was already evicted.
             _ => {
-                let back = usize::from(happening >> 2 & 3);
-                let Some((_, flow)) = begun.iter().rev().filter(|(of, _)| *of == client).nth(back) else {
+                let back = usize::from(event >> 2 & 3);
+                let Some((_, flow)) = created.iter().rev().filter(|(of, _)| *of == client).nth(back) else {
                     continue;
                 };
-                let there = model.place(client).filter(|place| Rc::ptr_eq(&model.flows[*place].1, flow));
-                assert_eq!(table.end(&client, |known| Rc::ptr_eq(known, flow)), there.is_some());
-                there.map(|place| model.flows.remove(place));
+                let position = model.place(client).filter(|place| Rc::ptr_eq(&model.flows[*place].1, flow));
+                assert_eq!(table.end(&client, |known| Rc::ptr_eq(known, flow)), position.is_some());
+                position.map(|place| model.flows.remove(place));
             }
         }
         agree(&table, &model, limit);

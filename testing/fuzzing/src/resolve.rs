@@ -18,10 +18,10 @@ pub(crate) fn run(bytes: &[u8]) {
     let mut resolver = Resolver::new(engine.clone(), &store);
     let changes = store.apply(objects);
     resolver.update(&store, &changes);
-    let afresh = resolve(&store, &engine);
-    let followed = resolver.resolved();
-    assert_eq!(followed.model.ports, afresh.model.ports);
-    assert_eq!(followed.model.clusters, afresh.model.clusters);
-    assert_eq!(followed.model.endpoints, afresh.model.endpoints);
-    assert_eq!(followed.statuses, afresh.statuses);
+    let rebuilt = resolve(&store, &engine);
+    let updated = resolver.resolved();
+    assert_eq!(updated.model.ports, rebuilt.model.ports);
+    assert_eq!(updated.model.clusters, rebuilt.model.clusters);
+    assert_eq!(updated.model.endpoints, rebuilt.model.endpoints);
+    assert_eq!(updated.statuses, rebuilt.statuses);
 }

@@ -11,7 +11,7 @@ mod build;
 #[allow(dead_code, reason = "the tests generate more than this target")]
 mod generate;
 #[path = "../../../crates/routing/tests/it/oracle.rs"]
-#[allow(dead_code, reason = "the tests ask more than this target")]
+#[allow(dead_code, reason = "the tests use more than this target")]
 mod oracle;
 
 use portcullis_model::ListenerProtocol;
@@ -42,7 +42,7 @@ pub(crate) fn run(input: &[u8]) {
     let Ok(made) = strategy.new_tree(&mut runner) else { return };
     let (routes, requests) = made.current();
     let table = build::table(&build::listener_of("web", ListenerProtocol::Http, "", routes));
-    for asked in &requests {
-        agreement::assert_agreement(&table, asked);
+    for request in &requests {
+        agreement::assert_agreement(&table, request);
     }
 }

@@ -62,8 +62,8 @@ impl Module {
         match answer.get("Dir").and_then(serde_json::Value::as_str) {
             Some(folder) => Ok(PathBuf::from(folder)),
             None => {
-                let said = String::from_utf8_lossy(&output.stderr);
-                Err(Error::Download { module, answer: format!("{answer}\n{said}") })
+                let stderr = String::from_utf8_lossy(&output.stderr);
+                Err(Error::Download { module, answer: format!("{answer}\n{stderr}") })
             }
         }
     }

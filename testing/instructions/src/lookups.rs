@@ -16,7 +16,7 @@ const NO_HEADERS: &[(HeaderName, HeaderValue)] = &[];
 pub(crate) struct Lookups {
     /// Small tables are built many times, so that chance hash collisions in one of them average out.
     tables: Vec<PortTable<()>>,
-    asked: Vec<(String, String)>,
+    requests: Vec<(String, String)>,
     size: usize,
 }
 
@@ -27,13 +27,13 @@ impl Lookups {
         let mut port = Port::clone(port);
         port.listeners = port.listeners.iter().map(|listener| copy(listener).into()).collect();
         let tables = (0..TIMES / size).map(|_| PortTable::build(&port, |_, _, _| ())).collect();
-        let asked = |step| (layout.host(step % size), format!("{}/items/17", objects::path(step % size)));
-        Ok(Lookups { tables, asked: (0..TIMES).map(asked).collect(), size })
+        let requests = |step| (layout.host(step % size), format!("{}/items/17", objects::path(step % size)));
+        Ok(Lookups { tables, requests: (0..TIMES).map(requests).collect(), size })
     }
 
     pub(crate) fn count(&self, name: &str) -> Outcome {
         let tables = self.tables.iter().flat_map(|table| std::iter::repeat_n(table, self.size));
-        let mut lookups = tables.zip(&self.asked).collect::<Vec<_>>().into_iter();
+        let mut lookups = tables.zip(&self.requests).collect::<Vec<_>>().into_iter();
         repeat(name, TIMES, || {
             let (table, (host, path)) = lookups.next().ok_or("the size does not divide the lookups")?;
             let request = Request::new(host, path, "", "GET", NO_HEADERS);

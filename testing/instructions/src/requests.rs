@@ -25,7 +25,7 @@ pub(crate) fn run() -> Outcome {
     let client = &mut product.client;
     client.write_all(&wire::request("/plain/17"))?;
     let mut backend = accept(&socket)?;
-    answer(client, &mut backend)?;
+    respond(client, &mut backend)?;
     counter::begin()?;
     for (name, path) in [("whole request", "/plain/17"), ("whole request with filters", "/filtered/17")] {
         let request = wire::request(path);
@@ -33,7 +33,7 @@ pub(crate) fn run() -> Outcome {
             toggled(&mut || {
                 (0..TIMES).try_for_each(|_| {
                     client.write_all(&request)?;
-                    answer(client, &mut backend)
+                    respond(client, &mut backend)
                 })
             })?;
             report(name, TIMES);
@@ -54,7 +54,7 @@ fn accept(socket: &TcpListener) -> Outcome<TcpStream> {
     Err("no request has reached the backend".into())
 }
 
-fn answer(client: &mut TcpStream, backend: &mut TcpStream) -> Outcome {
+fn respond(client: &mut TcpStream, backend: &mut TcpStream) -> Outcome {
     wire::receive(backend, b"GET /plain/17 ", wire::HEAD_END)?;
     backend.write_all(wire::RESPONSE)?;
     wire::receive(client, b"HTTP/1.1 200", b"world\n")

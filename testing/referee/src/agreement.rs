@@ -6,17 +6,17 @@ use portcullis_api::admission::rules::UNKNOWN_FIELD_IN_PROTECTION;
 use portcullis_api::{Admitted, Diagnostic, Object, Severity, admit, admit_stored, duration::Duration};
 use serde_json::Value;
 
-use crate::{Cause, Verdict, coverage::Trial};
+use crate::{Cause, Verdict, coverage::TestCase};
 
 /// Asserts that portcullis-api agrees with the verdicts. A failure shows the first disagreement of each kind.
 ///
 /// # Panics
 /// If they disagree.
-pub fn assert_agreement(trials: &[Trial], verdicts: &[Verdict]) {
+pub fn assert_agreement(test_cases: &[TestCase], verdicts: &[Verdict]) {
     let mut kinds = BTreeMap::<String, (usize, String)>::new();
-    for (trial, verdict) in trials.iter().zip(verdicts) {
-        for what in disagreements(trial.object.clone(), verdict) {
-            let details = || format!("{}: {what}\n    {}", trial.name, trial.object);
+    for (case, verdict) in test_cases.iter().zip(verdicts) {
+        for what in disagreements(case.object.clone(), verdict) {
+            let details = || format!("{}: {what}\n    {}", case.name, case.object);
             let kind = what.split('|').next().unwrap_or_default().to_owned();
             kinds.entry(kind).or_insert_with(|| (0, details())).0 += 1;
         }
@@ -50,12 +50,12 @@ fn disagreements(object: Value, verdict: &Verdict) -> Vec<String> {
         }
     }
     found.extend(unknown_fields(&notes, verdict));
-    found.extend(of_any_release(&admitted, &admit(object)));
+    found.extend(compare_with_any_release(&admitted, &admit(object)));
     if verdict.allowed
         && let Some(object) = &admitted.object
     {
-        let ours = written(object);
-        if plain(&ours) != plain(&verdict.defaulted) {
+        let ours = serialised(object);
+        if normalised(&ours) != normalised(&verdict.defaulted) {
             found.push(format!("defaults | {ours} but {}", verdict.defaulted));
         }
     }
@@ -65,7 +65,7 @@ fn disagreements(object: Value, verdict: &Verdict) -> Vec<String> {
 /// Files and clusters are read by `admit`, which also accepts the schemas of earlier releases. It must give the
 /// same object for anything that the current CRDs accept, and reject what they reject, except at fields whose
 /// schema has changed.
-fn of_any_release(current: &Admitted, any: &Admitted) -> Option<String> {
+fn compare_with_any_release(current: &Admitted, any: &Admitted) -> Option<String> {
     const CHANGED: [&str; 6] =
         ["spec.rules", ".codes", ".allowHeaders", ".value", "spec.validation", ".caCertificateRefs"];
     let may_differ = |error: &Diagnostic| {
@@ -75,7 +75,8 @@ fn of_any_release(current: &Admitted, any: &Admitted) -> Option<String> {
             || path.contains(".sessionPersistence")
             || CHANGED.iter().any(|end| field.ends_with(end))
     };
-    let spec = |admitted: &Admitted| admitted.object.as_ref().map(|object| written(object)["spec"].clone());
+    let spec =
+        |admitted: &Admitted| admitted.object.as_ref().map(|object| serialised(object)["spec"].clone());
     if current.object.is_some() {
         return (spec(current) != spec(any))
             .then(|| format!("read otherwise by admit | {:?}", any.diagnostics));
@@ -84,8 +85,8 @@ fn of_any_release(current: &Admitted, any: &Admitted) -> Option<String> {
     any.object.is_some().then(|| format!("taken by admit: {} | {binding}", binding.rule.code))
 }
 
-fn written(object: &Object) -> Value {
-    let written = match object {
+fn serialised(object: &Object) -> Value {
+    let serialised = match object {
         Object::GatewayClass(object) => serde_json::to_value(object),
         Object::Gateway(object) => serde_json::to_value(object),
         Object::ListenerSet(object) => serde_json::to_value(object),
@@ -100,7 +101,7 @@ fn written(object: &Object) -> Value {
         Object::EnvoyProxy(object) => serde_json::to_value(object),
         other => panic!("no CRD has {}", other.kind()),
     };
-    written.unwrap()
+    serialised.unwrap()
 }
 
 fn listed(diagnostics: &[&Diagnostic]) -> String {
@@ -118,12 +119,12 @@ fn unknown_fields(notes: &[&Diagnostic], verdict: &Verdict) -> Option<String> {
     // The referee reports the contents of a wrongly typed value as unknown fields; we only report the value.
     let wrong_types = verdict.causes.iter().filter(|cause| cause.kind == "FieldValueTypeInvalid");
     let wrong_types: Vec<&str> = wrong_types.map(|cause| cause.path.as_str()).collect();
-    let said = |path: &&String| !wrong_types.iter().any(|wrong| is_within(path, wrong));
-    let mut theirs: Vec<String> =
-        verdict.unknown_fields.iter().filter(said).map(|path| canonical(path)).collect();
+    let is_reported = |path: &&String| !wrong_types.iter().any(|wrong| is_within(path, wrong));
+    let mut reference_fields: Vec<String> =
+        verdict.unknown_fields.iter().filter(is_reported).map(|path| canonical(path)).collect();
     ours.sort();
-    theirs.sort();
-    (ours != theirs).then(|| format!("unknown fields | {ours:?} but {theirs:?}"))
+    reference_fields.sort();
+    (ours != reference_fields).then(|| format!("unknown fields | {ours:?} but {reference_fields:?}"))
 }
 
 /// Whether `path` equals `other` or lies below it, in either notation for map keys.
@@ -138,26 +139,26 @@ fn canonical(path: &str) -> String {
 
 /// Normalises a value for comparison: removes nulls, empty lists and empty objects, canonicalises durations, and
 /// ignores timestamps and the API version.
-fn plain(value: &Value) -> Value {
-    let says = |value: &Value| match value {
+fn normalised(value: &Value) -> Value {
+    let is_present = |value: &Value| match value {
         Value::Null => false,
         Value::Array(list) => !list.is_empty(),
         Value::Object(fields) => !fields.is_empty(),
         _ => true,
     };
     match value {
-        Value::Array(list) => list.iter().map(plain).collect(),
+        Value::Array(list) => list.iter().map(normalised).collect(),
         Value::Object(fields) => {
             let same = |name: &str| !["apiVersion", "lastTransitionTime"].contains(&name);
             let fields = fields.iter().filter(|(name, _)| same(name));
-            let fields = fields.map(|(name, value)| (name.clone(), in_one_form(plain(value))));
-            Value::Object(fields.filter(|(_, value)| says(value)).collect())
+            let fields = fields.map(|(name, value)| (name.clone(), canonical_duration(normalised(value))));
+            Value::Object(fields.filter(|(_, value)| is_present(value)).collect())
         }
         other => other.clone(),
     }
 }
 
-fn in_one_form(value: Value) -> Value {
+fn canonical_duration(value: Value) -> Value {
     match value.as_str().and_then(|text| text.parse::<Duration>().ok()) {
         Some(duration) => Value::from(duration.to_string()),
         None => value,

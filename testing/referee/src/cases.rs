@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::{
     Referee,
-    coverage::{Claim, Trial},
+    coverage::{Expectation, TestCase},
     crd::{Limit, Version},
     go, path,
 };
@@ -45,7 +45,7 @@ struct Case {
 }
 
 /// The objects in `objects/`. Together, those of a kind set all of its properties.
-pub fn rich_objects(referee: &Referee) -> Vec<Value> {
+pub fn populated_objects(referee: &Referee) -> Vec<Value> {
     documents(referee, "objects").collect()
 }
 
@@ -53,21 +53,21 @@ pub fn rich_objects(referee: &Referee) -> Vec<Value> {
 ///
 /// # Panics
 /// If no version has the rule or limit, which means that the case is obsolete.
-pub fn trials(referee: &Referee, versions: &[Version], rich: &[Value]) -> Vec<Trial> {
+pub fn test_cases(referee: &Referee, versions: &[Version], populated: &[Value]) -> Vec<TestCase> {
     let tables = documents(referee, "cases").map(|table| serde_json::from_value::<Table>(table).unwrap());
-    let mut trials = Vec::new();
+    let mut test_cases = Vec::new();
     for table in tables {
         for case in &table.cases {
-            let before = trials.len();
+            let before = test_cases.len();
             for (kind, sites) in &table.sites {
                 for site in sites {
-                    trials.extend(case.trials(kind, site, versions, rich));
+                    test_cases.extend(case.test_cases(kind, site, versions, populated));
                 }
             }
-            assert!(trials.len() > before, "no CRD has {:?}", case.rule);
+            assert!(test_cases.len() > before, "no CRD has {:?}", case.rule);
         }
     }
-    trials
+    test_cases
 }
 
 fn documents(referee: &Referee, folder: &str) -> impl Iterator<Item = Value> {
@@ -79,26 +79,28 @@ fn documents(referee: &Referee, folder: &str) -> impl Iterator<Item = Value> {
 }
 
 impl Case {
-    fn trials(&self, kind: &str, site: &str, versions: &[Version], rich: &[Value]) -> Vec<Trial> {
+    fn test_cases(&self, kind: &str, site: &str, versions: &[Version], populated: &[Value]) -> Vec<TestCase> {
         let place = format!("{site}{}", self.at);
-        let object = rich.iter().find(|object| object["kind"] == kind).unwrap();
-        let mut trials = Vec::new();
+        let object = populated.iter().find(|object| object["kind"] == kind).unwrap();
+        let mut test_cases = Vec::new();
         for (number, version) in versions.iter().enumerate().filter(|(_, version)| version.kind == kind) {
             let Some(site) = self.site_in(version, &format!("{place}{}", self.cause)) else { continue };
             let breaks = match &self.shadowed {
                 None => {
                     let besides = self.besides.iter().map(|below| format!("{place}{below}")).collect();
-                    Claim::Breaks { site, besides }
+                    Expectation::Violates { site, besides }
                 }
-                Some(_) => Claim::Shadowed { site },
+                Some(_) => Expectation::Shadowed { site },
             };
-            let sides = [(&self.bad, breaks), (&self.good, Claim::Keeps { site })];
-            for (value, claim) in sides {
+            let sides = [(&self.bad, breaks), (&self.good, Expectation::Satisfies { site })];
+            for (value, expectation) in sides {
                 let object = path::with(object, &path::parse(&place), value.clone());
-                trials.push(Trial::new(self.rule.clone(), number, version, object, claim).by_hand());
+                test_cases.push(
+                    TestCase::new(self.rule.clone(), number, version, object, expectation).hand_written(),
+                );
             }
         }
-        trials
+        test_cases
     }
 
     fn site_in(&self, version: &Version, cause: &str) -> Option<usize> {

@@ -8,7 +8,7 @@ use crate::{Cause, Verdict, crd::Version};
 
 /// An object that both the referee and portcullis-api validate.
 #[derive(Clone, Debug)]
-pub struct Trial {
+pub struct TestCase {
     /// A description of its source.
     pub name: String,
     /// Its API version, as an index into the list of versions.
@@ -16,18 +16,18 @@ pub struct Trial {
     /// The object.
     pub object: Value,
     /// The expected result.
-    pub claim: Claim,
-    /// Whether it was written by hand. The claim of a generated object may turn out to be wrong.
-    pub by_hand: bool,
+    pub expectation: Expectation,
+    /// Whether it was written by hand. The expectation of a generated object may turn out to be wrong.
+    pub hand_written: bool,
 }
 
 /// The expected result for one constraint. `site` is an index into the version's sites.
 #[derive(Clone, Debug)]
-pub enum Claim {
+pub enum Expectation {
     /// No expectation.
-    Nothing,
+    None,
     /// The object violates only this constraint.
-    Breaks {
+    Violates {
         /// The violated constraint.
         site: usize,
         /// Paths at which other constraints unavoidably fail too.
@@ -39,50 +39,56 @@ pub enum Claim {
         site: usize,
     },
     /// The object is just within this constraint.
-    Keeps {
+    Satisfies {
         /// The satisfied constraint.
         site: usize,
     },
 }
 
-impl Claim {
-    /// The constraint that the claim is about.
+impl Expectation {
+    /// The constraint that the expectation is about.
     pub const fn site(&self) -> Option<usize> {
         match self {
-            Self::Nothing => None,
-            Self::Breaks { site, .. } | Self::Shadowed { site } | Self::Keeps { site } => Some(*site),
+            Self::None => None,
+            Self::Violates { site, .. } | Self::Shadowed { site } | Self::Satisfies { site } => Some(*site),
         }
     }
 }
 
-impl Trial {
+impl TestCase {
     /// A test case for an object in this version.
-    pub fn new(name: String, number: usize, version: &Version, mut object: Value, claim: Claim) -> Self {
+    pub fn new(
+        name: String,
+        number: usize,
+        version: &Version,
+        mut object: Value,
+        expectation: Expectation,
+    ) -> Self {
         object["apiVersion"] = Value::from(version.api_version.as_str());
-        Self { name, version: number, object, claim, by_hand: false }
+        Self { name, version: number, object, expectation, hand_written: false }
     }
 
-    /// Marks the trial as hand-written, so its claim must hold.
+    /// Marks the test case as hand-written, so its expectation must hold.
     #[must_use]
-    pub fn by_hand(self) -> Self {
-        Self { by_hand: true, ..self }
+    pub fn hand_written(self) -> Self {
+        Self { hand_written: true, ..self }
     }
 
-    /// Whether the verdict confirms the claim.
+    /// Whether the verdict confirms the expectation.
     pub fn holds(&self, version: &Version, verdict: &Verdict) -> bool {
-        match &self.claim {
-            Claim::Nothing => true,
-            Claim::Keeps { .. } => verdict.allowed,
-            Claim::Shadowed { site } => {
+        match &self.expectation {
+            Expectation::None => true,
+            Expectation::Satisfies { .. } => verdict.allowed,
+            Expectation::Shadowed { site } => {
                 !verdict.allowed && verdict.causes.iter().all(|cause| version.site_of(cause) != Some(*site))
             }
-            Claim::Breaks { site, besides } => {
+            Expectation::Violates { site, besides } => {
                 let breaks = |cause| version.site_of(cause) == Some(*site);
                 // A generated value may violate other constraints of the same field: an empty string also fails the
                 // pattern, and a number is also not in the enum.
                 let same_field = |cause: &Cause| {
                     let path = version.schema_path(&cause.path).unwrap_or_default();
-                    !self.by_hand && path.starts_with(&version.sites[*site].path)
+                    !self.hand_written && path.starts_with(&version.sites[*site].path)
                 };
                 let excused = |cause: &Cause| besides.contains(&cause.path) || same_field(cause);
                 verdict.causes.iter().any(breaks)
@@ -100,23 +106,23 @@ pub struct Coverage {
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Count {
-    broken: usize,
-    kept: usize,
+    violated: usize,
+    satisfied: usize,
 }
 
 impl Coverage {
-    /// Counts the claims that hold.
-    pub fn of(versions: &[Version], trials: &[Trial], verdicts: &[Verdict]) -> Self {
+    /// Counts the expectations that hold.
+    pub fn of(versions: &[Version], test_cases: &[TestCase], verdicts: &[Verdict]) -> Self {
         let mut counts: Vec<_> =
             versions.iter().map(|version| vec![Count::default(); version.sites.len()]).collect();
-        for (trial, verdict) in trials.iter().zip(verdicts) {
-            if trial.holds(&versions[trial.version], verdict) {
-                match &trial.claim {
-                    Claim::Nothing => {}
-                    Claim::Breaks { site, .. } | Claim::Shadowed { site } => {
-                        counts[trial.version][*site].broken += 1;
+        for (case, verdict) in test_cases.iter().zip(verdicts) {
+            if case.holds(&versions[case.version], verdict) {
+                match &case.expectation {
+                    Expectation::None => {}
+                    Expectation::Violates { site, .. } | Expectation::Shadowed { site } => {
+                        counts[case.version][*site].violated += 1;
                     }
-                    Claim::Keeps { site } => counts[trial.version][*site].kept += 1,
+                    Expectation::Satisfies { site } => counts[case.version][*site].satisfied += 1,
                 }
             }
         }
@@ -125,17 +131,17 @@ impl Coverage {
 
     /// Whether this constraint still lacks a violating or a satisfying object.
     pub fn lacks(&self, version: usize, site: usize) -> bool {
-        let Count { broken, kept } = self.counts[version][site];
-        broken == 0 || kept == 0
+        let Count { violated, satisfied } = self.counts[version][site];
+        violated == 0 || satisfied == 0
     }
 
-    /// Whether the trial would add coverage.
-    pub fn wants(&self, trial: &Trial) -> bool {
-        let count = |site: usize| self.counts[trial.version][site];
-        match &trial.claim {
-            Claim::Nothing => true,
-            Claim::Breaks { site, .. } | Claim::Shadowed { site } => count(*site).broken == 0,
-            Claim::Keeps { site } => count(*site).kept == 0,
+    /// Whether the test case would add coverage.
+    pub fn wants(&self, case: &TestCase) -> bool {
+        let count = |site: usize| self.counts[case.version][site];
+        match &case.expectation {
+            Expectation::None => true,
+            Expectation::Violates { site, .. } | Expectation::Shadowed { site } => count(*site).violated == 0,
+            Expectation::Satisfies { site } => count(*site).satisfied == 0,
         }
     }
 
@@ -145,7 +151,7 @@ impl Coverage {
         for (version, counts) in versions.iter().zip(&self.counts) {
             writeln!(text, "{} {}", version.kind, version.api_version).unwrap();
             for (site, count) in version.sites.iter().zip(counts) {
-                writeln!(text, "  {:>3} broken {:>3} kept  {site}", count.broken, count.kept).unwrap();
+                writeln!(text, "  {:>3} broken {:>3} kept  {site}", count.violated, count.satisfied).unwrap();
             }
         }
         text
@@ -155,10 +161,12 @@ impl Coverage {
     pub fn gaps(&self, versions: &[Version]) -> Vec<String> {
         let mut gaps = Vec::new();
         for (version, counts) in versions.iter().zip(&self.counts) {
-            for (site, Count { broken, kept }) in version.sites.iter().zip(counts) {
-                if *broken == 0 || *kept == 0 {
+            for (site, Count { violated, satisfied }) in version.sites.iter().zip(counts) {
+                if *violated == 0 || *satisfied == 0 {
                     let Version { kind, api_version, .. } = version;
-                    gaps.push(format!("{kind} {api_version} {site}: broken {broken} times, kept {kept}"));
+                    gaps.push(format!(
+                        "{kind} {api_version} {site}: broken {violated} times, kept {satisfied}"
+                    ));
                 }
             }
         }

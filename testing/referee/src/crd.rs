@@ -16,12 +16,12 @@ pub struct Version {
     /// The schema of the whole object.
     pub schema: Value,
     /// All constraints that apply when an object is created.
-    pub sites: Vec<Site>,
+    pub sites: Vec<Constraint>,
 }
 
 /// One constraint on one field.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Site {
+pub struct Constraint {
     /// The field, as a schema path such as `spec.listeners[].name`.
     pub path: String,
     /// The constraint.
@@ -63,7 +63,7 @@ pub enum Limit {
     Rule(String),
 }
 
-impl fmt::Display for Site {
+impl fmt::Display for Constraint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {:?}", self.path, self.limit)
     }
@@ -146,15 +146,15 @@ pub fn properties(schema: &Value) -> Vec<(String, &Value)> {
     found
 }
 
-fn sites_of(schema: &Value) -> Vec<Site> {
-    let required = |path: String| Site { path, limit: Limit::Required };
-    let mut sites: Vec<Site> = required_in(schema).map(|name| required(name.to_owned())).collect();
+fn sites_of(schema: &Value) -> Vec<Constraint> {
+    let required = |path: String| Constraint { path, limit: Limit::Required };
+    let mut sites: Vec<Constraint> = required_in(schema).map(|name| required(name.to_owned())).collect();
     let forbidden = forbidden(schema);
     for (path, schema) in properties(schema) {
         if forbidden.iter().any(|never| is_at_or_below(&path, never)) {
             continue;
         }
-        sites.extend(limits_of(schema).into_iter().map(|limit| Site { path: path.clone(), limit }));
+        sites.extend(limits_of(schema).into_iter().map(|limit| Constraint { path: path.clone(), limit }));
         sites.extend(required_in(schema).map(|name| required(format!("{path}.{name}"))));
     }
     sites
@@ -201,8 +201,8 @@ fn limits_of(schema: &Value) -> Vec<Limit> {
     let mut limits: Vec<Limit> = type_of(schema).map(Limit::Type).into_iter().collect();
     let listed =
         |values: &Value| Limit::Enum(values.as_array().unwrap().iter().map(Value::to_string).collect());
-    limits.extend(said(schema, "enum").first().map(|values| listed(values)));
-    limits.extend(said(schema, "pattern").first().map(|_| Limit::Pattern));
+    limits.extend(keyword_values(schema, "enum").first().map(|values| listed(values)));
+    limits.extend(keyword_values(schema, "pattern").first().map(|_| Limit::Pattern));
     limits.extend(size("minLength").map(Limit::MinLength));
     limits.extend(size("maxLength").map(Limit::MaxLength));
     limits.extend(size("minItems").map(Limit::MinItems));
@@ -219,8 +219,8 @@ fn limits_of(schema: &Value) -> Vec<Limit> {
 
 /// The type, if the API server reports it as such. For timestamps and bytes it only reports the format.
 fn type_of(schema: &Value) -> Option<String> {
-    let is_told_as_format = matches!(schema["format"].as_str(), Some("date-time" | "byte"));
-    let name = schema["type"].as_str().filter(|_| !is_told_as_format);
+    let is_reported_as_format = matches!(schema["format"].as_str(), Some("date-time" | "byte"));
+    let name = schema["type"].as_str().filter(|_| !is_reported_as_format);
     let either = || (schema["x-kubernetes-int-or-string"] == true).then_some(INT_OR_TEXT);
     name.or_else(either).map(str::to_owned)
 }
@@ -229,7 +229,7 @@ fn type_of(schema: &Value) -> Option<String> {
 const INT_OR_TEXT: &str = "integer,string";
 
 /// The distinct values of a keyword in a schema and its `allOf`.
-pub fn said<'a>(schema: &'a Value, keyword: &str) -> Vec<&'a Value> {
+pub fn keyword_values<'a>(schema: &'a Value, keyword: &str) -> Vec<&'a Value> {
     let all_of = schema["allOf"].as_array().into_iter().flatten();
     let mut values: Vec<&Value> = Vec::new();
     for value in std::iter::once(schema).chain(all_of).filter_map(|schema| schema.get(keyword)) {
@@ -265,7 +265,7 @@ pub fn rules_of(schema: &Value) -> impl Iterator<Item = &Value> {
 impl Limit {
     /// Whether a cause at the right path reports this constraint.
     fn is_named_by(&self, cause: &Cause) -> bool {
-        let says = |text: &str| cause.kind == "FieldValueInvalid" && cause.message.contains(text);
+        let mentions = |text: &str| cause.kind == "FieldValueInvalid" && cause.message.contains(text);
         let is = |kind: &str| cause.kind == kind;
         let of_type = |name: &str| {
             is("FieldValueTypeInvalid") && cause.message.contains(&format!("must be of type {name}:"))
@@ -273,23 +273,23 @@ impl Limit {
         match self {
             Self::Required => is("FieldValueRequired"),
             Self::Type(name) => of_type(name),
-            Self::Format(name) => of_type(name) || says(&format!("with format {name}")),
+            Self::Format(name) => of_type(name) || mentions(&format!("with format {name}")),
             Self::Enum(_) => is("FieldValueNotSupported"),
-            Self::Pattern => says("in body should match"),
-            Self::MinLength(_) => says("chars long"),
+            Self::Pattern => mentions("in body should match"),
+            Self::MinLength(_) => mentions("chars long"),
             Self::MaxLength(_) => is("FieldValueTooLong"),
-            Self::MinItems(_) => says("should have at least"),
+            Self::MinItems(_) => mentions("should have at least"),
             Self::MaxItems(_) | Self::MaxProperties(_) => is("FieldValueTooMany"),
-            Self::Minimum(_) => says("greater than or equal"),
-            Self::Maximum(_) => says("less than or equal"),
+            Self::Minimum(_) => mentions("greater than or equal"),
+            Self::Maximum(_) => mentions("less than or equal"),
             Self::Unique(_) => is("FieldValueDuplicate"),
-            Self::OneOf => says("one and only one schema"),
+            Self::OneOf => mentions("one and only one schema"),
             Self::Rule(message) => {
                 // An API server puts the value before the message.
-                let said = cause.message.split(" evaluating rule: ").last().unwrap_or_default();
+                let text = cause.message.split(" evaluating rule: ").last().unwrap_or_default();
                 let after_value =
-                    || said.strip_suffix(message.as_str()).is_some_and(|rest| rest.ends_with(": "));
-                is("FieldValueInvalid") && (said == message || after_value())
+                    || text.strip_suffix(message.as_str()).is_some_and(|rest| rest.ends_with(": "));
+                is("FieldValueInvalid") && (text == message || after_value())
             }
         }
     }

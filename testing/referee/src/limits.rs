@@ -4,7 +4,7 @@
 use serde_json::{Map, Value, json};
 
 use crate::{
-    coverage::{Claim, Trial},
+    coverage::{Expectation, TestCase},
     crd::{Limit, Version},
     path::{self, Step},
 };
@@ -12,56 +12,56 @@ use crate::{
 /// How much an object contains besides the field under test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Size {
-    /// Only required fields and scalars, which is fast to validate. The claim fails where CEL rules require more.
-    Slim,
+    /// Only required fields and scalars, which is fast to validate. The expectation fails where CEL rules require more.
+    Minimal,
     /// A fully populated object.
-    Rich,
+    Populated,
 }
 
 /// How many occurrences of one constraint are tried in populated objects.
 const PLACES: usize = 3;
 
-/// Objects on both sides of each structural constraint that `wanted` selects by version and site.
-pub fn trials(
+/// Objects on both sides of each structural constraint that `select` selects by version and site.
+pub fn test_cases(
     versions: &[Version],
-    rich: &[Value],
+    populated: &[Value],
     size: Size,
-    wanted: impl Fn(usize, usize) -> bool,
-) -> Vec<Trial> {
-    let mut trials = Vec::new();
+    select: impl Fn(usize, usize) -> bool,
+) -> Vec<TestCase> {
+    let mut test_cases = Vec::new();
     for (number, version) in versions.iter().enumerate() {
         let sites =
             version.sites.iter().enumerate().filter(|(_, what)| !matches!(what.limit, Limit::Rule(_)));
-        for (site, what) in sites.filter(|(site, _)| wanted(number, *site)) {
-            let objects = rich.iter().filter(|object| object["kind"] == version.kind.as_str());
+        for (site, what) in sites.filter(|(site, _)| select(number, *site)) {
+            let objects = populated.iter().filter(|object| object["kind"] == version.kind.as_str());
             let bases = objects.flat_map(|object| bases(object, version, &what.path, size));
-            for (object, place) in bases.take(if size == Size::Slim { 1 } else { PLACES }) {
-                for (claim, object) in around(&object, &place, site, &what.limit) {
-                    trials.push(Trial::new(what.to_string(), number, version, object, claim));
+            for (object, place) in bases.take(if size == Size::Minimal { 1 } else { PLACES }) {
+                for (expectation, object) in both_sides(&object, &place, site, &what.limit) {
+                    test_cases.push(TestCase::new(what.to_string(), number, version, object, expectation));
                 }
             }
         }
     }
-    trials
+    test_cases
 }
 
 fn bases(object: &Value, version: &Version, path: &str, size: Size) -> Vec<(Value, Vec<Step>)> {
     let places = path::instances(object, path).into_iter().take(PLACES);
     match size {
-        Size::Rich => places.map(|place| (object.clone(), place)).collect(),
-        Size::Slim => places.map(|place| slim(object, &version.schema, &place)).collect(),
+        Size::Populated => places.map(|place| (object.clone(), place)).collect(),
+        Size::Minimal => places.map(|place| minimal(object, &version.schema, &place)).collect(),
     }
 }
 
 /// Removes all optional lists and objects except those on the path to `place`. Returns the object and the new path.
-fn slim(object: &Value, schema: &Value, place: &[Step]) -> (Value, Vec<Step>) {
-    let mut slim = without_optional(object, schema, Some(place));
-    slim["metadata"] = object["metadata"].clone();
+fn minimal(object: &Value, schema: &Value, place: &[Step]) -> (Value, Vec<Step>) {
+    let mut minimal = without_optional(object, schema, Some(place));
+    minimal["metadata"] = object["metadata"].clone();
     let first = |step: &Step| match step {
         Step::Index(_) => Step::Index(0),
         field @ Step::Field(_) => field.clone(),
     };
-    (slim, place.iter().map(first).collect())
+    (minimal, place.iter().map(first).collect())
 }
 
 fn without_optional(value: &Value, schema: &Value, place: Option<&[Step]>) -> Value {
@@ -90,14 +90,16 @@ fn without_optional(value: &Value, schema: &Value, place: Option<&[Step]>) -> Va
     }
 }
 
-fn around(object: &Value, place: &[Step], site: usize, limit: &Limit) -> Vec<(Claim, Value)> {
+fn both_sides(object: &Value, place: &[Step], site: usize, limit: &Limit) -> Vec<(Expectation, Value)> {
     let value = path::get(object, place).unwrap();
     let (bad, mut good) = values(value, limit);
     good.push(value.clone());
-    let broken = bad.into_iter().map(|bad| path::with(object, place, bad));
+    let violated = bad.into_iter().map(|bad| path::with(object, place, bad));
     let lacking = (*limit == Limit::Required).then(|| path::without(object, place));
-    let breaks = broken.chain(lacking).map(|object| (Claim::Breaks { site, besides: Vec::new() }, object));
-    let keeps = good.into_iter().map(|good| (Claim::Keeps { site }, path::with(object, place, good)));
+    let breaks =
+        violated.chain(lacking).map(|object| (Expectation::Violates { site, besides: Vec::new() }, object));
+    let keeps =
+        good.into_iter().map(|good| (Expectation::Satisfies { site }, path::with(object, place, good)));
     breaks.chain(keeps).collect()
 }
 

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::{
     Referee,
-    coverage::{Claim, Trial},
+    coverage::{Expectation, TestCase},
     crd::{self, Version},
     go,
     path::{self, Step},
@@ -46,44 +46,44 @@ const MUTATIONS: usize = 12;
 const SEED: u64 = 20_260_101;
 
 /// The unchanged seed objects, and mutations of each.
-pub fn trials(versions: &[Version], rich: &[Value], seeds: &[(String, Value)]) -> Vec<Trial> {
+pub fn test_cases(versions: &[Version], populated: &[Value], seeds: &[(String, Value)]) -> Vec<TestCase> {
     let seed = std::env::var("PORTCULLIS_SEED").map_or(SEED, |seed| seed.parse().unwrap());
     println!("seed {seed}");
     let mut random = Random(seed);
-    let mut trials = Vec::new();
+    let mut test_cases = Vec::new();
     for (file, object) in seeds {
         let number = version_of(object, versions).unwrap();
         let version = &versions[number];
-        let grafts = Grafts::of(version, rich);
+        let samples = SampleValues::of(version, populated);
         for mutation in 0..=MUTATIONS {
             let mut mutant = object.clone();
             if mutation > 0 {
                 for _ in 0..=random.below(3) {
-                    mutate(&mut mutant, version, &grafts, &mut random);
+                    mutate(&mut mutant, version, &samples, &mut random);
                 }
             }
             let name = format!("{file}, mutation {mutation}");
-            trials.push(Trial::new(name, number, version, mutant, Claim::Nothing));
+            test_cases.push(TestCase::new(name, number, version, mutant, Expectation::None));
         }
     }
-    trials
+    test_cases
 }
 
 /// The values that the populated objects have at each property of a version.
-struct Grafts(BTreeMap<String, Vec<Value>>);
+struct SampleValues(BTreeMap<String, Vec<Value>>);
 
-impl Grafts {
-    fn of(version: &Version, rich: &[Value]) -> Self {
-        let mut grafts = BTreeMap::<String, Vec<Value>>::new();
-        for object in rich.iter().filter(|object| object["kind"] == version.kind.as_str()) {
+impl SampleValues {
+    fn of(version: &Version, populated: &[Value]) -> Self {
+        let mut samples = BTreeMap::<String, Vec<Value>>::new();
+        for object in populated.iter().filter(|object| object["kind"] == version.kind.as_str()) {
             for (property, _) in crd::properties(&version.schema) {
                 for place in path::instances(object, &property) {
                     let value = path::get(object, &place).unwrap().clone();
-                    grafts.entry(property.clone()).or_default().push(value);
+                    samples.entry(property.clone()).or_default().push(value);
                 }
             }
         }
-        Self(grafts)
+        Self(samples)
     }
 
     /// A value for a property, taken from another object or another field.
@@ -105,7 +105,7 @@ impl Grafts {
     }
 }
 
-fn mutate(object: &mut Value, version: &Version, grafts: &Grafts, random: &mut Random) {
+fn mutate(object: &mut Value, version: &Version, samples: &SampleValues, random: &mut Random) {
     let mut places = Vec::new();
     for part in ["spec", "status"] {
         if let Some(value) = object.get(part) {
@@ -113,10 +113,10 @@ fn mutate(object: &mut Value, version: &Version, grafts: &Grafts, random: &mut R
         }
     }
     let Some(place) = places.get(random.below(places.len().max(1))) else { return };
-    let property = version.schema_path(&written(place)).unwrap_or_default();
+    let property = version.schema_path(&serialised(place)).unwrap_or_default();
     match random.below(8) {
         0 => *object = path::without(object, place),
-        1 => *object = path::with(object, place, odd(random)),
+        1 => *object = path::with(object, place, unexpected_value(random)),
         2 => repeat_entry(object, place, random),
         3 => misspell(object, place, random),
         4 => {
@@ -125,14 +125,14 @@ fn mutate(object: &mut Value, version: &Version, grafts: &Grafts, random: &mut R
             *object = path::with(object, place, value);
         }
         5 => {
-            if let Some(value) = grafts.pick(&property, random) {
+            if let Some(value) = samples.pick(&property, random) {
                 *object = path::with(object, place, value.clone());
             }
         }
         _ => {
-            if let Some(field) = grafts.field_below(&property, random) {
+            if let Some(field) = samples.field_below(&property, random) {
                 let place = [place.as_slice(), &[Step::Field(field.to_owned())]].concat();
-                if let Some(value) = grafts.pick(&format!("{property}.{field}"), random) {
+                if let Some(value) = samples.pick(&format!("{property}.{field}"), random) {
                     *object = path::with(object, &place, value.clone());
                 }
             }
@@ -157,7 +157,7 @@ fn all_places(value: &Value, steps: Vec<Step>, found: &mut Vec<Vec<Step>>) {
     found.push(steps);
 }
 
-fn written(steps: &[Step]) -> String {
+fn serialised(steps: &[Step]) -> String {
     let mut path = String::new();
     for step in steps {
         match step {
@@ -170,7 +170,7 @@ fn written(steps: &[Step]) -> String {
 }
 
 /// A value that hardly any field expects.
-fn odd(random: &mut Random) -> Value {
+fn unexpected_value(random: &mut Random) -> Value {
     let values = [
         Value::Null,
         json!(""),

@@ -94,7 +94,7 @@ impl Referee {
     }
 
     /// The verdict on each object, in order. Equal objects are validated once.
-    pub fn judge<'a>(&self, objects: impl IntoIterator<Item = &'a Value>) -> Vec<Verdict> {
+    pub fn validate<'a>(&self, objects: impl IntoIterator<Item = &'a Value>) -> Vec<Verdict> {
         let mut distinct = Vec::new();
         let mut known = HashMap::new();
         let numbers: Vec<usize> = objects
@@ -106,21 +106,27 @@ impl Referee {
                 })
             })
             .collect();
-        let verdicts = self.judge_distinct(&distinct);
+        let verdicts = self.validate_distinct(&distinct);
         numbers.into_iter().map(|number| verdicts[number].clone()).collect()
     }
 
-    fn judge_distinct(&self, objects: &[&Value]) -> Vec<Verdict> {
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `validate`")]
+    pub fn judge<'a>(&self, objects: impl IntoIterator<Item = &'a Value>) -> Vec<Verdict> {
+        self.validate(objects)
+    }
+
+    fn validate_distinct(&self, objects: &[&Value]) -> Vec<Verdict> {
         let workers = thread::available_parallelism().map_or(1, usize::from);
         let share = objects.len().div_ceil(workers).max(1);
         thread::scope(|scope| {
             let shares: Vec<_> =
-                objects.chunks(share).map(|objects| scope.spawn(|| self.judge_share(objects))).collect();
+                objects.chunks(share).map(|objects| scope.spawn(|| self.validate_batch(objects))).collect();
             shares.into_iter().flat_map(|share| share.join().unwrap()).collect()
         })
     }
 
-    fn judge_share(&self, objects: &[&Value]) -> Vec<Verdict> {
+    fn validate_batch(&self, objects: &[&Value]) -> Vec<Verdict> {
         let mut child = Command::new(&self.program)
             .arg("judge")
             .args(&self.crds)
@@ -128,18 +134,18 @@ impl Referee {
             .stdout(Stdio::piped())
             .spawn()
             .unwrap();
-        let mut questions = BufWriter::new(child.stdin.take().unwrap());
-        let answers = BufReader::new(child.stdout.take().unwrap());
+        let mut requests = BufWriter::new(child.stdin.take().unwrap());
+        let responses = BufReader::new(child.stdout.take().unwrap());
         let verdicts: Vec<Verdict> = thread::scope(|scope| {
             scope.spawn(move || {
                 for object in objects {
-                    writeln!(questions, "{object}").unwrap();
+                    writeln!(requests, "{object}").unwrap();
                 }
             });
-            lines(answers)
+            lines(responses)
         });
         assert!(child.wait().unwrap().success());
-        assert_eq!(verdicts.len(), objects.len(), "an answer for each object");
+        assert_eq!(verdicts.len(), objects.len(), "one verdict per object");
         verdicts
     }
 

@@ -7,7 +7,7 @@ use super::metric::Metric;
 use super::site::Site;
 use super::workload::Workload;
 
-const US: &str = "Portcullis";
+const PORTCULLIS: &str = "Portcullis";
 pub(super) const NGINX: &str = "nginx";
 const HAPROXY: &str = "HAProxy";
 pub(super) const ENVOY: &str = "Envoy";
@@ -16,7 +16,7 @@ pub(super) const ENVOY: &str = "Envoy";
 pub(super) struct Scenario {
     pub(super) name: &'static str,
     /// The description shown above the figures.
-    pub(super) about: &'static str,
+    pub(super) description: &'static str,
     pub(super) cases: Vec<Case>,
 }
 
@@ -55,51 +55,55 @@ pub(super) enum Proxy {
 pub(super) struct Target {
     pub(super) metric: Metric,
     pub(super) limit: f64,
-    pub(super) beside: Option<&'static str>,
+    pub(super) compared_with: Option<&'static str>,
 }
 
 impl Case {
     /// A case with only Portcullis.
     pub(super) fn new(name: impl Into<String>, site: Site, workload: Workload) -> Case {
-        let subject = ProxyUnderTest { label: US, proxy: Proxy::Portcullis, site, workload };
+        let subject = ProxyUnderTest { label: PORTCULLIS, proxy: Proxy::Portcullis, site, workload };
         Case { name: name.into(), subject, others: Vec::new(), targets: Vec::new(), quick: false }
     }
 
     /// Adds a proxy under test that is a modified copy of the subject.
-    pub(super) fn beside(mut self, label: &'static str, differ: impl FnOnce(&mut ProxyUnderTest)) -> Case {
+    pub(super) fn compared_with(
+        mut self,
+        label: &'static str,
+        modify: impl FnOnce(&mut ProxyUnderTest),
+    ) -> Case {
         let mut other = ProxyUnderTest { label, ..self.subject.clone() };
-        differ(&mut other);
+        modify(&mut other);
         self.others.push(other);
         self
     }
 
-    pub(super) fn beside_nginx(self) -> Case {
-        self.beside(NGINX, |it| it.proxy = Proxy::Nginx)
+    pub(super) fn with_nginx(self) -> Case {
+        self.compared_with(NGINX, |it| it.proxy = Proxy::Nginx)
     }
 
-    pub(super) fn beside_envoy(self) -> Case {
-        self.beside(ENVOY, |it| it.proxy = Proxy::Envoy)
+    pub(super) fn with_envoy(self) -> Case {
+        self.compared_with(ENVOY, |it| it.proxy = Proxy::Envoy)
     }
 
-    pub(super) fn beside_peers(self) -> Case {
-        self.beside_nginx().beside(HAPROXY, |it| it.proxy = Proxy::Haproxy).beside_envoy()
+    pub(super) fn with_peers(self) -> Case {
+        self.with_nginx().compared_with(HAPROXY, |it| it.proxy = Proxy::Haproxy).with_envoy()
     }
 
     /// Adds another build of Portcullis, if the subject is the native data plane.
-    pub(super) fn beside_build(self, program: &Path) -> Case {
+    pub(super) fn with_build(self, program: &Path) -> Case {
         if self.subject.proxy != Proxy::Portcullis {
             return self;
         }
-        self.beside("the other build", |it| it.proxy = Proxy::OtherBuild(program.to_owned()))
+        self.compared_with("the other build", |it| it.proxy = Proxy::OtherBuild(program.to_owned()))
     }
 
     pub(super) fn at_most(mut self, metric: Metric, limit: f64) -> Case {
-        self.targets.push(Target { metric, limit, beside: None });
+        self.targets.push(Target { metric, limit, compared_with: None });
         self
     }
 
     pub(super) fn at_most_times(mut self, metric: Metric, limit: f64, other: &'static str) -> Case {
-        self.targets.push(Target { metric, limit, beside: Some(other) });
+        self.targets.push(Target { metric, limit, compared_with: Some(other) });
         self
     }
 
@@ -116,7 +120,7 @@ impl Case {
     pub(super) fn has_target_for(&self, under_test: &ProxyUnderTest) -> bool {
         let is_ours =
             under_test.label == self.subject.label || matches!(under_test.proxy, Proxy::OtherBuild(_));
-        self.targets.iter().any(|target| is_ours || target.beside == Some(under_test.label))
+        self.targets.iter().any(|target| is_ours || target.compared_with == Some(under_test.label))
     }
 }
 

@@ -86,7 +86,7 @@ pub(crate) fn propagation(options: &Propagation) -> Result<(), Failure> {
 }
 
 /// The columns of [`print_row`].
-pub(super) const HEAD: &str = "| what changes | changes | mean | p50 | p99 | max | answers | wrong |
+pub(super) const HEAD: &str = "| what changes | changes | mean | p50 | p99 | max | responses | incorrect |
 |---|---:|---:|---:|---:|---:|---:|---:|";
 
 /// The kinds of object that are changed.
@@ -135,6 +135,6 @@ pub(crate) fn secrets(options: &Secrets) -> Result<(), Failure> {
     })?
 }
 
-pub(super) fn within(is_so: bool, limit: &str) -> Result<(), Failure> {
-    if is_so { Ok(()) } else { Err(Failure::Other(format!("beyond the limit: {limit}"))) }
+pub(super) fn within(is_met: bool, limit: &str) -> Result<(), Failure> {
+    if is_met { Ok(()) } else { Err(Failure::Other(format!("beyond the limit: {limit}"))) }
 }

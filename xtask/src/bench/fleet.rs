@@ -14,7 +14,7 @@ use crate::tools::{self, CURL, GO, IP};
 const MEAN: Duration = Duration::from_millis(50);
 
 /// Limit for the bytes sent to a native proxy per change: one rule and its new backend.
-const OWN_BYTES: u64 = 4096;
+const NATIVE_BYTES: u64 = 4096;
 
 /// Options of the fleet benchmark.
 #[derive(clap::Args)]
@@ -57,7 +57,7 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
             "{} other routes, three proxies; from acknowledgement to the first correct response, ms",
             options.routes
         );
-        let kept = follows(&stage, options).await?;
+        let limits_met = measure_propagation(&stage, options).await?;
         let load = load::measure(&mut stage, options.changes).await?;
         println!(
             "{} changes under load, the controller killed half way, a certificate that Envoy refuses: {} requests \
@@ -68,11 +68,11 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
             load.settled
         );
         load.wrong.iter().for_each(|wrong| println!("wrong: {wrong}"));
-        println!("with a listener over TLS that takes all routes too, as the load has it:");
-        let kept_by_two = follows(&stage, options).await?;
+        println!("with all routes also attached to an HTTPS listener, as under load:");
+        let limits_met_with_tls = measure_propagation(&stage, options).await?;
         within(
-            load.wrong.is_empty() && kept.all() && kept_by_two.answers,
-            "no wrong response, a mean of 50 ms where one listener takes the routes, and 4 KiB for a change of our own proxies",
+            load.wrong.is_empty() && limits_met.all() && limits_met_with_tls.answers,
+            "no incorrect response, a mean of 50 ms with one listener, and 4 KiB per change for native proxies",
         )
     })?
 }
@@ -91,9 +91,9 @@ impl LimitsMet {
 }
 
 /// Measures propagation time and the bytes that each proxy receives per change.
-async fn follows(stage: &Stage, options: &Options) -> Result<LimitsMet, Failure> {
+async fn measure_propagation(stage: &Stage, options: &Options) -> Result<LimitsMet, Failure> {
     println!("{HEAD}");
-    let mut kept = LimitsMet { answers: true, mean: true, bytes: true };
+    let mut limits_met = LimitsMet { answers: true, mean: true, bytes: true };
     let mut received = Vec::new();
     for (what, subject) in SUBJECTS {
         let before = stage.received().await?;
@@ -103,10 +103,10 @@ async fn follows(stage: &Stage, options: &Options) -> Result<LimitsMet, Failure>
         let most = before.iter().zip(&after).map(|(before, after)| after - before).max();
         let each = most.unwrap_or_default() / options.changes.max(1) as u64;
         received.push(format!("{each} for each change of an {what}"));
-        kept.answers &= figures.wrong.is_empty();
-        kept.mean &= figures.mean() <= MEAN;
-        kept.bytes &= options.engine() == Engine::Envoy || each <= OWN_BYTES;
+        limits_met.answers &= figures.wrong.is_empty();
+        limits_met.mean &= figures.mean() <= MEAN;
+        limits_met.bytes &= options.engine() == Engine::Envoy || each <= NATIVE_BYTES;
     }
     println!("bytes that a proxy received: {}", received.join(", "));
-    Ok(kept)
+    Ok(limits_met)
 }

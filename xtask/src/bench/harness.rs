@@ -66,21 +66,21 @@ impl Harness {
         untried.find(is_free).ok_or_else(|| Failure::other("no port is free"))
     }
 
-    pub(super) fn place(&self) -> Result<ServerSlot, Failure> {
+    pub(super) fn slot(&self) -> Result<ServerSlot, Failure> {
         let port = self.port()?;
         let folder = self.folder.join(port.to_string());
         fs::create_dir_all(&folder).map_err(Failure::file(&folder))?;
         Ok(ServerSlot { port, folder, keep: self.keep })
     }
 
-    /// A command of `testing/bench/load` for a site at a place.
-    pub(super) fn load(&self, verb: &str, site: &Site, place: &ServerSlot) -> Command {
-        let spoken = match site.protocol {
+    /// The command that runs `testing/bench/load` for a site.
+    pub(super) fn load(&self, verb: &str, site: &Site, slot: &ServerSlot) -> Command {
+        let protocol = match site.protocol {
             Protocol::Tcp | Protocol::Passthrough => Protocol::Http1,
             other => other,
         };
         let mut command = Core::Load.command(&self.load);
-        command.args([verb, "-protocol", spoken.name(), "-address", &place.address().to_string()]);
+        command.args([verb, "-protocol", protocol.name(), "-address", &slot.address().to_string()]);
         command.args([format!("-upload={}", site.upload), format!("-download={}", site.download)]);
         command.args(site.client_uses_tls().then_some("-tls"));
         command

@@ -2,7 +2,7 @@
 
 mod routes;
 
-pub(super) use routes::{changing, passing};
+pub(super) use routes::{changing, transient};
 
 use super::certificate::Certificate;
 use super::site::{HOST, Key, Protocol, Routes, Site, host};

@@ -28,7 +28,7 @@ pub(super) enum Metric {
     Resident,
     Growth,
     Changes,
-    Wrong,
+    Incorrect,
 }
 
 impl Metric {
@@ -49,13 +49,13 @@ impl Metric {
             Metric::Resident => "RSS MB",
             Metric::Growth => "% late growth",
             Metric::Changes => "changes served",
-            Metric::Wrong => "wrong responses",
+            Metric::Incorrect => "wrong responses",
         }
     }
 
     /// Whether the worst run counts, because a median would hide an event that must never happen.
     pub(super) fn is_worst_case(self) -> bool {
-        matches!(self, Metric::Longest | Metric::Wrong)
+        matches!(self, Metric::Longest | Metric::Incorrect)
     }
 
     /// The figure that represents all runs.

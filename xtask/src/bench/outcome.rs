@@ -22,21 +22,21 @@ pub(super) struct Outcome {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct CaseOutcome {
     pub(super) name: String,
-    pub(super) standing: Validity,
+    pub(super) validity: Validity,
     /// The subject's row comes first.
     pub(super) rows: Vec<Row>,
-    pub(super) verdicts: Vec<Verdict>,
+    pub(super) results: Vec<TargetResult>,
 }
 
 /// Whether the figures of a case are valid.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Validity {
-    Sound,
+    Valid,
     /// A peer has no baseline on this machine type.
     Unchecked,
     /// A peer was far from its baseline.
-    Void(String),
+    Invalid(String),
     Failed(String),
 }
 
@@ -45,7 +45,7 @@ pub(super) enum Validity {
 pub(super) struct Row {
     pub(super) label: String,
     pub(super) peer: bool,
-    pub(super) turns: usize,
+    pub(super) runs: usize,
     pub(super) figures: BTreeMap<Metric, Summary>,
     /// The subject's figures divided by these, pair by pair.
     pub(super) ratios: BTreeMap<Metric, Summary>,
@@ -53,9 +53,9 @@ pub(super) struct Row {
 
 /// A target and its measured value.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct Verdict {
+pub(super) struct TargetResult {
     pub(super) metric: Metric,
-    pub(super) beside: Option<String>,
+    pub(super) compared_with: Option<String>,
     pub(super) limit: f64,
     pub(super) measured: Option<f64>,
     pub(super) met: bool,
@@ -63,49 +63,54 @@ pub(super) struct Verdict {
 
 impl CaseOutcome {
     /// Summarises the runs of each proxy, given in the case's order.
-    pub(super) fn new(case: &Case, turns: &[Vec<Sample>]) -> CaseOutcome {
-        let row = |(place, (who, own)): (usize, (_, &Vec<Sample>))| {
-            let subject = turns.first().filter(|_| place > 0);
-            Row::new(who, own, subject.map(Vec::as_slice).unwrap_or_default())
+    pub(super) fn new(case: &Case, runs: &[Vec<Sample>]) -> CaseOutcome {
+        let row = |(slot, (under_test, own)): (usize, (_, &Vec<Sample>))| {
+            let subject = runs.first().filter(|_| slot > 0);
+            Row::new(under_test, own, subject.map(Vec::as_slice).unwrap_or_default())
         };
-        let rows: Vec<Row> = case.proxies().zip(turns).enumerate().map(row).collect();
-        let verdicts = case.targets.iter().map(|target| Verdict::new(target, &rows)).collect();
-        CaseOutcome { name: case.name.clone(), standing: Validity::Sound, rows, verdicts }
+        let rows: Vec<Row> = case.proxies().zip(runs).enumerate().map(row).collect();
+        let results = case.targets.iter().map(|target| TargetResult::new(target, &rows)).collect();
+        CaseOutcome { name: case.name.clone(), validity: Validity::Valid, rows, results }
     }
 
     pub(super) fn failed(case: &Case, failure: &Failure) -> CaseOutcome {
-        let in_a_line = failure.to_string().split_whitespace().collect::<Vec<_>>().join(" ");
-        CaseOutcome { standing: Validity::Failed(in_a_line), ..CaseOutcome::new(case, &[]) }
+        let one_line = failure.to_string().split_whitespace().collect::<Vec<_>>().join(" ");
+        CaseOutcome { validity: Validity::Failed(one_line), ..CaseOutcome::new(case, &[]) }
     }
 
     pub(super) fn passes(&self) -> bool {
-        matches!(self.standing, Validity::Sound | Validity::Unchecked)
-            && self.verdicts.iter().all(|it| it.met)
+        matches!(self.validity, Validity::Valid | Validity::Unchecked) && self.results.iter().all(|it| it.met)
     }
 }
 
 impl Row {
-    fn new(who: &ProxyUnderTest, own: &[Sample], subject: &[Sample]) -> Row {
+    fn new(under_test: &ProxyUnderTest, own: &[Sample], subject: &[Sample]) -> Row {
         let (mut figures, mut ratios) = (BTreeMap::new(), BTreeMap::new());
         for &metric in own.iter().take(1).flat_map(Sample::keys) {
             let values =
-                |turns: &[Sample]| turns.iter().filter_map(|it| it.get(&metric).copied()).collect::<Vec<_>>();
+                |runs: &[Sample]| runs.iter().filter_map(|it| it.get(&metric).copied()).collect::<Vec<_>>();
             figures.extend(Summary::of(&values(own)).map(|it| (metric, it)));
             ratios.extend(Summary::of_ratios(&values(subject), &values(own)).map(|it| (metric, it)));
         }
-        Row { label: who.label.to_owned(), peer: who.proxy.is_peer(), turns: own.len(), figures, ratios }
+        Row {
+            label: under_test.label.to_owned(),
+            peer: under_test.proxy.is_peer(),
+            runs: own.len(),
+            figures,
+            ratios,
+        }
     }
 }
 
-impl Verdict {
-    fn new(&Target { metric, limit, beside }: &Target, rows: &[Row]) -> Verdict {
-        let summaries = match beside {
+impl TargetResult {
+    fn new(&Target { metric, limit, compared_with }: &Target, rows: &[Row]) -> TargetResult {
+        let summaries = match compared_with {
             None => rows.first().map(|row| &row.figures),
             Some(label) => rows.iter().find(|row| row.label == label).map(|row| &row.ratios),
         };
         let measured = summaries.and_then(|all| all.get(&metric)).map(|summary| metric.of(*summary));
         let met = measured.is_some_and(|measured| measured <= limit);
-        Verdict { metric, beside: beside.map(str::to_owned), limit, measured, met }
+        TargetResult { metric, compared_with: compared_with.map(str::to_owned), limit, measured, met }
     }
 }
 
@@ -120,33 +125,33 @@ pub(super) mod tests {
         Case::new("small", Site::of(Protocol::Http1), Workload::Wrk)
     }
 
-    fn turns(metric: Metric, values: [f64; 3]) -> Vec<Sample> {
+    fn runs(metric: Metric, values: [f64; 3]) -> Vec<Sample> {
         values.map(|value| [(metric, value)].into()).into()
     }
 
-    /// A case where Portcullis takes 10 µs, nginx takes `theirs`, and the target ratio is 0.95.
-    pub(in crate::bench) fn beside_nginx_at(theirs: f64) -> CaseOutcome {
-        let case = case().beside_nginx().at_most_times(Metric::Cpu, 0.95, NGINX);
-        CaseOutcome::new(&case, &[turns(Metric::Cpu, [9.0, 10.0, 11.0]), turns(Metric::Cpu, [theirs; 3])])
+    /// A case where Portcullis takes 10 µs, nginx takes `peer`, and the target ratio is 0.95.
+    pub(in crate::bench) fn case_with_nginx_at(peer: f64) -> CaseOutcome {
+        let case = case().with_nginx().at_most_times(Metric::Cpu, 0.95, NGINX);
+        CaseOutcome::new(&case, &[runs(Metric::Cpu, [9.0, 10.0, 11.0]), runs(Metric::Cpu, [peer; 3])])
     }
 
     #[test]
     fn a_ratio_is_compared_with_its_limit() {
-        assert!(beside_nginx_at(11.0).passes());
-        assert!(!beside_nginx_at(10.0).passes());
+        assert!(case_with_nginx_at(11.0).passes());
+        assert!(!case_with_nginx_at(10.0).passes());
     }
 
     #[test]
     fn one_wrong_response_in_one_run_misses_the_target() {
-        let case = case().at_most(Metric::Wrong, 0.0);
-        assert!(CaseOutcome::new(&case, &[turns(Metric::Wrong, [0.0; 3])]).passes());
-        assert!(!CaseOutcome::new(&case, &[turns(Metric::Wrong, [0.0, 1.0, 0.0])]).passes());
+        let case = case().at_most(Metric::Incorrect, 0.0);
+        assert!(CaseOutcome::new(&case, &[runs(Metric::Incorrect, [0.0; 3])]).passes());
+        assert!(!CaseOutcome::new(&case, &[runs(Metric::Incorrect, [0.0, 1.0, 0.0])]).passes());
     }
 
     #[test]
     fn an_unmeasured_target_does_not_pass() {
         assert!(
-            !CaseOutcome::new(&case().at_most(Metric::P99, 5.0), &[turns(Metric::Cpu, [1.0; 3])]).passes()
+            !CaseOutcome::new(&case().at_most(Metric::P99, 5.0), &[runs(Metric::Cpu, [1.0; 3])]).passes()
         );
         assert!(!CaseOutcome::failed(&case(), &Failure::other("no")).passes());
     }

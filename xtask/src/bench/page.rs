@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::metric::Metric;
-use super::outcome::{CaseOutcome, Outcome, Validity, Verdict};
+use super::outcome::{CaseOutcome, Outcome, TargetResult, Validity};
 use super::scenarios;
 use super::statistics::Summary;
 use super::table::{number, table};
 
-/// Every target with its verdict, and every case that is no result.
+/// Every target with its result, and every invalid or failed case.
 pub(super) fn targets(outcomes: &[Outcome]) -> String {
     let mut rows =
         vec![["scenario", "case", "figure", "at most", "measured", "verdict"].map(String::from).to_vec()];
@@ -18,8 +18,8 @@ pub(super) fn targets(outcomes: &[Outcome]) -> String {
                 let names = [outcome.scenario.clone(), case.name.clone()];
                 names.into_iter().chain(cells).chain([word(case, met).to_owned()]).collect()
             };
-            rows.extend(case.verdicts.iter().map(|verdict| row(cells(verdict), verdict.met)));
-            if case.verdicts.is_empty() && !case.passes() {
+            rows.extend(case.results.iter().map(|result| row(cells(result), result.met)));
+            if case.results.is_empty() && !case.passes() {
                 rows.push(row(Default::default(), false));
             }
         }
@@ -31,22 +31,22 @@ pub(super) fn targets(outcomes: &[Outcome]) -> String {
 }
 
 pub(super) fn heading(Outcome { scenario, date, machine, command, .. }: &Outcome) -> String {
-    let about = scenarios::all().iter().find(|it| it.name == scenario).map_or("", |it| it.about);
-    format!("## {scenario}\n\n{about}\n\n{date}, {machine}, `{command}`\n")
+    let description = scenarios::all().iter().find(|it| it.name == scenario).map_or("", |it| it.description);
+    format!("## {scenario}\n\n{description}\n\n{date}, {machine}, `{command}`\n")
 }
 
 pub(super) fn case(case: &CaseOutcome) -> String {
-    let standing = match &case.standing {
-        Validity::Sound => String::new(),
+    let validity = match &case.validity {
+        Validity::Valid => String::new(),
         Validity::Unchecked => "Unchecked: the peers have no baseline on this machine type.\n".to_owned(),
-        Validity::Void(why) => format!("**Invalid**: {why}.\n"),
+        Validity::Invalid(why) => format!("**Invalid**: {why}.\n"),
         Validity::Failed(why) => format!("**Failed**: {why}\n"),
     };
-    let verdicts = case.verdicts.iter().map(|verdict| {
-        let [figure, limit, measured] = cells(verdict);
-        format!("- {figure}: {measured}, at most {limit}: {}\n", word(case, verdict.met))
+    let results = case.results.iter().map(|result| {
+        let [figure, limit, measured] = cells(result);
+        format!("- {figure}: {measured}, at most {limit}: {}\n", word(case, result.met))
     });
-    let mut parts = vec![format!("### {}\n", case.name), figures(case), standing, verdicts.collect()];
+    let mut parts = vec![format!("### {}\n", case.name), figures(case), validity, results.collect()];
     parts.retain(|part| !part.is_empty());
     parts.join("\n")
 }
@@ -61,8 +61,8 @@ fn figures(case: &CaseOutcome) -> String {
     };
     let mut rows =
         vec![["", "runs"].into_iter().chain(metrics().map(Metric::title)).map(String::from).collect()];
-    rows.extend(case.rows.iter().map(|row| line(row.label.clone(), row.turns, &row.figures)));
-    rows.extend(others.iter().map(|row| line(format!("÷ {}", row.label), row.turns, &row.ratios)));
+    rows.extend(case.rows.iter().map(|row| line(row.label.clone(), row.runs, &row.figures)));
+    rows.extend(others.iter().map(|row| line(format!("÷ {}", row.label), row.runs, &row.ratios)));
     table(&rows, 1)
 }
 
@@ -71,9 +71,11 @@ pub(super) fn cell(metric: Metric, summary: Summary) -> String {
     if metric.is_worst_case() || percent == 0.0 { figure } else { format!("{figure} ±{percent}%") }
 }
 
-/// What is judged, its limit, and what it was. Ratios have a digit more than their limits, so that a near miss shows.
-pub(super) fn cells(Verdict { metric, beside, limit, measured, .. }: &Verdict) -> [String; 3] {
-    let (figure, measured) = match beside {
+/// The metric, its limit and the measured value. Ratios have one more digit than their limits, to show near misses.
+pub(super) fn cells(
+    TargetResult { metric, compared_with, limit, measured, .. }: &TargetResult,
+) -> [String; 3] {
+    let (figure, measured) = match compared_with {
         Some(other) => (format!("{} ÷ {other}", metric.title()), measured.map(|ratio| format!("{ratio:.3}"))),
         None => (metric.title().to_owned(), measured.map(number)),
     };
@@ -81,19 +83,19 @@ pub(super) fn cells(Verdict { metric, beside, limit, measured, .. }: &Verdict) -
 }
 
 fn word(case: &CaseOutcome, met: bool) -> &'static str {
-    match case.standing {
+    match case.validity {
         Validity::Failed(_) => "**failed**",
-        Validity::Void(_) => "**invalid**",
+        Validity::Invalid(_) => "**invalid**",
         _ if !met => "**missed**",
         Validity::Unchecked => "met, unchecked",
-        Validity::Sound => "met",
+        Validity::Valid => "met",
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bench::outcome::tests::beside_nginx_at;
+    use crate::bench::outcome::tests::case_with_nginx_at;
 
     #[test]
     fn a_case_shows_figures_ratios_and_verdicts() {
@@ -107,15 +109,15 @@ mod tests {
 
 - CPU µs ÷ nginx: 1.250, at most 0.95: **missed**
 ";
-        assert_eq!(case(&beside_nginx_at(8.0)), shown);
+        assert_eq!(case(&case_with_nginx_at(8.0)), shown);
     }
 
     #[test]
     fn invalid_and_failed_cases_are_listed_with_the_targets() {
-        let void = CaseOutcome { standing: Validity::Void(String::new()), ..beside_nginx_at(20.0) };
+        let invalid = CaseOutcome { validity: Validity::Invalid(String::new()), ..case_with_nginx_at(20.0) };
         let failed =
-            CaseOutcome { standing: Validity::Failed(String::new()), verdicts: Vec::new(), ..void.clone() };
-        let shown = targets(&[Outcome { cases: vec![void, failed], ..Outcome::default() }]);
+            CaseOutcome { validity: Validity::Failed(String::new()), results: Vec::new(), ..invalid.clone() };
+        let shown = targets(&[Outcome { cases: vec![invalid, failed], ..Outcome::default() }]);
         assert!(
             shown.contains("**invalid**") && shown.contains("**failed**") && !shown.contains("met"),
             "{shown}"

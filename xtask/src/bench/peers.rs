@@ -10,14 +10,14 @@ use super::template;
 use crate::process::Failure;
 use crate::tools::{self, HAPROXY, NGINX};
 
-pub(super) fn nginx(site: &Site, place: &ServerSlot, backend: u16) -> Result<Command, Failure> {
+pub(super) fn nginx(site: &Site, slot: &ServerSlot, backend: u16) -> Result<Command, Failure> {
     let template = match site.protocol {
         Protocol::Tcp | Protocol::Passthrough | Protocol::Udp => "nginx-stream.conf",
         _ => "nginx.conf",
     };
     let location = |what: &str| format!("location {what} {{ proxy_pass http://backend; }}\n");
     let server =
-        |n| format!("server {{ listen {}; server_name {}; {} }}\n", place.address(), host(n), location("/"));
+        |n| format!("server {{ listen {}; server_name {}; {} }}\n", slot.address(), host(n), location("/"));
     let (locations, servers) = match site.routes {
         Routes::One | Routes::Filtered => (location("/"), String::new()),
         Routes::Prefixes(count) => (each(count, |n| location(&prefix(n))), String::new()),
@@ -29,31 +29,31 @@ pub(super) fn nginx(site: &Site, place: &ServerSlot, backend: u16) -> Result<Com
     };
     let values = vec![("BACKEND", backend.to_string()), ("LOCATIONS", locations), ("SERVERS", servers)];
     let mut command = Core::Proxy.command(tools::path(&NGINX));
-    command.arg("-c").arg(configure(template, site, place, values)?);
+    command.arg("-c").arg(configure(template, site, slot, values)?);
     Ok(command)
 }
 
-pub(super) fn haproxy(site: &Site, place: &ServerSlot, backend: u16) -> Result<Command, Failure> {
+pub(super) fn haproxy(site: &Site, slot: &ServerSlot, backend: u16) -> Result<Command, Failure> {
     let mut command = Core::Proxy.command(tools::path(&HAPROXY));
-    command.arg("-f").arg(configure("haproxy.cfg", site, place, vec![("BACKEND", backend.to_string())])?);
+    command.arg("-f").arg(configure("haproxy.cfg", site, slot, vec![("BACKEND", backend.to_string())])?);
     Ok(command)
 }
 
-pub(super) fn envoy(site: &Site, place: &ServerSlot, backend: u16) -> Result<Command, Failure> {
+pub(super) fn envoy(site: &Site, slot: &ServerSlot, backend: u16) -> Result<Command, Failure> {
     let mut command = Core::Proxy.command(portcullis_envoy::program().map_err(Failure::other)?);
     command.args(["--concurrency", "1", "--disable-hot-restart", "-l", "error", "-c"]);
-    command.arg(configure("envoy.yaml", site, place, vec![("BACKEND", backend.to_string())])?);
+    command.arg(configure("envoy.yaml", site, slot, vec![("BACKEND", backend.to_string())])?);
     Ok(command)
 }
 
 /// The backend: nginx, or our own server if bodies must be read or echoed.
-pub(super) fn backend(harness: &Harness, site: &Site, place: &ServerSlot) -> Result<Command, Failure> {
+pub(super) fn backend(harness: &Harness, site: &Site, slot: &ServerSlot) -> Result<Command, Failure> {
     if site.upload > 0 || matches!(site.protocol, Protocol::Grpc | Protocol::WebSocket) {
-        return Ok(harness.load("serve", site, place));
+        return Ok(harness.load("serve", site, slot));
     }
-    write(place.folder.join("body"), BODY.bytes().cycle().take(site.download).collect::<Vec<u8>>())?;
+    write(slot.folder.join("body"), BODY.bytes().cycle().take(site.download).collect::<Vec<u8>>())?;
     let mut command = Core::Load.command(tools::path(&NGINX));
-    command.arg("-c").arg(configure("backend.conf", site, place, Vec::new())?);
+    command.arg("-c").arg(configure("backend.conf", site, slot, Vec::new())?);
     Ok(command)
 }
 
@@ -61,13 +61,13 @@ pub(super) fn backend(harness: &Harness, site: &Site, place: &ServerSlot) -> Res
 fn configure(
     name: &str,
     site: &Site,
-    place: &ServerSlot,
+    slot: &ServerSlot,
     mut values: Vec<(&str, String)>,
 ) -> Result<PathBuf, Failure> {
     if site.client_uses_tls() {
-        Certificate::new(HOST, site.tls.unwrap_or(Key::P256))?.write(&place.folder)?;
+        Certificate::new(HOST, site.tls.unwrap_or(Key::P256))?.write(&slot.folder)?;
     }
-    values.extend([("PORT", place.port.to_string()), ("FOLDER", place.folder.display().to_string())]);
+    values.extend([("PORT", slot.port.to_string()), ("FOLDER", slot.folder.display().to_string())]);
     let text = std::fs::read_to_string(source(name)).map_err(Failure::file(source(name)))?;
-    write(place.folder.join(name), template::fill(&text, &site.traits(), &values))
+    write(slot.folder.join(name), template::fill(&text, &site.flags(), &values))
 }

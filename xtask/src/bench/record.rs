@@ -1,4 +1,4 @@
-//! The outcomes that the repository keeps, and the page that is written from them.
+//! The recorded results, and the page that is generated from them.
 
 use std::path::Path;
 
@@ -12,7 +12,7 @@ use crate::process::{self, Failure};
 const RESULTS: &str = "results.json";
 const PAGE: &str = "docs/internals/performance.md";
 
-/// Records an outcome in the place of its scenario's last.
+/// Records an outcome, replacing the previous one of its scenario.
 pub(super) fn replace(outcome: &Outcome) -> Result<(), Failure> {
     let recorded: Vec<Outcome> = read_json(&source(RESULTS))?;
     write_json(&source(RESULTS), &merged(&recorded, outcome))?;
@@ -30,7 +30,7 @@ fn merged(recorded: &[Outcome], new: &Outcome) -> Vec<Outcome> {
     scenarios::all().iter().filter_map(|scenario| latest(scenario.name)).cloned().collect()
 }
 
-/// A scenario a line: they are replaced whole, and people read the page.
+/// Writes one scenario per line, so that recording a scenario changes one line.
 pub(super) fn write_json(path: &Path, outcomes: &[Outcome]) -> Result<(), Failure> {
     let lines: Result<Vec<String>, _> = outcomes.iter().map(serde_json::to_string).collect();
     write(path.to_owned(), format!("[\n{}\n]\n", lines.map_err(Failure::other)?.join(",\n"))).map(drop)

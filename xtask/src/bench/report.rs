@@ -4,7 +4,7 @@
 
 use super::case::{ENVOY, NGINX};
 use super::metric::Metric;
-use super::outcome::{CaseOutcome, Outcome, Validity, Verdict};
+use super::outcome::{CaseOutcome, Outcome, TargetResult, Validity};
 use super::page::{cell, cells, heading};
 use super::table::{number, table};
 
@@ -51,7 +51,7 @@ pub(super) fn render(outcomes: &[Outcome]) -> String {
 }
 
 fn is_valid(case: &CaseOutcome) -> bool {
-    matches!(case.standing, Validity::Sound | Validity::Unchecked)
+    matches!(case.validity, Validity::Valid | Validity::Unchecked)
 }
 
 /// The main metric of a case: the first one that it measured.
@@ -84,13 +84,13 @@ fn targets(outcomes: &[Outcome]) -> String {
     for outcome in outcomes {
         for case in &outcome.cases {
             let name = format!("{}, {}", outcome.scenario, case.name);
-            all += case.verdicts.len();
+            all += case.results.len();
             if !is_valid(case) {
                 notes += &format!("- No valid result: {name}.\n");
                 continue;
             }
-            met += case.verdicts.iter().filter(|verdict| verdict.met).count();
-            for [figure, limit, _] in case.verdicts.iter().filter(|verdict| !verdict.met).map(cells) {
+            met += case.results.iter().filter(|result| result.met).count();
+            for [figure, limit, _] in case.results.iter().filter(|result| !result.met).map(cells) {
                 notes += &format!("- **Missed**: {name}: {figure} is above {limit}.\n");
             }
         }
@@ -111,7 +111,7 @@ fn figures(outcome: &Outcome) -> String {
     let mut rows: Vec<Vec<String>> =
         vec![["case", "figure", "target"].iter().chain(&labels).map(|&it| it.to_owned()).collect()];
     for (index, case) in cases.iter().enumerate() {
-        let mut name = match case.standing {
+        let mut name = match case.validity {
             Validity::Unchecked => format!("{} (unchecked)", case.name),
             _ => case.name.clone(),
         };
@@ -135,30 +135,30 @@ fn shown(case: &CaseOutcome, is_first: bool) -> impl Iterator<Item = Metric> {
     measured.filter(move |&metric| {
         Some(metric) == main_metric(case)
             || metric == Metric::P99
-            || case.verdicts.iter().any(|verdict| verdict.metric == metric)
+            || case.results.iter().any(|result| result.metric == metric)
             || (is_first && matches!(metric, Metric::Rate | Metric::Resident))
     })
 }
 
 fn limits(case: &CaseOutcome, metric: Metric) -> String {
-    let limit = |Verdict { limit, beside, met, .. }: &Verdict| {
-        let times = beside.as_ref().map(|other| format!(" × {other}")).unwrap_or_default();
+    let limit = |TargetResult { limit, compared_with, met, .. }: &TargetResult| {
+        let times = compared_with.as_ref().map(|other| format!(" × {other}")).unwrap_or_default();
         format!("{limit}{times}{}", if *met { "" } else { " (**missed**)" })
     };
-    case.verdicts.iter().filter(|verdict| verdict.metric == metric).map(limit).collect::<Vec<_>>().join("; ")
+    case.results.iter().filter(|result| result.metric == metric).map(limit).collect::<Vec<_>>().join("; ")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bench::outcome::tests::beside_nginx_at;
+    use crate::bench::outcome::tests::case_with_nginx_at;
     use crate::bench::scenarios;
 
     #[test]
     fn an_invalid_case_is_named_but_has_no_figures() {
-        let standing = Validity::Void(String::new());
-        let invalid = CaseOutcome { name: "noisy".into(), standing, ..beside_nginx_at(20.0) };
-        let cases = vec![beside_nginx_at(8.0), invalid];
+        let validity = Validity::Invalid(String::new());
+        let invalid = CaseOutcome { name: "noisy".into(), validity, ..case_with_nginx_at(20.0) };
+        let cases = vec![case_with_nginx_at(8.0), invalid];
         let outcome = Outcome { scenario: "http1".into(), cases, ..Outcome::default() };
         let table = "\
 | case  | figure | target                    | Portcullis | nginx |

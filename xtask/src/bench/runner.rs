@@ -19,8 +19,8 @@ pub(super) struct RunLength {
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
     seconds: u64,
     /// Runs per proxy (default: 9 if a target depends on them, otherwise 3).
-    #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
-    turns: Option<u32>,
+    #[arg(long, alias = "turns", value_parser = clap::value_parser!(u32).range(1..))]
+    runs: Option<u32>,
 }
 
 impl RunLength {
@@ -28,14 +28,14 @@ impl RunLength {
         Duration::from_secs(self.seconds)
     }
 
-    fn turns(self, case: &Case, under_test: &ProxyUnderTest) -> u32 {
+    fn runs(self, case: &Case, under_test: &ProxyUnderTest) -> u32 {
         let full: u32 = match under_test.workload {
             // Memory is not affected by other load on the machine, and these runs are long.
-            Workload::Idle(_) | Workload::Endurance | Workload::Rest(_) => 1,
+            Workload::Idle(_) | Workload::Endurance | Workload::IdleCluster(_) => 1,
             _ if case.has_target_for(under_test) => 9,
             _ => 3,
         };
-        self.turns.unwrap_or(if self.quick { full.div_ceil(3) } else { full })
+        self.runs.unwrap_or(if self.quick { full.div_ceil(3) } else { full })
     }
 }
 
@@ -47,25 +47,28 @@ pub(super) fn run(
 ) -> Result<Vec<Vec<Sample>>, Failure> {
     match case.subject.workload {
         // A cluster needs all cores.
-        Workload::Rest(_) => alternate(harness, case, run_length),
+        Workload::IdleCluster(_) => alternate(harness, case, run_length),
         _ => Core::Load.run(|| alternate(harness, case, run_length)),
     }
 }
 
 fn alternate(harness: &Harness, case: &Case, run_length: RunLength) -> Result<Vec<Vec<Sample>>, Failure> {
-    let blame = |who: &ProxyUnderTest, failure| Failure::Other(format!("{}: {failure}", who.label));
-    let mut field = Vec::new();
-    for who in case.proxies() {
-        let ready = workload::prepare(harness, who, run_length).map_err(|failure| blame(who, failure))?;
-        field.push((who, ready, Vec::new()));
+    let with_label =
+        |under_test: &ProxyUnderTest, failure| Failure::Other(format!("{}: {failure}", under_test.label));
+    let mut entries = Vec::new();
+    for under_test in case.proxies() {
+        let ready = workload::prepare(harness, under_test, run_length)
+            .map_err(|failure| with_label(under_test, failure))?;
+        entries.push((under_test, ready, Vec::new()));
     }
-    let slowest = field.iter().map(|(_, ready, _)| ready.saturation).fold(f64::INFINITY, f64::min);
-    let rounds = case.proxies().map(|who| run_length.turns(case, who)).max().unwrap_or_default();
+    let slowest = entries.iter().map(|(_, ready, _)| ready.saturation).fold(f64::INFINITY, f64::min);
+    let rounds = case.proxies().map(|under_test| run_length.runs(case, under_test)).max().unwrap_or_default();
     for round in 0..rounds {
-        for (who, ready, samples) in field.iter_mut().filter(|(who, ..)| round < run_length.turns(case, who))
+        for (under_test, ready, samples) in
+            entries.iter_mut().filter(|(under_test, ..)| round < run_length.runs(case, under_test))
         {
-            samples.push((ready.run_once)(slowest).map_err(|failure| blame(who, failure))?);
+            samples.push((ready.run_once)(slowest).map_err(|failure| with_label(under_test, failure))?);
         }
     }
-    Ok(field.into_iter().map(|(.., samples)| samples).collect())
+    Ok(entries.into_iter().map(|(.., samples)| samples).collect())
 }

@@ -44,9 +44,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_target_names_one_contestant() {
+    fn a_target_names_exactly_one_proxy() {
         for case in all().iter().flat_map(|scenario| &scenario.cases) {
-            for label in case.targets.iter().filter_map(|target| target.beside) {
+            for label in case.targets.iter().filter_map(|target| target.compared_with) {
                 assert_eq!(case.proxies().filter(|it| it.label == label).count(), 1, "{}", case.name);
             }
         }

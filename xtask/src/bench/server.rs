@@ -23,15 +23,15 @@ const QUIET: Duration = Duration::from_millis(50);
 /// A server process, terminated on drop.
 pub(super) struct Server {
     child: Child,
-    pub(super) place: ServerSlot,
+    pub(super) slot: ServerSlot,
     /// From the start of the process until it was ready.
     pub(super) start: Duration,
 }
 
 impl Server {
     pub(super) fn backend(harness: &Harness, site: &Site) -> Result<Server, Failure> {
-        let place = harness.place()?;
-        Server::start(harness.shown(&mut peers::backend(harness, site, &place)?), place, None)
+        let slot = harness.slot()?;
+        Server::start(harness.shown(&mut peers::backend(harness, site, &slot)?), slot, None)
     }
 
     pub(super) fn proxy(
@@ -39,25 +39,25 @@ impl Server {
         under_test: &ProxyUnderTest,
         backend: u16,
     ) -> Result<Server, Failure> {
-        let (site, place) = (&under_test.site, harness.place()?);
+        let (site, slot) = (&under_test.site, harness.slot()?);
         let mut command = match &under_test.proxy {
-            Proxy::Nginx => peers::nginx(site, &place, backend)?,
-            Proxy::Haproxy => peers::haproxy(site, &place, backend)?,
-            Proxy::Envoy => peers::envoy(site, &place, backend)?,
-            _ => return Server::portcullis(harness, under_test, place, backend),
+            Proxy::Nginx => peers::nginx(site, &slot, backend)?,
+            Proxy::Haproxy => peers::haproxy(site, &slot, backend)?,
+            Proxy::Envoy => peers::envoy(site, &slot, backend)?,
+            _ => return Server::portcullis(harness, under_test, slot, backend),
         };
-        Server::start(harness.shown(&mut command), place, None)
+        Server::start(harness.shown(&mut command), slot, None)
     }
 
     fn portcullis(
         harness: &Harness,
         under_test: &ProxyUnderTest,
-        place: ServerSlot,
+        slot: ServerSlot,
         backend: u16,
     ) -> Result<Server, Failure> {
-        let (folder, admin) = (place.folder.join("manifests"), harness.port()?);
+        let (folder, admin) = (slot.folder.join("manifests"), harness.port()?);
         fs::create_dir(&folder).map_err(Failure::file(&folder))?;
-        write(folder.join("site.yaml"), manifests::of(&under_test.site, place.port, backend)?)?;
+        write(folder.join("site.yaml"), manifests::of(&under_test.site, slot.port, backend)?)?;
         if under_test.workload.changes_a_route() {
             write(folder.join("changing.yaml"), manifests::changing().replace("@VERSION@", "1"))?;
         }
@@ -74,24 +74,25 @@ impl Server {
         if under_test.proxy == Proxy::ManagedEnvoy {
             command.arg("--envoy").arg(portcullis_envoy::program().map_err(Failure::other)?);
         }
-        Server::start(harness.shown(&mut command), place, Some(admin))
+        Server::start(harness.shown(&mut command), slot, Some(admin))
     }
 
     /// Starts a server and waits until its admin port reports ready or, without one, until it accepts connections.
-    fn start(command: &mut Command, place: ServerSlot, admin: Option<u16>) -> Result<Server, Failure> {
-        let (log, address) = (place.folder.join("log"), place.address());
+    fn start(command: &mut Command, slot: ServerSlot, admin: Option<u16>) -> Result<Server, Failure> {
+        let (log, address) = (slot.folder.join("log"), slot.address());
         let is_ready = || match admin {
             Some(port) => get(port, "localhost", "/readyz").is_ok(),
             None => TcpStream::connect(address).is_ok(),
         };
         command.stdout(Stdio::null()).stderr(File::create(&log).map_err(Failure::file(&log))?);
         let began = Instant::now();
-        let mut server = Server { child: process::spawn(command)?, place, start: Duration::ZERO };
+        let mut server = Server { child: process::spawn(command)?, slot, start: Duration::ZERO };
         while !is_ready() {
             if began.elapsed() > TIMEOUT || !matches!(server.child.try_wait(), Ok(None)) {
-                let said: String = fs::read_to_string(&log).unwrap_or_default().chars().take(1000).collect();
+                let output: String =
+                    fs::read_to_string(&log).unwrap_or_default().chars().take(1000).collect();
                 return Err(Failure::Other(format!(
-                    "`{}` does not serve: {said}",
+                    "`{}` does not serve: {output}",
                     process::describe(command)
                 )));
             }
@@ -122,8 +123,10 @@ impl Server {
 impl Drop for Server {
     /// Sends SIGTERM rather than SIGKILL, so that Portcullis also stops its Envoy.
     fn drop(&mut self) {
-        let runs = matches!(self.child.try_wait(), Ok(None));
-        if runs && process::run(&mut process::command("kill", &["-TERM", &self.pid().to_string()])).is_err() {
+        let is_running = matches!(self.child.try_wait(), Ok(None));
+        if is_running
+            && process::run(&mut process::command("kill", &["-TERM", &self.pid().to_string()])).is_err()
+        {
             let _ = self.child.kill();
         }
         let _ = self.child.wait();
@@ -136,10 +139,10 @@ pub(super) fn get(port: u16, host: &str, path: &str) -> io::Result<String> {
     stream.set_read_timeout(Some(TIMEOUT))?;
     stream
         .write_all(format!("GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n").as_bytes())?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer)?;
-    match answer.split_once("\r\n\r\n") {
+    let mut response = String::new();
+    stream.read_to_string(&mut response)?;
+    match response.split_once("\r\n\r\n") {
         Some((head, body)) if head.starts_with("HTTP/1.1 200 ") => Ok(body.to_owned()),
-        _ => Err(io::Error::other(answer)),
+        _ => Err(io::Error::other(response)),
     }
 }

@@ -114,14 +114,14 @@ impl Site {
     }
 
     /// The flags for a template's `#if` and `#unless` sections.
-    pub(super) fn traits(&self) -> Vec<&'static str> {
-        let traits = [
+    pub(super) fn flags(&self) -> Vec<&'static str> {
+        let flags = [
             Some(self.protocol.name()),
             self.tls.map(|_| "tls"),
             (self.routes == Routes::Filtered).then_some("filters"),
             (self.upload.max(self.download) >= LARGE).then_some("large"),
         ];
-        traits.into_iter().flatten().collect()
+        flags.into_iter().flatten().collect()
     }
 }
 
@@ -152,7 +152,7 @@ pub(super) fn expression(number: usize) -> String {
     format!("/[a-z]+-{number:05}/[0-9]+")
 }
 
-/// A text for each number below a count, joined.
+/// Concatenates `text(n)` for each `n` below `count`.
 pub(super) fn each(count: usize, text: impl Fn(usize) -> String) -> String {
     (0..count).map(text).collect()
 }

@@ -21,8 +21,8 @@ impl Summary {
     }
 
     /// Summarises the ratios of the rounds in which both proxies ran.
-    pub(super) fn of_ratios(ours: &[f64], theirs: &[f64]) -> Option<Summary> {
-        Summary::of(&ours.iter().zip(theirs).map(|(ours, theirs)| ours / theirs).collect::<Vec<_>>())
+    pub(super) fn of_ratios(subject: &[f64], peer: &[f64]) -> Option<Summary> {
+        Summary::of(&subject.iter().zip(peer).map(|(subject, peer)| subject / peer).collect::<Vec<_>>())
     }
 
     /// Half the range, as a share of the median.

@@ -5,9 +5,9 @@ use std::time::Instant;
 
 use clap::builder::PossibleValuesParser;
 
+use super::baselines::{self, Baselines};
 use super::case::{Case, Scenario};
 use super::harness::Harness;
-use super::known::{self, Baselines};
 use super::outcome::{CaseOutcome, Outcome};
 use super::runner::{self, RunLength};
 use super::{page, record, scenarios};
@@ -53,13 +53,13 @@ impl Suite {
             return Err(Failure::other("no case is chosen by these options"));
         }
         let harness = Harness::new(self.keep)?;
-        let mut known = Baselines::read()?;
+        let mut baselines = Baselines::read()?;
         let mut outcomes = Vec::new();
         for scenario in chosen {
-            let outcome = self.measure(&harness, &known, scenario)?;
+            let outcome = self.measure(&harness, &baselines, scenario)?;
             if self.learn {
-                known.learn(&outcome);
-                known.write()?;
+                baselines.learn(&outcome);
+                baselines.write()?;
             }
             if self.record {
                 record::replace(&outcome)?;
@@ -87,12 +87,17 @@ impl Suite {
         (named && !scenario.cases.is_empty()).then_some(scenario)
     }
 
-    fn measure(&self, harness: &Harness, known: &Baselines, scenario: Scenario) -> Result<Outcome, Failure> {
+    fn measure(
+        &self,
+        harness: &Harness,
+        baselines: &Baselines,
+        scenario: Scenario,
+    ) -> Result<Outcome, Failure> {
         let start = Instant::now();
         let mut outcome = Outcome {
             scenario: scenario.name.to_owned(),
             date: process::output(&mut process::command("date", &["-u", "+%F"]))?.trim().to_owned(),
-            machine: known::machine(),
+            machine: baselines::machine(),
             command: format!("cargo xtask {}", std::env::args().skip(1).collect::<Vec<_>>().join(" ")),
             cases: Vec::new(),
         };
@@ -100,7 +105,7 @@ impl Suite {
         for case in scenario.cases {
             let mut measured = self.measure_case(harness, case);
             if !self.learn {
-                known.judge(&outcome, &mut measured);
+                baselines.validate(&outcome, &mut measured);
             }
             println!("{}", page::case(&measured));
             outcome.cases.push(measured);
@@ -111,11 +116,11 @@ impl Suite {
 
     fn measure_case(&self, harness: &Harness, case: Case) -> CaseOutcome {
         let case = match &self.beside {
-            Some(program) => case.beside_build(program),
+            Some(program) => case.with_build(program),
             None => case,
         };
         match runner::run(harness, &case, self.run_length) {
-            Ok(turns) => CaseOutcome::new(&case, &turns),
+            Ok(runs) => CaseOutcome::new(&case, &runs),
             Err(failure) => CaseOutcome::failed(&case, &failure),
         }
     }

@@ -1,6 +1,7 @@
 //! Tables and numbers that read as well in a terminal as in Markdown.
 
-/// The first row is the head. So many columns hold `words` and stand left; the others stand right.
+/// Renders a table whose first row is the header. The first `words` columns are left-aligned, the others
+/// right-aligned.
 pub(super) fn table(rows: &[Vec<String>], words: usize) -> String {
     let width = |column: usize| {
         rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.chars().count()).fold(3, usize::max)
@@ -17,7 +18,7 @@ pub(super) fn table(rows: &[Vec<String>], words: usize) -> String {
     [head, &(0..head.len()).map(dashes).collect()].into_iter().chain(body).map(line).collect()
 }
 
-/// About three digits that matter, and thousands set apart.
+/// Formats a number with about three significant digits and thousands separators.
 pub(super) fn number(value: f64) -> String {
     match value.abs() {
         0.0 => "0".to_owned(),

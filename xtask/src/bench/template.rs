@@ -1,16 +1,16 @@
-//! The configurations of `testing/bench`. `@NAME@` stands for a value. Lines from `#if WORDS` to `#end` are for sites with any of
-//! these traits, those from `#unless WORDS` for all others; such parts do not nest.
+//! Templates in `testing/bench`. `@NAME@` is replaced by a value. Lines from `#if FLAGS` to `#end` are included if
+//! any of the flags is set, and those from `#unless FLAGS` if none is. Sections do not nest.
 
-pub(super) fn fill(template: &str, traits: &[&str], values: &[(&str, String)]) -> String {
+pub(super) fn fill(template: &str, flags: &[&str], values: &[(&str, String)]) -> String {
     let mut text = String::new();
-    let mut wanted = true;
+    let mut is_included = true;
     for line in template.lines() {
         let mut words = line.split_whitespace();
         match words.next() {
-            Some("#if") => wanted = words.any(|word| traits.contains(&word)),
-            Some("#unless") => wanted = !words.any(|word| traits.contains(&word)),
-            Some("#end") => wanted = true,
-            _ if wanted => text.extend([line, "\n"]),
+            Some("#if") => is_included = words.any(|word| flags.contains(&word)),
+            Some("#unless") => is_included = !words.any(|word| flags.contains(&word)),
+            Some("#end") => is_included = true,
+            _ if is_included => text.extend([line, "\n"]),
             _ => {}
         }
     }

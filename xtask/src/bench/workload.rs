@@ -43,7 +43,7 @@ pub(super) enum Workload {
     /// A minute of churn at a fixed request rate, with objects being created and deleted.
     Endurance,
     /// An idle cluster with this many routes.
-    Rest(usize),
+    IdleCluster(usize),
 }
 
 impl Workload {
@@ -69,12 +69,12 @@ impl<'a> Ready<'a> {
 /// Starts and warms up the servers that persist between runs.
 pub(super) fn prepare<'a>(
     harness: &'a Harness,
-    who: &'a ProxyUnderTest,
+    under_test: &'a ProxyUnderTest,
     run_length: RunLength,
 ) -> Result<Ready<'a>, Failure> {
     let time = run_length.time();
-    let warm = || Testbed::warm(harness, who);
-    match who.workload {
+    let warm = || Testbed::warm(harness, under_test);
+    match under_test.workload {
         Workload::Wrk => warm().map(|testbed| Ready::to(move || wrk::run_once(&testbed, time))),
         Workload::H2load => warm().map(|testbed| Ready::to(move || h2load::run_once(&testbed, time))),
         Workload::Client(how) => {
@@ -82,13 +82,15 @@ pub(super) fn prepare<'a>(
         }
         Workload::Changes => warm().map(|testbed| Ready::to(move || churn::follow(&testbed, time))),
         Workload::Churn => warm().map(|testbed| Ready::to(move || churn::toggle(&testbed, time))),
-        Workload::Endurance => Ok(Ready::to(move || churn::endure(&Testbed::warm(harness, who)?))),
+        Workload::Endurance => Ok(Ready::to(move || churn::endurance(&Testbed::warm(harness, under_test)?))),
         Workload::Idle(connections) => {
-            Ok(Ready::to(move || idle::run_once(&Testbed::warm(harness, who)?, connections)))
+            Ok(Ready::to(move || idle::run_once(&Testbed::warm(harness, under_test)?, connections)))
         }
-        Workload::Cold => Ok(Ready::to(move || cold::run_once(harness, who))),
-        Workload::Rest(routes) => Ok(Ready::to(move || rest::run_once(who.build(harness), routes))),
-        Workload::Datagrams(shape) => udp::prepare(harness, who, shape, time),
+        Workload::Cold => Ok(Ready::to(move || cold::run_once(harness, under_test))),
+        Workload::IdleCluster(routes) => {
+            Ok(Ready::to(move || rest::run_once(under_test.build(harness), routes)))
+        }
+        Workload::Datagrams(shape) => udp::prepare(harness, under_test, shape, time),
         Workload::Paced(share) => {
             let testbed = warm()?;
             let saturation = wrk::run_once(&testbed, time)?.remove(&Metric::Rate).unwrap_or_default();

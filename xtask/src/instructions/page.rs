@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use super::compare::{TOLERANCE, growth};
 use super::record::Record;
-use super::verdict::{TOLERANCE, growth};
 
 /// Renders a record, with one table for each set of sizes.
 pub(super) fn of(record: &Record) -> String {

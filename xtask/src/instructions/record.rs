@@ -24,7 +24,7 @@ impl Record {
             let counts = serde_json::from_value(record.get("counts")?.clone()).ok()?;
             Some(Record { setting: record.get("setting")?.as_str()?.to_owned(), counts })
         });
-        record.ok_or_else(|| Failure::Other(format!("{RECORD} is no record of counts")))
+        record.ok_or_else(|| Failure::Other(format!("{RECORD} is not a valid record")))
     }
 
     pub(super) fn write(&self) -> Result<(), Failure> {
@@ -39,16 +39,16 @@ impl Record {
 /// Describes the toolchain and machine that counts depend on. Valgrind emulates one of a few processors, and the C
 /// library picks its routines accordingly: all x86-64 machines with AVX2 get the same ones.
 pub(super) fn setting() -> Result<String, Failure> {
-    let said = |program, argument| {
+    let output_of = |program, argument| {
         process::output(&mut process::command(program, &[argument])).map(|text| text.trim().to_owned())
     };
     let has_avx2 = fs::read_to_string("/proc/cpuinfo").is_ok_and(|text| text.contains(" avx2"));
     let mut parts = vec![
-        said("rustc", "--version")?,
+        output_of("rustc", "--version")?,
         format!("{}{}", std::env::consts::ARCH, if has_avx2 { " with AVX2" } else { "" }),
-        said("getconf", "GNU_LIBC_VERSION").unwrap_or_else(|_| "no glibc".into()),
-        format!("cc {}", said("cc", "-dumpversion")?),
-        said("valgrind", "--version")?,
+        output_of("getconf", "GNU_LIBC_VERSION").unwrap_or_else(|_| "no glibc".into()),
+        format!("cc {}", output_of("cc", "-dumpversion")?),
+        output_of("valgrind", "--version")?,
     ];
     let changes_code = |name: &str| name == "RUSTFLAGS" || name.starts_with("CARGO_PROFILE_RELEASE_");
     parts.extend(

@@ -19,14 +19,14 @@ pub enum Audience {
 
 /// The newest snapshots.
 #[derive(Debug, Default)]
-pub(crate) struct Published {
+pub(crate) struct PublishedSnapshots {
     snapshots: HashMap<Audience, VersionedSnapshot>,
     generation: Generation,
     /// Whether the server is closed.
     pub(crate) closed: bool,
 }
 
-impl Published {
+impl PublishedSnapshots {
     pub(crate) fn next_generation(&mut self) -> Generation {
         self.generation += 1;
         self.generation
@@ -54,7 +54,7 @@ mod tests {
 
     #[test]
     fn the_narrowest_audience_wins() {
-        let mut published = Published::default();
+        let mut published = PublishedSnapshots::default();
         let node =
             |id: &str, cluster: &str| Node { id: id.into(), cluster: cluster.into(), version: "".into() };
         let audiences = [Audience::Everyone, Audience::Cluster("web".into()), Audience::Node("a".into())];

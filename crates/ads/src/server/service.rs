@@ -11,13 +11,13 @@ use tokio_stream::Empty;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::Shared;
+use super::ServerState;
 use super::peer::{Authoriser, Peer};
 use super::stream::Stream;
 
 /// The service on one listening socket.
 pub(crate) struct Service {
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) shared: Arc<ServerState>,
     pub(crate) authoriser: Authoriser,
 }
 

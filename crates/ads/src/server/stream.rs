@@ -10,10 +10,10 @@ use tokio::sync::watch;
 use tokio::time::sleep_until;
 use tonic::{Status, Streaming};
 
-use super::Shared;
+use super::ServerState;
 use super::event::{Event, Node};
 use super::peer::{Authoriser, Peer};
-use super::published::Published;
+use super::published::PublishedSnapshots;
 use super::session::{Session, SessionEvent, to_discovery_resource};
 use crate::features;
 use crate::recovery::misdirected_table;
@@ -26,7 +26,7 @@ pub(crate) type Responses = mpsc::Sender<Result<DeltaDiscoveryResponse, Status>>
 pub(crate) struct Stream {
     pub(crate) requests: Streaming<DeltaDiscoveryRequest>,
     pub(crate) responses: Responses,
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) shared: Arc<ServerState>,
     pub(crate) peer: Peer,
     pub(crate) authoriser: Authoriser,
 }
@@ -128,7 +128,7 @@ fn retire_removed_tables(mut response: DeltaDiscoveryResponse) -> DeltaDiscovery
 }
 
 fn publish(
-    published: &mut watch::Receiver<Published>,
+    published: &mut watch::Receiver<PublishedSnapshots>,
     node: &Node,
     session: &mut Session,
 ) -> Result<(), Status> {

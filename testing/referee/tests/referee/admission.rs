@@ -5,7 +5,7 @@ use portcullis_referee::{
     Referee, Verdict,
     agreement::assert_agreement,
     cases,
-    coverage::{Coverage, Trial},
+    coverage::{Coverage, TestCase},
     crd::{self, Version},
     limits::{self, Size},
     mutations,
@@ -15,45 +15,49 @@ use portcullis_referee::{
 fn admission_agrees_on_both_sides_of_every_constraint() {
     let Some(referee) = Referee::find() else { return };
     let versions = crd::versions(&referee);
-    let rich = cases::rich_objects(&referee);
-    let judge = |trials: &[Trial]| referee.judge(trials.iter().map(|trial| &trial.object));
+    let populated = cases::populated_objects(&referee);
+    let validate = |test_cases: &[TestCase]| referee.validate(test_cases.iter().map(|case| &case.object));
 
-    let mut trials = cases::trials(&referee, &versions, &rich);
-    trials.extend(limits::trials(&versions, &rich, Size::Slim, |_, _| true));
-    let mut verdicts = judge(&trials);
-    let coverage = Coverage::of(&versions, &trials, &verdicts);
-    let more = limits::trials(&versions, &rich, Size::Rich, |version, site| coverage.lacks(version, site));
-    verdicts.extend(judge(&more));
-    trials.extend(more);
+    let mut test_cases = cases::test_cases(&referee, &versions, &populated);
+    test_cases.extend(limits::test_cases(&versions, &populated, Size::Minimal, |_, _| true));
+    let mut verdicts = validate(&test_cases);
+    let coverage = Coverage::of(&versions, &test_cases, &verdicts);
+    let more = limits::test_cases(&versions, &populated, Size::Populated, |version, site| {
+        coverage.lacks(version, site)
+    });
+    verdicts.extend(validate(&more));
+    test_cases.extend(more);
 
-    let wrong = claims_that_do_not_hold(&versions, &trials, &verdicts);
-    assert!(wrong.is_empty(), "claims of the tables that do not hold:\n{}", wrong.join("\n"));
-    let coverage = Coverage::of(&versions, &trials, &verdicts);
-    println!("{}\n{} trials", coverage.report(&versions), trials.len());
+    let wrong = unmet_expectations(&versions, &test_cases, &verdicts);
+    assert!(wrong.is_empty(), "expectations of the tables that do not hold:\n{}", wrong.join("\n"));
+    let coverage = Coverage::of(&versions, &test_cases, &verdicts);
+    println!("{}\n{} test cases", coverage.report(&versions), test_cases.len());
     let gaps = coverage.gaps(&versions);
     assert!(gaps.is_empty(), "{} sites without a case on both sides:\n{}", gaps.len(), gaps.join("\n"));
-    assert_agreement(&trials, &verdicts);
+    assert_agreement(&test_cases, &verdicts);
 }
 
 #[test]
 fn admission_agrees_on_mutated_upstream_manifests() {
     let Some(referee) = Referee::find() else { return };
     let versions = crd::versions(&referee);
-    let rich = cases::rich_objects(&referee);
+    let populated = cases::populated_objects(&referee);
     let seeds = mutations::seeds(&referee, &versions);
     println!("{} manifests", seeds.len());
-    let trials = mutations::trials(&versions, &rich, &seeds);
-    let verdicts = referee.judge(trials.iter().map(|trial| &trial.object));
-    let refused = verdicts.iter().filter(|verdict| !verdict.allowed).count();
-    println!("{} objects, {refused} refused", trials.len());
-    assert!(trials.len() > 5000 && refused > trials.len() / 4 && refused < trials.len() * 3 / 4);
-    assert_agreement(&trials, &verdicts);
+    let test_cases = mutations::test_cases(&versions, &populated, &seeds);
+    let verdicts = referee.validate(test_cases.iter().map(|case| &case.object));
+    let rejected = verdicts.iter().filter(|verdict| !verdict.allowed).count();
+    println!("{} objects, {rejected} refused", test_cases.len());
+    assert!(
+        test_cases.len() > 5000 && rejected > test_cases.len() / 4 && rejected < test_cases.len() * 3 / 4
+    );
+    assert_agreement(&test_cases, &verdicts);
 }
 
-fn claims_that_do_not_hold(versions: &[Version], trials: &[Trial], verdicts: &[Verdict]) -> Vec<String> {
-    let by_hand = trials.iter().zip(verdicts).filter(|(trial, _)| trial.by_hand);
-    by_hand
-        .filter(|(trial, verdict)| !trial.holds(&versions[trial.version], verdict))
-        .map(|(trial, verdict)| format!("{}\n    {:?}\n    {:?}", trial.name, trial.claim, verdict.causes))
+fn unmet_expectations(versions: &[Version], test_cases: &[TestCase], verdicts: &[Verdict]) -> Vec<String> {
+    let hand_written = test_cases.iter().zip(verdicts).filter(|(case, _)| case.hand_written);
+    hand_written
+        .filter(|(case, verdict)| !case.holds(&versions[case.version], verdict))
+        .map(|(case, verdict)| format!("{}\n    {:?}\n    {:?}", case.name, case.expectation, verdict.causes))
         .collect()
 }

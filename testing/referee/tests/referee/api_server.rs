@@ -1,23 +1,23 @@
 //! portcullis-api agrees with dry runs against a real API server, for an object on each side of every CRD
 //! constraint and for mutated manifests. Only one rule depends on an object's previous state.
 
-mod judge;
-mod questions;
+mod requests;
+mod validate;
 
 use std::{collections::HashSet, env, fs, mem, path::Path};
 
-use judge::{ApiServer, of_version};
 use portcullis_cluster_testing::{Cluster, Options, is_possible};
 use portcullis_referee::{
     Referee, Verdict,
     agreement::assert_agreement,
     cases,
-    coverage::{Coverage, Trial},
+    coverage::{Coverage, TestCase},
     crd::{self, Version},
     limits::{self, Size},
     mutations,
 };
 use serde_json::{Value, json};
+use validate::{ApiServer, of_version};
 
 /// Only one in this many mutated manifests is sent, because each takes several milliseconds. `PORTCULLIS_ONE_IN=1`
 /// sends all.
@@ -39,50 +39,50 @@ async fn admission_agrees_with_a_real_api_server() {
     cluster.wait(&["crd", "--all"], "condition=Established").unwrap();
     let small = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/referee/api_server/stored.yaml");
     let small: Vec<_> = referee.read(&[small]).into_iter().map(|document| document.object).collect();
-    let api_server = ApiServer::begin(cluster.client().await.unwrap(), &versions, &small).await;
+    let api_server = ApiServer::start(cluster.client().await.unwrap(), &versions, &small).await;
 
-    let rich = cases::rich_objects(&referee);
-    let mut inquiry = Inquiry {
+    let populated = cases::populated_objects(&referee);
+    let mut dry_runs = DryRuns {
         api_server: &api_server,
         versions: &versions,
         small: &small,
-        trials: Vec::new(),
+        test_cases: Vec::new(),
         verdicts: Vec::new(),
     };
-    inquiry.of_every_limit_and_rule(&referee, &rich).await;
+    dry_runs.of_every_limit_and_rule(&referee, &populated).await;
     let one_in = env::var("PORTCULLIS_ONE_IN").map_or(ONE_IN, |one_in| one_in.parse().unwrap());
-    let mutants = mutations::trials(&versions, &rich, &mutations::seeds(&referee, &versions));
-    inquiry.put(mutants.into_iter().step_by(one_in)).await;
-    let Inquiry { trials, verdicts, .. } = inquiry;
-    let refused = verdicts.iter().filter(|verdict| !verdict.allowed).count();
-    println!("{} trials, {refused} refused, {} dry runs", trials.len(), api_server.asked());
-    assert_agreement(&trials, &verdicts);
-    a_classs_controller_never_changes(&api_server, &versions).await;
+    let mutants = mutations::test_cases(&versions, &populated, &mutations::seeds(&referee, &versions));
+    dry_runs.put(mutants.into_iter().step_by(one_in)).await;
+    let DryRuns { test_cases, verdicts, .. } = dry_runs;
+    let rejected = verdicts.iter().filter(|verdict| !verdict.allowed).count();
+    println!("{} test cases, {rejected} refused, {} dry runs", test_cases.len(), api_server.request_count());
+    assert_agreement(&test_cases, &verdicts);
+    controller_name_is_immutable(&api_server, &versions).await;
 }
 
-/// The trials sent to an API server, and its verdicts.
-struct Inquiry<'a> {
+/// The test cases sent to an API server, and its verdicts.
+struct DryRuns<'a> {
     api_server: &'a ApiServer,
     versions: &'a [Version],
     /// The objects that it has stored.
     small: &'a [Value],
-    trials: Vec<Trial>,
+    test_cases: Vec<TestCase>,
     verdicts: Vec<Verdict>,
 }
 
-impl Inquiry<'_> {
-    async fn put(&mut self, trials: impl IntoIterator<Item = Trial>) {
-        let parts: Vec<Trial> = trials.into_iter().flat_map(|trial| self.parts(trial)).collect();
-        self.verdicts.extend(self.api_server.judge(parts.iter().map(|trial| &trial.object)).await);
-        self.trials.extend(parts);
+impl DryRuns<'_> {
+    async fn put(&mut self, test_cases: impl IntoIterator<Item = TestCase>) {
+        let parts: Vec<TestCase> = test_cases.into_iter().flat_map(|case| self.parts(case)).collect();
+        self.verdicts.extend(self.api_server.validate(parts.iter().map(|case| &case.object)).await);
+        self.test_cases.extend(parts);
     }
 
-    /// Splits a trial in two, because an API server ignores the status on creation and the spec in a status update.
-    /// A trial about only one of them gives one part.
-    fn parts(&self, trial: Trial) -> impl Iterator<Item = Trial> {
-        let version = &self.versions[trial.version];
-        let site = trial.claim.site().map(|site| version.sites[site].path.starts_with("status"));
-        let (mut of_spec, mut of_status) = (trial.clone(), trial);
+    /// Splits a test case in two, because an API server ignores the status on creation and the spec in a status update.
+    /// A test case about only one of them gives one part.
+    fn parts(&self, case: TestCase) -> impl Iterator<Item = TestCase> {
+        let version = &self.versions[case.version];
+        let site = case.expectation.site().map(|site| version.sites[site].path.starts_with("status"));
+        let (mut of_spec, mut of_status) = (case.clone(), case);
         let status = of_spec.object.as_object_mut().unwrap().remove("status");
         if let Some(namespace) = of_spec.object["metadata"].get_mut("namespace") {
             // No other namespace exists in the cluster, and the API server checks that first.
@@ -99,21 +99,22 @@ impl Inquiry<'_> {
 
     /// Sends all hand-written cases, and only as many generated ones as it takes to cover each constraint on both
     /// sides.
-    async fn of_every_limit_and_rule(&mut self, referee: &Referee, rich: &[Value]) {
+    async fn of_every_limit_and_rule(&mut self, referee: &Referee, populated: &[Value]) {
         let versions = self.versions;
-        self.put(cases::trials(referee, versions, rich)).await;
-        for size in [Size::Slim, Size::Rich] {
+        self.put(cases::test_cases(referee, versions, populated)).await;
+        for size in [Size::Minimal, Size::Populated] {
             let coverage = self.coverage();
             let mut pool =
-                limits::trials(versions, rich, size, |version, site| coverage.lacks(version, site));
+                limits::test_cases(versions, populated, size, |version, site| coverage.lacks(version, site));
             while !pool.is_empty() {
                 let coverage = self.coverage();
-                pool.retain(|trial| coverage.wants(trial));
-                let mut taken = HashSet::new();
-                let side =
-                    |trial: &Trial| (trial.version, trial.claim.site(), mem::discriminant(&trial.claim));
-                let round = pool.extract_if(.., |trial| taken.insert(side(trial)));
-                let round: Vec<Trial> = round.collect();
+                pool.retain(|case| coverage.wants(case));
+                let mut covered = HashSet::new();
+                let side = |case: &TestCase| {
+                    (case.version, case.expectation.site(), mem::discriminant(&case.expectation))
+                };
+                let round = pool.extract_if(.., |case| covered.insert(side(case)));
+                let round: Vec<TestCase> = round.collect();
                 self.put(round).await;
             }
         }
@@ -122,24 +123,24 @@ impl Inquiry<'_> {
     }
 
     fn coverage(&self) -> Coverage {
-        Coverage::of(self.versions, &self.trials, &self.verdicts)
+        Coverage::of(self.versions, &self.test_cases, &self.verdicts)
     }
 }
 
 /// This is the only transition rule, so tools that see no old version, such as `check`, can match the API server on
 /// everything else.
-async fn a_classs_controller_never_changes(api_server: &ApiServer, versions: &[Version]) {
-    let mut ruled = Vec::new();
+async fn controller_name_is_immutable(api_server: &ApiServer, versions: &[Version]) {
+    let mut with_transition_rule = Vec::new();
     for version in versions {
         for (path, schema) in crd::properties(&version.schema) {
             let rules = schema["x-kubernetes-validations"].as_array().into_iter().flatten();
             let of_old = rules.filter(|rule| rule["rule"].to_string().contains("oldSelf"));
-            ruled.extend(of_old.map(|_| format!("{} {path}", version.api_version)));
+            with_transition_rule.extend(of_old.map(|_| format!("{} {path}", version.api_version)));
         }
     }
     let group = "gateway.networking.k8s.io";
     let field = "spec.controllerName";
-    assert_eq!(ruled, [format!("{group}/v1 {field}"), format!("{group}/v1beta1 {field}")]);
+    assert_eq!(with_transition_rule, [format!("{group}/v1 {field}"), format!("{group}/v1beta1 {field}")]);
 
     for version in ["v1", "v1beta1"] {
         let class = |controller: &str| {

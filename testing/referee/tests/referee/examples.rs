@@ -52,8 +52,8 @@ fn check_rejects_what_the_api_server_rejects() {
     let versions = crd::versions(&referee);
     let files = manifests();
     let objects = objects(&referee, &versions, &files);
-    let verdicts = referee.judge(objects.iter().map(|(_, object)| object));
-    let refused: BTreeSet<&PathBuf> = objects
+    let verdicts = referee.validate(objects.iter().map(|(_, object)| object));
+    let rejected: BTreeSet<&PathBuf> = objects
         .iter()
         .zip(&verdicts)
         .filter(|(_, verdict)| !verdict.allowed)
@@ -69,10 +69,10 @@ fn check_rejects_what_the_api_server_rejects() {
                 found["severity"] == "error" && found["code"].as_str().unwrap().starts_with("PC02")
             })
             .collect();
-        assert_eq!(!errors.is_empty(), refused.contains(file), "{}: {errors:?}", file.display());
+        assert_eq!(!errors.is_empty(), rejected.contains(file), "{}: {errors:?}", file.display());
     }
     // The two templates with placeholders.
-    let names: Vec<_> = refused.iter().map(|file| file.file_name().unwrap()).collect();
+    let names: Vec<_> = rejected.iter().map(|file| file.file_name().unwrap()).collect();
     assert_eq!(names, ["gateway-static-addresses.yaml", "gatewayclass-observed-generation-bump.yaml"]);
 }
 
@@ -96,15 +96,15 @@ fn the_api_server_accepts_every_status_that_we_print() {
     }
     println!("{} statuses", judged.len());
     assert!(judged.len() > 200);
-    let verdicts = referee.judge(judged.iter().map(|(_, object)| object));
+    let verdicts = referee.validate(judged.iter().map(|(_, object)| object));
     for ((file, object), verdict) in judged.iter().zip(verdicts) {
-        let refused: Vec<_> =
+        let rejected: Vec<_> =
             verdict.causes.iter().filter(|cause| cause.path.starts_with("status")).collect();
         let unknown: Vec<_> =
             verdict.unknown_fields.iter().filter(|path| path.starts_with("status")).collect();
         assert!(
-            refused.is_empty() && unknown.is_empty(),
-            "{}: {refused:?} {unknown:?}\n{object}",
+            rejected.is_empty() && unknown.is_empty(),
+            "{}: {rejected:?} {unknown:?}\n{object}",
             file.display()
         );
     }

@@ -20,12 +20,12 @@ fn our_types_match_the_crds() {
     let versions = crd::versions(&referee);
     let mut differences = Vec::new();
     for version in &versions {
-        let (theirs, ours) = (said_by_crd(version), said_by_us(version));
-        println!("{} {}: {} constraints", version.kind, version.api_version, theirs.len());
-        let missing = theirs.difference(&ours).map(|line| ("only the CRD", line));
-        let invented = ours.difference(&theirs).map(|line| ("only our type", line));
-        for (who, (path, keyword, value)) in missing.chain(invented) {
-            differences.push(format!("{who} says {} {path} {keyword} {value}", version.api_version));
+        let (reference_fields, ours) = (crd_constraints(version), our_constraints(version));
+        println!("{} {}: {} constraints", version.kind, version.api_version, reference_fields.len());
+        let missing = reference_fields.difference(&ours).map(|line| ("only the CRD", line));
+        let invented = ours.difference(&reference_fields).map(|line| ("only our type", line));
+        for (source, (path, keyword, value)) in missing.chain(invented) {
+            differences.push(format!("{source} says {} {path} {keyword} {value}", version.api_version));
         }
     }
     assert!(differences.is_empty(), "{} differences:\n{}", differences.len(), differences.join("\n"));
@@ -34,7 +34,7 @@ fn our_types_match_the_crds() {
 #[test]
 fn our_served_versions_match_those_of_the_crds() {
     let Some(referee) = Referee::find() else { return };
-    let theirs: BTreeSet<(String, String)> =
+    let reference_fields: BTreeSet<(String, String)> =
         crd::versions(&referee).into_iter().map(|version| (version.kind, version.api_version)).collect();
     let of_kind = |kind: &Kind| {
         let kind = *kind;
@@ -46,15 +46,16 @@ fn our_served_versions_match_those_of_the_crds() {
         .filter(|(kind, version)| !constraints(*kind, version).is_empty())
         .map(|(kind, version)| (kind.as_str().to_owned(), kind.api_version_of(version)))
         .collect();
-    assert_eq!(ours, theirs);
+    assert_eq!(ours, reference_fields);
 }
 
-fn said_by_us(version: &Version) -> BTreeSet<Line> {
+fn our_constraints(version: &Version) -> BTreeSet<Line> {
     let (group, name) = version.api_version.split_once('/').unwrap();
     let kind = Kind::of(group, &version.kind).unwrap();
-    let said = constraints(kind, name).into_iter();
-    said.filter(|line| is_ours_to_say(&line.path))
-        .map(|line| (line.path, line.keyword, written(&line.value)))
+    let constraints = constraints(kind, name).into_iter();
+    constraints
+        .filter(|line| is_ours_to_say(&line.path))
+        .map(|line| (line.path, line.keyword, serialised(&line.value)))
         .filter(|line| !is_newer(version, line))
         .collect()
 }
@@ -73,7 +74,7 @@ fn is_newer(version: &Version, line: &Line) -> bool {
         && (path == "spec.lua" || path.starts_with("spec.lua.") || path == "spec" && is_rule)
 }
 
-fn said_by_crd(version: &Version) -> BTreeSet<Line> {
+fn crd_constraints(version: &Version) -> BTreeSet<Line> {
     let mut lines = BTreeSet::new();
     for (path, schema) in crd::properties(&version.schema) {
         for name in schema["required"].as_array().into_iter().flatten() {
@@ -96,7 +97,7 @@ fn require(lines: &mut BTreeSet<Line>, path: String, schema: &Value, name: &Valu
 }
 
 fn say(lines: &mut BTreeSet<Line>, path: &str, schema: &Value) {
-    const SAID_ALIKE: [&str; 12] = [
+    const COMPARED_KEYWORDS: [&str; 12] = [
         "type",
         "default",
         "x-kubernetes-int-or-string",
@@ -110,13 +111,13 @@ fn say(lines: &mut BTreeSet<Line>, path: &str, schema: &Value) {
         "maximum",
         "format",
     ];
-    for keyword in SAID_ALIKE {
+    for keyword in COMPARED_KEYWORDS {
         let value = schema.get(keyword).filter(|value| limits(keyword, value));
-        lines.extend(value.map(|value| (path.to_owned(), keyword, written(value))));
+        lines.extend(value.map(|value| (path.to_owned(), keyword, serialised(value))));
     }
     for keyword in ["enum", "pattern"] {
-        let values = crd::said(schema, keyword).into_iter();
-        lines.extend(values.map(|value| (path.to_owned(), keyword, written(value))));
+        let values = crd::keyword_values(schema, keyword).into_iter();
+        lines.extend(values.map(|value| (path.to_owned(), keyword, serialised(value))));
     }
     if schema["oneOf"].is_array() {
         lines.insert((path.to_owned(), "oneOf", "true".to_owned()));
@@ -135,7 +136,7 @@ fn say(lines: &mut BTreeSet<Line>, path: &str, schema: &Value) {
 }
 
 /// A value as text, with enum values sorted.
-fn written(value: &Value) -> String {
+fn serialised(value: &Value) -> String {
     let mut value = value.clone();
     if let Some(values) = value.as_array_mut() {
         values.sort_by_key(Value::to_string);

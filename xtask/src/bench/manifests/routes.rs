@@ -55,7 +55,7 @@ pub(in crate::bench) fn changing() -> String {
 }
 
 /// A route, host, Service and endpoints that exist for one `@VERSION@` only, to expose leaks keyed by name.
-pub(in crate::bench) fn passing(backend: u16) -> String {
+pub(in crate::bench) fn transient(backend: u16) -> String {
     with_service("passing-@VERSION@", "passing-@VERSION@.example", backend)
 }
 

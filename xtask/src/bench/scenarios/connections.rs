@@ -8,13 +8,13 @@ use crate::bench::workload::Connections::{self, KeepAlive, New, Resumed};
 use crate::bench::workload::{UdpPattern, Workload};
 
 fn case(name: &str, site: Site, connections: Connections) -> Case {
-    Case::new(name, site, Workload::Client(connections)).beside_peers()
+    Case::new(name, site, Workload::Client(connections)).with_peers()
 }
 
 pub(super) fn http1_close() -> Scenario {
     Scenario {
         name: "http1-close",
-        about: "A new client connection for each request, 64 at a time. Backend connections are reused.",
+        description: "A new client connection for each request, 64 at a time. Backend connections are reused.",
         cases: vec![case("GET 12 B", HTTP1, New).quick()],
     }
 }
@@ -22,7 +22,7 @@ pub(super) fn http1_close() -> Scenario {
 pub(super) fn tls() -> Scenario {
     Scenario {
         name: "tls",
-        about: "TLS 1.3 with X25519 and AES-128-GCM. The client verifies these, and session resumption, on every connection.\n\
+        description: "TLS 1.3 with X25519 and AES-128-GCM. The client verifies these, and session resumption, on every connection.\n\
                 A handshake includes its TCP connection and one request.",
         cases: vec![
             case("full handshake, P-256", HTTPS, New).at_most_times(Cpu, 1.0, NGINX).quick(),
@@ -43,13 +43,14 @@ fn passthrough_cases(protocol: Protocol) -> Vec<Case> {
 }
 
 pub(super) fn tcp() -> Scenario {
-    let about = "64 proxied TCP connections. They carry HTTP/1.1, so that the client can verify the data.";
-    Scenario { name: "tcp", about, cases: passthrough_cases(Protocol::Tcp) }
+    let description =
+        "64 proxied TCP connections. They carry HTTP/1.1, so that the client can verify the data.";
+    Scenario { name: "tcp", description, cases: passthrough_cases(Protocol::Tcp) }
 }
 
 pub(super) fn tls_passthrough() -> Scenario {
-    let about = "Like `tcp`, with TLS from the client to the backend. The proxy routes by SNI.";
-    Scenario { name: "tls-passthrough", about, cases: passthrough_cases(Protocol::Passthrough) }
+    let description = "Like `tcp`, with TLS from the client to the backend. The proxy routes by SNI.";
+    Scenario { name: "tls-passthrough", description, cases: passthrough_cases(Protocol::Passthrough) }
 }
 
 pub(super) fn udp() -> Scenario {
@@ -60,28 +61,30 @@ pub(super) fn udp() -> Scenario {
             let name = format!("{way}, {flows} clients, {batch} × {size} B");
             let workload = Workload::Datagrams(UdpPattern { size, flows, batch, echo });
             let case = Case::new(name, Site::of(Protocol::Udp), workload)
-                .beside_nginx()
+                .with_nginx()
                 .at_most_times(Cpu, 1.2, NGINX);
             cases.push(Case { quick: cases.is_empty(), ..case });
         }
     }
-    let about = "Bursts of 64 datagrams, each sent when the previous one has arrived. Figures are per datagram and direction.\n\
+    let description = "Bursts of 64 datagrams, each sent when the previous one has arrived. Figures are per datagram and direction.\n\
                 \"16 ×\" means 16 datagrams per system call (`UDP_SEGMENT`), as QUIC implementations send them.";
-    Scenario { name: "udp", about, cases }
+    Scenario { name: "udp", description, cases }
 }
 
 pub(super) fn idle() -> Scenario {
-    let held = |name, site| Case::new(name, site, Workload::Idle(10_000)).beside_peers();
+    let idle_case = |name, site| Case::new(name, site, Workload::Idle(10_000)).with_peers();
     Scenario {
         name: "idle",
-        about: "Growth of resident memory for 10,000 idle connections that have each served one request and must serve another.\n\
+        description: "Growth of resident memory for 10,000 idle connections that have each served one request and must serve another.\n\
                 Kernel memory, and what nginx preallocates at startup, are not counted.\n\n\
                 HTTP/2 needs more than in nginx: the `h2` crate keeps read, write and HPACK buffers for the life of a connection,\n\
                 and rustls keeps a record buffer. Each has one resident page, 16 KB in all, and no option releases them.",
         cases: vec![
-            held("HTTP/1.1", HTTP1).at_most(Connection, 10.0).quick(),
-            held("HTTP/1.1 over TLS", HTTPS).at_most(Connection, 13.0).at_most_times(Connection, 1.0, NGINX),
-            held("HTTP/2 over TLS", HTTP2_OVER_TLS).at_most_times(Connection, 1.0, NGINX),
+            idle_case("HTTP/1.1", HTTP1).at_most(Connection, 10.0).quick(),
+            idle_case("HTTP/1.1 over TLS", HTTPS)
+                .at_most(Connection, 13.0)
+                .at_most_times(Connection, 1.0, NGINX),
+            idle_case("HTTP/2 over TLS", HTTP2_OVER_TLS).at_most_times(Connection, 1.0, NGINX),
         ],
     }
 }

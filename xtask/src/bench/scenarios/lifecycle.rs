@@ -2,19 +2,19 @@
 
 use super::{HTTP1, HTTPS, RESIDENT_AT_10_000};
 use crate::bench::case::{Case, Scenario};
-use crate::bench::metric::Metric::{Busy, Cpu, Growth, Longest, Mean, Resident, Start, Wrong};
+use crate::bench::metric::Metric::{Busy, Cpu, Growth, Incorrect, Longest, Mean, Resident, Start};
 use crate::bench::site::Routes::{ListenerSets, Prefixes, Services};
 use crate::bench::workload::{Connections, Workload};
 
 pub(super) fn churn() -> Scenario {
     let among = |name, others, workload| {
-        Case::new(name, HTTP1.routed(Prefixes(others)), workload).at_most(Wrong, 0.0)
+        Case::new(name, HTTP1.routed(Prefixes(others)), workload).at_most(Incorrect, 0.0)
     };
     let timed =
         |name, others| among(name, others, Workload::Changes).at_most(Mean, 2.0).at_most(Longest, 10.0);
     Scenario {
         name: "churn",
-        about: "Hot reload of one route in its own file. Responses carry the route's version; none may fail or revert to an older\n\
+        description: "Hot reload of one route in its own file. Responses carry the route's version; none may fail or revert to an older\n\
                 one. Times run from the file's rename to the first new response, including the watcher's 0.5 ms debounce.\n\
                 Changes that arrive faster than they are applied are coalesced.\n\n\
                 \"Endurance\" is 12,000 changes in a minute under 5,000 requests per second. Each also replaces a route, host,\n\
@@ -36,9 +36,9 @@ pub(super) fn start() -> Scenario {
     let case = Case::new("5,000 routes", HTTP1.routed(Services(5000)), Workload::Cold);
     Scenario {
         name: "start",
-        about: "Time from process start, on one core, until `/readyz` returns 200. Each route has a host, a Service and an\n\
+        description: "Time from process start, on one core, until `/readyz` returns 200. Each route has a host, a Service and an\n\
                 EndpointSlice. Then 100 routes are requested at once, last first, and all must respond.",
-        cases: vec![case.at_most(Start, 1.0).at_most(Wrong, 0.0).quick()],
+        cases: vec![case.at_most(Start, 1.0).at_most(Incorrect, 0.0).quick()],
     }
 }
 
@@ -46,18 +46,18 @@ pub(super) fn control() -> Scenario {
     const ONE: &str = "one ListenerSet";
     let among = |name, workload| {
         Case::new(name, HTTPS.routed(ListenerSets(2500)), workload)
-            .beside(ONE, |it| it.site = HTTPS.routed(ListenerSets(1)))
+            .compared_with(ONE, |it| it.site = HTTPS.routed(ListenerSets(1)))
     };
     Scenario {
         name: "control",
-        about: "2,500 ListenerSets on one port, each with a host, a certificate and 16 routes: 40,000 routes. Handshakes use all\n\
+        description: "2,500 ListenerSets on one port, each with a host, a certificate and 16 routes: 40,000 routes. Handshakes use all\n\
                 hosts in random order, to show that SNI lookup does not slow down. A change is timed as in `churn`.",
         cases: vec![
             among("handshakes", Workload::Client(Connections::New))
                 .at_most_times(Cpu, 1.1, ONE)
                 .at_most(Resident, 250.0)
                 .quick(),
-            among("one change", Workload::Changes).at_most(Wrong, 0.0),
+            among("one change", Workload::Changes).at_most(Incorrect, 0.0),
         ],
     }
 }
@@ -65,10 +65,10 @@ pub(super) fn control() -> Scenario {
 pub(super) fn at_rest() -> Scenario {
     Scenario {
         name: "at-rest",
-        about: "An idle embedded controller with a real API server, for 20 seconds after all statuses are written. Each route has\n\
+        description: "An idle embedded controller with a real API server, for 20 seconds after all statuses are written. Each route has\n\
                 a Service and an EndpointSlice with one endpoint.",
         cases: vec![
-            Case::new("5,000 routes", HTTP1, Workload::Rest(5000))
+            Case::new("5,000 routes", HTTP1, Workload::IdleCluster(5000))
                 .at_most(Resident, 120.0)
                 .at_most(Busy, 0.5),
         ],

@@ -10,35 +10,35 @@ const SIZES: [(&str, usize); 4] =
     [("12 B", 12), ("1 KiB", 1 << 10), ("64 KiB", 64 << 10), ("1 MiB", 1 << 20)];
 
 pub(super) fn http1() -> Scenario {
-    let judged = |name, workload| {
-        let case = Case::new(name, HTTP1, workload).beside_peers();
+    let with_targets = |name, workload| {
+        let case = Case::new(name, HTTP1, workload).with_peers();
         case.at_most_times(Cpu, 0.95, NGINX).at_most_times(Cpu, 0.33, ENVOY).at_most_times(User, 1.0, NGINX)
     };
     let mut cases = vec![
-        judged("GET 12 B", Workload::Wrk).quick(),
-        judged("at 60 % of the slowest", Workload::Paced(0.6)),
+        with_targets("GET 12 B", Workload::Wrk).quick(),
+        with_targets("at 60 % of the slowest", Workload::Paced(0.6)),
         Case::new("at half of saturation", HTTP1, Workload::Paced(0.5))
-            .beside_nginx()
+            .with_nginx()
             .at_most_times(P99, 1.1, NGINX)
             .quick(),
     ];
     let gets = SIZES.map(|(size, download)| (format!("GET {size}"), Site { download, ..HTTP1 }));
     let posts = SIZES.map(|(size, upload)| (format!("POST {size}"), Site { upload, ..HTTP1 }));
     let bodies = gets.into_iter().skip(1).chain(posts);
-    cases.extend(bodies.map(|(name, site)| Case::new(name, site, Workload::Wrk).beside_peers()));
-    let about = "HTTP/1.1 on 64 keep-alive connections, saturated by wrk. The fixed-rate cases use 12-byte responses, at a fraction\n\
+    cases.extend(bodies.map(|(name, site)| Case::new(name, site, Workload::Wrk).with_peers()));
+    let description = "HTTP/1.1 on 64 keep-alive connections, saturated by wrk. The fixed-rate cases use 12-byte responses, at a fraction\n\
                 of the slowest proxy's maximum rate.";
-    Scenario { name: "http1", about, cases }
+    Scenario { name: "http1", description, cases }
 }
 
 fn streams(name: &str, site: Site) -> Case {
-    Case::new(name, site, Workload::H2load).beside_peers().at_most_times(Cpu, 0.4, ENVOY)
+    Case::new(name, site, Workload::H2load).with_peers().at_most_times(Cpu, 0.4, ENVOY)
 }
 
 pub(super) fn http2() -> Scenario {
     Scenario {
         name: "http2",
-        about: "100 streams on one connection, from h2load. The backend uses HTTP/1.1.",
+        description: "100 streams on one connection, from h2load. The backend uses HTTP/1.1.",
         cases: vec![
             streams("plaintext", Site::of(Protocol::Http2)),
             streams("over TLS", HTTP2_OVER_TLS).quick(),
@@ -49,7 +49,7 @@ pub(super) fn http2() -> Scenario {
 pub(super) fn grpc() -> Scenario {
     Scenario {
         name: "grpc",
-        about: "Calls with 12 bytes each way, 100 at a time on one connection, from h2load. Both sides use plaintext HTTP/2.",
+        description: "Calls with 12 bytes each way, 100 at a time on one connection, from h2load. Both sides use plaintext HTTP/2.",
         cases: vec![streams("unary", Site::of(Protocol::Grpc)).quick()],
     }
 }
@@ -61,13 +61,13 @@ pub(super) fn http3() -> Scenario {
         Site::of(Protocol::Http3).secured(Key::P256),
         Workload::Client(Connections::Shared),
     )
-    .beside_envoy()
-    .beside(HTTP2, |it| it.site = HTTP2_OVER_TLS)
+    .with_envoy()
+    .compared_with(HTTP2, |it| it.site = HTTP2_OVER_TLS)
     .at_most_times(Cpu, 1.0, ENVOY)
     .at_most_times(Cpu, 1.5, HTTP2);
     Scenario {
         name: "http3",
-        about: "64 concurrent requests on 16 connections, from quic-go. Debian's nginx and HAProxy have no HTTP/3.",
+        description: "64 concurrent requests on 16 connections, from quic-go. Debian's nginx and HAProxy have no HTTP/3.",
         cases: vec![case.quick()],
     }
 }
@@ -77,7 +77,7 @@ pub(super) fn websocket() -> Scenario {
         Case::new("echo of 12 B", Site::of(Protocol::WebSocket), Workload::Client(Connections::KeepAlive));
     Scenario {
         name: "websocket",
-        about: "64 WebSockets. A message and its echo count as one request.",
-        cases: vec![case.beside_peers().quick()],
+        description: "64 WebSockets. A message and its echo count as one request.",
+        cases: vec![case.with_peers().quick()],
     }
 }

@@ -9,8 +9,8 @@ use crate::bench::workload::Workload;
 const ONE: &str = "one route";
 
 /// The one route gets the same requests, so that the configuration alone differs.
-fn beside_one(case: Case) -> Case {
-    case.beside(ONE, |it| it.site.routes = Routes::One)
+fn with_one_route(case: Case) -> Case {
+    case.compared_with(ONE, |it| it.site.routes = Routes::One)
 }
 
 fn table(name: &str, routes: Routes) -> Case {
@@ -18,25 +18,25 @@ fn table(name: &str, routes: Routes) -> Case {
 }
 
 pub(super) fn routes() -> Scenario {
-    let case = |name, routes| beside_one(table(name, routes));
-    let judged = |name, routes| {
+    let case = |name, routes| with_one_route(table(name, routes));
+    let with_targets = |name, routes| {
         case(name, routes)
-            .beside_nginx()
+            .with_nginx()
             .at_most_times(Cpu, 1.05, ONE)
             .at_most(Resident, RESIDENT_AT_10_000)
             .quick()
     };
     Scenario {
         name: "routes",
-        about: "One HTTPRoute per prefix, host, header value or expression. wrk requests all of them in random order.\n\
+        description: "One HTTPRoute per prefix, host, header value or expression. wrk requests all of them in random order.\n\
                 \"One route\" is Portcullis with a single route that matches the same requests.",
         cases: vec![
             case("100 prefixes", Routes::Prefixes(100)),
             case("1,000 prefixes", Routes::Prefixes(1000)),
-            judged("10,000 prefixes", Routes::Prefixes(10_000)),
-            judged("10,000 hosts", Routes::Hosts(10_000)),
+            with_targets("10,000 prefixes", Routes::Prefixes(10_000)),
+            with_targets("10,000 hosts", Routes::Hosts(10_000)),
             case("1,000 values of a header", Routes::Headers(1000)),
-            case("1,000 regular expressions", Routes::Expressions(1000)).beside_nginx(),
+            case("1,000 regular expressions", Routes::Expressions(1000)).with_nginx(),
         ],
     }
 }
@@ -46,17 +46,17 @@ pub(super) fn envoy_routes() -> Scenario {
     (case.subject.label, case.subject.proxy) = ("managed Envoy", Proxy::ManagedEnvoy);
     Scenario {
         name: "envoy-routes",
-        about: "Envoy under `portcullis run --envoy`, with 625 routes of 16 rules on one host, compared with one route.\n\
+        description: "Envoy under `portcullis run --envoy`, with 625 routes of 16 rules on one host, compared with one route.\n\
                 CPU and memory are the sum of both processes.",
-        cases: vec![beside_one(case).at_most_times(Cpu, 1.3, ONE).quick()],
+        cases: vec![with_one_route(case).at_most_times(Cpu, 1.3, ONE).quick()],
     }
 }
 
 pub(super) fn filters() -> Scenario {
-    let case = table("four filters", Routes::Filtered).beside("no filters", |it| it.site = HTTP1);
+    let case = table("four filters", Routes::Filtered).compared_with("no filters", |it| it.site = HTTP1);
     Scenario {
         name: "filters",
-        about: "A rule that sets ten request headers, rewrites the path, allows an origin (CORS) and mirrors 1 % of requests.",
-        cases: vec![case.beside_nginx().quick()],
+        description: "A rule that sets ten request headers, rewrites the path, allows an origin (CORS) and mirrors 1 % of requests.",
+        cases: vec![case.with_nginx().quick()],
     }
 }

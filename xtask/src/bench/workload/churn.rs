@@ -19,41 +19,44 @@ const ENDURANCE: Duration = Duration::from_secs(60);
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(super) fn follow(testbed: &Testbed<'_>, time: Duration) -> Result<Sample, Failure> {
-    let seen = run(testbed, &mut testbed.client("follow", time), "")?;
-    let mut sample = counts(&seen);
-    sample.extend([(Metric::Mean, seen.mean), (Metric::P99, seen.p99), (Metric::Longest, seen.max)]);
+    let report = run(testbed, &mut testbed.client("follow", time), "")?;
+    let mut sample = counts(&report);
+    sample.extend([(Metric::Mean, report.mean), (Metric::P99, report.p99), (Metric::Longest, report.max)]);
     Ok(sample)
 }
 
 pub(super) fn toggle(testbed: &Testbed<'_>, time: Duration) -> Result<Sample, Failure> {
-    testbed.cost(|| run(testbed, &mut testbed.client("ask", time), "").map(|seen| seen.work(counts(&seen))))
+    testbed.cost(|| {
+        run(testbed, &mut testbed.client("ask", time), "").map(|report| report.work(counts(&report)))
+    })
 }
 
-pub(super) fn endure(testbed: &Testbed<'_>) -> Result<Sample, Failure> {
-    let passing = manifests::passing(testbed.backend.place.port);
+pub(super) fn endurance(testbed: &Testbed<'_>) -> Result<Sample, Failure> {
+    let transient = manifests::transient(testbed.backend.slot.port);
     let mut resident = Vec::new();
-    let seen = thread::scope(|scope| {
+    let report = thread::scope(|scope| {
         // A rate that leaves the proxy's core time for the changes.
-        let load = scope.spawn(|| run(testbed, testbed.client("ask", ENDURANCE).arg("-rate=5000"), &passing));
+        let load =
+            scope.spawn(|| run(testbed, testbed.client("ask", ENDURANCE).arg("-rate=5000"), &transient));
         while !load.is_finished() {
             resident.push(measure::resident(testbed.proxy.pid()));
             thread::sleep(SAMPLE_INTERVAL);
         }
         load.join().map_err(|_| Failure::other("a thread panicked"))?
     })?;
-    let mut sample = counts(&seen);
+    let mut sample = counts(&report);
     sample.extend(resident.last().map(|last| (Metric::Resident, *last)));
     sample.extend(late_growth(&resident).map(|growth| (Metric::Growth, growth * 100.0)));
     Ok(sample)
 }
 
-/// Runs a client that keeps rewriting the changing route, together with the manifests in `besides`.
-fn run(testbed: &Testbed<'_>, command: &mut Command, besides: &str) -> Result<ClientReport, Failure> {
-    let folder = &testbed.proxy.place.folder;
-    command.arg("-template").arg(write(folder.join("template"), manifests::changing() + besides)?);
+/// Runs a client that keeps rewriting the changing route, together with the manifests in `extra_manifests`.
+fn run(testbed: &Testbed<'_>, command: &mut Command, extra_manifests: &str) -> Result<ClientReport, Failure> {
+    let folder = &testbed.proxy.slot.folder;
+    command.arg("-template").arg(write(folder.join("template"), manifests::changing() + extra_manifests)?);
     client::run(testbed, command.arg("-file").arg(folder.join("manifests/changing.yaml")))
 }
 
-fn counts(seen: &ClientReport) -> Sample {
-    [(Metric::Changes, seen.changes.into()), (Metric::Wrong, seen.wrong.into())].into()
+fn counts(report: &ClientReport) -> Sample {
+    [(Metric::Changes, report.changes.into()), (Metric::Incorrect, report.wrong.into())].into()
 }

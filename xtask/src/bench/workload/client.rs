@@ -33,7 +33,7 @@ impl Connections {
 /// The client's report. Latencies are in milliseconds.
 #[derive(serde::Deserialize)]
 pub(super) struct ClientReport {
-    answers: u64,
+    responses: u64,
     seconds: f64,
     pub(super) wrong: u32,
     pub(super) size: u64,
@@ -49,12 +49,12 @@ impl ClientReport {
     pub(super) fn require_correct(self) -> Result<ClientReport, Failure> {
         match self.wrong {
             0 => Ok(self),
-            wrong => Err(Failure::Other(format!("{wrong} responses were wrong, {} correct", self.answers))),
+            wrong => Err(Failure::Other(format!("{wrong} responses were wrong, {} correct", self.responses))),
         }
     }
 
     pub(super) fn work(&self, figures: impl Into<Sample>) -> Work {
-        Work { count: self.answers, seconds: self.seconds, figures: figures.into() }
+        Work { count: self.responses, seconds: self.seconds, figures: figures.into() }
     }
 }
 
@@ -70,8 +70,8 @@ pub(super) fn saturate(testbed: &Testbed<'_>, how: Connections, time: Duration) 
 
 pub(super) fn pace(testbed: &Testbed<'_>, rate: f64, time: Duration) -> Result<Sample, Failure> {
     testbed.cost(|| {
-        let seen =
+        let report =
             run(testbed, testbed.client("ask", time).arg(format!("-rate={rate:.0}")))?.require_correct()?;
-        Ok(seen.work([(Metric::P50, seen.p50), (Metric::P99, seen.p99), (Metric::P999, seen.p999)]))
+        Ok(report.work([(Metric::P50, report.p50), (Metric::P99, report.p99), (Metric::P999, report.p999)]))
     })
 }

@@ -9,16 +9,16 @@ use crate::measure;
 use crate::process::Failure;
 
 /// Every n-th route is requested, starting with the last, which is the most likely to be late.
-const ONE_OF: usize = 50;
+const STEP: usize = 50;
 
-pub(super) fn run_once(harness: &Harness, who: &ProxyUnderTest) -> Result<Sample, Failure> {
-    let (backend, requests) = (Server::backend(harness, &who.site)?, who.site.requests());
-    let proxy = Server::proxy(harness, who, backend.place.port)?;
-    let requested = requests.lines().rev().step_by(ONE_OF).filter_map(|line| line.split_once(' '));
+pub(super) fn run_once(harness: &Harness, under_test: &ProxyUnderTest) -> Result<Sample, Failure> {
+    let (backend, requests) = (Server::backend(harness, &under_test.site)?, under_test.site.requests());
+    let proxy = Server::proxy(harness, under_test, backend.slot.port)?;
+    let requested = requests.lines().rev().step_by(STEP).filter_map(|line| line.split_once(' '));
     let wrong =
-        requested.filter(|(host, path)| !get(proxy.place.port, host, path).is_ok_and(|body| body == BODY));
+        requested.filter(|(host, path)| !get(proxy.slot.port, host, path).is_ok_and(|body| body == BODY));
     Ok(Sample::from([
-        (Metric::Wrong, wrong.count() as f64),
+        (Metric::Incorrect, wrong.count() as f64),
         (Metric::Start, proxy.start.as_secs_f64()),
         (Metric::Resident, measure::resident(proxy.pid())),
     ]))

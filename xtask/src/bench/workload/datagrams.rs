@@ -56,6 +56,7 @@ pub(crate) struct Backend {
 impl Backend {
     /// Binds a free loopback port.
     ///
+    /// # Errors
     /// When the socket cannot be created.
     pub(crate) fn new() -> io::Result<Backend> {
         let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0))?;
@@ -65,6 +66,7 @@ impl Backend {
 
     /// Where it listens.
     ///
+    /// # Errors
     /// When the socket's address cannot be read.
     pub(crate) fn address(&self) -> io::Result<SocketAddr> {
         self.socket.local_addr()
@@ -74,7 +76,7 @@ impl Backend {
     fn take(&mut self, echo: bool) -> io::Result<Option<(usize, usize)>> {
         let (length, from) = match self.socket.recv_from(&mut self.buffer) {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(None),
-            came => came?,
+            received => received?,
         };
         let datagram = self.buffer.get(..length).unwrap_or_default();
         if echo {
@@ -87,14 +89,14 @@ impl Backend {
 /// The clients of a run and their in-flight datagrams.
 pub(crate) struct Run {
     backend: Backend,
-    shape: UdpPattern,
+    pattern: UdpPattern,
     clients: Vec<UdpSocket>,
     batch: Vec<u8>,
     next: usize,
     in_flight: usize,
     /// The flows to which the backend has replied, in order.
-    answers: VecDeque<usize>,
-    passed: UdpCounts,
+    pending_echoes: VecDeque<usize>,
+    counts: UdpCounts,
 }
 
 fn client(proxy: SocketAddr) -> io::Result<UdpSocket> {
@@ -114,16 +116,16 @@ impl Run {
     ///
     /// # Errors
     /// When a socket fails.
-    pub(crate) fn new(backend: Backend, proxy: SocketAddr, shape: UdpPattern) -> io::Result<Run> {
-        let clients: Vec<UdpSocket> = (0..shape.flows).map(|_| client(proxy)).collect::<io::Result<_>>()?;
+    pub(crate) fn new(backend: Backend, proxy: SocketAddr, pattern: UdpPattern) -> io::Result<Run> {
+        let clients: Vec<UdpSocket> = (0..pattern.flows).map(|_| client(proxy)).collect::<io::Result<_>>()?;
         for socket in clients.iter().chain([&backend.socket]) {
-            shape.set_up(socket)?;
+            pattern.set_up(socket)?;
         }
-        let batch = vec![b'x'; shape.size * shape.batch];
-        let (answers, passed) = (VecDeque::new(), UdpCounts::default());
-        let mut run = Run { backend, shape, clients, batch, next: 0, in_flight: 0, answers, passed };
-        while run.next < 2 * shape.flows {
-            run.through(Duration::from_millis(50))?;
+        let batch = vec![b'x'; pattern.size * pattern.batch];
+        let (pending_echoes, counts) = (VecDeque::new(), UdpCounts::default());
+        let mut run = Run { backend, pattern, clients, batch, next: 0, in_flight: 0, pending_echoes, counts };
+        while run.next < 2 * pattern.flows {
+            run.send_for(Duration::from_millis(50))?;
         }
         Ok(run)
     }
@@ -132,27 +134,27 @@ impl Run {
     ///
     /// # Errors
     /// When a socket fails.
-    pub(crate) fn through(&mut self, time: Duration) -> io::Result<UdpCounts> {
-        self.passed = UdpCounts::default();
+    pub(crate) fn send_for(&mut self, time: Duration) -> io::Result<UdpCounts> {
+        self.counts = UdpCounts::default();
         let start = Instant::now();
-        let mut moved = start;
+        let mut last_progress = start;
         loop {
             let now = Instant::now();
             if now - start < time {
                 self.fill()?;
             }
-            let some = self.collect()?;
-            if some {
-                moved = now;
-            } else if now - moved > TIMEOUT {
-                self.passed.lost += self.in_flight as u64;
+            let any_arrived = self.collect()?;
+            if any_arrived {
+                last_progress = now;
+            } else if now - last_progress > TIMEOUT {
+                self.counts.lost += self.in_flight as u64;
                 self.in_flight = 0;
-                self.answers.clear();
-                moved = now;
+                self.pending_echoes.clear();
+                last_progress = now;
             }
             if now - start > time && self.in_flight == 0 {
-                self.passed.time = now - start;
-                return Ok(self.passed);
+                self.counts.time = now - start;
+                return Ok(self.counts);
             }
         }
     }
@@ -162,54 +164,54 @@ impl Run {
         if self.in_flight > 0 {
             return Ok(());
         }
-        for _ in 0..BURST / self.shape.batch {
-            let flow = self.next % self.shape.flows;
+        for _ in 0..BURST / self.pattern.batch {
+            let flow = self.next % self.pattern.flows;
             let number = u32::try_from(flow).unwrap_or_default().to_be_bytes();
-            for place in self.batch.chunks_mut(self.shape.size).filter_map(<[u8]>::first_chunk_mut) {
-                *place = number;
+            for prefix in self.batch.chunks_mut(self.pattern.size).filter_map(<[u8]>::first_chunk_mut) {
+                *prefix = number;
             }
             let Some(client) = self.clients.get(flow) else { break };
             client.send(&self.batch)?;
             self.next += 1;
-            self.in_flight += self.shape.batch;
+            self.in_flight += self.pattern.batch;
         }
         Ok(())
     }
 
     /// Counts the datagrams just received and verifies their payload.
     fn count(&self, length: usize) -> io::Result<usize> {
-        let came = self.backend.buffer.get(..length).unwrap_or_default();
-        let sent = self.batch.get(size_of::<u32>()..self.shape.size);
-        if came.chunks(self.shape.size).any(|datagram| datagram.get(size_of::<u32>()..) != sent) {
+        let received = self.backend.buffer.get(..length).unwrap_or_default();
+        let sent = self.batch.get(size_of::<u32>()..self.pattern.size);
+        if received.chunks(self.pattern.size).any(|datagram| datagram.get(size_of::<u32>()..) != sent) {
             return Err(io::Error::other("a datagram was changed on its way"));
         }
-        Ok(length / self.shape.size)
+        Ok(length / self.pattern.size)
     }
 
     /// Receives at the backend and the clients. Returns whether anything arrived.
     fn collect(&mut self) -> io::Result<bool> {
-        let before = self.passed.datagrams;
+        let before = self.counts.datagrams;
         for _ in 0..BURST {
-            let Some((flow, length)) = self.backend.take(self.shape.echo)? else { break };
+            let Some((flow, length)) = self.backend.take(self.pattern.echo)? else { break };
             let count = self.count(length)?;
-            self.passed.datagrams += count as u64;
-            if self.shape.echo {
-                self.answers.push_back(flow);
+            self.counts.datagrams += count as u64;
+            if self.pattern.echo {
+                self.pending_echoes.push_back(flow);
             } else {
                 self.in_flight = self.in_flight.saturating_sub(count);
             }
         }
-        for _ in 0..self.answers.len() {
-            let Some(flow) = self.answers.pop_front() else { break };
-            let came = self.clients.get(flow).map(|client| client.recv(&mut self.backend.buffer));
-            let Some(Ok(length)) = came else {
-                self.answers.push_back(flow); // not yet
+        for _ in 0..self.pending_echoes.len() {
+            let Some(flow) = self.pending_echoes.pop_front() else { break };
+            let received = self.clients.get(flow).map(|client| client.recv(&mut self.backend.buffer));
+            let Some(Ok(length)) = received else {
+                self.pending_echoes.push_back(flow); // not yet
                 continue;
             };
             let count = self.count(length)?;
-            self.passed.datagrams += count as u64;
+            self.counts.datagrams += count as u64;
             self.in_flight = self.in_flight.saturating_sub(count);
         }
-        Ok(self.passed.datagrams > before)
+        Ok(self.counts.datagrams > before)
     }
 }

@@ -13,30 +13,30 @@ pub(super) fn run_once(testbed: &Testbed<'_>, time: Duration) -> Result<Sample, 
     command.args(["-c1", "-m100", &format!("-D{}", time.as_secs()), &format!("-H:authority:{HOST}")]);
     if testbed.site.protocol == Protocol::Grpc {
         let message = [&[0, 0, 0, 0, BODY.len() as u8], BODY.as_bytes()].concat();
-        command.arg("-d").arg(write(testbed.proxy.place.folder.join("message"), message)?);
+        command.arg("-d").arg(write(testbed.proxy.slot.folder.join("message"), message)?);
         command.args(["-Hcontent-type:application/grpc", "-Hte:trailers"]);
     }
     command.arg(testbed.url());
     testbed.cost(|| {
         let (printed, size) = (testbed.output(&mut command)?, testbed.response_size);
         let wrong = || Failure::Other(format!("not all responses had 200 and {size} bytes: {printed}"));
-        let count = answers(&printed, size).ok_or_else(wrong)?;
+        let count = count_responses(&printed, size).ok_or_else(wrong)?;
         Ok(Work { count, seconds: time.as_secs_f64(), figures: Sample::new() })
     })
 }
 
 /// The number of responses, if none failed and the body bytes add up. In-flight responses are cut off at the end.
-fn answers(printed: &str, size: u64) -> Option<u64> {
+fn count_responses(printed: &str, size: u64) -> Option<u64> {
     let number = |line: &str, name: &str| -> Option<u64> {
         let line = printed.lines().find_map(|it| it.strip_prefix(line))?;
         let part = line.split(',').find_map(|part| part.strip_suffix(name))?;
         part.split_whitespace().last()?.trim_matches(['(', ')']).parse().ok()
     };
     let (started, succeeded) = (number("requests:", "started")?, number("requests:", "succeeded")?);
-    let is_right = number("requests:", "failed")? == 0
+    let is_correct = number("requests:", "failed")? == 0
         && number("status codes:", "3xx")? == 0
         && (succeeded * size..=started * size).contains(&number("traffic:", "data")?);
-    is_right.then_some(succeeded)
+    is_correct.then_some(succeeded)
 }
 
 #[cfg(test)]
@@ -51,13 +51,16 @@ traffic: 180.66KB (185000) total, 34.18KB (35000) headers (space savings 92.10%)
 
     #[test]
     fn complete_responses_are_counted() {
-        assert_eq!(answers(PRINTED, 12), Some(5000));
+        assert_eq!(count_responses(PRINTED, 12), Some(5000));
     }
 
     #[test]
     fn a_failure_redirect_or_wrong_size_is_rejected() {
-        assert_eq!(answers(&PRINTED.replace("0 failed", "1 failed"), 12), None);
-        assert_eq!(answers(&PRINTED.replace("0 3xx", "1 3xx"), 12), None);
-        assert_eq!([answers(PRINTED, 11), answers(PRINTED, 13), answers("", 12)], [None; 3]);
+        assert_eq!(count_responses(&PRINTED.replace("0 failed", "1 failed"), 12), None);
+        assert_eq!(count_responses(&PRINTED.replace("0 3xx", "1 3xx"), 12), None);
+        assert_eq!(
+            [count_responses(PRINTED, 11), count_responses(PRINTED, 13), count_responses("", 12)],
+            [None; 3]
+        );
     }
 }

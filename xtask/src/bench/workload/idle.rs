@@ -18,10 +18,11 @@ pub(super) fn run_once(testbed: &Testbed<'_>, connections: usize) -> Result<Samp
     command.arg(format!("-connections={connections}")).stdin(Stdio::piped()).stdout(Stdio::piped());
     let mut client = process::spawn(testbed.harness.shown(&mut command))?;
     // A client that fails prints nothing; its exit code is checked below.
-    let _held = client.stdout.as_mut().and_then(|said| BufReader::new(said).lines().next());
+    let _ready = client.stdout.as_mut().and_then(|output| BufReader::new(output).lines().next());
     std::thread::sleep(REST);
-    let held = measure::resident(testbed.proxy.pid());
+    let resident = measure::resident(testbed.proxy.pid());
     drop(client.stdin.take());
     process::wait(client, &command)?;
-    Ok([(Metric::Connection, (held - before) * 1e3 / connections as f64), (Metric::Resident, held)].into())
+    Ok([(Metric::Connection, (resident - before) * 1e3 / connections as f64), (Metric::Resident, resident)]
+        .into())
 }

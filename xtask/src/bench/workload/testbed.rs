@@ -40,15 +40,19 @@ pub(super) struct Work {
 
 impl<'a> Testbed<'a> {
     /// Starts both, and warms them up with the client that compares every byte.
-    pub(super) fn warm(harness: &'a Harness, who: &'a ProxyUnderTest) -> Result<Testbed<'a>, Failure> {
-        let backend = Server::backend(harness, &who.site)?;
-        let proxy = Server::proxy(harness, who, backend.place.port)?;
+    pub(super) fn warm(harness: &'a Harness, under_test: &'a ProxyUnderTest) -> Result<Testbed<'a>, Failure> {
+        let backend = Server::backend(harness, &under_test.site)?;
+        let proxy = Server::proxy(harness, under_test, backend.slot.port)?;
         proxy.settle()?;
-        let requested =
-            if who.workload.changes_a_route() { format!("{HOST} /changing\n") } else { who.site.requests() };
-        let requests = write(proxy.place.folder.join("requests"), requested)?;
-        let mut testbed = Testbed { harness, site: &who.site, proxy, backend, requests, response_size: 0 };
-        let how = if let Workload::Client(how) = who.workload { how } else { Connections::KeepAlive };
+        let requested = if under_test.workload.changes_a_route() {
+            format!("{HOST} /changing\n")
+        } else {
+            under_test.site.requests()
+        };
+        let requests = write(proxy.slot.folder.join("requests"), requested)?;
+        let mut testbed =
+            Testbed { harness, site: &under_test.site, proxy, backend, requests, response_size: 0 };
+        let how = if let Workload::Client(how) = under_test.workload { how } else { Connections::KeepAlive };
         testbed.response_size =
             client::run(&testbed, testbed.client("ask", WARM_UP).args(how.flags()))?.require_correct()?.size;
         Ok(testbed)
@@ -56,14 +60,14 @@ impl<'a> Testbed<'a> {
 
     /// A command of our own client.
     pub(super) fn client(&self, verb: &str, time: Duration) -> Command {
-        let mut command = self.harness.load(verb, self.site, &self.proxy.place);
+        let mut command = self.harness.load(verb, self.site, &self.proxy.slot);
         command.arg("-requests").arg(&self.requests).arg(format!("-duration={}ms", time.as_millis()));
         command
     }
 
     pub(super) fn url(&self) -> String {
         let scheme = if self.site.client_uses_tls() { "https" } else { "http" };
-        format!("{scheme}://{}{}", self.proxy.place.address(), self.site.path())
+        format!("{scheme}://{}{}", self.proxy.slot.address(), self.site.path())
     }
 
     pub(super) fn output(&self, command: &mut Command) -> Result<String, Failure> {

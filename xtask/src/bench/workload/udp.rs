@@ -18,20 +18,20 @@ const SHORTER: u32 = 3;
 
 pub(super) fn prepare<'a>(
     harness: &Harness,
-    who: &ProxyUnderTest,
-    shape: UdpPattern,
+    under_test: &ProxyUnderTest,
+    pattern: UdpPattern,
     time: Duration,
 ) -> Result<Ready<'a>, Failure> {
     let backend = Backend::new().map_err(Failure::other)?;
-    let proxy = Server::proxy(harness, who, backend.address().map_err(Failure::other)?.port())?;
-    let mut run = Run::new(backend, proxy.place.address(), shape).map_err(Failure::other)?;
-    Ok(Ready::to(move || cost(&proxy, || pass(&mut run, time / SHORTER))))
+    let proxy = Server::proxy(harness, under_test, backend.address().map_err(Failure::other)?.port())?;
+    let mut run = Run::new(backend, proxy.slot.address(), pattern).map_err(Failure::other)?;
+    Ok(Ready::to(move || cost(&proxy, || run_once(&mut run, time / SHORTER))))
 }
 
-fn pass(run: &mut Run, time: Duration) -> Result<Work, Failure> {
-    let passed = run.through(time).map_err(Failure::other)?;
-    if passed.lost > passed.datagrams / LOST_ONE_OF {
-        return Err(Failure::Other(format!("datagrams were lost: {passed:?}")));
+fn run_once(run: &mut Run, time: Duration) -> Result<Work, Failure> {
+    let counts = run.send_for(time).map_err(Failure::other)?;
+    if counts.lost > counts.datagrams / LOST_ONE_OF {
+        return Err(Failure::Other(format!("datagrams were lost: {counts:?}")));
     }
-    Ok(Work { count: passed.datagrams, seconds: passed.time.as_secs_f64(), figures: Sample::new() })
+    Ok(Work { count: counts.datagrams, seconds: counts.time.as_secs_f64(), figures: Sample::new() })
 }

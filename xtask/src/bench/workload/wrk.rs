@@ -27,8 +27,8 @@ fn read(printed: &str, size: u64) -> Option<Work> {
     let line = printed.lines().find_map(|line| line.strip_prefix("figures "))?;
     let numbers: Vec<u64> = line.split(' ').map(|number| number.parse().ok()).collect::<Option<_>>()?;
     let [count, microseconds, errors, bytes] = numbers.try_into().ok()?;
-    let is_right = errors == 0 && (count * size..(count + CONNECTIONS) * size).contains(&bytes);
-    is_right.then(|| Work { count, seconds: microseconds as f64 / 1e6, figures: Sample::new() })
+    let is_correct = errors == 0 && (count * size..(count + CONNECTIONS) * size).contains(&bytes);
+    is_correct.then(|| Work { count, seconds: microseconds as f64 / 1e6, figures: Sample::new() })
 }
 
 #[cfg(test)]

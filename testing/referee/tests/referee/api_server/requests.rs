@@ -55,12 +55,12 @@ impl ApiRequest {
 }
 
 /// Sends a request.
-pub(crate) async fn ask(client: &Client, api_request: &ApiRequest) -> Response {
+pub(crate) async fn send(client: &Client, api_request: &ApiRequest) -> Response {
     let ApiRequest { method, path, object } = api_request;
     let request = Request::builder().method(method).uri(path).header("content-type", "application/json");
     let body = Body::from(object.clone().into_bytes());
-    let answer = client.send(request.body(body).unwrap()).await.unwrap();
-    let (head, body) = answer.into_parts();
+    let response = client.send(request.body(body).unwrap()).await.unwrap();
+    let (head, body) = response.into_parts();
     let bytes = body.collect().await.unwrap().to_bytes();
     let body = serde_json::from_slice(&bytes).unwrap();
     Response { status: head.status, body, unknown: unknown_fields(&head.headers) }

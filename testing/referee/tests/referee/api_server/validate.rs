@@ -11,7 +11,7 @@ use kube::Client;
 use portcullis_referee::{Cause, Verdict, crd::Version};
 use serde_json::{Value, json};
 
-use crate::api_server::questions::{ApiRequest, Response, ask, key};
+use crate::api_server::requests::{ApiRequest, Response, key, send};
 
 /// The number of concurrent requests, enough to keep two cores busy.
 const CONCURRENCY: usize = 4;
@@ -22,40 +22,41 @@ pub(crate) struct ApiServer {
     /// The objects, by apiVersion and kind, as they are read in that version.
     stored: BTreeMap<(String, String), Value>,
     /// The verdicts of earlier requests.
-    known: RefCell<HashMap<ApiRequest, Verdict>>,
+    cache: RefCell<HashMap<ApiRequest, Verdict>>,
 }
 
 impl ApiServer {
     /// Stores an object of every kind, whose status can then be replaced in dry runs. They are small, because each
     /// dry run evaluates all rules on the spec.
-    pub(crate) async fn begin(client: Client, versions: &[Version], small: &[Value]) -> Self {
+    pub(crate) async fn start(client: Client, versions: &[Version], small: &[Value]) -> Self {
         let mut stored = BTreeMap::new();
         for version in versions {
             let object = of_version(version, small);
-            let made = ask(&client, &ApiRequest::create(&object)).await;
-            let is_there = [StatusCode::CREATED, StatusCode::CONFLICT].contains(&made.status);
-            assert!(is_there, "{}", made.body);
-            stored.insert(key(&object), ask(&client, &ApiRequest::read(&object)).await.body);
+            let created = send(&client, &ApiRequest::create(&object)).await;
+            let is_there = [StatusCode::CREATED, StatusCode::CONFLICT].contains(&created.status);
+            assert!(is_there, "{}", created.body);
+            stored.insert(key(&object), send(&client, &ApiRequest::read(&object)).await.body);
         }
-        Self { client, stored, known: RefCell::default() }
+        Self { client, stored, cache: RefCell::default() }
     }
 
     /// The verdict on each object: on its creation or, if it has a status, on that status for the stored object.
-    pub(crate) async fn judge(&self, objects: impl Iterator<Item = &Value>) -> Vec<Verdict> {
-        let asked: Vec<_> = objects.map(|object| (object, self.api_request(object))).collect();
-        let distinct: HashSet<_> = asked.iter().map(|(_, api_request)| api_request).collect();
-        let news = distinct.into_iter().filter(|api_request| !self.known.borrow().contains_key(api_request));
-        let answers = news.map(async |api_request| {
-            let verdict = verdict(ask(&self.client, api_request).await);
-            self.known.borrow_mut().insert(api_request.clone(), verdict);
+    pub(crate) async fn validate(&self, objects: impl Iterator<Item = &Value>) -> Vec<Verdict> {
+        let pairs: Vec<_> = objects.map(|object| (object, self.api_request(object))).collect();
+        let distinct: HashSet<_> = pairs.iter().map(|(_, api_request)| api_request).collect();
+        let uncached =
+            distinct.into_iter().filter(|api_request| !self.cache.borrow().contains_key(api_request));
+        let responses = uncached.map(async |api_request| {
+            let verdict = verdict(send(&self.client, api_request).await);
+            self.cache.borrow_mut().insert(api_request.clone(), verdict);
         });
-        stream::iter(answers.collect::<Vec<_>>()).buffer_unordered(CONCURRENCY).collect::<()>().await;
-        asked.into_iter().map(|(object, api_request)| self.known_of(object, &api_request)).collect()
+        stream::iter(responses.collect::<Vec<_>>()).buffer_unordered(CONCURRENCY).collect::<()>().await;
+        pairs.into_iter().map(|(object, api_request)| self.cached_verdict(object, &api_request)).collect()
     }
 
     /// The number of distinct requests sent.
-    pub(crate) fn asked(&self) -> usize {
-        self.known.borrow().len()
+    pub(crate) fn request_count(&self) -> usize {
+        self.cache.borrow().len()
     }
 
     fn api_request(&self, object: &Value) -> ApiRequest {
@@ -65,8 +66,8 @@ impl ApiServer {
         ApiRequest::try_to_replace(&with_status, "/status")
     }
 
-    fn known_of(&self, object: &Value, api_request: &ApiRequest) -> Verdict {
-        let mut verdict = self.known.borrow()[api_request].clone();
+    fn cached_verdict(&self, object: &Value, api_request: &ApiRequest) -> Verdict {
+        let mut verdict = self.cache.borrow()[api_request].clone();
         verdict.defaulted["metadata"] = object["metadata"].clone();
         if object.get("status").is_none() {
             // A dry-run creation drops the status, so it shows no status defaults.
@@ -79,8 +80,8 @@ impl ApiServer {
     pub(crate) async fn replace(&self, object: &Value) -> Vec<String> {
         let mut replaced = self.stored[&key(object)].clone();
         replaced["spec"] = object["spec"].clone();
-        let answer = ask(&self.client, &ApiRequest::try_to_replace(&replaced, "")).await;
-        verdict(answer).causes.into_iter().map(|cause| cause.path).collect()
+        let response = send(&self.client, &ApiRequest::try_to_replace(&replaced, "")).await;
+        verdict(response).causes.into_iter().map(|cause| cause.path).collect()
     }
 }
 
@@ -91,31 +92,33 @@ pub(crate) fn of_version(version: &Version, objects: &[Value]) -> Value {
     object
 }
 
-fn verdict(answer: Response) -> Verdict {
-    let allowed = answer.status.is_success();
-    let causes = match answer.status {
+fn verdict(response: Response) -> Verdict {
+    let allowed = response.status.is_success();
+    let causes = match response.status {
         _ if allowed => Vec::new(),
         StatusCode::UNPROCESSABLE_ENTITY => {
-            let causes = answer.body["details"]["causes"].as_array().unwrap().iter();
-            causes.filter(|told| !is_remark(told)).map(cause).collect()
+            let causes = response.body["details"]["causes"].as_array().unwrap().iter();
+            causes.filter(|entry| !is_remark(entry)).map(cause).collect()
         }
         _ => vec![Cause {
             path: String::new(),
             kind: "Decode".to_owned(),
-            message: answer.body["message"].to_string(),
+            message: response.body["message"].to_string(),
         }],
     };
-    let defaulted = if allowed { answer.body } else { json!({}) };
-    Verdict { allowed, causes, defaulted, unknown_fields: answer.unknown.into_iter().collect() }
+    let defaulted = if allowed { response.body } else { json!({}) };
+    Verdict { allowed, causes, defaulted, unknown_fields: response.unknown.into_iter().collect() }
 }
 
 /// Whether a cause only says that some rules were skipped after an error.
-fn is_remark(told: &Value) -> bool {
-    told["message"].as_str().is_some_and(|message| message.contains("some validation rules were not checked"))
+fn is_remark(entry: &Value) -> bool {
+    entry["message"]
+        .as_str()
+        .is_some_and(|message| message.contains("some validation rules were not checked"))
 }
 
-fn cause(told: &Value) -> Cause {
-    let text = |field: &str| told[field].as_str().unwrap_or_default().to_owned();
+fn cause(entry: &Value) -> Cause {
+    let text = |field: &str| entry[field].as_str().unwrap_or_default().to_owned();
     let path = match text("field") {
         field if field == "<nil>" => named_in(&text("message")),
         field if field == "status" && !named_in(&text("message")).is_empty() => {

@@ -17,7 +17,7 @@ pub(super) fn growth(by_size: &BTreeMap<u64, u64>) -> Option<f64> {
 }
 
 /// Prints the counts, and fails with a list of all violations.
-pub(super) fn judge(counts: &Counts, recorded: Option<&Counts>) -> Result<(), Failure> {
+pub(super) fn check(counts: &Counts, recorded: Option<&Counts>) -> Result<(), Failure> {
     let lost = recorded.into_iter().flat_map(Counts::keys).filter(|name| !counts.contains_key(*name));
     let mut faults: Vec<String> = lost.map(|name| format!("{name} is no longer counted")).collect();
     for (name, by_size) in counts {
@@ -53,18 +53,18 @@ mod tests {
 
     #[test]
     fn a_count_may_fall_and_rise_a_little() {
-        let passes = |many| judge(&counts(1_000, many), Some(&counts(1_000, 1_000))).is_ok();
+        let passes = |many| check(&counts(1_000, many), Some(&counts(1_000, 1_000))).is_ok();
         assert_eq!([500, 1_029, 1_031].map(passes), [true, true, false]);
     }
 
     #[test]
-    fn growth_is_judged_without_a_record() {
-        assert_eq!([2_000, 2_001].map(|many| judge(&counts(1_000, many), None).is_ok()), [true, false]);
+    fn growth_is_checked_without_a_record() {
+        assert_eq!([2_000, 2_001].map(|many| check(&counts(1_000, many), None).is_ok()), [true, false]);
     }
 
     #[test]
     fn the_same_things_are_counted_and_recorded() {
-        assert!(judge(&Counts::new(), Some(&counts(1, 1))).is_err());
-        assert!(judge(&counts(1, 1), Some(&Counts::new())).is_err());
+        assert!(check(&Counts::new(), Some(&counts(1, 1))).is_err());
+        assert!(check(&counts(1, 1), Some(&Counts::new())).is_err());
     }
 }

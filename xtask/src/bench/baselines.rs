@@ -12,7 +12,7 @@ use crate::process::Failure;
 
 const FILE: &str = "known.json";
 /// The valid range of a peer's figure, as multiples of its baseline.
-const BAND: RangeInclusive<f64> = 0.6..=1.7;
+const VALID_RANGE: RangeInclusive<f64> = 0.6..=1.7;
 
 /// CPU µs by kind of machine, case and peer.
 #[derive(Default)]
@@ -37,15 +37,16 @@ impl Baselines {
     }
 
     /// Marks a case as unchecked if a peer has no baseline, or invalid if a peer is far from it.
-    pub(super) fn judge(&self, run: &Outcome, case: &mut CaseOutcome) {
-        let known = self.0.get(&run.machine).and_then(|cases| cases.get(&key(run, case)));
+    pub(super) fn validate(&self, run: &Outcome, case: &mut CaseOutcome) {
+        let baseline = self.0.get(&run.machine).and_then(|cases| cases.get(&key(run, case)));
         for (peer, cpu) in peers(case) {
-            match known.and_then(|peers| peers.get(&peer)) {
-                None => case.standing = Validity::Unchecked,
-                Some(known) if BAND.contains(&(cpu / known)) => {}
-                Some(known) => {
-                    case.standing =
-                        Validity::Void(format!("{peer} took {cpu:.1} µs and is known to take {known}"));
+            match baseline.and_then(|peers| peers.get(&peer)) {
+                None => case.validity = Validity::Unchecked,
+                Some(baseline) if VALID_RANGE.contains(&(cpu / baseline)) => {}
+                Some(baseline) => {
+                    case.validity = Validity::Invalid(format!(
+                        "{peer} took {cpu:.1} µs against a baseline of {baseline}"
+                    ));
                     return;
                 }
             }
@@ -79,26 +80,26 @@ fn kind(info: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bench::outcome::tests::beside_nginx_at;
+    use crate::bench::outcome::tests::case_with_nginx_at;
 
     /// Checks a case against a baseline of 20 µs for nginx on the machine type "known".
-    fn judged(machine: &str, nginx: f64) -> CaseOutcome {
+    fn validated(machine: &str, nginx: f64) -> CaseOutcome {
         let on = |machine: &str| Outcome { machine: machine.to_owned(), ..Outcome::default() };
-        let (mut known, mut case) = (Baselines::default(), beside_nginx_at(nginx));
-        known.learn(&Outcome { cases: vec![beside_nginx_at(20.0)], ..on("known") });
-        known.judge(&on(machine), &mut case);
+        let (mut baseline, mut case) = (Baselines::default(), case_with_nginx_at(nginx));
+        baseline.learn(&Outcome { cases: vec![case_with_nginx_at(20.0)], ..on("known") });
+        baseline.validate(&on(machine), &mut case);
         case
     }
 
     #[test]
     fn a_peer_far_from_its_baseline_invalidates_the_case() {
-        let passes = [11.9, 12.1, 33.9, 34.1].map(|nginx| judged("known", nginx).passes());
+        let passes = [11.9, 12.1, 33.9, 34.1].map(|nginx| validated("known", nginx).passes());
         assert_eq!(passes, [false, true, true, false]);
     }
 
     #[test]
     fn a_machine_type_without_baseline_is_unchecked() {
-        assert_eq!(judged("other", 99.0).standing, Validity::Unchecked);
+        assert_eq!(validated("other", 99.0).validity, Validity::Unchecked);
     }
 
     #[test]
