@@ -2,9 +2,9 @@
 //!
 //! The first two bytes of the input give the split positions.
 
-#[path = "../../../crates/http1/tests/codec/properties/agreement.rs"]
+#[path = "../shared/http1/agreement.rs"]
 mod agreement;
-#[path = "../../../crates/http1/tests/codec/properties/reference.rs"]
+#[path = "../shared/http1/reference.rs"]
 mod reference;
 
 pub(crate) fn run(input: &[u8]) {

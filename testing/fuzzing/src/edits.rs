@@ -3,7 +3,7 @@
 //! The input replaces the property test's random choices, so that coverage guides which objects are generated. An
 //! edit is one byte for its subject, one for the number of choices, and the choices.
 
-#[path = "../../../crates/resolve/tests/resolution"]
+#[path = "../shared/resolve"]
 #[allow(dead_code, reason = "the tests do more with these than this target")]
 mod resolution {
     pub(crate) mod agreement;

@@ -2,15 +2,15 @@
 //!
 //! The input replaces the random numbers of the property tests' generators, so that coverage guides them.
 
-#[path = "../../../crates/routing/tests/it/agreement.rs"]
+#[path = "../shared/routing/agreement.rs"]
 mod agreement;
-#[path = "../../../crates/routing/tests/it/build.rs"]
+#[path = "../shared/routing/build.rs"]
 #[allow(dead_code, reason = "the tests build more than this target")]
 mod build;
-#[path = "../../../crates/routing/tests/it/generate.rs"]
+#[path = "../shared/routing/generate.rs"]
 #[allow(dead_code, reason = "the tests generate more than this target")]
 mod generate;
-#[path = "../../../crates/routing/tests/it/oracle.rs"]
+#[path = "../shared/routing/oracle.rs"]
 #[allow(dead_code, reason = "the tests use more than this target")]
 mod oracle;
 
