@@ -40,7 +40,7 @@ pub struct Watcher {
 /// # Errors
 ///
 /// If no thread can be started. Paths that cannot be watched are polled every two seconds instead, with a
-/// diagnostic.
+/// diagnostic. On systems other than Linux, all paths are polled.
 pub fn watch(paths: &[PathBuf]) -> std::io::Result<(LoadResult, Watcher)> {
     let (stop, messages) = std::sync::mpsc::channel();
     let (updates, receiver) = mpsc::channel(UPDATE_QUEUE_CAPACITY);

@@ -113,6 +113,7 @@ impl InBuf {
     }
 
     /// Reads `len` bytes, at most [`BULK`], from a source that does not block.
+    #[cfg(all(target_os = "linux", not(feature = "portable")))]
     pub(crate) fn fill_from(&mut self, mut source: impl io::Read, len: usize) -> io::Result<()> {
         self.expect_bulk();
         self.reserve(BULK);

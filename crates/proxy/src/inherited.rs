@@ -8,6 +8,7 @@ use std::os::fd::OwnedFd;
 use hashbrown::HashMap;
 use socket2::{SockRef, Type};
 
+use crate::platform;
 use crate::quic::Identity;
 
 /// Sockets passed to a proxy at startup. It uses them instead of binding; unused ones wait for a configuration with
@@ -30,7 +31,7 @@ impl Inherited {
         let mut inherited = Inherited::default();
         let mut known = HashSet::new();
         for socket in sockets {
-            if !known.insert(rustix::fs::fstat(&socket)?.st_ino) {
+            if !known.insert(platform::socket_identity(&socket)?) {
                 continue;
             }
             let kind = SockRef::from(&socket);

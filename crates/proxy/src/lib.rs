@@ -6,7 +6,7 @@
 //! Start with [`Proxy`] and [`ProxyHandle`]; [`Limits`] lists every limit and timeout. The modules form layers, and a
 //! module imports only from its own layer and lower ones (checked by `tests/proxy/layers.rs`):
 //!
-//! 1. Settings and errors: `clock`, `error`, `limits`, `options`, `reason`
+//! 1. Settings and errors: `clock`, `error`, `limits`, `options`, `platform`, `reason`
 //! 2. I/O primitives: `budget`, `buffers`, `http2`, `stream`, `timer`, `tunnel`
 //! 3. Sockets, TLS, load balancing and connection pools: `listen`, `tls`, `upstream`
 //! 4. The compiled configuration and shared state: `shared`, `tables`, `view`
@@ -31,6 +31,7 @@ mod l4;
 mod limits;
 mod listen;
 mod options;
+mod platform;
 mod proxy;
 mod quic;
 mod reason;

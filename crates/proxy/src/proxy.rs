@@ -79,7 +79,7 @@ impl Proxy {
         mut inherited: Inherited,
     ) -> Result<(ProxyHandle, Receiver<Report>), StartError> {
         options.workers = options.workers.max(1);
-        raise_descriptor_limit();
+        crate::platform::raise_descriptor_limit();
         let admin = options.admin.map(|address| admin::bind(address, &mut inherited)).transpose()?;
         let local = admin.as_ref().map(admin::AdminSocket::local);
         options.admin = local;
@@ -198,16 +198,5 @@ impl ProxyHandle {
                 return false;
             }
         }
-    }
-}
-
-/// Raises the soft limit to the hard one. Every connection needs a descriptor, and the usual soft limit exists only
-/// for programs that use `select`.
-fn raise_descriptor_limit() {
-    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-    let limit = getrlimit(Resource::Nofile);
-    let raised = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, maximum: limit.maximum });
-    if let Err(error) = raised {
-        tracing::warn!(%error, "cannot raise the file descriptor limit");
     }
 }

@@ -1,5 +1,6 @@
 //! Tunnels: bytes are relayed unchanged between two connections until both directions have closed.
 
+#[cfg_attr(any(not(target_os = "linux"), feature = "portable"), path = "tunnel/no_splice.rs")]
 mod splice;
 
 use std::future::poll_fn;

@@ -15,7 +15,6 @@ use std::time::Instant;
 
 use portcullis_model::{AccessLog, Listener, ListenerId, Model, Port};
 use portcullis_telemetry::{Destination, LogWriter};
-use rustix::fs::{CWD, Mode, mkfifoat};
 use tempfile::TempDir;
 
 /// The most bytes of Envoy's logs that are queued for one destination.
@@ -140,11 +139,24 @@ fn may_block(path: &Path) -> bool {
     }
 }
 
+#[cfg(all(target_os = "linux", not(feature = "portable")))]
+fn create_fifo(path: &Path) -> io::Result<()> {
+    use rustix::fs::{CWD, Mode, mkfifoat};
+    Ok(mkfifoat(CWD, path, Mode::RUSR | Mode::WUSR)?)
+}
+
+/// Uses the POSIX utility, because rustix has no such call on macOS.
+#[cfg(any(not(target_os = "linux"), feature = "portable"))]
+fn create_fifo(path: &Path) -> io::Result<()> {
+    let status = std::process::Command::new("mkfifo").args(["-m", "600", "--"]).arg(path).status()?;
+    if status.success() { Ok(()) } else { Err(io::Error::other(format!("mkfifo failed: {status}"))) }
+}
+
 impl Relay {
     fn start(destination: &Path) -> io::Result<Relay> {
         let directory = tempfile::Builder::new().prefix("portcullis-log-").tempdir()?;
         let fifo = directory.path().join("lines");
-        mkfifoat(CWD, &fifo, Mode::RUSR | Mode::WUSR)?;
+        create_fifo(&fifo)?;
         // Opening a FIFO for both reading and writing does not block.
         let open = OpenOptions::new().read(true).write(true).open(&fifo)?;
         let lines = BufReader::new(File::open(&fifo)?);

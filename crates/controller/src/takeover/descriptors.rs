@@ -4,6 +4,7 @@ use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 
+use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage,
     SendFlags, recvmsg, sendmsg,
@@ -17,6 +18,12 @@ const BATCH: usize = 64;
 const BATCH_TAG: u8 = b's';
 /// The tag of the final message, which has none.
 const END_TAG: u8 = b'e';
+
+/// Linux can mark descriptors close-on-exec as it delivers them. Elsewhere that takes another call.
+#[cfg(all(target_os = "linux", not(feature = "portable")))]
+const CLOSE_ON_EXEC: RecvFlags = RecvFlags::CMSG_CLOEXEC;
+#[cfg(any(not(target_os = "linux"), feature = "portable"))]
+const CLOSE_ON_EXEC: RecvFlags = RecvFlags::empty();
 
 /// Sends sockets, followed by the end marker.
 pub(super) async fn send(stream: &UnixStream, sockets: &[OwnedFd]) -> io::Result<()> {
@@ -34,7 +41,7 @@ async fn send_message(stream: &UnixStream, tag: u8, descriptors: &[BorrowedFd<'_
         if !descriptors.is_empty() && !ancillary.push(SendAncillaryMessage::ScmRights(descriptors)) {
             return Err(io::ErrorKind::InvalidInput.into());
         }
-        Ok(sendmsg(stream, &[IoSlice::new(&[tag])], &mut ancillary, SendFlags::NOSIGNAL)?)
+        Ok(sendmsg(stream, &[IoSlice::new(&[tag])], &mut ancillary, SendFlags::empty())?)
     };
     stream.async_io(Interest::WRITABLE, send).await.map(drop)
 }
@@ -56,14 +63,18 @@ fn receive_message(stream: &UnixStream, sockets: &mut Vec<OwnedFd>) -> io::Resul
     let mut tag = [0];
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(BATCH))];
     let mut ancillary = RecvAncillaryBuffer::new(&mut space);
-    let received =
-        recvmsg(stream, &mut [IoSliceMut::new(&mut tag)], &mut ancillary, RecvFlags::CMSG_CLOEXEC)?;
+    let received = recvmsg(stream, &mut [IoSliceMut::new(&mut tag)], &mut ancillary, CLOSE_ON_EXEC)?;
     if received.bytes == 0 {
         return Err(io::ErrorKind::UnexpectedEof.into());
     }
     for message in ancillary.drain() {
         if let RecvAncillaryMessage::ScmRights(descriptors) = message {
-            sockets.extend(descriptors);
+            for descriptor in descriptors {
+                if CLOSE_ON_EXEC.is_empty() {
+                    fcntl_setfd(&descriptor, FdFlags::CLOEXEC)?;
+                }
+                sockets.push(descriptor);
+            }
         }
     }
     let [tag] = tag;

@@ -7,6 +7,10 @@ use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::Sender;
 
+/// Whether files are polled by design. The watches rely on inotify; kqueue does not report writes to a directory's
+/// files.
+const ALWAYS_POLL: bool = cfg!(any(not(target_os = "linux"), feature = "portable"));
+
 /// Non-recursive directory watches. We recurse ourselves, because which subdirectories count depends on names and
 /// symlinks.
 pub(super) struct Notifier {
@@ -23,6 +27,9 @@ impl Notifier {
 
     /// Creates a notifier that sends events to the reloader.
     pub(super) fn to(messages: Sender<Message>) -> Self {
+        if ALWAYS_POLL {
+            return Self::new(None);
+        }
         let watcher = notify::recommended_watcher(move |event: notify::Result<notify::Event>| {
             // Every `open` causes an event. Drop those before they wake the reloader.
             let is_relevant =
@@ -40,6 +47,11 @@ impl Notifier {
     /// Whether some readable directory is not watched.
     pub(super) fn incomplete(&self) -> bool {
         self.incomplete
+    }
+
+    /// Whether polling is due to a failure, which the user may be able to fix.
+    pub(super) fn has_failed(&self) -> bool {
+        self.incomplete && !ALWAYS_POLL
     }
 
     pub(super) fn is_watched(&self, folder: &Path) -> bool {

@@ -256,7 +256,7 @@ impl Reloader {
 
     fn diagnostics(&self) -> Vec<Diagnostic> {
         let mut diagnostics = self.reader.diagnostics();
-        if self.notifier.incomplete() {
+        if self.notifier.has_failed() {
             let message = "file system notifications are unavailable for some paths";
             diagnostics.push(Diagnostic::new(&NOT_WATCHED, FieldPath::ROOT, message));
         }

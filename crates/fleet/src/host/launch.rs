@@ -5,26 +5,52 @@ use std::io;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
-use rustix::process::{Signal, getppid, set_parent_process_death_signal};
+use rustix::process::getppid;
 
 /// Replaces this process with `program`, which gets SIGTERM when the thread that spawned this process exits.
 /// `parent` is the expected parent process ID: if the parent is already gone, nothing is run. Returns only on
 /// failure.
 ///
 /// A process can request this signal only for itself. So Portcullis starts Envoy by running its own binary
-/// ([`super::Options::launcher`]), which calls this.
+/// ([`super::Options::launcher`]), which calls this. Systems other than Linux have no such signal; there a watchdog
+/// process sends it within a second of the parent's exit.
 #[must_use]
 pub fn exec_with_parent_death_signal<A: AsRef<OsStr>>(
     parent: u32,
     program: &OsStr,
     arguments: impl IntoIterator<Item = A>,
 ) -> io::Error {
-    if let Err(error) = set_parent_process_death_signal(Some(Signal::TERM)) {
-        return error.into();
+    if let Err(error) = terminate_with(parent) {
+        return error;
     }
     let actual_parent = getppid().map(|pid| pid.as_raw_nonzero().get().unsigned_abs());
     if actual_parent != Some(parent) {
         return io::Error::other("the parent process has exited");
     }
     Command::new(program).args(arguments).exec()
+}
+
+#[cfg(all(target_os = "linux", not(feature = "portable")))]
+fn terminate_with(_parent: u32) -> io::Result<()> {
+    use rustix::process::{Signal, set_parent_process_death_signal};
+    Ok(set_parent_process_death_signal(Some(Signal::TERM))?)
+}
+
+#[cfg(any(not(target_os = "linux"), feature = "portable"))]
+fn terminate_with(parent: u32) -> io::Result<()> {
+    use std::process::Stdio;
+
+    // The watchdog is a child of the program ($1). While that holds, the program's ID cannot have been reused.
+    const WATCHDOG: &str = r#"
+        parent_of() { echo $(ps -o ppid= -p "$1"); }
+        while [ "$(parent_of $$)" = "$1" ]; do
+            case "$(parent_of "$1")" in
+                "$2" | "") sleep 1 ;;
+                *) kill -TERM "$1"; exit ;;
+            esac
+        done
+    "#;
+    let mut watchdog = Command::new("sh");
+    watchdog.args(["-c", WATCHDOG, "watchdog", &std::process::id().to_string(), &parent.to_string()]);
+    watchdog.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().map(drop)
 }

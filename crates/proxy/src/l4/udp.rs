@@ -5,6 +5,8 @@
 
 mod batch;
 mod flow;
+#[cfg_attr(any(not(target_os = "linux"), feature = "portable"), path = "udp/no_offload.rs")]
+mod offload;
 mod socket;
 mod table;
 

@@ -5,6 +5,8 @@ use std::net::{SocketAddr, TcpListener, UdpSocket};
 
 use socket2::{Domain, Protocol, Socket, Type};
 
+use crate::platform::{self, set_buffer_size};
+
 /// The listen backlog. The kernel caps it at `net.core.somaxconn`.
 const BACKLOG: i32 = 4096;
 
@@ -84,14 +86,14 @@ fn bind_all(
         (address, reuse_port) = (socket.local_addr()?.as_socket().unwrap_or(address), true);
         Ok(socket)
     };
-    (0..workers).map(bind).collect()
+    (0..platform::sockets_per_port(workers)).map(bind).collect()
 }
 
 /// Does not set `SO_REUSEADDR`, which for UDP would share the port with any process that also sets it.
 fn open_datagrams(address: SocketAddr) -> io::Result<Socket> {
     let socket = Socket::new(Domain::for_address(address), Type::DGRAM, Some(Protocol::UDP))?;
     socket.set_nonblocking(true)?;
-    socket.set_recv_buffer_size(DATAGRAM_BUFFER)?;
+    set_buffer_size(DATAGRAM_BUFFER, |bytes| socket.set_recv_buffer_size(bytes))?;
     if address.is_ipv6() {
         socket.set_only_v6(true)?;
     }

@@ -16,6 +16,8 @@ use rustix::net::{
 use socket2::SockRef;
 use tokio::io::Interest;
 
+use crate::platform::set_buffer_size;
+
 /// The relay's send buffer, in bytes. More is dropped, as on a full socket. The kernel caps it at
 /// `net.core.wmem_max`.
 const BUFFER_BYTES: usize = 4 << 20;
@@ -40,7 +42,7 @@ impl Pair {
         receiver.set_nonblocking(true)?;
         let end = SockRef::from(&sender);
         end.set_nonblocking(true)?;
-        end.set_send_buffer_size(BUFFER_BYTES)?;
+        set_buffer_size(BUFFER_BYTES, |bytes| end.set_send_buffer_size(bytes))?;
         Ok(Pair { receiver, sender: sender.into() })
     }
 }
@@ -85,8 +87,7 @@ impl Relay {
         let header = header(meta);
         let parts = [IoSlice::new(&header), IoSlice::new(datagrams)];
         let mut nothing = SendAncillaryBuffer::default();
-        let flags = SendFlags::NOSIGNAL | SendFlags::DONTWAIT;
-        match sendmsg(&self.end, &parts, &mut nothing, flags) {
+        match sendmsg(&self.end, &parts, &mut nothing, SendFlags::DONTWAIT) {
             Ok(_) => Sent::Forwarded,
             Err(Errno::AGAIN | Errno::NOBUFS | Errno::NOMEM | Errno::MSGSIZE | Errno::INTR) => Sent::Dropped,
             Err(_) => {

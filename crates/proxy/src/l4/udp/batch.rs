@@ -7,12 +7,11 @@ use std::net::{IpAddr, SocketAddr, SocketAddrV4, SocketAddrV6};
 use std::os::fd::{AsFd, AsRawFd};
 
 use nix::libc::{in_addr, in_pktinfo, in6_addr, in6_pktinfo};
-use nix::sys::socket::{
-    ControlMessage, ControlMessageOwned, MsgFlags, SockaddrStorage, recvmsg, sendmsg, setsockopt, sockopt,
-};
+use nix::sys::socket::{ControlMessage, ControlMessageOwned, MsgFlags, SockaddrStorage, recvmsg, sendmsg};
 use tokio::io::Interest;
 use tokio::net::UdpSocket;
 
+use super::offload;
 use super::socket::Peer;
 
 /// The receive buffer size: one byte more than the largest datagram or batch, so that none is truncated (RFC 768).
@@ -87,7 +86,7 @@ impl<S: Copy + PartialEq> GroDetector<S> {
         self.last.set(None);
     }
 
-    /// Records a datagram, and enables GRO after a burst. Without kernel support, datagrams keep arriving singly.
+    /// Records a datagram, and enables GRO after a burst.
     pub(super) fn observe(&self, socket: &impl AsFd, from: S, length: usize) {
         if self.enabled.get() {
             return;
@@ -95,7 +94,7 @@ impl<S: Copy + PartialEq> GroDetector<S> {
         let this = Some((from, length));
         self.burst.set(if self.last.replace(this) == this { self.burst.get() + 1 } else { 1 });
         if self.burst.get() >= BURST_LENGTH {
-            let _ = setsockopt(socket, sockopt::UdpGroSegment, &true);
+            offload::enable_gro(socket);
             self.enabled.set(true);
         }
     }
@@ -145,8 +144,7 @@ pub(super) fn try_receive<'b>(socket: &UdpSocket, buffer: &'b mut Buffer) -> io:
                 ControlMessageOwned::Ipv6PacketInfo(info) => {
                     destination = Some(IpAddr::from(info.ipi6_addr.s6_addr));
                 }
-                ControlMessageOwned::UdpGroSegments(each) => size = usize::try_from(each).unwrap_or(size),
-                _ => {}
+                other => size = offload::gro_size(&other).unwrap_or(size),
             }
         }
         Ok((received.bytes, size, received.address.as_ref().and_then(address), destination))
@@ -204,7 +202,7 @@ fn send_with_cmsgs(socket: &UdpSocket, bytes: &[u8], to: Option<Peer>, size: Opt
     let (v4, v6) = (to.and_then(from_v4), to.and_then(from_v6));
     let source = v4.as_ref().map(ControlMessage::Ipv4PacketInfo);
     let source = source.or(v6.as_ref().map(ControlMessage::Ipv6PacketInfo));
-    let size = size.as_ref().map(ControlMessage::UdpGsoSegments);
+    let size = size.as_ref().map(offload::gso_message).transpose()?;
     let (both, one);
     let control: &[ControlMessage<'_>] = match (source, size) {
         (Some(source), Some(size)) => {

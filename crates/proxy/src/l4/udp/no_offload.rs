@@ -1,0 +1,18 @@
+//! The fallback for systems without GRO and GSO: datagrams are received and sent singly.
+
+use std::io;
+use std::os::fd::AsFd;
+
+use nix::errno::Errno;
+use nix::sys::socket::{ControlMessage, ControlMessageOwned};
+
+pub(super) fn enable_gro(_: &impl AsFd) {}
+
+pub(super) fn gro_size(_: &ControlMessageOwned) -> Option<usize> {
+    None
+}
+
+/// Fails as Linux does for a path that does not support GSO.
+pub(super) fn gso_message(_: &u16) -> io::Result<ControlMessage<'_>> {
+    Err(Errno::EINVAL.into())
+}

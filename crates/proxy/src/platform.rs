@@ -1,0 +1,83 @@
+//! Sockets and descriptors, where Linux and other systems behave differently.
+
+use std::hash::Hash;
+use std::io;
+use std::os::fd::OwnedFd;
+
+use rustix::io::Errno;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use socket2::SockRef;
+
+/// Whether the fallbacks for systems other than Linux are in use.
+const PORTABLE: bool = cfg!(any(not(target_os = "linux"), feature = "portable"));
+
+/// The descriptor limit that macOS always accepts: `OPEN_MAX` in its setrlimit(2).
+const OPEN_MAX: u64 = 10_240;
+
+/// How many sockets to bind to a port. Only Linux balances traffic over sockets with `SO_REUSEPORT`; elsewhere the
+/// workers share one.
+pub(crate) fn sockets_per_port(workers: usize) -> usize {
+    if PORTABLE { workers.min(1) } else { workers }
+}
+
+/// A value that is equal for two descriptors of one bound socket. On macOS, IP sockets have no inode number, but
+/// there is only one for each address and type ([`sockets_per_port`]).
+pub(crate) fn socket_identity(socket: &OwnedFd) -> io::Result<impl Eq + Hash + use<>> {
+    let inode = if PORTABLE { None } else { Some(rustix::fs::fstat(socket)?.st_ino) };
+    let socket = SockRef::from(socket);
+    Ok((inode, socket.local_addr()?.as_socket(), i32::from(socket.r#type()?)))
+}
+
+/// Sets a socket buffer to `bytes`, or as near as the system allows. Linux caps the size silently; macOS rejects one
+/// above `kern.ipc.maxsockbuf`.
+pub(crate) fn set_buffer_size(mut bytes: usize, set: impl Fn(usize) -> io::Result<()>) -> io::Result<()> {
+    loop {
+        match set(bytes) {
+            Err(error) if Errno::from_io_error(&error) == Some(Errno::NOBUFS) && bytes > 1 => bytes /= 2,
+            result => return result,
+        }
+    }
+}
+
+/// Raises the soft limit to the hard one. Every connection needs a descriptor, and the usual soft limit exists only
+/// for programs that use `select`.
+pub(crate) fn raise_descriptor_limit() {
+    let limit = getrlimit(Resource::Nofile);
+    if let Err(error) = setrlimit(Resource::Nofile, raised(limit)) {
+        tracing::warn!(%error, "cannot raise the file descriptor limit");
+    }
+}
+
+/// The hard limit is infinite on macOS, which may reject that as a soft limit.
+fn raised(Rlimit { current, maximum }: Rlimit) -> Rlimit {
+    Rlimit { current: maximum.or(current.map(|current| current.max(OPEN_MAX))), maximum }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    #[test]
+    fn a_rejected_buffer_size_is_halved_until_it_is_accepted() {
+        let size = Cell::new(0);
+        let at_most_3_mib = |bytes| {
+            size.set(bytes);
+            if bytes <= 3 << 20 { Ok(()) } else { Err(Errno::NOBUFS.into()) }
+        };
+        set_buffer_size(8 << 20, at_most_3_mib).unwrap();
+        assert_eq!(size.get(), 2 << 20);
+        let error = set_buffer_size(8 << 20, |_| Err(Errno::NOBUFS.into())).unwrap_err();
+        assert_eq!(Errno::from_io_error(&error), Some(Errno::NOBUFS));
+    }
+
+    #[test]
+    fn the_descriptor_limit_is_never_lowered_or_made_infinite() {
+        let soft = |current, maximum| raised(Rlimit { current, maximum }).current;
+        assert_eq!(soft(Some(1024), Some(524_288)), Some(524_288));
+        assert_eq!(soft(Some(256), None), Some(10_240));
+        assert_eq!(soft(Some(65_536), None), Some(65_536));
+        assert_eq!(soft(None, None), None);
+    }
+}
