@@ -2,10 +2,12 @@
 
 use std::{fs, process::ExitStatus};
 
-use portcullis_cluster_testing::{Bundle, Channel, Cluster, Options as ClusterOptions, state};
+use portcullis_cluster_testing::{
+    Bundle, Channel, Cluster, IpFamilies, Networking, Options as ClusterOptions, state,
+};
 
 use crate::process::Failure;
-use crate::tools::{self, CURL, GO, IP};
+use crate::tools::{self, CURL, GO, IP, NFT};
 
 /// The cluster subcommand.
 #[derive(clap::Args)]
@@ -34,7 +36,7 @@ enum Action {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
-    /// Show the log of a component (etcd, kube-apiserver, kube-controller-manager, node) or a pod.
+    /// Show the log of a component (etcd, kube-apiserver, kube-controller-manager, kube-proxy, node) or a pod.
     Logs {
         #[command(flatten)]
         which: ClusterName,
@@ -63,6 +65,12 @@ struct Up {
     /// The Gateway API's release.
     #[arg(long, value_name = "VERSION", default_value = "v1.7.0")]
     gateway_api: String,
+    /// The address families of pods, Services and Gateways. IPv6 is reachable only in the cluster's network namespace.
+    #[arg(long, value_enum, default_value_t)]
+    ip_families: IpFamilies,
+    /// Run kube-proxy and CoreDNS, for ClusterIPs and cluster DNS.
+    #[arg(long)]
+    addons: bool,
 }
 
 #[derive(Clone, Copy, Default, clap::ValueEnum)]
@@ -87,17 +95,22 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
 
 fn start(up: &Up) -> Result<(), Failure> {
     tools::need(&[CURL, GO, IP])?;
+    if up.addons {
+        tools::need(&[NFT])?;
+    }
     let channel = match up.channel {
         ChannelName::Standard => Channel::Standard,
         ChannelName::Experimental => Channel::Experimental,
     };
     let bundle = Bundle { version: up.gateway_api.clone(), channel, ..Bundle::default() };
     let wanted = ClusterOptions { name: up.which.name.clone(), bundle: Some(bundle) };
-    let cluster = block_on(Cluster::start(wanted))??;
+    let networking = Networking { families: up.ip_families, addons: up.addons };
+    let cluster = block_on(Cluster::start_with(wanted, networking))??;
     let (kubeconfig, network) = (cluster.kubeconfig(), cluster.network());
     cluster.leave_running()?;
     println!("export KUBECONFIG={}", kubeconfig.display());
-    println!("# network namespace {}, Gateway addresses {}", network.name(), network.gateway_addresses());
+    let gateways: Vec<String> = network.ranges().map(|ranges| ranges.gateways.to_string()).collect();
+    println!("# network namespace {}, Gateway addresses {}", network.name(), gateways.join(", "));
     Ok(())
 }
 

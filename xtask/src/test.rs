@@ -77,6 +77,7 @@ fn extended() -> Result<(), Failure> {
     step("extended tests", || nextest("extended", "release"))?;
     // Not with nextest: the cluster tests share a control plane, so they must run in one process.
     step("cluster tests", || {
+        tools::need(&[tools::DIG, tools::NFT])?;
         let mut test = process::cargo(&["test", "--workspace", "--test", "cluster", "--locked"]);
         failures::run(against("release", &mut test))
     })

@@ -20,6 +20,10 @@ pub(crate) const CURL: Tool = Tool { program: "curl", package: "curl" };
 pub(crate) const GO: Tool = Tool { program: "go", package: "golang-go" };
 /// For the networks of test clusters.
 pub(crate) const IP: Tool = Tool { program: "ip", package: "iproute2" };
+/// For kube-proxy in test clusters.
+pub(crate) const NFT: Tool = Tool { program: "nft", package: "nftables" };
+/// For DNS queries in test clusters.
+pub(crate) const DIG: Tool = Tool { program: "dig", package: "bind9-dnsutils" };
 /// For datagrams in examples.
 pub(crate) const NC: Tool = Tool { program: "nc", package: "netcat-openbsd" };
 /// For counting instructions.

@@ -3,39 +3,41 @@
 use std::{
     fs::{self, File},
     io::Read,
-    net::Ipv4Addr,
     path::Path,
 };
 
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose};
+use portcullis_testkit::{CertAndKey, TestCa};
 
 use crate::{Error, network::Network};
 
-/// The first address of the service CIDR, which belongs to the `kubernetes` Service.
-const KUBERNETES_SERVICE: Ipv4Addr = Ipv4Addr::new(10, 96, 0, 1);
-
-/// Writes `ca.crt`, `apiserver.crt`, `apiserver.key`, `service-accounts.key` and `service-accounts.pub`
+/// Writes `ca.crt`, `apiserver.crt`, `apiserver.key`, `service-accounts.key` and `service-accounts.crt`
 /// into a folder.
 pub(crate) fn write(folder: &Path, network: Network) -> Result<(), Error> {
-    let mut authority = CertificateParams::default();
-    authority.distinguished_name.push(DnType::CommonName, "portcullis test cluster");
-    authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    authority.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    let authority_key = KeyPair::generate()?;
-    save(folder, "ca.crt", &authority.self_signed(&authority_key)?.pem())?;
+    let ca = TestCa::default();
+    save(folder, "ca.crt", &ca.pem())?;
 
-    let names = ["kubernetes", "kubernetes.default", "kubernetes.default.svc", "localhost"];
-    let addresses = [network.address(), KUBERNETES_SERVICE, Ipv4Addr::LOCALHOST];
-    let names = names.iter().map(ToString::to_string).chain(addresses.iter().map(ToString::to_string));
-    let mut server = CertificateParams::new(names.collect::<Vec<_>>())?;
-    server.distinguished_name.push(DnType::CommonName, "kube-apiserver");
-    let server_key = KeyPair::generate()?;
-    let issuer = Issuer::new(authority, authority_key);
-    save(folder, "apiserver.crt", &server.signed_by(&server_key, &issuer)?.pem())?;
-    save(folder, "apiserver.key", &server_key.serialize_pem())?;
-    let accounts_key = KeyPair::generate()?;
-    save(folder, "service-accounts.key", &accounts_key.serialize_pem())?;
-    save(folder, "service-accounts.pub", &accounts_key.public_key_pem())
+    let addresses = [
+        network.address().to_string(),
+        network.address_for_pods().to_string(),
+        network.primary().kubernetes_service.to_string(),
+    ];
+    let mut names = vec![
+        "kubernetes",
+        "kubernetes.default",
+        "kubernetes.default.svc",
+        "kubernetes.default.svc.cluster.local",
+        "localhost",
+        "127.0.0.1",
+    ];
+    names.extend(addresses.iter().map(String::as_str));
+    let server = ca.issue(&names);
+    save(folder, "apiserver.crt", &server.certificate)?;
+    save(folder, "apiserver.key", &server.key)?;
+
+    // The API server takes the public key for tokens from the certificate.
+    let accounts = CertAndKey::self_signed(&[]);
+    save(folder, "service-accounts.key", &accounts.key)?;
+    save(folder, "service-accounts.crt", &accounts.certificate)
 }
 
 /// A secret of 128 random bits, in hexadecimal.

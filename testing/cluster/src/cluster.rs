@@ -1,5 +1,6 @@
 //! A running cluster.
 
+mod addons;
 mod faults;
 mod reset;
 pub(crate) mod start;
@@ -146,10 +147,11 @@ impl Cluster {
         self.network
     }
 
-    /// A command that runs a program in the cluster's network, with an administrator's kubeconfig.
+    /// A command that runs a program in the cluster's network, with an administrator's kubeconfig. It uses the
+    /// cluster's DNS, if there is one.
     #[must_use]
     pub fn command(&self, program: impl AsRef<std::ffi::OsStr>) -> Command {
-        let mut command = self.network.command(program);
+        let mut command = self.command_with_dns(program);
         command.env("KUBECONFIG", self.kubeconfig());
         command
     }
@@ -199,8 +201,8 @@ impl Cluster {
         &self.folder
     }
 
-    /// The log file of `etcd`, `kube-apiserver`, `kube-controller-manager`, `node`, or a process started by
-    /// [`Self::run`]. The name `audit` gives the audit log of ServiceAccounts' requests, as JSON lines.
+    /// The log file of `etcd`, `kube-apiserver`, `kube-controller-manager`, `kube-proxy`, `node`, or a process started
+    /// by [`Self::run`]. The name `audit` gives the audit log of ServiceAccounts' requests, as JSON lines.
     #[must_use]
     pub fn log(&self, name: &str) -> Option<PathBuf> {
         let log = log_file(&self.folder, name);
@@ -209,7 +211,12 @@ impl Cluster {
 
     fn record(&self, owner: Option<ProcessId>) -> Result<(), Error> {
         let ids = self.components.iter().map(|component| (component.name.clone(), component.id.clone()));
-        let record = state::Record { number: self.network.number(), owner, processes: ids.collect() };
+        let record = state::Record {
+            number: self.network.number(),
+            networking: self.network.options(),
+            owner,
+            processes: ids.collect(),
+        };
         state::write(&self.name, &record)
     }
 }

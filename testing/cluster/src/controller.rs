@@ -2,7 +2,7 @@
 
 use std::{
     env,
-    net::SocketAddrV4,
+    net::SocketAddr,
     path::{Path, PathBuf},
     process::Command,
 };
@@ -45,7 +45,7 @@ impl Cluster {
         create.args(["create", "token", ACCOUNT, "--namespace", ACCOUNT, "--duration=24h"]);
         let token = programs::output(&mut create)?;
         let path = self.folder().join("controller.kubeconfig");
-        let server = SocketAddrV4::new(self.network().address(), control_plane::API_PORT);
+        let server = SocketAddr::from((self.network().address(), control_plane::API_PORT));
         kubeconfig::write(&path, server, &self.folder().join("ca.crt"), token.trim())?;
         Ok(path)
     }
@@ -63,9 +63,9 @@ impl Cluster {
     /// The command that [`Self::start_controller`] runs, for callers that add options.
     #[must_use]
     pub fn controller_command(&self, name: &str, program: &Path, kubeconfig: &Path) -> Command {
-        let mut command = self.network().command(program);
+        let mut command = self.command_with_dns(program);
         command.arg("controller").arg("--kubeconfig").arg(kubeconfig);
-        command.args(["--address-pool", &self.network().gateway_addresses().to_string()]);
+        command.args(["--address-pool", &self.network().cidrs(|ranges| ranges.gateways)]);
         command.args(["--node", NODE]);
         // Normally set through the downward API. Leader election uses these names.
         command.env("POD_NAMESPACE", ACCOUNT).env("POD_NAME", name);
@@ -100,10 +100,10 @@ impl Cluster {
         program: &Path,
         kubeconfig: &Path,
     ) -> Command {
-        let mut command = self.network().command(program);
+        let mut command = self.command_with_dns(program);
         command.args(["controller", "--data-plane", "fleet", "--engine", engine]);
         command.arg("--kubeconfig").arg(kubeconfig);
-        let address = SocketAddrV4::new(self.network().address(), XDS_PORT).to_string();
+        let address = SocketAddr::new(self.network().address_for_pods(), XDS_PORT).to_string();
         command.args(["--xds-listen", &address, "--xds-address", &address]);
         command.env("POD_NAMESPACE", ACCOUNT).env("POD_NAME", name);
         command

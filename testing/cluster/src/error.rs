@@ -58,9 +58,6 @@ pub enum Error {
         #[source]
         cause: io::Error,
     },
-    /// A certificate could not be generated.
-    #[error("certificates of the cluster: {0}")]
-    Certificate(#[from] rcgen::Error),
     /// A request to the API server failed.
     #[error("the API server: {0}")]
     Api(#[source] Box<kube::Error>),

@@ -1,13 +1,13 @@
 //! Writes kubeconfig files.
 
-use std::{fs, net::SocketAddrV4, path::Path};
+use std::{fs, net::SocketAddr, path::Path};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 
 use crate::Error;
 
 /// Writes a kubeconfig with a bearer token. It is self-contained, so that it can be copied.
-pub(crate) fn write(path: &Path, server: SocketAddrV4, authority: &Path, token: &str) -> Result<(), Error> {
+pub(crate) fn write(path: &Path, server: SocketAddr, authority: &Path, token: &str) -> Result<(), Error> {
     let authority = STANDARD.encode(fs::read(authority).map_err(Error::file(authority))?);
     let text = format!(
         "apiVersion: v1

@@ -1,5 +1,5 @@
 //! A single-machine Kubernetes cluster for tests and experiments: a real control plane, and a kubelet substitute
-//! that runs pods as processes. Needs Linux, root, iproute2 and Go.
+//! that runs pods as processes. Needs Linux, root, iproute2 and Go. [`Networking`] adds IPv6, ClusterIPs and DNS.
 //!
 //! Each cluster has its own network namespace and directory ([`network`], [`state`]), so several can run at once.
 //! Starting a cluster removes any whose owning process has exited, so a crash leaves nothing behind for long.
@@ -33,4 +33,5 @@ pub mod state;
 pub use bundle::{Bundle, Channel};
 pub use cluster::{Cluster, Options};
 pub use error::Error;
+pub use network::{IpFamilies, Networking};
 pub use privileges::is_possible;

@@ -1,18 +1,23 @@
 //! A cluster's network namespace, connected to the host by one veth pair.
 //!
-//! | range (cluster number N, 0 to 15) | use |
-//! |---|---|
-//! | 10.97.0.(4N)/30 | the veth pair: .1 is the host, .2 the cluster, where the API server listens |
-//! | 10.244.(16N).0/20 | pods, behind the bridge [`BRIDGE`] |
-//! | 10.98.(16N).0/20 | Gateway addresses, all bindable (a local route); load balancers use the upper half |
-//! | 10.96.0.0/16 | Service cluster IPs, which are unreachable because there is no kube-proxy |
+//! | IPv4 (cluster number N, 0 to 15) | IPv6 | use |
+//! |---|---|---|
+//! | 10.97.0.(4N)/30 | | the veth pair: .1 is the host, .2 the cluster, where the API server listens |
+//! | 10.244.(16N).0/20 | fd00:244::/64 | pods, behind the bridge [`BRIDGE`]; the first address is the node's |
+//! | 10.98.(16N).0/20 | fd00:98::/116 | Gateway addresses, all bindable (a local route); load balancers use the upper half |
+//! | 10.96.0.0/16 | fd00:96::/112 | ClusterIPs, which work only with [`Networking::addons`] |
 //!
-//! There is no route to other networks.
+//! The host reaches the IPv4 addresses of pods and Gateways. IPv6 addresses and ClusterIPs exist only in the
+//! namespace, so run their clients with [`Network::command`]. There is no route to other networks.
+
+mod ranges;
 
 use std::{net::Ipv4Addr, process::Command};
 
 use ipnet::Ipv4Net;
+use serde::{Deserialize, Serialize};
 
+pub use self::ranges::{IpFamilies, Ranges};
 use crate::{Error, programs};
 
 /// The bridge of the pods, in a cluster's namespace.
@@ -21,10 +26,20 @@ pub const BRIDGE: &str = "pods";
 /// The maximum number of clusters.
 const CLUSTERS: u8 = 16;
 
+/// Options for a cluster's network. The default is IPv4 without add-ons.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct Networking {
+    /// The address families of the node, pods, Services and Gateways.
+    pub families: IpFamilies,
+    /// Runs kube-proxy and CoreDNS, for ClusterIPs and cluster DNS. Needs `nft` and another Go build.
+    pub addons: bool,
+}
+
 /// A cluster's network namespace.
 #[derive(Clone, Copy, Debug)]
 pub struct Network {
     number: u8,
+    options: Networking,
 }
 
 impl Network {
@@ -32,12 +47,12 @@ impl Network {
     ///
     /// # Errors
     /// If no number is free or an `ip` command fails.
-    pub(crate) fn create() -> Result<Self, Error> {
+    pub(crate) fn create(options: Networking) -> Result<Self, Error> {
         let taken = names()?;
         let free = (0..CLUSTERS).map(Self::numbered).find(|network| !taken.contains(&network.name()));
-        let network = free.ok_or(Error::Full(CLUSTERS))?;
+        let network = free.ok_or(Error::Full(CLUSTERS))?.with(options);
         ip(&["netns", "add", &network.name()])?;
-        if let Err(error) = network.link() {
+        if let Err(error) = network.link().and_then(|()| network.add_ipv6()) {
             // Report the original error, not one from cleaning up.
             let _ = network.remove();
             return Err(error);
@@ -51,8 +66,18 @@ impl Network {
         Ok((0..CLUSTERS).map(Self::numbered).filter(|network| taken.contains(&network.name())).collect())
     }
 
-    pub(crate) const fn numbered(number: u8) -> Self {
-        Self { number }
+    pub(crate) fn numbered(number: u8) -> Self {
+        Self { number, options: Networking::default() }
+    }
+
+    pub(crate) const fn with(self, options: Networking) -> Self {
+        Self { options, ..self }
+    }
+
+    /// The options that the network was created with.
+    #[must_use]
+    pub const fn options(self) -> Networking {
+        self.options
     }
 
     pub(crate) const fn number(self) -> u8 {
@@ -65,19 +90,19 @@ impl Network {
         format!("portcullis-{}", self.number)
     }
 
-    /// The pods' addresses.
+    /// The pods' IPv4 addresses.
     #[must_use]
     pub fn pods(self) -> Ipv4Net {
         self.slice(Ipv4Addr::new(10, 244, 0, 0))
     }
 
-    /// The Gateway address pool. Any of its addresses can be bound in the namespace and reached from the host.
+    /// The IPv4 Gateway address pool. Any of its addresses can be bound in the namespace and reached from the host.
     #[must_use]
     pub fn gateway_addresses(self) -> Ipv4Net {
         self.slice(Ipv4Addr::new(10, 98, 0, 0))
     }
 
-    /// The part of the Gateway address pool that is assigned to LoadBalancer Services.
+    /// The part of the IPv4 Gateway address pool that is assigned to LoadBalancer Services.
     #[must_use]
     pub fn balanced_addresses(self) -> Ipv4Net {
         let gateways = self.gateway_addresses();
@@ -85,7 +110,7 @@ impl Network {
         Ipv4Net::new_assert(half, gateways.prefix_len() + 1)
     }
 
-    /// The cluster's own address, reached from the machine and from the pods.
+    /// The cluster's own address, reached from the host and from pods that have IPv4.
     #[must_use]
     pub fn address(self) -> Ipv4Addr {
         Ipv4Addr::from_bits(self.machine_address().to_bits() + 1)
@@ -157,6 +182,27 @@ impl Network {
         // So that pods and the machine reach each other.
         let forward = "echo 1 > /proc/sys/net/ipv4/ip_forward";
         programs::output(self.command("sh").args(["-c", forward])).map(drop)
+    }
+
+    fn add_ipv6(self) -> Result<(), Error> {
+        let Some(Ranges { node, pods, gateways, .. }) = self.ranges().find(|ranges| ranges.node.is_ipv6())
+        else {
+            return Ok(());
+        };
+        // Unlike in IPv4, a local route alone does not make an address bindable.
+        let sysctls = "cd /proc/sys/net/ipv6; echo 1 > conf/all/forwarding; echo 1 > ip_nonlocal_bind";
+        programs::output(self.command("sh").args(["-e", "-c", sysctls]))?;
+        let prefix = pods.prefix_len();
+        batch(
+            &["-netns", &self.name()],
+            &format!("address add {node}/{prefix} dev {BRIDGE} nodad\nroute add local {gateways} dev lo\n"),
+        )
+    }
+
+    /// Routes ClusterIPs, so that processes in the namespace can connect to them. kube-proxy then translates them.
+    pub(crate) fn route_services(self) -> Result<(), Error> {
+        let route = |ranges: Ranges| format!("route add {} dev {BRIDGE}\n", ranges.services);
+        batch(&["-netns", &self.name()], &self.ranges().map(route).collect::<String>())
     }
 
     fn link_name(self) -> String {

@@ -1,16 +1,17 @@
 //! A kubelet substitute that runs pods as local processes in their own Linux namespaces.
 //!
-//! It does not pull images (a table maps them to local programs), enforce resource limits or resolve cluster DNS
-//! names. It ignores users and security contexts: everything runs as root.
+//! It does not pull images (a table maps them to local programs) or enforce resource limits.
+//! It ignores users and security contexts: everything runs as root.
 //!
 //! Read in this order: [`registration`] (the Node object), [`pods`] (scheduling), [`pod`] (a pod's lifecycle) with
 //! [`sources`] and [`volumes`] (its Secrets, ConfigMaps and tokens), [`sandbox`] and [`network`] (its namespaces),
 //! [`container`] (runs and restarts) with [`launch`] (its process) and [`probes`], [`status`] (the pod status,
 //! computed from [`state`]), [`logs`] and [`server`] (`kubectl logs`). [`balancer`] implements LoadBalancer and
-//! NodePort Services.
+//! NodePort Services, and [`dns`] writes resolv.conf.
 
 mod balancer;
 mod container;
+pub(crate) mod dns;
 mod environment;
 mod expansion;
 mod fields;
@@ -35,6 +36,7 @@ mod volumes;
 use std::{
     collections::BTreeMap,
     fs, io,
+    net::IpAddr,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -88,6 +90,7 @@ pub(crate) struct Node {
     client: Client,
     name: String,
     network: Network,
+    cluster_dns: Option<IpAddr>,
     images: Images,
     /// The environment variables with the API server's address.
     service: BTreeMap<String, String>,
@@ -124,15 +127,14 @@ pub async fn run(options: Options) -> Result<(), NodeError> {
     let config = Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await?;
     let service = service(&config.cluster_url);
     let client = Client::try_from(config)?;
-    let network = Network::open(&options.bridge, options.pod_cidr).await?;
+    let network = Network::open(&options.bridge, &options.pod_cidr).await?;
     let server = Server::bind(network.host).await?;
     clean(&options.state).map_err(system("state folder"))?;
-    let balancer =
-        options.load_balancer_cidr.map(|addresses| Balancer::new(client.clone(), network.host, addresses));
+    let balancer = Balancer::new(client.clone(), network.hosts(), &options);
     let registration = Registration {
         name: options.name.clone(),
-        host: network.host,
-        pods: options.pod_cidr,
+        hosts: network.hosts(),
+        pods: options.pod_cidr.clone(),
         port: server.port().map_err(system("endpoint"))?,
     };
     let logs = Arc::new(Logs::default());
@@ -140,6 +142,7 @@ pub async fn run(options: Options) -> Result<(), NodeError> {
         client: client.clone(),
         name: options.name,
         network,
+        cluster_dns: options.cluster_dns,
         images,
         service,
         host_mounts: launch::host_mounts().map_err(system("/proc/self/mountinfo"))?,
@@ -169,7 +172,7 @@ async fn register(registration: &Registration, client: &Client) {
         tracing::warn!(%error, "cannot register the node; retrying");
         sleep(RETRY).await;
     }
-    tracing::info!(name = registration.name, address = %registration.host, "registered");
+    tracing::info!(name = registration.name, addresses = ?registration.hosts, "registered");
 }
 
 /// Removes the pod directories left by a previous node.
@@ -181,11 +184,14 @@ fn clean(state: &Path) -> io::Result<()> {
 }
 
 /// The environment variables through which in-cluster clients find the API server. They hold the address that the
-/// node uses, because the `kubernetes` Service's cluster IP is not routed.
+/// node uses, because the `kubernetes` Service's ClusterIP works only with kube-proxy.
 fn service(api_server: &http::Uri) -> BTreeMap<String, String> {
     let port = api_server.port_u16().unwrap_or(443);
     BTreeMap::from([
-        ("KUBERNETES_SERVICE_HOST".to_owned(), api_server.host().unwrap_or_default().to_owned()),
+        (
+            "KUBERNETES_SERVICE_HOST".to_owned(),
+            api_server.host().unwrap_or_default().trim_matches(['[', ']']).to_owned(),
+        ),
         ("KUBERNETES_SERVICE_PORT".to_owned(), port.to_string()),
     ])
 }

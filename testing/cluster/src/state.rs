@@ -10,7 +10,11 @@ use std::{
 use rustix::process::{Pid, Signal, kill_process};
 use serde::{Deserialize, Serialize};
 
-use crate::{Error, network::Network, processes::ProcessId};
+use crate::{
+    Error,
+    network::{Network, Networking},
+    processes::ProcessId,
+};
 
 /// The timeout for killed processes to exit.
 const GONE: Duration = Duration::from_secs(10);
@@ -20,6 +24,8 @@ const GONE: Duration = Duration::from_secs(10);
 pub(crate) struct Record {
     /// The cluster's number.
     pub(crate) number: u8,
+    #[serde(default)]
+    pub(crate) networking: Networking,
     /// The process responsible for removing the cluster; `None` if it was left running.
     pub(crate) owner: Option<ProcessId>,
     /// The control plane and the node, by name.
@@ -36,7 +42,7 @@ impl Record {
     }
 
     pub(crate) fn network(&self) -> Network {
-        Network::numbered(self.number)
+        Network::numbered(self.number).with(self.networking)
     }
 }
 
@@ -62,7 +68,7 @@ pub(crate) fn folder(name: &str) -> PathBuf {
 }
 
 /// Creates a cluster's directory, network and record, after a [`sweep`].
-pub(crate) fn claim(name: &str, owner: ProcessId) -> Result<Record, Error> {
+pub(crate) fn claim(name: &str, owner: ProcessId, networking: Networking) -> Result<Record, Error> {
     let _lock = lock()?;
     sweep_locked()?;
     if read(name).is_some() {
@@ -70,8 +76,9 @@ pub(crate) fn claim(name: &str, owner: ProcessId) -> Result<Record, Error> {
     }
     let folder = folder(name);
     fs::create_dir(&folder).map_err(Error::file(&folder))?;
-    let network = Network::create()?;
-    let record = Record { number: network.number(), owner: Some(owner), processes: BTreeMap::new() };
+    let network = Network::create(networking)?;
+    let record =
+        Record { number: network.number(), networking, owner: Some(owner), processes: BTreeMap::new() };
     write(name, &record)?;
     Ok(record)
 }

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use portcullis_model::{Certificate, Origin};
 use rcgen::{
-    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    PublicKeyData, SanType, SignatureAlgorithm, date_time_ymd,
+    BasicConstraints, CertificateParams, CustomExtension, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
+    KeyPair, PublicKeyData, SanType, SignatureAlgorithm, date_time_ymd,
 };
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -89,6 +89,14 @@ impl CertificateBuilder {
     /// Restricts the extended key usage to client authentication.
     pub fn client_auth(mut self) -> Self {
         self.params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+        self
+    }
+
+    /// Adds the TLS feature extension that requires an OCSP staple (RFC 7633).
+    pub fn must_staple(mut self) -> Self {
+        let status_request = vec![0x30, 3, 2, 1, 5];
+        let extension = CustomExtension::from_oid_content(&[1, 3, 6, 1, 5, 5, 7, 1, 24], status_request);
+        self.params.custom_extensions.push(extension);
         self
     }
 

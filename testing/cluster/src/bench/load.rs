@@ -37,7 +37,7 @@ pub struct Figures {
 /// If the API server rejects a change, or the last changes are never served.
 pub async fn measure(stage: &mut Stage, changes: usize) -> Result<Figures, Error> {
     let mut site = Site::build(stage).await?;
-    let clients = Clients::start(stage.address, site.authority())?;
+    let clients = Clients::start(stage.address, site.authority());
     for change in 0..changes {
         if change == changes / 2 {
             stage.replace_controller()?;

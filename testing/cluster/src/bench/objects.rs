@@ -6,6 +6,7 @@ use kube::{
     api::DynamicObject,
     core::{ApiResource, GroupVersionKind},
 };
+use portcullis_testkit::CertAndKey;
 use serde_json::{Value, json};
 
 use crate::{Error, controller::CLASS};
@@ -76,10 +77,10 @@ pub(super) fn tls_gateway(name: &str, secret: &str) -> Value {
 }
 
 /// A Secret with a certificate.
-pub(super) fn certificate(name: &str) -> Result<Value, Error> {
-    let made = rcgen::generate_simple_self_signed([host(name)])?;
-    let data = json!({"tls.crt": made.cert.pem(), "tls.key": made.signing_key.serialize_pem()});
-    Ok(json!({"metadata": {"name": name}, "type": "kubernetes.io/tls", "stringData": data}))
+pub(super) fn certificate(name: &str) -> Value {
+    let made = CertAndKey::self_signed(&[&host(name)]);
+    let data = json!({"tls.crt": made.certificate, "tls.key": made.key});
+    json!({"metadata": {"name": name}, "type": "kubernetes.io/tls", "stringData": data})
 }
 
 /// A route to a Service.

@@ -34,7 +34,7 @@ pub struct Figures {
 /// # Errors
 /// If the API server rejects a request, or the controller does not restart.
 pub async fn measure(stage: &mut Stage, secrets: usize) -> Result<Figures, Error> {
-    let named = objects::certificate("served")?;
+    let named = objects::certificate("served");
     stage.create(Kind::Secret, [named]).await?;
     stage.create(Kind::Gateway, [objects::tls_gateway("tls", "served")]).await?;
     stage.cluster.wait(&["gateway", "tls"], "condition=Programmed")?;

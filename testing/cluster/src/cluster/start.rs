@@ -3,7 +3,7 @@
 use std::{
     fmt::Debug,
     fs,
-    net::SocketAddrV4,
+    net::SocketAddr,
     os::unix::fs::symlink,
     path::{Path, PathBuf},
     time::Duration,
@@ -14,10 +14,13 @@ use kube::{Api, Client, Resource, runtime::wait::await_condition};
 use serde::de::DeserializeOwned;
 use tokio::time::{sleep, timeout};
 
-use super::{Cluster, Options, make_folder};
+use super::{Cluster, Options, addons, make_folder};
 use crate::{
-    Error, certificates, conformance, control_plane, controller, kubeconfig, network::BRIDGE, node_program,
-    privileges, processes::ProcessId, state,
+    Error, certificates, conformance, control_plane, controller, kubeconfig,
+    network::{BRIDGE, Networking},
+    node_program, privileges,
+    processes::ProcessId,
+    state,
 };
 
 const ETCD: &str = "etcd";
@@ -25,12 +28,14 @@ pub(super) const API_SERVER: &str = "kube-apiserver";
 const CONTROLLER_MANAGER: &str = "kube-controller-manager";
 /// The node's name.
 pub(crate) const NODE: &str = "node";
+/// The node's kubeconfig. The node passes its server address on to pods.
+const NODE_KUBECONFIG: &str = "node.kubeconfig";
 
 /// How long a component may take to be ready; on an idle machine none takes more than 5 s.
 const READY: Duration = Duration::from_secs(120);
 
 /// The interval between readiness checks.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The audit policy: log every request by a ServiceAccount and whether it was allowed, so that granted and used
 /// permissions can be compared.
@@ -48,11 +53,20 @@ impl Cluster {
     /// # Errors
     /// If privileges are missing, a cluster with this name is running, or a component does not become ready.
     pub async fn start(options: Options) -> Result<Self, Error> {
+        Self::start_with(options, Networking::default()).await
+    }
+
+    /// Like [`Self::start`], with other address families or with add-ons, which it also waits for.
+    ///
+    /// # Errors
+    /// As [`Self::start`], or if the kernel lacks IPv6 or nftables when they are needed.
+    pub async fn start_with(options: Options, networking: Networking) -> Result<Self, Error> {
         privileges::require()?;
         let program = control_plane::program()?;
         let node = node_program::build()?;
         let echo_basic = conformance::echo_basic()?;
-        let record = state::claim(&options.name, ProcessId::own())?;
+        let addons = networking.addons.then(addons::program).transpose()?;
+        let record = state::claim(&options.name, ProcessId::own(), networking)?;
         let mut cluster = Self {
             folder: state::folder(&options.name),
             network: record.network(),
@@ -70,6 +84,9 @@ impl Cluster {
         cluster.start_part(CONTROLLER_MANAGER, control_plane::controller_manager(&cluster.folder))?;
         cluster.start_node(&node)?;
         cluster.await_pods().await?;
+        if let Some(program) = addons {
+            cluster.start_addons(&program).await?;
+        }
         Ok(cluster)
     }
 
@@ -84,8 +101,12 @@ impl Cluster {
         save("tokens.csv", &format!("{token},admin,admin,system:masters\n"))?;
         save("audit.yaml", AUDIT)?;
         save("images.yaml", images)?;
-        let server = SocketAddrV4::new(self.network.address(), control_plane::API_PORT);
-        kubeconfig::write(&self.kubeconfig(), server, &self.folder.join("ca.crt"), &token)
+        let kubeconfig = |path: &Path, address| {
+            let server = SocketAddr::new(address, control_plane::API_PORT);
+            kubeconfig::write(path, server, &self.folder.join("ca.crt"), &token)
+        };
+        kubeconfig(&self.kubeconfig(), self.network.address().into())?;
+        kubeconfig(&self.folder.join(NODE_KUBECONFIG), self.network.address_for_pods())
     }
 
     /// Starts kube-apiserver with additional arguments and waits until it is ready.
@@ -104,10 +125,15 @@ impl Cluster {
 
     fn start_node(&mut self, node: &Path) -> Result<(), Error> {
         let mut command = self.network.command(node);
-        command.arg("--kubeconfig").arg(self.kubeconfig()).args(["--name", NODE, "--bridge", BRIDGE]);
-        command.args(["--pod-cidr", &self.network.pods().to_string()]);
-        let balanced = self.network.balanced_addresses();
-        command.args(["--load-balancer-cidr", &balanced.to_string()]);
+        command
+            .arg("--kubeconfig")
+            .arg(self.folder.join(NODE_KUBECONFIG))
+            .args(["--name", NODE, "--bridge", BRIDGE]);
+        command.args(["--pod-cidr", &self.network.cidrs(|ranges| ranges.pods)]);
+        command.args(["--load-balancer-cidr", &self.network.cidrs(|ranges| ranges.load_balancers)]);
+        if self.network.options().addons {
+            command.args(["--kube-proxy", "--cluster-dns", &self.network.primary().dns_service.to_string()]);
+        }
         command.arg("--state").arg(make_folder(&self.folder, NODE)?);
         command.arg("--images").arg(self.folder.join("images.yaml"));
         self.run(NODE, &mut command)
@@ -174,6 +200,7 @@ fn images(echo_basic: &Path, programs: &Path) -> String {
     let path = format!("{}:/usr/bin:/bin", programs.display());
     serde_json::json!({
         "*/echo-basic:*": {"command": [echo_basic]},
+        "*/coredns:*": {"command": [programs.join("addons"), "coredns"]},
         "*portcullis:*": {"command": [controller::path()]},
         "*/envoy:*": {"command": ["envoy"], "env": {"PATH": path}},
     })

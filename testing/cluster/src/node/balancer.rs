@@ -1,7 +1,8 @@
 //! A substitute for cloud load balancers and kube-proxy's node ports. It forwards connections to a Service's
 //! endpoints by round robin.
 //!
-//! Client addresses are not preserved. Cluster IPs are not implemented.
+//! Client addresses are not preserved, and ClusterIPs are not implemented. In a cluster with the real kube-proxy,
+//! which has both, it only assigns load balancer addresses.
 //!
 //! Read in this order: `allocator` (assigns addresses), `frontends` (the addresses to listen on), `endpoints` (the
 //! destinations), `forwarding` (the data path).
@@ -12,13 +13,12 @@ mod forwarding;
 mod frontends;
 
 use std::{
-    collections::BTreeMap,
-    net::{Ipv4Addr, SocketAddr},
+    collections::{BTreeMap, BTreeSet},
+    net::{IpAddr, SocketAddr},
     sync::Arc,
 };
 
 use futures::{Stream, StreamExt, stream};
-use ipnet::Ipv4Net;
 use k8s_openapi::api::{core::v1::Service, discovery::v1::EndpointSlice};
 use kube::{
     Api, Client, ResourceExt,
@@ -29,6 +29,7 @@ use serde_json::json;
 use tokio::{sync::watch, task::AbortHandle};
 
 use self::{allocator::Allocator, frontends::Frontend};
+use super::Options;
 
 /// The field manager for status updates.
 const MANAGER: &str = "portcullis-test-load-balancer";
@@ -39,9 +40,12 @@ type Name = (String, String);
 /// Forwards external traffic to Services.
 pub(crate) struct Balancer {
     client: Client,
-    /// The node's own address.
-    host: Ipv4Addr,
-    allocator: Allocator,
+    /// The node's own addresses.
+    hosts: Vec<IpAddr>,
+    /// One for each family.
+    allocators: Vec<Allocator>,
+    /// Whether kube-proxy forwards the traffic instead.
+    kube_proxy: bool,
     services: BTreeMap<Name, Service>,
     slices: BTreeMap<Name, EndpointSlice>,
     listening: BTreeMap<Frontend, Listening>,
@@ -66,15 +70,17 @@ enum WatchEvent {
 }
 
 impl Balancer {
-    pub(crate) fn new(client: Client, host: Ipv4Addr, addresses: Ipv4Net) -> Self {
-        Self {
+    /// `None` if the node has no addresses for load balancers.
+    pub(crate) fn new(client: Client, hosts: Vec<IpAddr>, options: &Options) -> Option<Self> {
+        (!options.load_balancer_cidr.is_empty()).then(|| Self {
             client,
-            host,
-            allocator: Allocator::new(addresses),
+            hosts,
+            allocators: options.load_balancer_cidr.iter().copied().map(Allocator::new).collect(),
+            kube_proxy: options.kube_proxy,
             services: BTreeMap::new(),
             slices: BTreeMap::new(),
             listening: BTreeMap::new(),
-        }
+        })
     }
 
     /// Runs until dropped.
@@ -103,17 +109,33 @@ impl Balancer {
     }
 
     async fn reconcile(&mut self) {
-        for (service, address) in self.allocator.update(self.services.values()) {
-            self.publish(&service, address).await;
+        let changes =
+            self.allocators.iter_mut().flat_map(|allocator| allocator.update(self.services.values()));
+        let changed: BTreeSet<Name> = changes.map(|(name, _)| name).collect();
+        for (name, service) in self.services.iter().filter(|(name, _)| changed.contains(name)) {
+            self.publish(name, &self.addresses(service)).await;
         }
+        if !self.kube_proxy {
+            self.listen();
+        }
+    }
+
+    /// A Service's load balancer addresses.
+    fn addresses(&self, service: &Service) -> Vec<IpAddr> {
+        self.allocators.iter().filter_map(|allocator| allocator.address(service)).collect()
+    }
+
+    /// Opens and closes listeners, and updates their endpoints.
+    fn listen(&mut self) {
         let mut frontends = BTreeMap::new();
         for service in self.services.values() {
-            let balanced = self.allocator.address(service);
-            frontends.extend(frontends::of(service, balanced, self.host));
+            frontends.extend(frontends::of(service, &self.addresses(service), &self.hosts));
         }
         self.listening.retain(|frontend, _| frontends.contains_key(frontend));
         for (frontend, target) in frontends {
-            let endpoints: Arc<[SocketAddr]> = endpoints::of(&target, self.slices.values()).into();
+            let family = family(frontend.address.ip());
+            let slices = self.slices.values().filter(|slice| slice.address_type == family);
+            let endpoints: Arc<[SocketAddr]> = endpoints::of(&target, slices).into();
             match self.listening.get(&frontend) {
                 Some(listening) => drop(listening.endpoints.send_replace(endpoints)),
                 None => {
@@ -125,9 +147,9 @@ impl Balancer {
         }
     }
 
-    /// Writes the address into the Service's status.
-    async fn publish(&self, service: &Name, address: Option<Ipv4Addr>) {
-        let ingress: Vec<_> = address.iter().map(|ip| json!({"ip": ip})).collect();
+    /// Writes the addresses into the Service's status.
+    async fn publish(&self, service: &Name, addresses: &[IpAddr]) {
+        let ingress: Vec<_> = addresses.iter().map(|ip| json!({"ip": ip})).collect();
         let status = json!({"status": {"loadBalancer": {"ingress": ingress}}});
         let services: Api<Service> = Api::namespaced(self.client.clone(), &service.0);
         let params = PatchParams { field_manager: Some(MANAGER.to_owned()), ..PatchParams::default() };
@@ -135,6 +157,17 @@ impl Balancer {
             tracing::warn!(?service, %error, "cannot publish the load balancer address");
         }
     }
+}
+
+/// The name of an address's family in `ipFamilies` and `addressType`.
+fn family(address: IpAddr) -> &'static str {
+    if address.is_ipv4() { "IPv4" } else { "IPv6" }
+}
+
+/// Whether a Service has the family of an address.
+fn has_family_of(service: &Service, address: IpAddr) -> bool {
+    let families = service.spec.as_ref().and_then(|spec| spec.ip_families.as_ref());
+    families.is_none_or(|families| families.iter().any(|name| name == family(address)))
 }
 
 /// Applies a watch event to a cache. A relist only adds objects, so a deletion during a watch outage is missed. No

@@ -24,7 +24,7 @@ pub(crate) enum EnvironmentError {
 pub(crate) fn environment(
     container: &Container,
     pod: &Pod,
-    addresses: Addresses,
+    addresses: Addresses<'_>,
     inputs: &Inputs,
     image: &BTreeMap<String, String>,
 ) -> Result<BTreeMap<String, String>, EnvironmentError> {
@@ -61,7 +61,7 @@ fn taken(
     name: &str,
     from: &EnvVarSource,
     pod: &Pod,
-    addresses: Addresses,
+    addresses: Addresses<'_>,
     inputs: &Inputs,
 ) -> Result<Option<String>, EnvironmentError> {
     if let Some(field) = &from.field_ref {
@@ -84,7 +84,7 @@ fn text(value: &(impl AsRef<[u8]> + ?Sized)) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::{net::Ipv4Addr, sync::Arc};
+    use std::sync::Arc;
 
     use serde_json::{Value, json};
 
@@ -95,7 +95,7 @@ mod tests {
         container["name"] = json!("c");
         let container: Container = serde_json::from_value(container).unwrap();
         let pod: Pod = serde_json::from_value(json!({"metadata": {"name": "p", "namespace": "n"}})).unwrap();
-        let addresses = Addresses { pod: Ipv4Addr::new(10, 244, 0, 9), host: Ipv4Addr::new(10, 244, 0, 1) };
+        let addresses = Addresses { pod: &[[10, 244, 0, 9].into()], host: &[[10, 244, 0, 1].into()] };
         let entries = |key: &str, value: &str| Some(Arc::new([(key.to_owned(), value.into())].into()));
         let inputs = Inputs {
             sources: BTreeMap::from([

@@ -1,14 +1,14 @@
 //! The pod fields that the downward API (`fieldRef`) exposes.
 
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 
 use k8s_openapi::api::core::v1::Pod;
 
-/// The addresses that the downward API exposes.
+/// The addresses that the downward API exposes, the primary one first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Addresses {
-    pub(crate) pod: Ipv4Addr,
-    pub(crate) host: Ipv4Addr,
+pub(crate) struct Addresses<'a> {
+    pub(crate) pod: &'a [IpAddr],
+    pub(crate) host: &'a [IpAddr],
 }
 
 /// The value of a metadata field. A missing label or annotation is empty.
@@ -39,13 +39,16 @@ pub(crate) fn metadata(pod: &Pod, path: &str) -> Option<String> {
 
 /// The value of a field for an environment variable: metadata, and the spec and status fields known at container
 /// start.
-pub(crate) fn variable(pod: &Pod, addresses: Addresses, path: &str) -> Option<String> {
+pub(crate) fn variable(pod: &Pod, addresses: Addresses<'_>, path: &str) -> Option<String> {
     let spec = pod.spec.as_ref();
+    let list = |all: &[IpAddr]| all.iter().map(IpAddr::to_string).collect::<Vec<_>>().join(",");
     match path {
         "spec.nodeName" => spec?.node_name.clone(),
         "spec.serviceAccountName" => spec?.service_account_name.clone(),
-        "status.podIP" | "status.podIPs" => Some(addresses.pod.to_string()),
-        "status.hostIP" | "status.hostIPs" => Some(addresses.host.to_string()),
+        "status.podIP" => addresses.pod.first().map(IpAddr::to_string),
+        "status.podIPs" => Some(list(addresses.pod)),
+        "status.hostIP" => addresses.host.first().map(IpAddr::to_string),
+        "status.hostIPs" => Some(list(addresses.host)),
         _ => metadata(pod, path),
     }
 }
@@ -68,7 +71,10 @@ mod tests {
             "spec": {"nodeName": "node", "serviceAccountName": "sa", "containers": []},
         }))
         .unwrap();
-        let addresses = Addresses { pod: Ipv4Addr::new(10, 244, 0, 5), host: Ipv4Addr::new(10, 244, 0, 1) };
+        let addresses = Addresses {
+            pod: &[[10, 244, 0, 5].into(), "fd00::5".parse().unwrap()],
+            host: &[[10, 244, 0, 1].into()],
+        };
         for (path, expected) in [
             ("metadata.name", Some("p")),
             ("metadata.namespace", Some("n")),
@@ -80,6 +86,7 @@ mod tests {
             ("spec.nodeName", Some("node")),
             ("spec.serviceAccountName", Some("sa")),
             ("status.podIP", Some("10.244.0.5")),
+            ("status.podIPs", Some("10.244.0.5,fd00::5")),
             ("status.hostIP", Some("10.244.0.1")),
             ("status.phase", None),
         ] {

@@ -1,9 +1,9 @@
 //! The node's command line.
 
-use std::path::PathBuf;
+use std::{net::IpAddr, path::PathBuf};
 
 use clap::Parser;
-use ipnet::Ipv4Net;
+use ipnet::IpNet;
 
 /// A kubelet substitute that runs pods as local processes. Start it as root in the cluster's network namespace.
 #[derive(Clone, Debug, Parser)]
@@ -18,13 +18,19 @@ pub struct Options {
     /// The bridge that connects the pods. Its address is the node's.
     #[arg(long, value_name = "BRIDGE")]
     pub bridge: String,
-    /// The pod CIDR, which must include the bridge's address.
-    #[arg(long, value_name = "CIDR", default_value = "10.244.0.0/16")]
-    pub pod_cidr: Ipv4Net,
-    /// The addresses for LoadBalancer Services, which must be local. Without this option there are no load
-    /// balancers.
-    #[arg(long, value_name = "CIDR")]
-    pub load_balancer_cidr: Option<Ipv4Net>,
+    /// The pod CIDR of each family, the primary one first. Each must include an address of the bridge.
+    #[arg(long, value_name = "CIDR", value_delimiter = ',', default_value = "10.244.0.0/16")]
+    pub pod_cidr: Vec<IpNet>,
+    /// The addresses for LoadBalancer Services, one range per family, which must be local. Without this option there
+    /// are no load balancers.
+    #[arg(long, value_name = "CIDR", value_delimiter = ',')]
+    pub load_balancer_cidr: Vec<IpNet>,
+    /// Leave the forwarding of Services to kube-proxy, and only assign load balancer addresses.
+    #[arg(long)]
+    pub kube_proxy: bool,
+    /// The name server of pods whose `dnsPolicy` asks for the cluster's. Without this option they use the node's.
+    #[arg(long, value_name = "IP")]
+    pub cluster_dns: Option<IpAddr>,
     /// The directory for the pods' volumes and overlays. Only this node may use it.
     #[arg(long, value_name = "FOLDER")]
     pub state: PathBuf,

@@ -146,7 +146,7 @@ fn is_finished(pod: &Pod) -> bool {
 /// Runs a pod's containers until they finish or are stopped.
 async fn run_containers(run: &PodRun) {
     let Some(sandbox) = sandbox(run).await else { return };
-    run.state.send_modify(|state| state.address = Some(sandbox.address()));
+    run.state.send_modify(|state| state.addresses = sandbox.addresses(&run.node.network));
     let mut state = run.state.subscribe();
     let prepared = async { state.wait_for(|state| state.preparation == Preparation::Ready).await.is_ok() };
     let prepared = tokio::select! {

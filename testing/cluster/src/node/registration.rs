@@ -1,8 +1,8 @@
 //! The Node object and its heartbeat lease.
 
-use std::{fs, net::Ipv4Addr, thread};
+use std::{fs, net::IpAddr, thread};
 
-use ipnet::Ipv4Net;
+use ipnet::IpNet;
 use jiff::Timestamp;
 use k8s_openapi::{
     api::{coordination::v1::Lease, core::v1::Node},
@@ -33,8 +33,9 @@ const KUBELET_VERSION: &str = "v1.37.2";
 #[derive(Clone, Debug)]
 pub(crate) struct Registration {
     pub(crate) name: String,
-    pub(crate) host: Ipv4Addr,
-    pub(crate) pods: Ipv4Net,
+    /// The node's address of each family, the primary one first.
+    pub(crate) hosts: Vec<IpAddr>,
+    pub(crate) pods: Vec<IpNet>,
     /// The port of the log endpoint.
     pub(crate) port: u16,
 }
@@ -44,7 +45,7 @@ impl Registration {
     pub(crate) async fn register(&self, client: &Client) -> kube::Result<()> {
         let nodes: Api<Node> = Api::all(client.clone());
         let apply = PatchParams::apply(MANAGER).force();
-        let pods = self.pods.to_string();
+        let pods: Vec<String> = self.pods.iter().map(IpNet::to_string).collect();
         let labels = json!({
             "kubernetes.io/hostname": self.name,
             "kubernetes.io/os": "linux",
@@ -54,10 +55,11 @@ impl Registration {
             "apiVersion": "v1",
             "kind": "Node",
             "metadata": {"name": self.name, "labels": labels},
-            "spec": {"podCIDR": pods, "podCIDRs": [pods]},
+            "spec": {"podCIDR": pods.first(), "podCIDRs": pods},
         });
         nodes.patch(&self.name, &apply, &Patch::Apply(node)).await?;
-        nodes.patch_status(&self.name, &apply, &Patch::Apply(self.status())).await?;
+        // Server-side apply rejects two addresses of one type, which a dual-stack node has.
+        nodes.patch_status(&self.name, &PatchParams::default(), &Patch::Merge(self.status())).await?;
         // Admission taints a new node as not ready, and the controller that would remove the taint is not running.
         let untainted = json!({"spec": {"taints": null}});
         nodes.patch(&self.name, &PatchParams::default(), &Patch::Merge(untainted)).await?;
@@ -74,15 +76,14 @@ impl Registration {
         };
         let processors = thread::available_parallelism().map_or(1, usize::from).to_string();
         let resources = json!({"cpu": processors, "memory": "8Gi", "pods": MAX_PODS});
+        let internal = self.hosts.iter().map(|host| json!({"type": "InternalIP", "address": host}));
+        let addresses: Vec<_> = internal.chain([json!({"type": "Hostname", "address": self.name})]).collect();
         json!({
             "apiVersion": "v1",
             "kind": "Node",
             "metadata": {"name": self.name},
             "status": {
-                "addresses": [
-                    {"type": "InternalIP", "address": self.host.to_string()},
-                    {"type": "Hostname", "address": self.name},
-                ],
+                "addresses": addresses,
                 "daemonEndpoints": {"kubeletEndpoint": {"Port": self.port}},
                 "nodeInfo": info(),
                 "capacity": resources,

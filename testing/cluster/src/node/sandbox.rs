@@ -4,7 +4,7 @@
 //! dies with the node (`setpriv --pdeathsig`). The kernel then kills the rest of the PID namespace, so no process
 //! of a pod survives the node, however the node exits.
 
-use std::{fs, net::Ipv4Addr, process::Stdio};
+use std::{fs, net::IpAddr, process::Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::{
@@ -28,8 +28,9 @@ pub(crate) struct Sandbox {
     parent: Child,
     /// The init process's PID in the node's PID namespace.
     first: Pid,
-    lease: Option<Lease>,
-    host: Ipv4Addr,
+    /// Empty for a `hostNetwork` pod.
+    leases: Vec<Lease>,
+    host: IpAddr,
 }
 
 impl Sandbox {
@@ -60,18 +61,27 @@ impl Sandbox {
         let mut parent = tools::start(&mut command)?;
         let first = timeout(SANDBOX, first_process(&mut parent)).await;
         let first = first.map_err(|_| ToolError::failed("unshare", "no namespaces in time"))??;
-        let mut sandbox = Self { parent, first, lease: None, host: network.host };
+        let mut sandbox = Self { parent, first, leases: Vec::new(), host: network.host };
         if !host_network {
-            let lease = network.lease().ok_or_else(|| ToolError::failed("ip", "no address is left"))?;
-            network.attach(first, &lease).await?;
-            sandbox.lease = Some(lease);
+            let leases = network.lease().ok_or_else(|| ToolError::failed("ip", "no address is left"))?;
+            network.attach(first, &leases).await?;
+            sandbox.leases = leases;
         }
         Ok(sandbox)
     }
 
-    /// The pod's address.
-    pub(crate) fn address(&self) -> Ipv4Addr {
-        self.lease.as_ref().map_or(self.host, |lease| lease.address)
+    /// The pod's primary address.
+    pub(crate) fn address(&self) -> IpAddr {
+        self.leases.first().map_or(self.host, |lease| lease.address)
+    }
+
+    /// The pod's address of each family, the primary one first.
+    pub(crate) fn addresses(&self, network: &Network) -> Vec<IpAddr> {
+        if self.leases.is_empty() {
+            network.hosts()
+        } else {
+            self.leases.iter().map(|lease| lease.address).collect()
+        }
     }
 
     /// A command that runs a program in the namespaces; the program is the only child of the command's

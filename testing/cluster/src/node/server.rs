@@ -1,6 +1,6 @@
 //! The node's HTTPS endpoint, from which the API server fetches `kubectl logs`.
 
-use std::{convert::Infallible, io, net::Ipv4Addr, sync::Arc};
+use std::{convert::Infallible, io, net::IpAddr, sync::Arc};
 
 use bytes::Bytes;
 use futures::{StreamExt, stream};
@@ -13,11 +13,8 @@ use hyper::{
 };
 use hyper_util::rt::TokioIo;
 use jiff::Timestamp;
-use rustls::{
-    ServerConfig,
-    crypto::aws_lc_rs,
-    pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer},
-};
+use portcullis_testkit::CertAndKey;
+use rustls::{ServerConfig, crypto::aws_lc_rs};
 use tokio::{
     net::{TcpListener, TcpStream},
     sync::watch,
@@ -34,9 +31,6 @@ pub enum ServerError {
     /// No port could be bound.
     #[error("the node's endpoint: {0}")]
     Bind(#[from] io::Error),
-    /// The certificate could not be generated.
-    #[error("the node's certificate: {0}")]
-    Certificate(#[from] rcgen::Error),
     /// The certificate cannot be used.
     #[error("the node's TLS configuration: {0}")]
     Tls(#[from] rustls::Error),
@@ -50,14 +44,13 @@ pub(crate) struct Server {
 
 impl Server {
     /// Binds a free port with a self-signed certificate, which the API server does not verify.
-    pub(crate) async fn bind(host: Ipv4Addr) -> Result<Self, ServerError> {
+    pub(crate) async fn bind(host: IpAddr) -> Result<Self, ServerError> {
         let listener = TcpListener::bind((host, 0)).await?;
-        let certified = rcgen::generate_simple_self_signed([host.to_string()])?;
-        let key = PrivatePkcs8KeyDer::from(certified.signing_key.serialize_der());
+        let certified = CertAndKey::self_signed(&[&host.to_string()]);
         let config = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
             .with_safe_default_protocol_versions()?
             .with_no_client_auth()
-            .with_single_cert(vec![certified.cert.der().clone()], PrivateKeyDer::from(key))?;
+            .with_single_cert(vec![certified.der.clone()], certified.private_key())?;
         Ok(Self { listener, acceptor: TlsAcceptor::from(Arc::new(config)) })
     }
 

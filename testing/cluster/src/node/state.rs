@@ -1,6 +1,6 @@
 //! The node's runtime state of a pod.
 
-use std::{collections::BTreeMap, net::Ipv4Addr};
+use std::{collections::BTreeMap, net::IpAddr};
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Container, ContainerStatus, Pod};
@@ -10,8 +10,8 @@ use k8s_openapi::api::core::v1::{Container, ContainerStatus, Pod};
 pub(crate) struct State {
     /// When the node accepted the pod.
     pub(crate) start: Timestamp,
-    /// None until the pod has its namespaces.
-    pub(crate) address: Option<Ipv4Addr>,
+    /// The primary address first. Empty until the pod has its namespaces.
+    pub(crate) addresses: Vec<IpAddr>,
     /// Whether the volumes and namespaces are ready.
     pub(crate) preparation: Preparation,
     /// The containers and init containers by name.
@@ -95,7 +95,7 @@ impl State {
         };
         let containers = init.chain(main).map(report).collect();
         let start = status.and_then(|status| status.start_time.as_ref()).map_or(now, |time| time.0);
-        Self { start, address: None, preparation: Preparation::Waiting(String::new()), containers }
+        Self { start, addresses: Vec::new(), preparation: Preparation::Waiting(String::new()), containers }
     }
 }
 

@@ -4,7 +4,7 @@ mod conditions;
 mod containers;
 mod writing;
 
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 
 use jiff::Timestamp;
 use k8s_openapi::{
@@ -17,7 +17,7 @@ use super::state::{ContainerRecord, Phase, State};
 pub(crate) use writing::{keep, write};
 
 /// The pod's status at `now`. An unchanged condition keeps its transition time.
-fn status(pod: &Pod, before: &[PodCondition], state: &State, host: Ipv4Addr, now: Timestamp) -> PodStatus {
+fn status(pod: &Pod, before: &[PodCondition], state: &State, hosts: &[IpAddr], now: Timestamp) -> PodStatus {
     let spec = pod.spec.clone().unwrap_or_default();
     let statuses = |containers: &[Container]| {
         let each = containers.iter().filter_map(|container| {
@@ -25,15 +25,16 @@ fn status(pod: &Pod, before: &[PodCondition], state: &State, host: Ipv4Addr, now
         });
         Some(each.collect::<Vec<_>>()).filter(|statuses| !statuses.is_empty())
     };
+    let pod_ips: Vec<_> = state.addresses.iter().map(|ip| PodIP { ip: ip.to_string() }).collect();
     PodStatus {
         phase: Some(phase(&spec, state).to_owned()),
         conditions: Some(conditions::conditions(pod, &spec, before, state, now)),
         container_statuses: statuses(&spec.containers),
         init_container_statuses: statuses(spec.init_containers.as_deref().unwrap_or_default()),
-        host_ip: Some(host.to_string()),
-        host_ips: Some(vec![HostIP { ip: host.to_string() }]),
-        pod_ip: state.address.map(|address| address.to_string()),
-        pod_ips: state.address.map(|address| vec![PodIP { ip: address.to_string() }]),
+        host_ip: hosts.first().map(IpAddr::to_string),
+        host_ips: Some(hosts.iter().map(|ip| HostIP { ip: ip.to_string() }).collect()),
+        pod_ip: state.addresses.first().map(IpAddr::to_string),
+        pod_ips: (!pod_ips.is_empty()).then_some(pod_ips),
         start_time: Some(whole_seconds(state.start)),
         observed_generation: pod.metadata.generation,
         ..PodStatus::default()
@@ -128,7 +129,7 @@ mod tests {
 
     fn running(state: &mut State, ready: bool) {
         state.preparation = Preparation::Ready;
-        state.address = Some(Ipv4Addr::new(10, 244, 0, 7));
+        state.addresses = vec![[10, 244, 0, 7].into()];
         set(state, "first", |report| (report.phase, report.finished) = (ended(0), true));
         for name in ["a", "b"] {
             set(state, name, |report| {
@@ -139,7 +140,7 @@ mod tests {
     }
 
     fn compute(state: &State) -> Value {
-        let status = status(&pod(), &[], state, Ipv4Addr::new(10, 244, 0, 1), at(100));
+        let status = status(&pod(), &[], state, &[[10, 244, 0, 1].into()], at(100));
         serde_json::to_value(status).unwrap()
     }
 
@@ -224,10 +225,10 @@ mod tests {
     #[test]
     fn a_transition_keeps_its_time_until_the_next() {
         let ready = state(|state| running(state, true));
-        let before = status(&pod(), &[], &ready, Ipv4Addr::LOCALHOST, at(100)).conditions.unwrap();
+        let before = status(&pod(), &[], &ready, &[], at(100)).conditions.unwrap();
         let mut later = state(|state| running(state, true));
         set(&mut later, "a", |report| report.ready = false);
-        let after = status(&pod(), &before, &later, Ipv4Addr::LOCALHOST, at(200));
+        let after = status(&pod(), &before, &later, &[], at(200));
         let after = serde_json::to_value(after).unwrap();
         let time = |index: usize| after["conditions"][index]["lastTransitionTime"].clone();
         assert_eq!(time(0), "1970-01-01T00:01:40Z");

@@ -5,6 +5,7 @@ mod certificates;
 mod chart;
 mod churn;
 mod client;
+mod cluster_names;
 mod crds;
 mod envoy_pods;
 mod fixture;

@@ -12,4 +12,5 @@ mod chart;
 mod controller;
 mod lifecycle;
 mod node;
+mod services;
 mod shared;

@@ -9,7 +9,7 @@ use std::{
     time::Instant,
 };
 
-use portcullis_cluster_testing::{Bundle, Cluster, Options, cluster::Baseline};
+use portcullis_cluster_testing::{Bundle, Cluster, Networking, Options, cluster::Baseline};
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
 type Slot = Option<(Cluster, Baseline)>;
@@ -43,7 +43,7 @@ impl ClusterGuard {
         let mut lock = exclusive().await;
         if lock.0.is_none() {
             let start = Instant::now();
-            let cluster = start_cluster("shared", Some(Bundle::default())).await;
+            let cluster = start_cluster("shared", Some(Bundle::default()), Networking::default()).await;
             let baseline = cluster.baseline().unwrap();
             eprintln!("started the shared cluster in {:?}", start.elapsed());
             *lock.0 = Some((cluster, baseline));
@@ -53,13 +53,20 @@ impl ClusterGuard {
 
     /// A new cluster, for a test that restarts the control plane, changes the Gateway API CRDs or reads the whole audit log.
     pub(crate) async fn dedicated(name: &str, bundle: Option<Bundle>) -> Self {
+        Self::with_networking(name, bundle, Networking::default()).await
+    }
+
+    /// A new cluster, for a test that needs IPv6, ClusterIPs or cluster DNS.
+    pub(crate) async fn with_networking(name: &str, bundle: Option<Bundle>, networking: Networking) -> Self {
         let lock = exclusive().await;
-        Self { dedicated: Some(start_cluster(name, bundle).await), lock }
+        Self { dedicated: Some(start_cluster(name, bundle, networking).await), lock }
     }
 }
 
-async fn start_cluster(name: &str, bundle: Option<Bundle>) -> Cluster {
-    Cluster::start(Options { name: format!("{name}-{}", std::process::id()), bundle }).await.unwrap()
+async fn start_cluster(name: &str, bundle: Option<Bundle>, networking: Networking) -> Cluster {
+    Cluster::start_with(Options { name: format!("{name}-{}", std::process::id()), bundle }, networking)
+        .await
+        .unwrap()
 }
 
 impl Deref for ClusterGuard {

@@ -23,7 +23,7 @@ use super::{
     certificates::Ca,
     site::{MOVED_SERVICE, TOGGLED_ROUTE},
 };
-use crate::{Error, bench::objects};
+use crate::bench::objects;
 
 /// The request timeout.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -99,8 +99,8 @@ pub(super) struct Clients {
 
 impl Clients {
     /// Starts one plaintext and one TLS client for each host.
-    pub(super) fn start(address: SocketAddrV4, authority: &Ca) -> Result<Self, Error> {
-        let client = authority.client()?;
+    pub(super) fn start(address: SocketAddrV4, authority: &Ca) -> Self {
+        let client = authority.client();
         let hosts = [TOGGLED_ROUTE.to_owned(), MOVED_SERVICE.to_owned(), objects::name(0)]
             .map(|name| objects::host(&name));
         let (ends, right) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
@@ -110,7 +110,7 @@ impl Clients {
         });
         let tasks =
             requests.map(|request| tokio::spawn(run_client(request, Arc::clone(&ends), Arc::clone(&right))));
-        Ok(Self { tasks: tasks.collect(), ends, right })
+        Self { tasks: tasks.collect(), ends, right }
     }
 
     /// Stops the clients. Returns the number of successes and a description of each failure.

@@ -52,10 +52,10 @@ pub(super) struct Site {
 impl Site {
     /// Creates the objects and waits until they are served.
     pub(super) async fn build(stage: &Stage) -> Result<Self, Error> {
-        let authority = Ca::new()?;
-        let certificate = authority.issue(HOSTS, false)?;
+        let authority = Ca::default();
+        let certificate = authority.issue(HOSTS, false);
         stage.create(Kind::Secret, [secret(ROTATED_SECRET, &certificate.data)]).await?;
-        let poison = authority.issue("poisoned.test", true)?;
+        let poison = authority.issue("poisoned.test", true);
         stage.create(Kind::Secret, [secret(REJECTED_SECRET, &poison.data)]).await?;
         for (service, backend) in
             ["left", "right", MOVED_SERVICE].into_iter().zip(stage.backends.iter().cycle())
@@ -103,7 +103,7 @@ impl Site {
                 self.letters[1] = letter;
             }
             2 => {
-                let issued = self.authority.issue(HOSTS, false)?;
+                let issued = self.authority.issue(HOSTS, false);
                 patch(&self.secrets, ROTATED_SECRET, &json!({"stringData": issued.data})).await?;
                 self.certificate = issued.der;
             }
@@ -114,7 +114,7 @@ impl Site {
 
     /// Waits until every proxy serves the latest version of each object.
     pub(super) async fn await_newest(&self, address: SocketAddrV4, limit: Duration) -> Result<(), Error> {
-        let client = self.authority.client()?;
+        let client = self.authority.client();
         let began = Instant::now();
         let (mut in_a_row, mut last) = (0, String::new());
         while in_a_row < IN_A_ROW {

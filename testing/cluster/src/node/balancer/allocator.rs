@@ -2,99 +2,108 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    net::Ipv4Addr,
+    net::IpAddr,
 };
 
-use ipnet::Ipv4Net;
+use ipnet::IpNet;
 use k8s_openapi::api::core::v1::Service;
 use kube::ResourceExt;
 
-use super::Name;
+use super::{Name, has_family_of};
+use crate::node::network::rotation;
 
-/// The assigned addresses, by Service UID.
+/// The assigned addresses of one family, by Service UID.
 #[derive(Debug)]
 pub(super) struct Allocator {
-    addresses: Ipv4Net,
-    allocated: BTreeMap<String, Ipv4Addr>,
-    last: u32,
+    addresses: IpNet,
+    allocated: BTreeMap<String, IpAddr>,
+    last: IpAddr,
 }
 
 impl Allocator {
-    pub(super) fn new(addresses: Ipv4Net) -> Self {
-        Self { addresses, allocated: BTreeMap::new(), last: addresses.network().to_bits() }
+    pub(super) fn new(addresses: IpNet) -> Self {
+        Self { addresses, allocated: BTreeMap::new(), last: addresses.network() }
     }
 
     /// The address of a Service.
-    pub(super) fn address(&self, service: &Service) -> Option<Ipv4Addr> {
-        is_ours(service).then(|| self.allocated.get(&service.uid()?).copied()).flatten()
+    pub(super) fn address(&self, service: &Service) -> Option<IpAddr> {
+        self.is_ours(service).then(|| self.allocated.get(&service.uid()?).copied()).flatten()
     }
 
     /// Assigns addresses to new Services and releases those of deleted ones. Returns the statuses to write.
     pub(super) fn update<'a>(
         &mut self,
         services: impl Iterator<Item = &'a Service> + Clone,
-    ) -> Vec<(Name, Option<Ipv4Addr>)> {
-        let ours = || services.clone().filter(|service| is_ours(service));
-        let uids: BTreeSet<String> = ours().filter_map(ResourceExt::uid).collect();
+    ) -> Vec<(Name, Option<IpAddr>)> {
+        let ours: Vec<&Service> = services.clone().filter(|service| self.is_ours(service)).collect();
+        let uids: BTreeSet<String> = ours.iter().copied().filter_map(ResourceExt::uid).collect();
         self.allocated.retain(|uid, _| uids.contains(uid));
         // Keep the addresses already in statuses, so that restarting the node changes nothing.
-        for service in ours() {
-            if let (Some(uid), Some(address)) = (service.uid(), published(service))
-                && requested_ip(service).is_none_or(|requested| requested == address)
+        for service in ours {
+            if let (Some(uid), Some(address)) = (service.uid(), self.published(service))
+                && self.requested_ip(service).is_none_or(|requested| requested == address)
                 && !self.allocated.values().any(|taken| *taken == address)
             {
                 self.allocated.entry(uid).or_insert(address);
             }
         }
         let mut changes = Vec::new();
-        for service in services {
-            let address = if is_ours(service) { self.allocate(service) } else { None };
-            if address != published(service) {
+        for service in services.filter(|service| !has_class(service)) {
+            let address = if self.is_ours(service) { self.allocate(service) } else { None };
+            if address != self.published(service) {
                 changes.push(((service.namespace().unwrap_or_default(), service.name_any()), address));
             }
         }
         changes
     }
 
-    fn allocate(&mut self, service: &Service) -> Option<Ipv4Addr> {
+    fn allocate(&mut self, service: &Service) -> Option<IpAddr> {
         let uid = service.uid()?;
-        let requested = requested_ip(service);
+        let requested = self.requested_ip(service);
         if let Some(address) = self.allocated.get(&uid)
             && requested.is_none_or(|requested| requested == *address)
         {
             return Some(*address);
         }
         self.allocated.remove(&uid);
-        let taken: BTreeSet<Ipv4Addr> = self.allocated.values().copied().collect();
-        let (first, end) = (self.addresses.network().to_bits() + 1, self.addresses.broadcast().to_bits());
-        let start = (self.last + 1).clamp(first, end);
+        let taken: BTreeSet<IpAddr> = self.allocated.values().copied().collect();
         let address = match requested {
             Some(requested) => Some(requested)
                 .filter(|requested| self.addresses.contains(requested) && !taken.contains(requested))?,
-            None => (start..end)
-                .chain(first..start)
-                .map(Ipv4Addr::from_bits)
-                .inspect(|address| self.last = address.to_bits())
-                .find(|address| !taken.contains(address))?,
+            None => {
+                self.last = rotation(self.addresses, self.last).find(|address| !taken.contains(address))?;
+                self.last
+            }
         };
         self.allocated.insert(uid, address);
         Some(address)
     }
+
+    /// Whether a Service needs an address from this range.
+    fn is_ours(&self, service: &Service) -> bool {
+        service.spec.as_ref().is_some_and(|spec| spec.type_.as_deref() == Some("LoadBalancer"))
+            && !has_class(service)
+            && has_family_of(service, self.addresses.addr())
+    }
+
+    fn requested_ip(&self, service: &Service) -> Option<IpAddr> {
+        self.parse(service.spec.as_ref()?.load_balancer_ip.as_deref()?)
+    }
+
+    fn published(&self, service: &Service) -> Option<IpAddr> {
+        let ingress = service.status.as_ref()?.load_balancer.as_ref()?.ingress.as_ref()?;
+        ingress.iter().find_map(|ingress| self.parse(ingress.ip.as_deref()?))
+    }
+
+    /// `None` unless it is an address of this range's family.
+    fn parse(&self, address: &str) -> Option<IpAddr> {
+        address.parse().ok().filter(|address: &IpAddr| address.is_ipv4() == self.addresses.addr().is_ipv4())
+    }
 }
 
-/// A Service with a `loadBalancerClass` belongs to another implementation.
-fn is_ours(service: &Service) -> bool {
-    service.spec.as_ref().is_some_and(|spec| {
-        spec.type_.as_deref() == Some("LoadBalancer") && spec.load_balancer_class.is_none()
-    })
-}
-
-fn requested_ip(service: &Service) -> Option<Ipv4Addr> {
-    service.spec.as_ref()?.load_balancer_ip.as_deref()?.parse().ok()
-}
-
-fn published(service: &Service) -> Option<Ipv4Addr> {
-    service.status.as_ref()?.load_balancer.as_ref()?.ingress.as_ref()?.first()?.ip.as_deref()?.parse().ok()
+/// A Service with a `loadBalancerClass` belongs to another implementation, which also writes its status.
+fn has_class(service: &Service) -> bool {
+    service.spec.as_ref().is_some_and(|spec| spec.load_balancer_class.is_some())
 }
 
 #[cfg(test)]
@@ -122,7 +131,7 @@ mod tests {
             service("b", &balanced, Some("10.98.0.1")),
             service("c", &requesting("10.98.0.5"), None),
             service("d", &requesting("198.51.100.1"), None),
-            service("e", &json!({"type": "LoadBalancer", "loadBalancerClass": "x"}), None),
+            service("e", &json!({"type": "LoadBalancer", "loadBalancerClass": "x"}), Some("192.0.2.1")),
             service("f", &json!({"type": "ClusterIP"}), Some("10.98.0.6")),
         ];
         let changes: Vec<String> = allocator
@@ -131,6 +140,6 @@ mod tests {
             .map(|((_, name), ip)| format!("{name} {}", ip.map_or_else(String::new, |ip| ip.to_string())))
             .collect();
         assert_eq!(changes, ["a 10.98.0.2", "c 10.98.0.5", "f "]);
-        assert_eq!(allocator.address(&services[1]), Some(Ipv4Addr::new(10, 98, 0, 1)));
+        assert_eq!(allocator.address(&services[1]), Some(IpAddr::from([10, 98, 0, 1])));
     }
 }

@@ -3,7 +3,7 @@
 use std::{
     collections::HashMap,
     io,
-    net::{Ipv4Addr, SocketAddr},
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
     sync::Arc,
     time::Duration,
 };
@@ -85,7 +85,12 @@ async fn datagrams(frontend: Frontend, endpoints: &Endpoints) -> io::Result<()> 
             Some(session) => Arc::clone(session),
             None => {
                 let Some(endpoint) = round_robin(endpoints, &mut turn).first().copied() else { continue };
-                let session = Arc::new(UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).await?);
+                let any: IpAddr = if endpoint.is_ipv4() {
+                    Ipv4Addr::UNSPECIFIED.into()
+                } else {
+                    Ipv6Addr::UNSPECIFIED.into()
+                };
+                let session = Arc::new(UdpSocket::bind((any, 0)).await?);
                 session.connect(endpoint).await?;
                 responses.spawn(relay_responses(Arc::clone(&session), Arc::clone(&listener), client));
                 sessions.insert(client, Arc::clone(&session));

@@ -1,9 +1,11 @@
 //! The addresses to listen on for each Service.
 
-use std::net::{Ipv4Addr, SocketAddrV4};
+use std::net::{IpAddr, SocketAddr};
 
 use k8s_openapi::api::core::v1::Service;
 use kube::ResourceExt;
+
+use super::has_family_of;
 
 /// A transport protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -16,7 +18,7 @@ pub(super) enum Transport {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Frontend {
     pub(super) transport: Transport,
-    pub(super) address: SocketAddrV4,
+    pub(super) address: SocketAddr,
 }
 
 /// A port of a Service.
@@ -28,8 +30,8 @@ pub(super) struct Target {
     pub(super) port: String,
 }
 
-/// The frontends of a Service: its ports on the load balancer address, and its node ports.
-pub(super) fn of(service: &Service, balanced: Option<Ipv4Addr>, host: Ipv4Addr) -> Vec<(Frontend, Target)> {
+/// The frontends of a Service: its ports on the load balancer addresses, and its node ports.
+pub(super) fn of(service: &Service, balanced: &[IpAddr], hosts: &[IpAddr]) -> Vec<(Frontend, Target)> {
     let ports = service.spec.as_ref().and_then(|spec| spec.ports.as_deref()).unwrap_or_default();
     let mut frontends = Vec::new();
     for port in ports {
@@ -43,11 +45,11 @@ pub(super) fn of(service: &Service, balanced: Option<Ipv4Addr>, host: Ipv4Addr) 
             service: service.name_any(),
             port: port.name.clone().unwrap_or_default(),
         };
-        let at = [balanced.map(|ip| (ip, port.port)), port.node_port.map(|port| (host, port))];
-        for (ip, port) in at.into_iter().flatten() {
+        let hosts = hosts.iter().filter(|&&host| has_family_of(service, host));
+        let node_ports = hosts.filter_map(|&host| Some((host, port.node_port?)));
+        for (ip, port) in balanced.iter().map(|&ip| (ip, port.port)).chain(node_ports) {
             if let Ok(port) = u16::try_from(port) {
-                frontends
-                    .push((Frontend { transport, address: SocketAddrV4::new(ip, port) }, target.clone()));
+                frontends.push((Frontend { transport, address: SocketAddr::new(ip, port) }, target.clone()));
             }
         }
     }

@@ -1,11 +1,12 @@
 //! Resolves a container's program, environment and mounts.
 
-use std::{collections::BTreeMap, fs};
+use std::{collections::BTreeMap, fs, io};
 
 use k8s_openapi::api::core::v1::{Container, VolumeMount};
 use tokio::time::sleep;
 
 use crate::node::{
+    dns::ResolvConf,
     environment::{EnvironmentError, environment},
     expansion::expand,
     fields::Addresses,
@@ -30,13 +31,15 @@ enum Waiting {
     Environment(#[from] EnvironmentError),
     #[error("there is no volume {0:?}")]
     Volume(String),
+    #[error("cannot write resolv.conf: {0}")]
+    ResolvConf(io::Error),
 }
 
 impl Waiting {
     fn reason(&self) -> &'static str {
         match self {
             Self::Image(_) => "ErrImagePull",
-            Self::Environment(_) | Self::Volume(_) => "CreateContainerConfigError",
+            Self::Environment(_) | Self::Volume(_) | Self::ResolvConf(_) => "CreateContainerConfigError",
         }
     }
 }
@@ -68,10 +71,11 @@ fn launch<'a>(run: &PodRun, sandbox: &Sandbox, container: &'a Container) -> Resu
     ]);
     variables.extend(run.node.service.clone());
     variables.extend(program.env.clone());
-    let addresses = Addresses { pod: sandbox.address(), host: run.node.network.host };
+    let addresses = Addresses { pod: &sandbox.addresses(&run.node.network), host: &run.node.network.hosts() };
     let pod = run.pod.borrow().clone();
     let environment = environment(container, &pod, addresses, &run.inputs.borrow(), &variables)?;
     let mut mounts = run.node.host_mounts.clone();
+    mounts.extend(resolv_conf(run).map_err(Waiting::ResolvConf)?);
     mounts.extend(volume_mounts(run, container, &environment)?);
     Ok(Launch {
         command: command(container, program, &environment),
@@ -92,6 +96,20 @@ fn command(container: &Container, program: &Program, variables: &BTreeMap<String
         Some(command) => [command, args.unwrap_or_default()].concat(),
         None => [program.command.clone(), args.unwrap_or_else(|| program.args.clone())].concat(),
     }
+}
+
+/// Writes the pod's resolv.conf and returns its mount, unless the pod uses the node's.
+fn resolv_conf(run: &PodRun) -> io::Result<Option<Mount>> {
+    let Some(config) = ResolvConf::of_pod(&run.spec, &run.namespace, run.node.cluster_dns) else {
+        return Ok(None);
+    };
+    let source = run.folder.join("resolv.conf");
+    // The pod's other containers may be reading it.
+    if !source.exists() {
+        fs::create_dir_all(&run.folder)?;
+        fs::write(&source, config.to_string())?;
+    }
+    Ok(Some(Mount { source, path: "/etc/resolv.conf".to_owned(), options: "bind,ro" }))
 }
 
 /// The mounts of a container's volumes, outer paths first.

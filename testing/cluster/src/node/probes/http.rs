@@ -42,7 +42,8 @@ pub(crate) async fn get(host: &str, port: u16, action: &HTTPGetAction) -> Result
 
 fn request(host: &str, port: u16, action: &HTTPGetAction) -> Result<Request<Empty<Bytes>>, String> {
     let path = action.path.as_deref().filter(|path| !path.is_empty()).unwrap_or("/");
-    let mut request = Request::get(path).header(header::HOST, format!("{host}:{port}"));
+    let authority = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
+    let mut request = Request::get(path).header(header::HOST, authority);
     if let Some(headers) = request.headers_mut() {
         headers.insert(header::USER_AGENT, HeaderValue::from_static("kube-probe/1.37"));
         headers.insert(header::ACCEPT, HeaderValue::from_static("*/*"));

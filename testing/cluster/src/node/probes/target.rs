@@ -1,6 +1,6 @@
 //! Runs a single probe.
 
-use std::{net::Ipv4Addr, process::Stdio};
+use std::{net::IpAddr, process::Stdio};
 
 use k8s_openapi::{
     api::core::v1::{ContainerPort, ExecAction, Probe},
@@ -14,7 +14,7 @@ use super::http;
 /// The container to probe.
 #[derive(Clone, Debug)]
 pub(crate) struct Target {
-    pub(crate) address: Ipv4Addr,
+    pub(crate) address: IpAddr,
     /// The ports that probes may name.
     pub(crate) ports: Vec<ContainerPort>,
     /// The container's process, whose namespaces commands run in.

@@ -50,7 +50,7 @@ fn find<'a>(conditions: &'a [PodCondition], kind: &str) -> Option<&'a PodConditi
 fn prepared(state: &State) -> Verdict {
     match &state.preparation {
         Preparation::Waiting(message) => Err(("ContainerCreating", message.clone())),
-        Preparation::Ready if state.address.is_none() => Err(("ContainerCreating", String::new())),
+        Preparation::Ready if state.addresses.is_empty() => Err(("ContainerCreating", String::new())),
         Preparation::Ready => Ok(()),
     }
 }

@@ -38,7 +38,7 @@ pub(crate) async fn write(run: &PodRun) -> kube::Result<()> {
         let written = run.written.borrow();
         let before = written.as_ref().or(pod.status.as_ref()).and_then(|status| status.conditions.as_deref());
         let status =
-            status(&pod, before.unwrap_or_default(), &run.state.borrow(), run.node.network.host, now);
+            status(&pod, before.unwrap_or_default(), &run.state.borrow(), &run.node.network.hosts(), now);
         if written.as_ref() == Some(&status) {
             return Ok(());
         }

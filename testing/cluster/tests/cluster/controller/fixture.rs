@@ -8,7 +8,7 @@ use kube::{
     core::{ApiResource, GroupVersionKind},
     runtime::wait::await_condition,
 };
-use portcullis_cluster_testing::{Bundle, controller, is_possible};
+use portcullis_cluster_testing::{Bundle, Networking, controller, is_possible};
 use serde_json::Value;
 use tokio::time::timeout;
 
@@ -46,6 +46,11 @@ impl Fixture {
     /// Like [`Self::shared`], in a cluster of the test's own with these CRDs.
     pub(crate) async fn dedicated(name: &str, bundle: Bundle) -> Option<Self> {
         Self::prepare(ClusterGuard::dedicated(name, Some(bundle))).await
+    }
+
+    /// Like [`Self::shared`], in a cluster of the test's own with IPv6, ClusterIPs or cluster DNS.
+    pub(crate) async fn with_networking(name: &str, networking: Networking) -> Option<Self> {
+        Self::prepare(ClusterGuard::with_networking(name, Some(Bundle::default()), networking)).await
     }
 
     async fn prepare(cluster: impl Future<Output = ClusterGuard>) -> Option<Self> {
