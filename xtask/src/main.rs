@@ -5,6 +5,7 @@ mod bench;
 mod cluster;
 mod conformance;
 mod descriptors;
+mod dist;
 mod fuzz;
 mod instructions;
 mod measure;
@@ -34,6 +35,8 @@ enum Task {
     Docs,
     /// Regenerate the protobuf descriptors of Envoy's messages.
     Descriptors,
+    /// Make the release archive and its checksum.
+    Dist(dist::Options),
     /// Benchmark the proxy against nginx, HAProxy and Envoy.
     Bench(bench::Options),
     /// Start, use and remove local Kubernetes clusters.
@@ -53,6 +56,7 @@ fn main() -> ExitCode {
         Task::Test(options) => test::run(&options),
         Task::Docs => bench::write_page().and_then(|()| test::write_docs()),
         Task::Descriptors => descriptors::run(),
+        Task::Dist(options) => dist::run(&options),
         Task::Bench(options) => bench::run(&options),
         Task::Cluster(options) => cluster::run(&options),
         Task::Conformance(options) => conformance::run(&options),

@@ -57,6 +57,12 @@ pub(crate) fn root() -> PathBuf {
     here.parent().map_or_else(|| here.clone(), PathBuf::from)
 }
 
+/// Cargo's target directory.
+#[must_use]
+pub(crate) fn target_directory() -> PathBuf {
+    root().join(std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into()))
+}
+
 /// A command at the workspace's root.
 #[must_use]
 pub(crate) fn command(program: &str, arguments: &[&str]) -> Command {

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 
 use crate::commands::{
-    Check, Completions, Controller, Docs, Drain, Echo, Explain, Install, Launch, Proxy, Run, Status,
+    Check, Completions, Controller, Docs, Drain, Echo, Explain, Install, Launch, Man, Proxy, Run, Status,
     Translate, Version,
 };
 use crate::exit;
@@ -31,6 +31,7 @@ enum Command {
     Echo(Echo),
     Version(Version),
     Completions(Completions),
+    Man(Man),
     #[command(hide = true)]
     Launch(Launch),
     #[command(hide = true)]
@@ -56,6 +57,7 @@ pub fn main() -> ExitCode {
         Command::Echo(command) => command.run(),
         Command::Version(command) => command.run(),
         Command::Completions(command) => command.run(),
+        Command::Man(command) => command.run(),
         Command::Launch(command) => command.run(),
         Command::Install(command) => command.run(),
         Command::Drain(command) => command.run(),
