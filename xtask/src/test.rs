@@ -4,6 +4,7 @@
 //! build. `.config/nextest.toml` says which tests belong to which run.
 
 mod failures;
+mod portability;
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -67,8 +68,16 @@ fn check_dependencies() -> Result<(), Failure> {
     process::run(check.args(["licenses", "bans", "sources"]))
 }
 
-/// What `--all` adds. These suites run against the release build.
+/// What `--all` adds. From the instruction counts on, the suites run against the release build.
 fn extended() -> Result<(), Failure> {
+    step("packages", || {
+        // Verifying would compile each crate with its own set of features. xtask/tests/packages.rs stands in for it.
+        let package = ["package", "--workspace", "--locked", "--allow-dirty", "--no-verify", "--no-metadata"];
+        process::run(&mut process::cargo(&package))
+    })?;
+    step("macOS check", portability::check_macos)?;
+    step("portable build", portability::build)?;
+    step("portable fallbacks", || nextest("portable", "portable"))?;
     step("browser", || tools::need(&[CHROMIUM]))?;
     step("release build", || {
         process::run(&mut process::cargo(&["build", "--release", "--package", "portcullis", "--locked"]))
@@ -83,7 +92,7 @@ fn extended() -> Result<(), Failure> {
     })
 }
 
-/// Runs the tests of a nextest profile against the `debug` or `release` binary.
+/// Runs the tests of a nextest profile against the `debug`, `portable` or `release` binary.
 fn nextest(profile: &str, build: &str) -> Result<(), Failure> {
     let nextest = tools::cargo_tool("cargo-nextest", CARGO_NEXTEST)?;
     let arguments = ["nextest", "run", "--workspace", "--locked", "--profile", profile];
@@ -99,8 +108,7 @@ fn against<'c>(build: &str, command: &'c mut Command) -> &'c mut Command {
 }
 
 fn binary(build: &str, name: &str) -> PathBuf {
-    let target = std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
-    process::root().join(target).join(build).join(name)
+    process::target_directory().join(build).join(name)
 }
 
 /// Regenerates the pages of docs/reference that come from the source.
