@@ -1,5 +1,6 @@
 //! Clusters and their endpoints.
 
+use std::borrow::Cow;
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -134,7 +135,7 @@ pub struct Endpoint {
 pub enum EndpointAddress {
     /// An address and port.
     Socket(SocketAddr),
-    /// A DNS name, resolved again when its TTL expires.
+    /// A DNS name, resolved with the proxy's search domains, and again when its TTL expires.
     Name {
         /// The name.
         hostname: Hostname,
@@ -143,6 +144,36 @@ pub enum EndpointAddress {
     },
     /// A Unix socket.
     Unix(Arc<str>),
+    /// Like [`Self::Name`], but search domains do not apply.
+    AbsoluteName {
+        /// The name.
+        hostname: Hostname,
+        /// The port.
+        port: u16,
+    },
+}
+
+impl EndpointAddress {
+    /// A DNS name, which is absolute if it ends with a dot. `None` if it is empty.
+    #[must_use]
+    pub fn from_dns_name(name: &str, port: u16) -> Option<EndpointAddress> {
+        let hostname = Hostname::new(name)?;
+        Some(if name.ends_with('.') {
+            Self::AbsoluteName { hostname, port }
+        } else {
+            Self::Name { hostname, port }
+        })
+    }
+
+    /// The name to resolve, with a trailing dot if it is absolute, and the port. `None` if this is not a DNS name.
+    #[must_use]
+    pub fn dns_name(&self) -> Option<(Cow<'_, str>, u16)> {
+        match self {
+            Self::Name { hostname, port } => Some((hostname.as_str().into(), *port)),
+            Self::AbsoluteName { hostname, port } => Some((format!("{}.", hostname.as_str()).into(), *port)),
+            Self::Socket(_) | Self::Unix(_) => None,
+        }
+    }
 }
 
 /// Whether an endpoint receives requests. Draining endpoints do only while none is ready.
@@ -160,6 +191,7 @@ impl fmt::Display for EndpointAddress {
         match self {
             EndpointAddress::Socket(address) => address.fmt(f),
             EndpointAddress::Name { hostname, port } => write!(f, "{}:{port}", hostname.as_str()),
+            EndpointAddress::AbsoluteName { hostname, port } => write!(f, "{}.:{port}", hostname.as_str()),
             EndpointAddress::Unix(path) => write!(f, "unix:{path}"),
         }
     }

@@ -1,6 +1,6 @@
 //! The addresses that backends may have.
 
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
 use ipnet::IpNet;
@@ -35,6 +35,15 @@ impl UpstreamScope {
         // An IPv4-mapped IPv6 address is the same host.
         let address = address.to_canonical();
         !is_local(address) || allowed.iter().any(|network| network.contains(&address))
+    }
+
+    /// Whether no IP address is blocked.
+    #[must_use]
+    pub fn admits_every_address(&self) -> bool {
+        let Self::Network { allowed, .. } = self else { return true };
+        let covers_family =
+            |any: IpAddr| allowed.iter().any(|net| net.prefix_len() == 0 && net.contains(&any));
+        covers_family(Ipv4Addr::UNSPECIFIED.into()) && covers_family(Ipv6Addr::UNSPECIFIED.into())
     }
 
     /// Whether a backend may be a Unix socket.
@@ -101,5 +110,7 @@ mod tests {
         let scope = network(&["127.0.0.0/8"], true);
         assert!(admits(&scope, "127.0.0.1") && admits(&scope, "::ffff:127.0.0.1") && scope.admits_unix());
         assert!(!admits(&scope, "::1") && !admits(&scope, "169.254.169.254"));
+        assert!(!network(&["0.0.0.0/0"], true).admits_every_address());
+        assert!(network(&["0.0.0.0/0", "::/0"], false).admits_every_address());
     }
 }

@@ -1,7 +1,7 @@
 //! The state that all threads of a proxy share.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
+use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use portcullis_telemetry::{BuiltinLog, ConfiguredLogs, WorkerMetrics, XdsMetrics};
@@ -11,7 +11,7 @@ use crate::listen::balance::WorkerBalancer;
 use crate::listen::exhaustion::FdExhaustion;
 use crate::options::ProxyOptions;
 use crate::tables::Config;
-use crate::upstream::EndpointSets;
+use crate::upstream::{Dns, EndpointSets};
 
 /// The state that all threads of a proxy share.
 pub(crate) struct Shared {
@@ -26,6 +26,7 @@ pub(crate) struct Shared {
     pub(crate) exhaustion: FdExhaustion,
     /// The health of endpoints.
     pub(crate) endpoints: Arc<EndpointSets>,
+    pub(crate) dns: Arc<Dns>,
     config: ArcSwap<Config>,
     /// Incremented for each configuration. Connections check it once per request.
     generation: AtomicU64,
@@ -59,6 +60,7 @@ impl Shared {
             logs,
             xds: XdsMetrics::default(),
             exhaustion: FdExhaustion::default(),
+            dns: Arc::default(),
             config: ArcSwap::default(),
             generation: AtomicU64::new(0),
             phase: AtomicU8::new(Phase::Starting as u8),

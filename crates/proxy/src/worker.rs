@@ -64,7 +64,7 @@ impl Worker {
             buffers,
             mirror_limit: ConcurrencyLimit::new(shared.options.limits.mirror_requests),
             body_budget,
-            pools: Pools::new(&shared.options.limits, policy, &shared.options.clock),
+            pools: Pools::new(&shared.options.limits, policy, Arc::clone(&shared.dns), &shared.options.clock),
             splicer: Splicer::default(),
             exports: ExportQueue::default(),
             refreshed: Notify::new(),

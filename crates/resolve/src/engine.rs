@@ -74,6 +74,8 @@ pub struct Capabilities {
     pub endpoint_names: bool,
     /// Whether it can connect to an HTTP backend over TLS without offering ALPN.
     pub omits_alpn: bool,
+    /// Whether it checks the addresses that a DNS name resolves to against [`Engine::upstreams`].
+    pub checks_resolved_addresses: bool,
     /// The supported Gateway API features, for `GatewayClass.status.supportedFeatures`.
     pub features: BTreeSet<&'static str>,
     /// The supported types of access log.
@@ -178,6 +180,7 @@ impl Capabilities {
             signature_schemes: tls.signature_schemes.into_iter().collect(),
             endpoint_names: true,
             omits_alpn: true,
+            checks_resolved_addresses: true,
             features: NATIVE_FEATURES.iter().copied().collect(),
             log_subjects: BTreeSet::from([LogSubject::Everything, LogSubject::Requests]),
             envoy_log_operators: false,
@@ -195,6 +198,7 @@ impl Capabilities {
         let mut envoy = Capabilities::native();
         envoy.endpoint_names = false;
         envoy.omits_alpn = false;
+        envoy.checks_resolved_addresses = false;
         envoy.log_subjects.extend([LogSubject::Connections, LogSubject::Attempts]);
         envoy.envoy_log_operators = true;
         envoy.every_telemetry_format = true;

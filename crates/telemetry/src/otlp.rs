@@ -8,14 +8,16 @@ mod metrics;
 mod queue;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Instant, SystemTime};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant, SystemTime};
 
+use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceResponse;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue, any_value};
 use opentelemetry_proto::tonic::logs::v1::LogRecord;
 use opentelemetry_proto::tonic::resource::v1::Resource;
 use portcullis_model::{ClusterKey, HeaderName, Listener, LogService, LogServiceKind, Origin};
+use prost::Message;
 
 pub use metrics::MetricReader;
 pub use queue::{Batch, ExportQueue};
@@ -29,6 +31,9 @@ use crate::sinks::Sinks;
 pub(crate) const EXPORT_LOGS: &str = "/opentelemetry.proto.collector.logs.v1.LogsService/Export";
 pub(crate) const EXPORT_METRICS: &str = "/opentelemetry.proto.collector.metrics.v1.MetricsService/Export";
 pub(crate) const EXPORT_TRACES: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
+
+/// The minimum time between two log lines about a collector's partial successes.
+const PARTIAL_SUCCESS_LOG_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Where one signal is exported to. The proxy creates a channel from it when the configuration changes.
 pub struct ExportTarget<'t> {
@@ -54,6 +59,8 @@ pub struct Collector<C> {
     origin: Origin,
     /// Whether the last export failed. Only the first of consecutive failures is logged.
     failing: AtomicBool,
+    /// When a partial success was last logged.
+    partial_success_logged: Mutex<Option<Instant>>,
 }
 
 impl<C> Collector<C> {
@@ -73,6 +80,7 @@ impl<C> Collector<C> {
             resource: Resource { attributes, ..Resource::default() },
             origin: target.cluster.endpoints.origin.clone(),
             failing: AtomicBool::new(false),
+            partial_success_logged: Mutex::default(),
         }))
     }
 
@@ -82,6 +90,28 @@ impl<C> Collector<C> {
         if let Some(cause) = failure.filter(|_| !was_failing) {
             tracing::warn!(collector = %self.origin, cause, "telemetry export failed");
         }
+    }
+
+    /// Records the response message of a successful export. Returns the number of log records, spans or data points
+    /// that the collector rejected.
+    ///
+    /// Source: OTLP, "Partial Success". A message without rejected items is a warning.
+    pub fn report_response(&self, response: &[u8]) -> u64 {
+        self.report(None);
+        // The responses of the three signals have the same fields.
+        let response = ExportLogsServiceResponse::decode(response).unwrap_or_default();
+        let partial = response.partial_success.unwrap_or_default();
+        let rejected = u64::from(u32::try_from(partial.rejected_log_records).unwrap_or(0));
+        if rejected == 0 && partial.error_message.is_empty() {
+            return 0;
+        }
+        let mut logged = self.partial_success_logged.lock().unwrap_or_else(PoisonError::into_inner);
+        if logged.is_none_or(|at| at.elapsed() >= PARTIAL_SUCCESS_LOG_INTERVAL) {
+            *logged = Some(Instant::now());
+            let cause = format!("{:.200}", partial.error_message);
+            tracing::warn!(collector = %self.origin, rejected, cause, "telemetry export partially succeeded");
+        }
+        rejected
     }
 }
 

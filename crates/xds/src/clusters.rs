@@ -63,6 +63,7 @@ pub(crate) fn resource(
         Some(backend_endpoints) => {
             cluster.cluster_discovery_type = Some(inline_discovery_type(true));
             cluster.load_assignment = Some(endpoints::assignment(backend_endpoints, &settings.locality));
+            cluster.lb_policy = load_balancing::policy_for_names(&used.cluster).into();
         }
         None => {
             cluster.cluster_discovery_type = Some(ClusterDiscoveryType::Type(DiscoveryType::Eds.into()));
@@ -141,6 +142,7 @@ fn inline_discovery_type(has_names: bool) -> ClusterDiscoveryType {
         return ClusterDiscoveryType::Type(DiscoveryType::Static.into());
     }
     // By default Envoy uses only IPv6 if a name has both families, but most pod networks have no IPv6.
+    // Each address is a host of its own. As one logical host they would get Happy Eyeballs, but no load balancing.
     let dns_lookup_family = DnsLookupFamily::V4Preferred.into();
     let dns = DnsCluster { dns_lookup_family, respect_dns_ttl: true, ..DnsCluster::default() };
     ClusterDiscoveryType::ClusterType(CustomClusterType {

@@ -16,7 +16,7 @@ use crate::values::encode;
 
 /// Whether any endpoint is a DNS name. EDS accepts only addresses.
 pub(crate) fn has_names(endpoints: &Endpoints) -> bool {
-    endpoints.endpoints.iter().any(|endpoint| matches!(endpoint.address, EndpointAddress::Name { .. }))
+    endpoints.endpoints.iter().any(|endpoint| endpoint.address.dns_name().is_some())
 }
 
 /// The assignment for a proxy in this locality.
@@ -54,6 +54,9 @@ fn lb_endpoint(address: &EndpointAddress, transport: Transport) -> LbEndpoint {
         }
         EndpointAddress::Name { hostname, port } => {
             values::host_port(hostname.as_str().to_owned(), *port, protocol)
+        }
+        EndpointAddress::AbsoluteName { hostname, port } => {
+            values::host_port(format!("{}.", hostname.as_str()), *port, protocol)
         }
         EndpointAddress::Unix(path) => values::unix(path),
     };

@@ -4,6 +4,7 @@
 //! - [`model`]: builders for `portcullis-model` values.
 //! - [`wait`]: polling for a condition that has no event to await.
 //! - [`backend`]: mock backends on loopback.
+//! - [`dns`]: a DNS server with fault injection.
 //! - [`ports`]: free ports that no other test process is given.
 //!
 //! Everything here panics on failure. The unit tests of `portcullis-model` are compiled as a separate copy of that
@@ -19,6 +20,7 @@
 
 pub mod backend;
 pub mod certificates;
+pub mod dns;
 pub mod model;
 pub mod ports;
 pub mod wait;

@@ -127,6 +127,10 @@ impl Address<'_> {
         match address {
             EndpointAddress::Socket(address) => Address::Socket(address.to_string().into()),
             EndpointAddress::Name { hostname, port } => Address::Name(hostname.as_str().into(), *port),
+            // Older proxies drop the dot, and treat every name as absolute.
+            EndpointAddress::AbsoluteName { hostname, port } => {
+                Address::Name(format!("{}.", hostname.as_str()).into(), *port)
+            }
             EndpointAddress::Unix(path) => Address::Unix((&**path).into()),
         }
     }
@@ -140,11 +144,8 @@ impl<'de> Deserialize<'de> for EndpointAddress {
                     text.parse::<SocketAddr>().map_err(|_| Error::custom(invalid("address", &text)))?;
                 Ok(EndpointAddress::Socket(address))
             }
-            Address::Name(text, port) => {
-                let hostname =
-                    Hostname::new(&text).ok_or_else(|| Error::custom(invalid("hostname", &text)))?;
-                Ok(EndpointAddress::Name { hostname, port })
-            }
+            Address::Name(text, port) => EndpointAddress::from_dns_name(&text, port)
+                .ok_or_else(|| Error::custom(invalid("hostname", &text))),
             Address::Unix(path) => Ok(EndpointAddress::Unix(Arc::from(&*path))),
         }
     }

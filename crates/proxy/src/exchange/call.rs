@@ -16,13 +16,13 @@ use crate::tables::rule::{Backend, RoutePolicy};
 use crate::telemetry::Record;
 use crate::worker::Worker;
 
-/// Makes a unary call. Unless it succeeds within the timeout, the error is a message for the log.
+/// Makes a unary call and returns the response message. Unless it succeeds within the timeout, the error is a message for the log.
 pub(crate) async fn call(
     worker: &Rc<Worker>,
     backend: &Backend,
     (head, body): (RequestHead, Bytes),
     timeout: Duration,
-) -> Result<(), String> {
+) -> Result<Vec<u8>, String> {
     let (timer, client) = (worker.timer(), Client::internal());
     let ctx = ConnectionContext { worker, timer: &timer, client: &client, served: None };
     let mut scratch = worker.scratches.take();
@@ -43,7 +43,7 @@ pub(crate) async fn call(
     forwarded.map_err(|failed| failed.error.reason.as_str())?;
     worker.scratches.give_back(scratch);
     let Subresponse { head, body, trailers } = caller.into_response().ok_or("no response")?;
-    grpc::reply(&head, &trailers, &body).map(drop).ok_or_else(|| {
+    grpc::reply(&head, &trailers, &body).map(<[u8]>::to_vec).ok_or_else(|| {
         let received = |name: &[u8]| {
             String::from_utf8_lossy(trailers.get(name).or(head.fields.get(name)).unwrap_or(b"-"))
         };

@@ -4,13 +4,12 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use super::L4Listener;
-use tokio::net::UdpSocket;
 
 use crate::reason::Reason;
 use crate::tables::rule::CompiledTarget;
 use crate::telemetry::SessionRecord;
 use crate::timer::Timer;
-use crate::upstream::{BalancerInput, Cluster, UpstreamStream};
+use crate::upstream::{BalancerInput, Cluster, DatagramSocket, UpstreamStream};
 use crate::worker::Worker;
 
 /// Selects the route by server name and then a weighted backend, and stores both in the record.
@@ -39,7 +38,7 @@ pub(crate) async fn datagrams(
     worker: &Worker,
     cluster: &Cluster,
     record: &mut SessionRecord,
-) -> Result<(UdpSocket, u64), Reason> {
+) -> Result<(DatagramSocket, u64), Reason> {
     let picker = worker
         .pools
         .take(cluster, BalancerInput { source: &record.client, headers: None })

@@ -7,6 +7,7 @@ mod batch;
 mod flow;
 #[cfg_attr(any(not(target_os = "linux"), feature = "portable"), path = "udp/no_offload.rs")]
 mod offload;
+mod probe;
 mod socket;
 mod table;
 

@@ -49,9 +49,11 @@ async fn send(worker: Rc<Worker>, batch: Batch<ExportChannel>) {
     let (collector, count) = (Arc::clone(&batch.collector), batch.count());
     let request = (collector.channel.head.clone(), grpc::frame(&batch.encode()));
     let timeout = worker.shared.options.limits.telemetry_timeout;
-    let failure = exchange::call(&worker, &collector.channel.backend, request, timeout).await.err();
-    if failure.is_some() {
-        worker.metrics.telemetry_lost.add(count);
+    match exchange::call(&worker, &collector.channel.backend, request, timeout).await {
+        Ok(response) => worker.metrics.telemetry_lost.add(collector.report_response(&response)),
+        Err(cause) => {
+            worker.metrics.telemetry_lost.add(count);
+            collector.report(Some(&cause));
+        }
     }
-    collector.report(failure.as_deref());
 }

@@ -8,7 +8,8 @@ use tokio::net::{TcpStream, UdpSocket, UnixStream};
 
 use super::cluster::Target;
 use super::connection::UpstreamStream;
-use super::dns::Dns;
+use super::dns::{CachedName, Dns, LookupError};
+use super::happy_eyeballs;
 use super::pool::ProtocolRequirement;
 use super::socket::Socket;
 use crate::error::{ProxyError, Replay, Stage};
@@ -63,6 +64,12 @@ impl From<io::Error> for ConnectError {
     }
 }
 
+impl From<LookupError> for ConnectError {
+    fn from(error: LookupError) -> ConnectError {
+        ConnectError { reason: Reason::ResolveFailed, cause: Some(io::Error::other(error)) }
+    }
+}
+
 /// Connects to an endpoint, including the TLS handshake if it needs one.
 pub(crate) async fn connect(
     target: &Target,
@@ -88,15 +95,9 @@ async fn socket(
 ) -> Result<Socket, ConnectError> {
     match address {
         EndpointAddress::Socket(address) => tcp(*address, policy).await,
-        EndpointAddress::Name { hostname, port } => {
-            let mut result = Err(Reason::ResolveFailed.into());
-            for ip in dns.resolve(hostname.as_str()).await {
-                result = tcp(SocketAddr::new(ip, *port), policy).await;
-                if result.is_ok() {
-                    break;
-                }
-            }
-            result
+        // Boxed, so that connections to plain addresses do not pay for the size of this future.
+        EndpointAddress::Name { .. } | EndpointAddress::AbsoluteName { .. } => {
+            Box::pin(tcp_by_name(address, dns, policy)).await
         }
         EndpointAddress::Unix(_) if !policy.scope.admits_unix() => Err(Reason::EndpointForbidden.into()),
         EndpointAddress::Unix(path) => match UnixStream::connect(&**path).await {
@@ -104,6 +105,30 @@ async fn socket(
             Err(error) => Err(error.into()),
         },
     }
+}
+
+/// The addresses of an endpoint's name that are in scope, in the order to try them. Never empty.
+async fn resolve(
+    address: &EndpointAddress,
+    dns: &Dns,
+    policy: &AddressPolicy,
+) -> Result<(Vec<SocketAddr>, CachedName), ConnectError> {
+    let (name, port) = address.dns_name().ok_or(Reason::ResolveFailed)?;
+    let (mut addresses, name) = dns.resolve(&name, port).await?;
+    addresses.retain(|address| policy.scope.admits(address.ip()));
+    if addresses.is_empty() { Err(Reason::EndpointForbidden.into()) } else { Ok((addresses, name)) }
+}
+
+async fn tcp_by_name(
+    address: &EndpointAddress,
+    dns: &Dns,
+    policy: &AddressPolicy,
+) -> Result<Socket, ConnectError> {
+    let (addresses, name) = resolve(address, dns, policy).await?;
+    let record = |address, is_reachable| name.record(address, is_reachable);
+    let connected = happy_eyeballs::connect(&addresses, |address| tcp(address, policy), record).await;
+    // The preferred address has the most telling error; the others may only be unroutable.
+    connected.map_err(|errors| errors.into_iter().next().unwrap_or(Reason::ResolveFailed.into()))
 }
 
 async fn tcp(address: SocketAddr, policy: &AddressPolicy) -> Result<Socket, ConnectError> {
@@ -123,30 +148,74 @@ async fn tcp(address: SocketAddr, policy: &AddressPolicy) -> Result<Socket, Conn
 }
 
 /// A UDP socket connected to an endpoint.
+pub(crate) struct DatagramSocket {
+    pub(crate) socket: UdpSocket,
+    /// Set if the endpoint is a name with further addresses.
+    pub(crate) alternatives: Option<Box<Alternatives>>,
+}
+
+/// The addresses of a name that a UDP flow can turn to.
+pub(crate) struct Alternatives {
+    pub(crate) name: CachedName,
+    /// The address that the flow starts with.
+    pub(crate) first: SocketAddr,
+    remaining: std::vec::IntoIter<SocketAddr>,
+}
+
+impl Alternatives {
+    /// A writable socket to the next address that has a route.
+    pub(crate) async fn open_next(&mut self) -> Option<(SocketAddr, UdpSocket)> {
+        for address in self.remaining.by_ref() {
+            if let Ok(socket) = udp(address).await
+                && socket.writable().await.is_ok()
+            {
+                return Some((address, socket));
+            }
+        }
+        None
+    }
+}
+
+/// Opens a UDP socket to an endpoint.
 pub(super) async fn datagrams(
     address: &EndpointAddress,
     dns: &Dns,
     policy: &AddressPolicy,
-) -> Result<UdpSocket, ProxyError> {
-    let to = match address {
-        EndpointAddress::Socket(address) => Some(*address),
-        EndpointAddress::Name { hostname, port } => {
-            dns.resolve(hostname.as_str()).await.first().map(|ip| SocketAddr::new(*ip, *port))
+) -> Result<DatagramSocket, ProxyError> {
+    let opened = match address {
+        EndpointAddress::Socket(address) if policy.scope.admits(address.ip()) => {
+            udp(*address).await.map(|socket| DatagramSocket { socket, alternatives: None })
         }
-        EndpointAddress::Unix(_) => return Err(failed(Reason::EndpointForbidden)),
+        EndpointAddress::Socket(_) | EndpointAddress::Unix(_) => Err(Reason::EndpointForbidden.into()),
+        EndpointAddress::Name { .. } | EndpointAddress::AbsoluteName { .. } => {
+            Box::pin(udp_by_name(address, dns, policy)).await
+        }
     };
-    let to = to.ok_or(failed(Reason::ResolveFailed))?;
-    if !policy.scope.admits(to.ip()) {
-        return Err(failed(Reason::EndpointForbidden));
-    }
-    let any: IpAddr = if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
-    let socket = UdpSocket::bind((any, 0)).await.map_err(from_io)?;
-    socket.connect(to).await.map_err(from_io)?;
-    Ok(socket)
+    opened.map_err(|error| failed(error.reason))
 }
 
-fn from_io(error: io::Error) -> ProxyError {
-    failed(ConnectError::from(error).reason)
+async fn udp_by_name(
+    address: &EndpointAddress,
+    dns: &Dns,
+    policy: &AddressPolicy,
+) -> Result<DatagramSocket, ConnectError> {
+    let (addresses, name) = resolve(address, dns, policy).await?;
+    let mut remaining = addresses.into_iter();
+    while let Some(first) = remaining.next() {
+        if let Ok(socket) = udp(first).await {
+            let alternatives =
+                (remaining.len() > 0).then(|| Box::new(Alternatives { name, first, remaining }));
+            return Ok(DatagramSocket { socket, alternatives });
+        }
+    }
+    Err(Reason::ConnectFailed.into())
+}
+
+async fn udp(to: SocketAddr) -> Result<UdpSocket, ConnectError> {
+    let any: IpAddr = if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+    let socket = UdpSocket::bind((any, 0)).await?;
+    socket.connect(to).await?;
+    Ok(socket)
 }
 
 pub(super) fn failed(reason: Reason) -> ProxyError {

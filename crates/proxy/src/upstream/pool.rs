@@ -6,10 +6,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use portcullis_model::UpstreamProtocol;
-use tokio::net::UdpSocket;
 
 use super::cluster::{Cluster, Target};
-use super::connect::{self, AddressPolicy};
+use super::connect::{self, AddressPolicy, DatagramSocket};
 use super::connection::{Upstream, UpstreamStream};
 use super::dns::Dns;
 use super::hash::{BalancerInput, ConsistentHash};
@@ -31,7 +30,7 @@ const FORGET_AFTER: Duration = Duration::from_secs(60);
 pub(crate) struct Pools {
     clusters: RefCell<Map<Rc<LocalCluster>>>,
     endpoints: RefCell<Map<Weak<LocalTarget>>>,
-    dns: Dns,
+    dns: Arc<Dns>,
     policy: AddressPolicy,
     clock: Clock,
     connect_timeout: Duration,
@@ -135,11 +134,11 @@ impl LocalTarget {
 }
 
 impl Pools {
-    pub(crate) fn new(limits: &Limits, policy: AddressPolicy, clock: &Clock) -> Pools {
+    pub(crate) fn new(limits: &Limits, policy: AddressPolicy, dns: Arc<Dns>, clock: &Clock) -> Pools {
         Pools {
             clusters: RefCell::default(),
             endpoints: RefCell::default(),
-            dns: Dns::default(),
+            dns,
             policy,
             clock: clock.clone(),
             connect_timeout: limits.connect_timeout,
@@ -299,7 +298,7 @@ impl Pools {
         endpoint: &LocalTarget,
         timer: &Timer,
         timeout: Duration,
-    ) -> Result<UdpSocket, ProxyError> {
+    ) -> Result<DatagramSocket, ProxyError> {
         timer.set(timeout);
         let opening = connect::datagrams(&endpoint.target.address, &self.dns, &self.policy);
         within(timer, opening).await.unwrap_or_else(|| Err(connect::failed(Reason::ConnectTimeout)))
@@ -376,6 +375,9 @@ impl Pools {
         self.dns.sweep(Instant::now());
         self.endpoints.borrow_mut().retain(|_, endpoint| {
             let Some(endpoint) = endpoint.upgrade() else { return false };
+            if let Some((name, _)) = endpoint.target.address.dns_name() {
+                self.dns.keep(&name, Instant::now());
+            }
             let mut idle = endpoint.idle.borrow_mut();
             let expired = idle.partition_point(|idle| idle.since.elapsed() >= self.idle_timeout);
             idle.drain(..expired);
@@ -408,7 +410,8 @@ mod tests {
         let address = EndpointAddress::Socket(listener.local_addr().unwrap());
         let target = Target::new(&Health::standalone(&address), UpstreamProtocol::Http1, None);
         let endpoint = LocalTarget::new(Arc::new(target));
-        let pools = Pools::new(&Limits::default(), AddressPolicy::default(), &Clock::manual());
+        let pools =
+            Pools::new(&Limits::default(), AddressPolicy::default(), Arc::default(), &Clock::manual());
         let timer = crate::timer::Wheel::new().timer();
         let connected =
             pools.connect(&endpoint, ProtocolRequirement::Any, &timer, Duration::from_secs(5)).await.unwrap();

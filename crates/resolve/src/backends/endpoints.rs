@@ -8,15 +8,17 @@ use portcullis_api::backend::BackendEndpoint;
 use portcullis_api::k8s_openapi::api::core::v1::Service;
 use portcullis_api::k8s_openapi::api::discovery::v1::{EndpointConditions, EndpointSlice};
 use portcullis_api::{Kind, ObjectKey};
-use portcullis_model::{
-    Endpoint, EndpointAddress, EndpointState, Endpoints, EndpointsKey, Hostname, Transport,
-};
+use portcullis_model::{Endpoint, EndpointAddress, EndpointState, Endpoints, EndpointsKey, Transport};
 
 use super::hints::Distribution;
 use super::services::{find_port, uses_transport};
+use crate::engine::Engine;
 use crate::envoy_proxy::UsesClusterIps;
 use crate::memo::Query;
 use crate::view::View;
+
+/// The `addressType` of an EndpointSlice with DNS names.
+const FQDN: &str = "FQDN";
 
 /// The endpoints of a backend; none if it does not exist.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -49,7 +51,7 @@ pub(super) fn in_scope(view: &View<'_>, address: &EndpointAddress) -> bool {
     let scope = &view.engine().upstreams;
     match address {
         EndpointAddress::Socket(address) => scope.admits(address.ip()),
-        EndpointAddress::Name { .. } => true,
+        EndpointAddress::Name { .. } | EndpointAddress::AbsoluteName { .. } => true,
         EndpointAddress::Unix(_) => scope.admits_unix(),
     }
 }
@@ -66,6 +68,7 @@ fn of_service(view: &View<'_>, key: &ObjectKey, port: u16, transport: Transport)
     }
     let slices = view.attached(Kind::EndpointSlice, key);
     let slices = slices.iter().filter_map(|slice| view.endpoint_slice(slice));
+    let slices = slices.filter(|slice| !is_blocked(view.engine(), slice));
     slices.flat_map(|slice| of_slice(&slice, &service, port, transport)).collect()
 }
 
@@ -94,14 +97,26 @@ fn of_slice(slice: &EndpointSlice, service: &Service, port: u16, transport: Tran
     for endpoint in slice.endpoints.iter().flatten() {
         let Some(state) = state(endpoint.conditions.as_ref()) else { continue };
         let hints = distribution.hints(endpoint);
-        let addresses = endpoint.addresses.iter().filter_map(|address| address.parse::<IpAddr>().ok());
-        endpoints.extend(addresses.map(|ip| Endpoint {
-            address: EndpointAddress::Socket(SocketAddr::new(ip, number)),
-            state,
-            hints: hints.clone(),
-        }));
+        let addresses = endpoint.addresses.iter().filter_map(|address| slice_address(slice, address, number));
+        endpoints.extend(addresses.map(|address| Endpoint { address, state, hints: hints.clone() }));
     }
     endpoints
+}
+
+/// An IP address is taken as one even in a slice of type FQDN, so that it is checked against the scope.
+fn slice_address(slice: &EndpointSlice, address: &str, port: u16) -> Option<EndpointAddress> {
+    match address.parse::<IpAddr>() {
+        Ok(ip) => Some(EndpointAddress::Socket(SocketAddr::new(ip, port))),
+        Err(_) if slice.address_type == FQDN => EndpointAddress::from_dns_name(address, port),
+        Err(_) => None,
+    }
+}
+
+/// Whether a slice has DNS names that could resolve to blocked addresses without the engine noticing.
+pub(super) fn is_blocked(engine: &Engine, slice: &EndpointSlice) -> bool {
+    slice.address_type == FQDN
+        && !engine.capabilities.checks_resolved_addresses
+        && !engine.upstreams.admits_every_address()
 }
 
 /// Source: `EndpointConditions` field documentation: unset `ready` and `serving` count as true, unset `terminating`
@@ -130,8 +145,7 @@ pub(crate) fn address(endpoint: &BackendEndpoint) -> Option<EndpointAddress> {
         return (ip.port != 0).then(|| EndpointAddress::Socket(SocketAddr::new(address, ip.port)));
     }
     if let Some(fqdn) = &endpoint.fqdn {
-        let hostname = Hostname::new(fqdn.hostname.as_str())?;
-        return (fqdn.port != 0).then_some(EndpointAddress::Name { hostname, port: fqdn.port });
+        return EndpointAddress::from_dns_name(fqdn.hostname.as_str(), fqdn.port).filter(|_| fqdn.port != 0);
     }
     endpoint.unix.as_ref().map(|unix| EndpointAddress::Unix(Arc::clone(&unix.path)))
 }

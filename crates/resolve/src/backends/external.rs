@@ -94,7 +94,7 @@ fn endpoint_findings(view: &View<'_>, backend: &Backend, path: &FieldPath) -> Ve
 fn describe_address(address: &EndpointAddress) -> String {
     match address {
         EndpointAddress::Socket(address) => format!("at {address}: it is a loopback or link-local address"),
-        EndpointAddress::Name { hostname, port } => format!("at {}:{port}", hostname.as_str()),
+        EndpointAddress::Name { .. } | EndpointAddress::AbsoluteName { .. } => format!("at {address}"),
         EndpointAddress::Unix(path) => format!("on the Unix socket {path}"),
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use portcullis_api::envoy_proxy::telemetry::metrics::OpenTelemetryMetrics;
-use portcullis_model::{Cluster, EndpointAddress, Endpoints, MetricSink};
+use portcullis_model::{Cluster, Endpoints, MetricSink};
 use portcullis_store::Store;
 
 use super::process::ProcessConfig;
@@ -48,8 +48,7 @@ pub(crate) fn metric_collectors(view: &View<'_>, config: &ProxyConfig) -> Vec<Me
     let defaults = upstream_tls::defaults(&config.spec, &view.engine().capabilities);
     let collector = |sink: MetricSink| {
         let endpoints = view.get(&EndpointsOf { key: sink.cluster.endpoints.clone() });
-        let is_name = |address: &EndpointAddress| matches!(address, EndpointAddress::Name { .. });
-        let named = endpoints.endpoints.iter().any(|endpoint| is_name(&endpoint.address));
+        let named = endpoints.endpoints.iter().any(|endpoint| endpoint.address.dns_name().is_some());
         let base_cluster = view.get(&ClusterOf { key: sink.cluster.clone() });
         let tls = base_cluster.tls.as_ref().map(|tls| Arc::new(tls.with_defaults(defaults.as_deref())));
         let cluster = Arc::new(Cluster::new(base_cluster.key.clone(), tls));

@@ -5,13 +5,22 @@ use envoy_types::pb::envoy::config::route::v3::route_action::HashPolicy;
 use envoy_types::pb::envoy::config::route::v3::route_action::hash_policy::{
     ConnectionProperties, Header, PolicySpecifier,
 };
-use portcullis_model::{HashKey, LoadBalancer};
+use portcullis_model::{Cluster, HashKey, LoadBalancer, UpstreamProtocol};
 
 /// Envoy's load balancer. Consistent hashing is Maglev, as in Envoy Gateway.
 pub(super) fn policy(balancer: &LoadBalancer) -> LbPolicy {
     match balancer {
         LoadBalancer::EngineDefault => LbPolicy::LeastRequest,
         LoadBalancer::ConsistentHash(_) => LbPolicy::Maglev,
+    }
+}
+
+/// The policy of a cluster of DNS names, whose addresses no readiness probe checks. Envoy's TCP proxy may retry the
+/// address that has just failed, unless round robin moves it on.
+pub(super) fn policy_for_names(cluster: &Cluster) -> LbPolicy {
+    match (&cluster.policy.load_balancer, cluster.key.protocol) {
+        (LoadBalancer::EngineDefault, UpstreamProtocol::Tcp | UpstreamProtocol::Tls) => LbPolicy::RoundRobin,
+        (balancer, _) => policy(balancer),
     }
 }
 

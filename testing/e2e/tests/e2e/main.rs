@@ -25,6 +25,7 @@ mod grpc;
 mod log;
 mod manifests_in_use;
 mod open_telemetry;
+mod otlp_partial_success;
 mod output;
 mod proxy;
 mod readme;

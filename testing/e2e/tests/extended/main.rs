@@ -12,6 +12,7 @@
 
 mod attacks;
 mod chromium;
+mod dns;
 mod envoy_gateway;
 mod grpc_go;
 mod h2spec;

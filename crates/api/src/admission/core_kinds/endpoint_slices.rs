@@ -56,7 +56,7 @@ fn validate_address(address_type: &str, address: &str, path: FieldPath, ctx: &mu
         "IPv4" => address.parse::<Ipv4Addr>().ok().map(IpAddr::V4),
         "IPv6" => address.parse::<Ipv6Addr>().ok().map(IpAddr::V6),
         "FQDN" => {
-            if PreciseHostname::new(address).is_err() {
+            if PreciseHostname::new(address.strip_suffix('.').unwrap_or(address)).is_err() {
                 reject(path, format!("{address:?} is not a DNS name"), ctx);
             }
             return;

@@ -10,16 +10,17 @@ use tokio::net::UdpSocket;
 use tokio::sync::Notify;
 
 use super::batch::{self, Batch, GroDetector};
+use super::probe::Probe;
 use super::socket::Peer;
 use super::{Flows, READS_PER_YIELD};
 use crate::l4::{L4Listener, select};
 use crate::reason::Reason;
 use crate::telemetry::{L4Protocol, SessionRecord};
 use crate::timer::Timer;
-use crate::upstream::Cluster;
+use crate::upstream::{Alternatives, Cluster, DatagramSocket};
 use crate::worker::Worker;
 
-/// The maximum number and total size of datagrams queued while the endpoint's name is resolved.
+/// The maximum number and total size of datagrams queued while the endpoint's name is resolved, or kept for resending.
 const QUEUE_LIMIT: (usize, usize) = (16, 256 * 1024);
 
 pub(super) struct Flow {
@@ -41,6 +42,12 @@ pub(super) struct Flow {
 enum State {
     /// The socket to the endpoint is not open yet.
     Waiting(Vec<Vec<u8>>),
+    /// The endpoint has several addresses, and none has replied yet.
+    Probing {
+        probe: Rc<Probe>,
+        cluster: Arc<Cluster>,
+        target: u64,
+    },
     Open {
         socket: Rc<UdpSocket>,
         cluster: Arc<Cluster>,
@@ -83,7 +90,7 @@ impl Flow {
         match &*self.state.borrow() {
             State::Waiting(_) => true,
             State::Dropped => false,
-            State::Open { cluster, target, .. } => {
+            State::Probing { cluster, target, .. } | State::Open { cluster, target, .. } => {
                 let route = listener.route(None);
                 route.is_some_and(|entry| entry.compiled.routes_to(cluster))
                     && cluster.contains_target(*target)
@@ -106,6 +113,7 @@ impl Flow {
             State::Waiting(queue) => {
                 batch.datagrams().filter(|datagram| !enqueue(queue, datagram)).count() as u64
             }
+            State::Probing { probe, .. } => send_probes(probe, batch),
             State::Open { socket, .. } => match batch::try_send(socket, batch, &self.gso_upstream, None) {
                 // An ICMP error for an earlier datagram.
                 Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
@@ -127,10 +135,33 @@ impl Flow {
         let lost = queued.iter().filter(|datagram| socket.try_send(datagram).is_err()).count();
         flows.worker.metrics.datagrams_dropped.add(lost as u64);
     }
+
+    /// Forwards datagrams until one of the endpoint's addresses replies, and returns its socket.
+    async fn probe(
+        &self,
+        flows: &Flows,
+        (socket, alternatives): (Rc<UdpSocket>, Alternatives),
+        cluster: Arc<Cluster>,
+        target: u64,
+    ) -> Option<Rc<UdpSocket>> {
+        let probe = Rc::new(Probe::new(socket));
+        let probing = State::Probing { probe: Rc::clone(&probe), cluster, target };
+        if let State::Waiting(queued) = self.state.replace(probing) {
+            let lost = queued.iter().filter(|datagram| !probe.send(datagram)).count();
+            flows.worker.metrics.datagrams_dropped.add(lost as u64);
+        }
+        probe.run(alternatives).await
+    }
+}
+
+/// Returns the number of lost datagrams.
+#[cold]
+fn send_probes(probe: &Probe, batch: Batch<'_>) -> u64 {
+    batch.datagrams().filter(|datagram| !probe.send(datagram)).count() as u64
 }
 
 /// Queues a datagram, and returns whether there was room.
-fn enqueue(queue: &mut Vec<Vec<u8>>, datagram: &[u8]) -> bool {
+pub(super) fn enqueue(queue: &mut Vec<Vec<u8>>, datagram: &[u8]) -> bool {
     let (count, bytes) = QUEUE_LIMIT;
     let fits = queue.len() < count && queue.iter().map(Vec::len).sum::<usize>() < bytes;
     if fits {
@@ -186,11 +217,16 @@ async fn serve(
         Err(reason) => Err(reason),
     };
     match opened {
-        Ok(((socket, target), cluster)) => {
-            let socket = Rc::new(socket);
+        Ok(((DatagramSocket { socket, alternatives }, target), cluster)) => {
+            let mut socket = Rc::new(socket);
             // The runtime must first learn that the new socket is writable.
             if socket.writable().await.is_err() {
                 return Reason::UpstreamReset;
+            }
+            if let Some(alternatives) = alternatives {
+                let probing = flow.probe(flows, (socket, *alternatives), Arc::clone(&cluster), target);
+                let Some(replying) = Box::pin(probing).await else { return Reason::ConnectRefused };
+                socket = replying;
             }
             flow.open(flows, &socket, cluster, target);
             relay_replies(flows, peer, flow, &socket).await

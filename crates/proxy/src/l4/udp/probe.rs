@@ -1,0 +1,148 @@
+//! Happy Eyeballs for UDP: finds the address of a name that replies to a flow.
+//!
+//! UDP has no handshake, so the flow's own datagrams are the probes. After an ICMP error they are resent to the next
+//! address. Silence is ambiguous, because syslog or StatsD never reply and must not get duplicates: datagrams are
+//! resent only if the endpoint has replied before, and otherwise just the later ones go to the next address.
+
+use std::cell::{Cell, RefCell};
+use std::future::pending;
+use std::io;
+use std::net::SocketAddr;
+use std::rc::Rc;
+
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use socket2::SockRef;
+use tokio::io::Interest;
+use tokio::net::UdpSocket;
+use tokio::sync::Notify;
+use tokio::time::sleep;
+
+use super::flow::enqueue;
+use crate::upstream::{ATTEMPT_DELAY, Alternatives};
+
+/// A flow to a name with several addresses, until the first reply.
+pub(super) struct Probe {
+    /// Where the client's datagrams go.
+    current: RefCell<Rc<UdpSocket>>,
+    /// The flow's first datagrams, for resending.
+    backlog: RefCell<Vec<Vec<u8>>>,
+    /// Whether a datagram was sent to the current address.
+    has_sent: Cell<bool>,
+    /// Whether a send has consumed an ICMP error of the current address.
+    is_unreachable: Cell<bool>,
+    sent: Notify,
+}
+
+/// Why the next address is tried.
+enum Failure {
+    Silent,
+    Unreachable,
+}
+
+impl Probe {
+    pub(super) fn new(socket: Rc<UdpSocket>) -> Probe {
+        Probe {
+            current: RefCell::new(socket),
+            backlog: RefCell::default(),
+            has_sent: Cell::new(false),
+            is_unreachable: Cell::new(false),
+            sent: Notify::new(),
+        }
+    }
+
+    /// Sends a datagram from the client. Returns false if it is lost.
+    pub(super) fn send(&self, datagram: &[u8]) -> bool {
+        let is_kept = enqueue(&mut self.backlog.borrow_mut(), datagram);
+        self.transmit(datagram) || (is_kept && self.is_unreachable.get())
+    }
+
+    fn transmit(&self, datagram: &[u8]) -> bool {
+        let sent = self.current.borrow().try_send(datagram);
+        if sent.as_ref().is_err_and(is_icmp_error) {
+            self.is_unreachable.set(true);
+        }
+        self.has_sent.set(true);
+        self.sent.notify_waiters();
+        sent.is_ok()
+    }
+
+    /// The socket of the first address that replies, with the reply still unread. `None` if all are unreachable. It
+    /// stays pending if the endpoint never replies, while the flow uses the first address without an ICMP error.
+    pub(super) async fn run(&self, mut alternatives: Alternatives) -> Option<Rc<UdpSocket>> {
+        let mut current = (alternatives.first, Rc::clone(&self.current.borrow()));
+        let mut open = vec![current.clone()];
+        let mut replies = FuturesUnordered::from_iter([reply(current.clone())]);
+        let mut is_exhausted = false;
+        loop {
+            let failure = tokio::select! {
+                biased;
+                Some(((address, socket), result)) = replies.next() => {
+                    if result.is_ok() {
+                        alternatives.name.record_reply(address);
+                        return Some(socket);
+                    }
+                    if address != current.0 {
+                        open.retain(|(other, _)| *other != address);
+                        continue;
+                    }
+                    Failure::Unreachable
+                }
+                () = self.until(&self.is_unreachable) => Failure::Unreachable,
+                () = self.silence(is_exhausted) => Failure::Silent,
+            };
+            alternatives.name.record(current.0, false);
+            let is_unreachable = matches!(failure, Failure::Unreachable);
+            if is_unreachable {
+                open.retain(|(address, _)| *address != current.0);
+            }
+            if let Some((address, socket)) = alternatives.open_next().await {
+                current = (address, Rc::new(socket));
+                open.push(current.clone());
+                replies.push(reply(current.clone()));
+                self.switch(&current.1, is_unreachable || alternatives.name.has_replied(address.port()));
+            } else {
+                is_exhausted = true;
+                current = open.first()?.clone();
+                self.switch(&current.1, false);
+            }
+        }
+    }
+
+    fn switch(&self, socket: &Rc<UdpSocket>, resend: bool) {
+        self.current.replace(Rc::clone(socket));
+        self.has_sent.set(false);
+        self.is_unreachable.set(false);
+        if resend {
+            self.backlog.borrow().iter().for_each(|datagram| _ = self.transmit(datagram));
+        }
+    }
+
+    /// Completes when the current address has had time to reply, unless no other is left.
+    async fn silence(&self, is_exhausted: bool) {
+        if is_exhausted {
+            return pending().await;
+        }
+        self.until(&self.has_sent).await;
+        sleep(ATTEMPT_DELAY).await;
+    }
+
+    async fn until(&self, flag: &Cell<bool>) {
+        while !flag.get() {
+            self.sent.notified().await;
+        }
+    }
+}
+
+/// Waits for a datagram, without reading it, or for an ICMP error.
+async fn reply(attempt: (SocketAddr, Rc<UdpSocket>)) -> ((SocketAddr, Rc<UdpSocket>), io::Result<()>) {
+    let socket = &*attempt.1;
+    let peek = || SockRef::from(socket).peek_sender().map(drop);
+    let result = socket.async_io(Interest::READABLE | Interest::ERROR, peek).await;
+    (attempt, result)
+}
+
+fn is_icmp_error(error: &io::Error) -> bool {
+    use io::ErrorKind::{ConnectionRefused, HostUnreachable, NetworkUnreachable};
+    matches!(error.kind(), ConnectionRefused | HostUnreachable | NetworkUnreachable)
+}

@@ -1,0 +1,211 @@
+//! What the DNS cache knows of one name: its last answer, and which addresses failed. It does no I/O.
+
+use std::net::{IpAddr, SocketAddr};
+use std::time::{Duration, Instant};
+
+use hickory_resolver::proto::rr::Name;
+
+use super::resolver::{Answer, LookupError};
+
+/// How long an expired answer is used while DNS fails (RFC 8767 §5 suggests one to three days).
+pub(super) const MAX_STALE: Duration = Duration::from_secs(24 * 60 * 60);
+/// The same once DNS says that the name does not exist, as a misconfigured server may for a while.
+pub(super) const MAX_STALE_NOT_FOUND: Duration = Duration::from_secs(300);
+/// The minimum time between two lookups of a name, whatever its TTL.
+const MIN_TTL: Duration = Duration::from_secs(1);
+/// How long an address that failed is tried after the others.
+const FAILURE_MEMORY: Duration = Duration::from_secs(30);
+
+pub(super) struct Entry {
+    answer: Option<Answer>,
+    /// When the answer is too stale to use.
+    usable_until: Instant,
+    /// Why the last lookup failed, if it did.
+    error: Option<LookupError>,
+    /// When the next lookup is due; `None` while one runs.
+    refresh_at: Option<Instant>,
+    pub(super) last_used: Instant,
+    /// Rotates the addresses, to spread connections over them.
+    rotation: usize,
+    failures: Vec<(SocketAddr, Instant)>,
+    /// The ports on which some address has replied to a UDP flow.
+    pub(super) replying_ports: Vec<u16>,
+}
+
+impl Entry {
+    pub(super) fn new(now: Instant) -> Entry {
+        Entry {
+            answer: None,
+            usable_until: now,
+            error: None,
+            refresh_at: Some(now),
+            last_used: now,
+            rotation: 0,
+            failures: Vec::new(),
+            replying_ports: Vec::new(),
+        }
+    }
+
+    fn usable(&self, now: Instant) -> Option<&Answer> {
+        self.answer.as_ref().filter(|_| now < self.usable_until)
+    }
+
+    /// The absolute name of the answer in use.
+    pub(super) fn absolute_name(&self, now: Instant) -> Option<Name> {
+        self.usable(now).map(|answer| answer.name.clone())
+    }
+
+    /// Whether a connection has to wait for the running lookup.
+    pub(super) fn is_pending(&self, now: Instant) -> bool {
+        self.refresh_at.is_none() && self.usable(now).is_none()
+    }
+
+    /// Whether a lookup is due. If so, the caller runs it and calls [`Self::finish_lookup`].
+    pub(super) fn start_lookup(&mut self, now: Instant) -> bool {
+        self.refresh_at.take_if(|due| *due <= now).is_some()
+    }
+
+    /// Stores the first addresses of a running lookup, unless there are older ones.
+    pub(super) fn store_partial(&mut self, answer: Answer, now: Instant) {
+        if self.usable(now).is_none() {
+            (self.answer, self.usable_until) = (Some(answer), now + MAX_STALE);
+        }
+    }
+
+    /// Stores the result of a lookup. Returns whether it is the first failure that leaves a stale answer in use.
+    pub(super) fn finish_lookup(&mut self, result: Result<Answer, LookupError>, now: Instant) -> bool {
+        let was_failing = self.error.take().is_some();
+        self.refresh_at = Some(now + MIN_TTL);
+        match result {
+            Ok(answer) => self.store(answer, now),
+            Err(error) => {
+                if matches!(error, LookupError::NotFound) {
+                    self.usable_until = self.usable_until.min(now + MAX_STALE_NOT_FOUND);
+                }
+                self.error = Some(error);
+            }
+        }
+        self.error.is_some() && !was_failing && self.usable(now).is_some()
+    }
+
+    fn store(&mut self, mut answer: Answer, now: Instant) {
+        if answer.is_partial
+            && let Some(previous) = self.usable(now).filter(|previous| previous.name == answer.name)
+        {
+            // The family whose query failed keeps its stale addresses.
+            let has_ipv4 = answer.addresses.iter().any(IpAddr::is_ipv4);
+            answer.addresses.extend(previous.addresses.iter().filter(|ip| ip.is_ipv4() != has_ipv4));
+        }
+        let valid_until = answer.valid_until.max(now + MIN_TTL);
+        self.refresh_at = Some(valid_until);
+        (self.answer, self.usable_until) = (Some(answer), valid_until + MAX_STALE);
+    }
+
+    /// The addresses in the order to try them: the families alternate (RFC 8305 §4), and those that failed come last.
+    /// IPv4 is first, because most pod networks have no IPv6.
+    pub(super) fn addresses(&mut self, port: u16, now: Instant) -> Result<Vec<SocketAddr>, LookupError> {
+        self.failures.retain(|(_, failed_at)| now < *failed_at + FAILURE_MEMORY);
+        let answer = self.usable(now).ok_or_else(|| self.error.clone().unwrap_or(LookupError::NotFound))?;
+        let mut ranked = Vec::with_capacity(answer.addresses.len());
+        for (has_failed, is_ipv6) in [(false, false), (false, true), (true, false), (true, true)] {
+            let all = answer.addresses.iter().map(|ip| SocketAddr::new(*ip, port));
+            let mut group: Vec<SocketAddr> =
+                all.filter(|one| one.is_ipv6() == is_ipv6 && self.has_failed(*one) == has_failed).collect();
+            let first = self.rotation.checked_rem(group.len()).unwrap_or(0);
+            group.rotate_left(first);
+            ranked
+                .extend(group.into_iter().enumerate().map(|(rank, one)| ((has_failed, rank, is_ipv6), one)));
+        }
+        ranked.sort_unstable();
+        self.rotation = self.rotation.wrapping_add(1);
+        Ok(ranked.into_iter().map(|(_, address)| address).collect())
+    }
+
+    fn has_failed(&self, address: SocketAddr) -> bool {
+        self.failures.iter().any(|(failed, _)| *failed == address)
+    }
+
+    /// Records whether an address could be reached.
+    pub(super) fn record(&mut self, address: SocketAddr, is_reachable: bool, now: Instant) {
+        self.failures.retain(|(failed, _)| *failed != address);
+        if !is_reachable {
+            self.failures.push((address, now));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TTL: Duration = Duration::from_secs(5);
+
+    fn answer(addresses: &[&str], now: Instant) -> Answer {
+        let addresses = addresses.iter().map(|ip| ip.parse().unwrap()).collect();
+        Answer { name: Name::root(), addresses, valid_until: now + TTL, is_partial: false }
+    }
+
+    fn entry(addresses: &[&str], now: Instant) -> Entry {
+        let mut entry = Entry::new(now);
+        entry.finish_lookup(Ok(answer(addresses, now)), now);
+        entry
+    }
+
+    fn order(entry: &mut Entry, now: Instant) -> String {
+        let addresses = entry.addresses(80, now).unwrap_or_default();
+        addresses.iter().map(|address| address.ip().to_string()).collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn families_alternate_and_each_rotates() {
+        let now = Instant::now();
+        let mut entry = entry(&["fd00::1", "fd00::2", "10.0.0.1", "10.0.0.2", "10.0.0.3"], now);
+        assert_eq!(order(&mut entry, now), "10.0.0.1 fd00::1 10.0.0.2 fd00::2 10.0.0.3");
+        assert_eq!(order(&mut entry, now), "10.0.0.2 fd00::2 10.0.0.3 fd00::1 10.0.0.1");
+    }
+
+    #[test]
+    fn a_failed_address_is_last_for_a_while_and_the_others_share_evenly() {
+        let now = Instant::now();
+        let mut entry = entry(&["10.0.0.1", "10.0.0.2", "10.0.0.3"], now);
+        entry.record("10.0.0.1:80".parse().unwrap(), false, now);
+        assert_eq!(order(&mut entry, now), "10.0.0.2 10.0.0.3 10.0.0.1");
+        assert_eq!(order(&mut entry, now), "10.0.0.3 10.0.0.2 10.0.0.1");
+        assert_eq!(order(&mut entry, now), "10.0.0.2 10.0.0.3 10.0.0.1");
+        assert_eq!(order(&mut entry, now + FAILURE_MEMORY), "10.0.0.1 10.0.0.2 10.0.0.3");
+    }
+
+    #[test]
+    fn a_stale_answer_is_not_used_for_ever() {
+        let (now, instant) = (Instant::now(), Duration::from_millis(1));
+        for (error, end) in [
+            (LookupError::NoResponse(String::new()), now + TTL + MAX_STALE),
+            (LookupError::NotFound, now + TTL + MAX_STALE_NOT_FOUND),
+        ] {
+            let mut entry = entry(&["10.0.0.1"], now);
+            assert!(entry.finish_lookup(Err(error.clone()), now + TTL), "the first failure is logged");
+            assert!(!entry.finish_lookup(Err(error), now + 2 * TTL));
+            assert_eq!(order(&mut entry, end - instant), "10.0.0.1");
+            assert_eq!(order(&mut entry, end), "");
+        }
+    }
+
+    #[test]
+    fn a_family_whose_query_fails_keeps_its_addresses() {
+        let now = Instant::now();
+        let mut entry = entry(&["10.0.0.1", "fd00::1"], now);
+        entry.finish_lookup(Ok(Answer { is_partial: true, ..answer(&["fd00::2"], now) }), now);
+        assert_eq!(order(&mut entry, now), "10.0.0.1 fd00::2");
+        entry.finish_lookup(Ok(answer(&["fd00::2"], now)), now);
+        assert_eq!(order(&mut entry, now), "fd00::2");
+    }
+
+    #[test]
+    fn one_lookup_runs_at_a_time_and_at_most_one_a_second() {
+        let now = Instant::now();
+        let mut entry = Entry::new(now);
+        assert_eq!([entry.start_lookup(now), entry.start_lookup(now + TTL)], [true, false]);
+        entry.finish_lookup(Ok(Answer { valid_until: now, ..answer(&["10.0.0.1"], now) }), now);
+        assert_eq!([entry.start_lookup(now), entry.start_lookup(now + MIN_TTL)], [false, true]);
+    }
+}

@@ -1,0 +1,121 @@
+//! A DNS server over UDP, with A and AAAA records and fault injection.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::sync::{Arc, Mutex};
+use std::thread;
+
+/// Record types and response codes (RFC 1035 §3.2.2 and §4.1.1, RFC 3596 §2.1).
+const A: u16 = 1;
+const AAAA: u16 = 28;
+const SERVFAIL: u8 = 2;
+const NXDOMAIN: u8 = 3;
+const HEADER_BYTES: usize = 12;
+
+/// How queries fail.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fault {
+    /// No response.
+    Silent,
+    /// No response to AAAA queries.
+    SilentForIpv6,
+    /// SERVFAIL.
+    ServerFailure,
+    /// NXDOMAIN.
+    NameError,
+}
+
+/// The server. It runs until the process exits. Names are written without a trailing dot.
+pub struct DnsServer {
+    /// The address that it listens on.
+    pub address: SocketAddr,
+    zone: Arc<Mutex<Zone>>,
+}
+
+#[derive(Default)]
+struct Zone {
+    records: BTreeMap<String, Vec<IpAddr>>,
+    fault: Option<(String, Fault)>,
+    queries: Vec<String>,
+}
+
+impl DnsServer {
+    /// Starts a server whose records have this TTL, in seconds.
+    #[must_use]
+    pub fn start(address: SocketAddr, ttl: u32) -> DnsServer {
+        let socket = UdpSocket::bind(address).unwrap();
+        let server = DnsServer { address: socket.local_addr().unwrap(), zone: Arc::default() };
+        let zone = Arc::clone(&server.zone);
+        thread::spawn(move || {
+            let mut query = [0; 1500];
+            while let Ok((length, client)) = socket.recv_from(&mut query) {
+                if let Some(response) = zone.lock().unwrap().respond(&query[..length], ttl) {
+                    let _ = socket.send_to(&response, client); // the client may be gone
+                }
+            }
+        });
+        server
+    }
+
+    /// Sets the addresses of a name.
+    pub fn set(&self, name: &str, addresses: &[&str]) {
+        let addresses = addresses.iter().map(|address| address.parse().unwrap()).collect();
+        self.zone.lock().unwrap().records.insert(name.to_owned(), addresses);
+    }
+
+    /// Makes queries fail for the names with this suffix, replacing any earlier fault.
+    pub fn fail(&self, suffix: &str, fault: Option<Fault>) {
+        self.zone.lock().unwrap().fault = fault.map(|fault| (suffix.to_owned(), fault));
+    }
+
+    /// The names of all A queries so far.
+    #[must_use]
+    pub fn queries(&self) -> Vec<String> {
+        self.zone.lock().unwrap().queries.clone()
+    }
+}
+
+impl Zone {
+    fn respond(&mut self, query: &[u8], ttl: u32) -> Option<Vec<u8>> {
+        let (name, kind, question_end) = question(query);
+        if kind == A {
+            self.queries.push(name.clone());
+        }
+        let fault = self.fault.as_ref().filter(|(suffix, _)| name.ends_with(suffix)).map(|(_, fault)| *fault);
+        let (code, addresses) = match (fault, self.records.get(&name)) {
+            (Some(Fault::Silent), _) => return None,
+            (Some(Fault::SilentForIpv6), _) if kind == AAAA => return None,
+            (Some(Fault::ServerFailure), _) => (SERVFAIL, &[][..]),
+            (Some(Fault::NameError), _) | (_, None) => (NXDOMAIN, &[][..]),
+            (_, Some(addresses)) => (0, &addresses[..]),
+        };
+        let data = addresses.iter().filter_map(|address| match (address, kind) {
+            (IpAddr::V4(address), A) => Some(address.octets().to_vec()),
+            (IpAddr::V6(address), AAAA) => Some(address.octets().to_vec()),
+            _ => None,
+        });
+        let data: Vec<Vec<u8>> = data.collect();
+        let mut response = query[..2].to_vec();
+        response.extend([0x81, 0x80 | code, 0, 1, 0, u8::try_from(data.len()).unwrap(), 0, 0, 0, 0]);
+        response.extend(&query[HEADER_BYTES..question_end]);
+        for octets in data {
+            response.extend([0xc0, 12]); // a pointer to the question's name
+            response.extend(&query[question_end - 4..question_end]); // its type and class
+            response.extend(ttl.to_be_bytes());
+            response.extend([0, u8::try_from(octets.len()).unwrap()]);
+            response.extend(octets);
+        }
+        Some(response)
+    }
+}
+
+/// The name and type of a query's question, and the offset of its end.
+fn question(query: &[u8]) -> (String, u16, usize) {
+    let (mut labels, mut at) = (Vec::new(), HEADER_BYTES);
+    while query[at] != 0 {
+        let end = at + 1 + usize::from(query[at]);
+        labels.push(String::from_utf8_lossy(&query[at + 1..end]).to_lowercase());
+        at = end;
+    }
+    (labels.join("."), u16::from_be_bytes([query[at + 1], query[at + 2]]), at + 5)
+}
