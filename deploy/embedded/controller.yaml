@@ -52,7 +52,7 @@ spec:
             - name: POD_NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
           readinessProbe:
-            httpGet: {host: 127.0.0.1, path: /readyz, port: 9975}
+            httpGet: {host: 127.0.0.1, path: "/readyz?exclude=cluster", port: 9975}
             periodSeconds: 2
           livenessProbe:
             httpGet: {host: 127.0.0.1, path: /livez, port: 9975}

@@ -161,6 +161,7 @@ impl WatchCache {
                 self.batch.changes.push(Change::Report(Report::BundleVersions(Arc::new(versions))));
             }
             FeedMessage::Watch { kind, task_id, event } => self.handle_watch_event(kind, task_id, event),
+            FeedMessage::WatchResumed(kind) => self.set_problem(ProblemSubject::Kind(kind), None),
             FeedMessage::Read { dependency, task_id, found } => {
                 for object in found {
                     self.accept(dependency.kind(), object);

@@ -1,9 +1,15 @@
 //! Creates an API server client, from a kubeconfig or the in-cluster configuration.
 
+mod credentials;
+mod exec;
+mod kubeconfig;
+mod proxy;
+mod transport;
+
 use std::path::PathBuf;
 
 use kube::Client;
-use kube::config::{Config, KubeConfigOptions, Kubeconfig};
+use kube::config::{Config, Kubeconfig};
 
 /// How to reach and authenticate to the API server. With neither field set, the in-cluster configuration is used.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -27,19 +33,29 @@ pub enum ConnectError {
     /// The configuration is unusable, for example because its certificates cannot be read.
     #[error("cannot create an API server client: {0}")]
     Client(#[from] kube::Error),
+    /// The kubeconfig's CA certificates cannot be read.
+    #[error("kubeconfig: cannot read the certificate authority: {0}")]
+    CertificateAuthority(String),
+    /// The token file cannot be read, or the credential plugin failed.
+    #[error("{0}")]
+    Credentials(String),
+    /// The proxy's URL in this setting or environment variable is invalid.
+    #[error("{0} is not an http, https or socks5 URL")]
+    Proxy(&'static str),
 }
 
-/// Creates a client. No request is sent yet.
+/// Creates a client. No request is sent yet, but a credential plugin is run.
 ///
 /// # Errors
 /// When the kubeconfig or the pod's ServiceAccount cannot be read or used.
 pub async fn connect(connect_options: &ConnectOptions) -> Result<Client, ConnectError> {
-    let options =
-        KubeConfigOptions { context: connect_options.context.clone(), ..KubeConfigOptions::default() };
-    let config = match (&connect_options.kubeconfig, &connect_options.context) {
-        (None, None) => Config::incluster()?,
-        (Some(path), _) => Config::from_custom_kubeconfig(Kubeconfig::read_from(path)?, &options).await?,
-        (None, Some(_)) => Config::from_custom_kubeconfig(Kubeconfig::read()?, &options).await?,
+    let context = connect_options.context.as_deref();
+    let (mut config, proxy_url) = match (&connect_options.kubeconfig, context) {
+        (None, None) => (Config::incluster()?, None),
+        (Some(path), _) => kubeconfig::load(Kubeconfig::read_from(path)?, context)?,
+        (None, Some(_)) => kubeconfig::load(Kubeconfig::read()?, context)?,
     };
-    Ok(Client::try_from(config)?)
+    config.proxy_url =
+        proxy::select(&config.cluster_url, proxy_url.as_deref(), |name| std::env::var(name).ok())?;
+    transport::client(config).await
 }

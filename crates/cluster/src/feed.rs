@@ -3,12 +3,13 @@
 use crate::batch::Batch;
 use crate::cache::{Command, WatchCache};
 use crate::discovery;
+use crate::freshness::{Freshness, WatchTracker};
 use crate::kinds::{WatchScope, resource, watch_scope};
 use crate::limits::{MAX_CONCURRENT_READS, MAX_MESSAGES_PER_BATCH, MESSAGE_QUEUE_CAPACITY};
-use crate::message::{Event, FeedMessage};
+use crate::message::FeedMessage;
 use crate::raw::RawObject;
 use crate::reads::{self, Dependency};
-use crate::watch;
+use crate::watch::{self, Update};
 use kube::Client;
 use kube::core::PartialObjectMeta;
 use portcullis_api::Kind;
@@ -26,6 +27,7 @@ use tokio::time::{Instant, sleep_until};
 pub struct Feed {
     client: Client,
     cache: WatchCache,
+    freshness: Freshness,
     sender: Sender<FeedMessage>,
     messages: Receiver<FeedMessage>,
     refresh: Arc<Notify>,
@@ -45,6 +47,7 @@ impl Feed {
         Self {
             client,
             cache: WatchCache::new(Instant::now()),
+            freshness: Freshness::default(),
             sender,
             messages,
             refresh,
@@ -53,6 +56,12 @@ impl Feed {
             watches: HashMap::new(),
             reads: HashMap::new(),
         }
+    }
+
+    /// Whether its watches are up to date.
+    #[must_use]
+    pub fn freshness(&self) -> Freshness {
+        self.freshness.clone()
     }
 
     /// Waits for the next batch, which is returned as soon as it is not empty.
@@ -102,6 +111,7 @@ impl Feed {
                     kind,
                     version,
                     task_id,
+                    self.freshness.register(),
                     self.sender.clone(),
                 ));
                 abort(self.watches.insert(kind, task));
@@ -130,17 +140,25 @@ async fn watch_kind(
     kind: Kind,
     version: &'static str,
     task_id: u64,
+    tracker: WatchTracker,
     messages: Sender<FeedMessage>,
 ) {
     let resource = resource(kind, version);
-    let wrap = move |event: Event| FeedMessage::Watch { kind, task_id, event };
     match watch_scope(kind) {
         WatchScope::Whole => {
-            watch::run(watch::all::<RawObject>(client, &resource), None, messages, wrap).await;
+            let api = watch::all::<RawObject>(client, &resource);
+            watch::run_tracked(api, tracker, messages, |update| message(kind, task_id, update)).await;
         }
         WatchScope::Referenced => {
-            watch::run(watch::all::<PartialObjectMeta<RawObject>>(client, &resource), None, messages, wrap)
-                .await;
+            let api = watch::all::<PartialObjectMeta<RawObject>>(client, &resource);
+            watch::run_tracked(api, tracker, messages, |update| message(kind, task_id, update)).await;
         }
+    }
+}
+
+fn message<K: Into<RawObject>>(kind: Kind, task_id: u64, update: Update<K>) -> FeedMessage {
+    match update {
+        Update::Event(event) => FeedMessage::Watch { kind, task_id, event: event.convert() },
+        Update::Resumed => FeedMessage::WatchResumed(kind),
     }
 }

@@ -16,6 +16,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use tracing::{debug, info, warn};
 
+use crate::freshness::Freshness;
 use crate::requests::ApiError;
 use lease::LeaseLock;
 
@@ -49,9 +50,17 @@ impl LeaderElection {
     /// Joins the election, on the current runtime.
     #[must_use]
     pub fn start(client: Client, candidate: Candidate) -> LeaderElection {
+        LeaderElection::start_while_fresh(client, candidate, Freshness::default())
+    }
+
+    /// Like [`Self::start`], but acquires the Lease only with up-to-date watches, and releases it when they are
+    /// disconnected. A leader with stale objects would write wrong statuses and addresses.
+    #[must_use]
+    pub fn start_while_fresh(client: Client, candidate: Candidate, freshness: Freshness) -> LeaderElection {
         let (is_leader, leading) = watch::channel(false);
         let (end, stop_receiver) = oneshot::channel();
-        let elector = Elector { lock: LeaseLock::new(client, candidate), is_leader, last_warning: None };
+        let elector =
+            Elector { lock: LeaseLock::new(client, candidate), freshness, is_leader, last_warning: None };
         LeaderElection { leading, end, task: tokio::spawn(elector.run(stop_receiver)) }
     }
 
@@ -71,6 +80,7 @@ impl LeaderElection {
 
 struct Elector {
     lock: LeaseLock,
+    freshness: Freshness,
     is_leader: watch::Sender<bool>,
     /// The last error that was logged as a warning.
     last_warning: Option<ApiError>,
@@ -117,6 +127,15 @@ impl Elector {
             self.is_leader.send_replace(true);
             self.renew(renewed_at).await;
             self.is_leader.send_replace(false);
+            self.step_down().await;
+        }
+    }
+
+    async fn step_down(&mut self) {
+        if self.freshness.is_disconnected() {
+            warn!(lease = %self.lock, "giving up leadership: the watches are disconnected");
+            self.release().await;
+        } else {
             warn!(lease = %self.lock, "lost leadership: the lease was not renewed in time");
         }
     }
@@ -125,7 +144,7 @@ impl Elector {
     async fn acquire(&mut self) -> Instant {
         loop {
             let start = Instant::now();
-            match timeout(RENEW_DEADLINE, self.lock.acquire_or_renew()).await {
+            match timeout(RENEW_DEADLINE, self.lock.acquire_or_renew(Some(&self.freshness))).await {
                 Ok(Ok(true)) => return start,
                 Ok(Ok(false)) => self.last_warning = None,
                 Ok(Err(error)) => self.warn_once(error),
@@ -135,14 +154,17 @@ impl Elector {
         }
     }
 
-    /// Renews until another candidate holds the Lease or the renew deadline passes.
+    /// Renews until another candidate holds the Lease, the renew deadline passes or the watches are disconnected.
     async fn renew(&mut self, mut renewed_at: Instant) {
         let mut next = renewed_at + RETRY_PERIOD;
         loop {
             sleep_until(next.min(renewed_at + RENEW_DEADLINE)).await;
+            if self.freshness.is_disconnected() {
+                return;
+            }
             let start = Instant::now();
             next = start + RETRY_PERIOD;
-            match timeout_at(renewed_at + RENEW_DEADLINE, self.lock.acquire_or_renew()).await {
+            match timeout_at(renewed_at + RENEW_DEADLINE, self.lock.acquire_or_renew(None)).await {
                 Ok(Ok(true)) => renewed_at = start,
                 Ok(Ok(false)) | Err(_) => return,
                 Ok(Err(error)) => self.warn_once(error),

@@ -4,7 +4,8 @@
 //! `portcullis-api` as files do.
 //!
 //! Reading, in this order: [`connect()`] (the client), [`Feed`] and [`Batch`] (a consistent, ordered stream of
-//! changes), `cache` (when a change is delivered), `watch`, `discovery` and `reads` (the API requests).
+//! changes), `cache` (when a change is delivered), `watch`, `discovery` and `reads` (the API requests),
+//! [`Freshness`] (whether the watches are up to date).
 //!
 //! Writing: `statuses` (merging our status with other controllers'), [`StatusWriter`] (when to write),
 //! [`addresses`] (Gateway addresses), [`ServiceWriter`] (a Service per Gateway), [`FleetWriter`] (proxies that run
@@ -23,6 +24,7 @@ mod deprecated;
 mod discovery;
 mod feed;
 mod fleets;
+mod freshness;
 mod kinds;
 mod leases;
 mod limits;
@@ -49,6 +51,7 @@ pub use connect::{ConnectError, ConnectOptions, connect};
 pub use deprecated::*;
 pub use feed::Feed;
 pub use fleets::{DesiredFleet, EffectiveEnvoyProxy, FleetInputs, FleetStatus, FleetWriter};
+pub use freshness::Freshness;
 pub use kube::Client;
 pub use leases::{Candidate, LeaderElection};
 pub use node::zone_of;

@@ -1,5 +1,6 @@
 //! The limits on reading a cluster, each with its unit and reason.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 /// The longest that an object is deferred while its references are read. Its previous version serves meanwhile.
@@ -17,7 +18,7 @@ pub(crate) const MAX_BACKOFF: Duration = Duration::from_secs(8);
 pub(crate) const MAX_BACKOFF_UNREACHABLE: Duration = Duration::from_secs(2);
 /// The first backoff after a failed read of a single object.
 pub(crate) const INITIAL_READ_BACKOFF: Duration = Duration::from_millis(20);
-/// The timeout of one read. Nothing else ends a request that the API server never responds to.
+/// The timeout of one read.
 pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a deletion is remembered: longer than the response to a read can be in flight or queued.
 pub(crate) const TOMBSTONE_TTL: Duration = Duration::from_secs(30);
@@ -26,6 +27,28 @@ pub(crate) const MAX_CONCURRENT_READS: usize = 32;
 /// How long a streaming list may be idle before we fall back to a paginated one. API servers without streaming
 /// lists ignore the request for one, so it would never end.
 pub(crate) const STREAMING_LIST_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The number of objects in a page of a list, as in client-go.
+pub(crate) const LIST_PAGE_SIZE: u32 = 500;
+/// After how many seconds the API server is asked to end a watch. It varies, so that watches do not reopen together.
+pub(crate) const WATCH_SECONDS: RangeInclusive<u32> = 20..=30;
+/// A watch that ends sooner than this is reopened with backoff.
+pub(crate) const MIN_WATCH_DURATION: Duration = Duration::from_secs(1);
+/// How long a connection may be silent: longer than any watch, and within the 45 s in which client-go notices.
+pub(crate) const SILENCE_TIMEOUT: Duration = Duration::from_secs(40);
+/// A request that fails after waiting this long discards the idle connections. Shorter than [`READ_TIMEOUT`].
+pub(crate) const SUSPECT_AFTER: Duration = Duration::from_secs(4);
+/// A watch that has received something this recently need not reconnect before the Lease is acquired.
+pub(crate) const RECENT_RESPONSE: Duration = Duration::from_secs(2);
+/// How long acquiring the Lease waits for the watches to reconnect, before it is tried again.
+pub(crate) const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
+/// How often a token file is read again, as in client-go. The kubelet replaces a token minutes before it expires.
+pub(crate) const TOKEN_FILE_INTERVAL: Duration = Duration::from_secs(60);
+/// How long before its expiry a credential is refreshed, to allow for clock skew and requests in flight.
+pub(crate) const CREDENTIAL_EXPIRY_MARGIN: Duration = Duration::from_secs(10);
+/// The minimum time between two refreshes, so that a failing plugin is not run for every request.
+pub(crate) const MIN_CREDENTIAL_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a credential plugin may run without a terminal. Long enough for a login in a browser.
+pub(crate) const EXEC_PLUGIN_TIMEOUT: Duration = Duration::from_secs(300);
 /// The discovery interval when no CRD has changed. Built-in kinds can appear or disappear when the API server
 /// restarts.
 pub(crate) const DISCOVERY_INTERVAL: Duration = Duration::from_secs(60);

@@ -23,6 +23,8 @@ pub(crate) enum FeedMessage {
     CrdVersions(BundleVersions),
     /// A watch event. `task_id` distinguishes it from earlier watches of the kind.
     Watch { kind: Kind, task_id: u64, event: Event },
+    /// The watch of a kind is open again after a failure.
+    WatchResumed(Kind),
     /// A read completed. `task_id` distinguishes it from earlier reads of the same dependency.
     Read { dependency: Dependency, task_id: u64, found: Vec<RawObject> },
     /// A read failed and will be retried.
@@ -44,6 +46,23 @@ pub(crate) enum Event<O = RawObject> {
     Deleted(O),
     /// The request failed and will be retried.
     Failed(ReadError),
+}
+
+impl<K> Event<K> {
+    /// Converts the event's object.
+    pub(crate) fn convert<O>(self) -> Event<O>
+    where
+        K: Into<O>,
+    {
+        match self {
+            Self::Listing => Event::Listing,
+            Self::Listed(object) => Event::Listed(object.into()),
+            Self::Complete => Event::Complete,
+            Self::Applied(object) => Event::Applied(object.into()),
+            Self::Deleted(object) => Event::Deleted(object.into()),
+            Self::Failed(failure) => Event::Failed(failure),
+        }
+    }
 }
 
 /// Why a watch, list or read failed.
@@ -77,19 +96,6 @@ impl From<&kube::Error> for ReadError {
         match error {
             kube::Error::Api(status) => Self { message: status.message.clone(), code: Some(status.code) },
             other => Self { message: error_chain(other), code: None },
-        }
-    }
-}
-
-impl From<&kube::runtime::watcher::Error> for ReadError {
-    fn from(error: &kube::runtime::watcher::Error) -> Self {
-        use kube::runtime::watcher::Error;
-        match error {
-            Error::InitialListFailed(error) | Error::WatchStartFailed(error) | Error::WatchFailed(error) => {
-                error.into()
-            }
-            Error::WatchError(status) => Self { message: status.message.clone(), code: Some(status.code) },
-            Error::NoResourceVersion => Self { message: error.to_string(), code: None },
         }
     }
 }

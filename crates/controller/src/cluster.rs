@@ -10,11 +10,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portcullis_cluster::{
-    Batch, Candidate, Client, ConnectOptions, Feed, FleetStatus, LeaderElection, ReadProblem,
+    Batch, Candidate, Client, ConnectError, ConnectOptions, Feed, FleetStatus, LeaderElection, ReadProblem,
 };
 use portcullis_files::SourceMap;
 use portcullis_model::Locality;
-use portcullis_proxy::{Drain, Inherited, ProxyHandle, ProxyOptions, Report};
+use portcullis_proxy::{ClusterSync, Drain, Inherited, ProxyHandle, ProxyOptions, Report};
 use portcullis_resolve::Engine;
 use portcullis_store::{Change, ChangeSet, Store};
 use tokio::sync::{mpsc, watch};
@@ -49,6 +49,9 @@ pub struct ClusterController {
 pub async fn connect(access: &ConnectOptions) -> Result<Client, FatalError> {
     portcullis_cluster::connect(access).await.map_err(|error| {
         let failure = FatalError::new(error.to_string());
+        if matches!(error, ConnectError::Credentials(_) | ConnectError::Proxy(_)) {
+            return failure;
+        }
         match access.kubeconfig.is_some() || access.context.is_some() {
             true => failure.hint("`kubectl config get-contexts` lists the available contexts"),
             false => failure.hint("outside a pod, select the cluster with --kubeconfig or --context"),
@@ -67,11 +70,11 @@ impl ClusterController {
         let client = connect(&self.access).await?;
         let mut signals = Signals::listen()?;
         let (proxy, reports) = native::start(options, Inherited::default())?;
-        let election = LeaderElection::start(client.clone(), self.candidate.clone());
+        let (feed, election) = self.start_feed_and_election(&client, &proxy);
         let data_plane = Arc::clone(&proxy) as Arc<dyn DataPlane>;
         let zone_lookup = spawn_zone_lookup(locality, &client, &proxy);
         let mut control_loop =
-            ControlLoop::new(&self.addresses, false, engine, data_plane, client, election.leading());
+            ControlLoop::new(&self.addresses, false, engine, data_plane, client, feed, election.leading());
         let mut engines = Engines::Embedded(Arc::clone(&proxy), reports);
         let outcome = control_loop.run_until_shutdown(&mut engines, &mut signals).await;
         // Release the lease first, so that another controller can write while this one drains.
@@ -92,7 +95,7 @@ impl ClusterController {
         // This proxy only serves the controller's own health and metrics.
         let (health, _) =
             native::start(ProxyOptions { workers: 1, access_log: None, ..options }, Inherited::default())?;
-        let election = LeaderElection::start(client.clone(), self.candidate.clone());
+        let (feed, election) = self.start_feed_and_election(&client, &health);
         let engine = match config.engine {
             FleetEngine::Envoy(_) => {
                 bootstrap::with_validation(Engine::envoy_fleets(config.upstreams.clone()))
@@ -105,13 +108,26 @@ impl ClusterController {
         let objects = fleets.serve(config, controllers, client.clone(), election.leading()).await?;
         let data_plane = Arc::clone(&fleets) as Arc<dyn DataPlane>;
         let mut control_loop =
-            ControlLoop::new(&self.addresses, true, engine, data_plane, client, election.leading());
+            ControlLoop::new(&self.addresses, true, engine, data_plane, client, feed, election.leading());
         control_loop.objects = Some(objects);
         let mut engines = Engines::Fleets { health, fleets: Arc::clone(&fleets), changes };
         let outcome = control_loop.run_until_shutdown(&mut engines, &mut signals).await;
         fleets.close();
         election.end().await;
         outcome
+    }
+
+    /// Starts watching, and ties leadership and the admin endpoint of `proxy` to the state of the watches.
+    fn start_feed_and_election(&self, client: &Client, proxy: &ProxyHandle) -> (Feed, LeaderElection) {
+        let feed = Feed::start(client.clone());
+        let freshness = feed.freshness();
+        proxy.report_cluster_sync(move || ClusterSync {
+            staleness: freshness.staleness(),
+            is_disconnected: freshness.is_disconnected(),
+        });
+        let election =
+            LeaderElection::start_while_fresh(client.clone(), self.candidate.clone(), feed.freshness());
+        (feed, election)
     }
 }
 
@@ -196,11 +212,11 @@ impl ControlLoop {
         engine: Engine,
         data_plane: Arc<dyn DataPlane>,
         client: Client,
+        feed: Feed,
         leading: watch::Receiver<bool>,
     ) -> Self {
         let controllers = engine.controllers();
         let reconciler = Reconciler::new(engine, data_plane, 0, None, SourceMap::default());
-        let feed = Feed::start(client.clone());
         let reconnect_grace = if has_fleets { fleets::RECONNECT_GRACE } else { Duration::ZERO };
         let statuses = Statuses::start(client.clone(), controllers.clone(), leading.clone(), reconnect_grace);
         let gateways = Gateways::new(addresses, has_fleets, &controllers, client, leading.clone());

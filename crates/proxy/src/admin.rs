@@ -28,6 +28,15 @@ const MAX_HEAD_BYTES: usize = 8 * 1024;
 /// The most header fields in a request.
 const MAX_HEADERS: usize = 64;
 
+/// How up to date a controller's view of its cluster is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ClusterSync {
+    /// The value of the metric `portcullis_cluster_staleness_seconds`.
+    pub staleness: Duration,
+    /// Whether `/readyz` fails, unless it is asked with `?exclude=cluster`.
+    pub is_disconnected: bool,
+}
+
 /// The bound admin address.
 pub(crate) struct AdminSocket {
     listener: std::net::TcpListener,
@@ -115,6 +124,13 @@ fn accepts_gzip(headers: &HeaderMap) -> bool {
 /// The content type of plain text and of metrics (the Prometheus text format).
 const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 
+/// `exclude` skips a check, as it does for the API server's own `/readyz`.
+fn fails_cluster_check(head: &Parts, shared: &Shared) -> bool {
+    let is_excluded =
+        head.uri.query().is_some_and(|query| query.split('&').any(|one| one == "exclude=cluster"));
+    !is_excluded && shared.cluster_sync.get().is_some_and(|read| read().is_disconnected)
+}
+
 /// The status, content type and body of the response.
 fn route(head: &Parts, shared: &Shared) -> (u16, &'static str, String) {
     if !matches!(head.method, Method::GET | Method::HEAD) {
@@ -124,6 +140,9 @@ fn route(head: &Parts, shared: &Shared) -> (u16, &'static str, String) {
         "/livez" => (200, TEXT, "ok\n".into()),
         "/readyz" => match shared.phase() {
             Phase::Starting => (503, TEXT, "no configuration yet\n".into()),
+            Phase::Serving if fails_cluster_check(head, shared) => {
+                (503, TEXT, "disconnected from the API server\n".into())
+            }
             Phase::Serving => (200, TEXT, "ok\n".into()),
             Phase::NotReady | Phase::Draining => (503, TEXT, "draining\n".into()),
         },

@@ -48,6 +48,7 @@ mod upstream;
 mod view;
 mod worker;
 
+pub use admin::ClusterSync;
 pub use clock::Clock;
 pub use connection::http3::{Http3Part, http3_head, http3_parts, http3_trailers};
 pub use deprecated::*;

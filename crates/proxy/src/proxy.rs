@@ -112,6 +112,11 @@ impl ProxyHandle {
         self.shared.xds.add(bytes, resources, refused);
     }
 
+    /// Makes `/readyz` and `/metrics` report on a controller's watches. Only the first call has an effect.
+    pub fn report_cluster_sync(&self, read: impl Fn() -> admin::ClusterSync + Send + Sync + 'static) {
+        self.shared.cluster_sync.get_or_init(|| Box::new(read));
+    }
+
     /// Where the admin endpoint listens.
     #[must_use]
     pub fn admin(&self) -> Option<SocketAddr> {

@@ -1,12 +1,13 @@
 //! The state that all threads of a proxy share.
 
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwap;
 use portcullis_telemetry::{BuiltinLog, ConfiguredLogs, WorkerMetrics, XdsMetrics};
 use tokio::sync::watch;
 
+use crate::admin::ClusterSync;
 use crate::listen::balance::WorkerBalancer;
 use crate::listen::exhaustion::FdExhaustion;
 use crate::options::ProxyOptions;
@@ -22,6 +23,8 @@ pub(crate) struct Shared {
     pub(crate) logs: ConfiguredLogs,
     /// Counters of the xDS messages received from a controller.
     pub(crate) xds: XdsMetrics,
+    /// Set in a controller: reads the state of its watches.
+    pub(crate) cluster_sync: OnceLock<Box<dyn Fn() -> ClusterSync + Send + Sync>>,
     pub(crate) balance: WorkerBalancer,
     pub(crate) exhaustion: FdExhaustion,
     /// The health of endpoints.
@@ -59,6 +62,7 @@ impl Shared {
             access_log,
             logs,
             xds: XdsMetrics::default(),
+            cluster_sync: OnceLock::new(),
             exhaustion: FdExhaustion::default(),
             dns: Arc::default(),
             config: ArcSwap::default(),

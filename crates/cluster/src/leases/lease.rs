@@ -7,9 +7,11 @@ use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
 use kube::Client;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::{Candidate, LEASE_DURATION};
+use crate::freshness::Freshness;
+use crate::limits::CONFIRM_TIMEOUT;
 use crate::requests::{self, ApiError};
 use crate::writer::FIELD_MANAGER;
 
@@ -34,9 +36,11 @@ impl LeaseLock {
 
     /// Makes one attempt. Returns whether we now hold the Lease.
     ///
-    /// A Lease that we hold is renewed without reading it first. It is read only after a conflict.
-    pub(super) async fn acquire_or_renew(&mut self) -> Result<bool, ApiError> {
+    /// A Lease that we hold is renewed without reading it first. It is read only after a conflict. `freshness`
+    /// is confirmed before any write.
+    pub(super) async fn acquire_or_renew(&mut self, freshness: Option<&Freshness>) -> Result<bool, ApiError> {
         if let Some((lease, _)) = self.observed.clone().filter(|(lease, _)| self.is_ours(lease)) {
+            confirm(freshness).await?;
             match self.replace(&lease, self.our_spec(&lease)).await {
                 Err(ApiError::Conflict | ApiError::NotFound) => {}
                 other => return other.map(|()| true),
@@ -44,13 +48,17 @@ impl LeaseLock {
         }
         let lease = match requests::get::<Lease>(&self.client, &self.path()).await {
             Ok(lease) => lease,
-            Err(ApiError::NotFound) => return self.create().await,
+            Err(ApiError::NotFound) => {
+                confirm(freshness).await?;
+                return self.create().await;
+            }
             Err(error) => return Err(error),
         };
         self.observe(lease.clone());
         if !self.is_ours(&lease) && self.is_valid() {
             return Ok(false);
         }
+        confirm(freshness).await?;
         match self.replace(&lease, self.our_spec(&lease)).await {
             Err(ApiError::Conflict | ApiError::NotFound) => Ok(false),
             other => other.map(|()| true),
@@ -153,4 +161,10 @@ impl LeaseLock {
 
 fn holder(lease: &Lease) -> Option<&String> {
     lease.spec.as_ref()?.holder_identity.as_ref()
+}
+
+async fn confirm(freshness: Option<&Freshness>) -> Result<(), ApiError> {
+    let Some(freshness) = freshness else { return Ok(()) };
+    let confirmed = timeout(CONFIRM_TIMEOUT, freshness.confirm()).await;
+    confirmed.map_err(|_| ApiError::NoResponse("the watches are not up to date".to_owned()))
 }

@@ -135,3 +135,38 @@ async fn a_deleted_lease_is_recreated() {
     assert!(*election.leading().borrow());
     assert_eq!(spec(&cluster, "holderIdentity"), "a");
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_lease_is_acquired_only_after_a_quiet_watch_has_reconnected() {
+    let (cluster, freshness) = (Cluster::default(), Freshness::default());
+    let watch = freshness.register();
+    watch.watching();
+    sleep(Duration::from_secs(10)).await;
+    let election = LeaderElection::start_while_fresh(cluster.client(), candidate("a"), freshness);
+    watch.reconnect_requested().await;
+    sleep(Duration::from_secs(21)).await;
+    assert_eq!(cluster.writes().len(), 0);
+    let reconnecting = async {
+        loop {
+            watch.watching();
+            watch.reconnect_requested().await;
+        }
+    };
+    tokio::select! {
+        waited = leads(&election) => assert!(waited <= 2 * RETRY_PERIOD),
+        () = reconnecting => {}
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_with_disconnected_watches_releases_the_lease() {
+    let (cluster, freshness) = (Cluster::default(), Freshness::default());
+    let watch = freshness.register();
+    let election = LeaderElection::start_while_fresh(cluster.client(), candidate("a"), freshness);
+    leads(&election).await;
+    watch.failed(&crate::message::ReadError { message: String::new(), code: None });
+    sleep(Duration::from_secs(39)).await;
+    assert!(*election.leading().borrow());
+    sleep(Duration::from_secs(60)).await;
+    assert_eq!((*election.leading().borrow(), spec(&cluster, "holderIdentity")), (false, json!("")));
+}

@@ -42,6 +42,8 @@ pub(crate) struct State {
     pub(crate) is_down: bool,
     /// Whether only paginated lists are supported.
     pub(crate) has_no_streamed_lists: bool,
+    /// The status with which streaming lists fail, and whether it comes as an event instead of a response.
+    pub(crate) streamed_list_error: Option<(u16, bool)>,
     /// The revision up to which history is compacted.
     compacted: u64,
 }
@@ -306,6 +308,11 @@ impl State {
         let since: u64 =
             query.get("resourceVersion").and_then(|since| since.parse().ok()).unwrap_or_default();
         let (events, receiver) = unbounded();
+        if let Some((code, is_event)) = self.streamed_list_error.filter(|_| is_streamed_list) {
+            let message = "the storage feature RequestWatchProgress is disabled";
+            events.unbounded_send(json!({"type": "ERROR", "object": status(code, "", message)})).unwrap();
+            return if is_event { stream(receiver) } else { error_response(code, "", message) };
+        }
         if is_streamed_list {
             for object in self.objects.get(&target.resource).into_iter().flat_map(BTreeMap::values) {
                 let event = json!({"type": "ADDED", "object": render(object, is_metadata_only)});

@@ -9,8 +9,10 @@
 )]
 
 mod consistency;
+mod credentials;
 mod fake;
 mod faults;
+mod freshness;
 mod guard;
 mod kinds;
 mod objects;

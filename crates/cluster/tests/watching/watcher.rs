@@ -12,7 +12,7 @@ const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// A feed, the store that it fills, and a log of what it delivered.
 pub(crate) struct Watcher {
-    feed: Feed,
+    pub(crate) feed: Feed,
     pub(crate) store: Store,
     pub(crate) held: BTreeMap<ObjectKey, ObservedObject>,
     pub(crate) problems: Vec<ReadProblem>,

@@ -30,5 +30,7 @@ pub(crate) fn collect(shared: &Shared) -> Vec<MetricFamily> {
         ejected: ejected.collect(),
         certificate_expiries: certificates.map(|one| (one.origin(), one.not_after())).collect(),
     };
-    sources.collect()
+    let mut families = sources.collect();
+    families.extend(shared.cluster_sync.get().map(|read| MetricFamily::cluster_staleness(read().staleness)));
+    families
 }

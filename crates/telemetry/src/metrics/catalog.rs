@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use portcullis_http1::Version;
 use portcullis_model::{EndpointsKey, Origin, Reason};
@@ -80,6 +81,18 @@ impl MetricSources<'_> {
             process_log_lost(),
         );
         all.families
+    }
+}
+
+impl MetricFamily {
+    /// The metric of a controller that says how outdated its view of the cluster may be.
+    #[must_use]
+    pub fn cluster_staleness(staleness: Duration) -> MetricFamily {
+        MetricFamily {
+            name: "portcullis_cluster_staleness_seconds".to_owned(),
+            help: "Time since the most outdated watch of the API server was up to date; 0 while all are open.",
+            value: MetricValue::Gauge(vec![series(&[], staleness.as_secs())]),
+        }
     }
 }
 

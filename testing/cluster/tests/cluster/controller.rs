@@ -6,6 +6,7 @@ mod chart;
 mod churn;
 mod client;
 mod cluster_names;
+mod connections;
 mod crds;
 mod envoy_pods;
 mod fixture;

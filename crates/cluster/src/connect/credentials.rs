@@ -1,0 +1,120 @@
+//! Credentials that change while the process runs: token files and exec plugins.
+
+use std::sync::Arc;
+
+use http::HeaderValue;
+use jiff::Timestamp;
+use kube::config::{AuthInfo, ExecConfig};
+use tokio::sync::Mutex;
+use tokio::time::Instant;
+
+use super::exec;
+use crate::limits::{CREDENTIAL_EXPIRY_MARGIN, MIN_CREDENTIAL_REFRESH_INTERVAL, TOKEN_FILE_INTERVAL};
+
+/// What requests are authenticated with, in addition to the static parts of the configuration.
+#[derive(Default)]
+pub(super) struct Credential {
+    pub(super) authorization: Option<HeaderValue>,
+    pub(super) certificate: Option<ClientCertificate>,
+    pub(super) expiry: Option<Timestamp>,
+}
+
+/// A certificate chain and its key, in PEM.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct ClientCertificate {
+    pub(super) chain: String,
+    pub(super) key: String,
+}
+
+/// The current credential, refreshed when it expires or is rejected.
+pub(super) struct Credentials {
+    source: Source,
+    /// Locked during a refresh, so that concurrent requests share one.
+    cached: Mutex<Cached>,
+}
+
+enum Source {
+    /// The configuration has only static credentials.
+    Static,
+    TokenFile(String),
+    Exec(Box<ExecConfig>),
+}
+
+struct Cached {
+    result: Result<Arc<Credential>, String>,
+    fetched: Instant,
+    is_rejected: bool,
+}
+
+impl Credentials {
+    /// Takes the changing credentials out of `user`, and fetches them for the first time.
+    pub(super) async fn take_from(user: &mut AuthInfo) -> Result<Credentials, String> {
+        let is_static = user.token.is_some() || user.username.is_some() || user.auth_provider.is_some();
+        let source = match (user.token_file.take(), user.exec.take()) {
+            (Some(path), _) if !is_static => Source::TokenFile(path),
+            (None, Some(config)) if !is_static => Source::Exec(Box::new(config)),
+            _ => Source::Static,
+        };
+        let result = Ok(Arc::new(source.fetch().await?));
+        Ok(Credentials {
+            source,
+            cached: Mutex::new(Cached { result, fetched: Instant::now(), is_rejected: false }),
+        })
+    }
+
+    /// The credential for the next request, or why there is none.
+    pub(super) async fn get(&self) -> Result<Arc<Credential>, String> {
+        let mut cached = self.cached.lock().await;
+        let is_file = matches!(self.source, Source::TokenFile(_));
+        if cached.is_due() || (is_file && cached.fetched.elapsed() >= TOKEN_FILE_INTERVAL) {
+            match self.source.fetch().await {
+                // As in client-go, a token file may be removed once it has been read.
+                Err(cause) if is_file => {
+                    tracing::warn!(cause, "using the previous token");
+                }
+                result => cached.result = result.map(Arc::new),
+            }
+            (cached.fetched, cached.is_rejected) = (Instant::now(), false);
+        }
+        cached.result.clone()
+    }
+
+    /// Records a 401 for a request that had this credential.
+    pub(super) async fn reject(&self, credential: &Arc<Credential>) {
+        let mut cached = self.cached.lock().await;
+        cached.is_rejected |= cached.result.as_ref().is_ok_and(|current| Arc::ptr_eq(current, credential));
+    }
+}
+
+impl Cached {
+    fn is_due(&self) -> bool {
+        let is_expiring = |expiry: Timestamp| Timestamp::now() + CREDENTIAL_EXPIRY_MARGIN >= expiry;
+        let is_good =
+            self.result.as_ref().is_ok_and(|credential| !credential.expiry.is_some_and(is_expiring));
+        (self.is_rejected || !is_good) && self.fetched.elapsed() >= MIN_CREDENTIAL_REFRESH_INTERVAL
+    }
+}
+
+impl Source {
+    async fn fetch(&self) -> Result<Credential, String> {
+        match self {
+            Source::Static => Ok(Credential::default()),
+            Source::TokenFile(path) => {
+                let token = std::fs::read_to_string(path).map_err(|error| error.to_string());
+                let authorization = token.and_then(|token| bearer(&token));
+                let authorization = authorization.map_err(|cause| format!("token file {path}: {cause}"))?;
+                Ok(Credential { authorization: Some(authorization), ..Credential::default() })
+            }
+            Source::Exec(config) => exec::run(config).await,
+        }
+    }
+}
+
+/// The `Authorization` header for a token.
+pub(super) fn bearer(token: &str) -> Result<HeaderValue, String> {
+    let token = Some(token.trim()).filter(|token| !token.is_empty()).ok_or("the token is empty")?;
+    let mut value =
+        HeaderValue::try_from(format!("Bearer {token}")).map_err(|_| "the token has invalid characters")?;
+    value.set_sensitive(true);
+    Ok(value)
+}

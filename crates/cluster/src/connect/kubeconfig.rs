@@ -1,0 +1,54 @@
+//! The client configuration of a kubeconfig's context.
+//!
+//! `kube`'s own loader is not used, because it fails on common values of `NO_PROXY`, such as a trailing comma.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use kube::config::{Cluster, Config, Kubeconfig, KubeconfigError};
+use rustls_pki_types::CertificateDer;
+use rustls_pki_types::pem::PemObject;
+
+use super::ConnectError;
+
+/// The configuration of a context, or of the current one, and the `proxy-url` of its cluster.
+pub(super) fn load(
+    kubeconfig: Kubeconfig,
+    context: Option<&str>,
+) -> Result<(Config, Option<String>), ConnectError> {
+    let Kubeconfig { current_context, contexts, clusters, auth_infos, .. } = kubeconfig;
+    let name = context.or(current_context.as_deref()).ok_or(KubeconfigError::CurrentContextNotSet)?;
+    let context = contexts.into_iter().find(|named| named.name == name).and_then(|named| named.context);
+    let context = context.ok_or_else(|| KubeconfigError::LoadContext(name.to_owned()))?;
+    let cluster =
+        clusters.into_iter().find(|named| named.name == context.cluster).and_then(|named| named.cluster);
+    let cluster = cluster.ok_or(KubeconfigError::LoadClusterOfContext(context.cluster))?;
+    let user = auth_infos.into_iter().find(|named| Some(&named.name) == context.user.as_ref());
+
+    let server = cluster.server.as_deref().ok_or(KubeconfigError::MissingClusterUrl)?;
+    let mut config = Config::new(server.parse().map_err(KubeconfigError::ParseClusterUrl)?);
+    config.root_cert = certificate_authority(&cluster).map_err(ConnectError::CertificateAuthority)?;
+    config.auth_info = user.and_then(|named| named.auth_info).unwrap_or_default();
+    if let Some(exec) = config.auth_info.exec.as_mut().filter(|exec| exec.provide_cluster_info) {
+        exec.cluster = Some((&cluster).try_into()?);
+    }
+    if let Some(namespace) = context.namespace {
+        config.default_namespace = namespace;
+    }
+    config.accept_invalid_certs = cluster.insecure_skip_tls_verify.unwrap_or(false);
+    config.tls_server_name = cluster.tls_server_name;
+    Ok((config, cluster.proxy_url))
+}
+
+/// The cluster's CA certificates in DER, or `None` to use the system's.
+fn certificate_authority(cluster: &Cluster) -> Result<Option<Vec<Vec<u8>>>, String> {
+    let data = cluster.certificate_authority_data.as_ref().filter(|data| !data.is_empty());
+    let pem = match (data, cluster.certificate_authority.as_ref().filter(|path| !path.is_empty())) {
+        (Some(data), _) => {
+            STANDARD.decode(data.split_whitespace().collect::<String>()).map_err(|error| error.to_string())?
+        }
+        (None, Some(path)) => std::fs::read(path).map_err(|error| format!("{path}: {error}"))?,
+        (None, None) => return Ok(None),
+    };
+    let certificates = CertificateDer::pem_slice_iter(&pem).map(|der| der.map(|der| der.to_vec()));
+    certificates.collect::<Result<_, _>>().map(Some).map_err(|error| error.to_string())
+}

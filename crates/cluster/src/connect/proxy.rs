@@ -1,0 +1,155 @@
+//! Selects the proxy for the API server, by the rules of Go's `httpproxy` package, which client-go uses.
+
+use std::net::IpAddr;
+
+use http::Uri;
+use ipnet::IpNet;
+
+use super::ConnectError;
+
+/// The proxy for `server`: the kubeconfig's `proxy-url` if it is set, or else the one that the environment names.
+/// `variable` reads an environment variable.
+pub(super) fn select(
+    server: &Uri,
+    configured: Option<&str>,
+    variable: impl Fn(&str) -> Option<String>,
+) -> Result<Option<Uri>, ConnectError> {
+    if let Some(url) = configured.filter(|url| !url.is_empty()) {
+        return parse(url, "proxy-url").map(Some);
+    }
+    let either_case = |name: &str| {
+        [name, &name.to_lowercase()].into_iter().filter_map(&variable).find(|value| !value.is_empty())
+    };
+    let (name, default_port) =
+        if server.scheme_str() == Some("http") { ("HTTP_PROXY", 80) } else { ("HTTPS_PROXY", 443) };
+    let host = unbracketed(server.host().unwrap_or_default()).to_lowercase();
+    let port = server.port_u16().unwrap_or(default_port);
+    let is_local = host == "localhost" || ip(&host).is_some_and(|ip| ip.is_loopback());
+    let no_proxy = either_case("NO_PROXY").unwrap_or_default().to_lowercase();
+    if is_local || no_proxy.split(',').any(|entry| excludes(entry.trim(), &host, port)) {
+        return Ok(None);
+    }
+    either_case(name).map(|url| parse(&url, name)).transpose()
+}
+
+/// Parses a proxy's URL, whose scheme defaults to `http`. The error omits the URL, which may hold a password.
+fn parse(url: &str, setting: &'static str) -> Result<Uri, ConnectError> {
+    let (scheme, rest) = url.split_once("://").unwrap_or(("http", url));
+    let authority = rest.split('/').next().unwrap_or_default();
+    let (scheme, default_port) = match scheme.to_lowercase().as_str() {
+        "http" => ("http", 80),
+        "https" => ("https", 443),
+        "socks5" | "socks5h" => ("socks5", 1080),
+        _ => return Err(ConnectError::Proxy(setting)),
+    };
+    let uri = |authority: &str| {
+        format!("{scheme}://{authority}").parse::<Uri>().map_err(|_| ConnectError::Proxy(setting))
+    };
+    match uri(authority)? {
+        parsed if parsed.port().is_some() => Ok(parsed),
+        _ => uri(&format!("{authority}:{default_port}")),
+    }
+}
+
+/// Whether an entry of `NO_PROXY` covers a host. Names are never resolved, and invalid entries cover nothing.
+fn excludes(entry: &str, host: &str, port: u16) -> bool {
+    if entry == "*" {
+        return true;
+    }
+    if let Ok(network) = entry.parse::<IpNet>() {
+        return ip(host).is_some_and(|ip| network.contains(&ip));
+    }
+    let name = match entry.rsplit_once(':').filter(|_| ip(entry).is_none()) {
+        Some((name, entry_port)) if entry_port.parse() == Ok(port) => unbracketed(name),
+        Some(_) => return false,
+        None => entry,
+    };
+    if let Some(address) = ip(host) {
+        return ip(name) == Some(address);
+    }
+    let is_subdomain = |domain: &str| {
+        !domain.is_empty() && host.strip_suffix(domain).is_some_and(|rest| rest.ends_with('.'))
+    };
+    match name.strip_prefix("*.").or_else(|| name.strip_prefix('.')) {
+        Some(domain) => is_subdomain(domain),
+        None => host == name || is_subdomain(name),
+    }
+}
+
+fn ip(text: &str) -> Option<IpAddr> {
+    text.parse::<IpAddr>().ok().map(|ip| ip.to_canonical())
+}
+
+fn unbracketed(host: &str) -> &str {
+    host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn selected(server: &str, configured: Option<&str>, environment: &[(&str, &str)]) -> String {
+        let variable = |name: &str| {
+            environment.iter().find(|(set, _)| *set == name).map(|(_, value)| (*value).to_owned())
+        };
+        match select(&server.parse().unwrap(), configured, variable) {
+            Ok(proxy) => proxy.map_or("direct".to_owned(), |proxy| proxy.to_string()),
+            Err(error) => error.to_string(),
+        }
+    }
+
+    #[test]
+    fn no_proxy_covers_networks_addresses_and_domains() {
+        for (no_proxy, server, is_direct) in [
+            ("", "api.corp.test", false),
+            ("a.test,*", "10.96.0.1", true),
+            ("a.test, 10.96.0.0/12,", "10.96.0.1:6443", true),
+            ("10.96.0.0/12", "10.112.0.1", false),
+            ("10.96.0.0/12", "api.corp.test", false),
+            ("fd00::/8", "[fd00::1]:6443", true),
+            ("fd00::1", "[fd00::1]:6443", true),
+            ("[fd00::1]:6443", "[fd00::1]:6443", true),
+            ("10.96.0.1:443", "10.96.0.1", true),
+            ("10.96.0.1:443", "10.96.0.1:6443", false),
+            ("0.1", "10.96.0.1", false),
+            ("CORP.test", "API.corp.test:6443", true),
+            ("corp.test", "corp.test", true),
+            ("corp.test", "mycorp.test", false),
+            (".corp.test", "corp.test", false),
+            (".corp.test", "api.corp.test", true),
+            ("*.corp.test:443", "api.corp.test", true),
+            ("proxy.test", "api.corp.test", false),
+            (",,:443,.,10.0.0.0/99,a b", "api.corp.test", false),
+            ("", "localhost:6443", true),
+            ("", "127.0.0.1:6443", true),
+            ("", "[::1]:6443", true),
+        ] {
+            let environment = [("HTTPS_PROXY", "http://proxy.test:3128"), ("no_proxy", no_proxy)];
+            let expected = if is_direct { "direct" } else { "http://proxy.test:3128/" };
+            assert_eq!(
+                selected(&format!("https://{server}"), None, &environment),
+                expected,
+                "{no_proxy} {server}"
+            );
+        }
+    }
+
+    #[test]
+    fn the_kubeconfig_wins_and_the_scheme_selects_the_variable() {
+        let environment =
+            [("HTTPS_PROXY", ""), ("https_proxy", "u:p@secure.test"), ("HTTP_PROXY", "plain.test:8")];
+        assert_eq!(selected("https://api.test", None, &environment), "http://u:p@secure.test:80/");
+        assert_eq!(selected("http://api.test", None, &environment), "http://plain.test:8/");
+        let configured = Some("socks5h://bastion.test");
+        assert_eq!(
+            selected("https://localhost", configured, &[("NO_PROXY", "*")]),
+            "socks5://bastion.test:1080/"
+        );
+    }
+
+    #[test]
+    fn an_invalid_proxy_is_an_error_that_shows_no_password() {
+        let error = selected("https://api.test", None, &[("HTTPS_PROXY", "ftp://u:secret@proxy.test")]);
+        assert_eq!(error, "HTTPS_PROXY is not an http, https or socks5 URL");
+    }
+}

@@ -1,0 +1,146 @@
+//! [`Freshness`]: whether the watches of a feed are up to date.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use crate::limits::{RECENT_RESPONSE, SILENCE_TIMEOUT};
+use crate::message::ReadError;
+
+/// Whether the watches of a [`Feed`](crate::Feed) are up to date. Clones share their state.
+#[derive(Clone, Debug, Default)]
+pub struct Freshness {
+    watches: watch::Sender<Watches>,
+    /// When the watches were last asked to prove that their connections work.
+    confirmation: watch::Sender<Option<Instant>>,
+}
+
+#[derive(Debug, Default)]
+struct Watches {
+    states: HashMap<u64, WatchState>,
+    last_id: u64,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct WatchState {
+    phase: Phase,
+    /// When the API server last sent anything, even an error.
+    last_response: Instant,
+    /// When the watch was last known to be up to date.
+    last_current: Instant,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    Listing,
+    Watching,
+    /// The last request got an error response.
+    Rejected,
+    /// The last request got no response.
+    Unreachable,
+}
+
+impl Freshness {
+    /// The time since the most outdated watch was last up to date; zero while all are open.
+    #[must_use]
+    pub fn staleness(&self) -> Duration {
+        let watches = self.watches.borrow();
+        let interrupted = watches.states.values().filter(|state| state.phase != Phase::Watching);
+        interrupted.map(|state| state.last_current.elapsed()).max().unwrap_or_default()
+    }
+
+    /// Whether some watch has had no response for 40 seconds, or all have failed for as long. Errors for only some
+    /// kinds do not count: they would affect every replica alike.
+    #[must_use]
+    pub fn is_disconnected(&self) -> bool {
+        self.watches.borrow().is_disconnected()
+    }
+
+    /// Waits until every watch is known to have a working connection. Those that were quiet reconnect to prove it.
+    pub(crate) async fn confirm(&self) {
+        let asked_at = Instant::now();
+        self.confirmation.send_replace(Some(asked_at));
+        let is_confirmed = |state: &WatchState| match state.phase {
+            Phase::Listing | Phase::Watching => state.last_response + RECENT_RESPONSE >= asked_at,
+            Phase::Rejected => true,
+            Phase::Unreachable => false,
+        };
+        let all = |watches: &Watches| !watches.is_disconnected() && watches.states.values().all(is_confirmed);
+        drop(self.watches.subscribe().wait_for(all).await); // cannot fail: `self` holds the sender
+    }
+
+    /// Adds a watch, until the result is dropped.
+    pub(crate) fn register(&self) -> WatchTracker {
+        let (now, mut id) = (Instant::now(), 0);
+        self.watches.send_modify(|watches| {
+            watches.last_id += 1;
+            id = watches.last_id;
+            watches
+                .states
+                .insert(id, WatchState { phase: Phase::Listing, last_response: now, last_current: now });
+        });
+        WatchTracker { freshness: self.clone(), id }
+    }
+}
+
+impl Watches {
+    fn is_disconnected(&self) -> bool {
+        let is_silent = |state: &WatchState| {
+            state.phase == Phase::Unreachable && state.last_response.elapsed() >= SILENCE_TIMEOUT
+        };
+        let is_failing = |state: &WatchState| {
+            matches!(state.phase, Phase::Rejected | Phase::Unreachable)
+                && state.last_current.elapsed() >= SILENCE_TIMEOUT
+        };
+        self.states.values().any(is_silent)
+            || (!self.states.is_empty() && self.states.values().all(is_failing))
+    }
+}
+
+/// One watch's part of a [`Freshness`].
+pub(crate) struct WatchTracker {
+    freshness: Freshness,
+    id: u64,
+}
+
+impl WatchTracker {
+    /// Part of a list has arrived.
+    pub(crate) fn listing(&self) {
+        self.update(|state| (state.phase, state.last_response) = (Phase::Listing, Instant::now()));
+    }
+
+    /// The watch is open, and the API server has just sent something.
+    pub(crate) fn watching(&self) {
+        let now = Instant::now();
+        self.update(|state| {
+            *state = WatchState { phase: Phase::Watching, last_response: now, last_current: now }
+        });
+    }
+
+    pub(crate) fn failed(&self, failure: &ReadError) {
+        self.update(|state| match failure.code {
+            Some(_) => (state.phase, state.last_response) = (Phase::Rejected, Instant::now()),
+            None => state.phase = Phase::Unreachable,
+        });
+    }
+
+    /// Completes when the watch has to reconnect for [`Freshness::confirm`].
+    pub(crate) async fn reconnect_requested(&self) {
+        let last_response =
+            self.freshness.watches.borrow().states.get(&self.id).map(|state| state.last_response);
+        let confirmed_until = last_response.map(|last_response| last_response + RECENT_RESPONSE);
+        drop(self.freshness.confirmation.subscribe().wait_for(|asked_at| *asked_at > confirmed_until).await);
+    }
+
+    fn update(&self, change: impl FnOnce(&mut WatchState)) {
+        self.freshness.watches.send_modify(|watches| _ = watches.states.get_mut(&self.id).map(change));
+    }
+}
+
+impl Drop for WatchTracker {
+    fn drop(&mut self) {
+        self.freshness.watches.send_modify(|watches| _ = watches.states.remove(&self.id));
+    }
+}

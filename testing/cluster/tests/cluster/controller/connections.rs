@@ -1,0 +1,208 @@
+//! The connection to the API server: silence, proxies and credentials.
+
+use std::{
+    fs,
+    net::{SocketAddr, SocketAddrV4},
+    time::{Duration, Instant},
+};
+
+use portcullis_cluster_testing::control_plane::API_PORT;
+use portcullis_testkit::wait_for_async;
+use tokio::{
+    io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, copy_bidirectional},
+    net::{TcpListener, TcpStream},
+    sync::watch,
+};
+
+use crate::controller::{
+    client::get,
+    fixture::{CONTROLLER, Fixture},
+    site::{BYSTANDER, service},
+};
+
+/// An HTTP proxy that tunnels only to the API server. A frozen connection stays open but carries nothing, so TCP
+/// itself sees no fault.
+struct Relay {
+    address: SocketAddr,
+    state: watch::Sender<RelayState>,
+}
+
+#[derive(Default)]
+struct RelayState {
+    accepted: usize,
+    /// Connections are frozen up to this number.
+    frozen: usize,
+}
+
+impl Relay {
+    async fn start(fixture: &Fixture) -> Relay {
+        let network = fixture.cluster.network();
+        let listener = TcpListener::bind((network.machine_address(), 0)).await.unwrap();
+        let relay = Relay { address: listener.local_addr().unwrap(), state: watch::Sender::default() };
+        let (state, server) = (relay.state.clone(), SocketAddrV4::new(network.address(), API_PORT));
+        tokio::spawn(async move {
+            while let Ok((client, _)) = listener.accept().await {
+                state.send_modify(|state| state.accepted += 1);
+                tokio::spawn(tunnel(client, server, state.borrow().accepted, state.subscribe()));
+            }
+        });
+        relay
+    }
+
+    fn url(&self) -> String {
+        format!("http://{}", self.address)
+    }
+
+    fn accepted(&self) -> usize {
+        self.state.borrow().accepted
+    }
+
+    /// Freezes the first `count` connections, open or future. Those that are no longer frozen are closed.
+    fn freeze(&self, count: usize) {
+        self.state.send_modify(|state| state.frozen = count);
+    }
+}
+
+async fn tunnel(
+    client: TcpStream,
+    server: SocketAddrV4,
+    number: usize,
+    mut state: watch::Receiver<RelayState>,
+) {
+    let (mut client, mut upstream) = (BufReader::new(client), TcpStream::connect(server).await.unwrap());
+    let forward = async {
+        let mut head = String::new();
+        while !head.ends_with("\r\n\r\n") && client.read_line(&mut head).await? > 0 {}
+        if head.starts_with(&format!("CONNECT {server} ")) {
+            client.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await?;
+            copy_bidirectional(&mut client, &mut upstream).await?;
+        }
+        std::io::Result::Ok(())
+    };
+    tokio::select! {
+        biased;
+        () = async { drop(state.wait_for(|state| number <= state.frozen).await) } => {}
+        _ = forward => return,
+    }
+    drop(state.wait_for(|state| number > state.frozen).await);
+}
+
+/// Starts a controller with this `HTTPS_PROXY`, and returns its admin address.
+fn start(fixture: &mut Fixture, name: &str, port: u16, proxy: &str, arguments: &[&str]) -> SocketAddrV4 {
+    let admin = SocketAddrV4::new(fixture.cluster.network().address(), port);
+    let mut command = fixture.cluster.controller_command(name, &fixture.program, &fixture.kubeconfig);
+    command.args(["--admin", &admin.to_string()]).args(arguments);
+    fixture.cluster.run(name, command.env("HTTPS_PROXY", proxy).env("NO_PROXY", "unrelated.test")).unwrap();
+    admin
+}
+
+/// The response of an admin endpoint; empty if it does not listen yet.
+async fn admin_get(admin: SocketAddrV4, path: &str) -> String {
+    let mut response = String::new();
+    if let Ok(mut stream) = TcpStream::connect(admin).await {
+        stream.write_all(format!("GET {path} HTTP/1.1\r\nHost: admin\r\n\r\n").as_bytes()).await.unwrap();
+        stream.read_to_string(&mut response).await.unwrap();
+    }
+    response
+}
+
+async fn is_ready(admin: SocketAddrV4) -> bool {
+    admin_get(admin, "/readyz").await.starts_with("HTTP/1.1 200")
+}
+
+async fn staleness(admin: SocketAddrV4) -> u64 {
+    let metrics = admin_get(admin, "/metrics").await;
+    let value = metrics.lines().find_map(|line| line.strip_prefix("portcullis_cluster_staleness_seconds "));
+    value.unwrap().parse().unwrap()
+}
+
+/// The leader is cut off entirely. The standby's open connections freeze, but new ones work, as after a NAT gateway
+/// has lost its table. A third controller, which has no access to its Lease, is left alone.
+#[tokio::test(flavor = "multi_thread")]
+async fn silent_connections_are_noticed_and_nobody_leads_with_stale_objects() {
+    let Some(mut fixture) = Fixture::shared().await else { return };
+    let relays = [Relay::start(&fixture).await, Relay::start(&fixture).await];
+    let leader = start(&mut fixture, CONTROLLER, 9975, &relays[0].url(), &[]);
+    let address = fixture.serve_site().await;
+    let standby = start(&mut fixture, "standby", 9976, &relays[1].url(), &[]);
+    let healthy = start(&mut fixture, "healthy", 9977, "", &["--lease", "default/other"]);
+    wait_for_async("all are ready", async || is_ready(standby).await && is_ready(healthy).await).await;
+
+    relays[0].freeze(usize::MAX);
+    relays[1].freeze(relays[1].accepted());
+    let frozen = Instant::now();
+    fixture.cluster.apply(&service("echo", fixture.cluster.network().address(), 3001)).unwrap();
+    let has_new_endpoint = async |admin| admin_get(admin, "/endpoints").await.contains(":3001");
+    let takeover = async {
+        wait_for_async("the standby leads", async || fixture.log("standby").contains("became the leader"))
+            .await;
+        let leading = Instant::now();
+        wait_for_async("the standby has the change", async || has_new_endpoint(standby).await).await;
+        assert!(leading.elapsed() < Duration::from_secs(2), "it led with stale endpoints");
+    };
+    let detection = async {
+        wait_for_async("the leader is not ready", async || !is_ready(leader).await).await;
+        assert!(frozen.elapsed() < Duration::from_secs(45), "noticed after {:?}", frozen.elapsed());
+        assert!((40..=45).contains(&staleness(leader).await));
+        assert!(admin_get(leader, "/readyz?exclude=cluster").await.starts_with("HTTP/1.1 200"));
+        assert_eq!(get(&address, BYSTANDER, "/").await.unwrap().0, 200, "the last configuration serves");
+    };
+    tokio::join!(takeover, detection);
+
+    relays[0].freeze(0);
+    wait_for_async("the leader has caught up", async || {
+        is_ready(leader).await && has_new_endpoint(leader).await && staleness(leader).await == 0
+    })
+    .await;
+    assert!(!fixture.log("healthy").contains("cannot read the cluster"), "a quiet watch is not a silent one");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn status_honours_https_proxy_and_no_proxy_with_a_credential_plugin() {
+    let Some(fixture) = Fixture::shared().await else { return };
+    let relay = Relay::start(&fixture).await;
+    let with_token = fs::read_to_string(&fixture.kubeconfig).unwrap();
+    let token = with_token.lines().find_map(|line| line.trim().strip_prefix("token: ")).unwrap();
+    let plugin = format!(
+        r#"exec: {{apiVersion: client.authentication.k8s.io/v1beta1, command: echo, args: ['{{"status": {{"token": "{token}"}}}}']}}"#
+    );
+    let kubeconfig = fixture.cluster.folder().join("plugin.kubeconfig");
+    fs::write(&kubeconfig, with_token.replace(&format!("token: {token}"), &plugin)).unwrap();
+    let network = format!("a.test,{}/24,", fixture.cluster.network().address());
+    for (no_proxy, is_proxied) in [("a.test,192.0.2.0/24,", true), (network.as_str(), false)] {
+        let before = relay.accepted();
+        let mut status = tokio::process::Command::new(&fixture.program);
+        status.args(["status", "--kubeconfig"]).arg(&kubeconfig);
+        let output = status.env("HTTPS_PROXY", relay.url()).env("NO_PROXY", no_proxy).output().await.unwrap();
+        assert!(String::from_utf8_lossy(&output.stdout).contains("GatewayClass"), "{output:?}");
+        assert_eq!(relay.accepted() > before, is_proxied, "{no_proxy}");
+    }
+}
+
+/// The first token is bound to a Secret, and becomes invalid with it.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_controller_keeps_working_when_its_token_is_replaced_and_revoked() {
+    let Some(mut fixture) = Fixture::shared().await else { return };
+    fixture.kubectl(&["create", "secret", "generic", "first", "--namespace=portcullis"]);
+    let mut create = fixture.cluster.kubectl();
+    create.args(["create", "token", "portcullis", "--namespace=portcullis"]);
+    let first =
+        create.args(["--bound-object-kind=Secret", "--bound-object-name=first"]).output().unwrap().stdout;
+    let with_token = fs::read_to_string(&fixture.kubeconfig).unwrap();
+    let second = with_token.lines().find_map(|line| line.trim().strip_prefix("token: ")).unwrap();
+    let file = fixture.cluster.folder().join("rotated.token");
+    fs::write(&file, &first).unwrap();
+    fs::write(
+        &fixture.kubeconfig,
+        with_token.replace(&format!("token: {second}"), "tokenFile: rotated.token"),
+    )
+    .unwrap();
+    fixture.start_controller();
+    fixture.cluster.await_class(CONTROLLER, "portcullis").await.unwrap();
+
+    fs::write(&file, second).unwrap();
+    fixture.kubectl(&["delete", "secret", "first", "--namespace=portcullis"]);
+    wait_for_async("a 401", async || fixture.log(CONTROLLER).contains("Unauthorized")).await;
+    fixture.serve_site().await;
+    assert!(!fixture.log(CONTROLLER).contains("lost leadership"));
+}
