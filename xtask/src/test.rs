@@ -11,7 +11,9 @@ use std::process::Command;
 
 use crate::instructions;
 use crate::process::{self, Failure, step};
-use crate::tools::{self, CHROMIUM, CURL, GO, H2LOAD, IP, NC, OPENSSL};
+use crate::tools::{
+    self, CHROMIUM, CURL, FCGIWRAP, GO, GUNICORN, H2LOAD, IP, LITMUS, NC, NGINX, NGINX_DAV, OPENSSL,
+};
 
 const CARGO_DENY: &str = "0.19.0";
 const CARGO_NEXTEST: &str = "0.9.132";
@@ -79,6 +81,7 @@ fn extended() -> Result<(), Failure> {
     step("portable build", portability::build)?;
     step("portable fallbacks", || nextest("portable", "portable"))?;
     step("browser", || tools::need(&[CHROMIUM]))?;
+    step("servers", || tools::need(&[NGINX, NGINX_DAV, LITMUS, FCGIWRAP, GUNICORN]))?;
     step("release build", || {
         process::run(&mut process::cargo(&["build", "--release", "--package", "portcullis", "--locked"]))
     })?;

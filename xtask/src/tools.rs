@@ -39,6 +39,15 @@ pub(crate) const NGINX: Tool = Tool { program: "nginx", package: "nginx-light" }
 /// nginx's TCP and UDP proxy module.
 pub(crate) const NGINX_STREAM: Tool =
     Tool { program: "../lib/nginx/modules/ngx_stream_module.so", package: "libnginx-mod-stream" };
+/// nginx's module for the WebDAV methods that it lacks.
+pub(crate) const NGINX_DAV: Tool =
+    Tool { program: "../lib/nginx/modules/ngx_http_dav_ext_module.so", package: "libnginx-mod-http-dav-ext" };
+/// A WebDAV test suite.
+pub(crate) const LITMUS: Tool = Tool { program: "litmus", package: "litmus" };
+/// Runs `git http-backend` for nginx.
+pub(crate) const FCGIWRAP: Tool = Tool { program: "fcgiwrap", package: "fcgiwrap" };
+/// A Python application server.
+pub(crate) const GUNICORN: Tool = Tool { program: "gunicorn", package: "gunicorn" };
 /// Load over HTTP/1.1.
 pub(crate) const WRK: Tool = Tool { program: "wrk", package: "wrk" };
 /// Load over HTTP/2.

@@ -19,4 +19,5 @@ mod h2spec;
 mod http3;
 mod memory;
 mod one_bad_object;
+mod real_programs;
 mod reload;
