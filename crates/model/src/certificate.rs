@@ -304,9 +304,20 @@ mod tests {
         let usual = TlsOptions::default;
         let rsa_suite = || vec![CipherSuite::EcdheRsaAes128GcmSha256];
         let pkcs1 = || vec![SignatureScheme::RsaPkcs1Sha256];
+        let tls_1_0 = |suite| TlsOptions {
+            min_version: TlsVersion::V1_0,
+            max_version: TlsVersion::V1_0,
+            cipher_suites: vec![suite],
+            ..usual()
+        };
         for (key, options, expected) in [
             (KeyType::P384, usual(), true),
-            (KeyType::P521, usual(), false),
+            (KeyType::P521, usual(), true),
+            (KeyType::P521, TlsOptions { signature_schemes: pkcs1(), ..usual() }, false),
+            (KeyType::P256, tls_1_0(CipherSuite::EcdheEcdsaAes128Sha), true),
+            (KeyType::Ed25519, tls_1_0(CipherSuite::EcdheEcdsaAes128Sha), false),
+            (KeyType::P256, tls_1_0(CipherSuite::Aes128Sha), false),
+            (KeyType::Rsa, tls_1_0(CipherSuite::Aes128Sha), true),
             (KeyType::P256, TlsOptions { cipher_suites: rsa_suite(), ..usual() }, true),
             (
                 KeyType::P256,

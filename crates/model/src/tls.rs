@@ -54,19 +54,19 @@ pub struct TlsOptions {
     pub min_version: TlsVersion,
     /// Highest version.
     pub max_version: TlsVersion,
-    /// The cipher suites for TLS 1.2. They have no effect on TLS 1.3.
+    /// The cipher suites for TLS 1.2 and below. They have no effect on TLS 1.3.
     pub cipher_suites: Vec<CipherSuite>,
     /// The key exchange groups. This order takes precedence over the client's.
     pub curves: Vec<Curve>,
-    /// Schemes that the server signs with.
+    /// The schemes that either peer may sign the handshake with.
     pub signature_schemes: Vec<SignatureScheme>,
 }
 
 impl Default for TlsOptions {
     fn default() -> TlsOptions {
         use SignatureScheme::{
-            EcdsaSecp256r1Sha256, EcdsaSecp384r1Sha384, Ed25519, RsaPkcs1Sha256, RsaPkcs1Sha384,
-            RsaPkcs1Sha512, RsaPssRsaeSha256, RsaPssRsaeSha384, RsaPssRsaeSha512,
+            EcdsaSecp256r1Sha256, EcdsaSecp384r1Sha384, EcdsaSecp521r1Sha512, Ed25519, RsaPkcs1Sha256,
+            RsaPkcs1Sha384, RsaPkcs1Sha512, RsaPssRsaeSha256, RsaPssRsaeSha384, RsaPssRsaeSha512,
         };
         TlsOptions {
             alpn: vec![Alpn::H2, Alpn::Http11],
@@ -91,15 +91,31 @@ impl Default for TlsOptions {
                 RsaPssRsaeSha512,
                 RsaPkcs1Sha512,
                 Ed25519,
+                EcdsaSecp521r1Sha512,
             ],
         }
     }
 }
 
-/// A supported TLS version.
+impl TlsOptions {
+    /// The defaults for connections to backends. They have every curve, because a TLS 1.2 server may only use an
+    /// ECDSA certificate whose curve the client offers (RFC 8422 §5.1).
+    #[must_use]
+    pub fn for_backends() -> TlsOptions {
+        let mut options = TlsOptions::default();
+        options.curves.extend([Curve::P384, Curve::P521]);
+        options
+    }
+}
+
+/// A TLS version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum TlsVersion {
+    /// TLS 1.0 (RFC 2246), which RFC 8996 deprecates.
+    V1_0,
+    /// TLS 1.1 (RFC 4346), which RFC 8996 deprecates.
+    V1_1,
     /// TLS 1.2 (RFC 5246).
     V1_2,
     /// TLS 1.3 (RFC 8446).
@@ -115,7 +131,7 @@ pub enum Alpn {
     Http11,
 }
 
-/// A cipher suite of TLS 1.2.
+/// A cipher suite of TLS 1.2 and below.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[expect(missing_docs, reason = "the names are OpenSSL's, spelled as Rust does")]
 pub enum CipherSuite {
@@ -125,6 +141,32 @@ pub enum CipherSuite {
     EcdheRsaChacha20Poly1305,
     EcdheEcdsaAes256GcmSha384,
     EcdheRsaAes256GcmSha384,
+    EcdheEcdsaAes128Sha,
+    EcdheRsaAes128Sha,
+    EcdheEcdsaAes256Sha,
+    EcdheRsaAes256Sha,
+    Aes128GcmSha256,
+    Aes256GcmSha384,
+    Aes128Sha,
+    Aes256Sha,
+}
+
+impl CipherSuite {
+    /// Whether it encrypts with CBC. Only such suites exist below TLS 1.2 (RFC 5288 §4, RFC 7905 §2).
+    #[must_use]
+    pub fn is_cbc(self) -> bool {
+        self.as_str().ends_with("-SHA")
+    }
+
+    /// Whether it needs an RSA certificate. The others need an ECDSA or Ed25519 certificate.
+    pub(crate) fn needs_rsa_key(self) -> bool {
+        !self.as_str().starts_with("ECDHE-ECDSA-")
+    }
+
+    /// Whether it has RSA key exchange, in which the server signs nothing.
+    pub(crate) fn has_rsa_key_exchange(self) -> bool {
+        !self.as_str().starts_with("ECDHE-")
+    }
 }
 
 /// A group for the key exchange.
@@ -138,6 +180,8 @@ pub enum Curve {
     P256,
     /// NIST P-384
     P384,
+    /// NIST P-521
+    P521,
 }
 
 /// A signature scheme (RFC 8446 §4.2.3).
@@ -153,4 +197,5 @@ pub enum SignatureScheme {
     RsaPkcs1Sha384,
     RsaPkcs1Sha512,
     Ed25519,
+    EcdsaSecp521r1Sha512,
 }

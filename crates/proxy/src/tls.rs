@@ -7,8 +7,11 @@ mod clients;
 pub(crate) mod config;
 mod forwarded;
 mod handshake;
+mod p521;
 pub(crate) mod schemes;
 mod sessions;
+pub(crate) mod unsupported;
+pub(crate) mod x509_v1;
 
 pub(crate) use client_auth::ClientAuth;
 pub(crate) use config::TlsListener;

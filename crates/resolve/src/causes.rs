@@ -358,6 +358,9 @@ causes! {
     CERTIFICATE_KEY_EXCLUDED = "PC0608" Warning "",
         "the listener's TLS options exclude the certificate's key, so handshakes with it fail",
         "allow a signature algorithm and, for TLS 1.2, a cipher that matches the key, or use another certificate";
+    CERTIFICATE_ED25519 = "PC0609" Warning "",
+        "the engine cannot use an Ed25519 certificate over HTTP/3 or beside an RSA certificate",
+        "use an ECDSA certificate instead";
     BACKEND_ALPN_ALWAYS = "PC0613" Warning "",
         "Envoy cannot omit ALPN towards HTTP backends: it offers only the protocol that it uses, http/1.1 or h2",
         "use the native engine for a backend that rejects ALPN";

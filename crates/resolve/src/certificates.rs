@@ -7,7 +7,8 @@ use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{Certificate, KeyType, TlsOptions, TlsServer};
 
 use crate::causes::{
-    CERTIFICATE_KEY_EXCLUDED, CERTIFICATE_MISSING, CERTIFICATE_NOT_PERMITTED, CERTIFICATE_REF, Cause,
+    CERTIFICATE_ED25519, CERTIFICATE_KEY_EXCLUDED, CERTIFICATE_MISSING, CERTIFICATE_NOT_PERMITTED,
+    CERTIFICATE_REF, Cause,
 };
 use crate::client_validation::{ClientValidationOf, RequiredValidation};
 use crate::finding::Finding;
@@ -47,15 +48,15 @@ impl Query for ListenerTls {
         let (mut certificates, mut warnings) = (Vec::new(), Vec::new());
         for (index, reference) in tls.certificates.iter().enumerate() {
             match certificate(view, &from, reference) {
-                Ok(certificate) if certificate.key_type() == KeyType::P521 => {
-                    unresolved.push(unsupported_key(&certificate, path.index(index)));
-                }
                 Ok(certificate) => {
                     warnings.extend(excluded_key(&certificate, &tls.options, path.index(index)));
                     certificates.push(certificate);
                 }
                 Err((cause, message)) => unresolved.push(Finding::new(cause, path.index(index), message)),
             }
+        }
+        if !view.engine().capabilities.selects_ed25519 {
+            warnings.extend(unusable_ed25519(&certificates, listener.protocol, &path));
         }
         if tls.certificates.is_empty() {
             unresolved.push(Finding::plain(&CERTIFICATE_MISSING, path));
@@ -79,17 +80,6 @@ impl Query for ListenerTls {
     }
 }
 
-/// Listeners have no signature algorithm for P-521 on either engine (semantics 1.15), so every handshake would fail.
-fn unsupported_key(certificate: &Certificate, path: FieldPath) -> Finding {
-    let (secret, key_type) = (certificate.origin(), certificate.key_type());
-    let message = format!(
-        "Secret {}/{} cannot be used: listeners do not support {key_type} keys",
-        secret.namespace, secret.name
-    );
-    let hint = Some("use a certificate with an ECDSA P-256, ECDSA P-384 or RSA key".into());
-    Finding { hint, ..Finding::new(&CERTIFICATE_REF, path, message) }
-}
-
 fn excluded_key(certificate: &Certificate, options: &TlsOptions, path: FieldPath) -> Option<Finding> {
     let (secret, key_type) = (certificate.origin(), certificate.key_type());
     (!key_type.can_serve(options)).then(|| {
@@ -98,6 +88,32 @@ fn excluded_key(certificate: &Certificate, options: &TlsOptions, path: FieldPath
             secret.namespace, secret.name
         );
         Finding::new(&CERTIFICATE_KEY_EXCLUDED, path, message)
+    })
+}
+
+/// Envoy's QUIC has no Ed25519. Over TCP it takes such a certificate for an RSA one, and picks either of the two
+/// regardless of what the client can verify.
+fn unusable_ed25519(
+    certificates: &[Arc<Certificate>],
+    protocol: Option<Protocol>,
+    path: &FieldPath,
+) -> Option<Finding> {
+    let with_key = |key_type| certificates.iter().filter(move |one| one.key_type() == key_type);
+    let shares_name = |one: &Certificate| {
+        with_key(KeyType::Rsa).any(|rsa| rsa.names().iter().any(|name| one.names().contains(name)))
+    };
+    with_key(KeyType::Ed25519).find_map(|certificate| {
+        let problem = match protocol {
+            Some(Protocol::Http3) => "cannot use over HTTP/3: QUIC handshakes with it fail",
+            _ if shares_name(certificate) => "may present to clients that need the RSA certificate",
+            _ => return None,
+        };
+        let secret = certificate.origin();
+        let message = format!(
+            "Secret {}/{} has an Ed25519 key, which the engine {problem}",
+            secret.namespace, secret.name
+        );
+        Some(Finding::new(&CERTIFICATE_ED25519, path.clone(), message))
     })
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use portcullis_api::Kind;
 use portcullis_model::{
-    CipherSuite, Curve, FilterKinds, LogSubject, SignatureScheme, TlsVersion, UpstreamScope,
+    CipherSuite, Curve, FilterKinds, LogSubject, Named, SignatureScheme, TlsVersion, UpstreamScope,
 };
 
 use crate::envoy_proxy::{self, BootstrapValidator, FieldEffect};
@@ -64,12 +64,14 @@ pub struct Capabilities {
     pub filters: FilterKinds,
     /// The TLS versions.
     pub tls_versions: BTreeSet<TlsVersion>,
-    /// The TLS 1.2 cipher suites.
+    /// The cipher suites of TLS 1.2 and below.
     pub cipher_suites: BTreeSet<CipherSuite>,
     /// The key exchange groups.
     pub curves: BTreeSet<Curve>,
     /// The signature schemes.
     pub signature_schemes: BTreeSet<SignatureScheme>,
+    /// Whether it can use an Ed25519 certificate over QUIC, and choose between one and an RSA certificate.
+    pub selects_ed25519: bool,
     /// Whether each endpoint of a backend can have its own SNI.
     pub endpoint_names: bool,
     /// Whether it can connect to an HTTP backend over TLS without offering ALPN.
@@ -176,8 +178,9 @@ impl Capabilities {
             filters: FilterKinds::ALL,
             tls_versions: BTreeSet::from([TlsVersion::V1_2, TlsVersion::V1_3]),
             cipher_suites: tls.cipher_suites.into_iter().collect(),
-            curves: BTreeSet::from([Curve::X25519MlKem768, Curve::X25519, Curve::P256, Curve::P384]),
+            curves: Curve::NAMES.iter().map(|(_, curve)| *curve).collect(),
             signature_schemes: tls.signature_schemes.into_iter().collect(),
+            selects_ed25519: true,
             endpoint_names: true,
             omits_alpn: true,
             checks_resolved_addresses: true,
@@ -196,6 +199,9 @@ impl Capabilities {
     #[must_use]
     pub fn envoy() -> Capabilities {
         let mut envoy = Capabilities::native();
+        envoy.tls_versions.extend([TlsVersion::V1_0, TlsVersion::V1_1]);
+        envoy.cipher_suites.extend(CipherSuite::NAMES.iter().map(|(_, suite)| *suite));
+        envoy.selects_ed25519 = false;
         envoy.endpoint_names = false;
         envoy.omits_alpn = false;
         envoy.checks_resolved_addresses = false;

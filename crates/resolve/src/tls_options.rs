@@ -11,11 +11,11 @@ use std::fmt;
 use std::sync::Arc;
 
 use portcullis_api::spelling::nearest_within;
-use portcullis_model::{Alpn, TlsOptions, TlsVersion};
+use portcullis_model::{Alpn, CipherSuite, Named, TlsOptions, TlsVersion};
 
 use crate::engine::Capabilities;
 use crate::listeners::Protocol;
-use names::{Known, Version, version};
+use names::{Known, version};
 
 /// The option prefixes that we recognise. They are equivalent.
 const PREFIXES: [&str; 2] = ["portcullis.dev/", "microgateway.airlock.com/"];
@@ -64,7 +64,7 @@ pub(crate) fn parse(
     protocol: Protocol,
     engine: &Capabilities,
 ) -> Result<Options, Vec<OptionError>> {
-    read(raw, &names::OPTIONS, protocol, engine)
+    read(raw, &names::OPTIONS, TlsOptions::default(), protocol, engine)
 }
 
 /// Reads the options of a BackendTLSPolicy. The keys are the same except for ALPN, which the route determines.
@@ -72,12 +72,13 @@ pub(crate) fn parse_for_backends(
     raw: &BTreeMap<Arc<str>, Arc<str>>,
     engine: &Capabilities,
 ) -> Result<Options, Vec<OptionError>> {
-    read(raw, &names::OPTIONS_FOR_BACKENDS, Protocol::Https, engine)
+    read(raw, &names::OPTIONS_FOR_BACKENDS, TlsOptions::for_backends(), Protocol::Https, engine)
 }
 
 fn read(
     raw: &BTreeMap<Arc<str>, Arc<str>>,
     known: &[&str],
+    defaults: TlsOptions,
     protocol: Protocol,
     engine: &Capabilities,
 ) -> Result<Options, Vec<OptionError>> {
@@ -102,7 +103,7 @@ fn read(
             None => parser.error(key, format!("a key without a prefix is reserved (value {value:?})")),
         }
     }
-    let options = parser.options(&known_options, protocol);
+    let options = parser.options(&known_options, defaults, protocol);
     if parser.errors.is_empty() {
         Ok(Options { options, dropped: parser.dropped, foreign })
     } else {
@@ -127,6 +128,12 @@ fn items(value: &str) -> Vec<&str> {
     value.split(',').map(str::trim).collect()
 }
 
+/// Whether `ciphers` lists a suite that exists below TLS 1.2. None of the defaults does.
+fn names_cbc_suite(known_options: &KnownOptions<'_>) -> bool {
+    let listed = known_options.get(names::CIPHERS).map(|(_, value)| items(value)).unwrap_or_default();
+    listed.into_iter().filter_map(CipherSuite::parse).any(CipherSuite::is_cbc)
+}
+
 struct Parser<'a> {
     engine: &'a Capabilities,
     errors: Vec<OptionError>,
@@ -140,8 +147,12 @@ impl Parser<'_> {
         self.errors.push(OptionError { key: Arc::clone(key), why });
     }
 
-    fn options(&mut self, known_options: &KnownOptions<'_>, protocol: Protocol) -> TlsOptions {
-        let defaults = TlsOptions::default();
+    fn options(
+        &mut self,
+        known_options: &KnownOptions<'_>,
+        defaults: TlsOptions,
+        protocol: Protocol,
+    ) -> TlsOptions {
         let engine = self.engine;
         let (min_version, max_version) = self.versions(known_options, protocol);
         let alpn = |value: &Alpn| matches!(value, Alpn::H2 | Alpn::Http11);
@@ -207,31 +218,40 @@ impl Parser<'_> {
         values
     }
 
+    /// The minimum and maximum version. A minimum that cannot be served is raised to TLS 1.2; such a maximum is an
+    /// error. An unset minimum is the lower of TLS 1.2 and the maximum.
     fn versions(&mut self, known_options: &KnownOptions<'_>, protocol: Protocol) -> (TlsVersion, TlsVersion) {
-        let max = self.version(known_options, names::MAXIMUM);
-        let min = self.version(known_options, names::MINIMUM);
-        let (max_key, min_key) = (known_options.get(names::MAXIMUM), known_options.get(names::MINIMUM));
-        if let (Some(min), Some(max), Some((key, value))) = (min, max, min_key)
-            && min > max
-        {
-            self.error(key, format!("{value:?} is above the maximum version"));
-        }
-        if let (Some(max), Some((key, value))) = (max, max_key) {
-            if protocol == Protocol::Http3 && max < Version::V1_3 {
-                self.error(key, format!("{value:?} is below TLSv1_3, which HTTP/3 needs"));
-            } else if max < Version::V1_2 {
-                self.error(key, format!("{value:?} is below TLSv1_2, the lowest supported version"));
+        let max = self.version(known_options, names::MAXIMUM).unwrap_or(TlsVersion::V1_3);
+        let mut min = self.version(known_options, names::MINIMUM).unwrap_or(max.min(TlsVersion::V1_2));
+        let is_supported = |version| self.engine.tls_versions.contains(&version);
+        let (supports_min, supports_max) = (is_supported(min), is_supported(max));
+        let lacks_suite = |version| version < TlsVersion::V1_2 && !names_cbc_suite(known_options);
+        if let Some((key, value)) = known_options.get(names::MINIMUM) {
+            if min > max {
+                self.error(key, format!("{value:?} is above the maximum version"));
+            } else if !supports_min || lacks_suite(min) {
+                let condition = if supports_min { " without a CBC suite in ciphers" } else { "" };
+                self.dropped
+                    .push(Dropped { key: Arc::clone(key), value: format!("{value}{condition}").into() });
+                min = TlsVersion::V1_2;
             }
         }
-        if let (Some(min), Some((key, value))) = (min, min_key)
-            && min < Version::V1_2
-        {
-            self.dropped.push(Dropped { key: Arc::clone(key), value: Arc::clone(value) });
+        if let Some((key, value)) = known_options.get(names::MAXIMUM) {
+            if protocol == Protocol::Http3 && max < TlsVersion::V1_3 {
+                self.error(key, format!("{value:?} is below TLSv1_3, which HTTP/3 needs"));
+            } else if !supports_max {
+                self.error(key, format!("{value:?} is below TLSv1_2, the lowest supported version"));
+            } else if lacks_suite(max) {
+                self.error(
+                    key,
+                    format!("{value:?} needs a CBC suite in ciphers, such as ECDHE-RSA-AES128-SHA"),
+                );
+            }
         }
-        (min.map_or(TlsVersion::V1_2, Version::served), max.map_or(TlsVersion::V1_3, Version::served))
+        (min, max)
     }
 
-    fn version(&mut self, known_options: &KnownOptions<'_>, option: &str) -> Option<Version> {
+    fn version(&mut self, known_options: &KnownOptions<'_>, option: &str) -> Option<TlsVersion> {
         let (key, value) = known_options.get(option).copied()?;
         let found = version(value.trim());
         if found.is_none() {

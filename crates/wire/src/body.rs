@@ -5,6 +5,7 @@ mod cluster;
 mod listener;
 mod route;
 mod secret;
+mod tls_options;
 
 use std::sync::Arc;
 

@@ -149,6 +149,8 @@ fn names<T: Named>(values: &[T]) -> Vec<String> {
 
 fn version(version: TlsVersion) -> TlsProtocol {
     match version {
+        TlsVersion::V1_0 => TlsProtocol::TlSv10,
+        TlsVersion::V1_1 => TlsProtocol::TlSv11,
         TlsVersion::V1_2 => TlsProtocol::TlSv12,
         TlsVersion::V1_3 => TlsProtocol::TlSv13,
     }

@@ -32,6 +32,14 @@ impl Named for CipherSuite {
         ("ECDHE-RSA-CHACHA20-POLY1305", CipherSuite::EcdheRsaChacha20Poly1305),
         ("ECDHE-ECDSA-AES256-GCM-SHA384", CipherSuite::EcdheEcdsaAes256GcmSha384),
         ("ECDHE-RSA-AES256-GCM-SHA384", CipherSuite::EcdheRsaAes256GcmSha384),
+        ("ECDHE-ECDSA-AES128-SHA", CipherSuite::EcdheEcdsaAes128Sha),
+        ("ECDHE-RSA-AES128-SHA", CipherSuite::EcdheRsaAes128Sha),
+        ("ECDHE-ECDSA-AES256-SHA", CipherSuite::EcdheEcdsaAes256Sha),
+        ("ECDHE-RSA-AES256-SHA", CipherSuite::EcdheRsaAes256Sha),
+        ("AES128-GCM-SHA256", CipherSuite::Aes128GcmSha256),
+        ("AES256-GCM-SHA384", CipherSuite::Aes256GcmSha384),
+        ("AES128-SHA", CipherSuite::Aes128Sha),
+        ("AES256-SHA", CipherSuite::Aes256Sha),
     ];
 }
 
@@ -41,6 +49,7 @@ impl Named for Curve {
         ("X25519", Curve::X25519),
         ("P-256", Curve::P256),
         ("P-384", Curve::P384),
+        ("P-521", Curve::P521),
     ];
 }
 
@@ -55,5 +64,6 @@ impl Named for SignatureScheme {
         ("rsa_pkcs1_sha384", SignatureScheme::RsaPkcs1Sha384),
         ("rsa_pkcs1_sha512", SignatureScheme::RsaPkcs1Sha512),
         ("ed25519", SignatureScheme::Ed25519),
+        ("ecdsa_secp521r1_sha512", SignatureScheme::EcdsaSecp521r1Sha512),
     ];
 }

@@ -80,6 +80,7 @@ pub(crate) fn scheme_of(scheme: ModelScheme) -> SignatureScheme {
     match scheme {
         From::EcdsaSecp256r1Sha256 => To::ECDSA_NISTP256_SHA256,
         From::EcdsaSecp384r1Sha384 => To::ECDSA_NISTP384_SHA384,
+        From::EcdsaSecp521r1Sha512 => To::ECDSA_NISTP521_SHA512,
         From::RsaPssRsaeSha256 => To::RSA_PSS_SHA256,
         From::RsaPssRsaeSha384 => To::RSA_PSS_SHA384,
         From::RsaPssRsaeSha512 => To::RSA_PSS_SHA512,

@@ -11,6 +11,8 @@ use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, 
 use rustls_pki_types::{CertificateDer, UnixTime};
 
 use super::schemes::Schemes;
+use super::unsupported::clarify;
+use super::x509_v1::V1Certificate;
 
 /// A listener's validation of client certificates.
 #[derive(Clone, Debug)]
@@ -64,10 +66,17 @@ impl Verifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        match &self.chain {
-            Some(chain) => chain.verify_client_cert(leaf, intermediates, now),
-            None => Err(CertificateError::UnknownIssuer.into()),
-        }
+        let Some(chain) = &self.chain else { return Err(CertificateError::UnknownIssuer.into()) };
+        let Some(v1) = V1Certificate::parse(leaf) else {
+            return chain.verify_client_cert(leaf, intermediates, now);
+        };
+        v1.verify_client(
+            self.validation.authorities.roots(),
+            intermediates,
+            now,
+            self.schemes.algorithms().all,
+        )?;
+        Ok(ClientCertVerified::assertion())
     }
 }
 
@@ -92,7 +101,9 @@ impl ClientCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         match self.validation.mode {
-            ClientMode::AllowValidOnly => self.verify_chain(leaf, intermediates, now),
+            ClientMode::AllowValidOnly => self
+                .verify_chain(leaf, intermediates, now)
+                .map_err(|error| clarify(error, leaf, intermediates)),
             ClientMode::AllowInsecureFallback => Ok(ClientCertVerified::assertion()),
         }
     }

@@ -14,6 +14,7 @@ use rustls_pki_types::CertificateDer;
 use super::certificates::Certificates;
 use super::client_auth::ClientAuth;
 use super::clients::ClientValidator;
+use super::p521::Secp521r1;
 use crate::reason::Reason;
 
 /// The application protocol of HTTP/3 (RFC 9114 §3.1).
@@ -107,14 +108,15 @@ fn config(
 
 static ONLY_13: [&SupportedProtocolVersion; 1] = [&rustls::version::TLS13];
 
-/// The versions, the highest first.
+/// The versions, the highest first. rustls has none below TLS 1.2.
 pub(crate) fn versions(options: &TlsOptions) -> &'static [&'static SupportedProtocolVersion] {
     static ONLY_12: [&SupportedProtocolVersion; 1] = [&rustls::version::TLS12];
     static BOTH: [&SupportedProtocolVersion; 2] = [&rustls::version::TLS13, &rustls::version::TLS12];
     match (options.min_version, options.max_version) {
-        (TlsVersion::V1_2, TlsVersion::V1_2) => &ONLY_12,
-        (TlsVersion::V1_2, TlsVersion::V1_3) => &BOTH,
         (TlsVersion::V1_3, _) => &ONLY_13,
+        (_, TlsVersion::V1_3) => &BOTH,
+        (_, TlsVersion::V1_2) => &ONLY_12,
+        (_, TlsVersion::V1_0 | TlsVersion::V1_1) => &[],
     }
 }
 
@@ -125,11 +127,12 @@ pub(crate) fn suites(options: &TlsOptions) -> Vec<SupportedCipherSuite> {
         cipher_suite::TLS13_CHACHA20_POLY1305_SHA256,
         cipher_suite::TLS13_AES_256_GCM_SHA384,
     ];
-    tls13.into_iter().chain(options.cipher_suites.iter().map(|suite| suite_of(*suite))).collect()
+    tls13.into_iter().chain(options.cipher_suites.iter().filter_map(|suite| suite_of(*suite))).collect()
 }
 
-fn suite_of(suite: CipherSuite) -> SupportedCipherSuite {
-    match suite {
+/// `None` for suites with CBC or RSA key exchange, which rustls lacks and resolution therefore drops.
+fn suite_of(suite: CipherSuite) -> Option<SupportedCipherSuite> {
+    Some(match suite {
         CipherSuite::EcdheEcdsaAes128GcmSha256 => cipher_suite::TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,
         CipherSuite::EcdheRsaAes128GcmSha256 => cipher_suite::TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
         CipherSuite::EcdheEcdsaChacha20Poly1305 => {
@@ -138,7 +141,15 @@ fn suite_of(suite: CipherSuite) -> SupportedCipherSuite {
         CipherSuite::EcdheRsaChacha20Poly1305 => cipher_suite::TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
         CipherSuite::EcdheEcdsaAes256GcmSha384 => cipher_suite::TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384,
         CipherSuite::EcdheRsaAes256GcmSha384 => cipher_suite::TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,
-    }
+        CipherSuite::EcdheEcdsaAes128Sha
+        | CipherSuite::EcdheRsaAes128Sha
+        | CipherSuite::EcdheEcdsaAes256Sha
+        | CipherSuite::EcdheRsaAes256Sha
+        | CipherSuite::Aes128GcmSha256
+        | CipherSuite::Aes256GcmSha384
+        | CipherSuite::Aes128Sha
+        | CipherSuite::Aes256Sha => return None,
+    })
 }
 
 /// The rustls equivalent of a group.
@@ -148,5 +159,6 @@ pub(crate) fn group_of(curve: Curve) -> &'static dyn SupportedKxGroup {
         Curve::X25519 => kx_group::X25519,
         Curve::P256 => kx_group::SECP256R1,
         Curve::P384 => kx_group::SECP384R1,
+        Curve::P521 => &Secp521r1,
     }
 }

@@ -38,7 +38,10 @@ pub(crate) async fn accept<R>(
     let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await;
     let start = start.map_err(|_| Reason::TlsHandshake)?;
     let Selection { listener, tls, config } = choose(table, port, &start.client_hello())?;
-    let stream = start.into_stream(config).await.map_err(|error| reason(&error))?;
+    let stream = start.into_stream(config).await.map_err(|error| {
+        tracing::debug!(listener = %listener.id, cause = %error, "TLS handshake failed");
+        reason(&error)
+    })?;
     let session = stream.get_ref().1;
     let (validator, sole_alpn) = (tls.validator.as_ref(), tls.sole_alpn);
     let client_auth = validator.map(|validator| {

@@ -10,6 +10,8 @@ use rustls::{DigitallySignedStruct, Error, PeerMisbehaved, SignatureScheme};
 use rustls_pki_types::CertificateDer;
 
 use super::certificates::scheme_of;
+use super::unsupported::clarify;
+use super::x509_v1::V1Certificate;
 
 /// The handshake signature schemes offered to a peer. rustls accepts any that it can verify, so a narrower list is
 /// enforced here.
@@ -48,7 +50,14 @@ impl Schemes {
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
         self.check(signed)?;
-        verify_tls12_signature(message, certificate, signed, &self.algorithms)
+        let v1 = V1Certificate::parse(certificate);
+        verify_tls12_signature(
+            message,
+            v1.as_ref().map_or(certificate, |v1| v1.as_v3()),
+            signed,
+            &self.algorithms,
+        )
+        .map_err(|error| clarify(error, certificate, &[]))
     }
 
     pub(crate) fn verify_tls13(
@@ -58,6 +67,13 @@ impl Schemes {
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
         self.check(signed)?;
-        verify_tls13_signature(message, certificate, signed, &self.algorithms)
+        let v1 = V1Certificate::parse(certificate);
+        verify_tls13_signature(
+            message,
+            v1.as_ref().map_or(certificate, |v1| v1.as_v3()),
+            signed,
+            &self.algorithms,
+        )
+        .map_err(|error| clarify(error, certificate, &[]))
     }
 }

@@ -44,17 +44,18 @@ fn lacking_values_are_dropped() {
         Protocol::Https,
         &[
             ("portcullis.dev/ecdhCurves", "P-521,P-256"),
+            ("portcullis.dev/signatureAlgorithms", "ecdsa_sha1,ed25519"),
             ("portcullis.dev/ciphers", "AES128-SHA,ECDHE-RSA-AES128-GCM-SHA256"),
             ("portcullis.dev/minimumVersion", "TLSv1_0"),
         ],
     );
     let options = options.unwrap();
-    assert_eq!(options.options.curves, [Curve::P256]);
+    assert_eq!(options.options.curves, [Curve::P521, Curve::P256]);
     assert_eq!(options.options.min_version, TlsVersion::V1_2);
     let dropped = [
         "portcullis.dev/minimumVersion TLSv1_0",
         "portcullis.dev/ciphers AES128-SHA",
-        "portcullis.dev/ecdhCurves P-521",
+        "portcullis.dev/signatureAlgorithms ecdsa_sha1",
     ];
     assert_eq!(options.dropped.iter().map(ToString::to_string).collect::<Vec<_>>(), dropped);
 }
@@ -89,7 +90,7 @@ fn invalid_options() {
         (Protocol::Https, "portcullis.dev/alpn-protocols", "h2,", r#"an item of "h2," is empty"#),
         (Protocol::Https, "portcullis.dev/alpn-protocols", "h2, h2", r#""h2" is repeated"#),
         (Protocol::Https, "portcullis.dev/alpn-protocols", "h3", r#""h3" is unknown"#),
-        (Protocol::Https, "portcullis.dev/ecdhCurves", "P-521", r#"none of "P-521" is supported"#),
+        (Protocol::Https, "portcullis.dev/ciphers", "AES128-SHA", r#"none of "AES128-SHA" is supported"#),
         (
             Protocol::Https,
             "portcullis.dev/minimumVersion",

@@ -160,7 +160,7 @@ then:
     expect:
       BackendTLSPolicy/p: {ancestors: [{ref: gw, Accepted: False/Invalid ~ portcullis.dev/alpn-protocols}]}
       model: {rules: {r: ["500 backend_guarded 1"]}}
-  - given: [{BackendTLSPolicy: p, targetRefs: [{group: "", kind: Service, name: app}], options: {portcullis.dev/minimumVersion: TLSv1_3, portcullis.dev/ecdhCurves: "P-521,P-384", example.com/x: z}, validation: {wellKnownCACertificates: System, hostname: app.test}}]
+  - given: [{BackendTLSPolicy: p, targetRefs: [{group: "", kind: Service, name: app}], options: {portcullis.dev/minimumVersion: TLSv1_3, portcullis.dev/signatureAlgorithms: "ecdsa_sha1,ed25519", example.com/x: z}, validation: {wellKnownCACertificates: System, hostname: app.test}}]
     expect:
       BackendTLSPolicy/p: {ancestors: [{ref: gw, Accepted: True/Accepted}], findings: [PC0332, PC0333]}
       model: {tls: {"app:80": [app.test, from System]}}

@@ -6,7 +6,7 @@ given:
     listeners: [{name: tls, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: cert}], options: {acme.io/x: "y"}}}]
 expect:
   Gateway/gw: {findings: [PC0332], listeners: {tls: {Accepted: True/Accepted}}}
-  model: {options: {gw/tls: {alpn: [H2, Http11], versions: [V1_2, V1_3], curves: [X25519MlKem768, X25519, P256], ciphers: [EcdheEcdsaAes128GcmSha256, EcdheRsaAes128GcmSha256, EcdheEcdsaChacha20Poly1305, EcdheRsaChacha20Poly1305, EcdheEcdsaAes256GcmSha384, EcdheRsaAes256GcmSha384], signatures: [EcdsaSecp256r1Sha256, RsaPssRsaeSha256, RsaPkcs1Sha256, EcdsaSecp384r1Sha384, RsaPssRsaeSha384, RsaPkcs1Sha384, RsaPssRsaeSha512, RsaPkcs1Sha512, Ed25519]}}}
+  model: {options: {gw/tls: {alpn: [H2, Http11], versions: [V1_2, V1_3], curves: [X25519MlKem768, X25519, P256], ciphers: [EcdheEcdsaAes128GcmSha256, EcdheRsaAes128GcmSha256, EcdheEcdsaChacha20Poly1305, EcdheRsaChacha20Poly1305, EcdheEcdsaAes256GcmSha384, EcdheRsaAes256GcmSha384], signatures: [EcdsaSecp256r1Sha256, RsaPssRsaeSha256, RsaPkcs1Sha256, EcdsaSecp384r1Sha384, RsaPssRsaeSha384, RsaPkcs1Sha384, RsaPssRsaeSha512, RsaPkcs1Sha512, Ed25519, EcdsaSecp521r1Sha512]}}}
 ---
 name: both prefixes are understood, items are trimmed, and their order is kept
 given:
@@ -145,10 +145,10 @@ name: a known value that the engine lacks is left out, and Accepted's message sa
 given:
   - {Secret: cert, certificate: [a.test]}
   - Gateway: gw
-    listeners: [{name: tls, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: cert}], options: {portcullis.dev/ecdhCurves: "P-521,P-256"}}}]
+    listeners: [{name: tls, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: cert}], options: {portcullis.dev/ciphers: "AES256-SHA,ECDHE-RSA-AES256-GCM-SHA384"}}}]
 expect:
-  Gateway/gw: {findings: [PC0333], listeners: {tls: {Accepted: True/Accepted ~ P-521}}}
-  model: {options: {gw/tls: {curves: [P256]}}}
+  Gateway/gw: {findings: [PC0333], listeners: {tls: {Accepted: True/Accepted ~ AES256-SHA}}}
+  model: {options: {gw/tls: {ciphers: [EcdheRsaAes256GcmSha384]}}}
 ---
 name: suites of CBC and RSA key exchange are left out alike
 given:
@@ -181,9 +181,9 @@ name: a list of which nothing is left is UnsupportedValue
 given:
   - {Secret: cert, certificate: [a.test]}
   - Gateway: gw
-    listeners: [{name: tls, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: cert}], options: {portcullis.dev/ecdhCurves: "P-521"}}}]
+    listeners: [{name: tls, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: cert}], options: {portcullis.dev/ciphers: "AES256-SHA"}}}]
 expect:
-  Gateway/gw: {listeners: {tls: {Accepted: False/UnsupportedValue ~ P-521}}}
+  Gateway/gw: {listeners: {tls: {Accepted: False/UnsupportedValue ~ AES256-SHA}}}
 ---
 name: a maximum below 1.2 is UnsupportedValue
 given:

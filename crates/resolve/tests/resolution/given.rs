@@ -9,7 +9,7 @@ use portcullis_store::{
     AdmissionError, AncestorEntry, BindFailure, BindOutcome, BindPoint, Change, PublishedAddress, Report,
     ReportKey, Transport,
 };
-use portcullis_testkit::CertificateBuilder;
+use portcullis_testkit::{CertificateBuilder, KeyAlgorithm};
 use serde_json::{Map, Value, json};
 
 /// The default class and the default address of Gateways.
@@ -219,7 +219,9 @@ fn fill(
         Kind::Secret => {
             if let Some(names) = spec.remove("certificate") {
                 let until = spec.remove("until").and_then(|date| Some(date.as_str()?.to_owned()));
-                let (chain, mut secret) = certificate(&names.to_string(), until.as_deref());
+                let key =
+                    if spec.remove("ed25519").is_some() { KeyAlgorithm::Ed25519 } else { KeyAlgorithm::P256 };
+                let (chain, mut secret) = certificate_with_key(&names.to_string(), until.as_deref(), key);
                 if let Some(names) = spec.remove("keyOf") {
                     secret = certificate(&names.to_string(), None).1;
                 }
@@ -273,6 +275,10 @@ fn slice(service: &ObjectKey, endpoints: &Value) -> Value {
 
 /// A self-signed certificate, valid until `until`, and its key. The same names give the same certificate.
 fn certificate(names: &str, until: Option<&str>) -> (String, String) {
+    certificate_with_key(names, until, KeyAlgorithm::P256)
+}
+
+fn certificate_with_key(names: &str, until: Option<&str>, key: KeyAlgorithm) -> (String, String) {
     static MADE: OnceLock<Mutex<BTreeMap<String, (String, String)>>> = OnceLock::new();
     let mut made = MADE.get_or_init(Mutex::default).lock().unwrap();
     let make = || {
@@ -285,10 +291,10 @@ fn certificate(names: &str, until: Option<&str>) -> (String, String) {
             let (month, day) = (u8::try_from(month).unwrap(), u8::try_from(day).unwrap());
             builder = builder.not_after(i32::from(year), month, day);
         }
-        let generated = builder.self_signed();
+        let generated = builder.key(key).self_signed();
         (generated.certificate, generated.key)
     };
-    made.entry(format!("{names} {until:?}")).or_insert_with(make).clone()
+    made.entry(format!("{names} {until:?} {key:?}")).or_insert_with(make).clone()
 }
 
 fn admitted(object: Value) -> Result<Object, String> {

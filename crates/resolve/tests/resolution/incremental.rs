@@ -34,7 +34,9 @@ fn an_update_is_a_rebuild() {
             1 => cluster(),
             _ => Engine { placement: Placement::Fleets, ..Engine::native_from_files() },
         };
-        engine.capabilities.omits_alpn = false; // as on Envoy: it adds a warning and changes nothing else
+        // As on Envoy: these add warnings and change nothing else.
+        engine.capabilities.omits_alpn = false;
+        engine.capabilities.selects_ed25519 = false;
         let mut reached = reached.borrow_mut();
         agreement::follow(&engine, &edits, |store, resolved| reached.note(store, resolved))
             .map_err(TestCaseError::fail)

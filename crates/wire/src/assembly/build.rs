@@ -158,7 +158,7 @@ impl<'a> Builder<'a> {
             protocol,
             filters: self.filters(&body.filters)?,
             client_certificate: self.certificate(body.client_certificate.as_ref())?,
-            backend_tls: body.backend_tls.clone(),
+            backend_tls: body.backend_tls.as_ref().map(|defaults| Arc::new(defaults.to_model())),
             route_order: body.route_order,
             access_logs: Arc::clone(access_logs.unwrap_or(&body.access_logs)),
             tuning: Arc::clone(&body.tuning),
@@ -189,7 +189,7 @@ impl<'a> Builder<'a> {
         if certificates.is_empty() {
             return Ok(None);
         }
-        Ok(Some(reuse(previous, TlsServer { certificates, options: body.options.clone(), clients })))
+        Ok(Some(reuse(previous, TlsServer { certificates, options: body.options.to_model(), clients })))
     }
 
     fn filters(&mut self, filters: &ListenerFilters) -> Result<ListenerFilters, Missing> {

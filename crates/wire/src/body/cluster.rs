@@ -9,6 +9,7 @@ use portcullis_model::{
 use serde::{Deserialize, Serialize};
 
 use super::Reference;
+use super::tls_options::TlsOptionsBody;
 use crate::names;
 
 /// A cluster. Its key names its endpoints.
@@ -30,11 +31,11 @@ pub(crate) struct UpstreamTlsBody {
     pub(crate) names: Vec<SubjectName>,
     pub(crate) trust: TrustBody,
     /// With the listeners' defaults applied, like `alpn`: proxies of the first release know no such defaults.
-    options: TlsOptions,
+    options: TlsOptionsBody,
     alpn: Option<Vec<Alpn>>,
     /// The same two without the defaults, if they differ.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    own: Option<(TlsOptions, Option<Vec<Alpn>>)>,
+    own: Option<(TlsOptionsBody, Option<Vec<Alpn>>)>,
     #[serde(default)]
     pub(crate) inherits: InheritedTls,
     pub(crate) identity: Option<Reference>,
@@ -65,7 +66,9 @@ impl ClusterBody {
 impl UpstreamTlsBody {
     /// The options and ALPN protocols before a listener's defaults are applied.
     pub(crate) fn own(&self) -> (TlsOptions, Option<Vec<Alpn>>) {
-        self.own.clone().unwrap_or_else(|| (self.options.clone(), self.alpn.clone()))
+        let (options, alpn) =
+            self.own.as_ref().map_or((&self.options, &self.alpn), |(options, alpn)| (options, alpn));
+        (options.to_model(), alpn.clone())
     }
 
     fn of(tls: &UpstreamTls, defaults: &ListenerDefaults) -> UpstreamTlsBody {
@@ -75,7 +78,7 @@ impl UpstreamTlsBody {
             .map(|tls| (tls.options, tls.alpn))
             .reduce(|(one, alpn), (other, other_alpn)| (strictest(one, &other), alpn.or(other_alpn)));
         let applied = applied.unwrap_or_else(|| own.clone());
-        let own = (own != applied).then_some(own);
+        let own = (own != applied).then(|| (TlsOptionsBody::of(&own.0), own.1));
         let (options, alpn) = applied;
         let trust = match &tls.trust {
             Trust::System => TrustBody::System,
@@ -87,7 +90,7 @@ impl UpstreamTlsBody {
             server_name: tls.server_name.clone(),
             names: tls.names.clone(),
             trust,
-            options,
+            options: TlsOptionsBody::of(&options),
             alpn,
             own,
             inherits: tls.inherits,

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use portcullis_model::{
-    AccessLog, BackendTlsDefaults, ClientMode, HostPattern, Listener, ListenerFilters, ListenerId,
-    ListenerOptions, ListenerProtocol, Origin, RouteOrder, TlsOptions, TlsServer,
+    AccessLog, ClientMode, HostPattern, Listener, ListenerFilters, ListenerId, ListenerOptions,
+    ListenerProtocol, Origin, RouteOrder, TlsServer,
 };
 use serde::{Deserialize, Serialize};
 
 use super::Reference;
+use super::tls_options::{BackendTlsDefaultsBody, TlsOptionsBody};
 use crate::names;
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -23,7 +24,7 @@ pub(crate) struct ListenerBody {
     pub(crate) filters: ListenerFilters,
     pub(crate) client_certificate: Option<Reference>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) backend_tls: Option<Arc<BackendTlsDefaults>>,
+    pub(crate) backend_tls: Option<BackendTlsDefaultsBody>,
     pub(crate) route_order: RouteOrder,
     pub(crate) access_logs: Arc<[AccessLog]>,
     #[serde(default, skip_serializing_if = "ListenerOptions::is_default")]
@@ -48,7 +49,7 @@ pub(crate) enum ProtocolBody {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ServerBody {
     pub(crate) certificates: Vec<Reference>,
-    pub(crate) options: TlsOptions,
+    pub(crate) options: TlsOptionsBody,
     pub(crate) clients: Option<ClientsBody>,
 }
 
@@ -74,7 +75,7 @@ impl ListenerBody {
             filters: listener.filters.clone(),
             client_certificate: client_certificate
                 .map(|certificate| names::certificate(certificate.origin())),
-            backend_tls: listener.backend_tls.clone(),
+            backend_tls: listener.backend_tls.as_deref().map(BackendTlsDefaultsBody::of),
             route_order: listener.route_order,
             access_logs: Arc::clone(&listener.access_logs),
             tuning: Arc::clone(&listener.tuning),
@@ -110,7 +111,7 @@ impl ServerBody {
         });
         ServerBody {
             certificates: certificates.map(|certificate| names::certificate(certificate.origin())).collect(),
-            options: server.options.clone(),
+            options: TlsOptionsBody::of(&server.options),
             clients,
         }
     }

@@ -1,8 +1,8 @@
 //! Proxies of the first release do not know listeners' TLS defaults, so these are applied to the cluster.
 
 use portcullis_model::{
-    Alpn, BackendTlsDefaults, Curve, Hostname, InheritedTls, TlsOptions, TlsVersion, Trust, UpstreamName,
-    UpstreamTls,
+    Alpn, BackendTlsDefaults, Curve, Hostname, InheritedTls, SignatureScheme, TlsOptions, TlsVersion, Trust,
+    UpstreamName, UpstreamTls,
 };
 use serde::Deserialize;
 
@@ -67,7 +67,9 @@ fn a_proxy_of_the_first_release_uses_no_weaker_tls_than_its_listeners_ask_for() 
     for (defaults, expected) in cases {
         let snapshot = translator.update(&with_listeners(&model, defaults));
         let body = &snapshot.of(ResourceType::NativeCluster).next().expect("there is one").body.value;
-        assert_eq!(cbor::read::<FirstRelease>(body).map(|read| read.tls).as_ref(), Ok(expected));
+        let mut expected = expected.clone();
+        expected.options.signature_schemes.retain(|scheme| *scheme != SignatureScheme::EcdsaSecp521r1Sha512);
+        assert_eq!(cbor::read::<FirstRelease>(body).map(|read| read.tls), Ok(expected));
         let current = cbor::read::<ClusterBody>(body).map(|read| read.tls.map(|tls| tls.own()));
         assert_eq!(
             current,

@@ -154,15 +154,14 @@ fn a_tcp_route_is_served_behind_terminated_tls_with_a_concatenated_chain() {
 }
 
 #[test]
-fn a_p521_certificate_is_rejected_with_its_cause() {
+fn a_p521_certificate_passes_check() {
     let pair = TestCa::default().issue_with_key(&["a.test"], KeyAlgorithm::P521);
     let gateway = manifests::gateway(
         "{name: https, protocol: HTTPS, port: 443, tls: {certificateRefs: [{name: site}]}}",
     );
     let folder = Folder::with(&format!("{gateway}{}", secret(&pair.certificate, &pair.key)));
-    let expected = "PC0601: Secret default/site cannot be used: listeners do not support ECDSA P-521 keys";
-    assert_eq!(folder.check(&[]), (1, vec![expected.to_owned()]));
-    assert_eq!(folder.check(&["--envoy"]), (1, vec![expected.to_owned()]));
+    assert_eq!(folder.check(&[]), (0, vec![]));
+    assert_eq!(folder.check(&["--envoy"]), (0, vec![]));
 }
 
 fn policy(kind: &str, target_kind: &str, target: &str) -> String {

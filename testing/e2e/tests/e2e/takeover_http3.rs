@@ -1,6 +1,6 @@
 //! A new process takes over HTTP/3 listeners, while the old one keeps its existing connections.
 
-mod client;
+pub(crate) mod client;
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};

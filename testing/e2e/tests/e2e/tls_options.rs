@@ -3,6 +3,8 @@
 //! The tests iterate over the engine's declared capabilities, so every supported value is negotiated once. Each
 //! case is a listener on one shared port, selected by SNI.
 
+mod envoy;
+
 use std::fs;
 use std::process::{Command, Stdio};
 
@@ -45,17 +47,24 @@ impl Case {
     }
 }
 
-/// Serves the cases and tries each.
+/// Serves the cases on the native engine and tries each.
 fn judge(cases: &[Case]) {
+    judge_on(&[], "[{name: p256}, {name: p384}, {name: p521}, {name: rsa}, {name: ed25519}]", cases);
+}
+
+/// The same with the arguments that select an engine, and these `certificateRefs`.
+fn judge_on(engine: &[&str], certificates: &str, cases: &[Case]) {
     let authority = TestCa::default();
-    let algorithms: [(&str, KeyAlgorithm); 4] = [
+    let algorithms: [(&str, KeyAlgorithm); 5] = [
         ("p256", KeyAlgorithm::P256),
         ("p384", KeyAlgorithm::P384),
+        ("p521", KeyAlgorithm::P521),
         ("rsa", KeyAlgorithm::Rsa2048),
         ("ed25519", KeyAlgorithm::Ed25519),
     ];
     let port = ports::free();
-    let listeners = cases.iter().enumerate().map(|(number, case)| listener(number, port, &case.options));
+    let listeners =
+        cases.iter().enumerate().map(|(number, case)| listener(number, port, certificates, &case.options));
     let mut resources = manifests::gateway(&listeners.collect::<Vec<_>>().join(", "));
     for (name, algorithm) in algorithms {
         resources += "---\n";
@@ -66,7 +75,7 @@ fn judge(cases: &[Case]) {
     fs::write(&trusted, authority.pem()).unwrap();
     fs::create_dir(folder.path().join("served")).unwrap();
     fs::write(folder.path().join("served/all.yaml"), resources).unwrap();
-    let _running = Portcullis::run(&folder.path().join("served"), [] as [&str; 0]);
+    let _running = Portcullis::run(&folder.path().join("served"), engine);
     for (number, case) in cases.iter().enumerate() {
         for Try { arguments, says } in &case.tries {
             let mut client = Command::new("openssl");
@@ -86,9 +95,8 @@ fn judge(cases: &[Case]) {
     }
 }
 
-fn listener(number: usize, port: u16, options: &[(&str, String)]) -> String {
+fn listener(number: usize, port: u16, certificates: &str, options: &[(&str, String)]) -> String {
     let options = options.iter().map(|(name, value)| format!("portcullis.dev/{name}: '{value}'"));
-    let certificates = "[{name: p256}, {name: p384}, {name: rsa}, {name: ed25519}]";
     format!(
         "{{name: case-{number}, hostname: case-{number}.test, port: {port}, protocol: HTTPS, \
          tls: {{certificateRefs: {certificates}, options: {{{}}}}}}}",
@@ -110,6 +118,14 @@ fn suite(suite: CipherSuite) -> &'static str {
         CipherSuite::EcdheRsaChacha20Poly1305 => "ECDHE-RSA-CHACHA20-POLY1305",
         CipherSuite::EcdheEcdsaAes256GcmSha384 => "ECDHE-ECDSA-AES256-GCM-SHA384",
         CipherSuite::EcdheRsaAes256GcmSha384 => "ECDHE-RSA-AES256-GCM-SHA384",
+        CipherSuite::EcdheEcdsaAes128Sha => "ECDHE-ECDSA-AES128-SHA",
+        CipherSuite::EcdheRsaAes128Sha => "ECDHE-RSA-AES128-SHA",
+        CipherSuite::EcdheEcdsaAes256Sha => "ECDHE-ECDSA-AES256-SHA",
+        CipherSuite::EcdheRsaAes256Sha => "ECDHE-RSA-AES256-SHA",
+        CipherSuite::Aes128GcmSha256 => "AES128-GCM-SHA256",
+        CipherSuite::Aes256GcmSha384 => "AES256-GCM-SHA384",
+        CipherSuite::Aes128Sha => "AES128-SHA",
+        CipherSuite::Aes256Sha => "AES256-SHA",
     }
 }
 
@@ -139,6 +155,7 @@ fn curve(curve: Curve) -> (&'static str, &'static str, &'static str) {
         Curve::X25519 => ("X25519", "X25519", "X25519,"),
         Curve::P256 => ("P-256", "P-256", "prime256v1,"),
         Curve::P384 => ("P-384", "P-384", "secp384r1,"),
+        Curve::P521 => ("P-521", "P-521", "secp521r1,"),
     }
 }
 
@@ -182,6 +199,7 @@ fn curves() {
 fn versions() {
     let declared = declared().tls_versions;
     let named = |version: TlsVersion| match version {
+        TlsVersion::V1_0 | TlsVersion::V1_1 => panic!("only Envoy has {version:?}"),
         TlsVersion::V1_2 => ("TLSv1_2", "-tls1_2", "TLSv1.2"),
         TlsVersion::V1_3 => ("TLSv1_3", "-tls1_3", "TLSv1.3"),
     };
@@ -222,6 +240,7 @@ fn scheme(scheme: SignatureScheme) -> (&'static str, &'static str, &'static str)
     match scheme {
         SignatureScheme::EcdsaSecp256r1Sha256 => ("ecdsa_secp256r1_sha256", "SHA256", "ECDSA"),
         SignatureScheme::EcdsaSecp384r1Sha384 => ("ecdsa_secp384r1_sha384", "SHA384", "ECDSA"),
+        SignatureScheme::EcdsaSecp521r1Sha512 => ("ecdsa_secp521r1_sha512", "SHA512", "ECDSA"),
         SignatureScheme::RsaPssRsaeSha256 => ("rsa_pss_rsae_sha256", "SHA256", "RSA-PSS"),
         SignatureScheme::RsaPssRsaeSha384 => ("rsa_pss_rsae_sha384", "SHA384", "RSA-PSS"),
         SignatureScheme::RsaPssRsaeSha512 => ("rsa_pss_rsae_sha512", "SHA512", "RSA-PSS"),

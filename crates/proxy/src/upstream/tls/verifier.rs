@@ -11,6 +11,8 @@ use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 
 use super::{names, system};
 use crate::tls::schemes::Schemes;
+use crate::tls::unsupported::{Unsupported, clarify};
+use crate::tls::x509_v1::V1Certificate;
 
 /// Verifies a backend's certificate according to its [`UpstreamTls`].
 ///
@@ -54,10 +56,14 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let Some(roots) = &self.roots else { return Ok(ServerCertVerified::assertion()) };
-        let parsed = ParsedCertificate::try_from(leaf)?;
+        let parsed = ParsedCertificate::try_from(leaf).map_err(|error| match V1Certificate::parse(leaf) {
+            Some(_) => Unsupported::NoNames.into(),
+            None => error,
+        })?;
         if !self.is_given(leaf, now) {
             let algorithms = self.schemes.algorithms().all;
-            verify_server_cert_signed_by_trust_anchor(&parsed, roots, intermediates, now, algorithms)?;
+            verify_server_cert_signed_by_trust_anchor(&parsed, roots, intermediates, now, algorithms)
+                .map_err(|error| clarify(error, leaf, intermediates))?;
         }
         if self.tls.names.is_empty() {
             if names::is_none(server_name) {

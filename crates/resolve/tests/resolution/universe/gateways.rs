@@ -176,8 +176,8 @@ fn tls(protocol: &str, picks: &mut Picks<'_>) -> Value {
         [{"name": "cert"}, {"name": "missing"}], [{"name": "cert", "kind": "ConfigMap"}], [],
     ]));
     let options = picks.value(json!([
-        {}, {}, {}, {}, {"portcullis.dev/minimumVersion": "TLSv1_3"}, {"portcullis.dev/ecdhCurves": "P-521, P-256"},
-        {"portcullis.dev/ciphers": "nonsense"}, {"example.com/x": "y", "portcullis.dev/signatureAlgorithms": "ed25519"},
+        {}, {}, {}, {}, {"portcullis.dev/minimumVersion": "TLSv1_3"}, {"portcullis.dev/signatureAlgorithms": "ecdsa_sha1, ed25519"},
+        {"portcullis.dev/ciphers": "nonsense"}, {"example.com/x": "y", "portcullis.dev/signatureAlgorithms": "rsa_pkcs1_sha256"},
         {"portcullis.dev/maximumVersion": "TLSv1_1"},
     ]));
     let mode = if protocol == "HTTPS" { "Terminate" } else { *picks.of(&["Terminate", "Passthrough"]) };

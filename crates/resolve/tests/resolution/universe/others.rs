@@ -140,7 +140,7 @@ pub(super) fn grant(name: &'static str, picks: &mut Picks<'_>) -> Value {
 }
 
 pub(super) fn secret(name: &'static str, picks: &mut Picks<'_>) -> Value {
-    let certificate = |name: &str| json!({"Secret": "", "certificate": [name]});
+    let certificate = |name: &str| json!({"Secret": "", "certificate": [name], "ed25519": true});
     let mut secret = picks.value(json!([
         certificate("a.example.com"), certificate("a.example.com"), certificate("*.example.com"), certificate("b.test"),
         {"type": "Opaque", "stringData": {"tls.crt": "nonsense", "tls.key": "nonsense"}},

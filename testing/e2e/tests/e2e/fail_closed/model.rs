@@ -54,7 +54,7 @@ impl Resolution {
         let listener = table.listener();
         let admits = listener.protocol.tls().is_some_and(|server| {
             let clients = server.clients.as_ref().map(|clients| clients.mode);
-            server.options.min_version == TlsVersion::V1_2 && clients != Some(ClientMode::AllowValidOnly)
+            server.options.min_version < TlsVersion::V1_3 && clients != Some(ClientMode::AllowValidOnly)
         });
         if probe.is_tls && !admits || !listener.filters.is_empty() {
             return None;
@@ -71,7 +71,7 @@ impl Resolution {
         let is_unprotected = clusters.any(|cluster| match &cluster.tls {
             Some(tls) => {
                 let floor = tls.with_defaults(listener.backend_tls.as_deref()).options.min_version;
-                probe.needs_backend_floor && floor == TlsVersion::V1_2
+                probe.needs_backend_floor && floor < TlsVersion::V1_3
             }
             None => true,
         });

@@ -1,0 +1,66 @@
+//! The true cause when a peer's certificate is rejected for something that the TLS library does not support. Its own
+//! errors say "bad signature" for a short RSA key, and give algorithms as bytes.
+
+use std::fmt;
+use std::sync::Arc;
+
+use rustls::{CertificateError, Error, OtherError};
+use rustls_pki_types::CertificateDer;
+use x509_parser::oid_registry::{OID_PKCS1_MD5WITHRSAENC, OID_PKCS1_SHA1WITHRSA};
+use x509_parser::prelude::{FromDer, X509Certificate};
+use x509_parser::public_key::PublicKey;
+
+/// What is not supported about a certificate.
+#[derive(thiserror::Error)]
+pub(crate) enum Unsupported {
+    #[error("it is X.509 v1, so it has no subjectAltName to verify")]
+    NoNames,
+    #[error("an RSA key in the chain has {0} bits, and 2048 to 8192 are supported")]
+    RsaKeySize(usize),
+    #[error("a certificate in the chain is signed with SHA-1 or MD5")]
+    WeakDigest,
+}
+
+/// rustls prints the `Debug` form of a foreign error.
+impl fmt::Debug for Unsupported {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+impl From<Unsupported> for Error {
+    fn from(cause: Unsupported) -> Error {
+        CertificateError::Other(OtherError(Arc::new(cause))).into()
+    }
+}
+
+/// Replaces the error of a failed signature check, if the peer's certificates show its cause.
+pub(crate) fn clarify(
+    error: Error,
+    leaf: &CertificateDer<'_>,
+    intermediates: &[CertificateDer<'_>],
+) -> Error {
+    let mut chain = [leaf].into_iter().map(AsRef::as_ref).chain(intermediates.iter().map(AsRef::as_ref));
+    let cause = match error {
+        Error::InvalidCertificate(CertificateError::BadSignature) => chain.find_map(rsa_key_size),
+        Error::InvalidCertificate(CertificateError::UnsupportedSignatureAlgorithmContext { .. }) => {
+            chain.find_map(weak_digest)
+        }
+        _ => None,
+    };
+    cause.map_or(error, Error::from)
+}
+
+fn rsa_key_size(der: &[u8]) -> Option<Unsupported> {
+    let (_, certificate) = X509Certificate::from_der(der).ok()?;
+    let PublicKey::RSA(key) = certificate.public_key().parsed().ok()? else { return None };
+    (!(2048..=8192).contains(&key.key_size())).then(|| Unsupported::RsaKeySize(key.key_size()))
+}
+
+fn weak_digest(der: &[u8]) -> Option<Unsupported> {
+    let (_, certificate) = X509Certificate::from_der(der).ok()?;
+    let is_weak =
+        [OID_PKCS1_SHA1WITHRSA, OID_PKCS1_MD5WITHRSAENC].contains(certificate.signature_algorithm.oid());
+    // A root's own signature is never checked.
+    (is_weak && certificate.subject() != certificate.issuer()).then_some(Unsupported::WeakDigest)
+}

@@ -1,0 +1,63 @@
+//! Every key type, and X.509 v1, in every role of a certificate, with TLS 1.2 and 1.3 and default options. The peers
+//! are OpenSSL. docs/tasks/tls.md has the resulting table.
+
+mod backends;
+mod clients;
+
+use std::fs;
+
+use portcullis_e2e::Portcullis;
+use tempfile::TempDir;
+
+use crate::openssl::{Kind, Pki};
+
+/// The options of `s_client` and `s_server` that select a TLS version.
+const VERSIONS: [&str; 2] = ["-tls1_2", "-tls1_3"];
+
+/// Certificates that the native proxy rejects, and the cause that it logs.
+const WEAK: [(Kind, &str); 2] = [
+    (Kind::Rsa1024, "an RSA key in the chain has 1024 bits"),
+    (Kind::Sha1, "a certificate in the chain is signed with SHA-1 or MD5"),
+];
+
+/// For each kind: the certificate `leaf-KIND`, issued by `ca-p256`; and `ca-KIND`, which issued `under-KIND`.
+fn pki() -> Pki {
+    let pki = Pki::new();
+    for kind in Kind::ALL {
+        let name = kind.name();
+        pki.ca(&format!("ca-{name}"), kind, None);
+        pki.leaf(&format!("under-{name}"), Kind::P256, &format!("ca-{name}"));
+    }
+    for kind in Kind::ALL {
+        pki.leaf(&format!("leaf-{}", kind.name()), kind, "ca-p256");
+    }
+    pki
+}
+
+/// A running gateway and its log.
+struct Gateway {
+    _process: Portcullis,
+    folder: TempDir,
+}
+
+impl Gateway {
+    fn start(resources: &str, arguments: &[&str]) -> Gateway {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("all.yaml");
+        fs::write(&file, resources).unwrap();
+        let run = ["run", file.to_str().unwrap(), "--bind", "127.0.0.1"];
+        let mut process = Portcullis::begin(&folder.path().join("log"), run.iter().chain(arguments));
+        process.wait_until_ready();
+        Gateway { _process: process, folder }
+    }
+
+    fn log(&self) -> String {
+        fs::read_to_string(self.folder.path().join("log")).unwrap()
+    }
+}
+
+/// Runs a check with the arguments that select Envoy.
+fn on_envoy(check: fn(&[&str])) {
+    let Some(envoy) = portcullis_envoy::for_test() else { return };
+    check(&["--envoy", envoy.to_str().unwrap()]);
+}
