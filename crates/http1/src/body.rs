@@ -34,6 +34,19 @@ impl BodyDecoder {
         Self { state: State::default(), chunks: ChunkDecoder::new(limits) }
     }
 
+    /// A decoder for response bodies. It also accepts white space after a chunk size, and a bare LF after a size,
+    /// a chunk or a trailer; see [`was_repaired`](Self::was_repaired).
+    #[must_use]
+    pub fn for_responses(limits: ChunkLimits) -> Self {
+        Self { state: State::default(), chunks: ChunkDecoder::lenient(limits) }
+    }
+
+    /// Whether this body's framing was malformed but unambiguous. The connection must then not be reused.
+    #[must_use]
+    pub fn was_repaired(&self) -> bool {
+        self.chunks.was_repaired()
+    }
+
     /// Starts a body. For [`Framing::Tunnel`] it is empty, because what follows is not HTTP.
     pub fn start(&mut self, framing: Framing) {
         self.chunks.reset();

@@ -205,6 +205,21 @@ impl Fields {
         self.replace_or_append(line, |e, _| is_cookie(e));
     }
 
+    /// Rebuilds every line with a CRLF, because the writer copies lines from the text as they are.
+    #[cold]
+    pub(crate) fn rewrite_lines(&mut self) {
+        let mut entries = std::mem::take(&mut self.entries);
+        for entry in &mut entries {
+            let name_start = self.text.len();
+            self.append_span(entry.name);
+            let name = Span::new(name_start, self.text.len());
+            let value_start = self.append(b": ").end as usize;
+            self.append_span(entry.value);
+            *entry = self.end_line(name, value_start, entry.known);
+        }
+        self.entries = entries;
+    }
+
     /// Whether any line of `known`, read as a comma-separated list, holds `token` in any case.
     #[must_use]
     pub fn list_has(&self, known: Known, token: &[u8]) -> bool {

@@ -98,20 +98,31 @@ pub(crate) fn multiplexed(fields: &Fields, ended: bool) -> Result<Framing, HeadE
     }
 }
 
-/// The framing of an HTTP/1 response to a request of `method` (RFC 9112 §6.3), and whether its fields declare a
-/// body where none is allowed.
+/// The framing of an HTTP/1 response to a request of `method` (RFC 9112 §6.3), and whether its framing fields were
+/// wrong for a status that has no body. Such fields are removed.
 pub(crate) fn response(
-    fields: &Fields,
+    fields: &mut Fields,
     version: Version,
     status: u16,
     method: Method,
 ) -> Result<(Framing, bool), HeadError> {
-    let DeclaredFraming { length, chunked } = declared(fields, version)?;
+    let DeclaredFraming { length, chunked } = match declared(fields, version) {
+        Ok(declared) => declared,
+        // Rule 1: these end with their head, whatever the fields say.
+        Err(_) if matches!(status, 100 | 102..=199 | 204 | 304) => {
+            fields.remove_known(Known::ContentLength);
+            return Ok((Framing::None, true));
+        }
+        Err(error) => return Err(error),
+    };
     let claims_body = chunked || length.is_some_and(|length| length > 0);
     Ok(match status {
         101 => (Framing::Tunnel, claims_body),
         200..=299 if method == Method::Connect => (Framing::Tunnel, claims_body),
-        100..=199 | 204 => (Framing::None, claims_body),
+        100..=199 | 204 => {
+            fields.remove_known(Known::ContentLength); // RFC 9110 §8.6; HTTP/2 clients reject it
+            (Framing::None, claims_body)
+        }
         // In a 304 or a response to HEAD, the framing fields describe another response (RFC 9112 §6.1).
         304 => (Framing::None, false),
         _ if method == Method::Head => (Framing::None, false),

@@ -88,6 +88,9 @@ pub struct RequestHead {
     pub(crate) framing: Framing,
     pub(crate) connection: ConnectionOptions,
     pub(crate) upgrade: Option<Span>,
+    /// An HTTP/2 or 3 request that ended with its head, and whose method or Content-Length implies a body. HTTP/1
+    /// expresses that as `Content-Length: 0` (RFC 9110 §8.6), without which backends respond with 411.
+    pub(crate) has_empty_body: bool,
 }
 
 impl RequestHead {
@@ -134,7 +137,8 @@ impl RequestHead {
         self.port
     }
 
-    /// The path: begins with `/`, or is `*` in asterisk form, or empty in authority form.
+    /// The path: begins with `/`, or is `*` in asterisk form, or empty in authority form. In the path and the
+    /// query, non-ASCII bytes are percent-encoded.
     #[must_use]
     pub fn path(&self) -> &[u8] {
         match self.target.form {
@@ -224,8 +228,8 @@ pub struct ResponseHead {
     pub(crate) framing: Framing,
     pub(crate) connection: ConnectionOptions,
     pub(crate) upgrade: Option<Span>,
-    /// Whether the fields declared a body where none is allowed. The connection must then not be reused.
-    pub(crate) has_forbidden_body: bool,
+    /// This head, or an interim one before it, was malformed but unambiguous. The connection must not be reused.
+    pub(crate) was_repaired: bool,
 }
 
 impl ResponseHead {
@@ -264,7 +268,7 @@ impl ResponseHead {
     #[must_use]
     pub fn keep_alive(&self) -> bool {
         let framed = !matches!(self.framing, Framing::UntilClose | Framing::Tunnel);
-        framed && !self.has_forbidden_body && self.connection.keep_alive(self.version)
+        framed && !self.was_repaired && self.connection.keep_alive(self.version)
     }
 
     /// The protocol that a 101 switches to.

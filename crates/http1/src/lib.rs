@@ -1,7 +1,8 @@
 //! A strict, sans-I/O HTTP/1 codec for both sides of a proxy, and the message heads that all HTTP versions share.
 //!
 //! Input may be split anywhere, and each byte is scanned once. Each head has one reusable text buffer, so a
-//! connection in steady state allocates nothing. Ambiguous framing is an error and is never repaired.
+//! connection in steady state allocates nothing. Ambiguous framing is an error and is never repaired. Some
+//! malformed responses have only one interpretation: they are accepted, and their connection is not reused.
 //!
 //! Read in this order:
 //! - [`RequestHead`], [`ResponseHead`] and their [`Fields`]; [`Known`] names cost one bit test
@@ -49,7 +50,7 @@ pub use method::Method;
 pub use request::RequestParser;
 pub use response::{Exchange, ResponseParser};
 pub use status::reason_phrase;
-pub use target::{Scheme, TargetForm};
+pub use target::{Scheme, TargetForm, percent_encode};
 pub use trailers::is_forbidden_trailer;
 pub use validate::{PseudoFields, check_multiplexed_field};
 pub use write::{ConnectionField, write_continue, write_request, write_response};

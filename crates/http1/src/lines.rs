@@ -52,6 +52,17 @@ impl Lines {
         self.scanned = lf + 1;
         Ok(Some(span))
     }
+
+    /// Accepts the line for which [`Lines::next`] just returned `BareLf` (RFC 9112 §2.2). Its fields then need
+    /// [`Fields::rewrite_lines`].
+    #[cold]
+    pub(crate) fn accept_bare_lf(&mut self, input: &[u8]) -> Span {
+        let ahead = memchr::memchr(b'\n', input.get(self.scanned..).unwrap_or_default());
+        let lf = self.scanned + ahead.unwrap_or_default();
+        let span = Span::new(self.start, lf);
+        *self = Self { start: lf + 1, scanned: lf + 1, count: self.count + 1 };
+        span
+    }
 }
 
 /// Reads the field line at `line` of `input` into `fields`, whose text will be `input`. Control characters in values
@@ -116,6 +127,11 @@ pub(crate) fn check_text(lines: &[u8], count: usize) -> Result<(), HeadError> {
     if syntax::count_controls(lines) == 2 * count {
         return Ok(());
     }
+    check_each_line(lines)
+}
+
+/// Checks complete lines, which may end with a bare LF, for control characters.
+pub(crate) fn check_each_line(lines: &[u8]) -> Result<(), HeadError> {
     let mut each = lines.split(|&b| b == b'\n').map(|line| line.strip_suffix(b"\r").unwrap_or(line));
     each.try_for_each(check_line)
 }

@@ -85,6 +85,7 @@ impl RequestParser {
         let text = input.get(..consumed).unwrap_or_default();
         lines::check_text(text, self.lines.count())?;
         head.fields.text.extend_from_slice(text);
+        head.target.encode_non_ascii(&mut head.fields);
         validate::http1(head)?;
         Ok(Some(consumed))
     }

@@ -5,6 +5,7 @@ use crate::error::HeadError;
 use crate::fields::Span;
 use crate::framing;
 use crate::head::ResponseHead;
+use crate::known::Known;
 use crate::limits::HeadLimits;
 use crate::lines::{self, Lines};
 use crate::method::Method;
@@ -26,6 +27,10 @@ pub struct ResponseParser {
     limits: HeadLimits,
     lines: Lines,
     in_fields: bool,
+    /// A line of this head ended with a bare LF.
+    has_bare_lf: bool,
+    /// The previous head was an interim one, and was repaired.
+    after_repaired_interim: bool,
 }
 
 impl ResponseParser {
@@ -43,9 +48,11 @@ impl ResponseParser {
     /// Continues parsing; see [`RequestParser::parse`](crate::RequestParser::parse). An
     /// [interim](ResponseHead::is_interim) response is followed by another response to the same request.
     ///
+    /// Three faults that leave only one interpretation are repaired: lines that end with a bare LF, extra spaces
+    /// before the status, and framing fields on a status without a body. [`ResponseHead::keep_alive`] is then false.
+    ///
     /// # Errors
-    /// If the head is invalid. The rules are as strict as for requests, because ambiguous framing could deliver one
-    /// client's response to another.
+    /// If the head is invalid in any other way. Ambiguous framing could deliver one client's response to another.
     pub fn parse(
         &mut self,
         input: &[u8],
@@ -58,6 +65,7 @@ impl ResponseParser {
         let result = self.advance(input, exchange, head);
         if !matches!(result, Ok(None)) {
             self.restart();
+            self.after_repaired_interim = head.was_repaired && head.is_interim();
         }
         result
     }
@@ -69,8 +77,14 @@ impl ResponseParser {
         head: &mut ResponseHead,
     ) -> Result<Option<usize>, HeadError> {
         loop {
-            let Some(line) = self.lines.next(input, self.limits.block_bytes())? else {
-                return Ok(None);
+            let line = match self.lines.next(input, self.limits.block_bytes()) {
+                Ok(Some(line)) => line,
+                Ok(None) => return Ok(None),
+                Err(HeadError::BareLf) => {
+                    self.has_bare_lf = true;
+                    self.lines.accept_bare_lf(input)
+                }
+                Err(error) => return Err(error),
             };
             if !self.in_fields {
                 status_line(input, line, head)?;
@@ -83,16 +97,24 @@ impl ResponseParser {
         }
         let consumed = self.lines.consumed();
         let text = input.get(..consumed).unwrap_or_default();
-        lines::check_text(text, self.lines.count())?;
         head.fields.text.extend_from_slice(text);
+        if self.has_bare_lf {
+            lines::check_each_line(text)?;
+            head.fields.rewrite_lines();
+        } else {
+            lines::check_text(text, self.lines.count())?;
+        }
+        head.was_repaired |= self.has_bare_lf | self.after_repaired_interim;
         finish(exchange, head)?;
         Ok(Some(consumed))
     }
 }
 
 fn finish(exchange: Exchange<'_>, head: &mut ResponseHead) -> Result<(), HeadError> {
-    let framing = framing::response(&head.fields, head.version, head.status, exchange.method)?;
-    (head.framing, head.has_forbidden_body) = framing;
+    let (framing, was_repaired) =
+        framing::response(&mut head.fields, head.version, head.status, exchange.method)?;
+    head.framing = framing;
+    head.was_repaired |= was_repaired;
     head.connection = ConnectionOptions::of(&head.fields);
     head.upgrade = connection::upgrade(&head.fields, head.connection, head.version);
     if head.status == 101 && !switch_was_offered(exchange.upgrade, head.upgrade()) {
@@ -114,8 +136,12 @@ fn status_line(input: &[u8], line: Span, head: &mut ResponseHead) -> Result<(), 
     if !syntax::is_field_content(bytes) {
         return Err(lines::line_error(bytes, HeadError::StatusLine));
     }
-    let (protocol, rest) = bytes.split_at_checked(8).ok_or(HeadError::StatusLine)?;
+    let (protocol, mut rest) = bytes.split_at_checked(8).ok_or(HeadError::StatusLine)?;
     head.version = version(protocol)?;
+    while rest.starts_with(b"  ") {
+        rest = rest.get(1..).unwrap_or_default();
+        head.was_repaired = true;
+    }
     let (digits, reason) = match rest {
         [b' ', a, b, c] => ([*a, *b, *c], &b""[..]),
         [b' ', a, b, c, b' ', reason @ ..] => ([*a, *b, *c], reason),
@@ -139,6 +165,9 @@ impl ResponseHead {
         if bodiless {
             // Its Content-Length describes another response, but is forwarded to the client, so it must be valid.
             framing::declared_length(&self.fields)?;
+            if matches!(self.status, 100..=199 | 204) {
+                self.fields.remove_known(Known::ContentLength); // RFC 9110 §8.6
+            }
             self.framing = framing::Framing::None;
             return Ok(());
         }

@@ -2,7 +2,7 @@
 
 use crate::authority::Authority;
 use crate::error::HeadError;
-use crate::fields::Span;
+use crate::fields::{Fields, Span};
 use crate::method::Method;
 use crate::syntax;
 
@@ -51,15 +51,45 @@ pub(crate) struct Target {
     pub(crate) authority: Span,
     pub(crate) path: Span,
     pub(crate) query: Option<Span>,
+    /// The path or query still needs [`Target::encode_non_ascii`].
+    pub(crate) has_non_ascii: bool,
+}
+
+/// Appends `bytes` to `out`, with those for which `is_encoded` is true percent-encoded (RFC 3986 §2.1).
+pub fn percent_encode(out: &mut Vec<u8>, bytes: &[u8], is_encoded: impl Fn(u8) -> bool) {
+    let digit = |value: u8| if value < 10 { b'0' + value } else { b'A' + value - 10 };
+    for &byte in bytes {
+        if is_encoded(byte) {
+            out.extend_from_slice(&[b'%', digit(byte >> 4), digit(byte & 15)]);
+        } else {
+            out.push(byte);
+        }
+    }
 }
 
 impl Target {
     /// Reads the target at `span` of `text`.
     pub(crate) fn parse(method: Method, text: &[u8], span: Span) -> Result<Self, HeadError> {
         let bytes = span.of(text);
-        if !syntax::is_target(bytes) {
+        let has_non_ascii = !syntax::is_target(bytes);
+        if has_non_ascii && !bytes.split(|byte| !byte.is_ascii()).all(syntax::is_target) {
             return Err(HeadError::TargetCharacter);
         }
+        Self::of_any_form(method, bytes, span).map(|target| Self { has_non_ascii, ..target })
+    }
+
+    /// Percent-encodes the non-ASCII bytes of the path and query, as browsers do, once `fields` holds the head's
+    /// text. Other clients send them raw, and many backends reject that.
+    #[inline]
+    pub(crate) fn encode_non_ascii(&mut self, fields: &mut Fields) {
+        if std::mem::take(&mut self.has_non_ascii) {
+            self.path = append_encoded(fields, self.path);
+            self.query = self.query.map(|query| append_encoded(fields, query));
+        }
+    }
+
+    #[inline]
+    fn of_any_form(method: Method, bytes: &[u8], span: Span) -> Result<Self, HeadError> {
         match (bytes, method) {
             (_, Method::Connect) => Self::authority_form(bytes, span),
             ([b'/', ..], _) => Ok(Self::origin_form(bytes, span)),
@@ -110,4 +140,11 @@ impl Target {
             ..origin
         })
     }
+}
+
+#[cold]
+fn append_encoded(fields: &mut Fields, part: Span) -> Span {
+    let mut encoded = Vec::new();
+    percent_encode(&mut encoded, part.of(&fields.text), |byte| !byte.is_ascii());
+    fields.append(&encoded)
 }

@@ -67,12 +67,19 @@ pub(crate) struct TrailerParser {
     lines: Lines,
     text: Vec<u8>,
     fields: Fields,
+    /// A line ended with a bare LF.
+    has_bare_lf: bool,
 }
 
 impl TrailerParser {
     /// Consumes the part of `input` that belongs to the section. Returns its length and whether the section is
     /// complete.
-    pub(crate) fn feed(&mut self, input: &[u8], limits: HeadLimits) -> Result<(usize, bool), HeadError> {
+    pub(crate) fn feed(
+        &mut self,
+        input: &[u8],
+        limits: HeadLimits,
+        allows_bare_lf: bool,
+    ) -> Result<(usize, bool), HeadError> {
         let mut consumed = 0;
         loop {
             let rest = input.get(consumed..).unwrap_or_default();
@@ -80,7 +87,14 @@ impl TrailerParser {
             let line_len = memchr::memchr(b'\n', rest).map_or(rest.len(), |lf| lf + 1).min(remaining);
             self.text.extend_from_slice(rest.get(..line_len).unwrap_or_default());
             consumed += line_len;
-            match self.lines.next(&self.text, limits.block_bytes())? {
+            let line = match self.lines.next(&self.text, limits.block_bytes()) {
+                Err(HeadError::BareLf) if allows_bare_lf => {
+                    self.has_bare_lf = true;
+                    Some(self.lines.accept_bare_lf(&self.text))
+                }
+                line => line?,
+            };
+            match line {
                 None => return Ok((consumed, false)),
                 Some(line) if line.is_empty() => {
                     self.finish();
@@ -100,6 +114,14 @@ impl TrailerParser {
         let text = &self.fields.text;
         self.fields.entries.retain(|e| !is_forbidden_trailer(e.name.of(text)));
         self.fields.known = self.fields.known.without(FORBIDDEN);
+        if self.has_bare_lf {
+            self.fields.rewrite_lines();
+        }
+    }
+
+    /// Whether a line ended with a bare LF.
+    pub(crate) fn has_bare_lf(&self) -> bool {
+        self.has_bare_lf
     }
 
     /// The fields of a complete section.
@@ -115,6 +137,7 @@ impl TrailerParser {
         self.text.clear();
         self.fields.clear();
         self.lines = Lines::default();
+        self.has_bare_lf = false;
     }
 }
 
@@ -127,10 +150,10 @@ mod tests {
     fn memory_is_kept_from_section_to_section() {
         let mut parser = TrailerParser::default();
         let long = "X: 1\r\n".repeat(200) + "\r\n";
-        assert_eq!(parser.feed(long.as_bytes(), HeadLimits::default()), Ok((long.len(), true)));
+        assert_eq!(parser.feed(long.as_bytes(), HeadLimits::default(), false), Ok((long.len(), true)));
         parser.clear();
         assert!(parser.text.capacity() >= long.len());
-        assert_eq!(parser.feed(b"X: 1\r\n", HeadLimits::default()), Ok((6, false)));
+        assert_eq!(parser.feed(b"X: 1\r\n", HeadLimits::default(), false), Ok((6, false)));
         parser.clear();
         assert!(parser.text.capacity() >= long.len());
     }

@@ -163,6 +163,7 @@ impl RequestHead {
         self.authority_agrees(host)?;
         resolve_authority(self, host)?;
         self.fields.join_cookies();
+        self.target.encode_non_ascii(&mut self.fields);
         self.framing = match self.upgrade {
             None => framing::multiplexed(&self.fields, ended)?,
             // What follows the head belongs to the upgraded protocol.
@@ -171,6 +172,8 @@ impl RequestHead {
             }
             Some(_) => framing::Framing::None,
         };
+        let expects_body = matches!(self.method, Method::Post | Method::Put | Method::Patch);
+        self.has_empty_body = ended && (expects_body || self.fields.has(Known::ContentLength));
         self.connection = ConnectionOptions::of(&self.fields);
         Ok(())
     }

@@ -69,6 +69,9 @@ pub fn write_request(
     }
     write_fields(out, &head.fields, REPLACED);
     write_framing(out, framing);
+    if head.has_empty_body && framing == Framing::None {
+        out.extend_from_slice(b"Content-Length: 0\r\n");
+    }
     let te: &[u8] = if head.connection.trailers { b"TE: trailers\r\n" } else { b"" };
     out.extend_from_slice(te);
     write_connection(out, connection, !te.is_empty(), head.upgrade());

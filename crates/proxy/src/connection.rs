@@ -1,7 +1,8 @@
 //! Client connections, and protocol detection from their first bytes.
 
+mod hpack;
 mod http1;
-mod http2;
+pub(crate) mod http2;
 pub(crate) mod http3;
 mod linger;
 mod resets;

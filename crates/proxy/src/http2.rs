@@ -5,7 +5,7 @@ mod stream_tunnel;
 
 use h2::Reason as Code;
 use http::{HeaderMap, HeaderName, HeaderValue};
-use portcullis_http1::{Fields, Known, KnownSet, is_forbidden_trailer};
+use portcullis_http1::{Fields, Known, KnownSet, is_forbidden_trailer, percent_encode};
 
 pub(crate) use keepalive::Keepalive;
 pub(crate) use stream_tunnel::StreamTunnel;
@@ -22,6 +22,21 @@ pub(crate) fn headers(fields: &Fields, without: Option<Known>) -> HeaderMap {
         }
     }
     headers
+}
+
+/// Whether [`encode_target`] encodes this byte in a path, in a query or in both.
+pub(crate) fn may_need_encoding(byte: u8) -> bool {
+    matches!(byte, b'"' | b'<' | b'>' | b'`' | 0x80..)
+}
+
+/// Percent-encodes the bytes of a request target that clients send raw and `h2` cannot carry. Browsers encode the
+/// same ones (WHATWG URL §1.3).
+pub(crate) fn encode_target(target: &[u8]) -> Vec<u8> {
+    let (path, query) = target.split_at(target.iter().position(|&byte| byte == b'?').unwrap_or(target.len()));
+    let mut encoded = Vec::with_capacity(target.len());
+    percent_encode(&mut encoded, path, |byte| may_need_encoding(byte) && byte != b'"');
+    percent_encode(&mut encoded, query, |byte| may_need_encoding(byte) && byte != b'`');
+    encoded
 }
 
 /// The trailers that may be forwarded (RFC 9110 §6.5.1).

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use portcullis_http1::{BodyDecoder, HeadLimits, RequestHead, ResponseHead, ResponseParser};
+use portcullis_http1::{BodyDecoder, ChunkLimits, HeadLimits, RequestHead, ResponseHead, ResponseParser};
 
 use crate::budget::Budget;
 use crate::buffers::{Buffers, InBuf};
@@ -48,7 +48,7 @@ impl Scratches {
                 outgoing: Outgoing::new(&self.buffers, &self.body_budget, &self.limits),
                 parser: ResponseParser::new(self.response_head),
                 response: ResponseHead::new(),
-                decoder: BodyDecoder::default(),
+                decoder: BodyDecoder::for_responses(ChunkLimits::default()),
                 input: InBuf::new(&self.buffers),
             })
         })

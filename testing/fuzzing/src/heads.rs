@@ -49,6 +49,12 @@ fn requests(cut: usize, input: &[u8]) {
 }
 
 fn agrees_with_httparse(input: &[u8], used: usize, head: &RequestHead) {
+    // httparse accepts only UTF-8 in a target.
+    let is_utf8 =
+        input.split(|byte| *byte == b' ').nth(1).is_some_and(|target| str::from_utf8(target).is_ok());
+    if !is_utf8 {
+        return;
+    }
     let mut fields = [httparse::EMPTY_HEADER; 300];
     let mut other = httparse::Request::new(&mut fields);
     assert_eq!(other.parse(input), Ok(httparse::Status::Complete(used)));

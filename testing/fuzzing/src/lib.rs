@@ -17,6 +17,7 @@ mod client_hello;
 mod edits;
 mod flows;
 mod heads;
+mod http2_targets;
 mod http3;
 mod multiplexed;
 mod resolve;
@@ -33,13 +34,14 @@ pub struct Target {
 }
 
 /// Every fuzz target.
-pub const TARGETS: [Target; 11] = [
+pub const TARGETS: [Target; 12] = [
     Target { name: "assembly", body: assembly::run },
     Target { name: "chunks", body: chunks::run },
     Target { name: "client_hello", body: client_hello::run },
     Target { name: "edits", body: edits::run },
     Target { name: "flows", body: flows::run },
     Target { name: "heads", body: heads::run },
+    Target { name: "http2_targets", body: http2_targets::run },
     Target { name: "http3", body: http3::run },
     Target { name: "multiplexed", body: multiplexed::run },
     Target { name: "resolve", body: resolve::run },

@@ -92,7 +92,10 @@ pub(crate) fn is_one_request(ended: bool, mut head: RequestHead) {
     assert_eq!(again.method_name(), head.method_name());
     assert_eq!((again.authority(), again.form()), (head.authority(), head.form()));
     assert_eq!((again.path(), again.query()), (head.path(), head.query()));
-    assert_eq!((again.framing(), again.upgrade()), (head.framing(), head.upgrade()));
+    let implies_body = matches!(head.method(), Method::Post | Method::Put | Method::Patch)
+        || head.fields.get(b"content-length").is_some();
+    let framing = if ended && implies_body { Framing::Length(0) } else { head.framing() };
+    assert_eq!((again.framing(), again.upgrade()), (framing, head.upgrade()));
     for (name, value, _) in head.fields.iter().filter(|(name, ..)| *name != b"content-length") {
         assert!(again.fields.get_all(name).any(|there| there == value), "{}", name.escape_ascii());
     }

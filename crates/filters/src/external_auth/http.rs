@@ -43,7 +43,7 @@ pub(super) fn check_request(
     let pseudo = PseudoFields {
         method: request.method_name(),
         scheme: Some(b"http"),
-        authority: request.authority().filter(|authority| !authority.is_empty()),
+        authority: request.authority().or_else(|| request.fields.known_value(Known::Host)),
         path: Some(&path),
     };
     let mut check = RequestHead::new();

@@ -1,5 +1,6 @@
 //! Strict chunk decoding: a size is only hexadecimal digits, lines and data end with CRLF, and extensions are
-//! limited in size and dropped (RFC 9112 §7.1).
+//! limited in size and dropped (RFC 9112 §7.1). A lenient decoder, for responses, also accepts padded sizes and bare
+//! LF.
 
 use crate::error::BodyError;
 use crate::fields::Fields;
@@ -28,6 +29,9 @@ pub struct ChunkDecoder {
     extensions: usize,
     total_extensions: usize,
     trailers: TrailerParser,
+    is_lenient: bool,
+    /// This body's framing was accepted only because of `is_lenient`.
+    was_repaired: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,12 +62,23 @@ impl ChunkDecoder {
         Self { limits, ..Self::default() }
     }
 
+    /// A decoder that also accepts the faults that leave only one interpretation.
+    pub(crate) fn lenient(limits: ChunkLimits) -> Self {
+        Self { is_lenient: true, ..Self::new(limits) }
+    }
+
+    /// Whether this body had a fault that only a lenient decoder accepts.
+    pub(crate) fn was_repaired(&self) -> bool {
+        self.was_repaired || self.trailers.has_bare_lf()
+    }
+
     /// Resets the decoder for another body, keeping its buffers.
     pub fn reset(&mut self) {
         self.state = State::default();
         self.remaining = 0;
         self.extensions = 0;
         self.total_extensions = 0;
+        self.was_repaired = false;
         self.trailers.clear();
     }
 
@@ -80,8 +95,8 @@ impl ChunkDecoder {
                 (State::End, _) => return Ok((used, Piece::End)),
                 (_, []) => return Ok((used, Piece::More)),
                 (State::Trailers, _) => {
-                    let (consumed, is_complete) =
-                        self.trailers.feed(rest, self.limits.trailers).map_err(BodyError::Trailer)?;
+                    let fed = self.trailers.feed(rest, self.limits.trailers, self.is_lenient);
+                    let (consumed, is_complete) = fed.map_err(BodyError::Trailer)?;
                     used += consumed;
                     if is_complete {
                         self.state = State::End;
@@ -124,13 +139,33 @@ impl ChunkDecoder {
             (State::Size(1..) | State::BeforeExtension, b' ' | b'\t') => {
                 self.extension_byte(State::BeforeExtension)
             }
-            (State::Size(_) | State::BeforeExtension, _) => Err(BodyError::ChunkSize),
+            (State::Size(_) | State::BeforeExtension, _) => self.repair(state, byte, BodyError::ChunkSize),
             (State::Extension, b'\t' | 0x20..=0x7e | 0x80..) => self.extension_byte(State::Extension),
             (State::Extension, _) => Err(BodyError::ChunkExtension),
             (State::LineLf, b'\n') => Ok(self.after_line()),
             (State::DataCr, b'\r') => Ok(State::DataLf),
             (State::DataLf, b'\n') => Ok(State::Size(0)),
-            _ => Err(BodyError::ChunkEnd),
+            _ => self.repair(state, byte, BodyError::ChunkEnd),
+        }
+    }
+
+    /// The state after a byte for which a strict decoder returns `error`. A bare LF in an extension stays an error,
+    /// because parsers disagree about whether it ends the line.
+    #[cold]
+    fn repair(&mut self, state: State, byte: u8, error: BodyError) -> Result<State, BodyError> {
+        if !self.is_lenient {
+            return Err(error);
+        }
+        self.was_repaired = true;
+        match (state, byte) {
+            (State::BeforeExtension, b'\r' | b'\n') => {
+                // A server that pads one size pads them all, so padding must not limit the number of chunks.
+                self.total_extensions -= self.extensions;
+                Ok(if byte == b'\r' { State::LineLf } else { self.after_line() })
+            }
+            (State::Size(1..), b'\n') => Ok(self.after_line()),
+            (State::DataCr, b'\n') => Ok(State::Size(0)),
+            _ => Err(error),
         }
     }
 

@@ -12,6 +12,7 @@ mod bodies;
 mod connections;
 mod multiplexed;
 mod properties;
+mod repairs;
 mod requests;
 mod responses;
 mod tables;

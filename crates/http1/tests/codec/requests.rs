@@ -106,7 +106,7 @@ fn rfc_9112_2_3_versions() {
 
 #[test]
 fn rfc_9112_3_2_1_characters_of_a_target() {
-    for (byte, fine) in (0x21..=0x7e).map(|b| (b, b != b'#')).chain((0x7f..=0xff).map(|b| (b, false))) {
+    for (byte, fine) in (0x21..=0xff).map(|b| (b, b != b'#' && b != 0x7f)) {
         let mut input = b"GET /".to_vec();
         input.push(byte);
         input.extend_from_slice(b" HTTP/1.1\r\nHost: a\r\n\r\n");

@@ -141,12 +141,11 @@ impl RequestQuery {
         self.query.as_deref().unwrap_or_default()
     }
 
-    /// The canonical path. A request target must be printable ASCII (RFC 9112 §3.2); anything else must be
-    /// percent-encoded.
+    /// The canonical path. A request target cannot contain spaces or control characters (RFC 9112 §3.2).
     pub(super) fn canonical_path(&self) -> Result<Cow<'_, str>, Rejection> {
         let bad = |message: String| Rejection::with(400, Reason::BadRequest, message);
         let mut target = self.path.chars().chain(self.query().chars());
-        match target.find(|found| !found.is_ascii_graphic()) {
+        match target.find(|found| found.is_ascii() && !found.is_ascii_graphic()) {
             Some(found) => Err(bad(format!("a request target cannot contain {found:?}; percent-encode it"))),
             None => canonical_path(&self.path).map_err(|error| bad(error.to_string())),
         }

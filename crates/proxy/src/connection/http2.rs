@@ -4,6 +4,7 @@ mod batch;
 mod downstream;
 mod guard;
 mod request;
+mod targets;
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
@@ -21,6 +22,8 @@ use portcullis_model::BindAddress;
 use self::batch::Batched;
 use self::downstream::Http2;
 use self::guard::{FloodGuard, FrameStats};
+use self::targets::EncodeTargets;
+pub use self::targets::http2_with_encoded_targets;
 use super::http1::NO_TIMEOUT;
 use super::resets::ResetCounter;
 use super::{Connection, PREFACE, linger};
@@ -50,7 +53,7 @@ struct Shared {
 
 /// The state of a connection.
 struct Driver {
-    h2: h2::server::Connection<FloodGuard<Prefixed<Batched>>, Bytes>,
+    h2: h2::server::Connection<EncodeTargets<FloodGuard<Prefixed<Batched>>>, Bytes>,
     stats: Rc<FrameStats>,
     shared: Rc<Shared>,
     timer: Timer,
@@ -99,7 +102,7 @@ async fn open(connection: Connection, stream: Prefixed<Batched>) -> Option<Box<D
     let limits = &worker.shared.options.limits;
     let guard = FloodGuard::new(stream, PREFACE.len(), limits.h2_control_frames);
     let stats = guard.stats();
-    let handshake = builder(limits).handshake(guard);
+    let handshake = builder(limits).handshake(EncodeTargets::new(guard, limits));
     let opened = within(&timer, handshake).await.ok_or(Reason::ClientTimeout);
     let opened = opened.and_then(|h2| h2.map_err(|_| Reason::Http2Protocol));
     let mut h2 = opened.inspect_err(|reason| worker.metrics.refused(*reason)).ok()?;

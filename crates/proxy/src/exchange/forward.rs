@@ -178,7 +178,8 @@ impl Exchange<'_> {
                     let received = std::mem::replace(&mut scratch.input, InBuf::new(&worker.buffers));
                     return Ok(Some(Ended::Switched(endpoint.upstream.stream, received)));
                 }
-                if outcome.request_complete && scratch.input.is_empty() && scratch.response.keep_alive() {
+                let is_clean = scratch.input.is_empty() && !scratch.decoder.was_repaired();
+                if outcome.request_complete && is_clean && scratch.response.keep_alive() {
                     self.release(endpoint.upstream, &scratch.request);
                 }
             }

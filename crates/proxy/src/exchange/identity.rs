@@ -76,6 +76,10 @@ impl Client {
     }
 }
 
+/// The Host that backends get for a request without one. They reject an empty Host, and could disclose their own
+/// address in a redirect. Envoy is configured with the same value.
+const DEFAULT_HOST: &[u8] = b"0.0.0.0";
+
 /// Headers that only a trusted client may set.
 const TRUSTED_ONLY: [Known; 3] = [Known::XForwardedClientCert, Known::Forwarded, Known::XForwardedPort];
 
@@ -91,7 +95,7 @@ const MANAGED_HEADERS: KnownSet = KnownSet::of(&[
 ]);
 
 /// Removes hop-by-hop headers, and sets `X-Forwarded-For`, `-Proto`, `-Host`, `x-request-id` and, for a client with
-/// a verified certificate, `x-forwarded-client-cert`.
+/// a verified certificate, `x-forwarded-client-cert`. A request without a host gets [`DEFAULT_HOST`].
 pub(super) fn set_forwarding_headers(
     ctx: &ConnectionContext<'_>,
     head: &mut RequestHead,
@@ -121,6 +125,9 @@ pub(super) fn set_forwarding_headers(
     if !(client.trusted && head.fields.has(Known::XForwardedHost)) {
         let authority = head.authority().unwrap_or_default().to_vec();
         replace(head, Known::XForwardedHost, &authority);
+    }
+    if head.authority().is_none() {
+        head.fields.set(b"Host", DEFAULT_HOST);
     }
     request_id(ctx, head, record);
 }

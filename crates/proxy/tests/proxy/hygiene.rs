@@ -190,7 +190,7 @@ fn a_response_that_cannot_be_framed_is_502() {
     for answer in [
         "HTTP/1.1 200 OK\r\nContent-Length: 2\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
         "HTTP/1.1 200 OK\r\nContent-Length: 2\r\nContent-Length: 3\r\n\r\nabc",
-        "HTTP/1.1 200 OK\nContent-Length: 2\n\nab",
+        "HTTP/1.1 200 OK\rContent-Length: 2\r\n\r\nab",
         "nonsense\r\n\r\n",
     ] {
         let backend = Backend::scripted(move |connection| {

@@ -234,21 +234,26 @@ fn versions_are_kept() {
     assert!(!backend.handshake().resumed);
 }
 
-/// RFC 9112 §9.8: a close-delimited response is incomplete without close_notify.
+/// RFC 9112 §9.8: a close-delimited response is incomplete if its connection fails.
 #[test]
 fn a_response_that_is_cut_is_not_taken_for_whole() {
     let authority = Authority::new();
     let certificate = authority.server(&["b.test"]);
-    let backend = TlsBackend::with(config(&certificate, None), |client| {
+    let relayed = Arc::new(std::sync::Barrier::new(2));
+    let backend_relayed = Arc::clone(&relayed);
+    let backend = TlsBackend::with(config(&certificate, None), move |client| {
         request(client);
         client.send("HTTP/1.1 200 OK\r\n\r\npart");
-        // The socket closes without close_notify.
+        backend_relayed.wait();
+        // A record that cannot be decrypted.
+        let _ = client.stream.sock.write_all(&[&b"\x17\x03\x03\x00\x20"[..], &[0; 32]].concat());
     });
     let running = before(&backend, tls(&authority, "b.test"));
     let mut client = running.client();
     client.send("GET / HTTP/1.1\r\nHost: a.test\r\n\r\n");
-    let answer = client.rest();
-    assert!(!answer.ends_with("0\r\n\r\n"), "{answer}");
+    client.until("part\r\n");
+    relayed.wait();
+    assert_eq!(client.rest(), "", "no last chunk follows");
 }
 
 /// `Gateway.spec.tls.backend.clientCertificateRef` is presented only by that Gateway's listeners, and Gateways

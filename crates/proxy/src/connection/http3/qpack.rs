@@ -3,15 +3,13 @@
 //! The existing crates only expose a processed result, in which repeated pseudo-headers are merged and can no
 //! longer be rejected.
 
-mod huffman;
 pub(super) mod instructions;
-mod integer;
 mod table;
 
 pub(super) use instructions::DecoderStream;
 pub(super) use table::write_field;
 
-use self::integer::Reader;
+use crate::connection::hpack::{Malformed, Reader};
 
 /// Why a section cannot be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,6 +18,12 @@ pub(super) enum Error {
     Malformed,
     /// Its fields exceed the limit, counted as in RFC 9114 §4.2.2.
     TooLarge,
+}
+
+impl From<Malformed> for Error {
+    fn from(_: Malformed) -> Error {
+        Error::Malformed
+    }
 }
 
 /// The overhead counted per field, in bytes (RFC 9114 §4.2.2).

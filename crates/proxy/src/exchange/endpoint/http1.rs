@@ -1,5 +1,6 @@
 //! Upstream HTTP/1.
 
+use std::io::ErrorKind;
 use std::task::{Context, Poll, ready};
 
 use portcullis_http1::{Exchange, Framing, Piece};
@@ -18,7 +19,7 @@ pub(in crate::exchange) struct Http1 {
     head_bytes: usize,
     /// Bytes of the response, including its head.
     received: u64,
-    /// The TLS connection ended without close_notify.
+    /// The TLS connection failed, so that data may have been lost.
     truncated: bool,
 }
 
@@ -37,8 +38,10 @@ impl Http1 {
     fn poll_fill(&mut self, cx: &mut Context<'_>, scratch: &mut Scratch) -> Poll<bool> {
         let filled = scratch.input.poll_fill(cx, &mut self.upstream.stream, self.head_bytes);
         let filled = ready!(filled);
-        // With TLS, an unannounced close may be a truncation attack (RFC 9112 §9.8).
-        self.truncated |= filled.is_err() && self.upstream.stream.is_tls();
+        // Many servers close without close_notify (RFC 9112 §9.8). Like nginx and Envoy, take that as a close: a
+        // body with a length or chunks is still checked by its decoder.
+        let failed = filled.as_ref().is_err_and(|error| error.kind() != ErrorKind::UnexpectedEof);
+        self.truncated |= failed && self.upstream.stream.is_tls();
         let read = filled.unwrap_or(0); // a reset ends the connection just as a close does
         self.received += read as u64;
         Poll::Ready(read > 0)

@@ -30,8 +30,11 @@ fn heads() -> Vec<(&'static str, &'static str)> {
             "a coding twice",
             "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
         ),
-        ("bare LF", "HTTP/1.1 200 OK\nContent-Length: 2\n\nhi"),
-        ("bare LF in a value", "HTTP/1.1 200 OK\r\nX: y\nContent-Length: 2\r\n\r\nhi"),
+        (
+            "two lengths, one after a bare LF",
+            "HTTP/1.1 200 OK\r\nContent-Length: 2\r\nX: y\nContent-Length: 3\r\n\r\nhey",
+        ),
+        ("a continued line after a bare LF", "HTTP/1.1 200 OK\r\nX: y\n Content-Length: 2\r\n\r\nhi"),
         ("bare CR in a value", "HTTP/1.1 200 OK\r\nX: y\rz\r\nContent-Length: 2\r\n\r\nhi"),
         ("a continued line", "HTTP/1.1 200 OK\r\nX: y\r\n z\r\nContent-Length: 2\r\n\r\nhi"),
         ("space before the colon", "HTTP/1.1 200 OK\r\nContent-Length : 2\r\n\r\nhi"),
@@ -66,9 +69,16 @@ fn bodies() -> Vec<(&'static str, &'static str)> {
     ]
 }
 
-/// Complete responses followed by unsolicited bytes.
+/// Complete responses, with bare LF or followed by unsolicited bytes.
 fn followed() -> Vec<(&'static str, &'static str, &'static str)> {
     vec![
+        ("bare LF", "HTTP/1.1 200 OK\nContent-Length: 2\n\nhi", "hi"),
+        ("bare LF in a value", "HTTP/1.1 200 OK\r\nX: y\nContent-Length: 2\r\n\r\nhi", "hi"),
+        (
+            "a second response after bare LF",
+            "HTTP/1.1 200 OK\r\nContent-Length: 0\n\nHTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nbad",
+            "",
+        ),
         (
             "a second answer behind the first",
             "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhiHTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nbad",

@@ -26,11 +26,16 @@ pub(super) fn head(head: &RequestHead, target: &Target) -> Result<Request<()>, P
     }
     *request.uri_mut() = uri(head, target).ok_or(invalid)?;
     let mut headers = http2::headers(&head.fields, Some(Known::Host));
-    headers.remove(CONTENT_LENGTH);
+    let had_length = headers.remove(CONTENT_LENGTH).is_some();
     if tunnel.is_some() {
         headers.remove(SEC_WEBSOCKET_KEY); // RFC 8441 §5: HTTP/2 does not use it
     }
-    if let Framing::Length(length) = head.framing() {
+    let length = match head.framing() {
+        Framing::Length(length) => Some(length),
+        Framing::None if had_length => Some(0),
+        _ => None,
+    };
+    if let Some(length) = length {
         headers.insert(CONTENT_LENGTH, length.into());
     }
     if head.connection().trailers {
@@ -44,14 +49,24 @@ pub(super) fn head(head: &RequestHead, target: &Target) -> Result<Request<()>, P
 fn uri(head: &RequestHead, target: &Target) -> Option<Uri> {
     let host = head.fields.known_value(Known::Host).filter(|host| !host.is_empty());
     let host = Bytes::copy_from_slice(host.unwrap_or(target.label.as_bytes()));
+    let mut parts = http::uri::Parts::default();
+    parts.scheme = Some(if target.is_secure() { Scheme::HTTPS } else { Scheme::HTTP });
+    parts.authority = Some(Authority::from_maybe_shared(host).ok()?);
+    let path = PathAndQuery::from_maybe_shared(path_and_query(head));
+    parts.path_and_query = Some(path.ok().or_else(|| encoded_target(head))?);
+    Uri::from_parts(parts).ok()
+}
+
+fn path_and_query(head: &RequestHead) -> Bytes {
     let mut path = BytesMut::from(head.path());
     if let Some(query) = head.query() {
         path.extend_from_slice(b"?");
         path.extend_from_slice(query);
     }
-    let mut parts = http::uri::Parts::default();
-    parts.scheme = Some(if target.is_secure() { Scheme::HTTPS } else { Scheme::HTTP });
-    parts.authority = Some(Authority::from_maybe_shared(host).ok()?);
-    parts.path_and_query = Some(PathAndQuery::from_maybe_shared(path.freeze()).ok()?);
-    Uri::from_parts(parts).ok()
+    path.freeze()
+}
+
+#[cold]
+fn encoded_target(head: &RequestHead) -> Option<PathAndQuery> {
+    PathAndQuery::try_from(http2::encode_target(&path_and_query(head))).ok()
 }

@@ -40,23 +40,59 @@ static GROUPS: LazyLock<Vec<Group>> = LazyLock::new(|| {
     (0..=LONGEST).map(group).collect()
 });
 
-/// Decodes a string; none if it is malformed.
-pub(super) fn decode(coded: &[u8], into: &mut Vec<u8>) -> Option<()> {
-    let (mut code, mut length) = (0u32, 0usize);
-    for byte in coded {
-        for bit in (0..8).rev() {
-            code = code << 1 | u32::from(byte >> bit & 1);
-            length += 1;
-            let group = GROUPS.get(length)?;
-            let offset = code.checked_sub(group.first).and_then(|offset| usize::try_from(offset).ok());
-            if let Some(symbol) = offset.and_then(|offset| group.symbols.get(offset)) {
-                into.push(u8::try_from(*symbol).ok()?);
-                (code, length) = (0, 0);
+/// For each value of the next 8 bits: the symbol that they start with and its length, or 0 if its code is longer.
+const SHORT_CODES: [(u8, u8); 256] = short_codes();
+
+#[allow(clippy::indexing_slicing, reason = "const evaluation")]
+const fn short_codes() -> [(u8, u8); 256] {
+    let (mut table, mut next, mut length) = ([(0, 0); 256], 0, 1);
+    while length <= 8 {
+        let mut symbol = 0;
+        while symbol < 256 {
+            let end = if LENGTHS[symbol] == length { next + (1 << (8 - length)) } else { next };
+            while next < end {
+                table[next] = (symbol as u8, length);
+                next += 1;
+            }
+            symbol += 1;
+        }
+        length += 1;
+    }
+    table
+}
+
+/// The symbol that `bits` start with and its length, if that exceeds 8. `None` for EOS.
+fn long_code(bits: u64) -> Option<(u8, u8)> {
+    let (symbol, length) = GROUPS.iter().zip(0u8..).skip(9).find_map(|(group, length)| {
+        let offset = (bits >> (64 - length)).checked_sub(u64::from(group.first))?;
+        Some((*group.symbols.get(usize::try_from(offset).ok()?)?, length))
+    })?;
+    Some((u8::try_from(symbol).ok()?, length))
+}
+
+/// Passes each decoded byte to `visit`. `None` if the string is malformed.
+pub(super) fn decode(coded: &[u8], mut visit: impl FnMut(u8)) -> Option<()> {
+    // The upper `count` bits of `bits` are input, and the others are zero.
+    let (mut input, mut bits, mut count) = (coded.iter(), 0u64, 0u32);
+    loop {
+        if (count as usize) < LONGEST {
+            for byte in input.by_ref().take(4) {
+                bits |= u64::from(*byte) << (56 - count);
+                count += 8;
+            }
+            // The padding must be a prefix of EOS (all ones) and shorter than a byte.
+            if count < 8 && bits.leading_ones() == count {
+                return Some(());
             }
         }
+        let (symbol, length) = match SHORT_CODES.get((bits >> 56) as usize)? {
+            (_, 0) => long_code(bits)?,
+            short => *short,
+        };
+        count = count.checked_sub(u32::from(length))?;
+        bits <<= length;
+        visit(symbol);
     }
-    // The padding must be a prefix of EOS (all ones) and shorter than a byte.
-    (length < 8 && code == (1 << length) - 1).then_some(())
 }
 
 #[cfg(test)]
@@ -65,7 +101,7 @@ mod tests {
 
     fn decoded(coded: &[u8]) -> Option<String> {
         let mut text = Vec::new();
-        decode(coded, &mut text)?;
+        decode(coded, |byte| text.push(byte))?;
         String::from_utf8(text).ok()
     }
 
@@ -85,6 +121,24 @@ mod tests {
         assert_eq!(decoded(&[0x64, 0x02, 0xff]), None, "a byte of padding");
         assert_eq!(decoded(&[0x00]), None, "zeros");
         assert_eq!(decoded(&[0xff; 4]), None, "the end");
+    }
+
+    #[test]
+    fn every_byte_is_decoded_at_every_bit_offset() {
+        let code = |byte: u8| {
+            let length = usize::from(LENGTHS[usize::from(byte)]);
+            let offset = GROUPS[length].symbols.iter().position(|symbol| *symbol == u16::from(byte)).unwrap();
+            format!("{:0length$b}", GROUPS[length].first + offset as u32)
+        };
+        for (byte, before) in (0..=255).flat_map(|byte| (0..8).map(move |before| (byte, before))) {
+            let text = [vec![b'0'; before], vec![byte; 3]].concat();
+            let bits = text.iter().copied().map(code).collect::<String>() + "1111111";
+            let octet = |bits: &[u8]| bits.iter().fold(0, |octet, bit| octet << 1 | bit & 1);
+            let coded: Vec<u8> = bits.as_bytes().chunks_exact(8).map(octet).collect();
+            let mut decoded = Vec::new();
+            assert_eq!(decode(&coded, |byte| decoded.push(byte)), Some(()), "{text:?}");
+            assert_eq!(decoded, text);
+        }
     }
 
     /// The code is complete: every sequence of bits means something.

@@ -1,9 +1,40 @@
-//! Integers and strings of field sections (RFC 9204 §4.1; RFC 7541 §5.1, §5.2).
+//! The integers and strings of HPACK, which QPACK uses too (RFC 7541 §5.1, §5.2; RFC 9204 §4.1).
 
-use super::{Error, huffman};
+mod huffman;
 
 /// The greatest shift under which 7 bits more keep an integer below 2⁶³.
 const MAX_SHIFT: u32 = 56;
+
+/// An integer or string is truncated or invalid.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Malformed;
+
+/// A string as it was sent.
+#[derive(Clone, Copy)]
+pub(super) struct CodedString<'s> {
+    pub(super) is_huffman: bool,
+    pub(super) bytes: &'s [u8],
+}
+
+impl CodedString<'_> {
+    /// Passes each decoded byte to `visit`.
+    pub(super) fn for_each(self, visit: impl FnMut(u8)) -> Result<(), Malformed> {
+        if self.is_huffman {
+            return huffman::decode(self.bytes, visit).ok_or(Malformed);
+        }
+        self.bytes.iter().copied().for_each(visit);
+        Ok(())
+    }
+
+    /// Appends the decoded string.
+    pub(super) fn decode(self, into: &mut Vec<u8>) -> Result<(), Malformed> {
+        if self.is_huffman {
+            return self.for_each(|byte| into.push(byte));
+        }
+        into.extend_from_slice(self.bytes);
+        Ok(())
+    }
+}
 
 /// Reads a section from its beginning.
 pub(super) struct Reader<'s> {
@@ -19,19 +50,24 @@ impl<'s> Reader<'s> {
         self.rest.is_empty()
     }
 
+    /// The bytes that have not been read.
+    pub(super) fn rest(&self) -> &'s [u8] {
+        self.rest
+    }
+
     /// Peeks at the next byte; 0 at the end.
     pub(super) fn first(&self) -> u8 {
         self.rest.first().copied().unwrap_or_default()
     }
 
-    fn byte(&mut self) -> Result<u8, Error> {
-        let (first, rest) = self.rest.split_first().ok_or(Error::Malformed)?;
+    fn byte(&mut self) -> Result<u8, Malformed> {
+        let (first, rest) = self.rest.split_first().ok_or(Malformed)?;
         self.rest = rest;
         Ok(*first)
     }
 
     /// Reads an integer with a prefix of `bits` bits. Also returns its first byte.
-    pub(super) fn integer(&mut self, bits: u8) -> Result<(u8, u64), Error> {
+    pub(super) fn integer(&mut self, bits: u8) -> Result<(u8, u64), Malformed> {
         let first = self.byte()?;
         let mask = u8::MAX >> (8 - bits);
         let mut value = u64::from(first & mask);
@@ -45,20 +81,21 @@ impl<'s> Reader<'s> {
                 return Ok((first, value));
             }
         }
-        Err(Error::Malformed)
+        Err(Malformed)
     }
 
     /// A string whose length is in the low bits of a byte; the bit above says that it is Huffman-coded.
-    pub(super) fn string(&mut self, bits: u8, into: &mut Vec<u8>) -> Result<(), Error> {
+    pub(super) fn coded_string(&mut self, bits: u8) -> Result<CodedString<'s>, Malformed> {
         let (first, length) = self.integer(bits)?;
-        let length = usize::try_from(length).map_err(|_| Error::Malformed)?;
-        let (text, rest) = self.rest.split_at_checked(length).ok_or(Error::Malformed)?;
+        let length = usize::try_from(length).map_err(|_| Malformed)?;
+        let (bytes, rest) = self.rest.split_at_checked(length).ok_or(Malformed)?;
         self.rest = rest;
-        if first & (1 << bits) == 0 {
-            into.extend_from_slice(text);
-            return Ok(());
-        }
-        huffman::decode(text, into).ok_or(Error::Malformed)
+        Ok(CodedString { is_huffman: first & (1 << bits) != 0, bytes })
+    }
+
+    /// Reads such a string and appends it, decoded.
+    pub(super) fn string(&mut self, bits: u8, into: &mut Vec<u8>) -> Result<(), Malformed> {
+        self.coded_string(bits)?.decode(into)
     }
 }
 
@@ -95,7 +132,7 @@ mod tests {
             assert_eq!(written, bytes);
             assert_eq!(Reader::new(bytes).integer(bits), Ok((bytes[0], value as u64)));
         }
-        assert_eq!(Reader::new(&[0xff; 12]).integer(8), Err(Error::Malformed), "it never ends");
+        assert_eq!(Reader::new(&[0xff; 12]).integer(8), Err(Malformed), "it never ends");
     }
 
     proptest! {
