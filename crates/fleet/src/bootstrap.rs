@@ -46,6 +46,8 @@ pub(crate) const IGNORE_UNKNOWN_FIELDS: &str = "--ignore-unknown-dynamic-fields"
 #[must_use]
 pub fn runtime() -> Map<String, Value> {
     let keys = [
+        // By default Envoy drops the bytes by which a chunk exceeds its size, and forwards the rest as complete.
+        ("envoy.reloadable_features.strict_chunk_parsing", Value::from(true)),
         // We validate regular expressions ourselves. Envoy's limit would reject some that the API allows.
         ("re2.max_program_size.error_level", Value::from(u32::MAX)),
         // Repeated headers are matched as one comma-joined value (RFC 9110 §5.3).

@@ -23,10 +23,12 @@ local function canonical_escape(digits)
   return byte:find("[A-Za-z0-9._~-]") and byte or "%" .. digits:upper()
 end
 
--- The path at index 0, then its variants; nil if there are more than MAX_VARIANTS.
+-- The path at index 0, then its variants; nil if there are more than MAX_VARIANTS. Envoy matches escapes in the case that
+-- they were sent in, so the canonical path is a variant if it differs.
 local function variants(path)
-  path = path:gsub("%%(%x%x)", canonical_escape)
-  local found, seen, index = { [0] = path }, { [path] = true }, 0
+  local canonical = path:gsub("%%(%x%x)", canonical_escape)
+  local found, seen, index = { [0] = path }, { [canonical] = true }, 0
+  if canonical ~= path then found[1], index = canonical, 1 end
   while found[index] do
     for _, step in ipairs(STEPS) do
       local variant = step(found[index])

@@ -192,6 +192,8 @@ fn http3(settings: &Settings) -> Http3ProtocolOptions {
     Http3ProtocolOptions {
         quic_protocol_options: Some(quic::limits(settings)),
         allow_extended_connect: true,
+        // As in HTTP/2, a target or header value may have non-ASCII bytes.
+        disallow_obs_text: Some(boolean(false)),
         ..Http3ProtocolOptions::default()
     }
 }
