@@ -3,21 +3,28 @@
 //!
 //! Resources and requests are generated from a seed (`PORTCULLIS_SEED`, or a fixed one), so that rules overlap in
 //! precedence, hostnames, paths and filters. `PORTCULLIS_SECONDS` sets a minimum duration and `PORTCULLIS_ROUNDS` a
-//! minimum number of rounds.
+//! minimum number of rounds. A third of the requests use HTTP/2.
+//!
+//! The other tests compare fixed cases: [`versions`] (requests that change HTTP version), [`responses`] (what
+//! backends send) and [`malformed_requests`], among others.
 
 mod ambiguous_paths;
+mod auth_service;
 mod client;
 mod connections;
 mod expected;
-mod gate;
-mod guards;
-mod hygiene;
+mod http2;
+mod malformed_requests;
 #[path = "../../../../crates/routing/tests/it/oracle.rs"]
 mod oracle;
 mod outcome;
+mod protections;
+mod raw_clients;
 mod requests;
 mod resources;
+mod responses;
 mod rules;
+mod versions;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -30,7 +37,7 @@ use portcullis_e2e::{Portcullis, files};
 
 use client::Client;
 use expected::Resolved;
-use resources::Site;
+use resources::Fixture;
 
 /// Resource sets, and requests per set: 30,000 cases, of which the oracle checks over 20,000.
 const ROUNDS: u64 = 150;
@@ -45,9 +52,14 @@ fn setting(name: &str, default: u64) -> u64 {
 }
 
 /// Both engines, serving one directory. Each has one worker, so a change seen on one connection applies to all.
-fn engines(folder: &Path, envoy: &Path, more: &[&str]) -> [Portcullis; 2] {
-    [(NATIVE, &[][..]), (ENVOY, &["--envoy", envoy.to_str().unwrap()])]
-        .map(|(ip, own)| Portcullis::run_on(ip, folder, [&["--echo", "--workers", "1"], own, more].concat()))
+fn engines(directory: &Path, envoy: &Path, arguments: &[&str]) -> [Portcullis; 2] {
+    [(NATIVE, &[][..]), (ENVOY, &["--envoy", envoy.to_str().unwrap()])].map(|(ip, engine_arguments)| {
+        Portcullis::run_on(
+            ip,
+            directory,
+            [&["--echo", "--workers", "1"], engine_arguments, arguments].concat(),
+        )
+    })
 }
 
 #[test]
@@ -56,32 +68,32 @@ fn both_engines_behave_identically() {
     let seed = setting("PORTCULLIS_SEED", 7);
     let end = Instant::now() + Duration::from_secs(setting("PORTCULLIS_SECONDS", 0));
     let mut random = Rng::with_seed(seed);
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("all.yaml");
-    let site = Site::new();
-    fs::write(&file, site.draw(&mut random, 0)).unwrap();
-    let _engines = engines(folder.path(), &envoy, &["--log", "error"]);
-    let (mut statuses, mut judged) = (BTreeMap::<u16, usize>::new(), 0);
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("all.yaml");
+    let fixture = Fixture::new();
+    fs::write(&file, fixture.generate(&mut random, 0)).unwrap();
+    let _engines = engines(directory.path(), &envoy, &["--log", "error"]);
+    let (mut statuses, mut checked) = (BTreeMap::<u16, usize>::new(), 0);
     let rounds = usize::try_from(setting("PORTCULLIS_ROUNDS", ROUNDS)).unwrap();
     for round in (1..).take_while(|round| *round <= rounds || Instant::now() < end) {
-        let resources = site.draw(&mut random, round);
+        let resources = fixture.generate(&mut random, round);
         files::replace(&file, &resources);
-        let meaning = Resolved::of(&resources);
-        let mut clients = [NATIVE, ENVOY].map(|ip| Client::of_round(ip, &site, round));
+        let resolved = Resolved::of(&resources);
+        let mut clients = [NATIVE, ENVOY].map(|ip| Client::for_round(ip, &fixture, round));
         for _ in 0..REQUESTS {
-            let request = requests::draw(&mut random);
-            let [native, envoy] = clients.each_mut().map(|client| client.ask(&request));
+            let request = requests::generate(&mut random);
+            let [native, envoy] = clients.each_mut().map(|client| client.send(&request));
             assert_eq!(native, envoy, "seed {seed}, round {round}: {request:?}\n{resources}");
-            if let Some(expected) = meaning.expected(&request) {
+            if let Some(expected) = resolved.expected(&request) {
                 assert!(
                     native.is(&expected),
                     "seed {seed}, round {round}: {request:?} is {expected:?}, not {native:?}\n{resources}"
                 );
-                judged += 1;
+                checked += 1;
             }
             *statuses.entry(native.status).or_default() += 1;
         }
     }
     let cases: usize = statuses.values().sum();
-    println!("{cases} cases from seed {seed}, {judged} judged by the oracle too; by status: {statuses:?}");
+    println!("{cases} cases from seed {seed}, {checked} also checked by the oracle; by status: {statuses:?}");
 }

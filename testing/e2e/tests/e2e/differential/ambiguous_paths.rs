@@ -11,7 +11,7 @@ use portcullis_testkit::wait_for;
 use quinn::crypto::rustls::QuicClientConfig;
 use serde_json::{Value, json};
 
-use crate::differential::{ENVOY, NATIVE, engines, gate};
+use crate::differential::{ENVOY, NATIVE, auth_service, engines};
 
 /// A path with more variants than are checked.
 const TOO_MANY_VARIANTS: &str = "/a;b/c//d%2Fe%5Cf/g%3Bh";
@@ -74,15 +74,15 @@ fn open(listeners: &str) -> String {
     manifests::gateway(listeners)
         + manifests::ROUTE
         + manifests::SERVICE
-        + &manifests::service("gate", gate::start())
+        + &manifests::service("auth", auth_service::start())
 }
 
 fn protected() -> String {
     let unknown = json!({ "type": "ExtensionRef", "extensionRef": { "group": "a.test", "kind": "Guard", "name": "g" } });
     route(&[
-        rule("/admin", &[auth("/one", "gate")]),
-        rule("/admin/same", &[auth("/one", "gate")]),
-        rule("/admin/other", &[auth("/two", "gate")]),
+        rule("/admin", &[auth("/one", "auth")]),
+        rule("/admin/same", &[auth("/one", "auth")]),
+        rule("/admin/other", &[auth("/two", "auth")]),
         rule("/unresolved", &[unknown]),
         rule("/serviceless", &[auth("/one", "missing")]),
     ])
@@ -93,10 +93,10 @@ fn over_http1(server: SocketAddr, method: &str, target: &str, fields: &str) -> (
     let mut connection = Connection::open(server).unwrap();
     connection.send(format!("{method} {target} HTTP/1.1\r\n{fields}\r\n\r\n").as_bytes()).unwrap();
     let response = connection.receive(method).unwrap();
-    let seen: Value = serde_json::from_slice(&response.body).unwrap_or_default();
-    let query = seen["query"].as_str().filter(|query| !query.is_empty());
+    let received: Value = serde_json::from_slice(&response.body).unwrap_or_default();
+    let query = received["query"].as_str().filter(|query| !query.is_empty());
     let query = query.map(|query| format!("?{query}")).unwrap_or_default();
-    (response.status, seen["path"].as_str().map(|path| format!("{path}{query}")))
+    (response.status, received["path"].as_str().map(|path| format!("{path}{query}")))
 }
 
 fn request(scheme: &str, target: &str) -> http::Request<()> {
@@ -126,15 +126,16 @@ async fn over_http3(server: SocketAddr, authority: &TestCa, target: &str) -> u16
 #[test]
 fn no_spelling_of_a_protected_path_is_served_by_a_rule_that_lacks_the_protection() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
-    let (folder, authority) = (tempfile::tempdir().unwrap(), TestCa::default());
+    let (directory, authority) = (tempfile::tempdir().unwrap(), TestCa::default());
     let (port, quic) = (ports::free(), ports::free());
     let listeners = format!(
         "{{name: http, protocol: HTTP, port: {port}}}, {{name: open, protocol: HTTP, port: {port}, hostname: b.test}}, \
          {{name: h3, protocol: microgateway.airlock.com/http3, port: {quic}, tls: {{certificateRefs: [{{name: c}}]}}}}"
     );
     let secret = authority.issue(&["a.test"]).secret("c");
-    fs::write(folder.path().join("all.yaml"), open(&listeners) + &protected() + "---\n" + &secret).unwrap();
-    let [native, _envoy] = engines(folder.path(), &envoy, &[]);
+    fs::write(directory.path().join("all.yaml"), open(&listeners) + &protected() + "---\n" + &secret)
+        .unwrap();
+    let [native, _envoy] = engines(directory.path(), &envoy, &[]);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     // Envoy resolves `..;` itself, before it matches (docs/tasks/envoy.md).
     for (ip, dots_with_parameter) in [(NATIVE, 400), (ENVOY, 401)] {
@@ -154,10 +155,27 @@ fn no_spelling_of_a_protected_path_is_served_by_a_rule_that_lacks_the_protection
     assert!(metrics.contains("reason=\"ambiguous_path\""), "{metrics}");
 }
 
+/// curl encodes with lower-case digits. Envoy keeps their case, so there the protected rule does not match.
+#[test]
+fn lower_case_percent_encoding_does_not_bypass_a_protection() {
+    let Some(envoy) = portcullis_envoy::for_test() else { return };
+    let (directory, port) = (tempfile::tempdir().unwrap(), ports::free());
+    let protected = route(&[rule("/caf%C3%A9", &[auth("/one", "auth")])]);
+    let resources = open(&format!("{{name: http, protocol: HTTP, port: {port}}}")) + &protected;
+    fs::write(directory.path().join("all.yaml"), resources).unwrap();
+    let _engines = engines(directory.path(), &envoy, &[]);
+    for (ip, lower_case) in [(NATIVE, 401), (ENVOY, 400)] {
+        let status =
+            |target| over_http1((ip, port).into(), "GET", target, "Host: a.test\r\nAuthorization: bad").0;
+        let targets = ["/caf%C3%A9", "/caf%c3%a9", "/caf%C3%a9/x", "/caf%c3%a8"];
+        assert_eq!(targets.map(status), [401, lower_case, lower_case, 200], "{ip}");
+    }
+}
+
 #[test]
 fn explain_names_the_variant_and_the_rule_that_protects_it() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("all.yaml");
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("all.yaml");
     fs::write(&file, open("{name: http, protocol: HTTP, port: 80}") + &protected()).unwrap();
     let explain = |target: &str| -> Value {
         let url = format!("http://a.test{target}");
@@ -177,13 +195,13 @@ fn explain_names_the_variant_and_the_rule_that_protects_it() {
 #[test]
 fn variants_are_matched_after_listener_filters() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
-    let (folder, port) = (tempfile::tempdir().unwrap(), ports::free());
-    let filters = json!({ "requests": [auth("/listener/telling", "gate")] });
-    let mut admin = rule("/admin", &[auth("/rule", "gate")]);
+    let (directory, port) = (tempfile::tempdir().unwrap(), ports::free());
+    let filters = json!({ "requests": [auth("/listener/verbose", "auth")] });
+    let mut admin = rule("/admin", &[auth("/rule", "auth")]);
     admin["matches"][0]["headers"] = json!([{ "name": "x-want", "value": "1" }]);
     let listener = format!("{{name: http, protocol: HTTP, port: {port}, filters: {filters}}}");
-    fs::write(folder.path().join("all.yaml"), open(&listener) + &route(&[admin])).unwrap();
-    let _engines = engines(folder.path(), &envoy, &[]);
+    fs::write(directory.path().join("all.yaml"), open(&listener) + &route(&[admin])).unwrap();
+    let _engines = engines(directory.path(), &envoy, &[]);
     for ip in [NATIVE, ENVOY] {
         let status = |target| over_http1((ip, port).into(), "GET", target, "Host: a.test").0;
         assert_eq!(["//admin", "/admin//x", "//open", "/"].map(status), [400, 200, 200, 200], "{ip}");
@@ -194,12 +212,12 @@ fn variants_are_matched_after_listener_filters() {
 #[test]
 fn a_preflight_is_checked_only_if_it_would_be_forwarded() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
-    let (folder, port) = (tempfile::tempdir().unwrap(), ports::free());
+    let (directory, port) = (tempfile::tempdir().unwrap(), ports::free());
     let cors = json!({ "type": "CORS", "cors": { "allowOrigins": ["https://app.test"] } });
-    let rules = route(&[rule("/admin", &[auth("/rule", "gate"), cors])]);
+    let rules = route(&[rule("/admin", &[auth("/rule", "auth"), cors])]);
     let resources = open(&format!("{{name: http, protocol: HTTP, port: {port}}}")) + &rules;
-    fs::write(folder.path().join("all.yaml"), resources).unwrap();
-    let _engines = engines(folder.path(), &envoy, &[]);
+    fs::write(directory.path().join("all.yaml"), resources).unwrap();
+    let _engines = engines(directory.path(), &envoy, &[]);
     let fields = "Host: a.test\r\nOrigin: https://app.test\r\nAccess-Control-Request-Method: GET";
     for ip in [NATIVE, ENVOY] {
         let status = |target| over_http1((ip, port).into(), "OPTIONS", target, fields).0;
@@ -210,11 +228,11 @@ fn a_preflight_is_checked_only_if_it_would_be_forwarded() {
 #[test]
 fn the_check_reaches_open_connections_and_ends_with_the_last_protection() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
-    let (folder, port) = (tempfile::tempdir().unwrap(), ports::free());
+    let (directory, port) = (tempfile::tempdir().unwrap(), ports::free());
     let (file, unprotected) =
-        (folder.path().join("all.yaml"), open(&format!("{{name: http, protocol: HTTP, port: {port}}}")));
+        (directory.path().join("all.yaml"), open(&format!("{{name: http, protocol: HTTP, port: {port}}}")));
     fs::write(&file, &unprotected).unwrap();
-    let _engines = engines(folder.path(), &envoy, &[]);
+    let _engines = engines(directory.path(), &envoy, &[]);
     let mut connections = [NATIVE, ENVOY].map(|ip| Connection::open((ip, port).into()).unwrap());
     files::replace(&file, &(unprotected.clone() + &protected()));
     for connection in &mut connections {

@@ -5,13 +5,15 @@ use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::time::{Duration, Instant};
 
+use http::Version;
 use portcullis_e2e::http::{Connection, Response};
 use rustls::{ClientConnection, StreamOwned};
 
 use crate::differential::expected::Expected;
+use crate::differential::http2::Http2Connection;
 use crate::differential::outcome::Outcome;
 use crate::differential::requests::Request;
-use crate::differential::resources::{Site, marker};
+use crate::differential::resources::{Fixture, marker};
 
 /// A generous timeout.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -19,57 +21,81 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 trait Stream: Read + Write {}
 impl<S: Read + Write> Stream for S {}
 
-/// A client that keeps one plaintext connection, and one TLS connection per server name.
+enum AnyConnection {
+    Http1(Connection<Box<dyn Stream>>),
+    Http2(Http2Connection),
+}
+
+/// A connection's TLS server name, and whether it uses HTTP/2.
+type ConnectionKey = (Option<String>, bool);
+
+/// A client that keeps its connections open.
 pub(crate) struct Client<'s> {
     ip: Ipv4Addr,
-    site: &'s Site,
-    kept: HashMap<Option<String>, Connection<Box<dyn Stream>>>,
+    fixture: &'s Fixture,
+    connections: HashMap<ConnectionKey, AnyConnection>,
 }
 
 impl<'s> Client<'s> {
     /// Returns once the resources of a round are served at both ports.
-    pub(crate) fn of_round(ip: Ipv4Addr, site: &'s Site, round: usize) -> Client<'s> {
-        let mut client = Client { ip, site, kept: HashMap::new() };
+    pub(crate) fn for_round(ip: Ipv4Addr, fixture: &'s Fixture, round: usize) -> Client<'s> {
+        let mut client = Client { ip, fixture, connections: HashMap::new() };
         let end = Instant::now() + TIMEOUT;
-        for request in [false, true].map(|over_tls| Request::of(&marker(round), over_tls)) {
+        for request in [false, true].map(|uses_tls| Request::of(&marker(round), uses_tls)) {
             let served = Expected::Rule { name: "marker/0".to_owned(), may_fail: false };
-            while let Some(other) = Some(client.ask(&request)).filter(|outcome| !outcome.is(&served)) {
+            while let Some(other) = Some(client.send(&request)).filter(|outcome| !outcome.is(&served)) {
                 assert!(Instant::now() < end, "{ip} does not serve round {round}: {other:?}");
-                client.kept.clear();
+                client.connections.clear();
                 std::thread::sleep(Duration::from_millis(5)); // a reload has no event that a client could await
             }
         }
         client
     }
 
-    /// Sends a request, and sends it again if the keep-alive connection was closed meanwhile.
-    pub(crate) fn ask(&mut self, request: &Request) -> Outcome {
-        let kept = self.kept.remove(&request.server_name);
-        let answer = kept.and_then(|kept| self.ask_over(kept, request));
-        let answer = answer.or_else(|| self.ask_over(self.connect(request), request));
-        answer.map_or_else(Outcome::default, |answer| Outcome::of(request, &answer))
+    /// Sends a request, and sends it again if the open connection was closed meanwhile.
+    pub(crate) fn send(&mut self, request: &Request) -> Outcome {
+        let open = self.connections.remove(&key(request));
+        let response = open.and_then(|open| self.send_on(open, request));
+        let response = response.or_else(|| self.send_on(self.connect(request)?, request));
+        response.map_or_else(Outcome::default, |response| Outcome::of(request, &response))
     }
 
-    fn connect(&self, request: &Request) -> Connection<Box<dyn Stream>> {
-        let port = if request.server_name.is_some() { self.site.tls_port } else { self.site.plaintext_port };
+    /// `None` if the handshake fails.
+    fn connect(&self, request: &Request) -> Option<AnyConnection> {
+        let Fixture { tls_port, plaintext_port, ca, .. } = self.fixture;
+        let port = if request.server_name.is_some() { *tls_port } else { *plaintext_port };
+        if request.version == Version::HTTP_2 {
+            let tls = request.server_name.as_deref().map(|name| (ca, name));
+            return Http2Connection::open((self.ip, port).into(), tls).map(AnyConnection::Http2);
+        }
         let stream = TcpStream::connect((self.ip, port)).expect("it listens");
         stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         stream.set_nodelay(true).unwrap();
-        let Some(name) = request.server_name.clone() else { return Connection::over(Box::new(stream)) };
-        let tls = ClientConnection::new(self.site.authority.client(&[]), name.try_into().unwrap());
-        Connection::over(Box::new(StreamOwned::new(tls.unwrap(), stream)))
+        let stream: Box<dyn Stream> = match request.server_name.clone() {
+            None => Box::new(stream),
+            Some(name) => {
+                let tls = ClientConnection::new(ca.client(&[]), name.try_into().unwrap());
+                Box::new(StreamOwned::new(tls.unwrap(), stream))
+            }
+        };
+        Some(AnyConnection::Http1(Connection::over(stream)))
     }
 
-    fn ask_over(
-        &mut self,
-        mut connection: Connection<Box<dyn Stream>>,
-        request: &Request,
-    ) -> Option<Response> {
-        connection.send(request.text().as_bytes()).ok()?;
-        let answer = connection.receive(request.method).ok()?;
-        if !answer.header("connection").is_some_and(|value| value.eq_ignore_ascii_case("close")) {
-            self.kept.insert(request.server_name.clone(), connection);
+    fn send_on(&mut self, mut connection: AnyConnection, request: &Request) -> Option<Response> {
+        let response = match &mut connection {
+            AnyConnection::Http1(http1) => {
+                http1.send(request.text().as_bytes()).ok()?;
+                http1.receive(request.method).ok()?
+            }
+            AnyConnection::Http2(http2) => http2.send(request.for_http2())?,
+        };
+        if !response.header("connection").is_some_and(|value| value.eq_ignore_ascii_case("close")) {
+            self.connections.insert(key(request), connection);
         }
-        Some(answer)
+        Some(response)
     }
+}
+
+fn key(request: &Request) -> ConnectionKey {
+    (request.server_name.clone(), request.version == Version::HTTP_2)
 }

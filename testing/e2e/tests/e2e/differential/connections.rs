@@ -10,63 +10,64 @@ use serde_json::Value;
 
 use crate::differential::{ENVOY, NATIVE, engines};
 
-/// Behind a load balancer, the PROXY header identifies the client. HTTP/1.0 needs no Host (semantics §3).
+/// Behind a load balancer, the PROXY header identifies the client. HTTP/1.0 needs no Host.
 #[test]
 fn backends_see_the_client_address_from_the_proxy_protocol() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
-    let (folder, port) = (tempfile::tempdir().unwrap(), ports::free());
-    fs::write(folder.path().join("all.yaml"), manifests::served(port)).unwrap();
-    let _engines = engines(folder.path(), &envoy, &["--proxy-protocol", &port.to_string()]);
+    let (directory, port) = (tempfile::tempdir().unwrap(), ports::free());
+    fs::write(directory.path().join("all.yaml"), manifests::served(port)).unwrap();
+    let _engines = engines(directory.path(), &envoy, &["--proxy-protocol", &port.to_string()]);
     for ip in [NATIVE, ENVOY] {
         let mut connection = Connection::open((ip, port).into()).unwrap();
         connection.send(b"PROXY TCP4 192.0.2.7 192.0.2.1 5555 80\r\n").unwrap();
         connection.send(b"GET / HTTP/1.0\r\nX-Forwarded-For: 192.0.2.66\r\n\r\n").unwrap();
-        let answer = connection.receive("GET").unwrap();
-        assert_eq!(answer.status, 200, "{ip}");
-        let seen: Value = serde_json::from_slice(&answer.body).unwrap();
-        assert_eq!(seen["headers"]["x-forwarded-for"], "192.0.2.7", "{ip}");
+        let response = connection.receive("GET").unwrap();
+        assert_eq!(response.status, 200, "{ip}");
+        let received: Value = serde_json::from_slice(&response.body).unwrap();
+        assert_eq!(received["headers"]["x-forwarded-for"], "192.0.2.7", "{ip}");
     }
 }
 
-/// Semantics 2.7: every request gets its rule's retries, however many fail at once.
+/// Every request gets its rule's retries, however many fail at once.
 #[test]
 fn many_requests_are_retried_at_once() {
-    const MANY: usize = 20;
+    const REQUESTS: usize = 20;
     let Some(envoy) = portcullis_envoy::for_test() else { return };
-    let (folder, port) = (tempfile::tempdir().unwrap(), ports::free());
+    let (directory, port) = (tempfile::tempdir().unwrap(), ports::free());
     let backend = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let retrying = manifests::http(port).replace("- backendRefs", "- retry: {codes: [500]}\n    backendRefs");
     let service = manifests::service("a", backend.local_addr().unwrap().port());
-    fs::write(folder.path().join("all.yaml"), retrying + &service).unwrap();
-    let _engines = engines(folder.path(), &envoy, &[]);
+    fs::write(directory.path().join("all.yaml"), retrying + &service).unwrap();
+    let _engines = engines(directory.path(), &envoy, &[]);
     std::thread::spawn(move || {
         for status in [500, 200, 500, 200] {
-            for mut stream in backend.incoming().flatten().take(MANY).collect::<Vec<_>>() {
+            for mut stream in backend.incoming().flatten().take(REQUESTS).collect::<Vec<_>>() {
                 assert_ne!(stream.read(&mut [0; 4096]).unwrap(), 0);
-                let answer = format!("HTTP/1.1 {status} X\r\nConnection: close\r\nContent-Length: 0\r\n\r\n");
-                stream.write_all(answer.as_bytes()).unwrap();
+                let response =
+                    format!("HTTP/1.1 {status} X\r\nConnection: close\r\nContent-Length: 0\r\n\r\n");
+                stream.write_all(response.as_bytes()).unwrap();
             }
         }
     });
     for ip in [NATIVE, ENVOY] {
-        let ask = move || http::get((ip, port).into(), "a.test", "/").map(|answer| answer.status).ok();
-        let asking = [(); MANY].map(|()| std::thread::spawn(ask));
-        assert_eq!(asking.map(|asked| asked.join().unwrap()), [Some(200); MANY], "{ip}");
+        let status = move || http::get((ip, port).into(), "a.test", "/").map(|response| response.status).ok();
+        let clients = [(); REQUESTS].map(|()| std::thread::spawn(status));
+        assert_eq!(clients.map(|client| client.join().unwrap()), [Some(200); REQUESTS], "{ip}");
     }
 }
 
-/// Semantics 2.7: without `retry`, a failed connection is retried on another endpoint; with `attempts: 0` it is
+/// Without `retry`, a failed connection is retried on another endpoint; with `attempts: 0` it is
 /// not, although both rules use the same backend.
 #[test]
 fn a_failed_connect_tries_another_endpoint_unless_attempts_is_zero() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
-    let (folder, port, backend) = (tempfile::tempdir().unwrap(), ports::free(), Backend::named("a"));
+    let (directory, port, backend) = (tempfile::tempdir().unwrap(), ports::free(), Backend::named("a"));
     let once =
         "  - {matches: [{path: {value: /once}}], retry: {attempts: 0}, backendRefs: [{name: a, port: 80}]}\n";
-    let two =
+    let two_endpoints =
         manifests::service("a", backend.address.port()).replace("\"]}]", "\"]}, {addresses: [127.0.0.9]}]");
-    fs::write(folder.path().join("all.yaml"), manifests::http(port) + once + &two).unwrap();
-    let _engines = engines(folder.path(), &envoy, &[]);
+    fs::write(directory.path().join("all.yaml"), manifests::http(port) + once + &two_endpoints).unwrap();
+    let _engines = engines(directory.path(), &envoy, &[]);
     for ip in [NATIVE, ENVOY] {
         let status = |path| http::get((ip, port).into(), "a.test", path).unwrap().status;
         assert_eq!((0..50).map(|_| status("/once")).find(|status| *status != 200), Some(503), "{ip}");
@@ -79,17 +80,17 @@ fn a_failed_connect_tries_another_endpoint_unless_attempts_is_zero() {
 #[test]
 fn a_backend_is_resolved_by_name_and_may_send_many_headers() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
-    let (folder, port) = (tempfile::tempdir().unwrap(), ports::free());
+    let (directory, port) = (tempfile::tempdir().unwrap(), ports::free());
     let backend = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let route = manifests::http(port)
         .replace("name: a, port: 80", "group: gateway.envoyproxy.io, kind: Backend, name: a");
-    let named = format!(
+    let backend_by_name = format!(
         "---\napiVersion: gateway.envoyproxy.io/v1alpha1\nkind: Backend\nmetadata: {{name: a}}\n\
          spec: {{endpoints: [{{fqdn: {{hostname: localhost, port: {}}}}}]}}\n",
         backend.local_addr().unwrap().port()
     );
-    fs::write(folder.path().join("all.yaml"), route + &named).unwrap();
-    let _engines = engines(folder.path(), &envoy, &[]);
+    fs::write(directory.path().join("all.yaml"), route + &backend_by_name).unwrap();
+    let _engines = engines(directory.path(), &envoy, &[]);
     std::thread::spawn(move || {
         for mut stream in backend.incoming().flatten() {
             assert_ne!(stream.read(&mut [0; 4096]).unwrap(), 0);
@@ -97,7 +98,7 @@ fn a_backend_is_resolved_by_name_and_may_send_many_headers() {
         }
     });
     for ip in [NATIVE, ENVOY] {
-        let answer = http::get((ip, port).into(), "a.test", "/").unwrap();
-        assert_eq!((answer.status, answer.head.matches("a=b").count()), (204, 120), "{ip}");
+        let response = http::get((ip, port).into(), "a.test", "/").unwrap();
+        assert_eq!((response.status, response.head.matches("a=b").count()), (204, 120), "{ip}");
     }
 }

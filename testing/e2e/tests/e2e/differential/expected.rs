@@ -6,7 +6,7 @@ use std::sync::Arc;
 use portcullis_e2e::files;
 use portcullis_model::{Action, Listener, Model, Rule, Target, canonical_path, path_variants};
 
-use crate::differential::oracle::{self, Asked};
+use crate::differential::oracle::{self, Asked as OracleRequest};
 use crate::differential::requests::Request;
 
 /// The expected result of a request.
@@ -35,8 +35,8 @@ impl Resolved {
     /// `None` if rules are matched on a different request: the one that a preflight announces, or one modified by a
     /// listener filter.
     pub(crate) fn expected(&self, request: &Request) -> Option<Expected> {
-        let asked = asked(request);
-        let listener = self.listener(&asked.host, request.server_name.is_some());
+        let oracle_request = oracle_request(request);
+        let listener = self.listener(&oracle_request.host, request.server_name.is_some());
         if let Some(name) = &request.server_name {
             let Some(connected) = self.listener(name, true) else { return Some(Expected::Closed) };
             if listener.is_some_and(|listener| listener.id != connected.id) {
@@ -47,30 +47,30 @@ impl Resolved {
         if request.is_preflight() || !listener.filters.is_empty() {
             return None;
         }
-        let of_calls = Listener { routes: listener.grpc_routes.clone(), ..listener.clone() };
+        let grpc_listener = Listener { routes: listener.grpc_routes.clone(), ..listener.clone() };
         let rule_for = |path: String| {
-            let mut in_turn = request.is_call().then_some(&of_calls).into_iter().chain([listener]);
-            let asked = Asked { path, ..self::asked(request) };
-            in_turn.find_map(|listener| best(listener, &asked))
+            let mut listeners = request.is_grpc().then_some(&grpc_listener).into_iter().chain([listener]);
+            let oracle_request = OracleRequest { path, ..self::oracle_request(request) };
+            listeners.find_map(|listener| best(listener, &oracle_request))
         };
-        let Some(rule) = rule_for(asked.path.clone()) else { return Some(Expected::Status(404)) };
-        let mut others = path_variants(&asked.path).unwrap().into_iter().filter_map(rule_for);
-        if others.any(|other| rule.lacks_protection_of(other)) {
+        let Some(rule) = rule_for(oracle_request.path.clone()) else { return Some(Expected::Status(404)) };
+        let mut variant_rules = path_variants(&oracle_request.path).unwrap().into_iter().filter_map(rule_for);
+        if variant_rules.any(|other| rule.lacks_protection_of(other)) {
             return Some(Expected::Status(400));
         }
         let name = format!("{}/{}", rule.id.route.name, rule.id.index);
         Some(Expected::Rule { name, may_fail: may_fail(rule) })
     }
 
-    fn listener(&self, host: &str, over_tls: bool) -> Option<&Listener> {
+    fn listener(&self, host: &str, uses_tls: bool) -> Option<&Listener> {
         let all = self.0.ports.values().flat_map(|port| &port.listeners).map(Arc::as_ref);
-        all.filter(|one| one.protocol.tls().is_some() == over_tls && oracle::host_fits(&one.hostname, host))
+        all.filter(|one| one.protocol.tls().is_some() == uses_tls && oracle::host_fits(&one.hostname, host))
             .max_by_key(|listener| listener.hostname.rank())
     }
 }
 
-fn best<'l>(listener: &'l Listener, asked: &Asked) -> Option<&'l Rule> {
-    let ((_, name), index, _) = oracle::best(listener, asked)?;
+fn best<'l>(listener: &'l Listener, oracle_request: &OracleRequest) -> Option<&'l Rule> {
+    let ((_, name), index, _) = oracle::best(listener, oracle_request)?;
     let route = listener.routes.iter().find(|route| *route.origin.name == name).unwrap();
     Some(&route.rules[index])
 }
@@ -84,9 +84,9 @@ fn may_fail(rule: &Rule) -> bool {
         }
 }
 
-fn asked(request: &Request) -> Asked {
+fn oracle_request(request: &Request) -> OracleRequest {
     let (path, query) = request.target.split_once('?').unwrap_or((&request.target, ""));
-    Asked {
+    OracleRequest {
         host: request.host.split(':').next().unwrap().trim_end_matches('.').to_ascii_lowercase(),
         path: canonical_path(path).unwrap().into_owned(),
         query: query.to_owned(),

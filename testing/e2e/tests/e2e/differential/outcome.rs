@@ -9,7 +9,7 @@ use crate::differential::expected::Expected;
 use crate::differential::requests::Request;
 
 /// Request headers that are connection-specific or random.
-const OWN: [&str; 2] = ["x-request-id", "x-forwarded-for"];
+const IGNORED_REQUEST_HEADERS: [&str; 2] = ["x-request-id", "x-forwarded-for"];
 /// Response headers on which the engines must agree.
 const COMPARED_HEADERS: [&str; 11] = [
     "x-rule",
@@ -30,41 +30,42 @@ const COMPARED_HEADERS: [&str; 11] = [
 pub(crate) struct Outcome {
     /// The HTTP status, or the gRPC status of a local reply to a call; 0 without a response.
     pub(crate) status: u16,
-    told: BTreeMap<&'static str, Vec<String>>,
+    headers: BTreeMap<&'static str, Vec<String>>,
     /// The request as the backend received it, if one did.
-    seen: Option<BTreeMap<String, String>>,
+    forwarded: Option<BTreeMap<String, String>>,
 }
 
 impl Outcome {
-    pub(crate) fn of(request: &Request, answer: &Response) -> Outcome {
-        let seen: Option<Value> = serde_json::from_slice(&answer.body).ok();
-        let status = match answer.header("grpc-status") {
+    pub(crate) fn of(request: &Request, response: &Response) -> Outcome {
+        let forwarded: Option<Value> = serde_json::from_slice(&response.body).ok();
+        let status = match response.header("grpc-status") {
             Some(status) => status.parse().unwrap(),
-            None if request.is_call() && seen.is_none() => as_grpc(answer.status),
-            None => answer.status,
+            None if request.is_grpc() && forwarded.is_none() => as_grpc(response.status),
+            None => response.status,
         };
         // Envoy also applies header modifiers to its local replies (docs/tasks/envoy.md).
-        let is_own_error = seen.is_none() && answer.header("location").is_none() && status != 204;
+        let is_local_error = forwarded.is_none() && response.header("location").is_none() && status != 204;
         let is_before_rules =
-            answer.header("www-authenticate") == Some("listener") || [400, as_grpc(400)].contains(&status);
-        let counts = |name: &&str| {
-            !(is_own_error && name.starts_with("x-")
+            response.header("www-authenticate") == Some("listener") || [400, as_grpc(400)].contains(&status);
+        let is_compared = |name: &&str| {
+            !(is_local_error && name.starts_with("x-")
                 || is_before_rules && name.starts_with("access-control-"))
         };
-        let told = COMPARED_HEADERS.into_iter().filter(counts).map(|name| (name, values(answer, name)));
+        let headers =
+            COMPARED_HEADERS.into_iter().filter(is_compared).map(|name| (name, values(response, name)));
         Outcome {
             status,
-            told: told.filter(|(_, values)| !values.is_empty()).collect(),
-            seen: seen.as_ref().map(self::seen),
+            headers: headers.filter(|(_, values)| !values.is_empty()).collect(),
+            forwarded: forwarded.as_ref().map(|echoed| self::forwarded(echoed, request)),
         }
     }
 
     pub(crate) fn is(&self, expected: &Expected) -> bool {
         let has = |status: u16| self.status == status || self.status == as_grpc(status);
-        match (expected, self.told.get("x-rule")) {
+        match (expected, self.headers.get("x-rule")) {
             (Expected::Closed, _) => self.status == 0,
             (Expected::Status(status), _) => has(*status),
-            (Expected::Rule { name, .. }, Some(told)) => told.join(",") == *name,
+            (Expected::Rule { name, .. }, Some(headers)) => headers.join(",") == *name,
             (Expected::Rule { may_fail, .. }, None) => *may_fail && [401, 500, 503].into_iter().any(has),
         }
     }
@@ -82,8 +83,8 @@ fn as_grpc(status: u16) -> u16 {
 }
 
 /// The values of a header, with repeated headers joined into one list.
-fn values(answer: &Response, name: &str) -> Vec<String> {
-    let fields = answer.head.lines().skip(1).filter_map(|line| line.split_once(':'));
+fn values(response: &Response, name: &str) -> Vec<String> {
+    let fields = response.head.lines().skip(1).filter_map(|line| line.split_once(':'));
     let fields = fields.filter(|(key, _)| key.eq_ignore_ascii_case(name));
     // Envoy keeps a scheme's default port if the request has one (docs/tasks/envoy.md).
     let value_of = |value: &str| canonical(value.trim());
@@ -96,26 +97,26 @@ fn canonical(url: &str) -> String {
     let Some((scheme, rest)) = url.split_once("://") else { return url.to_owned() };
     let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
     let authority = authority.trim_end_matches('.').replace(".:", ":").to_ascii_lowercase();
-    let own = if scheme == "https" { ":443" } else { ":80" };
-    format!("{scheme}://{}{path}", authority.strip_suffix(own).unwrap_or(&authority))
+    let default_port = if scheme == "https" { ":443" } else { ":80" };
+    format!("{scheme}://{}{path}", authority.strip_suffix(default_port).unwrap_or(&authority))
 }
 
 /// The echo backend's name, and the request that it received.
-fn seen(echoed: &Value) -> BTreeMap<String, String> {
-    let mut seen = BTreeMap::new();
+fn forwarded(echoed: &Value, request: &Request) -> BTreeMap<String, String> {
+    let mut forwarded = BTreeMap::new();
     for part in ["service", "method", "path", "query", "host"] {
         if let Some(text) = echoed[part].as_str() {
-            seen.insert(part.to_owned(), text.to_owned());
+            forwarded.insert(part.to_owned(), text.to_owned());
         }
     }
     for (name, value) in echoed["headers"].as_object().into_iter().flatten() {
-        // A request without a body may have `Content-Length: 0`.
-        let is_empty_body = name == "content-length" && value == "0";
-        if !OWN.contains(&name.as_str()) && !is_empty_body {
+        // Envoy adds `Content-Length: 0` to more requests without a body than the native proxy does.
+        let is_added_length = name == "content-length" && value == "0" && !request.has_length();
+        if !IGNORED_REQUEST_HEADERS.contains(&name.as_str()) && !is_added_length {
             let fields = value.as_array().map_or_else(|| vec![value], |fields| fields.iter().collect());
             let fields: Vec<&str> = fields.into_iter().filter_map(Value::as_str).collect();
-            seen.insert(format!("header {name}"), fields.join(",").replace(", ", ","));
+            forwarded.insert(format!("header {name}"), fields.join(",").replace(", ", ","));
         }
     }
-    seen
+    forwarded
 }

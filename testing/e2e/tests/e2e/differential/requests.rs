@@ -1,14 +1,16 @@
 //! Generates random requests for the generated resources.
 
 use fastrand::Rng;
+use http::Version;
 
 use crate::differential::resources::choose;
 
 /// The server names that TLS clients use.
 pub(crate) const SERVER_NAMES: [&str; 7] =
     ["a.test", "x.a.test", "y.x.a.test", "z.a.test", "other.test", "deep.er.test", "unknown.example"];
-const ODD_HOSTS: [&str; 6] = ["A.Test", "x.a.test:18081", "127.0.0.1", "test", "a.test.", "z.a.test.:18081"];
-const CALL_TYPES: [&str; 3] = ["application/grpc", "application/grpc+proto", "application/grpc-web"];
+const UNUSUAL_HOSTS: [&str; 6] =
+    ["A.Test", "x.a.test:18081", "127.0.0.1", "test", "a.test.", "z.a.test.:18081"];
+const GRPC_CONTENT_TYPES: [&str; 3] = ["application/grpc", "application/grpc+proto", "application/grpc-web"];
 const PATHS: [&str; 34] = [
     "/",
     "/a",
@@ -45,7 +47,7 @@ const PATHS: [&str; 34] = [
     "/a/b%2F%2e%2e%2F..%5Cb",
     "/b;v=1/c",
 ];
-const QUERIES: [&str; 15] = [
+const QUERIES: [&str; 16] = [
     "",
     "",
     "?q=1",
@@ -61,6 +63,7 @@ const QUERIES: [&str; 15] = [
     "?%=1&q=%61b",
     "?=&&q=1",
     "?q=%ZZ1",
+    "?q=a{|}^[`]",
 ];
 const METHODS: [&str; 6] = ["GET", "GET", "GET", "POST", "PUT", "OPTIONS"];
 const HEADERS: [(&str, &str); 6] = [
@@ -82,19 +85,19 @@ pub(crate) struct Request {
     pub(crate) method: &'static str,
     pub(crate) host: String,
     pub(crate) target: String,
-    version: &'static str,
+    pub(crate) version: Version,
     pub(crate) headers: Vec<(&'static str, &'static str)>,
 }
 
 impl Request {
     /// A request for `/` on a host.
-    pub(crate) fn of(host: &str, over_tls: bool) -> Request {
+    pub(crate) fn of(host: &str, uses_tls: bool) -> Request {
         Request {
-            server_name: over_tls.then(|| host.to_owned()),
+            server_name: uses_tls.then(|| host.to_owned()),
             method: "GET",
             host: host.to_owned(),
             target: "/".to_owned(),
-            version: "1.1",
+            version: Version::HTTP_11,
             headers: Vec::new(),
         }
     }
@@ -105,23 +108,38 @@ impl Request {
     }
 
     /// Whether it is a gRPC call.
-    pub(crate) fn is_call(&self) -> bool {
-        self.headers.iter().any(|(_, value)| CALL_TYPES.contains(value))
+    pub(crate) fn is_grpc(&self) -> bool {
+        self.headers.iter().any(|(_, value)| GRPC_CONTENT_TYPES.contains(value))
     }
 
-    /// The request's bytes on the wire.
+    /// The request as `h2` takes it.
+    pub(crate) fn for_http2(&self) -> http::Request<()> {
+        let scheme = if self.server_name.is_some() { "https" } else { "http" };
+        let uri = format!("{scheme}://{}{}", self.host, self.target);
+        let builder = http::Request::builder().method(self.method).uri(uri);
+        let headers =
+            self.headers.iter().copied().chain(self.has_length().then_some(("content-length", "0")));
+        headers.fold(builder, |builder, (name, value)| builder.header(name, value)).body(()).unwrap()
+    }
+
+    /// Whether it has `Content-Length: 0`.
+    pub(crate) fn has_length(&self) -> bool {
+        matches!(self.method, "POST" | "PUT")
+    }
+
+    /// The request's bytes in HTTP/1.
     pub(crate) fn text(&self) -> String {
         let Request { method, host, target, version, headers, .. } = self;
         let headers: String = headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();
-        let length = if matches!(*method, "POST" | "PUT") { "Content-Length: 0\r\n" } else { "" };
-        format!("{method} {target} HTTP/{version}\r\nHost: {host}\r\n{headers}{length}\r\n")
+        let length = if self.has_length() { "Content-Length: 0\r\n" } else { "" };
+        format!("{method} {target} {version:?}\r\nHost: {host}\r\n{headers}{length}\r\n")
     }
 }
 
-pub(crate) fn draw(random: &mut Rng) -> Request {
+pub(crate) fn generate(random: &mut Rng) -> Request {
     let mut request = Request::of(choose(random, &SERVER_NAMES), random.u8(..3) == 0);
     if random.u8(..3) == 0 {
-        request.host = choose(random, &[&SERVER_NAMES[..], &ODD_HOSTS].concat()).to_owned();
+        request.host = choose(random, &[&SERVER_NAMES[..], &UNUSUAL_HOSTS].concat()).to_owned();
     }
     request.target = format!("{}{}", choose(random, &PATHS), choose(random, &QUERIES));
     request.method = choose(random, &METHODS);
@@ -129,19 +147,22 @@ pub(crate) fn draw(random: &mut Rng) -> Request {
     if random.u8(..3) == 0 {
         request.headers.push(("authorization", choose(random, &["good", "bad"])));
     }
+    if random.u8(..3) == 0 {
+        request.version = Version::HTTP_2;
+    }
     match random.u8(..50) {
-        0 => request.version = "1.0",
-        1..10 => from_a_page(random, &mut request),
+        0 => request.version = Version::HTTP_10,
+        1..10 => add_cors_headers(random, &mut request),
         10..20 => {
             request.method = "POST";
-            request.headers.push(("content-type", choose(random, &CALL_TYPES)));
+            request.headers.push(("content-type", choose(random, &GRPC_CONTENT_TYPES)));
         }
         _ => {}
     }
     request
 }
 
-fn from_a_page(random: &mut Rng, request: &mut Request) {
+fn add_cors_headers(random: &mut Rng, request: &mut Request) {
     request.headers.push(("origin", choose(random, &ORIGINS)));
     if random.bool() {
         request.method = "OPTIONS";

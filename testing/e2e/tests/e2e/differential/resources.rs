@@ -5,18 +5,18 @@ use portcullis_e2e::{TestCa, manifests, ports};
 use serde_json::{Value, json};
 
 use crate::differential::requests::SERVER_NAMES;
-use crate::differential::{gate, rules};
+use crate::differential::{auth_service, rules};
 
 /// Hostnames of listeners and routes, each of which covers some of the others.
 const HOSTNAMES: [&str; 6] = ["*.test", "*.a.test", "a.test", "x.a.test", "y.x.a.test", "*.x.a.test"];
 
 /// The resources that are the same in every round.
-pub(crate) struct Site {
+pub(crate) struct Fixture {
     pub(crate) plaintext_port: u16,
     pub(crate) tls_port: u16,
-    pub(crate) authority: TestCa,
+    pub(crate) ca: TestCa,
     /// The certificate and the authorization service.
-    lasting: String,
+    constant: String,
 }
 
 /// A host that is only served in this round.
@@ -24,24 +24,24 @@ pub(crate) fn marker(round: usize) -> String {
     format!("round-{round}.marker.example")
 }
 
-impl Site {
-    pub(crate) fn new() -> Site {
-        let authority = TestCa::default();
-        let secret = authority.issue(&[&SERVER_NAMES[..], &["*.marker.example"]].concat()).secret("all");
-        let lasting = secret + &manifests::service("gate", gate::start());
-        Site { plaintext_port: ports::free(), tls_port: ports::free(), authority, lasting }
+impl Fixture {
+    pub(crate) fn new() -> Fixture {
+        let ca = TestCa::default();
+        let secret = ca.issue(&[&SERVER_NAMES[..], &["*.marker.example"]].concat()).secret("all");
+        let constant = secret + &manifests::service("auth", auth_service::start());
+        Fixture { plaintext_port: ports::free(), tls_port: ports::free(), ca, constant }
     }
 
     /// Generates a set of resources.
-    pub(crate) fn draw(&self, random: &mut Rng, round: usize) -> String {
+    pub(crate) fn generate(&self, random: &mut Rng, round: usize) -> String {
         let mut items = Vec::from(class(random));
         let mut listeners = Vec::new();
         let tls = json!({ "certificateRefs": [{ "name": "all" }] });
-        for alike in [
+        for template in [
             json!({ "protocol": "HTTP", "port": self.plaintext_port }),
             json!({ "protocol": "HTTPS", "port": self.tls_port, "tls": tls }),
         ] {
-            add_listeners(random, round, &alike, &mut listeners);
+            add_listeners(random, round, &template, &mut listeners);
         }
         items.push(object("Gateway", "web", &json!({ "gatewayClassName": "any", "listeners": listeners })));
         items.push(plain_route("marker", &[marker(round)], ["/".to_owned()]));
@@ -58,7 +58,7 @@ impl Site {
                 (0..16).map(|number| format!("{}.{parent}", label(number))).collect();
             items.push(plain_route(&format!("hosts-{parent}"), &hostnames, ["/a/b".to_owned()]));
         }
-        items.iter().fold(self.lasting.clone(), |all, item| format!("{all}---\n{item}\n"))
+        items.iter().fold(self.constant.clone(), |all, item| format!("{all}---\n{item}\n"))
     }
 }
 
@@ -91,16 +91,16 @@ fn hostnames(random: &mut Rng) -> Vec<&'static str> {
 }
 
 /// Adds the listeners of one port.
-fn add_listeners(random: &mut Rng, round: usize, alike: &Value, listeners: &mut Vec<Value>) {
+fn add_listeners(random: &mut Rng, round: usize, template: &Value, listeners: &mut Vec<Value>) {
     let marker = marker(round);
     let hostless = (random.u8(..3) > 0).then_some(None);
     for hostname in hostnames(random).into_iter().map(Some).chain(hostless).chain([Some(&*marker)]) {
-        let mut listener = alike.clone();
+        let mut listener = template.clone();
         listener["name"] = format!("l{}", listeners.len()).into();
         if let Some(hostname) = hostname {
             listener["hostname"] = hostname.into();
         }
-        let filters = gate::filters(random, "listener");
+        let filters = auth_service::filters(random, "listener");
         if !filters.is_empty() {
             listener["filters"] = json!({ "requests": filters });
         }
@@ -114,8 +114,8 @@ fn service(name: &str) -> Value {
 
 fn route(random: &mut Rng, number: usize, listeners: usize) -> Value {
     let name = format!("r{number}");
-    let of_calls = random.u8(..4) == 0;
-    let rule = if of_calls { rules::of_calls } else { rules::of_requests };
+    let is_grpc = random.u8(..4) == 0;
+    let rule = if is_grpc { rules::grpc_rule } else { rules::http_rule };
     let rules: Vec<Value> =
         (0..random.usize(1..5)).map(|index| rule(random, &format!("{name}/{index}"))).collect();
     let mut parent = json!({ "name": "web" });
@@ -124,7 +124,7 @@ fn route(random: &mut Rng, number: usize, listeners: usize) -> Value {
     }
     let hostnames = if random.bool() { hostnames(random) } else { Vec::new() };
     let spec = json!({ "parentRefs": [parent], "hostnames": hostnames, "rules": rules });
-    let mut route = object(if of_calls { "GRPCRoute" } else { "HTTPRoute" }, &name, &spec);
+    let mut route = object(if is_grpc { "GRPCRoute" } else { "HTTPRoute" }, &name, &spec);
     route["metadata"]["creationTimestamp"] = format!("202{}-01-01T00:00:00Z", random.u8(..3)).into();
     route
 }
@@ -134,7 +134,7 @@ fn plain_route(name: &str, hostnames: &[String], paths: impl IntoIterator<Item =
     let rule = |(index, path): (usize, String)| {
         json!({
             "matches": [{ "path": { "value": path } }],
-            "filters": [rules::naming(&format!("{name}/{index}"), json!({}))],
+            "filters": [rules::rule_marker(&format!("{name}/{index}"), json!({}))],
             "backendRefs": [{ "name": "one", "port": 80 }],
         })
     };

@@ -3,7 +3,7 @@
 use fastrand::Rng;
 use serde_json::{Value, json};
 
-use crate::differential::gate;
+use crate::differential::auth_service;
 use crate::differential::resources::choose;
 
 const EXACT: [&str; 7] = ["/", "/a", "/a/", "/a/b", "/ab", "/a/b/c", "/%61/x"];
@@ -15,8 +15,8 @@ pub(crate) const SERVICES: [&str; 3] = ["one", "two", "three"];
 
 /// The filters that rules of both kinds have.
 fn common_filters(random: &mut Rng, name: &str) -> Vec<Value> {
-    let answer = if random.u8(..3) == 0 { headers(random, "x-out") } else { json!({}) };
-    let mut filters = vec![naming(name, answer)];
+    let response_headers = if random.u8(..3) == 0 { headers(random, "x-out") } else { json!({}) };
+    let mut filters = vec![rule_marker(name, response_headers)];
     if random.u8(..3) == 0 {
         filters.push(json!({
             "type": "RequestHeaderModifier", "requestHeaderModifier": headers(random, "x-in"),
@@ -26,40 +26,40 @@ fn common_filters(random: &mut Rng, name: &str) -> Vec<Value> {
 }
 
 /// A response header modifier that identifies the rule, in addition to `changes`.
-pub(crate) fn naming(name: &str, mut changes: Value) -> Value {
+pub(crate) fn rule_marker(name: &str, mut changes: Value) -> Value {
     let others = changes["set"].as_array().cloned().unwrap_or_default();
     changes["set"] = others.into_iter().chain([json!({ "name": "x-rule", "value": name })]).collect();
     json!({ "type": "ResponseHeaderModifier", "responseHeaderModifier": changes })
 }
 
 /// A rule of a GRPCRoute.
-pub(crate) fn of_calls(random: &mut Rng, name: &str) -> Value {
-    let matches: Vec<Value> = (0..random.usize(..3)).map(|_| called(random)).collect();
+pub(crate) fn grpc_rule(random: &mut Rng, name: &str) -> Value {
+    let matches: Vec<Value> = (0..random.usize(..3)).map(|_| grpc_match(random)).collect();
     json!({ "matches": matches, "filters": common_filters(random, name), "backendRefs": backends(random) })
 }
 
-fn called(random: &mut Rng) -> Value {
+fn grpc_match(random: &mut Rng) -> Value {
     let (kind, names) = match random.bool() {
         true => ("Exact", ["a", "b", "c"]),
         false => ("RegularExpression", ["[ab]", ".*", "^b.*$"]),
     };
     let (service, method) = (choose(random, &names), choose(random, &names));
-    let mut matched = match random.u8(..4) {
+    let mut route_match = match random.u8(..4) {
         0 => json!({}),
         1 => json!({ "method": { "type": kind, "service": service } }),
         2 => json!({ "method": { "type": kind, "method": method } }),
         _ => json!({ "method": { "type": kind, "service": service, "method": method } }),
     };
     if random.u8(..3) == 0 {
-        matched["headers"] = json!([value_match(random, "x-want")]);
+        route_match["headers"] = json!([value_match(random, "x-want")]);
     }
-    matched
+    route_match
 }
 
 /// A rule of an HTTPRoute.
-pub(crate) fn of_requests(random: &mut Rng, name: &str) -> Value {
-    let matches: Vec<Value> = (0..random.usize(1..3)).map(|_| matched(random)).collect();
-    let mut filters = gate::filters(random, "rule");
+pub(crate) fn http_rule(random: &mut Rng, name: &str) -> Value {
+    let matches: Vec<Value> = (0..random.usize(1..3)).map(|_| http_match(random)).collect();
+    let mut filters = auth_service::filters(random, "rule");
     filters.extend(common_filters(random, name));
     if random.u8(..5) == 0 {
         filters.push(json!({ "type": "CORS", "cors": cors(random) }));
@@ -78,23 +78,23 @@ pub(crate) fn of_requests(random: &mut Rng, name: &str) -> Value {
     json!({ "matches": matches, "filters": filters, "backendRefs": backends(random) })
 }
 
-fn matched(random: &mut Rng) -> Value {
+fn http_match(random: &mut Rng) -> Value {
     let path = match random.u8(..4) {
         0 => json!({ "type": "Exact", "value": choose(random, &EXACT) }),
         1 => json!({ "type": "RegularExpression", "value": choose(random, &PATTERNS) }),
         _ => json!({ "type": "PathPrefix", "value": choose(random, &PREFIXES) }),
     };
-    let mut matched = json!({ "path": path });
+    let mut route_match = json!({ "path": path });
     if random.u8(..4) == 0 {
-        matched["method"] = choose(random, &METHODS).into();
+        route_match["method"] = choose(random, &METHODS).into();
     }
     if random.u8(..3) == 0 {
-        matched["headers"] = json!([value_match(random, "x-want")]);
+        route_match["headers"] = json!([value_match(random, "x-want")]);
     }
     if random.u8(..4) == 0 {
-        matched["queryParams"] = json!([value_match(random, "q")]);
+        route_match["queryParams"] = json!([value_match(random, "q")]);
     }
-    matched
+    route_match
 }
 
 fn value_match(random: &mut Rng, name: &str) -> Value {
