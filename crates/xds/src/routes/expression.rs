@@ -10,8 +10,8 @@ use regex_syntax::ParserBuilder;
 use regex_syntax::hir::literal::Extractor;
 use regex_syntax::hir::{Class, ClassBytes, ClassBytesRange, Hir, HirKind, Look, Repetition};
 
-/// An expression that matches nothing.
-const NEVER: &str = r"[^\x00-\x{10FFFF}]";
+/// An expression that matches nothing. Envoy's expressions match bytes, not characters.
+const NEVER: &str = r"[^\x00-\xff]";
 
 /// An expression for a path that cannot match into the query. `None` if it has an anchor in the middle.
 pub(super) fn of_path(pattern: &str) -> Option<String> {
@@ -179,7 +179,7 @@ fn quantifier(Repetition { min, max, .. }: &Repetition) -> String {
 
 /// Matches these bytes raw or percent-encoded (RFC 3986 §2.1). Those in `special` must be encoded.
 fn encoded(bytes: &ClassBytes, special: &[u8]) -> String {
-    let raw = ranges(bytes, |byte| byte.is_ascii() && !special.contains(&byte));
+    let raw = ranges(bytes, |byte| !special.contains(&byte));
     let escapes: Vec<String> = (0..16u8)
         .filter_map(|high| {
             let low: Vec<u8> = (0..16).filter(|low| contains(bytes, high << 4 | low)).collect();

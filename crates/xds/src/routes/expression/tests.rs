@@ -30,7 +30,7 @@ const PATTERNS: [&str; 19] = [
 ];
 
 fn takes(expression: &str, text: &str) -> bool {
-    regex::Regex::new(&format!("^(?:{expression})$")).unwrap().is_match(text)
+    regex::bytes::Regex::new(&format!("(?-u)^(?:{expression})$")).unwrap().is_match(text.as_bytes())
 }
 
 /// Whether the first parameter with this name matches, as the native proxy compares it.
@@ -58,9 +58,8 @@ proptest! {
         let value = ValueMatch::Exact(text.as_str().into());
         let wanted = QueryMatch { name: name.as_str().into(), value: value.clone() };
         let expression = query::expression(&wanted).unwrap();
-        let path = format!("/x?{}", query.replace('é', "%C3%A9"));
-        let query = path.trim_start_matches("/x?");
-        prop_assert_eq!(takes(&expression, &path), meant(&name, &value, query), "{} {}", path, expression);
+        let path = format!("/x?{query}");
+        prop_assert_eq!(takes(&expression, &path), meant(&name, &value, &query), "{} {}", path, expression);
     }
 
     #[test]

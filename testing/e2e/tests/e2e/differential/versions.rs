@@ -16,10 +16,13 @@ use crate::differential::{ENVOY, NATIVE, auth_service, engines};
 
 const RULES: &str = "  - matches: [{headers: [{name: x-backend, value: HTTP/2.0}]}]
     backendRefs: [{name: h2c, port: 80}]
-  - matches: [{path: {value: /protected}}]
+  - matches: [{path: {value: /protected}}, {queryParams: [{name: admin, value: '1'}]}]
     filters: [{type: ExternalAuth, externalAuth: {protocol: HTTP, backendRef: {name: auth, port: 80}, http: {}}}]
     backendRefs: [{name: a, port: 80}]
-  - matches: [{path: {value: /caf%C3%A9}}, {queryParams: [{name: drink, value: café}]}]
+  - matches:
+    - {path: {value: /caf%C3%A9}}
+    - {queryParams: [{name: drink, value: café}]}
+    - {queryParams: [{name: food, type: RegularExpression, value: 'cr.+pe'}]}
     filters: [{type: URLRewrite, urlRewrite: {hostname: matched.test}}]
     backendRefs: [{name: a, port: 80}]
 ";
@@ -183,10 +186,23 @@ fn non_ascii_bytes_match_like_their_percent_encoding() {
     let Some(fixture) = Fixture::start() else { return };
     for (ip, client) in clients().filter(|client| *client != (ENVOY, Version::HTTP_11)) {
         let host = |target: &str| fixture.forward(ip, client, Version::HTTP_11, get(target.as_bytes()))?.host;
-        for target in ["/café", "/caf%C3%A9", "/?drink=café", "/?drink=caf%C3%A9"] {
+        for target in ["/café", "/caf%C3%A9", "/?drink=café", "/?drink=caf%C3%A9", "/?é=é&food=crêpe"] {
             assert_eq!(host(target).as_deref(), Some("matched.test"), "{ip}, {client:?}: {target}");
         }
         assert_eq!(host("/cafè?drink=cafè").as_deref(), Some("a.test"), "{ip}, {client:?}");
+    }
+}
+
+#[test]
+fn non_ascii_bytes_do_not_hide_a_protected_query_parameter() {
+    let Some(fixture) = Fixture::start() else { return };
+    for (ip, client) in clients().filter(|client| *client != (ENVOY, Version::HTTP_11)) {
+        let is_forwarded = |target: &[u8]| {
+            let request = RawRequest { headers: &[("authorization", "bad")], ..get(target) };
+            fixture.forward(ip, client, Version::HTTP_11, request).is_some()
+        };
+        let targets: [&[u8]; 3] = [b"/?a=\xe9&admin=0", b"/?a=\xe9&admin=1", b"/?\xe9=0&admin=1"];
+        assert_eq!(targets.map(is_forwarded), [true, false, false], "{ip}, {client:?}");
     }
 }
 
