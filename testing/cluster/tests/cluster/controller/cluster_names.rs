@@ -21,9 +21,13 @@ const GATEWAY_API: &str = "gateway.networking.k8s.io/v1";
 /// The Service port that only the route with `routingType: Service` uses. The pod's port is another.
 const ROUTED_PORT: u16 = 81;
 
-/// The FQDN Backends, with their ports.
-const NAMES: [(&str, u16); 2] =
-    [("cart.shop.svc.cluster.local", 80), ("headless.shop.svc.cluster.local", 3000)];
+/// The FQDN Backends, with their ports. The last two need the search domains of resolv.conf.
+const NAMES: [(&str, u16); 4] = [
+    ("cart.shop.svc.cluster.local", 80),
+    ("headless.shop.svc.cluster.local", 3000),
+    ("cart.shop.svc", 80),
+    ("cart.shop", 80),
+];
 
 #[tokio::test]
 async fn every_data_plane_reaches_backends_by_cluster_name_and_cluster_ip() {
