@@ -14,6 +14,9 @@ imagePullSecrets: []
 # Controller replicas, with leader election. Embedded mode always has one, because it binds host ports.
 replicas: 2
 
+# Sets no user or group IDs on the controller's and the fleets' pods, for platforms that assign them, such as OpenShift.
+platformUIDs: false
+
 # The GatewayClass to create.
 gatewayClass:
   create: true

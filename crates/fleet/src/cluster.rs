@@ -69,6 +69,8 @@ pub struct PodInputs {
     /// The name of the Secret in the fleet's namespace with their mTLS credentials (`tls.crt`, `tls.key` and
     /// `ca.crt`), mounted at [`CERTIFICATES`].
     pub certificates: String,
+    /// Whether to set no user or group IDs, because the platform assigns them, as OpenShift does.
+    pub platform_uids: bool,
 }
 
 /// Generates a fleet's objects, with the names and labels that identify them, in creation order: the pods'

@@ -106,7 +106,9 @@ spec:
               {{- end }}
             {{- if $fleet }}
             runAsNonRoot: true
+            {{- if not .Values.platformUIDs }}
             runAsUser: 65532
+            {{- end }}
             {{- end }}
             seccompProfile:
               type: RuntimeDefault

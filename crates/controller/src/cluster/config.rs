@@ -42,6 +42,8 @@ pub struct FleetConfig {
     pub envoy_image: String,
     /// The Portcullis image.
     pub image: String,
+    /// Whether the platform assigns the user and group IDs of the proxies' pods.
+    pub platform_uids: bool,
     /// Extra arguments for native proxies.
     pub proxy_args: Vec<String>,
 }

@@ -14,6 +14,10 @@ use crate::bootstrap::Metrics;
 const USER: u32 = 65_532;
 /// Mode 0440: the files belong to root and are read through the group.
 const GROUP_READABLE: u32 = 0o440;
+/// Mode 0444, for pods that may have no `fsGroup`. Only the container that mounts the files can reach them.
+const WORLD_READABLE: u32 = 0o444;
+/// The annotation that lists the local volumes which the cluster autoscaler may discard when it removes a node.
+const SAFE_TO_EVICT_VOLUMES: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes";
 
 /// The pods' mTLS credentials.
 pub(super) const CERTIFICATES_VOLUME: &str = "portcullis-xds";
@@ -31,6 +35,7 @@ pub(super) fn template(fleet: &Fleet, inputs: &PodInputs, builder: &mut Manifest
     let settings = fleet.pod_settings();
     let labels = settings.map(|settings| super::map(&settings.labels)).unwrap_or_default();
     let mut annotations = scrape_annotations(fleet);
+    annotations.insert(SAFE_TO_EVICT_VOLUMES.to_owned(), empty_dir_names(fleet, inputs).into());
     annotations.extend(settings.map(|settings| super::map(&settings.annotations)).unwrap_or_default());
     if let Program::Envoy(envoy) = &inputs.program {
         // Envoy reads its bootstrap only at startup, so a change must restart the pods.
@@ -56,7 +61,7 @@ fn spec(fleet: &Fleet, inputs: &PodInputs, builder: &mut ManifestBuilder) -> Map
     let Value::Object(mut spec) = defaults else { return Map::new() };
     let mut set = |field: &str, value: Value| drop(spec.insert(field.to_owned(), value));
     let security = settings.and_then(|settings| settings.security_context.as_ref());
-    set("securityContext", with_overrides(pod_security(), security.map(Embedded::as_json)));
+    set("securityContext", with_overrides(pod_security(inputs), security.map(Embedded::as_json)));
     let init_containers = containers::init(fleet, inputs, builder);
     if !init_containers.is_empty() {
         set("initContainers", init_containers.into());
@@ -102,12 +107,14 @@ fn scrape_annotations(fleet: &Fleet) -> Map<String, Value> {
 }
 
 /// Runs without privileges. The sysctl lets the proxy bind ports below 1024 without a capability.
-fn pod_security() -> Value {
-    json!({
-        "runAsNonRoot": true, "runAsUser": USER, "runAsGroup": USER, "fsGroup": USER,
+fn pod_security(inputs: &PodInputs) -> Value {
+    let context = json!({
+        "runAsNonRoot": true,
         "seccompProfile": {"type": "RuntimeDefault"},
         "sysctls": [{"name": "net.ipv4.ip_unprivileged_port_start", "value": "0"}],
-    })
+    });
+    let ids = json!({"runAsUser": USER, "runAsGroup": USER, "fsGroup": USER});
+    with_overrides(context, (!inputs.platform_uids).then_some(&ids))
 }
 
 /// The container security context, with everything unnecessary dropped.
@@ -130,17 +137,26 @@ pub(super) fn with_overrides(defaults: Value, settings: Option<&Value>) -> Value
 }
 
 fn volumes(fleet: &Fleet, inputs: &PodInputs) -> Vec<Value> {
-    let secret = json!({"secretName": inputs.certificates, "defaultMode": GROUP_READABLE});
+    let mode = if inputs.platform_uids { WORLD_READABLE } else { GROUP_READABLE };
+    let secret = json!({"secretName": inputs.certificates, "defaultMode": mode});
     let mut volumes = vec![json!({"name": CERTIFICATES_VOLUME, "secret": secret})];
     volumes.extend(match &inputs.program {
         Program::Envoy(_) => vec![
-            json!({"name": BOOTSTRAP_VOLUME, "configMap": {"name": fleet.name(), "defaultMode": GROUP_READABLE}}),
+            json!({"name": BOOTSTRAP_VOLUME, "configMap": {"name": fleet.name(), "defaultMode": mode}}),
             json!({"name": PROGRAM_VOLUME, "emptyDir": {}}),
             json!({"name": RUN_VOLUME, "emptyDir": {"medium": "Memory"}}),
         ],
-        Program::Native(_) => vec![json!({"name": STATE_VOLUME, "emptyDir": {}})],
+        // The saved configuration holds private keys, which must not reach the node's disk.
+        Program::Native(_) => vec![json!({"name": STATE_VOLUME, "emptyDir": {"medium": "Memory"}})],
     });
     volumes
+}
+
+/// The names of our `emptyDir` volumes, separated by commas. A new pod fills them again.
+fn empty_dir_names(fleet: &Fleet, inputs: &PodInputs) -> String {
+    let volumes = volumes(fleet, inputs);
+    let empty_dirs = volumes.iter().filter(|volume| volume.get("emptyDir").is_some());
+    empty_dirs.filter_map(|volume| volume.get("name")?.as_str()).collect::<Vec<_>>().join(",")
 }
 
 /// Spreads the pods over nodes and zones, so that one failure leaves the rest running.

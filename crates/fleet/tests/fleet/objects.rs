@@ -24,6 +24,8 @@ struct Case {
     #[serde(default)]
     native: bool,
     #[serde(default)]
+    platform_uids: bool,
+    #[serde(default)]
     ports: Option<Vec<String>>,
     #[serde(default)]
     addresses: Vec<std::net::IpAddr>,
@@ -119,7 +121,7 @@ fn supply(case: &Case) -> PodInputs {
             cluster: "edge/web".into(),
         }),
     };
-    PodInputs { program, certificates: "web-xds".into() }
+    PodInputs { program, certificates: "web-xds".into(), platform_uids: case.platform_uids }
 }
 
 /// The spec after admission, as an API server would store it.

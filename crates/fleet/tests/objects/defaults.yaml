@@ -118,7 +118,7 @@ expect:
         metadata: {annotations: {portcullis.dev/bootstrap: null}}
         spec:
           initContainers: null
-          volumes: [{name: portcullis-xds}, {name: portcullis-state, emptyDir: {}}]
+          volumes: [{name: portcullis-xds}, {name: portcullis-state, emptyDir: {medium: Memory}}]
           containers:
             - name: portcullis
               image: portcullis:1

@@ -56,6 +56,9 @@ pub(crate) struct FleetOptions {
     /// version)
     #[arg(long, value_name = "IMAGE")]
     image: Option<String>,
+    /// Set no user, group or fsGroup on the proxies' pods, for platforms that assign them, such as OpenShift
+    #[arg(long)]
+    platform_uids: bool,
     /// During CA rotation, how long the new CA is trusted before it signs certificates (default: 1h)
     #[arg(long, value_name = "TIME", value_parser = values::duration, conflicts_with = "xds_certificates")]
     xds_ca_overlap: Option<Duration>,
@@ -81,6 +84,7 @@ impl FleetOptions {
             ("--xds-address", self.xds_address.is_some()),
             ("--envoy-image", self.envoy_image.is_some()),
             ("--image", self.image.is_some()),
+            ("--platform-uids", self.platform_uids),
             ("--xds-ca-overlap", self.xds_ca_overlap.is_some()),
         ];
         options.into_iter().find(|(_, given)| *given).map(|(option, _)| option)
@@ -116,6 +120,7 @@ impl FleetOptions {
             certificates: self.xds_certificates.clone(),
             envoy_image: self.envoy_image.as_deref().unwrap_or(ENVOY_IMAGE).to_owned(),
             image: self.image.as_deref().unwrap_or(IMAGE).to_owned(),
+            platform_uids: self.platform_uids,
             proxy_args,
         }
     }

@@ -45,6 +45,7 @@ struct PodSettings {
     engine: FleetEngine,
     image: String,
     own_image: String,
+    platform_uids: bool,
     host: String,
     port: u16,
     /// Extra arguments for native proxies.
@@ -147,6 +148,7 @@ impl PodSettings {
             engine: config.engine.clone(),
             image: config.envoy_image.clone(),
             own_image: config.image.clone(),
+            platform_uids: config.platform_uids,
             host,
             port,
             proxy_args: config.proxy_args.clone(),
@@ -159,7 +161,11 @@ impl PodSettings {
             FleetEngine::Envoy(_) => Program::Envoy(self.envoy(fleet, sinks)),
             FleetEngine::Native => Program::Native(self.native(fleet)),
         };
-        PodInputs { program, certificates: format!("{}-xds", fleet.name()) }
+        PodInputs {
+            program,
+            certificates: format!("{}-xds", fleet.name()),
+            platform_uids: self.platform_uids,
+        }
     }
 
     fn native(&self, fleet: &Fleet) -> cluster::Native {

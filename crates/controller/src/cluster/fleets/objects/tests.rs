@@ -77,6 +77,7 @@ fn pod_settings() -> PodSettings {
         engine: FleetEngine::Envoy(Settings::default()),
         image: "envoy:1".to_owned(),
         own_image: "portcullis:1".to_owned(),
+        platform_uids: false,
         host: "portcullis-xds".to_owned(),
         port: 18_000,
         proxy_args: Vec::new(),
