@@ -61,6 +61,7 @@ spec:
             readOnlyRootFilesystem: true
             capabilities:
               drop: [ALL]
+              # For ports below 1024. The sysctl that fleets use is not allowed on the host network.
               add: [NET_BIND_SERVICE]
             seccompProfile:
               type: RuntimeDefault

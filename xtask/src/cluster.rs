@@ -94,7 +94,7 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
 }
 
 fn start(up: &Up) -> Result<(), Failure> {
-    tools::need(&[CURL, GO, IP])?;
+    tools::need(&[CURL, GO, IP, tools::RUNC, tools::BUILDAH])?;
     if up.addons {
         tools::need(&[NFT])?;
     }

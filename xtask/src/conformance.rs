@@ -49,6 +49,9 @@ impl Options {
 /// Runs the suite and fails unless it passed.
 pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     tools::need(&[CURL, GO, IP])?;
+    if options.engine() != conformance::Engine::Native {
+        tools::need(&[tools::RUNC, tools::BUILDAH])?;
+    }
     let outcome = block_on(conformance::run(options.run.as_deref(), options.engine()))??;
     println!("suite log: {}", outcome.log.display());
     println!("controller log: {}", outcome.controller_log.display());

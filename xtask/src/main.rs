@@ -7,6 +7,7 @@ mod conformance;
 mod descriptors;
 mod dist;
 mod fuzz;
+mod image;
 mod instructions;
 mod measure;
 mod mutants;
@@ -39,6 +40,8 @@ enum Task {
     Dist(dist::Options),
     /// Benchmark the proxy against nginx, HAProxy and Envoy.
     Bench(bench::Options),
+    /// Build the OCI image as an archive, without a registry or a container engine.
+    Image(image::Options),
     /// Start, use and remove local Kubernetes clusters.
     Cluster(cluster::Options),
     /// Run the official Gateway API conformance suite in a fresh cluster.
@@ -58,6 +61,7 @@ fn main() -> ExitCode {
         Task::Descriptors => descriptors::run(),
         Task::Dist(options) => dist::run(&options),
         Task::Bench(options) => bench::run(&options),
+        Task::Image(options) => image::run(&options),
         Task::Cluster(options) => cluster::run(&options),
         Task::Conformance(options) => conformance::run(&options),
         Task::Instructions(options) => instructions::run(&options),

@@ -19,3 +19,14 @@ pub(crate) fn build() -> Result<PathBuf, Failure> {
     let target = std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
     Ok(process::root().join(target).join("dist/portcullis"))
 }
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_containerfile_builds_the_same_binary() {
+        let containerfile = include_str!("../../deploy/image/Containerfile");
+        let builds: Vec<&str> =
+            containerfile.lines().filter_map(|line| line.strip_prefix("RUN cargo ")).collect();
+        assert_eq!(builds, [super::CARGO_ARGUMENTS]);
+    }
+}

@@ -82,6 +82,7 @@ fn extended() -> Result<(), Failure> {
     step("portable fallbacks", || nextest("portable", "portable"))?;
     step("browser", || tools::need(&[CHROMIUM]))?;
     step("servers", || tools::need(&[NGINX, NGINX_DAV, LITMUS, FCGIWRAP, GUNICORN]))?;
+    step("container tools", || tools::need(&[tools::RUNC, tools::BUILDAH, tools::SETCAP]))?;
     step("release build", || {
         process::run(&mut process::cargo(&["build", "--release", "--package", "portcullis", "--locked"]))
     })?;

@@ -26,6 +26,12 @@ pub(crate) const NFT: Tool = Tool { program: "nft", package: "nftables" };
 pub(crate) const DIG: Tool = Tool { program: "dig", package: "bind9-dnsutils" };
 /// For datagrams in examples.
 pub(crate) const NC: Tool = Tool { program: "nc", package: "netcat-openbsd" };
+/// For the containers of Portcullis and Envoy in test clusters.
+pub(crate) const RUNC: Tool = Tool { program: "runc", package: "runc" };
+/// For building the Containerfile. It also brings the seccomp profile that test clusters use.
+pub(crate) const BUILDAH: Tool = Tool { program: "buildah", package: "buildah" };
+/// For the file capability that the Containerfile sets.
+pub(crate) const SETCAP: Tool = Tool { program: "setcap", package: "libcap2-bin" };
 /// For counting instructions.
 pub(crate) const VALGRIND: Tool = Tool { program: "valgrind", package: "valgrind" };
 /// For TLS handshakes in tests.

@@ -45,6 +45,8 @@ enum Command {
 /// Parses the command line and runs the command.
 #[must_use]
 pub fn main() -> ExitCode {
+    #[cfg(target_os = "linux")]
+    crate::capabilities::raise_net_bind_service();
     let cli = Cli::parse();
     exit::code(match cli.command {
         Command::Run(command) => command.run(),

@@ -5,6 +5,8 @@
 //! [`cli`] lists the commands, [`commands`] has a module for each, and [`options`] has the option groups that they share.
 #![forbid(unsafe_code)]
 
+#[cfg(target_os = "linux")]
+mod capabilities;
 mod cli;
 mod commands;
 mod exit;

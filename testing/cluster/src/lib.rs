@@ -6,7 +6,7 @@
 //!
 //! Read in this order: [`cluster`] (starting one, clients and fault injection), [`control_plane`] (the upstream
 //! components and their arguments), [`node`] (runs pods as processes), [`bundle`] (the Gateway API CRDs),
-//! [`network`], [`controller`] (Portcullis in a cluster), [`chart`] (its Helm chart), [`audit`] and [`rights`] (its
+//! [`network`], [`controller`] (Portcullis in a cluster), [`image`], [`chart`] (its Helm chart), [`audit`] and [`rights`] (its
 //! API requests and RBAC permissions), [`conformance`] (the official suite), [`mod@bench`] (benchmarks).
 #![forbid(unsafe_code)]
 
@@ -20,6 +20,7 @@ pub mod conformance;
 pub mod control_plane;
 pub mod controller;
 mod error;
+pub mod image;
 mod kubeconfig;
 pub mod network;
 pub mod node;

@@ -1,7 +1,7 @@
 //! A kubelet substitute that runs pods as local processes in their own Linux namespaces.
 //!
 //! It does not pull images (a table maps them to local programs) or enforce resource limits.
-//! It ignores users and security contexts: everything runs as root.
+//! The containers of Portcullis and Envoy run under [`runc`], with their security contexts. Others run as root.
 //!
 //! Read in this order: [`registration`] (the Node object), [`pods`] (scheduling), [`pod`] (a pod's lifecycle) with
 //! [`sources`] and [`volumes`] (its Secrets, ConfigMaps and tokens), [`sandbox`] and [`network`] (its namespaces),
@@ -25,6 +25,7 @@ mod pod;
 mod pods;
 mod probes;
 mod registration;
+mod runc;
 mod sandbox;
 mod server;
 mod sources;
@@ -92,6 +93,7 @@ pub(crate) struct Node {
     network: Network,
     cluster_dns: Option<IpAddr>,
     images: Images,
+    image_store: images::Store,
     /// The environment variables with the API server's address.
     service: BTreeMap<String, String>,
     host_mounts: Vec<Mount>,
@@ -144,6 +146,7 @@ pub async fn run(options: Options) -> Result<(), NodeError> {
         network,
         cluster_dns: options.cluster_dns,
         images,
+        image_store: images::Store::new(options.state.join("images")),
         service,
         host_mounts: launch::host_mounts().map_err(system("/proc/self/mountinfo"))?,
         logs: Arc::clone(&logs),

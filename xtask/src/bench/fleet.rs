@@ -49,7 +49,7 @@ impl Options {
 
 /// Measures propagation time, bytes sent, and errors that clients see during changes.
 pub(crate) fn run(options: &Options) -> Result<(), Failure> {
-    tools::need(&[CURL, GO, IP])?;
+    tools::need(&[CURL, GO, IP, tools::RUNC, tools::BUILDAH])?;
     block_on(async {
         // Pods run the same build as the controller: PORTCULLIS_PROGRAM names another for both.
         let mut stage = Stage::set("fleet", None, options.engine(), options.routes).await?;

@@ -197,17 +197,16 @@ fn is_node_ready(node: Option<&Node>) -> bool {
 /// The table that maps images to local programs. The `portcullis` binary need not be built yet. `envoy` is looked
 /// up in the `programs` directory, and may be missing unless a pod uses its image.
 fn images(echo_basic: &Path, programs: &Path) -> String {
-    let path = format!("{}:/usr/bin:/bin", programs.display());
     serde_json::json!({
         "*/echo-basic:*": {"command": [echo_basic]},
         "*/coredns:*": {"command": [programs.join("addons"), "coredns"]},
-        "*portcullis:*": {"command": [controller::path()]},
-        "*/envoy:*": {"command": ["envoy"], "env": {"PATH": path}},
+        "*portcullis:*": {"runc": {"portcullis": controller::path()}},
+        "*/envoy:*": {"runc": {"envoy": programs.join("envoy")}},
     })
     .to_string()
 }
 
-/// Creates the directory of programs that containers find through `PATH`.
+/// Creates the directory of programs that the table of images refers to.
 fn programs(cluster: &Path) -> Result<PathBuf, Error> {
     let folder = make_folder(cluster, "programs")?;
     match portcullis_envoy::program() {

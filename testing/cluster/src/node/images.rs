@@ -1,5 +1,7 @@
 //! The table that maps image names to local programs.
 
+mod store;
+
 use std::{
     collections::BTreeMap,
     fs, io,
@@ -8,6 +10,8 @@ use std::{
 
 use indexmap::IndexMap;
 use serde::Deserialize;
+
+pub(crate) use self::store::{Image, Store};
 
 /// The first matching pattern wins.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -19,6 +23,7 @@ pub(crate) struct Images(IndexMap<String, Program>);
 #[serde(deny_unknown_fields)]
 pub(crate) struct Program {
     /// The entry point. A container's `command` overrides it.
+    #[serde(default)]
     pub(crate) command: Vec<String>,
     /// The default arguments. A container's `args` override them; setting only `command` drops them.
     #[serde(default)]
@@ -26,6 +31,17 @@ pub(crate) struct Program {
     /// Values that a container's own environment overrides.
     #[serde(default)]
     pub(crate) env: BTreeMap<String, String>,
+    /// The image to run under runc. Its configuration replaces the other fields.
+    #[serde(default)]
+    pub(crate) runc: Option<store::Source>,
+}
+
+impl From<&Image> for Program {
+    fn from(Image { config, .. }: &Image) -> Self {
+        let variables = config.env.iter().filter_map(|variable| variable.split_once('='));
+        let env = variables.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        Self { command: config.entrypoint.clone(), args: config.cmd.clone(), env, runc: None }
+    }
 }
 
 /// Why the image table cannot be loaded.

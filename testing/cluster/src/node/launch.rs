@@ -1,7 +1,7 @@
 //! Starting a container's process.
 //!
-//! The process sees the host's files through a private overlay, so it can write anywhere without leaving anything
-//! behind. The pod's volumes are mounted on top.
+//! Unless it runs under [`runc`], the process sees the host's files through a private overlay, so it can write anywhere
+//! without leaving anything behind. The pod's volumes are mounted on top.
 
 use std::{
     collections::BTreeMap,
@@ -10,13 +10,14 @@ use std::{
     process::Stdio,
 };
 
-use rustix::process::{Pid, Signal, kill_process_group};
+use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use tokio::{
     io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
     process::{Child, ChildStderr, ChildStdout, Command},
 };
 
 use super::{
+    runc,
     sandbox::{Sandbox, child_of},
     tools::{self, ToolError},
 };
@@ -65,6 +66,8 @@ pub(crate) struct Launch<'a> {
     pub(crate) directory: &'a str,
     /// The program and its arguments.
     pub(crate) command: Vec<String>,
+    /// Set if the container runs under runc.
+    pub(crate) runc: Option<runc::Container>,
 }
 
 /// A container's process.
@@ -72,8 +75,10 @@ pub(crate) struct Launch<'a> {
 pub(crate) struct Process {
     /// The wrapper, which exits with the container's process and with the same status.
     pub(crate) child: Child,
-    /// The container's PID in the node's PID namespace.
+    /// The PID of the container, or of its runc, in the node's PID namespace.
     pub(crate) pid: Pid,
+    /// Its OCI bundle, if it runs under runc.
+    pub(crate) bundle: Option<PathBuf>,
     /// Its stdout and stderr, until they are taken.
     pub(crate) output: Option<(BufReader<ChildStdout>, ChildStderr)>,
 }
@@ -87,7 +92,14 @@ impl Launch<'_> {
     pub(crate) async fn start(&self, sandbox: &Sandbox, scratch: &Path) -> Result<Process, ToolError> {
         let folder = fs::create_dir_all(scratch);
         folder.map_err(|error| ToolError::failed("mkdir", format!("{}: {error}", scratch.display())))?;
-        let mut child = tools::start(&mut self.command(sandbox, scratch))?;
+        let mut command = match &self.runc {
+            Some(container) => container
+                .command(self, sandbox, scratch)
+                .map_err(|error| ToolError::failed("runc", error.to_string()))?,
+            None => self.command(sandbox, scratch),
+        };
+        let mut child =
+            tools::start(command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()))?;
         let (Some(mut stdin), Some(stdout), Some(mut stderr)) =
             (child.stdin.take(), child.stdout.take(), child.stderr.take())
         else {
@@ -100,7 +112,11 @@ impl Launch<'_> {
         if let (true, Some(pid)) = (laid, pid)
             && stdin.write_all(b"go\n").await.is_ok()
         {
-            return Ok(Process { child, pid, output: Some((stdout, stderr)) });
+            let bundle = self.runc.as_ref().map(|_| scratch.to_owned());
+            if let Some(bundle) = &bundle {
+                runc::started(&mut child, bundle).await;
+            }
+            return Ok(Process { child, pid, bundle, output: Some((stdout, stderr)) });
         }
         let mut message = String::new();
         if let Err(error) = stderr.read_to_string(&mut message).await {
@@ -135,7 +151,6 @@ impl Launch<'_> {
         }
         command.arg("--");
         command.args(self.variables()).args(&self.command);
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         command
     }
 }
@@ -146,7 +161,12 @@ impl Process {
         if self.child.id().and_then(child_of) != Some(self.pid) {
             return; // the PID may have been reused
         }
-        if let Err(error) = kill_process_group(self.pid, signal) {
+        let sent = match self.bundle {
+            // Not through runc, which cannot forward SIGKILL.
+            Some(_) => runc::children(self.pid).into_iter().try_for_each(|pid| kill_process(pid, signal)),
+            None => kill_process_group(self.pid, signal),
+        };
+        if let Err(error) = sent {
             tracing::debug!(%error, "the process has already exited");
         }
     }

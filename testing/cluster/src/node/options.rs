@@ -34,8 +34,8 @@ pub struct Options {
     /// The directory for the pods' volumes and overlays. Only this node may use it.
     #[arg(long, value_name = "FOLDER")]
     pub state: PathBuf,
-    /// A YAML or JSON map from image name patterns (`*` matches any text) to {command: […], args: […], env: {…}}.
-    /// The first match wins.
+    /// A YAML or JSON map from image name patterns (`*` matches any text) to {command: […], args: […], env: {…}},
+    /// or to {runc: {portcullis: BINARY}} or {runc: {envoy: BINARY}}. The first match wins.
     #[arg(long, value_name = "FILE")]
     pub images: PathBuf,
 }

@@ -2,6 +2,7 @@
 
 mod containers;
 mod deletion;
+mod namespaces;
 
 use std::{fs, path::PathBuf, pin::pin, sync::Arc, time::Duration};
 
@@ -154,7 +155,10 @@ async fn run_containers(run: &PodRun) {
         _ = stopping(&run.stop) => false,
     };
     if prepared {
-        containers::run(run, &sandbox).await;
+        match namespaces::configure(run, &sandbox).await {
+            Ok(()) => containers::run(run, &sandbox).await,
+            Err(error) => run.set_preparation(Preparation::Waiting(error.to_string())),
+        }
     }
     sandbox.end().await;
 }

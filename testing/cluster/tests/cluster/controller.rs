@@ -18,6 +18,7 @@ mod fleets_under_load;
 mod flood;
 mod grants;
 mod http3;
+mod installs;
 mod leaders;
 mod listener_filters;
 mod many;

@@ -10,6 +10,7 @@
 
 mod chart;
 mod controller;
+mod image;
 mod lifecycle;
 mod node;
 mod services;

@@ -5,28 +5,31 @@ use std::{collections::BTreeMap, fs, io};
 use k8s_openapi::api::core::v1::{Container, VolumeMount};
 use tokio::time::sleep;
 
+use crate::image::PATH;
 use crate::node::{
     dns::ResolvConf,
     environment::{EnvironmentError, environment},
     expansion::expand,
     fields::Addresses,
-    images::Program,
+    images::{Image, Program},
     launch::{Launch, Mount},
     limits::RETRY,
     pod::PodRun,
+    runc::{self, Security, SecurityError},
     sandbox::Sandbox,
     state::Phase,
     volumes::{self, Kind},
 };
-
-/// The `PATH` if neither the image nor the container sets one.
-const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// Why a container waits.
 #[derive(Debug, thiserror::Error)]
 enum Waiting {
     #[error("no program is configured for image {0:?}")]
     Image(String),
+    #[error(transparent)]
+    Pull(#[from] crate::Error),
+    #[error(transparent)]
+    Security(#[from] SecurityError),
     #[error(transparent)]
     Environment(#[from] EnvironmentError),
     #[error("there is no volume {0:?}")]
@@ -38,8 +41,10 @@ enum Waiting {
 impl Waiting {
     fn reason(&self) -> &'static str {
         match self {
-            Self::Image(_) => "ErrImagePull",
-            Self::Environment(_) | Self::Volume(_) | Self::ResolvConf(_) => "CreateContainerConfigError",
+            Self::Image(_) | Self::Pull(_) => "ErrImagePull",
+            Self::Security(_) | Self::Environment(_) | Self::Volume(_) | Self::ResolvConf(_) => {
+                "CreateContainerConfigError"
+            }
         }
     }
 }
@@ -49,24 +54,37 @@ pub(crate) async fn prepared<'a>(run: &PodRun, sandbox: &Sandbox, container: &'a
     let mut inputs = run.inputs.clone();
     loop {
         inputs.mark_unchanged();
-        match launch(run, sandbox, container) {
+        let waiting = match launch(run, sandbox, container).await {
             Ok(launch) => return launch,
-            Err(waiting) => run.report(&container.name, |report| {
-                report.phase = Phase::Waiting { reason: waiting.reason(), message: waiting.to_string() };
-            }),
-        }
-        if inputs.changed().await.is_err() {
+            Err(waiting) => waiting,
+        };
+        run.report(&container.name, |report| {
+            report.phase = Phase::Waiting { reason: waiting.reason(), message: waiting.to_string() };
+        });
+        if matches!(waiting, Waiting::Pull(_)) || inputs.changed().await.is_err() {
             sleep(RETRY).await;
         }
     }
 }
 
-fn launch<'a>(run: &PodRun, sandbox: &Sandbox, container: &'a Container) -> Result<Launch<'a>, Waiting> {
-    let image = container.image.as_deref().unwrap_or_default();
-    let program = run.node.images.find(image).ok_or_else(|| Waiting::Image(image.to_owned()))?;
+/// The container's program, with its image if it runs under runc.
+async fn pull(run: &PodRun, container: &Container) -> Result<(Program, Option<Image>), Waiting> {
+    let name = container.image.as_deref().unwrap_or_default();
+    let program = run.node.images.find(name).ok_or_else(|| Waiting::Image(name.to_owned()))?;
+    let Some(source) = &program.runc else { return Ok((program.clone(), None)) };
+    let image = run.node.image_store.pull(source).await?;
+    Ok((Program::from(&image), Some(image)))
+}
+
+async fn launch<'a>(
+    run: &PodRun,
+    sandbox: &Sandbox,
+    container: &'a Container,
+) -> Result<Launch<'a>, Waiting> {
+    let (program, image) = pull(run, container).await?;
     let mut variables = BTreeMap::from([
         ("PATH".to_owned(), PATH.to_owned()),
-        ("HOME".to_owned(), "/root".to_owned()),
+        ("HOME".to_owned(), if image.is_some() { "/" } else { "/root" }.to_owned()),
         ("HOSTNAME".to_owned(), run.name.clone()),
     ]);
     variables.extend(run.node.service.clone());
@@ -74,15 +92,28 @@ fn launch<'a>(run: &PodRun, sandbox: &Sandbox, container: &'a Container) -> Resu
     let addresses = Addresses { pod: &sandbox.addresses(&run.node.network), host: &run.node.network.hosts() };
     let pod = run.pod.borrow().clone();
     let environment = environment(container, &pod, addresses, &run.inputs.borrow(), &variables)?;
-    let mut mounts = run.node.host_mounts.clone();
+    let mut mounts = if image.is_some() { resolver_files() } else { run.node.host_mounts.clone() };
     mounts.extend(resolv_conf(run).map_err(Waiting::ResolvConf)?);
     mounts.extend(volume_mounts(run, container, &environment)?);
     Ok(Launch {
-        command: command(container, program, &environment),
+        command: command(container, &program, &environment),
+        runc: image.map(|image| under_runc(run, container, image)).transpose()?,
         mounts,
         environment,
         directory: container.working_dir.as_deref().unwrap_or("/"),
     })
+}
+
+fn under_runc(run: &PodRun, container: &Container, image: Image) -> Result<runc::Container, SecurityError> {
+    let pod = run.spec.security_context.clone().unwrap_or_default();
+    let own = container.security_context.clone().unwrap_or_default();
+    Ok(runc::Container { security: Security::of(&pod, &own, &image.config.user)?, root: image.root })
+}
+
+/// The node's files for name resolution, which no image has.
+fn resolver_files() -> Vec<Mount> {
+    let mount = |path: &str| Mount { source: path.into(), path: path.to_owned(), options: "bind,ro" };
+    ["/etc/hosts", "/etc/resolv.conf"].map(mount).into_iter().filter(|mount| mount.source.exists()).collect()
 }
 
 /// Source: `Container.command` and `Container.args` field documentation.
@@ -158,7 +189,7 @@ mod tests {
     #[test]
     fn command_and_args_override_those_of_the_image() {
         let program =
-            Program { command: vec!["echo".into()], args: vec!["image".into()], env: BTreeMap::new() };
+            Program { command: vec!["echo".into()], args: vec!["image".into()], ..Program::default() };
         let variables = BTreeMap::from([("A".to_owned(), "1".to_owned())]);
         let words = |container: Value| {
             let mut container = container;

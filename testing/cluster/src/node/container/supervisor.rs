@@ -66,6 +66,7 @@ pub(crate) async fn supervise(
         address: sandbox.address(),
         ports: container.ports.clone().unwrap_or_default(),
         process: process.pid,
+        bundle: process.bundle.clone(),
         environment: launch.variables().collect(),
     };
     let (sender, mut findings) = mpsc::unbounded_channel();

@@ -1,6 +1,6 @@
 //! Runs a single probe.
 
-use std::{net::IpAddr, process::Stdio};
+use std::{net::IpAddr, path::PathBuf, process::Stdio};
 
 use k8s_openapi::{
     api::core::v1::{ContainerPort, ExecAction, Probe},
@@ -10,6 +10,7 @@ use rustix::process::Pid;
 use tokio::{net::TcpStream, process::Command};
 
 use super::http;
+use crate::node::runc;
 
 /// The container to probe.
 #[derive(Clone, Debug)]
@@ -19,6 +20,8 @@ pub(crate) struct Target {
     pub(crate) ports: Vec<ContainerPort>,
     /// The container's process, whose namespaces commands run in.
     pub(crate) process: Pid,
+    /// Its OCI bundle, if it runs under runc.
+    pub(crate) bundle: Option<PathBuf>,
     /// The container's variables, as `NAME=VALUE`.
     pub(crate) environment: Vec<String>,
 }
@@ -54,13 +57,23 @@ impl Target {
             .ok_or_else(|| format!("there is no port {port:?}"))
     }
 
-    async fn run(&self, exec: &ExecAction) -> Result<(), String> {
+    /// A command that runs its arguments in the container.
+    fn enter(&self) -> Command {
+        if let Some(bundle) = &self.bundle {
+            return runc::exec(self.process, bundle);
+        }
         let mut command = Command::new("nsenter");
         command.arg("--target").arg(self.process.as_raw_nonzero().to_string());
         command.args(["--pid", "--net", "--mount", "--uts", "--root", "--wd"]);
         // Kill the command when the probe times out and its parent is killed.
         command.args(["setpriv", "--pdeathsig", "KILL", "env", "-i"]);
-        command.args(&self.environment).args(exec.command.iter().flatten());
+        command.args(&self.environment);
+        command
+    }
+
+    async fn run(&self, exec: &ExecAction) -> Result<(), String> {
+        let mut command = self.enter();
+        command.args(exec.command.iter().flatten());
         command.stdin(Stdio::null()).kill_on_drop(true);
         let output = command.output().await.map_err(|error| error.to_string())?;
         if output.status.success() {

@@ -2,7 +2,7 @@
 
 use std::{
     fs, io,
-    os::unix::fs::PermissionsExt,
+    os::unix::fs::{PermissionsExt, chown},
     path::{Path, PathBuf},
 };
 
@@ -80,12 +80,15 @@ fn prepare(pod: &Pod, pod_folder: &Path) -> Result<Vec<ProjectedVolume>, VolumeE
     let mut kept = Vec::new();
     for volume in pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten()) {
         let folder = place(volume, pod_folder);
+        let create = || {
+            create(&folder, fs_group(pod))
+                .map_err(|cause| VolumeError::Write { volume: volume.name.clone(), cause })
+        };
         match kind(volume) {
             Some(Kind::Host(_)) => {}
-            Some(Kind::Empty) => {
-                empty(&folder).map_err(|cause| VolumeError::Write { volume: volume.name.clone(), cause })?;
-            }
+            Some(Kind::Empty) => create()?,
             Some(Kind::Files(parts)) => {
+                create()?;
                 kept.push(ProjectedVolume {
                     name: volume.name.clone(),
                     parts,
@@ -100,16 +103,24 @@ fn prepare(pod: &Pod, pod_folder: &Path) -> Result<Vec<ProjectedVolume>, VolumeE
     Ok(kept)
 }
 
-/// Anyone may write to an `emptyDir`, whatever user the container runs as.
-fn empty(folder: &Path) -> io::Result<()> {
+/// Creates a volume's directory, to which any user may write. With an `fsGroup`, its files inherit that group.
+fn create(folder: &Path, fs_group: Option<u32>) -> io::Result<()> {
     fs::create_dir_all(folder)?;
-    fs::set_permissions(folder, fs::Permissions::from_mode(0o777))
+    chown(folder, None, fs_group)?;
+    fs::set_permissions(folder, fs::Permissions::from_mode(if fs_group.is_some() { 0o2777 } else { 0o777 }))
+}
+
+fn fs_group(pod: &Pod) -> Option<u32> {
+    pod.spec.as_ref()?.security_context.as_ref()?.fs_group?.try_into().ok()
 }
 
 impl ProjectedVolume {
     fn update(&mut self, pod: &Pod, inputs: &Inputs) -> Result<(), VolumeError> {
-        let files = files(&self.parts, pod, inputs)
+        let mut files = files(&self.parts, pod, inputs)
             .map_err(|cause| VolumeError::MissingInput { volume: self.name.clone(), cause })?;
+        if fs_group(pod).is_some() {
+            files.values_mut().for_each(|file| file.mode |= 0o440);
+        }
         if self.written.as_ref() == Some(&files) {
             return Ok(());
         }

@@ -1,0 +1,188 @@
+//! The Portcullis image as an OCI archive, with the same contents as `deploy/image/Containerfile` gives.
+//!
+//! Writing it needs no registry, container engine or privileges. The same inputs give the same bytes.
+//!
+//! Source: OCI Image Format Specification v1.1, "Image Layout".
+
+mod unpack;
+
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+use tar::{Builder, EntryType, Header};
+
+pub use self::unpack::{Config, unpack};
+use crate::{Error, programs};
+
+/// The image name that `deploy/` uses.
+pub const NAME: &str = concat!("portcullis:", env!("CARGO_PKG_VERSION"));
+/// The CA bundle, in the image and on Debian.
+pub const CA_BUNDLE: &str = "/etc/ssl/certs/ca-certificates.crt";
+/// The default `PATH` of container runtimes.
+pub(crate) const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+
+/// `cap_net_bind_service=p` as a `struct vfs_cap_data`: revision 2 without the effective bit, and bit 10 permitted.
+const FILE_CAPABILITIES: [u8; 20] = [0, 0, 0, 2, 0, 4, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
+
+/// Writes the image of a binary and a CA bundle to `archive`, and returns its digest.
+///
+/// # Errors
+/// If a file cannot be read or written, or the binary is not an executable for amd64 or arm64.
+pub fn write(binary: &Path, ca_bundle: &Path, name: &str, archive: &Path) -> Result<String, Error> {
+    let program = fs::read(binary).map_err(Error::file(binary))?;
+    let certificates = fs::read(ca_bundle).map_err(Error::file(ca_bundle))?;
+    let architecture = architecture(&program).map_err(Error::file(binary))?;
+    let layer = layer(&program, &certificates).map_err(Error::file(archive))?;
+    write_archive(Blob::new("layer.v1.tar", layer), architecture, name, archive).map_err(Error::file(archive))
+}
+
+/// The shared libraries that a binary needs, including the loader. A static binary has none.
+///
+/// # Errors
+/// If `ldd` cannot be started.
+pub fn shared_libraries(binary: &Path) -> Result<Vec<PathBuf>, Error> {
+    let mut ldd = Command::new("ldd");
+    // The exit status is ignored, because `ldd` fails for some static binaries.
+    let output = ldd.arg(binary).output().map_err(|cause| programs::start_failure(&ldd, cause))?;
+    let text = String::from_utf8_lossy(&output.stdout);
+    Ok(text.split_whitespace().filter(|word| word.starts_with('/')).map(PathBuf::from).collect())
+}
+
+/// The OCI name of an ELF file's `e_machine`.
+fn architecture(program: &[u8]) -> io::Result<&'static str> {
+    match program.strip_prefix(b"\x7fELF").and_then(|header| header.get(14..16)) {
+        Some([62, 0]) => Ok("amd64"),
+        Some([183, 0]) => Ok("arm64"),
+        _ => Err(io::Error::other("not a Linux executable for amd64 or arm64")),
+    }
+}
+
+fn layer(program: &[u8], certificates: &[u8]) -> io::Result<Vec<u8>> {
+    let mut layer = Builder::new(Vec::new());
+    for folder in ["etc/", "etc/ssl/", "etc/ssl/certs/"] {
+        append(&mut layer, folder, 0o755, &[])?;
+    }
+    append(&mut layer, CA_BUNDLE.trim_start_matches('/'), 0o644, certificates)?;
+    layer.append_pax_extensions([("SCHILY.xattr.security.capability", &FILE_CAPABILITIES[..])])?;
+    append(&mut layer, "portcullis", 0o755, program)?;
+    layer.into_inner()
+}
+
+fn write_archive(layer: Blob, architecture: &str, name: &str, path: &Path) -> io::Result<String> {
+    let config = json!({
+        "created": "1970-01-01T00:00:00Z",
+        "architecture": architecture,
+        "os": "linux",
+        "config": {"User": "65532:65532", "Env": [format!("PATH={PATH}")], "Entrypoint": ["/portcullis"]},
+        "rootfs": {"type": "layers", "diff_ids": [layer.digest()]},
+    });
+    let config = Blob::new("config.v1+json", config.to_string().into_bytes());
+    let manifest = json!({
+        "schemaVersion": 2,
+        "mediaType": "application/vnd.oci.image.manifest.v1+json",
+        "config": config.descriptor(&json!({})),
+        "layers": [layer.descriptor(&json!({}))],
+    });
+    let manifest = Blob::new("manifest.v1+json", manifest.to_string().into_bytes());
+    let names =
+        json!({"org.opencontainers.image.ref.name": name, "io.containerd.image.name": qualified(name)});
+    let files = [
+        ("oci-layout", json!({"imageLayoutVersion": "1.0.0"})),
+        ("index.json", json!({"schemaVersion": 2, "manifests": [manifest.descriptor(&names)]})),
+        // What `docker load` reads.
+        ("manifest.json", json!([{"Config": config.path(), "RepoTags": [name], "Layers": [layer.path()]}])),
+    ];
+    let mut archive = Builder::new(fs::File::create(path)?);
+    for (name, content) in files {
+        append(&mut archive, name, 0o644, content.to_string().as_bytes())?;
+    }
+    let digest = manifest.digest();
+    for blob in [manifest, config, layer] {
+        append(&mut archive, &blob.path(), 0o644, &blob.content)?;
+    }
+    archive.finish()?;
+    Ok(digest)
+}
+
+/// An image name with the registry that container runtimes assume for it.
+fn qualified(name: &str) -> String {
+    match name.split_once('/') {
+        None => format!("docker.io/library/{name}"),
+        Some((host, _)) if host == "localhost" || host.contains(['.', ':']) => name.to_owned(),
+        Some(_) => format!("docker.io/{name}"),
+    }
+}
+
+/// Appends a file, or a directory if the path ends in a slash. It belongs to root and has no timestamp.
+fn append(archive: &mut Builder<impl io::Write>, path: &str, mode: u32, content: &[u8]) -> io::Result<()> {
+    let mut header = Header::new_ustar();
+    header.set_entry_type(if path.ends_with('/') { EntryType::Directory } else { EntryType::Regular });
+    header.set_mode(mode);
+    header.set_uid(0);
+    header.set_gid(0);
+    header.set_mtime(0);
+    header.set_size(content.len() as u64);
+    archive.append_data(&mut header, path, content)
+}
+
+/// Content that is addressed by its hash.
+struct Blob {
+    /// The media type, after `application/vnd.oci.image.`.
+    kind: &'static str,
+    /// The SHA-256, in hexadecimal.
+    hash: String,
+    content: Vec<u8>,
+}
+
+impl Blob {
+    fn new(kind: &'static str, content: Vec<u8>) -> Self {
+        let hash = Sha256::digest(&content).iter().map(|byte| format!("{byte:02x}")).collect();
+        Self { kind, hash, content }
+    }
+
+    fn digest(&self) -> String {
+        format!("sha256:{}", self.hash)
+    }
+
+    fn path(&self) -> String {
+        format!("blobs/sha256/{}", self.hash)
+    }
+
+    fn descriptor(&self, annotations: &Value) -> Value {
+        json!({
+            "mediaType": format!("application/vnd.oci.image.{}", self.kind),
+            "digest": self.digest(),
+            "size": self.content.len(),
+            "annotations": annotations,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_without_a_registry_belongs_to_docker_hub() {
+        assert_eq!(qualified("portcullis:1"), "docker.io/library/portcullis:1");
+        assert_eq!(qualified("team/portcullis:1"), "docker.io/team/portcullis:1");
+        for name in ["registry.example/portcullis:1", "registry:5000/portcullis:1", "localhost/portcullis:1"]
+        {
+            assert_eq!(qualified(name), name);
+        }
+    }
+
+    #[test]
+    fn the_architecture_is_that_of_the_binary() {
+        let header = |machine: u8| [&b"\x7fELF"[..], &[0; 14], &[machine, 0]].concat();
+        assert_eq!(architecture(&header(62)).unwrap(), "amd64");
+        assert_eq!(architecture(&header(183)).unwrap(), "arm64");
+        assert!(architecture(&header(3)).is_err());
+        assert!(architecture(b"#!/bin/sh\nexec portcullis\n").is_err());
+    }
+}

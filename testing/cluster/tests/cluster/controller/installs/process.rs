@@ -1,0 +1,60 @@
+//! A container's process, as the kernel reports it.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+/// A process's directory in `/proc`.
+pub(super) struct Process(PathBuf);
+
+/// What restricts a process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Restrictions {
+    pub(super) uid: u32,
+    /// The effective capabilities, as a bit mask.
+    pub(super) capabilities: u64,
+    pub(super) no_new_privileges: bool,
+    pub(super) seccomp: bool,
+    pub(super) read_only_root: bool,
+}
+
+impl Process {
+    /// The process that has this pod's name in its environment.
+    pub(super) fn of_pod(name: &str) -> Self {
+        let variable = format!("POD_NAME={name}");
+        let is_in_pod = |process: &PathBuf| {
+            let environment = fs::read_to_string(process.join("environ")).unwrap_or_default();
+            environment.split('\0').any(|found| found == variable)
+        };
+        let mut processes = fs::read_dir("/proc").unwrap().flatten().map(|entry| entry.path());
+        Self(processes.find(is_in_pod).unwrap_or_else(|| panic!("pod {name} has no process")))
+    }
+
+    pub(super) fn restrictions(&self) -> Restrictions {
+        let status = fs::read_to_string(self.0.join("status")).unwrap();
+        let field = |name: &str| {
+            status.lines().find_map(|line| line.strip_prefix(name)?.split_whitespace().next()).unwrap()
+        };
+        Restrictions {
+            uid: field("Uid:").parse().unwrap(),
+            capabilities: u64::from_str_radix(field("CapEff:"), 16).unwrap(),
+            no_new_privileges: field("NoNewPrivs:") == "1",
+            seccomp: field("Seccomp:") == "2",
+            read_only_root: self.mount("/").1.starts_with("ro,"),
+        }
+    }
+
+    /// The file system type and the options of a mount point.
+    pub(super) fn mount(&self, point: &str) -> (String, String) {
+        let mounts = fs::read_to_string(self.0.join("mounts")).unwrap();
+        let mut mounts = mounts.lines().map(|line| line.split(' ').collect::<Vec<_>>());
+        let fields = mounts.rfind(|fields| fields[1] == point).unwrap();
+        (fields[2].to_owned(), fields[3].to_owned())
+    }
+
+    /// Whether a file exists in the container.
+    pub(super) fn has(&self, file: impl AsRef<Path>) -> bool {
+        self.0.join("root").join(file.as_ref().strip_prefix("/").unwrap()).exists()
+    }
+}
