@@ -330,8 +330,8 @@ causes! {
     SLICE_PORT_NAME = "PC0522" Warning "",
         "a port of the EndpointSlice matches no port of its Service by name and protocol, so it is not used",
         "give each port of the EndpointSlice the name and protocol of the Service's port";
-    SLICE_FQDN_BLOCKED = "PC0523" Error "",
-        "an EndpointSlice of type FQDN is not used, because Envoy cannot block names that resolve to loopback or link-local addresses",
+    SLICE_FQDN_BLOCKED = "PC0523" Error "UnsupportedValue",
+        "a TCP, TLS or UDP route cannot use an EndpointSlice of type FQDN, because there Envoy cannot block names that resolve to loopback or link-local addresses",
         "use a Backend or the native engine, or allow every address with --allow-backend 0.0.0.0/0 and ::/0";
     // TLS.
     CERTIFICATE_REF = "PC0601" Error "InvalidCertificateRef",

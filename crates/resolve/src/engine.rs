@@ -76,8 +76,8 @@ pub struct Capabilities {
     pub endpoint_names: bool,
     /// Whether it can connect to an HTTP backend over TLS without offering ALPN.
     pub omits_alpn: bool,
-    /// Whether it checks the addresses that a DNS name resolves to against [`Engine::upstreams`].
-    pub checks_resolved_addresses: bool,
+    /// Whether it checks what a DNS name resolves to against [`Engine::upstreams`] for L4 routes, as for HTTP.
+    pub checks_l4_addresses: bool,
     /// The supported Gateway API features, for `GatewayClass.status.supportedFeatures`.
     pub features: BTreeSet<&'static str>,
     /// The supported types of access log.
@@ -183,7 +183,7 @@ impl Capabilities {
             selects_ed25519: true,
             endpoint_names: true,
             omits_alpn: true,
-            checks_resolved_addresses: true,
+            checks_l4_addresses: true,
             features: NATIVE_FEATURES.iter().copied().collect(),
             log_subjects: BTreeSet::from([LogSubject::Everything, LogSubject::Requests]),
             envoy_log_operators: false,
@@ -204,7 +204,7 @@ impl Capabilities {
         envoy.selects_ed25519 = false;
         envoy.endpoint_names = false;
         envoy.omits_alpn = false;
-        envoy.checks_resolved_addresses = false;
+        envoy.checks_l4_addresses = false;
         envoy.log_subjects.extend([LogSubject::Connections, LogSubject::Attempts]);
         envoy.envoy_log_operators = true;
         envoy.every_telemetry_format = true;

@@ -1,5 +1,6 @@
 //! Envoy Clusters.
 
+mod blocked_addresses;
 pub(crate) mod load_balancing;
 pub(crate) mod shared;
 
@@ -84,6 +85,9 @@ pub(crate) fn resource(
     let negotiates = upstream_tls.as_ref().is_some_and(|tls| !tls.alpn.as_ref().is_some_and(Vec::is_empty));
     if let Some(mut options) = http_options(protocol, negotiates, used.variant) {
         options.hash_policy = load_balancing::http_hash_policy(&policy.load_balancer);
+        if backend_endpoints.is_some_and(endpoints::has_names) {
+            blocked_addresses::add_filter(&mut options.http_filters, &settings.upstreams);
+        }
         cluster.typed_extension_protocol_options = HashMap::from([(HTTP_OPTIONS.to_owned(), any(&options))]);
     }
     if let Some(upstream_tls) = &upstream_tls {

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use portcullis_model::Locality;
+use portcullis_model::{Locality, UpstreamScope};
 
 /// The maximum number of header fields. It is generous, because their total size is limited too.
 pub(crate) const MAX_HEADER_FIELDS: u32 = 1000;
@@ -31,6 +31,8 @@ pub struct Settings {
     pub streams: u32,
     /// The idle timeout of a UDP flow.
     pub udp_idle_timeout: Duration,
+    /// The addresses that the DNS names of HTTP backends may resolve to.
+    pub upstreams: UpstreamScope,
 }
 
 impl Default for Settings {
@@ -47,6 +49,7 @@ impl Default for Settings {
             stream_idle_timeout: Duration::from_secs(300),
             streams: 100,
             udp_idle_timeout: Duration::from_secs(60),
+            upstreams: UpstreamScope::Anywhere,
         }
     }
 }

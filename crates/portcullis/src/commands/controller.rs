@@ -117,7 +117,11 @@ impl Controller {
             ));
         }
         match engine {
-            EngineName::Envoy => self.data_plane.envoy(0).map(FleetEngine::Envoy),
+            EngineName::Envoy => {
+                let mut settings = self.data_plane.envoy(0)?;
+                settings.upstreams = self.upstreams.scope();
+                Ok(FleetEngine::Envoy(settings))
+            }
             EngineName::Native if self.fleets.has_envoy_image() => {
                 let failure = FatalError::usage("--envoy-image cannot be used with --engine native");
                 Err(failure.hint("use --image to set the image of native proxies"))

@@ -12,7 +12,6 @@ use portcullis_model::{Endpoint, EndpointAddress, EndpointState, Endpoints, Endp
 
 use super::hints::Distribution;
 use super::services::{find_port, uses_transport};
-use crate::engine::Engine;
 use crate::envoy_proxy::UsesClusterIps;
 use crate::memo::Query;
 use crate::view::View;
@@ -68,7 +67,6 @@ fn of_service(view: &View<'_>, key: &ObjectKey, port: u16, transport: Transport)
     }
     let slices = view.attached(Kind::EndpointSlice, key);
     let slices = slices.iter().filter_map(|slice| view.endpoint_slice(slice));
-    let slices = slices.filter(|slice| !is_blocked(view.engine(), slice));
     slices.flat_map(|slice| of_slice(&slice, &service, port, transport)).collect()
 }
 
@@ -112,11 +110,20 @@ fn slice_address(slice: &EndpointSlice, address: &str, port: u16) -> Option<Endp
     }
 }
 
-/// Whether a slice has DNS names that could resolve to blocked addresses without the engine noticing.
-pub(super) fn is_blocked(engine: &Engine, slice: &EndpointSlice) -> bool {
-    slice.address_type == FQDN
-        && !engine.capabilities.checks_resolved_addresses
-        && !engine.upstreams.admits_every_address()
+/// Whether a Service has an EndpointSlice of type FQDN. As a query of its own, it keeps other changes of endpoints
+/// away from routes.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct HasFqdnSlice {
+    pub(super) service: ObjectKey,
+}
+
+impl Query for HasFqdnSlice {
+    type Value = bool;
+
+    fn compute(&self, view: &View<'_>) -> bool {
+        let slices = view.attached(Kind::EndpointSlice, &self.service);
+        slices.iter().filter_map(|slice| view.endpoint_slice(slice)).any(|slice| slice.address_type == FQDN)
+    }
 }
 
 /// Source: `EndpointConditions` field documentation: unset `ready` and `serving` count as true, unset `terminating`

@@ -40,7 +40,7 @@ impl RouteProtocol {
     }
 
     /// Whether the backend's `appProtocol` matters.
-    fn is_http(self) -> bool {
+    pub(super) fn is_http(self) -> bool {
         matches!(self, RouteProtocol::Http | RouteProtocol::Grpc)
     }
 

@@ -6,9 +6,12 @@ use portcullis_api::k8s_openapi::api::core::v1::{Service, ServicePort};
 use portcullis_model::{Transport, UpstreamProtocol};
 
 use super::UnresolvedBackend;
+use super::endpoints::HasFqdnSlice;
 use super::protocols::{self, RouteProtocol};
 use crate::backend_tls::BackendTls;
-use crate::causes::{BACKEND_NOT_FOUND, BACKEND_PROTOCOL, BACKEND_TLS_UNUSABLE, BACKEND_VALUE};
+use crate::causes::{
+    BACKEND_NOT_FOUND, BACKEND_PROTOCOL, BACKEND_TLS_UNUSABLE, BACKEND_VALUE, SLICE_FQDN_BLOCKED,
+};
 use crate::view::View;
 
 /// The referenced Service port and its upstream protocol, or why it cannot be used.
@@ -47,6 +50,12 @@ pub(super) fn resolve(
             format!("port {number} of {name} is {protocol}"),
         ));
     }
+    if !route_protocol.is_http() && has_unchecked_names(view, key) {
+        let message = format!(
+            "{name} has an EndpointSlice of type FQDN, whose addresses the engine cannot check for this route"
+        );
+        return Err(UnresolvedBackend::new(&SLICE_FQDN_BLOCKED, message));
+    }
     let port_name = port.name.as_deref().unwrap_or_default();
     let tls = view.get(&BackendTls { backend: key.clone(), port: Some(port_name.into()) });
     let app = port.app_protocol.as_deref().unwrap_or_default();
@@ -60,6 +69,14 @@ pub(super) fn resolve(
         }
         _ => Ok((number, protocol)),
     }
+}
+
+/// Whether an L4 route to the Service could reach a blocked address through a DNS name.
+fn has_unchecked_names(view: &View<'_>, service: &ObjectKey) -> bool {
+    let engine = view.engine();
+    !engine.capabilities.checks_l4_addresses
+        && !engine.upstreams.admits_every_address()
+        && *view.get(&HasFqdnSlice { service: service.clone() })
 }
 
 pub(super) fn is_external_name(service: &Service) -> bool {

@@ -9,11 +9,8 @@ use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::UpstreamScope;
 use portcullis_store::SERVICE_NAME;
 
-use super::endpoints::is_blocked;
 use super::services::TCP;
-use crate::causes::{
-    BACKEND_OUT_OF_SCOPE, SLICE_APP_PROTOCOL_NO_EFFECT, SLICE_FQDN_BLOCKED, SLICE_PORT_NAME,
-};
+use crate::causes::{BACKEND_OUT_OF_SCOPE, SLICE_APP_PROTOCOL_NO_EFFECT, SLICE_PORT_NAME};
 use crate::engine::Source;
 use crate::finding::Finding;
 use crate::outcome::Outcome;
@@ -23,9 +20,6 @@ use crate::view::View;
 pub(crate) fn slice_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let Some(slice) = view.endpoint_slice(key) else { return Outcome::default() };
     let mut findings = out_of_scope(&view.engine().upstreams, &slice);
-    if is_blocked(view.engine(), &slice) {
-        findings.push(Finding::plain(&SLICE_FQDN_BLOCKED, FieldPath::of("addressType")));
-    }
     if slice.ports.iter().flatten().any(|port| port.app_protocol.is_some()) {
         findings.extend(app_protocols(view, key, &slice));
     }

@@ -237,28 +237,28 @@ fn loopback_and_link_local_backends_are_dropped_unless_allowed() {
 
 #[test]
 fn an_fqdn_slice_is_used_only_where_its_addresses_are_checked_or_none_is_blocked() {
-    let store = store(&[
-        json!({"Gateway": "web", "listeners": [{"name": "http", "port": 80, "protocol": "HTTP"}]}),
-        json!({"HTTPRoute": "r", "parentRefs": [{"name": "web"}], "rules": [{"backendRefs": [{"name": "a", "port": 80}]}]}),
-        json!({"Service": "a", "ports": [{"port": 80}]}),
-        json!({"EndpointSlice": "a", "labels": {"kubernetes.io/service-name": "a"}, "addressType": "FQDN",
-            "ports": [{"port": 8080}], "endpoints": [{"addresses": ["a.shop.svc", "b.test.", "127.0.0.1"]}]}),
-    ]);
-    let outcome = |engine: Engine| {
-        let resolved = resolve(&store, &engine);
+    let rules = json!([{"backendRefs": [{"name": "a", "port": 80}]}]);
+    let outcome = |protocol: &str, engine: &Engine| {
+        let store = store(&[
+            json!({"Gateway": "web", "listeners": [{"name": "a", "port": 80, "protocol": protocol}]}),
+            json!({format!("{protocol}Route"): "r", "parentRefs": [{"name": "web"}], "rules": rules}),
+            json!({"Service": "a", "ports": [{"port": 80}]}),
+            json!({"EndpointSlice": "a", "labels": {"kubernetes.io/service-name": "a"}, "addressType": "FQDN",
+                "ports": [{"port": 8080}], "endpoints": [{"addresses": ["a.shop.svc", "b.test.", "127.0.0.1"]}]}),
+        ]);
+        let resolved = resolve(&store, engine);
         let endpoints = resolved.model.endpoints.values().flat_map(|all| &all.endpoints);
         let addresses: Vec<String> = endpoints.map(|endpoint| endpoint.address.to_string()).collect();
-        let codes: Vec<&str> = resolved
-            .diagnostics
-            .values()
-            .flat_map(|all| all.iter())
-            .map(|diagnostic| diagnostic.rule.code)
-            .collect();
-        (addresses.join(" "), codes.join(" "))
+        let diagnostics = resolved.diagnostics.values().flat_map(|all| all.iter());
+        let mut codes: Vec<&str> = diagnostics.map(|diagnostic| diagnostic.rule.code).collect();
+        codes.sort_unstable();
+        format!("{}; {}", addresses.join(" "), codes.join(" "))
     };
-    assert_eq!(outcome(engine()), ("a.shop.svc:8080 b.test.:8080".into(), "PC0511".into()));
     let envoy = Engine { capabilities: portcullis_resolve::Capabilities::envoy(), ..engine() };
-    assert_eq!(outcome(envoy.clone()), (String::new(), "PC0511 PC0523".into()));
+    for (protocol, engine) in [("HTTP", &engine()), ("TCP", &engine()), ("HTTP", &envoy)] {
+        assert_eq!(outcome(protocol, engine), "a.shop.svc:8080 b.test.:8080; PC0511");
+    }
+    assert_eq!(outcome("TCP", &envoy), "; PC0511 PC0523");
     let unrestricted = Engine { upstreams: UpstreamScope::Anywhere, ..envoy };
-    assert_eq!(outcome(unrestricted), ("127.0.0.1:8080 a.shop.svc:8080 b.test.:8080".into(), String::new()));
+    assert_eq!(outcome("TCP", &unrestricted), "127.0.0.1:8080 a.shop.svc:8080 b.test.:8080; ");
 }

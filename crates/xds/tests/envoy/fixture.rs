@@ -26,7 +26,7 @@ pub(crate) struct Fixture {
     pub(crate) envoy: Envoy,
     events: UnboundedReceiver<Event>,
     folder: TempDir,
-    translator: Translator,
+    pub(crate) translator: Translator,
 }
 
 impl Fixture {

@@ -1,6 +1,7 @@
 //! The translation and the ADS server, tested with a real Envoy.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "a test fails by panicking")]
 
+mod blocked_addresses;
 mod bootstrap;
 mod clients;
 mod compression;
