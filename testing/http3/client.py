@@ -116,9 +116,7 @@ async def malformed(client, host):
 
 async def websocket(client, host):
     assert client._http.received_settings[8] == 1, "RFC 9220 is offered"
-    # HTTP/3 has no key (RFC 8441, section 5.1), but an HTTP/1.1 backend needs one if the proxy does not generate it.
-    key = [("sec-websocket-key", client.websocket_key)] if client.websocket_key else []
-    asked = head("CONNECT", host, "/", (":protocol", "websocket"), ("sec-websocket-version", "13"), *key)
+    asked = head("CONNECT", host, "/", (":protocol", "websocket"), ("sec-websocket-version", "13"))
     sections, data = await client.tunnel(asked, b"hello" * 100)
     assert sections[0][b":status"] == b"200" and data == b"hello" * 100, (sections, data)
 
@@ -131,7 +129,6 @@ async def main():
     parser.add_argument("--port", type=int)
     parser.add_argument("--host")
     parser.add_argument("--ca")
-    parser.add_argument("--websocket-key")
     options = parser.parse_args()
     configuration = QuicConfiguration(
         is_client=True, alpn_protocols=H3_ALPN, server_name=options.host, verify_mode=ssl.CERT_REQUIRED
@@ -140,7 +137,6 @@ async def main():
     async with connect(
         "127.0.0.1", options.port, configuration=configuration, create_protocol=Client
     ) as client:
-        client.websocket_key = options.websocket_key
         for step in STEPS:
             await step(client, options.host)
             print(step.__name__, flush=True)

@@ -34,7 +34,6 @@ func main() {
 	address := flag.String("address", "", "where the server is")
 	host := flag.String("host", "", "the name that it is asked for")
 	ca := flag.String("ca", "", "file of the authority that is trusted")
-	flag.StringVar(&websocketKey, "websocket-key", "", "what a WebSocket's key is, for servers that pass on the client's")
 	stays := flag.Bool("stays", false, "do not move to other ports")
 	flag.Parse()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
@@ -181,9 +180,6 @@ func (c *client) cancelled(ctx context.Context) error {
 	return c.get(ctx)
 }
 
-// websocketKey is not used by HTTP/3 (RFC 8441, section 5.1), but HTTP/1.1 needs it.
-var websocketKey string
-
 // websocket opens a tunnel on a stream (RFC 9220).
 func (c *client) websocket(ctx context.Context) error {
 	select {
@@ -204,9 +200,6 @@ func (c *client) websocket(ctx context.Context) error {
 	}
 	request.Proto = "websocket"
 	request.Header.Set("Sec-WebSocket-Version", "13")
-	if websocketKey != "" {
-		request.Header.Set("Sec-WebSocket-Key", websocketKey)
-	}
 	if err := stream.SendRequestHeader(request); err != nil {
 		return err
 	}

@@ -57,7 +57,7 @@ fn accepts_trailers(coding: &[u8]) -> bool {
     coding.eq_ignore_ascii_case(b"trailers")
 }
 
-/// The Upgrade field, if it applies: the version is HTTP/1.1, Connection lists it, and it does not offer `h2c`.
+/// The Upgrade field, if it applies: the version is HTTP/1.1, Connection lists it, and it offers no protocol that carries HTTP.
 pub(crate) fn upgrade(fields: &Fields, options: ConnectionOptions, version: Version) -> Option<Span> {
     if version != Version::Http11 || !options.upgrade || !fields.has(Known::Upgrade) {
         return None;
@@ -66,8 +66,14 @@ pub(crate) fn upgrade(fields: &Fields, options: ConnectionOptions, version: Vers
     let (first, None) = (lines.next()?, lines.next()) else { return None };
     let value = first.value.of(&fields.text);
     let offered = syntax::list(value).next().is_some();
-    let http2 = syntax::list(value).any(|protocol| protocol.to_ascii_lowercase().starts_with(b"h2"));
-    (offered && !http2).then_some(first.value)
+    (offered && !syntax::list(value).any(carries_http)).then_some(first.value)
+}
+
+/// Whether a tunnel with this protocol would carry further HTTP requests, which would bypass every rule: `h2c`, `HTTP/2.0`,
+/// and `TLS/1.2` (RFC 2817).
+fn carries_http(protocol: &[u8]) -> bool {
+    let protocol = protocol.to_ascii_lowercase();
+    [&b"h2"[..], b"http/", b"tls/"].iter().any(|prefix| protocol.starts_with(prefix))
 }
 
 /// Removes the fields that Connection lists, and those that are always hop-by-hop.

@@ -16,7 +16,7 @@ use envoy_types::pb::envoy::config::cluster::v3::{
     CircuitBreakers, Cluster as EnvoyCluster, OutlierDetection, TrackClusterStats,
 };
 use envoy_types::pb::envoy::config::core::v3::{
-    Http1ProtocolOptions, Http2ProtocolOptions, HttpProtocolOptions as CommonOptions,
+    Http1ProtocolOptions, Http2ProtocolOptions, HttpProtocolOptions as CommonOptions, KeepaliveSettings,
 };
 use envoy_types::pb::envoy::extensions::clusters::common::dns::v3::DnsLookupFamily;
 use envoy_types::pb::envoy::extensions::clusters::dns::v3::DnsCluster;
@@ -29,6 +29,7 @@ use portcullis_ads::{JsonError, Resource};
 use portcullis_model::{Cluster, Endpoints, Origin, Statistics, UpstreamProtocol};
 use serde_json::Value;
 
+use crate::filters::mirror;
 use crate::names;
 use crate::routes::{ClusterVariant, UsedCluster, default_retries};
 use crate::settings::{MAX_HEADER_FIELDS, Settings};
@@ -47,6 +48,11 @@ const MAX_CONCURRENT: u32 = 50_000;
 /// The idle timeout of HTTP/1 connections. It is shorter than that of common backends, so that no request is sent
 /// on a connection that the backend is closing.
 const HTTP1_IDLE: Duration = Duration::from_secs(4);
+/// The idle timeout of HTTP/2 connections, as in the native proxy. Few idle ones last until a ping, which gRPC servers object to.
+const HTTP2_IDLE: Duration = Duration::from_secs(60);
+/// The interval of keepalive pings to HTTP/2 endpoints. gRPC servers treat less than five minutes as abuse.
+const PING_INTERVAL: Duration = Duration::from_secs(360);
+const PING_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The resource of a cluster. `backend_endpoints` are its endpoints.
 pub(crate) fn resource(
@@ -196,11 +202,15 @@ fn http_options(
             ..AutoHttpConfig::default()
         }),
         UpstreamProtocol::Http1 => explicit(ProtocolConfig::HttpProtocolOptions(http1)),
-        UpstreamProtocol::Http2 => explicit(ProtocolConfig::Http2ProtocolOptions(http2)),
+        UpstreamProtocol::Http2 => explicit(ProtocolConfig::Http2ProtocolOptions(with_keepalive(http2))),
         UpstreamProtocol::Tcp | UpstreamProtocol::Tls | UpstreamProtocol::Udp => return None,
     };
     let common = CommonOptions {
-        idle_timeout: (protocol == UpstreamProtocol::Http1).then(|| duration(HTTP1_IDLE)),
+        idle_timeout: Some(duration(if protocol == UpstreamProtocol::Http1 {
+            HTTP1_IDLE
+        } else {
+            HTTP2_IDLE
+        })),
         max_headers_count: Some(number(MAX_HEADER_FIELDS)),
         max_requests_per_connection: (variant == ClusterVariant::SingleUse).then(|| number(1)),
         ..CommonOptions::default()
@@ -209,8 +219,19 @@ fn http_options(
         upstream_protocol_options: Some(protocol_options),
         common_http_protocol_options: Some(common),
         retry_policy: (variant == ClusterVariant::Retries).then(default_retries),
+        http_filters: if variant == ClusterVariant::Mirror { mirror::upstream_filters() } else { Vec::new() },
         ..HttpProtocolOptions::default()
     })
+}
+
+/// Detects dead endpoints of gRPC calls, which have no idle timeout.
+fn with_keepalive(options: Http2ProtocolOptions) -> Http2ProtocolOptions {
+    let keepalive = KeepaliveSettings {
+        interval: Some(duration(PING_INTERVAL)),
+        timeout: Some(duration(PING_TIMEOUT)),
+        ..KeepaliveSettings::default()
+    };
+    Http2ProtocolOptions { connection_keepalive: Some(keepalive), ..options }
 }
 
 fn explicit(config: ProtocolConfig) -> UpstreamProtocolOptions {

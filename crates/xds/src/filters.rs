@@ -11,7 +11,7 @@ mod compression;
 pub(crate) mod cors;
 mod external_auth;
 mod headers;
-mod mirror;
+pub(crate) mod mirror;
 pub(crate) mod redirect;
 mod rewrite;
 

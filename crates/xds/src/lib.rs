@@ -15,6 +15,7 @@ mod clusters;
 mod deprecated;
 mod endpoints;
 mod filters;
+mod header_matcher;
 mod limits;
 mod listeners;
 mod names;

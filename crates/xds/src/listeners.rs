@@ -2,14 +2,17 @@
 
 mod authority;
 mod chains;
+mod client_certificate;
 pub(crate) mod connection_auth;
 mod http;
 mod http_filters;
 mod l4;
+mod local_replies;
 mod quic;
 mod source;
 mod tracing;
 mod udp;
+pub(crate) mod upgrades;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -27,7 +30,7 @@ use crate::access_log;
 use crate::names;
 use crate::routes::Upstreams;
 use crate::settings::Settings;
-use crate::values::{any, boolean, encode, tcp};
+use crate::values::{any, boolean, duration, encode, tcp};
 
 pub(crate) use source::ListenerSource;
 
@@ -75,8 +78,10 @@ fn tcp_listener(
         expects_header.then(|| filter("envoy.filters.listener.proxy_protocol", &ProxyProtocol::default()));
     let inspector =
         needs_tls_inspector.then(|| filter("envoy.filters.listener.tls_inspector", &TlsInspector::default()));
+    let serves_http = !plaintext(port).is_empty() || !over_tls(port).is_empty();
     EnvoyListener {
         name: name.to_owned(),
+        per_connection_buffer_high_watermark_timeout: serves_http.then(|| duration(settings.send_timeout)),
         address: Some(tcp(socket_address)),
         enable_reuse_port: Some(boolean(true)),
         listener_filters: proxy_protocol.into_iter().chain(inspector).collect(),

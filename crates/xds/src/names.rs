@@ -68,6 +68,7 @@ pub(crate) fn cluster(
         ClusterVariant::Plain => "",
         ClusterVariant::Retries => "?retries",
         ClusterVariant::SingleUse => "?single-use",
+        ClusterVariant::Mirror => "?mirror",
     });
     name.into()
 }

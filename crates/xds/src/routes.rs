@@ -15,6 +15,7 @@ mod rule;
 mod source;
 mod split;
 mod table;
+mod timeouts;
 mod tree;
 mod virtual_host;
 mod widened;
@@ -66,6 +67,8 @@ pub(crate) enum ClusterVariant {
     Retries,
     /// Each connection carries one request.
     SingleUse,
+    /// For mirrored requests, from which it removes what Envoy adds.
+    Mirror,
 }
 
 /// The clusters that a resource uses, with their names.
@@ -256,6 +259,16 @@ impl RuleContext<'_> {
     /// The name of the cluster variant whose connections are not reused.
     pub(crate) fn single_use_cluster(&self, key: &ClusterKey) -> String {
         self.upstreams.variant(key, self.listener, ClusterVariant::SingleUse)
+    }
+
+    /// The name of the cluster variant for mirrored requests.
+    pub(crate) fn mirror_cluster(&self, key: &ClusterKey) -> String {
+        self.upstreams.variant(key, self.listener, ClusterVariant::Mirror)
+    }
+
+    /// Whether a cluster is reached over TLS.
+    fn uses_tls(&self, key: &ClusterKey) -> bool {
+        self.upstreams.backends.model.clusters.get(key).is_some_and(|cluster| cluster.tls.is_some())
     }
 
     /// The name of the cluster variant for a rule's requests.

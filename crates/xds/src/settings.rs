@@ -8,6 +8,10 @@ use portcullis_model::{Locality, UpstreamScope};
 /// The maximum number of header fields. It is generous, because their total size is limited too.
 pub(crate) const MAX_HEADER_FIELDS: u32 = 1000;
 
+/// The default of [`Settings::stream_idle_timeout`]. Envoy has one timer for a stream that waits for its backend and for a
+/// client that stalls in an upload, so this can be neither short nor off. It equals the idle timeout of TCP connections.
+pub(crate) const STREAM_IDLE_TIMEOUT: Duration = Duration::from_secs(3600);
+
 /// The settings of a fleet's Envoys that are not part of the model.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Settings {
@@ -25,8 +29,10 @@ pub struct Settings {
     pub head_timeout: Duration,
     /// The idle timeout of a connection without requests.
     pub idle_timeout: Duration,
-    /// The timeout of a request without traffic in either direction.
+    /// The timeout of a request without traffic in either direction. gRPC calls have none.
     pub stream_idle_timeout: Duration,
+    /// How long an HTTP client may leave a response or a PING unread.
+    pub send_timeout: Duration,
     /// Concurrent streams per HTTP/2 or HTTP/3 connection.
     pub streams: u32,
     /// The idle timeout of a UDP flow.
@@ -46,7 +52,8 @@ impl Default for Settings {
             head_kibibytes: 64,
             head_timeout: Duration::from_secs(10),
             idle_timeout: Duration::from_secs(75),
-            stream_idle_timeout: Duration::from_secs(300),
+            stream_idle_timeout: STREAM_IDLE_TIMEOUT,
+            send_timeout: Duration::from_secs(300),
             streams: 100,
             udp_idle_timeout: Duration::from_secs(60),
             upstreams: UpstreamScope::Anywhere,

@@ -31,7 +31,8 @@ struct Headers<'h>(&'h RequestHead);
 
 impl HeaderSource for Headers<'_> {
     fn values<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a [u8]> {
-        self.0.fields.get_all(name.as_bytes())
+        // Upgrade has been removed from the fields, as it is hop-by-hop.
+        self.0.fields.get_all(name.as_bytes()).chain(self.0.upgrade().filter(|_| name == "upgrade"))
     }
 }
 

@@ -1,14 +1,27 @@
 //! RequestMirror.
 
+use envoy_types::pb::envoy::config::common::mutation_rules::v3::{
+    HeaderMutation as Mutation, header_mutation::Action,
+};
 use envoy_types::pb::envoy::config::route::v3::route_action::RequestMirrorPolicy;
+use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::{HeaderMutation, Mutations};
+use envoy_types::pb::envoy::extensions::filters::http::upstream_codec::v3::UpstreamCodec;
+use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::{
+    HttpFilter, http_filter,
+};
 use envoy_types::pb::envoy::r#type::v3::fractional_percent::DenominatorType;
 use portcullis_model::{Mirror, PathMatch, UpstreamProtocol};
 
 use super::{RouterSettings, Translate};
 use crate::listeners::connection_auth;
-use crate::routes::{RuleContext, fraction};
+use crate::routes::{RuleContext, formatted, fraction};
+use crate::values::any;
 
 const MILLION: u64 = 1_000_000;
+
+const FORWARDED_FOR: &str = "x-forwarded-for";
+/// Holds [`FORWARDED_FOR`] of a mirrored request, because Envoy appends its own address to that.
+const SAVED_FORWARDED_FOR: &str = "x-portcullis-forwarded-for";
 
 impl Translate for &Mirror {
     fn configure_router(&self, router: &mut RouterSettings, _path: &PathMatch, context: &RuleContext<'_>) {
@@ -21,12 +34,45 @@ fn policy(mirror: &Mirror, context: &RuleContext<'_>) -> RequestMirrorPolicy {
     let millionths = u64::from(share.numerator) * MILLION / u64::from(share.denominator.max(1));
     let numerator = u32::try_from(millionths.min(MILLION)).unwrap_or_default();
     let may_be_http1 = mirror.cluster.protocol == UpstreamProtocol::Http1;
+    let redactions = if may_be_http1 { connection_auth::redactions() } else { Vec::new() };
     RequestMirrorPolicy {
-        cluster: context.cluster(&mirror.cluster),
+        cluster: context.mirror_cluster(&mirror.cluster),
         runtime_fraction: Some(fraction(numerator, DenominatorType::Million)),
         // The copy keeps the request's Host.
         disable_shadow_host_suffix_append: true,
-        request_headers_mutations: if may_be_http1 { connection_auth::redactions() } else { Vec::new() },
+        request_headers_mutations: copy(FORWARDED_FOR, SAVED_FORWARDED_FOR)
+            .into_iter()
+            .chain(redactions)
+            .collect(),
         ..RequestMirrorPolicy::default()
     }
+}
+
+/// The upstream filters of a mirror's cluster. They undo what Envoy adds after the mutations of the mirror policy.
+pub(crate) fn upstream_filters() -> Vec<HttpFilter> {
+    let removed = [SAVED_FORWARDED_FOR, "x-envoy-internal"].map(remove);
+    let request_mutations = copy(SAVED_FORWARDED_FOR, FORWARDED_FOR).into_iter().chain(removed).collect();
+    let mutations = Some(Mutations { request_mutations, ..Mutations::default() });
+    let filters = [
+        (
+            "envoy.filters.http.header_mutation",
+            any(&HeaderMutation { mutations, ..HeaderMutation::default() }),
+        ),
+        ("envoy.filters.http.upstream_codec", any(&UpstreamCodec {})),
+    ];
+    let filter = |(name, config): (&str, _)| HttpFilter {
+        name: name.to_owned(),
+        config_type: Some(http_filter::ConfigType::TypedConfig(config)),
+        ..HttpFilter::default()
+    };
+    filters.map(filter).into()
+}
+
+/// Makes one header equal to another, or removes it if the other is absent.
+fn copy(from: &str, to: &str) -> [Mutation; 2] {
+    [remove(to), Mutation { action: Some(Action::Append(formatted(to, &format!("%REQ({from})%")))) }]
+}
+
+fn remove(name: &str) -> Mutation {
+    Mutation { action: Some(Action::Remove(name.to_owned())) }
 }

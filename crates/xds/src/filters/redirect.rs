@@ -1,5 +1,7 @@
 //! RequestRedirect.
 
+use envoy_types::pb::envoy::config::core::v3::HeaderValueOption;
+use envoy_types::pb::envoy::config::core::v3::header_value_option::HeaderAppendAction;
 use envoy_types::pb::envoy::config::route::v3::redirect_action::{
     RedirectResponseCode, SchemeRewriteSpecifier,
 };
@@ -8,9 +10,9 @@ use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use portcullis_model::{HostPattern, Hostname, Match, Redirect};
 
 use super::rewrite;
-use crate::routes::RuleContext;
 use crate::routes::matching::{header, narrowed};
 use crate::routes::proto::{Action, Route};
+use crate::routes::{RuleContext, formatted};
 use crate::values::{matcher, regex};
 
 /// The redirect routes for a match, in order. `None` if the port offset overflows the port range.
@@ -41,10 +43,10 @@ pub(crate) fn routes(
     Some(match host {
         Host::Literal(host) => vec![redirecting(base, RedirectAction { host_redirect: host, ..action })],
         Host::FromRequest => vec![redirecting(base, action)],
-        // If the request has a port, the scheme's default port is set explicitly, because Envoy would keep the
-        // request's.
+        // Envoy would keep the request's port. So the scheme's default port is set, and then removed from the response.
         Host::FromRequestWithPort => {
-            let with_port = narrowed(base.clone(), &authority_has_port());
+            let mut with_port = narrowed(base.clone(), &authority_has_port());
+            with_port.response_headers_to_add.push(location_without_default_port());
             let explicit =
                 RedirectAction { port_redirect: target.well_known_port().into(), ..action.clone() };
             vec![redirecting(with_port, explicit), redirecting(base, action)]
@@ -68,6 +70,15 @@ fn host(hostname: Option<&Hostname>, pattern: &HostPattern, has_port: bool) -> H
         (None, HostPattern::Exact(name)) => Host::Literal(name.as_str().to_owned()),
         (None, _) => Host::FromRequestWithPort,
     }
+}
+
+fn location_without_default_port() -> HeaderValueOption {
+    const LOCATION: &str = concat!(
+        "%CEL(re.extract(response.headers['location'], ",
+        r"'^(?:(http://[^/]*):80|(https://[^/]*):443)(/.*)$', '\\1\\2\\3'))%"
+    );
+    let append_action = HeaderAppendAction::OverwriteIfExists.into();
+    HeaderValueOption { append_action, ..formatted("location", LOCATION) }
 }
 
 fn authority_has_port() -> HeaderMatcher {

@@ -56,7 +56,7 @@ pub(super) fn filter() -> HttpFilter {
     let conditional = ExtensionWithMatcher {
         xds_matcher: Some(skip_without_credentials()),
         extension_config: Some(TypedExtensionConfig {
-            name: NAME.to_owned(),
+            name: "state".to_owned(),
             typed_config: Some(any(&config)),
         }),
         ..ExtensionWithMatcher::default()
@@ -87,7 +87,8 @@ fn pool_key() -> FilterStateValue {
     }
 }
 
-fn state(key: &str, factory: &str, format: &str) -> FilterStateValue {
+/// Sets a filter state object from a format string. An empty `factory` means the one registered for the key.
+pub(super) fn state(key: &str, factory: &str, format: &str) -> FilterStateValue {
     let format = Format::TextFormatSource(text(format.to_owned()));
     FilterStateValue {
         key: Some(Key::ObjectKey(key.to_owned())),

@@ -3,37 +3,33 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use envoy_types::pb::envoy::config::accesslog::v3::access_log_filter::FilterSpecifier;
-use envoy_types::pb::envoy::config::accesslog::v3::{
-    AccessLogFilter, AndFilter, ComparisonFilter, HeaderFilter, StatusCodeFilter,
-};
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::{
     HeaderMutation as Mutation, header_mutation::Action,
 };
 use envoy_types::pb::envoy::config::core::v3::http_protocol_options::HeadersWithUnderscoresAction;
 use envoy_types::pb::envoy::config::core::v3::{
-    CidrRange, Http1ProtocolOptions, Http2ProtocolOptions, Http3ProtocolOptions, HttpProtocolOptions, RuntimeUInt32, TypedExtensionConfig,
+    CidrRange, Http1ProtocolOptions, Http2ProtocolOptions, Http3ProtocolOptions, HttpProtocolOptions, KeepaliveSettings, TypedExtensionConfig,
 };
 use envoy_types::pb::envoy::config::listener::v3::{Filter, filter};
 use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::{
     HeaderMutation as ResponseMutation, Mutations,
 };
 use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::{
-    CodecType, ForwardClientCertDetails, InternalAddressConfig, PathWithEscapedSlashesAction, RouteSpecifier,
-    ServerHeaderTransformation, SetCurrentClientCertDetails, UpgradeConfig,
+    CodecType, InternalAddressConfig, PathWithEscapedSlashesAction, RouteSpecifier,
+    ServerHeaderTransformation,
 };
 use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::{
-    HttpConnectionManager, HttpFilter, LocalReplyConfig, Rds, RequestIdExtension, ResponseMapper, http_filter,
+    HttpConnectionManager, HttpFilter, Rds, RequestIdExtension, http_filter,
 };
 use envoy_types::pb::envoy::extensions::http::early_header_mutation::header_mutation::v3::HeaderMutation;
 use envoy_types::pb::envoy::extensions::request_id::uuid::v3::UuidRequestIdConfig;
 use portcullis_ads::recovery::misdirected_table;
 use portcullis_model::{Alpn, ClientMode, Listener, RequestIdUse, TlsServer};
 
-use super::{authority, http_filters, quic, tracing};
+use super::{client_certificate, http_filters, local_replies, quic, tracing, upgrades};
 use crate::access_log::{self, LogPoint};
 use crate::names;
-use crate::routes::{LISTENER_HEADER, Upstreams, formatted, is_grpc_call};
+use crate::routes::{LISTENER_HEADER, Upstreams, formatted};
 use crate::settings::{MAX_HEADER_FIELDS, Settings};
 use crate::values::{ads_config_source, any, boolean, duration, number};
 
@@ -45,6 +41,8 @@ const ALT_SVC_MAX_AGE: u32 = 86_400;
 /// enough to receive the requests in flight. For HTTP/1 the close follows a `connection: close` response only after
 /// this time, which delays clients that read until EOF.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
+/// The interval of keepalive pings to HTTP/2 clients, as in the native proxy.
+const PING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The downstream transport.
 pub(super) enum Downstream<'s> {
@@ -101,7 +99,7 @@ pub(super) fn manager(
         })),
         http_filters: http_filters::of(listeners, alt_svc_filter, upstreams),
         access_log: access_log::of(listeners, LogPoint::Requests, upstreams),
-        upgrade_configs: vec![upgrade("websocket")],
+        upgrade_configs: vec![upgrades::config()],
         tracing: tracing::of(listeners, upstreams),
         http3_protocol_options: matches!(downstream, Downstream::Quic(_)).then(|| http3(settings)),
         request_id_extension: request_id(listeners),
@@ -160,6 +158,9 @@ fn request_settings(settings: &Settings) -> HttpConnectionManager {
         request_headers_timeout: Some(duration(settings.head_timeout)),
         // Bodies have no total timeout here; rules set their own.
         stream_idle_timeout: Some(duration(settings.stream_idle_timeout)),
+        stream_flush_timeout: Some(duration(settings.send_timeout)),
+        // A backend can then reject an upload before it is sent. This also forwards 103.
+        proxy_100_continue: true,
         delayed_close_timeout: Some(duration(Duration::from_secs(1))),
         drain_timeout: Some(duration(DRAIN_TIMEOUT)),
         common_http_protocol_options: Some(HttpProtocolOptions {
@@ -170,6 +171,8 @@ fn request_settings(settings: &Settings) -> HttpConnectionManager {
         }),
         http_protocol_options: Some(Http1ProtocolOptions {
             enable_trailers: true,
+            allow_custom_methods: true,
+            ignore_http_11_upgrade: upgrades::ignored(),
             accept_http_10: true,
             default_host_for_http_10: NO_HOST.to_owned(),
             ..Http1ProtocolOptions::default()
@@ -177,13 +180,24 @@ fn request_settings(settings: &Settings) -> HttpConnectionManager {
         http2_protocol_options: Some(Http2ProtocolOptions {
             max_concurrent_streams: Some(number(settings.streams)),
             allow_connect: true,
+            connection_keepalive: Some(keepalive(settings)),
             // A malformed request resets only its own stream.
             override_stream_error_on_invalid_http_message: Some(boolean(true)),
             ..Http2ProtocolOptions::default()
         }),
         server_header_transformation: ServerHeaderTransformation::PassThrough.into(),
-        local_reply_config: Some(local_replies()),
+        local_reply_config: Some(local_replies::config()),
         ..HttpConnectionManager::default()
+    }
+}
+
+/// Detects dead HTTP/2 clients, whose streams may have no idle timeout. A PING can queue behind a response, so its reply gets
+/// as much time as a slow reader.
+fn keepalive(settings: &Settings) -> KeepaliveSettings {
+    KeepaliveSettings {
+        interval: Some(duration(PING_INTERVAL.min(settings.send_timeout))),
+        timeout: Some(duration(settings.send_timeout)),
+        ..KeepaliveSettings::default()
     }
 }
 
@@ -204,12 +218,8 @@ fn with_client_identity(
     server: Option<&TlsServer>,
     listener: Option<&str>,
 ) -> HttpConnectionManager {
-    // Only if every certificate is verified, so that backends never see an invalid one.
     let mode = server.and_then(|server| server.clients.as_ref()).map(|clients| clients.mode);
-    let validated = mode == Some(ClientMode::AllowValidOnly);
-    let details =
-        if validated { ForwardClientCertDetails::SanitizeSet } else { ForwardClientCertDetails::Sanitize };
-    HttpConnectionManager {
+    let mut manager = HttpConnectionManager {
         use_remote_address: Some(boolean(true)),
         // Envoy would append its own address for clients on the same host.
         skip_xff_append: true,
@@ -219,16 +229,11 @@ fn with_client_identity(
             unix_sockets: false,
         }),
         generate_request_id: Some(boolean(true)),
-        early_header_mutation_extensions: vec![forwarding_headers(listener)],
-        forward_client_cert_details: details.into(),
-        set_current_client_cert_details: validated.then(|| SetCurrentClientCertDetails {
-            subject: Some(boolean(true)),
-            dns: true,
-            uri: true,
-            ..SetCurrentClientCertDetails::default()
-        }),
+        early_header_mutation_extensions: vec![early_mutations(listener, mode)],
         ..manager
-    }
+    };
+    client_certificate::forward(&mut manager, mode);
+    manager
 }
 
 /// An address that no client has. An empty list would mean all private addresses.
@@ -236,8 +241,8 @@ fn unused_address() -> CidrRange {
     CidrRange { address_prefix: "0.0.0.0".to_owned(), prefix_len: Some(number(32)) }
 }
 
-/// Overwrites the forwarding headers and the TLS listener header, whatever the client sent.
-fn forwarding_headers(listener: Option<&str>) -> TypedExtensionConfig {
+/// The changes to a request before routing. They overwrite the forwarding headers and our own, whatever the client sent.
+fn early_mutations(listener: Option<&str>, mode: Option<ClientMode>) -> TypedExtensionConfig {
     let set = [
         ("x-forwarded-for", "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"),
         ("x-forwarded-host", "%REQ(:authority)%"),
@@ -245,35 +250,13 @@ fn forwarding_headers(listener: Option<&str>) -> TypedExtensionConfig {
     let set = set.into_iter().chain(listener.map(|listener| (LISTENER_HEADER, listener)));
     let set = set.map(|(name, value)| Action::Append(formatted(name, value)));
     let removed = ["forwarded", "x-forwarded-port"].map(|name| Action::Remove(name.to_owned()));
-    let actions = set.chain(removed);
+    let actions = set
+        .chain(removed)
+        .chain(upgrades::early_mutations())
+        .chain(client_certificate::early_mutations(mode));
     let mutation =
         HeaderMutation { mutations: actions.map(|action| Mutation { action: Some(action) }).collect() };
-    TypedExtensionConfig {
-        name: "envoy.http.early_header_mutation.header_mutation".to_owned(),
-        typed_config: Some(any(&mutation)),
-    }
-}
-
-/// Makes gRPC calls fail with UNAVAILABLE (14) where HTTP gets 500 or 421. Envoy maps only 503 to that status.
-fn local_replies() -> LocalReplyConfig {
-    let unavailable = |status: u32| {
-        let value =
-            RuntimeUInt32 { default_value: status, runtime_key: format!("portcullis.local_{status}") };
-        let comparison = Some(ComparisonFilter { op: 0, value: Some(value) }); // EQ
-        let status = FilterSpecifier::StatusCodeFilter(StatusCodeFilter { comparison });
-        let call = FilterSpecifier::HeaderFilter(HeaderFilter { header: Some(is_grpc_call()) });
-        let filters = [status, call].map(|specifier| AccessLogFilter { filter_specifier: Some(specifier) });
-        let both = FilterSpecifier::AndFilter(AndFilter { filters: filters.into() });
-        ResponseMapper {
-            filter: Some(AccessLogFilter { filter_specifier: Some(both) }),
-            status_code: Some(number(503)),
-            ..ResponseMapper::default()
-        }
-    };
-    LocalReplyConfig {
-        mappers: [421, 500].map(unavailable).into_iter().chain([authority::bad_request()]).collect(),
-        body_format: None,
-    }
+    TypedExtensionConfig { name: "header_mutation".to_owned(), typed_config: Some(any(&mutation)) }
 }
 
 /// How request IDs interact with tracing, unless that is the default.
@@ -284,8 +267,4 @@ fn request_id(listeners: &[&Arc<Listener>]) -> Option<RequestIdExtension> {
         use_request_id_for_trace_sampling: Some(boolean(options.samples)),
     };
     (options != RequestIdUse::default()).then(|| RequestIdExtension { typed_config: Some(any(&config)) })
-}
-
-fn upgrade(protocol: &str) -> UpgradeConfig {
-    UpgradeConfig { upgrade_type: protocol.to_owned(), ..UpgradeConfig::default() }
 }

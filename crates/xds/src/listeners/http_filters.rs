@@ -10,7 +10,7 @@ use envoy_types::pb::envoy::extensions::filters::network::http_connection_manage
 };
 use portcullis_model::{FilterMove, FilterPlace, Listener};
 
-use super::authority;
+use super::{authority, upgrades};
 use crate::access_log::{self, LogPoint};
 use crate::ambiguous_paths;
 use crate::filters::chain;
@@ -41,7 +41,7 @@ pub(super) fn of(
         filters = apply_move(filters, one);
     }
     let filters = filters.into_iter().map(|(_, filter)| filter);
-    let last = [super::connection_auth::filter(), router(listeners, upstreams)];
+    let last = [super::connection_auth::filter(), upgrades::filter(), router(listeners, upstreams)];
     [authority::check()].into_iter().chain(filters).chain(last).collect()
 }
 

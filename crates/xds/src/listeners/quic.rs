@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use envoy_types::pb::envoy::config::core::v3;
 use envoy_types::pb::envoy::config::listener::v3::{
@@ -19,6 +20,9 @@ use crate::{access_log, names, tls};
 
 /// The ALPN protocol.
 const ALPN: &str = "h3";
+/// The interval of keepalive pings while a request is open. It is below the 30 s idle timeout of common clients. After six
+/// pings without other traffic, Envoy doubles it each time.
+const PING_INTERVAL: Duration = Duration::from_secs(20);
 
 /// The QUIC listener of a port. `None` if no HTTP/3 listener of the port has a certificate.
 pub(super) fn listener(
@@ -71,6 +75,11 @@ fn with_quic_tls(listener: &Arc<Listener>) -> Option<(&Arc<Listener>, Option<&Tl
 pub(super) fn limits(settings: &Settings) -> v3::QuicProtocolOptions {
     v3::QuicProtocolOptions {
         max_concurrent_streams: Some(number(settings.streams)),
+        // Envoy pings as a server only if both are set, and the first is shorter.
+        connection_keepalive: Some(v3::QuicKeepAliveSettings {
+            initial_interval: Some(duration(PING_INTERVAL)),
+            max_interval: Some(duration(PING_INTERVAL * 2)),
+        }),
         ..v3::QuicProtocolOptions::default()
     }
 }

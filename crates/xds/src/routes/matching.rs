@@ -12,6 +12,7 @@ use portcullis_model::{CallMatch, Match, PathMatch, ValueMatch, canonical_path};
 
 use super::proto::Route;
 use super::{expression, query};
+use crate::listeners::upgrades;
 use crate::values::{exact, matcher, pattern, regex, value_match};
 
 /// A rule's match as an Envoy `RouteMatch`.
@@ -19,6 +20,7 @@ pub(crate) fn route_match(spec: &Match) -> RouteMatch {
     let method = spec.method.as_ref().map(|method| header(":method", exact(method)));
     let headers = spec.headers.iter().map(|spec| match spec.name.as_str() {
         "host" => header(":authority", value_match(&spec.value)),
+        "upgrade" => header(upgrades::OFFERED_HEADER, value_match(&spec.value)),
         name => header(name, value_match(&spec.value)),
     });
     // Query parameters use a regular expression if possible, and otherwise Envoy's own matcher.

@@ -11,12 +11,18 @@ use envoy_types::pb::envoy::config::route::v3::retry_policy::{
     RetryBackOff, RetryHostPredicate, retry_host_predicate,
 };
 use envoy_types::pb::envoy::extensions::retry::host::previous_hosts::v3::PreviousHostsPredicate;
+use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use portcullis_model::{Retry, Rule, Timeouts};
 
-use crate::values::{any, duration, number};
+use super::matching::{header, narrowed};
+use super::proto::{Action, Route};
+use crate::values::{any, duration, matcher, number, regex};
 
 /// Always retried: connection failures, and streams that the backend refused without processing them.
 const UNPROCESSED: &str = "connect-failure,refused-stream";
+
+/// The idempotent methods (RFC 9110 §9.2.2).
+const IDEMPOTENT: &str = "GET|HEAD|PUT|DELETE|OPTIONS|TRACE";
 
 /// How often Envoy reselects to find an untried endpoint. The one that just failed has the fewest requests, so it
 /// is selected most often: three times in four if there are two.
@@ -42,6 +48,21 @@ pub(crate) fn default_policy() -> RetryPolicy {
 /// The policy of a rule's routes. `None` if its clusters have it.
 pub(super) fn own(rule: &Rule) -> Option<RetryPolicy> {
     (!is_default(rule)).then(|| policy(rule.retry.as_ref(), &rule.timeouts))
+}
+
+/// A rule's routes, preceded by copies for idempotent methods if those are retried after `backendRequest`. Envoy cannot limit
+/// one retry condition to some methods. It counts a timeout as a reset, so other resets of these requests are retried too.
+pub(super) fn by_method(rule: &Rule, routes: Vec<Route>) -> Vec<Route> {
+    if rule.retry.is_none() || rule.timeouts.backend_request.is_none() {
+        return routes;
+    }
+    let is_idempotent = header(":method", matcher(MatchPattern::SafeRegex(regex(IDEMPOTENT))));
+    let retrying = routes.clone().into_iter().filter_map(|mut route| {
+        let Some(Action::Route(action)) = &mut route.action else { return None };
+        action.retry_policy.as_mut()?.retry_on.push_str(",reset");
+        Some(narrowed(route, &is_idempotent))
+    });
+    retrying.chain(routes).collect()
 }
 
 fn policy(retry: Option<&Retry>, timeouts: &Timeouts) -> RetryPolicy {

@@ -9,13 +9,15 @@ use envoy_types::pb::envoy::config::route::v3::weighted_cluster::{ClusterWeight,
 use envoy_types::pb::envoy::config::route::v3::{
     DirectResponseAction, RouteAction, RouteMatch, WeightedCluster,
 };
-use portcullis_model::{Filter, Forward, Rule, Target, WeightedBackend};
+use envoy_types::pb::google::protobuf::Any;
+use portcullis_model::{Filter, Forward, PathMatch, Rule, Target, UpstreamProtocol, WeightedBackend};
 use portcullis_routing::Ordered;
 
 use super::matching::{self, route_match};
 use super::proto::{Action, Route};
-use super::{RuleContext, retry, split};
+use super::{RuleContext, retry, split, timeouts};
 use crate::filters::{self, HeaderSettings, RouterSettings, chain, redirect};
+use crate::listeners::upgrades;
 use crate::values::{duration, number};
 use crate::{ambiguous_paths, names};
 
@@ -40,7 +42,9 @@ pub(super) fn routes(ordered: &Ordered<'_>, context: &RuleContext<'_>) -> Vec<Ro
                 None => vec![direct_response(base, 500)],
             }
         }
-        portcullis_model::Action::Forward(forward) => forwarding(base, rule, forward, ordered, context),
+        portcullis_model::Action::Forward(forward) => {
+            retry::by_method(rule, forwarding(base, rule, forward, ordered, context))
+        }
     };
     filters::expand_routes(rule, routes)
 }
@@ -74,7 +78,7 @@ fn direct_response(route: Route, status: u16) -> Route {
 /// Applies the rule's response header changes to a route without a backend.
 fn with_headers(mut route: Route, rule: &Rule) -> Route {
     let response = HeaderSettings::new(rule, &[]).response;
-    route.response_headers_to_add = response.to_add();
+    route.response_headers_to_add.extend(response.to_add());
     route.response_headers_to_remove = response.to_remove();
     route
 }
@@ -106,7 +110,7 @@ fn forwarding(
 
 /// A route to a single backend.
 fn single(
-    base: Route,
+    mut base: Route,
     rule: &Rule,
     backend: &WeightedBackend,
     ordered: &Ordered<'_>,
@@ -116,6 +120,7 @@ fn single(
     let mut action = action(rule, ordered, &backend.filters, context);
     action.cluster_specifier = Some(ClusterSpecifier::Cluster(cluster(&backend.target, rule, context)));
     action.host_rewrite_specifier = host.map(HostRewriteSpecifier::HostRewriteLiteral);
+    base.typed_per_filter_config.extend(upgrade_config(backend, ordered, context));
     Route {
         action: Some(Action::Route(action)),
         request_headers_to_add: request.to_add(),
@@ -144,6 +149,7 @@ fn weighted(
             response_headers_to_add: response.to_add(),
             response_headers_to_remove: response.to_remove(),
             host_rewrite_specifier: host.map(cluster_weight::HostRewriteSpecifier::HostRewriteLiteral),
+            typed_per_filter_config: upgrade_config(backend, ordered, context).into_iter().collect(),
             ..ClusterWeight::default()
         }
     });
@@ -158,13 +164,24 @@ fn action(rule: &Rule, ordered: &Ordered<'_>, backend: &[Filter], context: &Rule
     let router = RouterSettings::new(rule, backend, &ordered.matched.path, context);
     RouteAction {
         cluster_not_found_response_code: ClusterNotFoundResponseCode::InternalServerError.into(),
-        // Zero means no timeout. Envoy's default would be 15 s.
-        timeout: Some(duration(rule.timeouts.request.unwrap_or_default())),
+        timeout: Some(duration(timeouts::response(rule))),
+        idle_timeout: timeouts::idle(rule, &ordered.matched.path).map(duration),
         retry_policy: retry::own(rule),
         request_mirror_policies: router.mirrors,
         regex_rewrite: router.path_rewrite,
         ..RouteAction::default()
     }
+}
+
+/// The per-route configuration that upgrades to this backend need, if any.
+fn upgrade_config(
+    backend: &WeightedBackend,
+    ordered: &Ordered<'_>,
+    context: &RuleContext<'_>,
+) -> Option<(String, Any)> {
+    let may_upgrade = !matches!(ordered.matched.path, PathMatch::Call(_));
+    let key = backend.cluster().filter(|key| may_upgrade && key.protocol == UpstreamProtocol::Http2)?;
+    context.uses_tls(key).then(upgrades::for_http2_backend)
 }
 
 /// The name of a backend's cluster.

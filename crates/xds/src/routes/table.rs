@@ -15,10 +15,12 @@ use super::{
     virtual_host,
 };
 use crate::ambiguous_paths::CheckedListeners;
+use crate::listeners::upgrades;
 use crate::values::boolean;
 
-/// Headers that Envoy adds for other Envoys, which are removed.
-const INTERNAL_HEADERS: [&str; 2] = ["x-envoy-internal", "x-envoy-external-address"];
+/// Headers that the connection manager adds and that backends must not get.
+const INTERNAL_HEADERS: [&str; 3] =
+    ["x-envoy-internal", "x-envoy-external-address", upgrades::OFFERED_HEADER];
 
 /// How requests arrive.
 #[derive(Clone, Copy, Debug)]

@@ -32,13 +32,17 @@ pub(crate) struct Fixture {
 impl Fixture {
     /// `None` if Envoy is unavailable and the test may be skipped.
     pub(crate) async fn start() -> Option<Fixture> {
+        Fixture::with_settings(Settings::default()).await
+    }
+
+    pub(crate) async fn with_settings(settings: Settings) -> Option<Fixture> {
         let program = portcullis_envoy::for_test()?;
         let folder = tempfile::tempdir().unwrap();
         let (server, events) = serve(socket(&folder));
         let mut options = Options::new("test", "tests", socket(&folder));
         options.concurrency = NonZeroU32::new(2);
         let envoy = Envoy::start(&program, options).await.unwrap();
-        Some(Fixture { server, envoy, events, folder, translator: Translator::new(Settings::default()) })
+        Some(Fixture { server, envoy, events, folder, translator: Translator::new(settings) })
     }
 
     /// Replaces a closed server with a new one.

@@ -10,4 +10,5 @@ mod models;
 mod nacks;
 mod resources;
 mod serving;
+mod slow_clients;
 mod traffic_policy;

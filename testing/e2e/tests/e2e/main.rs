@@ -29,6 +29,7 @@ mod open_telemetry;
 mod openssl;
 mod otlp_partial_success;
 mod output;
+mod parity;
 mod proxy;
 mod readme;
 mod released_exports;

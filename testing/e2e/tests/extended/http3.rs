@@ -192,9 +192,6 @@ fn quic_go(world: &World) -> Option<Command> {
     })
 }
 
-/// Envoy does not generate a `Sec-WebSocket-Key` for an HTTP/1.1 backend (docs/tasks/envoy.md).
-const WEBSOCKET_KEY: [&str; 2] = ["--websocket-key", "dGhlIHNhbXBsZSBub25jZQ=="];
-
 const QUIC_GO: [&str; 7] = ["get", "head", "body", "many at once", "websocket", "cancelled", "migration"];
 
 #[test]
@@ -209,7 +206,7 @@ fn quic_go_is_served_by_envoy() {
     let Some(world) = World::with_envoy() else { return };
     let Some(mut client) = quic_go(&world) else { return };
     // Envoy does not respond to path validation probes from another port (docs/tasks/envoy.md).
-    assert_eq!(steps(client.args(WEBSOCKET_KEY).arg("--stays")), QUIC_GO[..6]);
+    assert_eq!(steps(client.arg("--stays")), QUIC_GO[..6]);
 }
 
 /// A cached Python environment with the client's requirements; `None` if it cannot be created.
@@ -259,7 +256,7 @@ fn aioquic_is_served() {
 fn aioquic_is_served_by_envoy() {
     let Some(world) = World::with_envoy() else { return };
     let Some(mut client) = aioquic(&world) else { return };
-    assert_eq!(steps(client.args(WEBSOCKET_KEY)), AIOQUIC);
+    assert_eq!(steps(&mut client), AIOQUIC);
 }
 
 /// Alt-Svc advertises the bound port, including the port offset.

@@ -16,6 +16,7 @@ use envoy_types::pb::envoy::r#type::v3::HttpStatus;
 use portcullis_model::{AuthProtocol, ExternalAuth, HeaderName};
 
 use super::{Owner, claims};
+use crate::listeners::upgrades::OFFERED_HEADER;
 use crate::routes::LISTENER_HEADER;
 use crate::values::{boolean, duration, exact, matcher, regex};
 
@@ -25,7 +26,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const STATUS_ON_ERROR: i32 = 503;
 
 /// Headers that no service may change: the host, framing and hop-by-hop headers.
-pub(super) const IMMUTABLE_HEADERS: [&str; 9] = [
+pub(super) const IMMUTABLE_HEADERS: [&str; 10] = [
     "connection",
     "content-length",
     "host",
@@ -35,6 +36,7 @@ pub(super) const IMMUTABLE_HEADERS: [&str; 9] = [
     "te",
     "transfer-encoding",
     "upgrade",
+    OFFERED_HEADER,
 ];
 /// Headers that describe the service's own response. They reach the backend only if listed explicitly.
 const RESPONSE_METADATA: [&str; 8] = [
@@ -65,7 +67,9 @@ pub(super) fn config(auth: &ExternalAuth, cluster: String, owner: Owner) -> ExtA
         }),
         allowed_headers: (allowed_headers.len() > 0)
             .then(|| ListStringMatcher { patterns: allowed_headers.collect() }),
-        disallowed_headers: Some(ListStringMatcher { patterns: vec![exact(LISTENER_HEADER)] }),
+        disallowed_headers: Some(ListStringMatcher {
+            patterns: [LISTENER_HEADER, OFFERED_HEADER].map(exact).into(),
+        }),
         // Otherwise client input that a service echoes could contain a line break, and inject a header or request.
         validate_mutations: true,
         decoder_header_mutation_rules: Some(mutation_rules(&auth.protocol)),

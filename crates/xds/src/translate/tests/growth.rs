@@ -1,4 +1,4 @@
-//! The encoded resources grow linearly with what is written. `--nocapture` prints the figures of `docs/tasks/envoy.md`.
+//! The encoded resources grow linearly with what is written. `--nocapture` prints the figures of `docs/internals/envoy-translation.md`.
 
 use portcullis_model::{
     CaBundle, CaSet, ClientMode, ClientValidation, Cors, Filter, HeaderMatch, HeaderName, Listed, Origins,

@@ -86,19 +86,17 @@ fn as_grpc(status: u16) -> u16 {
 fn values(response: &Response, name: &str) -> Vec<String> {
     let fields = response.head.lines().skip(1).filter_map(|line| line.split_once(':'));
     let fields = fields.filter(|(key, _)| key.eq_ignore_ascii_case(name));
-    // Envoy keeps a scheme's default port if the request has one (docs/tasks/envoy.md).
+    // Envoy spells the host of a redirect as the request did (docs/tasks/envoy.md).
     let value_of = |value: &str| canonical(value.trim());
     fields.flat_map(|(_, value)| value.split(',').map(value_of).collect::<Vec<_>>()).collect()
 }
 
-/// A URL without the scheme's default port (RFC 3986 §6.2.3), with its host in lower case and without a trailing
-/// dot.
+/// A URL with its host in lower case and without a trailing dot.
 fn canonical(url: &str) -> String {
     let Some((scheme, rest)) = url.split_once("://") else { return url.to_owned() };
     let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
     let authority = authority.trim_end_matches('.').replace(".:", ":").to_ascii_lowercase();
-    let default_port = if scheme == "https" { ":443" } else { ":80" };
-    format!("{scheme}://{}{path}", authority.strip_suffix(default_port).unwrap_or(&authority))
+    format!("{scheme}://{authority}{path}")
 }
 
 /// The echo backend's name, and the request that it received.

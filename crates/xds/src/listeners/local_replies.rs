@@ -1,0 +1,66 @@
+//! Gives Envoy's local replies the statuses of the native proxy.
+
+use envoy_types::pb::envoy::config::accesslog::v3::access_log_filter::FilterSpecifier;
+use envoy_types::pb::envoy::config::accesslog::v3::comparison_filter::Op;
+use envoy_types::pb::envoy::config::accesslog::v3::{
+    AccessLogFilter, AndFilter, ComparisonFilter, HeaderFilter, OrFilter, ResponseFlagFilter,
+    StatusCodeFilter,
+};
+use envoy_types::pb::envoy::config::core::v3::RuntimeUInt32;
+use envoy_types::pb::envoy::config::route::v3::HeaderMatcher;
+use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::{
+    LocalReplyConfig, ResponseMapper,
+};
+
+use super::authority;
+use crate::routes::is_grpc_call;
+use crate::routes::matching::header;
+use crate::values::{exact, number};
+
+/// The mappers, of which the first that matches applies.
+pub(super) fn config() -> LocalReplyConfig {
+    let mappers = vec![
+        // gRPC calls fail with UNAVAILABLE, which Envoy derives from 503 but not from these.
+        mapper([either([status(Op::Eq, 421), status(Op::Eq, 500)]), request(is_grpc_call())], 503),
+        // The backend closed the connection, or reset the stream, without a response.
+        mapper([status(Op::Eq, 503), any_flag(&["UC", "UR"])], 502),
+        // An ExternalAuth denial must not look like success.
+        mapper([status(Op::Le, 299), any_flag(&["UAEX"])], 403),
+        mapper([status(Op::Eq, 404), request(header(":method", exact("CONNECT")))], 501),
+        authority::bad_request(),
+    ];
+    LocalReplyConfig { mappers, body_format: None }
+}
+
+/// Replaces the status of replies that meet both conditions.
+fn mapper(conditions: [FilterSpecifier; 2], status: u32) -> ResponseMapper {
+    let both = FilterSpecifier::AndFilter(AndFilter { filters: conditions.map(filter).into() });
+    ResponseMapper {
+        filter: Some(filter(both)),
+        status_code: Some(number(status)),
+        ..ResponseMapper::default()
+    }
+}
+
+fn either(conditions: [FilterSpecifier; 2]) -> FilterSpecifier {
+    FilterSpecifier::OrFilter(OrFilter { filters: conditions.map(filter).into() })
+}
+
+fn filter(condition: FilterSpecifier) -> AccessLogFilter {
+    AccessLogFilter { filter_specifier: Some(condition) }
+}
+
+fn status(op: Op, status: u32) -> FilterSpecifier {
+    let value = RuntimeUInt32 { default_value: status, ..RuntimeUInt32::default() };
+    let comparison = Some(ComparisonFilter { op: op.into(), value: Some(value) });
+    FilterSpecifier::StatusCodeFilter(StatusCodeFilter { comparison })
+}
+
+fn request(header: HeaderMatcher) -> FilterSpecifier {
+    FilterSpecifier::HeaderFilter(HeaderFilter { header: Some(header) })
+}
+
+fn any_flag(flags: &[&str]) -> FilterSpecifier {
+    let flags = flags.iter().map(|flag| (*flag).to_owned()).collect();
+    FilterSpecifier::ResponseFlagFilter(ResponseFlagFilter { flags })
+}

@@ -1,0 +1,152 @@
+//! Protocol upgrades (RFC 9110 §7.8), to any protocol.
+//!
+//! Envoy responds 403 to an upgrade that it is not configured for, and has no wildcard. So every upgrade passes the connection
+//! manager, and all filters, as a WebSocket upgrade. [`OFFERED_HEADER`] holds the client's value until [`filter`] restores it.
+
+use envoy_types::pb::envoy::config::common::mutation_rules::v3::{
+    HeaderMutation as Mutation, header_mutation::Action,
+};
+use envoy_types::pb::envoy::config::core::v3::header_value_option::HeaderAppendAction;
+use envoy_types::pb::envoy::config::core::v3::{HeaderValueOption, TypedExtensionConfig};
+use envoy_types::pb::envoy::config::rbac::v3::{
+    Permission, Policy, Principal, Rbac, permission, principal, rbac,
+};
+use envoy_types::pb::envoy::extensions::filters::common::set_filter_state::v3::FilterStateValue;
+use envoy_types::pb::envoy::extensions::filters::http::composite::v3::{
+    Composite, ExecuteFilterAction, FilterChainConfiguration,
+};
+use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::{HeaderMutation, Mutations};
+use envoy_types::pb::envoy::extensions::filters::http::rbac::v3::Rbac as RbacFilter;
+use envoy_types::pb::envoy::extensions::filters::http::set_filter_state::v3::Config as SetFilterState;
+use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::UpgradeConfig;
+use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::{
+    HttpFilter, http_filter,
+};
+use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
+use envoy_types::pb::envoy::r#type::matcher::v3::{FilterStateMatcher, StringMatcher, filter_state_matcher};
+use envoy_types::pb::google::protobuf::Any;
+
+use super::connection_auth::state;
+use crate::header_matcher::{action, when_header};
+use crate::routes::formatted;
+use crate::routes::matching::header;
+use crate::values::{any, exact, matcher, regex};
+
+/// The client's `Upgrade` header. Rules match on it in place of `Upgrade`, and the route table removes it.
+pub(crate) const OFFERED_HEADER: &str = "x-portcullis-upgrade";
+
+/// The name of [`filter`]. The filters inside it read their per-route configuration under this name too.
+const NAME: &str = "portcullis.upgrade";
+const WEBSOCKET: &str = "websocket";
+/// The filter state with the client's HTTP version, which RBAC cannot match otherwise.
+const CLIENT_VERSION: &str = "portcullis.version";
+/// What access logs show in `%RESPONSE_CODE_DETAILS%`.
+const POLICY: &str = "unsupported-upgrade";
+
+/// A key for HTTP/2 and HTTP/3 clients, which send none (RFC 8441 §5): 16 bytes in base64, from the random request ID.
+/// CEL allows only small regular expressions.
+const WEBSOCKET_KEY: &str = concat!(
+    "%CEL(request.protocol.startsWith('HTTP/1') ? '' : ",
+    r"re.extract(request.id, '^([0-f]+)-([0-f]+)-([0-f]+)-([0-f]+)-([0-f])', '\\1\\2\\3\\4\\5A=='))%"
+);
+
+/// The one upgrade type of the connection manager.
+pub(super) fn config() -> UpgradeConfig {
+    UpgradeConfig { upgrade_type: WEBSOCKET.to_owned(), ..UpgradeConfig::default() }
+}
+
+/// The protocols that the HTTP/1 codec removes from `Upgrade`. The first three carry further HTTP requests, which would bypass
+/// every rule. For `connect-udp`, Envoy would replace the host with one from the path.
+pub(super) fn ignored() -> Vec<StringMatcher> {
+    let prefix =
+        |start: &str| StringMatcher { ignore_case: true, ..matcher(MatchPattern::Prefix(start.to_owned())) };
+    ["h2", "http/", "tls/", "connect-udp"].map(prefix).into()
+}
+
+/// The early header mutations that save the client's value and replace it with `websocket`.
+pub(super) fn early_mutations() -> [Action; 4] {
+    // Envoy removes Transfer-Encoding before filters run, but keeps the Connection header of upgrades, and only of those.
+    let coding = formatted("connection", "%REQ(transfer-encoding)%");
+    let append_action = HeaderAppendAction::AppendIfExistsOrAdd.into();
+    [
+        Action::Append(HeaderValueOption { append_action, ..coding }),
+        Action::Remove(OFFERED_HEADER.to_owned()),
+        Action::Append(formatted(OFFERED_HEADER, "%REQ(upgrade)%")),
+        replace_upgrade(WEBSOCKET),
+    ]
+}
+
+/// The filter that prepares an upgrade for the backend. It has to follow all filters that authorize requests.
+pub(super) fn filter() -> HttpFilter {
+    // Only HTTP/1.1 has upgrades, and most HTTP/2 servers lack extended CONNECT.
+    let states = vec![alpn("http/1.1"), state(CLIENT_VERSION, "envoy.string", "%PROTOCOL%")];
+    let filters = [set_filter_state(states), any(&deny_unsupported()), any(&backend_headers())];
+    let named = |config| TypedExtensionConfig { name: "step".to_owned(), typed_config: Some(config) };
+    let filter_chain = Some(FilterChainConfiguration { typed_config: filters.map(named).into() });
+    let run = action(any(&ExecuteFilterAction { filter_chain, ..ExecuteFilterAction::default() }));
+    let composite =
+        Composite { matcher: Some(when_header("upgrade", WEBSOCKET, run)), ..Composite::default() };
+    HttpFilter {
+        name: NAME.to_owned(),
+        config_type: Some(http_filter::ConfigType::TypedConfig(any(&composite))),
+        ..HttpFilter::default()
+    }
+}
+
+/// The per-route configuration for a TLS backend that speaks only HTTP/2, to which upgrades must still offer `h2`.
+pub(crate) fn for_http2_backend() -> (String, Any) {
+    (NAME.to_owned(), set_filter_state(vec![alpn("h2")]))
+}
+
+/// Restores the client's protocol, and adds the key of a WebSocket.
+fn backend_headers() -> HeaderMutation {
+    let key = Action::Append(formatted("sec-websocket-key", WEBSOCKET_KEY));
+    let actions = [replace_upgrade(&format!("%REQ({OFFERED_HEADER})%")), key];
+    let request_mutations = actions.map(|action| Mutation { action: Some(action) }).into();
+    let mutations = Mutations { request_mutations, ..Mutations::default() };
+    HeaderMutation { mutations: Some(mutations), ..HeaderMutation::default() }
+}
+
+/// Responds 403 to an upgrade other than WebSocket in two cases:
+///
+/// - It has a body. Envoy holds that back until the backend's 101, while the backend waits for it.
+/// - It is an extended CONNECT, which [`ignored`] does not cover: `:protocol: h2c` would become `Upgrade: h2c`.
+fn deny_unsupported() -> RbacFilter {
+    let has = |name, pattern| {
+        let value = matcher(MatchPattern::SafeRegex(regex(pattern)));
+        Principal { identifier: Some(principal::Identifier::Header(header(name, value))) }
+    };
+    let version = FilterStateMatcher {
+        key: CLIENT_VERSION.to_owned(),
+        matcher: Some(filter_state_matcher::Matcher::StringMatch(exact("HTTP/1.1"))),
+    };
+    let is_http11 = Principal { identifier: Some(principal::Identifier::FilterState(version)) };
+    let other_version = Principal { identifier: Some(principal::Identifier::NotId(Box::new(is_http11))) };
+    let websocket = header(OFFERED_HEADER, StringMatcher { ignore_case: true, ..exact(WEBSOCKET) });
+    let is_websocket = Permission { rule: Some(permission::Rule::Header(websocket)) };
+    let policy = Policy {
+        permissions: vec![Permission { rule: Some(permission::Rule::NotRule(Box::new(is_websocket))) }],
+        principals: vec![
+            has("content-length", "0*[1-9][0-9]*"),
+            has("connection", "(?i).*chunked"),
+            other_version,
+        ],
+        ..Policy::default()
+    };
+    let policies = [(POLICY.to_owned(), policy)].into();
+    let rules = Rbac { action: rbac::Action::Deny.into(), policies, ..Rbac::default() };
+    RbacFilter { rules: Some(rules), ..RbacFilter::default() }
+}
+
+fn alpn(protocol: &str) -> FilterStateValue {
+    state("envoy.network.application_protocols", "", protocol)
+}
+
+fn replace_upgrade(value: &str) -> Action {
+    let append_action = HeaderAppendAction::OverwriteIfExists.into();
+    Action::Append(HeaderValueOption { append_action, ..formatted("upgrade", value) })
+}
+
+fn set_filter_state(on_request_headers: Vec<FilterStateValue>) -> Any {
+    any(&SetFilterState { on_request_headers, ..SetFilterState::default() })
+}

@@ -1,0 +1,26 @@
+//! The timeouts of a route.
+
+use std::time::Duration;
+
+use portcullis_model::{PathMatch, Rule};
+
+use crate::settings::STREAM_IDLE_TIMEOUT;
+
+/// The time for the whole response. Zero means no timeout; Envoy's default would be 15 s.
+///
+/// Envoy's per-try timeout ends with the response headers. So without retries, `backendRequest` is enforced here too.
+pub(super) fn response(rule: &Rule) -> Duration {
+    let only_attempt = rule.timeouts.backend_request.filter(|_| rule.retry.is_none());
+    rule.timeouts.request.into_iter().chain(only_attempt).min().unwrap_or_default()
+}
+
+/// How long a stream may be silent, if that is longer than the connection manager allows. Zero means no timeout.
+pub(super) fn idle(rule: &Rule, path: &PathMatch) -> Option<Duration> {
+    // A GRPCRoute has no timeouts with which to raise it. Keepalive pings detect dead peers.
+    if matches!(path, PathMatch::Call(_)) {
+        return Some(Duration::ZERO);
+    }
+    let longest = rule.timeouts.request.max(rule.timeouts.backend_request)?;
+    // With a margin, so that the rule's timeout expires first and gives its 504.
+    (longest >= STREAM_IDLE_TIMEOUT).then(|| longest.saturating_add(Duration::from_secs(60)))
+}
