@@ -100,7 +100,12 @@ fn extended() -> Result<(), Failure> {
 fn nextest(profile: &str, build: &str) -> Result<(), Failure> {
     let nextest = tools::cargo_tool("cargo-nextest", CARGO_NEXTEST)?;
     let arguments = ["nextest", "run", "--workspace", "--locked", "--profile", profile];
-    process::run(against(build, &mut process::command(&nextest.to_string_lossy(), &arguments)))
+    let mut run = process::command(&nextest.to_string_lossy(), &arguments);
+    if build == "portable" {
+        // The tests of the fallbacks are ignored otherwise, because they fail against any other binary.
+        run.args(["--run-ignored", "all"]);
+    }
+    process::run(against(build, &mut run))
 }
 
 /// Points tests at binaries that are already built. Building them again from a test would select other features and

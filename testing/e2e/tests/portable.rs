@@ -44,6 +44,7 @@ fn descriptors(running: &Portcullis, kind: &str) -> usize {
 }
 
 #[test]
+#[ignore = "needs a binary with the `portable` feature"]
 fn a_tunnel_relays_bulk_data_without_splice() {
     let echo = backend::spawn(|stream| drop(io::copy(&mut &stream, &mut &stream)));
     let port = ports::free();
@@ -65,6 +66,7 @@ fn a_tunnel_relays_bulk_data_without_splice() {
 
 /// Bursts of equal datagrams are what enables GRO on Linux.
 #[test]
+#[ignore = "needs a binary with the `portable` feature"]
 fn bursts_of_datagrams_are_forwarded_without_gro_and_gso() {
     let [backend, client] = [(); 2].map(|()| UdpSocket::bind(at(0)).unwrap());
     let port = ports::free();
@@ -90,6 +92,7 @@ fn bursts_of_datagrams_are_forwarded_without_gro_and_gso() {
 }
 
 #[test]
+#[ignore = "needs a binary with the `portable` feature"]
 fn workers_share_one_listening_socket() {
     let port = ports::free();
     let directory = directory_with(&manifests::served(port));
@@ -106,6 +109,7 @@ fn workers_share_one_listening_socket() {
 }
 
 #[test]
+#[ignore = "needs a binary with the `portable` feature"]
 fn a_file_that_is_edited_in_place_is_reloaded_without_inotify_or_a_warning() {
     let port = ports::free();
     let directory = directory_with(&manifests::http(port));
@@ -141,6 +145,7 @@ fn has_exited(pid: u32) -> bool {
 }
 
 #[test]
+#[ignore = "needs a binary with the `portable` feature"]
 fn a_watchdog_stops_envoy_when_portcullis_is_killed() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
     let directory = directory_with(&manifests::served(ports::free()));
@@ -153,6 +158,7 @@ fn a_watchdog_stops_envoy_when_portcullis_is_killed() {
 }
 
 #[test]
+#[ignore = "needs a binary with the `portable` feature"]
 fn the_watchdog_exits_with_its_program() {
     let parent = std::process::id().to_string();
     let mut launch = Command::new(program::binary());
