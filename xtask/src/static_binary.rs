@@ -24,7 +24,8 @@ pub(crate) fn build() -> Result<PathBuf, Failure> {
 mod tests {
     #[test]
     fn the_containerfile_builds_the_same_binary() {
-        let containerfile = include_str!("../../deploy/image/Containerfile");
+        let path = crate::process::root().join("deploy/image/Containerfile");
+        let containerfile = std::fs::read_to_string(path).unwrap();
         let builds: Vec<&str> =
             containerfile.lines().filter_map(|line| line.strip_prefix("RUN cargo ")).collect();
         assert_eq!(builds, [super::CARGO_ARGUMENTS]);
