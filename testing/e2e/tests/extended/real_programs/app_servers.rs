@@ -98,6 +98,7 @@ fn a_node_js_application_works() {
         check_application(entry);
         let page = entry.request("/hints", &[]);
         assert_eq!((page.status, &*page.body), (200, &b"page"[..]));
+        assert_eq!(page.values("link"), ["</a.css>; rel=preload"]);
     });
 }
 
