@@ -140,7 +140,8 @@ impl Fixture {
     }
 
     fn log_end(&self, program: &str) -> String {
-        let log = self.log(program);
+        // A controller that runs in a pod has no log file.
+        let log = self.cluster.log(program).map(|_| self.log(program)).unwrap_or_default();
         let lines: Vec<&str> = log.lines().collect();
         lines[lines.len().saturating_sub(30)..].join("\n")
     }

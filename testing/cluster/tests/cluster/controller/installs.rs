@@ -80,14 +80,19 @@ impl Fixture {
         assert_eq!(asked(&mut connection).await, "HTTP/1.1 200 OK");
     }
 
-    /// The process of a ready pod with this label.
-    async fn process(&self, namespace: &str, label: &str) -> Process {
+    /// The name of a ready pod with this label.
+    async fn ready_pod(&self, namespace: &str, label: &str) -> String {
         let pods: Api<Pod> = Api::namespaced(self.client.clone(), namespace);
         self.cluster
             .wait(&["pods", "--namespace", namespace, "--selector", label], "condition=Ready")
             .unwrap();
         let pods = pods.list(&ListParams::default().labels(label)).await.unwrap();
-        Process::of_pod(pods.items[0].metadata.name.as_deref().unwrap())
+        pods.items[0].metadata.name.clone().unwrap()
+    }
+
+    /// The Portcullis process of a ready pod with this label.
+    async fn process(&self, namespace: &str, label: &str) -> Process {
+        Process::find(&self.ready_pod(namespace, label).await, "/portcullis").unwrap()
     }
 
     /// Installs the chart's default release and one with native fleets, and asserts that both serve.
@@ -101,9 +106,11 @@ impl Fixture {
             assert!(controller.has("/portcullis") && !controller.has("/bin"), "it runs from the image");
         }
 
-        let envoy = self.process("envoy-site", "portcullis.dev/fleet").await;
-        assert_eq!(envoy.restrictions(), expected, "Envoy");
-        assert!(envoy.has("/opt/portcullis/portcullis"), "the init container installed the binary");
+        let pod = self.ready_pod("envoy-site", "portcullis.dev/fleet").await;
+        assert_eq!(Process::find(&pod, "envoy").unwrap().restrictions(), expected, "Envoy");
+        self.kubectl(&["delete", "pod", &pod, "--namespace=envoy-site", "--wait=false"]);
+        let drain = wait_for("the preStop hook runs", || Process::find(&pod, "/opt/portcullis/portcullis"));
+        assert_eq!(drain.restrictions(), expected, "the binary that the init container installed");
 
         let native = self.process("native-site", "portcullis.dev/fleet").await;
         assert_eq!(native.restrictions(), expected, "the native proxy");

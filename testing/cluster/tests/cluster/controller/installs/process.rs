@@ -20,15 +20,16 @@ pub(super) struct Restrictions {
 }
 
 impl Process {
-    /// The process that has this pod's name in its environment.
-    pub(super) fn of_pod(name: &str) -> Self {
-        let variable = format!("POD_NAME={name}");
+    /// The process that has this pod's name in its environment, and whose first argument is `program`.
+    pub(super) fn find(pod: &str, program: &str) -> Option<Self> {
+        let variable = format!("POD_NAME={pod}");
         let is_in_pod = |process: &PathBuf| {
-            let environment = fs::read_to_string(process.join("environ")).unwrap_or_default();
-            environment.split('\0').any(|found| found == variable)
+            let read = |file| fs::read_to_string(process.join(file)).unwrap_or_default();
+            read("cmdline").split('\0').next() == Some(program)
+                && read("environ").split('\0').any(|found| found == variable)
         };
         let mut processes = fs::read_dir("/proc").unwrap().flatten().map(|entry| entry.path());
-        Self(processes.find(is_in_pod).unwrap_or_else(|| panic!("pod {name} has no process")))
+        processes.find(is_in_pod).map(Self)
     }
 
     pub(super) fn restrictions(&self) -> Restrictions {
