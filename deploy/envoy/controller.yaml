@@ -49,7 +49,7 @@ spec:
       containers:
         - name: portcullis
           image: portcullis:0.1.0
-          args: [controller, --data-plane=fleet, "--admin=0.0.0.0:9975", --image=portcullis:0.1.0]
+          args: [controller, --data-plane=fleet, "--admin=[::]:9975", --image=portcullis:0.1.0]
           env:
             - name: POD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}

@@ -24,4 +24,5 @@ pub use received::{ReceivedResource, RejectedResource, nack_message};
 pub use resource::{Downgrade, Resource, ResourceMap, ResourceType, Snapshot};
 pub use server::{
     Audience, Authoriser, DroppedRule, Event, Generation, NackReason, Node, Peer, ServeError, Server,
+    Variants,
 };

@@ -34,7 +34,7 @@ use tonic::transport::server::Connected;
 
 pub use event::{DroppedRule, Event, Generation, NackReason, Node};
 pub use peer::{Authoriser, Peer};
-pub use published::Audience;
+pub use published::{Audience, Variants};
 
 use crate::limits;
 use crate::resource::Snapshot;
@@ -79,10 +79,21 @@ impl Server {
     /// Replaces the snapshot of an audience, and returns the generation that [`Event::Settled`] will report. An
     /// unchanged snapshot sends nothing.
     pub fn publish(&self, audience: Audience, snapshot: Arc<Snapshot>) -> Generation {
+        self.publish_with_variants(audience, snapshot, Variants::new())
+    }
+
+    /// Like [`Server::publish`], but the members of the audience that `variants` names get their own snapshot. A
+    /// proxy outside the audience gets none of them, whatever `node.id` it claims.
+    pub fn publish_with_variants(
+        &self,
+        audience: Audience,
+        snapshot: Arc<Snapshot>,
+        variants: Variants,
+    ) -> Generation {
         let mut generation = 0;
         self.shared.published.send_modify(|published| {
             generation = published.next_generation();
-            published.insert(audience, VersionedSnapshot { generation, snapshot });
+            published.insert(audience, VersionedSnapshot { generation, snapshot }, variants);
         });
         generation
     }

@@ -5,13 +5,18 @@
 //! of a deleted owner are garbage-collected through their owner reference.
 //!
 //! Read in this order: [`FleetInputs`] (which fleets exist), [`FleetWriter`], `observed` (the live objects), `diff`
-//! (the actions needed), `executor` (running them), `status` (a fleet's addresses and readiness).
+//! (the actions needed), `executor` (running them), `status` (a fleet's addresses and readiness) with
+//! `nodes` and `load_balancer`, and [`FleetServiceTracker`] (a fleet's IP families and where its pods run).
 
 mod desired;
 mod diff;
 mod executor;
+mod json;
+mod load_balancer;
+mod nodes;
 mod observed;
 mod reconciler;
+mod services;
 mod status;
 #[cfg(test)]
 mod tests;
@@ -28,6 +33,7 @@ use tokio::task::JoinSet;
 
 pub(crate) use desired::declared_ports;
 pub use desired::{EffectiveEnvoyProxy, FleetInputs};
+pub use services::{FleetServiceTracker, PodLocation, PodLocations};
 
 /// The desired state of a fleet.
 #[derive(Clone, Debug, PartialEq)]
@@ -60,6 +66,15 @@ pub struct FleetStatus {
     pub addresses: Option<Arc<[PublishedAddress]>>,
     /// Why it cannot serve yet, if so. Quotes the API server when a write was rejected.
     pub awaits: Option<Arc<str>>,
+    /// The errors that the load balancer reports for its Service, if any.
+    pub load_balancer_error: Option<Arc<str>>,
+}
+
+impl FleetStatus {
+    /// The status of a fleet without objects.
+    fn empty(fleet: &ObjectKey) -> FleetStatus {
+        FleetStatus { fleet: fleet.clone(), addresses: None, awaits: None, load_balancer_error: None }
+    }
 }
 
 /// Reconciles the objects of fleets while this controller is the leader, and reports their status.

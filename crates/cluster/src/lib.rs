@@ -50,7 +50,10 @@ pub use batch::{Batch, Observation, ObservedObject, ProblemSubject, ReadProblem}
 pub use connect::{ConnectError, ConnectOptions, connect};
 pub use deprecated::*;
 pub use feed::Feed;
-pub use fleets::{DesiredFleet, EffectiveEnvoyProxy, FleetInputs, FleetStatus, FleetWriter};
+pub use fleets::{
+    DesiredFleet, EffectiveEnvoyProxy, FleetInputs, FleetServiceTracker, FleetStatus, FleetWriter,
+    PodLocation, PodLocations,
+};
 pub use freshness::Freshness;
 pub use kube::Client;
 pub use leases::{Candidate, LeaderElection};

@@ -15,14 +15,23 @@ use std::fmt::Debug;
 use tokio::sync::mpsc::Sender;
 use tokio::sync::watch::{self, Receiver};
 
-/// Watches all objects of a resource, or those with certain labels, and sends each event through `wrap` until the
+/// Which objects of a resource are watched. The default is all.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Selector<'a> {
+    /// A label selector.
+    pub(crate) labels: Option<&'a str>,
+    /// A field selector.
+    pub(crate) fields: Option<&'a str>,
+}
+
+/// Watches the selected objects of a resource, and sends each event through `wrap` until the
 /// receiver is dropped. `O` is the type that objects are converted to.
 ///
 /// Failures are retried with backoff. An interrupted watch resumes where it stopped, and lists again only if its
 /// resource version has expired (410).
 pub(crate) async fn run<K, O, T>(
     api: Api<K>,
-    labels: Option<&str>,
+    selector: Selector<'_>,
     events: Sender<T>,
     wrap: impl Fn(Event<O>) -> T + Send,
 ) where
@@ -32,7 +41,10 @@ pub(crate) async fn run<K, O, T>(
         Update::Event(event) => Some(wrap(event.convert())),
         Update::Resumed => None,
     };
-    Reflector::new(api, labels, events, wrap, Freshness::default().register()).run().await;
+    Reflector::new(api, selector.labels, events, wrap, Freshness::default().register())
+        .with_fields(selector.fields)
+        .run()
+        .await;
 }
 
 /// Like [`run`] for all objects, and also reports the state of the watch.

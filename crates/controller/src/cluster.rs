@@ -280,8 +280,12 @@ impl ControlLoop {
             buffered.extend(changes);
             return Ok(());
         }
-        let gateways = &mut self.gateways;
-        let allocate = |store: &Store, changes: &ChangeSet| gateways.allocate(store, changes, resync);
+        let (gateways, objects) = (&mut self.gateways, &mut self.objects);
+        let allocate = |store: &Store, changes: &ChangeSet| {
+            let mut reports = gateways.allocate(store, changes, resync);
+            reports.extend(objects.iter_mut().flat_map(|objects| objects.track_services(store, changes)));
+            reports
+        };
         let result = self.reconciler.apply_with(changes, allocate).await?;
         self.publish(result, resync);
         Ok(())

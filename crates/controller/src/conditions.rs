@@ -28,6 +28,7 @@ pub fn is_healthy(kind: &str, status: &str) -> bool {
             | "PartiallyInvalid"
             | "InsecureFrontendValidationMode"
             | "portcullis.dev/PolicyNotApplied"
+            | "portcullis.dev/LoadBalancerError"
             | "portcullis.dev/Refused"
     );
     status == if has_negative_polarity { "False" } else { "True" }

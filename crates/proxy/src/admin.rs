@@ -17,6 +17,7 @@ use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 
 use crate::inherited::Inherited;
+use crate::listen::dual_stack::{bind_dual_stack, with_ipv4_fallback};
 use crate::proxy::StartError;
 use crate::shared::{Phase, Shared};
 use crate::telemetry::{endpoints, metrics};
@@ -57,9 +58,9 @@ impl AdminSocket {
 /// Binds the admin address, unless a socket for it was inherited.
 pub(crate) fn bind(address: SocketAddr, inherited: &mut Inherited) -> Result<AdminSocket, StartError> {
     let mut bind = || {
-        let listener = match inherited.take(address).pop() {
+        let listener = match inherited.take(with_ipv4_fallback(address)).pop() {
             Some(listener) => listener,
-            None => std::net::TcpListener::bind(address)?,
+            None => bind_dual_stack(address)?,
         };
         listener.set_nonblocking(true)?;
         let local = listener.local_addr()?;

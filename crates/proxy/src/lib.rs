@@ -58,6 +58,7 @@ pub use l4::udp::{FlowInsertion, FlowTable, FlowsFull};
 pub use l4::{ClientHello, ClientHelloReader, NoClientHello};
 pub use limits::{Bytes, LimitError, LimitInfo, LimitValue, Limits};
 pub use listen::bind::BindFailure;
+pub use listen::dual_stack::{bind_dual_stack, with_ipv4_fallback};
 pub use options::{Drain, ProxyOptions, default_workers};
 pub use portcullis_filters::grpc::error_status as grpc_answer;
 pub use portcullis_filters::{CompiledRedirect, rewritten};

@@ -2,6 +2,7 @@
 
 pub(crate) mod balance;
 pub(crate) mod bind;
+pub(crate) mod dual_stack;
 pub(crate) mod exhaustion;
 pub(crate) mod proxy_protocol;
 

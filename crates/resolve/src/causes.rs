@@ -201,6 +201,9 @@ causes! {
     PROXY_FORMAT = "PC0363" Warning "",
         "the EnvoyProxy uses a telemetry format that this engine does not support",
         "use OpenTelemetry for traces and Gzip for metrics, or use the Envoy engine";
+    LOAD_BALANCER_FAILED = "PC0370" Warning "LoadBalancerFailed",
+        "the load balancer reports an error for the Gateway's Service",
+        "the message is the load balancer's own; if it refuses TCP and UDP on one Service, give the UDP ports a Service of their own";
     // Routes.
     ROUTE_NO_MATCHING_PARENT = "PC0401" Error "NoMatchingParent",
         "no listener of the parent matches the parentRef's sectionName and port",

@@ -132,5 +132,7 @@ pub(crate) mod condition {
     pub(crate) const POLICY_NOT_APPLIED: &str = "portcullis.dev/PolicyNotApplied";
     /// Our own type, for configuration that the proxy rejected.
     pub(crate) const REFUSED: &str = "portcullis.dev/Refused";
+    /// Our own type, for errors of the load balancer in front of a fleet.
+    pub(crate) const LOAD_BALANCER_ERROR: &str = "portcullis.dev/LoadBalancerError";
     pub(crate) const INSECURE_FRONTEND: &str = "InsecureFrontendValidationMode";
 }

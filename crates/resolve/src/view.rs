@@ -235,6 +235,18 @@ impl<'a> View<'a> {
         self.store.fleet_addresses(fleet)
     }
 
+    /// The wildcard address of each IP family that a fleet's Service has. `None` while it has no Service.
+    pub(crate) fn fleet_wildcards(&self, fleet: &ObjectKey) -> Option<&'a [IpAddr]> {
+        self.memo.record_input(Input::Report(ReportKey::FleetWildcards(fleet.clone())));
+        self.store.fleet_wildcards(fleet)
+    }
+
+    /// The errors of a fleet's load balancer, if it reports any.
+    pub(crate) fn load_balancer_error(&self, fleet: &ObjectKey) -> Option<&'a Arc<str>> {
+        self.memo.record_input(Input::Report(ReportKey::LoadBalancerError(fleet.clone())));
+        self.store.load_balancer_error(fleet)
+    }
+
     /// The error messages with which engines rejected an object's configuration.
     pub(crate) fn engine_errors(&self, object: &ObjectKey) -> &'a [Arc<str>] {
         self.memo.record_input(Input::of_report(ReportKey::EngineRefused(object.clone())));

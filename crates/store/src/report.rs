@@ -22,6 +22,10 @@ pub enum Report {
     /// The addresses of a fleet's own Services. Without this report they are not known yet, and its Gateways use
     /// the default addresses.
     FleetAddresses(ObjectKey, Arc<[PublishedAddress]>),
+    /// The wildcard address of each IP family that a fleet's Service has. Without this report it has no Service.
+    FleetWildcards(ObjectKey, Arc<[IpAddr]>),
+    /// The errors that a load balancer reports for a fleet's Service, in one line.
+    LoadBalancerError(ObjectKey, Arc<str>),
     /// An engine rejected the configuration generated from an object, with these distinct messages. It keeps
     /// serving the previous configuration.
     EngineRefused(ObjectKey, Arc<[Arc<str>]>),
@@ -82,6 +86,10 @@ pub enum ReportKey {
     FleetAwaits(ObjectKey),
     /// The addresses of a fleet.
     FleetAddresses(ObjectKey),
+    /// The IP families of a fleet's Service.
+    FleetWildcards(ObjectKey),
+    /// The errors of a fleet's load balancer.
+    LoadBalancerError(ObjectKey),
     /// An engine's rejection of an object's configuration.
     EngineRefused(ObjectKey),
     /// The default addresses.
@@ -200,6 +208,8 @@ impl Report {
             Self::FleetBind(fleet, point, _) => ReportKey::FleetBind(fleet.clone(), *point),
             Self::FleetAwaits(fleet, _) => ReportKey::FleetAwaits(fleet.clone()),
             Self::FleetAddresses(fleet, _) => ReportKey::FleetAddresses(fleet.clone()),
+            Self::FleetWildcards(fleet, _) => ReportKey::FleetWildcards(fleet.clone()),
+            Self::LoadBalancerError(fleet, _) => ReportKey::LoadBalancerError(fleet.clone()),
             Self::EngineRefused(object, _) => ReportKey::EngineRefused(object.clone()),
             Self::DefaultAddresses(_) => ReportKey::DefaultAddresses,
             Self::Allotted(gateway, _) => ReportKey::Allotted(gateway.clone()),

@@ -118,6 +118,22 @@ impl Store {
         }
     }
 
+    /// The wildcard address of each IP family that a fleet's Service has, or `None` if it has no Service.
+    pub fn fleet_wildcards(&self, fleet: &ObjectKey) -> Option<&[IpAddr]> {
+        match self.report(&ReportKey::FleetWildcards(fleet.clone())) {
+            Some(Report::FleetWildcards(_, wildcards)) => Some(wildcards),
+            _ => None,
+        }
+    }
+
+    /// The errors of a fleet's load balancer, if it reports any.
+    pub fn load_balancer_error(&self, fleet: &ObjectKey) -> Option<&Arc<str>> {
+        match self.report(&ReportKey::LoadBalancerError(fleet.clone())) {
+            Some(Report::LoadBalancerError(_, message)) => Some(message),
+            _ => None,
+        }
+    }
+
     /// The messages with which engines rejected an object's configuration.
     pub fn engine_errors(&self, object: &ObjectKey) -> &[Arc<str>] {
         match self.report(&ReportKey::EngineRefused(object.clone())) {

@@ -2,6 +2,7 @@
 
 mod cached;
 mod frontends;
+mod locality;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

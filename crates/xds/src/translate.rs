@@ -1,6 +1,7 @@
 //! Translates a model into Envoy resources, incrementally.
 
 mod cached;
+mod locality;
 #[cfg(test)]
 mod tests;
 

@@ -54,7 +54,7 @@ subjects:
 {{- if include "portcullis.isFleet" . }}
 {{- $arguments = concat $arguments (list "--data-plane=fleet") }}
 {{- if not (include "portcullis.isEnvoy" .) }}{{ $arguments = append $arguments "--engine=native" }}{{ end }}
-{{- $arguments = concat $arguments (list "--admin=0.0.0.0:9975" (printf "--image=%s" (include "portcullis.image" .))) }}
+{{- $arguments = concat $arguments (list "--admin=[::]:9975" (printf "--image=%s" (include "portcullis.image" .))) }}
 {{- if .Values.platformUIDs }}{{ $arguments = append $arguments "--platform-uids" }}{{ end }}
 {{- with .Values.fleet.envoyImage }}{{ $arguments = append $arguments (printf "--envoy-image=%s" .) }}{{ end }}
 {{- if ne (int .Values.fleet.xdsPort) 18000 }}{{ $arguments = append $arguments (printf "--xds-listen=[::]:%d" (int .Values.fleet.xdsPort)) }}{{ end }}

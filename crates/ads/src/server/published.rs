@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::event::{Generation, Node};
 use super::version::VersionedSnapshot;
+use crate::resource::Snapshot;
 
 /// The proxies that a snapshot is for.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -17,10 +18,13 @@ pub enum Audience {
     Node(Arc<str>),
 }
 
+/// The snapshots of single members of an audience, by `node.id`.
+pub type Variants = HashMap<Arc<str>, Arc<Snapshot>>;
+
 /// The newest snapshots.
 #[derive(Debug, Default)]
 pub(crate) struct PublishedSnapshots {
-    snapshots: HashMap<Audience, VersionedSnapshot>,
+    snapshots: HashMap<Audience, (VersionedSnapshot, Variants)>,
     generation: Generation,
     /// Whether the server is closed.
     pub(crate) closed: bool,
@@ -32,8 +36,8 @@ impl PublishedSnapshots {
         self.generation
     }
 
-    pub(crate) fn insert(&mut self, audience: Audience, versioned: VersionedSnapshot) {
-        self.snapshots.insert(audience, versioned);
+    pub(crate) fn insert(&mut self, audience: Audience, versioned: VersionedSnapshot, variants: Variants) {
+        self.snapshots.insert(audience, (versioned, variants));
     }
 
     pub(crate) fn remove(&mut self, audience: &Audience) {
@@ -41,10 +45,12 @@ impl PublishedSnapshots {
     }
 
     /// The most specific snapshot for a node: its own, its cluster's, or everyone's.
-    pub(crate) fn of(&self, node: &Node) -> Option<&VersionedSnapshot> {
+    pub(crate) fn of(&self, node: &Node) -> Option<VersionedSnapshot> {
         let own = self.snapshots.get(&Audience::Node(Arc::clone(&node.id)));
         let cluster = || self.snapshots.get(&Audience::Cluster(Arc::clone(&node.cluster)));
-        own.or_else(cluster).or_else(|| self.snapshots.get(&Audience::Everyone))
+        let (common, variants) = own.or_else(cluster).or_else(|| self.snapshots.get(&Audience::Everyone))?;
+        let snapshot = variants.get(&node.id).unwrap_or(&common.snapshot);
+        Some(VersionedSnapshot { generation: common.generation, snapshot: Arc::clone(snapshot) })
     }
 }
 
@@ -59,11 +65,30 @@ mod tests {
             |id: &str, cluster: &str| Node { id: id.into(), cluster: cluster.into(), version: "".into() };
         let audiences = [Audience::Everyone, Audience::Cluster("web".into()), Audience::Node("a".into())];
         for (generation, audience) in (1..).zip(audiences) {
-            published.insert(audience, VersionedSnapshot { generation, ..VersionedSnapshot::default() });
+            published.insert(
+                audience,
+                VersionedSnapshot { generation, ..VersionedSnapshot::default() },
+                Variants::new(),
+            );
         }
         let generation = |node: &Node| published.of(node).map(|versioned| versioned.generation);
         assert_eq!(generation(&node("a", "web")), Some(3));
         assert_eq!(generation(&node("b", "web")), Some(2));
         assert_eq!(generation(&node("b", "other")), Some(1));
+    }
+
+    #[test]
+    fn a_variant_is_only_for_a_member_of_its_audience() {
+        let mut published = PublishedSnapshots::default();
+        let (common, variant) = (VersionedSnapshot::default(), Arc::<Snapshot>::default());
+        let variants = Variants::from([("a".into(), Arc::clone(&variant))]);
+        published.insert(Audience::Cluster("web".into()), common.clone(), variants);
+        let snapshot = |id: &str, cluster: &str| {
+            let node = Node { id: id.into(), cluster: cluster.into(), version: "".into() };
+            published.of(&node).map(|versioned| Arc::as_ptr(&versioned.snapshot))
+        };
+        assert_eq!(snapshot("a", "web"), Some(Arc::as_ptr(&variant)));
+        assert_eq!(snapshot("b", "web"), Some(Arc::as_ptr(&common.snapshot)));
+        assert_eq!(snapshot("a", "other"), None);
     }
 }

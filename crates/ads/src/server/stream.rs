@@ -137,7 +137,7 @@ fn publish(
         return Err(closing());
     }
     if let Some(versioned) = published.of(node) {
-        session.publish(versioned.clone());
+        session.publish(versioned);
     }
     Ok(())
 }

@@ -52,7 +52,13 @@ pub(crate) fn external_addresses(service: &Service, node: &[IpAddr]) -> Vec<Publ
         let external = spec.and_then(|spec| spec.external_ips.as_deref()).unwrap_or_default();
         addresses.extend(external.iter().filter_map(|ip| ip.parse().ok()).map(PublishedAddress::Ip));
         if addresses.is_empty() && spec.is_some_and(|spec| spec.type_.as_deref() == Some("NodePort")) {
-            addresses.extend(node.iter().copied().map(PublishedAddress::Ip));
+            // A node port is open only for the IP families of its Service.
+            let families = spec.and_then(|spec| spec.ip_families.as_ref());
+            let is_open = |ip: &IpAddr| {
+                let family = if ip.is_ipv4() { "IPv4" } else { "IPv6" };
+                families.is_none_or(|all| all.iter().any(|one| one == family))
+            };
+            addresses.extend(node.iter().copied().filter(is_open).map(PublishedAddress::Ip));
         }
     }
     addresses

@@ -39,7 +39,10 @@ pub(super) async fn run(client: Client, messages: &Sender<FeedMessage>, refresh:
             }
         }
     };
-    tokio::join!(watch::run(api, None, sender, |event: Event<CrdMetadata>| event), handle);
+    tokio::join!(
+        watch::run(api, watch::Selector::default(), sender, |event: Event<CrdMetadata>| event),
+        handle
+    );
 }
 
 /// The state of the CRD watch.

@@ -3,17 +3,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use k8s_openapi::api::core::v1::Node;
+use k8s_openapi::api::core::v1::{self as core, Node};
+use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::Client;
 use kube::core::ApiResource;
 use portcullis_fleet::cluster::{FLEET, Resource};
-use serde_json::Value;
 use tokio::sync::mpsc::Sender;
 
+use super::json::text;
+use super::load_balancer::Attempt;
+use super::nodes::{NodeState, SliceState, node_port_addresses};
 use super::reconciler::Message;
 use crate::message::Event;
 use crate::raw::RawObject;
-use crate::watch;
+use crate::watch::{self, Selector};
 
 /// Identifies an object of a fleet.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -30,13 +33,22 @@ pub(super) enum WatchTarget {
     Resource(Resource),
     /// Nodes, whose addresses are those of `NodePort` Services.
     Nodes,
+    /// The EndpointSlices of fleets' Services, which say on which nodes their pods are ready.
+    Slices,
+    /// Events about Services, in which load balancers report errors.
+    Events,
 }
+
+/// A namespace and a name.
+type Name = (String, String);
 
 /// The live state, built from watch events.
 #[derive(Debug, Default)]
 pub(super) struct ObservedState {
     objects: BTreeMap<ObjectId, RawObject>,
-    nodes: BTreeMap<String, Vec<IpAddr>>,
+    nodes: BTreeMap<String, NodeState>,
+    slices: BTreeMap<Name, SliceState>,
+    attempts: BTreeMap<Name, Attempt>,
     /// Objects of lists that are still in progress.
     listing: BTreeMap<WatchTarget, Vec<RawObject>>,
     complete: BTreeSet<WatchTarget>,
@@ -56,10 +68,20 @@ impl ObservedState {
         self.objects.iter()
     }
 
-    /// The usable addresses of all nodes, deduplicated.
-    pub(super) fn nodes(&self) -> Vec<IpAddr> {
-        let addresses: BTreeSet<IpAddr> = self.nodes.values().flatten().copied().collect();
-        addresses.into_iter().collect()
+    /// The addresses at which a NodePort Service takes traffic. `is_local` is whether its
+    /// `externalTrafficPolicy` is `Local`. `None` until nodes and EndpointSlices have been listed.
+    pub(super) fn node_addresses(&self, service: &ObjectId, is_local: bool) -> Option<Vec<IpAddr>> {
+        let slices =
+            in_namespace(&self.slices, &service.namespace).filter(|slice| slice.service == service.name);
+        let with_pods: BTreeSet<&str> = slices.flat_map(|slice| &slice.nodes).map(String::as_str).collect();
+        let is_listed =
+            [WatchTarget::Nodes, WatchTarget::Slices].iter().all(|one| self.complete.contains(one));
+        is_listed.then(|| node_port_addresses(&self.nodes, is_local.then_some(&with_pods)))
+    }
+
+    /// The attempts to configure the load balancer of the Service with this uid.
+    pub(super) fn attempts(&self, namespace: &str, uid: &str) -> impl Iterator<Item = &Attempt> {
+        in_namespace(&self.attempts, namespace).filter(move |attempt| attempt.service == uid)
     }
 
     /// Handles a watch event.
@@ -78,6 +100,8 @@ impl ObservedState {
             Event::Deleted(object) => match target {
                 WatchTarget::Resource(resource) => drop(self.objects.remove(&id(resource, &object))),
                 WatchTarget::Nodes => drop(self.nodes.remove(object.name())),
+                WatchTarget::Slices => drop(self.slices.remove(&name(&object))),
+                WatchTarget::Events => drop(self.attempts.remove(&name(&object))),
             },
             Event::Failed(failure) => {
                 tracing::warn!(
@@ -93,44 +117,47 @@ impl ObservedState {
         match target {
             WatchTarget::Resource(resource) => self.objects.retain(|id, _| id.resource != resource),
             WatchTarget::Nodes => self.nodes.clear(),
+            WatchTarget::Slices => self.slices.clear(),
+            WatchTarget::Events => self.attempts.clear(),
         }
     }
 
     fn put(&mut self, target: WatchTarget, object: RawObject) {
         match target {
             WatchTarget::Resource(resource) => drop(self.objects.insert(id(resource, &object), object)),
-            WatchTarget::Nodes => drop(self.nodes.insert(object.name().to_owned(), addresses(&object))),
+            WatchTarget::Nodes => drop(self.nodes.insert(object.name().to_owned(), NodeState::of(&object))),
+            WatchTarget::Slices => drop(self.slices.insert(name(&object), SliceState::of(&object))),
+            WatchTarget::Events => self.attempts.extend(Attempt::of(&object).map(|one| (name(&object), one))),
         }
     }
 }
 
 fn id(resource: Resource, object: &RawObject) -> ObjectId {
-    let namespace = object.content.pointer("/metadata/namespace").and_then(Value::as_str);
-    ObjectId { resource, namespace: namespace.unwrap_or_default().to_owned(), name: object.name().to_owned() }
+    let (namespace, name) = name(object);
+    ObjectId { resource, namespace, name }
 }
 
-/// The external addresses of a node, else its internal ones.
-fn addresses(node: &RawObject) -> Vec<IpAddr> {
-    let addresses = node.status.as_ref().and_then(|status| status.get("addresses")?.as_array());
-    let of_type = |kind: &str| {
-        let entries = addresses
-            .into_iter()
-            .flatten()
-            .filter(|entry| entry.get("type").is_some_and(|address_type| address_type == kind));
-        entries.filter_map(|entry| entry.get("address")?.as_str()?.parse().ok()).collect::<Vec<IpAddr>>()
-    };
-    let external = of_type("ExternalIP");
-    if external.is_empty() { of_type("InternalIP") } else { external }
+fn name(object: &RawObject) -> Name {
+    (text(&object.content, "/metadata/namespace").to_owned(), object.name().to_owned())
+}
+
+fn in_namespace<'a, T>(all: &'a BTreeMap<Name, T>, namespace: &str) -> impl Iterator<Item = &'a T> {
+    let from = all.range((namespace.to_owned(), String::new())..);
+    from.take_while(move |((other, _), _)| other == namespace).map(|(_, value)| value)
 }
 
 /// Watches until the receiver is dropped.
 pub(super) async fn start_watch(client: Client, target: WatchTarget, sender: Sender<Message>) {
-    let (resource, labels) = match target {
-        WatchTarget::Resource(resource) => (api_resource(resource), Some(FLEET)),
-        WatchTarget::Nodes => (ApiResource::erase::<Node>(&()), None),
+    let of_fleets = Selector { labels: Some(FLEET), fields: None };
+    let about_services = Selector { labels: None, fields: Some("involvedObject.kind=Service") };
+    let (resource, selector) = match target {
+        WatchTarget::Resource(resource) => (api_resource(resource), of_fleets),
+        WatchTarget::Nodes => (ApiResource::erase::<Node>(&()), Selector::default()),
+        WatchTarget::Slices => (ApiResource::erase::<EndpointSlice>(&()), of_fleets),
+        WatchTarget::Events => (ApiResource::erase::<core::Event>(&()), about_services),
     };
     let api = watch::all::<RawObject>(client, &resource);
-    watch::run(api, labels, sender, |event| Message::Watch(target, event)).await;
+    watch::run(api, selector, sender, |event| Message::Watch(target, event)).await;
 }
 
 /// The API path of an object.

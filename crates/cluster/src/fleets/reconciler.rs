@@ -95,6 +95,7 @@ impl Reconciler {
         for resource in Resource::ALL {
             self.start_watch(WatchTarget::Resource(resource));
         }
+        self.start_watch(WatchTarget::Events);
         let mut reconcile_at: Option<Instant> = None;
         loop {
             let debounce = async {
@@ -145,7 +146,7 @@ impl Reconciler {
         self.report_statuses(&desired);
     }
 
-    /// Starts watching nodes the first time that their addresses are needed.
+    /// Starts watching nodes, and which of them have pods, the first time that their addresses are needed.
     fn watch_nodes_if_needed(&mut self, desired: &DesiredFleets) {
         let uses_node_ports = |desired_fleet: &DesiredFleet| match desired_fleet {
             DesiredFleet::Objects { manifests, .. } => manifests.iter().any(|manifest| {
@@ -157,6 +158,7 @@ impl Reconciler {
         if !self.watches_nodes && desired.values().any(uses_node_ports) {
             self.watches_nodes = true;
             self.start_watch(WatchTarget::Nodes);
+            self.start_watch(WatchTarget::Slices);
         }
     }
 
@@ -199,9 +201,8 @@ impl Reconciler {
             (fleet.clone(), fleet_status(&self.observed, fleet, desired_fleet, self.failures.get(uid)))
         });
         let current: BTreeMap<ObjectKey, FleetStatus> = current.collect();
-        let empty_status =
-            |fleet: &ObjectKey| FleetStatus { fleet: fleet.clone(), addresses: None, awaits: None };
-        let removed = self.statuses.keys().filter(|fleet| !current.contains_key(*fleet)).map(empty_status);
+        let removed =
+            self.statuses.keys().filter(|fleet| !current.contains_key(*fleet)).map(FleetStatus::empty);
         let new = current.values().filter(|status| self.statuses.get(&status.fleet) != Some(status)).cloned();
         for status in removed.chain(new) {
             let _ = self.status_sender.send(status);

@@ -10,6 +10,8 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::diff::id;
+use super::json::text;
+use super::load_balancer;
 use super::observed::ObservedState;
 use super::{DesiredFleet, FleetStatus};
 use crate::addresses::external_addresses;
@@ -25,33 +27,60 @@ pub(super) fn fleet_status(
     desired: &DesiredFleet,
     failure: Option<&Arc<str>>,
 ) -> FleetStatus {
-    let empty = FleetStatus { fleet: fleet.clone(), addresses: None, awaits: None };
+    let empty = FleetStatus::empty(fleet);
     match desired {
         DesiredFleet::Stay { why, .. } => FleetStatus { awaits: Some(Arc::clone(why)), ..empty },
         DesiredFleet::Objects { manifests, .. } => {
             let service = manifests.iter().find(|manifest| manifest.resource == Resource::Service);
             let addresses = service.and_then(|service| addresses(observed, service));
             let awaits = failure.cloned().or_else(|| not_ready_reason(observed, manifests));
-            FleetStatus { addresses, awaits, ..empty }
+            let load_balancer_error = service.and_then(|service| load_balancer_error(observed, service));
+            FleetStatus { addresses, awaits, load_balancer_error, ..empty }
         }
     }
 }
 
 fn addresses(observed: &ObservedState, service: &Manifest) -> Option<Arc<[PublishedAddress]>> {
-    let object = observed.get(&id(service))?;
+    let id = id(service);
+    let object = observed.get(&id)?;
+    let is_local = text(&object.content, "/spec/externalTrafficPolicy") == "Local";
+    let nodes = match text(&object.content, "/spec/type") {
+        "NodePort" => observed.node_addresses(&id, is_local)?,
+        _ => Vec::new(),
+    };
     let mut with_status = object.content.clone();
     if let (Value::Object(with_status), Some(status)) = (&mut with_status, &object.status) {
         with_status.insert("status".to_owned(), status.clone());
     }
     let service = Service::deserialize(&with_status).ok()?;
     let is_in_cluster = service.spec.as_ref().is_some_and(|spec| spec.type_.as_deref() == Some("ClusterIP"));
-    let mut addresses = external_addresses(&service, &observed.nodes());
+    let mut addresses = external_addresses(&service, &nodes);
     if addresses.is_empty() && is_in_cluster {
         let cluster_ips = service.spec.and_then(|spec| spec.cluster_ips).unwrap_or_default();
         addresses = cluster_ips.iter().filter_map(|ip| ip.parse().ok()).map(PublishedAddress::Ip).collect();
     }
-    addresses.truncate(MAX_ADDRESSES);
-    Some(addresses.into())
+    Some(truncated(addresses))
+}
+
+/// As many addresses as a status holds, without crowding out an IP family.
+fn truncated(mut addresses: Vec<PublishedAddress>) -> Arc<[PublishedAddress]> {
+    let is_ipv6 = |address: &PublishedAddress| matches!(address, PublishedAddress::Ip(ip) if ip.is_ipv6());
+    let ipv6 = addresses.iter().filter(|address| is_ipv6(address)).count();
+    let mut ipv6_left = ipv6.min(MAX_ADDRESSES - (addresses.len() - ipv6).min(MAX_ADDRESSES / 2));
+    let mut others_left = MAX_ADDRESSES - ipv6_left;
+    addresses.retain(|address| {
+        let left = if is_ipv6(address) { &mut ipv6_left } else { &mut others_left };
+        left.checked_sub(1).map(|rest| *left = rest).is_some()
+    });
+    addresses.into()
+}
+
+fn load_balancer_error(observed: &ObservedState, service: &Manifest) -> Option<Arc<str>> {
+    let id = id(service);
+    let object = observed.get(&id).filter(|object| text(&object.content, "/spec/type") == "LoadBalancer")?;
+    let status = object.status.as_ref().unwrap_or(&Value::Null);
+    let errors = load_balancer::errors(status, observed.attempts(&id.namespace, object.uid()))?;
+    Some(format!("the load balancer of Service {}/{} reports: {errors}", id.namespace, id.name).into())
 }
 
 /// Why the workload has no ready pod, or `None` if it has one.

@@ -1,3 +1,6 @@
+mod addresses;
+mod load_balancers;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -126,6 +129,13 @@ fn a_fleet_with_unusable_settings_is_left_unchanged() {
     assert_eq!(status_of(&observed, &stay, None), (None, Some("no such EnvoyProxy".to_owned())));
 }
 
+/// A fleet whose Service exists with this spec and status.
+fn with_service(spec: &Value, status: &Value) -> (ObservedState, DesiredFleet) {
+    let desired = desired_fleet(vec![manifest(Resource::Service, spec)]);
+    let service = applied(&actions(&observed(&[]), US, &desired)[0], &json!({"status": status}));
+    (observed(&[service]), desired)
+}
+
 fn status_of(
     observed: &ObservedState,
     desired_fleet: &DesiredFleet,
@@ -147,9 +157,12 @@ fn addresses_come_from_the_load_balancer_the_nodes_or_the_cluster_ip() {
         for (name, address) in [("a", "192.0.2.1"), ("b", "192.0.2.2")] {
             let addresses =
                 json!([{"type": "InternalIP", "address": address}, {"type": "Hostname", "address": name}]);
-            let node = json!({"metadata": {"name": name}, "status": {"addresses": addresses}});
-            observed.handle_event(WatchTarget::Nodes, Event::Applied(raw(&node)));
+            let status = json!({"addresses": addresses, "conditions": [{"type": "Ready", "status": "True"}]});
+            let node = json!({"metadata": {"name": name}, "status": status});
+            observed.handle_event(WatchTarget::Nodes, Event::Listed(raw(&node)));
         }
+        observed.handle_event(WatchTarget::Nodes, Event::Complete);
+        observed.handle_event(WatchTarget::Slices, Event::Complete);
         status_of(&observed, &desired, None).0.unwrap()
     };
     let balancer = json!({"loadBalancer": {"ingress": [{"ip": "198.51.100.1"}, {"hostname": "lb.example"}]}});

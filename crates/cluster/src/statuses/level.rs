@@ -30,6 +30,7 @@ impl Level {
                 "AddressesAssigned",
                 "InsecureFrontendValidationMode",
                 "DefaultGateway",
+                "portcullis.dev/LoadBalancerError",
                 "portcullis.dev/PolicyNotApplied",
                 "portcullis.dev/Refused",
             ],

@@ -32,6 +32,7 @@ pub(crate) enum Update<K> {
 pub(super) struct Reflector<K, T, W> {
     api: Api<K>,
     labels: Option<String>,
+    fields: Option<String>,
     sender: Sender<T>,
     /// Converts an update to a message, if the receiver wants it.
     wrap: W,
@@ -75,6 +76,7 @@ where
         Reflector {
             api,
             labels: labels.map(str::to_owned),
+            fields: None,
             sender,
             wrap,
             tracker,
@@ -83,6 +85,11 @@ where
             streams_lists: true,
             has_failed: false,
         }
+    }
+
+    /// Restricts it to the objects that match a field selector.
+    pub(super) fn with_fields(self, fields: Option<&str>) -> Self {
+        Reflector { fields: fields.map(str::to_owned), ..self }
     }
 
     /// Runs until the receiver is dropped.
@@ -151,8 +158,12 @@ where
     }
 
     async fn list_paginated(&mut self) -> Result<(), Interruption> {
-        let mut params =
-            ListParams { label_selector: self.labels.clone(), ..ListParams::default() }.limit(LIST_PAGE_SIZE);
+        let mut params = ListParams {
+            label_selector: self.labels.clone(),
+            field_selector: self.fields.clone(),
+            ..ListParams::default()
+        }
+        .limit(LIST_PAGE_SIZE);
         loop {
             let page = self.api.list(&params).await?;
             if params.continue_token.is_none() {
@@ -184,6 +195,7 @@ where
     async fn watch(&mut self, send_initial_events: bool) -> Result<WatchStream<K>, Interruption> {
         let params = WatchParams {
             label_selector: self.labels.clone(),
+            field_selector: self.fields.clone(),
             send_initial_events,
             ..WatchParams::default()
         };

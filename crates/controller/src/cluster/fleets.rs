@@ -2,20 +2,23 @@
 
 mod acks;
 mod certificates;
+mod localities;
 mod objects;
 mod peer_nacks;
 mod server_tls;
 mod translation;
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::future::pending;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use portcullis_ads::{Audience, Event, Server};
-use portcullis_cluster::{Client, FleetStatus, ManagedSecret};
+use portcullis_api::ObjectKey;
+use portcullis_cluster::{Client, FleetStatus, ManagedSecret, PodLocations};
 use portcullis_fleet::identity;
 use portcullis_model::{Model, Origin, Ports};
+use portcullis_proxy::bind_dual_stack;
 use portcullis_store::Change;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -29,6 +32,7 @@ use crate::nacks::{NackMessages, Nacks, object_key};
 use crate::reconciler::DataPlane;
 use acks::FleetAckState;
 pub(super) use acks::RECONNECT_GRACE;
+use localities::LocalSnapshots;
 pub(super) use objects::FleetObjects;
 use peer_nacks::PeerNackStore;
 use server_tls::{CaManager, TlsReceiver};
@@ -46,6 +50,8 @@ pub(super) struct Fleets {
 
 struct State {
     fleets: HashMap<Origin, PublishedFleet>,
+    /// Where the pods of each fleet run, by the fleet's owner.
+    pods: BTreeMap<ObjectKey, PodLocations>,
     acks: FleetAckState,
     nacks: Nacks,
     /// The NACKs of this controller's proxies, to share with other controllers.
@@ -57,6 +63,7 @@ struct State {
 struct PublishedFleet {
     name: Arc<str>,
     translator: FleetTranslator,
+    local_snapshots: LocalSnapshots,
     ports: Arc<Ports>,
     model: Arc<Model>,
 }
@@ -68,6 +75,7 @@ impl Fleets {
         let (changes, receiver) = unbounded_channel();
         let state = State {
             fleets: HashMap::new(),
+            pods: BTreeMap::new(),
             acks: FleetAckState::new(Instant::now()),
             nacks: Nacks::default(),
             local_nacks: watch::Sender::default(),
@@ -82,7 +90,7 @@ impl Fleets {
     /// Starts the xDS server, which accepts proxies once its certificates are available, and the writer of the
     /// fleets' Kubernetes objects.
     pub(super) async fn serve(
-        &self,
+        self: &Arc<Self>,
         config: &FleetConfig,
         controllers: Vec<Arc<str>>,
         client: Client,
@@ -97,14 +105,14 @@ impl Fleets {
             }
         };
         let address = config.listen;
-        let listener = TcpListener::bind(address).await.map_err(|error| {
+        let listener = bind_dual_stack(address).and_then(TcpListener::from_std).map_err(|error| {
             FatalError::new(format!("cannot listen on {address}: {error}"))
                 .hint("choose another address with --xds-listen")
         })?;
         tracing::info!(%address, "xDS server listening");
         tokio::spawn(serve(self.server.clone(), listener, tls_state.clone()));
 
-        Ok(FleetObjects::start(config, controllers, client, leading, tls_state))
+        Ok(FleetObjects::start(Arc::clone(self), config, controllers, client, leading, tls_state))
     }
 
     /// Exchanges NACKs with the other controllers.
@@ -137,7 +145,23 @@ impl Fleets {
         let reports =
             state.acks.observe(&identity::name(&status.fleet), status.awaits.as_ref(), Instant::now());
         self.deadline_changed.notify_one();
-        std::iter::once(objects::addresses_change(status)).chain(reports).collect()
+        objects::service_changes(status).into_iter().chain(reports).collect()
+    }
+
+    /// Records where the pods of all fleets run, and updates the proxies of the fleets in which that changed.
+    fn locate(&self, pods: BTreeMap<ObjectKey, PodLocations>) {
+        if self.translation.has_fixed_locality() {
+            return;
+        }
+        let mut state = self.state();
+        let previous = std::mem::replace(&mut state.pods, pods);
+        let has_moved = |fleet: &&Origin| {
+            object_key(fleet).is_some_and(|owner| previous.get(&owner) != state.pods.get(&owner))
+        };
+        let moved: Vec<Origin> = state.fleets.keys().filter(has_moved).cloned().collect();
+        let now = Instant::now();
+        let changes = moved.iter().flat_map(|fleet| self.publish(&mut state, fleet, now)).collect();
+        state.send(changes);
     }
 
     /// Disconnects all proxies. They keep serving their current configuration.
@@ -190,7 +214,9 @@ impl DataPlane for Fleets {
             changes.extend(state.nacks.set_over_limit(&served.name, Vec::new()));
         }
         for (fleet, ports) in model.fleets.iter() {
-            changes.extend(self.publish(&mut state, fleet, ports, model, now));
+            if self.set_model(&mut state, fleet, ports, model) {
+                changes.extend(self.publish(&mut state, fleet, now));
+            }
         }
         self.deadline_changed.notify_one();
         state.send(changes);
@@ -198,18 +224,9 @@ impl DataPlane for Fleets {
 }
 
 impl Fleets {
-    /// Publishes a fleet's snapshot, unless its inputs are unchanged.
-    fn publish(
-        &self,
-        state: &mut State,
-        fleet: &Origin,
-        ports: &Arc<Ports>,
-        model: &Arc<Model>,
-        now: Instant,
-    ) -> Vec<Change> {
-        let (Some(fleet_model), Some(owner)) = (model.of_fleet(fleet), object_key(fleet)) else {
-            return Vec::new();
-        };
+    /// Records a fleet's inputs. Returns whether they changed.
+    fn set_model(&self, state: &mut State, fleet: &Origin, ports: &Arc<Ports>, model: &Arc<Model>) -> bool {
+        let Some(owner) = object_key(fleet) else { return false };
         let served = state.fleets.entry(fleet.clone());
         let mut is_new = false;
         let served = served.or_insert_with(|| {
@@ -217,6 +234,7 @@ impl Fleets {
             PublishedFleet {
                 name: identity::name(&owner).into(),
                 translator: self.translation.new_translator(),
+                local_snapshots: LocalSnapshots::default(),
                 ports: Arc::clone(ports),
                 model: Arc::clone(model),
             }
@@ -224,15 +242,26 @@ impl Fleets {
         let same = served.ports == *ports
             && Arc::ptr_eq(&served.model.clusters, &model.clusters)
             && Arc::ptr_eq(&served.model.endpoints, &model.endpoints);
-        if same && !is_new {
-            return Vec::new();
+        if !same {
+            (served.ports, served.model) = (Arc::clone(ports), Arc::clone(model));
         }
-        (served.ports, served.model) = (Arc::clone(ports), Arc::clone(model));
-        let over_limit = served.translator.over_limit(&fleet_model);
-        let snapshot = Arc::new(served.translator.update(&Arc::new(fleet_model)));
+        is_new || !same
+    }
+
+    /// Publishes a fleet's snapshot, with a variant for each pod that prefers other endpoints.
+    fn publish(&self, state: &mut State, fleet: &Origin, now: Instant) -> Vec<Change> {
+        let (Some(served), Some(owner)) = (state.fleets.get_mut(fleet), object_key(fleet)) else {
+            return Vec::new();
+        };
+        let Some(model) = served.model.of_fleet(fleet).map(Arc::new) else { return Vec::new() };
+        let over_limit = served.translator.over_limit(&model);
+        let snapshot = Arc::new(served.translator.update(&model));
+        let no_pods = PodLocations::new();
+        let pods = state.pods.get(&owner).unwrap_or(&no_pods);
+        let variants = served.local_snapshots.update(&served.translator, (&model, &snapshot), pods);
         let name = Arc::clone(&served.name);
         let audience = Audience::Cluster(Arc::clone(&name));
-        let generation = self.server.publish(audience, Arc::clone(&snapshot));
+        let generation = self.server.publish_with_variants(audience, Arc::clone(&snapshot), variants);
         let mut changes = state.nacks.publish(Some(&name), Some(&snapshot));
         changes.extend(state.nacks.set_over_limit(&name, over_limit));
         changes.extend(state.acks.publish((&name, &owner), (generation, &snapshot), now));

@@ -38,7 +38,7 @@ impl StartOptions<'_> {
         let mut options = Options::new("local", "local", socket);
         options.concurrency =
             self.workers.and_then(|workers| u32::try_from(workers).ok()).and_then(NonZeroU32::new);
-        options.observed_at = self.admin_address;
+        options.observed_at = self.admin_address.map(portcullis_proxy::with_ipv4_fallback);
         options.metrics = Metrics { sinks: self.metric_sinks.clone(), ..Metrics::of(self.settings) };
         options.launcher = launcher()?;
         if let Some(settings) = self.settings {

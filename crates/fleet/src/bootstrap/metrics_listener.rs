@@ -37,8 +37,13 @@ pub(super) fn resources(bootstrap: &Bootstrap, discovery: &Value) -> Value {
     }
 }
 
+/// `[::]` accepts IPv4 too, as on the native proxy's admin endpoint.
 fn socket_address(address: SocketAddr) -> Value {
-    json!({ "socket_address": { "address": address.ip().to_string(), "port_value": address.port() } })
+    let (ip, port) = (address.ip(), address.port());
+    match ip.is_ipv6() && ip.is_unspecified() {
+        true => json!({ "socket_address": { "address": ip, "port_value": port, "ipv4_compat": true } }),
+        false => json!({ "socket_address": { "address": ip, "port_value": port } }),
+    }
 }
 
 /// Changes the listener's address, or removes the listener if `address` is `None`. Does nothing if the bootstrap

@@ -128,15 +128,15 @@ impl Settings {
         self.listener_options.collectors(&self.access_logs)
     }
 
-    /// The wildcard addresses that a fleet's proxies bind.
-    ///
-    /// Source: `EnvoyProxySpec.ipFamily` field documentation: IPv4 only, unless it says otherwise.
-    pub(crate) fn wildcards(&self) -> Vec<IpAddr> {
+    /// The wildcard addresses that a fleet's proxies bind: those of `ipFamily`, else those of the fleet's Service,
+    /// which has the families of the cluster, else IPv4.
+    pub(crate) fn wildcards(&self, of_service: Option<&[IpAddr]>) -> Vec<IpAddr> {
         let (ipv4, ipv6) = (IpAddr::V4(Ipv4Addr::UNSPECIFIED), IpAddr::V6(Ipv6Addr::UNSPECIFIED));
         match &self.ip_family {
             Some(IpFamily::DualStack) => vec![ipv4, ipv6],
             Some(IpFamily::Ipv6) => vec![ipv6],
-            Some(IpFamily::Ipv4 | IpFamily::Other(_)) | None => vec![ipv4],
+            Some(IpFamily::Ipv4) => vec![ipv4],
+            Some(IpFamily::Other(_)) | None => of_service.unwrap_or(&[ipv4]).to_vec(),
         }
     }
 

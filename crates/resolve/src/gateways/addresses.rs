@@ -30,8 +30,10 @@ pub(crate) struct AddressPlan {
     pub(crate) requested: Vec<IpAddr>,
     /// Requested addresses that were assigned to another Gateway. They are not bound.
     pub(crate) conflicting: Vec<IpAddr>,
-    /// Requested addresses that no Service of the Gateway's fleet has.
+    /// Requested addresses that no Service of the Gateway's fleet has, or that are `unserved`.
     pub(crate) missing: Vec<IpAddr>,
+    /// Published addresses of an IP family that the Gateway does not bind. They are not listed.
+    pub(crate) unserved: Vec<IpAddr>,
     /// Where clients reach the Gateway, in order and without duplicates.
     pub(crate) reachable: Vec<ReachableAddress>,
     /// Whether any entry requests a routability. The status then shows it for every address.
@@ -81,14 +83,14 @@ impl Query for Addresses {
         let Some(gateway) = view.gateway(&self.gateway) else { return AddressPlan::default() };
         let settings = view.get(&SettingsOf { gateway: self.gateway.clone() });
         let fleet = view.get(&FleetOf { gateway: self.gateway.clone() });
-        let (defaults, published) = match fleet.as_ref() {
+        let (defaults, mut published) = match fleet.as_ref() {
             Some(fleet) => {
                 let assigned =
                     view.default_addresses(&self.gateway).into_iter().filter(|ip| !ip.is_unspecified());
                 let assigned = || assigned.map(PublishedAddress::Ip).collect();
                 let reachable =
                     view.fleet_addresses(fleet).map_or_else(assigned, <[PublishedAddress]>::to_vec);
-                (settings.wildcards(), Some(reachable))
+                (settings.wildcards(view.fleet_wildcards(fleet)), Some(reachable))
             }
             None => {
                 let mut defaults = view.default_addresses(&self.gateway);
@@ -96,6 +98,7 @@ impl Query for Addresses {
                 (defaults, view.published().map(<[PublishedAddress]>::to_vec))
             }
         };
+        let unserved = published.as_mut().map(|all| remove_unserved(all, &defaults)).unwrap_or_default();
         let sources = AddressSources {
             defaults,
             in_fleet: fleet.is_some(),
@@ -108,7 +111,7 @@ impl Query for Addresses {
         let routable = gateway.spec.addresses.iter().any(|address| address.routability.is_some());
         // The fleet's addresses are unknown until it has a Service.
         let is_pending = fleet.as_ref().as_ref().is_some_and(|fleet| view.fleet_addresses(fleet).is_none());
-        let mut plan = AddressPlan { routable, is_pending, ..AddressPlan::default() };
+        let mut plan = AddressPlan { unserved, routable, is_pending, ..AddressPlan::default() };
         for (index, address) in gateway.spec.addresses.iter().enumerate() {
             plan.add(&sources, address, &FieldPath::of("spec").field("addresses").index(index));
         }
@@ -123,6 +126,25 @@ impl Query for Addresses {
         plan.reachable = deduplicated(&plan.reachable);
         plan
     }
+}
+
+/// Whether one of the `bound` addresses has the IP family of `ip`.
+fn has_family(bound: &[IpAddr], ip: IpAddr) -> bool {
+    bound.iter().any(|bound| bound.is_ipv4() == ip.is_ipv4())
+}
+
+/// Removes and returns the addresses of IP families that are not bound. Kubernetes does not translate between
+/// families, so DNS records for them would lead nowhere.
+fn remove_unserved(published: &mut Vec<PublishedAddress>, bound: &[IpAddr]) -> Vec<IpAddr> {
+    let mut unserved = Vec::new();
+    published.retain(|address| match address {
+        PublishedAddress::Ip(ip) if !has_family(bound, *ip) => {
+            unserved.push(*ip);
+            false
+        }
+        _ => true,
+    });
+    unserved
 }
 
 /// The addresses available to a Gateway.
@@ -203,7 +225,9 @@ impl AddressPlan {
             None | Some("") => self.add_defaults(sources, routability),
             Some(value) => match value.parse() {
                 Ok(address) if sources.conflicting.contains(&address) => self.conflicting.push(address),
-                Ok(address) if sources.in_fleet => self.missing.push(address),
+                Ok(address) if sources.in_fleet || self.unserved.contains(&address) => {
+                    self.missing.push(address);
+                }
                 // The entry requests no routability, so the status shows the actual one.
                 Ok(address) if sources.in_cluster.unwrap_or_default().contains(&address) => {
                     self.bind.extend(&sources.defaults);
@@ -233,9 +257,10 @@ impl AddressPlan {
             }
             return;
         };
+        let mut served = cluster_ips.iter().filter(|ip| has_family(&sources.defaults, **ip));
         let found = match address.is_unspecified() {
-            true => cluster_ips.iter().find(|ip| !sources.requested_ips.contains(ip)),
-            false => cluster_ips.iter().find(|ip| address.ip() == Some(**ip)),
+            true => served.find(|ip| !sources.requested_ips.contains(ip)),
+            false => served.find(|ip| address.ip() == Some(**ip)),
         };
         match found {
             Some(ip) => {

@@ -15,7 +15,7 @@ use crate::causes::{
     ADDRESS_NOT_ASSIGNED, ADDRESS_NOT_USABLE, ADDRESSES_NOT_ASSIGNED, ADDRESSES_PARTLY_ASSIGNED,
     CLASS_MISSING, CLIENT_VALIDATION_INSECURE, Cause, DEFAULT_GATEWAY_NO_EFFECT, GATEWAY_CLASS_INVALID,
     GATEWAY_INVALID, GATEWAY_LISTENERS_NOT_RESOLVED, GATEWAY_LISTENERS_NOT_VALID, GATEWAY_POLICY_UNAPPLIED,
-    NAMESPACE_SELECTOR,
+    LOAD_BALANCER_FAILED, NAMESPACE_SELECTOR,
 };
 use crate::client_validation::is_insecure;
 use crate::engine_rejections;
@@ -83,14 +83,29 @@ impl GatewayProgrammed {
             return None;
         }
         let fleet = view.get(&FleetOf { gateway: self.gateway.clone() });
+        let load_balancer_error = fleet.as_ref().as_ref().and_then(|fleet| view.load_balancer_error(fleet));
+        if let Some(message) = load_balancer_error {
+            return Some(ProgrammedState::No(&ADDRESS_NOT_ASSIGNED, Arc::clone(message)));
+        }
         // Whatever blocks the creation of its fleet also blocks its address.
         let pending_reason = fleet.as_ref().as_ref().and_then(|fleet| view.fleet_pending_reason(fleet));
         Some(match pending_reason {
             Some(pending_message) => ProgrammedState::Waiting(Arc::clone(pending_message)),
             None if plan.is_pending => ProgrammedState::Pending,
-            None => ProgrammedState::No(&ADDRESS_NOT_ASSIGNED, ADDRESS_NOT_ASSIGNED.rule.summary.into()),
+            None if plan.unserved.is_empty() => {
+                ProgrammedState::No(&ADDRESS_NOT_ASSIGNED, ADDRESS_NOT_ASSIGNED.rule.summary.into())
+            }
+            None => ProgrammedState::No(&ADDRESS_NOT_ASSIGNED, listed(UNSERVED, &plan.unserved).into()),
         })
     }
+}
+
+/// Describes [`AddressPlan::unserved`].
+const UNSERVED: &str = "addresses of an IP family that the listeners do not serve";
+
+fn listed(description: &str, addresses: &[IpAddr]) -> String {
+    let list: Vec<String> = addresses.iter().map(ToString::to_string).collect();
+    format!("{description}: {}", list.join(", "))
 }
 
 /// Describes the requested addresses that cannot be used, if any.
@@ -98,17 +113,16 @@ fn unusable(view: &View<'_>, gateway: &ObjectKey) -> Option<String> {
     let plan = view.get(&Addresses { gateway: gateway.clone() });
     let not_local: Vec<IpAddr> =
         plan.requested.iter().copied().filter(|ip| is_not_local(view, gateway, *ip)).collect();
+    let (unserved, missing): (Vec<IpAddr>, Vec<IpAddr>) =
+        plan.missing.iter().partition(|ip| plan.unserved.contains(ip));
     let reasons = [
         ("addresses that this machine does not have", &not_local),
         ("addresses assigned to other Gateways", &plan.conflicting),
-        ("addresses that no Service of the Gateway has", &plan.missing),
+        ("addresses that no Service of the Gateway has", &missing),
+        (UNSERVED, &unserved),
     ];
-    let messages =
-        reasons.iter().filter(|(_, addresses)| !addresses.is_empty()).map(|(reason, addresses)| {
-            let list: Vec<String> = addresses.iter().map(ToString::to_string).collect();
-            format!("{reason}: {}", list.join(", "))
-        });
-    let messages: Vec<String> = messages.collect();
+    let reasons = reasons.iter().filter(|(_, addresses)| !addresses.is_empty());
+    let messages: Vec<String> = reasons.map(|(reason, addresses)| listed(reason, addresses)).collect();
     (!messages.is_empty()).then(|| messages.join("; "))
 }
 
@@ -148,6 +162,7 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     builder.insecure(&gateway);
     builder.unapplied();
     builder.engine_rejections();
+    builder.load_balancer();
     builder.notes(&gateway);
     let StatusBuilder { conditions, mut findings, .. } = builder;
     findings.extend(listeners::findings(view, key));
@@ -166,9 +181,13 @@ fn addresses(view: &View<'_>, gateway: &ObjectKey) -> Vec<GatewayStatusAddress> 
         return Vec::new();
     }
     let plan = view.get(&Addresses { gateway: gateway.clone() });
+    let is_served = |ip: IpAddr| {
+        plan.bind.iter().any(|bound| bound.is_ipv4() == ip.is_ipv4() && !is_not_local(view, gateway, *bound))
+    };
     let shown = plan.reachable.iter().filter_map(|reachable| {
         let (address_type, value) = match &reachable.at {
             AddressLocation::Local(ip) if is_not_local(view, gateway, *ip) => return None,
+            AddressLocation::Published(PublishedAddress::Ip(ip)) if !is_served(*ip) => return None,
             AddressLocation::Local(ip) | AddressLocation::Published(PublishedAddress::Ip(ip)) => {
                 (AddressType::IpAddress, ip.to_string().into())
             }
@@ -342,6 +361,18 @@ impl StatusBuilder<'_> {
         let engine_errors = engine_rejections::findings(self.view, self.key);
         engine_rejections::add_condition(&mut self.conditions, &engine_errors);
         self.findings.extend(engine_errors);
+    }
+
+    /// Written only while True. A load balancer that refuses a change keeps serving its earlier ports, so this
+    /// does not affect Programmed.
+    fn load_balancer(&mut self) {
+        let fleet = self.view.get(&FleetOf { gateway: self.key.clone() });
+        if let Some(message) = fleet.as_ref().as_ref().and_then(|fleet| self.view.load_balancer_error(fleet))
+        {
+            let cause = &LOAD_BALANCER_FAILED;
+            self.conditions.yes(condition::LOAD_BALANCER_ERROR, cause.reason, Arc::clone(message));
+            self.findings.push(Finding::new(cause, FieldPath::of("spec"), Arc::clone(message)));
+        }
     }
 
     fn notes(&mut self, gateway: &Gateway) {

@@ -107,6 +107,8 @@ fn of_fleet(fleet: &str, what: &str, outcome: &Value) -> Result<Report, String> 
     Ok(match what {
         "awaits" => Report::FleetAwaits(fleet, outcome.as_str().unwrap_or_default().into()),
         "reached" => Report::FleetAddresses(fleet, texts.map(published).collect()),
+        "binds" => Report::FleetWildcards(fleet, texts.filter_map(|ip| ip.parse().ok()).collect()),
+        "load balancer" => Report::LoadBalancerError(fleet, outcome.as_str().unwrap_or_default().into()),
         "refused" => Report::EngineRefused(fleet, texts.map(Arc::from).collect()),
         point => {
             let (point, outcome) = bind(point, outcome)?;

@@ -97,7 +97,7 @@ fn two_releases_do_not_conflict() {
     let own = [
         "controller",
         "--data-plane=fleet",
-        "--admin=0.0.0.0:9975",
+        "--admin=[::]:9975",
         "--image=portcullis:0.1.0",
         "--xds-secret=$(POD_NAMESPACE)/edge-xds",
         "--xds-address=edge-xds.$(POD_NAMESPACE).svc:18000",
@@ -172,7 +172,7 @@ fn values_have_their_effect() {
     let expected = [
         "controller",
         "--data-plane=fleet",
-        "--admin=0.0.0.0:9975",
+        "--admin=[::]:9975",
         "--image=registry.example/portcullis:9.9.9",
         "--envoy-image=registry.example/envoy:1",
         "--xds-listen=[::]:18100",

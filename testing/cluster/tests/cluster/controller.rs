@@ -11,6 +11,7 @@ mod crds;
 mod envoy_pods;
 mod fixture;
 mod fleet_files;
+mod fleet_networks;
 mod fleet_replicas;
 mod fleet_rights;
 mod fleets;

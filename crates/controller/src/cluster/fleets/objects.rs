@@ -2,23 +2,24 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
-use portcullis_api::envoy_proxy::EnvoyProxySpec;
+use portcullis_api::envoy_proxy::{EnvoyProxySpec, IpFamily};
 use portcullis_api::{Kind, ObjectKey};
-use portcullis_cluster::{Client, EffectiveEnvoyProxy, FleetStatus, FleetWriter};
+use portcullis_cluster::{Client, EffectiveEnvoyProxy, FleetServiceTracker, FleetStatus, FleetWriter};
 use portcullis_fleet::bootstrap::{Bootstrap, Discovery, MetricSink, Metrics, RemoteDiscovery};
 use portcullis_fleet::cluster::{
     self, ADMIN_SOCKET, BOOTSTRAP_FOLDER, CERTIFICATES, Fleet, PodInputs, Program, STATE_FOLDER,
 };
 use portcullis_fleet::{host, identity};
-use portcullis_store::{Change, ChangeSet, Report, ReportKey};
+use portcullis_store::{Change, ChangeSet, Report, ReportKey, Store};
 use portcullis_xds::Settings;
 use tokio::sync::watch;
 
 use super::certificates::{Certificates, DesiredSecrets};
 use super::server_tls::TlsReceiver;
-use super::{FleetConfig, FleetEngine};
+use super::{FleetConfig, FleetEngine, Fleets};
 use crate::cluster::gateways::is_accepted;
 use crate::envoy::metric_sinks;
 use crate::reconciler::Reconciler;
@@ -31,6 +32,8 @@ const METRIC_SINK_KINDS: [Kind; 5] =
 
 /// Keeps the objects of all fleets up to date.
 pub(in crate::cluster) struct FleetObjects {
+    fleets: Arc<Fleets>,
+    services: FleetServiceTracker,
     writer: FleetWriter,
     certificates: watch::Sender<Arc<DesiredSecrets>>,
     controllers: Vec<Arc<str>>,
@@ -52,10 +55,13 @@ struct PodSettings {
     proxy_args: Vec<String>,
     /// The xDS settings for Envoys.
     settings: Settings,
+    /// Whether pods have IPv6 addresses, at which kubelets may probe them.
+    has_ipv6: bool,
 }
 
 impl FleetObjects {
     pub(super) fn start(
+        fleets: Arc<Fleets>,
         config: &FleetConfig,
         controllers: Vec<Arc<str>>,
         client: Client,
@@ -66,7 +72,16 @@ impl FleetObjects {
         let controller = controllers.first().cloned().unwrap_or_default();
         let writer = FleetWriter::start(client, controller, leading);
         let (namespace, pod_settings) = (config.ca_secret.namespace.clone(), PodSettings::new(config));
-        Self { writer, certificates, controllers, namespace, pod_settings, sends_metrics: Cell::new(false) }
+        let (services, sends_metrics) = (FleetServiceTracker::new(&namespace), Cell::new(false));
+        Self { fleets, services, writer, certificates, controllers, namespace, pod_settings, sends_metrics }
+    }
+
+    /// Follows the IP families and the pods of the fleets' Services. Returns the reports that changed.
+    pub(in crate::cluster) fn track_services(&mut self, store: &Store, changes: &ChangeSet) -> Vec<Change> {
+        self.pod_settings.has_ipv6 |= self.services.is_ipv6_cluster(store);
+        let Some((reports, pods)) = self.services.update(store, changes) else { return Vec::new() };
+        self.fleets.locate(pods);
+        reports
     }
 
     /// Whether the changes can affect any fleet's objects.
@@ -131,14 +146,24 @@ fn sends_metrics(settings: &EnvoyProxySpec) -> bool {
     metrics.is_some_and(|metrics| !metrics.sinks.is_empty())
 }
 
-/// A fleet's addresses, as a store change.
-pub(super) fn addresses_change(status: &FleetStatus) -> Change {
-    match &status.addresses {
-        Some(addresses) => {
-            Change::Report(Report::FleetAddresses(status.fleet.clone(), Arc::clone(addresses)))
-        }
-        None => Change::Retract(ReportKey::FleetAddresses(status.fleet.clone())),
-    }
+/// A fleet's addresses and the errors of its load balancer, as store changes.
+pub(super) fn service_changes(status: &FleetStatus) -> [Change; 2] {
+    let fleet = || status.fleet.clone();
+    let addresses = match &status.addresses {
+        Some(addresses) => Change::Report(Report::FleetAddresses(fleet(), Arc::clone(addresses))),
+        None => Change::Retract(ReportKey::FleetAddresses(fleet())),
+    };
+    let error = match &status.load_balancer_error {
+        Some(message) => Change::Report(Report::LoadBalancerError(fleet(), Arc::clone(message))),
+        None => Change::Retract(ReportKey::LoadBalancerError(fleet())),
+    };
+    [addresses, error]
+}
+
+/// Whether this process has a routable IPv6 address. In a pod, that means that the pod network has IPv6.
+fn has_ipv6_address() -> bool {
+    let addresses = portcullis_cluster::addresses::node_addresses();
+    addresses.iter().any(|ip| matches!(ip, IpAddr::V6(ip) if !ip.is_unicast_link_local()))
 }
 
 impl PodSettings {
@@ -153,6 +178,7 @@ impl PodSettings {
             port,
             proxy_args: config.proxy_args.clone(),
             settings: config.engine.settings(),
+            has_ipv6: has_ipv6_address(),
         }
     }
 
@@ -179,13 +205,23 @@ impl PodSettings {
             ("--node-id", "$(POD_NAMESPACE)/$(POD_NAME)".to_owned()),
             ("--cluster", identity::name(&fleet.owner)),
             ("--state-dir", STATE_FOLDER.to_owned()),
-            ("--admin", format!("0.0.0.0:{}", fleet.metrics_port())),
+            ("--admin", format!("[::]:{}", fleet.metrics_port())),
             ("--node", "$(NODE_NAME)".to_owned()),
         ];
         let options = options.into_iter().map(|(name, value)| format!("{name}={value}"));
         let arguments =
             std::iter::once("proxy".to_owned()).chain(options).chain(self.proxy_args.iter().cloned());
         cluster::Native { image: self.own_image.clone(), arguments: arguments.collect() }
+    }
+
+    /// Where Envoy serves health and metrics. Unlike the native proxy, it does not start with `[::]` on a kernel
+    /// without IPv6, so that is used only where IPv6 is known to exist.
+    fn envoy_health_address(&self, fleet: &Fleet) -> SocketAddr {
+        let family = fleet.settings.as_ref().and_then(|settings| settings.ip_family.as_ref());
+        match self.has_ipv6 || matches!(family, Some(IpFamily::Ipv6 | IpFamily::DualStack)) {
+            true => (Ipv6Addr::UNSPECIFIED, fleet.metrics_port()).into(),
+            false => (Ipv4Addr::UNSPECIFIED, fleet.metrics_port()).into(),
+        }
     }
 
     fn envoy(&self, fleet: &Fleet, sinks: Vec<MetricSink>) -> cluster::Envoy {
@@ -202,7 +238,7 @@ impl PodSettings {
             admin: ADMIN_SOCKET.into(),
             discovery: Discovery::Certified(remote_discovery),
             max_connections: host::MAX_CONNECTIONS,
-            observed_at: Some(([0, 0, 0, 0], fleet.metrics_port()).into()),
+            observed_at: Some(self.envoy_health_address(fleet)),
             metrics: Metrics { sinks, ..Metrics::of(fleet.settings.as_deref()) },
             runtime: serde_json::Map::new(),
         };

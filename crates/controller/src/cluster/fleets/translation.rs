@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use portcullis_ads::Snapshot;
-use portcullis_model::Model;
+use portcullis_ads::{Resource, ResourceType, Snapshot};
+use portcullis_model::{Endpoints, Locality, Model};
 use portcullis_wire::NativeTranslator;
 use portcullis_xds::{RuleOverLimit, Settings, Translator, rules_over_limit};
 
@@ -31,6 +31,11 @@ impl FleetEngine {
         }
     }
 
+    /// Whether `--node` or `--zone` gives all proxies the same locality, wherever they run.
+    pub(super) fn has_fixed_locality(&self) -> bool {
+        matches!(self, Self::Envoy(settings) if settings.locality != Locality::default())
+    }
+
     /// Creates the translator for a new fleet.
     pub(super) fn new_translator(&self) -> FleetTranslator {
         match self {
@@ -45,6 +50,38 @@ impl FleetTranslator {
     pub(super) fn over_limit(&self, model: &Model) -> Vec<RuleOverLimit> {
         match self {
             Self::Envoy(_) => rules_over_limit(model),
+            Self::Native(_) => Vec::new(),
+        }
+    }
+
+    /// The type of the resources that hold endpoints.
+    pub(super) fn endpoints_type(&self) -> ResourceType {
+        match self {
+            Self::Envoy(_) => ResourceType::Endpoints,
+            Self::Native(_) => ResourceType::NativeEndpoints,
+        }
+    }
+
+    /// The endpoints that have a resource of their own in the latest snapshot.
+    pub(super) fn endpoints(&self) -> Box<dyn Iterator<Item = &Arc<Endpoints>> + '_> {
+        match self {
+            Self::Envoy(translator) => Box::new(translator.endpoints()),
+            Self::Native(translator) => Box::new(translator.endpoints()),
+        }
+    }
+
+    /// The resource of these endpoints for a proxy in this locality.
+    pub(super) fn endpoints_in(&self, all: &Endpoints, locality: &Locality) -> Arc<Resource> {
+        match self {
+            Self::Envoy(_) => Translator::endpoints_in(all, locality),
+            Self::Native(_) => NativeTranslator::endpoints_in(all, locality),
+        }
+    }
+
+    /// The Envoy clusters of the latest model that contain their endpoints, for a proxy in this locality.
+    pub(super) fn inline_clusters_in(&self, model: &Model, locality: &Locality) -> Vec<Arc<Resource>> {
+        match self {
+            Self::Envoy(translator) => translator.inline_clusters_in(model, locality),
             Self::Native(_) => Vec::new(),
         }
     }

@@ -1,14 +1,17 @@
-//! The addresses that a cluster is assumed to assign: those that a Gateway requests, plus one.
+//! The addresses that a cluster is assumed to assign: those that a Gateway requests, plus one of each IP family.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use portcullis_api::gateway::{AddressType, GatewayAddress};
 use portcullis_api::{Kind, Object, ObjectKey};
 use portcullis_store::{Change, PublishedAddress, Report, Store};
 
-/// From TEST-NET-1 (RFC 5737). Each fleet has its own network namespace, so all can share it.
-const ASSIGNED: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
+/// Documentation addresses (RFC 5737, RFC 3849). Each fleet has its own network namespace, so all can share them.
+const ASSIGNED: [IpAddr; 2] =
+    [IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1))];
+/// A cluster is assumed to be dual-stack if a Gateway requests an IPv6 address.
+const DUAL_STACK: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::UNSPECIFIED), IpAddr::V6(Ipv6Addr::UNSPECIFIED)];
 const ASSIGNED_NAME: &str = "gateway.invalid";
 
 /// What the controller would report once every Gateway has its Service.
@@ -18,7 +21,7 @@ pub(super) fn reports(store: &Store) -> Vec<Change> {
     for object in store.list(Kind::Gateway) {
         let Object::Gateway(gateway) = object else { continue };
         let addresses = &gateway.spec.addresses;
-        let ips: Vec<IpAddr> = addresses.iter().filter_map(GatewayAddress::ip).chain([ASSIGNED]).collect();
+        let ips: Vec<IpAddr> = addresses.iter().filter_map(GatewayAddress::ip).chain(ASSIGNED).collect();
         let names = addresses.iter().filter(|address| address.address_type == AddressType::Hostname);
         let names = names.map(|address| {
             PublishedAddress::Hostname(address.value.as_deref().unwrap_or(ASSIGNED_NAME).into())
@@ -27,6 +30,9 @@ pub(super) fn reports(store: &Store) -> Vec<Change> {
         // With mergeGateways, the fleet belongs to the class.
         let class = ObjectKey::new(Kind::GatewayClass, "", gateway.spec.gateway_class_name.as_str());
         for fleet in [object.key(), class] {
+            if addresses.iter().filter_map(GatewayAddress::ip).any(|ip| ip.is_ipv6()) {
+                reports.push(Report::FleetWildcards(fleet.clone(), DUAL_STACK.into()));
+            }
             fleets.entry(fleet).or_default().extend(published.iter().cloned());
         }
         reports.push(Report::InCluster(object.key(), ips.into()));

@@ -82,6 +82,7 @@ fn pod_settings() -> PodSettings {
         port: 18_000,
         proxy_args: Vec::new(),
         settings: Settings::default(),
+        has_ipv6: false,
     }
 }
 
@@ -163,4 +164,15 @@ fn only_bootstrap_changes_roll_the_pods() {
         assert_ne!(OBJECTS.replace(old, new), OBJECTS, "{old}");
         assert_eq!(digest(&OBJECTS.replace(old, new)), before, "{new}");
     }
+}
+
+#[test]
+fn envoy_serves_probes_on_both_families_only_where_ipv6_exists() {
+    let address = |family: &str| {
+        let (_, bootstrap) = made(&OBJECTS.replace("ipFamily: IPv4", &format!("ipFamily: {family}")));
+        bootstrap["static_resources"]["listeners"][0]["address"]["socket_address"].clone()
+    };
+    let both = serde_json::json!({"address": "::", "port_value": 19_001, "ipv4_compat": true});
+    assert_eq!([address("IPv6"), address("DualStack")], [both.clone(), both]);
+    assert_eq!(address("IPv4"), serde_json::json!({"address": "0.0.0.0", "port_value": 19_001}));
 }

@@ -1,0 +1,95 @@
+//! The errors that a load balancer's controller reports for a Service: in its status, or in events.
+
+use serde_json::Value;
+
+use super::json::{items, text};
+use crate::raw::RawObject;
+
+/// The components of Kubernetes whose events about a Service do not concern its load balancer.
+const OTHER_COMPONENTS: [&str; 6] = [
+    "endpoint-controller",
+    "endpoint-slice-controller",
+    "endpoint-slice-mirroring-controller",
+    "ipallocator-repair-controller",
+    "portallocator-repair-controller",
+    "kube-proxy",
+];
+
+/// How the types of conditions end that report a failure when they are True, such as `LoadBalancerPortsError`.
+const BAD_WHEN_TRUE: [&str; 4] = ["Error", "Failed", "Failure", "Degraded"];
+/// Likewise when they are False, such as Cilium's `IPAMRequestSatisfied`.
+const BAD_WHEN_FALSE: [&str; 4] = ["Ready", "Available", "Programmed", "Satisfied"];
+
+/// The result of an attempt to configure a load balancer, from an event.
+#[derive(Debug)]
+pub(super) struct Attempt {
+    /// The uid of the Service.
+    pub(super) service: String,
+    /// The event's resource version. Timestamps are too coarse to order a failure and its retry.
+    version: u128,
+    /// The reason and message, if it failed.
+    warning: Option<String>,
+}
+
+impl Attempt {
+    /// `None` for an event of another component, or one that only announces an attempt, such as
+    /// `EnsuringLoadBalancer`.
+    pub(super) fn of(event: &RawObject) -> Option<Attempt> {
+        let field = |pointer| text(&event.content, pointer);
+        let components = [field("/source/component"), field("/reportingComponent")];
+        let is_warning = field("/type") == "Warning";
+        if components.iter().any(|component| OTHER_COMPONENTS.contains(component))
+            || !is_warning && is_in_progress(field("/reason"))
+        {
+            return None;
+        }
+        Some(Attempt {
+            service: field("/involvedObject/uid").to_owned(),
+            version: event.resource_version().parse().unwrap_or_default(),
+            warning: is_warning.then(|| describe(&event.content)),
+        })
+    }
+}
+
+/// Whether the first word of a reason in camel case ends in "ing".
+fn is_in_progress(reason: &str) -> bool {
+    reason.split(char::is_uppercase).find(|word| !word.is_empty()).is_some_and(|word| word.ends_with("ing"))
+}
+
+/// The errors in a Service's status, and the warning of the latest of its `attempts`, in one line.
+///
+/// Source: `PortStatus.error` and `ServiceStatus.conditions` field documentation, KEP-1435.
+pub(super) fn errors<'a>(status: &Value, attempts: impl Iterator<Item = &'a Attempt>) -> Option<String> {
+    let ports = items(status, "/loadBalancer/ingress").flat_map(|ingress| items(ingress, "/ports"));
+    let ports = ports.filter(|port| !text(port, "/error").is_empty()).map(|port| {
+        let number = port.get("port").and_then(Value::as_u64).unwrap_or_default();
+        format!("port {number}/{}: {}", text(port, "/protocol"), text(port, "/error"))
+    });
+    let conditions = items(status, "/conditions").filter(|condition| is_failure(condition)).map(describe);
+    let warning = attempts.max_by_key(|attempt| attempt.version).and_then(|latest| latest.warning.clone());
+    let mut distinct: Vec<String> = Vec::new();
+    for error in ports.chain(conditions).chain(warning) {
+        if !distinct.contains(&error) {
+            distinct.push(error);
+        }
+    }
+    (!distinct.is_empty()).then(|| distinct.join("; "))
+}
+
+fn is_failure(condition: &Value) -> bool {
+    let endings: &[&str] = match text(condition, "/status") {
+        "True" => &BAD_WHEN_TRUE,
+        "False" => &BAD_WHEN_FALSE,
+        _ => &[],
+    };
+    endings.iter().any(|ending| text(condition, "/type").ends_with(ending))
+}
+
+/// The reason and message of a condition or event, in one line.
+fn describe(value: &Value) -> String {
+    let words: Vec<&str> = text(value, "/message").split_whitespace().collect();
+    match words.is_empty() {
+        true => text(value, "/reason").to_owned(),
+        false => format!("{}: {}", text(value, "/reason"), words.join(" ")),
+    }
+}

@@ -1,0 +1,194 @@
+//! What the Services of fleets and their EndpointSlices say: the IP families to serve, and where the pods run.
+//!
+//! Both are read from the store, so that a restarted controller knows them before it configures any proxy.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::sync::Arc;
+
+use k8s_openapi::api::core::v1::Service;
+use portcullis_api::{Kind, Object, ObjectKey};
+use portcullis_fleet::cluster::FLEET;
+use portcullis_store::{Bucket, Change, ChangeSet, Report, ReportKey, Store};
+
+use crate::addresses::diff_reports;
+
+/// The older form of `spec.loadBalancerSourceRanges`.
+const SOURCE_RANGES: &str = "service.beta.kubernetes.io/load-balancer-source-ranges";
+
+/// Where a pod runs.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct PodLocation {
+    /// The name of its node.
+    pub node: Option<Arc<str>>,
+    /// The label `topology.kubernetes.io/zone` of its node.
+    pub zone: Option<Arc<str>>,
+}
+
+/// The locations of a fleet's pods by `NAMESPACE/NAME`, which is the xDS `node.id` of their proxies. A pod is listed
+/// as soon as it has an IP address, and so before it is ready.
+pub type PodLocations = BTreeMap<Arc<str>, PodLocation>;
+
+/// Tracks the Services of fleets.
+#[derive(Debug)]
+pub struct FleetServiceTracker {
+    /// The namespace of the fleets that GatewayClasses own.
+    namespace: Arc<str>,
+    /// The API server's own Service.
+    api_server: ObjectKey,
+    /// The owner of each fleet's Service.
+    owners: BTreeMap<ObjectKey, ObjectKey>,
+    /// The EndpointSlices of those Services.
+    slices: BTreeSet<ObjectKey>,
+    /// As last reported.
+    wildcards: BTreeMap<ObjectKey, Arc<[IpAddr]>>,
+}
+
+impl FleetServiceTracker {
+    /// Creates an empty tracker. `namespace` is that of the fleets that GatewayClasses own.
+    #[must_use]
+    pub fn new(namespace: &str) -> FleetServiceTracker {
+        FleetServiceTracker {
+            namespace: namespace.into(),
+            api_server: ObjectKey::new(Kind::Service, "default", "kubernetes"),
+            owners: BTreeMap::new(),
+            slices: BTreeSet::new(),
+            wildcards: BTreeMap::new(),
+        }
+    }
+
+    /// Whether the cluster's primary IP family is IPv6, which shows in the API server's own Service.
+    #[must_use]
+    pub fn is_ipv6_cluster(&self, store: &Store) -> bool {
+        service(store, &self.api_server).is_some_and(|service| wildcards(service).any(|ip| ip.is_ipv6()))
+    }
+
+    /// Returns the reports that changed, and the pods of every fleet by its owner. `None` if the changes concern
+    /// no fleet.
+    pub fn update(
+        &mut self,
+        store: &Store,
+        changes: &ChangeSet,
+    ) -> Option<(Vec<Change>, BTreeMap<ObjectKey, PodLocations>)> {
+        if !self.track(store, changes) {
+            return None;
+        }
+        let mut families: BTreeMap<ObjectKey, BTreeSet<IpAddr>> = BTreeMap::new();
+        let mut pods: BTreeMap<ObjectKey, PodLocations> = BTreeMap::new();
+        self.slices.clear();
+        for (key, owner) in &self.owners {
+            families
+                .entry(owner.clone())
+                .or_default()
+                .extend(service(store, key).into_iter().flat_map(wildcards));
+            for slice in store.bucket(&Bucket::endpoints_of(key.clone())) {
+                self.slices.insert(slice.key());
+                pods.entry(owner.clone()).or_default().extend(locations(&key.namespace, slice));
+            }
+        }
+        let known = families.into_iter().filter(|(_, wildcards)| !wildcards.is_empty());
+        let current = known.map(|(owner, wildcards)| (owner, wildcards.into_iter().collect())).collect();
+        let mut reports = Vec::new();
+        diff_reports(
+            &self.wildcards,
+            &current,
+            Report::FleetWildcards,
+            ReportKey::FleetWildcards,
+            &mut reports,
+        );
+        self.wildcards = current;
+        Some((reports, pods))
+    }
+
+    /// Updates `owners`. Returns whether a fleet's Service or one of its EndpointSlices changed.
+    fn track(&mut self, store: &Store, changes: &ChangeSet) -> bool {
+        let mut is_affected = false;
+        for key in
+            changes.objects.iter().filter(|key| matches!(key.kind, Kind::Service | Kind::EndpointSlice))
+        {
+            // An EndpointSlice inherits the labels of its Service.
+            let labels = store.get(key).and_then(|object| object.metadata().labels.as_ref());
+            let is_labelled = labels.is_some_and(|labels| labels.contains_key(FLEET));
+            let was_tracked = self.owners.remove(key).is_some() || self.slices.contains(key);
+            if let Some(owner) =
+                service(store, key).filter(|_| is_labelled).and_then(|one| self.owner(key, one))
+            {
+                self.owners.insert(key.clone(), owner);
+            }
+            is_affected |= is_labelled || was_tracked;
+        }
+        is_affected
+    }
+
+    /// The Gateway or GatewayClass that controls a Service in its fleet's namespace.
+    fn owner(&self, key: &ObjectKey, service: &Service) -> Option<ObjectKey> {
+        let owner =
+            service.metadata.owner_references.iter().flatten().find(|one| one.controller == Some(true))?;
+        match owner.kind.as_str() {
+            "Gateway" => Some(ObjectKey::new(Kind::Gateway, Arc::clone(&key.namespace), owner.name.as_str())),
+            "GatewayClass" if key.namespace == self.namespace => {
+                Some(ObjectKey::new(Kind::GatewayClass, "", owner.name.as_str()))
+            }
+            _ => None,
+        }
+    }
+}
+
+fn service<'a>(store: &'a Store, key: &ObjectKey) -> Option<&'a Service> {
+    match store.get(key)? {
+        Object::Service(service) => Some(service),
+        _ => None,
+    }
+}
+
+/// Whether a Service restricts its clients with ranges of which none is IPv6. kube-proxy applies ranges by family,
+/// so it would let every IPv6 client in.
+fn allows_only_ipv4(service: &Service) -> bool {
+    let field = service.spec.iter().flat_map(|spec| spec.load_balancer_source_ranges.iter().flatten());
+    let annotation = service.metadata.annotations.as_ref().and_then(|all| all.get(SOURCE_RANGES));
+    let ranges: Vec<&String> = field.chain(annotation).collect();
+    !ranges.is_empty() && !ranges.iter().any(|range| range.contains(':'))
+}
+
+/// The wildcard address of each IP family that a Service has and admits clients of.
+fn wildcards(service: &Service) -> impl Iterator<Item = IpAddr> {
+    let families = service.spec.iter().flat_map(|spec| spec.ip_families.iter().flatten());
+    families.filter_map(move |family| match family.as_str() {
+        "IPv4" => Some(Ipv4Addr::UNSPECIFIED.into()),
+        "IPv6" if !allows_only_ipv4(service) => Some(Ipv6Addr::UNSPECIFIED.into()),
+        _ => None,
+    })
+}
+
+/// The pods in an EndpointSlice of this namespace.
+fn locations(namespace: &str, slice: &Object) -> PodLocations {
+    let Object::EndpointSlice(slice) = slice else { return PodLocations::new() };
+    let pods = slice.endpoints.iter().flatten().filter_map(|endpoint| {
+        let name = endpoint.target_ref.as_ref()?.name.as_deref()?;
+        let (node, zone) = (endpoint.node_name.as_deref(), endpoint.zone.as_deref());
+        let location = PodLocation { node: node.map(Arc::from), zone: zone.map(Arc::from) };
+        Some((format!("{namespace}/{name}").into(), location))
+    });
+    pods.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn ipv6_is_not_served_if_it_would_bypass_the_source_ranges() {
+        let served = |ranges: &[&str], annotations: serde_json::Value| {
+            let spec = json!({"ipFamilies": ["IPv4", "IPv6"], "loadBalancerSourceRanges": ranges});
+            let service = json!({"metadata": {"annotations": annotations}, "spec": spec});
+            let service: Service = serde_json::from_value(service).unwrap();
+            wildcards(&service).map(|ip| ip.to_string()).collect::<Vec<String>>()
+        };
+        assert_eq!(served(&[], json!({})), ["0.0.0.0", "::"]);
+        assert_eq!(served(&["192.0.2.0/24", "2001:db8::/32"], json!({})), ["0.0.0.0", "::"]);
+        assert_eq!(served(&["192.0.2.0/24"], json!({})), ["0.0.0.0"]);
+        assert_eq!(served(&[], json!({SOURCE_RANGES: "192.0.2.0/24"})), ["0.0.0.0"]);
+    }
+}

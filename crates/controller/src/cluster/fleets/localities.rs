@@ -1,0 +1,101 @@
+//! Topology-aware routing in fleets: each proxy gets the endpoints that are preferred on its node and in its zone.
+//!
+//! Proxies cannot read their Node, so the controller selects for them. A fleet is translated once, and only the
+//! resources that hold endpoints with hints are built again for a locality.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use portcullis_ads::{Resource, ResourceType, Snapshot, Variants};
+use portcullis_cluster::{PodLocation, PodLocations};
+use portcullis_model::{EndpointState, Endpoints, Hints, Locality, Model, Selection};
+
+use super::translation::FleetTranslator;
+
+/// The address of an [`Endpoints`] allocation, whether they are selected by node, and that node or the zone.
+type CacheKey = (usize, bool, Option<Arc<str>>);
+
+/// Each entry holds its endpoints, so that their address is not reused.
+type Cache = HashMap<CacheKey, (Arc<Endpoints>, Arc<Resource>)>;
+
+/// Derives the snapshots of one fleet's pods. Unchanged endpoints are not encoded again.
+#[derive(Default)]
+pub(super) struct LocalSnapshots {
+    previous: Cache,
+    current: Cache,
+}
+
+impl LocalSnapshots {
+    /// The snapshots that differ from `common`, which `translator` last built from `model`.
+    pub(super) fn update(
+        &mut self,
+        translator: &FleetTranslator,
+        (model, common): (&Model, &Snapshot),
+        pods: &PodLocations,
+    ) -> Variants {
+        self.previous = std::mem::take(&mut self.current);
+        let hinted: Vec<&Arc<Endpoints>> = translator.endpoints().filter(|all| has_hints(all)).collect();
+        let mut by_location: HashMap<&PodLocation, Option<Arc<Snapshot>>> = HashMap::new();
+        let mut variants = Variants::new();
+        for (pod, location) in pods {
+            let snapshot = by_location.entry(location).or_insert_with(|| {
+                let locality = Locality { zone: location.zone.clone(), node: location.node.clone() };
+                let endpoints = hinted.iter().filter_map(|all| self.preferred(translator, all, &locality));
+                let replacements = [
+                    (translator.endpoints_type(), endpoints.collect()),
+                    (ResourceType::Cluster, translator.inline_clusters_in(model, &locality)),
+                ];
+                with_replaced(common, replacements).map(Arc::new)
+            });
+            variants.extend(snapshot.clone().map(|snapshot| (Arc::clone(pod), snapshot)));
+        }
+        self.previous.clear();
+        variants
+    }
+
+    /// The resource with the endpoints that are preferred in a locality, or `None` if none are.
+    fn preferred(
+        &mut self,
+        translator: &FleetTranslator,
+        all: &Arc<Endpoints>,
+        locality: &Locality,
+    ) -> Option<Arc<Resource>> {
+        let address = Arc::as_ptr(all).addr();
+        let key = match Selection::of(all, locality) {
+            Selection::SameNode => (address, true, locality.node.clone()),
+            Selection::SameZone => (address, false, locality.zone.clone()),
+            Selection::Ready | Selection::Draining => return None,
+        };
+        let (_, resource) = self.current.entry(key).or_insert_with_key(|key| {
+            let encode = || (Arc::clone(all), translator.endpoints_in(all, locality));
+            self.previous.remove(key).unwrap_or_else(encode)
+        });
+        Some(Arc::clone(resource))
+    }
+}
+
+/// Hints apply only if all ready endpoints have them, so the first one rules most backends out.
+fn has_hints(all: &Endpoints) -> bool {
+    let first = all.endpoints.iter().find(|endpoint| endpoint.state == EndpointState::Ready);
+    first.is_some_and(|endpoint| endpoint.hints != Hints::default())
+}
+
+/// `common` with these resources instead of those of the same name. `None` if that changes nothing.
+fn with_replaced(
+    common: &Snapshot,
+    replacements: [(ResourceType, Vec<Arc<Resource>>); 2],
+) -> Option<Snapshot> {
+    let mut snapshot = None;
+    for (kind, mut resources) in replacements {
+        resources.retain(|new| common.get(kind, &new.name).is_some_and(|old| old.version != new.version));
+        if let Some(all) = common.all(kind).filter(|_| !resources.is_empty()) {
+            let mut all = Arc::clone(all);
+            Arc::make_mut(&mut all).extend(resources.into_iter().map(|new| (Arc::clone(&new.name), new)));
+            snapshot.get_or_insert_with(|| common.clone()).put(kind, all);
+        }
+    }
+    snapshot
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,56 @@
+//! The resources that depend on an Envoy's locality, for Envoys that share all other resources.
+
+use std::sync::Arc;
+
+use portcullis_ads::Resource;
+use portcullis_model::{Endpoints, Locality, Model};
+
+use super::Translator;
+use super::cached::{Cached, Input};
+use crate::backends::Backends;
+use crate::routes::{Upstreams, VirtualHostCache};
+use crate::settings::Settings;
+use crate::{clusters, endpoints, listeners};
+
+impl Translator {
+    /// The endpoints that the last update sent over EDS.
+    pub fn endpoints(&self) -> impl Iterator<Item = &Arc<Endpoints>> {
+        let over_eds = self.previous.clusters.iter().filter(|cluster| cluster.assignment.is_some());
+        over_eds.filter_map(|cluster| cluster.endpoints.as_ref())
+    }
+
+    /// The EDS resource for an Envoy in this locality.
+    #[must_use]
+    pub fn endpoints_in(all: &Endpoints, locality: &Locality) -> Arc<Resource> {
+        endpoints::resource(all, locality)
+    }
+
+    /// The clusters of the last update that contain their endpoints, for an Envoy in this locality: those with DNS
+    /// names and hints, and those of weighted UDP routes. `model` is that of the last update.
+    #[must_use]
+    pub fn inline_clusters_in(&self, model: &Model, locality: &Locality) -> Vec<Arc<Resource>> {
+        let settings = Settings { locality: locality.clone(), ..self.settings.clone() };
+        let named = self.previous.clusters.iter().filter(|cluster| cluster.assignment.is_none());
+        let named = named.filter_map(|cluster| {
+            let hinted = cluster.endpoints.as_deref().filter(|all| has_hints(all))?;
+            Some(clusters::resource(&cluster.resource.name, &cluster.used, Some(hinted), &settings))
+        });
+        let mut inline: Vec<Arc<Resource>> = named.collect();
+        let weighted = self.previous.listeners.iter().filter(|(_, cached)| !cached.shared.is_empty());
+        let mut backends = None;
+        for (address, port) in weighted.filter_map(|(address, _)| model.ports.get_key_value(address)) {
+            let backends = backends.get_or_insert_with(|| Backends::of(model));
+            let input = Input { listeners: port.listeners.iter().cloned().collect(), others: Arc::default() };
+            let make = |_: &Input, upstreams: &Upstreams<'_>, _: &mut VirtualHostCache| {
+                listeners::resource(address, port, &settings, upstreams)
+            };
+            let listener = Cached::update(None, input, backends, locality, make);
+            inline.extend(listener.into_iter().flat_map(|listener| listener.shared));
+        }
+        inline
+    }
+}
+
+fn has_hints(all: &Endpoints) -> bool {
+    all.endpoints.iter().any(|endpoint| !endpoint.hints.zones.is_empty() || !endpoint.hints.nodes.is_empty())
+}
