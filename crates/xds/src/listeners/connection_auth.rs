@@ -35,7 +35,7 @@ use envoy_types::pb::xds::r#type::matcher::v3::{Matcher, RegexMatcher, StringMat
 use crate::routes::formatted;
 use crate::values::{any, text};
 
-const NAME: &str = "envoy.filters.http.set_filter_state/connection-auth";
+const NAME: &str = "portcullis.connection_auth";
 
 /// The filter state that holds what a mirror gets in place of such credentials.
 const REDACTED: &str = "portcullis.redacted_credentials";
@@ -121,7 +121,7 @@ fn has_credentials(header: &str) -> Predicate {
     };
     let value = StringMatcher { match_pattern: Some(MatchPattern::SafeRegex(regex)), ignore_case: false };
     let single = SinglePredicate {
-        input: Some(MatcherExtension { name: header.to_owned(), typed_config: Some(any(&input)) }),
+        input: Some(MatcherExtension { name: "header".to_owned(), typed_config: Some(any(&input)) }),
         matcher: Some(single_predicate::Matcher::ValueMatch(value)),
     };
     Predicate { match_type: Some(MatchType::SinglePredicate(single)) }
