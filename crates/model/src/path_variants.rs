@@ -2,9 +2,9 @@
 //!
 //! Envoy computes the same in `crates/xds/src/ambiguous_paths/check.lua`; the differential test compares the two.
 
-use crate::path::without_dot_segments;
+use crate::path::{push_escape, without_dot_segments};
 
-/// How many variants of a path are matched. A path that embeds a URL and has a parameter has 5.
+/// How many variants of a path are matched. A path that embeds a URL and has a parameter has 11.
 /// Bounds the work that one request causes.
 pub const MAX_PATH_VARIANTS: usize = 16;
 
@@ -14,18 +14,26 @@ pub const MAX_PATH_VARIANTS: usize = 16;
 pub struct TooManyVariants;
 
 /// The normalizations that backends apply to paths. Each returns `None` if it changes nothing.
-const STEPS: [fn(&str) -> Option<String>; 6] = [
+const STEPS: [fn(&str) -> Option<String>; 7] = [
     |path| decoded(path, "%2F", "/"),
     |path| decoded(path, "%5C", "/"),
     |path| decoded(path, "%3B", ";"),
     without_parameters,
     with_merged_slashes,
     without_dot_segments,
+    in_rule_spelling,
 ];
 
+/// Reserved characters that a rule's path may contain as they are. A backend decodes their escapes.
+const PLAIN_IN_RULES: &[u8] = b"!$&'()*+,:=@";
+
+/// Characters that clients may send as they are, but that a rule's path can only contain as escapes.
+const ESCAPED_IN_RULES: &[u8] = b"\"<>[]^`{|}";
+
 /// Every other path that results from a [canonical](crate::canonical_path) one by decoding `%2F`, `%5C` (as a slash) and
-/// `%3B`, dropping `;parameters`, merging slashes and resolving dot segments. Backends differ in which of these steps they
-/// apply and in their order, so all combinations count. An ordinary path has none, and costs no allocation.
+/// `%3B`, dropping `;parameters`, merging slashes, resolving dot segments, and spelling other punctuation as rules do
+/// (`%40` as `@`, `|` as `%7C`). Backends differ in which of these steps they apply and in their order, so all combinations
+/// count. An ordinary path has none, and costs no allocation.
 ///
 /// # Errors
 /// When there are more than [`MAX_PATH_VARIANTS`].
@@ -53,12 +61,33 @@ pub fn path_variants(path: &str) -> Result<Vec<String>, TooManyVariants> {
 fn is_ordinary(path: &[u8]) -> bool {
     let pairs = path.iter().zip(path.iter().skip(1));
     !pairs.fold(false, |found, (one, two)| {
-        found | (*two == b'%') | (*two == b';') | ((*one == b'/') & (*two == b'/'))
+        let is_escaped_in_rules = ESCAPED_IN_RULES.iter().fold(false, |is, byte| is | (byte == two));
+        found | (*two == b'%') | (*two == b';') | ((*one == b'/') & (*two == b'/')) | is_escaped_in_rules
     })
 }
 
 fn decoded(path: &str, escape: &str, character: &str) -> Option<String> {
     path.contains(escape).then(|| path.replace(escape, character))
+}
+
+/// A backend that decodes the path cannot tell `%40` from `@`, but matching can.
+fn in_rule_spelling(path: &str) -> Option<String> {
+    let mut spelled = String::with_capacity(path.len());
+    let mut rest = path;
+    while let Some(character) = rest.chars().next() {
+        let escaped = rest.strip_prefix('%').and_then(|digits| u8::from_str_radix(digits.get(..2)?, 16).ok());
+        let mut length = character.len_utf8();
+        match (escaped, u8::try_from(character)) {
+            (Some(byte), _) if PLAIN_IN_RULES.contains(&byte) => {
+                spelled.push(char::from(byte));
+                length = 3;
+            }
+            (_, Ok(byte)) if ESCAPED_IN_RULES.contains(&byte) => push_escape(&mut spelled, byte),
+            _ => spelled.push(character),
+        }
+        rest = rest.get(length..)?;
+    }
+    (spelled != path).then_some(spelled)
 }
 
 fn without_parameters(path: &str) -> Option<String> {
@@ -84,11 +113,15 @@ mod tests {
 
     #[test]
     fn variants_are_the_results_of_any_steps_in_any_order() {
-        let cases: [(&str, &[&str]); 15] = [
+        let cases: [(&str, &[&str]); 19] = [
             ("/", &[]),
             ("*", &[]),
             ("/a/b.c/", &[]),
             ("/a%20b/%252F", &[]),
+            ("/@a/b:c%7C%2540", &[]),
+            ("/%40a/b%3ac", &["/@a/b:c"]),
+            ("/a|b/{c}", &["/a%7Cb/%7Bc%7D"]),
+            ("//%40a", &["/%40a", "//@a", "/@a"]),
             ("///admin", &["/admin"]),
             ("/admin%2Fx", &["/admin/x"]),
             ("/admin;x=1;y/z;", &["/admin/z"]),
@@ -110,7 +143,7 @@ mod tests {
 
     #[test]
     fn the_number_of_variants_is_bounded() {
-        assert_eq!(variants("/fetch/https%3A%2F%2Fa.test%2Fb;session=1").unwrap().len(), 5);
+        assert_eq!(variants("/fetch/https%3A%2F%2Fa.test%2Fb;session=1").unwrap().len(), 11);
         assert_eq!(variants("/a;b/c//d%2Fe%5Cf").unwrap().len(), 15);
         assert_eq!(variants("/a;b/c//d%2Fe%5Cf/g%3Bh"), Err(TooManyVariants));
     }

@@ -56,7 +56,7 @@ const SCRIPT: &str = include_str!("ambiguous_paths/check.lua");
 /// Request targets whose path has no variants. The check runs for all others, including those that are not UTF-8
 /// and those with lower-case digits in an escape, which Envoy does not normalize.
 const UNAMBIGUOUS_PATH: &str = concat!(
-    r"(?:/(?:[!-$&-.0-:<->@-~]|%(?:[0146-9A-F][0-9A-F]|2[0-9A-E]|3[0-9AC-F]|5[0-9ABD-F]))+)*/?",
+    r"(?:/(?:[!$&-.0-:=@-Z_a-z~]|%(?:[016-9A-F][0-9A-F]|2[0235DE]|3[0-9CEF]|4[1-9A-F]|5[0-9ABD-F]))+)*/?",
     r"(?:\?[!-~]*)?"
 );
 

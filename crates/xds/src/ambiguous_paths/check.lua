@@ -14,8 +14,16 @@ local function replace(pattern, by)
   return function(path) return (path:gsub(pattern, by)) end
 end
 
+local ESCAPED_IN_RULES = '["<>%[%]^`{|}]'
+
+local function in_rule_spelling(path)
+  local decoded = path:gsub("%%(%x%x)", function(digits) return string.char(tonumber(digits, 16)):match("[!$&'()*+,:=@]") end)
+  return (decoded:gsub(ESCAPED_IN_RULES, function(character) return ("%%%02X"):format(character:byte()) end))
+end
+
 local STEPS = {
   replace("%%2F", "/"), replace("%%5C", "/"), replace("%%3B", ";"), replace(";[^/]*", ""), replace("//+", "/"), without_dots,
+  in_rule_spelling,
 }
 
 local function canonical_escape(digits)
@@ -50,7 +58,7 @@ local function is_safe(handle)
   local headers = handle:headers()
   local target = headers:get(":path")
   local path, query = target:match("^([^?]*)(.*)$")
-  if not (path:find("[;%%]") or path:find("//", 1, true)) then return true end
+  if not (path:find("[;%%]") or path:find("//", 1, true) or path:find(ESCAPED_IN_RULES)) then return true end
   local own = handle:route():metadata()
   if own:get("closed") or own:get("exempt") then return true end
   if path ~= last_path then last_path, last_variants = path, variants(path) end

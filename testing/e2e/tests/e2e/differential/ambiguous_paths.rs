@@ -17,7 +17,7 @@ use crate::differential::{ENVOY, NATIVE, auth_service, engines};
 const TOO_MANY_VARIANTS: &str = "/a;b/c//d%2Fe%5Cf/g%3Bh";
 
 /// Targets and their statuses, for requests whose credentials every ExternalAuth service rejects.
-const CASES: [(&str, u16); 27] = [
+const CASES: [(&str, u16); 33] = [
     ("/admin", 401),
     ("//admin", 400),
     ("//admin?x=/", 400),
@@ -35,6 +35,13 @@ const CASES: [(&str, u16); 27] = [
     // Only a backend that skips a normalisation step reads these as /admin.
     ("/admin%2F..%2Fx", 400),
     ("//admin/x%2F..%2F..%2Fy", 400),
+    // Punctuation that the rule spells differently.
+    ("/@team/keys:delete", 401),
+    ("/%40team/keys:delete", 400),
+    ("/@team/keys%3adelete", 400),
+    ("/%40team/keys%3Alist", 200),
+    ("/list%5B0%5D", 401),
+    ("/list[0]", 400),
     // The same protection, none, and another one.
     ("/admin//same", 401),
     ("/admin/x%2F..%2F..%2Fopen", 401),
@@ -83,6 +90,8 @@ fn protected() -> String {
         rule("/admin", &[auth("/one", "auth")]),
         rule("/admin/same", &[auth("/one", "auth")]),
         rule("/admin/other", &[auth("/two", "auth")]),
+        rule("/@team/keys:delete", &[auth("/one", "auth")]),
+        rule("/list%5B0%5D", &[auth("/one", "auth")]),
         rule("/unresolved", &[unknown]),
         rule("/serviceless", &[auth("/one", "missing")]),
     ])
