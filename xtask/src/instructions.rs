@@ -59,10 +59,10 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     })
 }
 
-/// Builds the workloads. Including `portcullis` selects the features of its release build, which avoids
+/// Builds the workloads. Including `portcullis` selects the features of its `dist` build, which avoids
 /// recompiling.
 fn build() -> Result<PathBuf, Failure> {
-    let mut build = process::cargo(&["build", "--release", "--locked", "--bin", "instructions"]);
+    let mut build = process::cargo(&["build", "--profile", "dist", "--locked", "--bin", "instructions"]);
     build.args(["--package", "portcullis", "--package", "portcullis-instructions"]);
     let messages = process::output(build.args(["--message-format", "json-render-diagnostics"]))?;
     let program = messages.lines().rev().find_map(|line| {

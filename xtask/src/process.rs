@@ -4,6 +4,8 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::Instant;
 
+pub(crate) use portcullis_testkit::workspace::{root, target_directory};
+
 /// Why a task failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Failure {
@@ -48,19 +50,6 @@ impl Failure {
         let path = path.into();
         move |cause| Failure::File { path, cause }
     }
-}
-
-/// The workspace's root.
-#[must_use]
-pub(crate) fn root() -> PathBuf {
-    let here = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
-    here.parent().map_or_else(|| here.clone(), PathBuf::from)
-}
-
-/// Cargo's target directory.
-#[must_use]
-pub(crate) fn target_directory() -> PathBuf {
-    root().join(std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into()))
 }
 
 /// A command at the workspace's root.

@@ -16,8 +16,7 @@ const CARGO_ARGUMENTS: &str =
 /// When the build fails.
 pub(crate) fn build() -> Result<PathBuf, Failure> {
     process::run(&mut process::cargo(&CARGO_ARGUMENTS.split(' ').collect::<Vec<_>>()))?;
-    let target = std::env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
-    Ok(process::root().join(target).join("dist/portcullis"))
+    Ok(process::target_directory().join("dist/portcullis"))
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! `cargo xtask test`: the checks that must pass before a change lands.
 //!
-//! The workspace is compiled once, unoptimised, and every test runs against that build. Only `--all` adds a release
+//! The workspace is compiled once, unoptimised, and every test runs against that build. Only `--all` adds an optimised
 //! build. `.config/nextest.toml` says which tests belong to which run.
 
 mod failures;
@@ -9,11 +9,11 @@ mod portability;
 use std::path::PathBuf;
 use std::process::Command;
 
-use crate::instructions;
 use crate::process::{self, Failure, step};
 use crate::tools::{
     self, CHROMIUM, CURL, FCGIWRAP, GO, GUNICORN, H2LOAD, IP, LITMUS, NC, NGINX, NGINX_DAV, OPENSSL,
 };
+use crate::{instructions, static_binary};
 
 const CARGO_DENY: &str = "0.19.0";
 const CARGO_NEXTEST: &str = "0.9.132";
@@ -70,7 +70,7 @@ fn check_dependencies() -> Result<(), Failure> {
     process::run(check.args(["licenses", "bans", "sources"]))
 }
 
-/// What `--all` adds. From the instruction counts on, the suites run against the release build.
+/// What `--all` adds. From the instruction counts on, the suites run against the static `dist` binary.
 fn extended() -> Result<(), Failure> {
     step("packages", || {
         // Verifying would compile each crate with its own set of features. xtask/tests/packages.rs stands in for it.
@@ -83,20 +83,18 @@ fn extended() -> Result<(), Failure> {
     step("browser", || tools::need(&[CHROMIUM]))?;
     step("servers", || tools::need(&[NGINX, NGINX_DAV, LITMUS, FCGIWRAP, GUNICORN]))?;
     step("container tools", || tools::need(&[tools::RUNC, tools::BUILDAH, tools::SETCAP]))?;
-    step("release build", || {
-        process::run(&mut process::cargo(&["build", "--release", "--package", "portcullis", "--locked"]))
-    })?;
+    step("dist build", || static_binary::build().map(drop))?;
     step("instruction counts", || instructions::run(&instructions::Options::default()))?;
-    step("extended tests", || nextest("extended", "release"))?;
+    step("extended tests", || nextest("extended", "dist"))?;
     // Not with nextest: the cluster tests share a control plane, so they must run in one process.
     step("cluster tests", || {
         tools::need(&[tools::DIG, tools::NFT])?;
         let mut test = process::cargo(&["test", "--workspace", "--test", "cluster", "--locked"]);
-        failures::run(against("release", &mut test))
+        failures::run(against("dist", &mut test))
     })
 }
 
-/// Runs the tests of a nextest profile against the `debug`, `portable` or `release` binary.
+/// Runs the tests of a nextest profile against the `debug`, `portable` or `dist` binary.
 fn nextest(profile: &str, build: &str) -> Result<(), Failure> {
     let nextest = tools::cargo_tool("cargo-nextest", CARGO_NEXTEST)?;
     let arguments = ["nextest", "run", "--workspace", "--locked", "--profile", profile];

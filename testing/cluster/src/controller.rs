@@ -15,10 +15,12 @@ use kube::{
 };
 use serde::Deserialize;
 
+use portcullis_testkit::workspace;
+
 use crate::{
     Cluster, Error,
     cluster::start::{NODE, until},
-    control_plane, kubeconfig, node_program, programs,
+    control_plane, kubeconfig, programs,
 };
 
 /// The class of `deploy/gateway-class.yaml`.
@@ -86,7 +88,7 @@ impl Cluster {
         let mut apply = self.kubectl();
         apply.args(["apply", "--server-side", "--selector=!app.kubernetes.io/name"]);
         for part in parts {
-            apply.arg("--filename").arg(node_program::root().join("deploy").join(part));
+            apply.arg("--filename").arg(workspace::root().join("deploy").join(part));
         }
         programs::output(&mut apply).map(drop)
     }
@@ -131,14 +133,14 @@ pub fn program() -> Result<PathBuf, Error> {
     }
     let mut command = Command::new(env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned()));
     command.args(["build", "--quiet", "--locked", "--profile", "dist", "--package", "portcullis"]);
-    programs::output(command.current_dir(node_program::root()))?;
+    programs::output(command.current_dir(workspace::root()))?;
     Ok(path())
 }
 
 /// The path of [`program`], without building it.
 pub(crate) fn path() -> PathBuf {
     let named = env::var_os("PORTCULLIS_PROGRAM").map(PathBuf::from);
-    named.unwrap_or_else(|| node_program::target_folder().join("dist/portcullis"))
+    named.unwrap_or_else(|| workspace::target_directory().join("dist/portcullis"))
 }
 
 fn is_accepted(class: Option<&DynamicObject>) -> bool {

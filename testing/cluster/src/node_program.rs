@@ -1,10 +1,8 @@
 //! Locates or builds the node binary.
 
-use std::{
-    env,
-    path::{Path, PathBuf},
-    process::Command,
-};
+use std::{env, path::PathBuf, process::Command};
+
+use portcullis_testkit::workspace::{root, target_directory};
 
 use crate::{Error, programs};
 
@@ -20,16 +18,5 @@ pub(crate) fn build() -> Result<PathBuf, Error> {
     let mut command = Command::new(cargo);
     command.args(["build", "--quiet", "--locked", "--package", package, "--bin", NAME]).current_dir(root());
     programs::output(&mut command)?;
-    Ok(target_folder().join("debug").join(NAME))
-}
-
-/// Cargo's target directory.
-pub(crate) fn target_folder() -> PathBuf {
-    env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), PathBuf::from)
-}
-
-/// The workspace's root.
-pub(crate) fn root() -> PathBuf {
-    let here = Path::new(env!("CARGO_MANIFEST_DIR"));
-    here.ancestors().nth(2).unwrap_or(here).to_path_buf()
+    Ok(target_directory().join("debug").join(NAME))
 }

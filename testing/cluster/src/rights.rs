@@ -5,7 +5,9 @@ use std::{collections::BTreeSet, fmt, fs, path::Path};
 use k8s_openapi::api::rbac::v1::PolicyRule;
 use serde::Deserialize;
 
-use crate::{Error, audit::AuditEvent, node_program};
+use portcullis_testkit::workspace;
+
+use crate::{Error, audit::AuditEvent};
 
 /// The manifest with the permissions of every controller.
 pub const CONTROLLER: &str = "deploy/rbac.yaml";
@@ -50,7 +52,7 @@ pub fn all(manifest: &str) -> Result<BTreeSet<Permission>, Error> {
         #[serde(default)]
         rules: Vec<PolicyRule>,
     }
-    let path = node_program::root().join(manifest);
+    let path = workspace::root().join(manifest);
     let text = fs::read_to_string(&path).map_err(Error::file(&path))?;
     let manifests: Vec<Manifest> = serde_saphyr::from_multiple(&text)
         .map_err(|error| Error::file(&path)(std::io::Error::other(error.to_string())))?;

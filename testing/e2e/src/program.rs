@@ -8,6 +8,9 @@ use std::process::{Child, Command, Output, Stdio};
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
+pub use portcullis_testkit::workspace::root;
+use portcullis_testkit::workspace::target_directory;
+
 use crate::{http, ports};
 
 /// The binary that `PORTCULLIS_PROGRAM` names, or else the debug build, which is rebuilt if needed.
@@ -27,14 +30,7 @@ fn build() -> PathBuf {
         .status()
         .expect("cargo starts");
     assert!(built.success(), "the program does not build");
-    let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), PathBuf::from);
-    target.join("debug/portcullis")
-}
-
-/// The workspace's root.
-#[must_use]
-pub fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").canonicalize().expect("the workspace is there")
+    target_directory().join("debug/portcullis")
 }
 
 /// Runs `portcullis` with these arguments until it exits.

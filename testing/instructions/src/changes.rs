@@ -42,12 +42,12 @@ pub(crate) fn of_routes(layout: Layout, size: usize) -> Outcome {
 }
 
 pub(crate) fn of_sets(size: usize) -> Outcome {
-    let ((reserved, port), key) = (listen()?, rcgen::KeyPair::generate()?);
+    let (reserved, port) = listen()?;
     let route = |number, generation| objects::route(Layout::Sets, number, generation);
     let set = |number, generation| objects::set(port, number, generation);
     let mut all = vec![objects::service(0)?, objects::slice(0, PORT)?];
     for number in 0..size {
-        all.extend([set(number, 1)?, objects::secret(number, &key)?, route(number, 1)?]);
+        all.extend([set(number, 1)?, objects::secret(number)?, route(number, 1)?]);
     }
     let (edited, turned, routed) = (edits(size, &set)?, turnover(size, &set)?, edits(size, &route)?);
     let mut product = Product::start(all, Some(reserved))?;

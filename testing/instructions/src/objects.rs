@@ -1,7 +1,7 @@
 //! The objects of the scenarios. Numbers are zero-padded, so that names cost the same at every size.
 
 use portcullis_api::{Object, admit};
-use rcgen::{CertificateParams, KeyPair};
+use portcullis_testkit::CertAndKey;
 use serde_json::{Value, json};
 
 use crate::Outcome;
@@ -105,11 +105,11 @@ pub(crate) fn set(port: u16, number: usize, generation: usize) -> Outcome<Object
 }
 
 /// The certificate of a ListenerSet.
-pub(crate) fn secret(number: usize, key: &KeyPair) -> Outcome<Object> {
-    let certificate =
-        CertificateParams::new([format!("*.{}", Layout::Sets.host(number))])?.self_signed(key)?;
+pub(crate) fn secret(number: usize) -> Outcome<Object> {
+    let CertAndKey { certificate, key, .. } =
+        CertAndKey::self_signed(&[&format!("*.{}", Layout::Sets.host(number))]);
     admitted(json!({
         "apiVersion": "v1", "kind": "Secret", "metadata": {"name": name(number)}, "type": "kubernetes.io/tls",
-        "stringData": {"tls.crt": certificate.pem(), "tls.key": key.serialize_pem()},
+        "stringData": {"tls.crt": certificate, "tls.key": key},
     }))
 }

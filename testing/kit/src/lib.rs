@@ -6,6 +6,7 @@
 //! - [`backend`]: mock backends on loopback.
 //! - [`dns`]: a DNS server with fault injection.
 //! - [`ports`]: free ports that no other test process is given.
+//! - [`workspace`]: the workspace's root and target directory.
 //!
 //! Everything here panics on failure. The unit tests of `portcullis-model` are compiled as a separate copy of that
 //! crate, so they can only use the items that have no model type in their signature.
@@ -24,6 +25,7 @@ pub mod dns;
 pub mod model;
 pub mod ports;
 pub mod wait;
+pub mod workspace;
 
 pub use backend::Backend;
 pub use certificates::{CertAndKey, CertificateBuilder, KeyAlgorithm, TestCa};

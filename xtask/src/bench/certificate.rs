@@ -2,33 +2,26 @@
 
 use std::path::Path;
 
-use rcgen::{CertificateParams, KeyPair, PKCS_ECDSA_P256_SHA256, PKCS_RSA_SHA256};
+use portcullis_testkit::{CertAndKey, CertificateBuilder, KeyAlgorithm};
 
 use super::harness::write;
 use super::site::Key;
 use crate::process::Failure;
 
-/// A certificate and its key, as PEM.
-pub(super) struct Certificate {
-    pub(super) chain: String,
-    pub(super) key: String,
+pub(super) fn self_signed(host: &str, key: Key) -> CertAndKey {
+    let algorithm = match key {
+        Key::P256 => KeyAlgorithm::P256,
+        Key::Rsa2048 => KeyAlgorithm::Rsa2048,
+    };
+    CertificateBuilder::new(&[host]).key(algorithm).self_signed()
 }
 
-impl Certificate {
-    pub(super) fn new(host: &str, key: Key) -> Result<Certificate, Failure> {
-        let algorithm = match key {
-            Key::P256 => &PKCS_ECDSA_P256_SHA256,
-            Key::Rsa2048 => &PKCS_RSA_SHA256,
-        };
-        let key = KeyPair::generate_for(algorithm).map_err(Failure::other)?;
-        let signed = CertificateParams::new([host.to_owned()]).and_then(|names| names.self_signed(&key));
-        Ok(Certificate { chain: signed.map_err(Failure::other)?.pem(), key: key.serialize_pem() })
-    }
-
-    /// Writes certificate and key as two files, and as the combined file that HAProxy needs.
-    pub(super) fn write(&self, folder: &Path) -> Result<(), Failure> {
-        write(folder.join("tls.crt"), &self.chain)?;
-        write(folder.join("tls.key"), &self.key)?;
-        write(folder.join("tls.pem"), format!("{}{}", self.chain, self.key)).map(drop)
-    }
+/// Writes certificate and key as two files, and as the combined file that HAProxy needs.
+pub(super) fn write_files(
+    CertAndKey { certificate, key, .. }: &CertAndKey,
+    folder: &Path,
+) -> Result<(), Failure> {
+    write(folder.join("tls.crt"), certificate)?;
+    write(folder.join("tls.key"), key)?;
+    write(folder.join("tls.pem"), format!("{certificate}{key}")).map(drop)
 }

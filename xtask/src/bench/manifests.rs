@@ -4,12 +4,11 @@ mod routes;
 
 pub(super) use routes::{changing, transient};
 
-use super::certificate::Certificate;
+use super::certificate;
 use super::site::{HOST, Key, Protocol, Routes, Site, host};
-use crate::process::Failure;
 
 /// All manifests of a site that listens on `port` and forwards to the port `backend`.
-pub(super) fn of(site: &Site, port: u16, backend: u16) -> Result<String, Failure> {
+pub(super) fn of(site: &Site, port: u16, backend: u16) -> String {
     let gateway = format!(
         "gatewayClassName: bench, allowedListeners: {{namespaces: {{from: Same}}}}, \
          listeners: [{{name: bench, port: {port}, protocol: {}}}]",
@@ -22,14 +21,14 @@ pub(super) fn of(site: &Site, port: u16, backend: u16) -> Result<String, Failure
          spec: {{endpoints: [{{ip: {{address: 127.0.0.1, port: {backend}}}}}]}}\n"
     );
     if let Some(key) = site.tls {
-        text += &secret("bench", HOST, key)?;
+        text += &secret("bench", HOST, key);
     }
     if let Routes::ListenerSets(count) = site.routes {
         for number in 0..count {
-            text += &listener_set(number, port)?;
+            text += &listener_set(number, port);
         }
     }
-    Ok(text + &routes::of(site, backend))
+    text + &routes::of(site, backend)
 }
 
 fn protocol(site: &Site) -> &'static str {
@@ -43,21 +42,17 @@ fn protocol(site: &Site) -> &'static str {
     }
 }
 
-fn listener_set(number: usize, port: u16) -> Result<String, Failure> {
+fn listener_set(number: usize, port: u16) -> String {
     let (name, host) = (format!("set-{number}"), host(number));
     let spec = format!(
         "parentRef: {{name: bench}}, listeners: [{{name: https, port: {port}, protocol: HTTPS, hostname: {host}, \
          tls: {{certificateRefs: [{{name: {name}}}]}}}}]"
     );
-    Ok(object("ListenerSet", &name, &spec) + &secret(&name, &host, Key::P256)?)
+    object("ListenerSet", &name, &spec) + &secret(&name, &host, Key::P256)
 }
 
-fn secret(name: &str, host: &str, key: Key) -> Result<String, Failure> {
-    let Certificate { chain, key } = Certificate::new(host, key)?;
-    Ok(format!(
-        "---\napiVersion: v1\nkind: Secret\nmetadata: {{name: {name}}}\ntype: kubernetes.io/tls\n\
-         stringData: {{tls.crt: {chain:?}, tls.key: {key:?}}}\n"
-    ))
+fn secret(name: &str, host: &str, key: Key) -> String {
+    format!("---\n{}", certificate::self_signed(host, key).secret(name))
 }
 
 /// A Service whose port 80 leads to the backend, and its endpoints.

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::process::Command;
 
-use super::certificate::Certificate;
+use super::certificate;
 use super::harness::{Core, Harness, ServerSlot, source, write};
 use super::site::{BODY, HOST, Key, Protocol, Routes, Site, each, expression, host, prefix};
 use super::template;
@@ -65,7 +65,10 @@ fn configure(
     mut values: Vec<(&str, String)>,
 ) -> Result<PathBuf, Failure> {
     if site.client_uses_tls() {
-        Certificate::new(HOST, site.tls.unwrap_or(Key::P256))?.write(&slot.folder)?;
+        certificate::write_files(
+            &certificate::self_signed(HOST, site.tls.unwrap_or(Key::P256)),
+            &slot.folder,
+        )?;
     }
     values.extend([("PORT", slot.port.to_string()), ("FOLDER", slot.folder.display().to_string())]);
     let text = std::fs::read_to_string(source(name)).map_err(Failure::file(source(name)))?;

@@ -57,7 +57,7 @@ impl Server {
     ) -> Result<Server, Failure> {
         let (folder, admin) = (slot.folder.join("manifests"), harness.port()?);
         fs::create_dir(&folder).map_err(Failure::file(&folder))?;
-        write(folder.join("site.yaml"), manifests::of(&under_test.site, slot.port, backend)?)?;
+        write(folder.join("site.yaml"), manifests::of(&under_test.site, slot.port, backend))?;
         if under_test.workload.changes_a_route() {
             write(folder.join("changing.yaml"), manifests::changing().replace("@VERSION@", "1"))?;
         }

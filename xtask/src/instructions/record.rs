@@ -50,7 +50,11 @@ pub(super) fn setting() -> Result<String, Failure> {
         format!("cc {}", output_of("cc", "-dumpversion")?),
         output_of("valgrind", "--version")?,
     ];
-    let changes_code = |name: &str| name == "RUSTFLAGS" || name.starts_with("CARGO_PROFILE_RELEASE_");
+    let changes_code = |name: &str| {
+        name == "RUSTFLAGS"
+            || name.starts_with("CARGO_PROFILE_RELEASE_")
+            || name.starts_with("CARGO_PROFILE_DIST_")
+    };
     parts.extend(
         std::env::vars()
             .filter(|(name, _)| changes_code(name))

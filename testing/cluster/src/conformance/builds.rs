@@ -4,7 +4,9 @@ use std::{fs, path::PathBuf};
 
 use portcullis_golang::{Output, Program};
 
-use crate::{Error, node_program};
+use portcullis_testkit::workspace;
+
+use crate::Error;
 
 /// The suite's test binary, which takes `go test` flags and its own.
 pub(crate) fn suite() -> Result<PathBuf, Error> {
@@ -19,14 +21,14 @@ pub(crate) fn echo_basic() -> Result<PathBuf, Error> {
 
 /// The directory for reports and logs.
 pub(crate) fn folder() -> Result<PathBuf, Error> {
-    let folder = node_program::target_folder().join("conformance");
+    let folder = workspace::target_directory().join("conformance");
     fs::create_dir_all(&folder).map_err(Error::file(&folder))?;
     Ok(folder)
 }
 
 fn program(name: &'static str, output: Output) -> Program {
     Program {
-        sources: node_program::root().join("testing/conformance"),
+        sources: workspace::root().join("testing/conformance"),
         name,
         toolchain: "go1.27.3",
         linker_flags: "-s -w",
