@@ -57,7 +57,9 @@ impl Run {
         let runtime = runtime()?;
         let _context = runtime.enter();
         let engine = match &self.envoy {
-            Some(program) => EngineOptions::Envoy(program, self.data_plane.envoy(self.port_offset)?),
+            Some(program) => {
+                EngineOptions::Envoy(program, Box::new(self.data_plane.envoy(self.port_offset)?))
+            }
             None => EngineOptions::Native(Box::new(self.data_plane.proxy(self.port_offset)?)),
         };
         let manifests = Manifests::watch(&self.paths)?;
@@ -72,7 +74,7 @@ impl Run {
             }
             EngineOptions::Envoy(program, settings) => {
                 let admin = self.data_plane.admin();
-                runtime.block_on(gateway.run_envoy(manifests, program, settings, admin, print_banner))?;
+                runtime.block_on(gateway.run_envoy(manifests, program, *settings, admin, print_banner))?;
             }
         }
         Ok(Outcome::Clean)
@@ -103,7 +105,7 @@ impl Run {
 /// The validated options of the chosen engine.
 enum EngineOptions<'a> {
     Native(Box<ProxyOptions>),
-    Envoy(&'a Path, Settings),
+    Envoy(&'a Path, Box<Settings>),
 }
 
 /// Prints all errors and warnings, when the manifests prevent startup. Notes are only for `check`.
