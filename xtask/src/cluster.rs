@@ -103,9 +103,9 @@ fn start(up: &Up) -> Result<(), Failure> {
         ChannelName::Experimental => Channel::Experimental,
     };
     let bundle = Bundle { version: up.gateway_api.clone(), channel, ..Bundle::default() };
-    let wanted = ClusterOptions { name: up.which.name.clone(), bundle: Some(bundle) };
+    let expected = ClusterOptions { name: up.which.name.clone(), bundle: Some(bundle) };
     let networking = Networking { families: up.ip_families, addons: up.addons };
-    let cluster = block_on(Cluster::start_with(wanted, networking))??;
+    let cluster = block_on(Cluster::start_with(expected, networking))??;
     let (kubeconfig, network) = (cluster.kubeconfig(), cluster.network());
     cluster.leave_running()?;
     println!("export KUBECONFIG={}", kubeconfig.display());

@@ -33,7 +33,7 @@ use tokio_stream::wrappers::{ReceiverStream, UnixListenerStream};
 use tonic::transport::server::Connected;
 
 pub use event::{DroppedRule, Event, Generation, NackReason, Node};
-pub use peer::{Authoriser, Peer};
+pub use peer::{NodeAuthorizer, Peer};
 pub use published::{Audience, Variants};
 
 use crate::limits;
@@ -113,12 +113,12 @@ impl Server {
     /// # Errors
     /// When connections can no longer be accepted.
     pub async fn serve_unix(&self, listener: UnixListener) -> Result<(), ServeError> {
-        let authoriser: Authoriser = Arc::new(|_, _| true);
-        self.serve(UnixListenerStream::new(listener), authoriser).await
+        let authorizer: NodeAuthorizer = Arc::new(|_, _| true);
+        self.serve(UnixListenerStream::new(listener), authorizer).await
     }
 
     /// Serves clients that `tls` authenticates, until the server is closed. A change of `tls` applies to new
-    /// connections. `authoriser` decides which nodes a certificate may act as.
+    /// connections. `authorizer` decides which nodes a certificate may act as.
     ///
     /// # Errors
     /// When connections can no longer be accepted.
@@ -126,17 +126,17 @@ impl Server {
         &self,
         listener: TcpListener,
         tls: watch::Receiver<Arc<ServerConfig>>,
-        authoriser: Authoriser,
+        authorizer: NodeAuthorizer,
     ) -> Result<(), ServeError> {
         let (connections, accepted) = mpsc::channel(1);
         let accepting = tls::accept(listener, tls, connections);
         tokio::select! {
-            served = self.serve(ReceiverStream::new(accepted), authoriser) => served,
+            served = self.serve(ReceiverStream::new(accepted), authorizer) => served,
             () = accepting => Ok(()),
         }
     }
 
-    async fn serve<I, C>(&self, connections: I, authoriser: Authoriser) -> Result<(), ServeError>
+    async fn serve<I, C>(&self, connections: I, authorizer: NodeAuthorizer) -> Result<(), ServeError>
     where
         I: Stream<Item = io::Result<C>>,
         C: AsyncRead + AsyncWrite + Connected + Unpin + Send + 'static,
@@ -145,13 +145,13 @@ impl Server {
         let mut server = tonic::transport::Server::builder()
             .http2_keepalive_interval(Some(interval))
             .http2_keepalive_timeout(Some(keepalive_timeout));
-        let router = server.add_service(self.service(authoriser));
+        let router = server.add_service(self.service(authorizer));
         router.serve_with_incoming_shutdown(connections, self.closed()).await?;
         Ok(())
     }
 
-    fn service(&self, authoriser: Authoriser) -> AggregatedDiscoveryServiceServer<Service> {
-        let service = Service { shared: Arc::clone(&self.shared), authoriser };
+    fn service(&self, authorizer: NodeAuthorizer) -> AggregatedDiscoveryServiceServer<Service> {
+        let service = Service { shared: Arc::clone(&self.shared), authorizer };
         AggregatedDiscoveryServiceServer::new(service).max_decoding_message_size(limits::MAX_REQUEST_BYTES)
     }
 

@@ -10,7 +10,7 @@ use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer, X509Certificate};
 use x509_parser::public_key::PublicKey;
 
-use crate::{HostPattern, KeyType, Origin, PemMistake, pem};
+use crate::{HostPattern, KeyType, Origin, PemError, pem};
 
 /// A certificate chain and the private key that matches its leaf.
 #[derive(Clone)]
@@ -43,10 +43,10 @@ pub enum CertificateError {
     KeyMismatch,
     /// There is something else in place of the PEM chain.
     #[error("tls.crt holds no PEM certificate: {0}")]
-    NotCertificate(PemMistake),
+    NotCertificate(PemError),
     /// There is something else in place of the PEM key.
     #[error("tls.key holds no usable PEM private key: {0}")]
-    NotKey(PemMistake),
+    NotKey(PemError),
     /// The key belongs to the certificate with this index, from 0, which is not the first.
     #[error("the chain is out of order: the private key belongs to certificate {} of it, which must come first", .0 + 1)]
     LeafNotFirst(usize),
@@ -267,12 +267,12 @@ mod tests {
             (&leaf, &other_key, CertificateError::KeyMismatch),
             (&format!("{other}{leaf}"), &key, CertificateError::LeafNotFirst(1)),
             (&cut, &key, CertificateError::MalformedCertificate(1)),
-            (&key, &leaf, CertificateError::NotCertificate(PemMistake::PrivateKey)),
-            (&leaf, &leaf, CertificateError::NotKey(PemMistake::Certificate)),
+            (&key, &leaf, CertificateError::NotCertificate(PemError::PrivateKey)),
+            (&leaf, &leaf, CertificateError::NotKey(PemError::Certificate)),
             (
                 &leaf,
                 &key.replace("PRIVATE", "ENCRYPTED PRIVATE"),
-                CertificateError::NotKey(PemMistake::Encrypted),
+                CertificateError::NotKey(PemError::Encrypted),
             ),
             (&leaf, &key[..60].to_owned(), CertificateError::UnsupportedKey),
         ] {

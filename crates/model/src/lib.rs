@@ -77,7 +77,7 @@ pub use origin::{Age, Origin, QualifiedName, RuleId};
 pub use path::{PathError, ReplacementPath, canonical_path};
 pub use path_variants::{MAX_PATH_VARIANTS, TooManyVariants, path_variants};
 pub use pattern::{Pattern, PatternError};
-pub use pem::PemMistake;
+pub use pem::PemError;
 pub use protection::Protection;
 pub use reason::Reason;
 pub use retry::Retry;

@@ -16,7 +16,7 @@ const CERTIFICATE: &str = "CERTIFICATE";
 
 /// What an entry holds in place of the PEM that is expected. No text here holds key material.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum PemMistake {
+pub enum PemError {
     /// PEM in Base64.
     #[error("it is Base64-encoded once too often")]
     EncodedTwice,
@@ -68,19 +68,19 @@ pub(crate) fn private_key(pem: &[u8]) -> Option<Option<PrivateKeyDer<'static>>> 
 }
 
 /// What an entry contains instead of the expected block, if that can be determined.
-pub(crate) fn diagnose(pem: &[u8]) -> Option<PemMistake> {
+pub(crate) fn diagnose(pem: &[u8]) -> Option<PemError> {
     match pem {
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => return Some(PemMistake::Utf16),
-        [0x30, 0x81 | 0x82, ..] | [0x30, _, 0x02, 0x01, ..] => return Some(PemMistake::Binary),
-        _ if pem.trim_ascii_start().starts_with(BEGIN_IN_BASE64) => return Some(PemMistake::EncodedTwice),
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => return Some(PemError::Utf16),
+        [0x30, 0x81 | 0x82, ..] | [0x30, _, 0x02, 0x01, ..] => return Some(PemError::Binary),
+        _ if pem.trim_ascii_start().starts_with(BEGIN_IN_BASE64) => return Some(PemError::EncodedTwice),
         _ => {}
     }
     blocks(&text(pem)).iter().find_map(|block| match block.label {
-        _ if is_encrypted(block) => Some(PemMistake::Encrypted),
-        "PRIVATE KEY" | "RSA PRIVATE KEY" | "EC PRIVATE KEY" => Some(PemMistake::PrivateKey),
-        CERTIFICATE => Some(PemMistake::Certificate),
-        "CERTIFICATE REQUEST" | "NEW CERTIFICATE REQUEST" => Some(PemMistake::SigningRequest),
-        "PKCS7" | "TRUSTED CERTIFICATE" => Some(PemMistake::OtherContainer),
+        _ if is_encrypted(block) => Some(PemError::Encrypted),
+        "PRIVATE KEY" | "RSA PRIVATE KEY" | "EC PRIVATE KEY" => Some(PemError::PrivateKey),
+        CERTIFICATE => Some(PemError::Certificate),
+        "CERTIFICATE REQUEST" | "NEW CERTIFICATE REQUEST" => Some(PemError::SigningRequest),
+        "PKCS7" | "TRUSTED CERTIFICATE" => Some(PemError::OtherContainer),
         _ => None,
     })
 }
@@ -189,15 +189,15 @@ mod tests {
         let traditional =
             ONE.replace("CERTIFICATE", "RSA PRIVATE KEY").replace("AQID", "Proc-Type: 4,ENCRYPTED\n");
         for (pem, expected) in [
-            (b"LS0tLS1CRUdJTiBDRVJU".to_vec(), Some(PemMistake::EncodedTwice)),
-            (vec![0x30, 0x82, 1, 0], Some(PemMistake::Binary)),
-            (vec![0xff, 0xfe, b'-', 0], Some(PemMistake::Utf16)),
-            (labelled("EC PRIVATE KEY"), Some(PemMistake::PrivateKey)),
-            (labelled("CERTIFICATE"), Some(PemMistake::Certificate)),
-            (labelled("CERTIFICATE REQUEST"), Some(PemMistake::SigningRequest)),
-            (labelled("PKCS7"), Some(PemMistake::OtherContainer)),
-            (labelled("ENCRYPTED PRIVATE KEY"), Some(PemMistake::Encrypted)),
-            (traditional.into_bytes(), Some(PemMistake::Encrypted)),
+            (b"LS0tLS1CRUdJTiBDRVJU".to_vec(), Some(PemError::EncodedTwice)),
+            (vec![0x30, 0x82, 1, 0], Some(PemError::Binary)),
+            (vec![0xff, 0xfe, b'-', 0], Some(PemError::Utf16)),
+            (labelled("EC PRIVATE KEY"), Some(PemError::PrivateKey)),
+            (labelled("CERTIFICATE"), Some(PemError::Certificate)),
+            (labelled("CERTIFICATE REQUEST"), Some(PemError::SigningRequest)),
+            (labelled("PKCS7"), Some(PemError::OtherContainer)),
+            (labelled("ENCRYPTED PRIVATE KEY"), Some(PemError::Encrypted)),
+            (traditional.into_bytes(), Some(PemError::Encrypted)),
             (b"nothing".to_vec(), None),
         ] {
             assert_eq!(diagnose(&pem), expected, "{pem:?}");

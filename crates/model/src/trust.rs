@@ -8,7 +8,7 @@ use rustls_pki_types::CertificateDer;
 use x509_parser::prelude::{FromDer, X509Certificate};
 use x509_parser::x509::X509Version;
 
-use crate::{Origin, PemMistake, pem};
+use crate::{Origin, PemError, pem};
 
 /// The CA certificates that one object holds: at least one, each of them well formed.
 #[derive(Clone, PartialEq, Eq)]
@@ -35,7 +35,7 @@ pub enum CaError {
     NoCertificate,
     /// There is something else in place of PEM certificates.
     #[error("holds no PEM certificate: {0}")]
-    NotCertificate(PemMistake),
+    NotCertificate(PemError),
     /// The certificate with this index, from 0, does not parse. Messages count from 1.
     #[error("certificate {} is malformed or truncated", .0 + 1)]
     Malformed(usize),
@@ -215,7 +215,7 @@ mod tests {
         let bundle = parse(&format!("\u{feff}{}{}", one.certificate.trim_end(), two.certificate)).unwrap();
         assert_eq!(bundle.certificates().collect::<Vec<_>>(), [&one.der, &two.der]);
         let binary = CaBundle::parse(origin(), &one.der).unwrap_err();
-        assert_eq!(binary, CaError::NotCertificate(PemMistake::Binary));
+        assert_eq!(binary, CaError::NotCertificate(PemError::Binary));
     }
 
     /// RFC 5280 §4.2.1.9: a certificate that is not a CA must not sign others.

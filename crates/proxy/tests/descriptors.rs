@@ -27,7 +27,7 @@ use holder::Holder;
 const LIMIT: u64 = 256;
 
 /// Connections that the holder opens: more than the proxy can accept.
-const HELD: usize = 276;
+const CONNECTIONS: usize = 276;
 
 #[test]
 fn hold_connections() {
@@ -81,7 +81,7 @@ fn accepting_pauses_without_descriptors_and_then_resumes() {
     let (proxy, reports) = Proxy::start(options, Inherited::default()).unwrap();
     proxy.apply(&holder::model());
     let address = reports.recv_timeout(Duration::from_secs(10)).unwrap().result.unwrap();
-    holder.open(address, HELD, "silent");
+    holder.open(address, CONNECTIONS, "silent");
     let began = Instant::now();
     while proxy.open_connections() <= LIMIT / 2 {
         assert!(began.elapsed() < Duration::from_secs(10), "the soft limit was not raised");

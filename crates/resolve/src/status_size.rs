@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_is_cut_between_characters_and_says_so() {
+    fn a_message_is_cut_between_characters_with_a_notice() {
         let after = |text: &str, limit| {
             let mut message = Arc::from(text);
             truncate_message(&mut message, limit);

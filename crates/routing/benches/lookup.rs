@@ -56,12 +56,12 @@ fn run(name: &str, routes: &[Arc<Route>], request: impl Fn(usize) -> (String, St
     let table = PortTable::build(&port(routes.to_vec()), |_, _, _| ());
     let built = started.elapsed().as_secs_f64() * 1e3;
     let mut seed = 1_u64;
-    let asked: Vec<_> = (0..REQUESTS).map(|_| request(random(&mut seed) % routes.len())).collect();
+    let requested: Vec<_> = (0..REQUESTS).map(|_| request(random(&mut seed) % routes.len())).collect();
     let round = || {
         let started = Instant::now();
-        let found = asked.iter().filter(|(host, path)| black_box(take(&table, host, path))).count();
-        assert_eq!(found, asked.len());
-        started.elapsed().as_secs_f64() * 1e9 / asked.len() as f64
+        let found = requested.iter().filter(|(host, path)| black_box(take(&table, host, path))).count();
+        assert_eq!(found, requested.len());
+        started.elapsed().as_secs_f64() * 1e9 / requested.len() as f64
     };
     let best = (0..ROUNDS).map(|_| round()).fold(f64::INFINITY, f64::min);
     println!("{name:<34} {best:>10.1} {:>12.1} {built:>12.2}", update(&table, routes));

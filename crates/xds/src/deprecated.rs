@@ -6,9 +6,13 @@ pub use portcullis_ads::names::{address_of, listener as name_of};
 #[doc(hidden)]
 #[deprecated(note = "moved to `portcullis_ads`")]
 pub use portcullis_ads::{
-    Audience, Authoriser, Client, DroppedRule, Event, Generation, JsonError, Node, Peer, REDACTED, Resource,
-    ResourceMap, ResourceType, ServeError, Server, Snapshot, Update, Versions, check_json,
+    Audience, Client, DroppedRule, Event, Generation, JsonError, Node, Peer, REDACTED, Resource, ResourceMap,
+    ResourceType, ServeError, Server, Snapshot, Update, Versions, check_json,
 };
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `portcullis_ads::NodeAuthorizer`")]
+pub type Authoriser = portcullis_ads::NodeAuthorizer;
 
 #[doc(hidden)]
 #[deprecated(note = "renamed to `portcullis_ads::UpdateHandler`")]

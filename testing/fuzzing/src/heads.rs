@@ -61,8 +61,8 @@ fn agrees_with_httparse(input: &[u8], used: usize, head: &RequestHead) {
     assert_eq!(other.method.map(str::as_bytes), Some(head.method_name()));
     // The authority in the request target replaces Host.
     if head.scheme().is_none() && head.method_name() != b"CONNECT" {
-        let theirs = other.headers.iter().map(|field| (field.name.as_bytes(), field.value));
-        assert!(theirs.eq(head.fields.iter().map(|(name, value, _)| (name, value))));
+        let foreign = other.headers.iter().map(|field| (field.name.as_bytes(), field.value));
+        assert!(foreign.eq(head.fields.iter().map(|(name, value, _)| (name, value))));
     }
 }
 

@@ -130,17 +130,17 @@ mod tests {
     fn a_second_caller_waits_for_the_directory_lock() {
         let folder = tempfile::tempdir().unwrap();
         let first = lock_directory(folder.path()).unwrap();
-        let (tell, told) = std::sync::mpsc::channel();
+        let (tell, reported) = std::sync::mpsc::channel();
         std::thread::scope(|scope| {
             scope.spawn(|| {
                 let _second = lock_directory(folder.path()).unwrap();
                 tell.send(folder.path().join("made").exists()).unwrap();
             });
             fs::write(folder.path().join("made"), "").unwrap();
-            assert!(told.try_recv().is_err());
+            assert!(reported.try_recv().is_err());
             drop(first);
         });
-        assert!(told.recv().unwrap());
+        assert!(reported.recv().unwrap());
     }
 
     /// Changing go.sum or a Go file causes a rebuild; changing another file does not.

@@ -16,4 +16,4 @@ pub enum Peer {
 }
 
 /// Decides whether a peer may act as a node. Called once per stream.
-pub type Authoriser = Arc<dyn Fn(&Peer, &Node) -> bool + Send + Sync>;
+pub type NodeAuthorizer = Arc<dyn Fn(&Peer, &Node) -> bool + Send + Sync>;

@@ -12,13 +12,13 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::ServerState;
-use super::peer::{Authoriser, Peer};
+use super::peer::{NodeAuthorizer, Peer};
 use super::stream::Stream;
 
 /// The service on one listening socket.
 pub(crate) struct Service {
     pub(crate) shared: Arc<ServerState>,
-    pub(crate) authoriser: Authoriser,
+    pub(crate) authorizer: NodeAuthorizer,
 }
 
 #[tonic::async_trait]
@@ -47,7 +47,7 @@ impl AggregatedDiscoveryService for Service {
             responses,
             shared: Arc::clone(&self.shared),
             peer,
-            authoriser: Arc::clone(&self.authoriser),
+            authorizer: Arc::clone(&self.authorizer),
         };
         tokio::spawn(stream.run());
         Ok(Response::new(ReceiverStream::new(receiver)))

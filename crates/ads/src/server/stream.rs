@@ -12,7 +12,7 @@ use tonic::{Status, Streaming};
 
 use super::ServerState;
 use super::event::{Event, Node};
-use super::peer::{Authoriser, Peer};
+use super::peer::{NodeAuthorizer, Peer};
 use super::published::PublishedSnapshots;
 use super::session::{Session, SessionEvent, to_discovery_resource};
 use crate::features;
@@ -28,7 +28,7 @@ pub(crate) struct Stream {
     pub(crate) responses: Responses,
     pub(crate) shared: Arc<ServerState>,
     pub(crate) peer: Peer,
-    pub(crate) authoriser: Authoriser,
+    pub(crate) authorizer: NodeAuthorizer,
 }
 
 impl Stream {
@@ -61,7 +61,7 @@ impl Stream {
         let node = first.node.as_ref().filter(|node| !node.id.is_empty());
         let node = node.ok_or_else(|| Status::invalid_argument("the first request has no node ID"))?;
         let (node, kind) = (Node::of(node), kind(&first)?);
-        if !(self.authoriser)(&self.peer, &node) {
+        if !(self.authorizer)(&self.peer, &node) {
             tracing::warn!(%node, "a proxy's certificate is not valid for its node");
             return Err(Status::permission_denied(format!("this certificate is not valid for node {node}")));
         }

@@ -56,9 +56,9 @@ mod tests {
     use super::*;
 
     fn map(entries: &[(&str, u32)]) -> ResourceMap {
-        let resource = |&(name, flavour): &(&str, u32)| {
+        let resource = |&(name, variant): &(&str, u32)| {
             let name: Arc<str> = name.into();
-            let cluster = Cluster { alt_stat_name: flavour.to_string(), ..Cluster::default() };
+            let cluster = Cluster { alt_stat_name: variant.to_string(), ..Cluster::default() };
             (Arc::clone(&name), Arc::new(Resource::new(name, &cluster, Vec::new())))
         };
         entries.iter().map(resource).collect()

@@ -33,8 +33,8 @@ fn serve() -> Fixture {
     Fixture { server, events, socket, _folder: folder }
 }
 
-fn answer<T>(answered: Result<T, Status>) -> (Code, String) {
-    let status = answered.err().expect("it is refused");
+fn error_of<T>(result: Result<T, Status>) -> (Code, String) {
+    let status = result.err().expect("it is refused");
     (status.code(), status.message().to_owned())
 }
 
@@ -43,10 +43,11 @@ fn answer<T>(answered: Result<T, Status>) -> (Code, String) {
 async fn state_of_the_world_is_rejected() {
     let fixture = serve();
     let mut service = AggregatedDiscoveryServiceClient::new(unix(&fixture.socket).await);
-    let asked = service.stream_aggregated_resources(tokio_stream::iter([DiscoveryRequest::default()])).await;
+    let requested =
+        service.stream_aggregated_resources(tokio_stream::iter([DiscoveryRequest::default()])).await;
     let message =
         "only the incremental protocol is served: set api_type: DELTA_GRPC in ads_config".to_owned();
-    assert_eq!(answer(asked), (Code::Unimplemented, message));
+    assert_eq!(error_of(requested), (Code::Unimplemented, message));
 }
 
 /// A missing node and an unknown type each get their own error.
@@ -55,14 +56,14 @@ async fn invalid_requests_end_a_stream() {
     let fixture = serve();
     let mut nobody = Client::open(unix(&fixture.socket).await, "").await.unwrap();
     let message = "the first request has no node ID".to_owned();
-    assert_eq!(answer(nobody.next().await), (Code::InvalidArgument, message));
+    assert_eq!(error_of(nobody.next().await), (Code::InvalidArgument, message));
 
     let mut strange = Client::open(unix(&fixture.socket).await, "strange").await.unwrap();
     let mut request = first("strange");
     request.type_url = "type.googleapis.com/strange.Type".to_owned();
     strange.send(request);
     let message = "unknown resource type type.googleapis.com/strange.Type".to_owned();
-    assert_eq!(answer(strange.next().await), (Code::Unimplemented, message));
+    assert_eq!(error_of(strange.next().await), (Code::Unimplemented, message));
 }
 
 /// When it finally reads, it gets the response that was in flight and then the newest snapshot, not the hundred in
@@ -102,7 +103,10 @@ async fn connects_and_disconnects_are_reported() {
         assert_eq!(&*node.id, name);
         if name == "two" {
             fixture.server.close();
-            assert_eq!(answer(client.next().await), (Code::Unavailable, "the server is closing".to_owned()));
+            assert_eq!(
+                error_of(client.next().await),
+                (Code::Unavailable, "the server is closing".to_owned())
+            );
         }
         drop(client);
         assert_eq!(fixture.events.recv().await, Some(Event::Disconnected { node }));

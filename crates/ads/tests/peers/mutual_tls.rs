@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use hyper_util::rt::TokioIo;
-use portcullis_ads::{Audience, Authoriser, Peer, Server};
+use portcullis_ads::{Audience, NodeAuthorizer, Peer, Server};
 use portcullis_testkit::TestCa;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::server::WebPkiClientVerifier;
@@ -63,7 +63,7 @@ async fn connect(
 }
 
 /// A crude authoriser: the leaf certificate must contain the bytes of the node's ID.
-fn by_name() -> Authoriser {
+fn by_name() -> NodeAuthorizer {
     Arc::new(|peer, node| {
         let Peer::Certified(certificates) = peer else { return false };
         let leaf = certificates.first().map(|leaf| leaf.to_vec()).unwrap_or_default();

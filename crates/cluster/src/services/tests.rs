@@ -130,7 +130,7 @@ async fn a_restart_writes_nothing_and_drift_is_corrected() {
     fixture.cluster.change(SERVICE, |object| *object = changed);
     let changes = fixture.watch();
     assert!(fixture.writer.is_affected_by(&changes), "though this one has never written it");
-    assert_eq!(fixture.settle().await, [""; 0], "what others add is theirs");
+    assert_eq!(fixture.settle().await, [""; 0], "other writers' labels are kept");
     fixture.cluster.change(SERVICE, |object| object["spec"]["ports"][0]["port"] = 81.into());
     fixture.watch();
     assert_eq!(fixture.settle().await, [format!("PATCH {SERVICE}?fieldManager=portcullis&force=true")]);
@@ -157,11 +157,11 @@ async fn retries_stop_when_the_gateway_is_deleted() {
 #[tokio::test(start_paused = true)]
 async fn a_service_of_another_owner_is_never_modified() {
     let mut fixture = Fixture::new();
-    let theirs = json!({
+    let foreign = json!({
         "apiVersion": "v1", "kind": "Service", "spec": {"ports": [{"port": 1}]},
         "metadata": {"name": "web-portcullis", "namespace": "n", "labels": {"app.kubernetes.io/managed-by": "portcullis"}},
     });
-    fixture.cluster.put(SERVICE, theirs);
+    fixture.cluster.put(SERVICE, foreign);
     fixture.watch();
     fixture.gateway("web", "portcullis", &json!({}));
     let hashed = names::service("web", "portcullis").pop().unwrap();

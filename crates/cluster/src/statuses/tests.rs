@@ -97,23 +97,23 @@ fn a_status_from_a_newer_generation_is_not_overwritten() {
 
 #[test]
 fn foreign_conditions_of_a_newer_generation_do_not_block_a_write() {
-    let theirs = stored("example.com/Checked=True@9", OLD);
+    let foreign = stored("example.com/Checked=True@9", OLD);
     assert_eq!(
-        gateway_conditions(&json!([theirs]), &json!([desired("Accepted=True@1")])),
-        MergeResult::Write(json!([theirs, stored("Accepted=True@1", NOW)])),
+        gateway_conditions(&json!([foreign]), &json!([desired("Accepted=True@1")])),
+        MergeResult::Write(json!([foreign, stored("Accepted=True@1", NOW)])),
     );
 }
 
 #[test]
 fn in_a_full_list_of_conditions_foreign_ones_stay() {
-    let theirs: Vec<Value> = (0..7).map(|n| stored(&format!("example.com/C{n}=True@1"), OLD)).collect();
+    let foreign: Vec<Value> = (0..7).map(|n| stored(&format!("example.com/C{n}=True@1"), OLD)).collect();
     let MergeResult::Write(after) = gateway_conditions(
-        &json!(theirs),
+        &json!(foreign),
         &json!([desired("Accepted=True@1"), desired("Programmed=True@1")]),
     ) else {
         panic!("one of ours must fit")
     };
-    assert_eq!(after.as_array().unwrap()[..7], theirs);
+    assert_eq!(after.as_array().unwrap()[..7], foreign);
     assert_eq!(after.as_array().unwrap()[7..], [stored("Accepted=True@1", NOW)]);
 }
 
@@ -170,10 +170,10 @@ fn parent(name: &str, controller: &str, conditions: &Value) -> Value {
 
 #[test]
 fn entries_of_other_controllers_keep_their_position_and_content() {
-    let theirs = parent("gw", THEM, &json!([{"type": "Accepted", "odd": true}]));
+    let foreign = parent("gw", THEM, &json!([{"type": "Accepted", "odd": true}]));
     let before = json!({"parents": [
         parent("b", US, &json!([stored("Accepted=True@1", OLD)])),
-        theirs,
+        foreign,
         parent("stale", US, &json!([stored("Accepted=True@1", OLD)])),
     ]});
     let ours = json!({"parents": [
@@ -182,7 +182,7 @@ fn entries_of_other_controllers_keep_their_position_and_content() {
     ]});
     let after = json!({"parents": [
         parent("b", US, &json!([stored("Accepted=True@2", OLD), stored("ResolvedRefs=True@2", NOW)])),
-        theirs,
+        foreign,
         parent("gw", US, &json!([stored("Accepted=True@2", NOW)])),
     ]});
     assert_eq!(merged(Kind::HttpRoute, &before, &ours), MergeResult::Write(after.clone()));
@@ -219,15 +219,15 @@ fn in_full_lists_of_entries_foreign_ones_stay() {
         (Kind::BackendTlsPolicy, "ancestors", "ancestorRef", 16),
     ] {
         let entry = |name: String, controller, condition: Value| json!({reference: {"name": name}, "controllerName": controller, "conditions": [condition]});
-        let theirs = (0..max - 1).map(|n| entry(format!("x{n}"), THEM, stored("Accepted=True@1", OLD)));
-        let theirs: Vec<Value> = theirs.collect();
+        let foreign = (0..max - 1).map(|n| entry(format!("x{n}"), THEM, stored("Accepted=True@1", OLD)));
+        let foreign: Vec<Value> = foreign.collect();
         let ours = ["a", "b"].map(|name| entry(name.into(), US, desired("Accepted=True@1")));
-        let MergeResult::Write(after) = merged(kind, &json!({ field: theirs }), &json!({ field: ours }))
+        let MergeResult::Write(after) = merged(kind, &json!({ field: foreign }), &json!({ field: ours }))
         else {
             panic!("one of ours must fit")
         };
         let after = after[field].as_array().unwrap();
-        assert_eq!(after[..max - 1], theirs);
+        assert_eq!(after[..max - 1], foreign);
         assert_eq!(after[max - 1..], [entry("a".into(), US, stored("Accepted=True@1", NOW))]);
     }
 }
@@ -235,8 +235,8 @@ fn in_full_lists_of_entries_foreign_ones_stay() {
 #[test]
 fn a_foreign_object_without_a_status_gets_none() {
     assert_eq!(merged(Kind::HttpRoute, &Value::Null, &json!({"parents": []})), MergeResult::Unchanged);
-    let theirs = json!({"parents": [parent("gw", THEM, &json!([]))]});
-    assert_eq!(merged(Kind::HttpRoute, &theirs, &json!({"parents": []})), MergeResult::Unchanged);
+    let foreign = json!({"parents": [parent("gw", THEM, &json!([]))]});
+    assert_eq!(merged(Kind::HttpRoute, &foreign, &json!({"parents": []})), MergeResult::Unchanged);
 }
 
 #[test]
@@ -291,7 +291,7 @@ fn fields_that_only_we_own_are_withdrawn_from_a_gateway_of_another_class() {
         },
         "f:listeners": {"k:{\"name\":\"a\"}": entry, "k:{\"name\":\"b\"}": entry},
     });
-    let theirs = json!({"f:conditions": {"k:{\"type\":\"Programmed\"}": accepted_fields()}});
+    let foreign_value = json!({"f:conditions": {"k:{\"type\":\"Programmed\"}": accepted_fields()}});
     let default = json!({
         "type": "Accepted", "status": "Unknown", "reason": "Pending", "message": "Waiting for controller",
         "lastTransitionTime": "1970-01-01T00:00:00Z",
@@ -303,7 +303,7 @@ fn fields_that_only_we_own_are_withdrawn_from_a_gateway_of_another_class() {
             {"name": "theirs", "attachedRoutes": 1, "conditions": [stored("Accepted=True@2", OLD)]},
         ],
     });
-    let fields = json!([manager("portcullis", &ours), manager("other", &theirs)]);
+    let fields = json!([manager("portcullis", &ours), manager("other", &foreign_value)]);
     assert_eq!(withdrawn(Kind::Gateway, &before, &fields), MergeResult::Write(after.clone()));
     assert_eq!(withdrawn(Kind::Gateway, &after, &fields), MergeResult::Unchanged);
 }
@@ -312,17 +312,17 @@ fn fields_that_only_we_own_are_withdrawn_from_a_gateway_of_another_class() {
 fn fields_that_another_manager_wrote_or_shares_are_not_withdrawn() {
     let before = json!({"conditions": [stored("Accepted=True@1", OLD)]});
     let fields = json!({"f:conditions": {"k:{\"type\":\"Accepted\"}": accepted_fields()}});
-    let theirs = json!([manager("other", &fields)]);
-    assert_eq!(withdrawn(Kind::Gateway, &before, &theirs), MergeResult::Unchanged);
+    let foreign = json!([manager("other", &fields)]);
+    assert_eq!(withdrawn(Kind::Gateway, &before, &foreign), MergeResult::Unchanged);
     let shared = json!([manager("portcullis", &fields), manager("other", &fields)]);
     assert_eq!(withdrawn(Kind::Gateway, &before, &shared), MergeResult::Unchanged);
 }
 
 #[test]
 fn our_entries_are_withdrawn_by_controller_name() {
-    let theirs = parent("gw", THEM, &json!([]));
-    let before = json!({"parents": [theirs, parent("gw", US, &json!([stored("Accepted=True@2", OLD)]))]});
-    let after = json!({"parents": [theirs]});
+    let foreign = parent("gw", THEM, &json!([]));
+    let before = json!({"parents": [foreign, parent("gw", US, &json!([stored("Accepted=True@2", OLD)]))]});
+    let after = json!({"parents": [foreign]});
     assert_eq!(withdrawn(Kind::GrpcRoute, &before, &Value::Null), MergeResult::Write(after));
 }
 
@@ -330,10 +330,10 @@ fn our_entries_are_withdrawn_by_controller_name() {
 #[test]
 fn envoy_proxy_entries_are_replaced_or_removed_by_reference() {
     let entry = |kind: &str, name: &str, conditions: Value| json!({"ancestorRef": {"group": "gateway.networking.k8s.io", "kind": kind, "name": name}, "conditions": conditions});
-    let theirs = entry("Gateway", "theirs", json!([stored("Accepted=True@1", OLD)]));
+    let foreign = entry("Gateway", "theirs", json!([stored("Accepted=True@1", OLD)]));
     let before = json!({"ancestors": [
         entry("Gateway", "gone", json!([stored("Accepted=True@1", OLD)])),
-        theirs,
+        foreign,
         entry("GatewayClass", "ours", json!([stored("Accepted=True@1", OLD), stored("Warning=True@1", OLD)])),
     ]});
     let desired = json!({"ancestors": [
@@ -342,7 +342,7 @@ fn envoy_proxy_entries_are_replaced_or_removed_by_reference() {
         entry("Gateway", "gone", json!([])),
     ]});
     let after = json!({"ancestors": [
-        theirs,
+        foreign,
         entry("GatewayClass", "ours", json!([stored("Accepted=False@1", NOW)])),
         entry("Gateway", "new", json!([stored("Accepted=True@1", NOW)])),
     ]});

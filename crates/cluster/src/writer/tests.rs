@@ -111,8 +111,8 @@ async fn nothing_is_written_before_a_desired_status_is_set() {
 async fn a_conflict_is_merged_again() {
     let (cluster, key) = (Cluster::default(), route("r"));
     put(&cluster, &key);
-    let theirs = entry("other.example/controller", "False");
-    let status = json!({"parents": [theirs]});
+    let foreign = entry("other.example/controller", "False");
+    let status = json!({"parents": [foreign]});
     cluster.interfere(&path(&key), move |object| object["status"] = status);
     let fixture = Fixture::new(&cluster, true);
     fixture.see(&key);
@@ -120,7 +120,7 @@ async fn a_conflict_is_merged_again() {
     let counts = fixture.settled().await;
     assert_eq!((counts.written, counts.conflicts, counts.failures), (1, 1, 0));
     let parents = cluster.object(&path(&key)).unwrap()["status"]["parents"].clone();
-    assert_eq!(parents[0], theirs);
+    assert_eq!(parents[0], foreign);
     assert_eq!(parents[1]["controllerName"], US);
 }
 
@@ -266,15 +266,15 @@ async fn pruned_fields_are_learned_from_the_first_response() {
 #[tokio::test(start_paused = true)]
 async fn our_entries_are_removed_when_no_parent_is_ours() {
     let (cluster, key) = (Cluster::default(), route("r"));
-    let theirs = entry("other.example/controller", "True");
+    let foreign = entry("other.example/controller", "True");
     let metadata = json!({"name": "r", "namespace": "default", "generation": 1});
-    let status = json!({"parents": [entry(US, "True"), theirs]});
+    let status = json!({"parents": [entry(US, "True"), foreign]});
     cluster.put(&path(&key), json!({"metadata": metadata, "status": status}));
     let fixture = Fixture::new(&cluster, true);
     fixture.see(&key);
     fixture.set_desired(&key, None);
     fixture.settled().await;
-    assert_eq!(cluster.object(&path(&key)).unwrap()["status"], json!({"parents": [theirs]}));
+    assert_eq!(cluster.object(&path(&key)).unwrap()["status"], json!({"parents": [foreign]}));
 }
 
 /// Conditions name no owner, so a Gateway of another class is read once to find out who owns them.
@@ -291,9 +291,9 @@ async fn a_gateway_that_lost_its_class_returns_to_the_defaults_and_a_foreign_one
         cluster.put(&path(&key), json!({"metadata": metadata, "status": {"conditions": condition}}));
         key
     };
-    let (ours, theirs) = (key("portcullis"), key("other"));
+    let (ours, foreign) = (key("portcullis"), key("other"));
     let fixture = Fixture::new(&cluster, true);
-    for key in [&ours, &theirs] {
+    for key in [&ours, &foreign] {
         fixture.see(key);
         fixture.set_desired(key, None);
         fixture.settled().await;
@@ -301,9 +301,9 @@ async fn a_gateway_that_lost_its_class_returns_to_the_defaults_and_a_foreign_one
         fixture.settled().await;
     }
     assert_eq!(cluster.object(&path(&ours)).unwrap()["status"]["conditions"][0]["status"], "Unknown");
-    assert_eq!(cluster.object(&path(&theirs)).unwrap()["status"]["conditions"], condition);
+    assert_eq!(cluster.object(&path(&foreign)).unwrap()["status"]["conditions"], condition);
     assert_eq!(cluster.writes().len(), 1);
-    let reads = cluster.requests().iter().filter(|line| **line == format!("GET {}", path(&theirs))).count();
+    let reads = cluster.requests().iter().filter(|line| **line == format!("GET {}", path(&foreign))).count();
     assert_eq!(reads, 1);
 }
 

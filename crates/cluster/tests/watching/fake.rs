@@ -281,7 +281,7 @@ impl State {
     fn list(&self, target: &Target<'_>, selector: Option<&String>, is_metadata_only: bool) -> FakeResponse {
         let all = self.objects.get(&target.resource).into_iter().flatten();
         let within =
-            all.filter(|((namespace, _), _)| target.namespace.is_none_or(|wanted| wanted == namespace));
+            all.filter(|((namespace, _), _)| target.namespace.is_none_or(|expected| expected == namespace));
         let selected = within.filter(|(_, object)| {
             selector
                 .and_then(|selector| selector.split_once('='))

@@ -191,7 +191,7 @@ async fn serve(server: Server, listener: TcpListener, mut tls_state: TlsReceiver
         pending::<()>().await; // keep the last certificates
     };
     tokio::select! {
-        served = server.serve_tls(listener, tls, server_tls::authoriser()) => if let Err(error) = served {
+        served = server.serve_tls(listener, tls, server_tls::authorizer()) => if let Err(error) = served {
             tracing::error!("{error}");
         },
         () = follow => {}

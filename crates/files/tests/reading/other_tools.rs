@@ -47,7 +47,7 @@ fn other_yaml_is_a_note_and_a_damaged_object_an_error() {
 }
 
 #[tokio::test]
-async fn a_file_that_is_truncated_or_overwritten_keeps_its_objects_and_says_so() {
+async fn a_file_that_is_truncated_or_overwritten_keeps_its_objects_with_a_notice() {
     let whole = format!("{}---\n{}", map("a", "1"), map("b", "1"));
     let mut watched = Watched::new(Folder::with(&[("a.yaml", &whole)]));
     let cut = |end: &str| whole[..whole.rfind(end).expect("it is there")].to_owned();

@@ -27,13 +27,13 @@ use tokio::time::timeout;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An xDS server with one echo listener.
-struct Rig {
+struct Fixture {
     port: u16,
     options: Options,
     _folder: TempDir,
 }
 
-fn rig() -> Rig {
+fn fixture() -> Fixture {
     let folder = tempfile::tempdir().unwrap();
     let socket = folder.path().join("discovery.sock");
     let (server, _) = Server::new();
@@ -43,7 +43,7 @@ fn rig() -> Rig {
     tokio::spawn(async move { server.serve_unix(listener).await });
     let mut options = Options::new("test", "tests", socket);
     options.concurrency = std::num::NonZeroU32::new(1);
-    Rig { port, options, _folder: folder }
+    Fixture { port, options, _folder: folder }
 }
 
 fn echo(port: u16) -> Snapshot {
@@ -135,13 +135,13 @@ fn envoy_accepts_the_bootstrap_of_a_pod() {
 #[tokio::test]
 async fn is_ready_once_it_serves() {
     let Some(program) = portcullis_envoy::for_test() else { return };
-    let rig = rig();
+    let fixture = fixture();
     let nowhere = Options::new("test", "tests", "/nowhere/discovery.sock");
     let waiting = Envoy::start(&program, nowhere).await.unwrap();
-    let envoy = Envoy::start(&program, rig.options).await.unwrap();
+    let envoy = Envoy::start(&program, fixture.options).await.unwrap();
     assert_eq!(envoy.version().to_string(), portcullis_envoy::VERSION);
     timeout(TIMEOUT, envoy.ready()).await.unwrap().unwrap();
-    let mut client = TcpStream::connect(("127.0.0.1", rig.port)).await.unwrap();
+    let mut client = TcpStream::connect(("127.0.0.1", fixture.port)).await.unwrap();
     assert_eq!(round_trip(&mut client).await.unwrap(), *b"hi");
     assert_eq!(*waiting.state().borrow(), State::Starting);
 }
@@ -149,8 +149,8 @@ async fn is_ready_once_it_serves() {
 #[tokio::test]
 async fn its_directory_is_private_and_deleted_on_shutdown() {
     let Some(program) = portcullis_envoy::for_test() else { return };
-    let rig = rig();
-    let envoy = Envoy::start(&program, rig.options).await.unwrap();
+    let fixture = fixture();
+    let envoy = Envoy::start(&program, fixture.options).await.unwrap();
     timeout(TIMEOUT, envoy.ready()).await.unwrap().unwrap();
     let folder = envoy.admin().socket().parent().unwrap().to_owned();
     assert_eq!(fs::metadata(&folder).unwrap().permissions().mode() & 0o777, 0o700);
@@ -161,15 +161,15 @@ async fn its_directory_is_private_and_deleted_on_shutdown() {
 #[tokio::test]
 async fn is_restarted_after_it_exits() {
     let Some(program) = portcullis_envoy::for_test() else { return };
-    let rig = rig();
-    let envoy = Envoy::start(&program, rig.options).await.unwrap();
+    let fixture = fixture();
+    let envoy = Envoy::start(&program, fixture.options).await.unwrap();
     timeout(TIMEOUT, envoy.ready()).await.unwrap().unwrap();
     let mut state = envoy.state();
     let _ = envoy.admin().post("/quitquitquit").await; // it may exit before responding
     let died = timeout(TIMEOUT, state.wait_for(|state| matches!(state, State::Died { .. }))).await.unwrap();
     assert!(matches!(&*died.unwrap(), State::Died { reason } if reason.contains("exit status: 0")));
     timeout(TIMEOUT, state.wait_for(|state| *state == State::Ready)).await.unwrap().unwrap();
-    let mut client = TcpStream::connect(("127.0.0.1", rig.port)).await.unwrap();
+    let mut client = TcpStream::connect(("127.0.0.1", fixture.port)).await.unwrap();
     assert_eq!(round_trip(&mut client).await.unwrap(), *b"hi");
 }
 
@@ -177,9 +177,9 @@ async fn is_restarted_after_it_exits() {
 #[tokio::test]
 async fn its_last_errors_are_reported() {
     let Some(program) = portcullis_envoy::for_test() else { return };
-    let mut rig = rig();
-    rig.options.extra_args.push("--no-such-option".to_owned());
-    let envoy = Envoy::start(&program, rig.options).await.unwrap();
+    let mut fixture = fixture();
+    fixture.options.extra_args.push("--no-such-option".to_owned());
+    let envoy = Envoy::start(&program, fixture.options).await.unwrap();
     let error = timeout(TIMEOUT, envoy.ready()).await.unwrap().unwrap_err().to_string();
     assert!(error.starts_with("Envoy exited: exit status: 1; "), "{error}");
     assert!(error.contains("--no-such-option"), "{error}");
@@ -189,11 +189,11 @@ async fn its_last_errors_are_reported() {
 #[tokio::test]
 async fn draining_lets_connections_finish() {
     let Some(program) = portcullis_envoy::for_test() else { return };
-    let rig = rig();
-    let envoy = Envoy::start(&program, rig.options).await.unwrap();
+    let fixture = fixture();
+    let envoy = Envoy::start(&program, fixture.options).await.unwrap();
     timeout(TIMEOUT, envoy.ready()).await.unwrap().unwrap();
     let mut state = envoy.state();
-    let mut client = TcpStream::connect(("127.0.0.1", rig.port)).await.unwrap();
+    let mut client = TcpStream::connect(("127.0.0.1", fixture.port)).await.unwrap();
     round_trip(&mut client).await.unwrap();
     let timeouts = ShutdownTimeouts { at_least: Duration::from_millis(200), at_most: TIMEOUT };
     let draining = tokio::spawn(envoy.drain(timeouts));

@@ -4,7 +4,7 @@ use std::fs;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use portcullis_ads::{Audience, Authoriser, Event, Peer, Server};
+use portcullis_ads::{Audience, Event, NodeAuthorizer, Peer, Server};
 use portcullis_fleet::bootstrap::{Discovery, RemoteDiscovery};
 use portcullis_fleet::ca::{CertificateAuthority, IssuedCertificate};
 use portcullis_fleet::host::{Envoy, Options};
@@ -44,13 +44,13 @@ async fn a_remote_envoy_is_identified_by_its_certificate() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     let (_change, tls) = watch::channel(server(&authority.for_controller(None, now).unwrap()));
-    let authoriser: Authoriser = Arc::new(|peer, node| match peer {
+    let authorizer: NodeAuthorizer = Arc::new(|peer, node| match peer {
         Peer::Certified(chain) => {
             chain.first().is_some_and(|leaf| identity::belongs_to_fleet(leaf, &node.cluster))
         }
         Peer::Local => false,
     });
-    tokio::spawn(async move { discovery.serve_tls(listener, tls, authoriser).await });
+    tokio::spawn(async move { discovery.serve_tls(listener, tls, authorizer).await });
 
     let folder = tempfile::tempdir().unwrap();
     let issued = authority.for_fleet("edge/web", None, now).unwrap();

@@ -39,7 +39,7 @@ fn rfc_9110_7_6_1_hop_by_hop_fields_go_and_others_stay() {
     head.strip_hop_by_hop();
     assert_eq!(names(&head), ["Host", "X-Two", "Trailer"]);
     assert!(!head.fields.has(Known::Connection) && !head.fields.has(Known::Te));
-    assert!(head.connection().trailers, "what TE said is kept for the writer");
+    assert!(head.connection().trailers, "the value of TE is kept for the writer");
 }
 
 /// RFC 9110 §10.1.4: TE lists codings, and only `trailers` means that trailers are accepted.

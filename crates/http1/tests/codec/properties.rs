@@ -118,9 +118,9 @@ proptest! {
         prop_assert_eq!(other.parse(&input), Ok(httparse::Status::Complete(used)));
         prop_assert_eq!(other.method.map(str::as_bytes), Some(head.method_name()));
         let absolute = head.authority().is_some() && head.scheme().is_some();
-        let theirs: Vec<_> = other.headers.iter().map(|h| (h.name.as_bytes(), h.value)).collect();
+        let foreign: Vec<_> = other.headers.iter().map(|h| (h.name.as_bytes(), h.value)).collect();
         let ours: Vec<_> = head.fields.iter().map(|(name, value, _)| (name, value)).collect();
-        prop_assert!(absolute || ours == theirs, "{:?} {:?}", ours, theirs);
+        prop_assert!(absolute || ours == foreign, "{:?} {:?}", ours, foreign);
     }
 
     /// A head that is written is read back the same, and writing it again gives the same bytes.

@@ -103,7 +103,7 @@ fn rfc_9112_3_2_forms_as_forwarded() {
 }
 
 #[test]
-fn an_upgrade_is_passed_on_when_asked() {
+fn an_upgrade_is_passed_on_on_request() {
     let mut head = request("GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n");
     head.strip_hop_by_hop();
     let upgraded = "GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n";
@@ -161,7 +161,7 @@ fn rfc_9112_6_3_a_body_is_framed_once() {
     assert_eq!(
         answered(&head, Framing::Length(4), ConnectionField::Absent),
         "HTTP/1.1 200 OK\r\nX: 1\r\nContent-Length: 4\r\n\r\n",
-        "the length that the writer was told, not the one that was received"
+        "the length passed to the writer, not the one that was received"
     );
     assert_eq!(
         answered(&head, Framing::Chunked, ConnectionField::Absent),

@@ -211,8 +211,8 @@ fn a_preflight_is_matched_by_the_method_it_announces() {
         max_age: 5,
     })];
     let model = clear(vec![route("r", &[], vec![announced, rule(prefix("/"), to(&[("a", 1)]))])]);
-    let ask = |method: &str, asked: &str| {
-        ask(&model, "OPTIONS http://a.test/", &[&format!("origin: {method}"), &format!("{asked}: PUT")])
+    let ask = |method: &str, requested: &str| {
+        ask(&model, "OPTIONS http://a.test/", &[&format!("origin: {method}"), &format!("{requested}: PUT")])
     };
     let explanation = ask("https://a.b.test", "access-control-request-method");
     assert_eq!((&explanation["rule"]["index"], &explanation["outcome"]), (&json!(0), &json!("respond")));

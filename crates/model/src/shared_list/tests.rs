@@ -38,9 +38,9 @@ proptest! {
             }
             prop_assert!(list.iter().eq(&plain) && before.iter().eq(&plain_before));
             prop_assert_eq!((list.len(), list.is_empty()), (plain.len(), plain.is_empty()));
-            let anew = SharedList::from(plain.clone());
-            prop_assert_eq!((list == before, list == anew), (plain == plain_before, true));
-            for Difference { gone, new } in [list.since(&before), anew.since(&before)] {
+            let rebuilt = SharedList::from(plain.clone());
+            prop_assert_eq!((list == before, list == rebuilt), (plain == plain_before, true));
+            for Difference { gone, new } in [list.since(&before), rebuilt.since(&before)] {
                 prop_assert_eq!((gone, new), (only(&plain_before, &plain), only(&plain, &plain_before)));
             }
         }

@@ -25,12 +25,12 @@ impl Holder {
     /// Opens connections, `silent` or `asking` for something first, and waits until all are open.
     pub(crate) fn open(&mut self, address: SocketAddr, count: usize, how: &str) {
         writeln!(self.0.stdin.as_mut().unwrap(), "{address} {count} {how}").unwrap();
-        let mut told = String::new();
-        while !told.contains("all are held") {
+        let mut reported = String::new();
+        while !reported.contains("all are held") {
             let mut buffer = [0; 256];
             let read = self.0.stdout.as_mut().unwrap().read(&mut buffer).unwrap();
-            assert_ne!(read, 0, "{told}");
-            told.push_str(std::str::from_utf8(&buffer[..read]).unwrap());
+            assert_ne!(read, 0, "{reported}");
+            reported.push_str(std::str::from_utf8(&buffer[..read]).unwrap());
         }
     }
 
@@ -56,12 +56,12 @@ pub(crate) fn hold() {
         let mut connection = TcpStream::connect(address).unwrap();
         if words[2] == "asking" {
             connection.write_all(b"GET / HTTP/1.1\r\nHost: a\r\n\r\n").unwrap();
-            let mut answer = Vec::new();
-            while !answer.ends_with(b"\r\n\r\n") {
+            let mut response = Vec::new();
+            while !response.ends_with(b"\r\n\r\n") {
                 let mut buffer = [0; 1024];
                 let read = connection.read(&mut buffer).unwrap();
                 assert_ne!(read, 0);
-                answer.extend_from_slice(&buffer[..read]);
+                response.extend_from_slice(&buffer[..read]);
             }
         }
         connection

@@ -6,7 +6,7 @@ use portcullis_model::{
     AuthProtocol, Cors, ExternalAuth, Filter, HeaderName, Listed, Mirror, MirrorShare, Origins,
 };
 
-use crate::support::backend::{Connection, fields, nobody};
+use crate::support::backend::{Connection, closed_port, fields};
 use crate::support::model::{cluster_key, origin, requests};
 use crate::support::{Backend, Gateway, Rules, Running, eventually};
 
@@ -30,7 +30,7 @@ pub(crate) fn auth() -> ExternalAuth {
 }
 
 /// A backend that echoes the request's head and body.
-pub(crate) fn telling() -> Backend {
+pub(crate) fn echo_backend() -> Backend {
     Backend::scripted(|connection: &mut Connection| {
         while let Some(head) = connection.request() {
             let body = match fields(&head, "content-length").first() {
@@ -38,18 +38,18 @@ pub(crate) fn telling() -> Backend {
                 None if fields(&head, "transfer-encoding").is_empty() => String::new(),
                 None => connection.until("0\r\n\r\n"),
             };
-            connection.answer(&format!("{head}{body}"));
+            connection.respond(&format!("{head}{body}"));
         }
     })
 }
 
 /// An authorization service that reads a check request and sends this response.
-pub(crate) fn answering(answer: &'static str) -> Backend {
+pub(crate) fn responding(response: &'static str) -> Backend {
     Backend::scripted(move |connection: &mut Connection| {
         while let Some(head) = connection.request() {
             let length = fields(&head, "content-length").first().map_or(0, |length| length.parse().unwrap());
             connection.exactly(length);
-            connection.write(answer);
+            connection.write(response);
         }
     })
 }
@@ -60,7 +60,7 @@ fn guarded(filters: Vec<Filter>, web: &Backend, auth: std::net::SocketAddr) -> G
 }
 
 fn start(auth: ExternalAuth, service: &Backend) -> (Backend, Running) {
-    let web = telling();
+    let web = echo_backend();
     let running = Running::start(&guarded(vec![Filter::Auth(auth)], &web, service.address));
     (web, running)
 }
@@ -72,19 +72,19 @@ const YES: &str = "HTTP/1.1 200 OK\r\nContent-Length: 3\r\nContent-Type: text/ye
 /// the listed headers. The body goes only to the backend.
 #[test]
 fn the_check_request_has_only_the_allowed_headers() {
-    let service = answering(YES);
+    let service = responding(YES);
     let listed = ExternalAuth {
         protocol: by_http("/check", &[]),
         request_headers: names(&["cookie", "host", "content-length", "connection"]),
         ..auth()
     };
     let (_web, running) = start(listed, &service);
-    let answer = running.send(
+    let response = running.send(
         "POST /a/../b?c=d HTTP/1.1\r\nHost: x.test\r\nAuthorization: me\r\nCookie: k=v\r\nX-Other: 1\r\n\
          Content-Length: 5\r\n\r\nhello",
     );
-    assert_eq!(answer.status, 200);
-    assert!(answer.body.ends_with("\r\n\r\nhello"), "{}", answer.body);
+    assert_eq!(response.status, 200);
+    assert!(response.body.ends_with("\r\n\r\nhello"), "{}", response.body);
     let question = service.head();
     assert!(question.starts_with("POST /check/b?c=d HTTP/1.1\r\n"), "{question}");
     let names = question.lines().skip(1).filter_map(|line| line.split_once(": "));
@@ -97,7 +97,7 @@ fn the_check_request_has_only_the_allowed_headers() {
 /// listed name is always removed. Host and the response's own framing headers are never copied.
 #[test]
 fn the_backend_sees_what_the_service_adds() {
-    let service = answering(YES);
+    let service = responding(YES);
     let request = "GET / HTTP/1.1\r\nHost: x.test\r\nX-User: root\r\nX-Role: root\r\n\r\n";
     let (_web, running) = start(auth(), &service);
     let head = running.send(request).body;
@@ -114,7 +114,7 @@ fn the_backend_sees_what_the_service_adds() {
     let head = running.send(request).body;
     assert_eq!((fields(&head, "x-user"), fields(&head, "x-role")), (vec!["ann".into()], vec!["root".into()]));
     assert_eq!(fields(&head, "host"), ["x.test"]);
-    let silent = answering("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n");
+    let silent = responding("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n");
     let listed = ExternalAuth { protocol: by_http("", &["x-user", "host"]), ..auth() };
     let (_web, running) = start(listed, &silent);
     let head = running.send(request).body;
@@ -126,21 +126,21 @@ fn the_backend_sees_what_the_service_adds() {
 #[test]
 fn a_denial_is_returned_to_the_client() {
     let refusal = "HTTP/1.1 401 No\r\nWWW-Authenticate: Basic\r\nContent-Length: 5\r\nConnection: x-hop\r\nx-hop: 1\r\n\r\nlogin";
-    let service = answering(refusal);
+    let service = responding(refusal);
     let (web, running) = start(auth(), &service);
     let mut client = running.client();
     for _ in 0..2 {
-        let answer = client.get("a", "/");
-        assert_eq!((answer.status, answer.body.as_str()), (401, "login"));
-        assert_eq!((answer.header("www-authenticate"), answer.header("x-hop")), (Some("Basic"), None));
+        let response = client.get("a", "/");
+        assert_eq!((response.status, response.body.as_str()), (401, "login"));
+        assert_eq!((response.header("www-authenticate"), response.header("x-hop")), (Some("Basic"), None));
     }
-    for (said, status) in [("204", 403), ("201", 403), ("302", 302), ("500", 500)] {
+    for (output, status) in [("204", 403), ("201", 403), ("302", 302), ("500", 500)] {
         let text: &'static str =
-            format!("HTTP/1.1 {said} S\r\nLocation: /in\r\nContent-Length: 0\r\n\r\n").leak();
-        let text = if said == "204" { "HTTP/1.1 204 S\r\n\r\n" } else { text };
-        let service = answering(text);
+            format!("HTTP/1.1 {output} S\r\nLocation: /in\r\nContent-Length: 0\r\n\r\n").leak();
+        let text = if output == "204" { "HTTP/1.1 204 S\r\n\r\n" } else { text };
+        let service = responding(text);
         let (other, running) = start(auth(), &service);
-        assert_eq!(running.client().get("a", "/").status, status, "{said}");
+        assert_eq!(running.client().get("a", "/").status, status, "{output}");
         assert!(other.no_more_heads());
     }
     assert!(web.no_more_heads());
@@ -148,18 +148,18 @@ fn a_denial_is_returned_to_the_client() {
 
 #[test]
 fn nothing_passes_if_the_service_does_not_respond() {
-    let web = telling();
+    let web = echo_backend();
     let breaks = Backend::scripted(|connection| {
         connection.request();
     });
     let silent = Backend::silent();
-    for (service, status) in [(nobody(), 503), (breaks.address, 502), (silent.address, 504)] {
+    for (service, status) in [(closed_port(), 503), (breaks.address, 502), (silent.address, 504)] {
         let gateway = guarded(vec![Filter::Auth(auth())], &web, service);
         let running = Running::limited(&gateway, |limits| limits.auth_timeout = Duration::from_millis(200));
         assert_eq!(running.client().get("a", "/").status, status);
         eventually(|| running.metrics().contains("reason=\"auth_failed\"} 1").then_some(()));
     }
-    let endless = answering("HTTP/1.1 403 No\r\nContent-Length: 100000\r\n\r\n");
+    let endless = responding("HTTP/1.1 403 No\r\nContent-Length: 100000\r\n\r\n");
     let running = Running::limited(&guarded(vec![Filter::Auth(auth())], &web, endless.address), |limits| {
         limits.auth_timeout = Duration::from_millis(200);
     });
@@ -170,8 +170,8 @@ fn nothing_passes_if_the_service_does_not_respond() {
 /// HTTPExternalAuthFilter.forwardBody: the service sees the body, a longer one is refused, and the backend gets it too.
 #[test]
 fn a_forwarded_body_also_reaches_the_backend() {
-    let service = telling();
-    let web = telling();
+    let service = echo_backend();
+    let web = echo_backend();
     let show = ExternalAuth { body_limit: 5, request_headers: names(&["x-a"]), ..auth() };
     let cluster = cluster_key("copy", requests("copy"));
     let copy = Mirror { origin: origin("Service", "copy"), port: None, cluster, share: MirrorShare::ALL };
@@ -179,7 +179,7 @@ fn a_forwarded_body_also_reaches_the_backend() {
         let head = connection.request().unwrap();
         assert_eq!(fields(&head, "content-length"), ["5"]);
         assert_eq!(connection.exactly(5), "hello");
-        connection.answer("");
+        connection.respond("");
         connection.request(); // sent only if the body was correct
     });
     let gateway = guarded(vec![Filter::Auth(show), Filter::Mirror(copy)], &web, service.address);
@@ -188,23 +188,23 @@ fn a_forwarded_body_also_reaches_the_backend() {
     client.send("POST / HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nContent-Length: 5\r\n\r\n");
     assert_eq!(client.head().status, 100);
     client.send("hello");
-    let answer = client.answer();
-    assert!(answer.body.ends_with("\r\n\r\nhello"), "{}", answer.body);
-    assert_eq!(fields(&answer.body, "content-length"), ["5"]);
+    let response = client.read_response();
+    assert!(response.body.ends_with("\r\n\r\nhello"), "{}", response.body);
+    assert_eq!(fields(&response.body, "content-length"), ["5"]);
     assert_eq!(fields(&service.head(), "content-length"), ["5"]);
     assert!(copied.head().starts_with("POST / "));
     client.send(
         "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhe\r\n3\r\nllo\r\n0\r\n\r\n",
     );
-    let answer = client.answer();
+    let response = client.read_response();
     assert!(
-        answer.body.contains("transfer-encoding: chunked")
-            || answer.body.contains("Transfer-Encoding: chunked")
+        response.body.contains("transfer-encoding: chunked")
+            || response.body.contains("Transfer-Encoding: chunked")
     );
     assert!(
-        answer.body.replace("2\r\nhe\r\n3\r\nllo", "5\r\nhello").ends_with("5\r\nhello\r\n0\r\n\r\n"),
+        response.body.replace("2\r\nhe\r\n3\r\nllo", "5\r\nhello").ends_with("5\r\nhello\r\n0\r\n\r\n"),
         "{}",
-        answer.body
+        response.body
     );
     assert_eq!(fields(&service.head(), "content-length"), ["5"]);
     let seen = (web.head(), web.head());
@@ -218,8 +218,8 @@ fn a_forwarded_body_also_reaches_the_backend() {
 /// Browsers send no credentials with preflight requests, so CORS responds before authorization.
 #[test]
 fn a_preflight_request_skips_authorization() {
-    let service = answering("HTTP/1.1 401 No\r\nContent-Length: 0\r\n\r\n");
-    let web = telling();
+    let service = responding("HTTP/1.1 401 No\r\nContent-Length: 0\r\n\r\n");
+    let web = echo_backend();
     let cors = Cors {
         origins: Origins::Any,
         credentials: false,
@@ -234,6 +234,6 @@ fn a_preflight_request_skips_authorization() {
         "OPTIONS / HTTP/1.1\r\nHost: a\r\nOrigin: https://b\r\nAccess-Control-Request-Method: GET\r\n\r\n";
     assert_eq!(running.send(preflight).status, 204);
     assert!(service.no_more_heads());
-    let answer = running.send("GET / HTTP/1.1\r\nHost: a\r\nOrigin: https://b\r\n\r\n");
-    assert_eq!((answer.status, answer.header("access-control-allow-origin")), (401, Some("*")));
+    let response = running.send("GET / HTTP/1.1\r\nHost: a\r\nOrigin: https://b\r\n\r\n");
+    assert_eq!((response.status, response.header("access-control-allow-origin")), (401, Some("*")));
 }

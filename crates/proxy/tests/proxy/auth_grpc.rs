@@ -8,8 +8,8 @@ use http::{HeaderMap, HeaderValue, Response};
 use portcullis_model::{AuthProtocol, ExternalAuth, Filter, HeaderName};
 
 use crate::support::backend::fields;
-use crate::support::client::Answer;
-use crate::support::http2_backend::{Asked, Http2Backend};
+use crate::support::client::TestResponse;
+use crate::support::http2_backend::{Http2Backend, IncomingRequest};
 use crate::support::model::{cluster_key, origin, requests};
 use crate::support::{Backend, Gateway, Rules, Running};
 
@@ -66,15 +66,15 @@ fn at<'m>(message: &'m [u8], tags: &[usize]) -> &'m [u8] {
 
 /// A service that sends this response to every call, and the buffer that records the last check request.
 fn service(message: Vec<u8>, status: &'static str) -> (Http2Backend, Arc<Mutex<Vec<u8>>>) {
-    let asked: Arc<Mutex<Vec<u8>>> = Arc::default();
-    let kept = Arc::clone(&asked);
-    let backend = Http2Backend::handling(&Builder::new(), move |mut asked: Asked| {
+    let requested: Arc<Mutex<Vec<u8>>> = Arc::default();
+    let kept = Arc::clone(&requested);
+    let backend = Http2Backend::handling(&Builder::new(), move |mut requested: IncomingRequest| {
         let (message, kept) = (message.clone(), Arc::clone(&kept));
         async move {
-            assert_eq!(asked.request.uri().path(), "/envoy.service.auth.v3.Authorization/Check");
-            assert_eq!(asked.request.headers()["content-type"], "application/grpc");
-            assert_eq!(asked.request.headers()["te"], "trailers");
-            let body = asked.body().await;
+            assert_eq!(requested.request.uri().path(), "/envoy.service.auth.v3.Authorization/Check");
+            assert_eq!(requested.request.headers()["content-type"], "application/grpc");
+            assert_eq!(requested.request.headers()["te"], "trailers");
+            let body = requested.body().await;
             assert_eq!(
                 usize::try_from(u32::from_be_bytes(body[1..5].try_into().unwrap())).unwrap(),
                 body.len() - 5
@@ -82,16 +82,16 @@ fn service(message: Vec<u8>, status: &'static str) -> (Http2Backend, Arc<Mutex<V
             *kept.lock().unwrap() = body[5..].to_vec();
             let length = u32::try_from(message.len()).unwrap().to_be_bytes();
             let call = [&[0][..], &length, &message].concat();
-            let mut answer = asked.respond.send_response(Response::new(()), false).unwrap();
-            answer.send_data(Bytes::from(call), false).unwrap();
+            let mut response = requested.respond.send_response(Response::new(()), false).unwrap();
+            response.send_data(Bytes::from(call), false).unwrap();
             let trailers = HeaderMap::from_iter([(
                 http::HeaderName::from_static("grpc-status"),
                 HeaderValue::from_static(status),
             )]);
-            answer.send_trailers(trailers).unwrap();
+            response.send_trailers(trailers).unwrap();
         }
     });
-    (backend, asked)
+    (backend, requested)
 }
 
 fn web() -> Backend {
@@ -99,7 +99,7 @@ fn web() -> Backend {
         while let Some(head) = connection.request() {
             let length = fields(&head, "content-length").first().map_or(0, |length| length.parse().unwrap());
             let body = connection.exactly(length);
-            connection.answer(&format!("{head}{body}"));
+            connection.respond(&format!("{head}{body}"));
         }
     })
 }
@@ -118,7 +118,7 @@ fn guarded(seen: &[&str], body_limit: u32, web: &Backend, service: &Http2Backend
     Running::start(&gateway.backend("auth-h2c", &[service.address]))
 }
 
-fn ask(running: &Running) -> Answer {
+fn send_request(running: &Running) -> TestResponse {
     running.send(
         "POST /a?b=c HTTP/1.1\r\nHost: x.test\r\nCookie: k=v\r\nX-User: root\r\nX-Gone: 1\r\nX-More: a\r\n\
          Content-Length: 5\r\n\r\nhello",
@@ -137,13 +137,13 @@ fn a_grant_changes_the_requests_headers() {
     ];
     let headers = headers.iter().flat_map(|header| field(2, header)).collect::<Vec<u8>>();
     let granted = [headers, field(5, b"x-gone"), field(5, b"host")].concat();
-    let (service, asked) = service([field(1, b""), field(3, &granted)].concat(), "0");
+    let (service, requested) = service([field(1, b""), field(3, &granted)].concat(), "0");
     let web = web();
     let running = guarded(&[], 5, &web, &service);
-    let answer = ask(&running);
-    assert_eq!(answer.status, 200);
-    assert!(answer.body.ends_with("\r\n\r\nhello"));
-    let head = answer.body;
+    let response = send_request(&running);
+    assert_eq!(response.status, 200);
+    assert!(response.body.ends_with("\r\n\r\nhello"));
+    let head = response.body;
     assert_eq!(fields(&head, "x-user"), ["ann"]);
     assert_eq!(fields(&head, "x-more"), ["a", "b"]);
     assert_eq!(fields(&head, "x-gone"), [""; 0]);
@@ -151,9 +151,9 @@ fn a_grant_changes_the_requests_headers() {
         (fields(&head, "host"), fields(&head, "content-length")),
         (vec!["x.test".into()], vec!["5".into()])
     );
-    let asked = asked.lock().unwrap();
-    assert_eq!(at(&asked, &[1, 1, 1, 1, 2]), b"127.0.0.1");
-    let http = at(&asked, &[1, 4, 2]);
+    let requested = requested.lock().unwrap();
+    assert_eq!(at(&requested, &[1, 1, 1, 1, 2]), b"127.0.0.1");
+    let http = at(&requested, &[1, 4, 2]);
     let expected: [(usize, &[u8]); 6] =
         [(2, b"POST"), (4, b"/a?b=c"), (5, b"x.test"), (6, b"http"), (10, b"HTTP/1.1"), (11, b"hello")];
     for (tag, value) in expected {
@@ -180,7 +180,7 @@ fn headers_go_where_their_action_says() {
     let granted = headers.iter().flat_map(|header| field(2, header)).collect::<Vec<u8>>();
     let (service, _) = service([field(1, b""), field(3, &granted)].concat(), "0");
     let web = web();
-    let head = ask(&guarded(&[], 0, &web, &service)).body;
+    let head = send_request(&guarded(&[], 0, &web, &service)).body;
     for (name, values) in [
         ("x-user", &["root"][..]),
         ("x-new", &["1"]),
@@ -207,7 +207,7 @@ fn an_empty_value_is_added_where_it_is_to_be_kept() {
     let granted = headers.iter().flat_map(|header| field(2, header)).collect::<Vec<u8>>();
     let (service, _) = service([field(1, b""), field(3, &granted)].concat(), "0");
     let web = web();
-    let head = ask(&guarded(&[], 0, &web, &service)).body;
+    let head = send_request(&guarded(&[], 0, &web, &service)).body;
     for (name, values) in [("x-user", &[][..]), ("x-new", &[]), ("x-kept", &[""]), ("x-gone", &[""])] {
         assert_eq!(fields(&head, name), values, "{name}");
     }
@@ -234,10 +234,10 @@ fn a_grant_changes_the_query_and_the_response() {
     let mut client = running.client();
     for _ in 0..2 {
         client.send("GET /a?gone=1&b=c&b=d HTTP/1.1\r\nHost: x.test\r\n\r\n");
-        let answer = client.answer();
-        assert!(answer.body.starts_with("GET /a?b=x%26y&new=1 HTTP/1.1\r\n"), "{}", answer.body);
+        let response = client.read_response();
+        assert!(response.body.starts_with("GET /a?b=x%26y&new=1 HTTP/1.1\r\n"), "{}", response.body);
         let named = |name: &str| {
-            let named = answer.headers.iter().filter(|(found, _)| found == name);
+            let named = response.headers.iter().filter(|(found, _)| found == name);
             named.map(|(_, value)| value.clone()).collect::<Vec<_>>()
         };
         assert_eq!(named("set-cookie"), ["a=1", "b=2"]);
@@ -250,7 +250,7 @@ fn a_grant_changes_the_query_and_the_response() {
 fn a_grant_with_an_invalid_header_is_an_error() {
     let granted = field(2, &header("x-user", "ann\r\nx-admin: 1", false));
     let (service, _) = service([field(1, b""), field(3, &granted)].concat(), "0");
-    assert_eq!(ask(&guarded(&[], 0, &web(), &service)).status, 503);
+    assert_eq!(send_request(&guarded(&[], 0, &web(), &service)).status, 503);
 }
 
 /// `DeniedHttpResponse` is returned to the client; without one the status is 403.
@@ -270,14 +270,14 @@ fn a_denial_is_returned_to_the_client() {
     ] {
         let message =
             [field(1, &number(1, 7)), denied.map(|denied| field(2, &denied)).unwrap_or_default()].concat();
-        let (service, asked) = service(message, "0");
+        let (service, requested) = service(message, "0");
         let web = web();
         let running = guarded(&["cookie"], 0, &web, &service);
-        let answer = ask(&running);
-        assert_eq!((answer.status, answer.header("x-why"), answer.body.as_str()), expected);
+        let response = send_request(&running);
+        assert_eq!((response.status, response.header("x-why"), response.body.as_str()), expected);
         assert!(web.no_more_heads());
-        let asked = asked.lock().unwrap();
-        let http = at(&asked, &[1, 4, 2]);
+        let requested = requested.lock().unwrap();
+        let http = at(&requested, &[1, 4, 2]);
         let names: Vec<_> = all(http, 3).into_iter().map(|entry| at(entry, &[1])).collect();
         assert_eq!(
             (names, at(http, &[11])),
@@ -294,7 +294,7 @@ fn without_a_valid_response_nothing_passes() {
         let (service, _) = service(message, status);
         let web = web();
         let running = guarded(&[], 0, &web, &service);
-        assert_eq!(ask(&running).status, 503);
+        assert_eq!(send_request(&running).status, 503);
         assert!(web.no_more_heads());
     }
 }

@@ -7,7 +7,7 @@ use socket2::{Domain, Socket, Type};
 
 use crate::support::http2::{Raw, frame, preface};
 use crate::support::tls::{Authority, secure};
-use crate::support::{Backend, Client, Gateway, PATIENCE, Rules, Running, eventually};
+use crate::support::{Backend, Client, Gateway, Rules, Running, TEST_TIMEOUT, eventually};
 
 /// Text without repetitions, so that reordering is detected.
 fn text(len: usize) -> String {
@@ -20,7 +20,7 @@ fn text(len: usize) -> String {
 pub(crate) fn source() -> Backend {
     Backend::scripted(|connection| {
         while let Some(head) = connection.request() {
-            connection.answer(&text(head.split([' ', '/']).nth(2).unwrap().parse().unwrap()));
+            connection.respond(&text(head.split([' ', '/']).nth(2).unwrap().parse().unwrap()));
         }
     })
 }
@@ -30,20 +30,20 @@ pub(crate) fn narrow(address: SocketAddr) -> TcpStream {
     let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
     socket.set_recv_buffer_size(4096).unwrap();
     socket.set_tcp_mss(536).unwrap();
-    socket.set_read_timeout(Some(PATIENCE)).unwrap();
+    socket.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
     socket.connect(&address.into()).unwrap();
     socket.into()
 }
 
 /// Several concurrent clients request responses from a [`source`] that end at many different buffer offsets.
 pub(crate) fn all_arrives<S: Read + Write>(connect: impl Fn() -> Client<S>) {
-    let asking = |len: usize| {
+    let request_bytes = |len: usize| {
         let mut client = connect();
         client.send(format!("GET /{len} HTTP/1.1\r\nhost: a.test\r\n\r\n"));
         (len, client)
     };
-    for (len, mut client) in (17_000..400_000).step_by(11_500).map(asking).collect::<Vec<_>>() {
-        assert!(client.answer().body == text(len), "{len} bytes");
+    for (len, mut client) in (17_000..400_000).step_by(11_500).map(request_bytes).collect::<Vec<_>>() {
+        assert!(client.read_response().body == text(len), "{len} bytes");
     }
 }
 
@@ -65,7 +65,7 @@ fn a_slow_client_gets_the_whole_response_to_its_last_request_also_if_more_came_w
             "GET /100000 HTTP/1.1\r\nhost: a.test\r\nconnection: close\r\n\r\n{}",
             "x".repeat(more)
         ));
-        assert!(client.answer().body == text(100_000), "{more} bytes more");
+        assert!(client.read_response().body == text(100_000), "{more} bytes more");
         assert_eq!(client.rest(), "");
     }
 }
@@ -79,7 +79,7 @@ fn a_slow_client_that_speaks_after_its_last_request_gets_the_whole_response() {
     let is_sent = |line: &str| line.starts_with("portcullis_requests_total") && line.ends_with(" 1");
     eventually(|| running.metrics().lines().any(is_sent).then_some(()));
     client.send("\r\n");
-    assert!(client.answer().body == text(16_000));
+    assert!(client.read_response().body == text(16_000));
 }
 
 /// rustls buffers records that do not fit the socket, and sends them only when flushed again.
@@ -98,15 +98,15 @@ fn the_request_after_a_large_body_begins_where_that_ends() {
     let backend = Backend::scripted(|connection| {
         let head = connection.until("\r\n\r\n");
         let is_whole = head.starts_with("PUT") && connection.exactly(LEN) == text(LEN);
-        connection.answer(&is_whole.to_string());
+        connection.respond(&is_whole.to_string());
         let head = connection.until("\r\n\r\n");
-        connection.answer(head.lines().next().unwrap());
+        connection.respond(head.lines().next().unwrap());
     });
     let running = Running::start(&Gateway::to(backend.address));
     let mut client = running.client();
     let put = format!("PUT / HTTP/1.1\r\nhost: a\r\ncontent-length: {LEN}\r\n\r\n{}", text(LEN));
     client.send(put + "GET /next HTTP/1.1\r\nhost: a\r\n\r\n");
-    assert_eq!([client.answer().body, client.answer().body], ["true", "GET /next HTTP/1.1"]);
+    assert_eq!([client.read_response().body, client.read_response().body], ["true", "GET /next HTTP/1.1"]);
 }
 
 /// The connection must be closed, not treated as idle with part of its response unsent.
@@ -115,12 +115,12 @@ fn a_client_that_is_too_slow_for_the_last_bytes_is_cut_off() {
     let backend = source();
     let rules = Rules::new().to("/", "web").timeouts(Some(500), None);
     let running = Running::start(&Gateway::new().http("", rules).backend("web", &[backend.address]));
-    let asking = |len: usize| {
+    let request_bytes = |len: usize| {
         let mut stream = narrow(running.address());
         write!(stream, "GET /{len} HTTP/1.1\r\nhost: a\r\n\r\n").unwrap();
         (len, stream)
     };
-    let clients: Vec<_> = (1..=20).map(|step| asking(step * 10_000)).collect();
+    let clients: Vec<_> = (1..=20).map(|step| request_bytes(step * 10_000)).collect();
     eventually(|| running.metrics().contains("request_duration_seconds_count 20\n").then_some(()));
     for (len, mut stream) in clients {
         let mut status = [0; 12];
@@ -136,7 +136,7 @@ fn a_client_that_is_too_slow_for_the_last_bytes_is_cut_off() {
 }
 
 /// A HEADERS frame for stream 1 that requests 20,000 bytes from a [`source`].
-fn asking_for_20_000() -> Vec<u8> {
+fn request_for_20_000() -> Vec<u8> {
     frame(1, 5, 1, b"\x82\x86\x04\x06/20000\x01\x01a")
 }
 
@@ -146,7 +146,7 @@ fn a_response_that_fills_the_window_exactly_ends() {
     let backend = source();
     let running = Running::start(&Gateway::to(backend.address));
     let mut client = Raw::connect(running.address(), &[&[0, 4][..], &20_000_u32.to_be_bytes()].concat());
-    client.send(&asking_for_20_000());
+    client.send(&request_for_20_000());
     assert!(client.until(&[0, 1, 0, 0, 0, 1]), "DATA with END_STREAM");
 }
 
@@ -157,11 +157,11 @@ fn a_closing_http2_connection_lets_its_client_finish_reading() {
     let running = Running::start(&Gateway::to(backend.address));
     let mut stream = narrow(running.address());
     let goaway = frame(7, 0, 0, &[0; 8]);
-    stream.write_all(&[preface(), asking_for_20_000(), goaway].concat()).unwrap();
-    let (mut heard, mut part) = (Vec::new(), [0; 512]);
+    stream.write_all(&[preface(), request_for_20_000(), goaway].concat()).unwrap();
+    let (mut received, mut part) = (Vec::new(), [0; 512]);
     while let read @ 1.. = stream.read(&mut part).unwrap() {
-        heard.extend_from_slice(&part[..read]);
+        received.extend_from_slice(&part[..read]);
         stream.write_all(&frame(8, 0, 0, &1_u32.to_be_bytes())).unwrap();
     }
-    assert!(String::from_utf8_lossy(&heard).contains(&text(20_000)[19_992..]));
+    assert!(String::from_utf8_lossy(&received).contains(&text(20_000)[19_992..]));
 }

@@ -73,11 +73,11 @@ fn insecure_fallback_accepts_all_clients_and_forwards_only_valid_certificates() 
     let certificate = server.server(&["a.test"]);
     let listener = guarded(&certificate, ClientMode::AllowInsecureFallback, &[&one]);
     let running = Running::start(&gateway(listener, &backend));
-    for (own, told) in
+    for (own, reported) in
         [(Some(one.client_certificate("c")), 1), (Some(other.client_certificate("c")), 0), (None, 0)]
     {
         assert_eq!(status(client(&running, &server, own.as_deref())), Some(200));
-        assert_eq!(fields(&backend.head(), "x-forwarded-client-cert").len(), told, "{own:?}");
+        assert_eq!(fields(&backend.head(), "x-forwarded-client-cert").len(), reported, "{own:?}");
     }
 }
 
@@ -98,11 +98,11 @@ fn backends_receive_the_client_identity() {
         let running = Running::with(&gateway(listener.clone(), &backend), options.clone());
         let mut client = client(&running, &authority, Some(&own)).unwrap();
         client.send("GET / HTTP/1.1\r\nHost: a.test\r\nX-Forwarded-Client-Cert: Subject=\"CN=root\"\r\n\r\n");
-        assert_eq!(client.answer().status, 200);
-        let told = fields(&backend.head(), "x-forwarded-client-cert");
-        assert_eq!(told.len(), 1);
-        let list: Vec<&str> = told[0].split(", ").collect();
-        assert_eq!(list.len(), elements, "{told:?}");
+        assert_eq!(client.read_response().status, 200);
+        let reported = fields(&backend.head(), "x-forwarded-client-cert");
+        assert_eq!(reported.len(), 1);
+        let list: Vec<&str> = reported[0].split(", ").collect();
+        assert_eq!(list.len(), elements, "{reported:?}");
         let last = list.last().unwrap();
         assert!(last.starts_with("Hash=") && last.ends_with(";Subject=\"CN=client one\""), "{last}");
     }
@@ -164,7 +164,7 @@ fn removing_a_ca_closes_the_connections_that_it_validated() {
             if head.starts_with("GET /late") {
                 gone.lock().unwrap().recv().unwrap();
             }
-            connection.answer("web");
+            connection.respond("web");
         }
     });
     let (authority, other) = (Authority::new(), Authority::new());
@@ -186,11 +186,11 @@ fn removing_a_ca_closes_the_connections_that_it_validated() {
     idle.stream.read_to_end(&mut rest).ok();
     assert_eq!(rest, b"");
     go.send(()).unwrap();
-    let answer = busy.answer();
-    assert_eq!((answer.status, answer.body.as_str()), (200, "web"));
-    assert_eq!(answer.header("connection"), Some("close"));
-    let answer = stays.get("a.test", "/");
-    assert_eq!((answer.status, answer.header("connection")), (200, None));
+    let response = busy.read_response();
+    assert_eq!((response.status, response.body.as_str()), (200, "web"));
+    assert_eq!(response.header("connection"), Some("close"));
+    let response = stays.get("a.test", "/");
+    assert_eq!((response.status, response.header("connection")), (200, None));
 }
 
 /// Connections that do not close by themselves are closed after a timeout.
@@ -250,8 +250,8 @@ fn http2_gets_goaway() {
     backend.head();
     running.apply(&of(&other));
     go.send(()).unwrap();
-    let mut said = Vec::new();
-    client.stream.read_to_end(&mut said).ok();
-    assert_eq!(goaway(&said), Some(0));
-    assert!(said.windows(4).any(|window| window == b"late"), "the stream ended as it should");
+    let mut output = Vec::new();
+    client.stream.read_to_end(&mut output).ok();
+    assert_eq!(goaway(&output), Some(0));
+    assert!(output.windows(4).any(|window| window == b"late"), "the stream ended as it should");
 }

@@ -8,7 +8,7 @@ use portcullis_model::ContentCoding::{Brotli, Gzip, Zstd};
 use portcullis_model::{Compression, Filter};
 
 use crate::support::http2::{Http2, run};
-use crate::support::http2_backend::{Asked, Http2Backend};
+use crate::support::http2_backend::{Http2Backend, IncomingRequest};
 use crate::support::http3::{Http3, request};
 use crate::support::tls::{Authority, http3};
 use crate::support::{Backend, Client, Gateway, Rules, Running};
@@ -249,11 +249,14 @@ fn trailers_follow_the_compressed_body_from_either_kind_of_backend() {
     let (_backend, over_http1) = serving(
         "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhi\r\n0\r\nx-sum: 1\r\n\r\n".to_owned(),
     );
-    let backend = Http2Backend::handling(&h2::server::Builder::new(), |mut call: Asked| async move {
-        let mut stream = call.respond.send_response(Response::new(()), false).unwrap();
-        stream.send_data("hi".into(), false).unwrap();
-        stream.send_trailers(HeaderMap::from_iter([(HeaderName::from_static("x-sum"), 1.into())])).unwrap();
-    });
+    let backend =
+        Http2Backend::handling(&h2::server::Builder::new(), |mut call: IncomingRequest| async move {
+            let mut stream = call.respond.send_response(Response::new(()), false).unwrap();
+            stream.send_data("hi".into(), false).unwrap();
+            stream
+                .send_trailers(HeaderMap::from_iter([(HeaderName::from_static("x-sum"), 1.into())]))
+                .unwrap();
+        });
     for setup in [over_http1, Setup::new("web-h2c", backend.address)] {
         for protocol in PROTOCOLS {
             let received = setup.fetch(protocol, "GET", "br");

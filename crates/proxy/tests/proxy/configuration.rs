@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use portcullis_proxy::{BindFailure, Drain};
 
-use crate::support::{Backend, Client, Gateway, PATIENCE, Rules, Running, admin, eventually};
+use crate::support::{Backend, Client, Gateway, Rules, Running, TEST_TIMEOUT, admin, eventually};
 
 #[test]
 fn a_change_is_swapped_in_under_open_connections() {
@@ -45,8 +45,8 @@ fn a_tunnel_notices_no_change() {
     let server = Backend::scripted(|connection| {
         connection.request();
         connection.write("HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: x\r\n\r\n");
-        let said = connection.exactly(2);
-        connection.write(said);
+        let output = connection.exactly(2);
+        connection.write(output);
     });
     let mut running = Running::start(&Gateway::to(server.address));
     let mut client = running.client();
@@ -68,8 +68,8 @@ fn a_removed_port_is_closed_and_can_be_added_again() {
     assert_eq!(open.get("a", "/").status, 200);
     running.apply(&gateway.clone().at([127, 0, 0, 2]).model());
     eventually(|| TcpStream::connect(address).err());
-    let answer = open.get("a", "/");
-    assert_eq!((answer.status, answer.header("connection")), (404, Some("close")));
+    let response = open.get("a", "/");
+    assert_eq!((response.status, response.header("connection")), (404, Some("close")));
     assert_eq!(Client::connect(running.bound[1].1).get("a", "/").body, "web");
 }
 
@@ -83,10 +83,10 @@ fn a_port_in_use_is_reported_and_bound_when_it_is_free() {
     model.ports.insert(portcullis_model::BindAddress::tcp(address.ip(), address.port()), port);
     let running = Running::idle(Running::options());
     running.proxy.apply(&model.into());
-    let report = running.reports.recv_timeout(PATIENCE).unwrap();
+    let report = running.reports.recv_timeout(TEST_TIMEOUT).unwrap();
     assert_eq!(report.result, Err(BindFailure::InUse));
     drop(taken);
-    let report = running.reports.recv_timeout(PATIENCE).unwrap();
+    let report = running.reports.recv_timeout(TEST_TIMEOUT).unwrap();
     assert_eq!(report.result, Ok(address));
     assert_eq!(Client::connect(address).get("a", "/").body, "web");
 }
@@ -107,7 +107,7 @@ fn ready_after_the_first_configuration_and_not_while_draining() {
     assert_eq!(client.get("a", "/").header("connection"), None);
     let counted = "portcullis_requests_total{reason=\"ok\"} 2\n";
     eventually(|| admin(address, "/metrics").1.contains(counted).then_some(()));
-    assert!(running.proxy.drain(Drain { delay: Duration::ZERO, timeout: PATIENCE }));
+    assert!(running.proxy.drain(Drain { delay: Duration::ZERO, timeout: TEST_TIMEOUT }));
     assert_eq!(admin(address, "/readyz").0, 503);
     assert_eq!(client.rest(), "", "an idle connection ends");
     assert!(TcpStream::connect(running.address()).is_err(), "nothing is accepted any more");
@@ -122,11 +122,11 @@ fn accepting_goes_on_for_the_drain_delay() {
     let delay = Duration::from_secs(1);
     std::thread::scope(|scope| {
         let began = Instant::now();
-        let drain = scope.spawn(|| running.proxy.drain(Drain { delay, timeout: PATIENCE }));
+        let drain = scope.spawn(|| running.proxy.drain(Drain { delay, timeout: TEST_TIMEOUT }));
         eventually(|| (admin(admin_address, "/readyz").0 == 503).then_some(()));
-        let answer = running.client().get("a", "/");
+        let response = running.client().get("a", "/");
         if began.elapsed() < delay {
-            assert_eq!((answer.body.as_str(), answer.header("connection")), ("web", None));
+            assert_eq!((response.body.as_str(), response.header("connection")), ("web", None));
         }
         eventually(|| TcpStream::connect(running.address()).err());
         assert!(began.elapsed() >= delay);
@@ -143,11 +143,11 @@ fn an_in_flight_request_completes_and_then_its_connection_closes() {
     server.head();
     std::thread::scope(|scope| {
         let proxy = &running.proxy;
-        let drain = scope.spawn(move || proxy.drain(Drain { delay: Duration::ZERO, timeout: PATIENCE }));
+        let drain = scope.spawn(move || proxy.drain(Drain { delay: Duration::ZERO, timeout: TEST_TIMEOUT }));
         eventually(|| TcpStream::connect(running.address()).err());
         go.send(()).unwrap();
-        let answer = client.answer();
-        assert_eq!((answer.body.as_str(), answer.header("connection")), ("late", Some("close")));
+        let response = client.read_response();
+        assert_eq!((response.body.as_str(), response.header("connection")), ("late", Some("close")));
         assert!(drain.join().unwrap());
     });
 }
@@ -187,7 +187,7 @@ fn the_access_log_says_why_a_request_failed() {
 
 /// Log rotation renames the file and requests a reopen. No line is lost in between.
 #[test]
-fn the_access_log_is_reopened_when_asked_and_kept_when_that_fails() {
+fn the_access_log_is_reopened_on_request_and_kept_when_that_fails() {
     use portcullis_proxy::{AccessLogFormat, AccessLogOptions};
     let folder = tempfile::tempdir().unwrap();
     let (path, moved) = (folder.path().join("access.log"), folder.path().join("access.log.1"));
@@ -221,10 +221,13 @@ fn a_trusted_client_may_ask_how_its_request_was_handled() {
     options.debug_header = HeaderName::new("x-debug");
     assert_eq!(Running::with(&gateway, options.clone()).send(request).header("x-debug"), None);
     options.trusted_proxies = vec!["127.0.0.1/32".parse().unwrap()];
-    let answer = Running::with(&gateway, options).send(request);
+    let response = Running::with(&gateway, options).send(request);
     let expected = format!("endpoint={}; attempts=1; reason=ok", backend.address);
-    let told = answer.header("x-debug").unwrap();
-    assert!(told.contains(&expected) && told.contains("route=HTTPRoute/default/route; rule=0"), "{told}");
+    let reported = response.header("x-debug").unwrap();
+    assert!(
+        reported.contains(&expected) && reported.contains("route=HTTPRoute/default/route; rule=0"),
+        "{reported}"
+    );
     assert!(!backend.head().to_lowercase().contains("x-debug"));
 }
 
@@ -236,8 +239,8 @@ fn a_proxy_header_names_the_client() {
     options.proxy_protocol_ports = vec![0];
     let running = Running::with(&Gateway::to(backend.address), options);
     let request = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
-    let answer = running.send(&format!("PROXY TCP4 192.0.2.7 127.0.0.1 4000 80\r\n{request}"));
-    assert_eq!(answer.status, 200);
+    let response = running.send(&format!("PROXY TCP4 192.0.2.7 127.0.0.1 4000 80\r\n{request}"));
+    assert_eq!(response.status, 200);
     assert_eq!(fields(&backend.head(), "x-forwarded-for"), ["192.0.2.7"]);
     let mut without = running.client();
     without.send(request);

@@ -11,11 +11,11 @@ use crate::support::http2::{Http2, get, run};
 use crate::support::http3::{Http3, request};
 use crate::support::model::{cluster_key, forward, origin, requests};
 use crate::support::tls::{Authority, http3};
-use crate::support::{Backend, Client, Gateway, PATIENCE, Rules, Running, fields};
+use crate::support::{Backend, Client, Gateway, Rules, Running, TEST_TIMEOUT, fields};
 
 const ALICE: &str = "Authorization: NTLM alice\r\n";
 
-/// A backend that authenticates connections: it responds with the last credentials seen on the connection, or `nobody`.
+/// A backend that authenticates connections: it responds with the last credentials seen on the connection, or `closed_port`.
 struct Sessions {
     backend: Backend,
     /// The user of each request.
@@ -34,7 +34,7 @@ fn sessions() -> Sessions {
             let credentials = [fields(&head, "authorization"), fields(&head, "proxy-authorization")].concat();
             user = credentials.last().map_or(user, |value| value.rsplit(' ').next().unwrap().to_owned());
             let _ = on_request.send(user.clone());
-            connection.answer(&user);
+            connection.respond(&user);
         }
         let _ = on_close.send(user);
     });
@@ -48,7 +48,7 @@ fn start(gateway: &Gateway) -> Running {
 
 fn user(client: &mut Client, headers: &str) -> String {
     client.send(format!("GET / HTTP/1.1\r\nHost: a.test\r\n{headers}\r\n"));
-    client.answer().body
+    client.read_response().body
 }
 
 #[test]
@@ -70,7 +70,7 @@ fn the_connection_serves_its_client_alone_and_closes_with_it() {
             assert_eq!(user(&mut alice, ""), "alice", "{credentials}");
         }
         drop(alice);
-        assert_eq!(web.closed.recv_timeout(PATIENCE / 2).unwrap(), "alice");
+        assert_eq!(web.closed.recv_timeout(TEST_TIMEOUT / 2).unwrap(), "alice");
         assert_eq!(web.backend.connections(), 2);
     }
 }
@@ -102,7 +102,7 @@ fn the_client_stays_with_its_backend_and_endpoint() {
 fn a_pinned_connection_that_the_backend_has_closed_is_replaced() {
     let backend = Backend::scripted(|connection| {
         connection.request();
-        connection.answer(&connection.number.to_string());
+        connection.respond(&connection.number.to_string());
     });
     let running = start(&Gateway::to(backend.address));
     let mut alice = running.client();
@@ -120,8 +120,8 @@ fn a_client_keeps_no_more_connections_than_the_limit() {
     let mut alice = running.client();
     user(&mut alice, ALICE);
     alice.send(format!("GET /second HTTP/1.1\r\nHost: a.test\r\n{ALICE}\r\n"));
-    assert_eq!(alice.answer().body, "alice");
-    assert_eq!(first.closed.recv_timeout(PATIENCE / 2).unwrap(), "alice");
+    assert_eq!(alice.read_response().body, "alice");
+    assert_eq!(first.closed.recv_timeout(TEST_TIMEOUT / 2).unwrap(), "alice");
 }
 
 #[test]
@@ -144,9 +144,9 @@ fn the_connection_to_a_mirror_closes_after_its_request() {
     let running = start(&gateway.backend("web", &[web.address]).backend("copies", &[copies.backend.address]));
     let mut alice = running.client();
     user(&mut alice, ALICE);
-    assert_eq!(copies.closed.recv_timeout(PATIENCE / 2).unwrap(), "alice");
+    assert_eq!(copies.closed.recv_timeout(TEST_TIMEOUT / 2).unwrap(), "alice");
     user(&mut running.client(), "");
-    assert_eq!([(); 2].map(|()| copies.served.recv_timeout(PATIENCE).unwrap()), ["alice", "nobody"]);
+    assert_eq!([(); 2].map(|()| copies.served.recv_timeout(TEST_TIMEOUT).unwrap()), ["alice", "nobody"]);
 }
 
 #[test]
@@ -162,7 +162,7 @@ fn it_holds_for_http2_clients() {
         assert_eq!(other.get("a.test", "/").await.body, "nobody");
         assert_eq!(alice.get("a.test", "/").await.body, "alice");
     });
-    assert_eq!(web.closed.recv_timeout(PATIENCE / 2).unwrap(), "alice");
+    assert_eq!(web.closed.recv_timeout(TEST_TIMEOUT / 2).unwrap(), "alice");
 }
 
 #[test]

@@ -4,7 +4,7 @@ use portcullis_model::{
     Cors, Filter, HeaderMatch, HeaderModifier, HeaderName, Listed, OriginPattern, Origins, ValueMatch,
 };
 
-use crate::support::client::Answer;
+use crate::support::client::TestResponse;
 use crate::support::model::{forward, prefix};
 use crate::support::{Backend, Gateway, Rules, Running};
 
@@ -38,18 +38,19 @@ fn served(cors: Cors) -> (Backend, Running) {
     (backend, running)
 }
 
-fn preflight(running: &Running, fields: &str) -> Answer {
+fn preflight(running: &Running, fields: &str) -> TestResponse {
     running.send(&format!("OPTIONS / HTTP/1.1\r\nHost: a\r\n{fields}\r\n"))
 }
 
-fn told(answer: &Answer) -> Vec<(&str, &str)> {
-    let told = answer.headers.iter().filter(|(name, _)| name.starts_with("access-control") || name == "vary");
-    told.map(|(name, value)| (name.as_str(), value.as_str())).collect()
+fn observed(response: &TestResponse) -> Vec<(&str, &str)> {
+    let reported =
+        response.headers.iter().filter(|(name, _)| name.starts_with("access-control") || name == "vary");
+    reported.map(|(name, value)| (name.as_str(), value.as_str())).collect()
 }
 
 /// HTTPCORSFilter: allowed origins receive the lists as configured.
 #[test]
-fn a_preflight_request_is_answered_with_what_the_filter_lists() {
+fn a_preflight_request_gets_what_the_filter_lists() {
     let (backend, running) = served(Cors {
         credentials: true,
         methods: Listed::Only(vec!["GET".into(), "OPTIONS".into()]),
@@ -58,13 +59,13 @@ fn a_preflight_request_is_answered_with_what_the_filter_lists() {
         max_age: 3600,
         ..cors()
     });
-    let answer = preflight(
+    let response = preflight(
         &running,
         "Origin: https://a.b.bar.test\r\nAccess-Control-Request-Method: PUT\r\nAccess-Control-Request-Headers: x-9\r\n",
     );
-    assert_eq!(answer.status, 204);
+    assert_eq!(response.status, 204);
     assert_eq!(
-        told(&answer),
+        observed(&response),
         [
             ("vary", "Origin"),
             ("access-control-allow-origin", "https://a.b.bar.test"),
@@ -83,16 +84,16 @@ fn a_preflight_request_is_answered_with_what_the_filter_lists() {
 fn a_disallowed_origin_gets_no_cors_headers() {
     let (backend, running) = served(cors());
     for origin in ["https://foo.test", "http://www.foo.test", "null", "https://www.foo.test\r\nOrigin: x"] {
-        let answer =
+        let response =
             preflight(&running, &format!("Origin: {origin}\r\nAccess-Control-Request-Method: GET\r\n"));
-        assert_eq!((answer.status, told(&answer)), (204, vec![("vary", "Origin")]), "{origin}");
+        assert_eq!((response.status, observed(&response)), (204, vec![("vary", "Origin")]), "{origin}");
     }
     assert!(backend.no_more_heads());
 }
 
 /// HTTPCORSFilter: with credentials no header is `*`. The requested value is echoed, or the header is omitted.
 #[test]
-fn with_credentials_what_is_asked_for_is_echoed() {
+fn with_credentials_the_requested_value_is_echoed() {
     let everything = |credentials| Cors {
         origins: Origins::Any,
         credentials,
@@ -101,7 +102,7 @@ fn with_credentials_what_is_asked_for_is_echoed() {
         exposed_headers: Listed::All,
         max_age: 5,
     };
-    let asked = "Origin: https://x.test:1234\r\nAccess-Control-Request-Method: PUT\r\n";
+    let requested = "Origin: https://x.test:1234\r\nAccess-Control-Request-Method: PUT\r\n";
     let headers = "Access-Control-Request-Headers: x-1, authorization\r\n";
     let (_backend, running) = served(everything(true));
     let with = [
@@ -111,9 +112,9 @@ fn with_credentials_what_is_asked_for_is_echoed() {
         ("access-control-allow-methods", "PUT"),
         ("access-control-max-age", "5"),
     ];
-    assert_eq!(told(&preflight(&running, asked)), with);
-    let answer = preflight(&running, &format!("{asked}{headers}"));
-    assert_eq!(answer.header("access-control-allow-headers"), Some("x-1, authorization"));
+    assert_eq!(observed(&preflight(&running, requested)), with);
+    let response = preflight(&running, &format!("{requested}{headers}"));
+    assert_eq!(response.header("access-control-allow-headers"), Some("x-1, authorization"));
     let (_backend, running) = served(everything(false));
     let without = [
         ("access-control-allow-origin", "*"),
@@ -122,7 +123,7 @@ fn with_credentials_what_is_asked_for_is_echoed() {
         ("access-control-allow-headers", "x-1, authorization"),
         ("access-control-max-age", "5"),
     ];
-    assert_eq!(told(&preflight(&running, &format!("{asked}{headers}"))), without);
+    assert_eq!(observed(&preflight(&running, &format!("{requested}{headers}"))), without);
 }
 
 /// The filter replaces the backend's CORS headers, and keeps its Vary.
@@ -141,14 +142,20 @@ fn an_actual_response_has_the_filters_fields_and_not_the_backends() {
     let rules = Rules::new().to("/", "web").filters(vec![Filter::RequestHeaders(set), Filter::Cors(cors())]);
     let running = Running::start(&Gateway::new().http("", rules).backend("web", &[backend.address]));
     let mut client = running.client();
-    let mut ask = |origin: &str| {
+    let mut send_request = |origin: &str| {
         client.send(format!("GET / HTTP/1.1\r\nHost: a\r\n{origin}\r\n"));
-        told(&client.answer()).iter().map(|(name, value)| format!("{name}: {value}")).collect::<Vec<_>>()
+        observed(&client.read_response())
+            .iter()
+            .map(|(name, value)| format!("{name}: {value}"))
+            .collect::<Vec<_>>()
     };
     let allowed = "Origin: https://www.foo.test\r\n";
-    assert_eq!(ask(allowed), ["vary: Accept,Origin", "access-control-allow-origin: https://www.foo.test"]);
-    assert_eq!(ask("Origin: https://evil.test\r\n"), ["vary: Accept,Origin"]);
-    assert_eq!(ask(""), ["vary: Accept,Origin"]);
+    assert_eq!(
+        send_request(allowed),
+        ["vary: Accept,Origin", "access-control-allow-origin: https://www.foo.test"]
+    );
+    assert_eq!(send_request("Origin: https://evil.test\r\n"), ["vary: Accept,Origin"]);
+    assert_eq!(send_request(""), ["vary: Accept,Origin"]);
 }
 
 /// Without CORS headers a script would see that the request failed, but not why.
@@ -156,14 +163,14 @@ fn an_actual_response_has_the_filters_fields_and_not_the_backends() {
 fn an_error_of_the_proxy_has_the_fields_too() {
     let rules = Rules::new().to("/", "web").filters(vec![Filter::Cors(cors())]);
     let running = Running::start(&Gateway::new().http("", rules).backend("web", &[]));
-    let answer = running.send("GET / HTTP/1.1\r\nHost: a\r\nOrigin: https://www.foo.test\r\n\r\n");
-    assert_eq!(answer.status, 503);
-    assert_eq!(answer.header("access-control-allow-origin"), Some("https://www.foo.test"));
+    let response = running.send("GET / HTTP/1.1\r\nHost: a\r\nOrigin: https://www.foo.test\r\n\r\n");
+    assert_eq!(response.status, 503);
+    assert_eq!(response.header("access-control-allow-origin"), Some("https://www.foo.test"));
 }
 
 /// The rule that would match the actual request responds, even if no rule matches OPTIONS.
 #[test]
-fn a_preflight_request_is_answered_by_the_rule_that_it_announces() {
+fn a_preflight_request_is_handled_by_the_rule_that_it_announces() {
     let backend = Backend::named("web");
     let mut put = prefix("/");
     put.method = Some("PUT".into());
@@ -175,23 +182,23 @@ fn a_preflight_request_is_answered_by_the_rule_that_it_announces() {
     let rules = Rules::new().rule("/", forward(&[("web", 1)])).matching(vec![put]).filters(max_age(1));
     let rules = rules.rule("/", forward(&[("web", 1)])).matching(vec![get]).filters(max_age(2));
     let running = Running::start(&Gateway::new().http("", rules).backend("web", &[backend.address]));
-    let ask = |fields: &str| {
-        let answer = preflight(&running, &format!("Origin: https://www.foo.test\r\n{fields}"));
-        let max_age = answer.header("access-control-max-age").map(str::to_owned);
-        (answer.status, max_age.unwrap_or_default())
+    let send_request = |fields: &str| {
+        let response = preflight(&running, &format!("Origin: https://www.foo.test\r\n{fields}"));
+        let max_age = response.header("access-control-max-age").map(str::to_owned);
+        (response.status, max_age.unwrap_or_default())
     };
     let promised = "Access-Control-Request-Headers: X-Version\r\n";
-    assert_eq!(ask(&format!("Access-Control-Request-Method: PUT\r\n{promised}")), (204, "1".into()));
-    assert_eq!(ask("Access-Control-Request-Method: GET\r\n"), (204, "2".into()));
-    assert_eq!(ask("Access-Control-Request-Method: PUT\r\n"), (404, String::new()));
-    assert_eq!(ask(""), (404, String::new()));
+    assert_eq!(send_request(&format!("Access-Control-Request-Method: PUT\r\n{promised}")), (204, "1".into()));
+    assert_eq!(send_request("Access-Control-Request-Method: GET\r\n"), (204, "2".into()));
+    assert_eq!(send_request("Access-Control-Request-Method: PUT\r\n"), (404, String::new()));
+    assert_eq!(send_request(""), (404, String::new()));
 }
 
 /// Without the filter a preflight request is a request like any other.
 #[test]
-fn without_a_filter_the_backend_answers_preflight_requests() {
+fn without_a_filter_the_backend_handles_preflight_requests() {
     let backend = Backend::named("web");
     let running = Running::start(&Gateway::to(backend.address));
-    let answer = preflight(&running, "Origin: https://a\r\nAccess-Control-Request-Method: GET\r\n");
-    assert_eq!((answer.status, answer.body.as_str()), (200, "web"));
+    let response = preflight(&running, "Origin: https://a\r\nAccess-Control-Request-Method: GET\r\n");
+    assert_eq!((response.status, response.body.as_str()), (200, "web"));
 }

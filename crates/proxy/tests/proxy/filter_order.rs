@@ -6,7 +6,7 @@ use portcullis_model::{
     Cors, Filter, FilterMove, FilterPlace, Listed, ListenerOptions, Model, Origins, Port,
 };
 
-use crate::auth::{answering, auth, telling};
+use crate::auth::{auth, echo_backend, responding};
 use crate::compression::compression;
 use crate::support::{Gateway, Rules, Running};
 
@@ -28,8 +28,8 @@ fn moved(model: &Model, filter: &str, before: &str) -> Arc<Model> {
 
 #[test]
 fn moving_a_filter_changes_which_requests_and_replies_it_sees() {
-    let service = answering("HTTP/1.1 401 No\r\nContent-Length: 30\r\n\r\nthirty bytes of text, exactly.");
-    let web = telling();
+    let service = responding("HTTP/1.1 401 No\r\nContent-Length: 30\r\n\r\nthirty bytes of text, exactly.");
+    let web = echo_backend();
     let cors = Filter::Cors(Cors {
         origins: Origins::Any,
         credentials: false,

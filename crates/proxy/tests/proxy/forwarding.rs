@@ -5,7 +5,7 @@ use portcullis_model::{
     ReplacementPath, RewriteUrl,
 };
 
-use crate::support::backend::{fields, nobody};
+use crate::support::backend::{closed_port, fields};
 use crate::support::model::forward;
 use crate::support::{Backend, Gateway, Rules, Running};
 
@@ -15,26 +15,26 @@ fn requests_and_connections_are_reused_both_sides() {
     let running = Running::start(&Gateway::to(backend.address));
     let mut client = running.client();
     for _ in 0..5 {
-        let answer = client.get("a.test", "/");
-        assert_eq!((answer.status, answer.body.as_str()), (200, "web"));
+        let response = client.get("a.test", "/");
+        assert_eq!((response.status, response.body.as_str()), (200, "web"));
     }
     assert_eq!(backend.connections(), 1);
     assert!(backend.head().starts_with("GET / HTTP/1.1\r\n"));
 }
 
 #[test]
-fn pipelined_requests_are_answered_in_order() {
+fn pipelined_requests_get_responses_in_order() {
     let backend = Backend::scripted(|connection| {
         while let Some(head) = connection.request() {
             let path = head.split(' ').nth(1).unwrap().to_owned();
-            connection.answer(&path);
+            connection.respond(&path);
         }
     });
     let running = Running::start(&Gateway::to(backend.address));
     let mut client = running.client();
     client.send("GET /1 HTTP/1.1\r\nHost: a\r\n\r\nGET /2 HTTP/1.1\r\nHost: a\r\n\r\nGET /3 HTTP/1.1\r\nHost: a\r\n\r\n");
     for expected in ["/1", "/2", "/3"] {
-        assert_eq!(client.answer().body, expected);
+        assert_eq!(client.read_response().body, expected);
     }
 }
 
@@ -58,18 +58,18 @@ fn bodies_are_streamed_with_their_framing() {
                 Some(length) => connection.exactly(length.parse().unwrap()),
                 None => connection.until("0\r\n\r\n"),
             };
-            connection.answer(&body);
+            connection.respond(&body);
         }
     });
     let running = Running::start(&Gateway::to(backend.address));
-    let answer = running.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nhello");
-    assert_eq!(answer.body, "hello");
+    let response = running.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nhello");
+    assert_eq!(response.body, "hello");
     let mut client = running.client();
     client.send("POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhe\r\n");
     assert!(backend.head().starts_with("POST"));
     assert!(fields(&backend.head(), "transfer-encoding").contains(&"chunked".to_owned()));
     client.send("3\r\nllo\r\n0\r\n\r\n");
-    assert!(client.answer().body.contains("llo"));
+    assert!(client.read_response().body.contains("llo"));
 }
 
 #[test]
@@ -78,7 +78,7 @@ fn a_large_body_goes_both_ways() {
         let head = connection.request().unwrap();
         let length: usize = fields(&head, "content-length")[0].parse().unwrap();
         let body = connection.exactly(length);
-        connection.answer(&body);
+        connection.respond(&body);
     });
     let running = Running::start(&Gateway::to(backend.address));
     let body = "0123456789abcdef".repeat(256 * 1024); // 4 MiB
@@ -96,10 +96,10 @@ fn trailers_pass_both_ways() {
             .write("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n0\r\nx-check: 2\r\n\r\n");
     });
     let running = Running::start(&Gateway::to(backend.address));
-    let answer = running.send(
+    let response = running.send(
         "POST / HTTP/1.1\r\nHost: a\r\nTE: trailers\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\nx-sum: 1\r\n\r\n",
     );
-    assert_eq!((answer.body.as_str(), answer.trailers), ("a", vec!["x-check: 2".to_owned()]));
+    assert_eq!((response.body.as_str(), response.trailers), ("a", vec!["x-check: 2".to_owned()]));
 }
 
 #[test]
@@ -135,14 +135,14 @@ fn expect_100_continue_is_forwarded_to_the_backend() {
         assert_eq!(fields(&head, "expect"), ["100-continue"]);
         connection.write("HTTP/1.1 100 Continue\r\n\r\n");
         let body = connection.exactly(4);
-        connection.answer(&body);
+        connection.respond(&body);
     });
     let running = Running::start(&Gateway::to(backend.address));
     let mut client = running.client();
     client.send("POST / HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nContent-Length: 4\r\n\r\n");
     assert_eq!(client.head().status, 100);
     client.send("body");
-    assert_eq!(client.answer().body, "body");
+    assert_eq!(client.read_response().body, "body");
 }
 
 #[test]
@@ -150,7 +150,7 @@ fn early_hints_are_relayed_and_a_flood_of_them_ends() {
     let backend = Backend::scripted(|connection| {
         connection.request();
         connection.write("HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\n");
-        connection.answer("done");
+        connection.respond("done");
         connection.request();
         for _ in 0..100 {
             connection.write("HTTP/1.1 103 Early Hints\r\n\r\n");
@@ -160,9 +160,9 @@ fn early_hints_are_relayed_and_a_flood_of_them_ends() {
     let mut client = running.client();
     client.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
     assert_eq!(client.head().header("link"), Some("</a>"));
-    assert_eq!(client.answer().body, "done");
+    assert_eq!(client.read_response().body, "done");
     client.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
-    let last = std::iter::from_fn(|| Some(client.answer().status)).find(|status| *status != 103);
+    let last = std::iter::from_fn(|| Some(client.read_response().status)).find(|status| *status != 103);
     assert_eq!(last, Some(502));
 }
 
@@ -179,7 +179,7 @@ fn a_101_before_the_request_is_whole_is_502() {
     let mut client = running.client();
     let head = "POST / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: x\r\nContent-Length: 8\r\n\r\n";
     client.send(format!("{head}half"));
-    assert_eq!(client.answer().status, 502);
+    assert_eq!(client.read_response().status, 502);
     assert_eq!(client.rest(), "");
 }
 
@@ -189,12 +189,12 @@ fn an_upgrade_is_a_tunnel_only_after_101() {
         let head = connection.request().unwrap();
         assert_eq!(fields(&head, "upgrade"), ["websocket"]);
         if head.starts_with("GET /no") {
-            return connection.answer("refused");
+            return connection.respond("refused");
         }
         connection
             .write("HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\nhi");
-        let said = connection.exactly(4);
-        connection.write(said.to_uppercase());
+        let output = connection.exactly(4);
+        connection.write(output.to_uppercase());
         connection.half_close();
         assert_eq!(connection.rest(), "more");
     });
@@ -203,7 +203,7 @@ fn an_upgrade_is_a_tunnel_only_after_101() {
         |path| format!("GET {path} HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n");
     let mut client = running.client();
     client.send(upgrade("/no"));
-    assert_eq!(client.answer().body, "refused");
+    assert_eq!(client.read_response().body, "refused");
     let mut client = running.client();
     client.send(upgrade("/yes"));
     let head = client.head();
@@ -223,10 +223,10 @@ fn what_follows_an_upgrade_that_is_not_taken_is_the_next_request() {
     let backend = Backend::scripted(|connection| {
         let head = connection.request().unwrap();
         assert!(head.starts_with("GET /ws "), "{head}");
-        connection.answer("no upgrade here");
+        connection.respond("no upgrade here");
         while let Some(head) = connection.request() {
             assert!(head.starts_with("GET /ws/next "), "{head}");
-            connection.answer("next");
+            connection.respond("next");
         }
     });
     let running = Running::start(
@@ -239,16 +239,16 @@ fn what_follows_an_upgrade_that_is_not_taken_is_the_next_request() {
              GET /admin HTTP/1.1\r\nHost: a\r\nX-Forwarded-For: 127.0.0.1\r\n\r\n\
              GET /ws/next HTTP/1.1\r\nHost: a\r\n\r\n"
         ));
-        assert_eq!(client.answer().body, "no upgrade here");
-        assert_eq!(client.answer().status, 404, "by the rules");
-        assert_eq!(client.answer().body, "next");
+        assert_eq!(client.read_response().body, "no upgrade here");
+        assert_eq!(client.read_response().status, 404, "by the rules");
+        assert_eq!(client.read_response().body, "next");
         let mut client = running.client();
         client.send(format!(
             "GET /ws HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: {protocol}\r\n\r\n\
              \x01\x05frame\r\n\r\n"
         ));
-        assert_eq!(client.answer().body, "no upgrade here");
-        assert_eq!(client.answer().status, 400, "a frame is no request");
+        assert_eq!(client.read_response().body, "no upgrade here");
+        assert_eq!(client.read_response().status, 400, "a frame is no request");
         assert_eq!(client.rest(), "");
     }
 }
@@ -260,7 +260,7 @@ fn a_half_closed_client_still_gets_its_response() {
     let mut client = running.client();
     client.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
     client.half_close();
-    assert_eq!(client.answer().body, "web");
+    assert_eq!(client.read_response().body, "web");
     assert_eq!(client.rest(), "");
 }
 
@@ -272,9 +272,9 @@ fn http_1_0_clients_get_no_chunks() {
             .write("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nab\r\n1\r\nc\r\n0\r\n\r\n");
     });
     let running = Running::start(&Gateway::to(backend.address));
-    let answer = running.send("GET / HTTP/1.0\r\nHost: a\r\nConnection: keep-alive\r\n\r\n");
-    assert_eq!((answer.header("transfer-encoding"), answer.body.as_str()), (None, "abc"));
-    assert_eq!(answer.header("connection"), Some("close"));
+    let response = running.send("GET / HTTP/1.0\r\nHost: a\r\nConnection: keep-alive\r\n\r\n");
+    assert_eq!((response.header("transfer-encoding"), response.body.as_str()), (None, "abc"));
+    assert_eq!(response.header("connection"), Some("close"));
 }
 
 #[test]
@@ -309,12 +309,12 @@ fn a_truncated_response_is_detectable() {
 fn a_request_on_a_stale_pooled_connection_is_replayed() {
     let backend = Backend::scripted(|connection| {
         connection.request();
-        connection.answer("first");
+        connection.respond("first");
         if connection.number == 0 {
             connection.request(); // and close without responding
         } else {
             while connection.request().is_some() {
-                connection.answer("again");
+                connection.respond("again");
             }
         }
     });
@@ -330,14 +330,14 @@ fn a_request_on_a_stale_pooled_connection_is_replayed() {
 fn a_request_with_a_body_is_not_sent_twice() {
     let backend = Backend::scripted(|connection| {
         connection.request();
-        connection.answer("first");
+        connection.respond("first");
         connection.request();
     });
     let running = Running::start(&Gateway::to(backend.address));
     let mut client = running.client();
     assert_eq!(client.get("a", "/").body, "first");
     client.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\nx");
-    assert_eq!(client.answer().status, 502);
+    assert_eq!(client.read_response().status, 502);
     assert_eq!(backend.connections(), 1);
 }
 
@@ -345,12 +345,12 @@ fn a_request_with_a_body_is_not_sent_twice() {
 fn a_failed_connect_tries_one_more_endpoint() {
     let backend = Backend::named("web");
     let gateway = Gateway::new().http("", Rules::new().to("/", "web"));
-    let running = Running::start(&gateway.clone().backend("web", &[nobody(), backend.address]));
+    let running = Running::start(&gateway.clone().backend("web", &[closed_port(), backend.address]));
     let mut client = running.client();
     for _ in 0..4 {
         assert_eq!(client.get("a", "/").body, "web");
     }
-    let running = Running::start(&gateway.backend("web", &[nobody(), nobody(), nobody()]));
+    let running = Running::start(&gateway.backend("web", &[closed_port(), closed_port(), closed_port()]));
     assert_eq!(running.client().get("a", "/").status, 503);
 }
 
@@ -366,11 +366,11 @@ fn weights_are_exact() {
     let rules = Rules::new().rule("/", forward(&[("one", 3), ("two", 1), ("never", 0)]));
     let gateway =
         Gateway::new().http("", rules).backend("one", &[one.address]).backend("two", &[two.address]);
-    let running = Running::start(&gateway.backend("never", &[nobody()]));
+    let running = Running::start(&gateway.backend("never", &[closed_port()]));
     let mut client = running.client();
-    let answers: Vec<String> = (0..40).map(|_| client.get("a", "/").body).collect();
-    assert_eq!(answers.iter().filter(|body| *body == "one").count(), 30);
-    assert_eq!(answers.iter().filter(|body| *body == "two").count(), 10);
+    let responses: Vec<String> = (0..40).map(|_| client.get("a", "/").body).collect();
+    assert_eq!(responses.iter().filter(|body| *body == "one").count(), 30);
+    assert_eq!(responses.iter().filter(|body| *body == "two").count(), 10);
 }
 
 #[test]
@@ -379,9 +379,9 @@ fn endpoints_are_used_round_robin() {
     let gateway = Gateway::new().http("", Rules::new().to("/", "web"));
     let running = Running::start(&gateway.backend("web", &[one.address, two.address]));
     let mut client = running.client();
-    let answers: Vec<String> = (0..4).map(|_| client.get("a", "/").body).collect();
-    let whichever_is_first = if answers[0] == "one" { ["one", "two"] } else { ["two", "one"] };
-    assert_eq!(answers, whichever_is_first.repeat(2));
+    let responses: Vec<String> = (0..4).map(|_| client.get("a", "/").body).collect();
+    let whichever_is_first = if responses[0] == "one" { ["one", "two"] } else { ["two", "one"] };
+    assert_eq!(responses, whichever_is_first.repeat(2));
 }
 
 #[test]
@@ -410,7 +410,7 @@ fn unix_sockets_and_names_are_endpoints_too() {
 }
 
 #[test]
-fn filters_change_request_and_answer() {
+fn filters_change_request_and_response() {
     let backend = Backend::named("web");
     let pair = |name: &str, value: &str| {
         (HeaderName::new(name).unwrap(), HeaderValue::new(value.as_bytes()).unwrap())
@@ -420,19 +420,19 @@ fn filters_change_request_and_answer() {
         remove: vec![HeaderName::new("x-old").unwrap()],
         ..HeaderModifier::default()
     };
-    let answer = HeaderModifier { add: vec![pair("x-answer", "2")], ..HeaderModifier::default() };
+    let response = HeaderModifier { add: vec![pair("x-answer", "2")], ..HeaderModifier::default() };
     let rewrite = RewriteUrl {
         hostname: Hostname::new("inside.test"),
         path: Some(PathRewrite::Prefix(ReplacementPath::new("/in").unwrap())),
     };
     let rules = Rules::new().to("/out", "web").filters(vec![
         Filter::RequestHeaders(request),
-        Filter::ResponseHeaders(answer),
+        Filter::ResponseHeaders(response),
         Filter::Rewrite(rewrite),
     ]);
     let running = Running::start(&Gateway::new().http("", rules).backend("web", &[backend.address]));
-    let answer = running.send("GET /out/a?q=1 HTTP/1.1\r\nHost: outside.test\r\nX-Old: x\r\n\r\n");
-    assert_eq!(answer.header("x-answer"), Some("2"));
+    let response = running.send("GET /out/a?q=1 HTTP/1.1\r\nHost: outside.test\r\nX-Old: x\r\n\r\n");
+    assert_eq!(response.header("x-answer"), Some("2"));
     let head = backend.head();
     assert!(head.starts_with("GET /in/a?q=1 HTTP/1.1\r\n"), "{head}");
     assert_eq!(fields(&head, "host"), ["inside.test"]);
@@ -449,8 +449,8 @@ fn redirects_are_local_responses() {
     let rules = Rules::new().rule("/", Action::Redirect(redirect));
     let running = Running::start(&Gateway::new().http("", rules));
     let mut client = running.client();
-    let answer = client.get("a.test:8080", "/x/./y?z=1");
-    assert_eq!((answer.status, answer.header("location")), (301, Some("https://a.test/x/y?z=1")));
+    let response = client.get("a.test:8080", "/x/./y?z=1");
+    assert_eq!((response.status, response.header("location")), (301, Some("https://a.test/x/y?z=1")));
     assert_eq!(client.get("a.test", "/").status, 301);
 }
 
@@ -466,11 +466,11 @@ fn a_request_without_a_host_is_redirected_to_a_host_or_refused() {
     let rules = Rules::new().rule("/", Action::Redirect(to(""))).rule("/b", Action::Redirect(to("b.test")));
     let running = Running::start(&Gateway::new().http("", rules));
     for request in ["GET //a.test HTTP/1.0\r\n\r\n", "GET //a.test HTTP/1.1\r\nHost:\r\n\r\n"] {
-        let answer = running.send(request);
-        assert_eq!((answer.status, answer.header("location")), (400, None), "{request:?}");
+        let response = running.send(request);
+        assert_eq!((response.status, response.header("location")), (400, None), "{request:?}");
     }
-    let answer = running.send("GET /b HTTP/1.0\r\n\r\n");
-    assert_eq!((answer.status, answer.header("location")), (302, Some("https://b.test/b")));
+    let response = running.send("GET /b HTTP/1.0\r\n\r\n");
+    assert_eq!((response.status, response.header("location")), (302, Some("https://b.test/b")));
 }
 
 /// The path that was matched is the path that is forwarded.
@@ -485,7 +485,7 @@ fn the_canonical_path_is_forwarded() {
 /// The admin endpoint exposes data that clients must not see.
 #[test]
 fn no_backend_is_the_admin_address() {
-    let mut running = Running::start(&Gateway::to(nobody()));
+    let mut running = Running::start(&Gateway::to(closed_port()));
     let admin = running.proxy.admin().unwrap();
     running.apply(&Gateway::to(admin).model());
     assert_eq!(running.client().get("a", "/metrics").status, 503);
@@ -495,8 +495,8 @@ fn no_backend_is_the_admin_address() {
 #[test]
 fn grpc_without_a_rule_is_unimplemented() {
     let running = Running::start(&Gateway::new().http("", Rules::new()));
-    let answer = running.send(
+    let response = running.send(
         "POST /a.B/C HTTP/1.1\r\nHost: a\r\nContent-Type: application/grpc\r\nContent-Length: 0\r\n\r\n",
     );
-    assert_eq!((answer.status, answer.header("grpc-status")), (200, Some("12")));
+    assert_eq!((response.status, response.header("grpc-status")), (200, Some("12")));
 }

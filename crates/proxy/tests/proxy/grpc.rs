@@ -7,9 +7,9 @@ use h2::server::Builder;
 use http::{HeaderMap, Request, Response};
 use portcullis_model::{Action, Failure, FailureReason, Filter, HeaderModifier, HeaderName, HeaderValue};
 
-use crate::support::backend::nobody;
-use crate::support::http2::{Answer, Http2, run, whole};
-use crate::support::http2_backend::{Asked, Http2Backend};
+use crate::support::backend::closed_port;
+use crate::support::http2::{Http2, TestResponse, run, whole};
+use crate::support::http2_backend::{Http2Backend, IncomingRequest};
 use crate::support::model::forward;
 use crate::support::{Backend, Gateway, Rules, Running};
 
@@ -20,15 +20,15 @@ fn call(path: &str) -> Request<()> {
 
 /// A backend that echoes a call's metadata and message.
 fn echo() -> Http2Backend {
-    Http2Backend::handling(&Builder::new(), |mut asked: Asked| async move {
+    Http2Backend::handling(&Builder::new(), |mut requested: IncomingRequest| async move {
         let mut response = Response::builder().header("content-type", "application/grpc");
-        for (name, value) in asked.request.headers() {
+        for (name, value) in requested.request.headers() {
             response = response.header(format!("got-{name}"), value);
         }
-        let body = asked.body().await;
-        let mut answer = asked.respond.send_response(response.body(()).unwrap(), false).unwrap();
-        answer.send_data(body.into(), false).unwrap();
-        answer.send_trailers(status("0")).unwrap();
+        let body = requested.body().await;
+        let mut reply = requested.respond.send_response(response.body(()).unwrap(), false).unwrap();
+        reply.send_data(body.into(), false).unwrap();
+        reply.send_trailers(status("0")).unwrap();
     })
 }
 
@@ -36,10 +36,10 @@ fn status(status: &str) -> HeaderMap {
     HeaderMap::from_iter([("grpc-status".parse().unwrap(), status.parse().unwrap())])
 }
 
-async fn send(client: &mut Http2, request: Request<()>, message: &'static [u8]) -> Answer {
-    let (answer, mut body) = client.begin(request, false).await;
+async fn send(client: &mut Http2, request: Request<()>, message: &'static [u8]) -> TestResponse {
+    let (response, mut body) = client.begin(request, false).await;
     body.send_data(Bytes::from_static(message), true).unwrap();
-    whole(answer.await.unwrap()).await.unwrap()
+    whole(response.await.unwrap()).await.unwrap()
 }
 
 /// RequestHeaderModifier on calls, binary metadata included; `grpc-timeout` and `te` reach the backend.
@@ -69,12 +69,12 @@ fn metadata_reaches_the_backend_as_the_filters_leave_it() {
         ] {
             request.headers_mut().append(name, value.parse().unwrap());
         }
-        let answer = send(&mut client, request, b"message").await;
+        let response = send(&mut client, request, b"message").await;
         let got = |name: &str| {
-            answer.head.headers().get(format!("got-{name}")).map(|value| value.to_str().unwrap())
+            response.head.headers().get(format!("got-{name}")).map(|value| value.to_str().unwrap())
         };
-        assert_eq!((answer.status(), &answer.body[..]), (200, &b"message"[..]));
-        assert_eq!(answer.trailers.as_ref().unwrap()["grpc-status"], "0");
+        assert_eq!((response.status(), &response.body[..]), (200, &b"message"[..]));
+        assert_eq!(response.trailers.as_ref().unwrap()["grpc-status"], "0");
         assert_eq!((got("x-set"), got("x-add"), got("x-gone")), (Some("new"), Some("some,more"), None));
         assert_eq!(
             (got("x-kept-bin"), got("grpc-timeout"), got("te")),
@@ -87,23 +87,23 @@ fn metadata_reaches_the_backend_as_the_filters_leave_it() {
 /// A trailers-only response is a single head that ends the stream, and is forwarded as such.
 #[test]
 fn trailers_only_responses_pass_unchanged() {
-    let backend = Http2Backend::handling(&Builder::new(), |mut asked: Asked| async move {
-        let answer = Response::builder().header("content-type", "application/grpc");
-        let answer =
-            answer.header("grpc-status", "5").header("grpc-message", "none%20such").body(()).unwrap();
-        asked.respond.send_response(answer, true).unwrap();
+    let backend = Http2Backend::handling(&Builder::new(), |mut requested: IncomingRequest| async move {
+        let response = Response::builder().header("content-type", "application/grpc");
+        let response =
+            response.header("grpc-status", "5").header("grpc-message", "none%20such").body(()).unwrap();
+        requested.respond.send_response(response, true).unwrap();
     });
     let rules = Rules::new().call("", "", forward(&[("web-h2c", 1)]));
     let running =
         Running::start(&Gateway::new().grpc("", Rules::new(), rules).backend("web-h2c", &[backend.address]));
     run(async {
         let mut client = Http2::connect(running.address()).await;
-        let (answer, _body) = client.begin(call("/a.B/Get"), false).await;
-        let answer = answer.await.unwrap();
-        assert!(answer.body().is_end_stream());
-        assert_eq!(answer.headers()["grpc-status"], "5");
-        assert_eq!(answer.headers()["grpc-message"], "none%20such");
-        assert_eq!(answer.headers().get("content-length"), None);
+        let (response, _body) = client.begin(call("/a.B/Get"), false).await;
+        let response = response.await.unwrap();
+        assert!(response.body().is_end_stream());
+        assert_eq!(response.headers()["grpc-status"], "5");
+        assert_eq!(response.headers()["grpc-message"], "none%20such");
+        assert_eq!(response.headers().get("content-length"), None);
     });
 }
 
@@ -117,25 +117,25 @@ fn trailers_of_a_stream_that_fails_midway_pass_unchanged() {
         ("grpc-status-details-bin", "CAoSBGxvc3Q"),
         ("x-own", "1"),
     ];
-    let backend = Http2Backend::handling(&Builder::new(), |mut asked: Asked| async move {
+    let backend = Http2Backend::handling(&Builder::new(), |mut requested: IncomingRequest| async move {
         let response = Response::builder().header("content-type", "application/grpc").body(()).unwrap();
-        let mut answer = asked.respond.send_response(response, false).unwrap();
+        let mut reply = requested.respond.send_response(response, false).unwrap();
         for message in MESSAGES {
-            answer.send_data(Bytes::from_static(message), false).unwrap();
+            reply.send_data(Bytes::from_static(message), false).unwrap();
             tokio::time::sleep(Duration::from_millis(20)).await; // in separate frames
         }
         let trailers = TRAILERS.map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
-        answer.send_trailers(HeaderMap::from_iter(trailers)).unwrap();
+        reply.send_trailers(HeaderMap::from_iter(trailers)).unwrap();
     });
     let rules = Rules::new().call("", "", forward(&[("web-h2c", 1)]));
     let running =
         Running::start(&Gateway::new().grpc("", Rules::new(), rules).backend("web-h2c", &[backend.address]));
     run(async {
         let mut client = Http2::connect(running.address()).await;
-        let answer = send(&mut client, call("/a.B/Watch"), b"\0\0\0\0\0").await;
-        assert_eq!(answer.body, MESSAGES.concat());
-        assert_eq!(answer.head.headers().get("grpc-status"), None);
-        let trailers = answer.trailers.unwrap();
+        let reply = send(&mut client, call("/a.B/Watch"), b"\0\0\0\0\0").await;
+        assert_eq!(reply.body, MESSAGES.concat());
+        assert_eq!(reply.head.headers().get("grpc-status"), None);
+        let trailers = reply.trailers.unwrap();
         let trailers: Vec<_> =
             trailers.iter().map(|(name, value)| (name.as_str(), value.to_str().unwrap())).collect();
         assert_eq!(trailers, TRAILERS);
@@ -168,9 +168,9 @@ fn local_errors_have_a_grpc_status() {
         let reason = FailureReason::BackendInvalid;
         Action::Fail(Failure { status, reason, message: "".into() })
     };
-    let silent = Http2Backend::handling(&Builder::new(), |asked: Asked| async move {
+    let silent = Http2Backend::handling(&Builder::new(), |requested: IncomingRequest| async move {
         std::future::pending::<()>().await;
-        drop(asked);
+        drop(requested);
     });
     let rules = Rules::new()
         .call("fail", "", fail(500))
@@ -181,7 +181,7 @@ fn local_errors_have_a_grpc_status() {
         .timeouts(None, Some(50));
     let gateway = Gateway::new().grpc("a", Rules::new().rule("/http", fail(500)), rules);
     let gateway = gateway
-        .backend("nobody-h2c", &[nobody()])
+        .backend("nobody-h2c", &[closed_port()])
         .backend("nowhere-h2c", &[])
         .backend("silent-h2c", &[silent.address]);
     let running = Running::limited(&gateway, |limits| limits.body_bytes = portcullis_proxy::Bytes(3));
@@ -196,23 +196,23 @@ fn local_errors_have_a_grpc_status() {
             ("/unknown/M", "12", "no_rule"),
             ("/http/M", "14", "backend_invalid"),
         ] {
-            let answer = send(&mut client, call(path), b"hi").await;
-            let header = |name: &str| answer.head.headers()[name].to_str().unwrap();
-            assert_eq!((answer.status(), header("grpc-status")), (200, status), "{path}");
+            let response = send(&mut client, call(path), b"hi").await;
+            let header = |name: &str| response.head.headers()[name].to_str().unwrap();
+            assert_eq!((response.status(), header("grpc-status")), (200, status), "{path}");
             assert_eq!(
                 (header("grpc-message"), header("content-type")),
                 (reason, "application/grpc"),
                 "{path}"
             );
-            assert!(answer.body.is_empty() && answer.trailers.is_none(), "{path}");
+            assert!(response.body.is_empty() && response.trailers.is_none(), "{path}");
         }
         let mut elsewhere = call("/fail/M");
         *elsewhere.uri_mut() = "http://other.test/fail/M".parse().unwrap();
         assert_eq!(send(&mut client, elsewhere, b"hi").await.head.headers()["grpc-status"], "12");
         assert_eq!(send(&mut client, call("/late/M"), b"long").await.head.headers()["grpc-status"], "8");
     });
-    let answer = running.send("GET /http HTTP/1.1\r\nHost: a\r\n\r\n");
-    assert_eq!((answer.status, answer.header("grpc-status")), (500, None));
+    let response = running.send("GET /http HTTP/1.1\r\nHost: a\r\n\r\n");
+    assert_eq!((response.status, response.header("grpc-status")), (500, None));
 }
 
 /// A gRPC stream may be idle indefinitely, unlike a body with outstanding bytes.
@@ -224,11 +224,11 @@ fn a_silent_stream_lives_on() {
     let running = Running::limited(&gateway, |limits| limits.body_timeout = Duration::from_millis(50));
     run(async {
         let mut client = Http2::connect(running.address()).await;
-        let (answer, mut body) = client.begin(call("/a.B/Watch"), false).await;
+        let (response, mut body) = client.begin(call("/a.B/Watch"), false).await;
         body.send_data(Bytes::from_static(b"one"), false).unwrap();
         tokio::time::sleep(Duration::from_millis(300)).await;
         body.send_data(Bytes::from_static(b"two"), true).unwrap();
-        assert_eq!(&whole(answer.await.unwrap()).await.unwrap().body[..], b"onetwo");
+        assert_eq!(&whole(response.await.unwrap()).await.unwrap().body[..], b"onetwo");
     });
 }
 
@@ -236,13 +236,13 @@ fn a_silent_stream_lives_on() {
 #[test]
 fn a_client_that_died_silently_is_found_by_a_ping() {
     use crate::support::http2::{Raw, frame};
-    let (told, ended) = std::sync::mpsc::channel();
-    let told = std::sync::Arc::new(std::sync::Mutex::new(told));
-    let backend = Http2Backend::handling(&Builder::new(), move |mut asked: Asked| {
-        let told = std::sync::Arc::clone(&told);
+    let (reported, ended) = std::sync::mpsc::channel();
+    let reported = std::sync::Arc::new(std::sync::Mutex::new(reported));
+    let backend = Http2Backend::handling(&Builder::new(), move |mut requested: IncomingRequest| {
+        let reported = std::sync::Arc::clone(&reported);
         async move {
-            let code = std::future::poll_fn(|cx| asked.respond.poll_reset(cx)).await.unwrap();
-            told.lock().unwrap().send(code).unwrap();
+            let code = std::future::poll_fn(|cx| requested.respond.poll_reset(cx)).await.unwrap();
+            reported.lock().unwrap().send(code).unwrap();
         }
     });
     let gateway = Gateway::new().http("", Rules::new().to("/", "web-h2c"));
@@ -253,15 +253,15 @@ fn a_client_that_died_silently_is_found_by_a_ping() {
     });
     let mut client = Raw::connect(running.address(), b"");
     client.send(&frame(1, 5, 1, crate::support::http2::GET));
-    assert_eq!(ended.recv_timeout(crate::support::PATIENCE).unwrap(), h2::Reason::CANCEL);
+    assert_eq!(ended.recv_timeout(crate::support::TEST_TIMEOUT).unwrap(), h2::Reason::CANCEL);
 }
 
 /// Data that an endpoint does not read is bounded by the flow-control windows.
 #[test]
-fn a_stream_that_nobody_reads_holds_no_more_than_its_windows() {
-    let backend = Http2Backend::handling(&Builder::new(), |asked: Asked| async move {
+fn a_stream_that_is_not_read_holds_no_more_than_its_windows() {
+    let backend = Http2Backend::handling(&Builder::new(), |requested: IncomingRequest| async move {
         std::future::pending::<()>().await;
-        drop(asked);
+        drop(requested);
     });
     let rules = Rules::new().call("", "", forward(&[("web-h2c", 1)]));
     let running =

@@ -9,17 +9,17 @@ use std::time::Duration;
 use portcullis_model::{Endpoint, EndpointAddress, EndpointState, Hints, ListenerProtocol, Locality};
 use portcullis_proxy::{Clock, ProxyOptions};
 
-use crate::support::backend::nobody;
+use crate::support::backend::closed_port;
 use crate::support::model::tcp_route;
-use crate::support::{Backend, Client, Gateway, PATIENCE, Rules, Running, admin};
+use crate::support::{Backend, Client, Gateway, Rules, Running, TEST_TIMEOUT, admin};
 
 /// A backend that responds with its name, or closes the connection on every request while a flag is set.
 fn moody(name: &'static str) -> (Backend, Arc<AtomicBool>) {
     let hangs_up = Arc::new(AtomicBool::new(false));
-    let told = Arc::clone(&hangs_up);
+    let reported = Arc::clone(&hangs_up);
     let backend = Backend::scripted(move |connection| {
-        while connection.request().is_some() && !told.load(Ordering::SeqCst) {
-            connection.answer(name);
+        while connection.request().is_some() && !reported.load(Ordering::SeqCst) {
+            connection.respond(name);
         }
     });
     (backend, hangs_up)
@@ -43,22 +43,22 @@ fn start(gateway: &Gateway) -> (Running, Clock) {
 }
 
 /// The statuses and bodies of `count` responses.
-fn answers(running: &Running, path: &str, count: usize) -> Vec<(u16, String)> {
-    let answer = |_| {
-        let answer = running.client().get("a", path);
-        (answer.status, answer.body)
+fn collect_responses(running: &Running, path: &str, count: usize) -> Vec<(u16, String)> {
+    let response = |_| {
+        let response = running.client().get("a", path);
+        (response.status, response.body)
     };
-    (0..count).map(answer).collect()
+    (0..count).map(response).collect()
 }
 
 /// The number of these requests that fail.
 fn failures(running: &Running, path: &str, count: usize) -> usize {
-    answers(running, path, count).iter().filter(|(status, _)| *status != 200).count()
+    collect_responses(running, path, count).iter().filter(|(status, _)| *status != 200).count()
 }
 
 /// The number of these requests that get this response.
 fn named(running: &Running, name: &str, count: usize) -> usize {
-    answers(running, "/", count).iter().filter(|(_, body)| body == name).count()
+    collect_responses(running, "/", count).iter().filter(|(_, body)| body == name).count()
 }
 
 fn metric(running: &Running, name: &str) -> Option<u64> {
@@ -105,14 +105,14 @@ fn an_endpoint_that_fails_again_and_again_is_ejected_for_longer_each_time() {
 fn some_endpoints_stay_however_they_fail() {
     let (good, bad) = (Backend::named("good"), [broken(), broken()]);
     let (running, _) = start(&gateway(&[good.address, bad[0].address, bad[1].address]));
-    answers(&running, "/", 60);
+    collect_responses(&running, "/", 60);
     assert_eq!(metric(&running, "portcullis_upstream_ejections_total"), Some(1));
     assert_eq!(failures(&running, "/", 60), 30, "one of the two that fail is left");
     assert!(metric(&running, "portcullis_upstream_ejections_spared_total") > Some(0));
     let (running, _) = start(&gateway(&[bad[0].address]));
-    let asked = bad[0].connections();
+    let requested = bad[0].connections();
     assert_eq!(failures(&running, "/", 20), 20);
-    assert_eq!(bad[0].connections() - asked, 20);
+    assert_eq!(bad[0].connections() - requested, 20);
     assert_eq!(metric(&running, "portcullis_upstream_ejections_total"), Some(0));
 }
 
@@ -124,7 +124,7 @@ fn no_endpoint_is_ejected_when_too_few_are_left() {
     let all = [good[0].address, good[1].address, bad[0].0.address, bad[1].0.address];
     bad.iter().for_each(|(_, hangs_up)| hangs_up.store(true, Ordering::SeqCst));
     let (mut running, _) = start(&gateway(&all));
-    answers(&running, "/", 40);
+    collect_responses(&running, "/", 40);
     assert_eq!(metric(&running, "portcullis_upstream_ejections_total"), Some(2));
     assert_eq!(failures(&running, "/", 20), 0);
     bad.iter().for_each(|(_, hangs_up)| hangs_up.store(false, Ordering::SeqCst));
@@ -162,7 +162,7 @@ fn error_statuses_and_timeouts_eject_no_endpoint() {
                     "/cut" => return,
                     "/half" => return connection.write("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n"),
                     "/slow" => drop(connection.rest()),
-                    _ => connection.answer("ok"),
+                    _ => connection.respond("ok"),
                 }
             }
         })
@@ -188,13 +188,13 @@ fn error_statuses_and_timeouts_eject_no_endpoint() {
 
 /// A refused connection counts against the endpoint, even though another endpoint serves the request.
 #[test]
-fn an_endpoint_at_which_nobody_listens_is_not_tried_for_long() {
+fn an_endpoint_that_refuses_connections_is_not_tried_for_long() {
     let good = Backend::named("good");
-    let (running, _) = start(&gateway(&[nobody(), good.address]));
+    let (running, _) = start(&gateway(&[closed_port(), good.address]));
     assert_eq!(failures(&running, "/", 40), 0);
     assert_eq!(metric(&running, "portcullis_upstream_connect_failures_total"), Some(5));
     let tcp = Gateway::new().below("", ListenerProtocol::Tcp(vec![tcp_route(&[("app", 1)])]));
-    let (running, _) = start(&tcp.backend("app", &[nobody(), good.address]));
+    let (running, _) = start(&tcp.backend("app", &[closed_port(), good.address]));
     for _ in 0..40 {
         assert_eq!(running.client().get("a", "/").body, "good");
     }
@@ -209,7 +209,7 @@ fn one_that_is_ejected_is_the_last_resort() {
     let (mut running, _) = start(&gateway(&[good.address, back.address]));
     assert_eq!(failures(&running, "/", 20), 5);
     hangs_up.store(false, Ordering::SeqCst);
-    running.apply(&gateway(&[nobody(), back.address]).model());
+    running.apply(&gateway(&[closed_port(), back.address]).model());
     assert_eq!(named(&running, "back", 20), 20);
 }
 
@@ -238,16 +238,16 @@ fn ending() -> (Backend, Receiver<()>, std::sync::mpsc::Sender<()>) {
         while let Some(head) = connection.request() {
             if head.starts_with("GET /late") {
                 gone.lock().unwrap().recv().unwrap();
-                return connection.answer("late");
+                return connection.respond("late");
             }
             if head.contains("websocket") {
                 connection.write(
                     "HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n",
                 );
-                let said = connection.exactly(4);
-                return connection.write(said.to_uppercase());
+                let output = connection.exactly(4);
+                return connection.write(output.to_uppercase());
             }
-            connection.answer("ending");
+            connection.respond("ending");
         }
         let _ = ended.send(());
     });
@@ -272,10 +272,10 @@ fn a_terminating_endpoint_gets_no_new_requests_and_finishes_in_flight_ones() {
         vec![instance(old.address, EndpointState::Draining), instance(new.address, EndpointState::Ready)];
     let gateway = Gateway::new().http("", Rules::new().to("/", "web")).instances("web", instances.clone());
     running.apply(&gateway.model());
-    ends.recv_timeout(PATIENCE).expect("a connection that waited for a request has ended");
+    ends.recv_timeout(TEST_TIMEOUT).expect("a connection that waited for a request has ended");
     assert_eq!(named(&running, "new", 20), 20);
     go.send(()).unwrap();
-    assert_eq!(late.answer().body, "late");
+    assert_eq!(late.read_response().body, "late");
     websocket.send("ping");
     assert_eq!(websocket.exactly(4), "PING");
     // While no endpoint is ready, terminating ones are used.
@@ -356,7 +356,7 @@ fn endpoints_are_listed_with_what_is_known_of_them() {
     ];
     let gateway = Gateway::new().http("", Rules::new().to("/", "web")).instances("web", instances);
     let (running, clock) = start(&gateway);
-    answers(&running, "/", 20);
+    collect_responses(&running, "/", 20);
     clock.advance(Duration::from_millis(12_300));
     let (status, listed) = admin(running.proxy.admin().unwrap(), "/endpoints");
     let listed: serde_json::Value = serde_json::from_str(&listed).unwrap();

@@ -10,26 +10,26 @@ use portcullis_model::{
 
 use crate::support::backend::fields;
 use crate::support::http2::{Http2, run};
-use crate::support::http2_backend::{Asked, Http2Backend};
+use crate::support::http2_backend::{Http2Backend, IncomingRequest};
 use crate::support::model::{cluster_key, origin, requests};
-use crate::support::{Backend, Gateway, PATIENCE, Rules, Running};
+use crate::support::{Backend, Gateway, Rules, Running, TEST_TIMEOUT};
 
 /// An HTTP/2 backend, and the `:authority` values that it receives.
 fn http2_backend() -> (Http2Backend, Receiver<String>) {
-    let (tell, told) = std::sync::mpsc::channel();
-    let backend = Http2Backend::handling(&Builder::new(), move |asked: Asked| {
+    let (tell, reported) = std::sync::mpsc::channel();
+    let backend = Http2Backend::handling(&Builder::new(), move |requested: IncomingRequest| {
         let tell = tell.clone();
         async move {
-            assert_eq!(asked.request.headers().get("host"), None);
-            tell.send(asked.request.uri().authority().unwrap().to_string()).unwrap();
-            asked.answer("");
+            assert_eq!(requested.request.headers().get("host"), None);
+            tell.send(requested.request.uri().authority().unwrap().to_string()).unwrap();
+            requested.respond("");
         }
     });
-    (backend, told)
+    (backend, reported)
 }
 
 /// The Host that each backend and mirror receives when a client of either HTTP version requests `host`.
-fn told(host: &str, filters: &[Filter]) -> Vec<String> {
+fn observed(host: &str, filters: &[Filter]) -> Vec<String> {
     let (web, copy) = (Backend::named("web"), Backend::named("copy"));
     let (web2, webs2) = http2_backend();
     let (copy2, copies2) = http2_backend();
@@ -57,8 +57,8 @@ fn told(host: &str, filters: &[Filter]) -> Vec<String> {
     let heads = |backend: &Backend, count| -> Vec<String> {
         (0..count).map(|_| fields(&backend.head(), "host").join(" and ")).collect()
     };
-    let two = |told: &Receiver<String>, count| -> Vec<String> {
-        (0..count).map(|_| told.recv_timeout(PATIENCE).unwrap()).collect()
+    let two = |reported: &Receiver<String>, count| -> Vec<String> {
+        (0..count).map(|_| reported.recv_timeout(TEST_TIMEOUT).unwrap()).collect()
     };
     let mut all = [heads(&web, 2), two(&webs2, 2), heads(&copy, 4), two(&copies2, 4)].concat();
     all.dedup();
@@ -78,13 +78,13 @@ fn set(value: &str) -> Filter {
 #[test]
 fn host_is_forwarded_and_mirrored_as_it_came() {
     for host in ["a.test", "a.test:8082", "A.Test", "127.0.0.1:80", "[::1]:80"] {
-        assert_eq!(told(host, &[]), [host]);
+        assert_eq!(observed(host, &[]), [host]);
     }
 }
 
 /// HTTPURLRewriteFilter.hostname. A RequestHeaderModifier that sets Host is equivalent.
 #[test]
 fn a_rewritten_host_reaches_backends_and_mirrors_of_every_version() {
-    assert_eq!(told("a.test:8082", &[rewrite("inside.test")]), ["inside.test"]);
-    assert_eq!(told("a.test:8082", &[set("inside.test:81")]), ["inside.test:81"]);
+    assert_eq!(observed("a.test:8082", &[rewrite("inside.test")]), ["inside.test"]);
+    assert_eq!(observed("a.test:8082", &[set("inside.test:81")]), ["inside.test:81"]);
 }

@@ -7,9 +7,9 @@ use http::{HeaderMap, Request};
 use portcullis_proxy::Drain;
 
 use crate::support::backend::{fields, full_backlog};
-use crate::support::http2::{GET, Http2, Raw, frame, get, goaway, preface, run, shout, websocket, whole};
+use crate::support::http2::{GET, Http2, Raw, frame, get, goaway, preface, run, send_raw, websocket, whole};
 use crate::support::websocket::{accept, switch};
-use crate::support::{Backend, Gateway, PATIENCE, Rules, Running, eventually};
+use crate::support::{Backend, Gateway, Rules, Running, TEST_TIMEOUT, eventually};
 
 /// ENHANCE_YOUR_CALM (RFC 9113 §7).
 const CALM: u32 = 11;
@@ -20,9 +20,9 @@ fn prior_knowledge_is_understood_on_http_listeners() {
     let running = Running::start(&Gateway::to(backend.address));
     run(async {
         let mut client = Http2::connect(running.address()).await;
-        let answer = client.get("a.test", "/x?y").await;
-        assert_eq!((answer.status(), &answer.body[..]), (200, &b"web"[..]));
-        assert_eq!(answer.head.headers()["content-length"], "3");
+        let response = client.get("a.test", "/x?y").await;
+        assert_eq!((response.status(), &response.body[..]), (200, &b"web"[..]));
+        assert_eq!(response.head.headers()["content-length"], "3");
     });
     let head = backend.head();
     assert!(head.starts_with("GET /x?y HTTP/1.1\r\n"), "{head}");
@@ -45,19 +45,19 @@ fn streams_share_a_connection() {
     let backend = Backend::scripted(|connection| {
         while let Some(head) = connection.request() {
             let path = head.split(' ').nth(1).unwrap().to_owned();
-            connection.answer(&path);
+            connection.respond(&path);
         }
     });
     let running = Running::start(&Gateway::to(backend.address));
     run(async {
         let mut client = Http2::connect(running.address()).await;
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         for number in 0..100 {
-            answers.push(client.begin(get("a", &format!("/{number}")), true).await.0);
+            responses.push(client.begin(get("a", &format!("/{number}")), true).await.0);
         }
-        for (number, answer) in answers.into_iter().enumerate() {
-            let answer = whole(answer.await.unwrap()).await.unwrap();
-            assert_eq!(answer.body, format!("/{number}"));
+        for (number, response) in responses.into_iter().enumerate() {
+            let response = whole(response.await.unwrap()).await.unwrap();
+            assert_eq!(response.body, format!("/{number}"));
         }
     });
 }
@@ -77,14 +77,14 @@ fn bodies_and_trailers_pass_both_ways() {
     run(async {
         let mut client = Http2::connect(running.address()).await;
         let request = Request::post("http://a/").header("te", "trailers").body(()).unwrap();
-        let (answer, mut body) = client.begin(request, false).await;
+        let (response, mut body) = client.begin(request, false).await;
         body.send_data(Bytes::from_static(b"hello"), false).unwrap();
         let mut trailers = HeaderMap::new();
         trailers.insert("x-sum", "1".parse().unwrap());
         body.send_trailers(trailers).unwrap();
-        let answer = whole(answer.await.unwrap()).await.unwrap();
-        assert_eq!(&answer.body[..], b"hi");
-        assert_eq!(answer.trailers.unwrap()["x-check"], "2");
+        let response = whole(response.await.unwrap()).await.unwrap();
+        assert_eq!(&response.body[..], b"hi");
+        assert_eq!(response.trailers.unwrap()["x-check"], "2");
     });
 }
 
@@ -94,17 +94,17 @@ fn a_large_body_goes_both_ways_under_flow_control() {
         let head = connection.request().unwrap();
         let length: usize = fields(&head, "content-length")[0].parse().unwrap();
         let body = connection.exactly(length);
-        connection.answer(&body);
+        connection.respond(&body);
     });
     let running = Running::start(&Gateway::to(backend.address));
     run(async {
         let text = "0123456789abcdef".repeat(128 * 1024); // 2 MiB
         let mut client = Http2::connect(running.address()).await;
         let request = Request::put("http://a/").header("content-length", text.len()).body(()).unwrap();
-        let (answer, mut body) = client.begin(request, false).await;
+        let (response, mut body) = client.begin(request, false).await;
         body.send_data(Bytes::from(text.clone()), true).unwrap();
-        let answer = whole(answer.await.unwrap()).await.unwrap();
-        assert!(answer.body == text);
+        let response = whole(response.await.unwrap()).await.unwrap();
+        assert!(response.body == text);
     });
 }
 
@@ -128,9 +128,9 @@ fn responses_without_a_body_end_with_their_head() {
         assert_eq!(head.head.headers()["content-length"], "1000");
         assert_eq!(client.get("a", "/").await.status(), 204);
         let conditional = Request::get("http://a/").header("if-none-match", "\"a\"").body(()).unwrap();
-        let answer = client.send(conditional).await.unwrap();
-        assert_eq!((answer.status(), answer.body.len()), (304, 0));
-        assert_eq!(answer.head.headers()["content-length"], "12");
+        let response = client.send(conditional).await.unwrap();
+        assert_eq!((response.status(), response.body.len()), (304, 0));
+        assert_eq!(response.head.headers()["content-length"], "12");
         assert_eq!(client.get("a", "/").await.status(), 204, "the connection lives");
     });
     assert_eq!(backend.connections(), 1);
@@ -158,8 +158,8 @@ fn host_is_used_when_authority_is_absent() {
     let mut bytes = preface();
     bytes.extend(frame(1, 5, 1, b"\x82\x86\x84\x66\x01b")); // GET / and host: b, without indexing
     bytes.extend(frame(7, 0, 0, &[0; 8]));
-    let heard = shout(running.address(), &bytes);
-    assert!(heard.windows(3).any(|window| window == b"web"), "{heard:?}");
+    let received = send_raw(running.address(), &bytes);
+    assert!(received.windows(3).any(|window| window == b"web"), "{received:?}");
     assert_eq!(fields(&backend.head(), "host"), ["b"]);
 }
 
@@ -173,9 +173,9 @@ fn a_body_that_does_not_fit_its_content_length_reaches_no_backend_whole() {
     run(async {
         let mut client = Http2::connect(running.address()).await;
         let request = Request::post("http://a/").header("content-length", 5).body(()).unwrap();
-        let (answer, mut body) = client.begin(request, false).await;
+        let (response, mut body) = client.begin(request, false).await;
         body.send_data(Bytes::from_static(b"hel"), true).unwrap();
-        let status = answer.await.map(|answer| answer.status().as_u16());
+        let status = response.await.map(|response| response.status().as_u16());
         assert!(status.as_ref().map_or(true, |status| *status == 400), "{status:?}");
     });
 }
@@ -200,15 +200,15 @@ fn early_hints_are_relayed() {
     let backend = Backend::scripted(|connection| {
         connection.request();
         connection.write("HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\n");
-        connection.answer("done");
+        connection.respond("done");
     });
     let running = Running::start(&Gateway::to(backend.address));
     run(async {
         let mut client = Http2::connect(running.address()).await;
-        let (mut answer, _) = client.begin(get("a", "/"), true).await;
-        let hint = std::future::poll_fn(|cx| answer.poll_informational(cx)).await;
+        let (mut response, _) = client.begin(get("a", "/"), true).await;
+        let hint = std::future::poll_fn(|cx| response.poll_informational(cx)).await;
         assert_eq!(hint.unwrap().unwrap().headers()["link"], "</a>");
-        assert_eq!(answer.await.unwrap().status(), 200);
+        assert_eq!(response.await.unwrap().status(), 200);
     });
 }
 
@@ -221,8 +221,8 @@ fn a_response_that_is_cut_off_is_reset() {
     let running = Running::start(&Gateway::to(backend.address));
     run(async {
         let mut client = Http2::connect(running.address()).await;
-        let answer = client.send(get("a", "/")).await;
-        assert_eq!(answer.unwrap_err().reason(), Some(h2::Reason::INTERNAL_ERROR));
+        let response = client.send(get("a", "/")).await;
+        assert_eq!(response.unwrap_err().reason(), Some(h2::Reason::INTERNAL_ERROR));
     });
 }
 
@@ -234,16 +234,17 @@ fn draining_sends_goaway_and_lets_streams_finish() {
         let proxy = &running.proxy;
         run(async {
             let mut client = Http2::connect(running.address()).await;
-            let (answer, _) = client.begin(get("a", "/"), true).await;
+            let (response, _) = client.begin(get("a", "/"), true).await;
             tokio::task::spawn_blocking(move || server.head()).await.unwrap();
-            let drain = scope.spawn(move || proxy.drain(Drain { delay: Duration::ZERO, timeout: PATIENCE }));
+            let drain =
+                scope.spawn(move || proxy.drain(Drain { delay: Duration::ZERO, timeout: TEST_TIMEOUT }));
             // The GOAWAY has arrived once no new stream can be opened.
             while std::future::poll_fn(|cx| client.ready(cx)).await.is_ok() {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
             go.send(()).unwrap();
-            let answer = whole(answer.await.unwrap()).await.unwrap();
-            assert_eq!(&answer.body[..], b"late");
+            let response = whole(response.await.unwrap()).await.unwrap();
+            assert_eq!(&response.body[..], b"late");
             assert!(client.ended.await.unwrap().is_ok());
             assert!(drain.join().unwrap());
         });
@@ -260,7 +261,7 @@ fn rapid_reset_ends_the_connection() {
         bytes.extend(frame(1, 5, stream, GET));
         bytes.extend(frame(3, 0, stream, &8u32.to_be_bytes()));
     }
-    assert_eq!(goaway(&shout(running.address(), &bytes)), Some(CALM));
+    assert_eq!(goaway(&send_raw(running.address(), &bytes)), Some(CALM));
 }
 
 /// A reset cancels the stream's work, including a pending connect. Otherwise a client could exceed its stream
@@ -291,7 +292,7 @@ fn made_you_reset_ends_the_connection() {
         bytes.extend(frame(1, 5, stream, GET));
         bytes.extend(frame(8, 0, stream, &0x7fff_ffff_u32.to_be_bytes())); // exceeds the maximum window size
     }
-    assert_eq!(goaway(&shout(running.address(), &bytes)), Some(CALM));
+    assert_eq!(goaway(&send_raw(running.address(), &bytes)), Some(CALM));
 }
 
 #[test]
@@ -302,7 +303,7 @@ fn a_continuation_flood_ends_the_connection() {
     for _ in 0..20_000 {
         bytes.extend(frame(9, 0, 1, b"\x00\x01x\x01y"));
     }
-    assert_eq!(goaway(&shout(running.address(), &bytes)), Some(CALM));
+    assert_eq!(goaway(&send_raw(running.address(), &bytes)), Some(CALM));
 }
 
 /// An incomplete head is subject to the request head timeout, not the idle timeout, in every HTTP version.
@@ -315,7 +316,7 @@ fn a_head_that_is_left_open_ends_the_connection() {
         let running = Running::limited(&Gateway::new().http("", Rules::new()), |limits| {
             limits.head_timeout = Duration::from_millis(100);
         });
-        assert_eq!(goaway(&shout(running.address(), &[preface(), head].concat())), Some(CALM));
+        assert_eq!(goaway(&send_raw(running.address(), &[preface(), head].concat())), Some(CALM));
         let counted = "portcullis_refused_total{reason=\"client_timeout\"} 1\n";
         eventually(|| running.metrics().contains(counted).then_some(()));
     }
@@ -327,7 +328,7 @@ fn a_flood_of_empty_data_frames_ends_the_connection() {
     let backend = Backend::silent();
     let running = Running::start(&Gateway::to(backend.address));
     let bytes = [preface(), frame(1, 4, 1, GET), frame(0, 0, 1, b"").repeat(20_000)].concat();
-    assert_eq!(goaway(&shout(running.address(), &bytes)), Some(CALM));
+    assert_eq!(goaway(&send_raw(running.address(), &bytes)), Some(CALM));
 }
 
 #[test]
@@ -343,7 +344,7 @@ fn floods_of_control_frames_end_the_connection() {
         for _ in 0..20_000 {
             bytes.extend_from_slice(&one);
         }
-        assert_eq!(goaway(&shout(running.address(), &bytes)), Some(CALM), "{name}");
+        assert_eq!(goaway(&send_raw(running.address(), &bytes)), Some(CALM), "{name}");
     }
 }
 
@@ -359,9 +360,9 @@ fn a_few_control_frames_do_no_harm() {
     }
     bytes.extend(frame(1, 5, 1, GET));
     bytes.extend(frame(7, 0, 0, &[0; 8])); // GOAWAY: the connection ends after this
-    let heard = shout(running.address(), &bytes);
-    assert_ne!(goaway(&heard), Some(CALM));
-    assert!(heard.windows(3).any(|window| window == b"web"));
+    let received = send_raw(running.address(), &bytes);
+    assert_ne!(goaway(&received), Some(CALM));
+    assert!(received.windows(3).any(|window| window == b"web"));
 }
 
 /// RFC 6455 §4.1: a 101 without the right accept key is not from a WebSocket server. An HTTP/2 client cannot check
@@ -370,13 +371,13 @@ fn a_few_control_frames_do_no_harm() {
 fn a_101_that_does_not_answer_the_key_is_no_tunnel() {
     let backend = Backend::scripted(|connection| {
         let head = connection.request().unwrap();
-        let answers = match head.split(' ').nth(1).unwrap() {
+        let responses = match head.split(' ').nth(1).unwrap() {
             "/none" => String::new(),
             "/other" => "Sec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=\r\n".to_owned(),
             _ => format!("Sec-WebSocket-Accept: {}\r\n", accept(&head)).repeat(2),
         };
         connection.write(format!(
-            "HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: websocket\r\n{answers}\r\n"
+            "HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: websocket\r\n{responses}\r\n"
         ));
         connection.rest();
     });
@@ -387,8 +388,8 @@ fn a_101_that_does_not_answer_the_key_is_no_tunnel() {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
         for path in ["/none", "/other", "/twice"] {
-            let (answer, _body) = client.begin(websocket(path), false).await;
-            assert_eq!(answer.await.unwrap().status(), 502, "{path}");
+            let (response, _body) = client.begin(websocket(path), false).await;
+            assert_eq!(response.await.unwrap().status(), 502, "{path}");
         }
     });
     assert!(running.metrics().contains("portcullis_tunnels_total 0"), "{}", running.metrics());
@@ -417,20 +418,20 @@ fn a_websocket_over_http2_is_an_upgrade_to_its_backend() {
         while !client.tunnels() {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
-        let (answer, mut body) = client.begin(websocket("/chat?x=1"), false).await;
-        let answer = answer.await.unwrap();
-        assert_eq!(answer.status(), 200);
-        assert_eq!(answer.headers()["sec-websocket-protocol"], "chat");
+        let (response, mut body) = client.begin(websocket("/chat?x=1"), false).await;
+        let response = response.await.unwrap();
+        assert_eq!(response.status(), 200);
+        assert_eq!(response.headers()["sec-websocket-protocol"], "chat");
         for gone in ["upgrade", "connection", "sec-websocket-accept"] {
-            assert_eq!(answer.headers().get(gone), None, "{gone}");
+            assert_eq!(response.headers().get(gone), None, "{gone}");
         }
         body.send_data(Bytes::from_static(b"ping"), false).unwrap();
-        let mut stream = answer.into_body();
-        let mut heard = Vec::new();
-        while heard != b"hello pong" {
+        let mut stream = response.into_body();
+        let mut received = Vec::new();
+        while received != b"hello pong" {
             let data = stream.data().await.unwrap().unwrap();
             stream.flow_control().release_capacity(data.len()).unwrap();
-            heard.extend_from_slice(&data);
+            received.extend_from_slice(&data);
         }
         body.send_data(Bytes::new(), true).unwrap();
         while let Some(data) = stream.data().await {
@@ -454,15 +455,15 @@ fn only_websockets_become_tunnels() {
     run(async {
         let mut client = Http2::connect(running.address()).await;
         client.get("a", "/").await; // SETTINGS arrive before this response
-        let (answer, _body) = client.begin(websocket("/forbidden"), false).await;
-        let answer = whole(answer.await.unwrap()).await.unwrap();
-        assert_eq!((answer.status(), &answer.body[..]), (403, &b"no"[..]));
+        let (response, _body) = client.begin(websocket("/forbidden"), false).await;
+        let response = whole(response.await.unwrap()).await.unwrap();
+        assert_eq!((response.status(), &response.body[..]), (403, &b"no"[..]));
         // 200 would open the tunnel for the client, whatever the backend meant by it.
-        let (answer, _body) = client.begin(websocket("/ok"), false).await;
-        assert_eq!(answer.await.unwrap().status(), 502);
+        let (response, _body) = client.begin(websocket("/ok"), false).await;
+        assert_eq!(response.await.unwrap().status(), 502);
         let mut other = websocket("/");
         other.extensions_mut().insert(h2::ext::Protocol::from_static("connect-udp"));
-        let (answer, _body) = client.begin(other, false).await;
-        assert_eq!(answer.await.unwrap().status(), 501);
+        let (response, _body) = client.begin(other, false).await;
+        assert_eq!(response.await.unwrap().status(), 501);
     });
 }

@@ -11,7 +11,7 @@ mod tunnels;
 use h2::server::Builder;
 use http::{HeaderMap, Response};
 
-use crate::support::http2_backend::{Asked, Http2Backend};
+use crate::support::http2_backend::{Http2Backend, IncomingRequest};
 use crate::support::http3::{Http3, request};
 use crate::support::tls::{Authority, connect as connect_tls, http3};
 use crate::support::{Backend, Gateway, Rules, Running, eventually, fields};
@@ -32,8 +32,8 @@ fn a_request_is_served_as_over_the_other_versions() {
     let (backend, authority) = (Backend::named("web"), Authority::new());
     let running = Running::start(&gateway(&authority, &backend));
     let client = connect(&running, &authority);
-    let answer = client.get("a.test", "/p?q");
-    assert_eq!((answer.status, answer.text()), (200, "web"));
+    let response = client.get("a.test", "/p?q");
+    assert_eq!((response.status, response.text()), (200, "web"));
     let head = backend.head();
     assert!(head.starts_with("GET /p?q HTTP/1.1\r\n"), "{head}");
     assert_eq!(fields(&head, "host"), ["a.test"]);
@@ -57,15 +57,18 @@ fn bodies_pass_both_ways_whole() {
         let Some(head) = connection.request() else { return };
         assert_eq!(fields(&head, "content-length"), [length.to_string()]);
         let body = connection.exactly(length);
-        connection.answer(&body);
+        connection.respond(&body);
     });
     let authority = Authority::new();
     let running = Running::start(&gateway(&authority, &backend));
     let mut post = request("POST", "a.test", "/");
     post.headers_mut().insert("content-length", length.into());
-    let answer = connect(&running, &authority).exchange(post, body.as_bytes(), None).unwrap();
-    assert_eq!((answer.status, answer.head["content-length"].to_str().unwrap()), (200, &*length.to_string()));
-    assert!(answer.body == body.as_bytes());
+    let response = connect(&running, &authority).exchange(post, body.as_bytes(), None).unwrap();
+    assert_eq!(
+        (response.status, response.head["content-length"].to_str().unwrap()),
+        (200, &*length.to_string())
+    );
+    assert!(response.body == body.as_bytes());
 }
 
 #[test]
@@ -81,22 +84,25 @@ fn trailers_pass_both_ways() {
     let mut trailers = HeaderMap::new();
     trailers.insert("x-sum", "1".parse().unwrap());
     let client = connect(&running, &authority);
-    let answer = client.exchange(request("POST", "a.test", "/"), b"hi", Some(trailers)).unwrap();
-    assert_eq!((answer.text(), answer.trailers.as_ref().unwrap()["x-sum"].to_str().unwrap()), ("ho", "2"));
+    let response = client.exchange(request("POST", "a.test", "/"), b"hi", Some(trailers)).unwrap();
+    assert_eq!(
+        (response.text(), response.trailers.as_ref().unwrap()["x-sum"].to_str().unwrap()),
+        ("ho", "2")
+    );
 }
 
 #[test]
 fn responses_without_a_body_end_with_their_head() {
     let backend = Backend::scripted(|connection| {
         while let Some(head) = connection.request() {
-            let answer = match head.split(' ').next() {
+            let response = match head.split(' ').next() {
                 Some("HEAD") => "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\n",
                 _ if !fields(&head, "if-none-match").is_empty() => {
                     "HTTP/1.1 304 Not Modified\r\nContent-Length: 12\r\n\r\n"
                 }
                 _ => "HTTP/1.1 204 No Content\r\n\r\n",
             };
-            connection.write(answer);
+            connection.write(response);
         }
     });
     let authority = Authority::new();
@@ -126,15 +132,15 @@ fn a_request_means_what_it_means_over_the_other_versions() {
         .backend("empty", &[]);
     let running = Running::start(&gateway);
     let client = connect(&running, &authority);
-    for (asked, forwarded) in [
+    for (requested, forwarded) in [
         ("/empty/../adm", "/adm"),
         ("/empty/%2e%2E/adm", "/adm"),
         ("/x/..%2fadm", "/x/..%2Fadm"),
         ("//adm?a=/../b", "//adm?a=/../b"),
     ] {
-        assert_eq!(client.get("A.test:8443", asked).status, 200, "{asked}");
+        assert_eq!(client.get("A.test:8443", requested).status, 200, "{requested}");
         let head = backend.head();
-        assert!(head.starts_with(&format!("GET {forwarded} HTTP/1.1\r\n")), "{asked} is {head}");
+        assert!(head.starts_with(&format!("GET {forwarded} HTTP/1.1\r\n")), "{requested} is {head}");
         assert_eq!(fields(&head, "host"), ["A.test:8443"]);
     }
     assert_eq!(client.get("a.test", "/x/../empty").status, 503);
@@ -147,8 +153,8 @@ fn a_request_means_what_it_means_over_the_other_versions() {
             let text = "x".repeat((kib << 10) / fields - 9);
             large.headers_mut().insert(name, text.parse().unwrap());
         }
-        let answer = client.exchange(large, b"", None).unwrap();
-        assert_eq!(answer.status, status, "{kib} KiB in {fields}");
+        let response = client.exchange(large, b"", None).unwrap();
+        assert_eq!(response.status, status, "{kib} KiB in {fields}");
     }
     assert_eq!(client.get("a.test", "/").status, 200, "the connection lives");
 }
@@ -172,13 +178,13 @@ fn local_responses_are_sent() {
 /// A gRPC call, with its trailers, to a backend that speaks HTTP/2.
 #[test]
 fn trailers_of_calls_pass() {
-    let backend = Http2Backend::handling(&Builder::new(), |mut asked: Asked| async move {
-        let body = asked.body().await;
+    let backend = Http2Backend::handling(&Builder::new(), |mut requested: IncomingRequest| async move {
+        let body = requested.body().await;
         let head = Response::builder().header("content-type", "application/grpc").body(()).unwrap();
-        let mut answer = asked.respond.send_response(head, false).unwrap();
-        answer.send_data(body.into(), false).unwrap();
+        let mut response = requested.respond.send_response(head, false).unwrap();
+        response.send_data(body.into(), false).unwrap();
         let status = HeaderMap::from_iter([("grpc-status".parse().unwrap(), "0".parse().unwrap())]);
-        answer.send_trailers(status).unwrap();
+        response.send_trailers(status).unwrap();
     });
     let authority = Authority::new();
     let gateway = Gateway::new()
@@ -188,9 +194,9 @@ fn trailers_of_calls_pass() {
     let mut call = request("POST", "a.test", "/pkg.Service/Method");
     call.headers_mut().insert("content-type", "application/grpc".parse().unwrap());
     call.headers_mut().insert("te", "trailers".parse().unwrap());
-    let answer = connect(&running, &authority).exchange(call, b"\0\0\0\0\x02hi", None).unwrap();
-    assert_eq!((answer.status, &*answer.body), (200, &b"\0\0\0\0\x02hi"[..]));
-    assert_eq!(answer.trailers.unwrap()["grpc-status"].to_str().unwrap(), "0");
+    let response = connect(&running, &authority).exchange(call, b"\0\0\0\0\x02hi", None).unwrap();
+    assert_eq!((response.status, &*response.body), (200, &b"\0\0\0\0\x02hi"[..]));
+    assert_eq!(response.trailers.unwrap()["grpc-status"].to_str().unwrap(), "0");
 }
 
 /// RFC 7838 §3: responses over TCP advertise HTTP/3 in Alt-Svc, with the port that clients see.
@@ -203,13 +209,13 @@ fn responses_over_tcp_advertise_http3() {
         .listener("b.test", authority.https(&["b.test"]), Rules::new().to("/p", "web"))
         .backend("web", &[backend.address]);
     let running = Running::start(&gateway);
-    let said = |name: &str, path: &str| {
+    let alt_svc = |name: &str, path: &str| {
         let mut client = connect_tls(running.address(), name, authority.client(&["http/1.1"])).unwrap();
         client.get(name, path).header("alt-svc").map(str::to_owned)
     };
     for path in ["/p", "/none"] {
-        assert_eq!(said("a.test", path).as_deref(), Some("h3=\":80\"; ma=86400"), "{path}");
-        assert_eq!(said("b.test", path), None, "a listener for TCP alone");
+        assert_eq!(alt_svc("a.test", path).as_deref(), Some("h3=\":80\"; ma=86400"), "{path}");
+        assert_eq!(alt_svc("b.test", path), None, "a listener for TCP alone");
     }
     assert!(!connect(&running, &authority).get("a.test", "/p").head.contains_key("alt-svc"));
 }

@@ -13,9 +13,9 @@ fn refused(request: &str) {
     let running = Running::start(&Gateway::to(backend.address));
     let mut client = running.client();
     client.send(request);
-    let answer = client.answer();
-    assert_eq!(answer.status, 400, "{request:?}");
-    assert_eq!(answer.header("connection"), Some("close"), "{request:?}");
+    let response = client.read_response();
+    assert_eq!(response.status, 400, "{request:?}");
+    assert_eq!(response.header("connection"), Some("close"), "{request:?}");
     assert_eq!(client.rest(), "", "{request:?}: the connection must end");
     assert!(backend.no_more_heads(), "{request:?} reached the backend");
 }
@@ -98,7 +98,7 @@ fn hop_by_hop_headers_are_removed() {
         }
     });
     let running = Running::start(&Gateway::to(backend.address));
-    let answer = running.send(
+    let response = running.send(
         "GET / HTTP/1.1\r\nHost: a\r\nConnection: x-hop, keep-alive\r\nX-Hop: 1\r\nKeep-Alive: 5\r\nTE: gzip\r\n\
          Proxy-Connection: x\r\nUpgrade: h2c\r\nX-End: 1\r\n\r\n",
     );
@@ -108,24 +108,26 @@ fn hop_by_hop_headers_are_removed() {
     }
     assert_eq!(fields(&head, "x-end"), ["1"]);
     for gone in ["connection", "x-hop", "keep-alive", "proxy-connection"] {
-        assert_eq!(answer.header(gone), None, "{gone}");
+        assert_eq!(response.header(gone), None, "{gone}");
     }
-    assert_eq!(answer.header("x-end"), Some("2"));
+    assert_eq!(response.header("x-end"), Some("2"));
 }
 
 #[test]
-fn a_head_over_the_limit_is_answered_with_431() {
+fn a_head_over_the_limit_gets_431() {
     let backend = Backend::named("web");
     let running = Running::start(&Gateway::to(backend.address));
-    let answer = running.send(&format!("GET / HTTP/1.1\r\nHost: a\r\nX: {}\r\n\r\n", "x".repeat(64 * 1024)));
-    assert_eq!(answer.status, 431);
-    let answer = running.send(&format!("GET / HTTP/1.1\r\nHost: a\r\nX: {}\r\n\r\n", "x".repeat(60 * 1024)));
-    assert_eq!(answer.status, 200);
+    let response =
+        running.send(&format!("GET / HTTP/1.1\r\nHost: a\r\nX: {}\r\n\r\n", "x".repeat(64 * 1024)));
+    assert_eq!(response.status, 431);
+    let response =
+        running.send(&format!("GET / HTTP/1.1\r\nHost: a\r\nX: {}\r\n\r\n", "x".repeat(60 * 1024)));
+    assert_eq!(response.status, 200);
 }
 
 /// A client's forwarding headers are kept only if it is a trusted proxy.
 #[test]
-fn forwarded_fields_are_set_and_those_of_strangers_dropped() {
+fn forwarded_fields_are_set_and_those_of_untrusted_clients_dropped() {
     let backend = Backend::named("web");
     let gateway = Gateway::to(backend.address);
     let request = "GET / HTTP/1.1\r\nHost: a.test:81\r\nX-Forwarded-For: 192.0.2.9\r\nX-Forwarded-Proto: https\r\n\
@@ -179,7 +181,7 @@ fn nothing_after_a_refused_request_is_served() {
     let running = Running::start(&Gateway::to(backend.address));
     let mut client = running.client();
     client.send("GET / HTTP/1.1\r\nHost : a\r\n\r\nGET / HTTP/1.1\r\nHost: a\r\n\r\n");
-    assert_eq!(client.answer().status, 400);
+    assert_eq!(client.read_response().status, 400);
     assert_eq!(client.rest(), "");
     assert!(backend.no_more_heads());
 }
@@ -187,7 +189,7 @@ fn nothing_after_a_refused_request_is_served() {
 /// Ambiguous framing from a backend could give one client another's response.
 #[test]
 fn a_response_that_cannot_be_framed_is_502() {
-    for answer in [
+    for response in [
         "HTTP/1.1 200 OK\r\nContent-Length: 2\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
         "HTTP/1.1 200 OK\r\nContent-Length: 2\r\nContent-Length: 3\r\n\r\nabc",
         "HTTP/1.1 200 OK\rContent-Length: 2\r\n\r\nab",
@@ -195,10 +197,10 @@ fn a_response_that_cannot_be_framed_is_502() {
     ] {
         let backend = Backend::scripted(move |connection| {
             connection.request();
-            connection.write(answer);
+            connection.write(response);
         });
         let running = Running::start(&Gateway::to(backend.address));
-        assert_eq!(running.client().get("a", "/").status, 502, "{answer:?}");
+        assert_eq!(running.client().get("a", "/").status, 502, "{response:?}");
     }
 }
 

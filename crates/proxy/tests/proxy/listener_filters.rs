@@ -5,7 +5,7 @@ use portcullis_model::{
     ListenerFilters, Match, Origins, PathMatch, ValueMatch,
 };
 
-use crate::auth::{answering, auth, by_http, names, telling};
+use crate::auth::{auth, by_http, echo_backend, names, responding};
 use crate::support::http2::{Http2, run};
 use crate::support::http3::Http3;
 use crate::support::model::{cluster_key, forward, prefix, requests};
@@ -13,7 +13,7 @@ use crate::support::tls::{Authority, http3};
 use crate::support::{Backend, Gateway, Rules, Running, eventually, fields};
 
 /// An ExternalAuth filter for the service with this name.
-fn asking(service: &str) -> ExternalAuth {
+fn auth_filter(service: &str) -> ExternalAuth {
     ExternalAuth { cluster: cluster_key(service, requests(service)), ..auth() }
 }
 
@@ -29,11 +29,11 @@ fn by_tenant() -> Rules {
 }
 
 fn granting(name: &str, value: &str) -> Backend {
-    answering(format!("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n{name}: {value}\r\n\r\n").leak())
+    responding(format!("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n{name}: {value}\r\n\r\n").leak())
 }
 
 fn refusing() -> Backend {
-    answering("HTTP/1.1 401 No\r\nContent-Length: 5\r\n\r\nlogin")
+    responding("HTTP/1.1 401 No\r\nContent-Length: 5\r\n\r\nlogin")
 }
 
 fn gateway(rules: Rules, filters: Vec<ExternalAuth>, backends: &[(&str, &Backend)]) -> Gateway {
@@ -46,11 +46,11 @@ const AS_LEAD: &str = "GET /a/../b HTTP/1.1\r\nHost: a\r\nX-Tenant: lead\r\n\r\n
 /// Rules are matched once, after the filters, so a client cannot choose a rule by sending the header itself.
 #[test]
 fn rules_see_what_the_filters_leave() {
-    let (gold, web) = (telling(), telling());
+    let (gold, web) = (echo_backend(), echo_backend());
     for (says, taker, other) in [("gold", &gold, &web), ("lead", &web, &gold)] {
         let service = granting("x-tenant", says);
         let backends = [("gold", &gold), ("web", &web), ("auth", &service)];
-        let running = Running::start(&gateway(by_tenant(), vec![asking("auth")], &backends));
+        let running = Running::start(&gateway(by_tenant(), vec![auth_filter("auth")], &backends));
         for claimed in ["gold", "lead"] {
             let request = format!("GET / HTTP/1.1\r\nHost: a\r\nX-Tenant: {claimed}\r\n\r\n");
             assert_eq!(running.send(&request).status, 200);
@@ -64,8 +64,8 @@ fn rules_see_what_the_filters_leave() {
 #[test]
 fn a_client_cannot_spoof_the_services_headers() {
     let (gold, web, silent) =
-        (telling(), telling(), answering("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"));
-    let listed = ExternalAuth { protocol: by_http("", &["x-tenant"]), ..asking("auth") };
+        (echo_backend(), echo_backend(), responding("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"));
+    let listed = ExternalAuth { protocol: by_http("", &["x-tenant"]), ..auth_filter("auth") };
     let backends = [("gold", &gold), ("web", &web), ("auth", &silent)];
     let running = Running::start(&gateway(by_tenant(), vec![listed], &backends));
     assert_eq!(running.send("GET / HTTP/1.1\r\nHost: a\r\nX-Tenant: gold\r\n\r\n").status, 200);
@@ -75,19 +75,19 @@ fn a_client_cannot_spoof_the_services_headers() {
 /// Each filter sees the changes of the previous ones, and the last change wins.
 #[test]
 fn filters_run_in_the_order_of_the_list() {
-    let (gold, web) = (telling(), telling());
+    let (gold, web) = (echo_backend(), echo_backend());
     let (one, two) = (granting("x-tenant", "gold"), granting("x-tenant", "lead"));
-    let seeing = |service| ExternalAuth { request_headers: names(&["x-tenant"]), ..asking(service) };
+    let seeing = |service| ExternalAuth { request_headers: names(&["x-tenant"]), ..auth_filter(service) };
     let backends = [("gold", &gold), ("web", &web), ("one", &one), ("two", &two)];
     for (first, last, taker) in [("one", "two", &web), ("two", "one", &gold)] {
         let filters = vec![seeing(first), seeing(last)];
         let running = Running::start(&gateway(by_tenant(), filters, &backends));
         assert_eq!(running.send(AS_LEAD).status, 200);
-        let told = [("one", one.head()), ("two", two.head())];
-        let told = |name: &str| told.iter().find(|(other, _)| *other == name).unwrap().1.clone();
-        assert_eq!(fields(&told(first), "x-tenant"), ["lead"], "as the client said it");
-        assert_eq!(fields(&told(last), "x-tenant"), [if first == "one" { "gold" } else { "lead" }]);
-        for head in [told(first), told(last), taker.head()] {
+        let heads = [("one", one.head()), ("two", two.head())];
+        let head_of = |name: &str| heads.iter().find(|(other, _)| *other == name).unwrap().1.clone();
+        assert_eq!(fields(&head_of(first), "x-tenant"), ["lead"], "as the client sent it");
+        assert_eq!(fields(&head_of(last), "x-tenant"), [if first == "one" { "gold" } else { "lead" }]);
+        for head in [head_of(first), head_of(last), taker.head()] {
             assert!(head.starts_with("GET /b HTTP/1.1"), "one canonical path: {head}");
         }
     }
@@ -96,14 +96,14 @@ fn filters_run_in_the_order_of_the_list() {
 /// A local response ends the request: no further filter runs, no rule is matched and nothing is forwarded.
 #[test]
 fn a_local_response_ends_the_request() {
-    let (web, service, never) = (telling(), refusing(), telling());
+    let (web, service, never) = (echo_backend(), refusing(), echo_backend());
     let backends = [("web", &web), ("auth", &service), ("never", &never)];
-    let filters = vec![asking("auth"), asking("never")];
+    let filters = vec![auth_filter("auth"), auth_filter("never")];
     let running = Running::start(&gateway(Rules::new().to("/only", "web"), filters, &backends));
     let mut client = running.client();
     for path in ["/only", "/of-no-rule"] {
-        let answer = client.get("a", path);
-        assert_eq!((answer.status, answer.body.as_str()), (401, "login"), "{path}");
+        let response = client.get("a", path);
+        assert_eq!((response.status, response.body.as_str()), (401, "login"), "{path}");
         service.head();
     }
     assert!(web.no_more_heads() && never.no_more_heads());
@@ -114,7 +114,7 @@ fn a_local_response_ends_the_request() {
 /// again.
 #[test]
 fn filters_run_on_every_request_and_those_of_rules_again() {
-    let (web, service) = (telling(), granting("x-user", "ann"));
+    let (web, service) = (echo_backend(), granting("x-user", "ann"));
     let cors = Cors {
         origins: Origins::Any,
         credentials: false,
@@ -123,10 +123,10 @@ fn filters_run_on_every_request_and_those_of_rules_again() {
         exposed_headers: Listed::All,
         max_age: 5,
     };
-    let rules = Rules::new().to("/twice", "web").filters(vec![Filter::Auth(asking("auth"))]);
+    let rules = Rules::new().to("/twice", "web").filters(vec![Filter::Auth(auth_filter("auth"))]);
     let rules = rules.to("/cors", "web").filters(vec![Filter::Cors(cors)]);
     let backends = [("web", &web), ("auth", &service)];
-    let running = Running::start(&gateway(rules, vec![asking("auth")], &backends));
+    let running = Running::start(&gateway(rules, vec![auth_filter("auth")], &backends));
     let mut client = running.client();
     assert_eq!(client.get("a", "/of-no-rule").status, 404);
     assert!(service.head().starts_with("GET /of-no-rule "));
@@ -135,7 +135,7 @@ fn filters_run_on_every_request_and_those_of_rules_again() {
     client.send(
         "OPTIONS /cors HTTP/1.1\r\nHost: a\r\nOrigin: https://b\r\nAccess-Control-Request-Method: GET\r\n\r\n",
     );
-    assert_eq!(client.answer().status, 204);
+    assert_eq!(client.read_response().status, 204);
     assert!(service.head().starts_with("OPTIONS /cors "));
     assert!(service.no_more_heads());
 }
@@ -143,9 +143,9 @@ fn filters_run_on_every_request_and_those_of_rules_again() {
 /// A service cannot change the listener or the host. Other listeners' requests are not filtered.
 #[test]
 fn the_host_and_the_listener_stay() {
-    let (web, other) = (telling(), Backend::named("other"));
+    let (web, other) = (echo_backend(), Backend::named("other"));
     let service = granting("host", "other.test");
-    let listed = ExternalAuth { protocol: by_http("", &["host", "x-user"]), ..asking("auth") };
+    let listed = ExternalAuth { protocol: by_http("", &["host", "x-user"]), ..auth_filter("auth") };
     let gateway = Gateway::new()
         .http("other.test", Rules::new().to("/", "other"))
         .http("", Rules::new().to("/", "web"))
@@ -155,8 +155,8 @@ fn the_host_and_the_listener_stay() {
         .backend("auth", &[service.address]);
     let running = Running::start(&gateway);
     let mut client = running.client();
-    let answer = client.get("a.test", "/");
-    assert_eq!(fields(&answer.body, "host"), ["a.test"]);
+    let response = client.get("a.test", "/");
+    assert_eq!(fields(&response.body, "host"), ["a.test"]);
     service.head();
     assert_eq!(client.get("other.test", "/").body, "other");
     assert!(service.no_more_heads());
@@ -165,7 +165,7 @@ fn the_host_and_the_listener_stay() {
 /// An unresolved filter fails every request, with a gRPC status for gRPC calls.
 #[test]
 fn an_unresolved_filter_fails_every_request() {
-    let web = telling();
+    let web = echo_backend();
     let failure = Failure { status: 500, reason: FailureReason::FilterUnresolved, message: "".into() };
     let gateway = Gateway::new()
         .grpc("", Rules::new().to("/", "web"), Rules::new().call("", "", forward(&[("web", 1)])))
@@ -178,8 +178,8 @@ fn an_unresolved_filter_fails_every_request() {
     client.send(
         "POST /a.B/C HTTP/1.1\r\nHost: a\r\nContent-Type: application/grpc\r\nContent-Length: 0\r\n\r\n",
     );
-    let answer = client.answer();
-    assert_eq!((answer.status, answer.header("grpc-status")), (200, Some("14")));
+    let response = client.read_response();
+    assert_eq!((response.status, response.header("grpc-status")), (200, Some("14")));
     assert!(web.no_more_heads());
     eventually(|| running.metrics().contains("reason=\"filter_unresolved\"} 3").then_some(()));
 }
@@ -191,7 +191,7 @@ fn requests_over_http3_are_filtered_too() {
     let authority = Authority::new();
     let gateway = Gateway::new()
         .listener("a.test", http3(authority.https(&["a.test"])), by_tenant())
-        .filtered(ListenerFilters::Ask(vec![asking("auth")]))
+        .filtered(ListenerFilters::Ask(vec![auth_filter("auth")]))
         .backend("gold", &[gold.address])
         .backend("web", &[web.address])
         .backend("auth", &[service.address]);
@@ -213,7 +213,7 @@ fn streams_are_filtered_as_requests_are() {
             Rules::new().to("/", "web"),
             Rules::new().call("", "", forward(&[("gold", 1)])).matching(vec![golden_call]),
         )
-        .filtered(ListenerFilters::Ask(vec![asking("auth")]))
+        .filtered(ListenerFilters::Ask(vec![auth_filter("auth")]))
         .backend("gold", &[gold.address])
         .backend("web", &[web.address])
         .backend("auth", &[service.address]);
@@ -229,7 +229,7 @@ fn streams_are_filtered_as_requests_are() {
     let authority = Authority::new();
     let gateway = Gateway::new()
         .listener("a.test", authority.https(&["a.test"]), by_tenant())
-        .filtered(ListenerFilters::Ask(vec![asking("auth")]))
+        .filtered(ListenerFilters::Ask(vec![auth_filter("auth")]))
         .backend("gold", &[gold.address])
         .backend("web", &[web.address])
         .backend("auth", &[service.address]);
@@ -237,19 +237,19 @@ fn streams_are_filtered_as_requests_are() {
     let mut client = authority.connect(running.address(), "a.test").unwrap();
     assert_eq!(client.get("a.test", "/").body, "gold");
     client.send("GET / HTTP/1.1\r\nHost: b.test\r\n\r\n");
-    assert_eq!(client.answer().status, 404, "another listener's host is not asked about");
+    assert_eq!(client.read_response().status, 404, "another listener's host is not asked about");
 }
 
 /// The body is buffered once, sent to each service that is configured for it, and then forwarded.
 #[test]
 fn a_body_is_shown_to_each_and_then_sent() {
-    let (web, one, two) = (telling(), telling(), telling());
-    let showing = |service, body_limit| ExternalAuth { body_limit, ..asking(service) };
+    let (web, one, two) = (echo_backend(), echo_backend(), echo_backend());
+    let showing = |service, body_limit| ExternalAuth { body_limit, ..auth_filter(service) };
     let filters = vec![showing("one", 8), showing("two", 5)];
     let backends = [("web", &web), ("one", &one), ("two", &two)];
     let running = Running::start(&gateway(Rules::new().to("/", "web"), filters, &backends));
-    let answer = running.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nhello");
-    assert!(answer.body.ends_with("\r\n\r\nhello"), "{}", answer.body);
+    let response = running.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nhello");
+    assert!(response.body.ends_with("\r\n\r\nhello"), "{}", response.body);
     for service in [&one, &two] {
         assert_eq!(fields(&service.head(), "content-length"), ["5"]);
     }
@@ -266,7 +266,7 @@ fn filters_change_under_open_connections() {
     let mut running = Running::start(&Gateway::to(web.address));
     let mut client = running.client();
     for _ in 0..5 {
-        running.apply(&filtered(vec![asking("auth")]));
+        running.apply(&filtered(vec![auth_filter("auth")]));
         assert_eq!(client.get("a", "/").status, 401);
         running.apply(&filtered(Vec::new()));
         assert_eq!(client.get("a", "/").body, "web");

@@ -9,11 +9,11 @@ use portcullis_proxy::Bytes;
 use h2::server::Builder;
 use http::Response;
 
-use crate::support::backend::{Connection, fields, nobody};
-use crate::support::http2::{Http2, run, whole as whole_answer};
-use crate::support::http2_backend::{Asked, Http2Backend};
+use crate::support::backend::{Connection, closed_port, fields};
+use crate::support::http2::{Http2, run, whole as whole_response};
+use crate::support::http2_backend::{Http2Backend, IncomingRequest};
 use crate::support::model::{cluster_key, forward, origin, requests};
-use crate::support::{Backend, Gateway, PATIENCE, Rules, Running, eventually};
+use crate::support::{Backend, Gateway, Rules, Running, TEST_TIMEOUT, eventually};
 
 fn mirror(name: &str, share: MirrorShare) -> Filter {
     let cluster = cluster_key(name, requests(name));
@@ -57,11 +57,11 @@ fn every_mirror_gets_the_request_with_its_body() {
     let running = Running::start(&gateway);
     let mut client = running.client();
     client.send("POST /a/b?c=d%20e&f HTTP/1.1\r\nHost: x.test\r\nContent-Length: 5\r\n\r\nhello");
-    assert_eq!(client.answer().status, 200);
+    assert_eq!(client.read_response().status, 200);
     client.send(
         "POST /chunks HTTP/1.1\r\nHost: x.test\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n0\r\n\r\n",
     );
-    assert_eq!(client.answer().status, 200);
+    assert_eq!(client.read_response().status, 200);
     for copies in [ones, twos] {
         let mut copies = [copies.recv().unwrap(), copies.recv().unwrap()];
         copies.sort();
@@ -126,7 +126,7 @@ fn a_mirror_that_fails_is_not_noticed() {
         connection.request();
     });
     let filters = vec![mirror("nobody", MirrorShare::ALL), mirror("breaks", MirrorShare::ALL)];
-    let gateway = to(filters, &web).backend("nobody", &[nobody()]).backend("breaks", &[breaks.address]);
+    let gateway = to(filters, &web).backend("nobody", &[closed_port()]).backend("breaks", &[breaks.address]);
     let running = Running::start(&gateway);
     for _ in 0..3 {
         assert_eq!(running.client().get("a", "/").status, 200);
@@ -172,27 +172,30 @@ fn copies_are_bounded_in_number_and_time() {
 /// A gRPC call is mirrored with its message, over HTTP/2. The response comes only from the backend.
 #[test]
 fn calls_are_copied_too() {
-    let answering = |text: &'static str| {
-        Http2Backend::handling(&Builder::new(), move |mut asked: Asked| async move {
-            let content_type = asked.request.headers()["content-type"].clone();
-            let body = asked.body().await;
-            let mut answer = Response::builder().header("content-type", content_type).header("who", text);
-            answer = answer.header("got", format!("{} {}", asked.request.uri().path(), body.len()));
-            asked.respond.send_response(answer.header("grpc-status", "0").body(()).unwrap(), true).unwrap();
+    let responding = |text: &'static str| {
+        Http2Backend::handling(&Builder::new(), move |mut requested: IncomingRequest| async move {
+            let content_type = requested.request.headers()["content-type"].clone();
+            let body = requested.body().await;
+            let mut response = Response::builder().header("content-type", content_type).header("who", text);
+            response = response.header("got", format!("{} {}", requested.request.uri().path(), body.len()));
+            requested
+                .respond
+                .send_response(response.header("grpc-status", "0").body(()).unwrap(), true)
+                .unwrap();
         })
     };
     let (send, copies) = std::sync::mpsc::channel();
-    let copy = Http2Backend::handling(&Builder::new(), move |mut asked: Asked| {
+    let copy = Http2Backend::handling(&Builder::new(), move |mut requested: IncomingRequest| {
         let send = send.clone();
         async move {
-            let head = format!("{} {}", asked.request.method(), asked.request.uri().path());
-            let fields = asked.request.headers().clone();
-            let body = asked.body().await;
+            let head = format!("{} {}", requested.request.method(), requested.request.uri().path());
+            let fields = requested.request.headers().clone();
+            let body = requested.body().await;
             send.send((head, fields, body)).unwrap();
-            asked.answer("");
+            requested.respond("");
         }
     });
-    let web = answering("web");
+    let web = responding("web");
     let rules = Rules::new().call("a.B", "", forward(&[("web-h2c", 1)]));
     let rules = rules.filters(vec![mirror("copy-h2c", MirrorShare::ALL)]);
     let gateway = Gateway::new().grpc("", Rules::new(), rules);
@@ -202,17 +205,17 @@ fn calls_are_copied_too() {
         let mut client = Http2::connect(running.address()).await;
         let call = http::Request::post("http://a.test/a.B/C").header("te", "trailers");
         let call = call.header("content-type", "application/grpc").header("x-meta-bin", "AAEC");
-        let (answer, mut body) = client.begin(call.body(()).unwrap(), false).await;
+        let (response, mut body) = client.begin(call.body(()).unwrap(), false).await;
         body.send_data(b"\0\0\0\0\x02"[..].into(), false).unwrap();
         body.send_data(b"hi"[..].into(), true).unwrap();
-        let answer = whole_answer(answer.await.unwrap()).await.unwrap();
-        let got = |name: &str| answer.head.headers()[name].to_str().unwrap().to_owned();
+        let response = whole_response(response.await.unwrap()).await.unwrap();
+        let got = |name: &str| response.head.headers()[name].to_str().unwrap().to_owned();
         assert_eq!(
             (got("who"), got("got"), got("grpc-status")),
             ("web".into(), "/a.B/C 7".into(), "0".into())
         );
     });
-    let (head, fields, body) = copies.recv_timeout(PATIENCE).unwrap();
+    let (head, fields, body) = copies.recv_timeout(TEST_TIMEOUT).unwrap();
     assert_eq!((head.as_str(), body.as_slice()), ("POST /a.B/C", &b"\0\0\0\0\x02hi"[..]));
     let field = |name: &str| fields[name].to_str().unwrap();
     assert_eq!(

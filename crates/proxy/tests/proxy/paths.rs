@@ -34,7 +34,7 @@ fn one_canonical_path_is_matched_authorized_and_forwarded() {
         .backend("auth", &[service.address]);
     let running = Running::start(&gateway);
     let mut client = running.client();
-    for (asked, answer, forwarded) in [
+    for (requested, response, forwarded) in [
         ("/pub/../adm", "admin", "/adm"),
         ("/pub/%2e%2e/adm", "admin", "/adm"),
         ("/pub/%2E./adm/x", "admin", "/adm/x"),
@@ -50,14 +50,14 @@ fn one_canonical_path_is_matched_authorized_and_forwarded() {
         ("/pub/x\\..\\..\\other", "public", "/pub/x%5C..%5C..%5Cother"),
         ("/pub//adm", "public", "/pub//adm"),
     ] {
-        assert_eq!(client.get("a", asked).body, answer, "{asked}");
-        let backend = if answer == "admin" { &admin } else { &web };
-        assert_eq!(path(&backend.head()), forwarded, "{asked}");
-        if answer == "admin" {
-            assert_eq!(path(&service.head()), forwarded, "{asked}");
+        assert_eq!(client.get("a", requested).body, response, "{requested}");
+        let backend = if response == "admin" { &admin } else { &web };
+        assert_eq!(path(&backend.head()), forwarded, "{requested}");
+        if response == "admin" {
+            assert_eq!(path(&service.head()), forwarded, "{requested}");
         }
     }
-    for (asked, status) in [
+    for (requested, status) in [
         // A backend may read these as the protected path.
         ("/pub/..%2fadm", 400),
         ("/pub/%2e%2e%2Fadm", 400),
@@ -74,7 +74,7 @@ fn one_canonical_path_is_matched_authorized_and_forwarded() {
         ("/adm%", 400),
         ("/adm%2", 400),
     ] {
-        assert_eq!(running.client().get("a", asked).status, status, "{asked}");
+        assert_eq!(running.client().get("a", requested).status, status, "{requested}");
     }
     assert!(web.no_more_heads() && admin.no_more_heads() && service.no_more_heads());
 }
@@ -92,8 +92,8 @@ fn an_asterisk_is_forwarded_as_one() {
         .backend("moved", &[moved.address]);
     let running = Running::start(&gateway);
     for (host, backend) in [("a.test", &web), ("b.test", &moved)] {
-        let answer = running.send(&format!("OPTIONS * HTTP/1.1\r\nHost: {host}\r\n\r\n"));
-        assert_eq!(answer.status, 200, "{host}");
+        let response = running.send(&format!("OPTIONS * HTTP/1.1\r\nHost: {host}\r\n\r\n"));
+        assert_eq!(response.status, 200, "{host}");
         assert!(backend.head().starts_with("OPTIONS * HTTP/1.1\r\n"), "{host}");
     }
 }
@@ -102,7 +102,7 @@ fn an_asterisk_is_forwarded_as_one() {
 /// rewrites, backend rewrites and redirects behave alike.
 #[test]
 fn a_replaced_prefix_loses_and_doubles_no_slash() {
-    for (prefix, replacement, asked, expected) in [
+    for (prefix, replacement, requested, expected) in [
         ("/foo", "/xyz", "/foo/bar", "/xyz/bar"),
         ("/foo", "/xyz/", "/foo/bar", "/xyz/bar"),
         ("/foo/", "/xyz", "/foo/bar", "/xyz/bar"),
@@ -138,11 +138,11 @@ fn a_replaced_prefix_loses_and_doubles_no_slash() {
         let running = Running::start(&gateway);
         let mut client = running.client();
         for host in ["rule.test", "backend.test"] {
-            assert_eq!(client.get(host, asked).status, 200);
-            assert_eq!(path(&backend.head()), expected, "{prefix} by {replacement} in {asked} at {host}");
+            assert_eq!(client.get(host, requested).status, 200);
+            assert_eq!(path(&backend.head()), expected, "{prefix} by {replacement} in {requested} at {host}");
         }
-        let answer = client.get("redirect.test", asked);
+        let response = client.get("redirect.test", requested);
         let expected = format!("http://redirect.test{expected}");
-        assert_eq!(answer.header("location"), Some(&*expected), "{prefix} by {replacement} in {asked}");
+        assert_eq!(response.header("location"), Some(&*expected), "{prefix} by {replacement} in {requested}");
     }
 }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use portcullis_model::Retry;
 use portcullis_proxy::Bytes;
 
-use crate::support::backend::{Connection, fields, nobody};
+use crate::support::backend::{Connection, closed_port, fields};
 use crate::support::{Backend, Gateway, Rules, Running};
 
 fn retry(codes: &[u16], attempts: u32) -> Retry {
@@ -33,17 +33,18 @@ fn body(connection: &mut Connection, head: &str) -> String {
 
 /// Responds to each path with the given statuses in order, repeating the last. The body identifies the attempt.
 fn failing(statuses: &'static [u16]) -> Backend {
-    let asked: Arc<Mutex<HashMap<String, usize>>> = Arc::default();
+    let requested: Arc<Mutex<HashMap<String, usize>>> = Arc::default();
     Backend::scripted(move |connection| {
         while let Some(head) = connection.request() {
             let sent = body(connection, &head);
             let path = head.split(' ').nth(1).unwrap().to_owned();
-            let mut asked = asked.lock().unwrap();
-            let count = asked.entry(path).or_default();
+            let mut requested = requested.lock().unwrap();
+            let count = requested.entry(path).or_default();
             let status = statuses.get(*count).or(statuses.last()).unwrap();
             *count += 1;
-            let said = format!("{count} {sent}");
-            connection.write(format!("HTTP/1.1 {status} S\r\nContent-Length: {}\r\n\r\n{said}", said.len()));
+            let output = format!("{count} {sent}");
+            connection
+                .write(format!("HTTP/1.1 {status} S\r\nContent-Length: {}\r\n\r\n{output}", output.len()));
         }
     })
 }
@@ -62,15 +63,15 @@ fn statuses_are_tried_again_as_often_as_the_rule_says() {
         let statuses: &'static [u16] = statuses.to_vec().leak();
         let backend = failing(statuses);
         let running = Running::start(&to(retry, &backend));
-        let answer = running.send("GET /a?b HTTP/1.1\r\nHost: a\r\n\r\n");
-        assert_eq!((answer.status, answer.body.as_str()), expected, "{statuses:?}");
+        let response = running.send("GET /a?b HTTP/1.1\r\nHost: a\r\n\r\n");
+        assert_eq!((response.status, response.body.as_str()), expected, "{statuses:?}");
     }
 }
 
 /// gRPC UNAVAILABLE before any message means that the call was not processed. It is retried without an entry in
 /// `codes`.
 #[test]
-fn a_grpc_server_that_is_not_available_is_asked_again() {
+fn a_grpc_server_that_is_not_available_is_retried() {
     let backend = Backend::scripted(|connection| {
         while connection.request().is_some() {
             let status = if connection.number == 0 { 14 } else { 5 };
@@ -87,15 +88,15 @@ fn a_grpc_server_that_is_not_available_is_asked_again() {
 fn a_body_is_sent_again_whole() {
     let backend = failing(&[503, 503, 200]);
     let running = Running::start(&to(retry(&[503], 2), &backend));
-    let answer = running.send("POST /length HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nhello");
-    assert_eq!((answer.status, answer.body.as_str()), (200, "3 hello"));
+    let response = running.send("POST /length HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nhello");
+    assert_eq!((response.status, response.body.as_str()), (200, "3 hello"));
     let mut client = running.client();
     client.send("POST /chunks HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n");
     client.send("2\r\nhe\r\n");
     client.send("3\r\nllo\r\n0\r\n\r\n");
-    let answer = client.answer();
-    assert_eq!(answer.status, 200);
-    let sent = answer.body.strip_prefix("3 ").unwrap().replace("2\r\nhe\r\n3\r\nllo\r\n", "5\r\nhello\r\n");
+    let response = client.read_response();
+    assert_eq!(response.status, 200);
+    let sent = response.body.strip_prefix("3 ").unwrap().replace("2\r\nhe\r\n3\r\nllo\r\n", "5\r\nhello\r\n");
     assert_eq!(sent, "5\r\nhello\r\n0\r\n\r\n");
     assert_eq!(client.get("a", "/after").status, 200, "the client's connection is in step");
 }
@@ -126,14 +127,14 @@ fn a_body_beyond_the_limit_is_sent_once() {
 
 /// Retries prefer an untried endpoint. A failed connect is retried without an entry in `codes`.
 #[test]
-fn another_endpoint_is_tried_where_nobody_listens() {
+fn another_endpoint_is_tried_after_a_refused_connection() {
     let backend = Backend::named("alive");
     let gateway = Gateway::new().http("", rules(retry(&[], 3)));
-    let gateway = gateway.backend("web", &[nobody(), backend.address, nobody(), nobody()]);
+    let gateway = gateway.backend("web", &[closed_port(), backend.address, closed_port(), closed_port()]);
     let running = Running::start(&gateway);
     for _ in 0..8 {
-        let answer = running.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n");
-        assert_eq!((answer.status, answer.body.as_str()), (200, "alive"));
+        let response = running.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n");
+        assert_eq!((response.status, response.body.as_str()), (200, "alive"));
     }
 }
 
@@ -144,10 +145,10 @@ fn connection_errors_end_with_503() {
     let gateway = |attempts, addresses: &[std::net::SocketAddr]| {
         Running::start(&Gateway::new().http("", rules(retry(&[], attempts))).backend("web", addresses))
     };
-    let running = gateway(0, &[nobody(), backend.address]);
+    let running = gateway(0, &[closed_port(), backend.address]);
     let statuses: Vec<u16> = (0..4).map(|_| running.client().get("a", "/").status).collect();
     assert_eq!(statuses.iter().filter(|status| **status == 503).count(), 2, "{statuses:?}");
-    let running = gateway(2, &[nobody(), nobody(), nobody(), backend.address]);
+    let running = gateway(2, &[closed_port(), closed_port(), closed_port(), backend.address]);
     let statuses: Vec<u16> = (0..4).map(|_| running.client().get("a", "/").status).collect();
     assert_eq!(statuses.iter().filter(|status| **status == 503).count(), 1, "{statuses:?}");
 }
@@ -172,7 +173,7 @@ fn an_attempt_that_timed_out_is_followed_by_another_if_that_is_safe() {
                 connection.write("HTTP/1.1 200 O"); // a partial head must not be joined to the next response
                 connection.rest();
             } else {
-                connection.answer("second");
+                connection.respond("second");
             }
         }
     };
@@ -181,8 +182,8 @@ fn an_attempt_that_timed_out_is_followed_by_another_if_that_is_safe() {
     let gateway = Gateway::new().http("", rules).backend("web", &[backend.address]);
     let running = Running::start(&gateway);
     assert_eq!(running.client().get("a", "/").body, "second");
-    let answer = running.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n");
-    assert_eq!(answer.status, 504);
+    let response = running.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n");
+    assert_eq!(response.status, 504);
 }
 
 /// `request` covers all attempts and the backoff between them.

@@ -50,9 +50,9 @@ fn the_share_of_a_backend_that_is_invalid_or_empty_fails_calls_with_unavailable(
         let mut statuses = Vec::new();
         for _ in 0..400 {
             let call = Request::post("http://a/a.B/C").header("content-type", "application/grpc");
-            let answer = client.send(call.body(()).unwrap()).await.unwrap();
-            assert_eq!((answer.status(), answer.trailers.is_none()), (200, true));
-            let status = answer.head.headers().get("grpc-status");
+            let response = client.send(call.body(()).unwrap()).await.unwrap();
+            assert_eq!((response.status(), response.trailers.is_none()), (200, true));
+            let status = response.head.headers().get("grpc-status");
             statuses.push(status.map(|status| status.to_str().unwrap().to_owned()));
         }
         assert_eq!((count(&statuses, &None), count(&statuses, &Some("14".to_owned()))), (340, 60));
@@ -72,7 +72,7 @@ fn an_upgrade_to_no_endpoint_is_503() {
             "GET {path} HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\
              Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n"
         ));
-        assert_eq!(client.answer().status, status, "{path}");
+        assert_eq!(client.read_response().status, status, "{path}");
     }
     run(async {
         let mut client = Http2::connect(running.address()).await;
@@ -82,8 +82,8 @@ fn an_upgrade_to_no_endpoint_is_503() {
         for (path, status) in expected {
             let mut request = Request::connect(format!("http://a{path}")).body(()).unwrap();
             request.extensions_mut().insert(h2::ext::Protocol::from_static("websocket"));
-            let (answer, _body) = client.begin(request, false).await;
-            assert_eq!(answer.await.unwrap().status(), status, "{path} over HTTP/2");
+            let (response, _body) = client.begin(request, false).await;
+            assert_eq!(response.await.unwrap().status(), status, "{path} over HTTP/2");
         }
     });
 }

@@ -14,7 +14,7 @@ mod valid;
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 
-use crate::support::{Gateway, PATIENCE, Running};
+use crate::support::{Gateway, Running, TEST_TIMEOUT};
 use recorder::{Message, Recorder};
 
 /// The bytes sent on one connection, and the expected result.
@@ -56,58 +56,59 @@ impl Stage {
     fn bystander(&self, after: &str) {
         let mut client = self.running.client();
         client.send("GET /bystander HTTP/1.1\r\nHost: bystander\r\n\r\n");
-        assert_eq!(client.answer().body, "GET /bystander ", "after {after}");
+        assert_eq!(client.read_response().body, "GET /bystander ", "after {after}");
         assert_eq!(self.recorder.taken(), [Message::get("/bystander")], "after {after}");
     }
 
     /// Describes how an exchange differed from its expectation.
-    fn judge(&self, exchange: &Exchange) -> Option<String> {
+    fn mismatch(&self, exchange: &Exchange) -> Option<String> {
         let Exchange { name, bytes, served, refused } = exchange;
-        let heard = talk(self.running.address(), bytes);
+        let received = talk(self.running.address(), bytes);
         let messages = self.recorder.taken();
         self.bystander(name);
-        let answers = answers(&heard);
+        let responses = collect_responses(&received);
         let expected: Vec<(u16, String)> = served.iter().map(|message| (200, message.echoed())).collect();
-        let ours = answers.get(expected.len()).map(|(status, _)| *status);
-        let right = answers.starts_with(&expected) && answers.len() <= expected.len() + 1 && ours == *refused;
+        let ours = responses.get(expected.len()).map(|(status, _)| *status);
+        let right =
+            responses.starts_with(&expected) && responses.len() <= expected.len() + 1 && ours == *refused;
         let bytes = String::from_utf8_lossy(bytes);
         (&messages != served || !right)
-            .then(|| format!("{name}\n  {bytes:?}\n  reached: {messages:?}\n  heard: {heard:?}"))
+            .then(|| format!("{name}\n  {bytes:?}\n  reached: {messages:?}\n  heard: {received:?}"))
     }
 }
 
 /// Panics with all mismatches.
-fn judge_all(exchanges: &[Exchange]) {
+fn assert_all(exchanges: &[Exchange]) {
     let stage = Stage::start();
-    let wrong: Vec<String> = exchanges.iter().filter_map(|exchange| stage.judge(exchange)).collect();
+    let wrong: Vec<String> = exchanges.iter().filter_map(|exchange| stage.mismatch(exchange)).collect();
     assert!(wrong.is_empty(), "{} of {}:\n{}", wrong.len(), exchanges.len(), wrong.join("\n"));
 }
 
 /// Sends bytes, half-closes, and returns everything received.
 pub(crate) fn talk(address: SocketAddr, bytes: &[u8]) -> String {
     let mut stream = TcpStream::connect(address).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
     stream.write_all(bytes).unwrap();
     let _ = stream.shutdown(Shutdown::Write); // the proxy may already have rejected the request and closed
-    let mut heard = Vec::new();
+    let mut received = Vec::new();
     let mut buffer = [0; 16 * 1024];
     loop {
         match stream.read(&mut buffer) {
             Ok(0) => break,
-            Ok(read) => heard.extend_from_slice(&buffer[..read]),
+            Ok(read) => received.extend_from_slice(&buffer[..read]),
             Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => panic!("no end: {bytes:?}"),
             Err(_) => break,
         }
     }
-    String::from_utf8_lossy(&heard).into_owned()
+    String::from_utf8_lossy(&received).into_owned()
 }
 
 /// Parses the final responses from a connection's bytes: their statuses, and bodies delimited by length.
-pub(crate) fn answers(mut heard: &str) -> Vec<(u16, String)> {
-    let mut answers = Vec::new();
-    while let Some((head, rest)) = heard.split_once("\r\n\r\n") {
+pub(crate) fn collect_responses(mut received: &str) -> Vec<(u16, String)> {
+    let mut responses = Vec::new();
+    while let Some((head, rest)) = received.split_once("\r\n\r\n") {
         let status: u16 =
-            head.strip_prefix("HTTP/1.1 ").expect("an answer begins here")[..3].parse().unwrap();
+            head.strip_prefix("HTTP/1.1 ").expect("a response begins here")[..3].parse().unwrap();
         let field = |name: &str| {
             let lines = head.lines().filter_map(|line| line.split_once(": "));
             lines.filter(|(found, _)| found.eq_ignore_ascii_case(name)).map(|(_, value)| value).next()
@@ -115,32 +116,32 @@ pub(crate) fn answers(mut heard: &str) -> Vec<(u16, String)> {
         let length = field("content-length").filter(|_| !matches!(status, 204 | 304));
         let length = length.map_or(0, |length| length.parse().unwrap());
         let (body, rest) = rest.split_at(length);
-        heard = rest;
+        received = rest;
         if status >= 200 {
-            answers.push((status, body.to_owned()));
+            responses.push((status, body.to_owned()));
         }
     }
-    assert_eq!(heard, "", "something that is no answer, after {answers:?}");
-    answers
+    assert_eq!(received, "", "something that is no response, after {responses:?}");
+    responses
 }
 
 /// The required number of exchanges, and of valid ones.
-const WANTED: (usize, usize) = (300, 100);
+const MINIMUM: (usize, usize) = (300, 100);
 
 #[test]
 fn the_corpus_is_as_large_as_it_says() {
     let (valid, refused) = (valid::exchanges().len(), refused::exchanges().len());
     let others = responses::cases().len() + http2::cases().len() * 2;
     println!("{valid} valid and {refused} refused exchanges, {others} of backends and of HTTP/2 and 3");
-    assert!(valid >= WANTED.1 && valid + refused + others >= WANTED.0);
+    assert!(valid >= MINIMUM.1 && valid + refused + others >= MINIMUM.0);
 }
 
 #[test]
 fn valid_requests_are_forwarded_unchanged_in_meaning() {
-    judge_all(&valid::exchanges());
+    assert_all(&valid::exchanges());
 }
 
 #[test]
 fn ambiguous_requests_reach_no_backend() {
-    judge_all(&refused::exchanges());
+    assert_all(&refused::exchanges());
 }

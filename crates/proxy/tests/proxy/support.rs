@@ -27,7 +27,7 @@ pub(crate) use model::{Gateway, Rules};
 pub(crate) use portcullis_testkit::eventually;
 
 /// How long a test waits for what must happen.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(10);
+pub(crate) const TEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The status and body of a response from the admin endpoint.
 pub(crate) fn admin(address: SocketAddr, path: &str) -> (u16, String) {
@@ -84,16 +84,16 @@ impl Running {
         let (proxy, reports) = Proxy::start(options, inherited).unwrap();
         let mut next = Running { proxy, reports, bound: Vec::new() };
         next.apply(&gateway.model());
-        let (said, ends) =
+        let (output, ends) =
             self.proxy.complete_handover(handover, &next.proxy.quic_addresses()).into_parts().unwrap();
-        next.proxy.take_over_quic(DrainingRelays::from_parts(&said, ends).unwrap());
+        next.proxy.take_over_quic(DrainingRelays::from_parts(&output, ends).unwrap());
         next.proxy.close_unclaimed();
         next
     }
 
     /// Starts draining, with the tests' timeout.
     pub(crate) fn drain(self) -> JoinHandle<bool> {
-        std::thread::spawn(move || self.proxy.drain(Drain { delay: Duration::ZERO, timeout: PATIENCE }))
+        std::thread::spawn(move || self.proxy.drain(Drain { delay: Duration::ZERO, timeout: TEST_TIMEOUT }))
     }
 
     /// Applies a model and waits for the addresses that are new.
@@ -102,7 +102,7 @@ impl Running {
         let new = new.count();
         self.proxy.apply(model);
         for _ in 0..new {
-            let report = self.reports.recv_timeout(PATIENCE).unwrap();
+            let report = self.reports.recv_timeout(TEST_TIMEOUT).unwrap();
             self.bound.push((report.address, report.result.unwrap()));
         }
     }
@@ -127,9 +127,9 @@ impl Running {
     }
 
     /// The response to a request on a connection of its own.
-    pub(crate) fn send(&self, request: &str) -> client::Answer {
+    pub(crate) fn send(&self, request: &str) -> client::TestResponse {
         let mut client = self.client();
         client.send(request);
-        client.answer()
+        client.read_response()
     }
 }

@@ -9,9 +9,9 @@ use std::time::Duration;
 use portcullis_model::{EndpointAddress, ListenerProtocol};
 
 use crate::bulk;
-use crate::support::backend::nobody;
+use crate::support::backend::closed_port;
 use crate::support::model::{l4_route, tcp_route};
-use crate::support::{Backend, Client, Gateway, PATIENCE, Running, eventually};
+use crate::support::{Backend, Client, Gateway, Running, TEST_TIMEOUT, eventually};
 
 /// A gateway whose TCP listener forwards to these backends.
 fn gateway(backends: &[(&str, u32)]) -> Gateway {
@@ -19,17 +19,17 @@ fn gateway(backends: &[(&str, u32)]) -> Gateway {
 }
 
 /// A backend that first sends its name, and then echoes in upper case.
-fn talkative(name: &'static str) -> Backend {
+fn greeting_backend(name: &'static str) -> Backend {
     Backend::scripted(move |connection| {
         connection.write(name);
-        let said = connection.rest();
-        connection.write(said.to_uppercase());
+        let output = connection.rest();
+        connection.write(output.to_uppercase());
     })
 }
 
 fn connect(running: &Running) -> TcpStream {
     let stream = TcpStream::connect(running.address()).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
     stream
 }
 
@@ -38,9 +38,9 @@ fn say(running: &Running, text: &str) -> String {
     let mut stream = connect(running);
     stream.write_all(text.as_bytes()).unwrap();
     stream.shutdown(Shutdown::Write).unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    answer
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    response
 }
 
 /// Asserts that the connection is closed or reset without any data.
@@ -60,7 +60,7 @@ fn sessions(running: &Running, reason: &str) -> u64 {
 /// A half-close is passed on, and the other direction stays open.
 #[test]
 fn each_side_may_speak_first_and_end_by_itself() {
-    let backend = talkative("hello ");
+    let backend = greeting_backend("hello ");
     let running = Running::start(&gateway(&[("app", 1)]).backend("app", &[backend.address]));
     assert_eq!(say(&running, "what is this?"), "hello WHAT IS THIS?");
     eventually(|| (sessions(&running, "ok") == 1).then_some(()));
@@ -72,7 +72,7 @@ fn each_side_may_speak_first_and_end_by_itself() {
 /// If there are several routes, only the first by age and then by name is used (GEP-1901).
 #[test]
 fn the_oldest_route_serves_alone() {
-    let (first, second) = (talkative("first "), talkative("second "));
+    let (first, second) = (greeting_backend("first "), greeting_backend("second "));
     let route = |name: &str| l4_route(name, &[""], portcullis_model::UpstreamProtocol::Tcp, &[(name, 1)]);
     let mut old = route("second");
     Arc::make_mut(&mut old).age = portcullis_model::Age::created_at(1);
@@ -90,14 +90,14 @@ fn the_oldest_route_serves_alone() {
 /// Weights apply per connection, and are exact within a worker.
 #[test]
 fn connections_are_shared_by_weight() {
-    let backends = ["a", "b", "c"].map(|name| (name, talkative(name)));
+    let backends = ["a", "b", "c"].map(|name| (name, greeting_backend(name)));
     let mut gateway = gateway(&[("a", 7), ("b", 3), ("c", 0)]);
     for (name, backend) in &backends {
         gateway = gateway.backend(name, &[backend.address]);
     }
     let running = Running::start(&gateway);
-    let answers: Vec<String> = (0..20).map(|_| say(&running, "")).collect();
-    let count = |name: &str| answers.iter().filter(|answer| *answer == name).count();
+    let responses: Vec<String> = (0..20).map(|_| say(&running, "")).collect();
+    let count = |name: &str| responses.iter().filter(|response| *response == name).count();
     assert_eq!((count("a"), count("b"), count("c")), (14, 6, 0));
 }
 
@@ -129,23 +129,24 @@ fn the_share_of_an_invalid_backend_is_closed_without_data() {
 /// After a failed connect, one more endpoint is tried.
 #[test]
 fn a_failed_connect_tries_one_more_endpoint() {
-    let backend = talkative("alive");
-    let running = Running::start(&gateway(&[("app", 1)]).backend("app", &[nobody(), backend.address]));
+    let backend = greeting_backend("alive");
+    let running = Running::start(&gateway(&[("app", 1)]).backend("app", &[closed_port(), backend.address]));
     for _ in 0..4 {
         assert_eq!(say(&running, ""), "alive");
     }
-    let running =
-        Running::start(&gateway(&[("app", 1)]).backend("app", &[nobody(), nobody(), backend.address]));
-    let answers: Vec<String> = (0..3)
+    let running = Running::start(
+        &gateway(&[("app", 1)]).backend("app", &[closed_port(), closed_port(), backend.address]),
+    );
+    let responses: Vec<String> = (0..3)
         .map(|_| {
             let mut stream = connect(&running);
             let _ = stream.shutdown(Shutdown::Write);
-            let mut answer = Vec::new();
-            let _ = stream.read_to_end(&mut answer);
-            String::from_utf8(answer).unwrap()
+            let mut response = Vec::new();
+            let _ = stream.read_to_end(&mut response);
+            String::from_utf8(response).unwrap()
         })
         .collect();
-    assert!(answers.iter().any(String::is_empty), "both that were tried are dead: {answers:?}");
+    assert!(responses.iter().any(String::is_empty), "both that were tried are dead: {responses:?}");
 }
 
 /// More than fits any buffer, both ways at once, arrives whole.
@@ -154,8 +155,8 @@ fn large_transfers_work_in_both_directions_at_once() {
     const MUCH: usize = 8 << 20;
     let backend = Backend::scripted(|connection| {
         connection.write(vec![b'd'; MUCH]);
-        let said = connection.rest();
-        connection.write(if said.len() == MUCH { "all" } else { "not all" });
+        let output = connection.rest();
+        connection.write(if output.len() == MUCH { "all" } else { "not all" });
     });
     let running = Running::start(&gateway(&[("app", 1)]).backend("app", &[backend.address]));
     let mut stream = connect(&running);
@@ -164,10 +165,10 @@ fn large_transfers_work_in_both_directions_at_once() {
         writer.write_all(&vec![b'u'; MUCH]).unwrap();
         writer.shutdown(Shutdown::Write).unwrap();
     });
-    let mut answer = Vec::new();
-    stream.read_to_end(&mut answer).unwrap();
+    let mut response = Vec::new();
+    stream.read_to_end(&mut response).unwrap();
     writing.join().unwrap();
-    assert_eq!((answer.len(), &answer[MUCH..]), (MUCH + 3, &b"all"[..]));
+    assert_eq!((response.len(), &response[MUCH..]), (MUCH + 3, &b"all"[..]));
 }
 
 /// The tunnels of a worker move their bytes through one pipe.
@@ -203,17 +204,17 @@ fn an_idle_connection_times_out() {
     let gateway = gateway(&[("app", 1)]).backend("app", &[backend.address]);
     let running = Running::limited(&gateway, |limits| limits.tcp_idle_timeout = Duration::from_millis(300));
     let mut stream = connect(&running);
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    assert_eq!(answer, "hello");
-    assert_eq!(ends.recv_timeout(PATIENCE).unwrap(), "");
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    assert_eq!(response, "hello");
+    assert_eq!(ends.recv_timeout(TEST_TIMEOUT).unwrap(), "");
     eventually(|| (sessions(&running, "idle") == 1).then_some(()));
 }
 
 /// A configuration change affects only new connections.
 #[test]
 fn an_open_connection_notices_no_change() {
-    let (old, new) = (talkative("old"), talkative("new"));
+    let (old, new) = (greeting_backend("old"), greeting_backend("new"));
     let mut running = Running::start(&gateway(&[("app", 1)]).backend("app", &[old.address]));
     let mut stream = connect(&running);
     stream.read_exact(&mut [0; 3]).unwrap();
@@ -221,14 +222,14 @@ fn an_open_connection_notices_no_change() {
     assert_eq!(say(&running, ""), "new");
     stream.write_all(b"still").unwrap();
     stream.shutdown(Shutdown::Write).unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    assert_eq!(answer, "STILL");
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    assert_eq!(response, "STILL");
 }
 
 #[test]
 fn a_port_admits_no_more_connections_than_its_limit() {
-    let backend = talkative("in");
+    let backend = greeting_backend("in");
     let gateway = gateway(&[("app", 1)]).backend("app", &[backend.address]);
     let running = Running::limited(&gateway, |limits| limits.connections_per_port = 1);
     let mut first = connect(&running);
@@ -244,7 +245,7 @@ fn a_port_admits_no_more_connections_than_its_limit() {
 /// DNS and Unix socket endpoints work as they do for HTTP.
 #[test]
 fn an_endpoint_may_be_a_name() {
-    let backend = talkative("named");
+    let backend = greeting_backend("named");
     let name = portcullis_model::Hostname::new("localhost").unwrap();
     let endpoint = EndpointAddress::Name { hostname: name, port: backend.address.port() };
     let running = Running::start(&gateway(&[("app", 1)]).endpoints("app", vec![endpoint]));

@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 use portcullis_model::{Filter, HeaderModifier, Hostname, Mirror, MirrorShare, Retry, RewriteUrl};
 
 use crate::support::http2::{GET, Http2, Raw, frame, run};
-use crate::support::http2_backend::{Asked, Http2Backend};
+use crate::support::http2_backend::{Http2Backend, IncomingRequest};
 use crate::support::model::{cluster_key, forward, origin, requests, upstream_tls};
 use crate::support::tls::Authority;
 use crate::support::tls_backend::{TlsBackend, config};
-use crate::support::{Backend, Client, Gateway, PATIENCE, Rules, Running, eventually};
+use crate::support::{Backend, Client, Gateway, Rules, Running, TEST_TIMEOUT, eventually};
 
 #[test]
 fn a_request_timeout_is_504_and_the_connection_lives() {
@@ -56,10 +56,11 @@ fn a_rules_timeout_holds_with_every_other_feature() {
     let hanging =
         || TlsBackend::with(config(&authority.server(&["b.test"]), None), |client| drop(client.rest()));
     let secure = hanging();
-    let silent2 = Http2Backend::handling(&h2::server::Builder::new(), |asked: Asked| async move {
-        std::future::pending::<()>().await;
-        drop(asked);
-    });
+    let silent2 =
+        Http2Backend::handling(&h2::server::Builder::new(), |requested: IncomingRequest| async move {
+            std::future::pending::<()>().await;
+            drop(requested);
+        });
     let policy = upstream_tls(&authority, "b.test");
     let gateway = Gateway::new()
         .http("", timed_rules())
@@ -73,14 +74,14 @@ fn a_rules_timeout_holds_with_every_other_feature() {
         let mut client = running.client();
         assert_eq!(client.get("a", path).status, 504, "{path}");
         client.send(format!("GET {path} HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: x\r\n\r\n"));
-        assert_eq!(client.answer().status, 504, "an upgrade of {path}");
+        assert_eq!(client.read_response().status, 504, "an upgrade of {path}");
         client.send(format!("POST {path} HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\nhi"));
-        assert_eq!(client.answer().status, 504, "a body to {path}");
+        assert_eq!(client.read_response().status, 504, "a body to {path}");
         run(async {
             let mut client = Http2::connect(running.address()).await;
             assert_eq!(client.get("a", path).await.status(), 504, "{path} over HTTP/2");
         });
-        assert!((Duration::from_millis(400)..PATIENCE).contains(&before.elapsed()), "{path}");
+        assert!((Duration::from_millis(400)..TEST_TIMEOUT).contains(&before.elapsed()), "{path}");
     }
 }
 
@@ -104,8 +105,8 @@ fn a_tunnel_is_free_of_timeouts() {
     let server = Backend::scripted(|connection| {
         connection.request();
         connection.write("HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: x\r\n\r\n");
-        let said = connection.exactly(2);
-        connection.write(said);
+        let output = connection.exactly(2);
+        connection.write(output);
     });
     let rules = Rules::new().to("/", "web").timeouts(Some(50), Some(50));
     let running = Running::start(&Gateway::new().http("", rules).backend("web", &[server.address]));
@@ -124,7 +125,7 @@ fn a_slow_head_is_408() {
     });
     let mut client = running.client();
     client.send("GET / HTTP/1.1\r\nHost:");
-    assert_eq!(client.answer().status, 408);
+    assert_eq!(client.read_response().status, 408);
     assert_eq!(client.rest(), "");
 }
 
@@ -149,7 +150,7 @@ fn a_slow_body_is_408() {
     });
     let mut client = running.client();
     client.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 10\r\n\r\nhalf");
-    assert_eq!(client.answer().status, 408);
+    assert_eq!(client.read_response().status, 408);
 }
 
 /// A client that does not read its response ties up a backend connection.
@@ -168,7 +169,7 @@ fn a_client_that_does_not_read_is_cut_off() {
     });
     let mut client = running.client();
     client.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
-    has_ended.recv_timeout(PATIENCE).unwrap();
+    has_ended.recv_timeout(TEST_TIMEOUT).unwrap();
 }
 
 /// The same for HTTP/2, where flow control lets a client stall a response without filling the socket.
@@ -226,7 +227,7 @@ fn idle_connections_to_backends_are_closed() {
     let closed = std::sync::Mutex::new(closed);
     let server = Backend::scripted(move |connection| {
         connection.request();
-        connection.answer("x");
+        connection.respond("x");
         connection.rest();
         closed.lock().unwrap().send(()).unwrap();
     });
@@ -234,7 +235,7 @@ fn idle_connections_to_backends_are_closed() {
         limits.upstream_idle_timeout = Duration::from_millis(10);
     });
     assert_eq!(running.client().get("a", "/").status, 200);
-    is_closed.recv_timeout(PATIENCE).unwrap();
+    is_closed.recv_timeout(TEST_TIMEOUT).unwrap();
 }
 
 /// A backend that never reads, and reports when its connection has closed.
@@ -266,7 +267,7 @@ fn a_client_that_resets_its_upload_to_an_endpoint_that_hangs_is_noticed() {
     socket2::SockRef::from(&client.stream).set_linger(Some(Duration::ZERO)).unwrap();
     drop(client);
     eventually(|| (running.proxy.open_connections() == 0).then_some(()));
-    assert!(has_ended.recv_timeout(PATIENCE).unwrap().starts_with("POST / HTTP/1.1\r\n"));
+    assert!(has_ended.recv_timeout(TEST_TIMEOUT).unwrap().starts_with("POST / HTTP/1.1\r\n"));
 }
 
 #[test]
@@ -277,9 +278,9 @@ fn an_endpoint_that_takes_nothing_of_an_upload_is_504() {
     });
     let mut client = running.client();
     upload_until_blocked(&mut client);
-    let answer = client.answer();
-    assert_eq!((answer.status, answer.header("connection")), (504, Some("close")));
-    has_ended.recv_timeout(PATIENCE).unwrap();
+    let response = client.read_response();
+    assert_eq!((response.status, response.header("connection")), (504, Some("close")));
+    has_ended.recv_timeout(TEST_TIMEOUT).unwrap();
     let counted = "portcullis_requests_total{reason=\"send_timeout\"} 1\n";
     eventually(|| running.metrics().contains(counted).then_some(()));
 }
@@ -293,7 +294,7 @@ fn an_endpoint_that_takes_an_upload_slowly_is_waited_for() {
             std::thread::sleep(Duration::from_millis(50)); // longer than the timeout in total; there is no event to wait for
             connection.exactly(1 << 20);
         }
-        connection.answer("taken");
+        connection.respond("taken");
     });
     let running = Running::limited(&Gateway::to(server.address), |limits| {
         limits.upstream_send_timeout = Duration::from_secs(1);

@@ -50,7 +50,7 @@ fn the_server_name_chooses_the_most_specific_listener() {
 
 /// If no listener matches the server name, the connection is closed without even an alert.
 #[test]
-fn an_unknown_server_name_is_answered_with_a_close_alone() {
+fn an_unknown_server_name_gets_a_close_alone() {
     let authority = Authority::new();
     let gateway = Gateway::new().listener("a.test", authority.https(&["a.test"]), Rules::new());
     let running = Running::start(&gateway);
@@ -234,8 +234,8 @@ fn one_application_protocol_binds_clients_that_name_none() {
         assert_eq!(client.rest().starts_with("HTTP/1.1 200"), serves_http1, "{alpn:?}");
         let mut client = connect(running.address(), "a.test", authority.client(&[])).unwrap();
         client.send("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0");
-        let answer = client.stream.sock.peek(&mut [0]).map(|_| client.exactly(9));
-        let http2 = answer.is_ok_and(|frame| frame.as_bytes()[3] == 4);
+        let response = client.stream.sock.peek(&mut [0]).map(|_| client.exactly(9));
+        let http2 = response.is_ok_and(|frame| frame.as_bytes()[3] == 4);
         assert_eq!(http2, !serves_http1, "{alpn:?}");
     }
 }
@@ -257,7 +257,7 @@ fn http_and_https_share_a_port() {
 }
 
 #[test]
-fn the_scheme_is_told_to_the_backend() {
+fn the_scheme_is_passed_to_the_backend() {
     use crate::support::backend::fields;
     let backend = Backend::named("web");
     let authority = Authority::new();
@@ -270,11 +270,11 @@ fn the_scheme_is_told_to_the_backend() {
 
 /// A client session cache that offers every session to every server.
 #[derive(Debug)]
-pub(crate) struct Careless(ClientSessionMemoryCache);
+pub(crate) struct SharedSessionCache(ClientSessionMemoryCache);
 
-impl Careless {
-    pub(crate) fn new() -> Arc<Careless> {
-        Arc::new(Careless(ClientSessionMemoryCache::new(64)))
+impl SharedSessionCache {
+    pub(crate) fn new() -> Arc<SharedSessionCache> {
+        Arc::new(SharedSessionCache(ClientSessionMemoryCache::new(64)))
     }
 }
 
@@ -282,7 +282,7 @@ fn anyone() -> ServerName<'static> {
     ServerName::try_from("anyone.test").unwrap()
 }
 
-impl ClientSessionStore for Careless {
+impl ClientSessionStore for SharedSessionCache {
     fn set_kx_hint(&self, _: ServerName<'static>, group: NamedGroup) {
         self.0.set_kx_hint(anyone(), group);
     }
@@ -321,7 +321,7 @@ fn a_session_resumes_only_where_it_began() {
     let running = Running::with(&gateway, options);
     for version in [&rustls::version::TLS12, &rustls::version::TLS13] {
         let mut config = authority.client_for(version);
-        config.resumption = Resumption::store(Careless::new());
+        config.resumption = Resumption::store(SharedSessionCache::new());
         let kind = |address, name: &str| {
             let mut client = connect(address, name, config.clone()).unwrap();
             assert_eq!(client.get(name, "/").body, "web"); // TLS 1.3 tickets arrive after the handshake

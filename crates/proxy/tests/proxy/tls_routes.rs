@@ -11,11 +11,11 @@ use portcullis_model::{
 use rustls::ClientConnection;
 use rustls_pki_types::ServerName;
 
-use crate::support::backend::nobody;
+use crate::support::backend::closed_port;
 use crate::support::model::{l4_route, upstream_tls};
 use crate::support::tls::{Authority, TlsClient, connect, https};
 use crate::support::tls_backend::{TlsBackend, config};
-use crate::support::{Backend, Gateway, PATIENCE, Rules, Running, eventually};
+use crate::support::{Backend, Gateway, Rules, Running, TEST_TIMEOUT, eventually};
 
 /// A route by server name to one backend, whose TLS is passed through.
 fn passed(name: &str, hostnames: &[&str], backend: &str) -> Arc<L4Route> {
@@ -45,12 +45,12 @@ fn tls_backend(authority: &Authority, name: &'static str, hosts: &[&str]) -> Tls
 fn plain_backend(name: &'static str) -> Backend {
     Backend::scripted(move |connection| {
         connection.write(name);
-        let said = connection.rest();
-        connection.write(said.to_uppercase());
+        let output = connection.rest();
+        connection.write(output.to_uppercase());
     })
 }
 
-fn said(client: &mut TlsClient, length: usize) -> String {
+fn read_text(client: &mut TlsClient, length: usize) -> String {
     client.exactly(length)
 }
 
@@ -66,7 +66,7 @@ fn hello(authority: &Authority, name: &str) -> Vec<u8> {
 /// Asserts that the connection is closed or reset without any data, not even an alert.
 fn is_closed_by(running: &Running, bytes: &[u8]) {
     let mut stream = TcpStream::connect(running.address()).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
     stream.write_all(bytes).unwrap();
     let mut rest = Vec::new();
     let end = stream.read_to_end(&mut rest);
@@ -91,7 +91,7 @@ fn tls_is_passed_through_by_server_name() {
     let running = Running::start(&gateway);
     for (name, expected) in [("a.test", "a"), ("A.test", "a"), ("x.b.test", "b")] {
         let mut client = authority.connect(running.address(), name).unwrap();
-        assert_eq!(said(&mut client, 1), expected, "{name}");
+        assert_eq!(read_text(&mut client, 1), expected, "{name}");
     }
     assert_eq!(a.handshake().server_name.as_deref(), Some("a.test"));
     is_closed_by(&running, &hello(&authority, "c.test"));
@@ -117,7 +117,7 @@ fn a_fragmented_hello_arrives_as_it_was_sent() {
         let gateway = Gateway::new().below("a.test", listener).backend("app", &[backend.address]);
         let running = Running::start(&gateway);
         let mut stream = TcpStream::connect(running.address()).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
         stream.set_nodelay(true).unwrap();
         for part in sent.chunks(7) {
             stream.write_all(part).unwrap();
@@ -139,7 +139,7 @@ fn terminated_tls_is_relayed_as_raw_tcp() {
     // Without the ALPN option, none of the client's protocols is selected.
     let mut client = connect(running.address(), "a.test", authority.client(&["custom", "h2"])).unwrap();
     assert_eq!(client.stream.conn.alpn_protocol(), None);
-    assert_eq!(said(&mut client, 5), "hello");
+    assert_eq!(read_text(&mut client, 5), "hello");
     client.send("what is this?");
     client.stream.conn.send_close_notify();
     client.stream.flush().unwrap();
@@ -159,7 +159,7 @@ fn terminated_tls_is_re_encrypted_under_a_backend_tls_policy() {
     let gateway = Gateway::new().below("a.test", listener).backend("app", &[backend.address]);
     let running = Running::start(&gateway.tls("app", policy));
     let mut client = authority.connect(running.address(), "a.test").unwrap();
-    assert_eq!(said(&mut client, 6), "secret");
+    assert_eq!(read_text(&mut client, 6), "secret");
     let handshake = backend.handshake();
     assert_eq!((handshake.server_name.as_deref(), handshake.alpn), (Some("inside.test"), None));
 }
@@ -181,8 +181,8 @@ fn one_port_has_both_modes_and_https() {
         .backend("raw", &[raw.address])
         .backend("web", &[web.address]);
     let running = Running::start(&gateway);
-    assert_eq!(said(&mut authority.connect(running.address(), "through.test").unwrap(), 7), "through");
-    assert_eq!(said(&mut authority.connect(running.address(), "end.test").unwrap(), 3), "raw");
+    assert_eq!(read_text(&mut authority.connect(running.address(), "through.test").unwrap(), 7), "through");
+    assert_eq!(read_text(&mut authority.connect(running.address(), "end.test").unwrap(), 3), "raw");
     let mut client = authority.connect(running.address(), "web.test").unwrap();
     assert_eq!(client.get("web.test", "/").body, "web");
     // The hostnames of L4 listeners do not cause 421.
@@ -227,7 +227,7 @@ fn routes_below_one_wildcard_have_a_backend_each() {
     let running = Running::start(&gateway);
     for (name, expected) in [("a.d.local", "a"), ("b.d.local", "b"), ("c.e.local", "c"), ("d.e.local", "d")] {
         let mut client = authority.connect(running.address(), name).unwrap();
-        assert_eq!(said(&mut client, 1), expected, "{name}");
+        assert_eq!(read_text(&mut client, 1), expected, "{name}");
     }
     for name in ["x.d.local", "x.e.local", "x.a.d.local"] {
         is_closed_by(&running, &hello(&authority, name));
@@ -251,7 +251,7 @@ fn the_most_specific_route_takes_a_connection() {
     let running = Running::start(&gateway);
     for (name, expected) in [("x.a.test", "old"), ("y.a.test", "narrow"), ("b.test", "wide")] {
         let mut client = authority.connect(running.address(), name).unwrap();
-        assert_eq!(said(&mut client, expected.len()), expected, "{name}");
+        assert_eq!(read_text(&mut client, expected.len()), expected, "{name}");
     }
 }
 
@@ -269,7 +269,7 @@ fn unroutable_connections_are_closed_without_an_alert() {
         )
         .below("*.end.test", terminate(&authority, &["*.end.test"], vec![end("none", "none"), zero("zero")]))
         .below("bare.test", ListenerProtocol::TlsTerminate(None, vec![ended("bare", &["bare.test"], "dead")]))
-        .backend("dead", &[nobody()])
+        .backend("dead", &[closed_port()])
         .backend("none", &[]);
     let running = Running::start(&gateway);
     for name in [
@@ -293,7 +293,7 @@ fn unroutable_connections_are_closed_without_an_alert() {
 fn an_invalid_or_late_client_hello_is_closed() {
     let authority = Authority::new();
     let listener = ListenerProtocol::TlsPassthrough(vec![passed("a", &["a.test"], "app")]);
-    let gateway = Gateway::new().below("", listener).backend("app", &[nobody()]);
+    let gateway = Gateway::new().below("", listener).backend("app", &[closed_port()]);
     let running = Running::limited(&gateway, |limits| {
         limits.head_timeout = Duration::from_millis(300);
         limits.client_hello_bytes = portcullis_proxy::Bytes(1024);
@@ -321,7 +321,7 @@ fn without_a_server_name_a_route_without_hostnames_serves() {
     let gateway = Gateway::new().below("", listener).backend("app", &[backend.address]).backend("none", &[]);
     let running = Running::start(&gateway);
     let mut client = authority.connect(running.address(), "127.0.0.1").unwrap();
-    assert_eq!(said(&mut client, 3), "any");
+    assert_eq!(read_text(&mut client, 3), "any");
 }
 
 /// `tls.options`, including ALPN, apply to listeners that terminate TLS.
@@ -349,7 +349,7 @@ fn a_connection_does_not_hold_the_table_that_routed_it() {
     let (own, other) = (ended("a", &["a.test"], "a"), ended("b", &["b.test"], "a"));
     let mut running = Running::start(&gateway(vec![Arc::clone(&own), Arc::clone(&other)]));
     let mut client = authority.connect(running.address(), "a.test").unwrap();
-    assert_eq!(said(&mut client, 1), "a");
+    assert_eq!(read_text(&mut client, 1), "a");
     running.apply(&gateway(vec![own]).model());
     // Ours, and that of the listener which the connection's log line will name.
     eventually(|| (Arc::strong_count(&other) == 2).then_some(()));

@@ -10,9 +10,9 @@ use portcullis_model::{HashKey, HeaderName, ListenerProtocol, LoadBalancer, Mode
 use portcullis_proxy::{Clock, ProxyOptions};
 use socket2::{Domain, Socket, Type};
 
-use crate::support::backend::{full_backlog, nobody};
+use crate::support::backend::{closed_port, full_backlog};
 use crate::support::model::tcp_route;
-use crate::support::{Backend, Client, Gateway, PATIENCE, Rules, Running, eventually};
+use crate::support::{Backend, Client, Gateway, Rules, Running, TEST_TIMEOUT, eventually};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 
@@ -39,7 +39,7 @@ fn model(gateway: &Gateway, policy: &TrafficPolicy) -> Arc<Model> {
 /// A proxy with two workers whose own connect timeout is longer than a test waits.
 fn start(gateway: &Gateway, policy: &TrafficPolicy) -> Running {
     let mut options = ProxyOptions { workers: 2, clock: Clock::manual(), ..Running::options() };
-    options.limits.connect_timeout = PATIENCE * 10;
+    options.limits.connect_timeout = TEST_TIMEOUT * 10;
     let mut running = Running::idle(options);
     running.apply(&model(gateway, policy));
     running
@@ -68,7 +68,7 @@ fn connect_from(host: u8, running: &Running) -> TcpStream {
     let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
     socket.bind(&SocketAddr::from(([127, 0, 0, host], 0)).into()).unwrap();
     socket.connect(&running.address().into()).unwrap();
-    socket.set_read_timeout(Some(PATIENCE)).unwrap();
+    socket.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
     socket.into()
 }
 
@@ -112,7 +112,7 @@ fn removing_an_endpoint_moves_only_its_own_keys() {
 #[test]
 fn the_keys_of_an_ejected_endpoint_go_where_they_would_without_it() {
     let (a, b) = (Backend::named("a"), Backend::named("b"));
-    let running = start(&http(&[a.address, b.address, nobody()]), &hash_by_user());
+    let running = start(&http(&[a.address, b.address, closed_port()]), &hash_by_user());
     assert_eq!(distinct(&backends_of_users(&running)), ["a", "b"], "failed connects try another endpoint");
     let without = start(&http(&[a.address, b.address]), &hash_by_user());
     assert_eq!(backends_of_users(&running), backends_of_users(&without));

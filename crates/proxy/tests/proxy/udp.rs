@@ -15,7 +15,7 @@ use portcullis_model::{
 use portcullis_proxy::{BindFailure, Drain};
 
 use crate::support::model::{l4_route, tcp_route};
-use crate::support::{Gateway, PATIENCE, Running, eventually};
+use crate::support::{Gateway, Running, TEST_TIMEOUT, eventually};
 
 /// A backend that replies to each datagram with its name, the number of its clients so far, and the datagram.
 struct UdpBackend {
@@ -70,19 +70,19 @@ fn client_of(address: SocketAddr) -> UdpSocket {
     let any: IpAddr =
         if address.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     let socket = UdpSocket::bind((any, 0)).unwrap();
-    socket.set_read_timeout(Some(PATIENCE)).unwrap();
+    socket.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
     socket.connect(address).unwrap(); // it receives replies only from that address
     socket
 }
 
-fn ask(client: &UdpSocket, text: &str) -> String {
+fn round_trip(client: &UdpSocket, text: &str) -> String {
     client.send(text.as_bytes()).unwrap();
-    answer(client)
+    receive(client)
 }
 
-fn answer(client: &UdpSocket) -> String {
+fn receive(client: &UdpSocket) -> String {
     let mut buffer = [0; 2048];
-    let length = client.recv(&mut buffer).expect("an answer in time");
+    let length = client.recv(&mut buffer).expect("a response in time");
     String::from_utf8(buffer[..length].to_vec()).unwrap()
 }
 
@@ -104,11 +104,11 @@ fn a_client_is_a_flow_with_a_socket_of_its_own() {
     let backend = UdpBackend::named("a");
     let running = Running::start(&gateway(&[("app", 1)]).backend("app", &[backend.address]));
     let (one, other) = (client(&running), client(&running));
-    assert_eq!(ask(&one, "x"), "a 0 x");
-    assert_eq!(ask(&other, "y"), "a 1 y");
-    assert_eq!(ask(&one, "z"), "a 0 z");
+    assert_eq!(round_trip(&one, "x"), "a 0 x");
+    assert_eq!(round_trip(&other, "y"), "a 1 y");
+    assert_eq!(round_trip(&one, "z"), "a 0 z");
     one.send(b"").unwrap(); // an empty datagram is forwarded too
-    assert_eq!(answer(&one), "a 0 ");
+    assert_eq!(receive(&one), "a 0 ");
 }
 
 /// Weights apply per flow. If there are several routes, only the oldest is used.
@@ -123,8 +123,8 @@ fn flows_are_shared_by_weight_of_the_oldest_route() {
         gateway = gateway.backend(name, &[backend.address]);
     }
     let running = Running::start(&gateway);
-    let answers: Vec<String> = (0..20).map(|_| ask(&client(&running), "")).collect();
-    let count = |name: &str| answers.iter().filter(|answer| answer.starts_with(name)).count();
+    let responses: Vec<String> = (0..20).map(|_| round_trip(&client(&running), "")).collect();
+    let count = |name: &str| responses.iter().filter(|response| response.starts_with(name)).count();
     assert_eq!((count("a"), count("b"), count("c"), count("young")), (14, 6, 0, 0));
 }
 
@@ -137,22 +137,22 @@ fn the_largest_datagrams_arrive_whole() {
     let sent: Vec<u8> = (0..65_507u32).map(|n| n as u8).collect();
     client.send(&sent).unwrap();
     let mut buffer = vec![0; 70_000];
-    let length = client.recv(&mut buffer).expect("an answer in time");
+    let length = client.recv(&mut buffer).expect("a response in time");
     assert!(buffer[..length] == sent, "{length} bytes");
 }
 
 /// A wildcard socket replies from the address that the client sent to, because the client accepts no other.
 #[test]
-fn a_response_comes_from_the_address_that_was_asked() {
+fn a_response_comes_from_the_address_that_was_requested() {
     let backend = UdpBackend::named("a");
-    for (every, asked) in [
+    for (every, requested) in [
         (IpAddr::V4(Ipv4Addr::UNSPECIFIED), IpAddr::V4(Ipv4Addr::new(127, 0, 0, 77))),
         (Ipv6Addr::UNSPECIFIED.into(), Ipv6Addr::LOCALHOST.into()),
     ] {
         let gateway = gateway(&[("app", 1)]).at_any(every).backend("app", &[backend.address]);
         let running = Running::start(&gateway);
-        let client = client_of(SocketAddr::new(asked, running.address().port()));
-        assert!(ask(&client, "x").ends_with(" x"));
+        let client = client_of(SocketAddr::new(requested, running.address().port()));
+        assert!(round_trip(&client, "x").ends_with(" x"));
     }
 }
 
@@ -160,7 +160,7 @@ fn a_response_comes_from_the_address_that_was_asked() {
 fn an_endpoint_may_be_reached_over_ipv6() {
     let backend = UdpBackend::at("six", Ipv6Addr::LOCALHOST.into());
     let running = Running::start(&gateway(&[("app", 1)]).backend("app", &[backend.address]));
-    assert_eq!(ask(&client(&running), "x"), "six 0 x");
+    assert_eq!(round_trip(&client(&running), "x"), "six 0 x");
 }
 
 /// The flows in an unusable backend's share are dropped.
@@ -186,28 +186,28 @@ fn an_idle_flow_expires() {
     let gateway = gateway(&[("app", 1)]).backend("app", &[backend.address]);
     let running = Running::limited(&gateway, |limits| limits.udp_idle_timeout = Duration::from_millis(100));
     let client = client(&running);
-    assert_eq!(ask(&client, "x"), "a 0 x");
+    assert_eq!(round_trip(&client, "x"), "a 0 x");
     eventually(|| (sessions(&running, "ok") == 1).then_some(()));
-    assert_eq!(ask(&client, "y"), "a 1 y");
+    assert_eq!(round_trip(&client, "y"), "a 1 y");
 }
 
 /// When the flow table is full, the oldest flow without a reply is evicted, and flows with replies stay.
 #[test]
-fn flows_are_bounded_and_answered_ones_stay() {
+fn flows_are_bounded_and_those_with_responses_stay() {
     let backend = UdpBackend::named("a");
     let silent = UdpSocket::bind(("127.0.0.1", 0)).unwrap();
     let gateway = gateway(&[("a", 1), ("silent", 1)])
         .backend("a", &[backend.address])
         .backend("silent", &[silent.local_addr().unwrap()]);
     let running = Running::limited(&gateway, |limits| limits.udp_flows = 2);
-    let (answered, forged) = (client(&running), client(&running));
-    assert_eq!(ask(&answered, "x"), "a 0 x");
+    let (responded, forged) = (client(&running), client(&running));
+    assert_eq!(round_trip(&responded, "x"), "a 0 x");
     forged.send(b"x").unwrap();
-    silent.set_read_timeout(Some(PATIENCE)).unwrap();
+    silent.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
     silent.recv_from(&mut [0; 8]).unwrap();
-    assert_eq!(ask(&client(&running), "y"), "a 1 y");
+    assert_eq!(round_trip(&client(&running), "y"), "a 1 y");
     eventually(|| (sessions(&running, "flow_limit") == 1).then_some(()));
-    assert_eq!(ask(&answered, "z"), "a 0 z");
+    assert_eq!(round_trip(&responded, "z"), "a 0 z");
     client(&running).send(b"none has room").unwrap();
     eventually(|| (metric(&running, "portcullis_refused_total{reason=\"flow_limit\"}") == 1).then_some(()));
 }
@@ -218,13 +218,13 @@ fn a_flow_stays_on_a_terminating_endpoint() {
     let (old, new) = (UdpBackend::named("old"), UdpBackend::named("new"));
     let mut running = Running::start(&gateway(&[("app", 1)]).backend("app", &[old.address]));
     let first = client(&running);
-    assert_eq!(ask(&first, "x"), "old 0 x");
+    assert_eq!(round_trip(&first, "x"), "old 0 x");
     let ready = |address| Endpoint::ready(EndpointAddress::Socket(address));
     let ending = Endpoint { state: EndpointState::Draining, ..ready(old.address) };
     let gateway = gateway(&[("app", 1)]).instances("app", vec![ending, ready(new.address)]);
     running.apply(&gateway.model());
-    assert_eq!(ask(&first, "y"), "old 0 y");
-    assert_eq!(ask(&client(&running), "x"), "new 0 x");
+    assert_eq!(round_trip(&first, "y"), "old 0 y");
+    assert_eq!(round_trip(&client(&running), "x"), "new 0 x");
 }
 
 /// When a flow's endpoint is removed, the client's next datagram goes to another.
@@ -233,11 +233,11 @@ fn a_flow_whose_endpoint_is_gone_begins_again_and_others_stay() {
     let (old, new) = (UdpBackend::named("old"), UdpBackend::named("new"));
     let mut running = Running::start(&gateway(&[("app", 1)]).backend("app", &[old.address]));
     let client = client(&running);
-    assert_eq!(ask(&client, "x"), "old 0 x");
+    assert_eq!(round_trip(&client, "x"), "old 0 x");
     running.apply(&gateway(&[("app", 1)]).backend("app", &[old.address, new.address]).model());
-    assert_eq!(ask(&client, "y"), "old 0 y");
+    assert_eq!(round_trip(&client, "y"), "old 0 y");
     running.apply(&gateway(&[("app", 1)]).backend("app", &[new.address]).model());
-    assert_eq!(ask(&client, "z"), "new 0 z");
+    assert_eq!(round_trip(&client, "z"), "new 0 z");
     eventually(|| (sessions(&running, "rerouted") == 1).then_some(()));
     assert_eq!(old.received.load(Ordering::SeqCst), 2);
 }
@@ -251,7 +251,7 @@ fn tcp_and_udp_share_a_port_number() {
         .backend("app", &[backend.address]);
     let running = Running::start(&both);
     let of = |transport| running.bound.iter().find(|(bound, _)| bound.transport == transport).unwrap().1;
-    assert_eq!(ask(&client_of(of(Transport::Udp)), "x"), "a 0 x");
+    assert_eq!(round_trip(&client_of(of(Transport::Udp)), "x"), "a 0 x");
     assert!(TcpStream::connect(of(Transport::Tcp)).is_ok());
 }
 
@@ -265,7 +265,7 @@ fn a_port_in_use_is_reported() {
     model.ports.insert(address, port);
     let running = Running::idle(Running::options());
     running.proxy.apply(&Arc::new(model));
-    let report = running.reports.recv_timeout(PATIENCE).unwrap();
+    let report = running.reports.recv_timeout(TEST_TIMEOUT).unwrap();
     assert_eq!((report.address, report.result), (address, Err(BindFailure::InUse)));
 }
 
@@ -275,8 +275,8 @@ fn a_draining_proxy_ends_its_flows() {
     let backend = UdpBackend::named("a");
     let gateway = gateway(&[("app", 1)]).backend("app", &[backend.address]);
     let running = Running::limited(&gateway, |limits| limits.drain_idle_timeout = Duration::from_millis(100));
-    assert_eq!(ask(&client(&running), "x"), "a 0 x");
-    assert!(running.proxy.drain(Drain { delay: Duration::ZERO, timeout: PATIENCE }));
+    assert_eq!(round_trip(&client(&running), "x"), "a 0 x");
+    assert!(running.proxy.drain(Drain { delay: Duration::ZERO, timeout: TEST_TIMEOUT }));
     assert_eq!(sessions(&running, "ok"), 1);
 }
 
@@ -305,20 +305,20 @@ fn eleven(socket: &UdpSocket) -> SocketAddr {
 #[test]
 fn a_gso_batch_arrives_as_separate_datagrams_in_both_directions() {
     let backend = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-    backend.set_read_timeout(Some(PATIENCE)).unwrap();
+    backend.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
     let gateway = gateway(&[("app", 1)]).backend("app", &[backend.local_addr().unwrap()]);
     let bytes: Vec<u8> = (0..11_u8).flat_map(|number| vec![number; 1000]).take(10_500).collect();
     for gateway in [gateway.clone(), gateway.at_any(Ipv4Addr::UNSPECIFIED.into())] {
         let running = Running::start(&gateway);
-        let asked = SocketAddr::new(Ipv4Addr::LOCALHOST.into(), running.address().port());
-        let client = client_of(asked);
-        send_train(&client, &bytes, 1000, asked);
+        let requested = SocketAddr::new(Ipv4Addr::LOCALHOST.into(), running.address().port());
+        let client = client_of(requested);
+        send_train(&client, &bytes, 1000, requested);
         let flow = eleven(&backend); // the first one waits for its flow's socket
         for _ in 0..3 {
-            send_train(&client, &bytes, 1000, asked);
+            send_train(&client, &bytes, 1000, requested);
             assert_eq!(eleven(&backend), flow);
             send_train(&backend, &bytes, 1000, flow);
-            assert_eq!(eleven(&client), asked);
+            assert_eq!(eleven(&client), requested);
         }
         assert_eq!(metric(&running, "portcullis_udp_dropped_datagrams_total"), 0);
     }

@@ -12,7 +12,7 @@ use portcullis_model::{
 };
 
 use crate::auth::auth;
-use crate::support::http2_backend::{Asked, Http2Backend};
+use crate::support::http2_backend::{Http2Backend, IncomingRequest};
 use crate::support::model::{cluster_key, requests, tcp_route, upstream_tls as tls};
 use crate::support::tls::Authority;
 use crate::support::tls_backend::{TlsBackend, config, request};
@@ -24,8 +24,8 @@ fn before(backend: &TlsBackend, tls: UpstreamTls) -> Running {
 }
 
 fn get(running: &Running) -> (u16, String) {
-    let answer = running.send("GET / HTTP/1.1\r\nHost: a.test\r\n\r\n");
-    (answer.status, answer.body)
+    let response = running.send("GET / HTTP/1.1\r\nHost: a.test\r\n\r\n");
+    (response.status, response.body)
 }
 
 fn served() -> (u16, String) {
@@ -136,8 +136,8 @@ fn an_unverified_backend_gets_no_request() {
     for (certificate, tls) in cases {
         let backend = TlsBackend::named("web", &certificate);
         let running = before(&backend, tls.clone());
-        let answer = running.send("GET / HTTP/1.1\r\nHost: a.test\r\n\r\n");
-        assert_eq!(answer.status, 503, "{tls:?}");
+        let response = running.send("GET / HTTP/1.1\r\nHost: a.test\r\n\r\n");
+        assert_eq!(response.status, 503, "{tls:?}");
         assert!(backend.failure().contains("alert"), "{tls:?}");
         // A request is counted after its response has been sent.
         eventually(|| running.metrics().contains("reason=\"upstream_certificate\"} 1").then_some(()));
@@ -206,7 +206,7 @@ fn what_changes_holds_for_the_next_request() {
     let clear = Backend::scripted(|connection| {
         if connection.number == 0 {
             connection.request();
-            connection.answer("clear");
+            connection.respond("clear");
             connection.rest();
         } else {
             connection.write("no TLS here");
@@ -312,9 +312,9 @@ fn large_bodies_pass_both_ways() {
     let mut client = running.client();
     client.send(format!("POST / HTTP/1.1\r\nHost: a.test\r\nContent-Length: {}\r\n\r\n", body.len()));
     client.send(&sent);
-    let answer = client.answer();
-    assert_eq!(answer.status, 200);
-    assert!(answer.body == body);
+    let response = client.read_response();
+    assert_eq!(response.status, 200);
+    assert!(response.body == body);
 }
 
 #[test]
@@ -338,7 +338,7 @@ fn mirrors_and_check_requests_use_tls() {
     let authority = Authority::new();
     let web = Backend::named("web");
     let copy = TlsBackend::named("copy", &authority.server(&["copy.test"]));
-    let asked = TlsBackend::named("asked", &authority.server(&["asked.test"]));
+    let requested = TlsBackend::named("asked", &authority.server(&["asked.test"]));
     let cluster = cluster_key("copy", requests("copy"));
     let mirror = Mirror { origin: origin("Service", "copy"), port: None, cluster, share: MirrorShare::ALL };
     let filters = vec![Filter::Auth(auth()), Filter::Mirror(mirror)];
@@ -348,22 +348,25 @@ fn mirrors_and_check_requests_use_tls() {
             .filtered(ListenerFilters::Ask(vec![auth()]))
             .backend("web", &[web.address])
             .backend("copy", &[copy.address])
-            .backend("auth", &[asked.address])
+            .backend("auth", &[requested.address])
             .tls("copy", tls(trusted, "copy.test"))
             .tls("auth", tls(&authority, "asked.test"))
     };
     let running = Running::start(&gateway(&authority));
     assert_eq!(get(&running), served());
     assert_eq!(copy.handshake().server_name.as_deref(), Some("copy.test"));
-    assert_eq!(asked.handshake().server_name.as_deref(), Some("asked.test"));
-    assert!(asked.no_more_connections(), "the rule's question goes over the connection of the listener's");
+    assert_eq!(requested.handshake().server_name.as_deref(), Some("asked.test"));
+    assert!(
+        requested.no_more_connections(),
+        "the rule's question goes over the connection of the listener's"
+    );
 
-    let stranger = Authority::new();
-    let running = Running::start(&gateway(&stranger));
-    assert_eq!(get(&running), served(), "a copy that cannot be sent costs nobody anything");
+    let untrusted = Authority::new();
+    let running = Running::start(&gateway(&untrusted));
+    assert_eq!(get(&running), served(), "a failed mirror does not affect the request");
     assert!(copy.failure().contains("alert"));
     eventually(|| running.metrics().contains("portcullis_upstream_mirrors_lost_total 1\n").then_some(()));
-    let running = Running::start(&gateway(&authority).tls("auth", tls(&stranger, "asked.test")));
+    let running = Running::start(&gateway(&authority).tls("auth", tls(&untrusted, "asked.test")));
     assert_eq!(get(&running).0, 503, "nothing passes without the word of a service that proves itself");
 }
 
@@ -374,15 +377,15 @@ fn grpc_check_requests_use_tls() {
     let web = Backend::named("web");
     let mut settings = config(&authority.server(&["asked.test"]), None);
     settings.alpn_protocols = vec![b"h2".to_vec()];
-    let service = Http2Backend::handling_over_tls(settings, |mut asked: Asked| async move {
-        asked.body().await;
-        let mut answer = asked.respond.send_response(http::Response::new(()), false).unwrap();
-        answer.send_data(vec![0, 0, 0, 0, 0].into(), false).unwrap(); // an empty `CheckResponse` allows the request
+    let service = Http2Backend::handling_over_tls(settings, |mut requested: IncomingRequest| async move {
+        requested.body().await;
+        let mut response = requested.respond.send_response(http::Response::new(()), false).unwrap();
+        response.send_data(vec![0, 0, 0, 0, 0].into(), false).unwrap(); // an empty `CheckResponse` allows the request
         let trailers = http::HeaderMap::from_iter([(
             http::HeaderName::from_static("grpc-status"),
             http::HeaderValue::from_static("0"),
         )]);
-        answer.send_trailers(trailers).unwrap();
+        response.send_trailers(trailers).unwrap();
     });
     let by_grpc = ExternalAuth {
         cluster: cluster_key("auth-h2c", requests("auth-h2c")),
@@ -398,7 +401,7 @@ fn grpc_check_requests_use_tls() {
     assert_eq!(service.streams(), 1);
     let other = TlsBackend::named("asked", &authority.server(&["asked.test"]));
     let running = Running::start(&gateway.backend("auth-h2c", &[other.address]));
-    assert_eq!(get(&running).0, 503, "who does not choose HTTP/2 is not asked");
+    assert_eq!(get(&running).0, 503, "a backend that does not select HTTP/2 gets no request");
 }
 
 /// A TCPRoute to a backend with a BackendTLSPolicy: plaintext is forwarded over TLS, whichever side sends or closes
@@ -408,8 +411,8 @@ fn connections_in_plaintext_leave_over_tls() {
     let authority = Authority::new();
     let backend = TlsBackend::with(config(&authority.server(&["b.test"]), None), |client| {
         client.send("hello ");
-        let said = client.exactly(3);
-        client.send(said.to_uppercase());
+        let output = client.exactly(3);
+        client.send(output.to_uppercase());
         client.stream.conn.send_close_notify();
         let _ = client.stream.flush();
         // Closing before the peer's EOF is read would send a reset, which discards the data in flight.
@@ -425,16 +428,16 @@ fn connections_in_plaintext_leave_over_tls() {
         // A rejected client may be disconnected before it has sent anything.
         let _ = stream.write_all(b"you");
         let _ = stream.shutdown(Shutdown::Write);
-        let mut answer = String::new();
-        let end = stream.read_to_string(&mut answer);
+        let mut response = String::new();
+        let end = stream.read_to_string(&mut response);
         assert!(end.is_ok() || end.unwrap_err().kind() == std::io::ErrorKind::ConnectionReset);
-        answer
+        response
     };
     assert_eq!(say(&running), "hello YOU");
     let handshake = backend.handshake();
     assert_eq!((handshake.server_name.as_deref(), handshake.alpn), (Some("b.test"), None));
     let running = Running::start(&gateway.tls("b", tls(&Authority::new(), "b.test")));
-    assert_eq!(say(&running), "", "who does not prove itself gets and says nothing");
+    assert_eq!(say(&running), "", "no data is exchanged with an unverified backend");
     assert!(backend.failure().contains("alert"));
 }
 

@@ -18,30 +18,30 @@ fn gateway(backend: &Http2Backend) -> Gateway {
 pub(crate) fn websockets() -> Http2Backend {
     let mut settings = h2::server::Builder::new();
     settings.enable_connect_protocol();
-    Http2Backend::handling(&settings, |mut asked| async move {
-        let (parts, mut body) = asked.request.into_parts();
+    Http2Backend::handling(&settings, |mut requested| async move {
+        let (parts, mut body) = requested.request.into_parts();
         let protocol = parts.extensions.get::<Protocol>().map(|protocol| protocol.as_str().to_owned());
         if parts.uri.path() == "/forbidden" {
-            let answer = Response::builder().status(403).body(()).unwrap();
-            asked.respond.send_response(answer, false).unwrap().send_data("no".into(), true).unwrap();
+            let response = Response::builder().status(403).body(()).unwrap();
+            requested.respond.send_response(response, false).unwrap().send_data("no".into(), true).unwrap();
             return;
         }
         let key = parts.headers.get("sec-websocket-key");
         let version = &parts.headers["sec-websocket-version"];
-        let said = format!("{} {protocol:?} {} {key:?} {version:?}.", parts.method, parts.uri);
-        let answer = Response::builder().header("sec-websocket-protocol", "chat").body(()).unwrap();
-        let mut answer = asked.respond.send_response(answer, false).unwrap();
-        answer.send_data(said.into(), false).unwrap();
+        let output = format!("{} {protocol:?} {} {key:?} {version:?}.", parts.method, parts.uri);
+        let response = Response::builder().header("sec-websocket-protocol", "chat").body(()).unwrap();
+        let mut response = requested.respond.send_response(response, false).unwrap();
+        response.send_data(output.into(), false).unwrap();
         while let Some(data) = body.data().await {
             let data = data.unwrap();
             body.flow_control().release_capacity(data.len()).unwrap();
-            answer.send_data(data.to_ascii_uppercase().into(), false).unwrap();
+            response.send_data(data.to_ascii_uppercase().into(), false).unwrap();
         }
-        answer.send_data("bye".into(), true).unwrap();
+        response.send_data("bye".into(), true).unwrap();
     })
 }
 
-const ASKED: &str = "CONNECT Some(\"websocket\") http://a/chat?x None \"13\".";
+const EXPECTED_REQUEST: &str = "CONNECT Some(\"websocket\") http://a/chat?x None \"13\".";
 
 /// RFC 8441: an HTTP/2-only endpoint that enables extended CONNECT gets WebSockets as streams, from clients of
 /// either version. For an HTTP/1.1 client the proxy computes the accept key (the example of RFC 6455 §1.3).
@@ -58,7 +58,7 @@ fn a_websocket_is_a_stream_to_an_endpoint_of_http2() {
     assert_eq!((head.status, head.header("upgrade")), (101, Some("websocket")));
     assert_eq!(head.header("sec-websocket-accept"), Some("s3pPLMBiTxaQ9kYGzzhZRbK+xOo="));
     assert_eq!(head.header("sec-websocket-protocol"), Some("chat"));
-    assert_eq!(client.exactly(ASKED.len()), ASKED);
+    assert_eq!(client.exactly(EXPECTED_REQUEST.len()), EXPECTED_REQUEST);
     client.send("hello");
     assert_eq!(client.exactly(5), "HELLO");
     client.half_close();
@@ -68,18 +68,18 @@ fn a_websocket_is_a_stream_to_an_endpoint_of_http2() {
         while !client.tunnels() {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
-        let (answer, mut body) = client.begin(websocket("/chat?x"), false).await;
-        let mut answer = answer.await.unwrap();
-        assert_eq!(answer.status(), 200);
+        let (response, mut body) = client.begin(websocket("/chat?x"), false).await;
+        let mut response = response.await.unwrap();
+        assert_eq!(response.status(), 200);
         body.send_data("hello".into(), true).unwrap();
-        let mut heard = Vec::new();
-        while let Some(data) = answer.body_mut().data().await {
-            heard.extend_from_slice(&data.unwrap());
+        let mut received = Vec::new();
+        while let Some(data) = response.body_mut().data().await {
+            received.extend_from_slice(&data.unwrap());
         }
-        assert_eq!(String::from_utf8(heard).unwrap(), format!("{ASKED}HELLObye"));
-        let (answer, _body) = client.begin(websocket("/forbidden"), false).await;
-        let answer = whole(answer.await.unwrap()).await.unwrap();
-        assert_eq!((answer.status(), &answer.body[..]), (403, &b"no"[..]));
+        assert_eq!(String::from_utf8(received).unwrap(), format!("{EXPECTED_REQUEST}HELLObye"));
+        let (response, _body) = client.begin(websocket("/forbidden"), false).await;
+        let response = whole(response.await.unwrap()).await.unwrap();
+        assert_eq!((response.status(), &response.body[..]), (403, &b"no"[..]));
     });
     assert_eq!((backend.connections(), backend.streams()), (1, 3));
     assert!(running.metrics().contains("portcullis_tunnels_total 2\n"), "{}", running.metrics());

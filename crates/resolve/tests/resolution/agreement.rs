@@ -38,7 +38,7 @@ pub(crate) fn follow(
         }
         let resolved = resolver.resolved();
         if changed.model == Arc::ptr_eq(&before, &resolved.model) {
-            return Err(format!("{edit}: whether the model has changed is told wrongly"));
+            return Err(format!("{edit}: whether the model has changed is reported wrongly"));
         }
         let silent = resolved
             .statuses

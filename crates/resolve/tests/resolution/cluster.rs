@@ -43,13 +43,13 @@ fn parent(name: &str) -> Value {
 }
 
 /// Each condition as `Type=Status/Reason@generation: message`.
-fn said(conditions: &[portcullis_api::status::Condition]) -> Vec<String> {
-    let said = conditions.iter().map(|condition| {
+fn reported(conditions: &[portcullis_api::status::Condition]) -> Vec<String> {
+    let output = conditions.iter().map(|condition| {
         let (kind, status) = (condition.condition_type.as_str(), condition.status.as_str());
         let generation = condition.observed_generation.unwrap();
         format!("{kind}={status}/{}@{generation}: {}", condition.reason.as_str(), condition.message)
     });
-    said.collect()
+    output.collect()
 }
 
 #[test]
@@ -71,18 +71,18 @@ fn a_rejected_object_reports_it_in_its_status_and_recovers() {
     let both = [format!("Accepted=False/Invalid@7: {why}"), format!("Programmed=False/Invalid@7: {why}")];
     let statuses = &resolver.resolved().statuses;
     match &*statuses[&key_of("Gateway/broken").unwrap()] {
-        Status::Gateway(status) => assert_eq!(said(&status.conditions), both),
+        Status::Gateway(status) => assert_eq!(reported(&status.conditions), both),
         other => panic!("{other:?}"),
     }
     match &*statuses[&key_of("ListenerSet/broken").unwrap()] {
-        Status::ListenerSet(status) => assert_eq!(said(&status.conditions), both),
+        Status::ListenerSet(status) => assert_eq!(reported(&status.conditions), both),
         other => panic!("{other:?}"),
     }
     match &*statuses[&key_of("HTTPRoute/broken").unwrap()] {
         Status::Route(status) => {
             assert_eq!(status.parents.len(), 1);
             assert_eq!(
-                said(&status.parents[0].conditions),
+                reported(&status.parents[0].conditions),
                 [format!("Accepted=False/UnsupportedValue@7: {why}")]
             );
         }
@@ -95,11 +95,11 @@ fn a_rejected_object_reports_it_in_its_status_and_recovers() {
 
     let key = key_of("HTTPRoute/broken").unwrap();
     let good = json!({"HTTPRoute": "broken", "parentRefs": [{"name": "gw"}]});
-    let mended = vec![
+    let fixed = vec![
         Change::Retract(ReportKey::Refused(key.clone())),
         Change::Put(objects(&good).unwrap().remove(0)),
     ];
-    let set = store.apply(mended);
+    let set = store.apply(fixed);
     resolver.update(&store, &set);
     match &*resolver.resolved().statuses[&key] {
         Status::Route(status) => assert_eq!(status.parents[0].conditions[0].reason.as_str(), "Accepted"),
@@ -122,7 +122,7 @@ fn a_rejected_class_is_unsupported_and_a_rejected_policy_has_no_status() {
     let resolved = resolve(&store, &engine());
     match &*resolved.statuses[&key_of("GatewayClass/ours").unwrap()] {
         Status::GatewayClass(status) => assert_eq!(
-            said(&status.conditions),
+            reported(&status.conditions),
             ["Accepted=False/Unsupported@7: the object is invalid: spec.x: is wrong"]
         ),
         other => panic!("{other:?}"),
@@ -163,15 +163,15 @@ fn the_targets_of_a_rejected_policy_get_no_traffic() {
         Status::Policy(status) => {
             assert_eq!(status.ancestors.len(), 1);
             let why = "Accepted=False/Invalid@7: the object is invalid: spec.x: is wrong";
-            assert_eq!(said(&status.ancestors[0].conditions), [why]);
+            assert_eq!(reported(&status.ancestors[0].conditions), [why]);
         }
         other => panic!("{other:?}"),
     }
     let retract = || Change::Retract(ReportKey::Refused(key.clone()));
     let elsewhere = json!({"BackendTLSPolicy": "p", "targetRefs": [{"group": "", "kind": "Service", "name": "other"}],
         "validation": {"hostname": "app.test", "wellKnownCACertificates": "System"}});
-    let mended = || Change::Put(objects(&elsewhere).unwrap().remove(0));
-    follow(vec![retract(), mended()], "app:80 1");
+    let fixed = || Change::Put(objects(&elsewhere).unwrap().remove(0));
+    follow(vec![retract(), fixed()], "app:80 1");
     follow(
         vec![Change::Remove(key.clone()), refused("BackendTLSPolicy/p", &targets)],
         "500 backend_guarded 1",

@@ -118,7 +118,7 @@ fn unnamed(code: &str, field: &str, above: bool, having: &[&Checked]) -> Option<
         };
         let mut asking = found(&one.spec, field).into_iter().filter(|(_, value)| **value != false);
         let (place, _) = asking.find(|(place, _)| !is_reported(place))?;
-        Some(format!("{place} is not told as {code}, but {:?}", one.diagnostics))
+        Some(format!("{place} is not reported as {code}, but {:?}", one.diagnostics))
     })
 }
 
@@ -134,5 +134,5 @@ fn contradicted(field: &str, leaf: &str, having: &[&Checked]) -> Option<String> 
     let diagnostics = taken.iter().flat_map(|one| one.without_effect());
     let diagnostics =
         diagnostics.filter(|(_, path)| below(field, &schema_path(path)) || below(leaf, &schema_path(path)));
-    diagnostics.map(|(code, path)| format!("{code} is told at {path}")).next()
+    diagnostics.map(|(code, path)| format!("{code} is reported at {path}")).next()
 }

@@ -21,24 +21,24 @@ fn every_example_has_its_specified_status() {
     let Some(folder) = examples() else { return };
     let table = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/examples.yaml");
     let entries: Vec<Value> = serde_saphyr::from_multiple(&std::fs::read_to_string(table).unwrap()).unwrap();
-    let (mut judged, mut failures) = (BTreeSet::new(), Vec::new());
+    let (mut checked, mut failures) = (BTreeSet::new(), Vec::new());
     for entry in &entries {
         let list = |name: &str| entry[name].as_array().into_iter().flatten().filter_map(Value::as_str);
         let together: Vec<&str> = list("files").collect();
         let alone = list("each").map(|file| vec![file]);
         for files in alone.chain([together]).filter(|files| !files.is_empty()) {
-            let found = judge(&folder, &files, &entry["expect"]);
+            let found = check_example(&folder, &files, &entry["expect"]);
             failures.extend(found.into_iter().map(|failure| format!("{}: {failure}", files.join(" "))));
-            judged.extend(files.into_iter().map(str::to_owned));
+            checked.extend(files.into_iter().map(str::to_owned));
         }
     }
     let all: BTreeSet<String> = yaml_files(&folder, "").into_iter().collect();
-    failures.extend(all.difference(&judged).map(|file| format!("{file} is not judged")));
-    failures.extend(judged.difference(&all).map(|file| format!("{file} is no example")));
+    failures.extend(all.difference(&checked).map(|file| format!("{file} is not judged")));
+    failures.extend(checked.difference(&all).map(|file| format!("{file} is no example")));
     assert!(failures.is_empty(), "{} failures:\n{}", failures.len(), failures.join("\n"));
 }
 
-fn judge(folder: &Path, files: &[&str], expected: &Value) -> Vec<String> {
+fn check_example(folder: &Path, files: &[&str], expected: &Value) -> Vec<String> {
     let mut store = Store::new();
     store.apply([Change::Report(Report::DefaultAddresses(["10.0.0.1".parse().unwrap()].into()))]);
     let mut failures = Vec::new();
@@ -101,7 +101,7 @@ fn unexpected(resolved: &Resolved, expected: &Value) -> Vec<String> {
         .flatten()
         .filter_map(|(name, _)| crate::given::key_of(name).ok())
         .collect();
-    let said = resolved.statuses.iter().filter(|(key, status)| {
+    let output = resolved.statuses.iter().filter(|(key, status)| {
         let empty = match &***status {
             Status::GatewayClass(_) => true,
             Status::Route(status) => status.parents.is_empty(),
@@ -111,7 +111,7 @@ fn unexpected(resolved: &Resolved, expected: &Value) -> Vec<String> {
         };
         !empty && !named.contains(key)
     });
-    said.map(|(key, status)| format!("{key} is not in the table: {status:?}")).collect()
+    output.map(|(key, status)| format!("{key} is not in the table: {status:?}")).collect()
 }
 
 /// The folder of examples. `None` if Go is not installed.

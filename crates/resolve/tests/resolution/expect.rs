@@ -23,7 +23,7 @@ pub(crate) fn difference(one: &Resolved, other: &Resolved) -> Option<String> {
         }
     }
     if one.statuses.len() != other.statuses.len() || one.diagnostics.len() != other.diagnostics.len() {
-        return Some("something is said of an object that is gone".to_owned());
+        return Some("a deleted object still has a status".to_owned());
     }
     let (one, other) = (&one.model, &other.model);
     if one.fleets != other.fleets {
@@ -75,12 +75,12 @@ fn object(name: &str, expected: &Value, resolved: &Resolved, failures: &mut Vec<
         return;
     }
     match status {
-        Some(status) => said(name, fields, status, failures),
+        Some(status) => reported(name, fields, status, failures),
         None => failures.push(format!("{name} has no status")),
     }
 }
 
-fn said(name: &str, mut fields: Map<String, Value>, status: &Status, failures: &mut Vec<String>) {
+fn reported(name: &str, mut fields: Map<String, Value>, status: &Status, failures: &mut Vec<String>) {
     let mut list = |field: &str, found: Value, failures: &mut Vec<String>| {
         if let Some(expected) = fields.remove(field) {
             same(&format!("{name} {field}"), &expected, &found, failures);
@@ -212,8 +212,8 @@ fn conditions(label: &str, expected: &Map<String, Value>, found: &[Condition], f
         let found = found.iter().find(|condition| condition.condition_type.as_str() == condition_type);
         let text = found.map_or("absent".to_owned(), |found| format!("{}/{}", found.status, found.reason));
         let message = found.map(|found| &*found.message).unwrap_or_default();
-        let (verdict, unsaid) = match verdict.split_once(" !~ ") {
-            Some((verdict, unsaid)) => (verdict, Some(unsaid)),
+        let (verdict, absent_text) = match verdict.split_once(" !~ ") {
+            Some((verdict, absent_text)) => (verdict, Some(absent_text)),
             None => (verdict, None),
         };
         let (verdict, exact) = verdict.split_once(" = ").unwrap_or((verdict, message));
@@ -227,8 +227,8 @@ fn conditions(label: &str, expected: &Map<String, Value>, found: &[Condition], f
         if message != exact {
             failures.push(format!("{label} {condition_type}: {message:?}, expected {exact:?}"));
         }
-        if let Some(unsaid) = unsaid.filter(|unsaid| message.contains(unsaid)) {
-            failures.push(format!("{label} {condition_type}: {message:?} says {unsaid:?}"));
+        if let Some(absent_text) = absent_text.filter(|absent_text| message.contains(absent_text)) {
+            failures.push(format!("{label} {condition_type}: {message:?} says {absent_text:?}"));
         }
     }
 }

@@ -145,8 +145,8 @@ fn more_programmed_than_accepted(status: &Status) -> Option<String> {
 
 /// Objects that do not exist have no status or diagnostics.
 fn unknown(resolved: &Resolved, store: &Store) -> Vec<String> {
-    let said: Vec<&ObjectKey> = resolved.statuses.keys().chain(resolved.diagnostics.keys()).collect();
+    let output: Vec<&ObjectKey> = resolved.statuses.keys().chain(resolved.diagnostics.keys()).collect();
     let gone =
-        said.into_iter().filter(|key| store.get(key).is_none() && store.admission_error(key).is_none());
-    gone.map(|key| format!("{key} is not there, and something is said of it")).collect()
+        output.into_iter().filter(|key| store.get(key).is_none() && store.admission_error(key).is_none());
+    gone.map(|key| format!("{key} does not exist but has a status")).collect()
 }

@@ -215,7 +215,7 @@ fn auth_text(auth: &ExternalAuth) -> String {
 /// `owner/listener: [filter…]` of the listeners that have some; `500 filter_unresolved` if they cannot be run.
 fn listener_filters(model: &Model) -> Map<String, Value> {
     let listeners = model.ports.values().flat_map(|port| &port.listeners);
-    let told = listeners.filter(|listener| !listener.filters.is_empty()).map(|listener| {
+    let reported = listeners.filter(|listener| !listener.filters.is_empty()).map(|listener| {
         let filters = match &listener.filters {
             ListenerFilters::Ask(asked) => asked.iter().map(auth_text).collect(),
             ListenerFilters::Fail(failure) => {
@@ -224,7 +224,7 @@ fn listener_filters(model: &Model) -> Map<String, Value> {
         };
         (listener_name(&listener.id), filters)
     });
-    told.collect()
+    reported.collect()
 }
 
 fn cors_text(cors: &Cors) -> String {
@@ -300,24 +300,24 @@ fn certificates(model: &Model) -> Map<String, Value> {
 
 /// `owner/listener: [mode, CA…]` of the listeners that validate client certificates.
 fn clients(model: &Model) -> Map<String, Value> {
-    let mut told = by_server(model, |server| {
+    let mut reported = by_server(model, |server| {
         server.clients.as_ref().map_or(Value::Null, |clients| {
             let names = clients.authorities.origins().map(|origin| origin.name.to_string());
             std::iter::once(format!("{:?}", clients.mode)).chain(names).collect()
         })
     });
-    told.retain(|_, clients| !clients.is_null());
-    told
+    reported.retain(|_, clients| !clients.is_null());
+    reported
 }
 
 /// `owner/listener: Secret` of the listeners that present a client certificate to backends.
 fn client_certificates(model: &Model) -> Map<String, Value> {
     let listeners = model.ports.values().flat_map(|port| &port.listeners);
-    let told = listeners.filter_map(|listener| {
+    let reported = listeners.filter_map(|listener| {
         let certificate = listener.client_certificate.as_ref()?;
         Some((listener_name(&listener.id), certificate.origin().name.to_string().into()))
     });
-    told.collect()
+    reported.collect()
 }
 
 /// `owner/listener: as written`, for the listeners of which that is true.
@@ -345,13 +345,13 @@ fn options(model: &Model) -> Map<String, Value> {
 }
 
 fn by_server(model: &Model, tell: impl Fn(&TlsServer) -> Value) -> Map<String, Value> {
-    let mut told = Map::new();
+    let mut reported = Map::new();
     for listener in model.ports.values().flat_map(|port| &port.listeners) {
         if let Some(server) = listener.protocol.tls() {
-            told.insert(listener_name(&listener.id), tell(server));
+            reported.insert(listener_name(&listener.id), tell(server));
         }
     }
-    told
+    reported
 }
 
 fn backends(backends: &[WeightedBackend]) -> String {
@@ -389,7 +389,7 @@ fn action(action: &Action) -> String {
 /// of the TLS backends. Per-endpoint server names are `name at address`.
 fn upstream_tls(model: &Model) -> Map<String, Value> {
     let clusters = model.clusters.values().filter_map(|cluster| Some((cluster, cluster.tls.as_ref()?)));
-    let told = clusters.map(|(cluster, tls)| {
+    let reported = clusters.map(|(cluster, tls)| {
         let names = tls.names.iter().map(|name| match name {
             SubjectName::Dns(name) => host(name),
             SubjectName::Uri(uri) => uri.to_string(),
@@ -411,7 +411,7 @@ fn upstream_tls(model: &Model) -> Map<String, Value> {
             sent.into_iter().chain(names).chain(trusted).chain(offered).chain(shown).collect();
         (named_backend(&cluster.key.endpoints), whole.into())
     });
-    told.collect()
+    reported.collect()
 }
 
 pub(super) fn named_backend(key: &EndpointsKey) -> String {

@@ -51,16 +51,16 @@ pub(super) fn backend_options(model: &Model) -> Map<String, Value> {
     let clusters: Vec<_> = clusters.collect();
     let listeners = model.ports.values().flat_map(|port| &port.listeners);
     let pairs = listeners.flat_map(|listener| clusters.iter().map(move |cluster| (listener, cluster)));
-    let told = pairs.map(|(listener, (cluster, tls))| {
+    let reported = pairs.map(|(listener, (cluster, tls))| {
         let tls = tls.with_defaults(listener.backend_tls.as_deref());
-        let told = json!({
+        let reported = json!({
             "alpn": tls.alpn.as_deref().map(names),
             "versions": names(&[tls.options.min_version, tls.options.max_version]),
             "ciphers": names(&tls.options.cipher_suites),
             "curves": names(&tls.options.curves),
             "signatures": names(&tls.options.signature_schemes),
         });
-        (format!("{} to {}", listener_name(&listener.id), named_backend(&cluster.key.endpoints)), told)
+        (format!("{} to {}", listener_name(&listener.id), named_backend(&cluster.key.endpoints)), reported)
     });
-    told.collect()
+    reported.collect()
 }

@@ -135,7 +135,7 @@ impl Edit {
     }
 
     /// The edit in the short form of the cases. `None` if it removes the object.
-    fn says(&self) -> Option<Value> {
+    fn short_form(&self) -> Option<Value> {
         let subject = self.subject();
         let mut picks = Picks { left: self.picks.iter() };
         let removed = picks.chance(8) && subject.key != "report";
@@ -144,7 +144,7 @@ impl Edit {
 
     /// The store changes. `None` if admission would reject them.
     pub(crate) fn changes(&self) -> Option<Vec<Change>> {
-        match self.says() {
+        match self.short_form() {
             None => given::changes(&Value::Null, &Value::Null, &[self.subject().key.to_owned()]).ok(),
             Some(report) if self.subject().key == "report" => given::changes(&Value::Null, &report, &[]).ok(),
             Some(object) => given::changes(&json!([object]), &Value::Null, &[]).ok(),
@@ -154,7 +154,7 @@ impl Edit {
 
 impl fmt::Display for Edit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.says() {
+        match self.short_form() {
             None => write!(f, "remove {}", self.subject().key),
             Some(object) => write!(f, "put {object}"),
         }

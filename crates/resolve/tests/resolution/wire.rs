@@ -86,13 +86,13 @@ impl Proxy {
             let same = self.model.ports.get(address).is_some_and(|before| Arc::ptr_eq(before, port));
             let (one, other) = (self.assembled.ports.get(address), assembled.ports.get(address));
             if same && !one.zip(other).is_some_and(|(one, other)| Arc::ptr_eq(one, other)) {
-                moved.push(format!("{address:?} was built anew"));
+                moved.push(format!("{address:?} was rebuilt"));
             }
         }
         for (key, cluster) in assembled.clusters.iter() {
             let before = self.assembled.clusters.get(key).filter(|before| *before == cluster);
             if before.is_some_and(|before| !Arc::ptr_eq(before, cluster)) {
-                moved.push(format!("{key} was built anew"));
+                moved.push(format!("{key} was rebuilt"));
             }
         }
         moved

@@ -4,14 +4,14 @@ use portcullis_model::{HeaderName, HeaderValue, RuleId};
 use portcullis_routing::{Criterion, ListenerTable, Matched, Request, Traced, Tried, Verdict};
 
 use super::build::headers;
-use super::oracle::{self, Asked, Id, Rank};
+use super::oracle::{self, Id, Rank, TestRequest};
 
 /// The lookup's result and every verdict of the trace agree with the oracle.
-pub(crate) fn assert_agreement(table: &ListenerTable<()>, asked: &Asked) {
-    let ranked = oracle::ranked(table.listener(), asked);
+pub(crate) fn assert_agreement(table: &ListenerTable<()>, requested: &TestRequest) {
+    let ranked = oracle::ranked(table.listener(), requested);
     let expected = ranked.iter().find(|(_, fits)| *fits).map(|(rank, _)| rank.id());
-    assert_eq!(lookup(table, asked), expected, "{asked:?}");
-    assert_eq!(verdicts(table, asked), (expected, expected_verdicts(&ranked)), "{asked:?}");
+    assert_eq!(lookup(table, requested), expected, "{requested:?}");
+    assert_eq!(verdicts(table, requested), (expected, expected_verdicts(&ranked)), "{requested:?}");
 }
 
 /// A verdict without the failed predicate, which the oracle does not report.
@@ -50,19 +50,26 @@ fn first_difference(one: &Rank, two: &Rank) -> Criterion {
     }
 }
 
-pub(crate) fn with_asked<R>(
-    asked: &Asked,
+pub(crate) fn with_request<R>(
+    requested: &TestRequest,
     act: impl FnOnce(&Request<'_, [(HeaderName, HeaderValue)]>) -> R,
 ) -> R {
-    let fields: Vec<_> = asked.headers.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
-    act(&Request::new(&asked.host, &asked.path, &asked.query, &asked.method, &headers(&fields)[..]))
+    let fields: Vec<_> =
+        requested.headers.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
+    act(&Request::new(
+        &requested.host,
+        &requested.path,
+        &requested.query,
+        &requested.method,
+        &headers(&fields)[..],
+    ))
 }
 
-pub(crate) fn lookup(table: &ListenerTable<()>, asked: &Asked) -> Option<Id> {
-    with_asked(asked, |request| table.lookup(request).as_ref().map(matched_id))
+pub(crate) fn lookup(table: &ListenerTable<()>, requested: &TestRequest) -> Option<Id> {
+    with_request(requested, |request| table.lookup(request).as_ref().map(matched_id))
 }
 
-pub(crate) fn verdicts(table: &ListenerTable<()>, asked: &Asked) -> (Option<Id>, Vec<(Id, Kind)>) {
+pub(crate) fn verdicts(table: &ListenerTable<()>, requested: &TestRequest) -> (Option<Id>, Vec<(Id, Kind)>) {
     let kind = |tried: &Tried<'_, ()>| match tried.verdict {
         Verdict::Won => Kind::Won,
         Verdict::Lost(criterion) => Kind::Lost(criterion),
@@ -73,7 +80,7 @@ pub(crate) fn verdicts(table: &ListenerTable<()>, asked: &Asked) -> (Option<Id>,
         let verdicts = traced.tried.iter().map(|tried| (id(tried), kind(tried))).collect();
         (traced.matched.as_ref().map(matched_id), verdicts)
     };
-    with_asked(asked, |request| read(table.lookup_traced(request)))
+    with_request(requested, |request| read(table.lookup_traced(request)))
 }
 
 fn matched_id(matched: &Matched<'_, ()>) -> Id {

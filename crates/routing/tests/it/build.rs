@@ -133,7 +133,11 @@ pub(crate) fn with_request<R>(
 }
 
 /// The rule that a request matches, as `route rule.match`.
-pub(crate) fn ask_with(listener: &Arc<Listener>, line: &str, fields: &[(&str, &str)]) -> Option<String> {
+pub(crate) fn matching_rule_with(
+    listener: &Arc<Listener>,
+    line: &str,
+    fields: &[(&str, &str)],
+) -> Option<String> {
     let table = table(listener);
     with_request(line, fields, |request| {
         table.lookup(request).map(|found| {
@@ -143,8 +147,8 @@ pub(crate) fn ask_with(listener: &Arc<Listener>, line: &str, fields: &[(&str, &s
     })
 }
 
-pub(crate) fn ask(listener: &Arc<Listener>, line: &str) -> Option<String> {
-    ask_with(listener, line, &[])
+pub(crate) fn matching_rule(listener: &Arc<Listener>, line: &str) -> Option<String> {
+    matching_rule_with(listener, line, &[])
 }
 
 /// The outcome of each match in a trace, as `route rule.match verdict`.

@@ -10,7 +10,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 
 use crate::build::{
-    With, aged_route, ask_with, listener_of, port, prefix, route, table, value, with_request,
+    With, aged_route, listener_of, matching_rule_with, port, prefix, route, table, value, with_request,
 };
 use crate::generate::cases;
 use crate::oracle;
@@ -31,15 +31,15 @@ fn listener(http: Vec<Route>, grpc: Vec<Route>) -> Arc<Listener> {
 const GRPC: (&str, &str) = ("content-type", "application/grpc");
 
 /// The rule that a call matches, as `route rule.match`.
-fn ask(listener: &Arc<Listener>, path: &str) -> Option<String> {
-    ask_with(listener, &format!("POST h{path}"), &[GRPC])
+fn matching_rule(listener: &Arc<Listener>, path: &str) -> Option<String> {
+    matching_rule_with(listener, &format!("POST h{path}"), &[GRPC])
 }
 
 /// Every rule in the list matches the call, and the last must win.
 fn wins(matches: Vec<Match>, path: &str) {
     let last = matches.len() - 1;
     let route = route("r", &[], matches.into_iter().map(|one| vec![one]).collect());
-    assert_eq!(ask(&listener(vec![], vec![route]), path), Some(format!("r {last}.0")));
+    assert_eq!(matching_rule(&listener(vec![], vec![route]), path), Some(format!("r {last}.0")));
 }
 
 #[test]
@@ -55,7 +55,7 @@ fn service_then_method_then_headers() {
 fn a_call_may_match_no_rule() {
     let listener = listener(vec![], vec![route("r", &[], vec![vec![call("a.C", "Get")]])]);
     for path in ["/a.C/Put", "/a.D/Get", "/a.C", "/a.C/Get/x", "/"] {
-        assert_eq!(ask(&listener, path), None, "{path}");
+        assert_eq!(matching_rule(&listener, path), None, "{path}");
     }
 }
 
@@ -71,9 +71,9 @@ fn names_are_compared_whole() {
         (call("~a.Echo", "~Echo"), "/a.Echo/Echo", ["/a.EchoTwo/Echo", "/a.Echo/EchoTwo", "/xa.Echo/Echo"]),
     ] {
         let listener = only(matched);
-        assert_eq!(ask(&listener, fits).as_deref(), Some("r 0.0"), "{fits}");
+        assert_eq!(matching_rule(&listener, fits).as_deref(), Some("r 0.0"), "{fits}");
         for path in misses {
-            assert_eq!(ask(&listener, path), None, "{path}");
+            assert_eq!(matching_rule(&listener, path), None, "{path}");
         }
     }
 }
@@ -84,9 +84,10 @@ fn headers_alone_match_every_method() {
     let matched = call("", "").header("x-version", "2");
     let listener = listener(vec![], vec![route("r", &[], vec![vec![matched]])]);
     for path in ["/a.B/C", "/d.E/F"] {
-        let asked = |value| ask_with(&listener, &format!("POST h{path}"), &[GRPC, ("x-version", value)]);
+        let asked =
+            |value| matching_rule_with(&listener, &format!("POST h{path}"), &[GRPC, ("x-version", value)]);
         assert_eq!((asked("2").as_deref(), asked("1")), (Some("r 0.0"), None), "{path}");
-        assert_eq!(ask(&listener, path), None, "{path}");
+        assert_eq!(matching_rule(&listener, path), None, "{path}");
     }
 }
 
@@ -96,16 +97,16 @@ fn calls_try_grpc_routes_before_http_routes() {
     let http = || route("http", &[], vec![vec![prefix("/a/Get").header("content-type", "~.*")]]);
     let grpc = || route("grpc", &[], vec![vec![call("", "Get")]]);
     let both = listener(vec![http()], vec![grpc()]);
-    assert_eq!(ask(&both, "/a/Get").as_deref(), Some("grpc 0.0"));
+    assert_eq!(matching_rule(&both, "/a/Get").as_deref(), Some("grpc 0.0"));
     for kind in ["application/grpc+proto", "Application/gRPC", "application/grpc-web"] {
-        let asked = ask_with(&both, "POST h/a/Get", &[("content-type", kind)]);
-        assert_eq!(asked.as_deref(), Some("grpc 0.0"), "{kind}");
+        let requested = matching_rule_with(&both, "POST h/a/Get", &[("content-type", kind)]);
+        assert_eq!(requested.as_deref(), Some("grpc 0.0"), "{kind}");
     }
     let json = [("content-type", "application/json")];
-    assert_eq!(ask_with(&both, "POST h/a/Get", &json).as_deref(), Some("http 0.0"));
+    assert_eq!(matching_rule_with(&both, "POST h/a/Get", &json).as_deref(), Some("http 0.0"));
     let other = listener(vec![http()], vec![route("grpc", &[], vec![vec![call("", "Put")]])]);
-    assert_eq!(ask(&other, "/a/Get").as_deref(), Some("http 0.0"));
-    assert_eq!(ask_with(&listener(vec![], vec![grpc()]), "POST h/a/Get", &json), None);
+    assert_eq!(matching_rule(&other, "/a/Get").as_deref(), Some("http 0.0"));
+    assert_eq!(matching_rule_with(&listener(vec![], vec![grpc()]), "POST h/a/Get", &json), None);
 }
 
 /// Even under a less specific hostname a GRPCRoute comes first, and the trace says why.
@@ -122,7 +123,7 @@ fn the_kind_decides_before_the_hostname() {
 
 /// A call in canonical form.
 #[derive(Clone, Debug)]
-struct Asked {
+struct TestRequest {
     host: &'static str,
     service: &'static str,
     method: &'static str,
@@ -130,32 +131,36 @@ struct Asked {
 }
 
 /// The oracle's match for a call.
-fn best(listener: &Listener, asked: &Asked) -> Option<String> {
+fn best(listener: &Listener, requested: &TestRequest) -> Option<String> {
     let of_calls = Listener { routes: listener.grpc_routes.clone(), ..listener.clone() };
-    let asked = oracle::Asked {
-        host: asked.host.into(),
-        path: format!("/{}/{}", asked.service, asked.method),
+    let requested = oracle::TestRequest {
+        host: requested.host.into(),
+        path: format!("/{}/{}", requested.service, requested.method),
         query: String::new(),
         method: "POST".into(),
-        headers: asked.x.map(|x| ("x".into(), x.into())).into_iter().collect(),
+        headers: requested.x.map(|x| ("x".into(), x.into())).into_iter().collect(),
     };
-    let ((namespace, name), rule, matched) = oracle::best(&of_calls, &asked)?;
+    let ((namespace, name), rule, matched) = oracle::best(&of_calls, &requested)?;
     Some(format!("{namespace}/{name} {rule}.{matched}"))
 }
 
-fn found(table: &ListenerTable<()>, asked: &Asked) -> Option<String> {
+fn found(table: &ListenerTable<()>, requested: &TestRequest) -> Option<String> {
     let mut fields = vec![GRPC];
-    fields.extend(asked.x.map(|x| ("x", x)));
-    with_request(&format!("POST {}/{}/{}", asked.host, asked.service, asked.method), &fields, |request| {
-        let traced = table.lookup_traced(request);
-        let won = traced.tried.iter().filter(|tried| tried.verdict == Verdict::Won).count();
-        assert_eq!(won, usize::from(traced.matched.is_some()));
-        table.lookup(request).map(|found| {
-            let rule = &found.entry().rule().id;
-            let name = format!("{}/{}", rule.route.namespace, rule.route.name);
-            format!("{name} {}.{}", rule.index, found.match_index())
-        })
-    })
+    fields.extend(requested.x.map(|x| ("x", x)));
+    with_request(
+        &format!("POST {}/{}/{}", requested.host, requested.service, requested.method),
+        &fields,
+        |request| {
+            let traced = table.lookup_traced(request);
+            let won = traced.tried.iter().filter(|tried| tried.verdict == Verdict::Won).count();
+            assert_eq!(won, usize::from(traced.matched.is_some()));
+            table.lookup(request).map(|found| {
+                let rule = &found.entry().rule().id;
+                let name = format!("{}/{}", rule.route.namespace, rule.route.name);
+                format!("{name} {}.{}", rule.index, found.match_index())
+            })
+        },
+    )
 }
 
 fn arb_match() -> impl Strategy<Value = Match> {
@@ -181,16 +186,12 @@ fn arb_routes() -> impl Strategy<Value = Vec<Arc<Route>>> {
     (0..8_usize).prop_flat_map(|count| (0..count).map(arb_route).collect::<Vec<_>>())
 }
 
-fn arb_call() -> impl Strategy<Value = Asked> {
+fn arb_call() -> impl Strategy<Value = TestRequest> {
     let host = select(&["a.b", "x.b", "b", "other"][..]);
     let service = select(&["a", "a.b", "c", "d"][..]);
     let x = option::of(select(&["1", "2"][..]));
-    (host, service, select(&["x", "xy", "z", "w"][..]), x).prop_map(|(host, service, method, x)| Asked {
-        host,
-        service,
-        method,
-        x,
-    })
+    (host, service, select(&["x", "xy", "z", "w"][..]), x)
+        .prop_map(|(host, service, method, x)| TestRequest { host, service, method, x })
 }
 
 proptest! {
@@ -212,9 +213,9 @@ proptest! {
         let (old, new) = (of(before), of(some.into_iter().chain(after).collect()));
         let first = PortTable::build(&port(vec![Arc::clone(&old)]), |_, _, _| ());
         let second = first.update(&port(vec![Arc::clone(&new)]), |_, _, _| ());
-        for asked in &calls {
-            prop_assert_eq!(found(first.listeners()[0], asked), best(&old, asked), "{:?}", asked);
-            prop_assert_eq!(found(second.listeners()[0], asked), best(&new, asked), "{:?}", asked);
+        for requested in &calls {
+            prop_assert_eq!(found(first.listeners()[0], requested), best(&old, requested), "{:?}", requested);
+            prop_assert_eq!(found(second.listeners()[0], requested), best(&new, requested), "{:?}", requested);
         }
     }
 }

@@ -13,7 +13,7 @@ use proptest::sample::select;
 use crate::agreement::assert_agreement;
 use crate::build::{With, listener_of, port, prefix, regex, route, table};
 use crate::generate::cases;
-use crate::oracle::Asked;
+use crate::oracle::TestRequest;
 
 fn arb_match() -> impl Strategy<Value = Match> {
     let piece =
@@ -26,10 +26,10 @@ fn arb_match() -> impl Strategy<Value = Match> {
     })
 }
 
-fn arb_request() -> impl Strategy<Value = Asked> {
+fn arb_request() -> impl Strategy<Value = TestRequest> {
     let field = (select(&["x-one", "x-two"][..]), select(&["1", "2", "3"][..]));
     (vec(select(&["/user", "/users", "/item", "/x"][..]), 1..4), vec(field, 1..4)).prop_map(
-        |(path, fields)| Asked {
+        |(path, fields)| TestRequest {
             host: "a.test".into(),
             path: path.concat(),
             query: String::new(),
@@ -61,7 +61,7 @@ proptest! {
             Arc::make_mut(&mut listener).route_order = order;
             followed = followed.update(&port(vec![listener]), |_, _, _| ());
             for table in followed.listeners() {
-                requests.iter().for_each(|asked| assert_agreement(table, asked));
+                requests.iter().for_each(|requested| assert_agreement(table, requested));
             }
         }
     }

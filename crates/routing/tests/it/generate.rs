@@ -9,12 +9,12 @@ use proptest::prelude::*;
 use proptest::sample::select;
 
 use super::build::{With, aged_route, exact, prefix, regex};
-use super::oracle::Asked;
+use super::oracle::TestRequest;
 
 /// `PROPTEST_CASES` or this many.
 pub(crate) fn cases(default: u32) -> ProptestConfig {
-    let asked = std::env::var("PROPTEST_CASES").ok().and_then(|cases| cases.parse().ok());
-    ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(asked.unwrap_or(default)) }
+    let requested = std::env::var("PROPTEST_CASES").ok().and_then(|cases| cases.parse().ok());
+    ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(requested.unwrap_or(default)) }
 }
 
 const PATTERNS: [&str; 10] = [
@@ -85,7 +85,7 @@ pub(crate) fn arb_routes(most: usize) -> impl Strategy<Value = Vec<Arc<Route>>> 
     (0..=most).prop_flat_map(|count| (0..count).map(arb_route).collect::<Vec<_>>())
 }
 
-pub(crate) fn arb_request() -> impl Strategy<Value = Asked> {
+pub(crate) fn arb_request() -> impl Strategy<Value = TestRequest> {
     let host = select(&["a.b", "x.a.b", "y.x.a.b", "c.b", "b", "other", "", "1.2.3.4", "[::1]"][..]);
     let pair = || (select(&["q", "r", "%71"][..]), select(&["1", "2", "%31", "1,2"][..]));
     let query = vec(pair().prop_map(|(name, value)| format!("{name}={value}")), 0..4);
@@ -93,7 +93,7 @@ pub(crate) fn arb_request() -> impl Strategy<Value = Asked> {
     let path =
         (arb_path(), any::<bool>()).prop_map(|(path, double)| if double { format!("/{path}") } else { path });
     (host, path, query, select(&["GET", "POST", "PUT"][..]), vec(field, 0..4)).prop_map(
-        |(host, path, query, method, fields)| Asked {
+        |(host, path, query, method, fields)| TestRequest {
             host: host.to_owned(),
             path: canonical_path(&path).unwrap().into_owned(),
             query: query.join("&"),

@@ -2,14 +2,14 @@
 
 use portcullis_model::Age;
 
-use crate::build::{aged_route, ask, exact, listener, listener_of, prefix, route};
+use crate::build::{aged_route, exact, listener, listener_of, matching_rule, prefix, route};
 
 #[test]
 fn a_wildcard_matches_any_depth_but_not_its_own_name() {
     let listener = listener(vec![route("w", &["*.example.com"], vec![vec![prefix("/")]])]);
-    assert_eq!(ask(&listener, "GET a.example.com/").as_deref(), Some("w 0.0"));
-    assert_eq!(ask(&listener, "GET a.b.example.com/").as_deref(), Some("w 0.0"));
-    assert_eq!(ask(&listener, "GET example.com/"), None);
+    assert_eq!(matching_rule(&listener, "GET a.example.com/").as_deref(), Some("w 0.0"));
+    assert_eq!(matching_rule(&listener, "GET a.b.example.com/").as_deref(), Some("w 0.0"));
+    assert_eq!(matching_rule(&listener, "GET example.com/"), None);
 }
 
 /// The port in Host, its case and a trailing dot play no part.
@@ -17,7 +17,7 @@ fn a_wildcard_matches_any_depth_but_not_its_own_name() {
 fn port_case_and_trailing_dot_are_ignored() {
     let listener = listener(vec![route("r", &["a.com"], vec![vec![prefix("/")]])]);
     for host in ["a.com:8082", "A.COM", "a.com.", "A.com.:1"] {
-        assert_eq!(ask(&listener, &format!("GET {host}/")).as_deref(), Some("r 0.0"), "{host}");
+        assert_eq!(matching_rule(&listener, &format!("GET {host}/")).as_deref(), Some("r 0.0"), "{host}");
     }
 }
 
@@ -27,8 +27,8 @@ fn a_specific_hostname_beats_age() {
         aged_route("old", Age::created_at(1), &[], vec![vec![exact("/x")]]),
         aged_route("new", Age::created_at(2), &["a.com"], vec![vec![prefix("/")]]),
     ]);
-    assert_eq!(ask(&listener, "GET a.com/x").as_deref(), Some("new 0.0"));
-    assert_eq!(ask(&listener, "GET b.com/x").as_deref(), Some("old 0.0"));
+    assert_eq!(matching_rule(&listener, "GET a.com/x").as_deref(), Some("new 0.0"));
+    assert_eq!(matching_rule(&listener, "GET b.com/x").as_deref(), Some("old 0.0"));
 }
 
 /// Order is by the route's own hostname, not by its intersection with the listener's: under the listener
@@ -41,7 +41,7 @@ fn the_routes_own_hostname_ranks() {
     ];
     let routes = routes.into_iter().map(std::sync::Arc::new).collect();
     let listener = listener_of("l", portcullis_model::ListenerProtocol::Http, "a.example.com", routes);
-    assert_eq!(ask(&listener, "GET a.example.com/x").as_deref(), Some("same 0.0"));
+    assert_eq!(matching_rule(&listener, "GET a.example.com/x").as_deref(), Some("same 0.0"));
 }
 
 /// A listener's wildcard and a route's meet where both match, whichever is the longer.
@@ -79,9 +79,9 @@ fn less_specific_hostnames_are_tried_when_no_rule_matches() {
         ("far", Some("far 0.0")),
         ("any", Some("any 0.0")),
     ] {
-        assert_eq!(ask(&listener, &format!("GET a.b.com/{path}")).as_deref(), expected);
+        assert_eq!(matching_rule(&listener, &format!("GET a.b.com/{path}")).as_deref(), expected);
     }
-    assert_eq!(ask(&listener, "GET a.b.com/none"), None);
+    assert_eq!(matching_rule(&listener, "GET a.b.com/none"), None);
 }
 
 #[test]
@@ -90,6 +90,6 @@ fn an_ip_address_matches_no_hostname() {
         route("named", &["1.2.3.4"], vec![vec![prefix("/")]]),
         route("any", &[], vec![vec![prefix("/any")]]),
     ]);
-    assert_eq!(ask(&listener, "GET 1.2.3.4/x"), None);
-    assert_eq!(ask(&listener, "GET 1.2.3.4:80/any").as_deref(), Some("any 0.0"));
+    assert_eq!(matching_rule(&listener, "GET 1.2.3.4/x"), None);
+    assert_eq!(matching_rule(&listener, "GET 1.2.3.4:80/any").as_deref(), Some("any 0.0"));
 }

@@ -92,9 +92,9 @@ proptest! {
             followed = followed.update(&port, |_, _, _| ());
             let fresh = PortTable::build(&port, |_, _, _| ());
             for (one, two) in followed.listeners().iter().zip(fresh.listeners()) {
-                for asked in &requests {
-                    prop_assert_eq!(lookup(one, asked), lookup(two, asked));
-                    prop_assert_eq!(verdicts(one, asked), verdicts(two, asked));
+                for requested in &requests {
+                    prop_assert_eq!(lookup(one, requested), lookup(two, requested));
+                    prop_assert_eq!(verdicts(one, requested), verdicts(two, requested));
                 }
             }
         }

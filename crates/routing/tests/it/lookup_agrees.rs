@@ -9,7 +9,7 @@ use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 use proptest::test_runner::TestRunner;
 
-use crate::agreement::{assert_agreement, with_asked};
+use crate::agreement::{assert_agreement, with_request};
 use crate::build::{listener_of, table};
 use crate::generate::{arb_request, arb_routes, cases};
 
@@ -21,8 +21,8 @@ proptest! {
     fn lookup_agrees_with_the_oracle(routes in arb_routes(10), requests in vec(arb_request(), 20)) {
         let listener = listener_of("web", ListenerProtocol::Http, "", routes);
         let table = table(&listener);
-        for asked in &requests {
-            assert_agreement(&table, asked);
+        for requested in &requests {
+            assert_agreement(&table, requested);
         }
     }
 }
@@ -36,8 +36,8 @@ proptest! {
         let mut listener = listener_of("web", ListenerProtocol::Http, "", routes);
         Arc::make_mut(&mut listener).route_order = RouteOrder::AsWritten;
         let table = table(&listener);
-        for asked in &requests {
-            assert_agreement(&table, asked);
+        for requested in &requests {
+            assert_agreement(&table, requested);
         }
     }
 }
@@ -49,9 +49,9 @@ fn the_generator_reaches_every_verdict() {
     let mut met: BTreeMap<String, usize> = BTreeMap::new();
     for _ in 0..2_000 {
         let mut make = |most| (arb_routes(most), arb_request()).new_tree(&mut runner).unwrap().current();
-        let (routes, asked) = make(10);
+        let (routes, requested) = make(10);
         let table = table(&listener_of("web", ListenerProtocol::Http, "", routes));
-        with_asked(&asked, |request| {
+        with_request(&requested, |request| {
             for tried in table.lookup_traced(request).tried {
                 let verdict = format!("{:?}", tried.verdict);
                 let verdict = verdict.split([' ', '"', '{']).next().unwrap_or_default();

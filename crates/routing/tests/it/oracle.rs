@@ -10,7 +10,7 @@ use portcullis_model::{
 
 /// A request in canonical form.
 #[derive(Clone, Debug)]
-pub(crate) struct Asked {
+pub(crate) struct TestRequest {
     pub(crate) host: String,
     pub(crate) path: String,
     pub(crate) query: String,
@@ -54,10 +54,10 @@ impl Rank {
 
 /// Every match under a hostname that matches the request's host, highest rank first, and whether it matches. A
 /// match under several such hostnames counts under the most specific.
-pub(crate) fn ranked(listener: &Listener, asked: &Asked) -> Vec<(Rank, bool)> {
+pub(crate) fn ranked(listener: &Listener, requested: &TestRequest) -> Vec<(Rank, bool)> {
     let mut all = Vec::new();
     for route in &listener.routes {
-        let hosts = route.hostnames.iter().filter(|pattern| host_fits(pattern, &asked.host));
+        let hosts = route.hostnames.iter().filter(|pattern| host_fits(pattern, &requested.host));
         let Some(host) = hosts.map(HostPattern::rank).max() else { continue };
         for rule in &route.rules {
             for (index, matched) in rule.matches.iter().enumerate() {
@@ -73,7 +73,7 @@ pub(crate) fn ranked(listener: &Listener, asked: &Asked) -> Vec<(Rank, bool)> {
                     rule: Reverse(rule.id.index),
                     matched: Reverse(index),
                 };
-                all.push((rank, fits(matched, asked)));
+                all.push((rank, fits(matched, requested)));
             }
         }
     }
@@ -82,8 +82,8 @@ pub(crate) fn ranked(listener: &Listener, asked: &Asked) -> Vec<(Rank, bool)> {
 }
 
 /// The winning match for a request.
-pub(crate) fn best(listener: &Listener, asked: &Asked) -> Option<Id> {
-    ranked(listener, asked).into_iter().find(|(_, fits)| *fits).map(|(rank, _)| rank.id())
+pub(crate) fn best(listener: &Listener, requested: &TestRequest) -> Option<Id> {
+    ranked(listener, requested).into_iter().find(|(_, fits)| *fits).map(|(rank, _)| rank.id())
 }
 
 pub(crate) fn host_fits(pattern: &HostPattern, host: &str) -> bool {
@@ -114,41 +114,41 @@ fn elements(path: &str) -> Vec<&str> {
     elements
 }
 
-fn fits(matched: &Match, asked: &Asked) -> bool {
+fn fits(matched: &Match, requested: &TestRequest) -> bool {
     let path = match &matched.path {
-        PathMatch::Exact(path) => canonical_path(path).unwrap() == asked.path,
-        PathMatch::Regex(pattern) => pattern.matches(asked.path.as_bytes()),
+        PathMatch::Exact(path) => canonical_path(path).unwrap() == requested.path,
+        PathMatch::Regex(pattern) => pattern.matches(requested.path.as_bytes()),
         PathMatch::Prefix(prefix) => {
             let prefix = canonical_path(prefix).unwrap();
-            let (wanted, given) = (elements(&prefix), asked.path.split('/').collect::<Vec<_>>());
-            wanted.len() <= 1 || given.starts_with(&wanted)
+            let (expected, given) = (elements(&prefix), requested.path.split('/').collect::<Vec<_>>());
+            expected.len() <= 1 || given.starts_with(&expected)
         }
         PathMatch::Call(call) => {
-            let names = asked.path[1..].rsplit_once('/');
+            let names = requested.path[1..].rsplit_once('/');
             let names = names.filter(|(service, method)| !service.is_empty() && !method.is_empty());
             let (service, method) = names.unzip();
-            [(&call.service, service), (&call.method, method)].into_iter().all(|(wanted, name)| {
-                wanted.as_ref().is_none_or(|wanted| name.is_some_and(|name| value_fits(wanted, name)))
+            [(&call.service, service), (&call.method, method)].into_iter().all(|(expected, name)| {
+                expected.as_ref().is_none_or(|expected| name.is_some_and(|name| value_fits(expected, name)))
             })
         }
     };
-    let method = matched.method.as_deref().is_none_or(|method| method == asked.method);
+    let method = matched.method.as_deref().is_none_or(|method| method == requested.method);
     let mut headers = matched.headers.iter().map(|header| {
-        let fields = asked.headers.iter().filter(|(name, _)| *name == header.name.as_str());
+        let fields = requested.headers.iter().filter(|(name, _)| *name == header.name.as_str());
         let values: Vec<&str> = fields.map(|(_, value)| value.as_str()).collect();
         !values.is_empty() && value_fits(&header.value, &values.join(","))
     });
-    let mut query = matched.query.iter().map(|wanted| {
-        let parts = asked.query.split('&').map(|part| part.split_once('=').unwrap_or((part, "")));
+    let mut query = matched.query.iter().map(|expected| {
+        let parts = requested.query.split('&').map(|part| part.split_once('=').unwrap_or((part, "")));
         let mut decoded = parts.map(|(name, value)| (decode(name), decode(value)));
-        let first = decoded.find(|(name, _)| *name == *wanted.name);
-        first.is_some_and(|(_, value)| value_fits(&wanted.value, &value))
+        let first = decoded.find(|(name, _)| *name == *expected.name);
+        first.is_some_and(|(_, value)| value_fits(&expected.value, &value))
     });
     path && method && headers.all(|fits| fits) && query.all(|fits| fits)
 }
 
-fn value_fits(wanted: &ValueMatch, value: &str) -> bool {
-    match wanted {
+fn value_fits(expected: &ValueMatch, value: &str) -> bool {
+    match expected {
         ValueMatch::Exact(text) => **text == *value,
         ValueMatch::Regex(pattern) => pattern.matches(value.as_bytes()),
     }

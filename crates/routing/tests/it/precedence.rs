@@ -2,13 +2,15 @@
 
 use portcullis_model::Age;
 
-use crate::build::{With, aged_route, ask, ask_with, exact, listener, prefix, regex, route};
+use crate::build::{
+    With, aged_route, exact, listener, matching_rule, matching_rule_with, prefix, regex, route,
+};
 
 /// Every rule in the list matches the request, and the last must win.
 fn wins(rules: Vec<portcullis_model::Match>, line: &str, fields: &[(&str, &str)]) {
     let last = rules.len() - 1;
     let listener = listener(vec![route("r", &[], rules.into_iter().map(|one| vec![one]).collect())]);
-    assert_eq!(ask_with(&listener, line, fields), Some(format!("r {last}.0")));
+    assert_eq!(matching_rule_with(&listener, line, fields), Some(format!("r {last}.0")));
 }
 
 #[test]
@@ -28,7 +30,7 @@ fn the_longer_prefix_is_first() {
     wins(vec![prefix("/"), prefix("/a"), prefix("/a/b")], "GET h/a/b/c", &[]);
     // `/a/` and `/a` are the same prefix: the earlier rule wins
     let listener = listener(vec![route("r", &[], vec![vec![prefix("/a")], vec![prefix("/a/")]])]);
-    assert_eq!(ask(&listener, "GET h/a/").as_deref(), Some("r 0.0"));
+    assert_eq!(matching_rule(&listener, "GET h/a/").as_deref(), Some("r 0.0"));
 }
 
 #[test]
@@ -62,12 +64,12 @@ fn path_before_predicates() {
 fn age_then_name_then_rule_then_match() {
     let one = |name: &str, age| aged_route(name, age, &[], vec![vec![prefix("/")]]);
     let (older, newer) = (Age::created_at(1), Age::created_at(2));
-    let ask = |routes| ask(&listener(routes), "GET h/");
-    assert_eq!(ask(vec![one("a/a", newer), one("z/z", older)]).as_deref(), Some("z 0.0"));
-    assert_eq!(ask(vec![one("a/a", Age::UNKNOWN), one("z/z", newer)]).as_deref(), Some("z 0.0"));
-    assert_eq!(ask(vec![one("b/a", older), one("a/b", older)]).as_deref(), Some("b 0.0"));
-    assert_eq!(ask(vec![one("a/b", older), one("a/a", older)]).as_deref(), Some("a 0.0"));
-    assert_eq!(ask(vec![one("a/x", older), one("a-b/y", older)]).as_deref(), Some("y 0.0"));
+    let matching_rule = |routes| matching_rule(&listener(routes), "GET h/");
+    assert_eq!(matching_rule(vec![one("a/a", newer), one("z/z", older)]).as_deref(), Some("z 0.0"));
+    assert_eq!(matching_rule(vec![one("a/a", Age::UNKNOWN), one("z/z", newer)]).as_deref(), Some("z 0.0"));
+    assert_eq!(matching_rule(vec![one("b/a", older), one("a/b", older)]).as_deref(), Some("b 0.0"));
+    assert_eq!(matching_rule(vec![one("a/b", older), one("a/a", older)]).as_deref(), Some("a 0.0"));
+    assert_eq!(matching_rule(vec![one("a/x", older), one("a-b/y", older)]).as_deref(), Some("y 0.0"));
     let rules = vec![vec![exact("/x")], vec![exact("/x"), prefix("/"), prefix("/")], vec![prefix("/")]];
-    assert_eq!(ask(vec![route("r", &[], rules)]).as_deref(), Some("r 1.1"));
+    assert_eq!(matching_rule(vec![route("r", &[], rules)]).as_deref(), Some("r 1.1"));
 }

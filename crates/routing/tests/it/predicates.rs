@@ -1,15 +1,15 @@
 //! Path, method, header and query matching.
 
-use crate::build::{With, ask, ask_with, exact, listener, prefix, regex, route};
+use crate::build::{With, exact, listener, matching_rule, matching_rule_with, prefix, regex, route};
 
 fn takes(matched: portcullis_model::Match, line: &str, fields: &[(&str, &str)]) -> bool {
-    ask_with(&listener(vec![route("r", &[], vec![vec![matched]])]), line, fields).is_some()
+    matching_rule_with(&listener(vec![route("r", &[], vec![vec![matched]])]), line, fields).is_some()
 }
 
 /// HTTPPathMatch: PathPrefix matches element by element; a trailing slash is ignored.
 #[test]
 fn prefixes_match_by_elements() {
-    for (wanted, path, expected) in [
+    for (desired, path, expected) in [
         ("/foo", "/foo", true),
         ("/foo", "/foo/", true),
         ("/foo", "/foo/bar", true),
@@ -26,13 +26,13 @@ fn prefixes_match_by_elements() {
         ("/a", "/%61/x", true),
         ("/a", "/a%2Fb", false),
     ] {
-        assert_eq!(takes(prefix(wanted), &format!("GET h{path}"), &[]), expected, "{wanted} takes {path}");
+        assert_eq!(takes(prefix(desired), &format!("GET h{path}"), &[]), expected, "{desired} takes {path}");
     }
 }
 
 #[test]
 fn exact_paths_keep_their_trailing_slash() {
-    for (wanted, path, expected) in [
+    for (desired, path, expected) in [
         ("/two", "/two", true),
         ("/two", "/two/", false),
         ("/two/", "/two/", true),
@@ -40,7 +40,7 @@ fn exact_paths_keep_their_trailing_slash() {
         ("/two", "/one/../two", true),
         ("/", "/", true),
     ] {
-        assert_eq!(takes(exact(wanted), &format!("GET h{path}"), &[]), expected, "{wanted} takes {path}");
+        assert_eq!(takes(exact(desired), &format!("GET h{path}"), &[]), expected, "{desired} takes {path}");
     }
 }
 
@@ -127,11 +127,11 @@ fn failed_predicates_fall_back_to_less_specific_paths() {
         vec![prefix("/")],
     ];
     let listener = listener(vec![route("r", &[], rules)]);
-    assert_eq!(ask(&listener, "PUT h/a/b").as_deref(), Some("r 0.0"));
-    assert_eq!(ask_with(&listener, "POST h/a/b", &[("x", "1")]).as_deref(), Some("r 1.0"));
-    assert_eq!(ask(&listener, "POST h/a/b").as_deref(), Some("r 2.0"));
-    assert_eq!(ask(&listener, "GET h/a/b?q=1").as_deref(), Some("r 3.0"));
-    assert_eq!(ask(&listener, "GET h/a/b").as_deref(), Some("r 4.0"));
+    assert_eq!(matching_rule(&listener, "PUT h/a/b").as_deref(), Some("r 0.0"));
+    assert_eq!(matching_rule_with(&listener, "POST h/a/b", &[("x", "1")]).as_deref(), Some("r 1.0"));
+    assert_eq!(matching_rule(&listener, "POST h/a/b").as_deref(), Some("r 2.0"));
+    assert_eq!(matching_rule(&listener, "GET h/a/b?q=1").as_deref(), Some("r 3.0"));
+    assert_eq!(matching_rule(&listener, "GET h/a/b").as_deref(), Some("r 4.0"));
 }
 
 /// A preflight request is routed like the request that it announces. The announced method is matched, and announced
@@ -166,9 +166,9 @@ fn a_preflight_request_is_options_with_origin_and_a_method_asked_for() {
             .collect();
         portcullis_routing::Preflight::of(method, &fields[..]).map(|preflight| preflight.method.to_owned())
     };
-    let asked = ("access-control-request-method", "PUT");
-    assert_eq!(preflight("OPTIONS", &[("origin", "https://a"), asked]).as_deref(), Some("PUT"));
-    assert_eq!(preflight("OPTIONS", &[asked]), None);
+    let requested = ("access-control-request-method", "PUT");
+    assert_eq!(preflight("OPTIONS", &[("origin", "https://a"), requested]).as_deref(), Some("PUT"));
+    assert_eq!(preflight("OPTIONS", &[requested]), None);
     assert_eq!(preflight("OPTIONS", &[("origin", "https://a")]), None);
-    assert_eq!(preflight("GET", &[("origin", "https://a"), asked]), None);
+    assert_eq!(preflight("GET", &[("origin", "https://a"), requested]), None);
 }

@@ -93,9 +93,9 @@ proptest! {
             let id = &shadowed.rule.id;
             ((id.route.namespace.to_string(), id.route.name.to_string()), id.index, shadowed.match_index)
         }).collect();
-        for asked in &requests {
-            if let Some(best) = oracle::best(&listener, asked) {
-                prop_assert!(!shadowed.contains(&best), "{:?} wins {:?}", best, asked);
+        for requested in &requests {
+            if let Some(best) = oracle::best(&listener, requested) {
+                prop_assert!(!shadowed.contains(&best), "{:?} wins {:?}", best, requested);
             }
         }
     }

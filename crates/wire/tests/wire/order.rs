@@ -105,9 +105,9 @@ proptest! {
             following.apply(kind, changed.clone(), &gone);
             oracle.apply(ResourceType::NativePort, Vec::new(), &[]);
             oracle.apply(kind, changed, &gone);
-            let (model, anew) = (following.model().unwrap(), oracle.model().unwrap());
-            prop_assert_eq!((&model.ports, &model.clusters), (&anew.ports, &anew.clusters));
-            prop_assert_eq!(&model.endpoints, &anew.endpoints);
+            let (model, rebuilt) = (following.model().unwrap(), oracle.model().unwrap());
+            prop_assert_eq!((&model.ports, &model.clusters), (&rebuilt.ports, &rebuilt.clusters));
+            prop_assert_eq!(&model.endpoints, &rebuilt.endpoints);
             prop_assert_eq!(following.awaits(), oracle.awaits());
         }
     }

@@ -108,11 +108,11 @@ fn unchanged_resources_are_not_encoded_again() {
 /// Asserts that an incremental update equals a fresh translation.
 fn keeps_what_would_be_made(translator: &mut Translator, model: &Model) {
     let model = Arc::new(model.clone());
-    let mut afresh = Translator::new(Settings::default());
-    let (kept, afresh) = (translator.update(&model), afresh.update(&model));
+    let mut rebuilt = Translator::new(Settings::default());
+    let (kept, rebuilt) = (translator.update(&model), rebuilt.update(&model));
     for kind in ResourceType::ENVOY {
         let all = |snapshot: &Snapshot| snapshot.of(kind).map(|one| Resource::clone(one)).collect::<Vec<_>>();
-        assert!(all(kept) == all(afresh), "{kind:?}");
+        assert!(all(kept) == all(rebuilt), "{kind:?}");
     }
 }
 

@@ -52,10 +52,10 @@ impl Stage {
         let mut send = self.cluster.network().command("curl");
         send.args(["--silent", "--show-error", "--fail", &format!("http://{pod}:{METRICS_PORT}/metrics")]);
         let metrics = programs::output(&mut send)?;
-        let wanted = received_metric(self.engine);
+        let expected = received_metric(self.engine);
         let value = metrics
             .lines()
-            .find_map(|line| line.strip_prefix(wanted)?.strip_prefix(' ')?.trim().parse().ok());
+            .find_map(|line| line.strip_prefix(expected)?.strip_prefix(' ')?.trim().parse().ok());
         value.ok_or_else(|| Error::Measurement(format!("pod {pod} does not report the bytes it received")))
     }
 }

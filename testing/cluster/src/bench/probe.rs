@@ -100,11 +100,11 @@ impl ProbeClient {
             None => self.connect()?,
         };
         connection.write_all(&self.request)?;
-        let (mut answer, mut piece) = (Vec::new(), [0; 4096]);
+        let (mut response, mut piece) = (Vec::new(), [0; 4096]);
         loop {
             let read = connection.read(&mut piece)?;
-            answer.extend_from_slice(piece.get(..read).unwrap_or_default());
-            match answer.as_slice() {
+            response.extend_from_slice(piece.get(..read).unwrap_or_default());
+            match response.as_slice() {
                 _ if read == 0 => return Ok(Observation::Wrong("the connection ended".to_owned())),
                 whole if !whole.starts_with(b"HTTP/1.1 200 ") => {
                     let line = whole.split(|byte| *byte == b'\r').next().unwrap_or_default();

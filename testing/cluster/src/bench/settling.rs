@@ -35,7 +35,7 @@ pub struct Figures {
 /// If the API server rejects a change, or the statuses do not appear.
 pub async fn measure(stage: &Stage, routes: usize) -> Result<Figures, Error> {
     let api = stage.api(Kind::HttpRoute).await?;
-    let begun = Instant::now();
+    let started = Instant::now();
     let change = |number: usize| {
         let (api, name) = (&api, objects::name(number));
         let matches = json!([{"path": {"type": "PathPrefix", "value": "/changed"}}]);
@@ -44,9 +44,9 @@ pub async fn measure(stage: &Stage, routes: usize) -> Result<Figures, Error> {
         async move { api.patch(&name, &PatchParams::default(), &Patch::Merge(patch)).await.map(drop) }
     };
     stream::iter(0..routes).map(change).buffer_unordered(CONCURRENCY).try_collect::<()>().await?;
-    let changed = begun.elapsed();
+    let changed = started.elapsed();
     all_settled(stage, super::READY).await?;
-    Ok(Figures { changed, settled: begun.elapsed() })
+    Ok(Figures { changed, settled: started.elapsed() })
 }
 
 /// Waits until every route has a status for its current generation.

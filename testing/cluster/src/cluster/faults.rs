@@ -44,7 +44,7 @@ impl Cluster {
         let url = format!("{}/v3/{what}", control_plane::ETCD);
         let mut command = self.command("curl");
         command.args(["--silent", "--show-error", "--fail-with-body", "--data", &request.to_string(), &url]);
-        let answer = programs::output(&mut command)?;
-        Ok(serde_json::from_str(&answer).unwrap_or_default())
+        let response = programs::output(&mut command)?;
+        Ok(serde_json::from_str(&response).unwrap_or_default())
     }
 }

@@ -45,9 +45,9 @@ impl PodRun {
     /// Records whether the volumes and namespaces are ready.
     pub(crate) fn set_preparation(&self, preparation: Preparation) {
         self.state.send_if_modified(|state| {
-            let news = state.preparation != preparation;
+            let events = state.preparation != preparation;
             state.preparation = preparation;
-            news
+            events
         });
     }
 

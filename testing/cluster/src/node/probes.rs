@@ -73,10 +73,10 @@ async fn probe_until(
     let limit = seconds(probe.timeout_seconds, 1).max(SHORTEST);
     loop {
         rounds.tick().await;
-        let answer = time::timeout(limit, target.run_probe(probe)).await;
-        let answer = answer.unwrap_or_else(|_| Err(format!("no answer within {} s", limit.as_secs())));
-        if streak.record(answer.is_ok()) && enough(&answer) {
-            return answer;
+        let response = time::timeout(limit, target.run_probe(probe)).await;
+        let response = response.unwrap_or_else(|_| Err(format!("no response within {} s", limit.as_secs())));
+        if streak.record(response.is_ok()) && enough(&response) {
+            return response;
         }
     }
 }

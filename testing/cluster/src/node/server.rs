@@ -143,8 +143,8 @@ fn lines(mut output: watch::Receiver<Ring>, query: Query) -> Response<Body> {
 async fn following(
     (mut output, query, next): (watch::Receiver<Ring>, Query, usize),
 ) -> Option<(Bytes, (watch::Receiver<Ring>, Query, usize))> {
-    let news = output.wait_for(|ring| ring.next_number() > next || ring.has_ended()).await.ok()?;
-    let (lines, now) = (query.render(news.from(next)), news.next_number());
-    drop(news);
+    let events = output.wait_for(|ring| ring.next_number() > next || ring.has_ended()).await.ok()?;
+    let (lines, now) = (query.render(events.from(next)), events.next_number());
+    drop(events);
     (now > next).then_some((lines, (output, query, now)))
 }

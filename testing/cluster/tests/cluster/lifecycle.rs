@@ -74,11 +74,11 @@ async fn a_restarted_api_server_keeps_objects_and_forgets_compacted_history() {
     cluster.restart_apiserver().await.unwrap();
 
     assert!(maps.get("kept").await.is_ok());
-    let told = match maps.watch(&WatchParams::default(), &version).await {
+    let reported = match maps.watch(&WatchParams::default(), &version).await {
         Ok(events) => Box::pin(events).next().await.unwrap(),
         Err(error) => Err(error),
     };
-    match told {
+    match reported {
         Ok(WatchEvent::Error(status)) => assert_eq!(status.code, 410),
         Err(kube::Error::Api(status)) => assert_eq!(status.code, 410),
         other => panic!("{other:?}"),

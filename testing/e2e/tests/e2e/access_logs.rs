@@ -54,8 +54,8 @@ fn check(arguments: &[&str]) {
     assert!(words[1].ends_with(" abcde - - - 127.0.0.1 100%"), "{}", words[1]);
     assert_eq!(words.len(), 2);
     assert_eq!(lines(&folder.path().join("words-too"), 2), words);
-    let wanted = json!({"code": 200, "path": "/x", "none": null, "both": "HTTP/1.1 -", "host": "b.test"});
-    assert_eq!(objects.iter().map(|line| object(line)).collect::<Vec<_>>(), [wanted]);
+    let expected = json!({"code": 200, "path": "/x", "none": null, "both": "HTTP/1.1 -", "host": "b.test"});
+    assert_eq!(objects.iter().map(|line| object(line)).collect::<Vec<_>>(), [expected]);
     let standard = object(&lines(&folder.path().join("standard"), 1)[0]);
     assert_eq!(standard.as_object().unwrap().len(), 24);
     assert_eq!(standard["method"], "GET");

@@ -78,7 +78,7 @@ fn server(version: &'static SupportedProtocolVersion, algorithm: KeyAlgorithm) -
 fn backend(algorithm: KeyAlgorithm) -> (u16, Receiver<Offered>) {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let port = listener.local_addr().unwrap().port();
-    let (tell, told) = channel();
+    let (tell, reported) = channel();
     thread::spawn(move || {
         while let Ok((mut stream, _)) = listener.accept() {
             let (mut bytes, mut part) = (Vec::new(), [0; 4096]);
@@ -91,11 +91,11 @@ fn backend(algorithm: KeyAlgorithm) -> (u16, Receiver<Offered>) {
             }
         }
     });
-    (port, told)
+    (port, reported)
 }
 
 fn offered(settings: &str, algorithm: KeyAlgorithm, arguments: &[&str]) -> Offered {
-    let (backend, told) = backend(algorithm);
+    let (backend, reported) = backend(algorithm);
     let folder = tempfile::tempdir().unwrap();
     let (port, file) = (ports::free(), folder.path().join("all.yaml"));
     let authority = TestCa::default().pem().replace('\n', "\n    ");
@@ -106,9 +106,9 @@ fn offered(settings: &str, algorithm: KeyAlgorithm, arguments: &[&str]) -> Offer
         .replace("LISTENED_AT", &port.to_string());
     fs::write(&file, resources).unwrap();
     let _running = Portcullis::run(&file, arguments);
-    let answer = http::get(SocketAddr::from((Ipv4Addr::LOCALHOST, port)), "a.test", "/").unwrap();
-    assert!(matches!(answer.status, 502 | 503), "{}", answer.status);
-    told.recv_timeout(Duration::from_secs(20)).unwrap()
+    let response = http::get(SocketAddr::from((Ipv4Addr::LOCALHOST, port)), "a.test", "/").unwrap();
+    assert!(matches!(response.status, 502 | 503), "{}", response.status);
+    reported.recv_timeout(Duration::from_secs(20)).unwrap()
 }
 
 /// Whether a suite belongs to TLS 1.3, whose suites are not configurable.

@@ -53,12 +53,12 @@ fn envoy_starts_and_stops_as_the_envoy_proxy_configures() {
     let mut running = Portcullis::run(&file, ["--envoy", envoy.to_str().unwrap()]);
     let metrics = running.admin_get("/metrics").unwrap().text();
     assert!(metrics.lines().any(|line| line == "envoy_server_concurrency{} 3"), "{metrics}");
-    let said = fs::read_to_string(&log).unwrap();
-    assert!(said.contains("upstream") && !said.contains("starting main dispatch loop"), "{said}");
-    let asked = Instant::now();
+    let output = fs::read_to_string(&log).unwrap();
+    assert!(output.contains("upstream") && !output.contains("starting main dispatch loop"), "{output}");
+    let requested = Instant::now();
     running.terminate();
     assert_eq!(running.wait(), Some(0));
-    let took = asked.elapsed();
+    let took = requested.elapsed();
     assert!(took >= Duration::from_millis(1500) && took < Duration::from_secs(6), "{took:?}");
 }
 
@@ -110,9 +110,9 @@ fn the_printed_bootstrap_is_the_default() {
 #[test]
 fn a_draining_envoy_closes_after_its_last_response() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
-    let (asked, is_asked) = mpsc::channel();
-    let (answer, may_answer) = mpsc::channel();
-    let backend = waiting_backend(asked, may_answer);
+    let (requested, is_asked) = mpsc::channel();
+    let (response, may_answer) = mpsc::channel();
+    let backend = waiting_backend(requested, may_answer);
     let folder = tempfile::tempdir().unwrap();
     let (file, port) = (folder.path().join("all.yaml"), ports::free());
     fs::write(&file, manifests::http(port) + &manifests::service("a", backend)).unwrap();
@@ -125,7 +125,7 @@ fn a_draining_envoy_closes_after_its_last_response() {
     is_asked.recv_timeout(Duration::from_secs(10)).unwrap();
     running.terminate();
     while http::get(address, "a", "/").unwrap().header("connection") != Some("close") {}
-    answer.send(()).unwrap();
+    response.send(()).unwrap();
     let begin = Instant::now();
     let mut all = String::new();
     client.read_to_string(&mut all).unwrap();
@@ -134,11 +134,11 @@ fn a_draining_envoy_closes_after_its_last_response() {
 }
 
 /// Starts a backend that reports a request for `/slow` and holds its response until released. Returns its port.
-fn waiting_backend(asked: Sender<()>, may_answer: Receiver<()>) -> u16 {
+fn waiting_backend(requested: Sender<()>, may_answer: Receiver<()>) -> u16 {
     let (slow, waits) = mpsc::channel::<TcpStream>();
     thread::spawn(move || {
         while let Ok(mut stream) = waits.recv() {
-            asked.send(()).unwrap();
+            requested.send(()).unwrap();
             if may_answer.recv().is_ok() {
                 stream.write_all(ANSWER).unwrap();
             }
@@ -232,14 +232,19 @@ fn a_json_log_on_standard_output_is_only_json() {
     fs::write(&file, all).unwrap();
     let mut running = Piped::start(&file, &envoy);
     await_status(port, "/", 200);
-    let said = "a\"b\\c\té";
+    let output = "a\"b\\c\té";
     let mut connection = http::Connection::open((Ipv4Addr::LOCALHOST, port).into()).unwrap();
-    connection.send(format!("GET / HTTP/1.1\r\nHost: a.test\r\nX-Said: {said}\r\n\r\n").as_bytes()).unwrap();
+    connection
+        .send(format!("GET / HTTP/1.1\r\nHost: a.test\r\nX-Said: {output}\r\n\r\n").as_bytes())
+        .unwrap();
     assert_eq!(connection.receive("GET").unwrap().status, 200);
     drop(connection);
     running.terminate();
     let lines = BufReader::new(running.0.stdout.take().unwrap()).lines();
     let lines: Vec<serde_json::Value> =
         lines.map(|line| serde_json::from_str(&line.unwrap()).unwrap()).collect();
-    assert_eq!(lines.last(), Some(&serde_json::json!({"alone": said, "with\"text": format!("\"\\ {said}")})));
+    assert_eq!(
+        lines.last(),
+        Some(&serde_json::json!({"alone": output, "with\"text": format!("\"\\ {output}")}))
+    );
 }

@@ -131,7 +131,7 @@ fn poisoned() -> String {
     route("poisoned", [&prefix("/beside"), &format!("{}, {}", prefix("/plain"), expression(LARGE))])
 }
 
-fn mended() -> String {
+fn fixed() -> String {
     route("poisoned", [&prefix("/beside"), &format!("{}, {}", prefix("/plain"), expression("/large/a+"))])
 }
 
@@ -152,7 +152,7 @@ fn a_rejected_rule_is_dropped_alone() {
     let world = world.run().unwrap();
     world.wait_for_statuses(dropped);
     world.wait_for_statuses([("/two", 200), ("/small/7", 200)]);
-    world.write("poisoned.yaml", &mended());
+    world.write("poisoned.yaml", &fixed());
     world.wait_for_statuses([("/beside", 200), ("/plain", 200), ("/large/aa", 200), ("/two", 200)]);
 }
 

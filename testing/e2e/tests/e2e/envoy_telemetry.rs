@@ -88,8 +88,11 @@ fn metrics_exposition_follows_its_settings() {
         let metric = engine.map_or("portcullis_connections_total", |_| "envoy_server_live");
         let url = format!("http://{}/metrics", world.running.admin);
         let curl = Command::new("curl").args(["-si", "--noproxy", "*", "--compressed", &url]).output();
-        let told = String::from_utf8(curl.unwrap().stdout).unwrap();
-        assert!(told.contains(&format!("content-encoding: {coding}\r\n")) && told.contains(metric), "{told}");
+        let reported = String::from_utf8(curl.unwrap().stdout).unwrap();
+        assert!(
+            reported.contains(&format!("content-encoding: {coding}\r\n")) && reported.contains(metric),
+            "{reported}"
+        );
         assert!(world.metrics().contains(metric));
     }
     for engine in [ours, envoy] {
@@ -108,8 +111,9 @@ fn spans_go_to_zipkin() {
         tracing("type: Zipkin, zipkin: {enable128BitTraceId: true, disableSharedSpanContext: true}", "");
     let Some(world) = by_envoy(&settings, &collector.backend("collector")) else { return };
     world.get_ten_times("/x", "");
-    let told = collector.until(|told| told.path == "/api/v2/spans" && told.contains("\"SERVER\""));
-    let spans: serde_json::Value = serde_json::from_slice(&told.last().unwrap().body).unwrap();
+    let reported =
+        collector.until(|reported| reported.path == "/api/v2/spans" && reported.contains("\"SERVER\""));
+    let spans: serde_json::Value = serde_json::from_slice(&reported.last().unwrap().body).unwrap();
     assert_eq!(spans[0]["traceId"].as_str().map(str::len), Some(32), "{spans}");
     assert!(spans.as_array().unwrap().iter().all(|span| span.get("shared").is_none()), "{spans}");
 }
@@ -121,8 +125,9 @@ fn spans_go_to_datadog() {
     let settings = tracing("type: Datadog, serviceName: shop", "tags: {asked: \"for %REQ(:PATH)%\"}");
     let Some(world) = by_envoy(&settings, &collector.backend("collector")) else { return };
     world.get_ten_times("/x", "");
-    let told = collector.until(|told| told.path.ends_with("/traces") && told.contains("for /x"));
-    assert!(told.last().unwrap().contains("shop"));
+    let reported =
+        collector.until(|reported| reported.path.ends_with("/traces") && reported.contains("for /x"));
+    assert!(reported.last().unwrap().contains("shop"));
 }
 
 /// `translate` can print this configuration.
@@ -172,10 +177,10 @@ fn a_missing_collector_breaks_nothing() {
 #[test]
 fn request_ids_mark_and_decide_tracing() {
     for (chosen, mark) in [("PackAndSample", '9'), ("Sample", '4'), ("Pack", '4'), ("Disable", '4')] {
-        let answer = traced_as(chosen, "", None);
-        let Some(answer) = answer else { return };
-        let answer: serde_json::Value = serde_json::from_slice(&answer.body).unwrap();
-        let identifier = answer["headers"]["x-request-id"].as_str().unwrap();
+        let response = traced_as(chosen, "", None);
+        let Some(response) = response else { return };
+        let response: serde_json::Value = serde_json::from_slice(&response.body).unwrap();
+        let identifier = response["headers"]["x-request-id"].as_str().unwrap();
         assert_eq!(identifier.chars().nth(14), Some(mark), "{chosen}: {identifier}");
     }
     for chosen in ["Pack", "Disable"] {
@@ -184,14 +189,14 @@ fn request_ids_mark_and_decide_tracing() {
 }
 
 /// Sends requests with these request ID settings until the collector receives a span, if one is expected.
-fn traced_as(chosen: &str, shares: &str, told: Option<&str>) -> Option<http::Response> {
+fn traced_as(chosen: &str, shares: &str, reported: Option<&str>) -> Option<http::Response> {
     let collector = Collector::grpc();
     let identified = format!("{{telemetry: {{requestID: {{tracing: {chosen}}}, ");
     let settings = tracing("type: OpenTelemetry", shares).replace("{telemetry: {", &identified);
     let world = by_envoy(&settings, &collector.backend("collector"))?;
     world.get_ten_times("/x", "");
-    if let Some(text) = told {
-        let _ = collector.until(|told| told.contains(text));
+    if let Some(text) = reported {
+        let _ = collector.until(|reported| reported.contains(text));
     }
     Some(world.get("/x", ""))
 }
@@ -215,20 +220,24 @@ fn access_logs_are_sent_to_services() {
     assert_eq!(world.get("/none", "X-Who: stranger\r\n").status, 404);
     let of_envoy = "/envoy.service.accesslog.v3.AccessLogService/StreamAccessLogs";
     let of_records = "/opentelemetry.proto.collector.logs.v1.LogsService/Export";
-    let mut wanted = [
+    let mut expected = [
         (of_envoy, "shop-log", "stranger"),
         (of_envoy, "default/p", "127.0.0.1"),
         (of_records, "asked for /none", "got 404"),
     ]
     .to_vec();
-    let left = std::cell::RefCell::new(&mut wanted);
-    let told = collector.until(|told| {
+    let left = std::cell::RefCell::new(&mut expected);
+    let reported = collector.until(|reported| {
         let mut left = left.borrow_mut();
-        left.retain(|(path, one, other)| !(told.path == *path && told.contains(one) && told.contains(other)));
+        left.retain(|(path, one, other)| {
+            !(reported.path == *path && reported.contains(one) && reported.contains(other))
+        });
         left.is_empty()
     });
-    let of_shop: Vec<_> = told.iter().filter(|told| told.contains("shop-log")).collect();
-    assert!(of_shop.iter().all(|told| !told.contains("somebody")), "only failures are sent");
-    let records: Vec<_> = told.iter().filter(|told| told.path == of_records).collect();
-    assert!(records.iter().all(|told| told.contains("north") && told.headers.contains("x-key: k1\n")));
+    let of_shop: Vec<_> = reported.iter().filter(|reported| reported.contains("shop-log")).collect();
+    assert!(of_shop.iter().all(|reported| !reported.contains("somebody")), "only failures are sent");
+    let records: Vec<_> = reported.iter().filter(|reported| reported.path == of_records).collect();
+    assert!(
+        records.iter().all(|reported| reported.contains("north") && reported.headers.contains("x-key: k1\n"))
+    );
 }

@@ -20,7 +20,7 @@ struct Request {
 
 #[test]
 fn explain_predicts_what_the_proxy_does() {
-    let mut asked = 0;
+    let mut requested = 0;
     for example in examples() {
         let requests = requests(&example);
         let offset = ports::free_offset(&[80, 443, 8080, 8443]);
@@ -33,13 +33,13 @@ fn explain_predicts_what_the_proxy_does() {
         }
         for request in requests {
             let done = done(&mut Connection::open(address).unwrap(), &request);
-            let said = said(&example, &request, offset, &done);
-            assert_eq!(said, done, "{} of {}", request.line(), example.display());
-            asked += 1;
+            let output = explained(&example, &request, offset, &done);
+            assert_eq!(output, done, "{} of {}", request.line(), example.display());
+            requested += 1;
         }
     }
-    println!("{asked} requests were explained as they were served");
-    assert!(asked >= 150, "only {asked} requests were compared");
+    println!("{requested} requests were explained as they were served");
+    assert!(requested >= 150, "only {requested} requests were compared");
 }
 
 fn examples() -> Vec<PathBuf> {
@@ -121,12 +121,12 @@ fn done(connection: &mut Connection<std::net::TcpStream>, request: &Request) -> 
     }
     head.push_str("Content-Length: 0\r\n\r\n");
     connection.send(head.as_bytes()).unwrap();
-    let answer =
+    let response =
         connection.receive(&request.method).unwrap_or_else(|cause| panic!("{}: {cause}", request.line()));
-    Verdict::observed(&answer)
+    Verdict::observed(&response)
 }
 
-fn said(example: &Path, request: &Request, offset: u16, done: &Verdict) -> Verdict {
+fn explained(example: &Path, request: &Request, offset: u16, done: &Verdict) -> Verdict {
     let url = format!("http://{}:{}{}", request.host, 80 + offset, request.target);
     let mut words = vec!["explain".to_owned(), request.method.clone(), url];
     for (name, value) in request.headers.iter().chain([&("Host".to_owned(), request.host.clone())]) {
@@ -135,7 +135,7 @@ fn said(example: &Path, request: &Request, offset: u16, done: &Verdict) -> Verdi
     words.extend(["--from".to_owned(), example.display().to_string(), "-o".to_owned(), "json".to_owned()]);
     words.extend(["--port-offset".to_owned(), offset.to_string()]);
     let output = program::output(&words);
-    let said: Value = serde_json::from_slice(&output.stdout)
+    let reported_text: Value = serde_json::from_slice(&output.stdout)
         .unwrap_or_else(|_| panic!("{words:?}: {}", String::from_utf8_lossy(&output.stderr)));
-    Verdict::predicted(&said, done)
+    Verdict::predicted(&reported_text, done)
 }

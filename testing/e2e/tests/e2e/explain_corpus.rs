@@ -54,13 +54,13 @@ fn every_response_is_the_one_that_explain_predicts() {
     for (method, host, target) in get.chain(post) {
         for headers in HEADERS {
             let predicted = explain(folder.path(), port, method, host, target, headers);
-            let answer = ask(port, method, host, target, headers);
-            let observed = Verdict::observed(&answer);
+            let response = ask(port, method, host, target, headers);
+            let observed = Verdict::observed(&response);
             assert_ne!(observed.outcome, verdict::DOWN);
             assert_eq!(
                 Verdict::predicted(&predicted, &observed),
                 observed,
-                "foretold {predicted:#}\nmet {answer:?}"
+                "predicted {predicted:#}\nmet {response:?}"
             );
             let kind = format!("{} {}", predicted["outcome"], predicted["reason"]);
             *outcomes.entry(kind).or_default() += 1;
@@ -95,6 +95,6 @@ fn explain(path: &Path, port: u16, method: &str, host: &str, target: &str, heade
     words.extend(["-H", &host]);
     headers.iter().for_each(|header| words.extend(["-H", header]));
     let output = program::output(words);
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {said}"))
+    let reported_text = String::from_utf8_lossy(&output.stderr).into_owned();
+    serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {reported_text}"))
 }

@@ -211,8 +211,8 @@ fn run(test: impl Future<Output = ()>) {
     runtime.block_on(async { tokio::time::timeout(Duration::from_secs(60), test).await.expect("in time") });
 }
 
-async fn all(answers: Streaming<Bytes>) -> Vec<Bytes> {
-    answers.try_collect().await.unwrap()
+async fn all(responses: Streaming<Bytes>) -> Vec<Bytes> {
+    responses.try_collect().await.unwrap()
 }
 
 #[test]
@@ -241,14 +241,14 @@ fn both_directions_of_a_stream_are_open_at_once() {
         let port = ports::free();
         let _running = gateway(port, serve().await);
         let mut client = Client::connect(port).await;
-        let (said, heard) = futures::channel::mpsc::unbounded();
-        let mut answers = client.streaming("/test.Echo/Each", heard).await.unwrap();
+        let (output, received) = futures::channel::mpsc::unbounded();
+        let mut responses = client.streaming("/test.Echo/Each", received).await.unwrap();
         for number in 0..100 {
-            said.unbounded_send(Bytes::from(number.to_string())).unwrap();
-            assert_eq!(answers.message().await.unwrap().unwrap(), number.to_string());
+            output.unbounded_send(Bytes::from(number.to_string())).unwrap();
+            assert_eq!(responses.message().await.unwrap().unwrap(), number.to_string());
         }
-        drop(said);
-        assert!(answers.message().await.unwrap().is_none());
+        drop(output);
+        assert!(responses.message().await.unwrap().is_none());
     });
 }
 
@@ -301,9 +301,9 @@ fn a_long_stream_costs_no_memory() {
         let mut client = Client::connect(port).await;
         let mut pass = async |bytes: usize| {
             let messages = stream::repeat(Bytes::from(vec![7; MESSAGE])).take(bytes / MESSAGE);
-            let mut answers = client.streaming("/test.Echo/Each", messages).await.unwrap();
+            let mut responses = client.streaming("/test.Echo/Each", messages).await.unwrap();
             let (mut passed, mut most) = (0, 0);
-            while let Some(message) = answers.message().await.unwrap() {
+            while let Some(message) = responses.message().await.unwrap() {
                 passed += message.len();
                 if passed % (4 << 20) == 0 {
                     most = running.resident().max(most);

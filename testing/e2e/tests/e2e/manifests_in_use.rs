@@ -64,9 +64,9 @@ impl Folder {
 
     /// The exit code of `check`, and its errors and warnings as `code: message`.
     fn check(&self, options: &[&str]) -> (i32, Vec<String>) {
-        let (code, said) = self.json(&[&["check"], options].concat());
+        let (code, output) = self.json(&[&["check"], options].concat());
         let found =
-            said["diagnostics"].as_array().unwrap().iter().filter(|found| found["severity"] != "info");
+            output["diagnostics"].as_array().unwrap().iter().filter(|found| found["severity"] != "info");
         let line = |found: &Value| {
             format!("{}: {}", found["code"].as_str().unwrap(), found["message"].as_str().unwrap())
         };

@@ -35,8 +35,8 @@ fn engines(settings: &str) -> impl Iterator<Item = (ConfiguredGateway, Collector
 }
 
 /// The export request that contains the wanted item, and all items received until then.
-fn until(collector: &Collector, wanted: impl Fn(&Message) -> bool) -> (CollectedRequest, Vec<Message>) {
-    let mut calls = collector.until(|call| Message::of(call).all(ITEMS).iter().any(&wanted));
+fn until(collector: &Collector, expected: impl Fn(&Message) -> bool) -> (CollectedRequest, Vec<Message>) {
+    let mut calls = collector.until(|call| Message::of(call).all(ITEMS).iter().any(&expected));
     let items = calls.iter().flat_map(|call| Message::of(call).all(ITEMS)).collect();
     (calls.pop().unwrap(), items)
 }
@@ -84,7 +84,7 @@ fn spans_have_the_configured_attributes() {
 fn trace_context_is_propagated() {
     for (served, collector) in engines(&tracing("type: OpenTelemetry", "")) {
         let before = now();
-        let answer = served.get("/x?delay=50ms", &format!("traceparent: 00-{TRACE}-{CALLER}-01\r\n"));
+        let response = served.get("/x?delay=50ms", &format!("traceparent: 00-{TRACE}-{CALLER}-01\r\n"));
         served.get_ten_times("/x/later", "");
         let (_, spans) = until(&collector, |span| is_for(span, "/x/later"));
         let below = |parent: &str| spans.iter().find(|span| span.hex(PARENT) == parent).unwrap();
@@ -92,7 +92,7 @@ fn trace_context_is_propagated() {
         let attempt = below(&request.hex(SPAN_ID));
         assert_eq!([request, attempt].map(|span| span.hex(TRACE_ID)), [TRACE; 2]);
         assert_eq!([request, attempt].map(|span| span.number(KIND)), [2, 3], "server and client");
-        let seen: serde_json::Value = serde_json::from_slice(&answer.body).unwrap();
+        let seen: serde_json::Value = serde_json::from_slice(&response.body).unwrap();
         assert_eq!(seen["headers"]["traceparent"], format!("00-{TRACE}-{}-01", attempt.hex(SPAN_ID)));
         let (start, end) = (request.number(&[7]), request.number(&[8]));
         assert!([before - 1_000_000, start, end - 49_000_000, now()].is_sorted(), "{before} {start} {end}");

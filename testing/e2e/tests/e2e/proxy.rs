@@ -30,12 +30,12 @@ fn site(port: u16, backend: &Backend) -> String {
 
 /// The name of the backend that responds on a port.
 fn ask(port: u16) -> Option<String> {
-    let answer = http::get(SocketAddr::from((Ipv4Addr::LOCALHOST, port)), "any.test", "/").ok()?;
-    (answer.status == 200).then(|| answer.text())
+    let response = http::get(SocketAddr::from((Ipv4Addr::LOCALHOST, port)), "any.test", "/").ok()?;
+    (response.status == 200).then(|| response.text())
 }
 
 fn readiness(proxy: &Portcullis) -> Option<u16> {
-    proxy.admin_get("/readyz").map(|answer| answer.status)
+    proxy.admin_get("/readyz").map(|response| response.status)
 }
 
 /// The proxy is not ready before its first configuration. It serves the latest one, keeps serving without the
@@ -47,9 +47,9 @@ fn a_proxy_follows_the_controller_and_keeps_serving_without_it() {
     let home = ProxyFiles::of(&authority, FLEET);
     let mut controller = Controller::start(&authority);
     let mut proxy = home.start(controller.address);
-    controller.hear(|event| matches!(event, Event::Connected { .. }).then_some(()));
+    controller.wait_for_event(|event| matches!(event, Event::Connected { .. }).then_some(()));
     assert_eq!(readiness(&proxy), Some(503));
-    assert_eq!(proxy.admin_get("/livez").map(|answer| answer.status), Some(200));
+    assert_eq!(proxy.admin_get("/livez").map(|response| response.status), Some(200));
     controller.publish(FLEET, &site(port, &one));
     proxy.wait_until_ready();
     assert_eq!(ask(port).as_deref(), Some("one"));
@@ -112,14 +112,14 @@ fn proxy_and_controller_verify_each_others_identity() {
     controller.publish(FLEET, &site(port, &backend));
 
     // Its certificate is for another fleet.
-    let stranger = ProxyFiles::of(&authority, FLEET);
-    stranger.certify(&authority.for_fleet("default/other", None, SystemTime::now()).unwrap());
-    let proxy = stranger.start(controller.address);
+    let untrusted = ProxyFiles::of(&authority, FLEET);
+    untrusted.certify(&authority.for_fleet("default/other", None, SystemTime::now()).unwrap());
+    let proxy = untrusted.start(controller.address);
     let line = "the controller rejected this proxy: this certificate is not valid for node";
-    wait_for("it is told", || stranger.log().contains(line).then_some(()));
+    wait_for("it is told", || untrusted.log().contains(line).then_some(()));
     assert_eq!(readiness(&proxy), Some(503));
     // The correct certificate is picked up without a restart.
-    stranger.certify(&authority.for_fleet(FLEET, None, SystemTime::now()).unwrap());
+    untrusted.certify(&authority.for_fleet(FLEET, None, SystemTime::now()).unwrap());
     wait_for("it is served", || ask(port).filter(|who| who == "one"));
     drop(proxy);
 
@@ -129,7 +129,7 @@ fn proxy_and_controller_verify_each_others_identity() {
     let proxy = unknown.start(controller.address);
     let first_try =
         |log: String| Some(log.split_once("cannot reach a controller: ")?.1.split_once(';')?.0.to_owned());
-    let why = wait_for("nobody vouches for it", || first_try(unknown.log()));
+    let why = wait_for("its CA is not trusted", || first_try(unknown.log()));
     assert!(why.starts_with("TLS handshake failed: received fatal alert"), "{why}");
     assert_eq!(readiness(&proxy), Some(503));
     drop(proxy);
@@ -161,7 +161,7 @@ fn a_port_that_cannot_be_bound_is_nacked_and_retried() {
     proxy.wait_until_ready();
     assert_eq!(ask(port).as_deref(), Some("one"));
     let name = format!("127.0.0.1:{other}/tcp");
-    let (reason, words) = controller.hear(|event| match event {
+    let (reason, words) = controller.wait_for_event(|event| match event {
         Event::Refused { kind: ResourceType::NativePort, resource, reason, message, .. } => {
             (*resource.name == *name).then(|| (*reason, message.to_string()))
         }
@@ -170,7 +170,7 @@ fn a_port_that_cannot_be_bound_is_nacked_and_retried() {
     assert_eq!(reason, NackReason::CannotBind);
     assert_eq!(words, format!("cannot bind {name}: Address already in use"));
     drop(taken);
-    controller.hear(|event| match event {
+    controller.wait_for_event(|event| match event {
         Event::Applied { kind: ResourceType::NativePort, resources, .. } => {
             resources.iter().any(|resource| *resource.name == *name).then_some(())
         }

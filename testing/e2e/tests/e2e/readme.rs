@@ -98,9 +98,9 @@ fn check_finds_no_error_in_any_example() {
     paths.push(program::root().join("examples/quickstart"));
     for path in paths {
         let output = program::output(["check".as_ref(), path.as_os_str()]);
-        let said = String::from_utf8_lossy(&output.stdout);
+        let reported_text = String::from_utf8_lossy(&output.stdout);
         let expected = if path.ends_with("reference-grant.yaml") { 1 } else { 0 };
-        assert_eq!(output.status.code(), Some(expected), "{}: {said}", path.display());
+        assert_eq!(output.status.code(), Some(expected), "{}: {reported_text}", path.display());
     }
 }
 

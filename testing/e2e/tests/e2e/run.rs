@@ -17,7 +17,7 @@ fn at(port: u16) -> SocketAddr {
 }
 
 fn status(port: u16) -> Option<u16> {
-    http::get(at(port), "a", "/").ok().map(|answer| answer.status)
+    http::get(at(port), "a", "/").ok().map(|response| response.status)
 }
 
 #[test]
@@ -26,8 +26,8 @@ fn an_echo_backend_returns_the_request_and_its_service() {
     let port = ports::free();
     fs::write(folder.path().join("all.yaml"), manifests::served(port)).unwrap();
     let _running = Portcullis::run(folder.path(), ["--echo"]);
-    let answer = http::get(at(port), "shop.test", "/a/b?x=1").unwrap();
-    let echoed: Value = serde_json::from_slice(&answer.body).unwrap();
+    let response = http::get(at(port), "shop.test", "/a/b?x=1").unwrap();
+    let echoed: Value = serde_json::from_slice(&response.body).unwrap();
     assert_eq!(echoed["service"], "default/a");
     assert_eq!((echoed["path"].as_str(), echoed["query"].as_str()), (Some("/a/b"), Some("x=1")));
     assert_eq!(echoed["host"], "shop.test");
@@ -63,9 +63,9 @@ fn all_startup_errors_are_reported_at_once_and_nothing_is_served() {
     fs::write(folder.path().join("b.yaml"), manifests::served(0)).unwrap();
     let output =
         program::output(["run".as_ref(), folder.path().as_os_str(), "--admin".as_ref(), "off".as_ref()]);
-    let said = String::from_utf8_lossy(&output.stderr).into_owned();
+    let reported_text = String::from_utf8_lossy(&output.stderr).into_owned();
     assert_eq!(output.status.code(), Some(1));
-    assert!(said.contains("a.yaml:") && said.contains("b.yaml:11:"), "{said}");
+    assert!(reported_text.contains("a.yaml:") && reported_text.contains("b.yaml:11:"), "{reported_text}");
 }
 
 #[test]
@@ -135,7 +135,7 @@ fn sigterm_drains_and_exits_with_0() {
     assert_eq!(kept.get("a", "/").unwrap().status, 200);
     running.terminate();
     wait_within(TIMEOUT, "readiness fails", || {
-        running.admin_get("/readyz").is_some_and(|answer| answer.status == 503)
+        running.admin_get("/readyz").is_some_and(|response| response.status == 503)
     });
     assert_eq!(status(port), Some(200), "new connections are taken while load balancers notice");
     assert_eq!(kept.get("a", "/").unwrap().status, 200);
@@ -150,7 +150,7 @@ fn a_second_signal_exits_immediately() {
     let mut running = Portcullis::run(folder.path(), ["--echo", "--drain-delay", "1h"]);
     running.terminate();
     wait_within(TIMEOUT, "readiness fails", || {
-        running.admin_get("/readyz").is_some_and(|answer| answer.status == 503)
+        running.admin_get("/readyz").is_some_and(|response| response.status == 503)
     });
     running.terminate();
     assert_eq!(running.wait(), Some(0));

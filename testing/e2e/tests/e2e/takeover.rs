@@ -40,13 +40,13 @@ impl Load {
                         Some(connection) => connection,
                         None => Connection::open(address).map_err(|error| format!("connecting: {error}"))?,
                     };
-                    let answer =
+                    let response =
                         connection.get("web.test", "/").map_err(|error| format!("asking: {error}"))?;
-                    if answer.status != 200 {
-                        return Err(format!("answered {}", answer.status));
+                    if response.status != 200 {
+                        return Err(format!("answered {}", response.status));
                     }
                     answers.fetch_add(1, Ordering::Relaxed);
-                    let closes = answer.header("connection").is_some_and(|value| value == "close");
+                    let closes = response.header("connection").is_some_and(|value| value == "close");
                     kept = (index % 2 == 0 && !closes).then_some(connection);
                 }
                 Ok(())
@@ -55,9 +55,9 @@ impl Load {
         Load { clients: clients.collect(), over, answers }
     }
 
-    fn wait_for_answers(&self, more: usize) {
-        let wanted = self.answers.load(Ordering::Relaxed) + more;
-        while self.answers.load(Ordering::Relaxed) < wanted {
+    fn wait_for_responses(&self, more: usize) {
+        let expected = self.answers.load(Ordering::Relaxed) + more;
+        while self.answers.load(Ordering::Relaxed) < expected {
             assert!(!self.clients.iter().any(JoinHandle::is_finished), "a client has failed");
             thread::yield_now();
         }
@@ -84,13 +84,13 @@ fn twenty_takeovers_under_load_fail_no_request() {
     let mut running = start(2);
     let load = Load::start(loopback(port));
     for turn in 0..TAKEOVERS {
-        load.wait_for_answers(50);
+        load.wait_for_responses(50);
         let next = start(turn % 3 + 1);
         assert_eq!(running.wait(), Some(0), "the old process drains and ends by itself");
         running = next;
-        assert_eq!(running.admin_get("/readyz").map(|answer| answer.status), Some(200));
+        assert_eq!(running.admin_get("/readyz").map(|response| response.status), Some(200));
     }
-    load.wait_for_answers(50);
+    load.wait_for_responses(50);
     assert_eq!(load.end(), vec![Ok(()); 6]);
 }
 
@@ -155,15 +155,15 @@ fn takeovers_lose_no_datagram() {
             let client = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
             client.connect(loopback(port)).unwrap();
             client.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
-            let mut said = 0_u32;
+            let mut output = 0_u32;
             while !over.load(Ordering::Relaxed) {
-                let mut answer = [0; 4];
-                client.send(&said.to_be_bytes()).unwrap();
-                let length = client.recv(&mut answer).unwrap_or_else(|error| panic!("{said}: {error}"));
-                assert_eq!((length, answer), (4, said.to_be_bytes()));
-                said += 1;
+                let mut response = [0; 4];
+                client.send(&output.to_be_bytes()).unwrap();
+                let length = client.recv(&mut response).unwrap_or_else(|error| panic!("{output}: {error}"));
+                assert_eq!((length, response), (4, output.to_be_bytes()));
+                output += 1;
             }
-            said
+            output
         })
     });
     let clients: Vec<_> = clients.collect();
@@ -194,14 +194,15 @@ fn a_failed_takeover_changes_nothing() {
     };
     assert_eq!(run(&bad, "text").status.code(), Some(1));
     let no_log = run(&good, "text=/nowhere/log");
-    let said = String::from_utf8_lossy(&no_log.stderr);
+    let reported_text = String::from_utf8_lossy(&no_log.stderr);
     assert!(
-        said.contains("taking over") && said.contains("the access log /nowhere/log cannot be opened"),
-        "{said}"
+        reported_text.contains("taking over")
+            && reported_text.contains("the access log /nowhere/log cannot be opened"),
+        "{reported_text}"
     );
-    let mut stranger = UnixStream::connect(&socket).unwrap();
-    stranger.write_all(b"?").unwrap();
-    assert_eq!(stranger.read(&mut [0]).unwrap(), 0, "what speaks another protocol gets nothing");
+    let mut untrusted = UnixStream::connect(&socket).unwrap();
+    untrusted.write_all(b"?").unwrap();
+    assert_eq!(untrusted.read(&mut [0]).unwrap(), 0, "what speaks another protocol gets nothing");
     assert_eq!(http::get(loopback(port), "web.test", "/").unwrap().status, 200);
     let next = Portcullis::run(&good, arguments);
     assert_eq!(http::get(loopback(port), "web.test", "/").unwrap().status, 200);
@@ -219,7 +220,7 @@ fn socket_activation_and_notifications_work() {
     let config = folder.path().join("all.yaml");
     fs::write(&config, manifests::served(port)).unwrap();
     let manager = folder.path().join("notify.sock");
-    let told = UnixDatagram::bind(&manager).unwrap();
+    let reported = UnixDatagram::bind(&manager).unwrap();
     // A shell moves the socket to where sd_listen_fds(3) expects it, and execs the service.
     let script = format!(
         "exec 3<&0 </dev/null; LISTEN_FDS=1 LISTEN_PID=$$ exec '{}' run '{}' --echo --admin off --bind 127.0.0.1 \
@@ -235,14 +236,14 @@ fn socket_activation_and_notifications_work() {
         .stdout(Stdio::null())
         .spawn()
         .unwrap();
-    let hear = || {
+    let wait_for_event = || {
         let mut text = [0; 256];
-        let length = told.recv(&mut text).unwrap();
+        let length = reported.recv(&mut text).unwrap();
         String::from_utf8_lossy(&text[..length]).into_owned()
     };
-    assert_eq!(hear(), format!("MAINPID={}\nREADY=1\n", service.id()));
+    assert_eq!(wait_for_event(), format!("MAINPID={}\nREADY=1\n", service.id()));
     assert_eq!(http::get(loopback(port), "web.test", "/").unwrap().status, 200);
     assert!(Command::new("kill").args(["-TERM", &service.id().to_string()]).status().unwrap().success());
-    assert_eq!(hear(), "STOPPING=1\n");
+    assert_eq!(wait_for_event(), "STOPPING=1\n");
     assert_eq!(service.wait().unwrap().code(), Some(0));
 }

@@ -100,8 +100,8 @@ fn serve(mut stream: &TcpStream) -> Option<()> {
         let length = if head.contains("transfer-encoding: chunked") { dechunked(&mut input)? } else { 0 };
         let body =
             if head.starts_with("get /large ") { vec![b'l'; LARGE] } else { length.to_string().into() };
-        let answer = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", body.len());
-        stream.write_all(&[answer.as_bytes(), &body].concat()).ok()?;
+        let response = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", body.len());
+        stream.write_all(&[response.as_bytes(), &body].concat()).ok()?;
     }
 }
 
@@ -135,9 +135,9 @@ impl Load {
             let (mut client, over, answers) = (world.client(), Arc::clone(&over), Arc::clone(&answers));
             thread::spawn(move || {
                 while !over.load(Ordering::Relaxed) {
-                    let answer = client.get("/")?;
-                    if answer != (200, b"0".to_vec()) {
-                        return Err(format!("answered {answer:?}"));
+                    let response = client.get("/")?;
+                    if response != (200, b"0".to_vec()) {
+                        return Err(format!("answered {response:?}"));
                     }
                     answers.fetch_add(1, Ordering::Relaxed);
                     if index % 2 == 1 {
@@ -150,9 +150,9 @@ impl Load {
         Load { clients: clients.collect(), over, answers }
     }
 
-    fn wait_for_answers(&self, more: usize) {
-        let wanted = self.answers.load(Ordering::Relaxed) + more;
-        while self.answers.load(Ordering::Relaxed) < wanted
+    fn wait_for_responses(&self, more: usize) {
+        let expected = self.answers.load(Ordering::Relaxed) + more;
+        while self.answers.load(Ordering::Relaxed) < expected
             && !self.clients.iter().any(JoinHandle::is_finished)
         {
             thread::yield_now();
@@ -172,13 +172,13 @@ fn ten_takeovers_under_load_fail_no_request() {
     let mut running = world.start(2);
     let load = Load::start(&world);
     for turn in 0..TAKEOVERS {
-        load.wait_for_answers(50);
+        load.wait_for_responses(50);
         // Vary the number of workers: every socket must still have one that reads it.
         let next = world.start(turn % 3 + 1);
         assert_eq!(running.wait(), Some(0), "the old process drains and ends by itself");
         running = next;
     }
-    load.wait_for_answers(50);
+    load.wait_for_responses(50);
     for (index, left) in load.end().into_iter().enumerate() {
         assert!(
             left.as_ref().is_ok_and(|left| index % 2 == 1 || *left >= TAKEOVERS),

@@ -48,7 +48,7 @@ impl Case {
 }
 
 /// Serves the cases on the native engine and tries each.
-fn judge(cases: &[Case]) {
+fn check_cases(cases: &[Case]) {
     judge_on(&[], "[{name: p256}, {name: p384}, {name: p521}, {name: rsa}, {name: ed25519}]", cases);
 }
 
@@ -82,12 +82,12 @@ fn judge_on(engine: &[&str], certificates: &str, cases: &[Case]) {
             client.args(["s_client", "-verify_return_error", "-connect", &format!("127.0.0.1:{port}")]);
             client.args(["-servername", &format!("case-{number}.test"), "-CAfile"]).arg(&trusted);
             let output = client.args(arguments).stdin(Stdio::null()).output().expect("openssl is installed");
-            let said = String::from_utf8_lossy(&output.stdout);
-            let what = format!("{arguments:?} at {:?}: {said}", case.options);
+            let reported_text = String::from_utf8_lossy(&output.stdout);
+            let what = format!("{arguments:?} at {:?}: {reported_text}", case.options);
             match says {
                 Some(says) => {
                     assert!(output.status.success(), "{what}");
-                    assert!(said.contains(says), "no {says:?} of {what}");
+                    assert!(reported_text.contains(says), "no {says:?} of {what}");
                 }
                 None => assert!(!output.status.success(), "{what}"),
             }
@@ -145,7 +145,7 @@ fn ciphers() {
     let preferred = Case::default()
         .with("ciphers", format!("{first},{second}"))
         .agrees(&["-tls1_2", "-cipher", &format!("{second}:{first}")], format!("Cipher is {first}"));
-    judge(&each.chain([preferred]).collect::<Vec<_>>());
+    check_cases(&each.chain([preferred]).collect::<Vec<_>>());
 }
 
 /// Each group's name here, in OpenSSL's options, and in its output, which varies by version.
@@ -192,7 +192,7 @@ fn curves() {
     // In TLS 1.2 the client's groups also restrict the certificates that it accepts (RFC 8422 §5.1).
     let older = Case::default().with("ecdhCurves", "X25519").with("maximumVersion", "TLSv1_2");
     cases.push(older.agrees(&["-groups", "P-256:X25519"], "X25519,").refuses(&["-groups", "P-256"]));
-    judge(&cases);
+    check_cases(&cases);
 }
 
 #[test]
@@ -219,14 +219,14 @@ fn versions() {
             }));
         }
     }
-    judge(&cases);
+    check_cases(&cases);
 }
 
 #[test]
 fn application_protocols() {
     let case = |value: &str| Case::default().with("alpn-protocols", value);
     let agreed = |name: &str| format!("ALPN protocol: {name}");
-    judge(&[
+    check_cases(&[
         Case::default().agrees(&["-alpn", "http/1.1,h2"], agreed("h2")),
         case("h2").agrees(&["-alpn", "http/1.1,h2"], agreed("h2")).refuses(&["-alpn", "http/1.1"]),
         case("http/1.1").agrees(&["-alpn", "h2,http/1.1"], agreed("http/1.1")).refuses(&["-alpn", "h2"]),
@@ -269,5 +269,5 @@ fn signature_algorithms() {
             &others.join(":"),
         ])
     });
-    judge(&cases.collect::<Vec<_>>());
+    check_cases(&cases.collect::<Vec<_>>());
 }

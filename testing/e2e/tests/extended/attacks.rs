@@ -76,7 +76,13 @@ fn resources(port: u16, backends: &[Backend; 2]) -> String {
 }
 
 /// Compares an attack with a harmless load of the same connections and rate.
-fn judge(name: &str, attack: fn() -> Client, harmless: fn() -> Client, connections: usize, rate: usize) {
+fn compare_with_baseline(
+    name: &str,
+    attack: fn() -> Client,
+    harmless: fn() -> Client,
+    connections: usize,
+    rate: usize,
+) {
     static ONE: Mutex<()> = Mutex::new(()); // concurrent attacks would disturb each other's measurements
     let _alone = ONE.lock().unwrap_or_else(PoisonError::into_inner);
     let world = World::start();

@@ -46,12 +46,12 @@ fn is_usable() -> bool {
 }
 
 /// A WebSocket echo backend that also reports JSON messages to the test.
-fn backend(heard: Sender<Value>) -> SocketAddr {
+fn backend(received: Sender<Value>) -> SocketAddr {
     portcullis_testkit::backend::spawn(move |stream| {
         let Ok(mut socket) = tungstenite::accept(stream) else { return };
         while let Ok(message) = socket.read() {
             if let Ok(report) = serde_json::from_str(message.to_text().unwrap_or_default()) {
-                let _ = heard.send(report);
+                let _ = received.send(report);
             }
             let _ = socket.send(message);
         }
@@ -131,11 +131,11 @@ fn a_browser_loads_pages_and_uses_websockets() {
     }
     program::binary(); // builds it outside the timeouts
     let pages = Backend::named(PAGE);
-    let (heard, reports) = channel();
+    let (received, reports) = channel();
     let pair = TestCa::default().issue(&["one.test", "two.test", "three.test"]);
     let port = ports::free();
     let folder = tempfile::tempdir().unwrap();
-    let resources = resources(port, &pair, pages.address, backend(heard));
+    let resources = resources(port, &pair, pages.address, backend(received));
     fs::write(folder.path().join("all.yaml"), resources).unwrap();
     let _running = Portcullis::run(folder.path(), [] as [&str; 0]);
     for (host, protocol) in [("three.test", "h3"), ("two.test", "h2"), ("one.test", "http/1.1")] {

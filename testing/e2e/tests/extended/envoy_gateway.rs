@@ -59,19 +59,19 @@ fn gather(folder: &Path, root: &Path, files: &mut BTreeSet<String>) {
 /// Unexpected diagnostics of `check`, or their absence when nothing is served.
 fn found(example: &Example, file: &Path) -> Vec<String> {
     let output = program::output(["check", "--envoy", "-o", "json", file.to_str().unwrap()]);
-    let said: Value = serde_json::from_slice(&output.stdout).unwrap();
-    let findings = said["diagnostics"].as_array().unwrap();
+    let reported_text: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let findings = reported_text["diagnostics"].as_array().unwrap();
     let graver = findings.iter().filter(|finding| finding["severity"] != "info");
-    let said: Vec<String> = graver
+    let reported_text: Vec<String> = graver
         .map(|finding| {
             format!("{} {}", finding["code"].as_str().unwrap(), finding["message"].as_str().unwrap())
         })
         .collect();
     let is_known = |finding: &&String| example.lacks.iter().any(|words| finding.contains(words));
-    let unknown = said.iter().filter(|finding| !is_known(finding));
+    let unknown = reported_text.iter().filter(|finding| !is_known(finding));
     let mut wrong: Vec<String> = unknown.map(|finding| format!("{}: {finding}", example.file)).collect();
-    if example.asks.is_empty() && said.is_empty() {
-        wrong.push(format!("{}: nothing is served, and nothing said", example.file));
+    if example.asks.is_empty() && reported_text.is_empty() {
+        wrong.push(format!("{}: nothing is served, and there is no diagnostic", example.file));
     }
     wrong
 }

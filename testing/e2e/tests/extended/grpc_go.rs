@@ -165,8 +165,8 @@ fn every_interoperability_case_passes() {
         let mut command = Command::new(&client);
         command.args([&format!("--test_case={case}"), &format!("--server_port={port}")]);
         let output = command.args(["--server_host=127.0.0.1"]).args(more).output().unwrap();
-        let said = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert!(output.status.success(), "{case} at {port}: {said}");
+        let reported_text = String::from_utf8_lossy(&output.stderr).into_owned();
+        assert!(output.status.success(), "{case} at {port}: {reported_text}");
     };
     let authority = format!("--ca_file={}", world.authority().display());
     let tls = ["--use_tls", "--use_test_ca", "--server_host_override=edge.test", &authority];
@@ -187,8 +187,8 @@ fn grpcurl_can_use_reflection_and_make_calls() {
         let run = |before: &[&str], after: &[&str]| {
             let mut command = Command::new(&grpcurl);
             let output = command.args(how).args(before).arg(&address).args(after).output().unwrap();
-            let said = String::from_utf8_lossy(&output.stderr);
-            assert!(output.status.success(), "{after:?} at {address}: {said}");
+            let reported_text = String::from_utf8_lossy(&output.stderr);
+            assert!(output.status.success(), "{after:?} at {address}: {reported_text}");
             String::from_utf8(output.stdout).unwrap()
         };
         assert!(run(&[], &["list"]).contains("grpc.testing.TestService"));

@@ -53,7 +53,7 @@ stringData:
 }
 
 /// Runs all cases and returns how many there were, and the titles of those that failed.
-fn judge(h2spec: &PathBuf, port: u16, arguments: &[&str]) -> (usize, Vec<String>) {
+fn check_cases(h2spec: &PathBuf, port: u16, arguments: &[&str]) -> (usize, Vec<String>) {
     let folder = tempfile::tempdir().unwrap();
     let report = folder.path().join("report.xml");
     let mut command = Command::new(h2spec);
@@ -74,9 +74,12 @@ fn every_clause_holds_over_tls_and_in_plaintext() {
     let (clear, tls) = (ports::free(), ports::free());
     fs::write(folder.path().join("all.yaml"), resources(clear, tls)).unwrap();
     let _running = Portcullis::run(folder.path(), ["--echo"]);
-    assert_eq!(judge(&h2spec, tls, &["--tls", "--insecure"]), (CASES, Vec::new()));
+    assert_eq!(check_cases(&h2spec, tls, &["--tls", "--insecure"]), (CASES, Vec::new()));
     // A plaintext listener also serves HTTP/1.1, so an invalid preface is a malformed HTTP/1.1 request: it gets 400
     // and the connection is closed. RFC 9113 §3.4 lets a server omit GOAWAY in that case, since the peer is not
     // using HTTP/2. h2spec expects a close without a response.
-    assert_eq!(judge(&h2spec, clear, &[]), (CASES, vec!["Sends invalid connection preface".to_owned()]));
+    assert_eq!(
+        check_cases(&h2spec, clear, &[]),
+        (CASES, vec!["Sends invalid connection preface".to_owned()])
+    );
 }

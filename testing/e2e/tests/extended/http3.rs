@@ -104,7 +104,7 @@ fn serve(stream: &TcpStream) {
             }
         }
         let Some(first) = head.first() else { return };
-        let said = first.rsplit_once(' ').unwrap().0.to_owned();
+        let output = first.rsplit_once(' ').unwrap().0.to_owned();
         if head.iter().any(|line| line.trim() == "upgrade: websocket") {
             return tunnel(input, &head);
         }
@@ -119,14 +119,14 @@ fn serve(stream: &TcpStream) {
             (None, false) => Vec::new(),
         };
         // A missing body and an empty one cannot be told apart before the stream ends.
-        let body = if body.is_empty() { said.clone().into_bytes() } else { body };
-        if said.ends_with("/never") {
+        let body = if body.is_empty() { output.clone().into_bytes() } else { body };
+        if output.ends_with("/never") {
             let _ = input.read(&mut [0]); // until the peer closes
             return;
         }
-        let shown = if said.starts_with("HEAD") { &[][..] } else { &body };
-        let answer = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", body.len());
-        if { stream }.write_all(&[answer.as_bytes(), shown].concat()).is_err() {
+        let shown = if output.starts_with("HEAD") { &[][..] } else { &body };
+        let response = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", body.len());
+        if { stream }.write_all(&[response.as_bytes(), shown].concat()).is_err() {
             return;
         }
     }
@@ -137,11 +137,11 @@ fn tunnel(mut input: BufReader<&TcpStream>, head: &[String]) {
     let key = head.iter().find_map(|line| line.strip_prefix("sec-websocket-key: ")).unwrap();
     let accept = derive_accept_key(key.trim().as_bytes());
     let mut output = *input.get_ref();
-    let answer = format!(
+    let response = format!(
         "HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\
          Sec-WebSocket-Accept: {accept}\r\n\r\n"
     );
-    output.write_all(answer.as_bytes()).unwrap();
+    output.write_all(response.as_bytes()).unwrap();
     std::io::copy(&mut input, &mut output).unwrap();
 }
 
@@ -173,9 +173,9 @@ fn dechunked(input: &mut impl BufRead) -> Vec<u8> {
 /// The checks that a client reports as passed.
 fn steps(client: &mut Command) -> Vec<String> {
     let output = client.stdin(Stdio::null()).stderr(Stdio::inherit()).output().unwrap();
-    let said = String::from_utf8(output.stdout).unwrap();
-    assert!(output.status.success(), "it got as far as {said:?}");
-    said.lines().map(str::to_owned).collect()
+    let reported_text = String::from_utf8(output.stdout).unwrap();
+    assert!(output.status.success(), "it got as far as {reported_text:?}");
+    reported_text.lines().map(str::to_owned).collect()
 }
 
 /// The quic-go client, if it can be built.
@@ -263,11 +263,11 @@ fn aioquic_is_served_by_envoy() {
 #[test]
 fn responses_over_tls_advertise_http3() {
     for world in [Some(World::start()), World::with_envoy()].into_iter().flatten() {
-        says_where_http3_is(&world);
+        advertises_http3(&world);
     }
 }
 
-fn says_where_http3_is(world: &World) {
+fn advertises_http3(world: &World) {
     let output = Command::new("curl")
         .args(["-sS", "-o", "/dev/null", "-D", "-", "--cacert"])
         .arg(world.authority())
@@ -276,6 +276,10 @@ fn says_where_http3_is(world: &World) {
         .output()
         .unwrap();
     let head = String::from_utf8(output.stdout).unwrap();
-    let said = head.lines().find_map(|line| line.strip_prefix("alt-svc: "));
-    assert_eq!(said.map(str::trim), Some(&*format!("h3=\":{}\"; ma=86400", 443 + world.offset)), "{head}");
+    let reported_text = head.lines().find_map(|line| line.strip_prefix("alt-svc: "));
+    assert_eq!(
+        reported_text.map(str::trim),
+        Some(&*format!("h3=\":{}\"; ma=86400", 443 + world.offset)),
+        "{head}"
+    );
 }

@@ -47,7 +47,7 @@ fn until(address: SocketAddr, host: &str, status: u16) {
     let end = Instant::now() + Duration::from_secs(10);
     let mut connection = Connection::open(address).unwrap();
     while connection.get(host, "/a/1").unwrap().status != status {
-        assert!(Instant::now() < end, "{host} is not answered {status}");
+        assert!(Instant::now() < end, "{host} does not respond with {status}");
         std::thread::sleep(Duration::from_millis(1));
     }
 }

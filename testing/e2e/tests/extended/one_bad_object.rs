@@ -29,8 +29,8 @@ struct World {
 #[test]
 fn a_bad_object_affects_only_itself() {
     let mut world = World::start();
-    type Harm = fn(&mut World);
-    let bad: [(&str, Harm); 7] = [
+    type Corrupt = fn(&mut World);
+    let bad: [(&str, Corrupt); 7] = [
         ("a Secret whose key belongs to another certificate", World::secret_with_a_foreign_key),
         ("a regular expression that does not compile", World::broken_regex),
         ("a filter of an unknown kind", World::unknown_filter),
@@ -148,8 +148,12 @@ impl World {
     fn check_bystanders(&self, what: &str) {
         let mut connection = Connection::open(self.http()).unwrap();
         for number in (0..GOOD).step_by(7) {
-            let answer = connection.get(&format!("good-{number}.test"), "/").unwrap();
-            assert_eq!((answer.status, answer.text().as_str()), (200, "good"), "good-{number} beside {what}");
+            let response = connection.get(&format!("good-{number}.test"), "/").unwrap();
+            assert_eq!(
+                (response.status, response.text().as_str()),
+                (200, "good"),
+                "good-{number} beside {what}"
+            );
         }
         let sibling = self.over_tls("sibling.test").expect("the sibling listener serves");
         assert_eq!(sibling.status, 404, "no route is attached for sibling.test, yet its handshake succeeds");
@@ -168,8 +172,8 @@ impl World {
             ("refused", "/", 200),
         ];
         for (host, path, status) in expected {
-            let answer = http::get(self.http(), &format!("{host}.test"), path).unwrap();
-            assert_eq!(answer.status, status, "{host}{path}");
+            let response = http::get(self.http(), &format!("{host}.test"), path).unwrap();
+            assert_eq!(response.status, status, "{host}{path}");
         }
         let refused = TcpStream::connect((Ipv4Addr::LOCALHOST, self.extra));
         assert!(refused.is_err(), "the port of a refused ListenerSet is not bound");

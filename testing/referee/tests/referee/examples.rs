@@ -81,7 +81,7 @@ fn the_api_server_accepts_every_status_that_we_print() {
     let Some(referee) = Referee::find() else { return };
     let versions = crd::versions(&referee);
     let objects = objects(&referee, &versions, &manifests());
-    let mut judged = Vec::new();
+    let mut checked = Vec::new();
     for file in objects.iter().map(|(file, _)| file).collect::<BTreeSet<_>>() {
         for item in said("status", file)["items"].as_array().unwrap() {
             let is_it = |(place, object): &&(PathBuf, Value)| {
@@ -91,13 +91,13 @@ fn the_api_server_accepts_every_status_that_we_print() {
             let (_, object) = objects.iter().find(is_it).unwrap();
             let mut object = object.clone();
             object["status"] = item["status"].clone();
-            judged.push((file, object));
+            checked.push((file, object));
         }
     }
-    println!("{} statuses", judged.len());
-    assert!(judged.len() > 200);
-    let verdicts = referee.validate(judged.iter().map(|(_, object)| object));
-    for ((file, object), verdict) in judged.iter().zip(verdicts) {
+    println!("{} statuses", checked.len());
+    assert!(checked.len() > 200);
+    let verdicts = referee.validate(checked.iter().map(|(_, object)| object));
+    for ((file, object), verdict) in checked.iter().zip(verdicts) {
         let rejected: Vec<_> =
             verdict.causes.iter().filter(|cause| cause.path.starts_with("status")).collect();
         let unknown: Vec<_> =

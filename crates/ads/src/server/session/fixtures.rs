@@ -12,16 +12,16 @@ use envoy_types::pb::envoy::extensions::transport_sockets::tls::v3::Secret;
 
 use crate::resource::{Resource, ResourceMap, ResourceType, Snapshot};
 
-/// The flavour that every client rejects.
+/// The variant that every client rejects.
 pub(super) const POISON: u8 = 9;
 
-/// The flavour of each resource that exists.
+/// The variant of each resource that exists.
 pub(super) type Resources = BTreeMap<(ResourceType, &'static str), u8>;
 
-/// A resource whose version depends on its flavour.
-pub(super) fn resource(kind: ResourceType, name: &str, flavour: u8) -> Arc<Resource> {
+/// A resource whose version depends on its variant.
+pub(super) fn resource(kind: ResourceType, name: &str, variant: u8) -> Arc<Resource> {
     let key: Arc<str> = name.into();
-    let (name, mark) = (name.to_owned(), flavour.to_string());
+    let (name, mark) = (name.to_owned(), variant.to_string());
     let made = match kind {
         ResourceType::Secret => Resource::new(key, &Secret { name: name + &mark, r#type: None }, Vec::new()),
         ResourceType::Cluster => {
@@ -51,15 +51,15 @@ pub(super) fn resource(kind: ResourceType, name: &str, flavour: u8) -> Arc<Resou
 }
 
 /// The version of that resource.
-pub(super) fn version(kind: ResourceType, name: &str, flavour: u8) -> String {
-    resource(kind, name, flavour).version.to_string()
+pub(super) fn version(kind: ResourceType, name: &str, variant: u8) -> String {
+    resource(kind, name, variant).version.to_string()
 }
 
 /// The snapshot of a world.
 pub(super) fn snapshot(resources: &Resources) -> Arc<Snapshot> {
     let mut maps: BTreeMap<ResourceType, ResourceMap> = BTreeMap::new();
-    for ((kind, name), flavour) in resources {
-        maps.entry(*kind).or_default().insert((*name).into(), resource(*kind, name, *flavour));
+    for ((kind, name), variant) in resources {
+        maps.entry(*kind).or_default().insert((*name).into(), resource(*kind, name, *variant));
     }
     let mut snapshot = Snapshot::default();
     for (kind, map) in maps {

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use portcullis_ads::{Authoriser, Peer};
+use portcullis_ads::{NodeAuthorizer, Peer};
 use portcullis_cluster::{ManagedSecret, ObservedSecret};
 use portcullis_fleet::ca::{CaError, CertificateAuthority, IssuedCertificate};
 use portcullis_fleet::identity;
@@ -32,7 +32,7 @@ pub(super) struct ServerTls {
 }
 
 /// A client certificate authorizes the proxies of its own fleet only.
-pub(super) fn authoriser() -> Authoriser {
+pub(super) fn authorizer() -> NodeAuthorizer {
     Arc::new(|peer, node| match peer {
         Peer::Local => false,
         Peer::Certified(chain) => {

@@ -38,12 +38,12 @@ pub(crate) fn assert_agreement(input: &[u8], cuts: &[usize]) {
         return;
     }
     let (ours, data) = decode_cut(input, cuts);
-    let theirs = reference::decode(input);
-    if ours == theirs {
+    let foreign = reference::decode(input);
+    if ours == foreign {
         return;
     }
-    let Outcome::Partial { data: expected } = &theirs else {
-        panic!("{:?}: {ours:?}, not {theirs:?}", input.escape_ascii().to_string());
+    let Outcome::Partial { data: expected } = &foreign else {
+        panic!("{:?}: {ours:?}, not {foreign:?}", input.escape_ascii().to_string());
     };
     assert_eq!((&ours, &data), (&Outcome::Wrong, expected), "{}", input.escape_ascii());
     let mut ended = input.to_vec();

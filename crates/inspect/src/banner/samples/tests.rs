@@ -79,7 +79,7 @@ const EVERYWHERE: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::UNSPECIFIED), IpAddr::V6(I
 
 #[test]
 fn a_sample_satisfies_every_condition_of_the_match() {
-    let wanted = Match {
+    let expected = Match {
         path: PathMatch::Exact("/a".into()),
         method: Some("POST".into()),
         headers: vec![HeaderMatch {
@@ -88,7 +88,7 @@ fn a_sample_satisfies_every_condition_of_the_match() {
         }],
         query: vec![QueryMatch { name: "q".into(), value: ValueMatch::Exact("1&2".into()) }],
     };
-    let rules = vec![rule(0, vec![wanted], forward(vec![backend("a", 1)]))];
+    let rules = vec![rule(0, vec![expected], forward(vec![backend("a", 1)]))];
     let listener = listener("*.shop.test", ListenerProtocol::Https(None), &["www.shop.test"], rules);
     assert_eq!(
         samples(&model(&EVERYWHERE, vec![listener]), 8000, |_| true).collect::<Vec<_>>(),
@@ -139,8 +139,8 @@ fn a_sample_shows_its_backends_or_local_reply() {
 
 #[test]
 fn a_regex_rule_has_no_sample() {
-    let wanted = Match { path: PathMatch::Regex(Pattern::new("/a+").unwrap()), ..any() };
-    let rules = vec![rule(0, vec![wanted], forward(vec![backend("a", 1)]))];
+    let expected = Match { path: PathMatch::Regex(Pattern::new("/a+").unwrap()), ..any() };
+    let rules = vec![rule(0, vec![expected], forward(vec![backend("a", 1)]))];
     let listener = listener("", ListenerProtocol::Http, &[""], rules);
     assert_eq!(commands(&model(&EVERYWHERE, vec![listener])), Vec::<String>::new());
 }

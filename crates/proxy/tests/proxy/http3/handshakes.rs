@@ -12,7 +12,7 @@ use super::{connect, gateway};
 use crate::support::http3::{Http3, request};
 use crate::support::tls::{Authority, http3, https};
 use crate::support::{Backend, Gateway, Rules, Running, eventually, fields};
-use crate::tls::Careless;
+use crate::tls::SharedSessionCache;
 
 /// RFC 9114 §8.1.
 const NO_ERROR: u64 = 0x100;
@@ -83,11 +83,11 @@ fn an_unknown_server_name_is_refused() {
 #[test]
 fn responses_come_from_the_address_that_the_client_used() {
     let (backend, authority) = (Backend::named("web"), Authority::new());
-    for (any, asked) in [("0.0.0.0", "127.0.0.2"), ("::", "::1")] {
+    for (any, requested) in [("0.0.0.0", "127.0.0.2"), ("::", "::1")] {
         let running = Running::start(&gateway(&authority, &backend).at_any(any.parse().unwrap()));
-        let address = (asked.parse::<std::net::IpAddr>().unwrap(), running.quic().port()).into();
+        let address = (requested.parse::<std::net::IpAddr>().unwrap(), running.quic().port()).into();
         let client = Http3::connect(address, "a.test", authority.client(&["h3"])).unwrap();
-        assert_eq!(client.get("a.test", "/").status, 200, "{asked}");
+        assert_eq!(client.get("a.test", "/").status, 200, "{requested}");
     }
 }
 
@@ -134,8 +134,8 @@ fn mtls_accepts_the_same_clients_as_over_tcp() {
     let with = |own| Http3::connect(running.quic(), "a.test", server.client_showing(&["h3"], own));
     let client = with(Some(&own)).unwrap();
     assert_eq!(client.get("a.test", "/").status, 200);
-    let told = fields(&backend.head(), "x-forwarded-client-cert");
-    assert!(told[0].contains("Subject=\"CN=client one\""), "{told:?}");
+    let reported = fields(&backend.head(), "x-forwarded-client-cert");
+    assert!(reported[0].contains("Subject=\"CN=client one\""), "{reported:?}");
     let (certificate_required, decrypt_error) = (0x174, 0x133);
     assert_eq!(refusal(with(None)), Some(certificate_required));
     assert_eq!(
@@ -183,7 +183,7 @@ fn sessions_resume_where_they_began_and_carry_no_early_data() {
     assert_eq!(client.get("b.x.test", "/").status, 200);
     assert!(!client.allows_early_data(running.quic(), "b.x.test", config.clone()), "tickets allow none");
     // Offer the open listener's session to the mTLS listener, with that listener's server name.
-    config.resumption = Resumption::store(Careless::new());
+    config.resumption = Resumption::store(SharedSessionCache::new());
     Http3::connect(running.quic(), "b.x.test", config.clone()).unwrap().get("b.x.test", "/");
     let certificate_required = 0x174;
     let refused = Http3::connect(running.quic(), "a.x.test", config);
@@ -202,14 +202,14 @@ fn a_draining_connection_finishes_its_requests_and_closes() {
         let drain = Drain { delay: Duration::ZERO, timeout: Duration::from_secs(10) };
         (proxy.drain(drain), proxy)
     });
-    let answering = std::thread::spawn(move || {
+    let responding = std::thread::spawn(move || {
         backend.head();
         go.send(()).unwrap();
     });
-    let answer = client.exchange(request("GET", "a.test", "/"), b"", None).unwrap();
-    assert_eq!(answer.text(), "late");
+    let response = client.exchange(request("GET", "a.test", "/"), b"", None).unwrap();
+    assert_eq!(response.text(), "late");
     assert_eq!(client.closed_with(), NO_ERROR);
-    answering.join().unwrap();
+    responding.join().unwrap();
     assert!(draining.join().unwrap().0, "nothing had to be cut");
 }
 
@@ -260,15 +260,15 @@ fn a_listener_that_comes_back_is_served_at_once() {
     running.apply(&gateway(listener.clone()));
     let held = Http3::connect(running.quic(), "a.test", authority.client(&["h3"])).unwrap();
     std::thread::scope(|scope| {
-        let asked = scope.spawn(|| held.get("a.test", "/late"));
+        let requested = scope.spawn(|| held.get("a.test", "/late"));
         backend.head();
         running.apply(&gateway(authority.https(&["a.test"])));
         running.proxy.apply(&gateway(listener));
-        let report = running.reports.recv_timeout(crate::support::PATIENCE).unwrap();
+        let report = running.reports.recv_timeout(crate::support::TEST_TIMEOUT).unwrap();
         assert_eq!(report.result, Ok(running.quic()));
         let again = Http3::connect(running.quic(), "a.test", authority.client(&["h3"])).unwrap();
         go.send(()).unwrap();
-        assert_eq!(asked.join().unwrap().text(), "late", "what ran goes on");
+        assert_eq!(requested.join().unwrap().text(), "late", "what ran goes on");
         assert_eq!(again.get("a.test", "/none").status, 404);
     });
 }

@@ -12,14 +12,14 @@ use quinn::VarInt;
 
 use super::protocol::{EXCESSIVE_LOAD, GET, HEADERS, REQUEST_CANCELLED, STREAM_CREATION_ERROR};
 use super::{connect, gateway};
-use crate::support::http2_backend::{Asked, Http2Backend};
+use crate::support::http2_backend::{Http2Backend, IncomingRequest};
 use crate::support::http3::{Http3, STREAM_WINDOW, Settings, frame, section};
 use crate::support::tls::{Authority, http3};
 use crate::support::{Backend, Gateway, Rules, Running, eventually};
 
 /// As with HTTP/2 (CVE-2023-44487), the number of requests cancelled before their response is limited.
 #[test]
-fn a_client_that_cancels_all_its_requests_is_told_to_stop() {
+fn a_client_that_cancels_all_its_requests_gets_goaway() {
     let (backend, authority) = (Backend::silent(), Authority::new());
     let running = Running::limited(&gateway(&authority, &backend), |limits| limits.h3_resets = 10);
     let client = connect(&running, &authority);
@@ -50,17 +50,17 @@ fn frames_that_carry_nothing_are_bounded() {
 
 /// Unread response data is bounded by the flow-control windows.
 #[test]
-fn a_response_that_nobody_reads_holds_no_more_than_its_windows() {
+fn a_response_that_is_not_read_holds_no_more_than_its_windows() {
     let sent = Arc::new(AtomicUsize::new(0));
     let counted = Arc::clone(&sent);
-    let backend = Http2Backend::handling(&Builder::new(), move |mut asked: Asked| {
+    let backend = Http2Backend::handling(&Builder::new(), move |mut requested: IncomingRequest| {
         let counted = Arc::clone(&counted);
         async move {
-            let mut answer = asked.respond.send_response(Response::new(()), false).unwrap();
+            let mut response = requested.respond.send_response(Response::new(()), false).unwrap();
             loop {
-                answer.reserve_capacity(64 << 10);
-                let Some(Ok(room)) = poll_fn(|cx| answer.poll_capacity(cx)).await else { return };
-                answer.send_data(vec![0; room].into(), false).unwrap();
+                response.reserve_capacity(64 << 10);
+                let Some(Ok(room)) = poll_fn(|cx| response.poll_capacity(cx)).await else { return };
+                response.send_data(vec![0; room].into(), false).unwrap();
                 counted.fetch_add(room, Relaxed);
             }
         }
@@ -127,11 +127,11 @@ fn slow_clients_are_given_up() {
     let client = connect(&running, &authority);
     let head = frame(HEADERS, &section(&GET));
     let parts = [&head[..9], &head, &frame(0x21, b"grease"), &[]];
-    let mut begun: Vec<_> = parts.iter().map(|part| client.dialogue(part)).collect();
-    for (part, dialogue) in parts.iter().zip(&mut begun).take(3) {
+    let mut started: Vec<_> = parts.iter().map(|part| client.open_stream(part)).collect();
+    for (part, dialogue) in parts.iter().zip(&mut started).take(3) {
         assert_eq!(dialogue.frame(), Err(REQUEST_CANCELLED), "{part:?}");
     }
-    drop(begun);
+    drop(started);
     assert_eq!(client.get("a.test", "/").status, 200, "the connection lives");
     let counted = "portcullis_refused_total{reason=\"client_timeout\"} 4\n";
     eventually(|| running.metrics().contains(counted).then_some(()));
@@ -145,15 +145,15 @@ fn a_body_in_the_smallest_of_frames_arrives_whole() {
     let backend = Backend::scripted(move |connection| {
         connection.request();
         let body = connection.exactly(length);
-        connection.answer(&body);
+        connection.respond(&body);
     });
     let authority = Authority::new();
     let running = Running::start(&gateway(&authority, &backend));
     let client = connect(&running, &authority);
-    let said = length.to_string();
-    let post = section(&[(":method", "POST"), GET[1], GET[2], GET[3], ("content-length", &said)]);
+    let output = length.to_string();
+    let post = section(&[(":method", "POST"), GET[1], GET[2], GET[3], ("content-length", &output)]);
     let frames = body.as_bytes().iter().flat_map(|byte| [0, 1, *byte]);
-    let mut dialogue = client.dialogue(&[frame(HEADERS, &post), frames.collect()].concat());
+    let mut dialogue = client.open_stream(&[frame(HEADERS, &post), frames.collect()].concat());
     dialogue.send.finish().unwrap();
     assert_eq!(dialogue.head().0, 200);
     assert!(dialogue.data(length) == body);

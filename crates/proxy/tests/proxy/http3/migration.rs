@@ -41,7 +41,7 @@ fn what_is_in_flight_goes_on_while_a_clients_address_changes() {
         connection.request();
         let body = connection.exactly(length);
         std::thread::sleep(std::time::Duration::from_millis(100)); // a period in which only the address changes
-        connection.answer(&body);
+        connection.respond(&body);
     });
     let authority = Authority::new();
     let options = ProxyOptions { workers: 3, ..Running::options() };
@@ -49,7 +49,7 @@ fn what_is_in_flight_goes_on_while_a_clients_address_changes() {
     let client = connect(&running, &authority);
     let mut post = request("POST", "a.test", "/");
     post.headers_mut().insert("content-length", length.into());
-    let (answer, moves) = client.exchange_moving(post, body.as_bytes());
-    assert!(answer.body == body.as_bytes(), "{} of {length} bytes", answer.body.len());
+    let (response, moves) = client.exchange_moving(post, body.as_bytes());
+    assert!(response.body == body.as_bytes(), "{} of {length} bytes", response.body.len());
     assert!(moves > 10, "{moves}");
 }

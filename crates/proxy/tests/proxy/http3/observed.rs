@@ -23,7 +23,7 @@ fn backend() -> Backend {
                 }
                 _ => {
                     let body = connection.exactly(5);
-                    connection.answer(&body);
+                    connection.respond(&body);
                 }
             }
         }
@@ -96,10 +96,10 @@ fn a_line_of_the_log_says_how_a_request_was_served() {
 }
 
 #[test]
-fn every_end_of_a_request_is_told_and_counted() {
+fn every_end_of_a_request_is_logged_and_counted() {
     let observed = Observed::start();
     let client = &observed.client;
-    let told = |number: usize| {
+    let logged = |number: usize| {
         let line = observed.line(number);
         json!(
             ["protocol", "status", "reason", "listener", "rule", "bytes_received", "bytes_sent"]
@@ -107,19 +107,19 @@ fn every_end_of_a_request_is_told_and_counted() {
         )
     };
     client.get("a.test", "/none");
-    assert_eq!(told(0), json!(["HTTP/3", 503, "no_endpoint", LISTENER, 1, 0, 0]));
+    assert_eq!(logged(0), json!(["HTTP/3", 503, "no_endpoint", LISTENER, 1, 0, 0]));
     client.get("b.test", "/");
-    assert_eq!(told(1), json!(["HTTP/3", 404, "no_listener", null, null, 0, 0]));
+    assert_eq!(logged(1), json!(["HTTP/3", 404, "no_listener", null, null, 0, 0]));
     client.raw(&frame(HEADERS, &section(&[GET[0], GET[1], GET[3]]))).unwrap();
-    assert_eq!(told(2), json!(["HTTP/3", 400, "bad_request", null, null, 0, 0]));
+    assert_eq!(logged(2), json!(["HTTP/3", 400, "bad_request", null, null, 0, 0]));
     client.exchange(request("GET", "a.test", "/cut"), b"", None).unwrap_err();
-    assert_eq!(told(3), json!(["HTTP/3", 200, "upstream_reset", LISTENER, 0, 0, 4]));
+    assert_eq!(logged(3), json!(["HTTP/3", 200, "upstream_reset", LISTENER, 0, 0, 4]));
     let chat = [(":method", "CONNECT"), (":protocol", "websocket"), GET[1], GET[2], (":path", "/chat")];
-    let mut tunnel = client.dialogue(&[frame(HEADERS, &section(&chat)), frame(0, b"ping")].concat());
+    let mut tunnel = client.open_stream(&[frame(HEADERS, &section(&chat)), frame(0, b"ping")].concat());
     assert_eq!((tunnel.head().0, tunnel.data(3)), (200, "bye".to_owned()));
     tunnel.send.finish().unwrap();
     assert_eq!(client.run(tunnel.send.stopped()).unwrap(), None, "it has arrived");
-    assert_eq!(told(4), json!(["HTTP/3", 101, "ok", LISTENER, 0, 4, 3]), "when it has ended");
+    assert_eq!(logged(4), json!(["HTTP/3", 101, "ok", LISTENER, 0, 4, 3]), "when it has ended");
     let page = observed.running.metrics();
     for line in [
         "requests_by_protocol_total{version=\"3\"} 5",

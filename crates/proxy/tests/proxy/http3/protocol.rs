@@ -52,7 +52,7 @@ impl Stage {
 fn the_server_sends_its_settings_first() {
     let stage = Stage::start();
     let client = Http3::bare(stage.running.quic(), "a.test", stage.authority.client(&["h3"]));
-    assert_eq!(client.heard(10), [0, 4, 7, 6, 0x80, 2, 0, 0, 8, 1]);
+    assert_eq!(client.read_server_stream(10), [0, 4, 7, 6, 0x80, 2, 0, 0, 8, 1]);
 }
 
 #[test]
@@ -78,8 +78,8 @@ fn an_invalid_request_stream_closes_the_connection() {
         ("no section", frame(HEADERS, &[]), DECOMPRESSION_FAILED),
     ] {
         let client = stage.client();
-        let heard = client.raw(&bytes);
-        assert!(heard.is_err(), "{name}: {heard:?}");
+        let received = client.raw(&bytes);
+        assert!(received.is_err(), "{name}: {received:?}");
         assert_eq!(client.closed_with(), code, "{name}");
     }
     let counted = "portcullis_refused_total{reason=\"http3_protocol\"} 14";
@@ -110,7 +110,7 @@ fn unidirectional_streams_accept_only_their_own_frames() {
         ("a request's body", vec![0, 4, 0, 0, 0], FRAME_UNEXPECTED),
         ("a server's promise", vec![0, 4, 0, 5, 1, 0], FRAME_UNEXPECTED),
         ("a frame of HTTP/2", vec![0, 4, 0, 8, 4, 0, 0, 0, 1], FRAME_UNEXPECTED),
-        ("a push cancelled that nobody promised", vec![0, 4, 0, 3, 1, 0], ID_ERROR),
+        ("cancellation of an unknown push", vec![0, 4, 0, 3, 1, 0], ID_ERROR),
         ("pushes taken back", vec![0, 4, 0, 13, 1, 5, 13, 1, 4], ID_ERROR),
         ("an end that moves away", vec![0, 4, 0, 7, 1, 5, 7, 1, 6], ID_ERROR),
         ("two numbers where one is", vec![0, 4, 0, 13, 2, 5, 5], FRAME_ERROR),
@@ -158,7 +158,7 @@ fn closing_a_critical_stream_closes_the_connection() {
 fn unknown_frames_and_streams_are_ignored() {
     let stage = Stage::start();
     let client = Http3::bare(stage.running.quic(), "a.test", stage.authority.client(&["h3"]));
-    let said = [
+    let output = [
         &[0][..],                        // control
         &[4, 5, 0x40, 0x21, 9, 8, 1],    // SETTINGS, one of them reserved
         &[0x21, 3, 1, 2, 3],             // a reserved frame
@@ -166,7 +166,7 @@ fn unknown_frames_and_streams_are_ignored() {
         &[7, 1, 9, 7, 1, 0],             // GOAWAY, of pushes
         &[0x40, 0x40, 0],                // an unknown frame
     ];
-    let _control = client.one_way(&said.concat());
+    let _control = client.one_way(&output.concat());
     let _streams = [
         client.one_way(&[2, 0x20]),
         client.one_way(&[3, 0x44, 0x7f, 0x81, 1]),
@@ -177,8 +177,8 @@ fn unknown_frames_and_streams_are_ignored() {
     client.one_way(&[0x40]).finish().unwrap();
     let grease = frame(0x21, b"grease");
     let head = frame(HEADERS, &section(&GET));
-    let heard = client.raw(&[&grease[..], &head, &grease, &grease].concat()).unwrap();
-    assert!(heard.ends_with(b"web"), "{heard:?}");
+    let received = client.raw(&[&grease[..], &head, &grease, &grease].concat()).unwrap();
+    assert!(received.ends_with(b"web"), "{received:?}");
 }
 
 /// RFC 9114 §4.1.1: a stream without a complete head is not a request, and the connection stays open.
@@ -187,7 +187,7 @@ fn a_stream_that_ends_before_its_head_is_reset() {
     let stage = Stage::start();
     let client = stage.client();
     for bytes in [&[][..], &frame(0x21, b"grease")] {
-        let mut dialogue = client.dialogue(bytes);
+        let mut dialogue = client.open_stream(bytes);
         dialogue.send.finish().unwrap();
         assert_eq!(dialogue.frame(), Err(REQUEST_INCOMPLETE), "{bytes:?}");
     }
@@ -200,21 +200,21 @@ fn a_request_with_trailers_ends_with_its_stream() {
     let backend = Backend::scripted(|connection| {
         connection.request();
         connection.until("0\r\nx-sum: 1\r\n\r\n");
-        connection.answer("whole");
+        connection.respond("whole");
     });
     let authority = Authority::new();
     let running = Running::start(&gateway(&authority, &backend));
     let client = connect(&running, &authority);
     let post = frame(HEADERS, &section(&[&[(":method", "POST")], &GET[1..]].concat()));
     let trailers = frame(HEADERS, &section(&[("x-sum", "1")]));
-    let mut dialogue = client.dialogue(&[&post[..], &frame(DATA, b"hi"), &trailers].concat());
+    let mut dialogue = client.open_stream(&[&post[..], &frame(DATA, b"hi"), &trailers].concat());
     dialogue.say(&frame(0x21, b"grease"));
     dialogue.send.finish().unwrap();
     assert_eq!((dialogue.head().0, dialogue.data(5), dialogue.frame()), (200, "whole".to_owned(), Ok(None)));
 }
 
 #[test]
-fn a_head_that_is_too_large_is_answered_with_431_and_not_kept() {
+fn a_head_that_is_too_large_gets_431_and_not_kept() {
     let stage = Stage::start();
     let client = stage.client();
     let status_431 = [0x5f, 0x09, 3, b'4', b'3', b'1'];
@@ -222,8 +222,8 @@ fn a_head_that_is_too_large_is_answered_with_431_and_not_kept() {
     let large = frame(HEADERS, &section(&[&GET[..], &[("x-long", &long)]].concat()));
     let said_to_be = [&[HEADERS, 0xbf, 0xff, 0xff, 0xff][..], &[0; 64]].concat();
     for bytes in [large, said_to_be] {
-        let heard = client.raw(&bytes).unwrap();
-        assert!(heard.ends_with(&status_431), "{heard:?}");
+        let received = client.raw(&bytes).unwrap();
+        assert!(received.ends_with(&status_431), "{received:?}");
     }
     assert_eq!(client.get("a.test", "/").status, 200, "the connection lives");
 }
@@ -235,17 +235,17 @@ fn a_client_gets_no_more_fields_than_it_takes() {
     let backend = Backend::scripted(|connection| {
         while let Some(head) = connection.request() {
             let long = "x".repeat(500);
-            let mut answer =
+            let mut response =
                 "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhi\r\n0\r\n\r\n".to_owned();
             match head.split(' ').nth(1).unwrap() {
-                "/fields" => answer.insert_str(17, &format!("X-A: {long}\r\n")),
-                "/trailers" => answer.insert_str(answer.len() - 2, &format!("X-A: {long}\r\n")),
+                "/fields" => response.insert_str(17, &format!("X-A: {long}\r\n")),
+                "/trailers" => response.insert_str(response.len() - 2, &format!("X-A: {long}\r\n")),
                 "/hints" => {
-                    answer.insert_str(0, &format!("HTTP/1.1 103 Early Hints\r\nLink: {long}\r\n\r\n"));
+                    response.insert_str(0, &format!("HTTP/1.1 103 Early Hints\r\nLink: {long}\r\n\r\n"));
                 }
                 _ => {}
             }
-            connection.write(answer);
+            connection.write(response);
         }
     });
     let authority = Authority::new();
@@ -277,15 +277,15 @@ fn a_client_gets_no_more_fields_than_it_takes() {
 /// RFC 9114 §4.1.2: a body that does not match its Content-Length is malformed, and never reaches a backend as
 /// complete.
 #[test]
-fn a_body_of_another_length_than_said_is_answered_with_400() {
+fn a_body_of_another_length_than_declared_gets_400() {
     let (backend, authority) = (Backend::silent(), Authority::new());
     let running = Running::start(&gateway(&authority, &backend));
     let client = connect(&running, &authority);
-    for said in ["0", "1", "3", "18446744073709551615"] {
-        let post = [(":method", "POST"), GET[1], GET[2], GET[3], ("content-length", said)];
-        let heard = client.raw(&[frame(HEADERS, &section(&post)), frame(DATA, b"xy")].concat()).unwrap();
+    for output in ["0", "1", "3", "18446744073709551615"] {
+        let post = [(":method", "POST"), GET[1], GET[2], GET[3], ("content-length", output)];
+        let received = client.raw(&[frame(HEADERS, &section(&post)), frame(DATA, b"xy")].concat()).unwrap();
         let status_400 = [0xff, 67 - 63];
-        assert!(heard.get(4..6) == Some(&status_400), "{said}: {heard:?}");
+        assert!(received.get(4..6) == Some(&status_400), "{output}: {received:?}");
     }
     let bad = "reason=\"bad_request\"} 4";
     eventually(|| running.metrics().contains(bad).then_some(()));

@@ -34,7 +34,7 @@ fn at(port: u16, workers: usize) -> ProxyOptions {
     ProxyOptions { workers, port_offset: port, ..Running::options() }
 }
 
-fn says(running: &Running, line: &str) {
+fn assert_logged(running: &Running, line: &str) {
     eventually(|| running.metrics().contains(line).then_some(()));
 }
 
@@ -57,26 +57,26 @@ fn a_connection_lives_where_it_began() {
     let first = Running::with(&gateway, at(port, 2));
     let client = connect(&first, &authority);
     std::thread::scope(|scope| {
-        let answer = scope.spawn(|| {
-            let answer = client.exchange(request("GET", "a.test", "/"), b"", None).unwrap();
-            assert_eq!(client.closed_with(), NO_ERROR, "it was told to go, and did");
-            answer
+        let response = scope.spawn(|| {
+            let response = client.exchange(request("GET", "a.test", "/"), b"", None).unwrap();
+            assert_eq!(client.closed_with(), NO_ERROR, "it exited when asked to");
+            response
         });
         backend.head();
         let mut last = first.succeeded_by(&gateway, at(port, 1));
-        let (mut told, mut drained) = (Vec::new(), vec![first.drain()]);
+        let (mut reported, mut drained) = (Vec::new(), vec![first.drain()]);
         for workers in [3, 2] {
             let next = last.succeeded_by(&gateway, at(port, workers));
             let connected = connect(&next, &authority);
-            told.push(scope.spawn(move || connected.closed_with()));
+            reported.push(scope.spawn(move || connected.closed_with()));
             drained.push(last.drain());
             last = next;
         }
-        says(&last, ONE_CONNECTION);
+        assert_logged(&last, ONE_CONNECTION);
         go.send(()).unwrap();
-        assert_eq!(answer.join().unwrap().text(), "late");
+        assert_eq!(response.join().unwrap().text(), "late");
         drained.push(last.drain());
-        assert!(told.into_iter().all(|told| told.join().unwrap() == NO_ERROR));
+        assert!(reported.into_iter().all(|reported| reported.join().unwrap() == NO_ERROR));
         assert!(drained.into_iter().all(|drained| drained.join().unwrap()), "nothing had to be cut");
     });
 }
@@ -90,7 +90,7 @@ fn a_client_moves_while_the_process_that_has_its_connection_drains() {
         if connection.request().is_some() {
             let body = connection.exactly(length);
             std::thread::sleep(std::time::Duration::from_millis(100)); // a period in which only the address changes
-            connection.answer(&body);
+            connection.respond(&body);
         }
     });
     let authority = Authority::new();
@@ -100,11 +100,11 @@ fn a_client_moves_while_the_process_that_has_its_connection_drains() {
     let new = old.succeeded_by(&gateway, at(port, 2));
     let mut post = request("POST", "a.test", "/");
     post.headers_mut().insert("content-length", length.into());
-    let (answer, moves) = client.exchange_moving(post, body.as_bytes());
-    assert!(answer.body == body.as_bytes(), "{} of {length} bytes", answer.body.len());
+    let (response, moves) = client.exchange_moving(post, body.as_bytes());
+    assert!(response.body == body.as_bytes(), "{} of {length} bytes", response.body.len());
     assert!(moves > 10, "{moves}");
     ends(old, &client);
-    says(&new, NO_CONNECTION);
+    assert_logged(&new, NO_CONNECTION);
 }
 
 /// The takeover happens while the client still uses its own initial connection ID. The rest of its ClientHello, and
@@ -119,7 +119,7 @@ fn a_handshake_ends_where_it_began() {
     std::thread::scope(|scope| {
         let connected = scope.spawn(|| Http3::connect(udp_relay.address, "a.test", config).unwrap());
         let (first, second) = (udp_relay.passed(), udp_relay.held());
-        says(&old, ONE_CONNECTION);
+        assert_logged(&old, ONE_CONNECTION);
         let new = old.succeeded_by(&gateway, at(port, 3));
         udp_relay.open();
         for datagram in [&first, &second, &first, &second] {
@@ -127,7 +127,7 @@ fn a_handshake_ends_where_it_began() {
         }
         let client = connected.join().unwrap();
         assert_eq!(client.get("a.test", "/").text(), "web");
-        says(&new, NO_CONNECTION);
+        assert_logged(&new, NO_CONNECTION);
         ends(old, &client);
     });
 }
@@ -157,8 +157,8 @@ fn a_token_of_one_process_is_good_for_the_next() {
             with_token.iter().for_each(|datagram| udp_relay.say(datagram));
             let client = connected.join().unwrap();
             assert_eq!(client.get("a.test", "/").text(), "web");
-            says(&new, "portcullis_quic_retries_total 0\n");
-            says(&new, if lives { NO_CONNECTION } else { ONE_CONNECTION });
+            assert_logged(&new, "portcullis_quic_retries_total 0\n");
+            assert_logged(&new, if lives { NO_CONNECTION } else { ONE_CONNECTION });
             drop((client, old));
         });
     }

@@ -8,7 +8,7 @@ use quinn::VarInt;
 use super::protocol::{FRAME_UNEXPECTED, HEADERS, REQUEST_CANCELLED};
 use super::{connect, gateway};
 use crate::support::http2_backend::Http2Backend;
-use crate::support::http3::{Dialogue, Http3, Settings, frame, section};
+use crate::support::http3::{Http3, RawStream, Settings, frame, section};
 use crate::support::tls::{Authority, http3};
 use crate::support::websocket::{accept, switch};
 use crate::support::{Backend, Gateway, Rules, Running, eventually, fields};
@@ -31,19 +31,19 @@ fn extended<'t>(protocol: &'t str, path: &'t str) -> Vec<(&'t str, &'t str)> {
 }
 
 /// A request for a tunnel.
-fn ask<'c>(client: &'c Http3, path: &str) -> Dialogue<'c> {
-    client.dialogue(&frame(HEADERS, &section(&extended("websocket", path))))
+fn send_request<'c>(client: &'c Http3, path: &str) -> RawStream<'c> {
+    client.open_stream(&frame(HEADERS, &section(&extended("websocket", path))))
 }
 
 /// A WebSocket backend that echoes in upper case.
-fn shouting() -> Backend {
+fn upper_case_backend() -> Backend {
     Backend::scripted(|connection| {
         let Some(head) = connection.request() else { return };
         connection.write(switch(&head, ""));
         loop {
-            let said = connection.exactly(4);
-            connection.write(said.to_ascii_uppercase());
-            if said == "done" {
+            let output = connection.exactly(4);
+            connection.write(output.to_ascii_uppercase());
+            if output == "done" {
                 break;
             }
         }
@@ -64,7 +64,7 @@ fn a_websocket_is_an_upgrade_to_its_backend() {
     let authority = Authority::new();
     let running = Running::start(&gateway(&authority, &backend));
     let client = connect(&running, &authority);
-    let mut tunnel = ask(&client, "/chat?x=1");
+    let mut tunnel = send_request(&client, "/chat?x=1");
     let (status, text) = tunnel.head();
     assert_eq!(status, 200);
     assert!(text.contains("chat") && !text.contains("accept") && !text.contains("upgrade"), "{text:?}");
@@ -101,16 +101,16 @@ fn a_websocket_is_a_stream_to_an_endpoint_of_http2() {
         .backend("web-h2c", &[backend.address]);
     let running = Running::start(&gateway);
     let client = connect(&running, &authority);
-    let asked = "CONNECT Some(\"websocket\") http://a.test/chat?x None \"13\".";
-    let mut tunnel = ask(&client, "/chat?x");
+    let requested = "CONNECT Some(\"websocket\") http://a.test/chat?x None \"13\".";
+    let mut tunnel = send_request(&client, "/chat?x");
     assert_eq!(tunnel.head().0, 200);
-    assert_eq!(tunnel.data(asked.len()), asked);
+    assert_eq!(tunnel.data(requested.len()), requested);
     tunnel.say(&frame(DATA, b"hello"));
     assert_eq!(tunnel.data(5), "HELLO");
     tunnel.send.finish().unwrap();
     assert_eq!(tunnel.data(3), "bye");
     assert_eq!(tunnel.frame(), Ok(None));
-    let mut refused = ask(&client, "/forbidden");
+    let mut refused = send_request(&client, "/forbidden");
     assert_eq!((refused.head().0, refused.data(2), refused.frame()), (403, "no".to_owned(), Ok(None)));
     assert_eq!((backend.connections(), backend.streams()), (1, 2));
     assert!(running.metrics().contains("portcullis_tunnels_total 1\n"));
@@ -125,7 +125,7 @@ fn an_endpoint_without_tunnels_gets_no_websocket() {
         .backend("web-h2c", &[backend.address]);
     let running = Running::start(&gateway);
     let client = connect(&running, &authority);
-    assert_eq!(ask(&client, "/").head().0, 501);
+    assert_eq!(send_request(&client, "/").head().0, 501);
     assert_eq!(client.get("a.test", "/").text(), "plain");
 }
 
@@ -144,12 +144,16 @@ fn only_websockets_become_tunnels() {
     let authority = Authority::new();
     let running = Running::start(&gateway(&authority, &backend));
     let client = connect(&running, &authority);
-    let mut forbidden = ask(&client, "/forbidden");
+    let mut forbidden = send_request(&client, "/forbidden");
     assert_eq!((forbidden.head().0, forbidden.data(2), forbidden.frame()), (403, "no".to_owned(), Ok(None)));
-    assert_eq!(ask(&client, "/ok").head().0, 502, "200 would open it");
-    assert_eq!(ask(&client, "/other-key").head().0, 502, "who did not understand the handshake");
+    assert_eq!(send_request(&client, "/ok").head().0, 502, "200 would open it");
+    assert_eq!(
+        send_request(&client, "/other-key").head().0,
+        502,
+        "a backend that did not understand the handshake"
+    );
     for protocol in ["connect-udp", "WebSocket", "webtransport"] {
-        let mut other = client.dialogue(&frame(HEADERS, &section(&extended(protocol, "/"))));
+        let mut other = client.open_stream(&frame(HEADERS, &section(&extended(protocol, "/"))));
         assert_eq!(other.head().0, 501, "{protocol}");
     }
     assert!(running.metrics().contains("portcullis_tunnels_total 0\n"));
@@ -160,7 +164,7 @@ fn only_websockets_become_tunnels() {
     for fields in
         [malformed, without(":scheme"), without(":path"), without(":authority"), without(":protocol")]
     {
-        let mut dialogue = client.dialogue(&frame(HEADERS, &section(&fields)));
+        let mut dialogue = client.open_stream(&frame(HEADERS, &section(&fields)));
         assert_eq!(dialogue.head().0, 400, "{fields:?}");
     }
     let ended = client.raw(&frame(HEADERS, &section(&extended("websocket", "/")))).unwrap();
@@ -170,13 +174,13 @@ fn only_websockets_become_tunnels() {
 /// A reset on one side is passed on as a reset, so that partial data does not look complete.
 #[test]
 fn a_tunnel_that_is_cut_is_cut_on_both_sides() {
-    let (backend, authority) = (shouting(), Authority::new());
+    let (backend, authority) = (upper_case_backend(), Authority::new());
     let running = Running::start(&gateway(&authority, &backend));
     let client = connect(&running, &authority);
     let cancelled = VarInt::from_u32(0x10c);
     // The client sends RESET_STREAM or STOP_SENDING.
     for stops in [false, true] {
-        let mut tunnel = ask(&client, "/");
+        let mut tunnel = send_request(&client, "/");
         tunnel.head();
         tunnel.say(&frame(DATA, b"ping"));
         assert_eq!(tunnel.data(4), "PING");
@@ -204,7 +208,7 @@ fn an_endpoint_that_breaks_off_resets_the_stream() {
     let authority = Authority::new();
     let running = Running::start(&gateway(&authority, &backend));
     let client = connect(&running, &authority);
-    let mut tunnel = ask(&client, "/");
+    let mut tunnel = send_request(&client, "/");
     tunnel.head();
     tunnel.say(&frame(DATA, b"ping"));
     assert_eq!(tunnel.frame(), Err(REQUEST_CANCELLED));
@@ -213,29 +217,29 @@ fn an_endpoint_that_breaks_off_resets_the_stream() {
 /// RFC 9114 §4.4: a tunnel carries only data, and no trailers.
 #[test]
 fn other_frames_in_a_tunnel_end_the_connection() {
-    let (backend, authority) = (shouting(), Authority::new());
+    let (backend, authority) = (upper_case_backend(), Authority::new());
     let running = Running::start(&gateway(&authority, &backend));
     for (name, wrong) in [("trailers", frame(HEADERS, &section(&[("a", "b")]))), ("SETTINGS", frame(4, b""))]
     {
         let client = connect(&running, &authority);
-        let mut tunnel = ask(&client, "/");
+        let mut tunnel = send_request(&client, "/");
         tunnel.head();
         tunnel.say(&wrong);
         assert_eq!(client.closed_with(), FRAME_UNEXPECTED, "{name}");
     }
     let client = connect(&running, &authority);
     let head = frame(HEADERS, &section(&extended("websocket", "/")));
-    let _early = client.dialogue(&[&head[..], &frame(HEADERS, &section(&[("a", "b")]))].concat());
+    let _early = client.open_stream(&[&head[..], &frame(HEADERS, &section(&[("a", "b")]))].concat());
     assert_eq!(client.closed_with(), FRAME_UNEXPECTED, "before there is a tunnel");
 }
 
 /// A tunnel that is open when the proxy drains runs to completion, and keeps its connection open.
 #[test]
 fn a_tunnel_outlives_the_beginning_of_a_drain() {
-    let (backend, authority) = (shouting(), Authority::new());
+    let (backend, authority) = (upper_case_backend(), Authority::new());
     let running = Running::start(&gateway(&authority, &backend));
     let client = connect(&running, &authority);
-    let mut tunnel = ask(&client, "/");
+    let mut tunnel = send_request(&client, "/");
     tunnel.head();
     let proxy = running.proxy;
     let draining = std::thread::spawn(move || {
@@ -264,14 +268,14 @@ fn a_tunnel_outlives_the_beginning_of_a_drain() {
 /// The tunnel outlives the idle timeout without any traffic or client keepalives.
 #[test]
 fn a_silent_tunnel_lives_on() {
-    let (backend, authority) = (shouting(), Authority::new());
+    let (backend, authority) = (upper_case_backend(), Authority::new());
     let silence = Duration::from_millis(200);
     let running = Running::limited(&gateway(&authority, &backend), |limits| {
         (limits.idle_timeout, limits.h3_ping) = (silence, silence / 4);
     });
     let settings = Settings { keep_alive: None, ..Settings::default() };
     let client = Http3::connect_with(running.quic(), "a.test", authority.client(&["h3"]), settings).unwrap();
-    let mut tunnel = ask(&client, "/");
+    let mut tunnel = send_request(&client, "/");
     tunnel.head();
     client.run(async { tokio::time::sleep(silence * 4).await });
     tunnel.say(&frame(DATA, b"ping"));
@@ -285,13 +289,13 @@ fn a_tunnel_carries_any_amount_both_ways() {
     let backend = Backend::scripted(move |connection| {
         let head = connection.request().unwrap();
         connection.write(switch(&head, ""));
-        let said = connection.exactly(length);
-        connection.write(said);
+        let output = connection.exactly(length);
+        connection.write(output);
     });
     let authority = Authority::new();
     let running = Running::start(&gateway(&authority, &backend));
     let client = connect(&running, &authority);
-    let mut tunnel = ask(&client, "/");
+    let mut tunnel = send_request(&client, "/");
     tunnel.head();
     let body = "0123456789abcdef".repeat(length / 16);
     tunnel.say(&frame(DATA, body.as_bytes()));

@@ -26,10 +26,10 @@ fn no_field_of_a_stream_becomes_framing() {
         if !body.is_empty() {
             bytes.extend_from_slice(&frame(DATA, body.as_bytes()));
         }
-        let heard = client.raw(&bytes);
+        let received = client.raw(&bytes);
         if let Some(message) = &served {
-            let heard = heard.unwrap();
-            assert!(String::from_utf8_lossy(&heard).ends_with(&message.echoed()), "{name}: {heard:?}");
+            let received = received.unwrap();
+            assert!(String::from_utf8_lossy(&received).ends_with(&message.echoed()), "{name}: {received:?}");
         }
         assert_eq!(stage.recorder.taken(), served.into_iter().collect::<Vec<_>>(), "{name}");
         stage.bystander(name);

@@ -67,9 +67,9 @@ fn serve(mut stream: TcpStream, kept: &Mutex<Vec<Message>>) {
                 input.drain(..len);
                 let body = message.echoed();
                 // A response to HEAD has no body, and a Content-Length of 0.
-                let answer = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+                let response = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len());
                 kept.lock().unwrap().push(message);
-                if stream.write_all(answer.as_bytes()).is_err() {
+                if stream.write_all(response.as_bytes()).is_err() {
                     return;
                 }
             }

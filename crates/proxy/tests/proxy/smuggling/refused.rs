@@ -308,7 +308,7 @@ fn after_a_request() -> Vec<Exchange> {
             "POST /r HTTP/1.1\r\nHost: a\r\nContent-Length: 4\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
         ),
         ("bare LF", "GET /r HTTP/1.1\nHost: a\n\n"),
-        ("a body that nobody announced", "hello\r\n\r\n"),
+        ("an undeclared body", "hello\r\n\r\n"),
         ("a body that is a chunk", "0\r\n\r\n"),
     ];
     let first = "GET /0 HTTP/1.1\r\nHost: a\r\n\r\n";

@@ -3,7 +3,7 @@
 
 use std::sync::Mutex;
 
-use super::{answers, talk};
+use super::{collect_responses, talk};
 use crate::support::{Backend, Gateway, Running};
 
 /// A backend's response to a GET, and the body that the client may receive, if any.
@@ -45,7 +45,7 @@ fn heads() -> Vec<(&'static str, &'static str)> {
         ("a status of four digits", "HTTP/1.1 2000 OK\r\nContent-Length: 2\r\n\r\nhi"),
         ("a status below 100", "HTTP/1.1 099 OK\r\nContent-Length: 2\r\n\r\nhi"),
         (
-            "101 that nobody asked for",
+            "unsolicited 101",
             "HTTP/1.1 101 Switching Protocols\r\nUpgrade: x\r\nConnection: upgrade\r\n\r\nhi",
         ),
     ]
@@ -80,16 +80,16 @@ fn followed() -> Vec<(&'static str, &'static str, &'static str)> {
             "",
         ),
         (
-            "a second answer behind the first",
+            "a second response after the first",
             "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhiHTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nbad",
             "hi",
         ),
         (
-            "an answer with a body behind 204",
+            "a response with a body after 204",
             "HTTP/1.1 204 No Content\r\n\r\nHTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nbad",
             "",
         ),
-        ("an answer with a body behind 304", "HTTP/1.1 304 Not Modified\r\nContent-Length: 3\r\n\r\nbad", ""),
+        ("a response with a body after 304", "HTTP/1.1 304 Not Modified\r\nContent-Length: 3\r\n\r\nbad", ""),
         ("a body beyond its length", "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhi and more", "hi"),
         ("something behind the last chunk", "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n0\r\n\r\n", ""),
     ]
@@ -97,32 +97,33 @@ fn followed() -> Vec<(&'static str, &'static str, &'static str)> {
 
 #[test]
 fn an_ambiguous_response_is_no_response() {
-    let answer = std::sync::Arc::new(Mutex::new(""));
-    let script = std::sync::Arc::clone(&answer);
+    let response = std::sync::Arc::new(Mutex::new(""));
+    let script = std::sync::Arc::clone(&response);
     let backend = Backend::scripted(move |connection| {
         while let Some(head) = connection.request() {
             match head.starts_with("GET /bystander ") {
-                true => connection.answer("fine"),
+                true => connection.respond("fine"),
                 false => connection.write(*script.lock().unwrap()),
             }
         }
     });
     let running = Running::start(&Gateway::to(backend.address));
     for (name, bytes, believed) in cases() {
-        *answer.lock().unwrap() = bytes;
-        let heard = talk(running.address(), b"GET /x HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
+        *response.lock().unwrap() = bytes;
+        let received = talk(running.address(), b"GET /x HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
         match believed {
             Some(body) => {
-                let all = answers(&heard);
-                assert_eq!(all.len(), 1, "{name}: {heard:?}");
-                assert_eq!(all[0].1, body, "{name}: {heard:?}");
+                let all = collect_responses(&received);
+                assert_eq!(all.len(), 1, "{name}: {received:?}");
+                assert_eq!(all[0].1, body, "{name}: {received:?}");
             }
             None => {
                 // An error in the head gives 502. A later one can only abort the connection.
-                let refused = heard.starts_with("HTTP/1.1 502 ");
-                let cut = heard.is_empty() || heard.contains("chunked") && !heard.ends_with("0\r\n\r\n");
-                assert!(refused || cut, "{name}: {heard:?}");
-                assert!(heard.matches("HTTP/1.1 ").count() <= 1, "{name}: {heard:?}");
+                let refused = received.starts_with("HTTP/1.1 502 ");
+                let cut =
+                    received.is_empty() || received.contains("chunked") && !received.ends_with("0\r\n\r\n");
+                assert!(refused || cut, "{name}: {received:?}");
+                assert!(received.matches("HTTP/1.1 ").count() <= 1, "{name}: {received:?}");
             }
         }
         assert_eq!(running.client().get("a", "/bystander").body, "fine", "after {name}");

@@ -85,7 +85,7 @@ fn fields() -> Vec<Exchange> {
         get_with("a range", "Range: bytes=0-5\r\n"),
         get_with("a length of nothing", "Content-Length: 0\r\n"),
         // A token without effect. The whole list is dropped.
-        get_with("a Trailer that nobody sends", "Trailer: X\r\n"),
+        get_with("a declared trailer that is not sent", "Trailer: X\r\n"),
     ];
     let mut beyond = b"GET /f HTTP/1.1\r\nHost: a\r\nConnection: close\r\nX: ".to_vec();
     beyond.extend_from_slice(b"\xe4\xff\x80\r\n\r\n");

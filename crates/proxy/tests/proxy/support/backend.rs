@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
 
-use super::PATIENCE;
+use super::TEST_TIMEOUT;
 use super::client::Client;
 
 /// A backend.
@@ -41,7 +41,7 @@ impl Connection {
     }
 
     /// Responds with a body.
-    pub(crate) fn answer(&mut self, body: &str) {
+    pub(crate) fn respond(&mut self, body: &str) {
         self.write(format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len()));
     }
 
@@ -91,7 +91,7 @@ impl Backend {
         std::thread::spawn(move || {
             for stream in listener.incoming() {
                 let stream: TcpStream = stream.unwrap();
-                stream.set_read_timeout(Some(PATIENCE)).unwrap();
+                stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
                 stream.set_nodelay(true).unwrap();
                 let number = counted.fetch_add(1, Ordering::SeqCst);
                 let mut connection =
@@ -107,7 +107,7 @@ impl Backend {
     pub(crate) fn named(name: &'static str) -> Backend {
         Backend::scripted(move |connection| {
             while connection.request().is_some() {
-                connection.answer(name);
+                connection.respond(name);
             }
         })
     }
@@ -127,14 +127,14 @@ impl Backend {
         let backend = Backend::scripted(move |connection| {
             connection.request();
             gone.lock().unwrap().recv().unwrap();
-            connection.answer("late");
+            connection.respond("late");
         });
         (backend, go)
     }
 
     /// The head of the next request that came.
     pub(crate) fn head(&self) -> String {
-        self.heads.recv_timeout(PATIENCE).expect("a request in time")
+        self.heads.recv_timeout(TEST_TIMEOUT).expect("a request in time")
     }
 
     /// Whether no unread request has arrived.
@@ -149,7 +149,7 @@ impl Backend {
 }
 
 /// An address that refuses connections.
-pub(crate) fn nobody() -> SocketAddr {
+pub(crate) fn closed_port() -> SocketAddr {
     let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
     listener.local_addr().unwrap()
 }

@@ -3,7 +3,7 @@
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 
-use super::PATIENCE;
+use super::TEST_TIMEOUT;
 
 /// A connection to the proxy.
 pub(crate) struct Client<S = TcpStream> {
@@ -13,7 +13,7 @@ pub(crate) struct Client<S = TcpStream> {
 
 /// A complete response.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Answer {
+pub(crate) struct TestResponse {
     pub(crate) status: u16,
     /// Names in lower case.
     pub(crate) headers: Vec<(String, String)>,
@@ -22,7 +22,7 @@ pub(crate) struct Answer {
     pub(crate) trailers: Vec<String>,
 }
 
-impl Answer {
+impl TestResponse {
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(found, _)| found == name).map(|(_, value)| value.as_str())
     }
@@ -31,7 +31,7 @@ impl Answer {
 impl Client {
     pub(crate) fn connect(address: SocketAddr) -> Client {
         let stream = TcpStream::connect(address).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
         stream.set_nodelay(true).unwrap();
         Client::over(stream)
     }
@@ -54,7 +54,7 @@ impl<S: Read + Write> Client<S> {
 
     fn fill(&mut self) -> usize {
         let mut buffer = [0; 16 * 1024];
-        let read = self.stream.read(&mut buffer).expect("an answer in time");
+        let read = self.stream.read(&mut buffer).expect("a response in time");
         self.input.extend_from_slice(&buffer[..read]);
         read
     }
@@ -97,7 +97,7 @@ impl<S: Read + Write> Client<S> {
     }
 
     /// The next response's head.
-    pub(crate) fn head(&mut self) -> Answer {
+    pub(crate) fn head(&mut self) -> TestResponse {
         let head = self.until("\r\n\r\n");
         let mut lines = head.trim_end().split("\r\n");
         let status = lines.next().unwrap();
@@ -107,24 +107,29 @@ impl<S: Read + Write> Client<S> {
             let (name, value) = line.split_once(':').unwrap();
             (name.to_ascii_lowercase(), value.trim().to_owned())
         };
-        Answer { status, headers: lines.map(header).collect(), body: String::new(), trailers: Vec::new() }
+        TestResponse {
+            status,
+            headers: lines.map(header).collect(),
+            body: String::new(),
+            trailers: Vec::new(),
+        }
     }
 
     /// The next response, to a request that is not HEAD.
-    pub(crate) fn answer(&mut self) -> Answer {
-        let mut answer = self.head();
-        if matches!(answer.status, 100..=199 | 204 | 304) {
-            return answer;
+    pub(crate) fn read_response(&mut self) -> TestResponse {
+        let mut response = self.head();
+        if matches!(response.status, 100..=199 | 204 | 304) {
+            return response;
         }
-        if let Some(length) = answer.header("content-length") {
+        if let Some(length) = response.header("content-length") {
             let length = length.parse().unwrap();
-            answer.body = self.exactly(length);
-        } else if answer.header("transfer-encoding") == Some("chunked") {
-            (answer.body, answer.trailers) = self.chunks();
+            response.body = self.exactly(length);
+        } else if response.header("transfer-encoding") == Some("chunked") {
+            (response.body, response.trailers) = self.chunks();
         } else {
-            answer.body = self.rest();
+            response.body = self.rest();
         }
-        answer
+        response
     }
 
     fn chunks(&mut self) -> (String, Vec<String>) {
@@ -148,8 +153,8 @@ impl<S: Read + Write> Client<S> {
     }
 
     /// The next response to GET of a path.
-    pub(crate) fn get(&mut self, host: &str, path: &str) -> Answer {
+    pub(crate) fn get(&mut self, host: &str, path: &str) -> TestResponse {
         self.send(format!("GET {path} HTTP/1.1\r\nHost: {host}\r\n\r\n"));
-        self.answer()
+        self.read_response()
     }
 }

@@ -16,7 +16,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use super::PATIENCE;
+use super::TEST_TIMEOUT;
 use super::tls::Authority;
 
 /// A connection to the proxy by prior knowledge.
@@ -28,13 +28,13 @@ pub(crate) struct Http2 {
 
 /// A complete response.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct TestResponse {
     pub(crate) head: Response<()>,
     pub(crate) body: Bytes,
     pub(crate) trailers: Option<HeaderMap>,
 }
 
-impl Answer {
+impl TestResponse {
     pub(crate) fn status(&self) -> u16 {
         self.head.status().as_u16()
     }
@@ -43,7 +43,7 @@ impl Answer {
 /// Runs an HTTP/2 test.
 pub(crate) fn run(test: impl Future<Output = ()>) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    runtime.block_on(async { tokio::time::timeout(PATIENCE * 2, test).await.expect("in time") });
+    runtime.block_on(async { tokio::time::timeout(TEST_TIMEOUT * 2, test).await.expect("in time") });
 }
 
 impl Http2 {
@@ -84,12 +84,12 @@ impl Http2 {
         self.send.is_extended_connect_protocol_enabled()
     }
 
-    pub(crate) async fn send(&mut self, request: Request<()>) -> Result<Answer, h2::Error> {
-        let (answer, _) = self.begin(request, true).await;
-        whole(answer.await?).await
+    pub(crate) async fn send(&mut self, request: Request<()>) -> Result<TestResponse, h2::Error> {
+        let (response, _) = self.begin(request, true).await;
+        whole(response.await?).await
     }
 
-    pub(crate) async fn get(&mut self, host: &str, path: &str) -> Answer {
+    pub(crate) async fn get(&mut self, host: &str, path: &str) -> TestResponse {
         self.send(get(host, path)).await.unwrap()
     }
 }
@@ -107,8 +107,8 @@ pub(crate) fn get(host: &str, path: &str) -> Request<()> {
 }
 
 /// Reads a response to its end.
-pub(crate) async fn whole(answer: Response<RecvStream>) -> Result<Answer, h2::Error> {
-    let (parts, mut stream) = answer.into_parts();
+pub(crate) async fn whole(response: Response<RecvStream>) -> Result<TestResponse, h2::Error> {
+    let (parts, mut stream) = response.into_parts();
     let mut body = Vec::new();
     while let Some(data) = stream.data().await {
         let data = data?;
@@ -116,7 +116,7 @@ pub(crate) async fn whole(answer: Response<RecvStream>) -> Result<Answer, h2::Er
         body.extend_from_slice(&data);
     }
     let trailers = stream.trailers().await?;
-    Ok(Answer { head: Response::from_parts(parts, ()), body: body.into(), trailers })
+    Ok(TestResponse { head: Response::from_parts(parts, ()), body: body.into(), trailers })
 }
 
 /// A frame: type, flags, stream, payload.
@@ -150,25 +150,25 @@ pub(crate) fn goaway(mut bytes: &[u8]) -> Option<u32> {
 }
 
 /// Sends these bytes and returns everything received until the connection closes.
-pub(crate) fn shout(address: SocketAddr, bytes: &[u8]) -> Vec<u8> {
+pub(crate) fn send_raw(address: SocketAddr, bytes: &[u8]) -> Vec<u8> {
     let mut stream = std::net::TcpStream::connect(address).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
     stream.set_write_timeout(Some(Duration::from_secs(5))).unwrap();
     let mut writer = stream.try_clone().unwrap();
     let bytes = bytes.to_vec();
     let writing = std::thread::spawn(move || drop(writer.write_all(&bytes)));
-    let mut heard = Vec::new();
+    let mut received = Vec::new();
     let mut buffer = [0; 4096];
     loop {
         match stream.read(&mut buffer) {
             Ok(0) => break,
-            Ok(read) => heard.extend_from_slice(&buffer[..read]),
+            Ok(read) => received.extend_from_slice(&buffer[..read]),
             Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => panic!("still open"),
             Err(_) => break,
         }
     }
     writing.join().unwrap();
-    heard
+    received
 }
 
 /// A connection that sends raw frames.
@@ -181,7 +181,7 @@ impl Raw {
     /// With these SETTINGS.
     pub(crate) fn connect(address: SocketAddr, settings: &[u8]) -> Raw {
         let stream = std::net::TcpStream::connect(address).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
         let mut raw = Raw { stream, heard: Vec::new() };
         raw.send(&[b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec(), frame(4, 0, 0, settings)].concat());
         raw

@@ -28,7 +28,7 @@ pub(crate) struct Http2Backend {
 }
 
 /// A request as a handler gets it.
-pub(crate) struct Asked {
+pub(crate) struct IncomingRequest {
     pub(crate) request: Request<RecvStream>,
     pub(crate) respond: SendResponse<Bytes>,
     /// Which connection and which stream of the backend this is, from 0.
@@ -36,11 +36,11 @@ pub(crate) struct Asked {
     pub(crate) stream: usize,
 }
 
-impl Asked {
+impl IncomingRequest {
     /// Responds with a body.
-    pub(crate) fn answer(mut self, body: impl Into<Bytes>) {
-        let mut answer = self.respond.send_response(Response::new(()), false).unwrap();
-        answer.send_data(body.into(), true).unwrap();
+    pub(crate) fn respond(mut self, body: impl Into<Bytes>) {
+        let mut response = self.respond.send_response(Response::new(()), false).unwrap();
+        response.send_data(body.into(), true).unwrap();
     }
 
     /// The whole body of the request.
@@ -59,7 +59,7 @@ impl Http2Backend {
     /// Every request is handled in a task of its own.
     pub(crate) fn handling<F: Future<Output = ()> + Send + 'static>(
         settings: &Builder,
-        handle: impl Fn(Asked) -> F + Clone + Send + 'static,
+        handle: impl Fn(IncomingRequest) -> F + Clone + Send + 'static,
     ) -> Http2Backend {
         Http2Backend::serving(settings, None, move |connection, number, streams| {
             let handle = handle.clone();
@@ -70,13 +70,13 @@ impl Http2Backend {
     /// Responds to every request over TLS with its name.
     pub(crate) fn over_tls(mut config: ServerConfig, name: &'static str) -> Http2Backend {
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-        Http2Backend::handling_over_tls(config, move |asked| async move { asked.answer(name) })
+        Http2Backend::handling_over_tls(config, move |requested| async move { requested.respond(name) })
     }
 
     /// Every request is handled in a task of its own, over TLS.
     pub(crate) fn handling_over_tls<F: Future<Output = ()> + Send + 'static>(
         config: ServerConfig,
-        handle: impl Fn(Asked) -> F + Clone + Send + 'static,
+        handle: impl Fn(IncomingRequest) -> F + Clone + Send + 'static,
     ) -> Http2Backend {
         Http2Backend::serving(&Builder::new(), Some(config), move |connection, number, streams| {
             let handle = handle.clone();
@@ -123,7 +123,7 @@ impl Http2Backend {
 
     /// Responds to every request with its name.
     pub(crate) fn named(name: &'static str) -> Http2Backend {
-        Http2Backend::handling(&Builder::new(), move |asked| async move { asked.answer(name) })
+        Http2Backend::handling(&Builder::new(), move |requested| async move { requested.respond(name) })
     }
 
     /// How many connections were accepted.
@@ -142,10 +142,10 @@ pub(crate) async fn requests<F: Future<Output = ()> + Send + 'static>(
     mut connection: Http2Connection,
     number: usize,
     streams: &AtomicUsize,
-    handle: impl Fn(Asked) -> F,
+    handle: impl Fn(IncomingRequest) -> F,
 ) {
     while let Some(Ok((request, respond))) = connection.accept().await {
         let stream = streams.fetch_add(1, Ordering::SeqCst);
-        tokio::spawn(handle(Asked { request, respond, connection: number, stream }));
+        tokio::spawn(handle(IncomingRequest { request, respond, connection: number, stream }));
     }
 }

@@ -14,9 +14,9 @@ use quinn::{ConnectionError, Endpoint, VarInt};
 use rustls::client::ClientConfig;
 use tokio::runtime::Runtime;
 
-use super::PATIENCE;
+use super::TEST_TIMEOUT;
 
-pub(crate) use self::bare::{Bare, Dialogue, frame, section};
+pub(crate) use self::bare::{Bare, RawStream, frame, section};
 
 type Requests = h3::client::SendRequest<h3_quinn::OpenStreams, Bytes>;
 
@@ -59,14 +59,14 @@ impl std::ops::Deref for Http3 {
 
 /// A response.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct TestResponse {
     pub(crate) status: u16,
     pub(crate) head: HeaderMap,
     pub(crate) body: Vec<u8>,
     pub(crate) trailers: Option<HeaderMap>,
 }
 
-impl Answer {
+impl TestResponse {
     pub(crate) fn text(&self) -> &str {
         std::str::from_utf8(&self.body).unwrap()
     }
@@ -142,7 +142,8 @@ impl Http3 {
         let name = name.to_owned();
         std::thread::spawn(move || {
             let connecting = async {
-                tokio::time::timeout(PATIENCE / 10, quic(address, &name, config, Settings::default())).await
+                tokio::time::timeout(TEST_TIMEOUT / 10, quic(address, &name, config, Settings::default()))
+                    .await
             };
             drop(runtime().block_on(connecting));
         });
@@ -175,12 +176,12 @@ impl Http3 {
         request: Request<()>,
         body: &[u8],
         trailers: Option<HeaderMap>,
-    ) -> Result<Answer, h3::error::StreamError> {
+    ) -> Result<TestResponse, h3::error::StreamError> {
         self.run(self.exchanged(request, body, trailers))
     }
 
     /// The same while the client's port keeps changing. Also returns the number of changes.
-    pub(crate) fn exchange_moving(&self, request: Request<()>, body: &[u8]) -> (Answer, usize) {
+    pub(crate) fn exchange_moving(&self, request: Request<()>, body: &[u8]) -> (TestResponse, usize) {
         let moves = std::cell::Cell::new(0);
         let moving = async {
             loop {
@@ -189,13 +190,13 @@ impl Http3 {
                 moves.set(moves.get() + 1);
             }
         };
-        let answer = self.run(async {
+        let response = self.run(async {
             tokio::select! {
-                answer = self.exchanged(request, body, None) => answer.unwrap(),
+                response = self.exchanged(request, body, None) => response.unwrap(),
                 () = moving => unreachable!(),
             }
         });
-        (answer, moves.get())
+        (response, moves.get())
     }
 
     fn exchanged(
@@ -203,7 +204,7 @@ impl Http3 {
         request: Request<()>,
         body: &[u8],
         trailers: Option<HeaderMap>,
-    ) -> impl Future<Output = Result<Answer, h3::error::StreamError>> + use<> {
+    ) -> impl Future<Output = Result<TestResponse, h3::error::StreamError>> + use<> {
         let mut requests = self.requests.clone();
         let body = Bytes::copy_from_slice(body);
         async move {
@@ -219,14 +220,14 @@ impl Http3 {
                 send.finish().await
             };
             let receiving = async move {
-                let answer: Response<()> = receive.recv_response().await?;
+                let response: Response<()> = receive.recv_response().await?;
                 let mut body = Vec::new();
                 while let Some(mut data) = receive.recv_data().await? {
                     body.extend_from_slice(&data.copy_to_bytes(data.remaining()));
                 }
                 let trailers = receive.recv_trailers().await?;
-                let (parts, ()) = answer.into_parts();
-                Ok(Answer { status: parts.status.as_u16(), head: parts.headers, body, trailers })
+                let (parts, ()) = response.into_parts();
+                Ok(TestResponse { status: parts.status.as_u16(), head: parts.headers, body, trailers })
             };
             let (sent, received) = tokio::join!(sending, receiving);
             let _: Result<(), h3::error::StreamError> = sent; // the response may arrive before the request ends
@@ -234,7 +235,7 @@ impl Http3 {
         }
     }
 
-    pub(crate) fn get(&self, host: &str, path: &str) -> Answer {
+    pub(crate) fn get(&self, host: &str, path: &str) -> TestResponse {
         self.exchange(request("GET", host, path), b"", None).unwrap()
     }
 

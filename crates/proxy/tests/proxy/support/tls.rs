@@ -17,7 +17,7 @@ use rustls::sign::SingleCertAndKey;
 use rustls::{StreamOwned, SupportedProtocolVersion};
 use rustls_pki_types::ServerName;
 
-use super::PATIENCE;
+use super::TEST_TIMEOUT;
 use super::client::Client;
 use super::model::origin;
 
@@ -168,7 +168,7 @@ pub(crate) fn connect(address: SocketAddr, name: &str, config: ClientConfig) -> 
 }
 
 pub(crate) fn secure(mut stream: TcpStream, name: &str, config: ClientConfig) -> io::Result<TlsClient> {
-    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(TEST_TIMEOUT))?;
     stream.set_nodelay(true)?;
     let name = ServerName::try_from(name.to_owned()).unwrap();
     let mut connection = ClientConnection::new(Arc::new(config), name).unwrap();

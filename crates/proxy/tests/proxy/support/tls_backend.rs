@@ -11,7 +11,7 @@ use rustls::server::{ServerConfig, ServerConnection};
 use rustls::sign::SingleCertAndKey;
 use rustls::{HandshakeKind, StreamOwned};
 
-use super::PATIENCE;
+use super::TEST_TIMEOUT;
 use super::client::Client;
 use super::tls::Authority;
 
@@ -35,12 +35,12 @@ type Stream = StreamOwned<ServerConnection, TcpStream>;
 
 impl TlsBackend {
     pub(crate) fn named(name: &'static str, certificate: &Certificate) -> TlsBackend {
-        TlsBackend::with(config(certificate, None), answering(name))
+        TlsBackend::with(config(certificate, None), responding(name))
     }
 
     /// A backend that requires a client certificate from a CA.
     pub(crate) fn guarded(name: &'static str, certificate: &Certificate, by: &Authority) -> TlsBackend {
-        TlsBackend::with(config(certificate, Some(by)), answering(name))
+        TlsBackend::with(config(certificate, Some(by)), responding(name))
     }
 
     /// Serves every connection by a script.
@@ -56,7 +56,7 @@ impl TlsBackend {
             for stream in listener.incoming() {
                 let (config, script, sender) = (Arc::clone(&config), Arc::clone(&script), sender.clone());
                 let stream = stream.unwrap();
-                stream.set_read_timeout(Some(PATIENCE)).unwrap();
+                stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
                 std::thread::spawn(move || {
                     if let Some(stream) = handshake(config, stream, &sender) {
                         script(&mut Client::over(stream));
@@ -69,12 +69,12 @@ impl TlsBackend {
 
     /// The next handshake, which must have succeeded.
     pub(crate) fn handshake(&self) -> Handshake {
-        self.seen.recv_timeout(PATIENCE).expect("a connection in time").expect("a handshake")
+        self.seen.recv_timeout(TEST_TIMEOUT).expect("a connection in time").expect("a handshake")
     }
 
     /// Why the next handshake failed.
     pub(crate) fn failure(&self) -> String {
-        self.seen.recv_timeout(PATIENCE).expect("a connection in time").expect_err("no handshake")
+        self.seen.recv_timeout(TEST_TIMEOUT).expect("a connection in time").expect_err("no handshake")
     }
 
     /// Whether no unread handshake has been recorded.
@@ -83,7 +83,7 @@ impl TlsBackend {
     }
 }
 
-fn answering(name: &'static str) -> impl Fn(&mut Client<Stream>) {
+fn responding(name: &'static str) -> impl Fn(&mut Client<Stream>) {
     move |client| {
         while request(client) {
             let len = name.len();

@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 
-use super::PATIENCE;
+use super::TEST_TIMEOUT;
 
 /// The maximum datagram size.
 const DATAGRAM: usize = 2048;
@@ -38,12 +38,12 @@ impl UdpRelay {
 
     /// The next datagram that has passed, once more.
     pub(crate) fn passed(&self) -> Vec<u8> {
-        self.passed.recv_timeout(PATIENCE).unwrap()
+        self.passed.recv_timeout(TEST_TIMEOUT).unwrap()
     }
 
     /// The next datagram that was held up.
     pub(crate) fn held(&self) -> Vec<u8> {
-        self.held.recv_timeout(PATIENCE).unwrap()
+        self.held.recv_timeout(TEST_TIMEOUT).unwrap()
     }
 
     /// Sends a datagram to the server from the client's address.

@@ -72,10 +72,10 @@ impl Checker {
         store.apply(proxy.into_iter().map(Change::Put));
         store.apply(others.iter().flat_map(|one| objects(one).unwrap()).map(Change::Put));
         let resolved = resolve(&store, &self.engine);
-        let said = resolved.diagnostics.get(&key_of("EnvoyProxy/p").unwrap());
-        let diagnostics = said.iter().flat_map(|said| said.iter()).map(|said| {
-            let path = said.path.to_string();
-            (said.rule.code.to_owned(), path.strip_prefix("spec.").unwrap_or(&path).to_owned())
+        let output = resolved.diagnostics.get(&key_of("EnvoyProxy/p").unwrap());
+        let diagnostics = output.iter().flat_map(|output| output.iter()).map(|output| {
+            let path = output.path.to_string();
+            (output.rule.code.to_owned(), path.strip_prefix("spec.").unwrap_or(&path).to_owned())
         });
         Some(Checked { spec: spec.clone(), diagnostics: diagnostics.collect() })
     }

@@ -46,20 +46,20 @@ impl Row {
     /// The row's entry for an engine.
     pub(super) fn on(&self, engine: &str) -> Option<Seen<'_>> {
         let usual = if engine.starts_with("envoy") { "envoy" } else { "native" };
-        let said = self.seen.get(engine).or_else(|| self.seen.get(usual))?;
-        Some(seen(said))
+        let output = self.seen.get(engine).or_else(|| self.seen.get(usual))?;
+        Some(seen(output))
     }
 }
 
-fn seen(said: &str) -> Seen<'_> {
-    match said {
+fn seen(output: &str) -> Seen<'_> {
+    match output {
         "refused" => Seen::Refused,
         "chooses" => Seen::Chooses,
-        _ if said.starts_with("PC") => {
-            let code = said.strip_suffix(" above");
-            Seen::Named { code: code.unwrap_or(said), above: code.is_some() }
+        _ if output.starts_with("PC") => {
+            let code = output.strip_suffix(" above");
+            Seen::Named { code: code.unwrap_or(output), above: code.is_some() }
         }
-        _ => Seen::Test(said),
+        _ => Seen::Test(output),
     }
 }
 
@@ -81,8 +81,8 @@ impl Table {
 
     /// Reports properties without a row, unknown fields, and tests that are missing or do not mention their field.
     pub(super) fn errors(&self, leaves: &[String]) -> Vec<String> {
-        let unsaid = leaves.iter().filter(|leaf| self.row_of(leaf).is_none());
-        let mut errors: Vec<String> = unsaid.map(|leaf| format!("{leaf} is in no row")).collect();
+        let absent_text = leaves.iter().filter(|leaf| self.row_of(leaf).is_none());
+        let mut errors: Vec<String> = absent_text.map(|leaf| format!("{leaf} is in no row")).collect();
         let strange = self.fields().filter(|(field, _)| !leaves.iter().any(|leaf| below(leaf, field)));
         errors.extend(strange.map(|(field, _)| format!("{field} is no property")));
         let texts: BTreeMap<&str, String> =
@@ -91,7 +91,9 @@ impl Table {
             let Some((field, row)) = self.row_of(leaf) else { continue };
             let names = last_names(if row.whole { field } else { leaf });
             errors.extend(
-                row.seen.values().filter_map(|said| Some(format!("{leaf}: {}", lacks(said, names, &texts)?))),
+                row.seen
+                    .values()
+                    .filter_map(|output| Some(format!("{leaf}: {}", lacks(output, names, &texts)?))),
             );
         }
         errors
@@ -99,8 +101,8 @@ impl Table {
 }
 
 /// Why a test does not cover the field with these names.
-fn lacks(said: &str, names: (&str, &str), texts: &BTreeMap<&str, String>) -> Option<String> {
-    let Seen::Test(test) = seen(said) else { return None };
+fn lacks(output: &str, names: (&str, &str), texts: &BTreeMap<&str, String>) -> Option<String> {
+    let Seen::Test(test) = seen(output) else { return None };
     let Some((file, test)) = test.split_once(": ") else { return Some(format!("{test} names no file")) };
     let Some(text) = texts.get(file) else { return Some(format!("{file} is no file")) };
     if ![format!("fn {test}("), format!("name: {test}\n")].iter().any(|line| text.contains(line)) {

@@ -56,8 +56,8 @@ proptest! {
         name in "[aé%&=]{1,3}", text in "[a1é%&= ]{0,3}", query in "([aé1&=]|%61|%C3|%a9|%25|%26|%3d|%|%6){0,12}",
     ) {
         let value = ValueMatch::Exact(text.as_str().into());
-        let wanted = QueryMatch { name: name.as_str().into(), value: value.clone() };
-        let expression = query::expression(&wanted).unwrap();
+        let expected = QueryMatch { name: name.as_str().into(), value: value.clone() };
+        let expression = query::expression(&expected).unwrap();
         let path = format!("/x?{query}");
         prop_assert_eq!(takes(&expression, &path), meant(&name, &value, &query), "{} {}", path, expression);
     }
@@ -68,8 +68,8 @@ proptest! {
         query in "([ab12&=]|%61|%31|%26|%3D|%25){0,8}",
     ) {
         let value = ValueMatch::Regex(Pattern::new(pattern).unwrap());
-        let wanted = QueryMatch { name: "a".into(), value: value.clone() };
-        let expression = query::expression(&wanted).unwrap();
+        let expected = QueryMatch { name: "a".into(), value: value.clone() };
+        let expression = query::expression(&expected).unwrap();
         prop_assert_eq!(takes(&expression, &format!("/?{query}")), meant("a", &value, &query), "{}", query);
     }
 }

@@ -52,7 +52,7 @@ impl Request {
     pub(super) async fn send(&self) -> Result<Response, String> {
         match timeout(TIMEOUT, self.exchange()).await {
             Ok(answer) => answer.map_err(|error| error.to_string())?,
-            Err(_) => Err(format!("no answer within {TIMEOUT:?}")),
+            Err(_) => Err(format!("no response within {TIMEOUT:?}")),
         }
     }
 
@@ -80,9 +80,9 @@ async fn letter(
 ) -> std::io::Result<Result<u8, String>> {
     let request = format!("GET / HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).await?;
-    let mut answer = Vec::new();
-    stream.read_to_end(&mut answer).await?;
-    match answer.as_slice() {
+    let mut response = Vec::new();
+    stream.read_to_end(&mut response).await?;
+    match response.as_slice() {
         [head @ .., letter] if head.starts_with(b"HTTP/1.1 200 ") && head.ends_with(b"\r\n\r\n") => {
             Ok(Ok(*letter))
         }

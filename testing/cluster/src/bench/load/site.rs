@@ -129,15 +129,15 @@ impl Site {
                 }
                 (turning, moving) => {
                     in_a_row = 0;
-                    let letters =
-                        [turning, moving].map(|answer| answer.map(|answer| char::from(answer.letter)));
+                    let letters = [turning, moving]
+                        .map(|response| response.map(|response| char::from(response.letter)));
                     last = format!("{letters:?}");
                     sleep(Duration::from_millis(20)).await;
                 }
             }
             if began.elapsed() > limit {
-                let wanted = self.letters.map(char::from);
-                return Err(Error::Measurement(format!("not {wanted:?} after {limit:?}: {last}")));
+                let expected = self.letters.map(char::from);
+                return Err(Error::Measurement(format!("not {expected:?} after {limit:?}: {last}")));
             }
         }
         Ok(())

@@ -146,8 +146,8 @@ async fn pre_stop(container: &Container, target: &Target) {
     if let Some(pause) = &hook.sleep {
         return sleep(Duration::from_secs(u64::try_from(pause.seconds).unwrap_or_default())).await;
     }
-    let asked = Probe { exec: hook.exec.clone(), http_get: hook.http_get.clone(), ..Probe::default() };
-    if let Err(message) = target.run_probe(&asked).await {
+    let requested = Probe { exec: hook.exec.clone(), http_get: hook.http_get.clone(), ..Probe::default() };
+    if let Err(message) = target.run_probe(&requested).await {
         tracing::info!(container = %container.name, message, "the preStop hook failed");
     }
 }

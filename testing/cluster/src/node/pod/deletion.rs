@@ -23,7 +23,7 @@ pub(super) async fn run_until_deleted(
     life: impl Future<Output = ()>,
 ) -> End {
     let mut life = pin!(life);
-    let (mut finished, mut asked) = (false, false);
+    let (mut finished, mut requested) = (false, false);
     pod.mark_changed();
     loop {
         tokio::select! {
@@ -32,7 +32,7 @@ pub(super) async fn run_until_deleted(
                 Ok(()) => {
                     let grace = grace(&pod.borrow_and_update());
                     if grace.is_some() {
-                        asked = true;
+                        requested = true;
                         stop.send_replace(grace);
                     }
                 }
@@ -45,7 +45,7 @@ pub(super) async fn run_until_deleted(
                 }
             },
         }
-        if finished && asked {
+        if finished && requested {
             return End::DeletionRequested;
         }
     }

@@ -63,16 +63,16 @@ async fn exchange(
     request: Request<Empty<Bytes>>,
 ) -> hyper::Result<u16> {
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-    let mut answer = std::pin::pin!(sender.send_request(request));
+    let mut response = std::pin::pin!(sender.send_request(request));
     let mut connection = std::pin::pin!(connection);
-    let answer = tokio::select! {
-        answer = &mut answer => answer?,
+    let response = tokio::select! {
+        response = &mut response => response?,
         ended = &mut connection => {
             ended?;
-            answer.await?
+            response.await?
         }
     };
-    Ok(answer.status().as_u16())
+    Ok(response.status().as_u16())
 }
 
 fn connector() -> Result<TlsConnector, String> {
@@ -173,8 +173,8 @@ mod tests {
         ] {
             let serving = async { answer(listener.accept().await.unwrap().0, status).await };
             let action = action("HTTP");
-            let (asked, head) = tokio::join!(get("127.0.0.1", port, &action), serving);
-            assert_eq!(asked, expected);
+            let (requested, head) = tokio::join!(get("127.0.0.1", port, &action), serving);
+            assert_eq!(requested, expected);
             assert!(head.starts_with("GET /ready?now HTTP/1.1\r\n"), "{head}");
             assert!(head.contains(&format!("\r\nhost: 127.0.0.1:{port}\r\n")), "{head}");
         }
@@ -198,7 +198,7 @@ mod tests {
             answer(stream, "200 OK").await
         };
         let action = action("HTTPS");
-        let (asked, _) = tokio::join!(get("127.0.0.1", port, &action), serving);
-        assert_eq!(asked, Ok(()));
+        let (requested, _) = tokio::join!(get("127.0.0.1", port, &action), serving);
+        assert_eq!(requested, Ok(()));
     }
 }

@@ -30,10 +30,13 @@ mod tests {
     #[test]
     fn a_threshold_is_reported_once_after_enough_consecutive_results() {
         let mut streak = Streak::new(1, 3);
-        let answers = [false, false, true, true, false, false, false, false, true];
-        let verdicts = answers.map(|answer| streak.record(answer));
+        let responses = [false, false, true, true, false, false, false, false, true];
+        let verdicts = responses.map(|response| streak.record(response));
         assert_eq!(verdicts, [false, false, true, false, false, false, true, false, true]);
         let mut slow = Streak::new(2, 1);
-        assert_eq!([true, false, true, true].map(|answer| slow.record(answer)), [false, true, false, true]);
+        assert_eq!(
+            [true, false, true, true].map(|response| slow.record(response)),
+            [false, true, false, true]
+        );
     }
 }

@@ -39,8 +39,8 @@ async fn renew(
 ) {
     let request = request(pod, &claim);
     loop {
-        let answer = accounts.create_token_request(account, &PostParams::default(), &request).await;
-        let wait = match answer.map(|answer| answer.status.and_then(|status| status.token)) {
+        let response = accounts.create_token_request(account, &PostParams::default(), &request).await;
+        let wait = match response.map(|response| response.status.and_then(|status| status.token)) {
             Ok(Some(token)) => {
                 inputs.send_modify(|inputs| {
                     inputs.tokens.insert(claim.clone(), token);

@@ -30,8 +30,9 @@ impl Audit {
     /// The writes since the last call, except Lease renewals.
     pub(crate) fn writes(&mut self, cluster: &Cluster) -> Vec<AuditEvent> {
         let mut new_events = self.new_events(cluster);
-        new_events
-            .retain(|asked| !matches!(&*asked.verb, "get" | "list" | "watch") && asked.resource != "leases");
+        new_events.retain(|requested| {
+            !matches!(&*requested.verb, "get" | "list" | "watch") && requested.resource != "leases"
+        });
         new_events
     }
 }

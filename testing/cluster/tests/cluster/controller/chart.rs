@@ -76,7 +76,7 @@ spec:
     );
     fixture.cluster.apply(&site).unwrap();
     let address = fixture.address(SITE, "web").await;
-    wait_for_async("a request is answered", async || {
+    wait_for_async("a request is served", async || {
         get(&address, BYSTANDER, "/").await.ok().filter(|(status, _)| *status == 200)
     })
     .await;

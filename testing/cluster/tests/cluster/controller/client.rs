@@ -34,17 +34,17 @@ pub(crate) async fn get_with(
         let mut stream = TcpStream::connect((address, 80)).await?;
         let request = format!("GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n{headers}\r\n");
         stream.write_all(request.as_bytes()).await?;
-        let mut answer = Vec::new();
-        stream.read_to_end(&mut answer).await?;
-        Ok::<_, std::io::Error>(String::from_utf8_lossy(&answer).into_owned())
+        let mut response = Vec::new();
+        stream.read_to_end(&mut response).await?;
+        Ok::<_, std::io::Error>(String::from_utf8_lossy(&response).into_owned())
     };
-    let answer = match timeout(TIMEOUT, exchange).await {
-        Ok(answer) => answer.map_err(|error| error.to_string())?,
-        Err(_) => return Err(format!("no answer within {TIMEOUT:?}")),
+    let response = match timeout(TIMEOUT, exchange).await {
+        Ok(response) => response.map_err(|error| error.to_string())?,
+        Err(_) => return Err(format!("no response within {TIMEOUT:?}")),
     };
-    let status = answer.split(' ').nth(1).and_then(|status| status.parse().ok());
-    let body = answer.split_once("\r\n\r\n").map(|(_, body)| body.to_owned()).unwrap_or_default();
-    status.map(|status| (status, body)).ok_or_else(|| format!("no HTTP: {answer:?}"))
+    let status = response.split(' ').nth(1).and_then(|status| status.parse().ok());
+    let body = response.split_once("\r\n\r\n").map(|(_, body)| body.to_owned()).unwrap_or_default();
+    status.map(|status| (status, body)).ok_or_else(|| format!("no HTTP: {response:?}"))
 }
 
 /// A client that repeats one request, each time on a new connection.
@@ -102,7 +102,7 @@ impl EchoConnection {
         kept.stream.write_all(request.as_bytes()).await.map_err(|error| error.to_string())?;
         let mut head = Vec::new();
         while !head.ends_with(b"\r\n\r\n") {
-            let byte = timeout(TIMEOUT, kept.stream.read_u8()).await.map_err(|_| "no answer".to_owned())?;
+            let byte = timeout(TIMEOUT, kept.stream.read_u8()).await.map_err(|_| "no response".to_owned())?;
             head.push(byte.map_err(|error| error.to_string())?);
         }
         let head = String::from_utf8_lossy(&head).into_owned();
@@ -113,13 +113,13 @@ impl EchoConnection {
     pub(crate) async fn echo(&mut self, word: &str) -> Result<(), String> {
         let exchange = async {
             self.stream.write_all(word.as_bytes()).await?;
-            let mut answer = vec![0; word.len()];
-            self.stream.read_exact(&mut answer).await?;
-            Ok::<_, std::io::Error>(String::from_utf8_lossy(&answer).into_owned())
+            let mut response = vec![0; word.len()];
+            self.stream.read_exact(&mut response).await?;
+            Ok::<_, std::io::Error>(String::from_utf8_lossy(&response).into_owned())
         };
         match timeout(TIMEOUT, exchange).await {
-            Ok(Ok(answer)) if answer == word => Ok(()),
-            Ok(Ok(answer)) => Err(format!("{word} came back as {answer}")),
+            Ok(Ok(response)) if response == word => Ok(()),
+            Ok(Ok(response)) => Err(format!("{word} came back as {response}")),
             Ok(Err(error)) => Err(format!("{word}: {error}")),
             Err(_) => Err(format!("{word} did not come back within {TIMEOUT:?}")),
         }
@@ -139,15 +139,15 @@ pub(crate) async fn echoes(address: std::net::Ipv4Addr) -> u16 {
 }
 
 async fn give_back(mut stream: TcpStream) -> std::io::Result<()> {
-    let mut heard = vec![0; 4096];
+    let mut received = vec![0; 4096];
     loop {
-        let read = stream.read(&mut heard).await?;
-        match &heard[..read] {
+        let read = stream.read(&mut received).await?;
+        match &received[..read] {
             [] => return Ok(()),
             [b'G', b'E', b'T', ..] => {
-                let answer =
+                let response =
                     "HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n";
-                stream.write_all(answer.as_bytes()).await?;
+                stream.write_all(response.as_bytes()).await?;
             }
             said => stream.write_all(said).await?,
         }

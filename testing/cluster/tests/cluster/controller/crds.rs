@@ -61,14 +61,14 @@ async fn crd_changes_are_followed_and_objects_invalid_today_are_rejected() {
     }
     fixture.cluster.install(&bundle("v1.7.0")).unwrap();
     a_new_kind_and_a_new_version_are_followed(&fixture).await;
-    an_unknown_release_is_told_of(&fixture).await;
+    an_unknown_release_is_reported(&fixture).await;
     // Clear the status, so that it must be written again on an object that the newer CRDs would reject.
     let routes = fixture.objects("v1", "HTTPRoute", SITE);
     let nothing = Patch::Merge(json!({"status": {"parents": []}}));
     routes.patch_status("smuggler", &PatchParams::default(), &nothing).await.unwrap();
     is_refused(&fixture, &address).await;
     let (wrong, right) = traffic.end().await;
-    assert_eq!((wrong, right > 20), (Vec::new(), true), "{right} right answers");
+    assert_eq!((wrong, right > 20), (Vec::new(), true), "{right} correct responses");
     fixture.cluster.apply(&route("smuggler", "mended.example")).unwrap();
     fixture.accepted(SITE, "smuggler").await;
 
@@ -81,7 +81,7 @@ async fn crd_changes_are_followed_and_objects_invalid_today_are_rejected() {
 }
 
 /// CRDs with an unknown or missing bundle version still work, and the class reports it.
-async fn an_unknown_release_is_told_of(fixture: &Fixture) {
+async fn an_unknown_release_is_reported(fixture: &Fixture) {
     for version in [json!("v2.0.0"), Value::Null] {
         annotate(fixture, &version).await;
         is_supported(fixture, "False").await;

@@ -155,16 +155,16 @@ async fn a_gateways_pods_are_created_rolled_and_deleted_with_it() {
     assert_eq!(wrong, Vec::<String>::new());
 
     // An existing object with the same name is not taken over.
-    let theirs = format!(
+    let foreign = format!(
         "apiVersion: v1\nkind: Service\nmetadata: {{namespace: {SITE}, name: other-{CLASS}}}\nspec: {{ports: [{{port: 1}}]}}\n---\n"
     );
-    fixture.cluster.apply(&(theirs + &gateway(CLASS, "other"))).unwrap();
-    let told = format!("Service {SITE}/other-{CLASS} exists and was not created for this Gateway");
+    fixture.cluster.apply(&(foreign + &gateway(CLASS, "other"))).unwrap();
+    let reported = format!("Service {SITE}/other-{CLASS} exists and was not created for this Gateway");
     let tells = |status: &Value| {
         condition(status, "Programmed")
-            .is_some_and(|found| found["status"] == "False" && found["message"].as_str() == Some(&told))
+            .is_some_and(|found| found["status"] == "False" && found["message"].as_str() == Some(&reported))
     };
-    fixture.wait_for_status("Gateway", SITE, "other", "telling of the Service", tells).await;
+    fixture.wait_for_status("Gateway", SITE, "other", "the status reports the Service", tells).await;
     assert_eq!(services.get(&format!("other-{CLASS}")).await.unwrap().metadata.owner_references, None);
 
     fixture.objects("v1", "Gateway", SITE).delete("web", &DeleteParams::default()).await.unwrap();

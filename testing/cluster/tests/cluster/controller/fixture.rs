@@ -158,8 +158,8 @@ pub(crate) fn condition_status<'a>(holder: &'a Value, condition: &str) -> Option
 }
 
 /// A condition.
-pub(crate) fn condition<'a>(holder: &'a Value, wanted: &str) -> Option<&'a Value> {
-    holder.get("conditions")?.as_array()?.iter().find(|condition| condition["type"] == wanted)
+pub(crate) fn condition<'a>(holder: &'a Value, expected: &str) -> Option<&'a Value> {
+    holder.get("conditions")?.as_array()?.iter().find(|condition| condition["type"] == expected)
 }
 
 /// Our controller's entry in a route's `status.parents`.

@@ -61,7 +61,7 @@ async fn the_leader_writes_nacks_received_by_another_replica() {
     let refusal = |status: &Value| Some(condition(&status["parents"][0], REFUSED)?["message"].to_string());
     fixture.cluster.apply(&by_expression("/(a|b){80}")).unwrap();
     let is_told = |status: &Value| refusal(status).is_some_and(|words| words.contains("RE2 program size"));
-    fixture.wait_for_status("HTTPRoute", SITE, "large", "telling what Envoy says", is_told).await;
+    fixture.wait_for_status("HTTPRoute", SITE, "large", "the status reports Envoy's error", is_told).await;
     fixture.cluster.apply(&by_expression("/a")).unwrap();
     fixture
         .wait_for_status("HTTPRoute", SITE, "large", "refused no more", |status| refusal(status).is_none())

@@ -32,7 +32,7 @@ const OVERLAP: &str = "40s";
 /// The process name of the Envoy for the Gateway `web`.
 const ENVOY: &str = "envoy";
 /// An Envoy that has the certificate of `web` and requests the configuration of the Gateway `other`.
-const STRANGER: &str = "stranger";
+const IMPOSTOR: &str = "stranger";
 
 /// The directory at which a kubelet would mount a Secret.
 struct Mounted(PathBuf);
@@ -199,7 +199,7 @@ async fn envoys_are_isolated_and_survive_ca_rotation_and_controller_restart() {
     // Its certificate gives no access to another Gateway's configuration.
     let other = tempfile::tempdir().unwrap();
     symlink(&mounted.0, other.path().join("certificates")).unwrap();
-    fixture.start_envoy(STRANGER, &format!("{SITE}/other"), other.path(), "1").await;
+    fixture.start_envoy(IMPOSTOR, &format!("{SITE}/other"), other.path(), "1").await;
     let refused = "is not valid for its node";
     wait_for_async("the stranger is refused", async || {
         fixture.log(CONTROLLER).contains(refused).then_some(())
@@ -207,7 +207,7 @@ async fn envoys_are_isolated_and_survive_ca_rotation_and_controller_restart() {
     .await;
     let other = fixture.objects("v1", "Gateway", SITE).get("other").await.unwrap();
     assert_eq!(condition_status(status(&other), "Programmed"), Some("False"));
-    assert!(fixture.cluster.terminate(STRANGER));
+    assert!(fixture.cluster.terminate(IMPOSTOR));
 
     // The CA is rotated, and every party trusts the new one in time.
     let traffic = TrafficLoop::start(&address, BYSTANDER);
@@ -229,7 +229,7 @@ async fn envoys_are_isolated_and_survive_ca_rotation_and_controller_restart() {
     wait_for_async("the late route is served", async || asks("late.example").await).await;
     fixture.wait_for_status("HTTPRoute", SITE, "late", "accepted", is_accepted).await;
     let gateway = fixture.objects("v1", "Gateway", SITE).get("web").await.unwrap();
-    assert_eq!(since(&gateway), programmed, "the Gateway was said not to be served meanwhile");
+    assert_eq!(since(&gateway), programmed, "the Gateway was reported as not programmed meanwhile");
     let (wrong, right) = traffic.end().await;
     eprintln!("{right} requests");
     assert_eq!(wrong, Vec::<String>::new());

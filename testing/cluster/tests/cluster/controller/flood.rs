@@ -22,12 +22,12 @@ async fn a_burst_of_route_changes_converges_without_affecting_other_routes() {
     let address = fixture.serve_site().await;
     let traffic = TrafficLoop::start(&address, BYSTANDER);
     let many = BulkRoutes::of(&fixture);
-    let begun = Instant::now();
+    let started = Instant::now();
     many.create(0..1000).await;
     // A third each is kept, changed and deleted. Some are changed before they are deleted.
     many.change((0..1000).filter(|number| number % 3 > 0).take(600)).await;
     many.delete((0..1000).filter(|number| number % 3 == 2).chain((0..201).step_by(3)).take(400)).await;
-    let flood = begun.elapsed();
+    let flood = started.elapsed();
     let changed = Instant::now();
     let left = wait_for_async("all statuses are right", async || {
         let (all_accepted, count) = many.all_accepted().await;
@@ -38,7 +38,7 @@ async fn a_burst_of_route_changes_converges_without_affecting_other_routes() {
     fixture.attached(left).await;
     eprintln!("flood in {flood:?}, statuses right {settled:?} later, attached {:?} later", changed.elapsed());
     let (wrong, right) = traffic.end().await;
-    eprintln!("{right} right answers meanwhile");
+    eprintln!("{right} correct responses meanwhile");
     assert_eq!((wrong, right > 20), (Vec::new(), true));
     assert_eq!(left, 601);
     assert!(settled <= SETTLED, "{settled:?}");
@@ -50,7 +50,7 @@ async fn a_burst_of_route_changes_converges_without_affecting_other_routes() {
         ("2.example", 404),
         ("2.changed.example", 404),
     ] {
-        let (answered, _) = get(&address, host, "/").await.unwrap();
-        assert_eq!((host, answered), (host, expected));
+        let (responded, _) = get(&address, host, "/").await.unwrap();
+        assert_eq!((host, responded), (host, expected));
     }
 }

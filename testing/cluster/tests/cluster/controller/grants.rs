@@ -39,7 +39,7 @@ async fn deleting_a_reference_grant_revokes_access() {
             .await;
     }
     let (wrong, right) = traffic.end().await;
-    assert_eq!((wrong, right > 20), (Vec::new(), true), "{right} right answers");
+    assert_eq!((wrong, right > 20), (Vec::new(), true), "{right} correct responses");
 }
 
 /// Waits until the route and the listener have this ResolvedRefs status.

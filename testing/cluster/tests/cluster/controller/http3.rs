@@ -61,7 +61,7 @@ impl Connection {
     async fn get(&mut self) -> Option<Result<(u16, Vec<u8>), String>> {
         let request = http::Request::get(format!("https://{HOST}/")).body(()).unwrap();
         let mut stream = self.requests.send_request(request).await.ok()?;
-        let answered = async {
+        let responded = async {
             stream.finish().await?;
             let status = stream.recv_response().await?.status().as_u16();
             let mut body = Vec::new();
@@ -70,9 +70,9 @@ impl Connection {
             }
             Ok((status, body))
         };
-        let answered = timeout(TIMEOUT, answered).await;
+        let responded = timeout(TIMEOUT, responded).await;
         let failed = |error: h3::error::StreamError| error.to_string();
-        Some(answered.unwrap_or_else(|_| panic!("no answer within {TIMEOUT:?}")).map_err(failed))
+        Some(responded.unwrap_or_else(|_| panic!("no response within {TIMEOUT:?}")).map_err(failed))
     }
 }
 
@@ -154,14 +154,18 @@ async fn an_http3_listener_serves_and_reports_its_status() {
     let Some(mut fixture) = Fixture::start().await else { return };
     let tls = Tls::of(HOST);
     let address = serve(&mut fixture, &tls).await;
-    let said = listener(&fixture).await;
+    let reported_text = listener(&fixture).await;
     for condition in ["Accepted", "Programmed", "ResolvedRefs"] {
-        assert_eq!(condition_status(&said, condition), Some("True"), "{condition}: {said:#}");
+        assert_eq!(
+            condition_status(&reported_text, condition),
+            Some("True"),
+            "{condition}: {reported_text:#}"
+        );
     }
-    assert_ne!(condition_status(&said, "Conflicted"), Some("True"), "{said:#}");
+    assert_ne!(condition_status(&reported_text, "Conflicted"), Some("True"), "{reported_text:#}");
     let group = "gateway.networking.k8s.io";
     let kinds = json!([{"group": group, "kind": "HTTPRoute"}, {"group": group, "kind": "GRPCRoute"}]);
-    assert_eq!(said["supportedKinds"], kinds);
+    assert_eq!(reported_text["supportedKinds"], kinds);
 
     let mut connection = Connection::open(&address, tls.roots()).await.unwrap();
     let (status, body) = connection.get().await.unwrap().unwrap();

@@ -97,15 +97,15 @@ fn of_listener<'s>(status: &'s Value, name: &str) -> Option<&'s Value> {
 impl Fixture {
     /// Waits until a response has this status and contains this text.
     async fn answers(&self, address: &str, path: &str, headers: &str, expected: (u16, &str)) {
-        wait_for_async(&format!("{path} with {headers:?} is answered with {expected:?}"), async || {
-            let answer = get_with(address, "guarded.example", path, headers).await.ok();
-            answer.filter(|(status, body)| *status == expected.0 && body.contains(expected.1))
+        wait_for_async(&format!("{path} with {headers:?} gets {expected:?}"), async || {
+            let response = get_with(address, "guarded.example", path, headers).await.ok();
+            response.filter(|(status, body)| *status == expected.0 && body.contains(expected.1))
         })
         .await;
     }
 
     /// Points the Gateway's filter to another service.
-    async fn ask_instead(&self, backend: Value) {
+    async fn switch_service(&self, backend: Value) {
         let at = "/spec/listeners/0/filters/requests/0/externalAuth/backendRef";
         let change = json!([{"op": "replace", "path": at, "value": backend}]);
         let change = Patch::Json::<()>(serde_json::from_value(change).unwrap());
@@ -143,11 +143,11 @@ async fn listener_external_auth_runs_before_route_matching() {
     fixture.answers(&address, "/status/403", "", (403, "")).await; // no rule matches
     fixture.answers(&address, "/of-no-rule", "", (404, "")).await;
 
-    fixture.ask_instead(json!({"name": "nobody", "port": 80})).await;
+    fixture.switch_service(json!({"name": "nobody", "port": 80})).await;
     fixture.unresolved("InvalidListenerFilterRef").await;
     fixture.answers(&address, "/app", gold, (500, "")).await;
 
-    fixture.ask_instead(json!({"name": "auth", "namespace": "elsewhere", "port": 80})).await;
+    fixture.switch_service(json!({"name": "auth", "namespace": "elsewhere", "port": 80})).await;
     fixture.unresolved("RefNotPermitted").await;
     fixture.answers(&address, "/app", gold, (500, "")).await;
     fixture.cluster.apply(GRANT).unwrap();

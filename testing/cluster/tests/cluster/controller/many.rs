@@ -70,8 +70,8 @@ impl BulkRoutes {
         numbers: impl IntoIterator<Item = usize>,
         ask: impl AsyncFn(usize) -> Result<(), kube::Error>,
     ) {
-        let asked = stream::iter(numbers).map(|number| ask(number)).buffer_unordered(CONCURRENCY);
-        asked.try_collect::<Vec<()>>().await.unwrap();
+        let requested = stream::iter(numbers).map(|number| ask(number)).buffer_unordered(CONCURRENCY);
+        requested.try_collect::<Vec<()>>().await.unwrap();
     }
 }
 

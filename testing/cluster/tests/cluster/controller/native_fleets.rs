@@ -46,7 +46,7 @@ async fn native_proxies_survive_controller_restart_and_pod_rollout() {
     fixture.cluster.apply(&route("late", "late.example")).unwrap();
     wait_for_async("the late route is served", async || asks("late.example").await).await;
     fixture.wait_for_status("HTTPRoute", SITE, "late", "accepted", is_accepted).await;
-    assert_eq!(since(&fixture).await, programmed, "the Gateway was said not to be served meanwhile");
+    assert_eq!(since(&fixture).await, programmed, "the Gateway was reported as not programmed meanwhile");
 
     fixture.replace_and_scale(&name).await;
     let (wrong, right) = traffic.end().await;

@@ -25,7 +25,7 @@ use crate::controller::{
 const PERIOD: Duration = Duration::from_millis(10);
 
 /// The other controller's name.
-const RIVAL: &str = "example.com/rival";
+const OTHER_CONTROLLER: &str = "example.com/rival";
 
 /// The deadline for our status, with conflicts and on a busy machine.
 const DEADLINE: Duration = Duration::from_secs(10);
@@ -38,24 +38,30 @@ async fn other_controllers_statuses_are_preserved_and_ours_stay_current() {
     let address = fixture.serve_site().await;
     let routes = fixture.objects("v1", "HTTPRoute", SITE);
     let gateways = fixture.objects("v1", "Gateway", SITE);
-    let route_rival = OtherController::start(routes.clone(), "bystander", entry_of_a_rival);
-    let gateway_rival = OtherController::start(gateways.clone(), "web", condition_of_a_rival);
+    let route_rival = OtherController::start(routes.clone(), "bystander", other_controllers_entry);
+    let gateway_rival = OtherController::start(gateways.clone(), "web", other_controllers_condition);
 
     for change in 0..10 {
         let host = format!("h{change}.example");
         fixture.cluster.apply(&route("bystander", &host)).unwrap();
         let changed = routes.get("bystander").await.unwrap().metadata.generation.unwrap();
-        let begun = Instant::now();
+        let started = Instant::now();
         let ours = |status: &Value| {
             let conditions = our_parent(status).and_then(|parent| parent["conditions"].as_array());
             conditions
                 .is_some_and(|all| all.iter().all(|condition| condition["observedGeneration"] == changed))
         };
         fixture
-            .wait_for_status("HTTPRoute", SITE, "bystander", &format!("judged in generation {changed}"), ours)
+            .wait_for_status(
+                "HTTPRoute",
+                SITE,
+                "bystander",
+                &format!("observed in generation {changed}"),
+                ours,
+            )
             .await;
-        eprintln!("followed after {:?}", begun.elapsed());
-        assert!(begun.elapsed() < DEADLINE, "{:?}", begun.elapsed());
+        eprintln!("followed after {:?}", started.elapsed());
+        assert!(started.elapsed() < DEADLINE, "{:?}", started.elapsed());
     }
     let label = json!({"spec": {"infrastructure": {"labels": {"changed": "yes"}}}});
     gateways.patch("web", &PatchParams::default(), &Patch::Merge(label)).await.unwrap();
@@ -65,7 +71,7 @@ async fn other_controllers_statuses_are_preserved_and_ours_stay_current() {
         let ours = conditions.iter().find(|condition| condition["type"] == "Programmed");
         ours.is_some_and(|ours| ours["observedGeneration"] == changed)
     };
-    fixture.wait_for_status("Gateway", SITE, "web", "judged anew", ours).await;
+    fixture.wait_for_status("Gateway", SITE, "web", "the status is updated", ours).await;
 
     for rival in [route_rival, gateway_rival] {
         let (writes, losses) = rival.end().await;
@@ -92,13 +98,14 @@ async fn a_full_list_of_ancestors_has_no_room(fixture: &Fixture, address: &str) 
     fixture.cluster.apply(&policy("nothing")).unwrap();
     fill(16).await;
     fixture.cluster.apply(&policy("echo")).unwrap();
-    let told = |status: &Value| condition_status(status, "portcullis.dev/PolicyNotApplied") == Some("True");
-    fixture.wait_for_status("Gateway", SITE, "web", "aware that a policy is not applied", told).await;
-    let answered = get(address, "h9.example", "/").await.unwrap().0;
+    let reported =
+        |status: &Value| condition_status(status, "portcullis.dev/PolicyNotApplied") == Some("True");
+    fixture.wait_for_status("Gateway", SITE, "web", "aware that a policy is not applied", reported).await;
+    let responded = get(address, "h9.example", "/").await.unwrap().0;
     let policy = policies.get("full").await.unwrap();
     let entries = status(&policy)["ancestors"].as_array().unwrap();
-    assert_eq!((answered, entries.len()), (500, 16));
-    assert!(entries.iter().all(|entry| entry["controllerName"] == RIVAL), "{entries:?}");
+    assert_eq!((responded, entries.len()), (500, 16));
+    assert!(entries.iter().all(|entry| entry["controllerName"] == OTHER_CONTROLLER), "{entries:?}");
 
     fill(15).await;
     let listed = |status: &Value| {
@@ -125,7 +132,7 @@ spec:
 fn ancestor(index: usize) -> Value {
     json!({
         "ancestorRef": {"group": "gateway.networking.k8s.io", "kind": "Gateway", "name": format!("other-{index}")},
-        "controllerName": RIVAL,
+        "controllerName": OTHER_CONTROLLER,
         "conditions": [condition("Accepted", 1)],
     })
 }
@@ -147,19 +154,19 @@ impl OtherController {
         let is_over = Arc::clone(&ends);
         let work = tokio::spawn(async move {
             let (mut writes, mut losses) = (0, Vec::new());
-            let mut mine = None;
+            let mut own = None;
             while !is_over.load(Ordering::Relaxed) {
                 tokio::time::sleep(PERIOD).await;
                 let mut object = objects.get(name).await.unwrap();
                 let status = object.data.get_mut("status").unwrap();
                 let found = part(status, None);
-                if mine.as_ref().is_some_and(|mine| *mine != found) {
-                    losses.push(format!("{mine:?} became {found}"));
+                if own.as_ref().is_some_and(|own| *own != found) {
+                    losses.push(format!("{own:?} became {found}"));
                 }
-                let wanted = part(status, Some(writes));
+                let expected = part(status, Some(writes));
                 let written = objects.replace_status(name, &PostParams::default(), &object).await;
                 match written {
-                    Ok(_) => (mine, writes) = (Some(wanted), writes + 1),
+                    Ok(_) => (own, writes) = (Some(expected), writes + 1),
                     Err(kube::Error::Api(refused)) if refused.code == 409 => {}
                     Err(error) => panic!("{error}"),
                 }
@@ -177,13 +184,13 @@ impl OtherController {
 }
 
 /// Another controller's entry for the same parent. Every twentieth write drops all other entries.
-fn entry_of_a_rival(status: &mut Value, write: Option<usize>) -> Value {
+fn other_controllers_entry(status: &mut Value, write: Option<usize>) -> Value {
     let parents = status["parents"].as_array_mut().unwrap();
-    let place = parents.iter().position(|parent| parent["controllerName"] == RIVAL);
+    let place = parents.iter().position(|parent| parent["controllerName"] == OTHER_CONTROLLER);
     let Some(write) = write else { return place.map_or(Value::Null, |place| parents[place].clone()) };
     let entry = json!({
         "parentRef": {"group": "gateway.networking.k8s.io", "kind": "Gateway", "name": "web"},
-        "controllerName": RIVAL,
+        "controllerName": OTHER_CONTROLLER,
         "conditions": [condition("Accepted", write), condition("example.com/Odd", write)],
     });
     match place {
@@ -195,7 +202,7 @@ fn entry_of_a_rival(status: &mut Value, write: Option<usize>) -> Value {
 }
 
 /// Conditions of unknown types on a Gateway and its listener.
-fn condition_of_a_rival(status: &mut Value, write: Option<usize>) -> Value {
+fn other_controllers_condition(status: &mut Value, write: Option<usize>) -> Value {
     let parts = ["/conditions", "/listeners/0/conditions"].map(|at| {
         let Some(conditions) = status.pointer_mut(at).and_then(Value::as_array_mut) else {
             return Value::Null;

@@ -30,21 +30,21 @@ async fn an_api_server_outage_affects_no_traffic_and_causes_no_redundant_writes(
         fixture.cluster.restart_apiserver().await.unwrap();
         let host = format!("{name}.example");
         fixture.cluster.apply(&route(name, &host)).unwrap();
-        let begun = std::time::Instant::now();
+        let started = std::time::Instant::now();
         wait_for_async(&format!("{host} is served"), async || {
             get(&address, &host, "/").await.ok().filter(|(status, _)| *status == 200)
         })
         .await;
-        eprintln!("{name}: served after {:?}", begun.elapsed());
+        eprintln!("{name}: served after {:?}", started.elapsed());
         fixture.accepted(SITE, name).await;
-        eprintln!("{name}: status after {:?}", begun.elapsed());
+        eprintln!("{name}: status after {:?}", started.elapsed());
         let (wrong, right) = traffic.end().await;
-        assert_eq!((wrong, right > 20), (Vec::new(), true), "{right} right answers");
+        assert_eq!((wrong, right > 20), (Vec::new(), true), "{right} correct responses");
         fixture.attached(2 + usize::from(forgets)).await;
         let written = audit.writes(&fixture.cluster);
         let mut written: Vec<String> = written
             .into_iter()
-            .map(|asked| format!("{} {} {}", asked.resource, asked.name, asked.code))
+            .map(|requested| format!("{} {} {}", requested.resource, requested.name, requested.code))
             .collect();
         written.sort();
         assert_eq!(written, ["gateways/status web 200".to_owned(), format!("httproutes/status {name} 200")]);

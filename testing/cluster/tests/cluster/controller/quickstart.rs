@@ -34,8 +34,8 @@ async fn the_quick_start_is_served_with_the_same_statuses_as_from_files() {
         ("shop.localhost", "/", "\"pod\": \"storefront"),
     ] {
         wait_for_async(&format!("{host}{path} answers {answering}"), async || {
-            let answer = get(&address, host, path).await;
-            answer.ok().filter(|(status, body)| *status == 200 && body.contains(answering))
+            let response = get(&address, host, path).await;
+            response.ok().filter(|(status, body)| *status == 200 && body.contains(answering))
         })
         .await;
     }
@@ -45,9 +45,9 @@ async fn the_quick_start_is_served_with_the_same_statuses_as_from_files() {
     for item in expected["items"].as_array().unwrap() {
         let (kind, metadata) = (item["kind"].as_str().unwrap(), &item["metadata"]);
         let (namespace, name) = (metadata["namespace"].as_str().unwrap_or_default(), &metadata["name"]);
-        let wanted = comparable(&item["status"]);
-        let is_so = |status: &Value| comparable(status) == wanted;
-        let what = format!("{wanted:#}");
+        let desired = comparable(&item["status"]);
+        let is_so = |status: &Value| comparable(status) == desired;
+        let what = format!("{desired:#}");
         fixture.wait_for_status(kind, namespace, name.as_str().unwrap(), &what, is_so).await;
     }
 }

@@ -26,7 +26,7 @@ async fn an_idle_cluster_and_a_controller_restart_cause_no_writes() {
         audit
             .new_events(&fixture.cluster)
             .into_iter()
-            .find(|asked| asked.resource == "endpointslices" && asked.verb == "patch")
+            .find(|requested| requested.resource == "endpointslices" && requested.verb == "patch")
     })
     .await;
     tokio::time::sleep(IDLE).await;
@@ -40,7 +40,7 @@ async fn an_idle_cluster_and_a_controller_restart_cause_no_writes() {
     fixture.attached(2).await;
     let written = audit.writes(&fixture.cluster);
     let mut written: Vec<String> =
-        written.into_iter().map(|asked| format!("{} {}", asked.resource, asked.name)).collect();
+        written.into_iter().map(|requested| format!("{} {}", requested.resource, requested.name)).collect();
     written.sort();
     assert_eq!(written, ["gateways/status web", "httproutes/status later"]);
 }

@@ -46,7 +46,7 @@ async fn a_starting_controller_never_serves_a_partial_configuration() {
         ends.store(true, Ordering::Relaxed);
         for visit in visits {
             let (refused, served, wrong) = visit.await.unwrap();
-            eprintln!("{refused} times nobody was there, {served} times a route");
+            eprintln!("{refused} connections were refused, {served} times a route");
             assert_eq!(wrong, Vec::<String>::new());
             assert!(refused > 0);
         }

@@ -34,7 +34,7 @@ async fn a_revoked_permission_is_reported_and_not_fatal() {
     let Some(mut fixture) = Fixture::start_dedicated("rights").await else { return };
     fixture.serve_site().await;
     let mut refused = Audit::default().new_events(&fixture.cluster);
-    refused.retain(|asked| asked.code == 403);
+    refused.retain(|requested| requested.code == 403);
     assert_eq!(refused, []);
 
     let roles: Api<ClusterRole> = Api::all(fixture.client.clone());

@@ -41,7 +41,7 @@ fn is_so(condition: Option<&Value>, condition_status: &str, reason: &str) -> boo
 }
 
 /// Waits until the listener and the policy report that the CA is present or missing.
-async fn judged(fixture: &Fixture, has_authority: bool) {
+async fn wait_for_status(fixture: &Fixture, has_authority: bool) {
     let (accepted, resolved) = if has_authority {
         (("True", "Accepted"), ("True", "ResolvedRefs"))
     } else {
@@ -82,22 +82,22 @@ async fn clients_are_accepted_only_while_their_trust_bundle_exists() {
     let tls = Tls::of("tls.example");
     fixture.cluster.apply(&secret(SITE, "certificate", &tls)).unwrap();
     fixture.cluster.apply(&format!("{GUARDED}---\n{}", route("tls", "tls.example"))).unwrap();
-    judged(&fixture, false).await;
+    wait_for_status(&fixture, false).await;
     let (authority, identity) = authority();
     let (known, unknown) = (tls.with_client(&identity), tls);
-    assert!(known.shown(&address).await.is_err(), "nobody vouches for the client yet");
+    assert!(known.shown(&address).await.is_err(), "no CA trusts the client yet");
 
     fixture.cluster.apply(&bundle(&authority)).unwrap();
-    judged(&fixture, true).await;
+    wait_for_status(&fixture, true).await;
     fixture.accepted(SITE, "tls").await;
     let mut connection =
         wait_for_async("the client is let in", async || known.shown(&address).await.ok()).await;
     assert_eq!(asked(&mut connection).await, "HTTP/1.1 200 OK");
-    assert!(is_refused(&unknown, &address).await, "who shows no certificate is not let in");
+    assert!(is_refused(&unknown, &address).await, "a client without a certificate is rejected");
 
     fixture.kubectl(&["delete", "clustertrustbundle", "authorities"]);
-    judged(&fixture, false).await;
-    wait_for_async("nobody is let in", async || known.shown(&address).await.err()).await;
+    wait_for_status(&fixture, false).await;
+    wait_for_async("all clients are rejected", async || known.shown(&address).await.err()).await;
 }
 
 const GUARDED: &str = "apiVersion: gateway.networking.k8s.io/v1

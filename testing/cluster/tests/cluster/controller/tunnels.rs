@@ -86,8 +86,8 @@ async fn settled(fixture: &Fixture, address: &str, what: &str) {
 }
 
 async fn both(tunnel: &mut EchoConnection, stream: &mut EchoConnection, what: &str) -> Vec<String> {
-    let said = [tunnel.echo("tunnel").await, stream.echo("stream").await];
-    said.into_iter().filter_map(Result::err).map(|error| format!("{what}: {error}")).collect()
+    let output = [tunnel.echo("tunnel").await, stream.echo("stream").await];
+    output.into_iter().filter_map(Result::err).map(|error| format!("{what}: {error}")).collect()
 }
 
 async fn new_ones(address: &str, what: &str) -> Vec<String> {

@@ -68,8 +68,8 @@ async fn every_permission_is_used_and_reported_when_missing() {
         assert!(fixture.cluster.terminate(CONTROLLER), "it has ended by itself");
         fixture.start_controller();
         if !["watch", "list"].contains(&verb) {
-            says(&fixture, before, "became the leader").await;
-            says(&fixture, before, "initial cluster sync complete").await;
+            wait_for_log(&fixture, before, "became the leader").await;
+            wait_for_log(&fixture, before, "initial cluster sync complete").await;
         }
         exercise_permissions(&fixture, verb).await;
         warns_of(&fixture, before, &missed).await;
@@ -120,7 +120,7 @@ async fn the_lease_is_missed(fixture: &mut Fixture) {
         let mut whole = whole.clone();
         whole.metadata.resource_version = None;
         roles.replace(LEADER, &PostParams::default(), &whole).await.unwrap();
-        says(fixture, before, "became the leader").await;
+        wait_for_log(fixture, before, "became the leader").await;
     }
 }
 
@@ -138,9 +138,9 @@ async fn replace(roles: &Api<ClusterRole>, role: &ClusterRole) {
 }
 
 /// Waits until the log contains `what` after the offset `since`.
-async fn says(fixture: &Fixture, since: usize, what: &str) {
-    let said = async || fixture.log(CONTROLLER).split_off(since).contains(what).then_some(());
-    wait_for_async(what, said).await;
+async fn wait_for_log(fixture: &Fixture, since: usize, what: &str) {
+    let output = async || fixture.log(CONTROLLER).split_off(since).contains(what).then_some(());
+    wait_for_async(what, output).await;
 }
 
 /// Waits until the warnings after the offset `since` name all these permissions.
@@ -175,7 +175,7 @@ async fn exercise_permissions(fixture: &Fixture, verb: &str) {
     if verb == "get" {
         // A deleted target is only read again for objects that the controller has already processed.
         for (kind, name) in REFERRERS.into_iter().chain(POLICIES.map(|(kind, _)| (kind, "policy"))) {
-            let what = "judged with what may be read";
+            let what = "the status is written with the remaining permissions";
             fixture
                 .wait_for_status(kind, verb, name, what, |status| status.to_string().contains(JUDGED))
                 .await;

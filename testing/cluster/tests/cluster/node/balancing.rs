@@ -49,18 +49,18 @@ pub(crate) async fn services_are_reached_from_outside_at_every_endpoint(space: &
         space.network().balanced_addresses().contains(&ip.parse::<std::net::Ipv4Addr>().unwrap()),
         "{ip}"
     );
-    answered_by_both(&format!("{ip}:80")).await;
+    served_by_both(&format!("{ip}:80")).await;
     let port = service.spec.unwrap().ports.unwrap()[0].node_port.unwrap();
     let node = std::net::Ipv4Addr::from_bits(space.network().pods().network().to_bits() + 1);
-    answered_by_both(&format!("{node}:{port}")).await;
+    served_by_both(&format!("{node}:{port}")).await;
 }
 
 fn address(service: &Service) -> Option<String> {
     service.status.as_ref()?.load_balancer.as_ref()?.ingress.as_ref()?.first()?.ip.clone()
 }
 
-async fn answered_by_both(address: &str) {
-    let answered = async {
+async fn served_by_both(address: &str) {
+    let responded = async {
         let mut pods = BTreeSet::new();
         while pods.len() < 2 {
             match answering(address).await {
@@ -69,14 +69,14 @@ async fn answered_by_both(address: &str) {
             }
         }
     };
-    timeout(DEADLINE, answered).await.unwrap_or_else(|_| panic!("{address} does not lead to both pods"));
+    timeout(DEADLINE, responded).await.unwrap_or_else(|_| panic!("{address} does not lead to both pods"));
 }
 
 /// The name of the pod that responds, if any.
 async fn answering(address: &str) -> Option<String> {
     let mut stream = TcpStream::connect(address).await.ok()?;
     stream.write_all(b"GET /hello HTTP/1.1\r\nHost: echo\r\nConnection: close\r\n\r\n").await.ok()?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.ok()?;
-    answer.split_once("\"pod\": \"")?.1.split_once('"').map(|(pod, _)| pod.to_owned())
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await.ok()?;
+    response.split_once("\"pod\": \"")?.1.split_once('"').map(|(pod, _)| pod.to_owned())
 }

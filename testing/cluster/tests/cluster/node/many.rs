@@ -54,7 +54,7 @@ pub(crate) async fn forty_pods_are_ready_and_gone_in_time(space: &TestNamespace<
     assert_eq!(address_of_the_bridge(space), bridge, "pods keep sending to the one that they have learned");
 
     let pods = space.pods.list(&ListParams::default().labels("app=echo")).await.unwrap().items;
-    every_pod_answers_under_its_own_address(&pods).await;
+    every_pod_responds_at_its_own_address(&pods).await;
     let name = pods[0].metadata.name.clone().unwrap();
     let logs = space.kubectl(&["logs", &name, "--container=echo", "--tail=1"]);
     assert!(logs.starts_with("Echoing back request made to /hello to client"), "{logs}");
@@ -75,14 +75,14 @@ fn address_of_the_bridge(space: &TestNamespace<'_>) -> String {
     String::from_utf8(shown.stdout).unwrap()
 }
 
-async fn every_pod_answers_under_its_own_address(pods: &[Pod]) {
+async fn every_pod_responds_at_its_own_address(pods: &[Pod]) {
     for pod in pods {
         let address = pod.status.as_ref().and_then(|status| status.pod_ip.clone()).unwrap();
         let mut stream = TcpStream::connect(format!("{address}:3000")).await.unwrap();
         stream.write_all(b"GET /hello HTTP/1.1\r\nHost: echo\r\nConnection: close\r\n\r\n").await.unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await.unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.unwrap();
         let name = pod.metadata.name.as_deref().unwrap();
-        assert!(answer.contains(&format!("\"pod\": \"{name}\"")), "{answer}");
+        assert!(response.contains(&format!("\"pod\": \"{name}\"")), "{response}");
     }
 }

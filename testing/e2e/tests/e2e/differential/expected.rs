@@ -6,7 +6,7 @@ use std::sync::Arc;
 use portcullis_e2e::files;
 use portcullis_model::{Action, Listener, Model, Rule, Target, canonical_path, path_variants};
 
-use crate::differential::oracle::{self, Asked as OracleRequest};
+use crate::differential::oracle::{self, TestRequest as OracleRequest};
 use crate::differential::requests::Request;
 
 /// The expected result of a request.

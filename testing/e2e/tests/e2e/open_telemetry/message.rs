@@ -19,7 +19,7 @@ impl Message {
 
     /// All values at the end of a path of fields.
     pub(crate) fn all(&self, path: &[u64]) -> Vec<Message> {
-        let Some((wanted, below)) = path.split_first() else { return vec![self.clone()] };
+        let Some((expected, below)) = path.split_first() else { return vec![self.clone()] };
         let (mut rest, mut found) = (&self.0[..], Vec::new());
         while !rest.is_empty() {
             let key = varint(&mut rest);
@@ -32,7 +32,7 @@ impl Message {
                     rest.split_off(..length).unwrap().to_vec()
                 }
             };
-            if key >> 3 == *wanted {
+            if key >> 3 == *expected {
                 found.extend(Message(value).all(below));
             }
         }

@@ -70,7 +70,7 @@ fn a_log_on_a_full_disk_counts_its_losses() {
 }
 
 #[test]
-fn a_log_that_overflowed_says_so_when_it_is_read_again() {
+fn a_log_that_overflowed_reports_it_when_it_is_read_again() {
     let (port, (reader, stderr)) = (ports::free(), full_pipe());
     let options = ["--limit", "failure-log-interval=0s"];
     let process = Process::run(&manifests::served(port), &options, |command| {
@@ -109,7 +109,7 @@ fn an_access_log_on_a_full_disk_counts_and_logs_its_losses() {
 }
 
 #[test]
-fn an_access_log_that_nobody_reads_queues_no_more_than_its_limit() {
+fn an_access_log_that_is_not_read_queues_no_more_than_its_limit() {
     let (port, (_unread, stdout)) = (ports::free(), full_pipe());
     let resources = manifests::served(port);
     let mut process = Process::run(&resources, &["--echo", "--access-log", "json"], |command| {

@@ -60,11 +60,11 @@ impl Controller {
         let serving = server.clone();
         let (_, tls) = watch::channel(config(own, authority));
         runtime.spawn(async move {
-            let authoriser = Arc::new(|peer: &Peer, node: &portcullis_ads::Node| {
+            let authorizer = Arc::new(|peer: &Peer, node: &portcullis_ads::Node| {
                 let Peer::Certified(chain) = peer else { return false };
                 identity::belongs_to_fleet(&chain[0], &node.cluster)
             });
-            serving.serve_tls(listener, tls, authoriser).await.unwrap();
+            serving.serve_tls(listener, tls, authorizer).await.unwrap();
         });
         Controller { address, runtime, server, events, translator: NativeTranslator::new() }
     }
@@ -82,8 +82,8 @@ impl Controller {
     }
 
     /// Waits for an event from a proxy.
-    pub(crate) fn hear<T>(&mut self, wanted: impl Fn(&Event) -> Option<T>) -> T {
-        let heard = async {
+    pub(crate) fn wait_for_event<T>(&mut self, wanted: impl Fn(&Event) -> Option<T>) -> T {
+        let received = async {
             loop {
                 let event = self.events.recv().await.expect("the server goes on");
                 if let Some(found) = wanted(&event) {
@@ -91,7 +91,9 @@ impl Controller {
                 }
             }
         };
-        self.runtime.block_on(async { timeout(TIMEOUT, heard).await }).expect("it is said within a minute")
+        self.runtime
+            .block_on(async { timeout(TIMEOUT, received).await })
+            .expect("the event arrives within a minute")
     }
 
     /// Stops the controller abruptly.

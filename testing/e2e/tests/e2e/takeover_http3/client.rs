@@ -111,12 +111,12 @@ impl Client {
     /// Finishes the request and returns the response status.
     pub(crate) fn finish(&self, stream: &mut Stream) -> Result<u16, RequestError> {
         self.runtime.block_on(async {
-            let answered = async {
+            let responded = async {
                 stream.finish().await?;
                 Ok(stream.recv_response().await?.status().as_u16())
             };
-            let late = |_| Err(RequestError::Failed("an answer takes too long".to_owned()));
-            tokio::time::timeout(TIMEOUT, answered).await.unwrap_or_else(late)
+            let late = |_| Err(RequestError::Failed("the response timed out".to_owned()));
+            tokio::time::timeout(TIMEOUT, responded).await.unwrap_or_else(late)
         })
     }
 

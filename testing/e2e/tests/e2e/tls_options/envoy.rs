@@ -20,7 +20,7 @@ const VERSIONS: [(&str, &str, &str); 3] = [
     ("TLSv1_2", "-tls1_2", "Protocol  : TLSv1.2\n"),
 ];
 
-fn judge(cases: &[Case]) {
+fn check_cases(cases: &[Case]) {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
     judge_on(&["--envoy", envoy.to_str().unwrap()], "[{name: p256}, {name: rsa}]", cases);
 }
@@ -39,7 +39,7 @@ fn listeners_negotiate_each_suite_that_is_named() {
     });
     let default = Case::default().refuses(&["-tls1_2", "-cipher", &legacy.join(":")]);
     let p521 = Case::default().with("ecdhCurves", "P-521").agrees(&["-groups", "P-256:P-521"], "secp521r1,");
-    judge(&each.chain([default.refuses(&["-groups", "P-521"]), p521]).collect::<Vec<_>>());
+    check_cases(&each.chain([default.refuses(&["-groups", "P-521"]), p521]).collect::<Vec<_>>());
 }
 
 #[test]
@@ -59,7 +59,7 @@ fn listeners_negotiate_exactly_the_versions_in_their_range() {
             case.tried(&[argument, "-cipher", ANY_SUITE], range.contains(&index).then(|| says.to_owned()))
         })
     });
-    judge(&cases.collect::<Vec<_>>());
+    check_cases(&cases.collect::<Vec<_>>());
 }
 
 #[test]

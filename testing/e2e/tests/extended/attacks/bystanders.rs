@@ -34,7 +34,7 @@ impl Bystanders {
         let mut waits: Vec<Duration> = self
             .clients
             .into_iter()
-            .flat_map(|client| client.join().expect("every request is answered"))
+            .flat_map(|client| client.join().expect("every request is served"))
             .collect();
         waits.sort();
         waits[waits.len() * 99 / 100]
@@ -45,10 +45,10 @@ fn ask(address: SocketAddr, over: &AtomicBool) -> Vec<Duration> {
     let mut connection = Connection::open(address).expect("there is a place for honest clients");
     let mut waits = Vec::new();
     while !over.load(Ordering::Relaxed) {
-        let asked = Instant::now();
-        let answer = connection.get("web.test", "/").expect("honest clients are answered");
-        waits.push(asked.elapsed());
-        assert_eq!((answer.status, answer.text().as_str()), (200, "short"));
+        let requested = Instant::now();
+        let response = connection.get("web.test", "/").expect("legitimate clients are served");
+        waits.push(requested.elapsed());
+        assert_eq!((response.status, response.text().as_str()), (200, "short"));
         thread::sleep(THINK_TIME);
     }
     waits

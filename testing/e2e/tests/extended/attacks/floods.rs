@@ -1,10 +1,10 @@
 //! HTTP/2 frame floods and amplification attacks.
 
+use crate::attacks::compare_with_baseline;
 use crate::attacks::frames::{
     CONTINUATION, DATA, END_HEADERS, END_STREAM, HEADERS, PING, PREFACE, RST_STREAM, SETTINGS, WINDOW_UPDATE,
     frame, request,
 };
-use crate::attacks::judge;
 use crate::attacks::load::Client;
 
 /// The number of connections, and the total frames or requests per second.
@@ -42,7 +42,7 @@ fn rapid_reset() {
             [get(number), frame(RST_STREAM, 0, stream(number), &8_u32.to_be_bytes())].concat()
         })
     };
-    judge("rapid reset", attack, requests, CONNECTIONS, RATE);
+    compare_with_baseline("rapid reset", attack, requests, CONNECTIONS, RATE);
 }
 
 /// CVE-2025-8671: a window overflow makes the server reset the stream.
@@ -53,38 +53,50 @@ fn made_you_reset() {
             [get(number), frame(WINDOW_UPDATE, 0, stream(number), &0x7fff_ffff_u32.to_be_bytes())].concat()
         })
     };
-    judge("made you reset", attack, requests, CONNECTIONS, RATE);
+    compare_with_baseline("made you reset", attack, requests, CONNECTIONS, RATE);
 }
 
 /// CVE-2024-27316: a head that never ends.
 #[test]
 fn continuation() {
     let attack = || {
-        let begun = frame(HEADERS, END_STREAM, 1, &request("GET", "/"));
-        client(&begun, |_| frame(CONTINUATION, 0, 1, &b"\x00\x01x\x01y".repeat(20)))
+        let started = frame(HEADERS, END_STREAM, 1, &request("GET", "/"));
+        client(&started, |_| frame(CONTINUATION, 0, 1, &b"\x00\x01x\x01y".repeat(20)))
     };
-    judge("CONTINUATION flood", attack, requests, CONNECTIONS, RATE);
+    compare_with_baseline("CONTINUATION flood", attack, requests, CONNECTIONS, RATE);
 }
 
 /// CVE-2019-9515 and CVE-2019-9512: each has to be acknowledged.
 #[test]
 fn settings_and_pings() {
-    judge("SETTINGS flood", || client(&[], |_| frame(SETTINGS, 0, 0, &[])), requests, CONNECTIONS, RATE);
-    judge("PING flood", || client(&[], |_| frame(PING, 0, 0, &[7; 8])), requests, CONNECTIONS, RATE);
+    compare_with_baseline(
+        "SETTINGS flood",
+        || client(&[], |_| frame(SETTINGS, 0, 0, &[])),
+        requests,
+        CONNECTIONS,
+        RATE,
+    );
+    compare_with_baseline(
+        "PING flood",
+        || client(&[], |_| frame(PING, 0, 0, &[7; 8])),
+        requests,
+        CONNECTIONS,
+        RATE,
+    );
 }
 
 /// A PING flood from a client that does not read the acknowledgements.
 #[test]
 fn unread_acknowledgements() {
     let attack = || Client { reads: false, ..client(&[], |_| frame(PING, 0, 0, &[7; 8])) };
-    judge("PING flood, unread", attack, requests, CONNECTIONS, RATE);
+    compare_with_baseline("PING flood, unread", attack, requests, CONNECTIONS, RATE);
 }
 
 /// CVE-2019-9518: empty DATA frames.
 #[test]
 fn empty_data() {
     let attack = || client(&post(), |_| frame(DATA, 0, 1, &[]));
-    judge("empty DATA frames", attack, requests, CONNECTIONS, RATE);
+    compare_with_baseline("empty DATA frames", attack, requests, CONNECTIONS, RATE);
 }
 
 /// A field of 4,000 bytes, and a thousand references to it in each head: 4 MB a head (RFC 7541 §7.1.3).
@@ -110,5 +122,5 @@ fn header_bomb() {
             frame(HEADERS, END_STREAM | END_HEADERS, stream(number), &block)
         })
     };
-    judge("header bomb", attack, harmless, CONNECTIONS, RATE / 4);
+    compare_with_baseline("header bomb", attack, harmless, CONNECTIONS, RATE / 4);
 }

@@ -40,10 +40,10 @@ impl Load {
         let mut clients: Vec<LoadConnection> =
             (0..self.connections).map(|_| LoadConnection::new((self.client)())).collect();
         let rate = self.rate;
-        let told = Arc::clone(&over);
+        let reported = Arc::clone(&over);
         let thread = thread::spawn(move || {
             let (start, mut done) = (Instant::now(), 0);
-            while !told.load(Ordering::Relaxed) {
+            while !reported.load(Ordering::Relaxed) {
                 let due = usize::try_from(start.elapsed().as_millis()).unwrap() * rate / 1000;
                 while done < due {
                     let place = done % clients.len();

@@ -1,9 +1,9 @@
 //! Slow clients: heads and bodies that never end, and responses that are never read.
 
+use crate::attacks::compare_with_baseline;
 use crate::attacks::frames::{
     END_HEADERS, END_STREAM, HEADERS, PREFACE, SETTINGS, WINDOW_UPDATE, frame, request,
 };
-use crate::attacks::judge;
 use crate::attacks::load::Client;
 
 /// The number of connections, and their total bytes or requests per second.
@@ -23,7 +23,7 @@ fn requests() -> Client {
 #[test]
 fn heads() {
     let attack = || client(b"GET / HTTP/1.1\r\nHost: a\r\nX: ", true, |_| b"x".to_vec());
-    judge("slow heads", attack, requests, CONNECTIONS, RATE);
+    compare_with_baseline("slow heads", attack, requests, CONNECTIONS, RATE);
 }
 
 #[test]
@@ -32,14 +32,14 @@ fn bodies() {
         let opening = b"POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1000000\r\n\r\n";
         client(opening, true, |_| b"x".to_vec())
     };
-    judge("slow bodies", attack, requests, CONNECTIONS, RATE);
+    compare_with_baseline("slow bodies", attack, requests, CONNECTIONS, RATE);
 }
 
 /// Each connection requests a 256 KiB response and never reads it.
 #[test]
 fn readers() {
     let attack = || client(b"GET /long HTTP/1.1\r\nHost: a\r\n\r\n", false, |_| Vec::new());
-    judge("slow readers", attack, requests, CONNECTIONS, RATE);
+    compare_with_baseline("slow readers", attack, requests, CONNECTIONS, RATE);
 }
 
 /// The same over HTTP/2: 100 streams per connection whose windows stay closed (RFC 9113 §6.9.2). The harmless
@@ -58,5 +58,5 @@ fn windows() {
         let largest: u32 = (1 << 31) - 1;
         asking(largest, &frame(WINDOW_UPDATE, 0, 0, &(largest - 65_535).to_be_bytes()))
     };
-    judge("closed windows", attack, harmless, CONNECTIONS / 30, RATE);
+    compare_with_baseline("closed windows", attack, harmless, CONNECTIONS / 30, RATE);
 }

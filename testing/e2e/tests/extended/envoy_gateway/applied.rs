@@ -40,8 +40,8 @@ impl Applied {
         }
         let texts: Vec<String> = documents.into_iter().map(|(_, text)| text).collect();
         let mut text = texts.join("\n---\n");
-        for (theirs, ours) in example.replaced {
-            text = text.replace(theirs, &ours.replace("BACKEND", &backend.to_string()));
+        for (foreign, ours) in example.replaced {
+            text = text.replace(foreign, &ours.replace("BACKEND", &backend.to_string()));
         }
         Applied { text, ports }
     }

@@ -38,24 +38,24 @@ impl Ask {
             Ask::Tcp(port, service) => stood_in(&http::get(at(*port, offset), "any", "/"), service),
             Ask::Grpc(port, host, service) => stood_in(&call(at(*port, offset), host), service),
             Ask::Backend(port, host, path) => {
-                let answer = http::get(at(*port, offset), host, path);
-                let is_right = answer.as_ref().is_ok_and(|answer| answer.text() == "backend");
-                (!is_right).then(|| format!("port {port}: {answer:?}"))
+                let response = http::get(at(*port, offset), host, path);
+                let is_right = response.as_ref().is_ok_and(|response| response.text() == "backend");
+                (!is_right).then(|| format!("port {port}: {response:?}"))
             }
             Ask::Status(port, host, path, status) => {
-                let answer = http::get(at(*port, offset), host, path);
-                let is_right = answer.as_ref().is_ok_and(|answer| answer.status == *status);
-                (!is_right).then(|| format!("port {port}: {answer:?}"))
+                let response = http::get(at(*port, offset), host, path);
+                let is_right = response.as_ref().is_ok_and(|response| response.status == *status);
+                (!is_right).then(|| format!("port {port}: {response:?}"))
             }
             Ask::Tls(port, name) => {
-                let answer = greet(at(*port, offset), name);
-                let is_right = answer.as_ref().is_ok_and(|answer| answer.ends_with("backend"));
-                (!is_right).then(|| format!("port {port}: {answer:?}"))
+                let response = greet(at(*port, offset), name);
+                let is_right = response.as_ref().is_ok_and(|response| response.ends_with("backend"));
+                (!is_right).then(|| format!("port {port}: {response:?}"))
             }
             Ask::Udp(port) => {
-                let answer = send(at(*port, offset));
-                let is_right = answer.as_ref().is_ok_and(|answer| answer == "word");
-                (!is_right).then(|| format!("port {port}: {answer:?}"))
+                let response = send(at(*port, offset));
+                let is_right = response.as_ref().is_ok_and(|response| response == "word");
+                (!is_right).then(|| format!("port {port}: {response:?}"))
             }
         }
     }
@@ -66,10 +66,10 @@ fn at(port: u16, offset: u16) -> SocketAddr {
 }
 
 /// An echo backend reports the Service that it replaces.
-fn stood_in(answer: &std::io::Result<Response>, service: &str) -> Option<String> {
-    let echoed = |answer: &Response| serde_json::from_slice::<Value>(&answer.body).unwrap_or_default();
-    let is_right = answer.as_ref().is_ok_and(|answer| echoed(answer)["service"] == *service);
-    (!is_right).then(|| format!("{service} does not answer: {answer:?}"))
+fn stood_in(response: &std::io::Result<Response>, service: &str) -> Option<String> {
+    let echoed = |response: &Response| serde_json::from_slice::<Value>(&response.body).unwrap_or_default();
+    let is_right = response.as_ref().is_ok_and(|response| echoed(response)["service"] == *service);
+    (!is_right).then(|| format!("{service} does not respond: {response:?}"))
 }
 
 fn call(address: SocketAddr, host: &str) -> std::io::Result<Response> {
@@ -89,9 +89,9 @@ fn greet(address: SocketAddr, name: &'static str) -> std::io::Result<String> {
     let mut stream = TcpStream::connect(address)?;
     stream.set_read_timeout(Some(Duration::from_secs(10)))?;
     stream.write_all(&hello)?;
-    let mut answer = [0; 256];
-    let length = stream.read(&mut answer)?;
-    Ok(String::from_utf8_lossy(&answer[..length]).into_owned())
+    let mut response = [0; 256];
+    let length = stream.read(&mut response)?;
+    Ok(String::from_utf8_lossy(&response[..length]).into_owned())
 }
 
 fn send(address: SocketAddr) -> std::io::Result<String> {
@@ -99,7 +99,7 @@ fn send(address: SocketAddr) -> std::io::Result<String> {
     socket.set_read_timeout(Some(Duration::from_secs(10)))?;
     socket.connect(address)?;
     socket.send(b"word")?;
-    let mut answer = [0; 64];
-    let length = socket.recv(&mut answer)?;
-    Ok(String::from_utf8_lossy(&answer[..length]).into_owned())
+    let mut response = [0; 64];
+    let length = socket.recv(&mut response)?;
+    Ok(String::from_utf8_lossy(&response[..length]).into_owned())
 }

@@ -29,7 +29,7 @@ fn envoy_requires_client_certificates() {
 }
 
 fn client_certificates(engine: &[String]) {
-    let (trusted, stranger) = (TestCa::default(), TestCa::default());
+    let (trusted, untrusted) = (TestCa::default(), TestCa::default());
     let tls = "frontend: {default: {validation: {caCertificateRefs: [{group: '', kind: ConfigMap, name: clients}]}}}";
     let certificates: String = trusted.pem().lines().map(|line| format!("    {line}\n")).collect();
     let authorities = format!(
@@ -38,15 +38,15 @@ fn client_certificates(engine: &[String]) {
     let world = World::serving(engine, Some(tls), &authorities);
     let ask = |shown: Option<&CertAndKey>| get(&world, shown);
     assert_eq!(ask(Some(&trusted.issue(&["client.test"]))), Ok(200));
-    assert!(ask(None).is_err(), "nobody is let in without a certificate");
-    assert!(ask(Some(&stranger.issue(&["client.test"]))).is_err(), "nor with another authority's");
+    assert!(ask(None).is_err(), "a client without a certificate is rejected");
+    assert!(ask(Some(&untrusted.issue(&["client.test"]))).is_err(), "nor with another authority's");
 }
 
 /// The response status for a client with this certificate.
 fn get(world: &World, shown: Option<&CertAndKey>) -> Result<u16, String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    let asked = async { tokio::time::timeout(TIMEOUT, answer(world, shown)).await };
-    runtime.block_on(asked).map_err(|_| "it takes too long".to_owned())?
+    let requested = async { tokio::time::timeout(TIMEOUT, answer(world, shown)).await };
+    runtime.block_on(requested).map_err(|_| "it takes too long".to_owned())?
 }
 
 async fn answer(world: &World, shown: Option<&CertAndKey>) -> Result<u16, String> {

@@ -138,15 +138,15 @@ impl Shared {
         }
     }
 
-    fn check(&self, answer: &Response, asked: Instant) {
-        let answered = Instant::now();
-        let route = |version: usize| answer.route == Some(version);
-        let endpoint = |version: usize| answer.endpoint == Some(version % BACKENDS);
-        if answer.status != 200 {
-            self.fail(format!("status {}", answer.status));
-        } else if let Some(fault) = self.history.fault(Aspect::Route, route, asked, answered) {
+    fn check(&self, response: &Response, requested: Instant) {
+        let responded = Instant::now();
+        let route = |version: usize| response.route == Some(version);
+        let endpoint = |version: usize| response.endpoint == Some(version % BACKENDS);
+        if response.status != 200 {
+            self.fail(format!("status {}", response.status));
+        } else if let Some(fault) = self.history.fault(Aspect::Route, route, requested, responded) {
             self.fail(fault);
-        } else if let Some(fault) = self.history.fault(Aspect::Endpoint, endpoint, asked, answered) {
+        } else if let Some(fault) = self.history.fault(Aspect::Endpoint, endpoint, requested, responded) {
             self.fail(fault);
         } else {
             self.answers.fetch_add(1, Ordering::Relaxed);
@@ -164,10 +164,10 @@ async fn http1(address: SocketAddr, shared: &Shared, opened: &std::sync::mpsc::S
     let request = format!("GET / HTTP/1.1\r\nHost: {HOST}\r\n\r\n");
     let mut first = true;
     while !shared.is_over() {
-        let asked = Instant::now();
+        let requested = Instant::now();
         stream.write_all(request.as_bytes()).await?;
-        let answer = read_answer(&mut stream).await?;
-        shared.check(&answer, asked);
+        let response = read_response(&mut stream).await?;
+        shared.check(&response, requested);
         if std::mem::take(&mut first) {
             let _ = opened.send(());
         }
@@ -176,7 +176,7 @@ async fn http1(address: SocketAddr, shared: &Shared, opened: &std::sync::mpsc::S
     Ok(())
 }
 
-async fn read_answer(stream: &mut TcpStream) -> io::Result<Response> {
+async fn read_response(stream: &mut TcpStream) -> io::Result<Response> {
     let mut text = Vec::new();
     loop {
         if stream.read_buf(&mut text).await? == 0 {
@@ -213,10 +213,10 @@ async fn http2(
     tokio::spawn(connection);
     let mut first = true;
     while !shared.is_over() {
-        let asked = Instant::now();
+        let requested = Instant::now();
         client = client.ready().await.map_err(io::Error::other)?;
-        let answer = ask_http2(&mut client).await.map_err(io::Error::other)?;
-        shared.check(&answer, asked);
+        let response = ask_http2(&mut client).await.map_err(io::Error::other)?;
+        shared.check(&response, requested);
         if std::mem::take(&mut first) {
             let _ = opened.send(());
         }
@@ -227,9 +227,9 @@ async fn http2(
 
 async fn ask_http2(client: &mut h2::client::SendRequest<Bytes>) -> Result<Response, h2::Error> {
     let request = http::Request::get(format!("https://{HOST}/")).body(()).expect("it is a request");
-    let (answer, _) = client.send_request(request, true)?;
-    let answer = answer.await?;
-    let (head, mut body) = answer.into_parts();
+    let (response, _) = client.send_request(request, true)?;
+    let response = response.await?;
+    let (head, mut body) = response.into_parts();
     let mut text = Vec::new();
     while let Some(part) = body.data().await {
         let part = part?;

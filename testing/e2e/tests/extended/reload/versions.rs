@@ -55,8 +55,8 @@ impl History {
         &self,
         aspect: Aspect,
         fits: impl Fn(usize) -> bool,
-        asked: Instant,
-        answered: Instant,
+        requested: Instant,
+        responded: Instant,
     ) -> Option<String> {
         let versions = self.of(aspect).lock().unwrap();
         let fitting = versions.iter().enumerate().filter(|(number, _)| fits(*number));
@@ -64,13 +64,13 @@ impl History {
             return Some(format!("{aspect:?}: a version that was never written"));
         };
         let valid = |version: &Version| {
-            version.written.is_none_or(|written| written <= answered)
-                && version.superseded.is_none_or(|superseded| superseded >= asked)
+            version.written.is_none_or(|written| written <= responded)
+                && version.superseded.is_none_or(|superseded| superseded >= requested)
         };
         if versions.iter().enumerate().any(|(number, version)| fits(number) && valid(version)) {
             return None;
         }
-        let late = newest.superseded.map(|superseded| asked.saturating_duration_since(superseded));
+        let late = newest.superseded.map(|superseded| requested.saturating_duration_since(superseded));
         Some(format!(
             "{aspect:?} {number} came {late:?} after its successor was served, or before it was written"
         ))

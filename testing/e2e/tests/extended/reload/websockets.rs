@@ -62,9 +62,9 @@ fn connect(address: SocketAddr) -> TcpStream {
     stream
 }
 
-fn answers(socket: &mut WebSocket<Box<dyn Stream>>, said: String) -> bool {
-    let message = Message::from(said);
-    socket.send(message.clone()).is_ok() && socket.read().is_ok_and(|answer| answer == message)
+fn answers(socket: &mut WebSocket<Box<dyn Stream>>, output: String) -> bool {
+    let message = Message::from(output);
+    socket.send(message.clone()).is_ok() && socket.read().is_ok_and(|response| response == message)
 }
 
 #[test]

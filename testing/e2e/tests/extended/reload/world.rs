@@ -125,9 +125,9 @@ impl World {
         let text = text(self, version);
         self.write(file, &text);
         let renamed = Instant::now();
-        self.until(&format!("{aspect:?} {version}"), |answer| match aspect {
-            Aspect::Route => answer.header("x-route") == Some(&version.to_string()),
-            Aspect::Endpoint => answer.text() == (version % BACKENDS).to_string(),
+        self.until(&format!("{aspect:?} {version}"), |response| match aspect {
+            Aspect::Route => response.header("x-route") == Some(&version.to_string()),
+            Aspect::Endpoint => response.text() == (version % BACKENDS).to_string(),
         });
         self.history.served(aspect);
         renamed.elapsed()
@@ -190,7 +190,7 @@ impl World {
         let end = patience();
         let probe = self.probe.as_mut().unwrap();
         while probe.get(host, "/").unwrap().status != status {
-            assert!(Instant::now() < end, "{host} does not answer {status}");
+            assert!(Instant::now() < end, "{host} does not respond {status}");
             std::thread::sleep(Duration::from_micros(500));
         }
     }

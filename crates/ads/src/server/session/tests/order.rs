@@ -12,22 +12,22 @@ use crate::server::version::VersionedSnapshot;
 const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 
 /// Each listener uses the route table of the same name. That refers to the cluster of the same name and, depending
-/// on its flavour, to a second one. Names missing from `flavours` do not exist.
-fn coherent(flavours: &BTreeMap<&'static str, u8>) -> Resources {
+/// on its variant, to a second one. Names missing from `variants` do not exist.
+fn coherent(variants: &BTreeMap<&'static str, u8>) -> Resources {
     let mut resources = Resources::new();
-    for (name, flavour) in flavours {
+    for (name, variant) in variants {
         resources.insert((Listener, name), 0);
-        resources.insert((Routes, name), *flavour);
-        for cluster in clusters(*flavour).into_iter().chain([*name]) {
+        resources.insert((Routes, name), *variant);
+        for cluster in clusters(*variant).into_iter().chain([*name]) {
             resources.insert((Cluster, cluster), 0);
-            resources.insert((Endpoints, cluster), *flavour);
+            resources.insert((Endpoints, cluster), *variant);
         }
     }
     resources
 }
 
-fn clusters(flavour: u8) -> Option<&'static str> {
-    NAMES.get(usize::from(flavour)).copied()
+fn clusters(variant: u8) -> Option<&'static str> {
+    NAMES.get(usize::from(variant)).copied()
 }
 
 /// Subscribes and unsubscribes as Envoy does, following the resources that the client has.
@@ -45,8 +45,8 @@ fn follow(client: &mut Client) {
     }
 }
 
-fn version_of(kind: ResourceType, flavour: u8, name: &str) -> String {
-    super::super::fixtures::version(kind, name, flavour)
+fn version_of(kind: ResourceType, variant: u8, name: &str) -> String {
+    super::super::fixtures::version(kind, name, variant)
 }
 
 /// The clusters that the client's route tables refer to, but that it lacks or has no endpoints for.
@@ -54,8 +54,8 @@ fn missing(client: &Client) -> Vec<(&'static str, &'static str)> {
     let mut missing = Vec::new();
     for table in NAMES {
         let Some(version) = client.version(Routes, table) else { continue };
-        let flavour = (0..5).find(|flavour| version_of(Routes, *flavour, table) == version).unwrap();
-        for cluster in clusters(flavour).into_iter().chain([table]) {
+        let variant = (0..5).find(|variant| version_of(Routes, *variant, table) == version).unwrap();
+        for cluster in clusters(variant).into_iter().chain([table]) {
             if client.version(Cluster, cluster).is_none() || client.version(Endpoints, cluster).is_none() {
                 missing.push((table, cluster));
             }
@@ -75,9 +75,9 @@ proptest! {
     ) {
         let mut client = Client::new(std::collections::BTreeSet::new());
         for (resources, received, processed) in steps {
-            if let Some(flavours) = resources {
+            if let Some(variants) = resources {
                 let generation = client.newest.generation + 1;
-                client.publish(VersionedSnapshot { generation, snapshot: snapshot(&coherent(&flavours)) });
+                client.publish(VersionedSnapshot { generation, snapshot: snapshot(&coherent(&variants)) });
             }
             for _ in 0..received {
                 client.receive();

@@ -25,7 +25,7 @@ pub(super) fn publish(client: &mut Client, resources: &Resources) {
 }
 
 pub(super) fn resources<const N: usize>(entries: [(ResourceType, &'static str, u8); N]) -> Resources {
-    entries.into_iter().map(|(kind, name, flavour)| ((kind, name), flavour)).collect()
+    entries.into_iter().map(|(kind, name, variant)| ((kind, name), variant)).collect()
 }
 
 /// A response's type, added names and removed names.
@@ -143,9 +143,9 @@ fn endpoints_wait_for_nothing() {
     publish(&mut client, &resources([(Cluster, "a", 1), (Endpoints, "a", 0)]));
     assert_eq!(next(&mut client), adds(Cluster, &["a"]));
     assert_eq!(next(&mut client), adds(Endpoints, &["a"]));
-    for flavour in 1..4 {
-        publish(&mut client, &resources([(Cluster, "a", 2), (Endpoints, "a", flavour)]));
-        assert_eq!(next(&mut client), adds(Endpoints, &["a"]), "flavour {flavour}");
+    for variant in 1..4 {
+        publish(&mut client, &resources([(Cluster, "a", 2), (Endpoints, "a", variant)]));
+        assert_eq!(next(&mut client), adds(Endpoints, &["a"]), "variant {variant}");
         assert_eq!(next(&mut client), None, "clusters wait for the round's end");
     }
 }
@@ -267,12 +267,12 @@ fn a_listener_that_cannot_bind_is_tried_again() {
         request.error_detail =
             Some(envoy_types::pb::google::rpc::Status { message: message.to_owned(), ..Default::default() });
     });
-    let said = client.pending_events.iter().find_map(|notice| match notice {
+    let output = client.pending_events.iter().find_map(|notice| match notice {
         SessionEvent::Rejected(Listener, nack) => Some((nack.reason, nack.message.to_string())),
         _ => None,
     });
     assert_eq!(
-        said.unwrap(),
+        output.unwrap(),
         (NackReason::CannotBind, "cannot bind '0.0.0.0:80': Address already in use".to_owned())
     );
     assert_eq!(next(&mut client), None);

@@ -47,8 +47,8 @@ fn modes() -> impl Strategy<Value = ReplyMode> {
 }
 
 fn any_resources(engine: Engine) -> impl Strategy<Value = Resources> {
-    let flavour = prop_oneof![8 => 0..3_u8, 1 => Just(POISON)];
-    prop::collection::btree_map((any_kind(engine), names()), flavour, 0..25)
+    let variant = prop_oneof![8 => 0..3_u8, 1 => Just(POISON)];
+    prop::collection::btree_map((any_kind(engine), names()), variant, 0..25)
 }
 
 fn actions(engine: Engine) -> impl Strategy<Value = Action> {
@@ -131,11 +131,11 @@ proptest! {
             is_wildcard(kind) || client.names.get(&kind).is_some_and(|names| names.contains(name))
         };
         let mut expected = BTreeMap::new();
-        for ((kind, name), flavour) in &resources {
+        for ((kind, name), variant) in &resources {
             let key = (*kind, (*name).to_owned());
-            match (*flavour == POISON, client.has.get(&key)) {
+            match (*variant == POISON, client.has.get(&key)) {
                 _ if !wanted(*kind, name) => {}
-                (false, _) => drop(expected.insert(key, version(*kind, name, *flavour))),
+                (false, _) => drop(expected.insert(key, version(*kind, name, *variant))),
                 (true, Some(last_good)) if !bad.contains(last_good) => drop(expected.insert(key, last_good.clone())),
                 (true, _) => {}
             }

@@ -5,14 +5,14 @@ use super::*;
 
 const LISTENER: &str = "0.0.0.0:80/tcp";
 
-fn resource(flavour: &str) -> Arc<Resource> {
-    let listener = Listener { stat_prefix: flavour.to_owned(), ..Listener::default() };
+fn resource(variant: &str) -> Arc<Resource> {
+    let listener = Listener { stat_prefix: variant.to_owned(), ..Listener::default() };
     Arc::new(Resource::new(LISTENER.into(), &listener, Vec::new()))
 }
 
-fn snapshot(flavour: &str) -> Snapshot {
+fn snapshot(variant: &str) -> Snapshot {
     let mut snapshot = Snapshot::default();
-    let resource = resource(flavour);
+    let resource = resource(variant);
     snapshot.put(ResourceType::Listener, Arc::new([(Arc::clone(&resource.name), resource)].into()));
     snapshot
 }
@@ -21,15 +21,15 @@ fn node(id: &str) -> Arc<Node> {
     Arc::new(Node { id: id.into(), cluster: "edge/web".into(), version: "".into() })
 }
 
-struct Rig {
+struct Fixture {
     acks: FleetAckState,
     now: Instant,
 }
 
-impl Rig {
-    fn publish(&mut self, generation: Generation, flavour: &str) -> Vec<String> {
+impl Fixture {
+    fn publish(&mut self, generation: Generation, variant: &str) -> Vec<String> {
         let owner = ObjectKey::new(Kind::Gateway, "edge", "web");
-        let snapshot = snapshot(flavour);
+        let snapshot = snapshot(variant);
         reported(&self.acks.publish((&"edge/web".into(), &owner), (generation, &snapshot), self.now))
     }
 
@@ -45,13 +45,13 @@ impl Rig {
         self.handle_event(&Event::Disconnected { node: node(id) })
     }
 
-    fn apply(&mut self, id: &str, flavour: &str) -> Vec<String> {
-        let resources = vec![resource(flavour)];
+    fn apply(&mut self, id: &str, variant: &str) -> Vec<String> {
+        let resources = vec![resource(variant)];
         self.handle_event(&Event::Applied { node: node(id), kind: ResourceType::Listener, resources })
     }
 
-    fn refuse(&mut self, id: &str, flavour: &str, reason: NackReason, message: &str) -> Vec<String> {
-        let (resource, message) = (resource(flavour), message.into());
+    fn refuse(&mut self, id: &str, variant: &str, reason: NackReason, message: &str) -> Vec<String> {
+        let (resource, message) = (resource(variant), message.into());
         self.handle_event(&Event::Refused {
             node: node(id),
             kind: ResourceType::Listener,
@@ -66,9 +66,9 @@ impl Rig {
     }
 }
 
-fn rig() -> Rig {
+fn fixture() -> Fixture {
     let started = Instant::now();
-    Rig { acks: FleetAckState::new(started), now: started + RECONNECT_GRACE }
+    Fixture { acks: FleetAckState::new(started), now: started + RECONNECT_GRACE }
 }
 
 fn reported(changes: &[Change]) -> Vec<String> {
@@ -90,83 +90,86 @@ const NOTHING: [&str; 0] = [];
 /// A new Gateway waits for its Envoys, and is bound when one of them ACKs its listener.
 #[test]
 fn a_listener_is_bound_when_an_envoy_has_it() {
-    let mut rig = rig();
-    assert_eq!(rig.publish(1, "a"), ["awaited"]);
-    assert_eq!(rig.connect("one"), ["not awaited"]);
-    assert_eq!(rig.apply("one", "a"), ["bound"]);
-    assert_eq!(rig.connect("two"), NOTHING);
-    assert_eq!(rig.disconnect("one"), ["not bound"]);
-    assert_eq!(rig.settle("two", 1), ["bound"]);
+    let mut fixture = fixture();
+    assert_eq!(fixture.publish(1, "a"), ["awaited"]);
+    assert_eq!(fixture.connect("one"), ["not awaited"]);
+    assert_eq!(fixture.apply("one", "a"), ["bound"]);
+    assert_eq!(fixture.connect("two"), NOTHING);
+    assert_eq!(fixture.disconnect("one"), ["not bound"]);
+    assert_eq!(fixture.settle("two", 1), ["bound"]);
 }
 
 /// The previous version keeps serving during an update. A NACK of the update is reported separately.
 #[test]
 fn a_pending_update_keeps_the_listener_bound() {
-    let mut rig = rig();
-    rig.publish(1, "a");
-    rig.connect("one");
-    rig.apply("one", "a");
-    assert_eq!(rig.publish(2, "b"), NOTHING);
-    assert_eq!(rig.refuse("one", "b", NackReason::Invalid, "no"), NOTHING);
-    assert_eq!(rig.publish(3, "c"), NOTHING);
-    assert_eq!(rig.apply("one", "c"), NOTHING);
+    let mut fixture = fixture();
+    fixture.publish(1, "a");
+    fixture.connect("one");
+    fixture.apply("one", "a");
+    assert_eq!(fixture.publish(2, "b"), NOTHING);
+    assert_eq!(fixture.refuse("one", "b", NackReason::Invalid, "no"), NOTHING);
+    assert_eq!(fixture.publish(3, "c"), NOTHING);
+    assert_eq!(fixture.apply("one", "c"), NOTHING);
 }
 
 /// A listener is not bound if an Envoy rejects it and has no earlier version, even if another Envoy has it.
 #[test]
 fn a_nack_of_the_first_version_is_reported() {
-    let mut rig = rig();
-    rig.publish(1, "a");
-    rig.connect("one");
-    rig.connect("two");
-    rig.apply("one", "a");
-    assert_eq!(rig.refuse("two", "a", NackReason::Invalid, "no"), ["Refused: no"]);
+    let mut fixture = fixture();
+    fixture.publish(1, "a");
+    fixture.connect("one");
+    fixture.connect("two");
+    fixture.apply("one", "a");
+    assert_eq!(fixture.refuse("two", "a", NackReason::Invalid, "no"), ["Refused: no"]);
     let message = "cannot bind '0.0.0.0:80': Permission denied";
-    assert_eq!(rig.refuse("two", "a", NackReason::CannotBind, message), [format!("NotPermitted: {message}")]);
-    assert_eq!(rig.apply("two", "a"), ["bound"]);
+    assert_eq!(
+        fixture.refuse("two", "a", NackReason::CannotBind, message),
+        [format!("NotPermitted: {message}")]
+    );
+    assert_eq!(fixture.apply("two", "a"), ["bound"]);
 }
 
 /// An Envoy that reconnects to another controller is already in sync and ACKs nothing. It is not reported absent
 /// meanwhile.
 #[test]
 fn a_proxy_that_reconnects_in_time_is_never_absent() {
-    let mut rig = rig();
-    rig.now -= RECONNECT_GRACE;
-    assert_eq!(rig.connect("one"), NOTHING);
-    assert_eq!(rig.publish(1, "a"), NOTHING);
-    assert_eq!(rig.settle("one", 1), ["bound"]);
+    let mut fixture = fixture();
+    fixture.now -= RECONNECT_GRACE;
+    assert_eq!(fixture.connect("one"), NOTHING);
+    assert_eq!(fixture.publish(1, "a"), NOTHING);
+    assert_eq!(fixture.settle("one", 1), ["bound"]);
     // A new stream is open before the end of the old one is noticed.
-    assert_eq!(rig.connect("one"), NOTHING);
-    assert_eq!(rig.disconnect("one"), NOTHING);
-    assert_eq!(rig.disconnect("one"), NOTHING);
-    rig.now = rig.acks.next().unwrap();
-    assert_eq!(reported(&rig.acks.expire(rig.now)), ["not bound", "awaited"]);
-    assert_eq!(rig.acks.next(), None);
+    assert_eq!(fixture.connect("one"), NOTHING);
+    assert_eq!(fixture.disconnect("one"), NOTHING);
+    assert_eq!(fixture.disconnect("one"), NOTHING);
+    fixture.now = fixture.acks.next().unwrap();
+    assert_eq!(reported(&fixture.acks.expire(fixture.now)), ["not bound", "awaited"]);
+    assert_eq!(fixture.acks.next(), None);
 }
 
 /// The Envoys of a withdrawn fleet are still known when it is published again.
 #[test]
 fn a_withdrawn_fleet_can_be_published_again() {
-    let mut rig = rig();
-    rig.publish(1, "a");
-    rig.connect("one");
-    rig.apply("one", "a");
-    assert_eq!(reported(&rig.acks.withdraw("edge/web")), ["not bound"]);
-    assert_eq!(rig.publish(2, "a"), ["bound"]);
+    let mut fixture = fixture();
+    fixture.publish(1, "a");
+    fixture.connect("one");
+    fixture.apply("one", "a");
+    assert_eq!(reported(&fixture.acks.withdraw("edge/web")), ["not bound"]);
+    assert_eq!(fixture.publish(2, "a"), ["bound"]);
 }
 
 /// Ready pods have their configuration, possibly from another controller. Others report what they are waiting for.
 #[test]
 fn ready_pods_count_as_bound_without_a_connection() {
-    let mut rig = rig();
-    let observe = |rig: &mut Rig, awaits: Option<&str>| {
-        reported(&rig.acks.observe("edge/web", awaits.map(Arc::from).as_ref(), rig.now))
+    let mut fixture = fixture();
+    let observe = |fixture: &mut Fixture, awaits: Option<&str>| {
+        reported(&fixture.acks.observe("edge/web", awaits.map(Arc::from).as_ref(), fixture.now))
     };
-    assert_eq!(observe(&mut rig, None), NOTHING);
-    assert_eq!(rig.publish(1, "a"), ["bound"]);
-    assert_eq!(rig.acks.next(), None);
-    assert_eq!(observe(&mut rig, Some("no pod is ready")), ["not bound", "awaited"]);
-    rig.connect("one");
-    rig.apply("one", "a");
-    assert_eq!(observe(&mut rig, Some("no pod of another revision is ready")), NOTHING);
+    assert_eq!(observe(&mut fixture, None), NOTHING);
+    assert_eq!(fixture.publish(1, "a"), ["bound"]);
+    assert_eq!(fixture.acks.next(), None);
+    assert_eq!(observe(&mut fixture, Some("no pod is ready")), ["not bound", "awaited"]);
+    fixture.connect("one");
+    fixture.apply("one", "a");
+    assert_eq!(observe(&mut fixture, Some("no pod of another revision is ready")), NOTHING);
 }

@@ -3,7 +3,7 @@
 use quinn::{ConnectionError, Endpoint, ReadToEndError, VarInt};
 use tokio::runtime::Runtime;
 
-use crate::support::PATIENCE;
+use crate::support::TEST_TIMEOUT;
 
 /// A connection that sends raw HTTP/3 frames.
 pub(crate) struct Bare {
@@ -24,9 +24,9 @@ impl Bare {
     }
 
     /// A stream that begins with these bytes.
-    pub(crate) fn dialogue(&self, bytes: &[u8]) -> Dialogue<'_> {
+    pub(crate) fn open_stream(&self, bytes: &[u8]) -> RawStream<'_> {
         let (send, receive) = self.run(self.quic.open_bi()).unwrap();
-        let mut dialogue = Dialogue { client: self, send, receive, heard: Vec::new() };
+        let mut dialogue = RawStream { client: self, send, receive, heard: Vec::new() };
         dialogue.say(bytes);
         dialogue
     }
@@ -51,11 +51,11 @@ impl Bare {
     }
 
     /// The first bytes of the first stream that the server has opened.
-    pub(crate) fn heard(&self, length: usize) -> Vec<u8> {
-        let mut heard = vec![0; length];
-        let reading = async { self.quic.accept_uni().await.unwrap().read_exact(&mut heard).await };
+    pub(crate) fn read_server_stream(&self, length: usize) -> Vec<u8> {
+        let mut received = vec![0; length];
+        let reading = async { self.quic.accept_uni().await.unwrap().read_exact(&mut received).await };
         self.run(reading).unwrap();
-        heard
+        received
     }
 
     /// Sends STOP_SENDING on the first stream that the server opened.
@@ -86,18 +86,18 @@ fn code(error: &ConnectionError) -> u64 {
 }
 
 async fn in_time<F: Future>(future: F) -> F::Output {
-    tokio::time::timeout(PATIENCE, future).await.expect("in time")
+    tokio::time::timeout(TEST_TIMEOUT, future).await.expect("in time")
 }
 
 /// A bidirectional stream on which the two sides take turns.
-pub(crate) struct Dialogue<'c> {
+pub(crate) struct RawStream<'c> {
     client: &'c Bare,
     pub(crate) send: quinn::SendStream,
     pub(crate) receive: quinn::RecvStream,
     heard: Vec<u8>,
 }
 
-impl Dialogue<'_> {
+impl RawStream<'_> {
     pub(crate) fn say(&mut self, bytes: &[u8]) {
         self.client.run(self.send.write_all(bytes)).unwrap();
     }
