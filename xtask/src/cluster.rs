@@ -89,7 +89,7 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
             let cluster = Cluster::attach(&which.name)?;
             finish(cluster.kubectl().args(arguments).status())
         }
-        Action::Logs { which, subject, namespace } => show(&which.name, subject, namespace),
+        Action::Logs { which, subject, namespace } => show_log(&which.name, subject, namespace),
     }
 }
 
@@ -103,9 +103,9 @@ fn start(up: &Up) -> Result<(), Failure> {
         ChannelName::Experimental => Channel::Experimental,
     };
     let bundle = Bundle { version: up.gateway_api.clone(), channel, ..Bundle::default() };
-    let expected = ClusterOptions { name: up.which.name.clone(), bundle: Some(bundle) };
+    let options = ClusterOptions { name: up.which.name.clone(), bundle: Some(bundle) };
     let networking = Networking { families: up.ip_families, addons: up.addons };
-    let cluster = block_on(Cluster::start_with(expected, networking))??;
+    let cluster = block_on(Cluster::start_with(options, networking))??;
     let (kubeconfig, network) = (cluster.kubeconfig(), cluster.network());
     cluster.leave_running()?;
     println!("export KUBECONFIG={}", kubeconfig.display());
@@ -124,7 +124,7 @@ fn remove(name: &str, all: bool) -> Result<(), Failure> {
     Ok(())
 }
 
-fn show(name: &str, subject: &str, namespace: &str) -> Result<(), Failure> {
+fn show_log(name: &str, subject: &str, namespace: &str) -> Result<(), Failure> {
     let cluster = Cluster::attach(name)?;
     if let Some(log) = cluster.log(subject) {
         print!("{}", fs::read_to_string(&log).map_err(Failure::file(&log))?);

@@ -37,7 +37,7 @@ pub(crate) struct Options {
 /// Counts, and compares or records.
 pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     tools::need(&[VALGRIND])?;
-    let (program, setting) = (build()?, record::setting()?);
+    let (program, setting) = (build()?, record::environment()?);
     if options.record {
         let record = Record { setting, counts: count(&program, true)? };
         record.write()?;
@@ -73,9 +73,9 @@ fn build() -> Result<PathBuf, Failure> {
 }
 
 fn count(program: &Path, all_sizes: bool) -> Result<Counts, Failure> {
-    let of_scenario = |(scenario, ends, between): (&str, &[u64], &[u64])| {
+    let count_scenario = |(scenario, checked_sizes, extra_sizes): (&str, &[u64], &[u64])| {
         let mut counts = Counts::new();
-        for size in ends.iter().chain(between.iter().filter(|_| all_sizes)) {
+        for size in checked_sizes.iter().chain(extra_sizes.iter().filter(|_| all_sizes)) {
             for (name, count) in callgrind::count(program, scenario, *size)? {
                 counts.entry(name).or_default().insert(*size, count);
             }
@@ -84,7 +84,7 @@ fn count(program: &Path, all_sizes: bool) -> Result<Counts, Failure> {
     };
     std::thread::scope(|scope| {
         let mut counts = Counts::new();
-        for thread in SCENARIOS.map(|scenario| scope.spawn(move || of_scenario(scenario))) {
+        for thread in SCENARIOS.map(|scenario| scope.spawn(move || count_scenario(scenario))) {
             counts.extend(thread.join().map_err(|_| Failure::Other("a counting thread panicked".into()))??);
         }
         Ok(counts)

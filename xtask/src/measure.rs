@@ -32,17 +32,17 @@ impl CpuSnapshot {
             let counters = Counters::parse(&read(&thread, "schedstat"), &read(&thread, "stat"))?;
             Some((thread, counters))
         };
-        CpuSnapshot(family(pid).into_iter().flat_map(threads).filter_map(counters).collect())
+        CpuSnapshot(with_children(pid).into_iter().flat_map(threads).filter_map(counters).collect())
     }
 
     pub(crate) fn since(&self, earlier: &CpuSnapshot) -> Cpu {
-        let grown = |counter: fn(&Counters) -> u64| -> u64 {
+        let increase = |counter: fn(&Counters) -> u64| -> u64 {
             let before = |thread| earlier.0.get(thread).map_or(0, counter);
             self.0.iter().map(|(thread, now)| counter(now).saturating_sub(before(thread))).sum()
         };
-        let (user, system) = (grown(|it| it.user_ticks), grown(|it| it.system_ticks));
+        let (user, system) = (increase(|it| it.user_ticks), increase(|it| it.system_ticks));
         Cpu {
-            total: Duration::from_nanos(grown(|it| it.nanoseconds)),
+            total: Duration::from_nanos(increase(|it| it.nanoseconds)),
             user_share: user as f64 / (user + system).max(1) as f64,
         }
     }
@@ -67,10 +67,10 @@ pub(crate) fn resident(pid: u32) -> f64 {
         let line = status.lines().find(|line| line.starts_with("VmRSS:"))?;
         line.split_whitespace().nth(1)?.parse::<f64>().ok()
     };
-    family(pid).into_iter().filter_map(kibibytes).sum::<f64>() * 1024.0 / 1e6
+    with_children(pid).into_iter().filter_map(kibibytes).sum::<f64>() * 1024.0 / 1e6
 }
 
-fn family(pid: u32) -> Vec<u32> {
+fn with_children(pid: u32) -> Vec<u32> {
     let mut pids = vec![pid];
     for thread in threads(pid) {
         pids.extend(read(&thread, "children").split_whitespace().filter_map(|pid| pid.parse::<u32>().ok()));

@@ -44,7 +44,7 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     if portcullis_cluster_testing::is_possible() {
         step("official conformance suite", || {
             let mut xtask = Command::new(binary("debug", "xtask"));
-            process::run(against("debug", xtask.arg("conformance")))
+            process::run(with_binaries("debug", xtask.arg("conformance")))
         })?;
     }
     if options.all { extended() } else { Ok(()) }
@@ -90,7 +90,7 @@ fn extended() -> Result<(), Failure> {
     step("cluster tests", || {
         tools::need(&[tools::DIG, tools::NFT])?;
         let mut test = process::cargo(&["test", "--workspace", "--test", "cluster", "--locked"]);
-        failures::run(against("dist", &mut test))
+        failures::run(with_binaries("dist", &mut test))
     })
 }
 
@@ -103,12 +103,12 @@ fn nextest(profile: &str, build: &str) -> Result<(), Failure> {
         // The tests of the fallbacks are ignored otherwise, because they fail against any other binary.
         run.args(["--run-ignored", "all"]);
     }
-    process::run(against(build, &mut run))
+    process::run(with_binaries(build, &mut run))
 }
 
 /// Points tests at binaries that are already built. Building them again from a test would select other features and
 /// compile most of the workspace a second time.
-fn against<'c>(build: &str, command: &'c mut Command) -> &'c mut Command {
+fn with_binaries<'c>(build: &str, command: &'c mut Command) -> &'c mut Command {
     command
         .env("PORTCULLIS_PROGRAM", binary(build, "portcullis"))
         .env("PORTCULLIS_TEST_NODE", binary("debug", "portcullis-test-node"))

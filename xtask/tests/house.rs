@@ -15,7 +15,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("portcullis-store", &["portcullis-api"]),
     ("portcullis-files", &["portcullis-api", "portcullis-store"]),
     ("portcullis-fleet", &["portcullis-api"]),
-    // What a fleet is made of are values; `cluster` writes them as it writes all else.
+    // `fleet` only builds a fleet's objects as values; `cluster` writes them, like every other object.
     ("portcullis-cluster", &["portcullis-api", "portcullis-store", "portcullis-fleet"]),
     ("portcullis-resolve", &["portcullis-api", "portcullis-store", "portcullis-model"]),
     ("portcullis-routing", &["portcullis-model"]),
@@ -107,13 +107,13 @@ fn metadata() -> serde_json::Value {
 fn edges() -> BTreeMap<String, Vec<String>> {
     let metadata = metadata();
     let packages = metadata["packages"].as_array().unwrap();
-    let ours: Vec<&str> = packages.iter().map(|package| package["name"].as_str().unwrap()).collect();
+    let members: Vec<&str> = packages.iter().map(|package| package["name"].as_str().unwrap()).collect();
     let edges_of = |package: &serde_json::Value| {
         let dependencies = package["dependencies"].as_array().unwrap().iter();
         dependencies
             .filter(|dependency| dependency["kind"].as_str() != Some("dev"))
             .map(|dependency| dependency["name"].as_str().unwrap())
-            .filter(|name| ours.contains(name))
+            .filter(|name| members.contains(name))
             .map(str::to_owned)
             .collect()
     };
@@ -132,7 +132,7 @@ fn crates_depend_in_one_direction_only() {
     }
     for name in edges.keys().filter(|name| name.starts_with("portcullis-") && !TESTS.contains(&name.as_str()))
     {
-        assert!(MAY_USE.iter().any(|(known, _)| known == name), "{name} has no place in the house yet");
+        assert!(MAY_USE.iter().any(|(known, _)| known == name), "{name} is missing from MAY_USE");
     }
 }
 
@@ -143,12 +143,12 @@ fn every_crate_forbids_unsafe_code() {
         sources().iter().filter(|path| path.ends_with("src/lib.rs") || path.ends_with("src/main.rs"))
     {
         let text = std::fs::read_to_string(source).unwrap();
-        assert!(text.contains("#![forbid(unsafe_code)]"), "{} does not", source.display());
+        assert!(text.contains("#![forbid(unsafe_code)]"), "{} does not forbid unsafe code", source.display());
     }
 }
 
 #[test]
-fn files_have_one_subject() {
+fn files_are_short_and_none_is_mod_rs() {
     for source in sources() {
         let lines = std::fs::read_to_string(&source).unwrap().lines().count();
         assert!(lines <= MAX_LINES, "{} has {lines} lines", source.display());

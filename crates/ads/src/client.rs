@@ -1,8 +1,8 @@
 //! The delta ADS client with which a native proxy receives its resources from a controller.
 //!
-//! [`Client::run`] connects, reports the versions that the proxy has, and passes each response to a [`UpdateHandler`],
-//! whose rejections become NACKs. It reconnects forever, and the proxy keeps its configuration meanwhile. [`ResourceCache`]
-//! stores the accepted resources for the next stream and for the cache file.
+//! [`Client::run`] connects, reports the versions that the proxy has, and passes each response to an
+//! [`UpdateHandler`], whose rejections become NACKs. It reconnects forever, and the proxy keeps its configuration
+//! meanwhile. [`ResourceCache`] stores the accepted resources for the next stream and for the cache file.
 
 mod backoff;
 mod cache;
@@ -40,7 +40,8 @@ pub struct Update {
 
 /// Applies the updates that a [`Client`] receives.
 pub trait UpdateHandler {
-    /// The versions that the proxy has. Called whenever a stream opens.
+    /// The versions of the resources that the proxy holds, for `initial_resource_versions`. Called whenever a
+    /// stream opens.
     fn held(&mut self) -> Versions;
 
     /// Applies an update and returns the rejected resources. The next update waits for it.

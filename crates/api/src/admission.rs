@@ -5,8 +5,9 @@
 //! nothing is missing, too long, too numerous or of the wrong type. Built-in Kubernetes kinds have no CRD;
 //! `core_kinds` checks them for the mistakes that people make in files.
 //!
-//! It is stricter than an API server in one way: an unknown field that could hide a protection is an error
-//! (`protections`). The scope of a rejected object is still read ([`salvage`]), so that its traffic can be denied.
+//! It is stricter than an API server in one way: an unknown field that could hide a protection (a security setting,
+//! such as external authorization or client certificate validation) is an error; see `protections`. The parents,
+//! hostnames and matches of a rejected object are still read ([`salvage`]), so that its traffic can be denied.
 
 mod core_kinds;
 mod corrections;

@@ -31,7 +31,7 @@ pub(crate) struct CelRule {
     pub(crate) message: &'static str,
     /// The first eight hexadecimal digits of the SHA-256 of the CRD's expression, so that a changed rule is noticed
     /// when the CRDs are updated.
-    pub(crate) upstream: &'static str,
+    pub(crate) expression_hash: &'static str,
     /// Whether the rule holds for a value.
     pub(crate) holds: fn(Node<'_>) -> bool,
 }

@@ -18,6 +18,9 @@ use crate::{
     schema::{object, open_enum},
 };
 
+// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
+// lists the CRD's constraints, `= value` is the default, `rules` names the object's CEL rules.
+
 object! {
     /// The settings for upstream connections and requests.
     pub struct ClusterSettings {
@@ -56,19 +59,19 @@ object! {
     pub struct CircuitBreaker {
         /// The maximum number of connections to a backend.
         pub max_connections as "maxConnections":
-            Option<u32> [.range(0, MAX_COUNT).any_format()] = json!(DEFAULT_LIMIT),
+            Option<u32> [.range(0, MAX_COUNT).without_format()] = json!(DEFAULT_LIMIT),
         /// The maximum number of requests waiting for a connection.
         pub max_pending_requests as "maxPendingRequests":
-            Option<u32> [.range(0, MAX_COUNT).any_format()] = json!(DEFAULT_LIMIT),
+            Option<u32> [.range(0, MAX_COUNT).without_format()] = json!(DEFAULT_LIMIT),
         /// The maximum number of concurrent requests.
         pub max_parallel_requests as "maxParallelRequests":
-            Option<u32> [.range(0, MAX_COUNT).any_format()] = json!(DEFAULT_LIMIT),
+            Option<u32> [.range(0, MAX_COUNT).without_format()] = json!(DEFAULT_LIMIT),
         /// The maximum number of concurrent retries.
         pub max_parallel_retries as "maxParallelRetries":
-            Option<u32> [.range(0, MAX_COUNT).any_format()] = json!(DEFAULT_LIMIT),
+            Option<u32> [.range(0, MAX_COUNT).without_format()] = json!(DEFAULT_LIMIT),
         /// The number of requests after which a connection is closed. Unlimited if absent.
         pub max_requests_per_connection as "maxRequestsPerConnection":
-            Option<u32> [.range(0, MAX_COUNT).any_format()],
+            Option<u32> [.range(0, MAX_COUNT).without_format()],
         /// Limits for each endpoint.
         pub per_endpoint as "perEndpoint": Option<PerEndpointLimits>,
         /// Limits retries to a share of the active requests.
@@ -82,7 +85,7 @@ object! {
     pub struct PerEndpointLimits {
         /// The maximum number of connections to one endpoint.
         pub max_connections as "maxConnections":
-            Option<u32> [.range(0, MAX_COUNT).any_format()] = json!(DEFAULT_LIMIT),
+            Option<u32> [.range(0, MAX_COUNT).without_format()] = json!(DEFAULT_LIMIT),
     }
 }
 

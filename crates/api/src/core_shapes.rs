@@ -1,7 +1,7 @@
 //! The schemas of built-in Kubernetes types that other kinds embed: containers, volumes, scaling and the like.
 //!
-//! They match the CRDs that embed them: types, required fields, defaults and keyed lists, which is all that a CRD
-//! generator carries over.
+//! They match the CRDs that embed them in types, required fields, defaults and keyed lists, which is all that a CRD
+//! generator copies from the Go types.
 
 mod containers;
 mod pods;
@@ -24,7 +24,7 @@ use crate::{
 /// It stays JSON, since patches and merges work on that, and is decoded into a `T` on demand.
 pub struct Embedded<T> {
     written: Value,
-    of_type: PhantomData<fn() -> T>,
+    marker: PhantomData<fn() -> T>,
 }
 
 /// A Kubernetes type that other kinds embed.
@@ -56,7 +56,7 @@ impl<T: CoreShape> SchemaType for Embedded<T> {
 
     fn read(value: Value) -> Result<Self, ReadError> {
         match value {
-            Value::Object(_) => Ok(Self { written: value, of_type: PhantomData }),
+            Value::Object(_) => Ok(Self { written: value, marker: PhantomData }),
             other => Err(ReadError::mismatch("an object", &other)),
         }
     }
@@ -68,7 +68,7 @@ impl<T: CoreShape> SchemaType for Embedded<T> {
 
 impl<T> Clone for Embedded<T> {
     fn clone(&self) -> Self {
-        Self { written: self.written.clone(), of_type: PhantomData }
+        Self { written: self.written.clone(), marker: PhantomData }
     }
 }
 
@@ -84,7 +84,11 @@ impl<T> fmt::Debug for Embedded<T> {
     }
 }
 
-/// Defines functions that return object schemas. A field marked `!` is required, and a default follows `=>`.
+/// Defines one function for each `name { field: schema, .. }`, which returns the schema of that object. A field
+/// marked `!` is required, and a default follows `=>`.
+///
+/// `$never` matches nothing in practice. It exists because the expansion can only depend on the optional `!`
+/// through a variable.
 macro_rules! shapes {
     ($($name:ident {
         $($field:ident $(! $(@ $never:tt)*)? : $schema:expr $(=> $default:tt)?),* $(,)?
@@ -104,6 +108,7 @@ macro_rules! shapes {
 }
 use shapes;
 
+/// Implements [`CoreShape`] for each `Type: schema_function;`.
 macro_rules! core_shapes {
     ($($type:ty: $schema:path;)+) => {
         $(impl CoreShape for $type {
@@ -114,7 +119,7 @@ macro_rules! core_shapes {
     };
 }
 
-mod of_kubernetes {
+mod k8s {
     pub(super) use k8s_openapi::api::{
         apps::v1::{DaemonSetUpdateStrategy, DeploymentStrategy},
         autoscaling::v2::{HorizontalPodAutoscalerBehavior, MetricSpec},
@@ -124,7 +129,6 @@ mod of_kubernetes {
         },
     };
 }
-use of_kubernetes as k8s;
 
 core_shapes! {
     k8s::Affinity: pods::affinity;
@@ -168,8 +172,8 @@ fn quantity() -> Schema {
     Schema::of(Shape::IntOrText(vec![&QUANTITY]))
 }
 
-/// An object whose fields the CRDs all prune.
-fn nothing() -> Schema {
+/// An object without known fields: the CRDs prune all of its content.
+fn empty_object() -> Schema {
     Schema::object(Vec::new(), &[])
 }
 
@@ -201,22 +205,22 @@ mod tests {
     use super::*;
 
     /// A value that has every property of a schema.
-    fn whole(schema: &Schema) -> Value {
+    fn full_value(schema: &Schema) -> Value {
         match &schema.shape {
             Shape::Object(fields) => {
-                let fields = fields.iter().map(|field| (field.name.to_owned(), whole(&field.schema)));
+                let fields = fields.iter().map(|field| (field.name.to_owned(), full_value(&field.schema)));
                 Value::Object(fields.collect::<Map<_, _>>())
             }
-            Shape::Map { values, .. } => json!({"key": whole(values)}),
-            Shape::List(list) => json!([whole(&list.items)]),
+            Shape::Map { values, .. } => json!({"key": full_value(values)}),
+            Shape::List(list) => json!([full_value(&list.items)]),
             Shape::Integer(_) => json!(7),
             Shape::Boolean => json!(true),
             Shape::Text(_) | Shape::IntOrText(_) | Shape::Anything | Shape::Metadata => json!("7"),
         }
     }
 
-    fn every_property_is_one_of<T: CoreShape + DeserializeOwned + Serialize>() {
-        let written = whole(&T::schema());
+    fn assert_schema_matches_type<T: CoreShape + DeserializeOwned + Serialize>() {
+        let written = full_value(&T::schema());
         let embedded = Embedded::<T>::read(written.clone()).expect("it is an object");
         let typed = embedded.typed().expect("it fits the type");
         assert_eq!(serde_json::to_value(typed).ok(), Some(written));
@@ -224,16 +228,16 @@ mod tests {
 
     #[test]
     fn the_schemas_match_the_kubernetes_types() {
-        every_property_is_one_of::<k8s::Affinity>();
-        every_property_is_one_of::<k8s::Container>();
-        every_property_is_one_of::<k8s::DaemonSetUpdateStrategy>();
-        every_property_is_one_of::<k8s::DeploymentStrategy>();
-        every_property_is_one_of::<k8s::HorizontalPodAutoscalerBehavior>();
-        every_property_is_one_of::<k8s::LocalObjectReference>();
-        every_property_is_one_of::<k8s::MetricSpec>();
-        every_property_is_one_of::<k8s::PodSecurityContext>();
-        every_property_is_one_of::<k8s::Toleration>();
-        every_property_is_one_of::<k8s::TopologySpreadConstraint>();
-        every_property_is_one_of::<k8s::Volume>();
+        assert_schema_matches_type::<k8s::Affinity>();
+        assert_schema_matches_type::<k8s::Container>();
+        assert_schema_matches_type::<k8s::DaemonSetUpdateStrategy>();
+        assert_schema_matches_type::<k8s::DeploymentStrategy>();
+        assert_schema_matches_type::<k8s::HorizontalPodAutoscalerBehavior>();
+        assert_schema_matches_type::<k8s::LocalObjectReference>();
+        assert_schema_matches_type::<k8s::MetricSpec>();
+        assert_schema_matches_type::<k8s::PodSecurityContext>();
+        assert_schema_matches_type::<k8s::Toleration>();
+        assert_schema_matches_type::<k8s::TopologySpreadConstraint>();
+        assert_schema_matches_type::<k8s::Volume>();
     }
 }

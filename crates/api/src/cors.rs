@@ -10,26 +10,29 @@ use crate::{
     text::text,
 };
 
+// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
+// lists the CRD's constraints, `= value` is the default.
+
 object! {
     /// A cross-origin resource sharing policy.
     #[derive(Eq)]
     pub struct Cors {
         /// The allowed origins.
         pub allow_origins as "allowOrigins": Vec<CorsOrigin> [
-            .max_items(64).set().rules(&[&filters::WILDCARD_ALONE])
+            .max_items(64).unique_items().rules(&[&filters::WILDCARD_ALONE])
         ],
         /// Whether credentials are allowed.
         pub allow_credentials as "allowCredentials": Option<bool>,
         /// The allowed methods.
         pub allow_methods as "allowMethods": Vec<CorsMethod> [
-            .max_items(9).set().rules(&[&filters::WILDCARD_ALONE])
+            .max_items(9).unique_items().rules(&[&filters::WILDCARD_ALONE])
         ],
         /// The allowed request headers.
         pub allow_headers as "allowHeaders": Vec<HeaderName> [
-            .max_items(64).set().rules(&[&filters::WILDCARD_ALONE])
+            .max_items(64).unique_items().rules(&[&filters::WILDCARD_ALONE])
         ],
         /// Response headers that scripts may see.
-        pub expose_headers as "exposeHeaders": Vec<HeaderName> [.max_items(64).set()],
+        pub expose_headers as "exposeHeaders": Vec<HeaderName> [.max_items(64).unique_items()],
         /// How long browsers may cache a preflight response, in seconds: at least 1, and 5 by default.
         pub max_age as "maxAge": u32 [.min(1)] = json!(5),
     }

@@ -10,6 +10,9 @@ use crate::{
     text::text,
 };
 
+// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
+// lists the CRD's constraints, `rules` names the object's CEL rules.
+
 object! {
     /// The `ExternalAuth` filter.
     #[derive(Eq)]
@@ -43,7 +46,7 @@ object! {
     #[derive(Eq, Default)]
     pub struct GrpcAuth {
         /// Additional request headers to include in the check request.
-        pub allowed_headers as "allowedHeaders": Vec<Arc<str>> [.max_items(64).set()],
+        pub allowed_headers as "allowedHeaders": Vec<Arc<str>> [.max_items(64).unique_items()],
     }
 }
 
@@ -59,10 +62,10 @@ object! {
         /// A prefix for the request's path.
         pub path: Option<UrlPath>,
         /// Additional request headers to include in the check request.
-        pub allowed_headers as "allowedHeaders": Vec<Arc<str>> [.max_items(64).set()],
+        pub allowed_headers as "allowedHeaders": Vec<Arc<str>> [.max_items(64).unique_items()],
         /// The response headers to forward to the backend. If empty, all are forwarded.
         pub allowed_response_headers as "allowedResponseHeaders": Vec<Arc<str>>
-            [.max_items(64).set()],
+            [.max_items(64).unique_items()],
     }
 }
 

@@ -82,6 +82,7 @@ impl FieldPath {
         self.0.pop();
     }
 
+    /// Prepends the steps of `parent`.
     pub(crate) fn under(mut self, mut parent: Vec<Step>) -> Self {
         parent.append(&mut self.0);
         Self(parent)

@@ -14,15 +14,20 @@ use crate::{
     references::{LocalObjectRef, ObjectRef, SecretObjectRef},
     resource::resource,
     schema::{Required, object, open_enum},
-    status::{Condition, MAX_CONDITIONS, pending},
+    status::{Condition, MAX_CONDITIONS, pending_conditions},
     text::{TextLimits, text},
 };
+
+// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
+// lists the CRD's constraints, `= value` is the default, `= Required` makes a field mandatory even if its type
+// could be empty, `rules` names the object's CEL rules. An `open_enum!` with `limits` accepts any string within
+// them. In `resource!`, the name after the colon is the `Kind`.
 
 resource! {
     /// Where traffic comes in: addresses and listeners.
     pub struct Gateway: Gateway {
         spec: GatewaySpec,
-        status: GatewayStatus = json!({"conditions": pending(&["Accepted", "Programmed"])}),
+        status: GatewayStatus = json!({"conditions": pending_conditions(&["Accepted", "Programmed"])}),
     }
 }
 
@@ -239,7 +244,7 @@ object! {
             .max_items(MAX_CONDITIONS)
             .unique_by(&["type"])
 
-        ] = pending(&["Accepted", "Programmed"]),
+        ] = pending_conditions(&["Accepted", "Programmed"]),
         /// Its listeners.
         pub listeners: Vec<ListenerStatus> [.max_items(MAX_LISTENERS).unique_by(&["name"])],
         /// How many ListenerSets are attached.

@@ -8,14 +8,17 @@ use crate::{
     references::ObjectRef,
     resource::resource,
     schema::object,
-    status::{Condition, ControllerName, MAX_CONDITIONS, pending},
+    status::{Condition, ControllerName, MAX_CONDITIONS, pending_conditions},
 };
+
+// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
+// lists the CRD's constraints, `= value` is the default. In `resource!`, the name after the colon is the `Kind`.
 
 resource! {
     /// Which controller serves the Gateways of a class, and how.
     pub struct GatewayClass: GatewayClass {
         spec: GatewayClassSpec,
-        status: GatewayClassStatus = json!({"conditions": pending(&["Accepted"])}),
+        status: GatewayClassStatus = json!({"conditions": pending_conditions(&["Accepted"])}),
     }
 }
 
@@ -39,7 +42,7 @@ object! {
         /// Its conditions.
         pub conditions: Vec<Condition> [
             .max_items(MAX_CONDITIONS).unique_by(&["type"])
-        ] = pending(&["Accepted"]),
+        ] = pending_conditions(&["Accepted"]),
         /// The supported features, in ascending order.
         pub supported_features as "supportedFeatures": Vec<SupportedFeature> [
             .max_items(64).unique_by(&["name"])

@@ -15,6 +15,9 @@ use crate::{
     schema::{object, open_enum},
 };
 
+// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
+// lists the CRD's constraints, `= value` is the default, `rules` names the object's CEL rules.
+
 object! {
     /// One filter: `filter_type` says which of the fields applies.
     #[derive(Eq)]
@@ -72,7 +75,7 @@ object! {
         /// Headers to append.
         pub add: Vec<HttpHeader> [.max_items(16).unique_by(&["name"])],
         /// Headers to remove. The CRD does not restrict the names.
-        pub remove: Vec<Arc<str>> [.max_items(16).set()],
+        pub remove: Vec<Arc<str>> [.max_items(16).unique_items()],
     }
 }
 
@@ -126,7 +129,7 @@ object! {
         /// The port to redirect to; absent, it follows from the scheme or else the listener.
         pub port: Option<PortNumber>,
         /// The status: 301, 302, 303, 307 or 308; by default 302.
-        pub status_code as "statusCode": u16 [.any_format().one_of_integers(&[301, 302, 303, 307, 308])] = json!(302),
+        pub status_code as "statusCode": u16 [.without_format().one_of_integers(&[301, 302, 303, 307, 308])] = json!(302),
     }
 }
 

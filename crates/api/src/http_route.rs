@@ -22,6 +22,10 @@ use crate::{
     text::text,
 };
 
+// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
+// lists the CRD's constraints, `= value` is the default, `rules` names the object's CEL rules. In `resource!`, the
+// name after the colon is the `Kind`.
+
 resource! {
     /// Routes HTTP requests.
     pub struct HttpRoute: HttpRoute {
@@ -237,7 +241,7 @@ object! {
     #[derive(Eq)]
     pub struct HttpRouteRetry {
         /// The backend response statuses that are retried, 400 to 599.
-        pub codes: Vec<i64> [.set().range(400, 599)],
+        pub codes: Vec<i64> [.unique_items().range(400, 599)],
         /// The maximum number of retries; 1 by default.
         pub attempts: i64 [.min(0)] = json!(1),
         /// The minimum delay before the first retry.

@@ -59,6 +59,7 @@ macro_rules! kinds {
     (@ cluster) => { false };
 }
 
+// Each entry is `Variant ("kind") = group, "plural", scope, [served versions];`.
 kinds! {
     /// Which controller serves, and how.
     GatewayClass ("GatewayClass") = GATEWAY_API, "gatewayclasses", cluster, ["v1", "v1beta1"];

@@ -8,14 +8,18 @@ use crate::{
     references::ParentGatewayRef,
     resource::resource,
     schema::{Required, object},
-    status::{Condition, MAX_CONDITIONS, pending},
+    status::{Condition, MAX_CONDITIONS, pending_conditions},
 };
+
+// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
+// lists the CRD's constraints, `= value` is the default, `= Required` makes a field mandatory even if its type
+// could be empty. In `resource!`, the name after the colon is the `Kind`.
 
 resource! {
     /// Additional listeners for a Gateway, possibly from another namespace.
     pub struct ListenerSet: ListenerSet {
         spec: ListenerSetSpec,
-        status: ListenerSetStatus = json!({"conditions": pending(&["Accepted", "Programmed"])}),
+        status: ListenerSetStatus = json!({"conditions": pending_conditions(&["Accepted", "Programmed"])}),
     }
 }
 
@@ -43,7 +47,7 @@ object! {
             .max_items(MAX_CONDITIONS)
             .unique_by(&["type"])
 
-        ] = pending(&["Accepted", "Programmed"]),
+        ] = pending_conditions(&["Accepted", "Programmed"]),
         /// Its listeners.
         pub listeners: Vec<ListenerStatus> [.max_items(MAX_LISTENERS).unique_by(&["name"])],
     }

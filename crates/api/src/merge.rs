@@ -107,7 +107,7 @@ impl Merge {
     /// # Errors
     /// If a strategic merge patch is malformed.
     pub fn apply(self, target: Value, patch: &Value) -> Result<Value, MergeError> {
-        self.value(target, patch).map(Option::unwrap_or_default)
+        self.merge_value(target, patch).map(Option::unwrap_or_default)
     }
 
     /// Merges the entries of the list field `name`: matching entries in place, new ones at the end. A list
@@ -128,17 +128,18 @@ impl Merge {
             merged.clear();
         }
         for (entry, action) in patch.iter().zip(actions) {
+            // `{"$patch": "replace"}` alone applies to the list and is not an entry.
             let is_marker =
                 action == Action::Replace && entry.as_object().is_some_and(|entry| entry.len() == 1);
             if !is_marker {
-                self.entry(name, key, &mut merged, entry)?;
+                self.merge_entry(name, key, &mut merged, entry)?;
             }
         }
         Ok(merged)
     }
 
     /// The merged value, or `None` if the patch deletes it.
-    fn value(self, target: Value, patch: &Value) -> Result<Option<Value>, MergeError> {
+    fn merge_value(self, target: Value, patch: &Value) -> Result<Option<Value>, MergeError> {
         let Value::Object(changes) = patch else { return Ok(Some(patch.clone())) };
         let mut fields = match (self.action(patch)?, target) {
             (Action::Delete, _) => return Ok(None),
@@ -154,27 +155,32 @@ impl Merge {
             if has_directives && name.starts_with('$') {
                 apply_directive(&mut fields, name, value)?;
             } else {
-                let merged = self.field(name, fields.remove(name), value)?;
+                let merged = self.merge_field(name, fields.remove(name), value)?;
                 fields.extend(merged.map(|merged| (name.clone(), merged)));
             }
         }
         Ok(Some(Value::Object(fields)))
     }
 
-    fn field(self, name: &str, target: Option<Value>, patch: &Value) -> Result<Option<Value>, MergeError> {
+    fn merge_field(
+        self,
+        name: &str,
+        target: Option<Value>,
+        patch: &Value,
+    ) -> Result<Option<Value>, MergeError> {
         match (target, patch) {
             (Some(Value::Array(target)), Value::Array(patch)) => {
                 Ok(Some(self.list(name, target, patch)?.into()))
             }
-            (Some(target @ Value::Object(_)), Value::Object(_)) => self.value(target, patch),
+            (Some(target @ Value::Object(_)), Value::Object(_)) => self.merge_value(target, patch),
             _ if self.syntax == Syntax::Spec => Ok(Some(patch.clone())),
             (_, Value::Null) => Ok(None),
             (_, Value::Array(patch)) => Ok(Some(self.list(name, Vec::new(), patch)?.into())),
-            _ => self.value(Value::Null, patch),
+            _ => self.merge_value(Value::Null, patch),
         }
     }
 
-    fn entry(
+    fn merge_entry(
         self,
         list: &str,
         key: MergeKey,
@@ -195,7 +201,7 @@ impl Merge {
         };
         let index = merged.iter().position(is_same);
         let before = index.map(|index| merged.remove(index)).unwrap_or_default();
-        if let Some(after) = self.value(before, entry)? {
+        if let Some(after) = self.merge_value(before, entry)? {
             merged.insert(index.unwrap_or(merged.len()), after);
         }
         Ok(())

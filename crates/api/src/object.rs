@@ -31,6 +31,7 @@ use crate::{
     tls_route::TlsRoute,
 };
 
+/// Defines [`Object`] from a list of names. Each is a variant, the type that it holds, and its [`Kind`].
 macro_rules! objects {
     ($($(#[$meta:meta])* $kind:ident),+ $(,)?) => {
         /// One object of a kind that we know; cheap to clone.

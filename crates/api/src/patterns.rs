@@ -43,6 +43,7 @@ macro_rules! patterns {
     };
 }
 
+// Each entry is `NAME = regular expression, description;`.
 patterns! {
     DNS_SUBDOMAIN = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$",
         "a DNS name: lower case letters, digits, - and ., with a letter or digit at both ends of each label";
@@ -140,7 +141,7 @@ mod tests {
         }
     }
 
-    /// The protocol pattern's second alternative has no `^`, so an API server takes this.
+    /// The protocol pattern's second alternative has no `^`, so an API server accepts any prefix.
     #[test]
     fn a_missing_anchor_admits_what_it_admits_upstream() {
         assert!(PROTOCOL.matches("!!x.com/bar"));

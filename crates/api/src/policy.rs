@@ -18,6 +18,9 @@ use crate::{
     status::PolicyStatus,
 };
 
+// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `= value`
+// is the default. In `resource!`, the name after the colon is the `Kind`.
+
 resource! {
     /// Authentication, authorization and CORS for routes or listeners.
     pub struct SecurityPolicy: SecurityPolicy {
@@ -172,7 +175,7 @@ impl Kind {
         self.is_envoy_gateway_policy() || matches!(self, Self::BackendTlsPolicy)
     }
 
-    /// Whether a policy of this kind can hold a protection: its targets must not be served without it.
+    /// Whether a policy of this kind can hold a security setting, without which its targets must not be served.
     pub const fn can_protect(self) -> bool {
         matches!(
             self,
@@ -207,10 +210,12 @@ impl Kind {
     pub fn intended_target(self, group: &str, kind: &str) -> Option<Self> {
         let kinds = self.target_kinds();
         let name = crate::spelling::nearest_within(2, kind, kinds.iter().map(|kind| kind.as_str()))?;
-        let meant = kinds.iter().copied().find(|kind| kind.as_str() == name)?;
-        let ours = [meant.group(), GATEWAY_API].into_iter();
-        let is_ours = !group.contains('.') || crate::spelling::nearest_within(8, group, ours).is_some();
-        is_ours.then_some(meant)
+        let intended = kinds.iter().copied().find(|kind| kind.as_str() == name)?;
+        let known_groups = [intended.group(), GATEWAY_API].into_iter();
+        // A group without a dot (empty, or `core`) is not that of another project.
+        let is_known_group =
+            !group.contains('.') || crate::spelling::nearest_within(8, group, known_groups).is_some();
+        is_known_group.then_some(intended)
     }
 }
 
@@ -221,7 +226,7 @@ mod tests {
     #[test]
     fn a_misspelt_target_kind_or_group_still_names_its_target() {
         use Kind::{BackendTlsPolicy, ClientTrafficPolicy, SecurityPolicy};
-        for (policy, group, kind, meant) in [
+        for (policy, group, kind, intended) in [
             (SecurityPolicy, GATEWAY_API, "HTTPRoute", Some(Kind::HttpRoute)),
             (SecurityPolicy, GATEWAY_API, "httproutes", Some(Kind::HttpRoute)),
             (SecurityPolicy, "", "Gatway", Some(Kind::Gateway)),
@@ -234,7 +239,7 @@ mod tests {
             (BackendTlsPolicy, "multicluster.x-k8s.io", "ServiceImport", None),
             (BackendTlsPolicy, "serving.knative.dev", "Service", None),
         ] {
-            assert_eq!(policy.intended_target(group, kind), meant, "{policy} {group} {kind}");
+            assert_eq!(policy.intended_target(group, kind), intended, "{policy} {group} {kind}");
         }
     }
 }

@@ -33,13 +33,13 @@ impl ByteQuantity {
             IntOrText::Text(text) => {
                 let end = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
                 let (number, unit) = text.split_at(end);
-                number.parse::<u64>().ok()?.checked_mul(multiple(unit)?)
+                number.parse::<u64>().ok()?.checked_mul(bytes_per_unit(unit)?)
             }
         }
     }
 }
 
-fn multiple(unit: &str) -> Option<u64> {
+fn bytes_per_unit(unit: &str) -> Option<u64> {
     let (letter, base): (_, u64) = match unit.strip_suffix('i') {
         Some(letter) => (letter, 1024),
         None => (unit, 1000),

@@ -13,7 +13,9 @@ pub trait Resource {
     fn metadata(&self) -> &ObjectMeta;
 }
 
-/// The struct of a kind: `metadata`, `spec`, and a `status` where the kind has one.
+/// Defines the struct of a kind: `metadata`, `spec`, and a `status` where the kind has one.
+///
+/// In `pub struct Name: Variant`, `Variant` is its [`Kind`]. The status's default follows `=`.
 macro_rules! resource {
     (
         $(#[$meta:meta])*

@@ -178,8 +178,9 @@ impl Schema {
     }
 }
 
-/// Limits of a field beyond those of its type, in the order a CRD would list them.
+/// Builder methods for a field's constraints. `object!` calls those that are written in brackets after a field.
 impl Field {
+    /// A field of type `T`, which is required unless `T` has a value for an absent field.
     pub(crate) fn of<T: SchemaType>(name: &'static str) -> Self {
         let field = Self::with_schema(name, T::schema());
         Self { required: T::absent().is_none(), ..field }
@@ -222,6 +223,7 @@ impl Field {
         self.list(|list| list.items.address = true)
     }
 
+    /// Changes the list shape of the field.
     fn list(mut self, change: impl FnOnce(&mut List)) -> Self {
         debug_assert!(matches!(self.schema.shape, Shape::List(_)), "{}", self.name);
         if let Shape::List(list) = &mut self.schema.shape {
@@ -230,6 +232,7 @@ impl Field {
         self
     }
 
+    /// The minimum and maximum length of a list.
     pub(crate) fn items(self, min: usize, max: usize) -> Self {
         self.list(|list| {
             list.min_items = min;
@@ -249,7 +252,7 @@ impl Field {
         self.unique(Unique::By(keys))
     }
 
-    pub(crate) fn set(self) -> Self {
+    pub(crate) fn unique_items(self) -> Self {
         self.unique(Unique::Values)
     }
 
@@ -266,7 +269,7 @@ impl Field {
         self.text(|text| text.format = Some(TextFormat::Byte))
     }
 
-    /// The integer shape of the field itself or of its list's items.
+    /// Changes the integer shape of the field itself or of its list's items.
     fn integer(mut self, change: impl FnOnce(&mut Integer)) -> Self {
         let shape = match &mut self.schema.shape {
             Shape::List(list) => &mut list.items.shape,
@@ -291,7 +294,7 @@ impl Field {
     }
 
     /// Marks an integer that has no `format` in the CRD.
-    pub(crate) fn any_format(self) -> Self {
+    pub(crate) fn without_format(self) -> Self {
         self.integer(|integer| integer.int32 = false)
     }
 
@@ -299,7 +302,7 @@ impl Field {
         self.integer(|integer| integer.values = Some(values.to_vec()))
     }
 
-    /// The text shape of the field itself, or of its list's items or its map's values.
+    /// Changes the text shape of the field itself, or of its list's items or its map's values.
     fn text(mut self, change: impl FnOnce(&mut Text)) -> Self {
         let shape = match &mut self.schema.shape {
             Shape::List(list) => &mut list.items.shape,

@@ -1,8 +1,8 @@
 //! Objects of unsupported kinds, and what they target.
 //!
-//! Another implementation's policy may protect what it targets, so it is never just a note (semantics §4, rule 6).
-//! Admission sees one object at a time and warns about every such policy. [`check_targets`] then keeps the warning
-//! only if a target exists.
+//! Another implementation's policy may secure what it targets, so ignoring it deserves a warning and not just a
+//! note (`docs/reference/semantics.md` §4, rule 6). Admission sees one object at a time and warns about every such
+//! policy. [`check_targets`] then keeps the warning only if a target exists.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -128,7 +128,7 @@ pub fn check_targets<'a>(
     diagnostics: &mut [Diagnostic],
     objects: impl Iterator<Item = (&'a ObjectKey, &'a Object)>,
 ) {
-    // The targets of policies in a summary are not known, so the summary stays a warning.
+    // An "and N more" entry does not record its policies' targets, so it stays a warning.
     let is_policy = |found: &&mut Diagnostic| found.rule == &POLICY_NOT_READ && found.omitted == 0;
     let mut policies = diagnostics.iter_mut().filter(is_policy).peekable();
     if policies.peek().is_none() {
@@ -187,7 +187,7 @@ mod tests {
 
     /// The diagnostics for a policy with this spec, next to a Gateway `web` and a labelled HTTPRoute `admin`.
     fn diagnostics(spec: &Value) -> String {
-        let ours = |kind: &str, metadata: Value, spec: Value| {
+        let admitted = |kind: &str, metadata: Value, spec: Value| {
             let api_version = "gateway.networking.k8s.io/v1";
             let object =
                 admit(json!({"apiVersion": api_version, "kind": kind, "metadata": metadata, "spec": spec}));
@@ -195,8 +195,12 @@ mod tests {
         };
         let listeners = json!([{"name": "http", "protocol": "HTTP", "port": 80}]);
         let objects = BTreeMap::from([
-            ours("Gateway", json!({"name": "web"}), json!({"gatewayClassName": "c", "listeners": listeners})),
-            ours("HTTPRoute", json!({"name": "admin", "labels": {"auth": "on"}}), json!({})),
+            admitted(
+                "Gateway",
+                json!({"name": "web"}),
+                json!({"gatewayClassName": "c", "listeners": listeners}),
+            ),
+            admitted("HTTPRoute", json!({"name": "admin", "labels": {"auth": "on"}}), json!({})),
         ]);
         let policy =
             json!({"apiVersion": "example.com/v1", "kind": "Auth", "metadata": {"name": "p"}, "spec": spec});

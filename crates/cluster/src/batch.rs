@@ -32,7 +32,7 @@ impl Batch {
 pub struct Observation {
     /// The object.
     pub key: ObjectKey,
-    /// `None` if it was deleted.
+    /// Its live state, or `None` if it was deleted.
     pub held: Option<ObservedObject>,
 }
 

@@ -1,4 +1,5 @@
-//! Reconciles the Kubernetes objects of fleets and reports their status.
+//! Reconciles the Kubernetes objects of fleets and reports their status. A fleet is the set of proxy pods of one
+//! Gateway, or of a GatewayClass that merges its Gateways.
 //!
 //! Only the leader writes, by server-side apply and only when something differs. An object that we did not create
 //! for the fleet is never modified, even if its name matches. Objects that are no longer desired are deleted; those

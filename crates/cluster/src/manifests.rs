@@ -57,10 +57,10 @@ fn the_cluster_role_permits_what_the_controller_does_and_no_more() {
             // The excluded kinds are never read by name, only listed per namespace.
             permit(&mut needed, kind.group(), kind.plural(), &["get"]);
         }
-        let is_judged = kind.is_route()
+        let has_our_status = kind.is_route()
             || kind.is_policy()
             || matches!(kind, Kind::GatewayClass | Kind::Gateway | Kind::ListenerSet | Kind::EnvoyProxy);
-        if is_judged {
+        if has_our_status {
             permit(&mut needed, kind.group(), &format!("{}/status", kind.plural()), &["update"]);
         }
         if matches!(kind, Kind::Service | Kind::EndpointSlice) {

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 type Edit = Box<dyn FnOnce(&mut Value) + Send>;
 
-/// Clones share their state.
+/// The mock API server. Clones share their state.
 #[derive(Clone, Default)]
 pub(crate) struct Cluster {
     state: Arc<Mutex<State>>,
@@ -92,10 +92,12 @@ impl Cluster {
         self.lock().interference.push_back((path.to_owned(), Box::new(edit)));
     }
 
+    /// Drops a field from every status that is written, as an older CRD would.
     pub(crate) fn prune(&self, field: &'static str) {
         self.lock().pruned.push(field);
     }
 
+    /// Fails the next requests with these HTTP statuses, one each.
     pub(crate) fn fail_with(&self, codes: &[u16]) {
         self.lock().failures.extend(codes);
     }
@@ -167,10 +169,10 @@ impl State {
     /// Server-side apply, for a single field manager only.
     fn apply(&mut self, path: &str, query: &str, body: &Value) -> (u16, Value) {
         assert!(query.contains("fieldManager=portcullis"), "{query}");
-        let known = self.objects.get(path);
-        let uid =
-            known.map_or_else(|| json!(format!("uid of {path}")), |known| known["metadata"]["uid"].clone());
-        if body["metadata"].get("uid").is_some_and(|expected| *expected != uid || known.is_none()) {
+        let existing = self.objects.get(path);
+        let uid = existing
+            .map_or_else(|| json!(format!("uid of {path}")), |existing| existing["metadata"]["uid"].clone());
+        if body["metadata"].get("uid").is_some_and(|expected| *expected != uid || existing.is_none()) {
             return (409, Value::Null);
         }
         let mut object = body.clone();
@@ -179,7 +181,7 @@ impl State {
     }
 
     fn replace(&mut self, path: &str, body: &Value) -> (u16, Value) {
-        let (path, status) = path.strip_suffix("/status").map_or((path, false), |path| (path, true));
+        let (path, is_status) = path.strip_suffix("/status").map_or((path, false), |path| (path, true));
         if self.interference.front().is_some_and(|(target, _)| target == path)
             && let Some((_, edit)) = self.interference.pop_front()
             && let Some(mut object) = self.objects.get(path).cloned()
@@ -194,7 +196,7 @@ impl State {
                 return (409, Value::Null);
             }
         }
-        if !status {
+        if !is_status {
             let mut whole = body.clone();
             whole["metadata"]["uid"] = object["metadata"]["uid"].clone();
             return (200, self.store(path, whole));

@@ -91,7 +91,7 @@ impl ServiceWriter {
         let actions = diff::actions(store, &self.controllers, accepted, desired, sent);
         self.tasks.retain(|key| sent.contains_key(key));
         for action in actions {
-            self.tasks.begin(action.key().clone(), |cancellation| {
+            self.tasks.spawn(action.key().clone(), |cancellation| {
                 execute(
                     self.client.clone(),
                     Arc::clone(&self.permits),

@@ -47,7 +47,7 @@ pub(crate) enum MergeResult {
 }
 
 impl MergeResult {
-    fn of(live: &Value, updated: Map<String, Value>) -> MergeResult {
+    fn compare(live: &Value, updated: Map<String, Value>) -> MergeResult {
         let same = match live {
             Value::Object(live) => *live == updated,
             _ => updated.values().all(|value| value.as_array().is_some_and(Vec::is_empty)),
@@ -90,7 +90,7 @@ pub(crate) fn merge(
         _ => merger.entries(&entries::PARENTS, live, &desired, &mut updated),
     };
     match merged {
-        Ok(()) => MergeResult::of(live, updated),
+        Ok(()) => MergeResult::compare(live, updated),
         Err(NewerGeneration) => MergeResult::Stale,
     }
 }

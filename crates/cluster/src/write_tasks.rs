@@ -26,7 +26,7 @@ impl<K: Eq + Hash> WriteTasks<K> {
     }
 
     /// Starts a task on the current runtime, replacing the previous one for this key.
-    pub(crate) fn begin<F>(&mut self, key: K, task: impl FnOnce(CancellationToken) -> F)
+    pub(crate) fn spawn<F>(&mut self, key: K, task: impl FnOnce(CancellationToken) -> F)
     where
         F: Future<Output = ()> + Send + 'static,
     {
@@ -99,7 +99,7 @@ mod tests {
         let (mut tasks, start) = (WriteTasks::new(), Instant::now());
         let (completed, mut completions) = unbounded_channel();
         for name in ["first", "overtaken", "newest"] {
-            tasks.begin((), |cancellation| task(name, cancellation, completed.clone()));
+            tasks.spawn((), |cancellation| task(name, cancellation, completed.clone()));
             sleep(SECOND).await;
             tasks.retain(|()| name != "first");
         }

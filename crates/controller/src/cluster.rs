@@ -274,7 +274,8 @@ impl ControlLoop {
     }
 
     /// Applies changes and publishes the results. Addresses are allocated in the same step, so that no Gateway is
-    /// resolved without the address it is about to get.
+    /// resolved without the address it is about to get. With `resync`, addresses, Services and fleets are
+    /// recomputed even if no change affects them.
     async fn reconcile(&mut self, changes: Vec<Change>, resync: bool) -> Result<(), FatalError> {
         if let Some(buffered) = &mut self.buffered {
             buffered.extend(changes);

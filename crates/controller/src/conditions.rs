@@ -106,17 +106,17 @@ impl ConditionTracker {
         };
         let before = &self.latest.get(object).map_or(Value::Null, PackedJson::value);
         let mut transitions = Vec::new();
-        let mut set_transition_times = |part: String, before: Option<&Value>, after: &mut Value| {
+        let mut update_part = |part: String, before: Option<&Value>, after: &mut Value| {
             set_transition_times(before, after, now, |condition, previous| {
                 transitions.push(transition(object, &part, condition, previous));
             });
         };
-        set_transition_times(String::new(), Some(before), &mut status);
+        update_part(String::new(), Some(before), &mut status);
         for (list, name) in PARTS {
             for entry in status.get_mut(list).and_then(Value::as_array_mut).into_iter().flatten() {
                 let previous = before.get(list).and_then(Value::as_array).into_iter().flatten();
                 let previous = previous.into_iter().find(|previous| previous.get(name) == entry.get(name));
-                set_transition_times(part_name(entry.get(name)), previous, entry);
+                update_part(part_name(entry.get(name)), previous, entry);
             }
         }
         self.latest.insert(object.clone(), PackedJson::new(&status));

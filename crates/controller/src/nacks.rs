@@ -86,8 +86,8 @@ impl Nacks {
         }
         let is_in_snapshot =
             |kind: ResourceType, name: &str| snapshot.is_some_and(|all| all.get(kind, name).is_some());
-        let should_keep = |(of, _, kind, name): &ResourceId| {
-            cluster.is_some_and(|cluster| **of != *cluster) || is_in_snapshot(*kind, name)
+        let should_keep = |(node_cluster, _, kind, name): &ResourceId| {
+            cluster.is_some_and(|cluster| **node_cluster != *cluster) || is_in_snapshot(*kind, name)
         };
         self.rejected.retain(|resource_id, _| should_keep(resource_id));
         self.dropped.retain(|resource_id, _| should_keep(resource_id));
@@ -172,6 +172,7 @@ mod tests {
         Arc::new(Resource::new(name.into(), &Listener::default(), vec![origin]))
     }
 
+    /// One line per change: `OBJECT: MESSAGES` for a report, and `OBJECT is fine` for a retraction.
     fn reported(changes: &[Change]) -> Vec<String> {
         let reported = changes.iter().map(|change| match change {
             Change::Report(Report::EngineRefused(object, messages)) => {
@@ -187,7 +188,7 @@ mod tests {
     #[test]
     fn a_nack_is_reported_until_no_proxy_has_it() {
         let node = |id: &str| Arc::new(Node { id: id.into(), cluster: "web".into(), version: "".into() });
-        let refuse = |id: &str| Event::Refused {
+        let nack = |id: &str| Event::Refused {
             node: node(id),
             kind: ResourceType::Routes,
             resource: resource("table"),
@@ -196,14 +197,14 @@ mod tests {
         };
         let mut nacks = Nacks::default();
         let messages = "HTTPRoute/shop/cart: Envoy rejected Routes table: no";
-        assert_eq!(reported(&nacks.handle_event(&refuse("a"))), [messages]);
-        assert_eq!(reported(&nacks.handle_event(&refuse("b"))), [""; 0]);
+        assert_eq!(reported(&nacks.handle_event(&nack("a"))), [messages]);
+        assert_eq!(reported(&nacks.handle_event(&nack("b"))), [""; 0]);
         let resources = vec![resource("table")];
         let applied = Event::Applied { node: node("a"), kind: ResourceType::Routes, resources };
         assert_eq!(reported(&nacks.handle_event(&applied)), [""; 0]);
         assert_eq!(reported(&nacks.publish(Some("other"), None)), [""; 0]);
         assert_eq!(reported(&nacks.publish(Some("web"), None)), ["HTTPRoute/shop/cart is fine"]);
-        nacks.handle_event(&refuse("b"));
+        nacks.handle_event(&nack("b"));
         let gone = Event::Disconnected { node: node("b") };
         assert_eq!(reported(&nacks.handle_event(&gone)), ["HTTPRoute/shop/cart is fine"]);
     }
@@ -214,16 +215,19 @@ mod tests {
         let node = Arc::new(Node { id: "a".into(), cluster: "web".into(), version: "".into() });
         let route = Origin { kind: "HTTPRoute".into(), namespace: "shop".into(), name: "cart".into() };
         let rule = RuleId { route, index: 2, name: None };
-        let all = |rules| Event::Dropped { node: Arc::clone(&node), table: "table".into(), rules };
+        let dropped_event = |rules| Event::Dropped { node: Arc::clone(&node), table: "table".into(), rules };
         let dropped = || vec![DroppedRule { rule: rule.clone(), message: "no".into() }];
         let mut nacks = Nacks::default();
         let messages = "HTTPRoute/shop/cart: Dropped Rule: Envoy rejected spec.rules[2]: no";
-        assert_eq!(reported(&nacks.handle_event(&all(dropped()))), [messages]);
+        assert_eq!(reported(&nacks.handle_event(&dropped_event(dropped()))), [messages]);
         let resources = vec![resource("table")];
         let applied = Event::Applied { node: Arc::clone(&node), kind: ResourceType::Routes, resources };
         assert_eq!(reported(&nacks.handle_event(&applied)), [""; 0]);
-        assert_eq!(reported(&nacks.handle_event(&all(Vec::new()))), ["HTTPRoute/shop/cart is fine"]);
-        nacks.handle_event(&all(dropped()));
+        assert_eq!(
+            reported(&nacks.handle_event(&dropped_event(Vec::new()))),
+            ["HTTPRoute/shop/cart is fine"]
+        );
+        nacks.handle_event(&dropped_event(dropped()));
         assert_eq!(reported(&nacks.publish(Some("web"), None)), ["HTTPRoute/shop/cart is fine"]);
     }
 }

@@ -89,15 +89,15 @@ impl Reconciler {
         self.apply_with(changes, |_, _| Vec::new()).await
     }
 
-    /// Like [`Self::apply`]; `more` derives further changes, which are resolved in the same step.
+    /// Like [`Self::apply`]; `derive_changes` derives further changes, which are resolved in the same step.
     pub(crate) async fn apply_with(
         &mut self,
         changes: Vec<Change>,
-        more: impl FnOnce(&Store, &ChangeSet) -> Vec<Change>,
+        derive_changes: impl FnOnce(&Store, &ChangeSet) -> Vec<Change>,
     ) -> Result<ApplyResult, FatalError> {
         let mut set = self.store.apply(changes);
-        let more = more(&self.store, &set);
-        set.merge(self.store.apply(more));
+        let derived = derive_changes(&self.store, &set);
+        set.merge(self.store.apply(derived));
         if let Some(echo_backends) = &mut self.echo_backends
             && EchoBackends::is_affected_by(&set)
         {
@@ -163,14 +163,14 @@ impl Reconciler {
     fn update_data_plane(&mut self) -> Vec<Change> {
         let model = self.model();
         let addresses: BTreeSet<BindAddress> = model.ports.keys().copied().collect();
-        let gone: Vec<BindAddress> = self.served.difference(&addresses).copied().collect();
-        for address in gone.iter().filter(|address| self.is_bound(**address)) {
+        let removed: Vec<BindAddress> = self.served.difference(&addresses).copied().collect();
+        for address in removed.iter().filter(|address| self.is_bound(**address)) {
             let local = SocketAddr::new(address.ip, address.port.saturating_add(self.port_offset));
             tracing::info!(%local, transport = %address.transport, "no longer listening");
         }
         self.bind_errors.retain(|address, _| addresses.contains(address));
         let retracted =
-            gone.iter().map(|address| Change::Retract(ReportKey::Bind(bind_point(*address)))).collect();
+            removed.iter().map(|address| Change::Retract(ReportKey::Bind(bind_point(*address)))).collect();
         (self.started, self.served) = (true, addresses);
         self.data_plane.apply(&model);
         retracted

@@ -22,7 +22,7 @@ use crate::signals::{SignalAction, Signals};
 use crate::systemd;
 use bindings::Bindings;
 use state_file::StateFile;
-use updates::Updates;
+use updates::UpdateApplier;
 
 /// A native proxy that gets its configuration from a controller.
 #[derive(Debug)]
@@ -51,7 +51,7 @@ impl RemoteProxy {
         let (proxy, reports) = native::start(options, Inherited::default())?;
         let state_file = StateFile::open(&self.state_dir, &self.cluster)?;
         let bindings = Bindings::follow(reports);
-        let mut updates = Updates::new(Arc::clone(&proxy), bindings, state_file.writer());
+        let mut updates = UpdateApplier::new(Arc::clone(&proxy), bindings, state_file.writer());
         if let Some(saved) = state_file.read() {
             updates.restore(&saved);
         }

@@ -150,7 +150,7 @@ impl Standalone {
         data_plane: Arc<dyn DataPlane>,
         mut loaded: LoadResult,
     ) -> Result<Reconciler, FatalError> {
-        let echo_backends = self.echo.map(EchoBackends::on);
+        let echo_backends = self.echo.map(EchoBackends::new);
         let objects = loaded.take_changes();
         let mut reconciler =
             Reconciler::new(engine, data_plane, self.port_offset, echo_backends, loaded.sources);

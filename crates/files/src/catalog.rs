@@ -83,7 +83,8 @@ impl Catalog {
                 definitions.iter().map(|definition| definition.key.clone()).collect();
             let is_kept = |old: &&Definition| !old.is_substitute && !defined_keys.contains(&old.key);
             let kept: Vec<Definition> = file.definitions.iter().filter(is_kept).cloned().collect();
-            // A route that lost its name or kind is probably one of these, which is then its last good version.
+            // A route that lost its name or kind is probably one of the `kept` objects, so it has a last good
+            // version and needs no substitute.
             let has_last_good = |new: &Definition| kept.iter().any(|old| old.key.kind == new.key.kind);
             definitions.retain(|new| !new.is_substitute || new.key.kind.is_policy() || !has_last_good(new));
             definitions.extend(kept);

@@ -58,7 +58,7 @@ pub(crate) fn read(
 ) -> Result<Contents, UnusableFile> {
     if bytes.len() as u64 > MAX_FILE_BYTES {
         let message = format!("larger than {} MiB", MAX_FILE_BYTES >> 20);
-        return Err(diagnostic(file, ParseError::of(&TOO_LARGE, Location::START, message)).into());
+        return Err(diagnostic(file, ParseError::with_rule(&TOO_LARGE, Location::START, message)).into());
     }
     let text = encoding::decode(bytes).map_err(|parse_error| diagnostic(file, parse_error))?;
     let mut documents = DocumentCollector::new(file, namespace);
@@ -153,8 +153,9 @@ impl<'a> DocumentCollector<'a> {
         let Admitted { key, diagnostics, .. } = admit(in_namespace(node.to_json(), self.namespace));
         let source = self.layouts.source(self.file, &node);
         self.count_rejected(node.count(), node.location);
-        self.policies
-            .extend(Definition::rejected(key, &diagnostics, &node, &source).pop().map(|one| (one, node)));
+        self.policies.extend(
+            Definition::rejected(key, &diagnostics, &node, &source).pop().map(|policy| (policy, node)),
+        );
     }
 
     fn report(&mut self, diagnostic: Diagnostic, node: &Node) {
@@ -164,7 +165,7 @@ impl<'a> DocumentCollector<'a> {
     /// Handles a valid YAML document: either another tool's file, or objects.
     fn document(&mut self, node: &Node) {
         let follows_object = std::mem::take(&mut self.follows_object);
-        if let Some(Kustomization { diagnostic, patches }) = Kustomization::of(self.file, node) {
+        if let Some(Kustomization { diagnostic, patches }) = Kustomization::parse(self.file, node) {
             self.contents.patches.extend(patches);
             self.report(diagnostic, node);
         } else if let Some(chart) = templates::chart(self.file, node) {
@@ -237,7 +238,7 @@ impl<'a> DocumentCollector<'a> {
             let limit = with_separators(MAX_REJECTED_NODES);
             let message =
                 format!("the rejected objects up to here have more than {limit} nodes; reading stops");
-            self.parse_error(ParseError::of(&TOO_MANY_REJECTED, location, message));
+            self.parse_error(ParseError::with_rule(&TOO_MANY_REJECTED, location, message));
         }
     }
 }

@@ -26,7 +26,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, ParseError> {
     match text.char_indices().find(|(_, c)| is_forbidden(*c)) {
         Some((index, c)) => {
             let message = format!("{}, which YAML does not allow", invisible::describe(c));
-            Err(ParseError::of(
+            Err(ParseError::with_rule(
                 &NOT_YAML,
                 Location::START.after(text.get(..index).unwrap_or_default()),
                 message,
@@ -59,7 +59,7 @@ fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, ParseError> {
 }
 
 fn undecodable(before: &str, message: &str) -> ParseError {
-    ParseError::of(&NOT_UTF8, Location::START.after(before), message)
+    ParseError::with_rule(&NOT_UTF8, Location::START.after(before), message)
 }
 
 /// Characters that YAML allows only as escapes (YAML 1.1 §5.1).

@@ -10,7 +10,7 @@ pub fn describe_io_error(error: &Error) -> String {
 /// Removes the OS error number and lowercases the first letter.
 fn without_os_error_code(text: &str) -> String {
     let text = match text.split_once(" (os error ") {
-        Some((words, _)) => words,
+        Some((message, _)) => message,
         None => text,
     };
     let mut characters = text.chars();

@@ -23,7 +23,7 @@ pub(crate) struct Kustomization {
 
 impl Kustomization {
     /// Parses a document if it is a kustomization, judging by its `apiVersion`, or else by its kind or file name.
-    pub(crate) fn of(file: &Path, node: &Node) -> Option<Self> {
+    pub(crate) fn parse(file: &Path, node: &Node) -> Option<Self> {
         let is_kustomization = match (text(node, "apiVersion"), text(node, "kind")) {
             (Some(version), _) => version.starts_with("kustomize.config.k8s.io/"),
             (None, Some(kind)) => kind == "Kustomization",
@@ -40,10 +40,10 @@ impl Kustomization {
                 .into_iter()
                 .flat_map(|key| list(node, key))
         };
-        let mut replaced =
+        let mut replacement_targets =
             list(node, "replacements").iter().flat_map(|replacement| list(replacement, "targets"));
         let diagnostic = if patches().any(patches_routing)
-            || replaced.any(|target| target.get("select").is_some_and(selects_routing))
+            || replacement_targets.any(|target| target.get("select").is_some_and(selects_routing))
         {
             let message = "a kustomization that patches Gateway API objects, and has not been built";
             Diagnostic::new(&KUSTOMIZE_PATCH, FieldPath::ROOT, message)
@@ -122,27 +122,30 @@ impl Patches {
         objects: impl Fn(&Path) -> Vec<ObjectKey>,
         display_path: impl Fn(&Path) -> PathBuf,
     ) {
-        let owners =
-            self.0.iter().flat_map(|(owner, patches)| patches.iter().map(move |patch| (patch, owner)));
+        let kustomization_by_patch = self.0.iter().flat_map(|(kustomization_path, patches)| {
+            patches.iter().map(move |patch| (patch, kustomization_path))
+        });
         let (mut files, mut patched, mut errors) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
-        for (patch, owner) in owners.collect::<BTreeMap<_, _>>() {
+        for (patch, kustomization_path) in kustomization_by_patch.collect::<BTreeMap<_, _>>() {
             let (file, keys) = (Arc::new(display_path(patch)), objects(patch));
             if let Some(key) = keys.first() {
-                let owner = display_path(owner);
-                let message = format!("a patch of {}, which has not been built", owner.display());
-                let error =
-                    Diagnostic::new(&KUSTOMIZE_PATCH, FieldPath::ROOT, message).with_hint(hint(&owner));
+                let kustomization_path = display_path(kustomization_path);
+                let message =
+                    format!("a patch of {}, which has not been built", kustomization_path.display());
+                let error = Diagnostic::new(&KUSTOMIZE_PATCH, FieldPath::ROOT, message)
+                    .with_hint(hint(&kustomization_path));
                 errors.push(error.about(key.clone()).at(at(&file, Location::START)));
             }
             patched.extend(keys);
             files.insert(file);
         }
-        diagnostics.retain(|found| {
-            let in_patch = found.position.as_ref().is_some_and(|position| files.contains(&position.file));
-            let is_patched = found.object.as_ref().is_some_and(|key| patched.contains(key));
+        diagnostics.retain(|diagnostic| {
+            let in_patch =
+                diagnostic.position.as_ref().is_some_and(|position| files.contains(&position.file));
+            let is_patched = diagnostic.object.as_ref().is_some_and(|key| patched.contains(key));
             let is_expected_in_patch =
-                is_patched || !found.is_error() || [&NO_KIND, &NOT_AN_OBJECT].contains(&found.rule);
-            if in_patch { !is_expected_in_patch } else { !(is_patched && found.rule == &DUPLICATE) }
+                is_patched || !diagnostic.is_error() || [&NO_KIND, &NOT_AN_OBJECT].contains(&diagnostic.rule);
+            if in_patch { !is_expected_in_patch } else { !(is_patched && diagnostic.rule == &DUPLICATE) }
         });
         if !errors.is_empty() {
             diagnostics.extend(errors);

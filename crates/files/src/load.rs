@@ -24,25 +24,25 @@ pub struct LoadResult {
 ///
 /// It never fails: unreadable input is reported in the diagnostics.
 pub fn load(paths: &[PathBuf]) -> LoadResult {
-    LoadResult::of(&mut Reader::start(paths, &mut |_| {}))
+    LoadResult::from_reader(&mut Reader::start(paths, &mut |_| {}))
 }
 
 /// Like [`load`], but an object without a namespace gets that of the nearest kustomization beside or above its
 /// file, within `paths`. Nothing else in a kustomization is applied.
 pub fn load_with_kustomize_namespaces(paths: &[PathBuf]) -> LoadResult {
-    LoadResult::of(&mut Reader::start_with(paths, &mut |_| {}, Some(FolderNamespaces::below(paths))))
+    LoadResult::from_reader(&mut Reader::start_with(paths, &mut |_| {}, Some(FolderNamespaces::new(paths))))
 }
 
 /// Loads `bytes` as if they were a single file called `name`.
 pub fn read(name: &Path, bytes: &[u8]) -> LoadResult {
     let mut reader = Reader::empty();
     reader.put_file(name, Ok((bytes.to_vec(), None)));
-    LoadResult::of(&mut reader)
+    LoadResult::from_reader(&mut reader)
 }
 
 impl LoadResult {
     /// The result of a reader's initial load.
-    pub(crate) fn of(reader: &mut Reader) -> Self {
+    pub(crate) fn from_reader(reader: &mut Reader) -> Self {
         let (mut objects, mut rejected) = (Vec::new(), Vec::new());
         for change in reader.take_changes() {
             match change {

@@ -107,7 +107,7 @@ impl Reader {
         let file = Arc::new(self.tree.display_path(path));
         match bytes {
             Ok((bytes, file_id)) => {
-                let namespace = self.namespaces.as_mut().and_then(|namespaces| namespaces.of(&file));
+                let namespace = self.namespaces.as_mut().and_then(|namespaces| namespaces.for_file(&file));
                 let mut contents = contents::read(&file, &bytes, namespace.as_deref());
                 if let Ok(contents) = &mut contents {
                     self.patches.set(path, &contents.patches);

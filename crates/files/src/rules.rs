@@ -1,4 +1,6 @@
 //! The diagnostics about files, which come before admission.
+//!
+//! Each entry reads `NAME = "code" Severity: "summary", "hint";` and defines a static [`Rule`].
 
 use portcullis_api::{Rule, Severity};
 

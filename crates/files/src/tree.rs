@@ -101,9 +101,9 @@ impl Tree {
 
     /// The path as the user would write it.
     pub(crate) fn display_path(&self, path: &Path) -> PathBuf {
-        let keys_under =
+        let split_at_root =
             |root: &Root| path.strip_prefix(&root.path).ok().map(|rest| (root.display_path.clone(), rest));
-        match self.roots.iter().find_map(keys_under) {
+        match self.roots.iter().find_map(split_at_root) {
             Some((root, rest)) if rest.as_os_str().is_empty() => root,
             Some((root, rest)) => root.join(rest),
             None => path.to_owned(),
@@ -140,8 +140,8 @@ impl Tree {
     ) -> ScanResult {
         let had_folder = self.folders.contains_key(path) || self.duplicate_paths.contains_key(path);
         // Which path visits a directory depends on all the others, so the whole tree must be rescanned.
-        let may_move = !self.duplicate_paths.is_empty() && (had_folder || path.is_dir());
-        if may_move
+        let may_change_preferred_path = !self.duplicate_paths.is_empty() && (had_folder || path.is_dir());
+        if may_change_preferred_path
             || (had_folder && self.roots.iter().any(|root| root.path != path && root.path.starts_with(path)))
         {
             return self.scan_roots(cause, busy, watch);
@@ -176,17 +176,18 @@ impl Tree {
         busy: &dyn Fn(&Path) -> bool,
         watch: Watch<'_>,
     ) -> ScanResult {
-        let forgotten = paths.iter().fold(false, |any, path| self.forget(path) | any);
+        let had_structure = paths.iter().fold(false, |any, path| self.forget(path) | any);
         // Whatever was read from or under a path that cannot be scanned is kept.
         let is_kept =
             |path: &&PathBuf| path.ancestors().skip(1).any(|ancestor| self.errors.contains_key(ancestor));
-        let before: Vec<PathBuf> = paths
+        let previous_files: Vec<PathBuf> = paths
             .iter()
             .filter(|path| !is_kept(path))
             .flat_map(|path| keys_under(&self.files, path))
             .cloned()
             .collect();
-        // A file named by an event has changed, whatever its fingerprint says.
+        // A file named by an event has changed, whatever its fingerprint says. `EventsLost` makes the scan ignore
+        // it.
         let is_file = matches!(paths, [path] if self.files.contains_key(path));
         // An event's path may be dangling or cyclic by now.
         let is_reached = |path: &&PathBuf| {
@@ -199,8 +200,8 @@ impl Tree {
         let has_structure = |path: &PathBuf| {
             keys_under(&self.folders, path).chain(keys_under(&self.links, path)).next().is_some()
         };
-        result.structure_changed = forgotten || paths.iter().any(has_structure);
-        for old in before {
+        result.structure_changed = had_structure || paths.iter().any(has_structure);
+        for old in previous_files {
             let is_deleted = !present.contains(&old) && !kept.iter().any(|kept| old.starts_with(kept));
             if is_deleted && self.files.remove(&old).is_some() {
                 result.deleted.push(old);

@@ -44,7 +44,7 @@ pub struct Watcher {
 pub fn watch(paths: &[PathBuf]) -> std::io::Result<(LoadResult, Watcher)> {
     let (stop, messages) = std::sync::mpsc::channel();
     let (updates, receiver) = mpsc::channel(UPDATE_QUEUE_CAPACITY);
-    let (loaded, reloader) = Reloader::start(paths, Notifier::to(stop.clone()), messages, updates);
+    let (loaded, reloader) = Reloader::start(paths, Notifier::sending_to(stop.clone()), messages, updates);
     std::thread::Builder::new().name("files".into()).spawn(move || reloader.run())?;
     Ok((loaded, Watcher { updates: receiver, stop }))
 }

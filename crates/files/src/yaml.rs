@@ -53,10 +53,10 @@ pub(crate) struct ParseError {
 impl ParseError {
     /// An error in the YAML itself.
     fn new(location: Location, message: impl Into<String>) -> Self {
-        Self::of(&NOT_YAML, location, message)
+        Self::with_rule(&NOT_YAML, location, message)
     }
 
-    pub(crate) fn of(rule: &'static Rule, location: Location, message: impl Into<String>) -> Self {
+    pub(crate) fn with_rule(rule: &'static Rule, location: Location, message: impl Into<String>) -> Self {
         Self { rule, location, message: message.into(), hint: None }
     }
 
@@ -67,7 +67,7 @@ impl ParseError {
     /// An object exceeds the node limit.
     pub(crate) fn object_too_large(location: Location) -> Self {
         let message = format!("an object with more than {} nodes", with_separators(MAX_OBJECT_NODES));
-        Self::of(&TOO_LARGE, location, message)
+        Self::with_rule(&TOO_LARGE, location, message)
             .with_hint("split the object, or move the file if it is not a manifest")
     }
 }

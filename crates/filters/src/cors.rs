@@ -33,9 +33,9 @@ pub(crate) struct CorsFilter {
 /// The methods or headers that a preflight response allows.
 #[derive(Debug)]
 enum AllowList {
-    /// Those that the request names. `*` would not cover `Authorization` (Fetch standard).
+    /// Echoes those that the request names, because `*` would not cover `Authorization` (Fetch standard).
     Echo,
-    /// These. The header is omitted if the list is empty.
+    /// A fixed, comma-separated list. The header is omitted if it is empty.
     Fixed(Box<[u8]>),
 }
 

@@ -9,7 +9,8 @@ use crate::chain::{CompileError, Services};
 use crate::filter::{BodyChunk, HttpFilter, Next, Response, ResponseHooks, Stop};
 use crate::host::Host;
 
-/// Takes `Variant(Implementation)` for each variant of [`Filter`] that runs before the router's step.
+/// Generates `CompiledFilter`, `FilterState` and their dispatch. Takes `Variant(Implementation)` for each variant
+/// of [`Filter`] that runs before the router's step; the list follows the macro.
 macro_rules! register {
     ($($variant:ident($filter:ty),)*) => {
         #[derive(Debug)]

@@ -59,6 +59,7 @@ pub struct CertificateAuthority {
 
 /// The keys in the Secret.
 const BUNDLE: &str = "ca.crt";
+/// The certificate and private key of the current signer, and of the next one.
 const SIGNER: (&str, &str) = ("signer.crt", "signer.key");
 const NEXT: (&str, &str) = ("next.crt", "next.key");
 

@@ -119,6 +119,6 @@ impl Fleet {
 }
 
 /// A string map as JSON.
-fn map(texts: &BTreeMap<Arc<str>, Arc<str>>) -> serde_json::Map<String, Value> {
+fn json_map(texts: &BTreeMap<Arc<str>, Arc<str>>) -> serde_json::Map<String, Value> {
     texts.iter().map(|(name, value)| (name.to_string(), (&**value).into())).collect()
 }

@@ -118,7 +118,7 @@ fn expect_continue_gets_100() {
     });
 }
 
-/// RFC 9113 §3.3: with concurrent streams.
+/// RFC 9113 §3.3. The two streams are concurrent.
 #[test]
 fn h2c_is_accepted_with_prior_knowledge() {
     let responses = run(async {

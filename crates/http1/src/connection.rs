@@ -25,7 +25,7 @@ pub struct ConnectionOptions {
 }
 
 impl ConnectionOptions {
-    pub(crate) fn of(fields: &Fields) -> Self {
+    pub(crate) fn from_fields(fields: &Fields) -> Self {
         let mut options = Self::default();
         for token in fields.known_values(Known::Connection).flat_map(syntax::list) {
             if token.eq_ignore_ascii_case(b"close") {
@@ -64,7 +64,7 @@ pub(crate) fn upgrade(fields: &Fields, options: ConnectionOptions, version: Vers
     }
     let mut lines = fields.entries.iter().filter(|e| e.known == Some(Known::Upgrade));
     let (first, None) = (lines.next()?, lines.next()) else { return None };
-    let value = first.value.of(&fields.text);
+    let value = first.value.slice(&fields.text);
     let offered = syntax::list(value).next().is_some();
     (offered && !syntax::list(value).any(carries_http)).then_some(first.value)
 }
@@ -91,14 +91,16 @@ fn remove_listed_fields(fields: &mut Fields) {
     let is_connection = |e: &&crate::fields::Entry| e.known == Some(Known::Connection);
     let lists: Vec<Span> = fields.entries.iter().filter(is_connection).map(|e| e.value).collect();
     let text = std::mem::take(&mut fields.text);
-    for name in lists.iter().flat_map(|list| syntax::list(list.of(&text))) {
+    for name in lists.iter().flat_map(|list| syntax::list(list.slice(&text))) {
         match Known::from_name(name) {
             Some(known) if NOT_REMOVABLE.union(KnownSet::NOT_FORWARDED).contains(known) => {}
             Some(known) => {
                 fields.remove_known(known);
             }
             None => {
-                fields.entries.retain(|e| e.known.is_some() || !e.name.of(&text).eq_ignore_ascii_case(name));
+                fields
+                    .entries
+                    .retain(|e| e.known.is_some() || !e.name.slice(&text).eq_ignore_ascii_case(name));
             }
         }
     }

@@ -18,7 +18,7 @@ impl Span {
         }
     }
 
-    pub(crate) fn of(self, text: &[u8]) -> &[u8] {
+    pub(crate) fn slice(self, text: &[u8]) -> &[u8] {
         text.get(self.start as usize..self.end as usize).unwrap_or_default()
     }
 
@@ -97,7 +97,7 @@ impl Fields {
     /// The values of a known name, in order.
     pub fn known_values(&self, known: Known) -> impl Iterator<Item = &[u8]> {
         let entries = if self.has(known) { self.entries.as_slice() } else { &[] };
-        entries.iter().filter(move |e| e.known == Some(known)).map(|e| e.value.of(&self.text))
+        entries.iter().filter(move |e| e.known == Some(known)).map(|e| e.value.slice(&self.text))
     }
 
     /// The value of the first line of this name.
@@ -110,12 +110,12 @@ impl Fields {
     pub fn get_all<'a, 'n>(&'a self, name: &'n [u8]) -> impl Iterator<Item = &'a [u8]> + use<'a, 'n> {
         let matcher = NameMatcher::new(name);
         let entries = if matcher.may_be_in(self.known) { self.entries.as_slice() } else { &[] };
-        entries.iter().filter(move |e| matcher.is(e, &self.text)).map(|e| e.value.of(&self.text))
+        entries.iter().filter(move |e| matcher.matches(e, &self.text)).map(|e| e.value.slice(&self.text))
     }
 
     /// Name, value and known name of each line, in order.
     pub fn iter(&self) -> impl Iterator<Item = (&[u8], &[u8], Option<Known>)> {
-        self.entries.iter().map(|e| (e.name.of(&self.text), e.value.of(&self.text), e.known))
+        self.entries.iter().map(|e| (e.name.slice(&self.text), e.value.slice(&self.text), e.known))
     }
 
     /// Adds a line at the end.
@@ -135,7 +135,7 @@ impl Fields {
     pub fn set(&mut self, name: &[u8], value: &[u8]) {
         let matcher = NameMatcher::new(name);
         let line = self.append_line(name, value, matcher.known);
-        self.replace_or_append(line, |e, text| matcher.is(e, text));
+        self.replace_or_append(line, |e, text| matcher.matches(e, text));
     }
 
     /// Like [`Fields::set`] for Host, with a span of the text as the value.
@@ -155,7 +155,7 @@ impl Fields {
         }
         let before = self.entries.len();
         let text = &self.text;
-        self.entries.retain(|e| !matcher.is(e, text));
+        self.entries.retain(|e| !matcher.matches(e, text));
         if let Some(known) = matcher.known {
             self.known.remove(known);
         }
@@ -177,8 +177,8 @@ impl Fields {
     pub fn remove_aliases(&mut self, known: KnownSet) {
         let text = &self.text;
         self.entries.retain(|e| {
-            let name = e.name.of(text);
-            let alias = || Known::from_alias(name).is_some_and(|of| known.contains(of));
+            let name = e.name.slice(text);
+            let alias = || Known::from_alias(name).is_some_and(|aliased| known.contains(aliased));
             !(e.known.is_none() && name.contains(&b'_') && alias())
         });
     }
@@ -300,9 +300,9 @@ impl<'a> NameMatcher<'a> {
         self.known.is_none_or(|known| present.contains(known))
     }
 
-    fn is(self, entry: &Entry, text: &[u8]) -> bool {
+    fn matches(self, entry: &Entry, text: &[u8]) -> bool {
         match (self.known, entry.known) {
-            (None, None) => entry.name.of(text).eq_ignore_ascii_case(self.name),
+            (None, None) => entry.name.slice(text).eq_ignore_ascii_case(self.name),
             (expected, actual) => expected == actual,
         }
     }

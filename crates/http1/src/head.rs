@@ -103,7 +103,7 @@ impl RequestHead {
     /// The method as received.
     #[must_use]
     pub fn method_name(&self) -> &[u8] {
-        self.method_name.of(&self.fields.text)
+        self.method_name.slice(&self.fields.text)
     }
 
     /// The form of the target.
@@ -122,7 +122,7 @@ impl RequestHead {
     /// and for an empty Host. Such requests match only listeners without a hostname.
     #[must_use]
     pub fn authority(&self) -> Option<&[u8]> {
-        Some(self.target.authority.of(&self.fields.text)).filter(|a| !a.is_empty())
+        Some(self.target.authority.slice(&self.fields.text)).filter(|a| !a.is_empty())
     }
 
     /// The host of [`RequestHead::authority`] as written, IPv6 addresses in brackets.
@@ -144,14 +144,14 @@ impl RequestHead {
         match self.target.form {
             TargetForm::Authority => b"",
             _ if self.target.path.is_empty() => b"/",
-            _ => self.target.path.of(&self.fields.text),
+            _ => self.target.path.slice(&self.fields.text),
         }
     }
 
     /// The query without its `?`.
     #[must_use]
     pub fn query(&self) -> Option<&[u8]> {
-        self.target.query.map(|q| q.of(&self.fields.text))
+        self.target.query.map(|q| q.slice(&self.fields.text))
     }
 
     /// RFC 9112 §3.2.4: OPTIONS with an absolute target that has neither path nor query is forwarded as `*`.
@@ -172,7 +172,7 @@ impl RequestHead {
     /// hop-by-hop fields. `h2c` is never forwarded, because requests in an HTTP/2 tunnel would bypass every rule.
     #[must_use]
     pub fn upgrade(&self) -> Option<&[u8]> {
-        self.upgrade.map(|u| u.of(&self.fields.text))
+        self.upgrade.map(|u| u.slice(&self.fields.text))
     }
 
     /// Whether the client waits for 100 (Continue) before it sends the body (RFC 9110 §10.1.1); never for
@@ -255,7 +255,7 @@ impl ResponseHead {
     /// The reason phrase as received; may be empty.
     #[must_use]
     pub fn reason(&self) -> &[u8] {
-        self.reason.of(&self.fields.text)
+        self.reason.slice(&self.fields.text)
     }
 
     /// Whether another response to the same request follows: any 1xx but 101 (RFC 9110 §15.2).
@@ -274,6 +274,6 @@ impl ResponseHead {
     /// The protocol that a 101 switches to.
     #[must_use]
     pub fn upgrade(&self) -> Option<&[u8]> {
-        self.upgrade.map(|u| u.of(&self.fields.text))
+        self.upgrade.map(|u| u.slice(&self.fields.text))
     }
 }

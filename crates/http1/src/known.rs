@@ -130,7 +130,7 @@ impl Known {
         candidates.iter().copied().find(|known| token_eq_ignore_case(name, known.name().as_bytes()))
     }
 
-    /// The set of this member alone.
+    /// The set that contains only this name.
     #[must_use]
     pub const fn set(self) -> KnownSet {
         KnownSet(1 << self as u8)

@@ -17,7 +17,7 @@ impl HeadLimits {
     /// requests.
     pub const FIELDS: usize = 256;
 
-    /// The block limit, clamped to what spans can address.
+    /// The block limit, clamped to `u32::MAX`, since offsets are 32-bit.
     pub(crate) fn block_bytes(self) -> usize {
         self.block.min(u32::MAX as usize)
     }

@@ -28,7 +28,7 @@ impl Lines {
         self.start
     }
 
-    /// How many lines there were.
+    /// The number of complete lines so far.
     pub(crate) fn count(self) -> usize {
         self.count
     }
@@ -67,13 +67,13 @@ impl Lines {
 
 /// Reads the field line at `line` of `input` into `fields`, whose text will be `input`. Control characters in values
 /// are left to [`check_text`].
-pub(crate) fn field(
+pub(crate) fn parse_field(
     input: &[u8],
     line: Span,
     fields: &mut Fields,
     limits: HeadLimits,
 ) -> Result<(), HeadError> {
-    let bytes = line.of(input);
+    let bytes = line.slice(input);
     let name_len = syntax::token_len(bytes);
     let (name, rest) = bytes.split_at_checked(name_len).unwrap_or_default();
     let [b':', value @ ..] = rest else {

@@ -73,10 +73,10 @@ impl RequestParser {
                 (true, Stage::Start) => self.stage = Stage::StartAfterEmptyLine,
                 (true, Stage::StartAfterEmptyLine) => return Err(HeadError::LeadingEmptyLines),
                 (true, Stage::Fields) => break,
-                (false, Stage::Fields) => lines::field(input, line, &mut head.fields, self.limits)?,
+                (false, Stage::Fields) => lines::parse_field(input, line, &mut head.fields, self.limits)?,
                 (false, _) => {
                     request_line(input, line, head)
-                        .map_err(|error| lines::line_error(line.of(input), error))?;
+                        .map_err(|error| lines::line_error(line.slice(input), error))?;
                     self.stage = Stage::Fields;
                 }
             }
@@ -94,7 +94,7 @@ impl RequestParser {
 /// `method SP request-target SP HTTP-version`, with single spaces (RFC 9112 §3; the laxer parsing that it permits
 /// is how two parsers end up disagreeing).
 fn request_line(input: &[u8], line: Span, head: &mut RequestHead) -> Result<(), HeadError> {
-    let bytes = line.of(input);
+    let bytes = line.slice(input);
     let method_len = syntax::token_len(bytes);
     let (method, rest) = bytes.split_at_checked(method_len).unwrap_or_default();
     let [b' ', rest @ ..] = rest else {

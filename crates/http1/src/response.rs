@@ -92,7 +92,7 @@ impl ResponseParser {
             } else if line.is_empty() {
                 break;
             } else {
-                lines::field(input, line, &mut head.fields, self.limits)?;
+                lines::parse_field(input, line, &mut head.fields, self.limits)?;
             }
         }
         let consumed = self.lines.consumed();
@@ -115,7 +115,7 @@ fn finish(exchange: Exchange<'_>, head: &mut ResponseHead) -> Result<(), HeadErr
         framing::response(&mut head.fields, head.version, head.status, exchange.method)?;
     head.framing = framing;
     head.was_repaired |= was_repaired;
-    head.connection = ConnectionOptions::of(&head.fields);
+    head.connection = ConnectionOptions::from_fields(&head.fields);
     head.upgrade = connection::upgrade(&head.fields, head.connection, head.version);
     if head.status == 101 && !switch_was_offered(exchange.upgrade, head.upgrade()) {
         return Err(HeadError::UnexpectedSwitch);
@@ -132,7 +132,7 @@ fn switch_was_offered(offered: Option<&[u8]>, switched: Option<&[u8]>) -> bool {
 /// `HTTP-version SP 3DIGIT SP [ reason-phrase ]`. The second space may be missing along with the phrase, because
 /// widely used servers omit it.
 fn status_line(input: &[u8], line: Span, head: &mut ResponseHead) -> Result<(), HeadError> {
-    let bytes = line.of(input);
+    let bytes = line.slice(input);
     if !syntax::is_field_content(bytes) {
         return Err(lines::line_error(bytes, HeadError::StatusLine));
     }

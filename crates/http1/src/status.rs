@@ -41,7 +41,7 @@ pub fn reason_phrase(status: u16) -> &'static str {
     }
 }
 
-/// The second half of the table.
+/// The second half of the table: statuses from 411.
 fn later_reason_phrase(status: u16) -> &'static str {
     match status {
         411 => "Length Required",

@@ -37,24 +37,24 @@ const fn in_set(c: u8, mut set: &[u8]) -> bool {
     false
 }
 
-fn is(b: u8, class: u8) -> bool {
+fn has_class(b: u8, class: u8) -> bool {
     #[allow(clippy::indexing_slicing, reason = "a byte cannot exceed the 256 entries")]
     let classes = CLASS[b as usize];
     classes & class != 0
 }
 
-fn all(bytes: &[u8], class: u8) -> bool {
-    bytes.iter().all(|&b| is(b, class))
+fn all_in_class(bytes: &[u8], class: u8) -> bool {
+    bytes.iter().all(|&b| has_class(b, class))
 }
 
 /// How many bytes at the start may belong to a `token`.
 pub(crate) fn token_len(bytes: &[u8]) -> usize {
-    bytes.iter().position(|&b| !is(b, TOKEN)).unwrap_or(bytes.len())
+    bytes.iter().position(|&b| !has_class(b, TOKEN)).unwrap_or(bytes.len())
 }
 
 /// RFC 9110 §5.6.2: `token`.
 pub(crate) fn is_token(bytes: &[u8]) -> bool {
-    !bytes.is_empty() && all(bytes, TOKEN)
+    !bytes.is_empty() && all_in_class(bytes, TOKEN)
 }
 
 /// Whether all bytes are allowed in a path or query: visible US-ASCII except `#`. This is laxer than RFC 3986
@@ -84,7 +84,7 @@ pub(crate) fn count_controls(bytes: &[u8]) -> usize {
 
 /// RFC 3986 §3.2.2: `reg-name`, including IPv4 addresses. Percent-encodings must be complete.
 pub(crate) fn is_reg_name(bytes: &[u8]) -> bool {
-    all(bytes, REG_NAME) && (memchr::memchr(b'%', bytes).is_none() || has_complete_escapes(bytes))
+    all_in_class(bytes, REG_NAME) && (memchr::memchr(b'%', bytes).is_none() || has_complete_escapes(bytes))
 }
 
 fn has_complete_escapes(mut bytes: &[u8]) -> bool {

@@ -20,7 +20,7 @@ pub enum TargetForm {
     Asterisk,
 }
 
-/// A scheme that this crate serves.
+/// A supported URI scheme.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Scheme {
     /// http
@@ -70,12 +70,12 @@ pub fn percent_encode(out: &mut Vec<u8>, bytes: &[u8], is_encoded: impl Fn(u8) -
 impl Target {
     /// Reads the target at `span` of `text`.
     pub(crate) fn parse(method: Method, text: &[u8], span: Span) -> Result<Self, HeadError> {
-        let bytes = span.of(text);
+        let bytes = span.slice(text);
         let has_non_ascii = !syntax::is_target(bytes);
         if has_non_ascii && !bytes.split(|byte| !byte.is_ascii()).all(syntax::is_target) {
             return Err(HeadError::TargetCharacter);
         }
-        Self::of_any_form(method, bytes, span).map(|target| Self { has_non_ascii, ..target })
+        Self::parse_form(method, bytes, span).map(|target| Self { has_non_ascii, ..target })
     }
 
     /// Percent-encodes the non-ASCII bytes of the path and query, as browsers do, once `fields` holds the head's
@@ -89,7 +89,7 @@ impl Target {
     }
 
     #[inline]
-    fn of_any_form(method: Method, bytes: &[u8], span: Span) -> Result<Self, HeadError> {
+    fn parse_form(method: Method, bytes: &[u8], span: Span) -> Result<Self, HeadError> {
         match (bytes, method) {
             (_, Method::Connect) => Self::authority_form(bytes, span),
             ([b'/', ..], _) => Ok(Self::origin_form(bytes, span)),
@@ -145,6 +145,6 @@ impl Target {
 #[cold]
 fn append_encoded(fields: &mut Fields, part: Span) -> Span {
     let mut encoded = Vec::new();
-    percent_encode(&mut encoded, part.of(&fields.text), |byte| !byte.is_ascii());
+    percent_encode(&mut encoded, part.slice(&fields.text), |byte| !byte.is_ascii());
     fields.append(&encoded)
 }

@@ -101,8 +101,8 @@ impl TrailerParser {
                     return Ok((consumed, true));
                 }
                 Some(line) => {
-                    lines::field(&self.text, line, &mut self.fields, limits)?;
-                    lines::check_line(line.of(&self.text))?;
+                    lines::parse_field(&self.text, line, &mut self.fields, limits)?;
+                    lines::check_line(line.slice(&self.text))?;
                 }
             }
         }
@@ -112,7 +112,7 @@ impl TrailerParser {
     fn finish(&mut self) {
         self.fields.text = std::mem::take(&mut self.text);
         let text = &self.fields.text;
-        self.fields.entries.retain(|e| !is_forbidden_trailer(e.name.of(text)));
+        self.fields.entries.retain(|e| !is_forbidden_trailer(e.name.slice(text)));
         self.fields.known = self.fields.known.without(FORBIDDEN);
         if self.has_bare_lf {
             self.fields.rewrite_lines();

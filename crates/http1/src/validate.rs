@@ -21,7 +21,8 @@ const CONNECTION_FIELDS: KnownSet = KnownSet::of(&[
     Known::Upgrade,
 ]);
 
-/// What remains to be checked once all lines of an HTTP/1 head have been read.
+/// Validates an HTTP/1 head once all its lines have been read, and sets its authority, framing and connection
+/// options.
 pub(crate) fn http1(head: &mut RequestHead) -> Result<(), HeadError> {
     let host = single_host(head)?;
     if host.is_none() && head.version != Version::Http10 {
@@ -29,7 +30,7 @@ pub(crate) fn http1(head: &mut RequestHead) -> Result<(), HeadError> {
     }
     resolve_authority(head, host)?;
     head.framing = framing::request(&head.fields, head.version)?;
-    head.connection = ConnectionOptions::of(&head.fields);
+    head.connection = ConnectionOptions::from_fields(&head.fields);
     head.upgrade = connection::upgrade(&head.fields, head.connection, head.version);
     Ok(())
 }
@@ -49,7 +50,7 @@ fn single_host(head: &RequestHead) -> Result<Option<Span>, HeadError> {
 /// The target's authority wins and replaces Host (RFC 9112 §3.2.2); else Host is the authority.
 fn resolve_authority(head: &mut RequestHead, host: Option<Span>) -> Result<(), HeadError> {
     let text = &head.fields.text;
-    let host_parts = Authority::parse(host.unwrap_or_default().of(text))?;
+    let host_parts = Authority::parse(host.unwrap_or_default().slice(text))?;
     let declared = head.target.authority;
     if declared.is_empty() {
         head.target.authority = host.unwrap_or_default();
@@ -57,10 +58,10 @@ fn resolve_authority(head: &mut RequestHead, host: Option<Span>) -> Result<(), H
         head.port = host_parts.port;
         return Ok(());
     }
-    let parts = Authority::parse(declared.of(text))?;
+    let parts = Authority::parse(declared.slice(text))?;
     head.host_len = u32::try_from(parts.host.len()).unwrap_or(u32::MAX);
     head.port = parts.port;
-    if host.is_none_or(|host| host.of(text) != declared.of(text)) {
+    if host.is_none_or(|host| host.slice(text) != declared.slice(text)) {
         head.fields.set_host(declared);
     }
     Ok(())
@@ -174,13 +175,13 @@ impl RequestHead {
         };
         let expects_body = matches!(self.method, Method::Post | Method::Put | Method::Patch);
         self.has_empty_body = ended && (expects_body || self.fields.has(Known::ContentLength));
-        self.connection = ConnectionOptions::of(&self.fields);
+        self.connection = ConnectionOptions::from_fields(&self.fields);
         Ok(())
     }
 
     fn authority_agrees(&self, host: Option<Span>) -> Result<(), HeadError> {
         let Some((authority, host)) = self.authority().zip(host) else { return Ok(()) };
-        if authority.eq_ignore_ascii_case(host.of(&self.fields.text)) {
+        if authority.eq_ignore_ascii_case(host.slice(&self.fields.text)) {
             Ok(())
         } else {
             Err(HeadError::AuthorityMismatch)

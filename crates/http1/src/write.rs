@@ -128,12 +128,12 @@ fn write_fields(out: &mut Vec<u8>, fields: &Fields, skipped: KnownSet) {
             continue;
         }
         if entry.name.start != run.end {
-            out.extend_from_slice(run.of(&fields.text));
+            out.extend_from_slice(run.slice(&fields.text));
             run.start = entry.name.start;
         }
         run.end = entry.line_end;
     }
-    out.extend_from_slice(run.of(&fields.text));
+    out.extend_from_slice(run.slice(&fields.text));
 }
 
 fn write_framing(out: &mut Vec<u8>, framing: Framing) {

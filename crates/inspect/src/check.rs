@@ -75,15 +75,15 @@ fn text(found: &[Diagnostic], notes: bool, objects: usize, paint: Paint) -> Stri
         tally if shown.len() < found.len() => format!("{tally} (use --notes to show notes)"),
         tally => tally,
     };
-    let missing = found.iter().any(|finding| finding.is_error() && is_admission(finding));
-    let missing = if missing { "; rejected objects were treated as missing" } else { "" };
+    let has_rejections = found.iter().any(|finding| finding.is_error() && is_admission(finding));
+    let rejection_note = if has_rejections { "; rejected objects were treated as missing" } else { "" };
     let plural = if objects == 1 { "object" } else { "objects" };
-    format!("{}{objects} {plural}: {summary}{missing}\n", diagnostics_text(&shown, paint))
+    format!("{}{objects} {plural}: {summary}{rejection_note}\n", diagnostics_text(&shown, paint))
 }
 
 /// Whether this is an admission diagnostic (`PC02xx`). Nothing can refer to an object that fails admission.
 fn is_admission(finding: &Diagnostic) -> bool {
-    // PC0253 is in this range because codes are stable, but its policy is admitted.
+    // PC0253 is not an admission error: its policy is admitted. It stays in this range because codes never change.
     finding.rule.code.starts_with("PC02") && finding.rule.code != "PC0253"
 }
 
@@ -120,8 +120,8 @@ mod tests {
             )
         };
         assert_eq!(checked(&service("80")), "1 object: 1 note (use --notes to show notes)\n");
-        let refused = checked(&service("'80'"));
+        let rejected = checked(&service("'80'"));
         let last = "\n0 objects: 1 error; rejected objects were treated as missing\n";
-        assert!(refused.ends_with(last), "{refused}");
+        assert!(rejected.ends_with(last), "{rejected}");
     }
 }

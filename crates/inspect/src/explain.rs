@@ -33,7 +33,7 @@ use text::text;
 
 /// Explains what happens to a request.
 fn explain(model: &Model, query: &RequestQuery) -> Explanation {
-    let mut explanation = Explanation::to(query);
+    let mut explanation = Explanation::new(query);
     match trace(model, query, &mut explanation) {
         Ok(()) if query.is_grpc() => explanation.convert_to_grpc(),
         Ok(()) => {}
@@ -64,6 +64,7 @@ fn trace(model: &Model, query: &RequestQuery, explanation: &mut Explanation) -> 
             let message = failure.message.as_ref().to_owned();
             return Err(Rejection::with(failure.status, failure.reason.into(), message));
         }
+        // `Ask` lists the external authorization filters that run before route matching.
         ListenerFilters::Ask(filters) if filters.is_empty() => query,
         ListenerFilters::Ask(filters) => {
             explanation.listener_filters =
@@ -72,12 +73,14 @@ fn trace(model: &Model, query: &RequestQuery, explanation: &mut Explanation) -> 
             &filtered
         }
     };
-    let plain = || Request::new(&host, &path, query.query(), &query.method, &query.headers[..]);
-    let preflight = Preflight::of(&query.method, &query.headers[..])
-        .filter(|preflight| table.lookup(&plain().announced(*preflight)).is_some_and(handles_preflight));
-    let request = preflight.map_or_else(plain, |preflight| plain().announced(preflight));
+    let plain_request = || Request::new(&host, &path, query.query(), &query.method, &query.headers[..]);
+    // A CORS preflight is matched by the method that it announces, if the resulting rule handles CORS.
+    let preflight = Preflight::of(&query.method, &query.headers[..]).filter(|preflight| {
+        table.lookup(&plain_request().announced(*preflight)).is_some_and(handles_preflight)
+    });
+    let request = preflight.map_or_else(plain_request, |preflight| plain_request().announced(preflight));
     let traced = table.lookup_traced(&request);
-    explanation.candidates = candidates::of(&traced, table, &request);
+    explanation.candidates = candidates::collect(&traced, table, &request);
     let matched = traced.matched.ok_or_else(|| no_rule(table, explanation.candidates.len()))?;
     if preflight.is_none() {
         let ambiguous = |why: AmbiguousPath| Rejection::with(400, Reason::AmbiguousPath, why.to_string());

@@ -23,7 +23,7 @@ pub struct Certificate {
     not_after: i64,
 }
 
-/// Why a Secret's certificate cannot be served. No text here holds key material.
+/// Why a Secret's certificate cannot be served. No message contains key material.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CertificateError {
     /// There is no PEM block of a certificate.
@@ -193,6 +193,7 @@ fn unsupported(leaf: &X509Certificate<'_>) -> Option<CertificateError> {
         PublicKey::RSA(key) if !(2048..=8192).contains(&key.key_size()) => {
             Some(CertificateError::RsaKeySize(key.key_size()))
         }
+        // A compressed point starts with 2 or 3 (SEC 1 §2.3.3).
         PublicKey::EC(point) if matches!(point.data().first(), Some(2 | 3)) => {
             Some(CertificateError::CompressedKey)
         }
@@ -216,8 +217,8 @@ fn dns_names(leaf: &X509Certificate<'_>) -> Vec<HostPattern> {
 /// the leaf.
 impl PartialEq for Certificate {
     fn eq(&self, other: &Certificate) -> bool {
-        let (own, others) = (&self.key, &other.key);
-        self.origin == other.origin && own.cert == others.cert && own.ocsp == others.ocsp
+        let (this, that) = (&self.key, &other.key);
+        self.origin == other.origin && this.cert == that.cert && this.ocsp == that.ocsp
     }
 }
 
@@ -239,6 +240,7 @@ mod tests {
     use super::*;
     use crate::{CipherSuite, SignatureScheme, TlsOptions, TlsVersion};
 
+    /// A self-signed certificate and its key, in PEM.
     fn pair(algorithm: KeyAlgorithm) -> (String, String) {
         let generated = CertificateBuilder::new(&["a.test"]).key(algorithm).self_signed();
         (generated.certificate, generated.key)
@@ -251,22 +253,22 @@ mod tests {
 
     #[test]
     fn a_chain_that_is_pasted_together_keeps_its_intermediate() {
-        let [(leaf, key), (middle, _)] = [(); 2].map(|()| pair(KeyAlgorithm::P256));
-        let clean = parse(&format!("{leaf}{middle}"), &key).unwrap();
+        let [(leaf, key), (intermediate, _)] = [(); 2].map(|()| pair(KeyAlgorithm::P256));
+        let clean = parse(&format!("{leaf}{intermediate}"), &key).unwrap();
         assert_eq!(clean.certified_key().cert.len(), 2);
-        let all = format!("{}{}{middle}", key.trim_end(), leaf.trim_end());
+        let all = format!("{}{}{intermediate}", key.trim_end(), leaf.trim_end());
         assert_eq!(parse(&all, &all).as_ref(), Ok(&clean));
-        assert_eq!(parse(&format!("\u{feff}{leaf}{middle}"), &format!("\u{feff}{key}")), Ok(clean));
+        assert_eq!(parse(&format!("\u{feff}{leaf}{intermediate}"), &format!("\u{feff}{key}")), Ok(clean));
     }
 
     #[test]
     fn a_rejection_names_the_true_cause() {
         let [(leaf, key), (other, other_key)] = [(); 2].map(|()| pair(KeyAlgorithm::P256));
-        let cut = format!("{leaf}{}", &other[..100]);
+        let truncated = format!("{leaf}{}", &other[..100]);
         for (chain, key, expected) in [
             (&leaf, &other_key, CertificateError::KeyMismatch),
             (&format!("{other}{leaf}"), &key, CertificateError::LeafNotFirst(1)),
-            (&cut, &key, CertificateError::MalformedCertificate(1)),
+            (&truncated, &key, CertificateError::MalformedCertificate(1)),
             (&key, &leaf, CertificateError::NotCertificate(PemError::PrivateKey)),
             (&leaf, &leaf, CertificateError::NotKey(PemError::Certificate)),
             (
@@ -286,6 +288,7 @@ mod tests {
         let (leaf, key) = pair(KeyAlgorithm::P256);
         let v3 = parse(&leaf, &key).unwrap();
         let mut der = v3.certified_key().cert[0].to_vec();
+        // The DER of `[0] INTEGER 2`, which means v3. The value 0 means v1.
         let version = der.windows(5).position(|bytes| bytes == [0xa0, 3, 2, 1, 2]).unwrap() + 4;
         der[version] = 0;
         let v1 = Certificate::from_der(v3.origin().clone(), vec![der.into()], v3.private_key().clone_key());
@@ -301,33 +304,33 @@ mod tests {
         assert_eq!(key_type(KeyAlgorithm::P384), KeyType::P384);
         assert_eq!(key_type(KeyAlgorithm::P521), KeyType::P521);
         assert_eq!(key_type(KeyAlgorithm::Ed25519), KeyType::Ed25519);
-        let usual = TlsOptions::default;
+        let defaults = TlsOptions::default;
         let rsa_suite = || vec![CipherSuite::EcdheRsaAes128GcmSha256];
         let pkcs1 = || vec![SignatureScheme::RsaPkcs1Sha256];
         let tls_1_0 = |suite| TlsOptions {
             min_version: TlsVersion::V1_0,
             max_version: TlsVersion::V1_0,
             cipher_suites: vec![suite],
-            ..usual()
+            ..defaults()
         };
         for (key, options, expected) in [
-            (KeyType::P384, usual(), true),
-            (KeyType::P521, usual(), true),
-            (KeyType::P521, TlsOptions { signature_schemes: pkcs1(), ..usual() }, false),
+            (KeyType::P384, defaults(), true),
+            (KeyType::P521, defaults(), true),
+            (KeyType::P521, TlsOptions { signature_schemes: pkcs1(), ..defaults() }, false),
             (KeyType::P256, tls_1_0(CipherSuite::EcdheEcdsaAes128Sha), true),
             (KeyType::Ed25519, tls_1_0(CipherSuite::EcdheEcdsaAes128Sha), false),
             (KeyType::P256, tls_1_0(CipherSuite::Aes128Sha), false),
             (KeyType::Rsa, tls_1_0(CipherSuite::Aes128Sha), true),
-            (KeyType::P256, TlsOptions { cipher_suites: rsa_suite(), ..usual() }, true),
+            (KeyType::P256, TlsOptions { cipher_suites: rsa_suite(), ..defaults() }, true),
             (
                 KeyType::P256,
-                TlsOptions { cipher_suites: rsa_suite(), max_version: TlsVersion::V1_2, ..usual() },
+                TlsOptions { cipher_suites: rsa_suite(), max_version: TlsVersion::V1_2, ..defaults() },
                 false,
             ),
-            (KeyType::Rsa, TlsOptions { signature_schemes: pkcs1(), ..usual() }, true),
+            (KeyType::Rsa, TlsOptions { signature_schemes: pkcs1(), ..defaults() }, true),
             (
                 KeyType::Rsa,
-                TlsOptions { signature_schemes: pkcs1(), min_version: TlsVersion::V1_3, ..usual() },
+                TlsOptions { signature_schemes: pkcs1(), min_version: TlsVersion::V1_3, ..defaults() },
                 false,
             ),
         ] {

@@ -33,7 +33,7 @@ impl Hostname {
 pub enum HostPattern {
     /// Every host.
     Any,
-    /// Every host that ends in a dot and this name (`*.example.com` holds `example.com`).
+    /// Every host that ends in a dot and this name: `*.example.com` is stored as `example.com`.
     Suffix(Hostname),
     /// Exactly this host.
     Exact(Hostname),
@@ -91,14 +91,14 @@ impl HostPattern {
 
     /// The patterns that match all hosts of this one: itself, then ever broader ones.
     pub fn covering(&self) -> impl Iterator<Item = HostPattern> {
-        let (own, name) = match self {
+        let (itself, name) = match self {
             HostPattern::Any => (None, None),
             HostPattern::Suffix(name) | HostPattern::Exact(name) => (Some(self.clone()), Some(name.as_str())),
         };
         let parents =
             std::iter::successors(name, |name| name.split_once('.').map(|(_, parent)| parent)).skip(1);
         let parents = parents.filter_map(Hostname::new).map(HostPattern::Suffix);
-        own.into_iter().chain(parents).chain([HostPattern::Any])
+        itself.into_iter().chain(parents).chain([HostPattern::Any])
     }
 
     /// How specific the pattern is.
@@ -171,8 +171,8 @@ mod tests {
         let all = ["", "com", "*.com", "e.com", "*.e.com", "a.e.com", "*.a.e.com", "x.a.e.com", "ae.com"];
         for (narrow, broad) in all.iter().flat_map(|one| all.iter().map(move |other| (one, other))) {
             let (narrow, broad) = (HostPattern::parse(narrow), HostPattern::parse(broad));
-            let takes_all = broad.intersects(&narrow) && broad.rank() <= narrow.rank();
-            assert_eq!(narrow.covering().any(|one| one == broad), takes_all, "{broad} of {narrow}");
+            let covers = broad.intersects(&narrow) && broad.rank() <= narrow.rank();
+            assert_eq!(narrow.covering().any(|one| one == broad), covers, "{broad} of {narrow}");
         }
     }
 

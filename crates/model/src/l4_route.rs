@@ -58,8 +58,8 @@ impl L4Route {
     /// Which of two routes serves a hostname that both name: the older, then the first by `namespace/name`.
     #[must_use]
     pub fn seniority(&self, other: &L4Route) -> Ordering {
-        let name =
-            |route: &L4Route, of: &L4Route| route.origin.qualified_name().cmp(&of.origin.qualified_name());
-        self.age.cmp(&other.age).then_with(|| name(self, other))
+        let by_name =
+            |one: &L4Route, other: &L4Route| one.origin.qualified_name().cmp(&other.origin.qualified_name());
+        self.age.cmp(&other.age).then_with(|| by_name(self, other))
     }
 }

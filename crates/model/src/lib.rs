@@ -1,4 +1,5 @@
-//! The engine-neutral description of what to serve: resolution produces it and every engine consumes it.
+//! The description of what to serve. Resolution (`portcullis-resolve`) produces it, and both engines, the native
+//! proxy and Envoy, consume it.
 //!
 //! No Kubernetes type appears here. Everything is parsed and valid: a [`Certificate`] has a key that matches its
 //! leaf, a [`Pattern`] compiles, a [`HostPattern`] is lower case. Each part records the object it came from

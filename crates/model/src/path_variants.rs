@@ -4,8 +4,8 @@
 
 use crate::path::{push_escape, without_dot_segments};
 
-/// How many variants of a path are matched. A path that embeds a URL and has a parameter has 11.
-/// Bounds the work that one request causes.
+/// The maximum number of variants of one path, which bounds the work per request. For scale: a path with an
+/// embedded, escaped URL and a `;parameter` has 11.
 pub const MAX_PATH_VARIANTS: usize = 16;
 
 /// A path has more than [`MAX_PATH_VARIANTS`] variants.
@@ -14,7 +14,7 @@ pub const MAX_PATH_VARIANTS: usize = 16;
 pub struct TooManyVariants;
 
 /// The normalizations that backends apply to paths. Each returns `None` if it changes nothing.
-const STEPS: [fn(&str) -> Option<String>; 7] = [
+const NORMALIZATIONS: [fn(&str) -> Option<String>; 7] = [
     |path| decoded(path, "%2F", "/"),
     |path| decoded(path, "%5C", "/"),
     |path| decoded(path, "%3B", ";"),
@@ -24,10 +24,10 @@ const STEPS: [fn(&str) -> Option<String>; 7] = [
     in_rule_spelling,
 ];
 
-/// Reserved characters that a rule's path may contain as they are. A backend decodes their escapes.
+/// Reserved characters that a rule's path may contain unescaped. A backend decodes their escapes.
 const PLAIN_IN_RULES: &[u8] = b"!$&'()*+,:=@";
 
-/// Characters that clients may send as they are, but that a rule's path can only contain as escapes.
+/// Characters that clients may send unescaped, but that a rule's path can only contain as escapes.
 const ESCAPED_IN_RULES: &[u8] = b"\"<>[]^`{|}";
 
 /// Every other path that results from a [canonical](crate::canonical_path) one by decoding `%2F`, `%5C` (as a slash) and
@@ -42,7 +42,7 @@ pub fn path_variants(path: &str) -> Result<Vec<String>, TooManyVariants> {
     if is_ordinary(path.as_bytes()) {
         return Ok(variants);
     }
-    let (mut results, mut expanded) = (STEPS.map(|step| step(path)), 0);
+    let (mut results, mut expanded) = (NORMALIZATIONS.map(|step| step(path)), 0);
     loop {
         for result in results.into_iter().flatten() {
             if !variants.contains(&result) {
@@ -53,11 +53,11 @@ pub fn path_variants(path: &str) -> Result<Vec<String>, TooManyVariants> {
             return Err(TooManyVariants);
         }
         let Some(next) = variants.get(expanded) else { return Ok(variants) };
-        (results, expanded) = (STEPS.map(|step| step(next)), expanded + 1);
+        (results, expanded) = (NORMALIZATIONS.map(|step| step(next)), expanded + 1);
     }
 }
 
-/// Whether no step can apply. A fold without exits, which compiles to vector instructions.
+/// Whether none of `NORMALIZATIONS` can change the path. A fold without early exit compiles to vector instructions.
 fn is_ordinary(path: &[u8]) -> bool {
     let pairs = path.iter().zip(path.iter().skip(1));
     !pairs.fold(false, |found, (one, two)| {
@@ -70,7 +70,8 @@ fn decoded(path: &str, escape: &str, character: &str) -> Option<String> {
     path.contains(escape).then(|| path.replace(escape, character))
 }
 
-/// A backend that decodes the path cannot tell `%40` from `@`, but matching can.
+/// Escapes and unescapes punctuation the way that a rule's path has it. A backend that decodes the path cannot tell
+/// `%40` from `@`, whereas route matching can.
 fn in_rule_spelling(path: &str) -> Option<String> {
     let mut spelled = String::with_capacity(path.len());
     let mut rest = path;
@@ -133,7 +134,7 @@ mod tests {
             ("/;/admin", &["//admin", "/admin"]),
             // Whether the parameter ends at the escaped slash depends on the order.
             ("/a;p%2Fb", &["/a;p/b", "/a", "/a/b"]),
-            // So does the segment that the dots remove.
+            // Which segment `..` removes depends on the order too.
             ("/a//..;/b", &["/a//../b", "/a/..;/b", "/a/../b", "/a/b", "/b"]),
         ];
         for (path, expected) in cases {

@@ -48,8 +48,8 @@ impl Pattern {
     /// The size limit of one pattern's automaton, in bytes. Both engines reject larger patterns.
     pub const MAX_BYTES: usize = 256 * 1024;
 
-    /// A pattern with up to this many [`repetition_bytes`](Self::repetition_bytes) costs about as much as any
-    /// other. It is enough for two UUIDs.
+    /// A pattern with up to this many [`repetition_bytes`](Self::repetition_bytes) takes about as much memory as
+    /// one without repetitions. It is enough for two UUIDs.
     pub const FREE_REPETITION_BYTES: usize = 6 * 1024;
 
     /// Compiles an expression, or shares the automaton of an equal one that is in use.
@@ -78,7 +78,8 @@ impl Pattern {
     /// # Errors
     /// As [`Pattern::new`], except for the size of repetitions.
     pub fn superset(text: &str) -> Result<Pattern, PatternError> {
-        /// The minimum repetition count that is kept if it is cheap, so that short texts still match other rules.
+        /// Minimum counts are first lowered only to this, so that shorter texts still go to other rules. If the
+        /// result is too large, they are lowered to 1.
         const MIN_REPETITIONS: u32 = 32;
         let ast = parse(text)?;
         let relaxed = repetition::relaxed(text, &ast, MIN_REPETITIONS);
@@ -167,10 +168,10 @@ fn reject_rust_only(ast: &Ast) -> Result<(), PatternError> {
 
 fn check_flags(flags: &ast::Flags) -> Result<(), &'static str> {
     use regex_syntax::ast::{Flag, FlagsItemKind};
-    let foreign = flags.items.iter().any(|item| {
+    let has_rust_only_flag = flags.items.iter().any(|item| {
         matches!(item.kind, FlagsItemKind::Flag(Flag::Unicode | Flag::IgnoreWhitespace | Flag::CRLF))
     });
-    if foreign { Err("the flags u, x and R are not in the common subset") } else { Ok(()) }
+    if has_rust_only_flag { Err("the flags u, x and R are not in the common subset") } else { Ok(()) }
 }
 
 fn check_assertion(kind: &ast::AssertionKind) -> Result<(), &'static str> {
@@ -201,7 +202,7 @@ mod tests {
     #[test]
     fn syntax_outside_the_common_subset_is_rejected() {
         for text in [r"\p{L}", "[a&&b]", "[a[b]]", "(?x)a b", "(?u)a", r"\<a", "(?=a)", r"(a)\1", "a)(b"] {
-            assert!(Pattern::new(text).is_err(), "{text} was taken");
+            assert!(Pattern::new(text).is_err(), "{text} was accepted");
         }
     }
 

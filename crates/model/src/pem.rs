@@ -14,7 +14,7 @@ const DASHES: &str = "-----";
 const BEGIN_IN_BASE64: &[u8] = b"LS0tLS1CRUdJT";
 const CERTIFICATE: &str = "CERTIFICATE";
 
-/// What an entry holds in place of the PEM that is expected. No text here holds key material.
+/// What a Secret or ConfigMap entry holds instead of the expected PEM. No message contains key material.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PemError {
     /// PEM in Base64.
@@ -51,7 +51,7 @@ struct Block<'a> {
 
 /// The certificates in order; an error is the index of the first that is damaged.
 pub(crate) fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, usize> {
-    let text = text(pem);
+    let text = cleaned_text(pem);
     let is_certificate = |block: &Block<'_>| matches!(block.label, CERTIFICATE | "X509 CERTIFICATE");
     let found = blocks(&text).into_iter().filter(is_certificate).enumerate();
     found.map(|(index, block)| block.body.and_then(|body| decode(CERTIFICATE, body)).ok_or(index)).collect()
@@ -59,7 +59,7 @@ pub(crate) fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, u
 
 /// The first private key that is not encrypted: `Some(None)` if it is damaged.
 pub(crate) fn private_key(pem: &[u8]) -> Option<Option<PrivateKeyDer<'static>>> {
-    let text = text(pem);
+    let text = cleaned_text(pem);
     let is_key = |block: &Block<'_>| {
         matches!(block.label, "PRIVATE KEY" | "RSA PRIVATE KEY" | "EC PRIVATE KEY") && !is_encrypted(block)
     };
@@ -75,7 +75,7 @@ pub(crate) fn diagnose(pem: &[u8]) -> Option<PemError> {
         _ if pem.trim_ascii_start().starts_with(BEGIN_IN_BASE64) => return Some(PemError::EncodedTwice),
         _ => {}
     }
-    blocks(&text(pem)).iter().find_map(|block| match block.label {
+    blocks(&cleaned_text(pem)).iter().find_map(|block| match block.label {
         _ if is_encrypted(block) => Some(PemError::Encrypted),
         "PRIVATE KEY" | "RSA PRIVATE KEY" | "EC PRIVATE KEY" => Some(PemError::PrivateKey),
         CERTIFICATE => Some(PemError::Certificate),
@@ -91,7 +91,7 @@ fn is_encrypted(block: &Block<'_>) -> bool {
 }
 
 /// The text without byte order marks, escaped line ends and comment lines.
-fn text(pem: &[u8]) -> String {
+fn cleaned_text(pem: &[u8]) -> String {
     let text = String::from_utf8_lossy(pem).replace('\u{feff}', "").replace("\\n", "\n").replace("\\r", "\n");
     let lines = text.split(['\n', '\r']).filter(|line| !line.trim_start().starts_with('#'));
     lines.collect::<Vec<_>>().join("\n")
@@ -102,26 +102,26 @@ fn blocks(text: &str) -> Vec<Block<'_>> {
     let mut parts = text.split(BEGIN);
     let mut between = parts.next().unwrap_or_default();
     for part in parts {
-        blocks.extend(without_begin(between));
+        blocks.extend(blocks_without_begin(between));
         // Other text before BEGIN may be meant to disable the block, so such a CA must not be trusted.
         let before = between.rsplit('\n').next().unwrap_or_default();
         let starts_line = before.chars().all(|c| c.is_whitespace() || matches!(c, '"' | '\''));
-        let (label, rest) = label(part);
+        let (label, rest) = split_label(part);
         let (body, after) = rest.split_once(&format!("{END}{label}{DASHES}")).unzip();
         blocks.push(Block { label, body: body.filter(|_| starts_line) });
         between = after.unwrap_or_default();
     }
-    blocks.extend(without_begin(between));
+    blocks.extend(blocks_without_begin(between));
     blocks
 }
 
 /// Blocks of which only the END line is left.
-fn without_begin(text: &str) -> impl Iterator<Item = Block<'_>> {
-    text.split(END).skip(1).map(|part| Block { label: label(part).0, body: None })
+fn blocks_without_begin(text: &str) -> impl Iterator<Item = Block<'_>> {
+    text.split(END).skip(1).map(|part| Block { label: split_label(part).0, body: None })
 }
 
 /// The label that a text starts with, and what follows its dashes.
-fn label(text: &str) -> (&str, &str) {
+fn split_label(text: &str) -> (&str, &str) {
     let (label, rest) = text.split_at(text.find(['-', '\n']).unwrap_or(text.len()));
     (label, rest.trim_start_matches('-'))
 }

@@ -1,4 +1,4 @@
-//! Which rules are protected, and by what.
+//! Which rules have access control (a protection), and of which kind.
 
 use crate::{Action, ExternalAuth, FailureReason, Filter, Listener, Rule};
 
@@ -16,7 +16,7 @@ impl Rule {
     pub fn protections(&self) -> impl Iterator<Item = Protection<'_>> {
         let backends = self.backends();
         let filters = self.filters.iter().chain(backends.iter().flat_map(|backend| &backend.filters));
-        let of_filters = filters.filter_map(|filter| match filter {
+        let from_filters = filters.filter_map(|filter| match filter {
             Filter::Auth(auth) => Some(Protection::ExternalAuth(auth)),
             Filter::RequestHeaders(_)
             | Filter::ResponseHeaders(_)
@@ -25,7 +25,7 @@ impl Rule {
             | Filter::Mirror(_)
             | Filter::Compression(_) => None,
         });
-        self.is_closed().then_some(Protection::Closed).into_iter().chain(of_filters)
+        self.denies_every_request().then_some(Protection::Closed).into_iter().chain(from_filters)
     }
 
     /// Whether it has any protection.
@@ -34,17 +34,18 @@ impl Rule {
         self.protections().next().is_some()
     }
 
-    /// Whether another rule has a protection that this one lacks. A closed rule lacks none.
+    /// Whether another rule has a protection that this one lacks. Never true for a rule that denies every request.
     #[must_use]
     pub fn lacks_protection_of(&self, other: &Rule) -> bool {
-        !self.is_closed() && other.protections().any(|required| self.protections().all(|own| own != required))
+        !self.denies_every_request()
+            && other.protections().any(|required| self.protections().all(|present| present != required))
     }
 
-    fn is_closed(&self) -> bool {
+    fn denies_every_request(&self) -> bool {
         let Action::Fail(failure) = &self.action else { return false };
         match failure.reason {
-            // A whole rule fails with a backend reason only if that backend is a filter's service. The filter is
-            // then missing from the rule.
+            // A backend error fails the whole rule only if that backend is a filter's service, such as an
+            // authorization service. The filter is then missing from the rule.
             FailureReason::RuleInvalid
             | FailureReason::FilterUnresolved
             | FailureReason::BackendInvalid

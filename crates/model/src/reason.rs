@@ -24,6 +24,7 @@ macro_rules! reasons {
     };
 }
 
+// Each entry is `Variant = "code as reported"`.
 reasons! {
     /// The backend responded.
     Ok = "ok",

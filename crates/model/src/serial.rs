@@ -66,7 +66,7 @@ impl Serialize for HeaderValue {
 impl Serialize for EndpointAddress {
     /// The human-readable form is a string, in which a name may be indistinguishable from an address.
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        if to.is_human_readable() { to.collect_str(self) } else { read::Address::of(self).serialize(to) }
+        if to.is_human_readable() { to.collect_str(self) } else { read::Address::new(self).serialize(to) }
     }
 }
 

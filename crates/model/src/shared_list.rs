@@ -46,7 +46,7 @@ impl<T> SharedList<T> {
     /// The items in order.
     #[must_use]
     pub fn iter(&self) -> Items<'_, T> {
-        Items::of(self.root.as_deref())
+        Items::new(self.root.as_deref())
     }
 
     /// The first item.

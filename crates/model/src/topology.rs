@@ -88,6 +88,7 @@ mod tests {
     use super::*;
     use crate::{EndpointAddress, EndpointsKey, Origin, Transport};
 
+    /// Builds endpoints from `(is ready, hinted zones, hinted nodes)`.
     fn endpoints(given: Vec<(bool, Vec<u8>, Vec<u8>)>) -> Endpoints {
         let origin = Origin { kind: "Service".into(), namespace: "default".into(), name: "web".into() };
         let names = |names: Vec<u8>| names.into_iter().map(|name| name.to_string().into()).collect();
@@ -102,8 +103,8 @@ mod tests {
         }
     }
 
-    /// The ready endpoints for the node, if all have node hints; else those for the zone, if all have zone hints;
-    /// else all ready ones; else the draining ones. Empty sets are skipped.
+    /// A reference implementation. It selects the ready endpoints for the node, if all have node hints; else those
+    /// for the zone, if all have zone hints; else all ready ones; else the draining ones. Empty sets are skipped.
     fn oracle(endpoints: &Endpoints, locality: &Locality) -> BTreeSet<EndpointAddress> {
         let with = |predicate: &dyn Fn(&Endpoint) -> bool| -> BTreeSet<EndpointAddress> {
             let found = endpoints.endpoints.iter().filter(|endpoint| predicate(endpoint));

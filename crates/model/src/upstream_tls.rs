@@ -68,7 +68,7 @@ pub enum SubjectName {
 }
 
 impl SubjectName {
-    /// Whether a certificate has the name. One that does not parse has none.
+    /// Whether this is a subject alternative name of a DER certificate. False if that does not parse.
     #[must_use]
     pub fn is_of(&self, certificate: &[u8]) -> bool {
         let Ok((_, parsed)) = X509Certificate::from_der(certificate) else { return false };
@@ -112,13 +112,13 @@ mod tests {
     #[test]
     fn certificate_wildcards_cover_one_label() {
         let leaf = certificate(&["a.test", "*.b.test"], &[]);
-        for met in ["a.test", "A.Test", "x.b.test", "*.b.test", "*.test"] {
-            assert!(dns(met).is_of(&leaf), "{met}");
+        for matching in ["a.test", "A.Test", "x.b.test", "*.b.test", "*.test"] {
+            assert!(dns(matching).is_of(&leaf), "{matching}");
         }
-        for unmet in ["b.test", "x.y.b.test", "x.a.test", "*.a.test", "cn.test"] {
-            assert!(!dns(unmet).is_of(&leaf), "{unmet}");
+        for other in ["b.test", "x.y.b.test", "x.a.test", "*.a.test", "cn.test"] {
+            assert!(!dns(other).is_of(&leaf), "{other}");
         }
-        assert!(!dns("cn.test").is_of(&certificate(&[], &[])), "a common name is never a name");
+        assert!(!dns("cn.test").is_of(&certificate(&[], &[])), "the common name is ignored");
         assert!(!dns("a.test").is_of(b"no certificate"));
     }
 

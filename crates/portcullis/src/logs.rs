@@ -141,7 +141,10 @@ mod tests {
     fn library_warnings_about_peers_are_silenced() {
         let quiet = filter("info").unwrap().to_string();
         assert!(quiet.contains("h2=error") && quiet.contains("rustls=error"), "{quiet}");
-        assert!(filter("info,h2=debug").unwrap().to_string().contains("h2=debug"), "who asks for it gets it");
+        assert!(
+            filter("info,h2=debug").unwrap().to_string().contains("h2=debug"),
+            "an explicit directive wins"
+        );
     }
 
     #[test]

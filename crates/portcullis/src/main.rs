@@ -3,7 +3,7 @@
 
 use std::process::ExitCode;
 
-/// The proxy allocates and frees on every connection, from every worker.
+/// mimalloc, because every worker allocates and frees memory for every connection.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

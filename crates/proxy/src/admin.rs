@@ -49,8 +49,8 @@ impl AdminSocket {
         self.local
     }
 
-    /// Another handle on the same socket.
-    pub(crate) fn handle(&self) -> io::Result<std::net::TcpListener> {
+    /// Duplicates the socket's descriptor, for a handover.
+    pub(crate) fn try_clone(&self) -> io::Result<std::net::TcpListener> {
         self.listener.try_clone()
     }
 }

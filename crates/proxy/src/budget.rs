@@ -23,7 +23,7 @@ impl Budget {
 
 impl Reservation {
     /// An empty reservation.
-    pub(crate) fn of(budget: &Rc<Budget>) -> Reservation {
+    pub(crate) fn new(budget: &Rc<Budget>) -> Reservation {
         Reservation { budget: Rc::clone(budget), reserved: 0 }
     }
 
@@ -72,7 +72,7 @@ impl ConcurrencyLimit {
     }
 
     /// A permit, unless the limit is reached.
-    pub(crate) fn take(self: &Rc<ConcurrencyLimit>) -> Option<Permit> {
+    pub(crate) fn try_acquire(self: &Rc<ConcurrencyLimit>) -> Option<Permit> {
         self.0.set(self.0.get().checked_sub(1)?);
         Some(Permit(Rc::clone(self)))
     }
@@ -91,7 +91,7 @@ mod tests {
     #[test]
     fn reserved_bytes_are_unavailable_until_released() {
         let budget = Budget::new(10);
-        let (mut one, mut other) = (Reservation::of(&budget), Reservation::of(&budget));
+        let (mut one, mut other) = (Reservation::new(&budget), Reservation::new(&budget));
         assert!(one.grow(7) && !other.grow(4) && other.grow(3));
         one.shrink(4);
         assert!(other.grow(4) && !other.grow(1));

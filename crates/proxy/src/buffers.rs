@@ -10,9 +10,9 @@ use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// The size of a read buffer, in bytes. It holds a TLS record, or most heads with a small body.
-pub(crate) const READ: usize = 16 * 1024;
+pub(crate) const READ_BUFFER_BYTES: usize = 16 * 1024;
 /// The size of a read buffer for bulk transfers, in bytes.
-pub(crate) const BULK: usize = 128 * 1024;
+pub(crate) const BULK_BUFFER_BYTES: usize = 128 * 1024;
 /// The number of read buffers, and of write buffers, that a worker pools.
 const POOL_SIZE: usize = 256;
 /// The number of bulk buffers that a worker pools.
@@ -48,15 +48,16 @@ pub(crate) struct OutBuf {
 
 impl Buffers {
     fn take(&self, large: bool) -> Box<[u8]> {
-        let (pool, size) = if large { (&self.bulk, BULK) } else { (&self.read, READ) };
+        let (pool, size) =
+            if large { (&self.bulk, BULK_BUFFER_BYTES) } else { (&self.read, READ_BUFFER_BYTES) };
         pool.borrow_mut().pop().unwrap_or_else(|| vec![0; size].into())
     }
 
     /// Pools the buffer if it has a standard size.
     fn give_back(&self, data: Box<[u8]>) {
         let (pool, max_pooled) = match data.len() {
-            READ => (&self.read, POOL_SIZE),
-            BULK => (&self.bulk, BULK_POOL_SIZE),
+            READ_BUFFER_BYTES => (&self.read, POOL_SIZE),
+            BULK_BUFFER_BYTES => (&self.bulk, BULK_POOL_SIZE),
             _ => return,
         };
         let mut pool = pool.borrow_mut();
@@ -71,7 +72,7 @@ impl InBuf {
         InBuf { buffers: Rc::clone(buffers), data: Box::default(), start: 0, end: 0, large: false }
     }
 
-    /// Uses a [`BULK`] buffer for the next read, unless data is buffered.
+    /// Uses a [`BULK_BUFFER_BYTES`] buffer for the next read, unless data is buffered.
     pub(crate) fn expect_bulk(&mut self) {
         self.large = true;
     }
@@ -112,11 +113,11 @@ impl InBuf {
         Poll::Ready(Ok(read))
     }
 
-    /// Reads `len` bytes, at most [`BULK`], from a source that does not block.
+    /// Reads `len` bytes, at most [`BULK_BUFFER_BYTES`], from a source that does not block.
     #[cfg(all(target_os = "linux", not(feature = "portable")))]
     pub(crate) fn fill_from(&mut self, mut source: impl io::Read, len: usize) -> io::Result<()> {
         self.expect_bulk();
-        self.reserve(BULK);
+        self.reserve(BULK_BUFFER_BYTES);
         source.read_exact(self.data.get_mut(self.end..self.end + len).ok_or(io::ErrorKind::OutOfMemory)?)?;
         self.end += len;
         Ok(())
@@ -124,7 +125,7 @@ impl InBuf {
 
     fn reserve(&mut self, limit: usize) {
         let large = std::mem::take(&mut self.large);
-        if self.is_empty() && large != (self.data.len() == BULK) {
+        if self.is_empty() && large != (self.data.len() == BULK_BUFFER_BYTES) {
             self.release();
         }
         if self.data.is_empty() {
@@ -275,7 +276,7 @@ mod tests {
     async fn an_idle_connection_holds_no_buffer() {
         let buffers = Rc::new(Buffers::default());
         let mut input = InBuf::new(&buffers);
-        let mut stream = tokio_test_stream(b"hello");
+        let mut stream = reader(b"hello");
         let read = std::future::poll_fn(|cx| input.poll_fill(cx, &mut stream, 1 << 16)).await.unwrap();
         assert_eq!((read, input.filled()), (5, &b"hello"[..]));
         input.consume(5);
@@ -289,7 +290,7 @@ mod tests {
         let buffers = Rc::new(Buffers::default());
         let mut input = InBuf::new(&buffers);
         let text = vec![b'x'; 40_000];
-        let mut stream = tokio_test_stream(&text);
+        let mut stream = reader(&text);
         while input.filled().len() < text.len() {
             std::future::poll_fn(|cx| input.poll_fill(cx, &mut stream, 1 << 16)).await.unwrap();
         }
@@ -299,13 +300,13 @@ mod tests {
         assert!(buffers.read.borrow().is_empty(), "a buffer of unusual size is not kept");
     }
 
-    fn tokio_test_stream(bytes: &[u8]) -> Prefix {
-        Prefix(bytes.to_vec())
+    fn reader(bytes: &[u8]) -> BytesReader {
+        BytesReader(bytes.to_vec())
     }
 
-    struct Prefix(Vec<u8>);
+    struct BytesReader(Vec<u8>);
 
-    impl AsyncRead for Prefix {
+    impl AsyncRead for BytesReader {
         fn poll_read(
             mut self: Pin<&mut Self>,
             _: &mut Context<'_>,

@@ -26,7 +26,7 @@ use crate::options::ProxyOptions;
 use crate::reason::Reason;
 use crate::stream::{Prefixed, Stream};
 use crate::tables::ServedPort;
-use crate::timer::{Timer, within};
+use crate::timer::{Timer, with_timeout};
 use crate::tls;
 use crate::worker::Worker;
 
@@ -107,7 +107,7 @@ impl Connection {
     ) -> Result<Serving, Reason> {
         let stream = Prefixed::new(input.take(), stream);
         let established =
-            within(&self.timer, Box::pin(tls::accept(&served.table, &served.tls, stream))).await;
+            with_timeout(&self.timer, Box::pin(tls::accept(&served.table, &served.tls, stream))).await;
         let established = established.unwrap_or(Err(Reason::ClientTimeout))?;
         self.worker.metrics.tls_handshakes.add(1);
         self.timer.set(self.worker.shared.options.limits.head_timeout);
@@ -177,8 +177,8 @@ impl Connection {
     }
 
     async fn fill(&self, stream: &mut TcpStream, input: &mut InBuf) -> Result<(), Reason> {
-        let filled = poll_fn(|cx| input.poll_fill(cx, stream, crate::buffers::READ));
-        match within(&self.timer, filled).await {
+        let filled = poll_fn(|cx| input.poll_fill(cx, stream, crate::buffers::READ_BUFFER_BYTES));
+        match with_timeout(&self.timer, filled).await {
             Some(Ok(read)) if read > 0 => Ok(()),
             Some(_) => Err(Reason::ClientClosed),
             None => Err(Reason::ClientTimeout),

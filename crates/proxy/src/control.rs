@@ -82,7 +82,8 @@ impl Control {
     ) -> io::Result<Control> {
         let identity = inherited.take_identity();
         let awaits_handover = identity.is_some();
-        let quic = identity.map_or_else(Identity::random, Ok).and_then(Keys::of).map_err(io::Error::other)?;
+        let quic =
+            identity.map_or_else(Identity::random, Ok).and_then(Keys::new).map_err(io::Error::other)?;
         let workers = (0..shared.options.workers).map(|index| WorkerHandle::start(index, shared));
         let state = State {
             builder: Builder::new(&shared.options, &shared.endpoints),
@@ -230,7 +231,7 @@ impl Control {
 
     /// Hands over the QUIC ports that the new process serves.
     pub(crate) fn hand_over_quic(&self, handover: HandoverState, served: &[SocketAddr]) -> DrainingRelays {
-        DrainingRelays::of(handover.ports_to_hand_over, &self.state().quic, served)
+        DrainingRelays::hand_over(handover.ports_to_hand_over, &self.state().quic, served)
     }
 
     /// The addresses that serve QUIC.
@@ -246,7 +247,7 @@ impl Control {
         state.awaits_handover = false;
         for bound in state.bindings.values().flatten() {
             if let Some(quic) = &bound.quic {
-                quic.port_state.begin(ports.remove(&bound.local).unwrap_or_default());
+                quic.port_state.start_receiving(ports.remove(&bound.local).unwrap_or_default());
             }
         }
     }
@@ -307,7 +308,7 @@ fn open_quic(
         None => {
             let (sockets, local) = datagram_sockets(state, socket_address, overlapped)?;
             let port = Arc::new(OpenPort::new(address, local, false));
-            let port_state = PortState::of(workers, state.awaits_handover);
+            let port_state = PortState::new(workers, state.awaits_handover);
             let quic = Quic { port: Arc::downgrade(&port), sockets, port_state };
             (port, quic)
         }
@@ -315,7 +316,7 @@ fn open_quic(
     let duplicates = quic.sockets.iter().map(|socket| socket.try_clone().map(OwnedFd::from));
     let duplicates = duplicates.collect::<io::Result<_>>()?;
     for (index, worker) in state.workers.iter().enumerate() {
-        let sockets = Sockets::of(&quic.sockets, index, workers)?;
+        let sockets = Sockets::for_worker(&quic.sockets, index, workers)?;
         let (port, keys, port_state) = (Arc::clone(&port), state.quic.clone(), quic.port_state.clone());
         worker.send(Command::Quic(Box::new(EndpointSetup { port, sockets, keys, port_state })));
     }

@@ -31,7 +31,7 @@ pub(crate) use identity::Client;
 pub(crate) use outgoing::Outgoing;
 
 use self::filters::{RequestFilters, RequestHooks, run_request_hooks};
-use self::response::{Local, send_local};
+use self::response::{LocalResponse, send_local};
 use crate::buffers::InBuf;
 use crate::error::{ProxyError, Stage};
 use crate::reason::Reason;
@@ -56,11 +56,16 @@ pub(crate) trait Downstream {
     fn reads_paused(&self) -> bool;
 
     /// Sends a 1xx response.
-    fn interim(&mut self, head: &ResponseHead);
+    fn send_interim(&mut self, head: &ResponseHead);
 
     /// Sends the response head. `body` is its framing, which the client's version may have to change.
     /// `request_ended` is false while part of the request body is outstanding.
-    fn begin(&mut self, head: &ResponseHead, body: Framing, request_ended: bool) -> Result<(), ProxyError>;
+    fn send_head(
+        &mut self,
+        head: &ResponseHead,
+        body: Framing,
+        request_ended: bool,
+    ) -> Result<(), ProxyError>;
 
     /// How many bytes of the response body can be written now; at least 1 when ready.
     fn poll_capacity(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, ProxyError>>;
@@ -68,13 +73,13 @@ pub(crate) trait Downstream {
     /// Writes response body bytes, at most as many as there is room for.
     fn data(&mut self, data: &[u8]) -> Result<(), ProxyError>;
 
-    /// The same, but it may write to the socket directly instead of copying.
+    /// Like [`data`](Downstream::data), but may write to the socket directly instead of copying.
     fn write_through(&mut self, _: &mut Context<'_>, data: &[u8]) -> Result<(), ProxyError> {
         self.data(data)
     }
 
-    /// The same from a shared buffer.
-    fn shared(&mut self, data: Bytes) -> Result<(), ProxyError> {
+    /// Like [`data`](Downstream::data), for a reference-counted buffer that need not be copied.
+    fn shared_data(&mut self, data: Bytes) -> Result<(), ProxyError> {
         self.data(&data)
     }
 
@@ -109,6 +114,7 @@ pub(crate) struct ConnectionContext<'a> {
     pub(crate) worker: &'a Rc<Worker>,
     pub(crate) timer: &'a Timer,
     pub(crate) client: &'a Client,
+    /// The configuration of the connection's port. `None` if the port was removed, and for the proxy's own requests.
     pub(crate) served: Option<&'a Arc<ServedPort>>,
 }
 
@@ -132,7 +138,7 @@ pub(crate) async fn run<D: Downstream>(
             if !down.response_started() && error.reason != Reason::ClientClosed {
                 let local = filters
                     .take_response()
-                    .unwrap_or(Local::Error { status: failure.status, reason: error.reason });
+                    .unwrap_or(LocalResponse::Error { status: failure.status, reason: error.reason });
                 error = send_local(ctx, scratch, down, record, filters, local).await.err().unwrap_or(error);
             }
             if !down.response_started() {
@@ -170,7 +176,7 @@ async fn handle<D: Downstream>(
 ) -> Result<Ended, RequestError> {
     identity::set_forwarding_headers(ctx, &mut scratch.request, record);
     if let Some(logs) = ctx.served.and_then(|served| served.logs.as_ref()) {
-        record.log_context = Some(Box::new(LogContext::of(logs, &scratch.request, ctx.client, ctx.worker)));
+        record.log_context = Some(Box::new(LogContext::new(logs, &scratch.request, ctx.client, ctx.worker)));
     }
     // The hooks' futures are boxed, so that they do not enlarge the task of every connection.
     if let Some(bound) = listener_chain(ctx, scratch, record)? {
@@ -190,7 +196,7 @@ async fn handle<D: Downstream>(
     match action {
         CompiledAction::Fail(response) => Err(response.into()),
         CompiledAction::Redirect(redirect) => {
-            let local = Local::Redirect { redirect, prefix_len, router: policy.filters.router() };
+            let local = LocalResponse::Redirect { redirect, prefix_len, router: policy.filters.router() };
             send_local(ctx, scratch, down, record, filters, local).await?;
             Ok(Ended::Responded)
         }
@@ -198,7 +204,7 @@ async fn handle<D: Downstream>(
             let backend = backends.pinned(&ctx.client.pinned).or_else(|| backends.next(ctx.worker.index));
             let backend = backend.ok_or(ProxyError::internal(Stage::Route))?;
             if let (Some(bound), CompiledTarget::Cluster(_)) = (policy.filters.chain(), &backend.target) {
-                mirror::begin(ctx, scratch, bound, prefix_len);
+                mirror::spawn_all(ctx, scratch, bound, prefix_len);
             }
             forward::forward(ctx, scratch, down, record, filters, (policy, backend), prefix_len).await
         }
@@ -218,7 +224,7 @@ fn listener_chain<'s>(
         return Ok(None);
     };
     let listener = route::find_listener(ctx, &mut scratch.request, record)?;
-    match served.listener_filters.of(listener) {
+    match served.listener_filters.get(listener) {
         None => Ok(None),
         Some(Ok(filters)) => Ok(filters.request_hooks()),
         Some(Err(response)) => Err(response.into()),

@@ -26,7 +26,7 @@ impl Inherited {
     /// Adopts listening TCP sockets and bound UDP sockets. Duplicates, as from both a service manager and the
     /// previous process, are ignored.
     ///
-    /// If a descriptor is neither.
+    /// Fails if a descriptor is neither.
     pub fn new(sockets: impl IntoIterator<Item = OwnedFd>) -> io::Result<Inherited> {
         let mut inherited = Inherited::default();
         let mut known = HashSet::new();
@@ -112,7 +112,7 @@ mod tests {
 
     /// A new binary may have more or fewer workers than the old one had.
     #[test]
-    fn no_socket_and_no_worker_is_left_out() {
+    fn every_socket_has_a_worker_and_every_worker_a_socket() {
         for (sockets, workers, expected) in
             [(1, 3, vec![0, 1, 2]), (2, 2, vec![0, 1]), (3, 2, vec![0, 1, 0]), (2, 3, vec![0, 1, 2])]
         {

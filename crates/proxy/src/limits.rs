@@ -174,7 +174,7 @@ macro_rules! limits {
 
             /// Sets a limit by its name.
             ///
-            /// If the name is unknown, or the value is malformed or out of range.
+            /// Fails if the name is unknown, or the value is malformed or out of range.
             pub fn set(&mut self, name: &str, value: &str) -> Result<(), LimitError> {
                 match name {
                     $($name => self.$field = read($name, value, [$($range)?].first().copied())?,)*
@@ -202,6 +202,7 @@ fn read<T: Quantity>(
     }
 }
 
+// Each entry: `field: Type = default, [in RANGE,] "name for --limit", "documentation";`
 limits! {
     connections_per_port: usize = 50_000, "connections-per-port",
         "Open client connections per address and port. Further ones are closed immediately. Keeps one port from \
@@ -383,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_without_its_unit_is_refused() {
+    fn malformed_values_and_unknown_names_are_rejected() {
         let mut limits = Limits::default();
         for (name, value) in
             [("head-timeout", "10"), ("head-timeout", "1d"), ("h2-streams", "0"), ("h2-resets", "-1")]
@@ -396,23 +397,23 @@ mod tests {
 
     /// A head limit too small for a request line, or an empty window, would reject every request.
     #[test]
-    fn a_limit_that_is_too_small_to_work_is_refused_with_its_range() {
-        let said =
+    fn an_out_of_range_value_is_rejected_with_the_range() {
+        let try_set =
             |name: &str, value: &str| Limits::default().set(name, value).map_err(|error| error.to_string());
-        assert_eq!(said("head-bytes", "1"), Err("head-bytes must be from 1Ki to 16Mi, not 1".to_owned()));
+        assert_eq!(try_set("head-bytes", "1"), Err("head-bytes must be from 1Ki to 16Mi, not 1".to_owned()));
         assert_eq!(
-            said("head-bytes", "17Mi"),
+            try_set("head-bytes", "17Mi"),
             Err("head-bytes must be from 1Ki to 16Mi, not 17Mi".to_owned())
         );
         assert_eq!(
-            said("upstream-head-bytes", "0"),
+            try_set("upstream-head-bytes", "0"),
             Err("upstream-head-bytes must be from 1Ki to 16Mi, not 0".to_owned())
         );
         assert_eq!(
-            said("h2-window-bytes", "2Gi"),
+            try_set("h2-window-bytes", "2Gi"),
             Err("h2-window-bytes must be from 1Ki to 2097151Ki, not 2Gi".to_owned())
         );
-        assert_eq!((said("head-bytes", "1Ki"), said("body-bytes", "0")), (Ok(()), Ok(())));
+        assert_eq!((try_set("head-bytes", "1Ki"), try_set("body-bytes", "0")), (Ok(()), Ok(())));
     }
 
     /// A pooled connection must not be used while a common backend is closing it.

@@ -73,7 +73,7 @@ impl Proxy {
     /// The channel reports bind results in order, and closes when the proxy stops. Addresses with inherited sockets
     /// are not bound again.
     ///
-    /// If the admin address cannot be bound, the access log cannot be opened, or a thread cannot be started.
+    /// Fails if the admin address cannot be bound, the access log cannot be opened, or a thread cannot be started.
     pub fn start(
         mut options: ProxyOptions,
         mut inherited: Inherited,
@@ -88,7 +88,7 @@ impl Proxy {
         let shared = Arc::new(Shared::new(options, access_log, logs));
         let (reporter, reports): (Sender<Report>, _) = channel();
         let control = Arc::new(Control::start(&shared, inherited, reporter)?);
-        let admin_socket = Mutex::new(admin.as_ref().map(admin::AdminSocket::handle).transpose()?);
+        let admin_socket = Mutex::new(admin.as_ref().map(admin::AdminSocket::try_clone).transpose()?);
         let control_thread = ControlThread::start(&control, admin)?;
         Ok((ProxyHandle { shared, control, admin: local, admin_socket, control_thread }, reports))
     }
@@ -126,7 +126,7 @@ impl ProxyHandle {
     /// Prepares a handover to a new process. Both processes may use the sockets, except those of QUIC, on which
     /// only this one receives until [`ProxyHandle::complete_handover`].
     ///
-    /// If file descriptors cannot be allocated.
+    /// Fails if file descriptors cannot be allocated.
     pub fn prepare_handover(&self) -> io::Result<HandoverState> {
         let mut handover = self.control.prepare_handover()?;
         let admin = self.admin_socket.lock().unwrap_or_else(PoisonError::into_inner);
@@ -165,11 +165,11 @@ impl ProxyHandle {
 
     /// Reopens the access log files after rotation. Returns false if there are none.
     ///
-    /// If a file cannot be opened. The previous one then stays in use.
+    /// Fails if a file cannot be opened. The previous one then stays in use.
     pub fn reopen_access_log(&self) -> io::Result<bool> {
-        let own = self.shared.access_log.as_ref().map_or(Ok(false), BuiltinLog::reopen);
+        let builtin = self.shared.access_log.as_ref().map_or(Ok(false), BuiltinLog::reopen);
         let configured = self.shared.logs.reopen();
-        Ok(own? | configured?)
+        Ok(builtin? | configured?)
     }
 
     /// The number of open client connections.

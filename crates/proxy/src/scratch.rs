@@ -54,7 +54,7 @@ impl Scratches {
         })
     }
 
-    /// Returns one to the pool after a clean exchange. Others are simply dropped.
+    /// Returns a scratch to the pool after a clean exchange. After a failed one it is simply dropped.
     pub(crate) fn give_back(&self, mut scratch: Box<Scratch>) {
         let mut free = self.free.borrow_mut();
         if free.len() < POOL_SIZE {

@@ -149,7 +149,7 @@ impl Entry {
 
 impl Timer {
     /// Another timer of the same wheel.
-    pub(crate) fn another(&self) -> Timer {
+    pub(crate) fn new_timer(&self) -> Timer {
         self.wheel.timer()
     }
 
@@ -202,7 +202,7 @@ impl Drop for Timer {
 }
 
 /// Runs a future until the timer expires; `None` if it does.
-pub(crate) async fn within<F: Future>(timer: &Timer, future: F) -> Option<F::Output> {
+pub(crate) async fn with_timeout<F: Future>(timer: &Timer, future: F) -> Option<F::Output> {
     let mut future = std::pin::pin!(future);
     std::future::poll_fn(|cx| match future.as_mut().poll(cx) {
         Poll::Ready(output) => Poll::Ready(Some(output)),
@@ -227,12 +227,12 @@ mod tests {
     }
 
     #[test]
-    fn a_deadline_is_met_late_by_a_tick_at_most_and_never_early() {
+    fn a_timer_never_fires_early() {
         on_a_worker(async |wheel| {
             let timer = wheel.timer();
             let before = Instant::now();
             timer.set(Duration::from_millis(30));
-            assert_eq!(within(&timer, std::future::pending::<()>()).await, None);
+            assert_eq!(with_timeout(&timer, std::future::pending::<()>()).await, None);
             assert!(before.elapsed() >= Duration::from_millis(30));
         });
     }
@@ -247,33 +247,33 @@ mod tests {
             }
             assert_eq!(wheel.buckets.borrow().values().map(Vec::len).sum::<usize>(), 1);
             let before = Instant::now();
-            assert_eq!(within(&timer, std::future::pending::<()>()).await, None);
+            assert_eq!(with_timeout(&timer, std::future::pending::<()>()).await, None);
             assert!(before.elapsed() >= Duration::from_millis(50));
         });
     }
 
     #[test]
-    fn an_earlier_deadline_overtakes_a_later_one() {
+    fn an_earlier_deadline_replaces_a_later_one() {
         on_a_worker(async |wheel| {
             let (late, early) = (wheel.timer(), wheel.timer());
             late.set(Duration::from_secs(60));
             early.set(Duration::from_secs(60));
             tokio::task::yield_now().await;
             early.set(Duration::from_millis(10));
-            assert_eq!(within(&early, std::future::pending::<()>()).await, None);
+            assert_eq!(with_timeout(&early, std::future::pending::<()>()).await, None);
             late.clear();
-            assert_eq!(within(&late, std::future::ready(7)).await, Some(7));
+            assert_eq!(with_timeout(&late, std::future::ready(7)).await, Some(7));
         });
     }
 
     #[test]
-    fn an_ended_task_leaves_the_wheel() {
+    fn a_dropped_timer_leaves_the_wheel() {
         on_a_worker(async |wheel| {
             let (timer, other) = (wheel.timer(), wheel.timer());
             timer.set(Duration::from_millis(5));
             drop(timer);
             other.set(Duration::from_millis(20));
-            within(&other, std::future::pending::<()>()).await;
+            with_timeout(&other, std::future::pending::<()>()).await;
             assert!(wheel.buckets.borrow().is_empty());
         });
     }
@@ -286,7 +286,7 @@ mod tests {
             let (next, before) = (wheel.timer(), Instant::now());
             assert_eq!(next.entry.deadline.get(), NEVER);
             next.set(Duration::from_millis(40));
-            assert_eq!(within(&next, std::future::pending::<()>()).await, None);
+            assert_eq!(with_timeout(&next, std::future::pending::<()>()).await, None);
             assert!(before.elapsed() >= Duration::from_millis(40));
         });
     }
@@ -301,7 +301,7 @@ mod tests {
 
     /// A closed connection's memory must not be kept alive by the wheel.
     #[test]
-    fn an_ended_task_is_not_held_by_its_deadline() {
+    fn a_dropped_timer_releases_its_waker() {
         struct Task;
         impl std::task::Wake for Task {
             fn wake(self: std::sync::Arc<Self>) {}
@@ -325,7 +325,7 @@ mod tests {
         assert!(matches!(ticks[..], [tick] if tick <= HORIZON + 1000), "{ticks:?}");
         let entries = wheel.buckets.borrow_mut().remove(&ticks[0]).unwrap();
         wheel.check(&entries[0], ticks[0], ticks[0]);
-        assert_eq!(wheel.buckets.borrow().len(), 1, "it is there for another time");
+        assert_eq!(wheel.buckets.borrow().len(), 1, "the entry is rescheduled");
         drop(timer);
         let (tick, entries) = wheel.buckets.borrow_mut().pop_first().unwrap();
         wheel.check(&entries[0], tick, tick);

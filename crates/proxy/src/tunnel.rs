@@ -14,7 +14,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
 pub(crate) use self::splice::Splicer;
-use crate::buffers::{BULK, InBuf, READ};
+use crate::buffers::{BULK_BUFFER_BYTES, InBuf, READ_BUFFER_BYTES};
 use crate::timer::Timer;
 
 /// One of a tunnel's two connections.
@@ -83,7 +83,7 @@ impl Pipe<'_> {
         }
         let read_len = self.splicer.transfer(from, to, &mut self.buffer)?;
         self.transferred += (read_len - self.buffer.filled().len()) as u64;
-        self.bulk = !(1..READ).contains(&read_len);
+        self.bulk = !(1..READ_BUFFER_BYTES).contains(&read_len);
         Ok(read_len > 0)
     }
 
@@ -116,12 +116,12 @@ impl Pipe<'_> {
             if self.bulk {
                 self.buffer.expect_bulk();
             }
-            match self.buffer.poll_fill(cx, from, BULK) {
+            match self.buffer.poll_fill(cx, from, BULK_BUFFER_BYTES) {
                 Poll::Ready(Ok(0)) => self.ended = true,
                 // A TLS connection closed without `close_notify`, as many clients do.
                 Poll::Ready(Err(error)) if error.kind() == io::ErrorKind::UnexpectedEof => self.ended = true,
                 Poll::Ready(Err(_)) => return Poll::Ready(Err(BrokenEnd::Source)),
-                Poll::Ready(Ok(read)) => self.bulk = read >= READ,
+                Poll::Ready(Ok(read)) => self.bulk = read >= READ_BUFFER_BYTES,
                 Poll::Pending => {
                     ready!(Pin::new(&mut *to).poll_flush(cx)).map_err(|_| BrokenEnd::Sink)?;
                     return Poll::Pending;

@@ -22,7 +22,7 @@ pub(crate) use dns::Dns;
 pub(crate) use happy_eyeballs::ATTEMPT_DELAY;
 pub(crate) use hash::BalancerInput;
 pub(crate) use health::{EndpointSet, EndpointSets, EndpointStatus};
-pub(crate) use http2::{StreamSlot, UpstreamTunnel, failed};
+pub(crate) use http2::{StreamSlot, UpstreamTunnel, stream_error};
 pub(crate) use picker::EndpointPicker;
 pub(crate) use pinned::{PinnedConnections, authenticates_connection};
 pub(crate) use pool::{Connected, LocalTarget, Pools, ProtocolRequirement};

@@ -11,18 +11,18 @@ use crate::tables::{Config, ServedPort, Sinks};
 
 /// A worker's current configuration. Only running requests keep an older one alive.
 #[derive(Default)]
-pub(crate) struct View(RefCell<Rc<Version>>);
+pub(crate) struct View(RefCell<Rc<ConfigSnapshot>>);
 
 /// One generation of the configuration.
 #[derive(Default)]
-pub(crate) struct Version {
+pub(crate) struct ConfigSnapshot {
     generation: u64,
     config: Arc<Config>,
 }
 
 impl View {
     /// The newest configuration.
-    pub(crate) fn current(&self, shared: &Shared) -> Rc<Version> {
+    pub(crate) fn current(&self, shared: &Shared) -> Rc<ConfigSnapshot> {
         let generation = shared.generation();
         if self.0.borrow().generation != generation {
             self.renew(shared, generation);
@@ -36,11 +36,11 @@ impl View {
     #[inline(never)]
     fn renew(&self, shared: &Shared, generation: u64) {
         // The generation was read first, so a newer configuration stored meanwhile is picked up by the next call.
-        self.0.replace(Rc::new(Version { generation, config: shared.config() }));
+        self.0.replace(Rc::new(ConfigSnapshot { generation, config: shared.config() }));
     }
 }
 
-impl Version {
+impl ConfigSnapshot {
     pub(crate) fn sinks(&self) -> &Sinks {
         &self.config.sinks
     }

@@ -18,7 +18,7 @@ use crate::timer::{Timer, Wheel};
 use crate::tls::ClientAuth;
 use crate::tunnel::Splicer;
 use crate::upstream::{AddressPolicy, Pools};
-use crate::view::{Version, View};
+use crate::view::{ConfigSnapshot, View};
 
 /// The state that a worker's tasks share.
 pub(crate) struct Worker {
@@ -80,7 +80,7 @@ impl Worker {
     }
 
     /// The newest configuration.
-    pub(crate) fn config(&self) -> Rc<Version> {
+    pub(crate) fn config(&self) -> Rc<ConfigSnapshot> {
         self.view.current(&self.shared)
     }
 

@@ -29,6 +29,7 @@ const LIMIT: u64 = 256;
 /// Connections that the holder opens: more than the proxy can accept.
 const CONNECTIONS: usize = 276;
 
+/// Not a test: the entry point of the [`Holder`] process.
 #[test]
 fn hold_connections() {
     holder::hold();
@@ -72,8 +73,8 @@ fn ticks(stat: &File) -> u64 {
 
 #[test]
 fn accepting_pauses_without_descriptors_and_then_resumes() {
-    let mut holder = Holder::start(); // first: it keeps the higher limit
-    let stat = File::open("/proc/self/stat").unwrap(); // while there is a descriptor for it
+    let mut holder = Holder::start(); // started first, so that it keeps the higher limit
+    let stat = File::open("/proc/self/stat").unwrap(); // opened while descriptors are still available
     setrlimit(Resource::Nofile, Rlimit { current: Some(LIMIT / 2), maximum: Some(LIMIT) }).unwrap();
     let log = Log::start();
     let mut options = ProxyOptions { workers: 1, ..ProxyOptions::default() };

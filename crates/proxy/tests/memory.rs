@@ -18,9 +18,10 @@ use rustix::process::{Resource, getrlimit};
 use holder::Holder;
 
 const CONNECTIONS: u64 = 10_000;
-/// What a connection that waits for its next request may keep, in bytes: its task, socket and timer, and no buffer.
-const EACH: u64 = 8 * 1024;
+/// The memory budget of an idle keep-alive connection, in bytes: its task, socket and timer, and no buffer.
+const MAX_BYTES_PER_CONNECTION: u64 = 8 * 1024;
 
+/// Not a test: the entry point of the [`Holder`] process.
 #[test]
 fn hold_connections() {
     holder::hold();
@@ -45,8 +46,8 @@ fn ten_thousand_idle_connections_hold_no_buffers() {
     let before = resident();
     holder.open(address, usize::try_from(connections).unwrap(), "asking");
     assert_eq!(proxy.open_connections(), connections);
-    let each = resident().saturating_sub(before) / connections;
-    println!("{each} bytes for each of {connections} idle connections");
-    assert!(each <= EACH, "{each} bytes for each of {connections} idle connections");
+    let bytes = resident().saturating_sub(before) / connections;
+    println!("{bytes} bytes for each of {connections} idle connections");
+    assert!(bytes <= MAX_BYTES_PER_CONNECTION, "{bytes} bytes for each of {connections} idle connections");
     holder.close();
 }

@@ -21,7 +21,7 @@ impl CreationOrder {
         QualifiedName::new(&self.key.namespace, &self.key.name)
     }
 
-    pub(crate) fn of(key: &ObjectKey, metadata: &ObjectMeta) -> CreationOrder {
+    pub(crate) fn new(key: &ObjectKey, metadata: &ObjectMeta) -> CreationOrder {
         CreationOrder { age: age(metadata), key: key.clone() }
     }
 }
@@ -52,16 +52,16 @@ mod tests {
     /// `ListenerSet.spec.listeners`: older first, then by `{namespace}/{name}`.
     #[test]
     fn orders_by_age_then_by_name() {
-        let of = |age, namespace: &str, name: &str| CreationOrder {
+        let order = |age, namespace: &str, name: &str| CreationOrder {
             age,
             key: ObjectKey::new(Kind::Gateway, namespace, name),
         };
         let ordered = [
-            of(Age::created_at(1), "z", "z"),
-            of(Age::created_at(2), "m-n", "a"),
-            of(Age::created_at(2), "m", "b"),
-            of(Age::created_at(2), "n", "a"),
-            of(Age::UNKNOWN, "a", "a"),
+            order(Age::created_at(1), "z", "z"),
+            order(Age::created_at(2), "m-n", "a"),
+            order(Age::created_at(2), "m", "b"),
+            order(Age::created_at(2), "n", "a"),
+            order(Age::UNKNOWN, "a", "a"),
         ];
         for pair in ordered.windows(2) {
             assert!(pair[0] < pair[1], "{pair:?}");

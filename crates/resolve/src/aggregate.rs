@@ -1,5 +1,5 @@
-//! Incremental aggregation over the children of some parents. There may be thousands, and an update costs only
-//! those that changed.
+//! Incremental aggregation over the objects attached to some parents, such as a Gateway's ListenerSets or routes.
+//! There may be thousands, and an update processes only those that changed.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -16,12 +16,12 @@ use crate::view::View;
 /// One object's contribution to an aggregate.
 type Contribution<T> = <<T as Aggregate>::Part as Query>::Value;
 
-/// A sum over objects. [`Total`] is the query that computes it.
+/// Combines the contributions of many objects into one value. [`AggregateOf`] is the query that computes it.
 pub(crate) trait Aggregate: Clone + Eq + Hash + Debug + Send + Sync + 'static {
     /// The query for one object's contribution.
     type Part: Query;
     /// Cloned on every change, so large parts of it should be shared.
-    type Sum: Clone + Default + Send + Sync;
+    type Combined: Clone + Default + Send + Sync;
 
     /// Whether the parents contribute too.
     const WITH_PARENTS: bool = false;
@@ -37,10 +37,10 @@ pub(crate) trait Aggregate: Clone + Eq + Hash + Debug + Send + Sync + 'static {
 
     fn object(part: &Self::Part) -> &ObjectKey;
 
-    /// Replaces an object's old contribution with its new one. The sum must not depend on the order of objects.
+    /// Replaces an object's old contribution with its new one. The result must not depend on the order of objects.
     fn replace(
         &self,
-        sum: &mut Self::Sum,
+        combined: &mut Self::Combined,
         old: Option<&Contribution<Self>>,
         new: Option<&Contribution<Self>>,
     );
@@ -48,41 +48,42 @@ pub(crate) trait Aggregate: Clone + Eq + Hash + Debug + Send + Sync + 'static {
 
 /// Computes an aggregate.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Total<T>(pub(crate) T);
+pub(crate) struct AggregateOf<T>(pub(crate) T);
 
 pub(crate) struct Aggregated<T: Aggregate> {
-    pub(crate) sum: T::Sum,
+    pub(crate) combined: T::Combined,
     contributions: SharedMap<ObjectKey, Arc<Contribution<T>>>,
 }
 
 impl<T: Aggregate> PartialEq for Aggregated<T> {
-    /// The contributions determine the sum.
+    /// The contributions determine the combined value.
     fn eq(&self, other: &Self) -> bool {
         self.contributions == other.contributions
     }
 }
 
-impl<T: Aggregate> Total<T> {
+impl<T: Aggregate> AggregateOf<T> {
     fn set(
         &self,
-        Aggregated { sum, contributions }: &mut Aggregated<T>,
+        Aggregated { combined, contributions }: &mut Aggregated<T>,
         object: &ObjectKey,
         contribution: Option<Arc<Contribution<T>>>,
     ) {
         contributions.update(object.clone(), |old| {
-            self.0.replace(sum, old.map(Arc::as_ref), contribution.as_deref());
+            self.0.replace(combined, old.map(Arc::as_ref), contribution.as_deref());
             contribution
         });
     }
 }
 
-impl<T: Aggregate> Query for Total<T> {
+impl<T: Aggregate> Query for AggregateOf<T> {
     type Value = Aggregated<T>;
 
     const INCREMENTAL: bool = true;
 
     fn compute(&self, view: &View<'_>) -> Aggregated<T> {
-        let mut aggregated = Aggregated { sum: T::Sum::default(), contributions: SharedMap::default() };
+        let mut aggregated =
+            Aggregated { combined: T::Combined::default(), contributions: SharedMap::default() };
         let kinds = T::kinds(view.engine());
         for parent in self.0.parents() {
             for object in T::WITH_PARENTS.then_some(parent).into_iter().chain(view.children(&kinds, parent)) {
@@ -98,17 +99,18 @@ impl<T: Aggregate> Query for Total<T> {
         old: &Aggregated<T>,
         changed: &Changes,
     ) -> Option<Aggregated<T>> {
-        let mut aggregated = Aggregated { sum: old.sum.clone(), contributions: old.contributions.clone() };
+        let mut aggregated =
+            Aggregated { combined: old.combined.clone(), contributions: old.contributions.clone() };
         let edited = changed.only::<T::Part>()?.into_iter().map(|part| (T::object(part), true));
         let is_child = |object| self.0.parents().iter().any(|parent| view.is_child(object, parent));
-        let mut counts: BTreeMap<&ObjectKey, bool> = edited.collect();
-        counts.extend(changed.moved.iter().map(|object| (object, is_child(object))));
-        for (object, counts) in counts {
+        let mut changed_objects: BTreeMap<&ObjectKey, bool> = edited.collect();
+        changed_objects.extend(changed.moved.iter().map(|object| (object, is_child(object))));
+        for (object, contributes) in changed_objects {
             let part = T::part(object.clone());
-            if !counts {
+            if !contributes {
                 view.forget(&part);
             }
-            self.set(&mut aggregated, object, counts.then(|| view.get(&part)));
+            self.set(&mut aggregated, object, contributes.then(|| view.get(&part)));
         }
         Some(aggregated)
     }

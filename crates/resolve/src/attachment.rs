@@ -21,8 +21,8 @@ use crate::view::View;
 pub(crate) use listener_routes::{ListenerRoutes, RouteCount};
 pub(crate) use route::{AttachedRoute, AttachedRouteOf};
 
-/// The listeners that a Gateway or ListenerSet offers to routes. `None` if it is missing, rejected, of another kind
-/// or managed by another controller.
+/// Query: the listeners that a Gateway or ListenerSet offers to routes. `None` if it is missing, rejected, of
+/// another kind or managed by another controller.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct AttachPoints {
     pub(crate) parent: ObjectKey,
@@ -67,7 +67,7 @@ impl Query for AttachPoints {
     }
 }
 
-/// A route's attachment to each parent that we manage, in the order of `parentRefs`.
+/// Query: a route's attachment to each parent that we manage, in the order of `parentRefs`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Attachments {
     pub(crate) route: ObjectKey,

@@ -104,7 +104,7 @@ fn unknown_kind(group: &str, kind: &str) -> String {
     }
 }
 
-/// The cluster of a backend's port for a route protocol.
+/// Query: the cluster of a backend's port for a route protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Resolution {
     object: ObjectKey,
@@ -127,7 +127,7 @@ impl Query for Resolution {
     }
 }
 
-/// A cluster's connection settings.
+/// Query: a cluster's connection settings.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ClusterOf {
     pub(crate) key: ClusterKey,

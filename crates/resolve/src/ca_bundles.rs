@@ -19,7 +19,7 @@ pub(crate) fn kind_of(view: &View<'_>, group: &str, kind: &str) -> Option<Kind> 
     (holds && view.is_served(known)).then_some(known)
 }
 
-/// The CA certificates in an object, or why they cannot be loaded.
+/// Query: the CA certificates in an object, or why they cannot be loaded.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct CaBundleOf {
     pub(crate) object: ObjectKey,

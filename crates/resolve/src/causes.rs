@@ -1,5 +1,8 @@
-//! The table of all diagnostics of resolution. Conditions, `check`, logs and the diagnostics reference are
-//! rendered from it.
+//! The table of all diagnostics of resolution. Conditions, `check`, logs and the diagnostics reference are rendered
+//! from it.
+//!
+//! An entry of `causes!` reads `NAME = "code" Severity "ConditionReason", "summary", "hint";` and defines the
+//! static [`Cause`] `NAME`. An empty reason means that the cause appears in no condition.
 
 use portcullis_api::{Rule, Severity};
 

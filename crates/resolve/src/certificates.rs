@@ -18,7 +18,7 @@ use crate::memo::Query;
 use crate::origin::{namespace_or, origin};
 use crate::view::View;
 
-/// The TLS termination settings of a listener. Empty for a listener that does not terminate TLS.
+/// Query: the TLS termination settings of a listener. Empty for a listener that does not terminate TLS.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ListenerTls {
     pub(crate) owner: ObjectKey,
@@ -59,9 +59,10 @@ impl Query for ListenerTls {
             warnings.extend(unusable_ed25519(&certificates, listener.protocol, &path));
         }
         if tls.certificates.is_empty() {
-            unresolved.push(Finding::plain(&CERTIFICATE_MISSING, path));
+            unresolved.push(Finding::from_cause(&CERTIFICATE_MISSING, path));
         }
         let required_validation = required_validation(view, &self.owner, listener);
+        // The outer `None` disables the TLS server, and the inner one means that clients are not verified.
         let clients = match required_validation
             .as_ref()
             .map(|required_validation| required_validation.validation.clone())
@@ -91,8 +92,8 @@ fn excluded_key(certificate: &Certificate, options: &TlsOptions, path: FieldPath
     })
 }
 
-/// Envoy's QUIC has no Ed25519. Over TCP it takes such a certificate for an RSA one, and picks either of the two
-/// regardless of what the client can verify.
+/// Envoy's QUIC stack does not support Ed25519. Over TCP, Envoy treats such a certificate as an RSA one, and may
+/// pick either regardless of what the client can verify.
 fn unusable_ed25519(
     certificates: &[Arc<Certificate>],
     protocol: Option<Protocol>,
@@ -131,7 +132,7 @@ fn required_validation(
 /// Removes the names of the Gateway's objects from a finding that is reported on a ListenerSet.
 fn redact_for(owner: &ObjectKey, listener: &DeclaredListener, finding: Finding) -> Finding {
     match owner.kind {
-        Kind::ListenerSet => Finding::plain(finding.cause, listener.path.clone()),
+        Kind::ListenerSet => Finding::from_cause(finding.cause, listener.path.clone()),
         _ => finding,
     }
 }
@@ -162,7 +163,7 @@ pub(crate) fn certificate(
 /// The Secret key that holds a DER OCSP response to staple. The name is our own, since Kubernetes defines none.
 const STAPLE: &str = "tls.ocsp-staple";
 
-/// The certificate in a Secret, or why it cannot be loaded.
+/// Query: the certificate in a Secret, or why it cannot be loaded.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct SecretCertificate {
     key: ObjectKey,

@@ -15,8 +15,8 @@ use crate::memo::Query;
 use crate::origin::namespace_or;
 use crate::view::View;
 
-/// The client validation for the HTTPS listeners on a port, including those of ListenerSets. `None` if none is
-/// required. References always resolve from the Gateway's namespace and kind, wherever the listener is defined.
+/// Query: the client validation for the HTTPS listeners on a port, including those of ListenerSets. `None` if none
+/// is required. References always resolve from the Gateway's namespace and kind, wherever the listener is defined.
 ///
 /// Source: `FrontendTLSConfig` field documentation: an entry of `perPort` replaces `default` whole.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

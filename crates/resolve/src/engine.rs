@@ -218,7 +218,7 @@ impl Engine {
     #[must_use]
     pub fn envoy_from_files() -> Engine {
         let mut capabilities = Capabilities::envoy();
-        envoy_proxy::of_process(&mut capabilities.envoy_proxy);
+        envoy_proxy::adjust_for_single_process(&mut capabilities.envoy_proxy);
         Engine { capabilities, ..Engine::native_from_files() }
     }
 
@@ -226,7 +226,7 @@ impl Engine {
     #[must_use]
     pub fn native_from_files() -> Engine {
         let mut capabilities = Capabilities::native();
-        envoy_proxy::of_process(&mut capabilities.envoy_proxy);
+        envoy_proxy::adjust_for_single_process(&mut capabilities.envoy_proxy);
         Engine {
             capabilities,
             source: Source::Files,
@@ -248,7 +248,7 @@ impl Engine {
     pub fn envoy_fleets(upstreams: UpstreamScope) -> Engine {
         let source = Source::Cluster(vec![ENVOY_CONTROLLER.into()]);
         let mut capabilities = Capabilities::envoy();
-        capabilities.envoy_proxy = envoy_proxy::in_fleets(capabilities.envoy_proxy);
+        capabilities.envoy_proxy = envoy_proxy::adjust_for_fleets(capabilities.envoy_proxy);
         Engine { capabilities, source, upstreams, placement: Placement::Fleets, ..Engine::envoy_from_files() }
     }
 
@@ -257,7 +257,7 @@ impl Engine {
     pub fn native_fleets(upstreams: UpstreamScope) -> Engine {
         let source = Source::Cluster(vec![NATIVE_CONTROLLER.into()]);
         let mut capabilities = Capabilities::native();
-        capabilities.envoy_proxy = envoy_proxy::in_fleets(capabilities.envoy_proxy);
+        capabilities.envoy_proxy = envoy_proxy::adjust_for_fleets(capabilities.envoy_proxy);
         Engine {
             capabilities,
             source,

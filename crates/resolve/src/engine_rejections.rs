@@ -19,6 +19,6 @@ pub(crate) fn findings(view: &View<'_>, object: &ObjectKey) -> Vec<Finding> {
 /// Adds the condition, which is written only while True.
 pub(crate) fn add_condition(conditions: &mut Conditions, findings: &[Finding]) {
     if !findings.is_empty() {
-        conditions.yes(condition::REFUSED, ENGINE_REJECTED.reason, messages(findings));
+        conditions.set_true(condition::REFUSED, ENGINE_REJECTED.reason, messages(findings));
     }
 }

@@ -24,11 +24,11 @@ mod upstream_tls;
 
 pub use bootstrap::BootstrapValidator;
 pub use effect::FieldEffect;
-pub(crate) use effect::{envoy, in_fleets, native, of_process};
+pub(crate) use effect::{adjust_for_fleets, adjust_for_single_process, envoy, native};
 pub(crate) use metric_sinks::metric_collectors;
 pub use metric_sinks::{MetricCollector, process_metric_collectors};
 pub(crate) use outcome::{outcome, rejected_status};
-pub(crate) use parameters::{of_class, of_gateway};
+pub(crate) use parameters::{class_parameters, gateway_parameters};
 pub(crate) use process::UsesClusterIps;
 pub use process::process_settings;
 pub(crate) use settings::{ProxyConfigOf, SettingsOf};

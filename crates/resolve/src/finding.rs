@@ -24,7 +24,7 @@ impl Finding {
     }
 
     /// A finding whose message is the cause's summary.
-    pub(crate) fn plain(cause: &'static Cause, path: FieldPath) -> Finding {
+    pub(crate) fn from_cause(cause: &'static Cause, path: FieldPath) -> Finding {
         Finding::new(cause, path, cause.rule.summary)
     }
 
@@ -57,7 +57,7 @@ pub(crate) struct Conditions {
 }
 
 impl Conditions {
-    pub(crate) fn at(generation: i64) -> Conditions {
+    pub(crate) fn for_generation(generation: i64) -> Conditions {
         Conditions { generation, list: Vec::with_capacity(2) } // a healthy route has two
     }
 
@@ -85,21 +85,31 @@ impl Conditions {
         });
     }
 
-    pub(crate) fn yes(&mut self, condition_type: &'static str, reason: &str, message: impl Into<Arc<str>>) {
+    pub(crate) fn set_true(
+        &mut self,
+        condition_type: &'static str,
+        reason: &str,
+        message: impl Into<Arc<str>>,
+    ) {
         self.add(condition_type, ConditionStatus::True, reason, message);
     }
 
-    pub(crate) fn no(&mut self, condition_type: &'static str, reason: &str, message: impl Into<Arc<str>>) {
+    pub(crate) fn set_false(
+        &mut self,
+        condition_type: &'static str,
+        reason: &str,
+        message: impl Into<Arc<str>>,
+    ) {
         self.add(condition_type, ConditionStatus::False, reason, message);
     }
 
-    pub(crate) fn pending(&mut self, condition_type: &'static str, message: impl Into<Arc<str>>) {
+    pub(crate) fn set_pending(&mut self, condition_type: &'static str, message: impl Into<Arc<str>>) {
         self.add(condition_type, ConditionStatus::Unknown, "Pending", message);
     }
 
     /// Adds a condition that is True if there are no findings. Otherwise it is False, with the first finding's
     /// reason and all messages.
-    pub(crate) fn resolved<'a>(
+    pub(crate) fn set_true_unless<'a>(
         &mut self,
         condition_type: &'static str,
         reason: &str,
@@ -107,8 +117,8 @@ impl Conditions {
         findings: impl IntoIterator<Item = &'a Finding> + Clone,
     ) {
         match findings.clone().into_iter().next() {
-            Some(first) => self.no(condition_type, first.cause.reason, messages(findings)),
-            None => self.yes(condition_type, reason, message),
+            Some(first) => self.set_false(condition_type, first.cause.reason, messages(findings)),
+            None => self.set_true(condition_type, reason, message),
         }
     }
 

@@ -18,7 +18,7 @@ use crate::memo::Query;
 use crate::outcome::{Outcome, Status};
 use crate::view::View;
 
-/// The settings that a class gives its Gateways. `None` if it does not exist or we do not manage it.
+/// Query: the settings that a class gives its Gateways. `None` if it does not exist or we do not manage it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Class {
     pub(crate) name: Arc<str>,
@@ -29,7 +29,7 @@ pub(crate) struct Class {
 pub(crate) struct ManagedClass {
     pub(crate) controller: ControllerName,
     /// Whether the class was written for another controller. Parameters meant for that controller are then ignored.
-    pub(crate) foreign: bool,
+    pub(crate) for_other_controller: bool,
     /// Whether its parameters are invalid.
     pub(crate) has_invalid_parameters: bool,
     /// Whether its parameters are invalid and there are no last good ones. The defaults might lack a security
@@ -51,15 +51,15 @@ impl Query for Class {
         if !view.engine().owns(controller.as_str()) {
             return None;
         }
-        let foreign = is_foreign(view, &class);
-        let parameters = envoy_proxy::of_class(view, &class, foreign);
+        let for_other_controller = is_for_other_controller(view, &class);
+        let parameters = envoy_proxy::class_parameters(view, &class, for_other_controller);
         let proxy = parameters.proxy.as_ref().and_then(|proxy| view.envoy_proxy(proxy));
         let last_good = parameters.is_invalid().then(|| view.last_good_parameters(&self.name).cloned());
         let proxy = proxy.or_else(|| last_good.clone().flatten());
         Some(ManagedClass {
             lacks_settings: last_good == Some(None),
             controller,
-            foreign,
+            for_other_controller,
             has_invalid_parameters: parameters.is_invalid(),
             name: Arc::clone(&self.name),
             merges: proxy.is_some_and(|proxy| proxy.spec.merge_gateways == Some(true)),
@@ -68,8 +68,8 @@ impl Query for Class {
     }
 }
 
-/// Store changes that record the valid parameters of each changed class as its last good ones, and remove the
-/// record for classes that were deleted or have no parameters.
+/// Store changes that save each changed class's valid parameters as its last good ones. The saved parameters are
+/// removed for classes that were deleted or have none.
 pub(crate) fn last_good_parameters(view: &View<'_>, changes: &ChangeSet) -> Vec<Change> {
     let changed = |kind| changes.objects.iter().filter(move |key| key.kind == kind);
     let mut classes: BTreeSet<ObjectKey> = changed(Kind::GatewayClass).cloned().collect();
@@ -89,7 +89,7 @@ pub(crate) fn last_good_parameters(view: &View<'_>, changes: &ChangeSet) -> Vec<
 }
 
 /// Whether a class was written for another controller. We manage such classes only when reading files.
-pub(crate) fn is_foreign(view: &View<'_>, class: &GatewayClass) -> bool {
+pub(crate) fn is_for_other_controller(view: &View<'_>, class: &GatewayClass) -> bool {
     view.engine().source == Source::Files
         && !class.spec.controller_name.as_str().starts_with("portcullis.dev/")
 }
@@ -104,14 +104,15 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         return Outcome::default();
     }
     let mut findings = Vec::new();
-    let mut conditions = Conditions::at(class.metadata.generation.unwrap_or(1));
-    findings.extend(envoy_proxy::of_class(view, &class, is_foreign(view, &class)).finding);
+    let mut conditions = Conditions::for_generation(class.metadata.generation.unwrap_or(1));
+    findings
+        .extend(envoy_proxy::class_parameters(view, &class, is_for_other_controller(view, &class)).finding);
     let errors = findings.iter().filter(|finding| !finding.cause.reason.is_empty());
-    conditions.resolved(condition::ACCEPTED, "Accepted", "the GatewayClass is accepted", errors);
+    conditions.set_true_unless(condition::ACCEPTED, "Accepted", "the GatewayClass is accepted", errors);
     findings.extend(bundle::unknown(view));
     let unknown = findings.iter().filter(|finding| finding.cause == &BUNDLE_VERSION_UNKNOWN);
     let message = "the Gateway API's version is supported";
-    conditions.resolved(condition::SUPPORTED_VERSION, "SupportedVersion", message, unknown);
+    conditions.set_true_unless(condition::SUPPORTED_VERSION, "SupportedVersion", message, unknown);
     let is_available = |name: &&&str| **name != TRUST_BUNDLES || view.is_served(Kind::ClusterTrustBundle);
     let features = view.engine().capabilities.features.iter().filter(is_available);
     let supported_features = features.map(|name| SupportedFeature { name: (*name).into() }).collect();

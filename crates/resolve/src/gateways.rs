@@ -19,7 +19,7 @@ use crate::listeners::{Decision, Decisions};
 use crate::memo::Query;
 use crate::namespaces::AllowedNamespaces;
 use crate::view::View;
-pub(crate) use addresses::{Addresses, Binding, Bound};
+pub(crate) use addresses::{Addresses, BindState, BindStateOf};
 pub(crate) use client_certificate::ClientCertificate;
 pub(crate) use fleet::FleetOf;
 pub use fleet_settings::FleetSettings;
@@ -27,7 +27,7 @@ pub(crate) use fleet_settings::FleetSettingsOf;
 pub(crate) use groups::{Group, GroupOf, Relation};
 pub(crate) use status::{GatewayProgrammed, ProgrammedState, outcome};
 
-/// A managed Gateway, without its listeners. `None` if it does not exist or we do not manage its class.
+/// Query: a managed Gateway, without its listeners. `None` if it does not exist or we do not manage its class.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ManagedGateway {
     pub(crate) key: ObjectKey,
@@ -52,7 +52,7 @@ impl Query for ManagedGateway {
         let parameters = parameters(view, &self.key, &gateway, &class);
         Some(GatewayInfo {
             class,
-            creation_order: CreationOrder::of(&self.key, &gateway.metadata),
+            creation_order: CreationOrder::new(&self.key, &gateway.metadata),
             parameters,
         })
     }
@@ -61,16 +61,16 @@ impl Query for ManagedGateway {
 /// Validates `infrastructure.parametersRef`, alone and merged with the class's. Merged Gateways may not have their
 /// own parameters.
 fn parameters(view: &View<'_>, key: &ObjectKey, gateway: &Gateway, class: &ManagedClass) -> Option<Finding> {
-    let own = envoy_proxy::of_gateway(view, key, gateway, class.foreign);
+    let own_parameters = envoy_proxy::gateway_parameters(view, key, gateway, class.for_other_controller);
     let path = FieldPath::of("spec").fields("infrastructure.parametersRef");
-    if class.merges && own.proxy.is_some() {
+    if class.merges && own_parameters.proxy.is_some() {
         let message = format!(
             "GatewayClass {} merges its Gateways, so they cannot have their own parameters",
             class.name
         );
         return Some(Finding::new(&GATEWAY_PARAMETERS, path, message));
     }
-    own.finding.or_else(|| {
+    own_parameters.finding.or_else(|| {
         let effective = view.get(&ProxyConfigOf { gateway: key.clone() });
         let message = effective.as_ref().as_ref().err()?;
         Some(Finding::new(&GATEWAY_PARAMETERS, path, message.as_str()))
@@ -83,8 +83,8 @@ impl GatewayInfo {
     }
 }
 
-/// Whether a Gateway is served once it has an address: it is eligible and one of its own listeners is accepted.
-/// Only then can ListenerSets attach.
+/// Query: whether a Gateway is served once it has an address: it is eligible and one of its own listeners is
+/// accepted. Only then can ListenerSets attach.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct IsServed {
     pub(crate) gateway: ObjectKey,
@@ -103,14 +103,14 @@ impl Query for IsServed {
 /// one, it and its ListenerSets are accepted but not programmed.
 pub(crate) fn is_eligible(view: &View<'_>, gateway: &ObjectKey) -> bool {
     let info = view.get(&ManagedGateway { key: gateway.clone() });
-    let ours = info
+    let has_valid_parameters = info
         .as_ref()
         .as_ref()
         .is_some_and(|info| !info.has_invalid_parameters() && !info.class.lacks_settings);
-    ours && view.get(&Addresses { gateway: gateway.clone() }).unsupported.is_empty()
+    has_valid_parameters && view.get(&Addresses { gateway: gateway.clone() }).unsupported.is_empty()
 }
 
-/// The namespaces from which ListenerSets may attach to a Gateway.
+/// Query: the namespaces from which ListenerSets may attach to a Gateway.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct AllowedSets {
     pub(crate) gateway: ObjectKey,

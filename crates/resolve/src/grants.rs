@@ -55,7 +55,7 @@ fn admits(grant: &ReferenceGrantSpec, from: &Referrer, group: &str, kind: &str, 
         })
 }
 
-/// The grants of a namespace.
+/// Query: the grants of a namespace.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Grants {
     namespace: Arc<str>,

@@ -37,16 +37,16 @@ pub(crate) fn read(view: &View<'_>, key: &ObjectKey, blocked: Option<&Blocked>) 
         Kind::TlsRoute => {
             let (terminated, unresolved, findings) = reader.read(RouteProtocol::Stream);
             let (passthrough, _, _) = reader.read(RouteProtocol::Passthrough);
-            ResolvedRoute::plain(ServedRoute::Tls { terminated, passthrough }, unresolved, findings)
+            ResolvedRoute::accepted(ServedRoute::Tls { terminated, passthrough }, unresolved, findings)
         }
         kind => {
             let route_protocol =
                 if kind == Kind::UdpRoute { RouteProtocol::Datagrams } else { RouteProtocol::Stream };
             let (route, unresolved, findings) = reader.read(route_protocol);
-            ResolvedRoute::plain(ServedRoute::L4(route), unresolved, findings)
+            ResolvedRoute::accepted(ServedRoute::L4(route), unresolved, findings)
         }
     };
-    let ignored = (1..rules.len()).map(|index| Finding::plain(&L4_RULE_IGNORED, path.index(index)));
+    let ignored = (1..rules.len()).map(|index| Finding::from_cause(&L4_RULE_IGNORED, path.index(index)));
     resolved_route.findings.extend(ignored);
     Some(resolved_route)
 }
@@ -84,7 +84,7 @@ impl Reader<'_> {
             backends.push(WeightedBackend { origin, port, weight: reference.weight, target, filters });
         }
         if !backends.is_empty() && backends.iter().all(|backend| backend.weight == 0) {
-            findings.push(Finding::plain(&L4_ZERO_WEIGHT, self.path.clone()));
+            findings.push(Finding::from_cause(&L4_ZERO_WEIGHT, self.path.clone()));
         }
         let route = L4Route {
             origin: origin(self.key),

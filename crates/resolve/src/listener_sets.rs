@@ -28,7 +28,7 @@ pub(crate) enum SetAttachment {
     Attached(ObjectKey),
 }
 
-/// Decides whether a ListenerSet is attached.
+/// Query: decides whether a ListenerSet is attached.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct SetAttachmentOf {
     pub(crate) set: ObjectKey,
@@ -61,7 +61,7 @@ pub(crate) struct Rank {
     pub(crate) gateway: ObjectKey,
 }
 
-/// The rank of a Gateway that is served, or of a ListenerSet that is attached.
+/// Query: the rank of a Gateway that is served, or of a ListenerSet that is attached.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct RankOf {
     pub(crate) owner: ObjectKey,
@@ -83,7 +83,7 @@ impl Query for RankOf {
         else {
             return None;
         };
-        let creation_order = CreationOrder::of(&self.owner, &view.listener_set(&self.owner)?.metadata);
+        let creation_order = CreationOrder::new(&self.owner, &view.listener_set(&self.owner)?.metadata);
         Some(Arc::new(Rank { is_set: true, creation_order, gateway }))
     }
 }
@@ -96,7 +96,7 @@ pub(crate) struct AttachedSetCount {
 
 impl Aggregate for AttachedSetCount {
     type Part = CountsAsAttached;
-    type Sum = i32;
+    type Combined = i32;
 
     fn parents(&self) -> &[ObjectKey] {
         std::slice::from_ref(&self.gateway)
@@ -110,7 +110,7 @@ impl Aggregate for AttachedSetCount {
         &part.set
     }
 
-    fn replace(&self, sum: &mut i32, old: Option<&bool>, new: Option<&bool>) {
-        *sum += i32::from(new == Some(&true)) - i32::from(old == Some(&true));
+    fn replace(&self, combined: &mut i32, old: Option<&bool>, new: Option<&bool>) {
+        *combined += i32::from(new == Some(&true)) - i32::from(old == Some(&true));
     }
 }

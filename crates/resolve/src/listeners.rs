@@ -26,7 +26,7 @@ pub use claim::Protocol;
 pub(crate) use decisions::{Decision, Decisions};
 pub(crate) use declared::{DeclaredListener, DeclaredListeners, parent_of};
 pub(crate) use filters::ListenerClusters;
-pub(crate) use served::Served;
+pub(crate) use served::AllBoundPorts;
 pub(crate) use state::{ListenerState, ListenerStates, Programmed};
 pub(crate) use status::{findings, statuses};
 pub(crate) use unserved::{Unserved, UnservedListeners};

@@ -362,7 +362,7 @@ mod tests {
         assert_eq!(
             run_query(&memo, &store, &Sum, &changes),
             (Arc::new(3), 1),
-            "the changed object alone was read again"
+            "only the changed object was read again"
         );
         assert_eq!(SUMMED.load(Ordering::Relaxed), summed, "an equal result stops the propagation");
 
@@ -375,13 +375,13 @@ mod tests {
         assert_eq!(
             memo.graph.borrow().len(),
             nodes - 2,
-            "the query of the object and the note of its read are gone"
+            "the object's query node and input node are dropped"
         );
     }
 
     /// A dirty query discovers its dependencies again. Its old ones are not refreshed first.
     #[test]
-    fn what_is_no_longer_read_does_not_run() {
+    fn dropped_dependencies_are_not_recomputed() {
         let (memo, mut store) = (Memo::default(), Store::new());
         let guarded = Guarded(namespace("a"), namespace("b"));
         memo.pin(&guarded);

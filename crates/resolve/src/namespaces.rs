@@ -28,11 +28,11 @@ impl AllowedNamespaces {
     pub(crate) fn read(
         from: &FromNamespaces,
         selector: Option<&LabelSelector>,
-        own: &Arc<str>,
+        own_namespace: &Arc<str>,
     ) -> AllowedNamespaces {
         match from {
             FromNamespaces::All => AllowedNamespaces::All,
-            FromNamespaces::Same => AllowedNamespaces::Namespace(Arc::clone(own)),
+            FromNamespaces::Same => AllowedNamespaces::Namespace(Arc::clone(own_namespace)),
             FromNamespaces::Selector => {
                 selector.cloned().map_or(AllowedNamespaces::None, AllowedNamespaces::Selected)
             }
@@ -66,7 +66,8 @@ pub(crate) fn selector_error(from: &FromNamespaces, selector: Option<&LabelSelec
     }
 }
 
-/// The labels of a namespace. A namespace without an object is treated as existing, with only its name label.
+/// Query: the labels of a namespace. A namespace without an object is treated as existing, with only its name
+/// label.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Labels {
     namespace: Arc<str>,

@@ -71,7 +71,8 @@ impl<'a> PatternCompiler<'a> {
     }
 }
 
-/// Whether the large expressions of a route are compiled. This query shields unaffected routes from budget changes.
+/// Query: whether the large expressions of a route are compiled. This query shields unaffected routes from budget
+/// changes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct IsWithinBudget(ObjectKey);
 
@@ -83,7 +84,7 @@ impl Query for IsWithinBudget {
     }
 }
 
-/// The cost of a route's large expressions. `None` if it has none.
+/// Query: the cost of a route's large expressions. `None` if it has none.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct PatternCostOf(ObjectKey);
 
@@ -108,7 +109,7 @@ impl Query for PatternCostOf {
     }
 }
 
-/// The routes whose large expressions are compiled.
+/// Query: the routes whose large expressions are compiled.
 ///
 /// Namespaces share the budget by max-min fairness: one that needs no more than an equal share gets all that it needs,
 /// whatever the others ask for.

@@ -5,9 +5,9 @@
 //! they do not fit). A kind's own module resolves its settings and conditions, as
 //! [`backend_tls`](crate::backend_tls) does.
 //!
-//! Envoy Gateway's kinds are not enforced yet ([`unenforced`]). One that has a [`protection`] [`blocks`] the traffic of
-//! its targets, and any other gets a warning. Precedence plays no part in that, since a more specific policy could not
-//! be enforced either.
+//! Envoy Gateway's kinds are not enforced yet ([`unenforced`]). A security-relevant policy ([`protection`])
+//! therefore blocks the traffic of its targets ([`blocks`]), and any other gets a warning. Precedence is not
+//! considered, since a more specific policy could not be enforced either.
 
 mod ancestor_limit;
 mod ancestors;

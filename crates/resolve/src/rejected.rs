@@ -95,9 +95,9 @@ fn controller(view: &View<'_>, parent: ObjectKey) -> Option<ControllerName> {
 
 fn rejection_conditions(error: &AdmissionError, types: &[(&'static str, &str)]) -> Vec<Condition> {
     let generation = error.written.pointer("/metadata/generation").and_then(Value::as_i64);
-    let mut conditions = Conditions::at(generation.unwrap_or(1));
+    let mut conditions = Conditions::for_generation(generation.unwrap_or(1));
     for (condition_type, reason) in types {
-        conditions.no(condition_type, reason, message(&error.diagnostics));
+        conditions.set_false(condition_type, reason, message(&error.diagnostics));
     }
     conditions.finish()
 }

@@ -16,7 +16,7 @@ use crate::backends::EndpointsOf;
 use crate::engine::Engine;
 use crate::gateway_classes;
 use crate::gateways::{FleetSettings, FleetSettingsOf};
-use crate::listeners::Served;
+use crate::listeners::AllBoundPorts;
 use crate::memo::{Memo, NodeId};
 use crate::outcome::{Outcome, Status};
 use crate::view::View;
@@ -79,7 +79,7 @@ impl Resolver {
             backends: Backends::default(),
             resolved: Resolved::default(),
         };
-        let mut stale = vec![resolver.memo.pin(&Served)];
+        let mut stale = vec![resolver.memo.pin(&AllBoundPorts)];
         for kind in REPORTED_KINDS {
             for key in store.keys(&Bucket::all(kind)).filter(|key| store.get(key).is_some()) {
                 stale.push(resolver.track(key, Admission::Admitted));
@@ -186,7 +186,7 @@ impl Resolver {
                 self.apply_result(query.key, &result, &mut changed);
             } else if let Some(query) = self.memo.pinned::<EndpointsOf>(node) {
                 self.backends.set_endpoints(&view.get(&query));
-            } else if let Some(query) = self.memo.pinned::<Served>(node) {
+            } else if let Some(query) = self.memo.pinned::<AllBoundPorts>(node) {
                 ports = Some(view.get(&query));
             }
         }

@@ -10,8 +10,8 @@ use crate::outcome::Status;
 /// The longest message, in bytes. The API's `maxLength` for `Condition.message` is this many characters.
 pub const MAX_MESSAGE_BYTES: usize = 32_768;
 
-/// The limit for all messages of one status together, in bytes. etcd stores objects of up to 1.5 MiB, JSON escapes
-/// some bytes as six, and the spec and other controllers' entries need space too.
+/// The limit for all messages of one status together, in bytes. etcd stores objects of up to 1.5 MiB, JSON escaping
+/// can turn one byte into six, and the spec and other controllers' entries need space too.
 pub const MAX_STATUS_MESSAGE_BYTES: usize = 128 << 10;
 
 /// What a truncated message ends in.
@@ -30,15 +30,16 @@ pub(crate) fn truncate(status: &mut Arc<Status>) {
 
 /// The length of all messages together.
 fn message_bytes(status: &Status) -> usize {
-    let of = |conditions: &[Condition]| conditions.iter().map(|one| one.message.len()).sum::<usize>();
-    let of_listeners = |all: &[ListenerStatus]| all.iter().map(|one| of(&one.conditions)).sum::<usize>();
+    let bytes_in = |conditions: &[Condition]| conditions.iter().map(|one| one.message.len()).sum::<usize>();
+    let bytes_in_listeners =
+        |all: &[ListenerStatus]| all.iter().map(|one| bytes_in(&one.conditions)).sum::<usize>();
     match status {
-        Status::GatewayClass(class) => of(&class.conditions),
-        Status::Gateway(gateway) => of(&gateway.conditions) + of_listeners(&gateway.listeners),
-        Status::ListenerSet(set) => of(&set.conditions) + of_listeners(&set.listeners),
-        Status::Route(route) => route.parents.iter().map(|parent| of(&parent.conditions)).sum(),
-        Status::Policy(policy) => policy.ancestors.iter().map(|one| of(&one.conditions)).sum(),
-        Status::EnvoyProxy(proxy) => proxy.ancestors.iter().map(|one| of(&one.conditions)).sum(),
+        Status::GatewayClass(class) => bytes_in(&class.conditions),
+        Status::Gateway(gateway) => bytes_in(&gateway.conditions) + bytes_in_listeners(&gateway.listeners),
+        Status::ListenerSet(set) => bytes_in(&set.conditions) + bytes_in_listeners(&set.listeners),
+        Status::Route(route) => route.parents.iter().map(|parent| bytes_in(&parent.conditions)).sum(),
+        Status::Policy(policy) => policy.ancestors.iter().map(|one| bytes_in(&one.conditions)).sum(),
+        Status::EnvoyProxy(proxy) => proxy.ancestors.iter().map(|one| bytes_in(&one.conditions)).sum(),
     }
 }
 
@@ -87,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn short_messages_leave_their_room_to_long_ones() {
+    fn long_messages_get_the_space_that_short_ones_do_not_use() {
         for (lengths, expected) in [
             (vec![40_000], 32_768),
             (vec![10, 40_000, 40_000, 40_000], 32_768),
@@ -101,12 +102,12 @@ mod tests {
 
     #[test]
     fn a_message_is_cut_between_characters_with_a_notice() {
-        let after = |text: &str, limit| {
+        let truncated = |text: &str, limit| {
             let mut message = Arc::from(text);
             truncate_message(&mut message, limit);
             message.to_string()
         };
-        assert_eq!(after(&"é".repeat(10), 20), "é".repeat(10));
-        assert_eq!(after(&"é".repeat(11), 20), "éé... (truncated)");
+        assert_eq!(truncated(&"é".repeat(10), 20), "é".repeat(10));
+        assert_eq!(truncated(&"é".repeat(11), 20), "éé... (truncated)");
     }
 }

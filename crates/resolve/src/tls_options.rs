@@ -27,7 +27,7 @@ pub(crate) struct Options {
     /// Valid values that the engine does not support. They are ignored.
     pub(crate) dropped: Vec<Dropped>,
     /// Keys of other implementations. They are ignored.
-    pub(crate) foreign: Vec<Arc<str>>,
+    pub(crate) other_vendor_keys: Vec<Arc<str>>,
 }
 
 /// An ignored value.
@@ -84,7 +84,7 @@ fn read(
 ) -> Result<Options, Vec<OptionError>> {
     let mut parser = Parser { engine, errors: Vec::new(), dropped: Vec::new() };
     let mut known_options: BTreeMap<&str, (&Arc<str>, &Arc<str>)> = BTreeMap::new();
-    let mut foreign = Vec::new();
+    let mut other_vendor_keys = Vec::new();
     for (key, value) in raw {
         match PREFIXES.iter().find_map(|prefix| key.strip_prefix(prefix)) {
             Some(name) if !known.contains(&name) => {
@@ -99,13 +99,13 @@ fn read(
             None if is_misspelt(key) => {
                 parser.error(key, format!("the prefix is misspelt (value {value:?})"));
             }
-            None if key.contains('/') => foreign.push(Arc::clone(key)),
+            None if key.contains('/') => other_vendor_keys.push(Arc::clone(key)),
             None => parser.error(key, format!("a key without a prefix is reserved (value {value:?})")),
         }
     }
     let options = parser.options(&known_options, defaults, protocol);
     if parser.errors.is_empty() {
-        Ok(Options { options, dropped: parser.dropped, foreign })
+        Ok(Options { options, dropped: parser.dropped, other_vendor_keys })
     } else {
         Err(parser.errors)
     }

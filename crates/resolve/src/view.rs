@@ -42,8 +42,8 @@ pub(crate) enum Input {
 }
 
 impl Input {
-    /// A rejection counts as a change of its object. That saves a node per route: every route checks for one, and
-    /// few have one.
+    /// A rejection is tracked as a change of its object. That saves a graph node per route, since every route
+    /// checks for a rejection and few have one.
     pub(crate) fn of_report(report: ReportKey) -> Input {
         match report {
             ReportKey::EngineRefused(object) | ReportKey::Refused(object) => Input::Object(object),
@@ -59,6 +59,7 @@ pub(crate) struct View<'a> {
     memo: &'a Memo,
 }
 
+/// For each `name: Kind;`, defines the method `name`, which returns the object with a key if it is of that kind.
 macro_rules! readers {
     ($($name:ident: $kind:ident;)+) => {
         $(
@@ -87,7 +88,8 @@ impl<'a> View<'a> {
         self.memo.get(self, query)
     }
 
-    /// An object. For a rejected route or ListenerSet, its salvaged part, which has no backends or routes.
+    /// An object. For a rejected route or ListenerSet, the part that could still be parsed ([`View::salvaged`]),
+    /// which has no backends or routes.
     pub(crate) fn object(&self, key: &ObjectKey) -> Option<&'a Object> {
         self.memo.record_input(Input::Object(key.clone()));
         self.store.get(key).or_else(|| self.store.salvaged(key).filter(|_| !key.kind.is_policy()))

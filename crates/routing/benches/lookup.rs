@@ -1,4 +1,4 @@
-//! What a lookup costs: `cargo bench -p portcullis-routing`. Nanoseconds for a request, the best of several
+//! The cost of a lookup: `cargo bench -p portcullis-routing`. Prints nanoseconds per request, the best of several
 //! rounds over requests in random order.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a benchmark's inputs are its own")]
@@ -50,7 +50,7 @@ fn main() {
     }
 }
 
-/// Measures requests made from random numbers below the routes' count, which all find their rule.
+/// Measures one scenario. `request` gives the host and path that match the route with a given index.
 fn run(name: &str, routes: &[Arc<Route>], request: impl Fn(usize) -> (String, String)) {
     let started = Instant::now();
     let table = PortTable::build(&port(routes.to_vec()), |_, _, _| ());
@@ -59,7 +59,8 @@ fn run(name: &str, routes: &[Arc<Route>], request: impl Fn(usize) -> (String, St
     let requested: Vec<_> = (0..REQUESTS).map(|_| request(random(&mut seed) % routes.len())).collect();
     let round = || {
         let started = Instant::now();
-        let found = requested.iter().filter(|(host, path)| black_box(take(&table, host, path))).count();
+        let found =
+            requested.iter().filter(|(host, path)| black_box(route_request(&table, host, path))).count();
         assert_eq!(found, requested.len());
         started.elapsed().as_secs_f64() * 1e9 / requested.len() as f64
     };
@@ -68,7 +69,7 @@ fn run(name: &str, routes: &[Arc<Route>], request: impl Fn(usize) -> (String, St
 }
 
 /// What a proxy does with each request, from its raw host and path.
-fn take(table: &PortTable<()>, host: &str, path: &str) -> bool {
+fn route_request(table: &PortTable<()>, host: &str, path: &str) -> bool {
     let authority = Authority::parse(host).unwrap();
     let path = canonical_path(path).unwrap();
     let headers: &[(HeaderName, HeaderValue)] = &[];
@@ -77,7 +78,7 @@ fn take(table: &PortTable<()>, host: &str, path: &str) -> bool {
     listener.lookup(&request).is_some()
 }
 
-/// Microseconds to follow the change of one route, the mean of many.
+/// The mean time, in microseconds, to update the table after one route changes.
 fn update(table: &PortTable<()>, routes: &[Arc<Route>]) -> f64 {
     let mut seed = 7;
     let changed = |seed: &mut u64| {

@@ -24,7 +24,7 @@ impl<T> Clone for ByHeader<T> {
 }
 
 impl<T> ByHeader<T> {
-    pub(crate) fn of(one: Candidate<T>, other: Candidate<T>) -> Self {
+    pub(crate) fn new(one: Candidate<T>, other: Candidate<T>) -> Self {
         let mut linear = vec![one];
         ranked::insert(&mut linear, other);
         ByHeader { linear, headers: Vec::new() }
@@ -35,13 +35,13 @@ impl<T> ByHeader<T> {
     }
 
     pub(crate) fn find<H: HeaderSource + ?Sized>(&self, request: &Request<'_, H>) -> Option<&Candidate<T>> {
-        let first =
-            |best, list| ranked::first(best, list, |one: &Candidate<T>| one.matches_predicates(request));
-        self.headers.iter().fold(first(None, &self.linear), |best, (name, values)| {
+        let best_in =
+            |best, list| ranked::best_match(best, list, |one: &Candidate<T>| one.matches_predicates(request));
+        self.headers.iter().fold(best_in(None, &self.linear), |best, (name, values)| {
             if request.announces(name.as_str()) {
-                return values.lists().fold(best, first); // its value is not known yet
+                return values.lists().fold(best, best_in); // its value is not known yet
             }
-            first(best, with_header(request.headers, name, |value| values.get(value)).unwrap_or_default())
+            best_in(best, with_header(request.headers, name, |value| values.get(value)).unwrap_or_default())
         })
     }
 

@@ -1,4 +1,4 @@
-//! The matches of one hostname's GRPCRoutes, by service and method.
+//! The matches of one hostname's GRPCRoutes, indexed by service and method. A "call" is a gRPC request.
 
 use std::sync::Arc;
 
@@ -47,7 +47,7 @@ enum Index<'m> {
 }
 
 impl Index<'_> {
-    fn of(call: &CallMatch) -> Index<'_> {
+    fn new(call: &CallMatch) -> Index<'_> {
         match (&call.service, &call.method) {
             (Some(ValueMatch::Exact(service)), Some(ValueMatch::Exact(method))) => {
                 Index::Call(format!("/{service}/{method}"))
@@ -98,7 +98,7 @@ impl<T> Table for CallTable<T> {
     fn find<'t, H: HeaderSource + ?Sized>(&'t self, request: &Request<'_, H>) -> Option<&'t Candidate<T>> {
         let is_match =
             |other: &Candidate<T>| other.matches_call(request.path) && other.matches_predicates(request);
-        ranked::first(self.find_exact(request), &self.others, is_match)
+        ranked::best_match(self.find_exact(request), &self.others, is_match)
     }
 
     fn insert(&mut self, entry: &Arc<Entry<T>>) {
@@ -106,10 +106,10 @@ impl<T> Table for CallTable<T> {
             let PathMatch::Call(call) = &matched.path else { continue };
             let candidate = Candidate {
                 entry: Arc::clone(entry),
-                specificity: Specificity::of(matched, &PathKey::Call(call)),
+                specificity: Specificity::new(matched, &PathKey::Call(call)),
                 match_index: u32::try_from(index).unwrap_or(u32::MAX),
             };
-            match Index::of(call) {
+            match Index::new(call) {
                 Index::Call(path) => insert_leaf(&mut self.calls, &path, candidate),
                 Index::Service(service) => insert_leaf(&mut self.services, service, candidate),
                 Index::Method(method) => insert_leaf(&mut self.methods, method, candidate),
@@ -121,7 +121,7 @@ impl<T> Table for CallTable<T> {
     fn remove(&mut self, route: &Arc<Route>) {
         for matched in route.rules.iter().flat_map(|rule: &Arc<Rule>| &rule.matches) {
             let PathMatch::Call(call) = &matched.path else { continue };
-            match Index::of(call) {
+            match Index::new(call) {
                 Index::Call(path) => remove_from_leaf(&mut self.calls, &path, matched, route),
                 Index::Service(service) => remove_from_leaf(&mut self.services, service, matched, route),
                 Index::Method(method) => remove_from_leaf(&mut self.methods, method, matched, route),

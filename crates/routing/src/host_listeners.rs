@@ -26,7 +26,7 @@ impl<T> HostListeners<T> {
     }
 
     /// The listener for HTTP requests of a scheme.
-    pub(crate) fn of(&self, scheme: Scheme) -> Option<&Arc<ListenerTable<T>>> {
+    pub(crate) fn for_scheme(&self, scheme: Scheme) -> Option<&Arc<ListenerTable<T>>> {
         match scheme {
             Scheme::Http => self.http.as_ref(),
             Scheme::Https => self.https.as_ref(),

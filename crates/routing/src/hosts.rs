@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn a_removed_pattern_matches_no_more() {
+    fn a_removed_pattern_no_longer_matches() {
         let mut map = map(&["*.b.com", "*.com", "a.b.com", ""]);
         for pattern in ["*.b.com", "", "absent.com", "*.absent.com"] {
             map.remove(&HostPattern::parse(pattern));

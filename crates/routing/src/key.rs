@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_of_any_length_is_its_bytes() {
+    fn a_key_of_any_length_derefs_to_its_bytes() {
         let bytes: Vec<u8> = (1..=255).cycle().take(300).collect();
         (0..300).for_each(|len| assert_eq!(*Key::from(&bytes[..len]), bytes[..len]));
         assert_eq!(size_of::<Key>(), 32);

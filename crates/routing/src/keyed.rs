@@ -135,11 +135,11 @@ mod tests {
         }
         let copy = map.clone();
         map.remove("absent");
-        for gone in 0..5_000 {
-            map.remove(&key(gone));
-            assert_eq!(map.get(&key(gone)), None);
-            assert_eq!(map.get("k4999").is_some(), gone < 4_999);
-            assert_eq!(matches!(map, KeyedMap::Few(_)), gone >= 4_999 - MAX_LINEAR_LEN / 2);
+        for removed in 0..5_000 {
+            map.remove(&key(removed));
+            assert_eq!(map.get(&key(removed)), None);
+            assert_eq!(map.get("k4999").is_some(), removed < 4_999);
+            assert_eq!(matches!(map, KeyedMap::Few(_)), removed >= 4_999 - MAX_LINEAR_LEN / 2);
         }
         assert!(map.is_empty() && !copy.is_empty());
         for number in 0..5_000 {

@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn a_route_that_stays_is_not_compiled_again() {
+    fn an_unchanged_route_is_not_recompiled() {
         let (one, other) = (route("one", 1, &[""]), route("other", 2, &[""]));
         let previous = L4Table::build(&[Arc::clone(&one)], None, |_| 1);
         let after = L4Table::build(&[one, other], Some(&previous), |_| 2);

@@ -67,7 +67,7 @@ pub(crate) fn insert_leaf<T>(map: &mut KeyedMap<Leaf<T>>, path: &str, candidate:
     };
     match candidates {
         Candidates::One(only) => {
-            *candidates = Candidates::Several(ByHeader::of(only.clone(), candidate).into());
+            *candidates = Candidates::Several(ByHeader::new(only.clone(), candidate).into());
         }
         Candidates::Several(several) => Arc::make_mut(several).insert(candidate),
     }

@@ -125,8 +125,8 @@ impl<T> ListenerTable<T> {
         request: &Request<'_, H>,
     ) -> Option<Matched<'t, T>> {
         self.calls_for(request)
-            .and_then(|calls| first(calls, request))
-            .or_else(|| first(&self.hosts, request))
+            .and_then(|calls| best_match(calls, request))
+            .or_else(|| best_match(&self.hosts, request))
     }
 
     /// The HTTPRoutes.
@@ -163,7 +163,7 @@ fn entries<T>(listener: &Listener, route: &Arc<Route>, compile: Compile<'_, T>) 
 }
 
 /// The highest-precedence match for a request, under the most specific hostname.
-fn first<'t, P: Table, H: HeaderSource + ?Sized>(
+fn best_match<'t, P: Table, H: HeaderSource + ?Sized>(
     tables: &'t TablesByHost<P>,
     request: &Request<'_, H>,
 ) -> Option<Matched<'t, P::Compiled>> {

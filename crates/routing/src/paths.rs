@@ -51,7 +51,7 @@ pub(crate) enum PathKey<'m> {
 }
 
 impl<'m> PathKey<'m> {
-    pub(crate) fn of(path: &'m PathMatch) -> PathKey<'m> {
+    pub(crate) fn new(path: &'m PathMatch) -> PathKey<'m> {
         // An invalid path, which admission rejects, is kept unchanged and matches no request.
         let canonical = |text: &'m str| canonical_path(text).unwrap_or(Cow::Borrowed(text));
         match path {
@@ -71,9 +71,9 @@ impl<T> PathTable<T> {
         &'t self,
         request: &Request<'_, H>,
     ) -> Option<&'t Candidate<T>> {
-        let ends = element_ends(request.path, self.depths.deepest()?);
-        let known = ends.iter().enumerate().rev().filter(|(depth, _)| self.depths.has(*depth));
-        let prefixes = known.filter_map(|(_, end)| request.path.get(..*end));
+        let ends = segment_ends(request.path, self.depths.deepest()?);
+        let with_prefixes = ends.iter().enumerate().rev().filter(|(depth, _)| self.depths.has(*depth));
+        let prefixes = with_prefixes.filter_map(|(_, end)| request.path.get(..*end));
         let mut found =
             prefixes.filter_map(|prefix| self.prefixes.get(prefix)).filter_map(|leaf| leaf.find(request));
         match self.order {
@@ -128,10 +128,10 @@ impl<T> Table for PathTable<T> {
 
     fn insert(&mut self, entry: &Arc<Entry<T>>) {
         for (index, matched) in entry.rule.matches.iter().enumerate() {
-            let key = PathKey::of(&matched.path);
+            let key = PathKey::new(&matched.path);
             let candidate = Candidate {
                 entry: Arc::clone(entry),
-                specificity: Specificity::of(matched, &key),
+                specificity: Specificity::new(matched, &key),
                 match_index: u32::try_from(index).unwrap_or(u32::MAX),
             };
             match &key {
@@ -153,7 +153,7 @@ impl<T> Table for PathTable<T> {
     fn remove(&mut self, route: &Arc<Route>) {
         let matches = route.rules.iter().flat_map(|rule: &Arc<Rule>| &rule.matches);
         for matched in matches {
-            match PathKey::of(&matched.path) {
+            match PathKey::new(&matched.path) {
                 PathKey::Pattern(pattern) => {
                     self.patterns.take_if(|all| Arc::make_mut(all).remove(pattern, route));
                 }
@@ -186,7 +186,7 @@ fn depth(prefix: &str) -> usize {
 }
 
 /// The end offsets of a path's first 0, 1, … segments, up to the deepest prefix.
-fn element_ends(path: &str, deepest: usize) -> SmallVec<[usize; 16]> {
+fn segment_ends(path: &str, deepest: usize) -> SmallVec<[usize; 16]> {
     let slashes = path.bytes().enumerate().skip(1).filter(|(_, byte)| *byte == b'/');
     // Not `extend`: when it is not inlined, it takes half of a lookup's time.
     let mut ends = SmallVec::new();
@@ -207,13 +207,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn elements_end_before_slashes_and_at_the_end() {
-        assert_eq!(element_ends("/a/bc", 9).as_slice(), [0, 2, 5]);
-        assert_eq!(element_ends("/a/bc/", 9).as_slice(), [0, 2, 5, 6]);
-        assert_eq!(element_ends("/a/bc", 1).as_slice(), [0, 2]);
-        assert_eq!(element_ends("/a/bc", 0).as_slice(), [0]);
-        assert_eq!(element_ends("/a//b", 9).as_slice(), [0, 2, 3, 5]);
-        assert_eq!(element_ends("/", 9).as_slice(), [0, 1]);
+    fn segments_end_before_slashes_and_at_the_end() {
+        assert_eq!(segment_ends("/a/bc", 9).as_slice(), [0, 2, 5]);
+        assert_eq!(segment_ends("/a/bc/", 9).as_slice(), [0, 2, 5, 6]);
+        assert_eq!(segment_ends("/a/bc", 1).as_slice(), [0, 2]);
+        assert_eq!(segment_ends("/a/bc", 0).as_slice(), [0]);
+        assert_eq!(segment_ends("/a//b", 9).as_slice(), [0, 2, 3, 5]);
+        assert_eq!(segment_ends("/", 9).as_slice(), [0, 1]);
     }
 
     /// A depth is probed only while some prefix has it.

@@ -61,10 +61,12 @@ impl<T> Patterns<T> {
                 && one.pattern.matches(path)
                 && one.candidate.matches_predicates(request)
         };
-        let mut best = ranked::first(None, &self.linear, is_match);
+        let mut best = ranked::best_match(None, &self.linear, is_match);
         if !self.by_ngram.is_empty() {
-            best =
-                self.lists_for(path).into_iter().fold(best, |best, list| ranked::first(best, list, is_match));
+            best = self
+                .lists_for(path)
+                .into_iter()
+                .fold(best, |best, list| ranked::best_match(best, list, is_match));
         }
         best.map(|one| &one.candidate)
     }
@@ -80,7 +82,7 @@ impl<T> Patterns<T> {
 
     pub(crate) fn insert(&mut self, pattern: &Pattern, candidate: Candidate<T>) {
         let new =
-            Arc::new(Filtered { prefilter: Prefilter::of(pattern), pattern: pattern.clone(), candidate });
+            Arc::new(Filtered { prefilter: Prefilter::new(pattern), pattern: pattern.clone(), candidate });
         let rarest = new.prefilter.ngrams().min_by_key(|ngram| self.by_ngram.get(ngram).len());
         match rarest.filter(|_| self.linear.len() >= MAX_LINEAR_SCAN) {
             Some(ngram) => self.by_ngram.insert(ngram, Arc::clone(&new)),
@@ -91,7 +93,7 @@ impl<T> Patterns<T> {
     /// Removes a route's pattern. Returns whether no pattern is left.
     pub(crate) fn remove(&mut self, pattern: &Pattern, route: &Arc<Route>) -> bool {
         self.linear.retain(|one| !one.belongs_to(route));
-        Prefilter::of(pattern).ngrams().for_each(|ngram| self.by_ngram.remove(ngram, route));
+        Prefilter::new(pattern).ngrams().for_each(|ngram| self.by_ngram.remove(ngram, route));
         self.linear.is_empty() && self.by_ngram.is_empty()
     }
 

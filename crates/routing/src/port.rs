@@ -121,7 +121,7 @@ impl<T> PortTable<T> {
     /// If there is none, the response is 404.
     #[must_use]
     pub fn listener_for_host<'t>(&'t self, scheme: Scheme, host: &str) -> Option<&'t Arc<ListenerTable<T>>> {
-        self.hosts.find(host, |listeners| listeners.of(scheme))
+        self.hosts.find(host, |listeners| listeners.for_scheme(scheme))
     }
 
     /// Every listener of a scheme whose hostname matches a canonical host, the most specific first.
@@ -130,7 +130,7 @@ impl<T> PortTable<T> {
         scheme: Scheme,
         host: &'h str,
     ) -> impl Iterator<Item = &'t Arc<ListenerTable<T>>> + use<'t, 'h, T> {
-        self.hosts.matching(host).filter_map(move |listeners| listeners.of(scheme))
+        self.hosts.matching(host).filter_map(move |listeners| listeners.for_scheme(scheme))
     }
 
     /// The HTTPS or TLS listener for a connection's canonical SNI. A connection without SNI goes to the listener

@@ -65,7 +65,7 @@ enum PathKind {
 
 impl Specificity {
     /// The specificity of a match with this path.
-    pub(crate) fn of(matched: &Match, path: &PathKey<'_>) -> Specificity {
+    pub(crate) fn new(matched: &Match, path: &PathKey<'_>) -> Specificity {
         let characters =
             |value: &Option<ValueMatch>| value.as_ref().map_or(0, |value| value.as_str().chars().count());
         let (kind, length_of) = match path {

@@ -22,7 +22,7 @@ pub(crate) struct Prefilter {
 
 impl Prefilter {
     /// The literals of a pattern; empty ones where it has none.
-    pub(crate) fn of(pattern: &Pattern) -> Prefilter {
+    pub(crate) fn new(pattern: &Pattern) -> Prefilter {
         // The syntax that the pattern was compiled with.
         let parsed = ParserBuilder::new().unicode(false).utf8(false).build().parse(pattern.as_str());
         let Ok(hir) = parsed else { return Prefilter::default() };
@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     fn literals(pattern: &str) -> [String; 3] {
-        let filter = Prefilter::of(&Pattern::new(pattern).unwrap());
+        let filter = Prefilter::new(&Pattern::new(pattern).unwrap());
         [filter.prefix, filter.suffix, filter.inner].map(|text| String::from_utf8(text.into()).unwrap())
     }
 
@@ -101,7 +101,7 @@ mod tests {
     #[test]
     fn rejects_paths_that_lack_a_literal() {
         let may_match = |pattern: &str, path: &str| {
-            let filter = Prefilter::of(&Pattern::new(pattern).unwrap());
+            let filter = Prefilter::new(&Pattern::new(pattern).unwrap());
             filter.may_match(first_bytes(path.as_bytes()), path.as_bytes())
         };
         assert!(may_match("/user/[0-9]+", "/user/x"));

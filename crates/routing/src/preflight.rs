@@ -1,4 +1,4 @@
-//! CORS preflight requests. One is routed like the actual request that it announces.
+//! CORS preflight requests. A preflight is routed like the actual request whose method and headers it announces.
 
 use crate::HeaderSource;
 
@@ -33,7 +33,7 @@ impl<'h> Preflight<'h> {
 pub(crate) struct AnnouncedHeaders<'h>(Vec<&'h [u8]>);
 
 impl<'h> AnnouncedHeaders<'h> {
-    pub(crate) fn by(preflight: Preflight<'h>) -> AnnouncedHeaders<'h> {
+    pub(crate) fn new(preflight: Preflight<'h>) -> AnnouncedHeaders<'h> {
         let names = preflight.headers.split(|byte| *byte == b',').map(<[u8]>::trim_ascii);
         let mut names: Vec<_> = names.filter(|name| !name.is_empty()).collect();
         names.sort_unstable_by(|one, two| lower(one).cmp(lower(two)));

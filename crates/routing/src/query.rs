@@ -67,7 +67,7 @@ mod tests {
 
     /// HTTPQueryParamMatch: the first of repeated parameters counts.
     #[test]
-    fn the_first_of_a_name_counts() {
+    fn the_first_of_repeated_parameters_is_used() {
         assert!(has_match("a=1&a=2", "a", "1"));
         assert!(!has_match("a=1&a=2", "a", "2"));
         assert!(has_match("b=2&%61=1", "a", "1"));

@@ -24,8 +24,9 @@ pub(crate) fn insert<V: Ranked>(list: &mut Vec<V>, new: V) {
     list.insert(at, new);
 }
 
-/// The first match in `list` that fits, unless `best`, from other lists, has higher precedence.
-pub(crate) fn first<'t, V: Ranked>(
+/// The first entry of `list` for which `is_match` holds, unless `best`, found in other lists, has higher
+/// precedence.
+pub(crate) fn best_match<'t, V: Ranked>(
     best: Option<&'t V>,
     list: &'t [V],
     is_match: impl Fn(&V) -> bool,

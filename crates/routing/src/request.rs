@@ -66,7 +66,7 @@ impl<'r, H: HeaderSource + ?Sized> Request<'r, H> {
     /// The actual request that this preflight request announces.
     #[must_use]
     pub fn announced(self, preflight: Preflight<'r>) -> Self {
-        Request { method: preflight.method, announced_headers: AnnouncedHeaders::by(preflight), ..self }
+        Request { method: preflight.method, announced_headers: AnnouncedHeaders::new(preflight), ..self }
     }
 
     /// The same request for another path.

@@ -90,7 +90,7 @@ struct HigherRanked<'t> {
 impl<'t> HigherRanked<'t> {
     fn find_shadowing(&self, candidate: &Candidate<()>) -> Option<&'t Candidate<()>> {
         let matched = candidate.matched()?;
-        let equal = || self.equal.get(&MatchKey::of(matched)).copied();
+        let equal = || self.equal.get(&MatchKey::new(matched)).copied();
         let found = equal().or_else(|| {
             self.catch_all.iter().find(|catch_all| covers(catch_all, matched)).map(|(_, one)| *one)
         });
@@ -99,7 +99,7 @@ impl<'t> HigherRanked<'t> {
 
     fn add(&mut self, candidate: &'t Candidate<()>) {
         let Some(matched) = candidate.matched() else { return };
-        self.equal.entry(MatchKey::of(matched)).or_insert(candidate);
+        self.equal.entry(MatchKey::new(matched)).or_insert(candidate);
         if let PathMatch::Regex(pattern) = &matched.path {
             let literal = pattern.as_str().strip_suffix(".*");
             let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"/-_~%".contains(&byte);
@@ -112,7 +112,7 @@ impl<'t> HigherRanked<'t> {
 
 /// Whether a `/literal.*` expression matches every request that a prefix match does.
 fn covers((literal, candidate): &(&str, &Candidate<()>), matched: &Match) -> bool {
-    let PathKey::Prefix(prefix) = PathKey::of(&matched.path) else { return false };
+    let PathKey::Prefix(prefix) = PathKey::new(&matched.path) else { return false };
     let Some(catch_all) = candidate.matched() else { return false };
     let is_under_literal =
         if prefix.is_empty() { "/".starts_with(literal) } else { prefix.starts_with(literal) };
@@ -132,8 +132,8 @@ struct MatchKey {
 }
 
 impl MatchKey {
-    fn of(matched: &Match) -> MatchKey {
-        let path = match PathKey::of(&matched.path) {
+    fn new(matched: &Match) -> MatchKey {
+        let path = match PathKey::new(&matched.path) {
             PathKey::Exact(path) => (0, path.into_owned()),
             PathKey::Pattern(pattern) => (1, pattern.as_str().to_owned()),
             PathKey::Prefix(path) => (2, path.into_owned()),

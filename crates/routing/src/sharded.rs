@@ -17,7 +17,8 @@ const SHARDS_PER_ROW: usize = 16;
 const MAX_CACHED_SHARDS: usize = 256;
 /// The mean shard size above which the number of shards is quadrupled, while it is below [`MAX_CACHED_SHARDS`].
 const SMALL_SHARD_VALUES: usize = 16;
-/// The same from [`MAX_CACHED_SHARDS`] shards on. It is larger, because lookups matter more than updates.
+/// The same threshold once there are [`MAX_CACHED_SHARDS`] shards. It is larger, because lookups matter more than
+/// updates.
 const SHARD_VALUES: usize = 64;
 
 /// A map of values by their keys.
@@ -140,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn shards_follow_the_number_of_values() {
+    fn the_shard_count_tracks_the_number_of_values() {
         let mut shards = shards(5_000);
         assert_eq!(shards.count, 256);
         (0..4_900).for_each(|number| shards.remove(number.to_string().as_bytes()));
@@ -150,7 +151,7 @@ mod tests {
     /// The map grows fourfold above a threshold and shrinks below a quarter of it, so adding and removing one value
     /// never reshards.
     #[test]
-    fn shards_are_made_and_dropped_at_their_bounds() {
+    fn resharding_happens_at_the_thresholds() {
         let mut map = shards(0);
         let mut grown = Vec::new();
         for number in 0..17_000 {

@@ -113,7 +113,7 @@ fn first_mismatch<'t, T, H: HeaderSource + ?Sized>(
 
 /// Whether a canonical path matches. This follows the field documentation, independently of the table's indexes.
 fn path_matches(expected: &PathMatch, path: &str) -> bool {
-    match PathKey::of(expected) {
+    match PathKey::new(expected) {
         PathKey::Exact(expected) => expected == path,
         PathKey::Pattern(pattern) => pattern.matches(path.as_bytes()),
         PathKey::Prefix(prefix) => match path.strip_prefix(&*prefix) {

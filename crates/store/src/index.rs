@@ -57,8 +57,8 @@ pub(crate) struct Versions<'a> {
     pub(crate) rejected: Option<&'a Rejected>,
 }
 
-/// The readable part of a rejected object. It is indexed too, so that the traffic it covers is not left
-/// unprotected.
+/// What could be read of an object that admission rejected. It is indexed too, so that the traffic it covers is
+/// denied rather than served unprotected.
 #[derive(Clone, Debug)]
 pub(crate) struct Rejected {
     pub(crate) salvaged: Option<Object>,

@@ -24,6 +24,7 @@ trait Reference {
     fn target(&self, own_namespace: &str) -> Option<ObjectKey>;
 }
 
+/// Implements [`Reference`] for these types. Those after `local` have no `namespace` field.
 macro_rules! references {
     ($($ty:ty),+) => { $(impl Reference for $ty {
         fn target(&self, own_namespace: &str) -> Option<ObjectKey> {
@@ -55,7 +56,7 @@ fn key(group: &str, kind: &str, namespace: &str, name: &str) -> Option<ObjectKey
     Some(ObjectKey::new(Kind::of(group, kind)?, namespace, name))
 }
 
-/// Collects the targets of an object in `own_namespace`.
+/// Passes the target of each reference to `visit`. `own_namespace` is that of the referring object.
 struct Targets<'a> {
     own_namespace: &'a str,
     visit: &'a mut dyn FnMut(ObjectKey),

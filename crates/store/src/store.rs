@@ -250,6 +250,7 @@ impl Store {
         }
     }
 
+    /// Compares each changed key with its previous value, and updates the index for those that differ.
     fn difference(&mut self, previous: PreviousValues) -> ChangeSet {
         let mut set = ChangeSet::default();
         for (key, old) in previous.objects {
@@ -292,7 +293,7 @@ impl Store {
 /// Records that an object entered or left these buckets.
 fn record_buckets(set: &mut ChangeSet, key: &ObjectKey, buckets: Vec<Bucket>) {
     for bucket in buckets {
-        // All children share the first copy of their parent's key.
+        // Clone the parent's key from the bucket that is already in the set, so all children share one allocation.
         if let By::Parent(parent) = &set.buckets.get_or_insert(bucket).by {
             set.moved.insert((parent.clone(), key.clone()));
         }

@@ -18,7 +18,7 @@ fn object(value: Value) -> Object {
         Some("BackendTLSPolicy") => read::<backend_tls_policy::BackendTlsPolicy>(value),
         Some("EndpointSlice") => read::<discovery::EndpointSlice>(value),
         Some("Service") => read::<v1::Service>(value),
-        kind => panic!("the tests have no {kind:?}"),
+        kind => panic!("unexpected kind: {kind:?}"),
     }
 }
 
@@ -158,11 +158,12 @@ fn changes_without_net_effect_give_an_empty_change_set() {
     assert!(store.apply([Change::Put(touched)]).is_empty());
     let stored =
         store.get(&key(Kind::Gateway, "edge", "web")).and_then(|o| o.metadata().resource_version.clone());
-    assert_eq!(stored.as_deref(), Some("7"), "the newest version is kept all the same");
+    assert_eq!(stored.as_deref(), Some("7"), "the newest version is still stored");
 
     assert!(store.apply([Change::Remove(key(Kind::Gateway, "edge", "none"))]).is_empty());
-    let passing = [Change::Put(gateway("new", "nice")), Change::Remove(key(Kind::Gateway, "edge", "new"))];
-    assert!(store.apply(passing).is_empty());
+    let added_then_removed =
+        [Change::Put(gateway("new", "nice")), Change::Remove(key(Kind::Gateway, "edge", "new"))];
+    assert!(store.apply(added_then_removed).is_empty());
 }
 
 #[test]
@@ -199,6 +200,7 @@ fn rebuilt(store: &Store) -> Store {
     fresh
 }
 
+/// A random change to a route or Gateway named a, b or c.
 fn edit() -> impl Strategy<Value = Change> {
     let name = || prop::sample::select(vec!["a", "b", "c"]);
     prop_oneof![
@@ -231,7 +233,7 @@ fn query_results(store: &Store) -> (BTreeMap<ObjectKey, Option<Value>>, BTreeMap
         let value = store.get(&k).map(|object| match object {
             Object::Gateway(gateway) => serde_json::to_value(&**gateway).unwrap_or_default(),
             Object::HttpRoute(route) => serde_json::to_value(&**route).unwrap_or_default(),
-            other => panic!("the tests have no {other:?}"),
+            other => panic!("unexpected kind: {other:?}"),
         });
         (k, value)
     });

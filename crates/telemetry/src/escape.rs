@@ -34,7 +34,7 @@ fn replace(
     is_escaped: impl Fn(char) -> bool,
     escape: impl Fn(char, &mut String),
 ) -> Cow<'_, str> {
-    // Without an early exit the loop is vectorized; nearly every access log line ends here.
+    // Without an early exit the loop is vectorized. Nearly every access log line takes this fast path.
     let is_printable_ascii = text.bytes().fold(true, |all, byte| all & matches!(byte, b' '..=b'~'));
     if is_printable_ascii || !text.contains(&is_escaped) {
         return Cow::Borrowed(text);

@@ -40,7 +40,7 @@ impl<C> Sinks<C> {
     /// The collector of a log. Requests that began before the log was changed use the current log of the same name.
     pub(crate) fn log_collector(&self, service: &LogService) -> Option<&Arc<Collector<C>>> {
         let replacement = || {
-            self.logs.iter().find(|(now, _)| (&now.cluster, &now.name) == (&service.cluster, &service.name))
+            self.logs.iter().find(|(log, _)| (&log.cluster, &log.name) == (&service.cluster, &service.name))
         };
         self.logs.get_key_value(service).or_else(replacement)?.1.as_ref()
     }

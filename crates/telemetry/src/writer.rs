@@ -16,7 +16,7 @@ pub use self::destination::Destination;
 use self::destination::Output;
 use self::losses::Losses;
 
-/// What a queued line costs beside its bytes: its slot in the channel and the allocator's rounding.
+/// The memory cost of a queued line in addition to its bytes: its slot in the channel and the allocator's rounding.
 const LINE_OVERHEAD: usize = 64;
 
 /// Lost lines of the process log. There is one such log, however many proxies the process runs.
@@ -57,7 +57,7 @@ impl LogWriter {
     ///
     /// Fails if the thread cannot be started.
     pub fn process_log(destination: Destination) -> io::Result<LogWriter> {
-        let losses = Losses::of_process_log(&destination, &PROCESS_LOG_LOST);
+        let losses = Losses::for_process_log(&destination, &PROCESS_LOG_LOST);
         LogWriter::start(Output::new(destination), losses, LogWriter::PROCESS_LOG_BYTES)
     }
 
@@ -67,7 +67,7 @@ impl LogWriter {
     /// Fails if the thread cannot be started.
     pub fn access_log(path: Option<&Path>, capacity: usize, lost: &Arc<AtomicU64>) -> io::Result<LogWriter> {
         let destination = Destination::of(path);
-        let losses = Losses::of_access_log(&destination, lost);
+        let losses = Losses::for_access_log(&destination, lost);
         LogWriter::start(Output::new(destination), losses, capacity)
     }
 

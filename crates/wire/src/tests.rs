@@ -68,12 +68,12 @@ fn endpoints(number: usize, port: u16) -> Arc<Endpoints> {
 fn model(routes: Vec<Arc<Route>>) -> Model {
     let address = BindAddress::tcp(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 80);
     let clusters = (0..=ROUTES).map(|n| (cluster(n), Arc::new(Cluster::new(cluster(n), None))));
-    let there = (0..=ROUTES).map(|n| (cluster(n).endpoints, endpoints(n, 8080)));
+    let all_endpoints = (0..=ROUTES).map(|n| (cluster(n).endpoints, endpoints(n, 8080)));
     Model {
         ports: [(address, Arc::new(Port { listeners: vec![listener(routes)].into() }))].into(),
         fleets: Arc::default(),
         clusters: Arc::new(clusters.collect()),
-        endpoints: Arc::new(there.collect()),
+        endpoints: Arc::new(all_endpoints.collect()),
     }
 }
 

@@ -50,8 +50,8 @@ impl NativeTranslator {
             self.update_tls_defaults();
         }
         self.model = Arc::clone(model);
-        self.upstreams(model);
-        self.secrets();
+        self.update_upstreams(model);
+        self.update_secrets();
         &self.snapshot
     }
 
@@ -70,7 +70,7 @@ impl NativeTranslator {
     }
 
     /// Updates the used clusters and their endpoints.
-    fn upstreams(&mut self, model: &Model) {
+    fn update_upstreams(&mut self, model: &Model) {
         let (mut clusters, mut endpoints) = (BTreeMap::new(), BTreeMap::new());
         for key in self.frontends.clusters() {
             let Some(cluster) = model.clusters.get(key) else { continue };
@@ -78,8 +78,8 @@ impl NativeTranslator {
             let cached = Cached::update(
                 previous,
                 cluster,
-                || ClusterBody::of(cluster, &self.tls_defaults),
-                |body| resource(cluster, body),
+                || ClusterBody::from_model(cluster, &self.tls_defaults),
+                |body| encode_cluster(cluster, body),
             );
             clusters.insert(key.clone(), cached);
             let key = &key.endpoints;
@@ -87,7 +87,7 @@ impl NativeTranslator {
                 continue;
             };
             let previous = self.endpoints.remove(key);
-            let cached = Cached::update(previous, current, || Arc::clone(current), assignment);
+            let cached = Cached::update(previous, current, || Arc::clone(current), encode_endpoints);
             endpoints.insert(key.clone(), cached);
         }
         self.snapshot.renew(ResourceType::NativeCluster, clusters.values().map(Cached::resource));
@@ -96,7 +96,7 @@ impl NativeTranslator {
     }
 
     /// Updates the used certificates and CA bundles.
-    fn secrets(&mut self) {
+    fn update_secrets(&mut self) {
         let mut secrets = Secrets(BTreeMap::new());
         self.frontends.listeners().for_each(|listener| secrets.add_listener(listener));
         self.clusters.values().for_each(|cluster| secrets.add_cluster(&cluster.source));
@@ -122,13 +122,13 @@ fn has_same_ports(previous: &Model, current: &Model) -> bool {
             .all(|(one, other)| one.0 == other.0 && Arc::ptr_eq(one.1, other.1))
 }
 
-fn resource(cluster: &Cluster, body: &ClusterBody) -> Arc<Resource> {
+fn encode_cluster(cluster: &Cluster, body: &ClusterBody) -> Arc<Resource> {
     let policy = cluster.tls.as_ref().map(|tls| tls.origin.clone());
     let origins = [cluster.key.endpoints.origin.clone()].into_iter().chain(policy).collect();
     cbor::resource(ResourceType::NativeCluster, cluster.key.to_string().into(), body, origins)
 }
 
-fn assignment(endpoints: &Arc<Endpoints>) -> Arc<Resource> {
+fn encode_endpoints(endpoints: &Arc<Endpoints>) -> Arc<Resource> {
     let origins = vec![endpoints.key.origin.clone()];
     cbor::resource(ResourceType::NativeEndpoints, names::endpoints(&endpoints.key), endpoints, origins)
 }

@@ -73,6 +73,7 @@ pub(crate) fn downgrade_rule(rule: &Rule, supported: FilterKinds) -> Option<Rule
 /// The listener to send to a proxy that supports only these filters. `None` if the listener needs no change.
 pub(crate) fn downgrade_listener(listener: &ListenerBody, supported: FilterKinds) -> Option<ListenerBody> {
     let is_supported = match &listener.filters {
+        // `Ask` holds the listener's ExternalAuth filters.
         ListenerFilters::Ask(auths) => auths.is_empty() || supported.contains(FilterKind::Auth),
         ListenerFilters::Fail(_) => true,
     };
@@ -104,6 +105,8 @@ pub(crate) fn decode_listener(body: &[u8]) -> Result<ListenerBody, String> {
     })
 }
 
+/// The 500 rule that replaces an undecodable one. `None` if that is known to be unprotected, or has no readable ID
+/// or matches.
 fn fail_closed_rule(rule: &Value) -> Option<Rule> {
     let forward = field(rule, "action").and_then(|action| field(action, "forward"));
     let backends = forward.into_iter().flat_map(|forward| items(forward, "backends"));

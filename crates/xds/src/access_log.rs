@@ -40,7 +40,7 @@ enum EntryKind {
 }
 
 impl EntryKind {
-    fn of(listener: &Listener) -> EntryKind {
+    fn new(listener: &Listener) -> EntryKind {
         use ListenerProtocol::{Http, Http3, Https};
         match &listener.protocol {
             Http | Https(_) | Http3(_) => EntryKind::Requests,
@@ -50,7 +50,7 @@ impl EntryKind {
 }
 
 impl LogPoint {
-    fn has(self, log: &AccessLog) -> bool {
+    fn includes(self, log: &AccessLog) -> bool {
         match self {
             LogPoint::Requests => log.subject.covers_requests(),
             LogPoint::Attempts => log.subject == LogSubject::Attempts,
@@ -60,22 +60,26 @@ impl LogPoint {
 
 /// The logs of listeners that share a connection manager or proxy. A log that only some of them have is limited to
 /// their virtual hosts and to requests that match no virtual host.
-pub(crate) fn of(listeners: &[&Arc<Listener>], point: LogPoint, upstreams: &Upstreams<'_>) -> Vec<EnvoyLog> {
-    let logs = listeners.iter().flat_map(|listener| &*listener.access_logs).filter(|log| point.has(log));
+pub(crate) fn for_listeners(
+    listeners: &[&Arc<Listener>],
+    point: LogPoint,
+    upstreams: &Upstreams<'_>,
+) -> Vec<EnvoyLog> {
+    let logs = listeners.iter().flat_map(|listener| &*listener.access_logs).filter(|log| point.includes(log));
     let distinct: BTreeSet<&AccessLog> = logs.collect();
     let loggers = |log: &AccessLog| {
         let owners = listeners.iter().filter(|listener| listener.access_logs.contains(log));
         let owners: Vec<_> = owners.collect();
         let filter = (owners.len() < listeners.len()).then(|| expression(&virtual_host_condition(&owners)));
         let Some(owner) = owners.first() else { return Vec::new() };
-        loggers(log, filter, &LoggerContext { entry_kind: EntryKind::of(owner), listener: owner, upstreams })
+        loggers(log, filter, &LoggerContext { entry_kind: EntryKind::new(owner), listener: owner, upstreams })
     };
     distinct.into_iter().flat_map(loggers).collect()
 }
 
-/// The listener-level logs of a port. A log of everything gets only connections that match no filter chain here,
-/// because the rest are logged as requests.
-pub(crate) fn of_connections(port: &Port, upstreams: &Upstreams<'_>) -> Vec<EnvoyLog> {
+/// The listener-level logs of a port. For [`LogSubject::Everything`], these cover only connections that match no
+/// filter chain, because the rest are logged as requests.
+pub(crate) fn for_connections(port: &Port, upstreams: &Upstreams<'_>) -> Vec<EnvoyLog> {
     let mut logs: BTreeMap<&AccessLog, &Arc<Listener>> = BTreeMap::new();
     for listener in &port.listeners {
         for log in &*listener.access_logs {
@@ -147,11 +151,11 @@ pub(crate) fn expression(expression: &str) -> FilterSpecifier {
 
 /// A CEL expression for requests to the virtual hosts of these listeners, or to no virtual host.
 fn virtual_host_condition(owners: &[&&Arc<Listener>]) -> String {
-    let own = owners.iter().map(|listener| {
+    let alternatives = owners.iter().map(|listener| {
         let prefix = names::host_prefix(&listener.id);
         format!(" || xds.virtual_host_name.startsWith('{prefix}')")
     });
-    format!("!has(xds.virtual_host_name) || xds.virtual_host_name == ''{}", own.collect::<String>())
+    format!("!has(xds.virtual_host_name) || xds.virtual_host_name == ''{}", alternatives.collect::<String>())
 }
 
 /// A filter for connections that match no filter chain.

@@ -1,5 +1,5 @@
-//! Rejecting paths that a backend may read as those of a protected rule: what
-//! [`ListenerTable::check_path`](portcullis_routing::ListenerTable::check_path) does, in Envoy's filters.
+//! Rejects paths that a backend may normalize to those of a protected rule (one with ExternalAuth, or that fails
+//! closed). This is [`ListenerTable::check_path`](portcullis_routing::ListenerTable::check_path) as Envoy filters.
 //!
 //! Routes name their protections in their metadata. A script matches routes again with each variant of the path and compares
 //! them. Envoy lets a Lua filter do that once, so there is one filter for each variant; they share one name, and with it the one
@@ -49,8 +49,9 @@ use crate::names;
 use crate::values::{any, boolean, text};
 
 /// The name of the gate, which the filters behind it share.
-const GATED: &str = "portcullis.path_check";
-const IN_CHAIN: &str = "portcullis.path_check_in_chain";
+const GATE_FILTER: &str = "portcullis.path_check";
+/// The name of the filters in a virtual host's chain.
+const IN_CHAIN_FILTER: &str = "portcullis.path_check_in_chain";
 const SCRIPT: &str = include_str!("ambiguous_paths/check.lua");
 
 /// Request targets whose path has no variants. The check runs for all others, including those that are not UTF-8
@@ -62,10 +63,11 @@ const UNAMBIGUOUS_PATH: &str = concat!(
 
 /// The name of the filters that check a listener's requests.
 fn filter_name(listener: &Listener) -> &'static str {
-    if listener.filters.is_empty() { GATED } else { IN_CHAIN }
+    if listener.filters.is_empty() { GATE_FILTER } else { IN_CHAIN_FILTER }
 }
 
-/// The filter of every connection manager that runs the check for unusual paths.
+/// The gate: a composite filter in every connection manager, which runs the check only for paths that may be
+/// ambiguous.
 pub(crate) fn gate() -> HttpFilter {
     let filter_chain = Some(FilterChainConfiguration { typed_config: filters("lua").collect() });
     let action = ExecuteFilterAction { filter_chain, ..ExecuteFilterAction::default() };
@@ -76,7 +78,7 @@ pub(crate) fn gate() -> HttpFilter {
         Matcher { matcher_type: Some(MatcherType::MatcherList(MatcherList { matchers })), on_no_match: None };
     let composite = Composite { matcher: Some(matcher), ..Composite::default() };
     HttpFilter {
-        name: GATED.to_owned(),
+        name: GATE_FILTER.to_owned(),
         disabled: true,
         config_type: Some(http_filter::ConfigType::TypedConfig(any(&composite))),
         ..HttpFilter::default()
@@ -99,7 +101,7 @@ fn may_be_ambiguous() -> Predicate {
 
 /// The filters to put after a listener's own in the chain of a virtual host that has a protected rule.
 pub(crate) fn in_chain(listener: &Listener) -> impl Iterator<Item = TypedExtensionConfig> {
-    (filter_name(listener) == IN_CHAIN).then(|| filters(IN_CHAIN)).into_iter().flatten()
+    (filter_name(listener) == IN_CHAIN_FILTER).then(|| filters(IN_CHAIN_FILTER)).into_iter().flatten()
 }
 
 /// One filter for each variant, without a script of its own.
@@ -116,7 +118,7 @@ fn filters(name: &'static str) -> impl Iterator<Item = TypedExtensionConfig> {
 }
 
 /// The metadata of a rule's routes; none if it is not protected.
-pub(crate) fn of_rule(rule: &Rule, listener: &Listener) -> Option<Metadata> {
+pub(crate) fn rule_metadata(rule: &Rule, listener: &Listener) -> Option<Metadata> {
     let names = rule.protections().map(|protection| match protection {
         Protection::Closed => "closed".to_owned(),
         Protection::ExternalAuth(auth) => format!("auth/{}", names::digest(auth)),
@@ -138,16 +140,17 @@ pub(crate) struct CheckedListeners {
 }
 
 impl CheckedListeners {
-    pub(crate) fn of(listeners: &[&Arc<Listener>]) -> CheckedListeners {
+    pub(crate) fn new(listeners: &[&Arc<Listener>]) -> CheckedListeners {
         let checked =
             |listener: &&Arc<Listener>| listener.has_protected_rules().then(|| filter_name(listener));
         let filters: Vec<_> = listeners.iter().map(checked).collect();
-        CheckedListeners { gated: filters.contains(&Some(GATED)), filters }
+        CheckedListeners { gated: filters.contains(&Some(GATE_FILTER)), filters }
     }
 
     /// The table's configuration of filters: the script, which also enables the gate.
     pub(crate) fn scripts(&self) -> BTreeMap<String, Any> {
-        let used = [GATED, IN_CHAIN].into_iter().filter(|name| self.filters.contains(&Some(name)));
+        let used =
+            [GATE_FILTER, IN_CHAIN_FILTER].into_iter().filter(|name| self.filters.contains(&Some(name)));
         let script = |name: &str| {
             let source = text(format!("local MAX_VARIANTS = {MAX_PATH_VARIANTS}\n{SCRIPT}"));
             let script = LuaPerRoute { r#override: Some(Override::SourceCode(source)), ..Default::default() };
@@ -158,11 +161,11 @@ impl CheckedListeners {
 
     /// An encoded virtual host of the listener at this index, with the gate disabled unless that listener needs it.
     pub(crate) fn host(&self, listener: usize, encoded: Bytes) -> Bytes {
-        if !self.gated || self.filters.get(listener) == Some(&Some(GATED)) {
+        if !self.gated || self.filters.get(listener) == Some(&Some(GATE_FILTER)) {
             return encoded;
         }
         let disabled = any(&FilterConfig { disabled: true, ..FilterConfig::default() });
-        let addition = proto::HostFilters { configs: [(GATED.to_owned(), disabled)].into() };
+        let addition = proto::HostFilters { configs: [(GATE_FILTER.to_owned(), disabled)].into() };
         // Concatenated messages are read as their union.
         [&*encoded, &addition.encode_to_vec()].concat().into()
     }

@@ -13,7 +13,7 @@ pub(crate) struct Backends<'m> {
 }
 
 impl<'m> Backends<'m> {
-    pub(crate) fn of(model: &'m Model) -> Backends<'m> {
+    pub(crate) fn new(model: &'m Model) -> Backends<'m> {
         let allocations =
             model.clusters.values().map(address_of).chain(model.endpoints.values().map(address_of));
         Backends { model, allocations: allocations.collect() }

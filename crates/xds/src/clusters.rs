@@ -48,7 +48,8 @@ const MAX_CONCURRENT: u32 = 50_000;
 /// The idle timeout of HTTP/1 connections. It is shorter than that of common backends, so that no request is sent
 /// on a connection that the backend is closing.
 const HTTP1_IDLE: Duration = Duration::from_secs(4);
-/// The idle timeout of HTTP/2 connections, as in the native proxy. Few idle ones last until a ping, which gRPC servers object to.
+/// The idle timeout of HTTP/2 connections, as in the native proxy. It is shorter than [`PING_INTERVAL`], so idle
+/// connections are rarely pinged, which gRPC servers object to.
 const HTTP2_IDLE: Duration = Duration::from_secs(60);
 /// The interval of keepalive pings to HTTP/2 endpoints. gRPC servers treat less than five minutes as abuse.
 const PING_INTERVAL: Duration = Duration::from_secs(360);
@@ -66,11 +67,11 @@ pub(crate) fn resource(
     let connect_timeout = policy.connect_timeout.unwrap_or(CONNECT_TIMEOUT).max(Duration::from_millis(1));
     let mut cluster = base(name, connect_timeout);
     cluster.lb_policy = load_balancing::policy(&policy.load_balancer).into();
-    match backend_endpoints.filter(|backend_endpoints| endpoints::has_names(backend_endpoints)) {
+    match backend_endpoints.filter(|backend_endpoints| endpoints::has_dns_names(backend_endpoints)) {
         Some(backend_endpoints) => {
             cluster.cluster_discovery_type = Some(inline_discovery_type(true));
             cluster.load_assignment = Some(endpoints::assignment(backend_endpoints, &settings.locality));
-            cluster.lb_policy = load_balancing::policy_for_names(&used.cluster).into();
+            cluster.lb_policy = load_balancing::policy_for_dns_names(&used.cluster).into();
         }
         None => {
             cluster.cluster_discovery_type = Some(ClusterDiscoveryType::Type(DiscoveryType::Eds.into()));
@@ -88,10 +89,11 @@ pub(crate) fn resource(
     }
     let upstream_tls = used.cluster.tls.as_ref().map(|tls| tls.with_defaults(used.tls_defaults.as_deref()));
     // Envoy cannot omit ALPN. With a fixed protocol it offers that one alone.
-    let negotiates = upstream_tls.as_ref().is_some_and(|tls| !tls.alpn.as_ref().is_some_and(Vec::is_empty));
-    if let Some(mut options) = http_options(protocol, negotiates, used.variant) {
+    let negotiates_alpn =
+        upstream_tls.as_ref().is_some_and(|tls| !tls.alpn.as_ref().is_some_and(Vec::is_empty));
+    if let Some(mut options) = http_options(protocol, negotiates_alpn, used.variant) {
         options.hash_policy = load_balancing::http_hash_policy(&policy.load_balancer);
-        if backend_endpoints.is_some_and(endpoints::has_names) {
+        if backend_endpoints.is_some_and(endpoints::has_dns_names) {
             blocked_addresses::add_filter(&mut options.http_filters, &settings.upstreams);
         }
         cluster.typed_extension_protocol_options = HashMap::from([(HTTP_OPTIONS.to_owned(), any(&options))]);
@@ -147,8 +149,8 @@ pub(crate) fn no_endpoints() -> Arc<Resource> {
 }
 
 /// The type of a cluster with inline endpoints, which may be DNS names.
-fn inline_discovery_type(has_names: bool) -> ClusterDiscoveryType {
-    if !has_names {
+fn inline_discovery_type(has_dns_names: bool) -> ClusterDiscoveryType {
+    if !has_dns_names {
         return ClusterDiscoveryType::Type(DiscoveryType::Static.into());
     }
     // By default Envoy uses only IPv6 if a name has both families, but most pod networks have no IPv6.
@@ -190,13 +192,13 @@ fn origins(used: &UsedCluster) -> Vec<Origin> {
 
 fn http_options(
     protocol: UpstreamProtocol,
-    negotiates: bool,
+    negotiates_alpn: bool,
     variant: ClusterVariant,
 ) -> Option<HttpProtocolOptions> {
     let http1 = Http1ProtocolOptions { enable_trailers: true, ..Http1ProtocolOptions::default() };
     let http2 = Http2ProtocolOptions { allow_connect: true, ..Http2ProtocolOptions::default() };
     let protocol_options = match protocol {
-        UpstreamProtocol::Http1 if negotiates => UpstreamProtocolOptions::AutoConfig(AutoHttpConfig {
+        UpstreamProtocol::Http1 if negotiates_alpn => UpstreamProtocolOptions::AutoConfig(AutoHttpConfig {
             http_protocol_options: Some(http1),
             http2_protocol_options: Some(http2),
             ..AutoHttpConfig::default()
@@ -248,17 +250,17 @@ fn alpn_protocols(protocol: UpstreamProtocol) -> Vec<String> {
 
 /// Outlier detection counts only connection failures, as in the native proxy, and never response codes.
 fn outlier_detection() -> OutlierDetection {
-    let never = || Some(number(0));
+    let not_enforced = || Some(number(0));
     OutlierDetection {
         split_external_local_origin_errors: true,
         consecutive_local_origin_failure: Some(number(EJECTION_FAILURES)),
         enforcing_consecutive_local_origin_failure: Some(number(100)),
-        enforcing_local_origin_success_rate: never(),
-        enforcing_consecutive_5xx: never(),
-        enforcing_consecutive_gateway_failure: never(),
-        enforcing_success_rate: never(),
-        enforcing_failure_percentage: never(),
-        enforcing_failure_percentage_local_origin: never(),
+        enforcing_local_origin_success_rate: not_enforced(),
+        enforcing_consecutive_5xx: not_enforced(),
+        enforcing_consecutive_gateway_failure: not_enforced(),
+        enforcing_success_rate: not_enforced(),
+        enforcing_failure_percentage: not_enforced(),
+        enforcing_failure_percentage_local_origin: not_enforced(),
         max_ejection_percent: Some(number(MAX_EJECTED_PERCENT)),
         always_eject_one_host: Some(boolean(false)),
         ..OutlierDetection::default()

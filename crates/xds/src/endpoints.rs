@@ -15,7 +15,7 @@ use crate::values;
 use crate::values::encode;
 
 /// Whether any endpoint is a DNS name. EDS accepts only addresses.
-pub(crate) fn has_names(endpoints: &Endpoints) -> bool {
+pub(crate) fn has_dns_names(endpoints: &Endpoints) -> bool {
     endpoints.endpoints.iter().any(|endpoint| endpoint.address.dns_name().is_some())
 }
 

@@ -1,7 +1,7 @@
 //! Limits on the size of route tables.
 
 /// Up to this many routes in a virtual host, Envoy's linear search is as fast as a match tree.
-pub(crate) const LIST_ROUTES: usize = 32;
+pub(crate) const MAX_LIST_ROUTES: usize = 32;
 
 /// Matches inherited from broader hostnames that a virtual host may copy beyond the number of its own.
 pub(crate) const INHERITED_PER_HOST: usize = 8;

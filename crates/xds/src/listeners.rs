@@ -42,9 +42,10 @@ pub(crate) fn resource(
     upstreams: &Upstreams<'_>,
 ) -> Option<Arc<Resource>> {
     for listener in &port.listeners {
-        for sink in &listener.tuning.metric_sinks {
+        let listener_options = &listener.tuning;
+        for sink in &listener_options.metric_sinks {
             // The sink's cluster is in the bootstrap, but its endpoints come from EDS.
-            upstreams.cluster(&sink.cluster, listener);
+            upstreams.use_cluster(&sink.cluster, listener);
         }
     }
     let name = names::listener(address);
@@ -71,11 +72,11 @@ fn tcp_listener(
     settings: &Settings,
     upstreams: &Upstreams<'_>,
 ) -> EnvoyListener {
-    let chains = chains::of_port(address, port, settings, upstreams);
+    let chains = chains::for_port(address, port, settings, upstreams);
     let needs_tls_inspector = chains.iter().any(is_for_tls);
-    let expects_header = settings.proxy_protocol_ports.contains(&address.port);
-    let proxy_protocol =
-        expects_header.then(|| filter("envoy.filters.listener.proxy_protocol", &ProxyProtocol::default()));
+    let expects_proxy_protocol = settings.proxy_protocol_ports.contains(&address.port);
+    let proxy_protocol = expects_proxy_protocol
+        .then(|| filter("envoy.filters.listener.proxy_protocol", &ProxyProtocol::default()));
     let inspector =
         needs_tls_inspector.then(|| filter("envoy.filters.listener.tls_inspector", &TlsInspector::default()));
     let serves_http = !plaintext(port).is_empty() || !over_tls(port).is_empty();
@@ -86,7 +87,7 @@ fn tcp_listener(
         enable_reuse_port: Some(boolean(true)),
         listener_filters: proxy_protocol.into_iter().chain(inspector).collect(),
         filter_chains: chains,
-        access_log: access_log::of_connections(port, upstreams),
+        access_log: access_log::for_connections(port, upstreams),
         ..EnvoyListener::default()
     }
 }
@@ -105,15 +106,15 @@ fn filter<M: Message + Name>(name: &str, config: &M) -> ListenerFilter {
 
 /// The plaintext HTTP listeners of a port.
 pub(crate) fn plaintext(port: &Port) -> Vec<&Arc<Listener>> {
-    of(port, |listener| matches!(listener.protocol, portcullis_model::ListenerProtocol::Http))
+    listeners_where(port, |listener| matches!(listener.protocol, portcullis_model::ListenerProtocol::Http))
 }
 
 /// The HTTPS and HTTP/3 listeners of a port.
 pub(crate) fn over_tls(port: &Port) -> Vec<&Arc<Listener>> {
     use portcullis_model::ListenerProtocol::{Http3, Https};
-    of(port, |listener| matches!(listener.protocol, Https(_) | Http3(_)))
+    listeners_where(port, |listener| matches!(listener.protocol, Https(_) | Http3(_)))
 }
 
-fn of(port: &Port, predicate: impl Fn(&Listener) -> bool) -> Vec<&Arc<Listener>> {
+fn listeners_where(port: &Port, predicate: impl Fn(&Listener) -> bool) -> Vec<&Arc<Listener>> {
     port.listeners.iter().filter(|listener| predicate(listener)).collect()
 }

@@ -17,7 +17,7 @@ use crate::routes::ClusterVariant;
 pub(crate) const NO_ENDPOINTS: &str = "portcullis/no-endpoints";
 
 /// A cluster that does not exist. Requests to it get 500, and connections are closed.
-pub(crate) const ABSENT: &str = "portcullis/absent";
+pub(crate) const MISSING_CLUSTER: &str = "portcullis/absent";
 
 /// The route table of all plaintext listeners at an address.
 pub(crate) fn plaintext_routes(address: &BindAddress) -> Arc<str> {
@@ -27,21 +27,21 @@ pub(crate) fn plaintext_routes(address: &BindAddress) -> Arc<str> {
 /// The route table of a TLS listener. Each table lists all hostnames of the port, to respond 421, so listeners
 /// share [`TLS_TABLES`] tables by a hash of their hostname. Those that require client certificates never share with
 /// those that do not.
-pub(crate) fn tls_routes(address: &BindAddress, of: &Listener) -> Arc<str> {
-    let digest = Sha256::digest(of.hostname.to_string());
+pub(crate) fn tls_routes(address: &BindAddress, tls_listener: &Listener) -> Arc<str> {
+    let digest = Sha256::digest(tls_listener.hostname.to_string());
     let number = digest.first().map_or(0, |byte| byte % TLS_TABLES);
-    format!("{}/https/{number}{}", listener(address), mtls_suffix(of)).into()
+    format!("{}/https/{number}{}", listener(address), mtls_suffix(tls_listener)).into()
 }
 
 /// Identifies the connections of a TLS listener. A connection keeps the value that it was accepted with, so the
 /// value includes the hostname and the client certificate requirement: after either changes, older connections are
 /// no longer served.
-pub(crate) fn tls_listener(of: &Listener) -> String {
-    format!("{}/{}{}", listener_id(&of.id), of.hostname, mtls_suffix(of))
+pub(crate) fn tls_listener(tls_listener: &Listener) -> String {
+    format!("{}/{}{}", listener_id(&tls_listener.id), tls_listener.hostname, mtls_suffix(tls_listener))
 }
 
-fn mtls_suffix(of: &Listener) -> &'static str {
-    let clients = of.protocol.tls().and_then(|server| server.clients.as_ref());
+fn mtls_suffix(tls_listener: &Listener) -> &'static str {
+    let clients = tls_listener.protocol.tls().and_then(|server| server.clients.as_ref());
     if clients.is_some_and(|clients| clients.mode == ClientMode::AllowValidOnly) { "?guarded" } else { "" }
 }
 

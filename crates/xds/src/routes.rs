@@ -34,7 +34,7 @@ use crate::clusters::load_balancing::hashes_source_address;
 use crate::{clusters, names};
 
 #[cfg(test)]
-pub(crate) use cache::HOSTS;
+pub(crate) use cache::HOSTS_BUILT;
 pub(crate) use cache::VirtualHostCache;
 pub(crate) use hosts::{Hostnames, domain, patterns};
 pub(crate) use matching::{is_grpc_call, pattern_expression as path_pattern};
@@ -118,7 +118,7 @@ pub(crate) struct Upstreams<'m> {
     locality: &'m Locality,
     statistics: Statistics,
     used: RefCell<UsedClusters>,
-    shared: RefCell<Vec<Arc<Resource>>>,
+    udp_clusters: RefCell<Vec<Arc<Resource>>>,
     /// The client validation Secrets, each with its input.
     validations: RefCell<Vec<(Arc<ClientValidation>, Arc<Resource>)>>,
     /// Whether a cluster was looked up that does not exist.
@@ -127,7 +127,7 @@ pub(crate) struct Upstreams<'m> {
 
 impl<'m> Upstreams<'m> {
     /// For a model's backends, and proxies in this locality with these statistics.
-    pub(crate) fn of(
+    pub(crate) fn new(
         backends: &'m Backends<'m>,
         locality: &'m Locality,
         statistics: Statistics,
@@ -137,7 +137,7 @@ impl<'m> Upstreams<'m> {
             locality,
             statistics,
             used: RefCell::default(),
-            shared: RefCell::default(),
+            udp_clusters: RefCell::default(),
             validations: RefCell::default(),
             has_missing: Cell::default(),
         }
@@ -145,13 +145,13 @@ impl<'m> Upstreams<'m> {
 
     /// A copy with nothing recorded.
     fn empty_copy(&self) -> Upstreams<'m> {
-        Upstreams::of(self.backends, self.locality, self.statistics)
+        Upstreams::new(self.backends, self.locality, self.statistics)
     }
 
     /// Records the used and generated clusters of a part that was built separately.
-    fn record(&self, used: &UsedClusters, shared: Vec<Arc<Resource>>) {
+    fn record(&self, used: &UsedClusters, udp_clusters: Vec<Arc<Resource>>) {
         self.used.borrow_mut().extend_from_slice(used);
-        self.shared.borrow_mut().extend(shared);
+        self.udp_clusters.borrow_mut().extend(udp_clusters);
     }
 
     /// Whether a cluster was looked up that does not exist.
@@ -160,7 +160,7 @@ impl<'m> Upstreams<'m> {
     }
 
     /// Generates one weighted cluster for all backends of a UDP route, and returns its name.
-    pub(crate) fn shared(&self, route: &Origin, backends: &[&WeightedBackend]) -> String {
+    pub(crate) fn weighted_udp_cluster(&self, route: &Origin, backends: &[&WeightedBackend]) -> String {
         let name = names::shared(route);
         let cluster = clusters::shared::resource(
             Arc::clone(&name),
@@ -169,12 +169,12 @@ impl<'m> Upstreams<'m> {
             self.backends.model,
             self.locality,
         );
-        self.shared.borrow_mut().push(cluster);
+        self.udp_clusters.borrow_mut().push(cluster);
         name.to_string()
     }
 
-    /// The name of a cluster with the client certificate and TLS defaults of a listener.
-    pub(crate) fn cluster(&self, key: &ClusterKey, listener: &Listener) -> String {
+    /// Records a cluster as used, and returns its name with the client certificate and TLS defaults of a listener.
+    pub(crate) fn use_cluster(&self, key: &ClusterKey, listener: &Listener) -> String {
         self.variant(key, listener, ClusterVariant::Plain)
     }
 
@@ -188,10 +188,10 @@ impl<'m> Upstreams<'m> {
     fn variant(&self, key: &ClusterKey, listener: &Listener, variant: ClusterVariant) -> String {
         let Some(cluster) = self.backends.model.clusters.get(key) else {
             self.has_missing.set(true);
-            return names::ABSENT.to_owned();
+            return names::MISSING_CLUSTER.to_owned();
         };
-        let own = cluster.tls.as_ref().and_then(|tls| tls.identity.as_ref());
-        let client = own.or(listener.client_certificate.as_ref());
+        let backend_certificate = cluster.tls.as_ref().and_then(|tls| tls.identity.as_ref());
+        let client = backend_certificate.or(listener.client_certificate.as_ref());
         let tls_defaults = listener.backend_tls.clone().filter(|_| cluster.tls.is_some());
         let name = names::cluster(cluster, client.map(|client| &**client), tls_defaults.as_deref(), variant);
         let presented = client.filter(|_| cluster.tls.is_some()).cloned();
@@ -236,7 +236,7 @@ impl<'m> Upstreams<'m> {
 
     /// The used clusters, and the weighted UDP clusters that were generated.
     pub(crate) fn used(self) -> (UsedClusters, Vec<Arc<Resource>>) {
-        (distinct(self.used.into_inner()), self.shared.into_inner())
+        (distinct(self.used.into_inner()), self.udp_clusters.into_inner())
     }
 }
 
@@ -253,7 +253,7 @@ pub(crate) struct RuleContext<'m> {
 
 impl RuleContext<'_> {
     pub(crate) fn cluster(&self, key: &ClusterKey) -> String {
-        self.upstreams.cluster(key, self.listener)
+        self.upstreams.use_cluster(key, self.listener)
     }
 
     /// The name of the cluster variant whose connections are not reused.

@@ -14,7 +14,7 @@ pub(crate) fn collector(
     listener: &Listener,
     upstreams: &Upstreams<'_>,
 ) -> (String, String) {
-    let cluster = upstreams.cluster(key, listener);
+    let cluster = upstreams.use_cluster(key, listener);
     let origin = &key.endpoints.origin;
     (cluster, format!("{}.{}", origin.name, origin.namespace))
 }

@@ -53,11 +53,11 @@ impl Translator {
     /// The resources of a model.
     pub fn update(&mut self, model: &Arc<Model>) -> &Snapshot {
         let old_cache = std::mem::take(&mut self.previous);
-        let backends = Backends::of(model);
+        let backends = Backends::new(model);
         let (listeners, tables) = self.listeners_and_tables(&backends, old_cache.listeners, old_cache.tables);
         let cached = || listeners.values().chain(tables.values());
         let used = routes::distinct(cached().flat_map(|cached| &cached.used).cloned().collect());
-        let shared: Vec<_> = cached().flat_map(|cached| cached.shared.clone()).collect();
+        let udp_clusters: Vec<_> = cached().flat_map(|cached| cached.udp_clusters.clone()).collect();
         let secrets = certificates(model, &used, old_cache.secrets);
         let clusters = self.clusters(&backends, used, old_cache.clusters);
         let assignments: Vec<_> = clusters.iter().filter_map(|cluster| cluster.assignment.clone()).collect();
@@ -71,7 +71,7 @@ impl Translator {
                 ResourceType::Cluster,
                 self.no_endpoints()
                     .into_iter()
-                    .chain(shared)
+                    .chain(udp_clusters)
                     .chain(clusters.iter().map(|cluster| Arc::clone(&cluster.resource)))
                     .collect(),
             ),
@@ -96,7 +96,8 @@ impl Translator {
         let (settings, locality) = (&self.settings, &self.settings.locality);
         let (mut new_listeners, mut new_tables) = (BTreeMap::new(), BTreeMap::new());
         for (address, port) in &backends.model.ports {
-            let input = Input { listeners: port.listeners.iter().cloned().collect(), others: Arc::default() };
+            let input =
+                Input { listeners: port.listeners.iter().cloned().collect(), port_hostnames: Arc::default() };
             let make = |_: &Input, upstreams: &Upstreams<'_>, _: &mut VirtualHostCache| {
                 listeners::resource(address, port, settings, upstreams)
             };
@@ -154,7 +155,8 @@ impl Translator {
         );
         let with_same_endpoints = previous.filter(|previous| routes::same(&previous.endpoints, &endpoints));
         let assign = || {
-            let eds_endpoints = endpoints.as_ref().filter(|endpoints| !endpoints::has_names(endpoints))?;
+            let eds_endpoints =
+                endpoints.as_ref().filter(|endpoints| !endpoints::has_dns_names(endpoints))?;
             Some(endpoints::resource(eds_endpoints, &self.settings.locality))
         };
         let assignment = with_same_endpoints.map_or_else(assign, |previous| previous.assignment.clone());
@@ -176,8 +178,8 @@ fn table(
     upstreams: &Upstreams<'_>,
     hosts: &mut VirtualHostCache,
 ) -> Arc<Resource> {
-    let (listeners, others) = (input.listeners.clone(), Arc::clone(&input.others));
-    let mut source = TableSource { listeners, others, scheme, clusters: Vec::new() };
+    let (listeners, port_hostnames) = (input.listeners.clone(), Arc::clone(&input.port_hostnames));
+    let mut source = TableSource { listeners, port_hostnames, scheme, clusters: Vec::new() };
     let table = source.table(name, upstreams, hosts);
     source.clusters = upstreams.clusters();
     Arc::new(table.with_table_recovery(Arc::new(source)))
@@ -212,15 +214,19 @@ fn tables_of(address: &BindAddress, port: &Port) -> Vec<(Arc<str>, Input, bool)>
     let plaintext = listeners::plaintext(port);
     if !plaintext.is_empty() {
         let listeners = plaintext.into_iter().map(Arc::clone).collect();
-        tables.push((names::plaintext_routes(address), Input { listeners, others: Arc::default() }, false));
+        tables.push((
+            names::plaintext_routes(address),
+            Input { listeners, port_hostnames: Arc::default() },
+            false,
+        ));
     }
     let over_tls = listeners::over_tls(port);
     let hostnames: Arc<[HostPattern]> = over_tls.iter().map(|listener| listener.hostname.clone()).collect();
-    let mut shared: BTreeMap<Arc<str>, Vec<_>> = BTreeMap::new();
+    let mut by_table: BTreeMap<Arc<str>, Vec<_>> = BTreeMap::new();
     for listener in over_tls {
-        shared.entry(names::tls_routes(address, listener)).or_default().push(Arc::clone(listener));
+        by_table.entry(names::tls_routes(address, listener)).or_default().push(Arc::clone(listener));
     }
-    let table = |(name, listeners)| (name, Input { listeners, others: Arc::clone(&hostnames) }, true);
-    tables.extend(shared.into_iter().map(table));
+    let table = |(name, listeners)| (name, Input { listeners, port_hostnames: Arc::clone(&hostnames) }, true);
+    tables.extend(by_table.into_iter().map(table));
     tables
 }

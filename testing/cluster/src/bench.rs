@@ -37,9 +37,9 @@ const CONTROLLER: &str = "portcullis";
 const CONCURRENCY: usize = 16;
 
 /// The timeout until all created objects are served. It takes seconds on an idle machine.
-const READY: Duration = Duration::from_secs(180);
+const READY_TIMEOUT: Duration = Duration::from_secs(180);
 
-/// A cluster with a controller, a Gateway and routes.
+/// The benchmark fixture: a cluster with a controller, a Gateway and routes.
 #[derive(Debug)]
 pub struct Stage {
     cluster: Cluster,
@@ -86,7 +86,7 @@ impl Stage {
         stage.create(Kind::Service, names.iter().map(|name| objects::service(name))).await?;
         stage.create(Kind::EndpointSlice, names.iter().map(|name| objects::endpoints(name, backend))).await?;
         stage.create(Kind::HttpRoute, names.iter().map(|name| objects::route(name, name))).await?;
-        settling::all_settled(&stage, READY).await?;
+        settling::all_settled(&stage, READY_TIMEOUT).await?;
         Ok(stage)
     }
 
@@ -104,9 +104,9 @@ impl Stage {
         let (program, kubeconfig) = (&self.program, &self.kubeconfig);
         match self.engine.fleets() {
             None => self.cluster.start_controller(CONTROLLER, program, kubeconfig),
-            Some((_, proxies)) => {
+            Some((_, engine_name)) => {
                 let mut command =
-                    self.cluster.fleet_controller_command(CONTROLLER, proxies, program, kubeconfig);
+                    self.cluster.fleet_controller_command(CONTROLLER, engine_name, program, kubeconfig);
                 self.cluster.run(CONTROLLER, &mut command)
             }
         }
@@ -126,10 +126,10 @@ impl Stage {
 
     /// Creates objects, skipping those that already exist.
     async fn create(&self, kind: Kind, objects: impl IntoIterator<Item = Value>) -> Result<(), Error> {
-        let (api, how) = (self.api(kind).await?, PostParams::default());
+        let (api, params) = (self.api(kind).await?, PostParams::default());
         stream::iter(objects)
             .map(|object| async {
-                match api.create(&how, &kind.object(object)?).await {
+                match api.create(&params, &kind.object(object)?).await {
                     Err(kube::Error::Api(status)) if status.is_already_exists() => Ok(()),
                     created => created.map(drop).map_err(Error::from),
                 }

@@ -60,13 +60,13 @@ impl Cluster {
     pub fn attach(name: &str) -> Result<Self, Error> {
         let record = state::read(name).ok_or_else(|| Error::Absent(name.to_owned()))?;
         let folder = state::folder(name);
-        let found = |(name, id): (String, _)| Component::found(name.clone(), id, log_file(&folder, &name));
+        let attach = |(name, id): (String, _)| Component::attach(name.clone(), id, log_file(&folder, &name));
         let network = record.network();
         Ok(Self {
             name: name.to_owned(),
             network,
             program: control_plane::program()?,
-            components: record.processes.into_iter().map(found).collect(),
+            components: record.processes.into_iter().map(attach).collect(),
             remove_on_drop: false,
             folder,
         })
@@ -92,10 +92,10 @@ impl Cluster {
     /// # Errors
     /// When the kubeconfig cannot be used.
     pub async fn client(&self) -> Result<Client, Error> {
-        let refused = |error| Error::Kubeconfig(Box::new(error));
-        let kubeconfig = Kubeconfig::read_from(self.kubeconfig()).map_err(refused)?;
+        let invalid = |error| Error::Kubeconfig(Box::new(error));
+        let kubeconfig = Kubeconfig::read_from(self.kubeconfig()).map_err(invalid)?;
         let options = KubeConfigOptions::default();
-        let config = Config::from_custom_kubeconfig(kubeconfig, &options).await.map_err(refused)?;
+        let config = Config::from_custom_kubeconfig(kubeconfig, &options).await.map_err(invalid)?;
         Ok(Client::try_from(config)?)
     }
 
@@ -135,9 +135,9 @@ impl Cluster {
     ///
     /// # Errors
     /// If it times out.
-    pub fn wait(&self, objects: &[&str], awaited: &str) -> Result<(), Error> {
+    pub fn wait(&self, objects: &[&str], condition: &str) -> Result<(), Error> {
         let mut command = self.kubectl();
-        command.args(["wait", "--timeout=60s", &format!("--for={awaited}")]).args(objects);
+        command.args(["wait", "--timeout=60s", &format!("--for={condition}")]).args(objects);
         programs::output(&mut command).map(drop)
     }
 
@@ -165,7 +165,7 @@ impl Cluster {
         let component = Component::start(name, command, log_file(&self.folder, name))?;
         self.components.retain(|other| other.name != name);
         self.components.push(component);
-        self.record(self.remove_on_drop.then(ProcessId::own))
+        self.record(self.remove_on_drop.then(ProcessId::current))
     }
 
     /// Kills a control plane component or a process started by [`Self::run`], to simulate a crash.
@@ -240,7 +240,7 @@ fn log_file(folder: &Path, component: &str) -> PathBuf {
 
 /// Creates a subdirectory of the cluster's directory.
 fn make_folder(folder: &Path, name: &str) -> Result<PathBuf, Error> {
-    let made = folder.join(name);
-    fs::create_dir_all(&made).map_err(Error::file(&made))?;
-    Ok(made)
+    let path = folder.join(name);
+    fs::create_dir_all(&path).map_err(Error::file(&path))?;
+    Ok(path)
 }

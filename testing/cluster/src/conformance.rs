@@ -103,9 +103,10 @@ pub async fn run(test: Option<&str>, engine: Engine) -> Result<Judgement, Error>
     let kubeconfig = cluster.install_controller()?;
     match engine.fleets() {
         None => cluster.start_controller(CONTROLLER, &controller, &kubeconfig)?,
-        Some((_, proxies)) => {
-            install_brief_fleets(&cluster, engine, BRIEF)?;
-            let mut command = cluster.fleet_controller_command(CONTROLLER, proxies, &controller, &kubeconfig);
+        Some((_, engine_name)) => {
+            install_fleet_prerequisites(&cluster, engine, FAST_SHUTDOWN_ENVOY_PROXY)?;
+            let mut command =
+                cluster.fleet_controller_command(CONTROLLER, engine_name, &controller, &kubeconfig);
             cluster.run(CONTROLLER, &mut command)?;
         }
     }
@@ -122,31 +123,35 @@ pub async fn run(test: Option<&str>, engine: Engine) -> Result<Judgement, Error>
     };
     let passed = output::tee(&mut command, &log)?;
     let controller_log = folder.join(engine.file("controller.log"));
-    keep(&cluster, CONTROLLER, &controller_log)?;
+    copy_log(&cluster, CONTROLLER, &controller_log)?;
     let audit = folder.join(engine.file("audit.log"));
-    keep(&cluster, "audit", &audit)?;
+    copy_log(&cluster, "audit", &audit)?;
     let mut unused = if test.is_none() && engine == Engine::Native {
         rights::unused(rights::CONTROLLER, &audit)?
     } else {
         BTreeSet::new()
     };
-    unused.retain(|right| !is_beyond_the_suite(right));
+    unused.retain(|permission| !may_be_unused(permission));
     Ok(Judgement { passed, log, controller_log, report, unused })
 }
 
 /// Installs the prerequisites of the engine's fleets, with `settings` as the class's EnvoyProxy. Does nothing in
 /// embedded mode.
-pub(crate) fn install_brief_fleets(cluster: &Cluster, engine: Engine, settings: &str) -> Result<(), Error> {
+pub(crate) fn install_fleet_prerequisites(
+    cluster: &Cluster,
+    engine: Engine,
+    settings: &str,
+) -> Result<(), Error> {
     let Some((name, _)) = engine.fleets() else { return Ok(()) };
     cluster.install_fleets()?;
-    cluster.apply(&brief_fleets(engine.class(), name)?)?;
+    cluster.apply(&fleet_class_manifests(engine.class(), name)?)?;
     cluster.wait(&["crd", "--all"], "condition=Established")?;
     cluster.apply(settings)
 }
 
 /// The EnvoyProxy CRD and a class for small pods that shut down quickly. The suite waits only ten seconds for a
 /// namespace to be deleted, and no external load balancer needs time to drain.
-fn brief_fleets(class: &str, controller: &str) -> Result<String, Error> {
+fn fleet_class_manifests(class: &str, controller: &str) -> Result<String, Error> {
     let definition = Module::envoy_gateway_crd("envoyproxies")?;
     let definition = fs::read_to_string(&definition).map_err(Error::file(&definition))?;
     Ok(format!(
@@ -163,7 +168,7 @@ spec:
 }
 
 /// The EnvoyProxy that the class refers to.
-const BRIEF: &str = "
+const FAST_SHUTDOWN_ENVOY_PROXY: &str = "
 apiVersion: gateway.envoyproxy.io/v1alpha1
 kind: EnvoyProxy
 metadata: {namespace: portcullis, name: brief}
@@ -173,20 +178,20 @@ spec:
 ";
 
 /// Whether the suite may leave a permission unused. `tests/cluster/controller/verbs.rs` uses them all.
-fn is_beyond_the_suite(right: &Permission) -> bool {
-    let Permission { verb, group, resource } = right;
+fn may_be_unused(permission: &Permission) -> bool {
+    let Permission { verb, group, resource } = permission;
     match &**verb {
         // Only used without streaming lists, or to confirm what a lagging watch reports.
         "list" | "get" => true,
         // These CRDs are not installed.
         "watch" | "update" if group == "gateway.envoyproxy.io" => true,
         // The profiles create no objects of these kinds.
-        "update" => BEYOND_PROFILES.contains(&&**resource),
+        "update" => UNTESTED_STATUS_RESOURCES.contains(&&**resource),
         _ => false,
     }
 }
 
-const BEYOND_PROFILES: [&str; 5] = [
+const UNTESTED_STATUS_RESOURCES: [&str; 5] = [
     "backendtlspolicies/status",
     "grpcroutes/status",
     "tcproutes/status",
@@ -195,9 +200,9 @@ const BEYOND_PROFILES: [&str; 5] = [
 ];
 
 /// Copies a log out of the cluster's directory, which is removed with the cluster.
-fn keep(cluster: &Cluster, log: &str, path: &Path) -> Result<(), Error> {
-    let Some(kept) = cluster.log(log) else { return Ok(()) };
-    fs::copy(kept, path).map(drop).map_err(Error::file(path))
+fn copy_log(cluster: &Cluster, log: &str, path: &Path) -> Result<(), Error> {
+    let Some(source) = cluster.log(log) else { return Ok(()) };
+    fs::copy(source, path).map(drop).map_err(Error::file(path))
 }
 
 fn common_flags(cluster: &Cluster, engine: Engine) -> Vec<String> {

@@ -19,7 +19,7 @@ use portcullis_testkit::workspace;
 
 use crate::{
     Cluster, Error,
-    cluster::start::{NODE, until},
+    cluster::start::{NODE, wait_for_object},
     control_plane, kubeconfig, programs,
 };
 
@@ -119,7 +119,7 @@ impl Cluster {
         let kind = GroupVersionKind::gvk("gateway.networking.k8s.io", "v1", "GatewayClass");
         let resource = ApiResource::from_gvk_with_plural(&kind, "gatewayclasses");
         let classes: Api<DynamicObject> = Api::all_with(self.client().await?, &resource);
-        self.ready(name, until(classes, class, is_accepted)).await
+        self.wait_until_ready(name, wait_for_object(classes, class, is_accepted)).await
     }
 }
 

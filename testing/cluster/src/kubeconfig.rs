@@ -7,8 +7,8 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use crate::Error;
 
 /// Writes a kubeconfig with a bearer token. It is self-contained, so that it can be copied.
-pub(crate) fn write(path: &Path, server: SocketAddr, authority: &Path, token: &str) -> Result<(), Error> {
-    let authority = STANDARD.encode(fs::read(authority).map_err(Error::file(authority))?);
+pub(crate) fn write(path: &Path, server: SocketAddr, ca: &Path, token: &str) -> Result<(), Error> {
+    let ca = STANDARD.encode(fs::read(ca).map_err(Error::file(ca))?);
     let text = format!(
         "apiVersion: v1
 kind: Config
@@ -17,7 +17,7 @@ clusters:
 - name: portcullis
   cluster:
     server: https://{server}
-    certificate-authority-data: {authority}
+    certificate-authority-data: {ca}
 users:
 - name: user
   user:

@@ -93,13 +93,13 @@ impl Network {
     /// The pods' IPv4 addresses.
     #[must_use]
     pub fn pods(self) -> Ipv4Net {
-        self.slice(Ipv4Addr::new(10, 244, 0, 0))
+        self.subnet_of(Ipv4Addr::new(10, 244, 0, 0))
     }
 
     /// The IPv4 Gateway address pool. Any of its addresses can be bound in the namespace and reached from the host.
     #[must_use]
     pub fn gateway_addresses(self) -> Ipv4Net {
-        self.slice(Ipv4Addr::new(10, 98, 0, 0))
+        self.subnet_of(Ipv4Addr::new(10, 98, 0, 0))
     }
 
     /// The part of the IPv4 Gateway address pool that is assigned to LoadBalancer Services.
@@ -132,8 +132,8 @@ impl Network {
 
     /// The processes in the namespace.
     pub(crate) fn processes(self) -> Result<Vec<i32>, Error> {
-        let shown = ip(&["netns", "pids", &self.name()])?;
-        Ok(shown.lines().filter_map(|line| line.trim().parse().ok()).collect())
+        let output = ip(&["netns", "pids", &self.name()])?;
+        Ok(output.lines().filter_map(|line| line.trim().parse().ok()).collect())
     }
 
     /// Whether the namespace is there.
@@ -210,15 +210,15 @@ impl Network {
     }
 
     /// This cluster's sixteenth of a /16.
-    fn slice(self, of: Ipv4Addr) -> Ipv4Net {
-        let network = Ipv4Addr::from_bits(of.to_bits() + (u32::from(self.number) << 12));
+    fn subnet_of(self, base: Ipv4Addr) -> Ipv4Net {
+        let network = Ipv4Addr::from_bits(base.to_bits() + (u32::from(self.number) << 12));
         Ipv4Net::new_assert(network, 20)
     }
 }
 
 fn names() -> Result<Vec<String>, Error> {
-    let shown = ip(&["netns", "list"])?;
-    Ok(shown.lines().filter_map(|line| line.split_whitespace().next().map(str::to_owned)).collect())
+    let output = ip(&["netns", "list"])?;
+    Ok(output.lines().filter_map(|line| line.split_whitespace().next().map(str::to_owned)).collect())
 }
 
 fn ip(arguments: &[&str]) -> Result<String, Error> {

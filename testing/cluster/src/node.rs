@@ -95,7 +95,7 @@ pub(crate) struct Node {
     images: Images,
     image_store: images::Store,
     /// The environment variables with the API server's address.
-    service: BTreeMap<String, String>,
+    api_server_env: BTreeMap<String, String>,
     host_mounts: Vec<Mount>,
     logs: Arc<Logs>,
     state: PathBuf,
@@ -127,7 +127,7 @@ pub async fn run(options: Options) -> Result<(), NodeError> {
     let images = Images::read(&options.images)?;
     let kubeconfig = Kubeconfig::read_from(&options.kubeconfig)?;
     let config = Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await?;
-    let service = service(&config.cluster_url);
+    let api_server_env = api_server_env(&config.cluster_url);
     let client = Client::try_from(config)?;
     let network = Network::open(&options.bridge, &options.pod_cidr).await?;
     let server = Server::bind(network.host).await?;
@@ -147,7 +147,7 @@ pub async fn run(options: Options) -> Result<(), NodeError> {
         cluster_dns: options.cluster_dns,
         images,
         image_store: images::Store::new(options.state.join("images")),
-        service,
+        api_server_env,
         host_mounts: launch::host_mounts().map_err(system("/proc/self/mountinfo"))?,
         logs: Arc::clone(&logs),
         state: options.state.clone(),
@@ -188,7 +188,7 @@ fn clean(state: &Path) -> io::Result<()> {
 
 /// The environment variables through which in-cluster clients find the API server. They hold the address that the
 /// node uses, because the `kubernetes` Service's ClusterIP works only with kube-proxy.
-fn service(api_server: &http::Uri) -> BTreeMap<String, String> {
+fn api_server_env(api_server: &http::Uri) -> BTreeMap<String, String> {
     let port = api_server.port_u16().unwrap_or(443);
     BTreeMap::from([
         (

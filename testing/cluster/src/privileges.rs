@@ -11,12 +11,12 @@ use crate::Error;
 /// In CI, if they cannot.
 #[must_use]
 pub fn is_possible() -> bool {
-    let lacking = match require() {
+    let reason = match require() {
         Ok(()) => return portcullis_golang::is_usable(),
         Err(error) => error.to_string(),
     };
-    assert!(env::var("CI").as_deref() != Ok("true"), "{lacking}");
-    eprintln!("skipped: {lacking}");
+    assert!(env::var("CI").as_deref() != Ok("true"), "{reason}");
+    eprintln!("skipped: {reason}");
     false
 }
 

@@ -22,12 +22,12 @@ pub(crate) struct ProcessId {
 
 impl ProcessId {
     /// This process.
-    pub(crate) fn own() -> Self {
-        Self::of(getpid().as_raw_nonzero().get())
+    pub(crate) fn current() -> Self {
+        Self::from_pid(getpid().as_raw_nonzero().get())
     }
 
     /// The process with this PID. If there is none, the result is never alive.
-    fn of(pid: i32) -> Self {
+    fn from_pid(pid: i32) -> Self {
         Self { pid, started: running_since(pid).unwrap_or_default() }
     }
 
@@ -70,12 +70,12 @@ impl Component {
         let errors = file.try_clone().map_err(Error::file(&log))?;
         command.stdin(Stdio::null()).stdout(file).stderr(errors).process_group(0);
         let child = command.spawn().map_err(|cause| programs::start_failure(command, cause))?;
-        let id = ProcessId::of(i32::try_from(child.id()).unwrap_or_default());
+        let id = ProcessId::from_pid(i32::try_from(child.id()).unwrap_or_default());
         Ok(Self { name: name.to_owned(), id, log, child: Some(child) })
     }
 
     /// A program that another process started.
-    pub(crate) const fn found(name: String, id: ProcessId, log: PathBuf) -> Self {
+    pub(crate) const fn attach(name: String, id: ProcessId, log: PathBuf) -> Self {
         Self { name, id, log, child: None }
     }
 
@@ -137,7 +137,7 @@ mod tests {
     /// A reused PID does not identify the recorded process.
     #[test]
     fn a_reused_pid_is_a_different_process() {
-        let own = ProcessId::own();
+        let own = ProcessId::current();
         assert!(own.is_alive());
         let earlier = ProcessId { started: own.started - 1, ..own };
         assert!(!earlier.is_alive());

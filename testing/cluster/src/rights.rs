@@ -34,12 +34,12 @@ impl fmt::Display for Permission {
 
 /// The permissions that a request needed. A server-side apply that creates an object needs `create` as well as
 /// `patch`.
-fn needed(event: AuditEvent) -> impl Iterator<Item = Permission> {
+fn required_permissions(event: AuditEvent) -> impl Iterator<Item = Permission> {
     let AuditEvent { verb, group, resource, code, .. } = event;
     let has_created = verb == "patch" && code == 201;
-    let right = Permission { verb, group, resource };
-    let create = has_created.then(|| Permission { verb: "create".to_owned(), ..right.clone() });
-    create.into_iter().chain([right])
+    let permission = Permission { verb, group, resource };
+    let create = has_created.then(|| Permission { verb: "create".to_owned(), ..permission.clone() });
+    create.into_iter().chain([permission])
 }
 
 /// Every permission that a manifest grants.
@@ -67,8 +67,9 @@ pub fn of_rule(rule: &PolicyRule) -> impl Iterator<Item = Permission> {
         let resources = resources.clone();
         groups.clone().into_iter().flat_map(move |group| {
             let verb = verb.clone();
-            let right = move |resource| Permission { verb: verb.clone(), group: group.clone(), resource };
-            resources.clone().into_iter().map(right)
+            let permission =
+                move |resource| Permission { verb: verb.clone(), group: group.clone(), resource };
+            resources.clone().into_iter().map(permission)
         })
     })
 }
@@ -79,6 +80,7 @@ pub fn of_rule(rule: &PolicyRule) -> impl Iterator<Item = Permission> {
 /// When the manifest or the log cannot be read.
 pub fn unused(manifest: &str, log: &Path) -> Result<BTreeSet<Permission>, Error> {
     let text = fs::read_to_string(log).map_err(Error::file(log))?;
-    let used: BTreeSet<Permission> = text.lines().filter_map(AuditEvent::read).flat_map(needed).collect();
+    let used: BTreeSet<Permission> =
+        text.lines().filter_map(AuditEvent::read).flat_map(required_permissions).collect();
     Ok(all(manifest)?.difference(&used).cloned().collect())
 }

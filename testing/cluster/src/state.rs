@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// The timeout for killed processes to exit.
-const GONE: Duration = Duration::from_secs(10);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A cluster's record: its resources and its owner.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -51,11 +51,11 @@ impl Record {
 /// # Errors
 /// When their folder cannot be read.
 pub fn names() -> Result<Vec<String>, Error> {
-    let all = clusters();
-    if !all.exists() {
+    let root = clusters_folder();
+    if !root.exists() {
         return Ok(Vec::new());
     }
-    let entries = fs::read_dir(&all).map_err(Error::file(&all))?.flatten();
+    let entries = fs::read_dir(&root).map_err(Error::file(&root))?.flatten();
     let folders = entries.filter(|entry| entry.path().is_dir());
     let mut names: Vec<String> = folders.filter_map(|entry| entry.file_name().into_string().ok()).collect();
     names.sort();
@@ -64,7 +64,7 @@ pub fn names() -> Result<Vec<String>, Error> {
 
 /// The folder of a cluster.
 pub(crate) fn folder(name: &str) -> PathBuf {
-    clusters().join(name)
+    clusters_folder().join(name)
 }
 
 /// Creates a cluster's directory, network and record, after a [`sweep`].
@@ -102,7 +102,7 @@ fn sweep_locked() -> Result<(), Error> {
         }
     }
     for network in Network::all()?.into_iter().filter(|network| !recorded.contains(&network.number())) {
-        end_processes(network)?;
+        kill_processes(network)?;
         network.remove()?;
     }
     Ok(())
@@ -116,10 +116,10 @@ pub(crate) fn read(name: &str) -> Option<Record> {
 /// Writes a cluster's record atomically.
 pub(crate) fn write(name: &str, record: &Record) -> Result<(), Error> {
     let path = folder(name).join(RECORD);
-    let fresh = path.with_extension("new");
+    let temporary = path.with_extension("new");
     let text = serde_json::to_vec_pretty(record).unwrap_or_default();
-    fs::write(&fresh, text).map_err(Error::file(&fresh))?;
-    fs::rename(&fresh, &path).map_err(Error::file(&path))
+    fs::write(&temporary, text).map_err(Error::file(&temporary))?;
+    fs::rename(&temporary, &path).map_err(Error::file(&path))
 }
 
 /// Kills a cluster's processes and removes its network and directory, if they exist. Mounts are private to the pods
@@ -137,7 +137,7 @@ fn remove_locked(name: &str) -> Result<(), Error> {
     if let Some(record) = read(name) {
         record.processes.values().for_each(ProcessId::kill);
         if record.network().exists()? {
-            end_processes(record.network())?;
+            kill_processes(record.network())?;
             record.network().remove()?;
         }
     }
@@ -148,14 +148,14 @@ fn remove_locked(name: &str) -> Result<(), Error> {
 }
 
 /// Kills every process in the network namespace, including the components' children. Pods die with the node.
-fn end_processes(network: Network) -> Result<(), Error> {
+fn kill_processes(network: Network) -> Result<(), Error> {
     let start = Instant::now();
     loop {
-        let left = network.processes()?;
-        if left.is_empty() || start.elapsed() > GONE {
+        let remaining = network.processes()?;
+        if remaining.is_empty() || start.elapsed() > EXIT_TIMEOUT {
             return Ok(());
         }
-        for pid in left.into_iter().filter_map(Pid::from_raw) {
+        for pid in remaining.into_iter().filter_map(Pid::from_raw) {
             // It may have exited just now, which is fine.
             let _ = kill_process(pid, Signal::KILL);
         }
@@ -165,15 +165,15 @@ fn end_processes(network: Network) -> Result<(), Error> {
 
 /// A lock that serialises creating and removing clusters among processes.
 fn lock() -> Result<File, Error> {
-    let all = clusters();
-    fs::create_dir_all(&all).map_err(Error::file(&all))?;
-    let path = all.join("lock");
+    let root = clusters_folder();
+    fs::create_dir_all(&root).map_err(Error::file(&root))?;
+    let path = root.join("lock");
     let file = File::create(&path).map_err(Error::file(&path))?;
     file.lock().map_err(Error::file(&path))?;
     Ok(file)
 }
 
-fn clusters() -> PathBuf {
+fn clusters_folder() -> PathBuf {
     portcullis_golang::cache_folder().join("clusters")
 }
 

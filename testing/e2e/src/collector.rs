@@ -54,14 +54,14 @@ impl Collector {
     pub fn replying(message: &[u8]) -> Collector {
         let reply =
             Bytes::from([&[0][..], &u32::try_from(message.len()).unwrap().to_be_bytes(), message].concat());
-        let (listener, collector, sender) = Collector::bound();
+        let (listener, collector, sender) = Collector::bind();
         thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
             runtime.expect("a runtime starts").block_on(async move {
                 listener.set_nonblocking(true).expect("the socket becomes non-blocking");
                 let listener = tokio::net::TcpListener::from_std(listener).expect("within a runtime");
                 while let Ok((stream, _)) = listener.accept().await {
-                    tokio::spawn(calls(stream, reply.clone(), sender.clone()));
+                    tokio::spawn(serve_grpc_connection(stream, reply.clone(), sender.clone()));
                 }
             });
         });
@@ -74,17 +74,17 @@ impl Collector {
     /// If loopback has no free port.
     #[must_use]
     pub fn http() -> Collector {
-        let (listener, collector, sender) = Collector::bound();
+        let (listener, collector, sender) = Collector::bind();
         thread::spawn(move || {
             while let Ok((stream, _)) = listener.accept() {
                 let sender = sender.clone();
-                thread::spawn(move || requests(stream, &sender));
+                thread::spawn(move || serve_http1_connection(stream, &sender));
             }
         });
         collector
     }
 
-    fn bound() -> (TcpListener, Collector, Sender<CollectedRequest>) {
+    fn bind() -> (TcpListener, Collector, Sender<CollectedRequest>) {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("loopback has free ports");
         let address = listener.local_addr().expect("a bound socket has an address");
         let (sender, received) = channel();
@@ -122,7 +122,11 @@ impl Collector {
 }
 
 /// Serves an HTTP/2 connection.
-async fn calls(stream: tokio::net::TcpStream, reply: Bytes, sender: Sender<CollectedRequest>) {
+async fn serve_grpc_connection(
+    stream: tokio::net::TcpStream,
+    reply: Bytes,
+    sender: Sender<CollectedRequest>,
+) {
     let Ok(mut connection) = h2::server::handshake(stream).await else { return };
     while let Some(Ok((request, respond))) = connection.accept().await {
         let (head, body) = request.into_parts();
@@ -131,12 +135,12 @@ async fn calls(stream: tokio::net::TcpStream, reply: Bytes, sender: Sender<Colle
             headers: lines(&head.headers),
             body: Vec::new(),
         };
-        tokio::spawn(call(received, body, respond, reply.clone(), sender.clone()));
+        tokio::spawn(serve_grpc_call(received, body, respond, reply.clone(), sender.clone()));
     }
 }
 
 /// Reports the request after each DATA frame, because a stream may never end.
-async fn call(
+async fn serve_grpc_call(
     mut received: CollectedRequest,
     mut body: RecvStream,
     mut respond: SendResponse<Bytes>,
@@ -164,7 +168,7 @@ fn lines(headers: &HeaderMap) -> String {
 }
 
 /// Serves an HTTP/1.1 connection.
-fn requests(stream: TcpStream, sender: &Sender<CollectedRequest>) {
+fn serve_http1_connection(stream: TcpStream, sender: &Sender<CollectedRequest>) {
     let Ok(mut writer) = stream.try_clone() else { return };
     let mut reader = BufReader::new(stream);
     while let Some(received) = request(&mut reader) {
@@ -185,7 +189,7 @@ fn request(reader: &mut impl BufRead) -> Option<CollectedRequest> {
     let head = head.to_ascii_lowercase();
     let length = head.lines().find_map(|line| line.strip_prefix("content-length:"));
     let body = match length {
-        Some(length) => exactly(reader, length.trim().parse().ok()?)?,
+        Some(length) => read_bytes(reader, length.trim().parse().ok()?)?,
         None if head.contains("transfer-encoding: chunked") => chunks(reader)?,
         None => Vec::new(),
     };
@@ -193,7 +197,7 @@ fn request(reader: &mut impl BufRead) -> Option<CollectedRequest> {
     Some(CollectedRequest { path: line.split(' ').nth(1)?.to_owned(), headers: headers.to_owned(), body })
 }
 
-fn exactly(reader: &mut impl BufRead, length: usize) -> Option<Vec<u8>> {
+fn read_bytes(reader: &mut impl BufRead, length: usize) -> Option<Vec<u8>> {
     let mut body = vec![0; length];
     reader.read_exact(&mut body).ok()?;
     Some(body)
@@ -206,8 +210,8 @@ fn chunks(reader: &mut impl BufRead) -> Option<Vec<u8>> {
         let mut line = String::new();
         reader.read_line(&mut line).ok()?;
         let length = usize::from_str_radix(line.trim(), 16).ok()?;
-        body.extend(exactly(reader, length)?);
-        exactly(reader, 2)?; // CRLF
+        body.extend(read_bytes(reader, length)?);
+        read_bytes(reader, 2)?; // CRLF
         if length == 0 {
             return Some(body);
         }

@@ -12,8 +12,8 @@ use crate::{Portcullis, files, http, ports};
 /// An EnvoyProxy's reference to the Backend `collector`.
 pub const COLLECTOR: &str = "backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: collector}]";
 
-/// The manifests of the Gateway and its backend `app`. Requests for `/x` reach it; those for `/shop.Refused` do
-/// not.
+/// The manifests of the Gateway and its backend `app`, with `settings` as the EnvoyProxy's spec. Requests for `/x`
+/// reach the backend; those for `/shop.Refused` do not.
 #[must_use]
 pub fn resources(settings: &str, port: u16) -> String {
     include_str!("governed/resources.yaml")
@@ -21,7 +21,8 @@ pub fn resources(settings: &str, port: u16) -> String {
         .replace("LISTENED_AT", &port.to_string())
 }
 
-/// EnvoyProxy settings that send traces to the collector.
+/// EnvoyProxy settings that send traces to the collector. `provider` and `rest` are YAML fields, added to
+/// `tracing.provider` and to `tracing`.
 #[must_use]
 pub fn tracing(provider: &str, rest: &str) -> String {
     format!("{{telemetry: {{tracing: {{provider: {{{COLLECTOR}, {provider}}}, {rest}}}}}}}")

@@ -13,7 +13,7 @@ use portcullis_resolve::{Engine, resolve};
 use portcullis_store::{Change, Store};
 use portcullis_wire::{ModelAssembler, NativeTranslator};
 
-static VALID: LazyLock<Vec<(ResourceType, ReceivedResource)>> = LazyLock::new(|| {
+static VALID_RESOURCES: LazyLock<Vec<(ResourceType, ReceivedResource)>> = LazyLock::new(|| {
     let files = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples/quickstart");
     let mut store = Store::new();
     store.apply(portcullis_files::load(&[files]).objects.into_iter().map(Change::Put));
@@ -24,14 +24,14 @@ static VALID: LazyLock<Vec<(ResourceType, ReceivedResource)>> = LazyLock::new(||
 });
 
 pub(crate) fn run(bytes: &[u8]) {
-    let [which, how, place, rest @ ..] = bytes else { return };
-    let (kind, mut changed) = VALID[usize::from(*which) % VALID.len()].clone();
+    let [resource_index, mode, offset, rest @ ..] = bytes else { return };
+    let (kind, mut changed) = VALID_RESOURCES[usize::from(*resource_index) % VALID_RESOURCES.len()].clone();
     let length = changed.body.len();
-    let from = usize::from(*place) * length / 256;
-    let replaced = if how % 2 == 1 { from..length.min(from + rest.len()) } else { 0..length };
+    let from = usize::from(*offset) * length / 256;
+    let replaced = if mode % 2 == 1 { from..length.min(from + rest.len()) } else { 0..length };
     changed.body.splice(replaced, rest.iter().copied());
     let mut assembly = ModelAssembler::new();
-    for (kind, valid) in &*VALID {
+    for (kind, valid) in &*VALID_RESOURCES {
         assert_eq!(assembly.apply(*kind, vec![valid.clone()], &[]), []);
     }
     let before = assembly.model().expect("the quick start gives a complete model");

@@ -6,28 +6,28 @@
 use portcullis_proxy::{ClientHello, ClientHelloReader, NoClientHello};
 use rustls::server::Acceptor;
 
-type Read = Result<ClientHello, NoClientHello>;
+type ReadResult = Result<ClientHello, NoClientHello>;
 
 /// The largest handshake message that rustls accepts.
-const MESSAGE: usize = 0xffff;
+const MAX_MESSAGE_BYTES: usize = 0xffff;
 
 pub(crate) fn run(input: &[u8]) {
     let [a, b, input @ ..] = input else { return };
     let whole = ClientHelloReader::default().read(input);
     let cuts = [usize::from(*a), usize::from(*a) + usize::from(*b) * 8];
-    assert_eq!(grown(input, cuts), whole);
+    assert_eq!(read_in_pieces(input, cuts), whole);
     if let Some(name) = name_for_rustls(input) {
         assert_eq!(whole, Ok(ClientHello::Whole(name)));
     }
 }
 
 /// The result when the input arrives in pieces that end at `cuts`.
-fn grown(input: &[u8], cuts: [usize; 2]) -> Read {
+fn read_in_pieces(input: &[u8], cuts: [usize; 2]) -> ReadResult {
     let mut reader = ClientHelloReader::default();
     for cut in cuts {
         match reader.read(input.get(..cut).unwrap_or(input)) {
             Ok(ClientHello::Part) => {}
-            known => return known,
+            result => return result,
         }
     }
     reader.read(input)
@@ -36,9 +36,9 @@ fn grown(input: &[u8], cuts: [usize; 2]) -> Read {
 /// The SNI, if rustls accepts the ClientHello.
 fn name_for_rustls(input: &[u8]) -> Option<Option<String>> {
     let mut acceptor = Acceptor::default();
-    let mut left = input.get(..MESSAGE).unwrap_or(input);
-    while !left.is_empty() {
-        acceptor.read_tls(&mut left).ok()?;
+    let mut remaining = input.get(..MAX_MESSAGE_BYTES).unwrap_or(input);
+    while !remaining.is_empty() {
+        acceptor.read_tls(&mut remaining).ok()?;
         if let Some(accepted) = acceptor.accept().ok()? {
             return Some(accepted.client_hello().server_name().map(str::to_owned));
         }

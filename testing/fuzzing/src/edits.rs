@@ -31,7 +31,7 @@ pub(crate) fn run(input: &[u8]) {
         edits.push(Edit { subject: usize::from(*subject), picks: picks.to_vec() });
         left = rest;
     }
-    if let Err(difference) = agreement::follow(&Engine::native_from_files(), &edits, |_, _| ()) {
+    if let Err(difference) = agreement::check_edits(&Engine::native_from_files(), &edits, |_, _| ()) {
         panic!("{difference}");
     }
 }

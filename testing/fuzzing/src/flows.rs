@@ -22,16 +22,16 @@ struct Model {
 }
 
 impl Model {
-    fn place(&self, client: u8) -> Option<usize> {
-        self.flows.iter().position(|(of, _)| *of == client)
+    fn index_of(&self, client: u8) -> Option<usize> {
+        self.flows.iter().position(|(owner, _)| *owner == client)
     }
 
     /// Makes room for a client's new flow and returns the evicted flow, if any.
-    fn begin(&mut self, client: u8, limit: usize) -> Result<Option<usize>, FlowsFull> {
-        let evicted = match self.place(client) {
+    fn make_room(&mut self, client: u8, limit: usize) -> Result<Option<usize>, FlowsFull> {
+        let evicted = match self.index_of(client) {
             None if self.flows.len() < limit => return Ok(None),
             None => self.flows.iter().position(|(_, flow)| !flow.has_response.get()).ok_or(FlowsFull)?,
-            Some(own) => own,
+            Some(existing) => existing,
         };
         Ok(Some(self.flows.remove(evicted).1.number))
     }
@@ -47,10 +47,10 @@ pub(crate) fn run(input: &[u8]) {
         match event & 3 {
             0 | 1 => {
                 let make = || Rc::new(Flow { number: created.len(), has_response: Cell::new(false) });
-                let ours = table.begin(client, make, |flow| flow.has_response.get());
-                let evicted = ours.as_ref().map(|began| began.displaced.as_ref().map(|flow| flow.number));
-                assert_eq!(evicted.map_err(|full| *full), model.begin(client, limit));
-                if let Ok(began) = ours {
+                let result = table.begin(client, make, |flow| flow.has_response.get());
+                let evicted = result.as_ref().map(|began| began.displaced.as_ref().map(|flow| flow.number));
+                assert_eq!(evicted.map_err(|full| *full), model.make_room(client, limit));
+                if let Ok(began) = result {
                     model.flows.push((client, Rc::clone(&began.flow)));
                     created.push((client, began.flow));
                 }
@@ -59,23 +59,25 @@ pub(crate) fn run(input: &[u8]) {
             // Remove the client's latest flow, or an earlier one that was already evicted.
             _ => {
                 let back = usize::from(event >> 2 & 3);
-                let Some((_, flow)) = created.iter().rev().filter(|(of, _)| *of == client).nth(back) else {
+                let Some((_, flow)) = created.iter().rev().filter(|(owner, _)| *owner == client).nth(back)
+                else {
                     continue;
                 };
-                let position = model.place(client).filter(|place| Rc::ptr_eq(&model.flows[*place].1, flow));
-                assert_eq!(table.end(&client, |known| Rc::ptr_eq(known, flow)), position.is_some());
-                position.map(|place| model.flows.remove(place));
+                let position =
+                    model.index_of(client).filter(|index| Rc::ptr_eq(&model.flows[*index].1, flow));
+                assert_eq!(table.end(&client, |stored| Rc::ptr_eq(stored, flow)), position.is_some());
+                position.map(|index| model.flows.remove(index));
             }
         }
-        agree(&table, &model, limit);
+        assert_agreement(&table, &model, limit);
     }
 }
 
-fn agree(table: &FlowTable<u8, Rc<Flow>>, model: &Model, limit: usize) {
+fn assert_agreement(table: &FlowTable<u8, Rc<Flow>>, model: &Model, limit: usize) {
     assert!(table.len() <= limit);
     assert_eq!(table.len(), model.flows.len());
     assert_eq!(table.iter().count(), table.len());
     for (client, flow) in &model.flows {
-        assert!(table.get(client).is_some_and(|known| Rc::ptr_eq(known, flow)));
+        assert!(table.get(client).is_some_and(|stored| Rc::ptr_eq(stored, flow)));
     }
 }

@@ -5,7 +5,7 @@
 
 use portcullis_proxy::{Http3Part, http3_head, http3_parts, http3_trailers};
 
-use crate::multiplexed::is_one_request;
+use crate::multiplexed::assert_serializes_to_one_request;
 
 pub(crate) fn run(input: &[u8]) {
     let Some((piece, stream)) = input.split_first() else { return };
@@ -19,7 +19,7 @@ pub(crate) fn run(input: &[u8]) {
     assert_eq!(parts.first(), Some(&Http3Part::Fields(head.clone())), "a body before the head");
     for ended in [false, true] {
         if let Some(head) = http3_head(head, ended) {
-            is_one_request(ended, head);
+            assert_serializes_to_one_request(ended, head);
         }
     }
     if let Some(trailers) = sections.next().and_then(|section| http3_trailers(section)) {

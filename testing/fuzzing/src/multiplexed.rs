@@ -9,7 +9,7 @@ use portcullis_http1::{
     RequestParser, ResponseHead, ResponseParser, TargetForm, Version, write_request, write_response,
 };
 
-/// The flags in the first byte.
+/// The flags in the first byte. Bits 3 to 5 say whether `:scheme`, `:authority` and `:path` are present.
 struct Flags(u8);
 
 impl Flags {
@@ -50,7 +50,7 @@ pub(crate) fn run(input: &[u8]) {
     if flags.is_response() {
         response(&flags, values);
     } else if let Ok(head) = request(&flags, &mut values) {
-        is_one_request(flags.ended(), head);
+        assert_serializes_to_one_request(flags.ended(), head);
     }
 }
 
@@ -78,39 +78,39 @@ fn request(flags: &Flags, values: &mut Values<'_>) -> Result<RequestHead, HeadEr
 }
 
 /// Checks an accepted request. `ended` means that no body follows the head.
-pub(crate) fn is_one_request(ended: bool, mut head: RequestHead) {
+pub(crate) fn assert_serializes_to_one_request(ended: bool, mut head: RequestHead) {
     assert!(!ended || head.framing() == Framing::None, "a body after the end");
     head.strip_hop_by_hop();
     let connection =
         if head.upgrade().is_some() { ConnectionField::Upgrade } else { ConnectionField::Absent };
     let mut out = Vec::new();
     write_request(&mut out, &head, head.framing(), connection, b"");
-    let mut again = RequestHead::new();
+    let mut reparsed = RequestHead::new();
     let limits = HeadLimits { block: usize::MAX, fields: usize::MAX };
-    let parsed = RequestParser::new(limits).parse(&out, &mut again);
+    let parsed = RequestParser::new(limits).parse(&out, &mut reparsed);
     assert_eq!(parsed, Ok(Some(out.len())), "{}", out.escape_ascii());
-    assert_eq!(again.method_name(), head.method_name());
-    assert_eq!((again.authority(), again.form()), (head.authority(), head.form()));
-    assert_eq!((again.path(), again.query()), (head.path(), head.query()));
+    assert_eq!(reparsed.method_name(), head.method_name());
+    assert_eq!((reparsed.authority(), reparsed.form()), (head.authority(), head.form()));
+    assert_eq!((reparsed.path(), reparsed.query()), (head.path(), head.query()));
     let implies_body = matches!(head.method(), Method::Post | Method::Put | Method::Patch)
         || head.fields.get(b"content-length").is_some();
     let framing = if ended && implies_body { Framing::Length(0) } else { head.framing() };
-    assert_eq!((again.framing(), again.upgrade()), (framing, head.upgrade()));
+    assert_eq!((reparsed.framing(), reparsed.upgrade()), (framing, head.upgrade()));
     for (name, value, _) in head.fields.iter().filter(|(name, ..)| *name != b"content-length") {
-        assert!(again.fields.get_all(name).any(|there| there == value), "{}", name.escape_ascii());
+        assert!(reparsed.fields.get_all(name).any(|found| found == value), "{}", name.escape_ascii());
     }
-    reads_the_same_to_httparse(&out, &head);
+    assert_httparse_agrees(&out, &head);
 }
 
-fn reads_the_same_to_httparse(out: &[u8], head: &RequestHead) {
+fn assert_httparse_agrees(out: &[u8], head: &RequestHead) {
     let mut fields = [httparse::EMPTY_HEADER; 300];
-    let mut other = httparse::Request::new(&mut fields);
-    assert_eq!(other.parse(out), Ok(httparse::Status::Complete(out.len())), "{}", out.escape_ascii());
-    assert_eq!(other.method.map(str::as_bytes), Some(head.method_name()));
-    let lengths = other.headers.iter().filter(|field| field.name.eq_ignore_ascii_case("content-length"));
+    let mut reference = httparse::Request::new(&mut fields);
+    assert_eq!(reference.parse(out), Ok(httparse::Status::Complete(out.len())), "{}", out.escape_ascii());
+    assert_eq!(reference.method.map(str::as_bytes), Some(head.method_name()));
+    let lengths = reference.headers.iter().filter(|field| field.name.eq_ignore_ascii_case("content-length"));
     assert!(lengths.count() <= 1);
     if head.form() == TargetForm::Origin {
-        let target = other.path.unwrap_or_default().as_bytes();
+        let target = reference.path.unwrap_or_default().as_bytes();
         assert!(target.starts_with(head.path()), "{}", out.escape_ascii());
     }
 }
@@ -133,7 +133,7 @@ fn response(flags: &Flags, mut values: Values<'_>) {
         }
     }
     if head.finish_multiplexed(flags.ended(), method).is_ok() {
-        is_one_response(head, method);
+        assert_serializes_to_one_response(head, method);
     }
 }
 
@@ -147,14 +147,19 @@ fn is_h2_field(name: &[u8], value: &[u8]) -> bool {
     !name.is_empty() && name.iter().all(token) && value.iter().all(content) && !CONNECTION.contains(&name)
 }
 
-fn is_one_response(mut head: ResponseHead, method: Method) {
+fn assert_serializes_to_one_response(mut head: ResponseHead, method: Method) {
     head.strip_hop_by_hop();
     let mut out = Vec::new();
     write_response(&mut out, &head, head.framing(), ConnectionField::Absent, b"");
-    let mut again = ResponseHead::new();
+    let mut reparsed = ResponseHead::new();
     let exchange = Exchange { method, ..Exchange::default() };
     let limits = HeadLimits { block: usize::MAX, fields: usize::MAX };
-    let parsed = ResponseParser::new(limits).parse(&out, exchange, &mut again);
+    let parsed = ResponseParser::new(limits).parse(&out, exchange, &mut reparsed);
     assert_eq!(parsed, Ok(Some(out.len())), "{}", out.escape_ascii());
-    assert_eq!((again.status(), again.framing()), (head.status(), head.framing()), "{}", out.escape_ascii());
+    assert_eq!(
+        (reparsed.status(), reparsed.framing()),
+        (head.status(), head.framing()),
+        "{}",
+        out.escape_ascii()
+    );
 }

@@ -26,21 +26,21 @@ const PADDING_BYTES: usize = 64 * 1024;
 /// The input, padded with a fixed pseudo-random sequence (xorshift64).
 fn padded(input: &[u8]) -> Vec<u8> {
     let mut state = 0x9e37_79b9_7f4a_7c15_u64;
-    let more = std::iter::repeat_with(|| {
+    let padding = std::iter::repeat_with(|| {
         state ^= state << 13;
         state ^= state >> 7;
         state ^= state << 17;
         state.to_le_bytes()
     });
-    input.iter().copied().chain(more.flatten().take(PADDING_BYTES)).collect()
+    input.iter().copied().chain(padding.flatten().take(PADDING_BYTES)).collect()
 }
 
 pub(crate) fn run(input: &[u8]) {
     let rng = TestRng::from_seed(RngAlgorithm::PassThrough, &padded(input));
     let mut runner = TestRunner::new_with_rng(Config::default(), rng);
     let strategy = (generate::arb_routes(8), vec(generate::arb_request(), 1..8));
-    let Ok(made) = strategy.new_tree(&mut runner) else { return };
-    let (routes, requests) = made.current();
+    let Ok(tree) = strategy.new_tree(&mut runner) else { return };
+    let (routes, requests) = tree.current();
     let table = build::table(&build::listener_of("web", ListenerProtocol::Http, "", routes));
     for request in &requests {
         agreement::assert_agreement(&table, request);

@@ -13,7 +13,7 @@ fn read(name: &Path, bytes: &[u8]) {
     let loaded = portcullis_files::read(name, bytes);
     let lines = bytes.iter().filter(|byte| matches!(byte, b'\n' | b'\r')).count() + 1;
     for diagnostic in &loaded.diagnostics {
-        let position = diagnostic.position.as_ref().expect("every finding in a file has a place");
+        let position = diagnostic.position.as_ref().expect("every diagnostic of a file has a position");
         assert!(position.line >= 1 && position.line as usize <= lines + 1, "{diagnostic} at {position}");
         assert!(position.column >= 1, "{diagnostic} at {position}");
     }

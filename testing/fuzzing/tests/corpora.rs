@@ -1,4 +1,4 @@
-//! The corpora of all fuzz targets, given to them once.
+//! Replays the corpus of every fuzz target as a regression test.
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
 
 use std::collections::BTreeSet;
@@ -16,7 +16,7 @@ fn names(folder: &str) -> BTreeSet<String> {
     entries.map(|entry| entry.unwrap().path().file_stem().unwrap().to_string_lossy().into_owned()).collect()
 }
 
-/// A target without a program is never fuzzed, and one without a corpus begins with nothing.
+/// A target without a binary is never fuzzed, and one without a corpus has no seeds.
 #[test]
 fn every_target_has_a_program_and_a_corpus() {
     let targets: BTreeSet<String> = TARGETS.iter().map(|target| target.name.to_owned()).collect();
@@ -25,7 +25,7 @@ fn every_target_has_a_program_and_a_corpus() {
 }
 
 #[test]
-fn nothing_in_the_corpora_breaks_a_promise() {
+fn no_corpus_input_violates_an_invariant() {
     for target in TARGETS {
         let mut inputs: Vec<PathBuf> = fs::read_dir(fuzz().join("corpora").join(target.name))
             .unwrap()
@@ -36,7 +36,7 @@ fn nothing_in_the_corpora_breaks_a_promise() {
         for path in inputs {
             let input = fs::read(&path).unwrap();
             if std::panic::catch_unwind(|| (target.body)(&input)).is_err() {
-                panic!("{} does not take {}", target.name, path.display());
+                panic!("{} panics on {}", target.name, path.display());
             }
         }
     }

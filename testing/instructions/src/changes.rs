@@ -18,30 +18,32 @@ const PORT: usize = 20_000;
 /// Builds an object from its number and generation.
 type Make<'m> = &'m dyn Fn(usize, usize) -> Outcome<Object>;
 
-pub(crate) fn of_routes(layout: Layout, size: usize) -> Outcome {
+pub(crate) fn measure_routes(layout: Layout, size: usize) -> Outcome {
     let route = |number, generation| objects::route(layout, number, generation);
     let slice = |number, generation| objects::slice(number, PORT + generation);
-    let (services, among) = if layout == Layout::Hosts { (size, "a host each") } else { (1, "one host") };
+    let (services, layout_name) =
+        if layout == Layout::Hosts { (size, "a host each") } else { (1, "one host") };
     let mut all = (0..size).map(|number| route(number, 1)).collect::<Outcome<Vec<_>>>()?;
     for number in 0..services {
         all.extend([objects::service(number)?, slice(number, 1)?]);
     }
-    let (edited, turned, moved) = (edits(size, &route)?, turnover(size, &route)?, edits(services, &slice)?);
+    let (edited, removed_and_added, endpoint_edits) =
+        (edits(size, &route)?, removals_and_additions(size, &route)?, edits(services, &slice)?);
     let mut product = Product::start(all, None)?;
-    let lookups = lookups::Lookups::of(product.model(), layout, size)?;
+    let lookups = lookups::Lookups::new(product.model(), layout, size)?;
     counter::begin()?;
-    lookups.count(&format!("lookup, {among}"))?;
+    lookups.count(&format!("lookup, {layout_name}"))?;
     if size > 1 {
-        product.count(&format!("route edited, {among}"), edited)?;
-        product.count(&format!("route removed or added, {among}"), turned)?;
+        product.count(&format!("route edited, {layout_name}"), edited)?;
+        product.count(&format!("route removed or added, {layout_name}"), removed_and_added)?;
     }
     if services > 1 {
-        product.count("endpoint of a Service replaced", moved)?;
+        product.count("endpoint of a Service replaced", endpoint_edits)?;
     }
-    end()
+    exit_now()
 }
 
-pub(crate) fn of_sets(size: usize) -> Outcome {
+pub(crate) fn measure_listener_sets(size: usize) -> Outcome {
     let (reserved, port) = listen()?;
     let route = |number, generation| objects::route(Layout::Sets, number, generation);
     let set = |number, generation| objects::set(port, number, generation);
@@ -49,19 +51,23 @@ pub(crate) fn of_sets(size: usize) -> Outcome {
     for number in 0..size {
         all.extend([set(number, 1)?, objects::secret(number)?, route(number, 1)?]);
     }
-    let (edited, turned, routed) = (edits(size, &set)?, turnover(size, &set)?, edits(size, &route)?);
+    let (edited, removed_and_added, route_edits) =
+        (edits(size, &set)?, removals_and_additions(size, &set)?, edits(size, &route)?);
     let mut product = Product::start(all, Some(reserved))?;
     let listeners = product.model().ports.values().flat_map(|port| &port.listeners);
-    ensure(listeners.filter_map(|one| one.protocol.tls()).count() == size, "not all sets are served")?;
+    ensure(
+        listeners.filter_map(|listener| listener.protocol.tls()).count() == size,
+        "not all sets are served",
+    )?;
     counter::begin()?;
     product.count("ListenerSet edited", edited)?;
-    product.count("ListenerSet removed or added", turned)?;
-    product.count("ListenerSet's route edited", routed)?;
-    end()
+    product.count("ListenerSet removed or added", removed_and_added)?;
+    product.count("ListenerSet's route edited", route_edits)?;
+    exit_now()
 }
 
 /// Exits without running destructors, which under callgrind take longer than the measured work.
-fn end() -> ! {
+fn exit_now() -> ! {
     std::process::exit(0)
 }
 
@@ -70,7 +76,7 @@ fn edits(size: usize, make: Make<'_>) -> Outcome<Vec<Change>> {
 }
 
 /// Removes objects and adds them again.
-fn turnover(size: usize, make: Make<'_>) -> Outcome<Vec<Change>> {
+fn removals_and_additions(size: usize, make: Make<'_>) -> Outcome<Vec<Change>> {
     let mut changes = Vec::new();
     for step in 1..=TIMES / 2 {
         let object = make(step * STRIDE % size, 1)?;

@@ -21,13 +21,13 @@ pub(crate) fn run() -> Outcome {
 }
 
 /// Consecutive copies of a message, because the cost of copying and comparing bytes depends on their alignment.
-fn placed(message: &[u8]) -> Vec<u8> {
+fn repeated(message: &[u8]) -> Vec<u8> {
     message.repeat(TIMES)
 }
 
 fn requests() -> Outcome {
     let request = wire::request("/articles/2026/a-long-title?page=2");
-    let all = placed(&request);
+    let all = repeated(&request);
     let mut inputs = all.chunks(request.len()).cycle();
     let (mut parser, mut head, mut out) = (RequestParser::default(), RequestHead::new(), Vec::new());
     repeat("request head: parse", TIMES, || {
@@ -44,7 +44,7 @@ fn requests() -> Outcome {
 }
 
 fn responses() -> Outcome {
-    let all = placed(RESPONSE);
+    let all = repeated(RESPONSE);
     let mut inputs = all.chunks(RESPONSE.len()).cycle();
     let (mut parser, mut head, mut out) = (ResponseParser::default(), ResponseHead::new(), Vec::new());
     repeat("response head: parse", TIMES, || {

@@ -38,6 +38,6 @@ pub(crate) fn repeat(name: &str, times: usize, mut work: impl FnMut() -> Outcome
 }
 
 /// Fails the measurement if the work did not have the expected result.
-pub(crate) fn ensure(holds: bool, otherwise: &str) -> Outcome {
-    if holds { Ok(()) } else { Err(otherwise.into()) }
+pub(crate) fn ensure(holds: bool, message: &str) -> Outcome {
+    if holds { Ok(()) } else { Err(message.into()) }
 }

@@ -21,7 +21,7 @@ pub(crate) struct Lookups {
 }
 
 impl Lookups {
-    pub(crate) fn of(model: &Model, layout: Layout, size: usize) -> Outcome<Lookups> {
+    pub(crate) fn new(model: &Model, layout: Layout, size: usize) -> Outcome<Lookups> {
         let port = model.ports.values().next().ok_or("nothing is served")?;
         // Copy the routes. If the tables shared them with the model, the proxy would not pay for dropping them.
         let mut port = Port::clone(port);

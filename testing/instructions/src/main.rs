@@ -28,9 +28,9 @@ fn main() -> Outcome {
     match scenario.as_str() {
         "codec" => codec::run(),
         "requests" => requests::run(),
-        "paths" => changes::of_routes(Layout::Paths, size),
-        "hosts" => changes::of_routes(Layout::Hosts, size),
-        "sets" => changes::of_sets(size),
+        "paths" => changes::measure_routes(Layout::Paths, size),
+        "hosts" => changes::measure_routes(Layout::Hosts, size),
+        "sets" => changes::measure_listener_sets(size),
         other => Err(format!("there is no scenario {other}").into()),
     }
 }

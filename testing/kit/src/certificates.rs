@@ -193,7 +193,7 @@ impl CertAndKey {
 /// A certificate authority. [`TestCa::default`] generates a new root.
 pub struct TestCa {
     issuer: Issuer<'static, KeyPair>,
-    own: CertAndKey,
+    identity: CertAndKey,
     /// The PEM certificates appended to each one that it issues. Empty for a root.
     intermediates: String,
     roots: Arc<RootCertStore>,
@@ -209,20 +209,20 @@ impl TestCa {
     /// A root with this self-signed certificate, which need not be a valid CA certificate.
     #[must_use]
     pub fn root(certificate: CertificateBuilder) -> Self {
-        let own = certificate.self_signed();
+        let identity = certificate.self_signed();
         let mut roots = RootCertStore::empty();
-        roots.add(own.der.clone()).expect("a valid root");
-        let issuer = Issuer::new(certificate.params, own.key_pair());
-        Self { issuer, own, intermediates: String::new(), roots: Arc::new(roots) }
+        roots.add(identity.der.clone()).expect("a valid root");
+        let issuer = Issuer::new(certificate.params, identity.key_pair());
+        Self { issuer, identity, intermediates: String::new(), roots: Arc::new(roots) }
     }
 
     /// An intermediate CA signed by this one.
     #[must_use]
     pub fn intermediate(&self) -> Self {
         let certificate = CertificateBuilder::new(&[]).common_name("Test Intermediate CA").ca();
-        let own = certificate.signed_by(self);
-        let issuer = Issuer::new(certificate.params, own.key_pair());
-        Self { issuer, intermediates: own.certificate.clone(), own, roots: self.roots() }
+        let identity = certificate.signed_by(self);
+        let issuer = Issuer::new(certificate.params, identity.key_pair());
+        Self { issuer, intermediates: identity.certificate.clone(), identity, roots: self.roots() }
     }
 
     /// Issues a certificate with a P-256 key for these names.
@@ -240,13 +240,13 @@ impl TestCa {
     /// The CA's own certificate and key.
     #[must_use]
     pub fn certificate(&self) -> &CertAndKey {
-        &self.own
+        &self.identity
     }
 
     /// The CA's own certificate, in PEM.
     #[must_use]
     pub fn pem(&self) -> String {
-        self.own.certificate.clone()
+        self.identity.certificate.clone()
     }
 
     /// A trust store that holds only this CA's root.

@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::sync::Mutex;
 
 /// The range lies below the ephemeral ports, so that no bind to port 0 takes a port before its test binds it.
-const FIRST: u16 = 20_100;
+const FIRST_PORT: u16 = 20_100;
 const BLOCKS: u16 = 200;
 const BLOCK_SIZE: u16 = 20;
 
@@ -27,8 +27,8 @@ pub fn free() -> u16 {
             return port;
         }
         // A random start avoids the block of the test that just ended, whose connections may still be closing.
-        let start = ephemeral() % BLOCKS;
-        let mut blocks = (0..BLOCKS).map(|step| FIRST + (start + step) % BLOCKS * BLOCK_SIZE);
+        let start = ephemeral_port() % BLOCKS;
+        let mut blocks = (0..BLOCKS).map(|step| FIRST_PORT + (start + step) % BLOCKS * BLOCK_SIZE);
         let (first, lock) =
             blocks.find_map(|first| Some((first, lock(first)?))).expect("an unreserved block");
         reserved.unused = first..first + BLOCK_SIZE;
@@ -48,7 +48,7 @@ fn is_free(port: u16) -> bool {
     TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok()
 }
 
-fn ephemeral() -> u16 {
+fn ephemeral_port() -> u16 {
     let socket = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("loopback has free ports");
     socket.local_addr().expect("a bound socket has an address").port()
 }
@@ -57,7 +57,7 @@ fn ephemeral() -> u16 {
 #[must_use]
 pub fn free_offset(ports: &[u16]) -> u16 {
     (0..200)
-        .map(|_| ephemeral() / 2 + 8_000)
+        .map(|_| ephemeral_port() / 2 + 8_000)
         .find(|offset| ports.iter().all(|port| port.checked_add(*offset).is_some_and(is_free)))
         .expect("some offset is free")
 }
@@ -69,7 +69,7 @@ mod tests {
     #[test]
     fn a_port_stays_reserved_after_it_is_returned() {
         let port = free();
-        assert!(lock(port - (port - FIRST) % BLOCK_SIZE).is_none());
+        assert!(lock(port - (port - FIRST_PORT) % BLOCK_SIZE).is_none());
         assert!((0..3 * BLOCK_SIZE).all(|_| free() != port));
     }
 }

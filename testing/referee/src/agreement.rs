@@ -1,4 +1,5 @@
-//! Compares the admission results of portcullis-api with the reference verdicts.
+//! Compares the admission results of portcullis-api with the verdicts of the referee: the API server's own
+//! validation code.
 
 use std::collections::BTreeMap;
 
@@ -36,17 +37,29 @@ fn disagreements(object: Value, verdict: &Verdict) -> Vec<String> {
         .partition(|diagnostic| diagnostic.is_error() && diagnostic.rule != &UNKNOWN_FIELD_IN_PROTECTION);
     let mut found = Vec::new();
     if verdict.allowed != errors.is_empty() {
-        found.push(format!("verdict {} | {:?} but {}", verdict.allowed, verdict.causes, listed(&errors)));
+        found.push(format!(
+            "verdict {} | {:?} but {}",
+            verdict.allowed,
+            verdict.causes,
+            join_diagnostics(&errors)
+        ));
     }
     for cause in &verdict.causes {
         if !errors.iter().any(|error| is_within(&error.path.to_string(), &cause.path)) {
-            found.push(format!("cause not found: {} | {cause:?} but {}", kind_of(cause), listed(&errors)));
+            found.push(format!(
+                "cause not found: {} | {cause:?} but {}",
+                kind_of(cause),
+                join_diagnostics(&errors)
+            ));
         }
     }
     for error in &errors {
         let path = error.path.to_string();
         if !verdict.causes.iter().any(|cause| is_within(&path, &cause.path)) {
-            found.push(format!("invented: {} | {error} but {:?}", error.rule.code, verdict.causes));
+            found.push(format!(
+                "not reported by the referee: {} | {error} but {:?}",
+                error.rule.code, verdict.causes
+            ));
         }
     }
     found.extend(unknown_fields(&notes, verdict));
@@ -79,10 +92,12 @@ fn compare_with_any_release(current: &Admitted, any: &Admitted) -> Option<String
         |admitted: &Admitted| admitted.object.as_ref().map(|object| serialised(object)["spec"].clone());
     if current.object.is_some() {
         return (spec(current) != spec(any))
-            .then(|| format!("read otherwise by admit | {:?}", any.diagnostics));
+            .then(|| format!("admit gives a different object | {:?}", any.diagnostics));
     }
-    let binding = current.diagnostics.iter().find(|found| found.is_error() && !may_differ(found))?;
-    any.object.is_some().then(|| format!("taken by admit: {} | {binding}", binding.rule.code))
+    let must_reject = current.diagnostics.iter().find(|found| found.is_error() && !may_differ(found))?;
+    any.object
+        .is_some()
+        .then(|| format!("wrongly accepted by admit: {} | {must_reject}", must_reject.rule.code))
 }
 
 fn serialised(object: &Object) -> Value {
@@ -104,7 +119,7 @@ fn serialised(object: &Object) -> Value {
     serialised.unwrap()
 }
 
-fn listed(diagnostics: &[&Diagnostic]) -> String {
+fn join_diagnostics(diagnostics: &[&Diagnostic]) -> String {
     diagnostics.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
 }
 
@@ -149,8 +164,8 @@ fn normalised(value: &Value) -> Value {
     match value {
         Value::Array(list) => list.iter().map(normalised).collect(),
         Value::Object(fields) => {
-            let same = |name: &str| !["apiVersion", "lastTransitionTime"].contains(&name);
-            let fields = fields.iter().filter(|(name, _)| same(name));
+            let is_compared = |name: &str| !["apiVersion", "lastTransitionTime"].contains(&name);
+            let fields = fields.iter().filter(|(name, _)| is_compared(name));
             let fields = fields.map(|(name, value)| (name.clone(), canonical_duration(normalised(value))));
             Value::Object(fields.filter(|(_, value)| is_present(value)).collect())
         }

@@ -73,28 +73,28 @@ pub fn test_cases(referee: &Referee, versions: &[Version], populated: &[Value]) 
 fn documents(referee: &Referee, folder: &str) -> impl Iterator<Item = Value> {
     let files = go::yaml_files(&Path::new(env!("CARGO_MANIFEST_DIR")).join(folder));
     referee.read(&files).into_iter().map(|document| {
-        assert!(document.object.is_object(), "{} is no YAML", document.file.display());
+        assert!(document.object.is_object(), "{} is not valid YAML", document.file.display());
         document.object
     })
 }
 
 impl Case {
     fn test_cases(&self, kind: &str, site: &str, versions: &[Version], populated: &[Value]) -> Vec<TestCase> {
-        let place = format!("{site}{}", self.at);
+        let insert_path = format!("{site}{}", self.at);
         let object = populated.iter().find(|object| object["kind"] == kind).unwrap();
         let mut test_cases = Vec::new();
         for (number, version) in versions.iter().enumerate().filter(|(_, version)| version.kind == kind) {
-            let Some(site) = self.site_in(version, &format!("{place}{}", self.cause)) else { continue };
-            let breaks = match &self.shadowed {
+            let Some(site) = self.site_in(version, &format!("{insert_path}{}", self.cause)) else { continue };
+            let violates = match &self.shadowed {
                 None => {
-                    let besides = self.besides.iter().map(|below| format!("{place}{below}")).collect();
+                    let besides = self.besides.iter().map(|below| format!("{insert_path}{below}")).collect();
                     Expectation::Violates { site, besides }
                 }
                 Some(_) => Expectation::Shadowed { site },
             };
-            let sides = [(&self.bad, breaks), (&self.good, Expectation::Satisfies { site })];
+            let sides = [(&self.bad, violates), (&self.good, Expectation::Satisfies { site })];
             for (value, expectation) in sides {
-                let object = path::with(object, &path::parse(&place), value.clone());
+                let object = path::with(object, &path::parse(&insert_path), value.clone());
                 test_cases.push(
                     TestCase::new(self.rule.clone(), number, version, object, expectation).hand_written(),
                 );
@@ -105,10 +105,10 @@ impl Case {
 
     fn site_in(&self, version: &Version, cause: &str) -> Option<usize> {
         let path = version.schema_path(cause)?;
-        let is_ours = |limit: &Limit| match limit {
+        let is_under_test = |limit: &Limit| match limit {
             Limit::Rule(message) => *message == self.rule,
             limit => format!("{limit:?}") == self.rule,
         };
-        version.sites.iter().position(|site| site.path == path && is_ours(&site.limit))
+        version.sites.iter().position(|site| site.path == path && is_under_test(&site.limit))
     }
 }

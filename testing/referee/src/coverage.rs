@@ -21,7 +21,7 @@ pub struct TestCase {
     pub hand_written: bool,
 }
 
-/// The expected result for one constraint. `site` is an index into the version's sites.
+/// The expected result for one constraint. `site` is the constraint's index in [`Version::sites`].
 #[derive(Clone, Debug)]
 pub enum Expectation {
     /// No expectation.
@@ -83,7 +83,7 @@ impl TestCase {
                 !verdict.allowed && verdict.causes.iter().all(|cause| version.site_of(cause) != Some(*site))
             }
             Expectation::Violates { site, besides } => {
-                let breaks = |cause| version.site_of(cause) == Some(*site);
+                let is_expected_cause = |cause| version.site_of(cause) == Some(*site);
                 // A generated value may violate other constraints of the same field: an empty string also fails the
                 // pattern, and a number is also not in the enum.
                 let same_field = |cause: &Cause| {
@@ -91,8 +91,8 @@ impl TestCase {
                     !self.hand_written && path.starts_with(&version.sites[*site].path)
                 };
                 let excused = |cause: &Cause| besides.contains(&cause.path) || same_field(cause);
-                verdict.causes.iter().any(breaks)
-                    && verdict.causes.iter().all(|cause| breaks(cause) || excused(cause))
+                verdict.causes.iter().any(is_expected_cause)
+                    && verdict.causes.iter().all(|cause| is_expected_cause(cause) || excused(cause))
             }
         }
     }

@@ -97,7 +97,7 @@ impl Version {
         let path = self.schema_path(&cause.path)?;
         // A duplicate is reported at the second entry, not at the list.
         let path = if cause.kind == "FieldValueDuplicate" { path.strip_suffix("[]")? } else { &path };
-        self.sites.iter().position(|site| site.path == path && site.limit.is_named_by(cause))
+        self.sites.iter().position(|site| site.path == path && site.limit.is_reported_by(cause))
     }
 
     /// Converts a field path to a schema path, in which `{}` stands for a map key.
@@ -221,12 +221,12 @@ fn limits_of(schema: &Value) -> Vec<Limit> {
 fn type_of(schema: &Value) -> Option<String> {
     let is_reported_as_format = matches!(schema["format"].as_str(), Some("date-time" | "byte"));
     let name = schema["type"].as_str().filter(|_| !is_reported_as_format);
-    let either = || (schema["x-kubernetes-int-or-string"] == true).then_some(INT_OR_TEXT);
+    let either = || (schema["x-kubernetes-int-or-string"] == true).then_some(INT_OR_STRING);
     name.or_else(either).map(str::to_owned)
 }
 
 /// The API server's name for the int-or-string type.
-const INT_OR_TEXT: &str = "integer,string";
+const INT_OR_STRING: &str = "integer,string";
 
 /// The distinct values of a keyword in a schema and its `allOf`.
 pub fn keyword_values<'a>(schema: &'a Value, keyword: &str) -> Vec<&'a Value> {
@@ -264,7 +264,7 @@ pub fn rules_of(schema: &Value) -> impl Iterator<Item = &Value> {
 
 impl Limit {
     /// Whether a cause at the right path reports this constraint.
-    fn is_named_by(&self, cause: &Cause) -> bool {
+    fn is_reported_by(&self, cause: &Cause) -> bool {
         let mentions = |text: &str| cause.kind == "FieldValueInvalid" && cause.message.contains(text);
         let is = |kind: &str| cause.kind == kind;
         let of_type = |name: &str| {

@@ -8,7 +8,7 @@ use std::{
 pub use portcullis_golang::{CONFORMANCE, ENVOY_GATEWAY, GATEWAY_API, Module, is_usable};
 use portcullis_golang::{Output, Program};
 
-/// Builds `testing/admission`.
+/// Builds the referee in `testing/admission`, a Go program that runs the API server's validation code.
 pub fn build_referee() -> PathBuf {
     let program = Program {
         sources: Path::new(env!("CARGO_MANIFEST_DIR")).join("../admission"),

@@ -19,9 +19,10 @@ pub enum Size {
 }
 
 /// How many occurrences of one constraint are tried in populated objects.
-const PLACES: usize = 3;
+const MAX_OCCURRENCES: usize = 3;
 
-/// Objects on both sides of each structural constraint that `select` selects by version and site.
+/// Objects that just violate and just satisfy each structural constraint. `select` is given the index of the
+/// version and that of the constraint (its site).
 pub fn test_cases(
     versions: &[Version],
     populated: &[Value],
@@ -30,14 +31,27 @@ pub fn test_cases(
 ) -> Vec<TestCase> {
     let mut test_cases = Vec::new();
     for (number, version) in versions.iter().enumerate() {
-        let sites =
-            version.sites.iter().enumerate().filter(|(_, what)| !matches!(what.limit, Limit::Rule(_)));
-        for (site, what) in sites.filter(|(site, _)| select(number, *site)) {
+        let sites = version
+            .sites
+            .iter()
+            .enumerate()
+            .filter(|(_, constraint)| !matches!(constraint.limit, Limit::Rule(_)));
+        for (site, constraint) in sites.filter(|(site, _)| select(number, *site)) {
             let objects = populated.iter().filter(|object| object["kind"] == version.kind.as_str());
-            let bases = objects.flat_map(|object| bases(object, version, &what.path, size));
-            for (object, place) in bases.take(if size == Size::Minimal { 1 } else { PLACES }) {
-                for (expectation, object) in both_sides(&object, &place, site, &what.limit) {
-                    test_cases.push(TestCase::new(what.to_string(), number, version, object, expectation));
+            let base_objects =
+                objects.flat_map(|object| base_objects(object, version, &constraint.path, size));
+            for (object, place) in base_objects.take(if size == Size::Minimal { 1 } else { MAX_OCCURRENCES })
+            {
+                for (expectation, object) in
+                    violating_and_satisfying(&object, &place, site, &constraint.limit)
+                {
+                    test_cases.push(TestCase::new(
+                        constraint.to_string(),
+                        number,
+                        version,
+                        object,
+                        expectation,
+                    ));
                 }
             }
         }
@@ -45,8 +59,8 @@ pub fn test_cases(
     test_cases
 }
 
-fn bases(object: &Value, version: &Version, path: &str, size: Size) -> Vec<(Value, Vec<Step>)> {
-    let places = path::instances(object, path).into_iter().take(PLACES);
+fn base_objects(object: &Value, version: &Version, path: &str, size: Size) -> Vec<(Value, Vec<Step>)> {
+    let places = path::instances(object, path).into_iter().take(MAX_OCCURRENCES);
     match size {
         Size::Populated => places.map(|place| (object.clone(), place)).collect(),
         Size::Minimal => places.map(|place| minimal(object, &version.schema, &place)).collect(),
@@ -65,8 +79,8 @@ fn minimal(object: &Value, schema: &Value, place: &[Step]) -> (Value, Vec<Step>)
 }
 
 fn without_optional(value: &Value, schema: &Value, place: Option<&[Step]>) -> Value {
-    let on_way = place.and_then(<[Step]>::split_first);
-    match (value, on_way) {
+    let next_step = place.and_then(<[Step]>::split_first);
+    match (value, next_step) {
         _ if place.is_some_and(<[Step]>::is_empty) => value.clone(),
         (Value::Array(list), Some((Step::Index(index), rest))) => {
             json!([without_optional(&list[*index], &schema["items"], Some(rest))])
@@ -74,12 +88,12 @@ fn without_optional(value: &Value, schema: &Value, place: Option<&[Step]>) -> Va
         (Value::Array(list), _) => {
             list.iter().take(1).map(|entry| without_optional(entry, &schema["items"], None)).collect()
         }
-        (Value::Object(fields), on_way) if schema["properties"].is_object() => {
+        (Value::Object(fields), next_step) if schema["properties"].is_object() => {
             let required = schema["required"].as_array();
             let is_required =
                 |name: &str| required.is_some_and(|names| names.iter().any(|known| known == name));
             let keep = |(name, value): (&String, &Value)| {
-                let rest = on_way.filter(|(step, _)| **step == Step::Field(name.clone()));
+                let rest = next_step.filter(|(step, _)| **step == Step::Field(name.clone()));
                 let stays = rest.is_some() || is_required(name) || !(value.is_object() || value.is_array());
                 let schema = &schema["properties"][name];
                 stays.then(|| (name.clone(), without_optional(value, schema, rest.map(|(_, rest)| rest))))
@@ -90,17 +104,22 @@ fn without_optional(value: &Value, schema: &Value, place: Option<&[Step]>) -> Va
     }
 }
 
-fn both_sides(object: &Value, place: &[Step], site: usize, limit: &Limit) -> Vec<(Expectation, Value)> {
+fn violating_and_satisfying(
+    object: &Value,
+    place: &[Step],
+    site: usize,
+    limit: &Limit,
+) -> Vec<(Expectation, Value)> {
     let value = path::get(object, place).unwrap();
     let (bad, mut good) = values(value, limit);
     good.push(value.clone());
     let violated = bad.into_iter().map(|bad| path::with(object, place, bad));
     let lacking = (*limit == Limit::Required).then(|| path::without(object, place));
-    let breaks =
+    let violating =
         violated.chain(lacking).map(|object| (Expectation::Violates { site, besides: Vec::new() }, object));
-    let keeps =
+    let satisfying =
         good.into_iter().map(|good| (Expectation::Satisfies { site }, path::with(object, place, good)));
-    breaks.chain(keeps).collect()
+    violating.chain(satisfying).collect()
 }
 
 /// Values that violate a constraint, and values just within it.
@@ -118,18 +137,20 @@ fn values(value: &Value, limit: &Limit) -> (Vec<Value>, Vec<Value>) {
         }
         Limit::Enum(values) => {
             let parsed = values.iter().map(|value| serde_json::from_str(value).unwrap());
-            (vec![another(value), json!("")], parsed.collect())
+            (vec![unlisted_value(value), json!("")], parsed.collect())
         }
         Limit::Pattern => (near_misses(value.as_str().unwrap()), Vec::new()),
-        Limit::MinLength(min) => (texts(value, *min - 1), texts(value, *min)),
+        Limit::MinLength(min) => (strings_of_length(value, *min - 1), strings_of_length(value, *min)),
         // Length is checked first, so a string that is too long violates nothing else.
-        Limit::MaxLength(max) => (texts(value, *max + 1).into_iter().take(2).collect(), texts(value, *max)),
-        Limit::MinItems(min) => (lists(value, *min - 1), lists(value, *min)),
-        Limit::MaxItems(max) => (lists(value, *max + 1), lists(value, *max)),
+        Limit::MaxLength(max) => {
+            (strings_of_length(value, *max + 1).into_iter().take(2).collect(), strings_of_length(value, *max))
+        }
+        Limit::MinItems(min) => (lists_of_length(value, *min - 1), lists_of_length(value, *min)),
+        Limit::MaxItems(max) => (lists_of_length(value, *max + 1), lists_of_length(value, *max)),
         Limit::MaxProperties(max) => (vec![map(value, *max + 1)], vec![map(value, *max)]),
         Limit::Minimum(min) => (vec![json!(min - 1)], vec![json!(min)]),
         Limit::Maximum(max) => (vec![json!(max + 1)], vec![json!(max)]),
-        Limit::Unique(keys) => (repeated(value, keys), lists(value, 2)),
+        Limit::Unique(keys) => (with_duplicate(value, keys), lists_of_length(value, 2)),
         Limit::OneOf => (vec![json!({"value": "gateway.example.com"}), json!({"value": ""})], Vec::new()),
         Limit::Required | Limit::Rule(_) => (Vec::new(), Vec::new()),
     }
@@ -140,7 +161,7 @@ fn of_another_type(name: &str) -> Vec<Value> {
     all.into_iter().filter(|(other, _)| !name.contains(other)).map(|(_, value)| value).take(2).collect()
 }
 
-fn another(value: &Value) -> Value {
+fn unlisted_value(value: &Value) -> Value {
     match value {
         Value::String(text) => json!(text.to_uppercase() + "x"),
         _ => json!(300),
@@ -175,14 +196,14 @@ fn near_misses(text: &str) -> Vec<Value> {
 }
 
 /// Strings of `length` characters that resemble a valid one.
-fn texts(value: &Value, length: u64) -> Vec<Value> {
+fn strings_of_length(value: &Value, length: u64) -> Vec<Value> {
     let length = usize::try_from(length).unwrap();
     let text = value.as_str().unwrap();
     let fill = |before: &str, with: &str, after: &str| {
         let missing = length.checked_sub(before.chars().count() + after.chars().count())?;
         Some(format!("{before}{}{after}", with.repeat(missing)))
     };
-    let made = [
+    let candidates = [
         fill("", "a", ""),
         fill("", "é", ""),
         fill(text, "a", ""),
@@ -195,20 +216,20 @@ fn texts(value: &Value, length: u64) -> Vec<Value> {
         fill("0000:0000:0000:0000:0000:ffff:192.168.100.10", "0", ""),
         Some(text.chars().take(length).collect()).filter(|cut: &String| cut.chars().count() == length),
     ];
-    made.into_iter().flatten().map(Value::from).collect()
+    candidates.into_iter().flatten().map(Value::from).collect()
 }
 
 /// Lists of `length` entries derived from the first entry of a valid list. Each varies different fields, because
 /// lists differ in what must be unique.
-fn lists(value: &Value, length: u64) -> Vec<Value> {
+fn lists_of_length(value: &Value, length: u64) -> Vec<Value> {
     let length = usize::try_from(length).unwrap();
     let Some(first) = value.as_array().and_then(|list| list.first()) else { return Vec::new() };
     let vary: [&[&str]; 6] = [&[], &["name"], &["type"], &["port"], &["name", "port"], &["zone"]];
-    let mut made: Vec<Value> =
+    let mut candidates: Vec<Value> =
         vary.iter().map(|fields| (0..length).map(|number| varied(first, fields, number)).collect()).collect();
     let methods = ["GET", "HEAD", "POST", "PUT", "DELETE", "CONNECT", "OPTIONS", "TRACE", "PATCH", "*"];
-    made.extend((length <= methods.len()).then(|| json!(methods[..length])));
-    made
+    candidates.extend((length <= methods.len()).then(|| json!(methods[..length])));
+    candidates
 }
 
 fn varied(entry: &Value, fields: &[&str], number: usize) -> Value {
@@ -232,19 +253,19 @@ fn varied(entry: &Value, fields: &[&str], number: usize) -> Value {
 }
 
 /// Lists whose last entry duplicates the first, entirely or only in its keys.
-fn repeated(value: &Value, keys: &[String]) -> Vec<Value> {
+fn with_duplicate(value: &Value, keys: &[String]) -> Vec<Value> {
     let list = value.as_array().unwrap();
-    let again = |entry: Value| Value::from([list.as_slice(), &[entry]].concat());
+    let appended = |entry: Value| Value::from([list.as_slice(), &[entry]].concat());
     let first = &list[0];
-    let mut made = vec![again(first.clone())];
+    let mut candidates = vec![appended(first.clone())];
     if let (Value::Object(fields), false) = (first, keys.is_empty()) {
         let other = fields.iter().map(|(name, value)| {
             let same = keys.contains(name) || !value.is_string() || name == "lastTransitionTime";
             (name.clone(), if same { value.clone() } else { json!("False") })
         });
-        made.push(again(Value::Object(other.collect())));
+        candidates.push(appended(Value::Object(other.collect())));
     }
-    made
+    candidates
 }
 
 fn map(value: &Value, length: u64) -> Value {

@@ -54,7 +54,7 @@ pub fn test_cases(versions: &[Version], populated: &[Value], seeds: &[(String, V
     for (file, object) in seeds {
         let number = version_of(object, versions).unwrap();
         let version = &versions[number];
-        let samples = SampleValues::of(version, populated);
+        let samples = SampleValues::new(version, populated);
         for mutation in 0..=MUTATIONS {
             let mut mutant = object.clone();
             if mutation > 0 {
@@ -73,7 +73,7 @@ pub fn test_cases(versions: &[Version], populated: &[Value], seeds: &[(String, V
 struct SampleValues(BTreeMap<String, Vec<Value>>);
 
 impl SampleValues {
-    fn of(version: &Version, populated: &[Value]) -> Self {
+    fn new(version: &Version, populated: &[Value]) -> Self {
         let mut samples = BTreeMap::<String, Vec<Value>>::new();
         for object in populated.iter().filter(|object| object["kind"] == version.kind.as_str()) {
             for (property, _) in crd::properties(&version.schema) {
@@ -113,7 +113,7 @@ fn mutate(object: &mut Value, version: &Version, samples: &SampleValues, random:
         }
     }
     let Some(place) = places.get(random.below(places.len().max(1))) else { return };
-    let property = version.schema_path(&serialised(place)).unwrap_or_default();
+    let property = version.schema_path(&path_string(place)).unwrap_or_default();
     match random.below(8) {
         0 => *object = path::without(object, place),
         1 => *object = path::with(object, place, unexpected_value(random)),
@@ -157,7 +157,7 @@ fn all_places(value: &Value, steps: Vec<Step>, found: &mut Vec<Vec<Step>>) {
     found.push(steps);
 }
 
-fn serialised(steps: &[Step]) -> String {
+fn path_string(steps: &[Step]) -> String {
     let mut path = String::new();
     for step in steps {
         match step {

@@ -42,11 +42,11 @@ pub fn get_mut<'a>(value: &'a mut Value, steps: &[Step]) -> Option<&'a mut Value
 #[must_use]
 pub fn with(object: &Value, steps: &[Step], new: Value) -> Value {
     let mut object = object.clone();
-    *place(&mut object, steps) = new;
+    *get_or_create(&mut object, steps) = new;
     object
 }
 
-fn place<'a>(mut value: &'a mut Value, steps: &[Step]) -> &'a mut Value {
+fn get_or_create<'a>(mut value: &'a mut Value, steps: &[Step]) -> &'a mut Value {
     for step in steps {
         value = match step {
             Step::Field(name) => {
@@ -93,20 +93,22 @@ pub fn instances(object: &Value, schema_path: &str) -> Vec<Vec<Step>> {
     for part in
         schema_path.replace("[]", ".[]").replace("{}", ".{}").split('.').filter(|part| !part.is_empty())
     {
-        found = found.iter().flat_map(|steps| next(object, steps, part)).collect();
+        found = found.iter().flat_map(|steps| matching_children(object, steps, part)).collect();
     }
     found
 }
 
-fn next(object: &Value, steps: &[Step], part: &str) -> Vec<Vec<Step>> {
-    let then = |step: Step| [steps, &[step]].concat();
+fn matching_children(object: &Value, steps: &[Step], part: &str) -> Vec<Vec<Step>> {
+    let extended = |step: Step| [steps, &[step]].concat();
     match (get(object, steps), part) {
-        (Some(Value::Array(list)), "[]") => (0..list.len()).map(|index| then(Step::Index(index))).collect(),
+        (Some(Value::Array(list)), "[]") => {
+            (0..list.len()).map(|index| extended(Step::Index(index))).collect()
+        }
         (Some(Value::Object(fields)), "{}") => {
-            fields.keys().map(|key| then(Step::Field(key.clone()))).collect()
+            fields.keys().map(|key| extended(Step::Field(key.clone()))).collect()
         }
         (Some(Value::Object(fields)), name) if fields.contains_key(name) => {
-            vec![then(Step::Field(name.to_owned()))]
+            vec![extended(Step::Field(name.to_owned()))]
         }
         _ => Vec::new(),
     }

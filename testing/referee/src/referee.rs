@@ -118,11 +118,13 @@ impl Referee {
 
     fn validate_distinct(&self, objects: &[&Value]) -> Vec<Verdict> {
         let workers = thread::available_parallelism().map_or(1, usize::from);
-        let share = objects.len().div_ceil(workers).max(1);
+        let batch_size = objects.len().div_ceil(workers).max(1);
         thread::scope(|scope| {
-            let shares: Vec<_> =
-                objects.chunks(share).map(|objects| scope.spawn(|| self.validate_batch(objects))).collect();
-            shares.into_iter().flat_map(|share| share.join().unwrap()).collect()
+            let batches: Vec<_> = objects
+                .chunks(batch_size)
+                .map(|objects| scope.spawn(|| self.validate_batch(objects)))
+                .collect();
+            batches.into_iter().flat_map(|batch| batch.join().unwrap()).collect()
         })
     }
 

@@ -29,7 +29,7 @@ impl Baselines {
 
     pub(super) fn learn(&mut self, run: &Outcome) {
         for case in &run.cases {
-            for (peer, cpu) in peers(case) {
+            for (peer, cpu) in peer_cpu(case) {
                 let cases = self.0.entry(run.machine.clone()).or_default();
                 cases.entry(key(run, case)).or_default().insert(peer, (cpu * 10.0).round() / 10.0);
             }
@@ -39,7 +39,7 @@ impl Baselines {
     /// Marks a case as unchecked if a peer has no baseline, or invalid if a peer is far from it.
     pub(super) fn validate(&self, run: &Outcome, case: &mut CaseOutcome) {
         let baseline = self.0.get(&run.machine).and_then(|cases| cases.get(&key(run, case)));
-        for (peer, cpu) in peers(case) {
+        for (peer, cpu) in peer_cpu(case) {
             match baseline.and_then(|peers| peers.get(&peer)) {
                 None => case.validity = Validity::Unchecked,
                 Some(baseline) if VALID_RANGE.contains(&(cpu / baseline)) => {}
@@ -58,7 +58,7 @@ fn key(run: &Outcome, case: &CaseOutcome) -> String {
     format!("{}: {}", run.scenario, case.name)
 }
 
-fn peers(case: &CaseOutcome) -> Vec<(String, f64)> {
+fn peer_cpu(case: &CaseOutcome) -> Vec<(String, f64)> {
     let rows = case.rows.iter().filter(|row| row.peer);
     rows.filter_map(|row| Some((row.label.clone(), row.figures.get(&Metric::Cpu)?.median))).collect()
 }
@@ -66,10 +66,10 @@ fn peers(case: &CaseOutcome) -> Vec<(String, f64)> {
 /// The machine type: the processor's model name.
 pub(super) fn machine() -> String {
     let info = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
-    kind(&info).unwrap_or_else(|| std::env::consts::ARCH.to_owned())
+    processor_name(&info).unwrap_or_else(|| std::env::consts::ARCH.to_owned())
 }
 
-fn kind(info: &str) -> Option<String> {
+fn processor_name(info: &str) -> Option<String> {
     let name = info.lines().find(|line| line.starts_with("model name"))?.split([':', '@']).nth(1)?;
     let name = ["(R)", "(TM)", "Processor", "CPU"]
         .iter()
@@ -105,6 +105,6 @@ mod tests {
     #[test]
     fn machine_type_is_the_bare_processor_name() {
         let info = "model\t: 85\nmodel name\t: Intel(R) Xeon(R) Processor @ 2.80GHz\n";
-        assert_eq!(kind(info).unwrap(), "Intel Xeon");
+        assert_eq!(processor_name(info).unwrap(), "Intel Xeon");
     }
 }

@@ -118,9 +118,9 @@ impl Case {
 
     /// Whether any target depends on this proxy's figures.
     pub(super) fn has_target_for(&self, under_test: &ProxyUnderTest) -> bool {
-        let is_ours =
+        let is_portcullis =
             under_test.label == self.subject.label || matches!(under_test.proxy, Proxy::OtherBuild(_));
-        self.targets.iter().any(|target| is_ours || target.compared_with == Some(under_test.label))
+        self.targets.iter().any(|target| is_portcullis || target.compared_with == Some(under_test.label))
     }
 }
 

@@ -15,16 +15,16 @@ use crate::process::Failure;
 use crate::tools::{self, CURL, GO, IP};
 
 /// Limit for the mean time from the API server's acknowledgement to the first correct response.
-const MEAN: Duration = Duration::from_millis(10);
+const MAX_MEAN: Duration = Duration::from_millis(10);
 
 /// Limit for the slowest change.
-const LONGEST: Duration = Duration::from_millis(100);
+const MAX_SLOWEST: Duration = Duration::from_millis(100);
 
 /// Limit for writing the statuses of all changed routes.
-const SETTLED: Duration = Duration::from_secs(20);
+const MAX_SETTLE_TIME: Duration = Duration::from_secs(20);
 
 /// Limit for the memory used by all unreferenced Secrets, in bytes.
-const SECRETS: u64 = 30_000_000;
+const MAX_SECRETS_BYTES: u64 = 30_000_000;
 
 /// Options of the propagation benchmark.
 #[derive(clap::Args)]
@@ -73,20 +73,22 @@ pub(crate) fn propagation(options: &Propagation) -> Result<(), Failure> {
         let stage =
             Stage::set("propagation", options.program.path.clone(), Engine::Native, options.routes).await?;
         println!("{} other routes; from acknowledgement to the first correct response, ms", options.routes);
-        println!("{HEAD}");
+        println!("{TABLE_HEADER}");
         let mut exceeded = false;
         for (what, subject) in SUBJECTS {
             let figures = propagation::measure(&stage, subject, options.changes).await?;
             print_row(what, &figures);
-            exceeded |=
-                figures.mean() > MEAN || figures.percentile(100) > LONGEST || !figures.wrong.is_empty();
+            exceeded |= figures.mean() > MAX_MEAN
+                || figures.percentile(100) > MAX_SLOWEST
+                || !figures.wrong.is_empty();
         }
-        within(!exceeded, "a mean of 10 ms, 100 ms at most, and no wrong response")
+        require_limit(!exceeded, "a mean of 10 ms, 100 ms at most, and no wrong response")
     })?
 }
 
 /// The columns of [`print_row`].
-pub(super) const HEAD: &str = "| what changes | changes | mean | p50 | p99 | max | responses | incorrect |
+pub(super) const TABLE_HEADER: &str =
+    "| what changes | changes | mean | p50 | p99 | max | responses | incorrect |
 |---|---:|---:|---:|---:|---:|---:|---:|";
 
 /// The kinds of object that are changed.
@@ -114,7 +116,7 @@ pub(crate) fn settling(options: &Settling) -> Result<(), Failure> {
             "{} routes: changed in {changed:.1} s, all statuses written {settled:.1} s after the first change",
             options.routes
         );
-        within(figures.settled <= SETTLED, "20 s")
+        require_limit(figures.settled <= MAX_SETTLE_TIME, "20 s")
     })?
 }
 
@@ -131,10 +133,10 @@ pub(crate) fn secrets(options: &Secrets) -> Result<(), Failure> {
              in a controller started beside them",
             options.secrets
         );
-        within(figures.after.max(figures.restarted) < figures.before + SECRETS, "30 MB more")
+        require_limit(figures.after.max(figures.restarted) < figures.before + MAX_SECRETS_BYTES, "30 MB more")
     })?
 }
 
-pub(super) fn within(is_met: bool, limit: &str) -> Result<(), Failure> {
+pub(super) fn require_limit(is_met: bool, limit: &str) -> Result<(), Failure> {
     if is_met { Ok(()) } else { Err(Failure::Other(format!("beyond the limit: {limit}"))) }
 }

@@ -5,16 +5,16 @@ use std::time::Duration;
 use portcullis_cluster_testing::bench::{Stage, load, propagation};
 use portcullis_cluster_testing::conformance::Engine;
 
-use super::cluster::{HEAD, SUBJECTS, print_row, within};
+use super::cluster::{SUBJECTS, TABLE_HEADER, print_row, require_limit};
 use crate::cluster::block_on;
 use crate::process::Failure;
 use crate::tools::{self, CURL, GO, IP};
 
 /// Limit for the mean time from the API server's acknowledgement to the first correct response.
-const MEAN: Duration = Duration::from_millis(50);
+const MAX_MEAN: Duration = Duration::from_millis(50);
 
 /// Limit for the bytes sent to a native proxy per change: one rule and its new backend.
-const NATIVE_BYTES: u64 = 4096;
+const MAX_NATIVE_BYTES: u64 = 4096;
 
 /// Options of the fleet benchmark.
 #[derive(clap::Args)]
@@ -70,8 +70,8 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
         load.wrong.iter().for_each(|wrong| println!("wrong: {wrong}"));
         println!("with all routes also attached to an HTTPS listener, as under load:");
         let limits_met_with_tls = measure_propagation(&stage, options).await?;
-        within(
-            load.wrong.is_empty() && limits_met.all() && limits_met_with_tls.answers,
+        require_limit(
+            load.wrong.is_empty() && limits_met.all() && limits_met_with_tls.all_correct,
             "no incorrect response, a mean of 50 ms with one listener, and 4 KiB per change for native proxies",
         )
     })?
@@ -79,21 +79,21 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
 
 /// Which limits were met.
 struct LimitsMet {
-    answers: bool,
+    all_correct: bool,
     mean: bool,
     bytes: bool,
 }
 
 impl LimitsMet {
     fn all(&self) -> bool {
-        self.answers && self.mean && self.bytes
+        self.all_correct && self.mean && self.bytes
     }
 }
 
 /// Measures propagation time and the bytes that each proxy receives per change.
 async fn measure_propagation(stage: &Stage, options: &Options) -> Result<LimitsMet, Failure> {
-    println!("{HEAD}");
-    let mut limits_met = LimitsMet { answers: true, mean: true, bytes: true };
+    println!("{TABLE_HEADER}");
+    let mut limits_met = LimitsMet { all_correct: true, mean: true, bytes: true };
     let mut received = Vec::new();
     for (what, subject) in SUBJECTS {
         let before = stage.received().await?;
@@ -101,11 +101,11 @@ async fn measure_propagation(stage: &Stage, options: &Options) -> Result<LimitsM
         let after = stage.received().await?;
         print_row(what, &figures);
         let most = before.iter().zip(&after).map(|(before, after)| after - before).max();
-        let each = most.unwrap_or_default() / options.changes.max(1) as u64;
-        received.push(format!("{each} for each change of an {what}"));
-        limits_met.answers &= figures.wrong.is_empty();
-        limits_met.mean &= figures.mean() <= MEAN;
-        limits_met.bytes &= options.engine() == Engine::Envoy || each <= NATIVE_BYTES;
+        let per_change = most.unwrap_or_default() / options.changes.max(1) as u64;
+        received.push(format!("{per_change} for each change of an {what}"));
+        limits_met.all_correct &= figures.wrong.is_empty();
+        limits_met.mean &= figures.mean() <= MAX_MEAN;
+        limits_met.bytes &= options.engine() == Engine::Envoy || per_change <= MAX_NATIVE_BYTES;
     }
     println!("bytes that a proxy received: {}", received.join(", "));
     Ok(limits_met)

@@ -87,7 +87,7 @@ impl Harness {
     }
 
     /// Prints the command if `--keep` is set, so that it can be repeated by hand.
-    pub(super) fn shown<'c>(&self, command: &'c mut Command) -> &'c mut Command {
+    pub(super) fn log_command<'c>(&self, command: &'c mut Command) -> &'c mut Command {
         if self.keep {
             println!("$ {}", process::describe(command));
         }

@@ -8,7 +8,7 @@ use super::certificate;
 use super::site::{HOST, Key, Protocol, Routes, Site, host};
 
 /// All manifests of a site that listens on `port` and forwards to the port `backend`.
-pub(super) fn of(site: &Site, port: u16, backend: u16) -> String {
+pub(super) fn render(site: &Site, port: u16, backend: u16) -> String {
     let gateway = format!(
         "gatewayClassName: bench, allowedListeners: {{namespaces: {{from: Same}}}}, \
          listeners: [{{name: bench, port: {port}, protocol: {}}}]",
@@ -28,7 +28,7 @@ pub(super) fn of(site: &Site, port: u16, backend: u16) -> String {
             text += &listener_set(number, port);
         }
     }
-    text + &routes::of(site, backend)
+    text + &routes::render(site, backend)
 }
 
 fn protocol(site: &Site) -> &'static str {

@@ -59,7 +59,7 @@ impl Metric {
     }
 
     /// The figure that represents all runs.
-    pub(super) fn of(self, summary: Summary) -> f64 {
+    pub(super) fn representative(self, summary: Summary) -> f64 {
         if self.is_worst_case() { summary.high } else { summary.median }
     }
 }

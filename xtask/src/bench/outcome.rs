@@ -64,9 +64,9 @@ pub(super) struct TargetResult {
 impl CaseOutcome {
     /// Summarises the runs of each proxy, given in the case's order.
     pub(super) fn new(case: &Case, runs: &[Vec<Sample>]) -> CaseOutcome {
-        let row = |(slot, (under_test, own)): (usize, (_, &Vec<Sample>))| {
-            let subject = runs.first().filter(|_| slot > 0);
-            Row::new(under_test, own, subject.map(Vec::as_slice).unwrap_or_default())
+        let row = |(index, (under_test, samples)): (usize, (_, &Vec<Sample>))| {
+            let subject = runs.first().filter(|_| index > 0);
+            Row::new(under_test, samples, subject.map(Vec::as_slice).unwrap_or_default())
         };
         let rows: Vec<Row> = case.proxies().zip(runs).enumerate().map(row).collect();
         let results = case.targets.iter().map(|target| TargetResult::new(target, &rows)).collect();
@@ -84,18 +84,18 @@ impl CaseOutcome {
 }
 
 impl Row {
-    fn new(under_test: &ProxyUnderTest, own: &[Sample], subject: &[Sample]) -> Row {
+    fn new(under_test: &ProxyUnderTest, samples: &[Sample], subject: &[Sample]) -> Row {
         let (mut figures, mut ratios) = (BTreeMap::new(), BTreeMap::new());
-        for &metric in own.iter().take(1).flat_map(Sample::keys) {
+        for &metric in samples.iter().take(1).flat_map(Sample::keys) {
             let values =
                 |runs: &[Sample]| runs.iter().filter_map(|it| it.get(&metric).copied()).collect::<Vec<_>>();
-            figures.extend(Summary::of(&values(own)).map(|it| (metric, it)));
-            ratios.extend(Summary::of_ratios(&values(subject), &values(own)).map(|it| (metric, it)));
+            figures.extend(Summary::of(&values(samples)).map(|it| (metric, it)));
+            ratios.extend(Summary::of_ratios(&values(subject), &values(samples)).map(|it| (metric, it)));
         }
         Row {
             label: under_test.label.to_owned(),
             peer: under_test.proxy.is_peer(),
-            runs: own.len(),
+            runs: samples.len(),
             figures,
             ratios,
         }
@@ -108,7 +108,8 @@ impl TargetResult {
             None => rows.first().map(|row| &row.figures),
             Some(label) => rows.iter().find(|row| row.label == label).map(|row| &row.ratios),
         };
-        let measured = summaries.and_then(|all| all.get(&metric)).map(|summary| metric.of(*summary));
+        let measured =
+            summaries.and_then(|all| all.get(&metric)).map(|summary| metric.representative(*summary));
         let met = measured.is_some_and(|measured| measured <= limit);
         TargetResult { metric, compared_with: compared_with.map(str::to_owned), limit, measured, met }
     }
@@ -122,7 +123,7 @@ pub(super) mod tests {
     use crate::bench::workload::Workload;
 
     fn case() -> Case {
-        Case::new("small", Site::of(Protocol::Http1), Workload::Wrk)
+        Case::new("small", Site::new(Protocol::Http1), Workload::Wrk)
     }
 
     fn runs(metric: Metric, values: [f64; 3]) -> Vec<Sample> {

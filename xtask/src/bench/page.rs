@@ -16,7 +16,7 @@ pub(super) fn targets(outcomes: &[Outcome]) -> String {
         for case in &outcome.cases {
             let row = |cells: [String; 3], met| {
                 let names = [outcome.scenario.clone(), case.name.clone()];
-                names.into_iter().chain(cells).chain([word(case, met).to_owned()]).collect()
+                names.into_iter().chain(cells).chain([verdict(case, met).to_owned()]).collect()
             };
             rows.extend(case.results.iter().map(|result| row(cells(result), result.met)));
             if case.results.is_empty() && !case.passes() {
@@ -44,7 +44,7 @@ pub(super) fn case(case: &CaseOutcome) -> String {
     };
     let results = case.results.iter().map(|result| {
         let [figure, limit, measured] = cells(result);
-        format!("- {figure}: {measured}, at most {limit}: {}\n", word(case, result.met))
+        format!("- {figure}: {measured}, at most {limit}: {}\n", verdict(case, result.met))
     });
     let mut parts = vec![format!("### {}\n", case.name), figures(case), validity, results.collect()];
     parts.retain(|part| !part.is_empty());
@@ -67,7 +67,7 @@ fn figures(case: &CaseOutcome) -> String {
 }
 
 pub(super) fn cell(metric: Metric, summary: Summary) -> String {
-    let (figure, percent) = (number(metric.of(summary)), (summary.spread() * 100.0).round());
+    let (figure, percent) = (number(metric.representative(summary)), (summary.spread() * 100.0).round());
     if metric.is_worst_case() || percent == 0.0 { figure } else { format!("{figure} ±{percent}%") }
 }
 
@@ -82,7 +82,7 @@ pub(super) fn cells(
     [figure, limit.to_string(), measured.unwrap_or_else(|| "–".to_owned())]
 }
 
-fn word(case: &CaseOutcome, met: bool) -> &'static str {
+fn verdict(case: &CaseOutcome, met: bool) -> &'static str {
     match case.validity {
         Validity::Failed(_) => "**failed**",
         Validity::Invalid(_) => "**invalid**",
@@ -99,7 +99,7 @@ mod tests {
 
     #[test]
     fn a_case_shows_figures_ratios_and_verdicts() {
-        let shown = "### small
+        let rendered = "### small
 
 |            | runs |    CPU µs |
 | ---------- | ---: | --------: |
@@ -109,7 +109,7 @@ mod tests {
 
 - CPU µs ÷ nginx: 1.250, at most 0.95: **missed**
 ";
-        assert_eq!(case(&case_with_nginx_at(8.0)), shown);
+        assert_eq!(case(&case_with_nginx_at(8.0)), rendered);
     }
 
     #[test]
@@ -117,10 +117,10 @@ mod tests {
         let invalid = CaseOutcome { validity: Validity::Invalid(String::new()), ..case_with_nginx_at(20.0) };
         let failed =
             CaseOutcome { validity: Validity::Failed(String::new()), results: Vec::new(), ..invalid.clone() };
-        let shown = targets(&[Outcome { cases: vec![invalid, failed], ..Outcome::default() }]);
+        let rendered = targets(&[Outcome { cases: vec![invalid, failed], ..Outcome::default() }]);
         assert!(
-            shown.contains("**invalid**") && shown.contains("**failed**") && !shown.contains("met"),
-            "{shown}"
+            rendered.contains("**invalid**") && rendered.contains("**failed**") && !rendered.contains("met"),
+            "{rendered}"
         );
     }
 }

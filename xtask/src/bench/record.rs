@@ -54,12 +54,15 @@ mod tests {
 
     #[test]
     fn a_scenario_replaces_only_itself() {
-        let of = |name: &str, date: &str| Outcome {
+        let outcome = |name: &str, date: &str| Outcome {
             scenario: name.into(),
             date: date.into(),
             ..Outcome::default()
         };
-        let merged = merged(&[of("http1", "old"), of("tls", "old"), of("udp", "old")], &of("tls", "new"));
-        assert_eq!(merged, [of("http1", "old"), of("tls", "new"), of("udp", "old")]);
+        let merged = merged(
+            &[outcome("http1", "old"), outcome("tls", "old"), outcome("udp", "old")],
+            &outcome("tls", "new"),
+        );
+        assert_eq!(merged, [outcome("http1", "old"), outcome("tls", "new"), outcome("udp", "old")]);
     }
 }

@@ -115,14 +115,17 @@ fn figures(outcome: &Outcome) -> String {
             Validity::Unchecked => format!("{} (unchecked)", case.name),
             _ => case.name.clone(),
         };
-        for metric in shown(case, index == 0) {
+        for metric in shown_metrics(case, index == 0) {
             let figure = |label: &&str| {
                 let summary = case.rows.iter().find(|row| row.label == *label)?.figures.get(&metric)?;
                 Some(cell(metric, *summary))
             };
-            let words = [std::mem::take(&mut name), metric.title().to_owned(), limits(case, metric)];
+            let text_cells = [std::mem::take(&mut name), metric.title().to_owned(), limits(case, metric)];
             rows.push(
-                words.into_iter().chain(labels.iter().map(|it| figure(it).unwrap_or_default())).collect(),
+                text_cells
+                    .into_iter()
+                    .chain(labels.iter().map(|it| figure(it).unwrap_or_default()))
+                    .collect(),
             );
         }
     }
@@ -130,7 +133,7 @@ fn figures(outcome: &Outcome) -> String {
 }
 
 /// The main metric, tail latency, and every metric with a target. A scenario's first case adds rate and memory.
-fn shown(case: &CaseOutcome, is_first: bool) -> impl Iterator<Item = Metric> {
+fn shown_metrics(case: &CaseOutcome, is_first: bool) -> impl Iterator<Item = Metric> {
     let measured = case.rows.iter().take(1).flat_map(|row| row.figures.keys().copied());
     measured.filter(move |&metric| {
         Some(metric) == main_metric(case)

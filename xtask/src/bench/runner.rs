@@ -47,12 +47,16 @@ pub(super) fn run(
 ) -> Result<Vec<Vec<Sample>>, Failure> {
     match case.subject.workload {
         // A cluster needs all cores.
-        Workload::IdleCluster(_) => alternate(harness, case, run_length),
-        _ => Core::Load.run(|| alternate(harness, case, run_length)),
+        Workload::IdleCluster(_) => run_interleaved(harness, case, run_length),
+        _ => Core::Load.run(|| run_interleaved(harness, case, run_length)),
     }
 }
 
-fn alternate(harness: &Harness, case: &Case, run_length: RunLength) -> Result<Vec<Vec<Sample>>, Failure> {
+fn run_interleaved(
+    harness: &Harness,
+    case: &Case,
+    run_length: RunLength,
+) -> Result<Vec<Vec<Sample>>, Failure> {
     let with_label =
         |under_test: &ProxyUnderTest, failure| Failure::Other(format!("{}: {failure}", under_test.label));
     let mut entries = Vec::new();

@@ -8,9 +8,9 @@ mod routing;
 use super::case::Scenario;
 use super::site::{Key, Protocol, Site};
 
-const HTTP1: Site = Site::of(Protocol::Http1);
-const HTTPS: Site = HTTP1.secured(Key::P256);
-const HTTP2_OVER_TLS: Site = Site::of(Protocol::Http2).secured(Key::P256);
+const HTTP1: Site = Site::new(Protocol::Http1);
+const HTTPS: Site = HTTP1.with_tls(Key::P256);
+const HTTP2_OVER_TLS: Site = Site::new(Protocol::Http2).with_tls(Key::P256);
 
 /// Resident MB with 10,000 routes, before changes and after.
 const RESIDENT_AT_10_000: f64 = 80.0;

@@ -18,7 +18,7 @@ const TIMEOUT: Duration = Duration::from_secs(180);
 /// How often a starting server is polled. Polling adds to the measured startup time.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// A server that uses almost no CPU for this long is idle.
-const QUIET: Duration = Duration::from_millis(50);
+const IDLE_WINDOW: Duration = Duration::from_millis(50);
 
 /// A server process, terminated on drop.
 pub(super) struct Server {
@@ -31,7 +31,7 @@ pub(super) struct Server {
 impl Server {
     pub(super) fn backend(harness: &Harness, site: &Site) -> Result<Server, Failure> {
         let slot = harness.slot()?;
-        Server::start(harness.shown(&mut peers::backend(harness, site, &slot)?), slot, None)
+        Server::start(harness.log_command(&mut peers::backend(harness, site, &slot)?), slot, None)
     }
 
     pub(super) fn proxy(
@@ -46,7 +46,7 @@ impl Server {
             Proxy::Envoy => peers::envoy(site, &slot, backend)?,
             _ => return Server::portcullis(harness, under_test, slot, backend),
         };
-        Server::start(harness.shown(&mut command), slot, None)
+        Server::start(harness.log_command(&mut command), slot, None)
     }
 
     fn portcullis(
@@ -57,7 +57,7 @@ impl Server {
     ) -> Result<Server, Failure> {
         let (folder, admin) = (slot.folder.join("manifests"), harness.port()?);
         fs::create_dir(&folder).map_err(Failure::file(&folder))?;
-        write(folder.join("site.yaml"), manifests::of(&under_test.site, slot.port, backend))?;
+        write(folder.join("site.yaml"), manifests::render(&under_test.site, slot.port, backend))?;
         if under_test.workload.changes_a_route() {
             write(folder.join("changing.yaml"), manifests::changing().replace("@VERSION@", "1"))?;
         }
@@ -74,7 +74,7 @@ impl Server {
         if under_test.proxy == Proxy::ManagedEnvoy {
             command.arg("--envoy").arg(portcullis_envoy::program().map_err(Failure::other)?);
         }
-        Server::start(harness.shown(&mut command), slot, Some(admin))
+        Server::start(harness.log_command(&mut command), slot, Some(admin))
     }
 
     /// Starts a server and waits until its admin port reports ready or, without one, until it accepts connections.
@@ -103,12 +103,12 @@ impl Server {
     }
 
     /// Waits until the server is idle, so that leftover startup work is not attributed to requests.
-    pub(super) fn settle(&self) -> Result<(), Failure> {
+    pub(super) fn wait_until_idle(&self) -> Result<(), Failure> {
         let began = Instant::now();
         while began.elapsed() < TIMEOUT {
             let before = CpuSnapshot::of(self.pid());
-            std::thread::sleep(QUIET);
-            if CpuSnapshot::of(self.pid()).since(&before).total < QUIET / 50 {
+            std::thread::sleep(IDLE_WINDOW);
+            if CpuSnapshot::of(self.pid()).since(&before).total < IDLE_WINDOW / 50 {
                 return Ok(());
             }
         }

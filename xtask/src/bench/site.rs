@@ -7,7 +7,7 @@ pub(super) const BODY: &str = "hello world\n";
 /// Routes of each ListenerSet.
 pub(super) const ROUTES_PER_SET: usize = 16;
 /// From this body size on, peers get correspondingly larger buffers.
-const LARGE: usize = 64 * 1024;
+const LARGE_BODY_BYTES: usize = 64 * 1024;
 
 #[derive(Clone, Copy)]
 pub(super) struct Site {
@@ -65,7 +65,7 @@ pub(super) enum Routes {
 }
 
 impl Site {
-    pub(super) const fn of(protocol: Protocol) -> Site {
+    pub(super) const fn new(protocol: Protocol) -> Site {
         Site {
             protocol,
             tls: None,
@@ -76,11 +76,11 @@ impl Site {
         }
     }
 
-    pub(super) const fn secured(self, key: Key) -> Site {
+    pub(super) const fn with_tls(self, key: Key) -> Site {
         Site { tls: Some(key), ..self }
     }
 
-    pub(super) const fn routed(self, routes: Routes) -> Site {
+    pub(super) const fn with_routes(self, routes: Routes) -> Site {
         Site { routes, requested: routes, ..self }
     }
 
@@ -119,7 +119,7 @@ impl Site {
             Some(self.protocol.name()),
             self.tls.map(|_| "tls"),
             (self.routes == Routes::Filtered).then_some("filters"),
-            (self.upload.max(self.download) >= LARGE).then_some("large"),
+            (self.upload.max(self.download) >= LARGE_BODY_BYTES).then_some("large"),
         ];
         flags.into_iter().flatten().collect()
     }

@@ -1,20 +1,20 @@
 //! Tables and numbers that read as well in a terminal as in Markdown.
 
-/// Renders a table whose first row is the header. The first `words` columns are left-aligned, the others
+/// Renders a table whose first row is the header. The first `text_columns` columns are left-aligned, the others
 /// right-aligned.
-pub(super) fn table(rows: &[Vec<String>], words: usize) -> String {
+pub(super) fn table(rows: &[Vec<String>], text_columns: usize) -> String {
     let width = |column: usize| {
         rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.chars().count()).fold(3, usize::max)
     };
     let line = |row: &Vec<String>| {
         let cells = row.iter().enumerate().map(|(column, cell)| match width(column) {
-            width if column < words => format!("| {cell:<width$} "),
+            width if column < text_columns => format!("| {cell:<width$} "),
             width => format!("| {cell:>width$} "),
         });
         cells.collect::<String>() + "|\n"
     };
     let Some((head, body)) = rows.split_first() else { return String::new() };
-    let dashes = |column| "-".repeat(width(column) - 1) + if column < words { "-" } else { ":" };
+    let dashes = |column| "-".repeat(width(column) - 1) + if column < text_columns { "-" } else { ":" };
     [head, &(0..head.len()).map(dashes).collect()].into_iter().chain(body).map(line).collect()
 }
 
@@ -31,7 +31,7 @@ pub(super) fn number(value: f64) -> String {
 fn thousands(whole: i64) -> String {
     match whole / 1000 {
         0 => whole.to_string(),
-        more => format!("{},{:03}", thousands(more), whole.abs() % 1000),
+        leading => format!("{},{:03}", thousands(leading), whole.abs() % 1000),
     }
 }
 

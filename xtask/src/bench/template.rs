@@ -22,7 +22,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn traits_choose_the_lines() {
+    fn flags_select_the_lines() {
         let template = "at @PORT@\n  #if tls quic\n  secure\n  #end\n#unless tls\nplain\n#end\n# last\n";
         let port = [("PORT", "80".to_owned())];
         assert_eq!(fill(template, &["tls"], &port), "at 80\n  secure\n# last\n");

@@ -53,16 +53,16 @@ impl Workload {
 }
 
 /// A proxy that is ready to be measured. Its servers are terminated on drop.
-pub(super) struct Ready<'a> {
+pub(super) struct PreparedWorkload<'a> {
     /// Its maximum requests per second, if the workload needs that.
     pub(super) saturation: f64,
     /// Performs one run, given the lowest saturation rate in the case.
     pub(super) run_once: Box<dyn FnMut(f64) -> Result<Sample, Failure> + 'a>,
 }
 
-impl<'a> Ready<'a> {
-    fn to(mut run_once: impl FnMut() -> Result<Sample, Failure> + 'a) -> Ready<'a> {
-        Ready { saturation: f64::INFINITY, run_once: Box::new(move |_| run_once()) }
+impl<'a> PreparedWorkload<'a> {
+    fn new(mut run_once: impl FnMut() -> Result<Sample, Failure> + 'a) -> PreparedWorkload<'a> {
+        PreparedWorkload { saturation: f64::INFINITY, run_once: Box::new(move |_| run_once()) }
     }
 }
 
@@ -71,32 +71,39 @@ pub(super) fn prepare<'a>(
     harness: &'a Harness,
     under_test: &'a ProxyUnderTest,
     run_length: RunLength,
-) -> Result<Ready<'a>, Failure> {
+) -> Result<PreparedWorkload<'a>, Failure> {
     let time = run_length.time();
     let warm = || Testbed::warm(harness, under_test);
     match under_test.workload {
-        Workload::Wrk => warm().map(|testbed| Ready::to(move || wrk::run_once(&testbed, time))),
-        Workload::H2load => warm().map(|testbed| Ready::to(move || h2load::run_once(&testbed, time))),
-        Workload::Client(how) => {
-            warm().map(|testbed| Ready::to(move || client::saturate(&testbed, how, time)))
+        Workload::Wrk => warm().map(|testbed| PreparedWorkload::new(move || wrk::run_once(&testbed, time))),
+        Workload::H2load => {
+            warm().map(|testbed| PreparedWorkload::new(move || h2load::run_once(&testbed, time)))
         }
-        Workload::Changes => warm().map(|testbed| Ready::to(move || churn::follow(&testbed, time))),
-        Workload::Churn => warm().map(|testbed| Ready::to(move || churn::toggle(&testbed, time))),
-        Workload::Endurance => Ok(Ready::to(move || churn::endurance(&Testbed::warm(harness, under_test)?))),
-        Workload::Idle(connections) => {
-            Ok(Ready::to(move || idle::run_once(&Testbed::warm(harness, under_test)?, connections)))
+        Workload::Client(connections) => {
+            warm().map(|testbed| PreparedWorkload::new(move || client::saturate(&testbed, connections, time)))
         }
-        Workload::Cold => Ok(Ready::to(move || cold::run_once(harness, under_test))),
+        Workload::Changes => {
+            warm().map(|testbed| PreparedWorkload::new(move || churn::time_changes(&testbed, time)))
+        }
+        Workload::Churn => warm()
+            .map(|testbed| PreparedWorkload::new(move || churn::saturate_during_changes(&testbed, time))),
+        Workload::Endurance => {
+            Ok(PreparedWorkload::new(move || churn::endurance(&Testbed::warm(harness, under_test)?)))
+        }
+        Workload::Idle(connections) => Ok(PreparedWorkload::new(move || {
+            idle::run_once(&Testbed::warm(harness, under_test)?, connections)
+        })),
+        Workload::Cold => Ok(PreparedWorkload::new(move || cold::run_once(harness, under_test))),
         Workload::IdleCluster(routes) => {
-            Ok(Ready::to(move || rest::run_once(under_test.build(harness), routes)))
+            Ok(PreparedWorkload::new(move || rest::run_once(under_test.build(harness), routes)))
         }
-        Workload::Datagrams(shape) => udp::prepare(harness, under_test, shape, time),
-        Workload::Paced(share) => {
+        Workload::Datagrams(pattern) => udp::prepare(harness, under_test, pattern, time),
+        Workload::Paced(fraction) => {
             let testbed = warm()?;
             let saturation = wrk::run_once(&testbed, time)?.remove(&Metric::Rate).unwrap_or_default();
-            Ok(Ready {
+            Ok(PreparedWorkload {
                 saturation,
-                run_once: Box::new(move |slowest| client::pace(&testbed, share * slowest, time)),
+                run_once: Box::new(move |slowest| client::pace(&testbed, fraction * slowest, time)),
             })
         }
     }

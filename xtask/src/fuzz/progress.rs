@@ -26,6 +26,7 @@ pub(super) struct Progress {
 impl Progress {
     /// Runs a target to its end, or until no edge was new for as long as `quiet`.
     ///
+    /// # Errors
     /// When the target cannot be started, or crashes.
     pub(super) fn follow(command: &mut Command, quiet: Option<Duration>) -> Result<Progress, Failure> {
         let name = command.get_program().to_string_lossy().into_owned();
@@ -47,7 +48,7 @@ impl Progress {
         let mut last_new_edge = start;
         loop {
             match lines.recv_timeout(POLL_INTERVAL) {
-                Ok(line) => match self.take(&line) {
+                Ok(line) => match self.parse_line(&line) {
                     Some(true) => last_new_edge = Instant::now(),
                     Some(false) => {}
                     None if line.starts_with('\t') => {} // libFuzzer's list of new functions, which have no symbols
@@ -64,7 +65,7 @@ impl Progress {
     }
 
     /// Parses a progress line such as `#1234 NEW cov: 56 ft: 78 …`, and returns whether coverage grew.
-    fn take(&mut self, line: &str) -> Option<bool> {
+    fn parse_line(&mut self, line: &str) -> Option<bool> {
         let mut words = line.split_whitespace();
         let runs = words.next()?.strip_prefix('#')?.parse().ok()?;
         let edges = words.skip_while(|word| *word != "cov:").nth(1)?.parse().ok()?;
@@ -102,12 +103,15 @@ mod tests {
     #[test]
     fn lines_of_progress_are_read() {
         let mut progress = Progress::default();
-        assert_eq!(progress.take("INFO: Running with entropic power schedule (0xFF, 100)."), None);
-        assert_eq!(progress.take("#2\tINITED cov: 120 ft: 121 corp: 1/1b exec/s: 0 rss: 41Mb"), Some(true));
+        assert_eq!(progress.parse_line("INFO: Running with entropic power schedule (0xFF, 100)."), None);
+        assert_eq!(
+            progress.parse_line("#2\tINITED cov: 120 ft: 121 corp: 1/1b exec/s: 0 rss: 41Mb"),
+            Some(true)
+        );
         let pulse = "#4096\tpulse  cov: 120 ft: 130 corp: 9/87b lim: 43 exec/s: 2048 rss: 50Mb";
-        assert_eq!(progress.take(pulse), Some(false));
+        assert_eq!(progress.parse_line(pulse), Some(false));
         assert_eq!(progress, Progress { runs: 4096, edges: 120, ..Progress::default() });
-        assert_eq!(progress.take("#5000\tNEW    cov: 121 ft: 131 corp: 10/90b"), Some(true));
+        assert_eq!(progress.parse_line("#5000\tNEW    cov: 121 ft: 131 corp: 10/90b"), Some(true));
     }
 
     #[test]

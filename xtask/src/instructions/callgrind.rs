@@ -9,7 +9,7 @@ use crate::process::{self, Failure};
 use crate::tools::{self, VALGRIND};
 
 /// The function in which a worker swaps its tables.
-const RENEW: &str = "portcullis_proxy::view::View::renew";
+const TABLE_SWAP_FUNCTION: &str = "portcullis_proxy::view::View::renew";
 
 /// Returns the instructions per iteration of each operation that a scenario reports, or the median if it reports
 /// one several times. Profiles are left beside the binary for `callgrind_annotate`.
@@ -20,7 +20,9 @@ pub(super) fn count(program: &Path, scenario: &str, size: u64) -> Result<Vec<(St
     let mut valgrind = Command::new(tools::path(&VALGRIND));
     valgrind.current_dir(&folder).args(["--quiet", "--tool=callgrind", "--callgrind-out-file=profile"]);
     valgrind.args(["--instr-atstart=no", "--dump-before=instructions::counter::report"]);
-    valgrind.arg("--toggle-collect=instructions::counter::toggled").arg(format!("--toggle-collect={RENEW}"));
+    valgrind
+        .arg("--toggle-collect=instructions::counter::toggled")
+        .arg(format!("--toggle-collect={TABLE_SWAP_FUNCTION}"));
     valgrind.args((scenario == "requests").then_some("--collect-atstart=yes"));
     // The allocator purges on a timer, which would be charged to whatever runs at that moment.
     valgrind.env("MIMALLOC_PURGE_DELAY", "-1");
@@ -30,7 +32,7 @@ pub(super) fn count(program: &Path, scenario: &str, size: u64) -> Result<Vec<(St
         let path = folder.join(format!("profile.{number}"));
         let profile = fs::read_to_string(&path).map_err(Failure::file(&path))?;
         let missed = || Failure::Other(format!("{}: not all of `{report}` was counted", path.display()));
-        let (name, count) = each(report, &profile).ok_or_else(missed)?;
+        let (name, count) = per_iteration(report, &profile).ok_or_else(missed)?;
         rounds.entry(name).or_default().push(count);
     }
     let medians = rounds.into_iter().filter_map(|(name, mut counts)| {
@@ -40,10 +42,11 @@ pub(super) fn count(program: &Path, scenario: &str, size: u64) -> Result<Vec<(St
     Ok(medians.collect())
 }
 
-/// Returns `None` if a function that callgrind looks up by name was renamed.
-fn each<'r>(report: &'r str, profile: &str) -> Option<(&'r str, u64)> {
+/// The name in a `TIMES NAME` report line, and the instructions per iteration. `None` if a function that callgrind
+/// looks up by name was renamed.
+fn per_iteration<'r>(report: &'r str, profile: &str) -> Option<(&'r str, u64)> {
     let (times, name) = report.split_once(' ')?;
     let total = super::profile::steady_total(profile)?;
-    let is_whole = total > 0 && (!name.ends_with("swap") || profile.contains(RENEW));
-    is_whole.then_some((name, total.checked_div(times.parse().ok()?)?))
+    let is_complete = total > 0 && (!name.ends_with("swap") || profile.contains(TABLE_SWAP_FUNCTION));
+    is_complete.then_some((name, total.checked_div(times.parse().ok()?)?))
 }

@@ -8,7 +8,7 @@ use crate::process::Failure;
 /// By how much a count may exceed the recorded one, in percent.
 pub(super) const TOLERANCE: f64 = 3.0;
 /// The maximum cost of an operation at the largest size, as a multiple of its cost at the smallest.
-const GROWTH: f64 = 2.0;
+const MAX_GROWTH: f64 = 2.0;
 
 /// The count at the greatest size over that at the least, where there are two.
 pub(super) fn growth(by_size: &BTreeMap<u64, u64>) -> Option<f64> {
@@ -18,8 +18,8 @@ pub(super) fn growth(by_size: &BTreeMap<u64, u64>) -> Option<f64> {
 
 /// Prints the counts, and fails with a list of all violations.
 pub(super) fn check(counts: &Counts, recorded: Option<&Counts>) -> Result<(), Failure> {
-    let lost = recorded.into_iter().flat_map(Counts::keys).filter(|name| !counts.contains_key(*name));
-    let mut faults: Vec<String> = lost.map(|name| format!("{name} is no longer counted")).collect();
+    let missing = recorded.into_iter().flat_map(Counts::keys).filter(|name| !counts.contains_key(*name));
+    let mut violations: Vec<String> = missing.map(|name| format!("{name} is no longer counted")).collect();
     for (name, by_size) in counts {
         for (size, count) in by_size {
             let before = recorded.and_then(|recorded| recorded.get(name)?.get(size));
@@ -27,20 +27,24 @@ pub(super) fn check(counts: &Counts, recorded: Option<&Counts>) -> Result<(), Fa
             let shown = change.map(|change| format!("{change:+.2} %")).unwrap_or_default();
             println!("{name:<48} {size:>6} {count:>9} {shown:>9}");
             match change {
-                Some(change) if change > TOLERANCE => faults.push(format!("{name}, among {size}: {shown}")),
+                Some(change) if change > TOLERANCE => {
+                    violations.push(format!("{name}, among {size}: {shown}"));
+                }
                 Some(change) if change < -TOLERANCE => println!("  a gain: keep it with --record"),
-                None if recorded.is_some() => faults.push(format!("{name}, among {size}, is not recorded")),
+                None if recorded.is_some() => {
+                    violations.push(format!("{name}, among {size}, is not recorded"));
+                }
                 _ => {}
             }
         }
-        if let Some(growth) = growth(by_size).filter(|growth| *growth > GROWTH) {
-            faults.push(format!("{name} costs {growth:.2} times as much among many as among few"));
+        if let Some(growth) = growth(by_size).filter(|growth| *growth > MAX_GROWTH) {
+            violations.push(format!("{name} costs {growth:.2} times as much among many as among few"));
         }
     }
-    if faults.is_empty() {
+    if violations.is_empty() {
         return Ok(());
     }
-    Err(Failure::Other(format!("{}\ndocs/internals/instructions.md says what to do", faults.join("\n"))))
+    Err(Failure::Other(format!("{}\ndocs/internals/instructions.md says what to do", violations.join("\n"))))
 }
 
 #[cfg(test)]
@@ -52,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn a_count_may_fall_and_rise_a_little() {
+    fn a_count_may_fall_freely_but_rise_only_within_the_tolerance() {
         let passes = |many| check(&counts(1_000, many), Some(&counts(1_000, 1_000))).is_ok();
         assert_eq!([500, 1_029, 1_031].map(passes), [true, true, false]);
     }

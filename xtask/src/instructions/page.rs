@@ -6,12 +6,12 @@ use super::compare::{TOLERANCE, growth};
 use super::record::Record;
 
 /// Renders a record, with one table for each set of sizes.
-pub(super) fn of(record: &Record) -> String {
+pub(super) fn render(record: &Record) -> String {
     let mut tables: BTreeMap<Vec<u64>, String> = BTreeMap::new();
     for (name, by_size) in &record.counts {
         let growth = growth(by_size).map(|growth| format!("{growth:.2} ×"));
         let table = tables.entry(by_size.keys().copied().collect()).or_insert_with_key(|sizes| head(sizes));
-        table.push_str(&row(name, by_size.values().copied().map(grouped).chain(growth)));
+        table.push_str(&row(name, by_size.values().copied().map(with_thousands_separators).chain(growth)));
     }
     let tables = tables.into_values().collect::<Vec<_>>().join("\n");
     format!(include_str!("page.md"), tolerance = TOLERANCE, setting = record.setting, tables = tables)
@@ -20,7 +20,11 @@ pub(super) fn of(record: &Record) -> String {
 fn head(sizes: &[u64]) -> String {
     let columns: Vec<String> = match sizes {
         [_] => vec!["instructions".into()],
-        _ => sizes.iter().map(|size| format!("among {}", grouped(*size))).chain(["growth".into()]).collect(),
+        _ => sizes
+            .iter()
+            .map(|size| format!("among {}", with_thousands_separators(*size)))
+            .chain(["growth".into()])
+            .collect(),
     };
     row("work", columns.iter().cloned()) + &row("---", columns.iter().map(|_| "---:".into()))
 }
@@ -29,10 +33,10 @@ fn row(first: &str, others: impl Iterator<Item = String>) -> String {
     format!("| {first} | {} |\n", others.collect::<Vec<_>>().join(" | "))
 }
 
-fn grouped(number: u64) -> String {
+fn with_thousands_separators(number: u64) -> String {
     if number < 1_000 {
         number.to_string()
     } else {
-        format!("{},{:03}", grouped(number / 1_000), number % 1_000)
+        format!("{},{:03}", with_thousands_separators(number / 1_000), number % 1_000)
     }
 }

@@ -4,20 +4,20 @@ use std::collections::BTreeSet;
 
 /// Name prefixes of functions with a non-deterministic cost. The allocator's depends on thread timing, and memcmp's
 /// on the distance to a page boundary. Together they move a count by up to 2 %.
-const UNSTEADY: [&str; 3] = ["mi_", "_mi_", "__memcmp"];
+const NONDETERMINISTIC: [&str; 3] = ["mi_", "_mi_", "__memcmp"];
 
 /// The instructions outside those functions, or `None` if the lines do not add up to the profile's total.
 pub(super) fn steady_total(profile: &str) -> Option<u64> {
-    let (mut unsteady, mut counts) = (BTreeSet::new(), true);
+    let (mut excluded, mut is_counted) = (BTreeSet::new(), true);
     let (mut all, mut steady) = (0, 0);
     let mut lines = profile.lines();
     while let Some(line) = lines.next() {
         if let Some((key @ ("fn" | "cfn"), function)) = line.split_once('=') {
             // A name follows its number only on first use.
             let (number, name) = function.split_once(' ').unwrap_or((function, ""));
-            unsteady.extend(UNSTEADY.iter().any(|start| name.starts_with(start)).then_some(number));
+            excluded.extend(NONDETERMINISTIC.iter().any(|start| name.starts_with(start)).then_some(number));
             if key == "fn" {
-                counts = !unsteady.contains(number);
+                is_counted = !excluded.contains(number);
             }
         } else if line.starts_with("calls=") {
             lines.next(); // the inclusive cost of the call, which is also counted in the callee
@@ -26,7 +26,7 @@ pub(super) fn steady_total(profile: &str) -> Option<u64> {
         } else if line.starts_with(|first: char| first.is_ascii_digit() || "+-*".contains(first)) {
             let cost: u64 = line.split_whitespace().nth(1).unwrap_or("0").parse().ok()?;
             all += cost;
-            steady += if counts { cost } else { 0 };
+            steady += if is_counted { cost } else { 0 };
         }
     }
     None

@@ -11,7 +11,7 @@ const RECORD: &str = "testing/instructions/recorded.json";
 const PAGE: &str = "docs/internals/instructions.md";
 
 pub(super) struct Record {
-    /// What [`setting`] was.
+    /// The [`environment`] in which the counts were taken.
     pub(super) setting: String,
     pub(super) counts: Counts,
 }
@@ -29,7 +29,7 @@ impl Record {
 
     pub(super) fn write(&self) -> Result<(), Failure> {
         let record = format!("{:#}\n", json!({"setting": self.setting, "counts": self.counts}));
-        for (path, text) in [(RECORD, record), (PAGE, page::of(self))] {
+        for (path, text) in [(RECORD, record), (PAGE, page::render(self))] {
             fs::write(process::root().join(path), text).map_err(Failure::file(path))?;
         }
         Ok(())
@@ -38,7 +38,7 @@ impl Record {
 
 /// Describes the toolchain and machine that counts depend on. Valgrind emulates one of a few processors, and the C
 /// library picks its routines accordingly: all x86-64 machines with AVX2 get the same ones.
-pub(super) fn setting() -> Result<String, Failure> {
+pub(super) fn environment() -> Result<String, Failure> {
     let output_of = |program, argument| {
         process::output(&mut process::command(program, &[argument])).map(|text| text.trim().to_owned())
     };
@@ -68,8 +68,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_page_is_that_of_the_record() {
+    fn the_page_matches_the_record() {
         let page = fs::read_to_string(process::root().join(PAGE)).unwrap();
-        assert_eq!(page, page::of(&Record::read().unwrap()), "run `cargo xtask instructions --record`");
+        assert_eq!(page, page::render(&Record::read().unwrap()), "run `cargo xtask instructions --record`");
     }
 }

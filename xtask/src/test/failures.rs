@@ -16,7 +16,7 @@ pub(super) fn run(command: &mut Command) -> Result<(), Failure> {
         let Ok(line) = line else { break };
         let line = String::from_utf8_lossy(&line);
         println!("{line}");
-        failures.take(&line);
+        failures.feed(&line);
     }
     let done = process::wait(child, command);
     if done.is_err() && !failures.lines.is_empty() {
@@ -31,16 +31,16 @@ pub(super) fn run(command: &mut Command) -> Result<(), Failure> {
 struct Failures {
     lines: Vec<String>,
     /// Between a runner's heading of failures and its result.
-    within: bool,
+    in_failures: bool,
 }
 
 impl Failures {
-    fn take(&mut self, line: &str) {
-        self.within |= line == "failures:";
-        if self.within {
+    fn feed(&mut self, line: &str) {
+        self.in_failures |= line == "failures:";
+        if self.in_failures {
             self.lines.push(line.to_owned());
         }
-        self.within &= !line.starts_with("test result: ");
+        self.in_failures &= !line.starts_with("test result: ");
     }
 }
 
@@ -68,8 +68,8 @@ test c ... ok
 
 test result: ok. 1 passed; 0 failed";
         let mut failures = Failures::default();
-        output.lines().for_each(|line| failures.take(line));
-        let kept = "failures:
+        output.lines().for_each(|line| failures.feed(line));
+        let expected = "failures:
 
 ---- b stdout ----
 left: 1
@@ -78,6 +78,6 @@ failures:
     b
 
 test result: FAILED. 1 passed; 1 failed";
-        assert_eq!(failures.lines.join("\n"), kept);
+        assert_eq!(failures.lines.join("\n"), expected);
     }
 }

@@ -126,8 +126,9 @@ impl ResourceCache {
         if Sha256::digest(content).as_slice() != digest {
             return Err(CacheFileError::Damaged);
         }
-        let of = String::decode_length_delimited(&mut content).map_err(|_| CacheFileError::Damaged)?;
-        if of != fleet {
+        let file_fleet =
+            String::decode_length_delimited(&mut content).map_err(|_| CacheFileError::Damaged)?;
+        if file_fleet != fleet {
             return Err(CacheFileError::OtherFleet);
         }
         let mut cache = ResourceCache::default();

@@ -45,7 +45,8 @@ pub(super) async fn run_stream(
 ) -> StreamEnd {
     let (requests, receiver) = unbounded_channel();
     let node = node_message(&client.node, handler.supported_filters());
-    for request in first_requests(node, handler.held()) {
+    let accepted_versions = handler.held();
+    for request in first_requests(node, accepted_versions) {
         let _ = requests.send(request); // cannot fail: the receiver is still in scope
     }
     let mut service =
@@ -113,6 +114,7 @@ async fn handle_response(
                 body: resource.resource.map(|body| body.value).unwrap_or_default(),
             });
             let update = Update { kind, changed: changed.collect(), removed: removed_resources, bytes };
+            // `take` applies the update.
             let rejected: Vec<RejectedResource> = handler.take(update).await;
             (!rejected.is_empty()).then(|| nack_message(&rejected))
         }

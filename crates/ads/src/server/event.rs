@@ -27,7 +27,7 @@ pub struct Node {
 impl Node {
     /// Reads the `node` field of a request.
     #[must_use]
-    pub(crate) fn of(node: &core::Node) -> Node {
+    pub(crate) fn from_proto(node: &core::Node) -> Node {
         let version = match &node.user_agent_version_type {
             Some(UserAgentVersionType::UserAgentVersion(version)) => version.clone(),
             Some(UserAgentVersionType::UserAgentBuildVersion(build)) => {

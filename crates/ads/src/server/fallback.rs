@@ -10,7 +10,8 @@ use super::nack::Nack;
 use crate::recovery::Fallback;
 use crate::resource::{Resource, ResourceType};
 
-/// The listener that was `sent`, without some access logs. `previous_fallback` is the fallback that `sent` was, if any.
+/// A fallback that is the rejected listener `sent` without some access logs. `previous_fallback` is set if `sent`
+/// was itself a fallback.
 pub(crate) fn without_logs(
     sent: &Resource,
     nack: &Nack,

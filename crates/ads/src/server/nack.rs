@@ -50,20 +50,21 @@ pub(crate) fn parse_rejected(message: &str, resources: &[Arc<Resource>]) -> Vec<
         .collect();
     found.sort_by_key(|(start, _)| *start);
     let ends: Vec<usize> = found.iter().skip(1).map(|(start, _)| *start).chain([list.len()]).collect();
-    let part = |start: usize, end: usize, name: &str| {
+    let error_of = |start: usize, end: usize, name: &str| {
         let error_text = list.get(start + name.len() + 2..end).unwrap_or_default();
         error_text.trim_matches(|c: char| c.is_whitespace() || c == ',').to_owned()
     };
     let nacks = found.iter().zip(ends);
-    nacks.map(|((start, r), end)| Nack::new(Arc::clone(r), &part(*start, end, &r.name))).collect()
+    nacks.map(|((start, r), end)| Nack::new(Arc::clone(r), &error_of(*start, end, &r.name))).collect()
 }
 
 /// The offset of a name's entry in the list.
 fn entry_offset(list: &str, separator: &str, name: &str) -> Option<usize> {
-    let starts = |at: usize| at == 0 || list.get(..at).is_some_and(|before| before.ends_with(separator));
-    list.match_indices(name)
-        .map(|(at, _)| at)
-        .find(|&at| starts(at) && list.get(at + name.len()..).is_some_and(|rest| rest.starts_with(": ")))
+    let starts_entry =
+        |at: usize| at == 0 || list.get(..at).is_some_and(|before| before.ends_with(separator));
+    list.match_indices(name).map(|(at, _)| at).find(|&at| {
+        starts_entry(at) && list.get(at + name.len()..).is_some_and(|rest| rest.starts_with(": "))
+    })
 }
 
 #[cfg(test)]

@@ -6,7 +6,8 @@ use std::time::Instant;
 
 use super::subscription::Nonce;
 
-/// The resources of such responses.
+/// The resources that may have caused such a NACK. They are sent again in ever smaller groups; sending one group is
+/// a "test".
 #[derive(Default)]
 pub(crate) struct NackCandidates {
     /// The groups, which are sent one at a time.
@@ -60,7 +61,7 @@ impl NackCandidates {
     /// Records the reply to a response.
     pub(crate) fn record_reply(&mut self, nonce: Nonce) {
         if self.testing == Some(nonce) {
-            self.end_test();
+            self.end_bisection_test();
         }
     }
 
@@ -74,7 +75,7 @@ impl NackCandidates {
     }
 
     /// Ends the current test.
-    pub(crate) fn end_test(&mut self) {
+    pub(crate) fn end_bisection_test(&mut self) {
         (self.testing, self.deadline) = (None, None);
     }
 }

@@ -12,7 +12,7 @@ use crate::recovery::DroppedRulesReport;
 #[derive(Default)]
 pub(crate) struct NackHistory {
     nodes: Mutex<HashMap<Arc<Node>, RejectedState>>,
-    group: Mutex<HashMap<ProxyGroup, HashMap<Arc<str>, DroppedRulesReport>>>,
+    groups: Mutex<HashMap<ProxyGroup, HashMap<Arc<str>, DroppedRulesReport>>>,
 }
 
 /// Envoys that probably reject the same things: those with equal `node.cluster` and version.
@@ -25,7 +25,7 @@ impl NackHistory {
         if let Some(rejected) = lock(&self.nodes).remove(node) {
             return rejected;
         }
-        let group_reports = lock(&self.group).get(&group(node)).cloned().unwrap_or_default();
+        let group_reports = lock(&self.groups).get(&group(node)).cloned().unwrap_or_default();
         let tables = group_reports.into_iter().map(|(table, dropped)| (table, (dropped.for_new_proxy)()));
         RejectedState { tables: tables.collect(), ..RejectedState::default() }
     }
@@ -42,7 +42,7 @@ impl NackHistory {
 
     /// Records a table's dropped rules for the node's group.
     pub(crate) fn record_dropped_rules(&self, node: &Node, table: &Arc<str>, dropped: &DroppedRulesReport) {
-        let mut group_reports = lock(&self.group);
+        let mut group_reports = lock(&self.groups);
         if dropped.rules.is_empty() {
             if let Some(tables) = group_reports.get_mut(&group(node)) {
                 tables.remove(table);

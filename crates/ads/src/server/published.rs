@@ -45,10 +45,11 @@ impl PublishedSnapshots {
     }
 
     /// The most specific snapshot for a node: its own, its cluster's, or everyone's.
-    pub(crate) fn of(&self, node: &Node) -> Option<VersionedSnapshot> {
-        let own = self.snapshots.get(&Audience::Node(Arc::clone(&node.id)));
+    pub(crate) fn for_node(&self, node: &Node) -> Option<VersionedSnapshot> {
+        let for_this_node = self.snapshots.get(&Audience::Node(Arc::clone(&node.id)));
         let cluster = || self.snapshots.get(&Audience::Cluster(Arc::clone(&node.cluster)));
-        let (common, variants) = own.or_else(cluster).or_else(|| self.snapshots.get(&Audience::Everyone))?;
+        let (common, variants) =
+            for_this_node.or_else(cluster).or_else(|| self.snapshots.get(&Audience::Everyone))?;
         let snapshot = variants.get(&node.id).unwrap_or(&common.snapshot);
         Some(VersionedSnapshot { generation: common.generation, snapshot: Arc::clone(snapshot) })
     }
@@ -71,7 +72,7 @@ mod tests {
                 Variants::new(),
             );
         }
-        let generation = |node: &Node| published.of(node).map(|versioned| versioned.generation);
+        let generation = |node: &Node| published.for_node(node).map(|versioned| versioned.generation);
         assert_eq!(generation(&node("a", "web")), Some(3));
         assert_eq!(generation(&node("b", "web")), Some(2));
         assert_eq!(generation(&node("b", "other")), Some(1));
@@ -85,7 +86,7 @@ mod tests {
         published.insert(Audience::Cluster("web".into()), common.clone(), variants);
         let snapshot = |id: &str, cluster: &str| {
             let node = Node { id: id.into(), cluster: cluster.into(), version: "".into() };
-            published.of(&node).map(|versioned| Arc::as_ptr(&versioned.snapshot))
+            published.for_node(&node).map(|versioned| Arc::as_ptr(&versioned.snapshot))
         };
         assert_eq!(snapshot("a", "web"), Some(Arc::as_ptr(&variant)));
         assert_eq!(snapshot("b", "web"), Some(Arc::as_ptr(&common.snapshot)));

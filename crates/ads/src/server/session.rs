@@ -61,12 +61,14 @@ enum Step {
 
 /// The state of one stream.
 pub(crate) struct Session {
-    types: Subscriptions,
+    subscriptions: Subscriptions,
     /// The filter kinds that the proxy supports, if it is a native one.
     pub(crate) filters: FilterKinds,
     /// The nonce of the last response.
     nonce: Nonce,
+    /// The last published snapshot.
     newest: VersionedSnapshot,
+    /// The snapshot that the current round sends.
     target: VersionedSnapshot,
     /// The first response whose ACK is awaited: the round's first, or the first since the last timeout.
     first_awaited_nonce: Nonce,
@@ -74,6 +76,7 @@ pub(crate) struct Session {
     ack_deadline: Option<Instant>,
     /// The dependencies that the round's resources are still waiting for.
     warming: HashSet<Reference>,
+    /// The last generation that was reported as settled.
     settled: Generation,
     pending_events: Vec<SessionEvent>,
 }
@@ -88,13 +91,13 @@ pub(crate) struct RejectedState {
 impl Session {
     /// Starts a stream, with what the proxy rejected on earlier ones.
     pub(crate) fn new(engine: Engine, rejected: RejectedState) -> Session {
-        let mut types = Subscriptions::new(engine);
+        let mut subscriptions = Subscriptions::new(engine);
         for (kind, quarantined) in rejected.quarantined {
-            *types.of(kind).quarantined() = quarantined;
+            *subscriptions.get_mut(kind).quarantined_mut() = quarantined;
         }
-        *types.of(ResourceType::Routes).tables() = rejected.tables;
+        *subscriptions.get_mut(ResourceType::Routes).tables_mut() = rejected.tables;
         Session {
-            types,
+            subscriptions,
             filters: FilterKinds::ALL,
             nonce: 0,
             newest: VersionedSnapshot::default(),
@@ -109,30 +112,33 @@ impl Session {
 
     /// What Envoy rejected and is still published. Empty for a native proxy, which must be sent a resource again:
     /// it waits for every referenced resource until it has accepted or rejected it.
-    pub(crate) fn rejected(&mut self) -> RejectedState {
-        if self.types.engine() == Engine::Native {
+    pub(crate) fn take_rejected(&mut self) -> RejectedState {
+        if self.subscriptions.engine() == Engine::Native {
             return RejectedState::default();
         }
-        let rejected = self.types.iter_mut().map(|(kind, of)| (kind, std::mem::take(of.quarantined())));
+        let rejected = self
+            .subscriptions
+            .iter_mut()
+            .map(|(kind, subscription)| (kind, std::mem::take(subscription.quarantined_mut())));
         let quarantined = rejected.filter(|(_, quarantined)| !quarantined.is_empty()).collect();
-        let mut tables = std::mem::take(self.types.of(ResourceType::Routes).tables());
+        let mut tables = std::mem::take(self.subscriptions.get_mut(ResourceType::Routes).tables_mut());
         tables.retain(|_, rules| rules.has_dropped_rules());
         RejectedState { quarantined, tables }
     }
 
     /// Whether this stream's proxy may subscribe to this type.
     pub(crate) fn serves(&self, kind: ResourceType) -> bool {
-        kind.engine() == self.types.engine()
+        kind.engine() == self.subscriptions.engine()
     }
 
     /// Records a newer snapshot. One for another engine is ignored, so the proxy keeps its configuration.
     pub(crate) fn publish(&mut self, versioned: VersionedSnapshot) {
         if versioned.generation <= self.newest.generation
-            || versioned.snapshot.is_for_other_engine(self.types.engine())
+            || versioned.snapshot.is_for_other_engine(self.subscriptions.engine())
         {
             return;
         }
-        for (kind, endpoints) in self.types.iter_mut().filter(|(kind, _)| kind.is_endpoints()) {
+        for (kind, endpoints) in self.subscriptions.iter_mut().filter(|(kind, _)| kind.is_endpoints()) {
             endpoints.mark_changed(self.newest.changes(&versioned, kind));
         }
         self.newest = versioned;
@@ -155,13 +161,13 @@ impl Session {
             self.handle_reply(kind, nonce, request.error_detail.as_ref(), now);
         }
         let versioned = if kind.is_endpoints() { &self.newest } else { &self.target };
-        let none = ResourceMap::new();
-        let all = versioned.snapshot.all(kind).map_or(&none, AsRef::as_ref);
-        self.types.of(kind).subscribe(kind, request, all)
+        let empty = ResourceMap::new();
+        let all = versioned.snapshot.all(kind).map_or(&empty, AsRef::as_ref);
+        self.subscriptions.get_mut(kind).subscribe(kind, request, all)
     }
 
     fn handle_reply(&mut self, kind: ResourceType, nonce: Nonce, error: Option<&Status>, now: Instant) {
-        let subscription = self.types.of(kind);
+        let subscription = self.subscriptions.get_mut(kind);
         let (applied, nacks) = match error {
             // A native proxy accepts the rest of a response when it rejects some resources.
             Some(error) if kind.engine() == Engine::Native => {
@@ -188,18 +194,18 @@ impl Session {
     }
 
     fn report_dropped_rules(&mut self, kind: ResourceType) {
-        let reports = self.types.of(kind).reports().into_iter();
+        let reports = self.subscriptions.get_mut(kind).take_reports().into_iter();
         self.pending_events.extend(reports.map(|(table, dropped)| SessionEvent::Dropped(table, dropped)));
     }
 
     /// Takes the pending events.
-    pub(crate) fn pending_events(&mut self) -> impl Iterator<Item = SessionEvent> {
+    pub(crate) fn take_pending_events(&mut self) -> impl Iterator<Item = SessionEvent> {
         std::mem::take(&mut self.pending_events).into_iter()
     }
 
     /// When to call [`Session::next`] again even without a request.
     pub(crate) fn next_wakeup(&mut self) -> Option<Instant> {
-        let retries = self.types.iter_mut().filter_map(|(_, subscription)| subscription.next_retry());
+        let retries = self.subscriptions.iter_mut().filter_map(|(_, subscription)| subscription.next_retry());
         retries.chain(self.ack_deadline).min()
     }
 
@@ -208,7 +214,7 @@ impl Session {
         if self.newest.generation == 0 {
             return None; // the proxy waits, rather than get an empty configuration
         }
-        for (_, subscription) in self.types.iter_mut() {
+        for (_, subscription) in self.subscriptions.iter_mut() {
             subscription.retry(now);
         }
         loop {
@@ -226,7 +232,7 @@ impl Session {
     }
 
     fn step(&mut self, now: Instant) -> Step {
-        for &(changes, awaited_types) in stages::of(self.types.engine()) {
+        for &(changes, awaited_types) in stages::for_engine(self.subscriptions.engine()) {
             for &(kind, change_kind) in changes {
                 if let Some(response) = self.send(kind, change_kind, now) {
                     return Step::Send(Box::new(response));
@@ -253,14 +259,14 @@ impl Session {
         let nonce = self.nonce + 1;
         let (newest, target, filters) = (&self.newest, &self.target, self.filters);
         let batch = self
-            .types
-            .of(kind)
-            .next_batch(change_kind, nonce, |name| find(kind, name, newest, target, filters));
+            .subscriptions
+            .get_mut(kind)
+            .next_batch(change_kind, nonce, |name| look_up(kind, name, newest, target, filters));
         self.report_dropped_rules(kind); // the proxy may turn out to have the right variant already
         let batch = batch?;
         self.nonce = nonce;
         if kind.is_endpoints() {
-            self.types.of(kind).end_test_at(now + limits::ACK_TIMEOUT); // no round waits for endpoints, so none ends this test
+            self.subscriptions.get_mut(kind).end_bisection_test_at(now + limits::ACK_TIMEOUT); // rounds never wait for endpoints, so this needs its own timeout
         } else {
             self.ack_deadline = None; // progress restarts the timeout
         }
@@ -268,7 +274,7 @@ impl Session {
             if reference.kind == ResourceType::Endpoints {
                 // Envoy subscribes to a name only once, but a new or changed cluster waits for endpoints even if
                 // Envoy already has them.
-                self.types.of(reference.kind).force_resend(&reference.name);
+                self.subscriptions.get_mut(reference.kind).force_resend(&reference.name);
             }
             self.warming.insert(reference);
         }
@@ -277,13 +283,15 @@ impl Session {
 
     /// The deadline of the wait for ACKs of these types, if any are outstanding.
     fn ack_deadline(&mut self, kinds: &[ResourceType], now: Instant) -> Option<Instant> {
-        let Session { types, warming, .. } = self;
-        warming.retain(|reference| !types.of(reference.kind).is_up_to_date(&reference.name));
+        let Session { subscriptions, warming, .. } = self;
+        warming.retain(|reference| !subscriptions.get_mut(reference.kind).is_up_to_date(&reference.name));
         // Route tables come after clusters, so clusters do not wait for them.
         let blocks_stage =
             |reference: &Reference| reference.kind.is_endpoints() || kinds.contains(&reference.kind);
         let is_waiting = warming.iter().any(blocks_stage)
-            || kinds.iter().any(|kind| types.of(*kind).has_unacked_since(self.first_awaited_nonce));
+            || kinds
+                .iter()
+                .any(|kind| subscriptions.get_mut(*kind).has_unacked_since(self.first_awaited_nonce));
         is_waiting.then(|| *self.ack_deadline.get_or_insert(now + limits::ACK_TIMEOUT))
     }
 
@@ -292,13 +300,13 @@ impl Session {
         self.first_awaited_nonce = self.nonce + 1;
         self.ack_deadline = None;
         self.warming.clear();
-        for (_, subscription) in self.types.iter_mut() {
-            subscription.end_test();
+        for (_, subscription) in self.subscriptions.iter_mut() {
+            subscription.end_bisection_test();
         }
     }
 
     fn next_round(&mut self) {
-        for (kind, subscription) in self.types.iter_mut() {
+        for (kind, subscription) in self.subscriptions.iter_mut() {
             subscription.mark_changed(self.target.changes(&self.newest, kind));
         }
         self.target = self.newest.clone();
@@ -306,14 +314,15 @@ impl Session {
     }
 
     fn settle(&mut self) {
-        if self.types.has_initial_subscriptions() && self.settled < self.target.generation {
+        if self.subscriptions.has_initial_subscriptions() && self.settled < self.target.generation {
             self.settled = self.target.generation;
             self.pending_events.push(SessionEvent::Settled(self.settled));
         }
     }
 }
 
-fn find(
+/// The resource to send for a name: from the round's snapshot, or for endpoints from the newest.
+fn look_up(
     kind: ResourceType,
     name: &str,
     newest: &VersionedSnapshot,

@@ -34,7 +34,7 @@ pub(crate) struct Stream {
 impl Stream {
     /// Serves until the proxy disconnects or violates the protocol, or the server closes.
     pub(crate) async fn run(mut self) {
-        let ended = match self.first().await {
+        let ended = match self.read_first_request().await {
             Ok(Some((node, kind, first))) => {
                 self.emit(Event::Connected { node: Arc::clone(&node) });
                 let mut session = Session::new(kind.engine(), self.shared.nack_history.restore(&node));
@@ -42,7 +42,7 @@ impl Stream {
                     session.filters = features::supported_filters(&announced.client_features);
                 }
                 let ended = self.serve(&mut session, &node, &first).await;
-                self.shared.nack_history.save(&node, session.rejected());
+                self.shared.nack_history.save(&node, session.take_rejected());
                 self.emit(Event::Disconnected { node });
                 ended
             }
@@ -56,11 +56,13 @@ impl Stream {
     }
 
     /// Reads the first request and authorizes its node.
-    async fn first(&mut self) -> Result<Option<(Arc<Node>, ResourceType, DeltaDiscoveryRequest)>, Status> {
+    async fn read_first_request(
+        &mut self,
+    ) -> Result<Option<(Arc<Node>, ResourceType, DeltaDiscoveryRequest)>, Status> {
         let Some(first) = self.requests.message().await? else { return Ok(None) };
         let node = first.node.as_ref().filter(|node| !node.id.is_empty());
         let node = node.ok_or_else(|| Status::invalid_argument("the first request has no node ID"))?;
-        let (node, kind) = (Node::of(node), kind(&first)?);
+        let (node, kind) = (Node::from_proto(node), kind(&first)?);
         if !(self.authorizer)(&self.peer, &node) {
             tracing::warn!(%node, "a proxy's certificate is not valid for its node");
             return Err(Status::permission_denied(format!("this certificate is not valid for node {node}")));
@@ -75,11 +77,11 @@ impl Stream {
         first: &DeltaDiscoveryRequest,
     ) -> Result<(), Status> {
         let mut published = self.shared.published.subscribe();
-        publish(&mut published, node, session)?;
-        request(session, first)?;
+        forward_snapshot(&mut published, node, session)?;
+        handle_request(session, first)?;
         let mut idle = false;
         loop {
-            for session_event in session.pending_events() {
+            for session_event in session.take_pending_events() {
                 if let SessionEvent::Dropped(table, dropped) = &session_event {
                     self.shared.nack_history.record_dropped_rules(node, table, dropped);
                 }
@@ -88,11 +90,11 @@ impl Stream {
             let next_wakeup = session.next_wakeup();
             tokio::select! {
                 message = self.requests.message() => match message? {
-                    Some(message) => request(session, &message)?,
+                    Some(message) => handle_request(session, &message)?,
                     None => return Ok(()),
                 },
                 changed = published.changed() => match changed {
-                    Ok(()) => publish(&mut published, node, session)?,
+                    Ok(()) => forward_snapshot(&mut published, node, session)?,
                     Err(_) => return Err(closing()),
                 },
                 permit = self.responses.reserve(), if !idle => {
@@ -127,7 +129,7 @@ fn retire_removed_tables(mut response: DeltaDiscoveryResponse) -> DeltaDiscovery
     response
 }
 
-fn publish(
+fn forward_snapshot(
     published: &mut watch::Receiver<PublishedSnapshots>,
     node: &Node,
     session: &mut Session,
@@ -136,13 +138,13 @@ fn publish(
     if published.closed {
         return Err(closing());
     }
-    if let Some(versioned) = published.of(node) {
+    if let Some(versioned) = published.for_node(node) {
         session.publish(versioned);
     }
     Ok(())
 }
 
-fn request(session: &mut Session, request: &DeltaDiscoveryRequest) -> Result<(), Status> {
+fn handle_request(session: &mut Session, request: &DeltaDiscoveryRequest) -> Result<(), Status> {
     let kind = kind(request)?;
     if !session.serves(kind) {
         return Err(Status::invalid_argument("a stream cannot mix Envoy and native resource types"));

@@ -84,6 +84,7 @@ pub(crate) struct Subscription {
     sent_versions: HashMap<Arc<str>, SentVersion>,
     /// Names that may need an update.
     pending: BTreeSet<Arc<str>>,
+    /// The names in each response that has no reply yet.
     unacked: BTreeMap<Nonce, Vec<Arc<str>>>,
     quarantined: Quarantined,
     candidates: NackCandidates,
@@ -116,17 +117,17 @@ impl Subscription {
     }
 
     /// The quarantined resources, which carry over to the next stream.
-    pub(crate) fn quarantined(&mut self) -> &mut Quarantined {
+    pub(crate) fn quarantined_mut(&mut self) -> &mut Quarantined {
         &mut self.quarantined
     }
 
     /// The state of each route table, which carries over too.
-    pub(crate) fn tables(&mut self) -> &mut Tables {
+    pub(crate) fn tables_mut(&mut self) -> &mut Tables {
         &mut self.tables
     }
 
     /// Takes the tables whose dropped rules have changed.
-    pub(crate) fn reports(&mut self) -> Vec<(Arc<str>, DroppedRulesReport)> {
+    pub(crate) fn take_reports(&mut self) -> Vec<(Arc<str>, DroppedRulesReport)> {
         std::mem::take(&mut self.reports)
     }
 

@@ -29,13 +29,16 @@ pub(crate) struct Client {
 impl Client {
     /// Opens a stream with a first request for all clusters.
     pub(crate) async fn open(channel: Channel, node: &str) -> Result<Client, Status> {
-        Client::open_with(channel, first(node)).await
+        Client::open_with(channel, first_request(node)).await
     }
 
     /// Opens a stream with this first request.
-    pub(crate) async fn open_with(channel: Channel, first: DeltaDiscoveryRequest) -> Result<Client, Status> {
+    pub(crate) async fn open_with(
+        channel: Channel,
+        first_request: DeltaDiscoveryRequest,
+    ) -> Result<Client, Status> {
         let (requests, receiver) = unbounded_channel();
-        requests.send(first).unwrap();
+        requests.send(first_request).unwrap();
         let mut service =
             AggregatedDiscoveryServiceClient::new(channel).max_decoding_message_size(usize::MAX);
         let opened = service.delta_aggregated_resources(UnboundedReceiverStream::new(receiver)).await?;
@@ -49,7 +52,7 @@ impl Client {
     pub(crate) async fn next(&mut self) -> Result<DeltaDiscoveryResponse, Status> {
         let message =
             timeout(TIMEOUT, self.responses.message()).await.expect("timed out waiting for a response");
-        message.map(|response| response.expect("the stream goes on"))
+        message.map(|response| response.expect("the stream ended unexpectedly"))
     }
 
     /// Acknowledges a response.
@@ -64,7 +67,7 @@ impl Client {
 }
 
 /// A request for all clusters.
-pub(crate) fn first(node: &str) -> DeltaDiscoveryRequest {
+pub(crate) fn first_request(node: &str) -> DeltaDiscoveryRequest {
     DeltaDiscoveryRequest {
         node: Some(Node { id: node.to_owned(), ..Node::default() }),
         type_url: ResourceType::Cluster.url().to_owned(),
@@ -73,7 +76,7 @@ pub(crate) fn first(node: &str) -> DeltaDiscoveryRequest {
 }
 
 /// A connection to a Unix socket.
-pub(crate) async fn unix(socket: &Path) -> Channel {
+pub(crate) async fn connect_unix(socket: &Path) -> Channel {
     let socket: Arc<Path> = socket.into();
     let connect = move |_| {
         let socket = Arc::clone(&socket);
@@ -87,11 +90,11 @@ pub(crate) fn endpoint() -> Endpoint {
     Endpoint::from_static("http://portcullis.test")
 }
 
-/// A snapshot of these clusters, each padded by `filling` bytes.
-pub(crate) fn clusters(names: &[&str], filling: usize) -> Arc<Snapshot> {
+/// A snapshot of these clusters, each padded by `padding` bytes.
+pub(crate) fn clusters(names: &[&str], padding: usize) -> Arc<Snapshot> {
     let resource = |name: &&str| {
-        let filling = "x".repeat(filling);
-        let cluster = Cluster { name: (*name).to_owned(), alt_stat_name: filling, ..Cluster::default() };
+        let padding = "x".repeat(padding);
+        let cluster = Cluster { name: (*name).to_owned(), alt_stat_name: padding, ..Cluster::default() };
         (Arc::from(*name), Arc::new(Resource::new((*name).into(), &cluster, Vec::new())))
     };
     let mut snapshot = Snapshot::default();

@@ -20,7 +20,7 @@ use rustls::ServerConfig;
 use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::{mpsc, watch};
 
-use crate::client::{Client, first, unix};
+use crate::client::{Client, connect_unix, first_request};
 
 fn cluster() -> ClusterKey {
     let endpoints = EndpointsKey { origin: origin("Service", "app"), port: 80, transport: Transport::Tcp };
@@ -70,19 +70,20 @@ fn listener(filters: Vec<Filter>) -> Arc<Listener> {
     };
     let mut listener =
         ListenerBuilder::new(origin("Gateway", "web"), "web").routes(vec![Arc::new(route)]).build();
+    // `Ask` is listener-level ExternalAuth.
     Arc::make_mut(&mut listener).filters = ListenerFilters::Ask(vec![auth()]);
     listener
 }
 
-fn complete() -> Arc<Listener> {
+fn listener_with_all_filters() -> Arc<Listener> {
     let compression = Compression { codings: vec![ContentCoding::Gzip], min_length: 30 };
     listener(vec![Filter::Auth(auth()), Filter::Compression(compression)])
 }
 
-/// A server that has published the [`complete`] listener.
+/// A server that has published the [`listener_with_all_filters`] listener.
 fn server() -> Server {
     let mut model = Model::default();
-    let port = Port { listeners: vec![complete()].into() };
+    let port = Port { listeners: vec![listener_with_all_filters()].into() };
     model.ports.insert(BindAddress::tcp(Ipv4Addr::LOCALHOST.into(), 80), Arc::new(port));
     Arc::make_mut(&mut model.clusters).insert(cluster(), Arc::new(Cluster::new(cluster(), None)));
     let endpoints = Endpoints { key: cluster().endpoints, endpoints: Vec::new() };
@@ -92,24 +93,26 @@ fn server() -> Server {
     server
 }
 
-fn served(assembly: &mut ModelAssembler) -> Option<Arc<Listener>> {
-    assembly.model()?.ports.values().flat_map(|port| &port.listeners).next().cloned()
+fn served(assembler: &mut ModelAssembler) -> Option<Arc<Listener>> {
+    assembler.model()?.ports.values().flat_map(|port| &port.listeners).next().cloned()
 }
 
 struct Proxy {
     filters: FilterKinds,
-    assembly: ModelAssembler,
+    assembler: ModelAssembler,
     served: mpsc::UnboundedSender<Arc<Listener>>,
 }
 
 impl UpdateHandler for Proxy {
+    /// The versions that the proxy already has.
     fn held(&mut self) -> Versions {
         Versions::new()
     }
 
+    /// Applies an update.
     async fn take(&mut self, update: Update) -> Vec<RejectedResource> {
-        assert_eq!(self.assembly.apply(update.kind, update.changed, &update.removed), []);
-        served(&mut self.assembly).into_iter().for_each(|listener| self.served.send(listener).unwrap());
+        assert_eq!(self.assembler.apply(update.kind, update.changed, &update.removed), []);
+        served(&mut self.assembler).into_iter().for_each(|listener| self.served.send(listener).unwrap());
         Vec::new()
     }
 
@@ -133,7 +136,7 @@ async fn received_by(server: &Server, filters: FilterKinds) -> Arc<Listener> {
         tls: watch::channel(Some(ca.client(&[]))).1,
     };
     let (served, mut listeners) = mpsc::unbounded_channel();
-    let mut proxy = Proxy { filters, assembly: ModelAssembler::new(), served };
+    let mut proxy = Proxy { filters, assembler: ModelAssembler::new(), served };
     tokio::select! {
         ended = server.serve_tls(socket, watch::channel(Arc::new(tls.unwrap())).1, Arc::new(|_, _| true)) => panic!("{ended:?}"),
         never = client.run(&mut proxy) => match never {},
@@ -144,14 +147,17 @@ async fn received_by(server: &Server, filters: FilterKinds) -> Arc<Listener> {
 #[tokio::test]
 async fn a_proxy_that_lacks_a_protection_is_sent_500_while_its_peer_is_sent_the_filter() {
     let server = server();
-    let lacking = received_by(&server, FilterKinds::ALL.without(FilterKind::Auth)).await;
+    let without_auth = received_by(&server, FilterKinds::ALL.without(FilterKind::Auth)).await;
     let rule = |listener: &Listener| Arc::clone(listener.routes.first().unwrap().rules.first().unwrap());
-    let Rule { action: Action::Fail(failure), filters, matches, .. } = &*rule(&lacking) else {
-        panic!("{lacking:?}")
+    let Rule { action: Action::Fail(failure), filters, matches, .. } = &*rule(&without_auth) else {
+        panic!("{without_auth:?}")
     };
-    assert_eq!((failure.status, filters.len(), matches), (500, 0, &rule(&complete()).matches));
-    assert_eq!(lacking.filters, ListenerFilters::Fail(failure.clone()));
-    assert_eq!(received_by(&server, FilterKinds::ALL).await, complete());
+    assert_eq!(
+        (failure.status, filters.len(), matches),
+        (500, 0, &rule(&listener_with_all_filters()).matches)
+    );
+    assert_eq!(without_auth.filters, ListenerFilters::Fail(failure.clone()));
+    assert_eq!(received_by(&server, FilterKinds::ALL).await, listener_with_all_filters());
 }
 
 #[tokio::test]
@@ -160,25 +166,27 @@ async fn a_proxy_that_announces_nothing_is_sent_the_filters_of_the_first_release
     let path = folder.path().join("ads.sock");
     let socket = UnixListener::bind(&path).unwrap();
     tokio::spawn(async move { server.serve_unix(socket).await });
-    let request =
-        |kind: ResourceType| DeltaDiscoveryRequest { type_url: kind.url().to_owned(), ..first("old") };
+    let request = |kind: ResourceType| DeltaDiscoveryRequest {
+        type_url: kind.url().to_owned(),
+        ..first_request("old")
+    };
     let [opening, others @ ..] = ResourceType::NATIVE.map(request);
-    let mut client = Client::open_with(unix(&path).await, opening).await.unwrap();
+    let mut client = Client::open_with(connect_unix(&path).await, opening).await.unwrap();
     others.into_iter().for_each(|request| client.send(request));
-    let mut assembly = ModelAssembler::new();
-    while served(&mut assembly).is_none() {
+    let mut assembler = ModelAssembler::new();
+    while served(&mut assembler).is_none() {
         let response = client.next().await.unwrap();
         client.acknowledge(&response);
         let resources = response.resources.into_iter();
-        let changed = resources.map(|one| ReceivedResource {
-            name: one.name,
-            version: one.version,
-            body: one.resource.unwrap().value,
+        let changed = resources.map(|resource| ReceivedResource {
+            name: resource.name,
+            version: resource.version,
+            body: resource.resource.unwrap().value,
         });
         assert_eq!(
-            assembly.apply(ResourceType::of_url(&response.type_url).unwrap(), changed.collect(), &[]),
+            assembler.apply(ResourceType::of_url(&response.type_url).unwrap(), changed.collect(), &[]),
             []
         );
     }
-    assert_eq!(served(&mut assembly), Some(listener(vec![Filter::Auth(auth())])));
+    assert_eq!(served(&mut assembler), Some(listener(vec![Filter::Auth(auth())])));
 }

@@ -11,7 +11,7 @@ use tokio::net::UnixListener;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tonic::{Code, Status};
 
-use crate::client::{Client, clusters, first, unix};
+use crate::client::{Client, clusters, connect_unix, first_request};
 
 /// More than the buffers of a connection that is not being read.
 const LARGE: usize = 8 << 20;
@@ -34,7 +34,7 @@ fn serve() -> Fixture {
 }
 
 fn error_of<T>(result: Result<T, Status>) -> (Code, String) {
-    let status = result.err().expect("it is refused");
+    let status = result.err().expect("expected an error");
     (status.code(), status.message().to_owned())
 }
 
@@ -42,7 +42,7 @@ fn error_of<T>(result: Result<T, Status>) -> (Code, String) {
 #[tokio::test]
 async fn state_of_the_world_is_rejected() {
     let fixture = serve();
-    let mut service = AggregatedDiscoveryServiceClient::new(unix(&fixture.socket).await);
+    let mut service = AggregatedDiscoveryServiceClient::new(connect_unix(&fixture.socket).await);
     let requested =
         service.stream_aggregated_resources(tokio_stream::iter([DiscoveryRequest::default()])).await;
     let message =
@@ -54,16 +54,16 @@ async fn state_of_the_world_is_rejected() {
 #[tokio::test]
 async fn invalid_requests_end_a_stream() {
     let fixture = serve();
-    let mut nobody = Client::open(unix(&fixture.socket).await, "").await.unwrap();
+    let mut without_node_id = Client::open(connect_unix(&fixture.socket).await, "").await.unwrap();
     let message = "the first request has no node ID".to_owned();
-    assert_eq!(error_of(nobody.next().await), (Code::InvalidArgument, message));
+    assert_eq!(error_of(without_node_id.next().await), (Code::InvalidArgument, message));
 
-    let mut strange = Client::open(unix(&fixture.socket).await, "strange").await.unwrap();
-    let mut request = first("strange");
+    let mut unknown_type = Client::open(connect_unix(&fixture.socket).await, "strange").await.unwrap();
+    let mut request = first_request("strange");
     request.type_url = "type.googleapis.com/strange.Type".to_owned();
-    strange.send(request);
+    unknown_type.send(request);
     let message = "unknown resource type type.googleapis.com/strange.Type".to_owned();
-    assert_eq!(error_of(strange.next().await), (Code::Unimplemented, message));
+    assert_eq!(error_of(unknown_type.next().await), (Code::Unimplemented, message));
 }
 
 /// When it finally reads, it gets the response that was in flight and then the newest snapshot, not the hundred in
@@ -72,17 +72,17 @@ async fn invalid_requests_end_a_stream() {
 async fn a_client_that_does_not_read_blocks_no_other() {
     let fixture = serve();
     fixture.server.publish(Audience::Everyone, clusters(&["first"], LARGE));
-    let mut slow = Client::open(unix(&fixture.socket).await, "slow").await.unwrap();
-    let mut quick = Client::open(unix(&fixture.socket).await, "quick").await.unwrap();
-    let response = quick.next().await.unwrap();
-    quick.acknowledge(&response);
+    let mut slow = Client::open(connect_unix(&fixture.socket).await, "slow").await.unwrap();
+    let mut fast = Client::open(connect_unix(&fixture.socket).await, "quick").await.unwrap();
+    let response = fast.next().await.unwrap();
+    fast.acknowledge(&response);
     for n in 0..100 {
         fixture.server.publish(Audience::Everyone, clusters(&[&format!("name{n}")], 1));
     }
     let mut names = Vec::new();
     while names.last().is_none_or(|name| name != "name99") {
-        let response = quick.next().await.unwrap();
-        quick.acknowledge(&response);
+        let response = fast.next().await.unwrap();
+        fast.acknowledge(&response);
         names.extend(response.resources.into_iter().map(|resource| resource.name));
     }
     let first = slow.next().await.unwrap();
@@ -97,9 +97,11 @@ async fn connects_and_disconnects_are_reported() {
     let mut fixture = serve();
     fixture.server.publish(Audience::Everyone, Arc::default());
     for name in ["one", "two"] {
-        let mut client = Client::open(unix(&fixture.socket).await, name).await.unwrap();
+        let mut client = Client::open(connect_unix(&fixture.socket).await, name).await.unwrap();
         client.next().await.unwrap();
-        let Some(Event::Connected { node }) = fixture.events.recv().await else { panic!("it connected") };
+        let Some(Event::Connected { node }) = fixture.events.recv().await else {
+            panic!("expected Connected")
+        };
         assert_eq!(&*node.id, name);
         if name == "two" {
             fixture.server.close();

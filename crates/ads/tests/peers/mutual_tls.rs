@@ -19,11 +19,11 @@ use crate::client::{Client, endpoint};
 
 type Identity = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
 
-struct Authority(TestCa);
+struct Ca(TestCa);
 
-impl Authority {
-    fn new() -> Authority {
-        Authority(TestCa::default())
+impl Ca {
+    fn new() -> Ca {
+        Ca(TestCa::default())
     }
 
     fn identity(&self, name: &str) -> Identity {
@@ -74,41 +74,41 @@ fn by_name() -> NodeAuthorizer {
 /// Clients without a certificate are rejected, and so are those of the old CA after it changes.
 #[tokio::test]
 async fn a_certificate_authorizes_only_its_own_node() {
-    let ca = Authority::new();
+    let ca = Ca::new();
     let (server, _events) = Server::new();
     server.publish(Audience::Everyone, Arc::default());
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
-    let (change, tls) = watch::channel(ca.server());
+    let (tls_sender, tls) = watch::channel(ca.server());
     let serving = server.clone();
-    let served = tokio::spawn(async move { serving.serve_tls(listener, tls, by_name()).await });
+    let server_task = tokio::spawn(async move { serving.serve_tls(listener, tls, by_name()).await });
 
-    let as_one = || connect(address, ca.0.roots(), Some(ca.identity("one.test")));
-    let mut one = Client::open(as_one().await.unwrap(), "one.test").await.unwrap();
+    let connect_as_one = || connect(address, ca.0.roots(), Some(ca.identity("one.test")));
+    let mut one = Client::open(connect_as_one().await.unwrap(), "one.test").await.unwrap();
     assert!(one.next().await.unwrap().resources.is_empty());
-    let mut two = Client::open(as_one().await.unwrap(), "two.test").await.unwrap();
+    let mut two = Client::open(connect_as_one().await.unwrap(), "two.test").await.unwrap();
     assert_eq!(two.next().await.unwrap_err().code(), Code::PermissionDenied);
 
-    let nobody = async {
+    let without_certificate = async {
         let channel = connect(address, ca.0.roots(), None).await.ok()?;
         Client::open(channel, "one.test").await.ok()?.next().await.ok()
     };
-    assert_eq!(nobody.await, None);
+    assert_eq!(without_certificate.await, None);
 
-    let other = Authority::new();
-    change.send_replace(other.server());
-    assert!(as_one().await.is_err());
-    let identity = other.identity("one.test");
-    let mut again =
-        Client::open(connect(address, other.0.roots(), Some(identity)).await.unwrap(), "one.test")
+    let new_ca = Ca::new();
+    tls_sender.send_replace(new_ca.server());
+    assert!(connect_as_one().await.is_err());
+    let identity = new_ca.identity("one.test");
+    let mut new_ca_client =
+        Client::open(connect(address, new_ca.0.roots(), Some(identity)).await.unwrap(), "one.test")
             .await
             .unwrap();
-    again.next().await.unwrap();
+    new_ca_client.next().await.unwrap();
     one.send(Default::default());
-    assert_eq!(one.next().await.unwrap_err().code(), Code::Unimplemented, "the old connection lived on");
+    assert_eq!(one.next().await.unwrap_err().code(), Code::Unimplemented, "the old connection is still open");
 
     server.close();
-    assert!(again.next().await.is_err());
-    drop(again);
-    served.await.unwrap().unwrap();
+    assert!(new_ca_client.next().await.is_err());
+    drop(new_ca_client);
+    server_task.await.unwrap().unwrap();
 }

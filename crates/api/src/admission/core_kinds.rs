@@ -77,7 +77,7 @@ pub(super) fn admit(
             }
             bundle.into()
         }
-        _ => return None, // the others have a schema
+        _ => return None, // all other kinds are CRDs, validated against their schema
     };
     Some(object)
 }

@@ -10,19 +10,19 @@ use crate::{
 /// A suggested fix, if a common mistake explains why the value does not match.
 pub(super) fn correction(limits: &TextLimits, value: &str) -> Option<String> {
     let pattern = limits.pattern?;
-    let mut candidates = general(value).into_iter().chain(for_pattern(pattern, value));
+    let mut candidates = general_fixes(value).into_iter().chain(pattern_specific_fix(pattern, value));
     let fitting = candidates.find_map(|(change, candidate)| {
         let candidate =
             candidate.filter(|candidate| !candidate.is_empty() && limits.check(candidate).is_ok())?;
         Some(format!("{change}: {candidate}"))
     });
-    fitting.or_else(|| other_field(pattern, value))
+    fitting.or_else(|| wrong_field_hint(pattern, value))
 }
 
 /// The description of a fix, and the fixed value if it applies.
 type Candidate = (&'static str, Option<String>);
 
-fn general(value: &str) -> [Candidate; 5] {
+fn general_fixes(value: &str) -> [Candidate; 5] {
     let lower = value.to_lowercase();
     let is_port = |port: &str| !port.is_empty() && port.bytes().all(|byte| byte.is_ascii_digit());
     let host = lower.rsplit_once(':').filter(|(_, port)| is_port(port)).map(|(host, _)| host);
@@ -36,7 +36,7 @@ fn general(value: &str) -> [Candidate; 5] {
     ]
 }
 
-fn for_pattern(pattern: &Pattern, value: &str) -> Option<Candidate> {
+fn pattern_specific_fix(pattern: &Pattern, value: &str) -> Option<Candidate> {
     if ptr::eq(pattern, &raw const DURATION) {
         let is_number = value.bytes().all(|byte| byte.is_ascii_digit());
         Some(("add a unit", is_number.then(|| format!("{value}s"))))
@@ -50,7 +50,7 @@ fn for_pattern(pattern: &Pattern, value: &str) -> Option<Candidate> {
 }
 
 /// A hint for a value that belongs in another field, or should be omitted.
-fn other_field(pattern: &Pattern, value: &str) -> Option<String> {
+fn wrong_field_hint(pattern: &Pattern, value: &str) -> Option<String> {
     let is_name = FQDN.matches(value) && value.contains(|c: char| c.is_ascii_alphabetic());
     if ptr::eq(pattern, &raw const IP_ADDRESS) && is_name {
         Some(format!("for a hostname use fqdn in place of ip: fqdn: {{hostname: {value}, port: ...}}"))

@@ -24,7 +24,8 @@ pub(super) fn set(schema: &Schema, value: &mut Value) {
             entries.values_mut().for_each(|value| set(schema, value));
         }
         (Shape::List(list), Value::Array(items)) => {
-            // A list that is too long is rejected anyway, and a default can be hundreds of times the size of `{}`.
+            // Stop once no more diagnostics would be shown: a list that long is rejected anyway, and a default can
+            // be hundreds of times the size of `{}`.
             let reported = list.max_items.map_or(usize::MAX, |max| max + MAX_DIAGNOSTICS_PER_RULE);
             items.iter_mut().take(reported).for_each(|item| set(&list.items, item));
         }

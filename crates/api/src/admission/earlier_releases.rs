@@ -28,31 +28,31 @@ pub(super) fn convert(kind: Kind, object: &mut Value, ctx: &mut ValidationContex
 
 /// Returns the dropped fields, each with the reason.
 fn convert_session(session: &mut Map<String, Value>) -> Vec<(&'static str, &'static str)> {
-    let mut lost = Vec::new();
+    let mut dropped = Vec::new();
     if session.remove("idleTimeout").is_some() {
-        lost.push(("idleTimeout", "it was removed in Gateway API v1.6"));
+        dropped.push(("idleTimeout", "it was removed in Gateway API v1.6"));
     }
     let (name, config) = (session.remove("sessionName"), session.remove("cookieConfig"));
     if session.contains_key("cookie") || session.contains_key("header") {
         let why = "cookie and header replace it since Gateway API v1.7";
-        lost.extend(name.map(|_| ("sessionName", why)));
-        lost.extend(config.map(|_| ("cookieConfig", why)));
-        return lost;
+        dropped.extend(name.map(|_| ("sessionName", why)));
+        dropped.extend(config.map(|_| ("cookieConfig", why)));
+        return dropped;
     }
     let (is_named, name) = (name.is_some(), name.and_then(|name| HeaderName::new(name.as_str()?).ok()));
     if is_named && name.is_none() {
-        lost.push(("sessionName", "it is not a valid name for a cookie or header"));
+        dropped.push(("sessionName", "it is not a valid name for a cookie or header"));
     }
     let name = name.as_ref().map(HeaderName::as_str);
     if session.get("type").is_some_and(|session_type| session_type == "Header") {
-        lost.extend(config.map(|_| ("cookieConfig", "the type is Header")));
+        dropped.extend(config.map(|_| ("cookieConfig", "the type is Header")));
         session.extend(name.map(|name| ("header".to_owned(), json!({"name": name}))));
     } else {
         let lifetime = config.as_ref().and_then(|config| config.get("lifetimeType")?.as_str());
         let cookie = json!({"name": name, "path": "/", "lifetimeType": lifetime.unwrap_or("Session")});
         session.insert("cookie".to_owned(), cookie);
     }
-    lost
+    dropped
 }
 
 #[cfg(test)]
@@ -64,7 +64,8 @@ mod tests {
         json!({"apiVersion": "gateway.networking.k8s.io/v1", "kind": kind, "metadata": {"name": "a"}, "spec": spec})
     }
 
-    /// The converted session, and `code last-field` of each diagnostic.
+    /// Admits a route with this `sessionPersistence`. Returns the converted value, and each diagnostic as `<code>
+    /// <field name>`.
     fn read_session(kind: &str, session: &Value) -> (Option<Value>, Vec<String>) {
         let admitted = admit(object(kind, &json!({"rules": [{"sessionPersistence": session}]})));
         let session = admitted.object.map(|object| match object {

@@ -13,8 +13,8 @@ use crate::{
     unsupported,
 };
 
-/// Groups in which even an unsupported kind deserves a warning.
-const OUR_GROUPS: [&str; 2] = ["gateway.networking.x-k8s.io", ENVOY_GATEWAY];
+/// Gateway API extension groups, in which even an unsupported kind deserves a warning.
+const EXTENSION_GROUPS: [&str; 2] = ["gateway.networking.x-k8s.io", ENVOY_GATEWAY];
 /// The maximum edit distance at which a group counts as a typo for the Gateway API's. `networking.istio.io`, which
 /// has its own Gateway kind, is further away.
 const MAX_GROUP_TYPO_DISTANCE: usize = 4;
@@ -74,7 +74,7 @@ fn not_served(kind: Kind, api_version: &str, version: &str) -> Diagnostic {
 }
 
 /// The diagnostic for an unsupported kind. It is an error if the Gateway API is meant, since an API server would
-/// not know the kind either. It is a warning if it looks like a typo or its group is one of ours.
+/// not know the kind either. It is a warning if it looks like a typo or is in one of `EXTENSION_GROUPS`.
 fn not_read(api_version: &str, group: &str, kind: &str) -> Box<Diagnostic> {
     let misspelt = misspelt_policy(api_version, group, kind);
     if let Some(diagnostic) = misspelt.or_else(|| no_such_kind(api_version, group, kind)) {
@@ -92,10 +92,10 @@ fn not_read(api_version: &str, group: &str, kind: &str) -> Box<Diagnostic> {
         |rule| Diagnostic::new(rule, FieldPath::of("kind"), format!("{kind} of {of_group} is not read"));
     Box::new(if let Some(name) = nearest(kind, names_in(group)) {
         found(&KIND_WITHOUT_EFFECT).with_hint(format!("did you mean {name}?"))
-    } else if kind == "XListenerSet" && OUR_GROUPS.contains(&group) {
+    } else if kind == "XListenerSet" && EXTENSION_GROUPS.contains(&group) {
         found(&KIND_WITHOUT_EFFECT)
             .with_hint(format!("since Gateway API v1.5 it is kind: ListenerSet in {GATEWAY_API}/v1"))
-    } else if OUR_GROUPS.contains(&group) {
+    } else if EXTENSION_GROUPS.contains(&group) {
         found(&KIND_WITHOUT_EFFECT)
     } else if let Some(known) = Kind::ALL.iter().find(|known| known.as_str() == kind)
         && is_kubernetes_group(group)
@@ -130,7 +130,7 @@ fn no_such_kind(api_version: &str, group: &str, kind: &str) -> Option<Diagnostic
         ("kind", intended.map(|name| format!("did you mean {name}?")))
     } else if let Some(name) = intended
         && is_typo
-        && !OUR_GROUPS.contains(&group)
+        && !EXTENSION_GROUPS.contains(&group)
     {
         ("apiVersion", Some(format!("did you mean {name} of {GATEWAY_API}/v1?")))
     } else {
@@ -144,7 +144,8 @@ fn no_such_kind(api_version: &str, group: &str, kind: &str) -> Option<Diagnostic
     })
 }
 
-/// One of Envoy Gateway's protecting policies with a typo in its kind or group: ignoring it would drop the protection.
+/// The error for a security-relevant Envoy Gateway policy with a typo in its kind or group. Ignoring it would serve
+/// its targets unprotected.
 fn misspelt_policy(api_version: &str, group: &str, kind: &str) -> Option<Diagnostic> {
     let name = nearest(kind, names_in(ENVOY_GATEWAY))?;
     let intended = Kind::of(ENVOY_GATEWAY, name).filter(|intended| intended.can_protect())?;

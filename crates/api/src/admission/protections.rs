@@ -1,5 +1,8 @@
-//! Which unknown fields could hide a protection. An API server prunes them; here they make their object invalid, or
-//! a typo would serve traffic unprotected.
+//! Decides which unknown fields could hide a protection: a security setting, such as an auth filter or client
+//! certificate validation.
+//!
+//! An API server silently prunes unknown fields. These ones are errors here, since otherwise a typo would serve
+//! traffic unprotected.
 
 use serde_json::{Map, Value};
 
@@ -9,10 +12,10 @@ use crate::{
     spelling::nearest_within,
 };
 
-/// Fields in which everything belongs to a protection.
-const BLOCKS: [&str; 3] = ["filters", "tls", "backendTLS"];
-/// Fields that hold a protection, or lead to the parameters that hold one.
-const FIELDS: [&str; 10] = [
+/// Any unknown field below one of these is an error.
+const SECURITY_BLOCKS: [&str; 3] = ["filters", "tls", "backendTLS"];
+/// Fields that hold a security setting, or refer to parameters that hold one.
+const SECURITY_FIELDS: [&str; 10] = [
     "filters",
     "tls",
     "backendTLS",
@@ -27,7 +30,7 @@ const FIELDS: [&str; 10] = [
 
 /// The filters that protect a rule.
 const PROTECTING_FILTERS: [&str; 2] = ["externalAuth", "extensionRef"];
-/// Fields that say which requests a route takes.
+/// Fields that decide which requests a route matches.
 const ROUTE_SCOPE: [&str; 3] = ["parentRefs", "hostnames", "matches"];
 
 /// An object's role in protecting the traffic that it covers.
@@ -35,9 +38,9 @@ const ROUTE_SCOPE: [&str; 3] = ["parentRefs", "hostnames", "matches"];
 pub(super) enum Role {
     #[default]
     Other,
-    /// A policy that protects its targets: no unknown field of its spec is harmless.
+    /// A policy that protects its targets: every unknown field of its spec is an error.
     ProtectingPolicy,
-    /// A route with a protecting filter: requests that it loses to a typo go to a broader route.
+    /// A route with a protecting filter. If a typo changes what it matches, requests go to a broader route instead.
     ProtectedRoute,
 }
 
@@ -45,7 +48,9 @@ impl Role {
     pub(super) fn of(kind: Kind, object: &Map<String, Value>) -> Self {
         if kind.can_protect() {
             Self::ProtectingPolicy
-        } else if kind.is_route() && object.get("spec").is_some_and(|spec| holds(spec, &PROTECTING_FILTERS)) {
+        } else if kind.is_route()
+            && object.get("spec").is_some_and(|spec| contains_field(spec, &PROTECTING_FILTERS))
+        {
             Self::ProtectedRoute
         } else {
             Self::Other
@@ -64,33 +69,35 @@ pub(super) struct UnknownField<'a> {
 }
 
 impl UnknownField<'_> {
-    /// Whether it is inside a protection, is a misspelt or misplaced one, holds one, or is a misspelt part of what one
-    /// covers.
+    /// Whether the field is inside a security setting, is a misspelt or misplaced one, contains one, or is a typo
+    /// in the parents, hostnames or matches of a protected route.
     pub(super) fn could_hide_protection(&self, role: Role) -> bool {
-        let is = |step: &Step, names: &[&str]| matches!(step, Step::Field(name) if names.contains(&&**name));
+        let is_field =
+            |step: &Step, names: &[&str]| matches!(step, Step::Field(name) if names.contains(&&**name));
         let steps = self.parent.steps();
-        if steps.first().is_some_and(|first| !is(first, &["spec"])) {
+        if steps.first().is_some_and(|first| !is_field(first, &["spec"])) {
             return false;
         }
-        let is_inside =
-            role == Role::ProtectingPolicy && !steps.is_empty() || steps.iter().any(|step| is(step, &BLOCKS));
-        let is_near = match self.intended {
-            Some(intended) => FIELDS.contains(&intended),
-            None => nearest_within(1, self.name, FIELDS.into_iter()).is_some(),
+        let is_inside = role == Role::ProtectingPolicy && !steps.is_empty()
+            || steps.iter().any(|step| is_field(step, &SECURITY_BLOCKS));
+        let is_misspelling = match self.intended {
+            Some(intended) => SECURITY_FIELDS.contains(&intended),
+            None => nearest_within(1, self.name, SECURITY_FIELDS.into_iter()).is_some(),
         };
-        let is_scope =
-            |intended| ROUTE_SCOPE.contains(&intended) || steps.iter().any(|step| is(step, &ROUTE_SCOPE));
+        let is_scope = |intended| {
+            ROUTE_SCOPE.contains(&intended) || steps.iter().any(|step| is_field(step, &ROUTE_SCOPE))
+        };
         let changes_scope = role == Role::ProtectedRoute && self.intended.is_some_and(is_scope);
-        is_inside || is_near || changes_scope || holds(self.value, &FIELDS)
+        is_inside || is_misspelling || changes_scope || contains_field(self.value, &SECURITY_FIELDS)
     }
 }
 
-fn holds(value: &Value, names: &[&str]) -> bool {
+fn contains_field(value: &Value, names: &[&str]) -> bool {
     match value {
         Value::Object(fields) => {
-            fields.iter().any(|(name, value)| names.contains(&name.as_str()) || holds(value, names))
+            fields.iter().any(|(name, value)| names.contains(&name.as_str()) || contains_field(value, names))
         }
-        Value::Array(items) => items.iter().any(|item| holds(item, names)),
+        Value::Array(items) => items.iter().any(|item| contains_field(item, names)),
         _ => false,
     }
 }
@@ -101,6 +108,7 @@ mod tests {
 
     use crate::{admit, kind::Kind};
 
+    /// Each diagnostic as `<code> <field path>`. For an unknown field, PC0254 is the error and PC0204 the warning.
     fn diagnostics(kind: Kind, spec: &Value) -> Vec<String> {
         let object = json!({"apiVersion": kind.api_version(), "kind": kind.as_str(), "metadata": {"name": "x"}, "spec": spec});
         admit(object).diagnostics.iter().map(|found| format!("{} {}", found.rule.code, found.path)).collect()

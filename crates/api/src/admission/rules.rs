@@ -19,6 +19,7 @@ macro_rules! rules {
     };
 }
 
+// Each entry is `NAME = "code" Severity: "summary", "hint";`.
 rules! {
     /// `apiVersion` or `kind` is missing.
     NO_KIND = "PC0200" Error: "not a Kubernetes object",
@@ -26,7 +27,7 @@ rules! {
     /// A kind that Portcullis does not read.
     KIND_NOT_READ = "PC0201" Info: "a kind that Portcullis does not read",
         "nothing to do: the object has no effect here";
-    /// A kind in one of our groups that does not exist or has no effect yet.
+    /// A kind in a Gateway API or Envoy Gateway group that does not exist or has no effect yet.
     KIND_WITHOUT_EFFECT = "PC0202" Warning: "a kind that has no effect",
         "remove the object, or correct its apiVersion and kind";
     /// A version that is not served.
@@ -92,7 +93,8 @@ rules! {
     /// A field of an earlier Gateway API release that the current one has no equivalent for.
     FIELD_REMOVED = "PC0260" Warning: "a field of an earlier Gateway API release has no effect",
         "remove the field";
-    /// Semantics §4, rule 6.
+    /// An object of an unsupported kind, such as another implementation's policy, targets an object that is served
+    /// (`docs/reference/semantics.md` §4, rule 6).
     POLICY_NOT_READ = "PC0261" Warning: "an object of a kind that is not read targets something that is served",
         "whatever it configures or protects is not in effect: replace it with a supported filter or policy, or remove it";
     /// The Ingress API.
@@ -109,11 +111,11 @@ pub fn all() -> Vec<&'static Rule> {
         backends, cluster_settings, filters, gateways, grpc, listeners, paths, policies, references, routes,
         telemetry,
     };
-    let particular: &[&'static Rule] = &[
+    let field_specific: &[&'static Rule] = &[
         &filters::FIELD_OF_OTHER_TYPE,
         &filters::FIELD_OF_TYPE_MISSING,
         &filters::FILTER_REPEATED,
-        &filters::FILTERS_INCOMPATIBLE,
+        &filters::MUTUALLY_EXCLUSIVE,
         &filters::PREFIX_NOT_MATCHED,
         &filters::MIRROR_SHARE,
         &filters::CORS_WILDCARD,
@@ -142,7 +144,7 @@ pub fn all() -> Vec<&'static Rule> {
         &cluster_settings::DURATIONS,
         &telemetry::SINK_BACKENDS,
     ];
-    let mut rules: Vec<_> = GENERAL.iter().chain(particular).copied().collect();
+    let mut rules: Vec<_> = GENERAL.iter().chain(field_specific).copied().collect();
     rules.sort_by_key(|rule| rule.code);
     rules
 }

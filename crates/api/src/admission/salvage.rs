@@ -1,4 +1,4 @@
-//! Recovers the scope of a rejected object, as far as it is readable.
+//! Recovers which traffic a rejected object covers, as far as that is readable.
 //!
 //! Nothing is served from a rejected object. But the requests that it was written for must be denied, rather than
 //! passed to a broader route or listener, or served without their policy. So its parents, hostnames, matches and
@@ -100,20 +100,22 @@ fn items<'a>(object: &'a Value, name: &str) -> impl Iterator<Item = &'a Value> +
 }
 
 /// The items of a list that decode.
-fn readable<T: SchemaType>(object: &Value, name: &str) -> Vec<Value> {
+fn readable_items<T: SchemaType>(object: &Value, name: &str) -> Vec<Value> {
     items(object, name).filter(|item| T::read((*item).clone()).is_ok()).cloned().collect()
 }
 
-fn only(object: &Value, names: &[&str]) -> Value {
+fn pick_fields(object: &Value, names: &[&str]) -> Value {
     let fields = names.iter().filter_map(|name| Some(((*name).to_owned(), object.get(name)?.clone())));
     Value::Object(fields.collect())
 }
 
-/// Keeps the ports and hostnames that the listeners claim. They accept no routes.
+/// A ListenerSet spec that keeps only the port, protocol and hostname of each listener, and accepts no routes.
 fn listener_set(spec: &Value) -> Value {
     let mut listeners = Vec::new();
     for (index, written) in items(spec, "listeners").enumerate() {
-        let Value::Object(mut listener) = only(written, &["hostname", "port", "protocol"]) else { continue };
+        let Value::Object(mut listener) = pick_fields(written, &["hostname", "port", "protocol"]) else {
+            continue;
+        };
         listener.insert("name".to_owned(), format!("listener-{index}").into());
         listener.insert("allowedRoutes".to_owned(), json!({"namespaces": {"from": "None"}}));
         let listener = Value::Object(listener);
@@ -128,7 +130,7 @@ fn policy(kind: Kind, spec: &Value) -> Value {
     json!({"targetRefs": references, "targetSelectors": selectors})
 }
 
-/// The kinds that a reference or selector may mean. If it names none, all that the policy can target.
+/// The kinds that a target reference or selector may mean. Without a `kind`, all kinds that the policy can target.
 fn kinds(policy: Kind, target: &Value) -> Vec<Kind> {
     let text = |name| target.get(name).and_then(Value::as_str);
     match text("kind") {
@@ -137,7 +139,8 @@ fn kinds(policy: Kind, target: &Value) -> Vec<Kind> {
     }
 }
 
-/// An unreadable section name is dropped, so that the whole target is covered.
+/// The targets in `targetRef` and `targetRefs`. An unreadable section name is dropped, so that the whole target is
+/// covered.
 fn references(policy: Kind, spec: &Value) -> Vec<PolicyTargetRef> {
     let single = spec
         .get("targetRef")
@@ -155,17 +158,19 @@ fn references(policy: Kind, spec: &Value) -> Vec<PolicyTargetRef> {
     references
 }
 
-/// Unreadable requirements are dropped, so that more is selected and never less.
+/// One selector for each kind that a `targetSelectors` entry may mean. Unreadable requirements are dropped, so that
+/// more is selected and never less.
 fn selectors(policy: Kind, written: &Value) -> Vec<Value> {
-    let mut readable = Map::new();
+    let mut requirements = Map::new();
     for name in ["matchLabels", "matchExpressions"] {
-        if let Some(value) = written.get(name).filter(|_| LabelSelector::read(only(written, &[name])).is_ok())
+        if let Some(value) =
+            written.get(name).filter(|_| LabelSelector::read(pick_fields(written, &[name])).is_ok())
         {
-            readable.insert(name.to_owned(), value.clone());
+            requirements.insert(name.to_owned(), value.clone());
         }
     }
     let selector = |kind: Kind| {
-        let mut selector = readable.clone();
+        let mut selector = requirements.clone();
         selector.insert("group".to_owned(), kind.group().into());
         selector.insert("kind".to_owned(), kind.as_str().into());
         let mut selector = TargetSelector::read(Value::Object(selector)).ok()?;

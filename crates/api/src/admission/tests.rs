@@ -1,4 +1,6 @@
 //! Admission, case by case: each input and the diagnostics that it gets.
+//!
+//! Diagnostic codes such as `PC0205` are listed in `docs/reference/diagnostics.md`. `[""; 0]` means no diagnostics.
 
 mod field_rules;
 mod generated;
@@ -7,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::*;
 
-/// `code path` of each diagnostic.
+/// Admits an object, and returns each diagnostic as `<code> <field path>`.
 fn diagnostics(value: Value) -> Vec<String> {
     let admitted = admit(value);
     let rejected = admitted.diagnostics.iter().any(Diagnostic::is_error);
@@ -87,13 +89,13 @@ fn missing_mistyped_and_misspelt_values_are_each_reported_where_they_are() {
 }
 
 #[test]
-fn hints_say_how_to_write_what_yaml_took_for_something_else() {
+fn a_value_of_the_wrong_yaml_type_gets_a_quoting_hint() {
     let value = gateway(json!([{"name": true, "port": "80", "protocol": "HTTPs"}]));
     let hints: Vec<_> = admit(value).diagnostics.iter().map(|found| found.hint().to_owned()).collect();
     assert_eq!(hints, ["write it in quotes: \"true\"", "write it without quotes: 80"]);
 }
 
-/// The pattern of a hostname alone does not say what is wrong with this one.
+/// The message about the pattern alone would not tell the user what to change.
 #[test]
 fn a_hostname_with_capitals_or_a_port_says_how_to_write_it() {
     let hint = |hostname: &str| {
@@ -107,7 +109,7 @@ fn a_hostname_with_capitals_or_a_port_says_how_to_write_it() {
 }
 
 #[test]
-fn cel_rules_run_beside_broken_patterns_but_not_beside_wrong_types() {
+fn cel_rules_run_after_a_pattern_error_but_not_after_a_type_error() {
     let listeners =
         |name: Value| gateway(json!([{"name": name, "port": 80, "protocol": "TCP", "hostname": "x.test"}]));
     assert_eq!(
@@ -193,10 +195,12 @@ fn versions_differ_where_their_crds_do() {
 }
 
 /// `code path: message (hint)` of the only diagnostic for an object of this unsupported version and kind.
-fn unread(api_version: &str, kind: &str) -> String {
+fn unsupported_kind_message(api_version: &str, kind: &str) -> String {
     let admitted = admit(json!({"apiVersion": api_version, "kind": kind, "metadata": {"name": "x"}}));
     assert_eq!((admitted.object, admitted.key), (None, None));
-    let [found] = &admitted.diagnostics[..] else { panic!("one finding: {:?}", admitted.diagnostics) };
+    let [found] = &admitted.diagnostics[..] else {
+        panic!("expected one diagnostic: {:?}", admitted.diagnostics)
+    };
     assert_eq!(found.document.as_ref().map(ToString::to_string), Some(format!("{kind}/x")));
     format!("{} {}: {} ({})", found.rule.code, found.path, found.message, found.hint())
 }
@@ -205,30 +209,38 @@ fn unread(api_version: &str, kind: &str) -> String {
 fn unsupported_kinds_are_distinguished_from_typos() {
     let nothing_to_do = "nothing to do: the object has no effect here";
     assert_eq!(
-        unread("apps/v1", "Deployment"),
+        unsupported_kind_message("apps/v1", "Deployment"),
         format!("PC0201 kind: Deployment of group apps is not read ({nothing_to_do})")
     );
     assert_eq!(
-        unread("v1", "Sevice"),
+        unsupported_kind_message("v1", "Sevice"),
         "PC0202 kind: Sevice of the core group is not read (did you mean Service?)"
     );
     assert_eq!(
-        unread("v1", "EndpointSlice"),
+        unsupported_kind_message("v1", "EndpointSlice"),
         "PC0202 kind: EndpointSlice of the core group is not read (use apiVersion: discovery.k8s.io/v1)"
     );
     assert_eq!(
-        unread("v1", "ServiceAccount"),
+        unsupported_kind_message("v1", "ServiceAccount"),
         format!("PC0201 kind: ServiceAccount of the core group is not read ({nothing_to_do})")
     );
     // Other projects' groups have kinds with the same names.
     for group in ["networking.istio.io/v1", "gateway.networking.istio.io/v1", "gateway.example.com/v1"] {
-        assert!(unread(group, "Gateway").starts_with("PC0201 "), "{group}");
+        assert!(unsupported_kind_message(group, "Gateway").starts_with("PC0201 "), "{group}");
     }
-    assert!(unread("gateway.networking.x-k8s.io/v1alpha1", "XMesh").starts_with("PC0202 "));
-    assert!(unread("gateway.envoyproxy.io/v1alpha1", "HTTPRouteFilter").starts_with("PC0202 "));
-    assert!(unread("gateway.envoyproxy.io/v1alpha1", "SecurityPolcy").starts_with("PC0247 kind"));
-    assert!(unread("gateway.envoy-proxy.io/v1alpha1", "SecurityPolicy").starts_with("PC0247 apiVersion"));
-    assert!(unread("nsx.vmware.com/v1alpha1", "SecurityPolicy").starts_with("PC0201 "));
+    assert!(unsupported_kind_message("gateway.networking.x-k8s.io/v1alpha1", "XMesh").starts_with("PC0202 "));
+    assert!(
+        unsupported_kind_message("gateway.envoyproxy.io/v1alpha1", "HTTPRouteFilter").starts_with("PC0202 ")
+    );
+    assert!(
+        unsupported_kind_message("gateway.envoyproxy.io/v1alpha1", "SecurityPolcy")
+            .starts_with("PC0247 kind")
+    );
+    assert!(
+        unsupported_kind_message("gateway.envoy-proxy.io/v1alpha1", "SecurityPolicy")
+            .starts_with("PC0247 apiVersion")
+    );
+    assert!(unsupported_kind_message("nsx.vmware.com/v1alpha1", "SecurityPolicy").starts_with("PC0201 "));
     assert_eq!(diagnostics(json!({"kind": "Gateway"})), ["PC0200 apiVersion"]);
     assert_eq!(diagnostics(json!(["Gateway"])), ["PC0200 apiVersion"]);
 }
@@ -256,16 +268,16 @@ fn an_unknown_gateway_api_kind_is_an_error() {
     ] {
         let hint = hint.replace("{group}", group);
         let expected = format!("PC0247 {field}: there is no kind {kind} in {api_version} ({hint})");
-        assert_eq!(unread(api_version, kind), expected);
+        assert_eq!(unsupported_kind_message(api_version, kind), expected);
     }
     assert_eq!(
-        unread("gateway.networking.k8s.io/v1x", "HTTPRoute"),
+        unsupported_kind_message("gateway.networking.k8s.io/v1x", "HTTPRoute"),
         "PC0203 apiVersion: HTTPRoute is not served as gateway.networking.k8s.io/v1x, but as \
          gateway.networking.k8s.io/v1 and gateway.networking.k8s.io/v1beta1 \
          (did you mean gateway.networking.k8s.io/v1?)"
     );
     assert!(
-        unread("gateway.networking.k8s.io/v1alpha2", "HTTPRoute")
+        unsupported_kind_message("gateway.networking.k8s.io/v1alpha2", "HTTPRoute")
             .ends_with("(did you mean gateway.networking.k8s.io/v1?)")
     );
 }
@@ -410,7 +422,7 @@ fn diagnostics_past_the_cap_are_counted_and_still_reject_the_object() {
     }
     let admitted = admit(route(spec));
     assert_eq!((admitted.object, admitted.diagnostics.len()), (None, MAX_DIAGNOSTICS_PER_RULE + 2));
-    let [.., count, error] = &admitted.diagnostics[..] else { panic!("there are many") };
+    let [.., count, error] = &admitted.diagnostics[..] else { panic!("expected a summary and an error") };
     assert_eq!(count.to_string(), "warning[PC0204] HTTPRoute/default/r: and 4,000 more: an unknown field");
     assert_eq!(error.rule.code, "PC0208");
 }

@@ -1,4 +1,6 @@
 //! Rules about Envoy Gateway's Backends.
+//!
+//! Each `CelRule` implements one CEL rule of the CRDs; `expression_hash` identifies the original (see `cel.rs`).
 
 use super::{CelRule, node::Node};
 use crate::diagnostic::{Rule, Severity};
@@ -28,21 +30,21 @@ fn takes_sni_from_endpoint(spec: Node<'_>) -> bool {
 static DYNAMIC_WITHOUT_ENDPOINTS: CelRule = CelRule {
     rule: &ENDPOINTS,
     message: "type DynamicResolver has no endpoints",
-    upstream: "20ebde41",
+    expression_hash: "20ebde41",
     holds: |spec| !is_dynamic(spec) || !spec.has("endpoints"),
 };
 
 static DYNAMIC_WITHOUT_ENDPOINT_SNI: CelRule = CelRule {
     rule: &TLS,
     message: "type DynamicResolver has no endpoints to take autoSNIFromEndpointHostname from",
-    upstream: "e0996c61",
+    expression_hash: "e0996c61",
     holds: |spec| !is_dynamic(spec) || !takes_sni_from_endpoint(spec),
 };
 
 static ENDPOINT_SNI_HAS_HOSTNAMES: CelRule = CelRule {
     rule: &TLS,
     message: "autoSNIFromEndpointHostname needs endpoints, those by ip and unix with a hostname",
-    upstream: "9f8a9d1d",
+    expression_hash: "9f8a9d1d",
     holds: |spec| {
         !takes_sni_from_endpoint(spec)
             || spec.has("endpoints")
@@ -58,7 +60,7 @@ pub(crate) static BACKEND: &[&CelRule] =
 pub(crate) static FQDN_UNMIXED: CelRule = CelRule {
     rule: &ENDPOINTS,
     message: "endpoints by fqdn cannot be mixed with others",
-    upstream: "182722a5",
+    expression_hash: "182722a5",
     holds: |endpoints| endpoints.items().all(|e| e.has("fqdn")) || !endpoints.items().any(|e| e.has("fqdn")),
 };
 
@@ -69,14 +71,14 @@ fn address_kinds(endpoint: Node<'_>) -> usize {
 static SOME_ADDRESS: CelRule = CelRule {
     rule: &ENDPOINTS,
     message: "an endpoint needs one of fqdn, ip and unix",
-    upstream: "49a51690",
+    expression_hash: "49a51690",
     holds: |endpoint| address_kinds(endpoint) > 0,
 };
 
 static ONE_ADDRESS: CelRule = CelRule {
     rule: &ENDPOINTS,
     message: "an endpoint has exactly one of fqdn, ip and unix",
-    upstream: "679c2a98",
+    expression_hash: "679c2a98",
     holds: |endpoint| address_kinds(endpoint) == 1,
 };
 
@@ -87,7 +89,7 @@ pub(crate) static ENDPOINT: &[&CelRule] = &[&SOME_ADDRESS, &ONE_ADDRESS];
 pub(crate) static SOCKET_PATH: CelRule = CelRule {
     rule: &ENDPOINTS,
     message: "the path of a socket has at most 108 characters",
-    upstream: "8e11f75b",
+    expression_hash: "8e11f75b",
     holds: |path| path.text().chars().count() <= 108,
 };
 
@@ -102,28 +104,28 @@ fn has_well_known_ca(tls: Node<'_>) -> bool {
 static ONE_CA_SOURCE: CelRule = CelRule {
     rule: &TLS,
     message: "caCertificateRefs and wellKnownCACertificates are mutually exclusive",
-    upstream: "65c1b111",
+    expression_hash: "65c1b111",
     holds: |tls| !(has_ca_refs(tls) && has_well_known_ca(tls)),
 };
 
-static NO_CA_WITHOUT_CHECK: CelRule = CelRule {
+static NO_CA_WITH_SKIP_VERIFY: CelRule = CelRule {
     rule: &TLS,
     message: "insecureSkipVerify cannot be combined with CA certificates",
-    upstream: "aef388bc",
+    expression_hash: "aef388bc",
     holds: |tls| !tls.is_set("insecureSkipVerify") || !has_ca_refs(tls) && !has_well_known_ca(tls),
 };
 
 static ONE_SNI: CelRule = CelRule {
     rule: &TLS,
     message: "sni and autoSNIFromEndpointHostname are mutually exclusive",
-    upstream: "95570001",
+    expression_hash: "95570001",
     holds: |tls| !(tls.has("sni") && tls.is_set("autoSNIFromEndpointHostname")),
 };
 
 pub(super) static CIPHERS_NEED_TLS_1_2: CelRule = CelRule {
     rule: &TLS,
     message: "ciphers have no effect if minVersion is 1.3",
-    upstream: "2ff3d8a1",
+    expression_hash: "2ff3d8a1",
     holds: |tls| tls.text_of("minVersion") != "1.3" || !tls.has("ciphers"),
 };
 
@@ -141,7 +143,7 @@ fn rank(version: &str, auto: u8) -> u8 {
 pub(super) static VERSIONS_ORDERED: CelRule = CelRule {
     rule: &TLS,
     message: "minVersion (1.2 by default) must not be above maxVersion",
-    upstream: "7d6a9b40",
+    expression_hash: "7d6a9b40",
     holds: |tls| {
         let min = tls.get("minVersion").map_or(3, |version| rank(version.text(), 0));
         tls.get("maxVersion").is_none_or(|version| min <= rank(version.text(), 5))
@@ -150,4 +152,4 @@ pub(super) static VERSIONS_ORDERED: CelRule = CelRule {
 
 /// The rules of a Backend's TLS.
 pub(crate) static BACKEND_TLS: &[&CelRule] =
-    &[&ONE_CA_SOURCE, &NO_CA_WITHOUT_CHECK, &ONE_SNI, &CIPHERS_NEED_TLS_1_2, &VERSIONS_ORDERED];
+    &[&ONE_CA_SOURCE, &NO_CA_WITH_SKIP_VERIFY, &ONE_SNI, &CIPHERS_NEED_TLS_1_2, &VERSIONS_ORDERED];

@@ -1,8 +1,10 @@
 //! Rules about the settings of connections to backends.
+//!
+//! Each `CelRule` implements one CEL rule of the CRDs; `expression_hash` identifies the original (see `cel.rs`).
 
 use super::{
     CelRule,
-    filters::{FIELD_OF_OTHER_TYPE, FIELD_OF_TYPE_MISSING, FILTERS_INCOMPATIBLE},
+    filters::{FIELD_OF_OTHER_TYPE, FIELD_OF_TYPE_MISSING, MUTUALLY_EXCLUSIVE},
     node::Node,
 };
 use crate::diagnostic::{Rule, Severity};
@@ -28,13 +30,14 @@ pub(crate) static DURATIONS: Rule = Rule {
     hint: "choose durations as the message says",
 };
 
-/// Defines the rule that a field is present if and only if the type matches it.
+/// Defines the rule that a field is present if and only if `type` has a given value. Arguments: the field, that
+/// value, and the rule's name with its `expression_hash`.
 macro_rules! field_iff_type {
     ($field:literal, $type:literal, $name:ident $hash:literal) => {
         pub(crate) static $name: CelRule = CelRule {
             rule: &$crate::cel::cluster_settings::TYPE_AND_FIELD,
             message: concat!($field, " must be set if and only if the type is ", $type),
-            upstream: $hash,
+            expression_hash: $hash,
             holds: |this| this.has($field) == (this.text_of("type") == $type),
         };
     };
@@ -45,10 +48,10 @@ fn is_one_of(node: Node<'_>, types: &[&str]) -> bool {
     types.contains(&node.text_of("type"))
 }
 
-static PREDICTION_NEEDS_ORDER: CelRule = CelRule {
+static PRECONNECT_NEEDS_PREDICTABLE_BALANCER: CelRule = CelRule {
     rule: &BALANCING,
     message: "predictivePercent works with load balancers of type RoundRobin and Random only",
-    upstream: "4128f8f3",
+    expression_hash: "4128f8f3",
     holds: |settings| {
         let preconnect = settings.get("connection").and_then(|connection| connection.get("preconnect"));
         let predicts = preconnect.is_some_and(|preconnect| preconnect.has("predictivePercent"));
@@ -60,7 +63,7 @@ static PREDICTION_NEEDS_ORDER: CelRule = CelRule {
 };
 
 /// The rules of the whole block.
-pub(crate) static CLUSTER_SETTINGS: &[&CelRule] = &[&PREDICTION_NEEDS_ORDER];
+pub(crate) static CLUSTER_SETTINGS: &[&CelRule] = &[&PRECONNECT_NEEDS_PREDICTABLE_BALANCER];
 
 field_iff_type!("http", "HTTP", HTTP_PROBE "2f60d7c9");
 field_iff_type!("tcp", "TCP", TCP_PROBE "8763e9b4");
@@ -68,7 +71,7 @@ field_iff_type!("tcp", "TCP", TCP_PROBE "8763e9b4");
 static GRPC_PROBE: CelRule = CelRule {
     rule: &FIELD_OF_OTHER_TYPE,
     message: "grpc needs type GRPC",
-    upstream: "28190e98",
+    expression_hash: "28190e98",
     holds: |check| !check.has("grpc") || check.text_of("type") == "GRPC",
 };
 
@@ -77,9 +80,9 @@ pub(crate) static ACTIVE_HEALTH_CHECK: &[&CelRule] = &[&HTTP_PROBE, &TCP_PROBE, 
 
 /// A request body needs a method that allows one.
 pub(crate) static BODY_NEEDS_METHOD: CelRule = CelRule {
-    rule: &FILTERS_INCOMPATIBLE,
+    rule: &MUTUALLY_EXCLUSIVE,
     message: "requestBody needs method POST or PUT",
-    upstream: "3b75ef6a",
+    expression_hash: "3b75ef6a",
     holds: |http| {
         let method = http.text_of("method").to_ascii_uppercase();
         !http.has("requestBody") || method == "POST" || method == "PUT"
@@ -97,7 +100,7 @@ pub(crate) static FAILURE_AND_SUCCESS: CelRule = CelRule {
     rule: &FIELD_OF_TYPE_MISSING,
     message: "a kind of failure (Failure, FailureSeriesStart) needs a kind of success (Success, \
               HealthyTransition), and the other way round",
-    upstream: "a44d972f",
+    expression_hash: "a44d972f",
     holds: |matches| {
         let has = |kinds: [&str; 2]| matches.items().any(|event| kinds.contains(&event.text()));
         has(["Failure", "FailureSeriesStart"]) == has(["Success", "HealthyTransition"])
@@ -143,7 +146,7 @@ fn duration(node: Node<'_>) -> Option<f64> {
 static TIMEOUT_BELOW_INTERVAL: CelRule = CelRule {
     rule: &DURATIONS,
     message: "timeout must be shorter than interval",
-    upstream: "804e8327",
+    expression_hash: "804e8327",
     holds: |keepalive| match (keepalive.get("timeout"), keepalive.get("interval")) {
         (Some(timeout), Some(interval)) => {
             matches!((duration(timeout), duration(interval)), (Some(t), Some(i)) if t < i)
@@ -159,7 +162,7 @@ pub(crate) static HTTP2_KEEPALIVE: &[&CelRule] = &[&TIMEOUT_BELOW_INTERVAL];
 pub(crate) static PERIOD_ABOVE_ZERO: CelRule = CelRule {
     rule: &DURATIONS,
     message: "reportingPeriod must be greater than 0",
-    upstream: "817362c4",
+    expression_hash: "817362c4",
     holds: |period| duration(period).is_some_and(|period| period > 0.0),
 };
 
@@ -175,13 +178,14 @@ field_iff_type!("consistentHash", "ConsistentHash", BALANCER_HASH "445fad74");
 field_iff_type!("backendUtilization", "BackendUtilization", BALANCER_UTILIZATION "7d237bda");
 field_iff_type!("dynamicModule", "DynamicModule", BALANCER_MODULE "bde50269");
 
-/// Defines the rule that a field, or a field of zoneAware, is not allowed with some load balancer types.
+/// Defines the rule that a field, or a field of zoneAware, is not allowed with some load balancer types. Arguments:
+/// the rule's name with its `expression_hash`, the message, those types, and a test for the field.
 macro_rules! not_with_type {
     ($name:ident $hash:literal, $message:literal, $types:expr, $has:expr) => {
         static $name: CelRule = CelRule {
             rule: &BALANCING,
             message: $message,
-            upstream: $hash,
+            expression_hash: $hash,
             holds: |balancer| {
                 let has: fn(Node<'_>) -> bool = $has;
                 !is_one_of(balancer, $types) || !has(balancer)
@@ -209,7 +213,7 @@ not_with_type!(MODULE_OVERRIDE "9e27b83f", "type DynamicModule does not support 
 static ONE_ZONE_RULE: CelRule = CelRule {
     rule: &BALANCING,
     message: "preferLocal and weightedZones are mutually exclusive",
-    upstream: "27054b1e",
+    expression_hash: "27054b1e",
     holds: |balancer| !(zone_aware_has(balancer, "preferLocal") && zone_aware_has(balancer, "weightedZones")),
 };
 

@@ -1,9 +1,11 @@
 //! Rules about EnvoyProxies, except for telemetry.
+//!
+//! Each `CelRule` implements one CEL rule of the CRDs; `expression_hash` identifies the original (see `cel.rs`).
 
 use super::{
     CelRule,
     backends::{CIPHERS_NEED_TLS_1_2, VERSIONS_ORDERED},
-    filters::{FIELD_OF_OTHER_TYPE, FIELD_OF_TYPE_MISSING, FILTERS_INCOMPATIBLE},
+    filters::{FIELD_OF_OTHER_TYPE, FIELD_OF_TYPE_MISSING, MUTUALLY_EXCLUSIVE},
     node::Node,
 };
 use crate::{
@@ -12,13 +14,14 @@ use crate::{
     patterns::{IMAGE, IMAGE_REPOSITORY, IPV4},
 };
 
-/// Defines the rule that two fields are mutually exclusive.
+/// Defines the rule that two fields are mutually exclusive. Arguments: the rule's name with its `expression_hash`,
+/// and the two fields.
 macro_rules! not_both {
     ($name:ident $hash:literal, $one:literal, $other:literal) => {
         pub(crate) static $name: CelRule = CelRule {
-            rule: &$crate::cel::filters::FILTERS_INCOMPATIBLE,
+            rule: &$crate::cel::filters::MUTUALLY_EXCLUSIVE,
             message: concat!($one, " and ", $other, " are mutually exclusive"),
-            upstream: $hash,
+            expression_hash: $hash,
             holds: |this| !(this.has($one) && this.has($other)),
         };
     };
@@ -28,9 +31,9 @@ pub(super) use not_both;
 not_both!(ONE_LUA_VALIDATION "fb9142f9", "luaValidation", "lua");
 
 static MERGED_GATEWAYS_OR_BACKENDS: CelRule = CelRule {
-    rule: &FILTERS_INCOMPATIBLE,
+    rule: &MUTUALLY_EXCLUSIVE,
     message: "mergeGateways and mergeBackends are mutually exclusive",
-    upstream: "709d68d9",
+    expression_hash: "709d68d9",
     holds: |spec| !(spec.is_set("mergeGateways") && spec.has("mergeBackends")),
 };
 
@@ -43,7 +46,7 @@ pub(crate) static BACKEND_TLS: &[&CelRule] = &[&CIPHERS_NEED_TLS_1_2, &VERSIONS_
 static BOOTSTRAP_OF_TYPE: CelRule = CelRule {
     rule: &FIELD_OF_TYPE_MISSING,
     message: "type JSONPatch needs jsonPatches, the others need value",
-    upstream: "2d378885",
+    expression_hash: "2d378885",
     holds: |bootstrap| match bootstrap.text_of("type") {
         "JSONPatch" => bootstrap.size_of("jsonPatches") > 0,
         _ => bootstrap.has("value"),
@@ -53,19 +56,20 @@ static BOOTSTRAP_OF_TYPE: CelRule = CelRule {
 /// The rules of a bootstrap.
 pub(crate) static BOOTSTRAP: &[&CelRule] = &[&BOOTSTRAP_OF_TYPE];
 
+// `remote` is set if and only if the type is Remote.
 field_iff_type!("remote", "Remote", REMOTE_MODULE "b1bf1672");
 
 static LOCAL_MODULE: CelRule = CelRule {
     rule: &FIELD_OF_TYPE_MISSING,
     message: "type Local needs local",
-    upstream: "bdb13a38",
+    expression_hash: "bdb13a38",
     holds: |source| source.text_of("type") != "Local" || source.has("local"),
 };
 
 static NO_LOCAL_MODULE: CelRule = CelRule {
     rule: &FIELD_OF_OTHER_TYPE,
     message: "local needs type Local",
-    upstream: "b81863f0",
+    expression_hash: "b81863f0",
     holds: |source| source.text_of("type") != "Remote" || !source.has("local"),
 };
 
@@ -75,14 +79,14 @@ pub(crate) static MODULE_SOURCE: &[&CelRule] = &[&REMOTE_MODULE, &LOCAL_MODULE, 
 static SOME_POSITION: CelRule = CelRule {
     rule: &REQUIRED_TOGETHER,
     message: "one of before and after must be given",
-    upstream: "f4206669",
+    expression_hash: "f4206669",
     holds: |position| position.has("before") || position.has("after"),
 };
 
 static ONE_POSITION: CelRule = CelRule {
-    rule: &FILTERS_INCOMPATIBLE,
+    rule: &MUTUALLY_EXCLUSIVE,
     message: "exactly one of before and after can be given",
-    upstream: "c4ac2704",
+    expression_hash: "c4ac2704",
     holds: |position| position.has("before") != position.has("after"),
 };
 
@@ -92,7 +96,7 @@ pub(crate) static FILTER_POSITION: &[&CelRule] = &[&SOME_POSITION, &ONE_POSITION
 static MAX_MIND: CelRule = CelRule {
     rule: &FIELD_OF_TYPE_MISSING,
     message: "type MaxMind needs maxMind",
-    upstream: "4fa9c9b4",
+    expression_hash: "4fa9c9b4",
     holds: |provider| provider.text_of("type") != "MaxMind" || provider.has("maxMind"),
 };
 
@@ -102,7 +106,7 @@ pub(crate) static GEO_IP_PROVIDER: &[&CelRule] = &[&MAX_MIND];
 static SOME_DATABASE: CelRule = CelRule {
     rule: &REQUIRED_TOGETHER,
     message: "at least one database must be given",
-    upstream: "3a9042e5",
+    expression_hash: "3a9042e5",
     holds: |databases| {
         ["cityDbSource", "countryDbSource", "asnDbSource", "ispDbSource", "anonymousIpDbSource"]
             .iter()
@@ -116,7 +120,7 @@ pub(crate) static MAX_MIND_DATABASES: &[&CelRule] = &[&SOME_DATABASE];
 static SANDBOX_NEEDS_STRICT: CelRule = CelRule {
     rule: &FIELD_OF_OTHER_TYPE,
     message: "strictValidation needs validationType Strict",
-    upstream: "fd8ddbd0",
+    expression_hash: "fd8ddbd0",
     holds: |lua| !lua.has("strictValidation") || matches!(lua.text_of("validationType"), "" | "Strict"),
 };
 
@@ -124,21 +128,21 @@ static SANDBOX_NEEDS_STRICT: CelRule = CelRule {
 pub(crate) static NO_BLANK_ENVIRONMENT: CelRule = CelRule {
     rule: &PATTERN,
     message: "no entry may be blank",
-    upstream: "fad87d84",
+    expression_hash: "fad87d84",
     holds: |names| names.items().all(|name| !name.text().trim().is_empty()),
 };
 
 static NO_BLANK_PATH: CelRule = CelRule {
     rule: &PATTERN,
     message: "no entry may be blank",
-    upstream: "df72628c",
+    expression_hash: "df72628c",
     holds: |paths| paths.items().all(|path| !path.text().trim().is_empty()),
 };
 
 static NO_ROOT: CelRule = CelRule {
     rule: &PATTERN,
     message: "no entry may be the root of the file system",
-    upstream: "41ef4c21",
+    expression_hash: "41ef4c21",
     holds: |paths| paths.items().all(|path| path.text().is_empty() || path.text().contains(|c| c != '/')),
 };
 
@@ -163,7 +167,7 @@ pub(crate) static CONTAINER: &[&CelRule] = &[&ONE_IMAGE];
 pub(crate) static IMAGE_NAME: CelRule = CelRule {
     rule: &PATTERN,
     message: "must be an image such as registry/name:tag",
-    upstream: "211419e6",
+    expression_hash: "211419e6",
     holds: |image| IMAGE.matches(image.text()),
 };
 
@@ -171,14 +175,14 @@ pub(crate) static IMAGE_NAME: CelRule = CelRule {
 pub(crate) static REPOSITORY_NAME: CelRule = CelRule {
     rule: &PATTERN,
     message: "must be an image without tag such as registry/name",
-    upstream: "e0b49e56",
+    expression_hash: "e0b49e56",
     holds: |image| IMAGE_REPOSITORY.matches(image.text()),
 };
 
 static REPLICAS_ORDERED: CelRule = CelRule {
     rule: &OUT_OF_RANGE,
     message: "maxReplicas must not be below minReplicas",
-    upstream: "ad4acf2e",
+    expression_hash: "ad4acf2e",
     holds: |scaling| {
         !scaling.has("minReplicas") || replicas(scaling, "maxReplicas") >= replicas(scaling, "minReplicas")
     },
@@ -192,29 +196,30 @@ fn replicas(scaling: Node<'_>, field: &str) -> i64 {
 pub(crate) static SCALING: &[&CelRule] = &[&REPLICAS_ORDERED];
 
 /// Scaling to zero is not allowed.
-pub(crate) static SOME_REPLICA: CelRule = CelRule {
+pub(crate) static AT_LEAST_ONE_REPLICA: CelRule = CelRule {
     rule: &OUT_OF_RANGE,
     message: "must be greater than 0",
-    upstream: "dfe2e626",
+    expression_hash: "dfe2e626",
     holds: |count| count.integer().is_some_and(|count| count > 0),
 };
 
 static ONE_BUDGET: CelRule = CelRule {
-    rule: &FILTERS_INCOMPATIBLE,
+    rule: &MUTUALLY_EXCLUSIVE,
     message: "exactly one of minAvailable and maxUnavailable must be given",
-    upstream: "b699669e",
+    expression_hash: "b699669e",
     holds: |budget| budget.has("minAvailable") != budget.has("maxUnavailable"),
 };
 
 /// The rules of a disruption budget.
 pub(crate) static DISRUPTION_BUDGET: &[&CelRule] = &[&ONE_BUDGET];
 
+/// Defines rules that a field needs `type: LoadBalancer`. Each entry is `NAME "expression hash", "field";`.
 macro_rules! load_balancer_only {
     ($($name:ident $hash:literal, $field:literal;)+) => {
         $(static $name: CelRule = CelRule {
             rule: &FIELD_OF_OTHER_TYPE,
             message: concat!($field, " needs type LoadBalancer"),
-            upstream: $hash,
+            expression_hash: $hash,
             holds: |service| !service.has($field) || service.text_of("type") == "LoadBalancer",
         };)+
     };
@@ -233,6 +238,6 @@ pub(crate) static SERVICE: &[&CelRule] = &[&NODE_PORTS, &SOURCE_RANGES, &STATIC_
 pub(crate) static IPV4_ADDRESS: CelRule = CelRule {
     rule: &PATTERN,
     message: "must be an IPv4 address",
-    upstream: "cf925ac3",
+    expression_hash: "cf925ac3",
     holds: |address| IPV4.matches(address.text()),
 };

@@ -1,4 +1,6 @@
 //! Rules about filters.
+//!
+//! Each `CelRule` implements one CEL rule of the CRDs; `expression_hash` identifies the original (see `cel.rs`).
 
 use super::{CelRule, node::Node};
 use crate::diagnostic::{Rule, Severity};
@@ -24,7 +26,7 @@ pub(crate) static FILTER_REPEATED: Rule = Rule {
     hint: "merge the filters into one, or distribute them over several rules",
 };
 
-pub(crate) static FILTERS_INCOMPATIBLE: Rule = Rule {
+pub(crate) static MUTUALLY_EXCLUSIVE: Rule = Rule {
     code: "PC0223",
     severity: Severity::Error,
     summary: "mutually exclusive settings",
@@ -52,19 +54,20 @@ pub(crate) static CORS_WILDCARD: Rule = Rule {
     hint: "keep * alone, or list the values one by one",
 };
 
-/// Defines the two rules that tie a field to its type.
+/// Defines two rules: "the field needs this type" and "this type needs the field". Arguments: the field, the type,
+/// and each rule's name with its `expression_hash`.
 macro_rules! field_of_type {
     ($field:literal, $type:literal, $other:ident $other_hash:literal, $missing:ident $missing_hash:literal) => {
         pub(crate) static $other: CelRule = CelRule {
             rule: &FIELD_OF_OTHER_TYPE,
             message: concat!($field, " needs type ", $type),
-            upstream: $other_hash,
+            expression_hash: $other_hash,
             holds: |this| !this.has($field) || this.text_of("type") == $type,
         };
         pub(crate) static $missing: CelRule = CelRule {
             rule: &FIELD_OF_TYPE_MISSING,
             message: concat!("type ", $type, " needs ", $field),
-            upstream: $missing_hash,
+            expression_hash: $missing_hash,
             holds: |this| this.has($field) || this.text_of("type") != $type,
         };
     };
@@ -128,12 +131,14 @@ pub(crate) static LISTENER_FILTER: &[&CelRule] =
 pub(crate) static PATH_MODIFIER: &[&CelRule] =
     &[&FULL_PATH_FIELD, &FULL_PATH_TYPE, &PREFIX_FIELD, &PREFIX_TYPE];
 
+/// Defines the rule that a filter type occurs at most once. Arguments: the rule's name, the type, and the
+/// `expression_hash`.
 macro_rules! at_most_once {
     ($name:ident, $type:literal, $hash:literal) => {
         pub(crate) static $name: CelRule = CelRule {
             rule: &FILTER_REPEATED,
             message: concat!($type, " may occur only once"),
-            upstream: $hash,
+            expression_hash: $hash,
             holds: |filters| count(filters, $type) <= 1,
         };
     };
@@ -146,9 +151,9 @@ at_most_once!(REDIRECT_ONCE, "RequestRedirect", "c1f6cb74");
 at_most_once!(REWRITE_ONCE, "URLRewrite", "61ed15b8");
 
 static REDIRECT_OR_REWRITE: CelRule = CelRule {
-    rule: &FILTERS_INCOMPATIBLE,
+    rule: &MUTUALLY_EXCLUSIVE,
     message: "RequestRedirect and URLRewrite are mutually exclusive",
-    upstream: "24c3fdad",
+    expression_hash: "24c3fdad",
     holds: |filters| count(filters, "RequestRedirect") == 0 || count(filters, "URLRewrite") == 0,
 };
 
@@ -170,15 +175,18 @@ fn count(filters: Node<'_>, filter_type: &str) -> usize {
 }
 
 static REDIRECT_WITHOUT_BACKENDS: CelRule = CelRule {
-    rule: &FILTERS_INCOMPATIBLE,
+    rule: &MUTUALLY_EXCLUSIVE,
     message: "a rule that redirects must not have backendRefs",
-    upstream: "80d5779a",
+    expression_hash: "80d5779a",
     holds: |rule| {
         rule.size_of("backendRefs") == 0
             || !rule.items_of("filters").any(|filter| filter.has("requestRedirect"))
     },
 };
 
+/// Defines the rule that a filter that replaces the path prefix needs exactly one PathPrefix match. Arguments: the
+/// rule's name, the filter's field, a test for such a filter, its location for the message, and the
+/// `expression_hash`.
 macro_rules! prefix_is_matched {
     ($name:ident, $field:literal, $replaces:path, $where:literal, $hash:literal) => {
         static $name: CelRule = CelRule {
@@ -188,7 +196,7 @@ macro_rules! prefix_is_matched {
                 $where,
                 " replaces the matched prefix, which needs exactly one match, of type PathPrefix"
             ),
-            upstream: $hash,
+            expression_hash: $hash,
             holds: |rule| !$replaces(rule, $field) || matches_one_prefix(rule),
         };
     };
@@ -247,7 +255,7 @@ fn matches_one_prefix(rule: Node<'_>) -> bool {
 pub(crate) static PERCENT_OR_FRACTION: CelRule = CelRule {
     rule: &MIRROR_SHARE,
     message: "percent and fraction are mutually exclusive",
-    upstream: "2179202e",
+    expression_hash: "2179202e",
     holds: |mirror| !(mirror.has("percent") && mirror.has("fraction")),
 };
 
@@ -255,7 +263,7 @@ pub(crate) static PERCENT_OR_FRACTION: CelRule = CelRule {
 pub(crate) static FRACTION_AT_MOST_ONE: CelRule = CelRule {
     rule: &MIRROR_SHARE,
     message: "numerator must not be greater than denominator",
-    upstream: "c7c8b7bb",
+    expression_hash: "c7c8b7bb",
     holds: |fraction| fraction.integer_of("numerator") <= fraction.integer_of("denominator"),
 };
 
@@ -263,23 +271,23 @@ pub(crate) static FRACTION_AT_MOST_ONE: CelRule = CelRule {
 pub(crate) static WILDCARD_ALONE: CelRule = CelRule {
     rule: &CORS_WILDCARD,
     message: "* must stand alone",
-    upstream: "e2610261",
+    expression_hash: "e2610261",
     holds: |list| list.items().count() <= 1 || !list.items().any(|item| item.text() == "*"),
 };
 
-/// Defines the rules that tie an authorization service's settings to its protocol.
+/// Like `field_of_type!`, for the `protocol` of an authorization service.
 macro_rules! field_of_protocol {
     ($field:literal, $protocol:literal, $other:ident $other_hash:literal, $missing:ident $missing_hash:literal) => {
         static $other: CelRule = CelRule {
             rule: &FIELD_OF_OTHER_TYPE,
             message: concat!($field, " needs protocol ", $protocol),
-            upstream: $other_hash,
+            expression_hash: $other_hash,
             holds: |auth| !auth.has($field) || auth.text_of("protocol") == $protocol,
         };
         static $missing: CelRule = CelRule {
             rule: &FIELD_OF_TYPE_MISSING,
             message: concat!("protocol ", $protocol, " needs ", $field),
-            upstream: $missing_hash,
+            expression_hash: $missing_hash,
             holds: |auth| auth.has($field) || auth.text_of("protocol") != $protocol,
         };
     };

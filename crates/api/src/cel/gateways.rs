@@ -1,4 +1,6 @@
 //! Rules about Gateways, except for their listeners.
+//!
+//! Each `CelRule` implements one CEL rule of the CRDs; `expression_hash` identifies the original (see `cel.rs`).
 
 use super::{CelRule, all_distinct, node::Node};
 use crate::{
@@ -35,14 +37,14 @@ fn unique_values(addresses: Node<'_>, address_type: &str) -> bool {
 static UNIQUE_IP_ADDRESSES: CelRule = CelRule {
     rule: &ADDRESS,
     message: "IP addresses must be unique",
-    upstream: "1ff45617",
+    expression_hash: "1ff45617",
     holds: |addresses| unique_values(addresses, "IPAddress"),
 };
 
 static UNIQUE_HOSTNAMES: CelRule = CelRule {
     rule: &ADDRESS,
     message: "host names must be unique",
-    upstream: "f109da0c",
+    expression_hash: "f109da0c",
     holds: |addresses| unique_values(addresses, "Hostname"),
 };
 
@@ -60,7 +62,7 @@ const HOSTNAME_VALUE: &str = "an address of type Hostname must be a DNS name";
 pub(crate) static SPEC_HOSTNAME: CelRule = CelRule {
     rule: &ADDRESS,
     message: HOSTNAME_VALUE,
-    upstream: "dac2850f",
+    expression_hash: "dac2850f",
     holds: is_valid_hostname_address,
 };
 
@@ -68,7 +70,7 @@ pub(crate) static SPEC_HOSTNAME: CelRule = CelRule {
 pub(crate) static STATUS_HOSTNAME: CelRule = CelRule {
     rule: &ADDRESS,
     message: HOSTNAME_VALUE,
-    upstream: "b3d66a64",
+    expression_hash: "b3d66a64",
     holds: is_valid_hostname_address,
 };
 
@@ -76,7 +78,7 @@ pub(crate) static STATUS_HOSTNAME: CelRule = CelRule {
 pub(crate) static ROUTABILITY: CelRule = CelRule {
     rule: &ADDRESS,
     message: "routability must be empty, Cluster, or a path under a domain other than k8s.io",
-    upstream: "591bc5c2",
+    expression_hash: "591bc5c2",
     holds: |routability| match routability.text() {
         "" | "Cluster" => true,
         text => text.split_once('/').is_some_and(|(domain, path)| {
@@ -94,14 +96,14 @@ pub(crate) static ROUTABILITY: CelRule = CelRule {
 static KEY_FORM: CelRule = CelRule {
     rule: &INFRASTRUCTURE_KEYS,
     message: "keys must be a name of up to 63 characters, with an optional DNS prefix and slash",
-    upstream: "9d8358ec",
+    expression_hash: "9d8358ec",
     holds: |map| map.keys().all(|key| LABEL_KEY.matches(key)),
 };
 
 static KEY_PREFIX_LENGTH: CelRule = CelRule {
     rule: &INFRASTRUCTURE_KEYS,
     message: "the DNS name before a key's slash must have fewer than 253 characters",
-    upstream: "4b9766f7",
+    expression_hash: "4b9766f7",
     holds: |map| {
         map.keys().all(|key| {
             let prefix = key.split('/').next().unwrap_or_default();
@@ -117,7 +119,7 @@ pub(crate) static LABEL_KEYS: &[&CelRule] = &[&KEY_FORM, &KEY_PREFIX_LENGTH];
 pub(crate) static ONE_ENTRY_PER_PORT: CelRule = CelRule {
     rule: &FRONTEND_PORTS,
     message: "ports must be unique",
-    upstream: "41930737",
+    expression_hash: "41930737",
     holds: |entries| {
         all_distinct(&entries.items(), |one, other| one.integer_of("port") == other.integer_of("port"))
     },

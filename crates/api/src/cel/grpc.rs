@@ -1,4 +1,6 @@
 //! Rules about the methods that GRPCRoutes match.
+//!
+//! Each `CelRule` implements one CEL rule of the CRDs; `expression_hash` identifies the original (see `cel.rs`).
 
 use super::{CelRule, node::Node};
 use crate::{
@@ -16,7 +18,7 @@ pub(crate) static METHOD_MATCH: Rule = Rule {
 static SERVICE_OR_METHOD: CelRule = CelRule {
     rule: &METHOD_MATCH,
     message: "service or method must be given",
-    upstream: "6cb81017",
+    expression_hash: "6cb81017",
     holds: |m| !m.has("type") || m.has("service") || m.has("method"),
 };
 
@@ -29,14 +31,14 @@ fn is_valid(method_match: Node<'_>, field: &str, pattern: &Pattern) -> bool {
 static VALID_SERVICE: CelRule = CelRule {
     rule: &METHOD_MATCH,
     message: "service must be names of letters, digits and _, separated by dots",
-    upstream: "fb8615af",
+    expression_hash: "fb8615af",
     holds: |m| is_valid(m, "service", &GRPC_SERVICE),
 };
 
 static VALID_METHOD: CelRule = CelRule {
     rule: &METHOD_MATCH,
     message: "method must be a name of letters, digits and _",
-    upstream: "7797fc31",
+    expression_hash: "7797fc31",
     holds: |m| is_valid(m, "method", &GRPC_METHOD),
 };
 

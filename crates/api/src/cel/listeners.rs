@@ -1,4 +1,6 @@
 //! Rules about listeners.
+//!
+//! Each `CelRule` implements one CEL rule of the CRDs; `expression_hash` identifies the original (see `cel.rs`).
 
 use super::{CelRule, all_distinct, node::Node};
 use crate::diagnostic::{Rule, Severity};
@@ -38,7 +40,7 @@ fn protocol<'a>(listener: Node<'a>) -> &'a str {
 static WITHOUT_TLS: CelRule = CelRule {
     rule: &LISTENER_TLS,
     message: "listeners of protocol HTTP, TCP and UDP must not have tls",
-    upstream: "78a77239",
+    expression_hash: "78a77239",
     holds: |listeners| {
         !listeners.items().any(|l| matches!(protocol(l), "HTTP" | "TCP" | "UDP") && l.has("tls"))
     },
@@ -47,7 +49,7 @@ static WITHOUT_TLS: CelRule = CelRule {
 static HTTPS_TERMINATES: CelRule = CelRule {
     rule: &LISTENER_TLS,
     message: "listeners of protocol HTTPS must have tls mode Terminate",
-    upstream: "aec2bd59",
+    expression_hash: "aec2bd59",
     holds: |listeners| {
         let mut https = listeners.items().filter(|l| protocol(*l) == "HTTPS");
         https.all(|l| l.get("tls").is_none_or(|tls| matches!(tls.text_of("mode"), "" | "Terminate")))
@@ -57,7 +59,7 @@ static HTTPS_TERMINATES: CelRule = CelRule {
 static TLS_HAS_MODE: CelRule = CelRule {
     rule: &LISTENER_TLS,
     message: "listeners of protocol TLS must have a tls mode",
-    upstream: "79a48446",
+    expression_hash: "79a48446",
     holds: |listeners| {
         let mut tls = listeners.items().filter(|l| protocol(*l) == "TLS");
         tls.all(|l| l.get("tls").is_some_and(|tls| !tls.text_of("mode").is_empty()))
@@ -67,7 +69,7 @@ static TLS_HAS_MODE: CelRule = CelRule {
 static WITHOUT_HOSTNAME: CelRule = CelRule {
     rule: &LISTENER_HOSTNAME,
     message: "listeners of protocol TCP and UDP must not have a hostname",
-    upstream: "08d23c40",
+    expression_hash: "08d23c40",
     holds: |listeners| {
         let mut bare = listeners.items().filter(|l| matches!(protocol(*l), "TCP" | "UDP"));
         bare.all(|l| l.text_of("hostname").is_empty())
@@ -77,7 +79,7 @@ static WITHOUT_HOSTNAME: CelRule = CelRule {
 static NAMES_UNIQUE: CelRule = CelRule {
     rule: &LISTENERS_DISTINCT,
     message: "names of listeners must be unique",
-    upstream: "b3c66e24",
+    expression_hash: "b3c66e24",
     holds: |listeners| {
         all_distinct(&listeners.items(), |one, other| one.text_of("name") == other.text_of("name"))
     },
@@ -95,11 +97,19 @@ fn are_distinct(listeners: Node<'_>) -> bool {
 
 const DISTINCT: &str = "listeners must differ in port, protocol or hostname";
 
-static GATEWAY_DISTINCT: CelRule =
-    CelRule { rule: &LISTENERS_DISTINCT, message: DISTINCT, upstream: "d31959b5", holds: are_distinct };
+static GATEWAY_DISTINCT: CelRule = CelRule {
+    rule: &LISTENERS_DISTINCT,
+    message: DISTINCT,
+    expression_hash: "d31959b5",
+    holds: are_distinct,
+};
 
-static SET_DISTINCT: CelRule =
-    CelRule { rule: &LISTENERS_DISTINCT, message: DISTINCT, upstream: "e3e62c2a", holds: are_distinct };
+static SET_DISTINCT: CelRule = CelRule {
+    rule: &LISTENERS_DISTINCT,
+    message: DISTINCT,
+    expression_hash: "e3e62c2a",
+    holds: are_distinct,
+};
 
 /// The rules of a Gateway's listeners.
 pub(crate) static GATEWAY_LISTENERS: &[&CelRule] =
@@ -113,7 +123,7 @@ pub(crate) static SET_LISTENERS: &[&CelRule] =
 pub(crate) static FILTERS_NEED_HTTP: CelRule = CelRule {
     rule: &LISTENER_FILTERS,
     message: "filters need protocol HTTP or HTTPS",
-    upstream: "2c84d289",
+    expression_hash: "2c84d289",
     holds: |listener| !listener.has("filters") || matches!(protocol(listener), "HTTP" | "HTTPS"),
 };
 
@@ -121,7 +131,7 @@ pub(crate) static FILTERS_NEED_HTTP: CelRule = CelRule {
 pub(crate) static TERMINATION_HAS_CERTIFICATES: CelRule = CelRule {
     rule: &LISTENER_TLS,
     message: "mode Terminate needs certificateRefs or options",
-    upstream: "f161b726",
+    expression_hash: "f161b726",
     holds: |tls| {
         tls.text_of("mode") != "Terminate" || tls.size_of("certificateRefs") > 0 || tls.size_of("options") > 0
     },

@@ -1,4 +1,6 @@
 //! Rules about the paths that HTTPRoutes match.
+//!
+//! Each `CelRule` implements one CEL rule of the CRDs; `expression_hash` identifies the original (see `cel.rs`).
 
 use super::{CelRule, node::Node};
 use crate::{
@@ -17,12 +19,14 @@ fn is_literal(path: Node<'_>) -> bool {
     matches!(path.text_of("type"), "Exact" | "PathPrefix")
 }
 
+/// Defines a rule for Exact and PathPrefix matches. Arguments: the rule's name, its `expression_hash`, its message,
+/// and the condition on the path.
 macro_rules! literal_path {
     ($name:ident, $hash:literal, $message:literal, $holds:expr) => {
         static $name: CelRule = CelRule {
             rule: &PATH_VALUE,
             message: $message,
-            upstream: $hash,
+            expression_hash: $hash,
             holds: |path| {
                 let holds: fn(&str) -> bool = $holds;
                 !is_literal(path) || holds(path.text_of("value"))
@@ -50,7 +54,7 @@ literal_path!(
 static KNOWN_TYPE: CelRule = CelRule {
     rule: &PATH_VALUE,
     message: "the type must be Exact, PathPrefix or RegularExpression",
-    upstream: "1267f055",
+    expression_hash: "1267f055",
     holds: |path| is_literal(path) || path.text_of("type") == "RegularExpression",
 };
 

@@ -1,4 +1,6 @@
 //! Rules about BackendTLSPolicies.
+//!
+//! Each `CelRule` implements one CEL rule of the CRDs; `expression_hash` identifies the original (see `cel.rs`).
 
 use super::{
     CelRule,
@@ -17,7 +19,7 @@ pub(crate) static CA_SOURCE: Rule = Rule {
 pub(crate) static ONE_CA_SOURCE: CelRule = CelRule {
     rule: &CA_SOURCE,
     message: "exactly one of caCertificateRefs and wellKnownCACertificates must be given",
-    upstream: "7a4c8606",
+    expression_hash: "7a4c8606",
     holds: |validation| validation.has("caCertificateRefs") != validation.has("wellKnownCACertificates"),
 };
 
@@ -25,24 +27,26 @@ pub(crate) static ONE_CA_SOURCE: CelRule = CelRule {
 pub(crate) static ONE_NON_EMPTY_CA_SOURCE: CelRule = CelRule {
     rule: &CA_SOURCE,
     message: "exactly one of caCertificateRefs and wellKnownCACertificates must be given",
-    upstream: "b34e39db",
+    expression_hash: "b34e39db",
     holds: |validation| {
         (validation.size_of("caCertificateRefs") > 0) != validation.has("wellKnownCACertificates")
     },
 };
 
+/// Defines two rules for a subject alternative name: "this type needs the field" and "the field needs this type".
+/// Arguments: the field, the type, and each rule's name with its `expression_hash`.
 macro_rules! name_of_type {
     ($field:literal, $type:literal, $missing:ident $missing_hash:literal, $other:ident $other_hash:literal) => {
         static $missing: CelRule = CelRule {
             rule: &FIELD_OF_TYPE_MISSING,
             message: concat!("type ", $type, " needs ", $field),
-            upstream: $missing_hash,
+            expression_hash: $missing_hash,
             holds: |name| name.text_of("type") != $type || !name.text_of($field).is_empty(),
         };
         static $other: CelRule = CelRule {
             rule: &FIELD_OF_OTHER_TYPE,
             message: concat!($field, " needs type ", $type),
-            upstream: $other_hash,
+            expression_hash: $other_hash,
             holds: |name| name.text_of("type") == $type || name.text_of($field).is_empty(),
         };
     };

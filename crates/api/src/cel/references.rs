@@ -1,4 +1,6 @@
 //! Rules about references.
+//!
+//! Each `CelRule` implements one CEL rule of the CRDs; `expression_hash` identifies the original (see `cel.rs`).
 
 use super::{CelRule, all_distinct, node::Node};
 use crate::diagnostic::{Rule, Severity};
@@ -55,7 +57,7 @@ static PARENTS_SPECIFIED: CelRule = CelRule {
     rule: &PARENT_REFS,
     message: "either all or none of the references to the same parent must have a sectionName, \
               and a port",
-    upstream: "30e99257",
+    expression_hash: "30e99257",
     holds: |parents| {
         all_pairs(parents, |one, other| {
             !same_object(one, other)
@@ -67,7 +69,7 @@ static PARENTS_SPECIFIED: CelRule = CelRule {
 static PARENTS_UNIQUE: CelRule = CelRule {
     rule: &PARENT_REFS,
     message: "several references to one parent must differ in sectionName or port",
-    upstream: "8392cce9",
+    expression_hash: "8392cce9",
     holds: |parents| {
         all_distinct(&parents.items(), |one, other| {
             same_object(one, other) && same_section(one, other) && port(one) == port(other)
@@ -82,7 +84,7 @@ pub(crate) static PARENTS: &[&CelRule] = &[&PARENTS_SPECIFIED, &PARENTS_UNIQUE];
 pub(crate) static SERVICE_HAS_PORT: CelRule = CelRule {
     rule: &BACKEND_PORT,
     message: "a reference to a Service needs a port",
-    upstream: "089ed26a",
+    expression_hash: "089ed26a",
     holds: |backend| {
         !(backend.text_of("group").is_empty() && backend.text_of("kind") == "Service") || backend.has("port")
     },
@@ -91,7 +93,7 @@ pub(crate) static SERVICE_HAS_PORT: CelRule = CelRule {
 static XBACKEND_HAS_NO_PORT: CelRule = CelRule {
     rule: &BACKEND_PORT,
     message: "a reference to an XBackend has no port",
-    upstream: "91f0c17f",
+    expression_hash: "91f0c17f",
     holds: |backend| {
         let is_xbackend = backend.text_of("group") == "gateway.networking.x-k8s.io"
             && backend.text_of("kind") == "XBackend";
@@ -105,7 +107,7 @@ pub(crate) static BACKEND_REF: &[&CelRule] = &[&SERVICE_HAS_PORT, &XBACKEND_HAS_
 static TARGETS_SPECIFIED: CelRule = CelRule {
     rule: &TARGET_REFS,
     message: "either all or none of the references to the same target must have a sectionName",
-    upstream: "04db2332",
+    expression_hash: "04db2332",
     holds: |targets| {
         all_pairs(targets, |one, other| !same_object(one, other) || both_or_neither_has_section(one, other))
     },
@@ -114,7 +116,7 @@ static TARGETS_SPECIFIED: CelRule = CelRule {
 static TARGETS_UNIQUE: CelRule = CelRule {
     rule: &TARGET_REFS,
     message: "several references to one target must differ in sectionName",
-    upstream: "ae7c04b5",
+    expression_hash: "ae7c04b5",
     holds: |targets| {
         all_distinct(&targets.items(), |one, other| same_object(one, other) && same_section(one, other))
     },
@@ -127,7 +129,7 @@ pub(crate) static TARGETS: &[&CelRule] = &[&TARGETS_SPECIFIED, &TARGETS_UNIQUE];
 pub(crate) static TRUST_BUNDLES: CelRule = CelRule {
     rule: &CA_NAMESPACE,
     message: "a reference to a ClusterTrustBundle must not have a namespace",
-    upstream: "3c326992",
+    expression_hash: "3c326992",
     holds: |refs| {
         !refs.items().any(|reference| {
             reference.text_of("group") == "certificates.k8s.io"

@@ -1,4 +1,6 @@
 //! Rules about routes and their rules.
+//!
+//! Each `CelRule` implements one CEL rule of the CRDs; `expression_hash` identifies the original (see `cel.rs`).
 
 use std::{net::IpAddr, time};
 
@@ -44,18 +46,26 @@ fn at_most_128_matches(rules: Node<'_>) -> bool {
 const MATCHES: &str = "all rules together may have at most 128 matches";
 
 /// At most 128 matches in an HTTPRoute.
-pub(crate) static HTTP_MATCHES: CelRule =
-    CelRule { rule: &TOO_MANY_MATCHES, message: MATCHES, upstream: "dfef9215", holds: at_most_128_matches };
+pub(crate) static HTTP_MATCHES: CelRule = CelRule {
+    rule: &TOO_MANY_MATCHES,
+    message: MATCHES,
+    expression_hash: "dfef9215",
+    holds: at_most_128_matches,
+};
 
 /// At most 128 matches in a GRPCRoute.
-pub(crate) static GRPC_MATCHES: CelRule =
-    CelRule { rule: &TOO_MANY_MATCHES, message: MATCHES, upstream: "837b88f5", holds: at_most_128_matches };
+pub(crate) static GRPC_MATCHES: CelRule = CelRule {
+    rule: &TOO_MANY_MATCHES,
+    message: MATCHES,
+    expression_hash: "837b88f5",
+    holds: at_most_128_matches,
+};
 
 /// Names of rules are unique.
 pub(crate) static RULE_NAMES: CelRule = CelRule {
     rule: &RULE_NAME_REPEATED,
     message: "names of rules must be unique within the route",
-    upstream: "5d343ad9",
+    expression_hash: "5d343ad9",
     holds: |rules| {
         let named = rules.items().filter(|rule| rule.has("name"));
         all_distinct(&named, |one, other| one.text_of("name") == other.text_of("name"))
@@ -66,7 +76,7 @@ pub(crate) static RULE_NAMES: CelRule = CelRule {
 pub(crate) static ATTEMPT_WITHIN_REQUEST: CelRule = CelRule {
     rule: &TIMEOUTS,
     message: "backendRequest must not be longer than request",
-    upstream: "3f02004f",
+    expression_hash: "3f02004f",
     holds: |timeouts| {
         let duration = |name| timeouts.text_of(name).parse::<Duration>().map(Duration::get);
         match (duration("request"), duration("backendRequest")) {
@@ -80,7 +90,7 @@ pub(crate) static ATTEMPT_WITHIN_REQUEST: CelRule = CelRule {
 static NO_ADDRESS: CelRule = CelRule {
     rule: &TLS_ROUTE_HOSTNAME,
     message: "hostnames must not be IP addresses",
-    upstream: "0843be6f",
+    expression_hash: "0843be6f",
     holds: |names| !names.items().any(|name| is_ip(name.text())),
 };
 
@@ -96,7 +106,7 @@ fn is_ip(text: &str) -> bool {
 static DNS_NAMES: CelRule = CelRule {
     rule: &TLS_ROUTE_HOSTNAME,
     message: "hostnames must be DNS names",
-    upstream: "20123a06",
+    expression_hash: "20123a06",
     holds: |names| {
         let mut plain = names.items().map(Node::text).filter(|name| !name.contains('*'));
         plain.all(|name| DNS_SUBDOMAIN.matches(name))
@@ -106,7 +116,7 @@ static DNS_NAMES: CelRule = CelRule {
 static LEADING_WILDCARD: CelRule = CelRule {
     rule: &TLS_ROUTE_HOSTNAME,
     message: "* may only be the first label of a DNS name",
-    upstream: "b31a373d",
+    expression_hash: "b31a373d",
     holds: |names| {
         let mut wildcards = names.items().map(Node::text).filter(|name| name.contains('*'));
         wildcards.all(|name| name.strip_prefix("*.").is_some_and(|rest| DNS_SUBDOMAIN.matches(rest)))

@@ -1,17 +1,21 @@
 //! Rules about session persistence.
+//!
+//! Each `CelRule` implements one CEL rule of the CRDs; `expression_hash` identifies the original (see `cel.rs`).
 
 use super::{
     CelRule,
     filters::{FIELD_OF_OTHER_TYPE, FIELD_OF_TYPE_MISSING, field_of_type},
 };
 
+// Each line defines two rules, with their expression hashes: the field needs the type, and the type needs the
+// field.
 field_of_type!("cookie", "Cookie", COOKIE_TYPE "b9916a89", COOKIE_FIELD "42c92c84");
 field_of_type!("header", "Header", HEADER_TYPE "d5d10b1a", HEADER_FIELD "4d46b9eb");
 
-static PERMANENT_COOKIE_ENDS: CelRule = CelRule {
+static PERMANENT_COOKIE_NEEDS_TIMEOUT: CelRule = CelRule {
     rule: &FIELD_OF_TYPE_MISSING,
     message: "a cookie of lifetimeType Permanent needs absoluteTimeout",
-    upstream: "b58d2686",
+    expression_hash: "b58d2686",
     holds: |session| {
         let cookie = session.get("cookie");
         cookie.is_none_or(|cookie| cookie.text_of("lifetimeType") != "Permanent")
@@ -21,12 +25,12 @@ static PERMANENT_COOKIE_ENDS: CelRule = CelRule {
 
 /// The rules of session persistence.
 pub(crate) static SESSION_PERSISTENCE: &[&CelRule] =
-    &[&PERMANENT_COOKIE_ENDS, &COOKIE_TYPE, &COOKIE_FIELD, &HEADER_TYPE, &HEADER_FIELD];
+    &[&PERMANENT_COOKIE_NEEDS_TIMEOUT, &COOKIE_TYPE, &COOKIE_FIELD, &HEADER_TYPE, &HEADER_FIELD];
 
-static PERMANENT_COOKIE_CONFIG_ENDS: CelRule = CelRule {
+static PERMANENT_COOKIE_CONFIG_NEEDS_TIMEOUT: CelRule = CelRule {
     rule: &FIELD_OF_TYPE_MISSING,
     message: "a cookieConfig of lifetimeType Permanent needs absoluteTimeout",
-    upstream: "7a1ec120",
+    expression_hash: "7a1ec120",
     holds: |session| {
         let cookie = session.get("cookieConfig").filter(|_| !session.has("cookie"));
         cookie.is_none_or(|cookie| cookie.text_of("lifetimeType") != "Permanent")
@@ -36,4 +40,4 @@ static PERMANENT_COOKIE_CONFIG_ENDS: CelRule = CelRule {
 
 /// The rules that hold in v1.4 to v1.7 alike. Before v1.7 there was neither `cookie` nor `header`, so neither is required.
 pub(crate) static SESSION_PERSISTENCE_OF_ANY_RELEASE: &[&CelRule] =
-    &[&PERMANENT_COOKIE_ENDS, &PERMANENT_COOKIE_CONFIG_ENDS, &COOKIE_TYPE, &HEADER_TYPE];
+    &[&PERMANENT_COOKIE_NEEDS_TIMEOUT, &PERMANENT_COOKIE_CONFIG_NEEDS_TIMEOUT, &COOKIE_TYPE, &HEADER_TYPE];

@@ -1,4 +1,6 @@
 //! Rules about the telemetry of EnvoyProxies.
+//!
+//! Each `CelRule` implements one CEL rule of the CRDs; `expression_hash` identifies the original (see `cel.rs`).
 
 use super::{
     CelRule,
@@ -19,20 +21,21 @@ pub(crate) static SINK_BACKENDS: Rule = Rule {
     hint: "list Services and Backends in backendRefs",
 };
 
-/// The rules that tie the fields `text` and `json` of an access log's format to its type.
+/// Defines two rules for a type of access log format: it needs its own field, and must not have the other type's.
+/// Each field is followed by its rule's name and `expression_hash`.
 macro_rules! format_field {
     ($type:literal, $field:literal $missing:ident $missing_hash:literal,
      $other_field:literal $other:ident $other_hash:literal) => {
         static $missing: CelRule = CelRule {
             rule: &FIELD_OF_TYPE_MISSING,
             message: concat!("type ", $type, " needs ", $field),
-            upstream: $missing_hash,
+            expression_hash: $missing_hash,
             holds: |format| format.text_of("type") != $type || format.has($field),
         };
         static $other: CelRule = CelRule {
             rule: &FIELD_OF_OTHER_TYPE,
             message: concat!("type ", $type, " has no ", $other_field),
-            upstream: $other_hash,
+            expression_hash: $other_hash,
             holds: |format| format.text_of("type") != $type || !format.has($other_field),
         };
     };
@@ -44,13 +47,14 @@ format_field!("JSON", "json" JSON_NEEDED "34c2dcf1", "text" NO_TEXT "f345449f");
 static SOME_FORMAT: CelRule = CelRule {
     rule: &REQUIRED_TOGETHER,
     message: "without type, at least one of text and json must be given",
-    upstream: "b77e4350",
+    expression_hash: "b77e4350",
     holds: |format| format.has("type") || format.has("text") || format.has("json"),
 };
 
 /// The rules of an access log's format.
 pub(crate) static FORMAT: &[&CelRule] = &[&TEXT_NEEDED, &NO_JSON, &JSON_NEEDED, &NO_TEXT, &SOME_FORMAT];
 
+// Each field is set if and only if the sink has the type beside it.
 field_iff_type!("als", "ALS", ALS_SINK "73b29dab");
 field_iff_type!("file", "File", FILE_SINK "611aea3d");
 field_iff_type!("openTelemetry", "OpenTelemetry", OPEN_TELEMETRY_SINK "f392815b");
@@ -61,24 +65,24 @@ pub(crate) static ACCESS_LOG_SINK: &[&CelRule] = &[&ALS_SINK, &FILE_SINK, &OPEN_
 /// The rules of a metric sink.
 pub(crate) static METRIC_SINK: &[&CelRule] = &[&OPEN_TELEMETRY_SINK];
 
-static HTTP_OF_ALS: CelRule = CelRule {
+static ALS_HTTP_NEEDS_TYPE: CelRule = CelRule {
     rule: &FIELD_OF_OTHER_TYPE,
     message: "http needs type HTTP",
-    upstream: "adead852",
+    expression_hash: "adead852",
     holds: |als| als.text_of("type") == "HTTP" || !als.has("http"),
 };
 
-static LIST_BACKENDS: CelRule = CelRule {
+static NO_SINGLE_BACKEND_REF: CelRule = CelRule {
     rule: &SINK_BACKENDS,
     message: "backendRef is not supported; use backendRefs",
-    upstream: "fa38b29e",
+    expression_hash: "fa38b29e",
     holds: |sink| !sink.has("backendRef"),
 };
 
 static SOME_BACKEND: CelRule = CelRule {
     rule: &SINK_BACKENDS,
     message: "backendRefs must name at least one backend",
-    upstream: "20ef1537",
+    expression_hash: "20ef1537",
     holds: |als| als.size_of("backendRefs") > 0,
 };
 
@@ -89,21 +93,21 @@ fn all_backends(sink: Node<'_>, field: &str, allowed: [&str; 2]) -> bool {
 static BACKEND_KINDS: CelRule = CelRule {
     rule: &SINK_BACKENDS,
     message: "backendRefs must name objects of kind Service or Backend",
-    upstream: "23dbd48f",
+    expression_hash: "23dbd48f",
     holds: |sink| all_backends(sink, "kind", ["Service", "Backend"]),
 };
 
 static BACKEND_GROUPS: CelRule = CelRule {
     rule: &SINK_BACKENDS,
     message: "backendRefs must name objects of the core group or of gateway.envoyproxy.io",
-    upstream: "103ac3de",
+    expression_hash: "103ac3de",
     holds: |sink| all_backends(sink, "group", ["", "gateway.envoyproxy.io"]),
 };
 
 static SOME_DESTINATION: CelRule = CelRule {
     rule: &SINK_BACKENDS,
     message: "host or backendRefs must be given",
-    upstream: "5518eab2",
+    expression_hash: "5518eab2",
     holds: |sink| sink.has("host") || sink.size_of("backendRefs") > 0,
 };
 
@@ -111,36 +115,36 @@ not_both!(ONE_LIST_OF_ATTRIBUTES "7b88660f", "resources", "resourceAttributes");
 
 /// The rules of Envoy's access log service (ALS).
 pub(crate) static ALS: &[&CelRule] =
-    &[&HTTP_OF_ALS, &LIST_BACKENDS, &SOME_BACKEND, &BACKEND_KINDS, &BACKEND_GROUPS];
+    &[&ALS_HTTP_NEEDS_TYPE, &NO_SINGLE_BACKEND_REF, &SOME_BACKEND, &BACKEND_KINDS, &BACKEND_GROUPS];
 
 /// The rules of OpenTelemetry for access logs.
 pub(crate) static OPEN_TELEMETRY_LOG: &[&CelRule] =
-    &[&SOME_DESTINATION, &LIST_BACKENDS, &BACKEND_KINDS, &BACKEND_GROUPS, &ONE_LIST_OF_ATTRIBUTES];
+    &[&SOME_DESTINATION, &NO_SINGLE_BACKEND_REF, &BACKEND_KINDS, &BACKEND_GROUPS, &ONE_LIST_OF_ATTRIBUTES];
 
 /// The rules of OpenTelemetry for metrics.
 pub(crate) static OPEN_TELEMETRY_METRICS: &[&CelRule] =
-    &[&SOME_DESTINATION, &LIST_BACKENDS, &BACKEND_KINDS, &BACKEND_GROUPS];
+    &[&SOME_DESTINATION, &NO_SINGLE_BACKEND_REF, &BACKEND_KINDS, &BACKEND_GROUPS];
 
 static OPEN_TELEMETRY_TRACES: CelRule = CelRule {
     rule: &FIELD_OF_OTHER_TYPE,
     message: "openTelemetry needs type OpenTelemetry",
-    upstream: "b6f28d2c",
+    expression_hash: "b6f28d2c",
     holds: |provider| !provider.has("openTelemetry") || provider.text_of("type") == "OpenTelemetry",
 };
 
 /// The rules of a tracing provider.
 pub(crate) static TRACING_PROVIDER: &[&CelRule] =
-    &[&SOME_DESTINATION, &LIST_BACKENDS, &BACKEND_KINDS, &BACKEND_GROUPS, &OPEN_TELEMETRY_TRACES];
+    &[&SOME_DESTINATION, &NO_SINGLE_BACKEND_REF, &BACKEND_KINDS, &BACKEND_GROUPS, &OPEN_TELEMETRY_TRACES];
 
 not_both!(ONE_SAMPLING "4334b218", "samplingRate", "samplingFraction");
 
 /// The rules of tracing.
 pub(crate) static TRACING: &[&CelRule] = &[&ONE_SAMPLING];
 
-static SAMPLER_OF_RATIO: CelRule = CelRule {
+static PERCENTAGE_NEEDS_RATIO_SAMPLER: CelRule = CelRule {
     rule: &FIELD_OF_OTHER_TYPE,
     message: "samplingPercentage needs type TraceIdRatio or ParentBasedTraceIdRatio",
-    upstream: "c86ffd0d",
+    expression_hash: "c86ffd0d",
     holds: |sampler| {
         !sampler.has("samplingPercentage")
             || matches!(sampler.text_of("type"), "TraceIdRatio" | "ParentBasedTraceIdRatio")
@@ -148,12 +152,12 @@ static SAMPLER_OF_RATIO: CelRule = CelRule {
 };
 
 /// The rules of a sampler.
-pub(crate) static SAMPLER: &[&CelRule] = &[&SAMPLER_OF_RATIO];
+pub(crate) static SAMPLER: &[&CelRule] = &[&PERCENTAGE_NEEDS_RATIO_SAMPLER];
 
 /// The service name is not empty.
 pub(crate) static SERVICE_NAME: CelRule = CelRule {
     rule: &TOO_SHORT,
     message: "must not be empty",
-    upstream: "1556eb3e",
+    expression_hash: "1556eb3e",
     holds: |name| !name.text().is_empty(),
 };

@@ -12,6 +12,9 @@ use crate::{
     schema::{object, open_enum},
 };
 
+// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
+// lists the CRD's constraints, `= value` is the default, `rules` names the object's CEL rules.
+
 object! {
     /// Active and passive health checks.
     #[derive(Eq)]
@@ -78,10 +81,10 @@ object! {
         /// The `Host` header.
         pub hostname: Option<PreciseHostname>,
         /// The statuses that count as healthy; 200 if absent.
-        pub expected_statuses as "expectedStatuses": Vec<u16> [.range(100, 599).any_format()],
+        pub expected_statuses as "expectedStatuses": Vec<u16> [.range(100, 599).without_format()],
         /// The statuses that count towards `unhealthyThreshold`. Any other failing status marks the endpoint
         /// unhealthy immediately.
-        pub retriable_statuses as "retriableStatuses": Vec<u16> [.range(100, 599).any_format()],
+        pub retriable_statuses as "retriableStatuses": Vec<u16> [.range(100, 599).without_format()],
         /// The body to send.
         pub request_body as "requestBody": Option<Payload>,
         /// What the response body must contain.
@@ -174,7 +177,7 @@ object! {
     #[derive(Eq)]
     pub struct HealthCheckLog {
         /// The events to log.
-        pub matches: Vec<HealthEvent> [.max_items(4).set().rules(&[&rules::FAILURE_AND_SUCCESS])],
+        pub matches: Vec<HealthEvent> [.max_items(4).unique_items().rules(&[&rules::FAILURE_AND_SUCCESS])],
         /// Where they are written.
         pub sinks: Vec<HealthCheckLogSink> [.max_items(1)],
     }

@@ -13,6 +13,10 @@ use crate::{
     text::text,
 };
 
+// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
+// lists the CRD's constraints, `= value` is the default, `= Required` makes a field mandatory even if its type
+// could be empty, `rules` names the object's CEL rules.
+
 object! {
     /// A load balancing policy.
     pub struct LoadBalancer {
@@ -106,7 +110,7 @@ object! {
         /// Query parameters.
         pub query_params as "queryParams": Vec<Named>,
         /// The size of the Maglev table, which must be prime.
-        pub table_size as "tableSize": Option<u32> [.range(2, 5_000_011).any_format()] = json!(65_537),
+        pub table_size as "tableSize": Option<u32> [.range(2, 5_000_011).without_format()] = json!(65_537),
     }
     rules rules::CONSISTENT_HASH
 }

@@ -7,6 +7,9 @@ use crate::{
     schema::{object, open_enum},
 };
 
+// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
+// lists the CRD's constraints, `= value` is the default.
+
 object! {
     /// When a request is retried, and how often.
     #[derive(Eq)]
@@ -51,7 +54,7 @@ object! {
         /// Envoy's retry conditions.
         pub triggers: Vec<RetryTrigger>,
         /// Response statuses.
-        pub http_status_codes as "httpStatusCodes": Vec<u16> [.range(100, 599).any_format()],
+        pub http_status_codes as "httpStatusCodes": Vec<u16> [.range(100, 599).without_format()],
     }
 }
 

@@ -2,6 +2,9 @@
 
 use super::{boolean, int_or_text, int32, int64, list, list_by, map, quantity, set, shapes, text};
 
+// Each `name { field: schema, .. }` defines a function `name()` that returns the schema of a Kubernetes object.
+// `field!` is required, and `=> value` is a default. `list_by` is a list that is unique by the given keys, and
+// `set` a list of unique values. Kubernetes types with the same fields share one definition.
 shapes! {
     key_selector { key!: text(), name: text() => "", optional: boolean() }
     field_ref { apiVersion: text(), fieldPath!: text() }
@@ -15,9 +18,9 @@ shapes! {
     env_source { name: text() => "", optional: boolean() }
     env_from_source { configMapRef: env_source(), prefix: text(), secretRef: env_source() }
     exec_action { command: list(text()) }
-    http_header { name!: text(), value!: text() }
+    name_and_value { name!: text(), value!: text() }
     http_get_action {
-        host: text(), httpHeaders: list(http_header()), path: text(), port!: int_or_text(), scheme: text(),
+        host: text(), httpHeaders: list(name_and_value()), path: text(), port!: int_or_text(), scheme: text(),
     }
     sleep_action { seconds!: int64() }
     tcp_socket_action { host: text(), port!: int_or_text() }

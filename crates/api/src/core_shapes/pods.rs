@@ -2,12 +2,14 @@
 
 use super::{
     boolean,
-    containers::{http_header, se_linux_options, security_profile, windows_options},
+    containers::{name_and_value, se_linux_options, security_profile, windows_options},
     int32, int64, list,
     scaling::{label_requirement, label_selector},
     shapes, text,
 };
 
+// Each `name { field: schema, .. }` defines a function `name()` that returns the schema of a Kubernetes object.
+// `field!` is required, and `=> value` is a default. Kubernetes types with the same fields share one definition.
 shapes! {
     node_selector_term { matchExpressions: list(label_requirement()), matchFields: list(label_requirement()) }
     preferred_node { preference!: node_selector_term(), weight!: int32() }
@@ -30,7 +32,7 @@ shapes! {
         appArmorProfile: security_profile(), fsGroup: int64(), fsGroupChangePolicy: text(),
         runAsGroup: int64(), runAsNonRoot: boolean(), runAsUser: int64(), seLinuxChangePolicy: text(),
         seLinuxOptions: se_linux_options(), seccompProfile: security_profile(),
-        supplementalGroups: list(int64()), supplementalGroupsPolicy: text(), sysctls: list(http_header()),
+        supplementalGroups: list(int64()), supplementalGroupsPolicy: text(), sysctls: list(name_and_value()),
         windowsOptions: windows_options(),
     }
     local_object_ref { name: text() => "" }

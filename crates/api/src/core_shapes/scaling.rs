@@ -1,7 +1,9 @@
-//! Rollouts and scaling.
+//! The schemas of rollout strategies and autoscaling.
 
 use super::{int_or_text, int32, list, map, quantity, shapes, text};
 
+// Each `name { field: schema, .. }` defines a function `name()` that returns the schema of a Kubernetes object.
+// `field!` is required. Kubernetes types with the same fields share one definition.
 shapes! {
     rolling_update { maxSurge: int_or_text(), maxUnavailable: int_or_text() }
     strategy { rollingUpdate: rolling_update(), type: text() }

@@ -1,15 +1,17 @@
-//! Volumes of pods.
+//! The schemas of pod volumes.
 
 use super::{
     boolean,
     containers::{field_ref, resource_field_ref},
-    int32, int64, list, map, nothing,
+    empty_object, int32, int64, list, map,
     pods::local_object_ref,
     quantity,
     scaling::label_selector,
     shapes, text,
 };
 
+// Each `name { field: schema, .. }` defines a function `name()` that returns the schema of a Kubernetes object.
+// `field!` is required, and `=> value` is a default. Kubernetes types with the same fields share one definition.
 shapes! {
     aws_elastic_block_store { fsType: text(), partition: int32(), readOnly: boolean(), volumeID!: text() }
     azure_disk {
@@ -43,7 +45,7 @@ shapes! {
         resources: claim_resources(), selector: label_selector(), storageClassName: text(),
         volumeAttributesClassName: text(), volumeMode: text(), volumeName: text(),
     }
-    claim_template { metadata: nothing(), spec!: claim_spec() }
+    claim_template { metadata: empty_object(), spec!: claim_spec() }
     ephemeral { volumeClaimTemplate: claim_template() }
     fibre_channel {
         fsType: text(), lun: int32(), readOnly: boolean(), targetWWNs: list(text()), wwids: list(text()),

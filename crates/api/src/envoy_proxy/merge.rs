@@ -31,24 +31,24 @@ impl EnvoyProxySpec {
     ///
     /// # Errors
     /// The diagnostics, if an API server would reject the merged spec.
-    pub fn merged_with(&self, over: &Self) -> Result<Self, Vec<Diagnostic>> {
-        let keys = match &over.merge_type {
+    pub fn merged_with(&self, overlay: &Self) -> Result<Self, Vec<Diagnostic>> {
+        let keys = match &overlay.merge_type {
             Some(MergeType::StrategicMerge) => MERGE_KEYS,
             Some(MergeType::JsonMerge) => &[],
-            Some(MergeType::Replace | MergeType::Other(_)) | None => return Ok(over.clone()),
+            Some(MergeType::Replace | MergeType::Other(_)) | None => return Ok(overlay.clone()),
         };
-        let (Some(base), Some(mut patch)) = (self.write(), over.write()) else {
-            return Ok(over.clone());
+        let (Some(base), Some(mut patch)) = (self.write(), overlay.write()) else {
+            return Ok(overlay.clone());
         };
         let schema = Self::schema();
         remove_defaults(&schema, &mut patch);
-        // Only patches can be malformed; two specs always merge.
-        valid(&Merge::specs(keys).apply(base, &patch).unwrap_or(patch))
+        // `apply` fails only on a malformed patch, never on two specs.
+        admit_spec(&Merge::specs(keys).apply(base, &patch).unwrap_or(patch))
     }
 }
 
 /// Runs admission on a spec.
-fn valid(spec: &Value) -> Result<EnvoyProxySpec, Vec<Diagnostic>> {
+fn admit_spec(spec: &Value) -> Result<EnvoyProxySpec, Vec<Diagnostic>> {
     let object = json!({
         "apiVersion": Kind::EnvoyProxy.api_version(),
         "kind": Kind::EnvoyProxy.as_str(),
@@ -91,8 +91,8 @@ mod tests {
         }
     }
 
-    fn merged(base: &Value, over: &Value) -> Value {
-        spec(base).merged_with(&spec(over)).expect("it is valid").write().expect("it is an object")
+    fn merged(base: &Value, overlay: &Value) -> Value {
+        spec(base).merged_with(&spec(overlay)).expect("it is valid").write().expect("it is an object")
     }
 
     fn with_env(env: &Value) -> Value {
@@ -102,19 +102,19 @@ mod tests {
     #[test]
     fn without_a_merge_type_the_more_specific_spec_replaces_the_other() {
         let class = json!({"concurrency": 4, "preserveRouteOrder": true});
-        let over = json!({"concurrency": 2});
+        let overlay = json!({"concurrency": 2});
         assert_eq!(
-            merged(&class, &over),
+            merged(&class, &overlay),
             json!({"concurrency": 2, "logging": {"level": {"default": "warn"}}})
         );
-        let over = json!({"concurrency": 2, "mergeType": "Replace"});
-        assert_eq!(merged(&class, &over)["preserveRouteOrder"], json!(null));
+        let overlay = json!({"concurrency": 2, "mergeType": "Replace"});
+        assert_eq!(merged(&class, &overlay)["preserveRouteOrder"], json!(null));
     }
 
     #[test]
     fn a_json_merge_replaces_lists_and_a_strategic_one_merges_those_with_keys() {
         let base = json!({"extraArgs": ["-a"], "provider": with_env(&json!([{"name": "A", "value": "1"}, {"name": "B"}]))});
-        let over = |merge_type| {
+        let overlay = |merge_type| {
             json!({
                 "mergeType": merge_type, "extraArgs": ["-b"],
                 "provider": with_env(&json!([{"name": "A", "value": "2"}, {"name": "C"}])),
@@ -122,9 +122,9 @@ mod tests {
         };
         let env =
             |merged: &Value| merged.pointer("/provider/kubernetes/envoyDeployment/container/env").cloned();
-        let json_merge = merged(&base, &over("JSONMerge"));
+        let json_merge = merged(&base, &overlay("JSONMerge"));
         assert_eq!(env(&json_merge), Some(json!([{"name": "A", "value": "2"}, {"name": "C"}])));
-        let strategic = merged(&base, &over("StrategicMerge"));
+        let strategic = merged(&base, &overlay("StrategicMerge"));
         assert_eq!(env(&strategic), Some(json!([{"name": "A", "value": "2"}, {"name": "B"}, {"name": "C"}])));
         assert_eq!(strategic["extraArgs"], json!(["-b"]));
     }
@@ -132,15 +132,19 @@ mod tests {
     #[test]
     fn a_default_changes_nothing() {
         let base = json!({"logging": {"level": {"default": "debug", "admin": "info"}}});
-        let over = json!({"mergeType": "StrategicMerge", "concurrency": 1});
-        assert_eq!(merged(&base, &over)["logging"], json!({"level": {"default": "debug", "admin": "info"}}));
+        let overlay = json!({"mergeType": "StrategicMerge", "concurrency": 1});
+        assert_eq!(
+            merged(&base, &overlay)["logging"],
+            json!({"level": {"default": "debug", "admin": "info"}})
+        );
     }
 
     #[test]
     fn two_valid_specs_may_be_invalid_when_merged() {
         let class = spec(&json!({"mergeBackends": {}}));
-        let over = spec(&json!({"mergeGateways": true, "mergeType": "JSONMerge"}));
-        let refused = class.merged_with(&over).expect_err("they exclude each other");
-        assert_eq!(refused.iter().map(|found| found.path.to_string()).collect::<Vec<_>>(), ["spec"]);
+        let overlay = spec(&json!({"mergeGateways": true, "mergeType": "JSONMerge"}));
+        let errors =
+            class.merged_with(&overlay).expect_err("mergeGateways and mergeBackends are mutually exclusive");
+        assert_eq!(errors.iter().map(|found| found.path.to_string()).collect::<Vec<_>>(), ["spec"]);
     }
 }

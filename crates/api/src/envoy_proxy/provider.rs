@@ -13,6 +13,9 @@ use crate::{
     schema::{object, open_enum},
 };
 
+// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `=
+// Required` makes a field mandatory even if its type could be empty, `rules` names the object's CEL rules.
+
 object! {
     /// Where proxies run.
     pub struct Provider {

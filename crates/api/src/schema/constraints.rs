@@ -47,7 +47,7 @@ impl Listing {
 
     fn schema(&mut self, path: &str, schema: &Schema) {
         for rule in &schema.rules {
-            self.push(path, "x-kubernetes-validations", rule.upstream);
+            self.push(path, "x-kubernetes-validations", rule.expression_hash);
         }
         if schema.address {
             self.push(path, "oneOf", true);

@@ -1,7 +1,8 @@
 //! Schemas that also admit what the CRDs of Gateway API v1.4 to v1.6 admit.
 //!
-//! Only values that have a meaning are admitted. Where a later release merely began to reject a mistake, such as a TLS
-//! listener without `tls`, its rule holds for all. `admission::earlier_releases` converts what is admitted here.
+//! Only values that have a meaning are admitted. Where a later release merely began to reject a mistake, such as a
+//! TLS listener without `tls`, the stricter rule applies to every release. `admission::earlier_releases` converts
+//! what is admitted here to the current shape.
 
 use std::sync::Arc;
 

@@ -2,10 +2,17 @@
 
 /// Defines a struct together with its schema, decoder and encoder.
 ///
-/// A field's JSON name is its Rust name, unless `as "otherName"` overrides it. Its type decides whether it is
-/// required: `Option`, lists and maps are optional. Further limits go in brackets, as calls on
-/// [`Field`](super::Field). After `=` comes a default or [`Required`](super::Required); such a field is written
-/// even if it is an empty list. CEL rules for the whole object follow `rules`.
+/// Each field is written as `pub name as "jsonName": Type [.limit(..)] = default`, of which only the name and type
+/// are mandatory:
+///
+/// - `as "jsonName"`: its name in JSON, if that differs from the Rust name.
+/// - `Type`: an `Option`, list or map may be absent; any other type is required.
+/// - `[.limit(..)]`: further constraints, as method calls on [`Field`](super::Field).
+/// - `= json!(..)`: the default for an absent field.
+/// - `= Required`: the field must be present although its type is optional; see [`Required`](super::Required).
+///
+/// A field with `=` is encoded even if it is an empty list. CEL rules for the whole object follow the struct, after
+/// the keyword `rules`.
 macro_rules! object {
     (
         $(#[$meta:meta])*

@@ -3,7 +3,8 @@
 /// Defines a string enumeration. An unknown value is kept in `Other`, so that a resource from a later release still
 /// decodes. Admission validates it as the CRD does.
 ///
-/// Its schema is the list of its values, unless `limits` gives the limits of an open string.
+/// Each variant is written as `Variant = "JSON value"`. The schema accepts only these values, unless `limits ..;`
+/// follows the name: then it accepts any string within those limits.
 macro_rules! open_enum {
     (
         $(#[$meta:meta])*

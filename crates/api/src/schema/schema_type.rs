@@ -53,6 +53,7 @@ impl ReadError {
         Self::new(format_args!("must be {expected_type}, not {}", type_of(found)))
     }
 
+    /// Prepends a step to the path.
     pub(crate) fn under(self, step: Step) -> Self {
         Self { path: self.path.under(vec![step]), message: self.message }
     }
@@ -258,11 +259,12 @@ impl SchemaType for bool {
 
 /// A JSON number as an integer, whether it is written `80` or `80.0`.
 pub(crate) fn integer(value: &Value) -> Option<i64> {
-    const EXACT: f64 = 9_007_199_254_740_992.0;
+    // 2^53: up to here, `f64` holds every integer exactly.
+    const MAX_EXACT_FLOAT: f64 = 9_007_199_254_740_992.0;
     value.as_i64().or_else(|| {
         let float = value.as_f64()?;
         #[allow(clippy::cast_possible_truncation, reason = "a whole number of this size is exact")]
-        (float.fract() == 0.0 && float.abs() <= EXACT).then_some(float as i64)
+        (float.fract() == 0.0 && float.abs() <= MAX_EXACT_FLOAT).then_some(float as i64)
     })
 }
 
@@ -287,6 +289,7 @@ macro_rules! integer_schema_types {
     };
 }
 
+// Each type, and whether its CRD format is `int32`.
 integer_schema_types! {
     i64: false;
     u64: false;

@@ -47,7 +47,7 @@ pub(crate) fn served(kind: Kind, version: &str) -> Option<&'static ServedVersion
     static SERVED: LazyLock<Vec<ServedVersion>> = LazyLock::new(|| {
         let versions = |kind: Kind| kind.versions().iter().map(move |version| (kind, *version));
         let all = Kind::ALL.iter().copied().flat_map(versions);
-        all.filter_map(|(kind, version)| of_kind(kind, version)).collect()
+        all.filter_map(|(kind, version)| build_served_version(kind, version)).collect()
     });
     SERVED.iter().find(|served| served.kind == kind && served.version == version)
 }
@@ -63,8 +63,8 @@ impl ServedVersion {
     }
 }
 
-fn of_kind(kind: Kind, version: &'static str) -> Option<ServedVersion> {
-    let of_type = match kind {
+fn build_served_version(kind: Kind, version: &'static str) -> Option<ServedVersion> {
+    let build = match kind {
         Kind::GatewayClass => ServedVersion::of::<GatewayClass>,
         Kind::Gateway => ServedVersion::of::<Gateway>,
         Kind::ListenerSet => ServedVersion::of::<ListenerSet>,
@@ -77,7 +77,7 @@ fn of_kind(kind: Kind, version: &'static str) -> Option<ServedVersion> {
         Kind::BackendTlsPolicy => ServedVersion::of::<BackendTlsPolicy>,
         Kind::Backend => ServedVersion::of::<Backend>,
         Kind::EnvoyProxy => ServedVersion::of::<EnvoyProxy>,
-        // Only a part of their CRDs is described: see `admission::policies`.
+        // The policies have only a partial schema, which is in `admission::policies`.
         Kind::SecurityPolicy
         | Kind::ClientTrafficPolicy
         | Kind::BackendTrafficPolicy
@@ -90,7 +90,7 @@ fn of_kind(kind: Kind, version: &'static str) -> Option<ServedVersion> {
         | Kind::Namespace
         | Kind::ClusterTrustBundle => return None,
     };
-    Some(of_type(kind, version))
+    Some(build(kind, version))
 }
 
 /// In v1alpha2, TLSRoutes, TCPRoutes and UDPRoutes may have several rules, and a TLSRoute's hostnames are optional

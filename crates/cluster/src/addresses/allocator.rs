@@ -66,7 +66,7 @@ impl AddressAllocator {
     ///
     /// Call it only once all Gateways are known, or it may reassign the address of one that is not loaded yet.
     pub fn update(&mut self, store: &Store, is_leader: bool) -> Vec<Change> {
-        let requests = AddressRequests::of(store, &self.controllers);
+        let requests = AddressRequests::collect(store, &self.controllers);
         let allocated = self.allocate(&requests, is_leader);
         let owners: BTreeMap<IpAddr, &ObjectKey> = allocated
             .iter()
@@ -74,14 +74,15 @@ impl AddressAllocator {
             .collect();
         let mut conflicts = BTreeMap::new();
         for (gateway, spec_addresses) in &requests.spec_addresses {
-            let others =
+            let conflicting =
                 spec_addresses.iter().filter(|ip| owners.get(*ip).is_some_and(|owner| *owner != gateway));
-            let others: Arc<[IpAddr]> = others.copied().collect();
-            if !others.is_empty() {
-                conflicts.insert(gateway.clone(), others);
+            let conflicting: Arc<[IpAddr]> = conflicting.copied().collect();
+            if !conflicting.is_empty() {
+                conflicts.insert(gateway.clone(), conflicting);
             }
         }
         let mut changes = Vec::new();
+        // `Allotted` is what a Gateway was allocated; `Taken` is what its spec names but another Gateway has.
         diff_reports(&self.allocated, &allocated, Report::Allotted, ReportKey::Allotted, &mut changes);
         diff_reports(&self.conflicts, &conflicts, Report::Taken, ReportKey::Taken, &mut changes);
         (self.allocated, self.conflicts) = (allocated, conflicts);
@@ -147,7 +148,7 @@ struct AddressRequests {
 }
 
 impl AddressRequests {
-    fn of(store: &Store, controllers: &[Arc<str>]) -> AddressRequests {
+    fn collect(store: &Store, controllers: &[Arc<str>]) -> AddressRequests {
         let mut requests = AddressRequests::default();
         let mut needing_address = Vec::new();
         for object in store.list(Kind::Gateway) {
@@ -180,7 +181,10 @@ pub(crate) fn is_ours(store: &Store, gateway: &Gateway, controllers: &[Arc<str>]
     }
 }
 
-/// Source: `GatewaySpec.addresses`: without entries, or where an entry has no value, the implementation assigns.
+/// Whether the Gateway needs an address from the pool.
+///
+/// Source: `GatewaySpec.addresses`: without entries, or where an entry has no value, the implementation assigns
+/// one.
 fn needs_address(gateway: &Gateway) -> bool {
     let addresses = &gateway.spec.addresses;
     addresses.is_empty()

@@ -129,13 +129,13 @@ impl WatchCache {
             }
             if target.kind == Kind::Service && !self.delivered.contains_key(target) {
                 // Its BackendTLSPolicy may be unknown too, and without that we would connect in plaintext.
-                self.require_namespace(Kind::BackendTlsPolicy, &target.namespace, &mut dependencies);
+                self.require_kind_in_namespace(Kind::BackendTlsPolicy, &target.namespace, &mut dependencies);
             }
             let needs_grant = target.kind.is_namespaced()
                 && target.namespace != received.key.namespace
                 && !matches!(target.kind, Kind::Gateway | Kind::ListenerSet);
             if needs_grant {
-                self.require_namespace(Kind::ReferenceGrant, &target.namespace, &mut dependencies);
+                self.require_kind_in_namespace(Kind::ReferenceGrant, &target.namespace, &mut dependencies);
             }
         }
         if self.stage == SyncStage::Synced && !self.delivered.contains_key(&received.key) {
@@ -147,13 +147,19 @@ impl WatchCache {
                     && kind.target_kinds().contains(&key.kind)
             };
             for kind in Kind::ALL.iter().filter(protects) {
-                self.require_namespace(*kind, &key.namespace, &mut dependencies);
+                self.require_kind_in_namespace(*kind, &key.namespace, &mut dependencies);
             }
         }
         dependencies
     }
 
-    fn require_namespace(&self, kind: Kind, namespace: &Arc<str>, dependencies: &mut HashSet<Dependency>) {
+    /// Adds a read of all objects of a kind in a namespace, if the kind is served.
+    fn require_kind_in_namespace(
+        &self,
+        kind: Kind,
+        namespace: &Arc<str>,
+        dependencies: &mut HashSet<Dependency>,
+    ) {
         if self.watched_kind(kind).is_some() {
             dependencies.insert(Dependency::InNamespace(kind, Arc::clone(namespace)));
         }

@@ -145,6 +145,7 @@ impl WatchCache {
         }
     }
 
+    /// Passes an object's live state to the status writer. `None` means that it was deleted.
     fn observe(&mut self, key: &ObjectKey, observed: Option<ObservedObject>) {
         if key.kind.is_policy() || key.kind == Kind::EnvoyProxy {
             self.report_ancestors(key, observed.as_ref());

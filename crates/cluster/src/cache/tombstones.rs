@@ -59,26 +59,26 @@ mod tests {
 
     #[test]
     fn a_deletion_is_remembered_until_its_tombstone_expires() {
-        let mut gone = Tombstones::default();
+        let mut tombstones = Tombstones::default();
         let start = Instant::now();
-        gone.insert(key("a"), ResourceVersion::new("5"), start);
+        tombstones.insert(key("a"), ResourceVersion::new("5"), start);
         for (version, predates_deletion) in [("4", true), ("5", true), ("6", false)] {
             assert_eq!(
-                gone.predates_deletion(&key("a"), &ResourceVersion::new(version)),
+                tombstones.predates_deletion(&key("a"), &ResourceVersion::new(version)),
                 predates_deletion,
                 "{version}"
             );
         }
-        assert!(!gone.predates_deletion(&key("b"), &ResourceVersion::new("1")));
-        gone.insert(key("a"), ResourceVersion::new("9"), start + Duration::from_secs(1));
-        gone.insert(key("b"), ResourceVersion::new("9"), start + TOMBSTONE_TTL);
+        assert!(!tombstones.predates_deletion(&key("b"), &ResourceVersion::new("1")));
+        tombstones.insert(key("a"), ResourceVersion::new("9"), start + Duration::from_secs(1));
+        tombstones.insert(key("b"), ResourceVersion::new("9"), start + TOMBSTONE_TTL);
         assert!(
-            gone.predates_deletion(&key("a"), &ResourceVersion::new("8")),
+            tombstones.predates_deletion(&key("a"), &ResourceVersion::new("8")),
             "the second deletion is recent"
         );
-        gone.insert(key("b"), ResourceVersion::new("10"), start + TOMBSTONE_TTL * 2);
-        assert!(!gone.predates_deletion(&key("a"), &ResourceVersion::new("8")));
-        assert_eq!((gone.entries.len(), gone.order.len()), (1, 1));
+        tombstones.insert(key("b"), ResourceVersion::new("10"), start + TOMBSTONE_TTL * 2);
+        assert!(!tombstones.predates_deletion(&key("a"), &ResourceVersion::new("8")));
+        assert_eq!((tombstones.entries.len(), tombstones.order.len()), (1, 1));
     }
 
     fn raw(object: Value) -> RawObject {
@@ -109,14 +109,14 @@ mod tests {
             Command::Watch { kind, task_id, .. } => Some((kind, task_id)),
             _ => None,
         };
-        let last_task_id: BTreeMap<Kind, u64> = cache.commands().into_iter().filter_map(watch).collect();
-        for (kind, task_id) in &last_task_id {
-            let there = match kind {
+        let task_ids: BTreeMap<Kind, u64> = cache.commands().into_iter().filter_map(watch).collect();
+        for (kind, task_id) in &task_ids {
+            let existing = match kind {
                 Kind::HttpRoute => Some(route("1")),
                 Kind::Service => Some(service("2")),
                 _ => None,
             };
-            let listed = there.map(Event::Listed);
+            let listed = existing.map(Event::Listed);
             for event in [Event::Listing].into_iter().chain(listed).chain([Event::Complete]) {
                 cache.process(now, [FeedMessage::Watch { kind: *kind, task_id: *task_id, event }]);
             }
@@ -126,7 +126,7 @@ mod tests {
                 cache.process(now, [FeedMessage::Read { dependency, task_id, found: Vec::new() }]);
             }
         }
-        (cache, last_task_id)
+        (cache, task_ids)
     }
 
     /// Deleting the Service triggers a read of the route. The route is deleted before that read's result is
@@ -134,16 +134,16 @@ mod tests {
     #[test]
     fn a_stale_read_does_not_resurrect_a_deleted_object() {
         let now = Instant::now();
-        let (mut cache, last_task_id) = cache(now);
+        let (mut cache, task_ids) = cache(now);
         assert!(cache.delivered.contains_key(&key("shop")));
         assert!(cache.take_batch().is_some_and(|batch| batch.synced));
         cache.commands();
-        let gone = |kind, object| FeedMessage::Watch {
+        let deleted = |kind, object| FeedMessage::Watch {
             kind,
-            task_id: last_task_id[&kind],
+            task_id: task_ids[&kind],
             event: Event::Deleted(object),
         };
-        cache.process(now, [gone(Kind::Service, service("3"))]);
+        cache.process(now, [deleted(Kind::Service, service("3"))]);
         let read = cache.commands().into_iter().find_map(|command| match command {
             Command::Read { dependency: dependency @ Dependency::Object(_), task_id, .. } => {
                 Some((dependency, task_id))
@@ -152,7 +152,7 @@ mod tests {
         });
         let (dependency, task_id) = read.expect("the route is read again");
         assert_eq!(dependency, Dependency::Object(key("shop")));
-        cache.process(now, [gone(Kind::HttpRoute, route("4"))]);
+        cache.process(now, [deleted(Kind::HttpRoute, route("4"))]);
         cache.process(now, [FeedMessage::Read { dependency, task_id, found: vec![route("1")] }]);
         assert!(!cache.delivered.contains_key(&key("shop")) && !cache.deferred.contains_key(&key("shop")));
         let removed = |change: &Change| match change {
@@ -163,12 +163,12 @@ mod tests {
         let changes: Vec<String> = changes.iter().map(removed).collect();
         assert_eq!(changes, ["HTTPRoute/default/shop", "Service/default/shop"]);
 
-        let back = FeedMessage::Watch {
+        let recreated = FeedMessage::Watch {
             kind: Kind::HttpRoute,
-            task_id: last_task_id[&Kind::HttpRoute],
+            task_id: task_ids[&Kind::HttpRoute],
             event: Event::Applied(route("5")),
         };
-        cache.process(now + Duration::from_secs(1), [back]);
+        cache.process(now + Duration::from_secs(1), [recreated]);
         assert!(cache.deferred.contains_key(&key("shop")), "a recreated object is accepted");
     }
 }

@@ -128,7 +128,7 @@ mod tests {
         let metadata = serde_json::json!({"metadata": {
             "name": "httproutes.gateway.networking.k8s.io", "annotations": {BUNDLE_VERSION: version},
         }});
-        serde_json::from_value(metadata).expect("it is one")
+        serde_json::from_value(metadata).expect("valid CRD metadata")
     }
 
     fn reported(version: &str) -> Option<BundleVersions> {

@@ -47,6 +47,7 @@ impl FleetInputs<'_> {
             if !is_ours(self.store, gateway, self.controllers) {
                 continue;
             }
+            // `governed` returns the owner of the Gateway's fleet and the EnvoyProxy settings that apply to it.
             let Some((owner, envoy_proxy)) = (self.governed)(&object.key()) else { continue };
             let Some(uid) = self.uid(&owner) else { continue };
             match envoy_proxy {

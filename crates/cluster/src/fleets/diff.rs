@@ -18,7 +18,8 @@ const CONTROLLER: &str = "portcullis.dev/controller";
 /// A write to one object.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Action {
-    /// We own no object with this name.
+    /// We own no object with this name. With `may_be_foreign`, an existing object of another owner is used as it
+    /// is.
     Create { id: ObjectId, body: Value, may_be_foreign: bool },
     /// The object belongs to the fleet but differs. The body includes its uid.
     Update { id: ObjectId, body: Value },
@@ -57,8 +58,8 @@ pub(super) fn orphaned(
     controller: &str,
     owners: &BTreeSet<&str>,
 ) -> Vec<(String, Action)> {
-    let ours = observed.objects().filter(|(_, object)| is_created_by(object, controller));
-    let stale = ours.filter_map(|(id, object)| {
+    let managed_objects = observed.objects().filter(|(_, object)| is_created_by(object, controller));
+    let stale = managed_objects.filter_map(|(id, object)| {
         let owner = owner(object).filter(|owner| !owners.contains(owner))?.to_owned();
         Some((owner, Action::Delete { id: id.clone(), uid: object.uid().to_owned() }))
     });
@@ -70,6 +71,7 @@ pub(super) fn id(manifest: &Manifest) -> ObjectId {
     ObjectId { resource: manifest.resource, namespace: namespace.to_owned(), name: manifest.name.clone() }
 }
 
+/// The create or update that one manifest needs, or `None` if the live object is up to date.
 fn apply(
     observed: Option<&RawObject>,
     controller: &str,
@@ -78,8 +80,8 @@ fn apply(
     manifest: &Manifest,
 ) -> Option<Action> {
     let mut body = manifest.body.clone();
-    if let Some(annotations) = body.pointer_mut("/metadata").and_then(Value::as_object_mut) {
-        annotations.entry("annotations").or_insert_with(|| Value::Object(serde_json::Map::new()));
+    if let Some(metadata) = body.pointer_mut("/metadata").and_then(Value::as_object_mut) {
+        metadata.entry("annotations").or_insert_with(|| Value::Object(serde_json::Map::new()));
     }
     insert(&mut body, "/metadata/annotations", CONTROLLER, controller.to_owned());
     let applied = hash(&body);

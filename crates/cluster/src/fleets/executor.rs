@@ -73,7 +73,7 @@ async fn send(client: &Client, action: &Action) -> Result<(), ApiError> {
                 Err(error) => return Err(error),
                 Ok(_) if *may_be_foreign => return Ok(()),
                 // It is ours, and the watch has not delivered it yet.
-                Ok(observed) if is_ours(&observed, body) => return Ok(()),
+                Ok(observed) if is_same_fleet(&observed, body) => return Ok(()),
                 Ok(_) => return Err(ApiError::Conflict),
             }
             // Not forced, so that the fields of a concurrently created object are not taken over.
@@ -94,13 +94,14 @@ async fn send(client: &Client, action: &Action) -> Result<(), ApiError> {
     }
 }
 
-fn is_ours(observed: &Value, body: &Value) -> bool {
+/// Whether the live object has the same owner and fleet label as the one we would create.
+fn is_same_fleet(observed: &Value, body: &Value) -> bool {
     let owner = |object: &Value| object.pointer("/metadata/ownerReferences/0/uid").cloned();
-    let managed = |object: &Value| {
+    let fleet_label = |object: &Value| {
         let label = |name| object.pointer("/metadata/labels").and_then(|labels| labels.get(name)).cloned();
         label(portcullis_fleet::cluster::FLEET)
     };
-    owner(observed).is_some() && owner(observed) == owner(body) && managed(observed) == managed(body)
+    owner(observed).is_some() && owner(observed) == owner(body) && fleet_label(observed) == fleet_label(body)
 }
 
 fn message(action: &Action, error: &ApiError) -> String {

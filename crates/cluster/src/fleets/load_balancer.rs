@@ -15,7 +15,7 @@ const OTHER_COMPONENTS: [&str; 6] = [
     "kube-proxy",
 ];
 
-/// How the types of conditions end that report a failure when they are True, such as `LoadBalancerPortsError`.
+/// Suffixes of the condition types that report a failure when they are True, such as `LoadBalancerPortsError`.
 const BAD_WHEN_TRUE: [&str; 4] = ["Error", "Failed", "Failure", "Degraded"];
 /// Likewise when they are False, such as Cilium's `IPAMRequestSatisfied`.
 const BAD_WHEN_FALSE: [&str; 4] = ["Ready", "Available", "Programmed", "Satisfied"];
@@ -34,7 +34,7 @@ pub(super) struct Attempt {
 impl Attempt {
     /// `None` for an event of another component, or one that only announces an attempt, such as
     /// `EnsuringLoadBalancer`.
-    pub(super) fn of(event: &RawObject) -> Option<Attempt> {
+    pub(super) fn from_event(event: &RawObject) -> Option<Attempt> {
         let field = |pointer| text(&event.content, pointer);
         let components = [field("/source/component"), field("/reportingComponent")];
         let is_warning = field("/type") == "Warning";

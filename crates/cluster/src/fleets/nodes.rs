@@ -14,7 +14,7 @@ const EXCLUDED: &str = "node.kubernetes.io/exclude-from-external-load-balancers"
 /// The taint of a node that the cluster autoscaler is removing. kube-proxy fails its health check there (KEP-3836).
 const TO_BE_DELETED: &str = "ToBeDeletedByClusterAutoscaler";
 
-/// What matters of a Node.
+/// The fields of a Node that decide whether its addresses are published.
 #[derive(Debug)]
 pub(super) struct NodeState {
     /// Its external addresses, else its internal ones, for each IP family.
@@ -25,7 +25,7 @@ pub(super) struct NodeState {
 }
 
 impl NodeState {
-    pub(super) fn of(node: &RawObject) -> NodeState {
+    pub(super) fn from_node(node: &RawObject) -> NodeState {
         let status = node.status.as_ref().unwrap_or(&Value::Null);
         let is_ready = items(status, "/conditions")
             .any(|condition| text(condition, "/type") == "Ready" && text(condition, "/status") == "True");
@@ -43,7 +43,7 @@ impl NodeState {
     }
 }
 
-/// What matters of an EndpointSlice of a fleet's Service.
+/// The fields that we need from an EndpointSlice of a fleet's Service.
 #[derive(Debug)]
 pub(super) struct SliceState {
     /// The name of the Service.
@@ -53,7 +53,7 @@ pub(super) struct SliceState {
 }
 
 impl SliceState {
-    pub(super) fn of(slice: &RawObject) -> SliceState {
+    pub(super) fn from_slice(slice: &RawObject) -> SliceState {
         let service =
             slice.content.pointer("/metadata/labels").and_then(|all| all.get(SERVICE_NAME)?.as_str());
         let ready = items(&slice.content, "/endpoints")

@@ -42,7 +42,7 @@ pub(super) enum WatchTarget {
 /// A namespace and a name.
 type Name = (String, String);
 
-/// The live state, built from watch events.
+/// The live state, built from watch events. `attempts` are the load balancers' attempts, keyed by their Event.
 #[derive(Debug, Default)]
 pub(super) struct ObservedState {
     objects: BTreeMap<ObjectId, RawObject>,
@@ -125,9 +125,13 @@ impl ObservedState {
     fn put(&mut self, target: WatchTarget, object: RawObject) {
         match target {
             WatchTarget::Resource(resource) => drop(self.objects.insert(id(resource, &object), object)),
-            WatchTarget::Nodes => drop(self.nodes.insert(object.name().to_owned(), NodeState::of(&object))),
-            WatchTarget::Slices => drop(self.slices.insert(name(&object), SliceState::of(&object))),
-            WatchTarget::Events => self.attempts.extend(Attempt::of(&object).map(|one| (name(&object), one))),
+            WatchTarget::Nodes => {
+                drop(self.nodes.insert(object.name().to_owned(), NodeState::from_node(&object)));
+            }
+            WatchTarget::Slices => drop(self.slices.insert(name(&object), SliceState::from_slice(&object))),
+            WatchTarget::Events => {
+                self.attempts.extend(Attempt::from_event(&object).map(|one| (name(&object), one)));
+            }
         }
     }
 }
@@ -148,13 +152,13 @@ fn in_namespace<'a, T>(all: &'a BTreeMap<Name, T>, namespace: &str) -> impl Iter
 
 /// Watches until the receiver is dropped.
 pub(super) async fn start_watch(client: Client, target: WatchTarget, sender: Sender<Message>) {
-    let of_fleets = Selector { labels: Some(FLEET), fields: None };
-    let about_services = Selector { labels: None, fields: Some("involvedObject.kind=Service") };
+    let fleet_objects = Selector { labels: Some(FLEET), fields: None };
+    let service_events = Selector { labels: None, fields: Some("involvedObject.kind=Service") };
     let (resource, selector) = match target {
-        WatchTarget::Resource(resource) => (api_resource(resource), of_fleets),
+        WatchTarget::Resource(resource) => (api_resource(resource), fleet_objects),
         WatchTarget::Nodes => (ApiResource::erase::<Node>(&()), Selector::default()),
-        WatchTarget::Slices => (ApiResource::erase::<EndpointSlice>(&()), of_fleets),
-        WatchTarget::Events => (ApiResource::erase::<core::Event>(&()), about_services),
+        WatchTarget::Slices => (ApiResource::erase::<EndpointSlice>(&()), fleet_objects),
+        WatchTarget::Events => (ApiResource::erase::<core::Event>(&()), service_events),
     };
     let api = watch::all::<RawObject>(client, &resource);
     watch::run(api, selector, sender, |event| Message::Watch(target, event)).await;

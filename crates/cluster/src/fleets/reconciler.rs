@@ -186,7 +186,7 @@ impl Reconciler {
             {
                 continue;
             }
-            self.tasks.begin(Arc::clone(&owner), |cancellation| {
+            self.tasks.spawn(Arc::clone(&owner), |cancellation| {
                 self.executor.clone().execute(Arc::clone(&owner), actions.clone(), cancellation)
             });
             self.started.insert(owner, StartedActions { actions, fingerprints });

@@ -40,7 +40,7 @@ pub struct FleetServiceTracker {
     owners: BTreeMap<ObjectKey, ObjectKey>,
     /// The EndpointSlices of those Services.
     slices: BTreeSet<ObjectKey>,
-    /// As last reported.
+    /// Each fleet's wildcard addresses, one per IP family, as last reported.
     wildcards: BTreeMap<ObjectKey, Arc<[IpAddr]>>,
 }
 

@@ -33,9 +33,9 @@ pub(super) fn fleet_status(
         DesiredFleet::Objects { manifests, .. } => {
             let service = manifests.iter().find(|manifest| manifest.resource == Resource::Service);
             let addresses = service.and_then(|service| addresses(observed, service));
-            let awaits = failure.cloned().or_else(|| not_ready_reason(observed, manifests));
+            let not_ready = failure.cloned().or_else(|| not_ready_reason(observed, manifests));
             let load_balancer_error = service.and_then(|service| load_balancer_error(observed, service));
-            FleetStatus { addresses, awaits, load_balancer_error, ..empty }
+            FleetStatus { addresses, awaits: not_ready, load_balancer_error, ..empty }
         }
     }
 }
@@ -62,7 +62,7 @@ fn addresses(observed: &ObservedState, service: &Manifest) -> Option<Arc<[Publis
     Some(truncated(addresses))
 }
 
-/// As many addresses as a status holds, without crowding out an IP family.
+/// Truncates to [`MAX_ADDRESSES`]. IPv6 and other addresses each get at least half of the slots if they need them.
 fn truncated(mut addresses: Vec<PublishedAddress>) -> Arc<[PublishedAddress]> {
     let is_ipv6 = |address: &PublishedAddress| matches!(address, PublishedAddress::Ip(ip) if ip.is_ipv6());
     let ipv6 = addresses.iter().filter(|address| is_ipv6(address)).count();

@@ -1,3 +1,5 @@
+//! Tests of the actions and the status computed for a fleet: a Gateway's proxy workload and Service.
+
 mod addresses;
 mod load_balancers;
 
@@ -15,7 +17,7 @@ use super::{DesiredFleet, FleetStatus};
 use crate::message::Event;
 use crate::raw::RawObject;
 
-const US: &str = "portcullis.dev/envoy-gateway-controller";
+const OUR_CONTROLLER: &str = "portcullis.dev/envoy-gateway-controller";
 
 fn manifest(resource: Resource, spec: &Value) -> Manifest {
     let body = json!({
@@ -39,7 +41,7 @@ fn observed(objects: &[(Resource, Value)]) -> ObservedState {
     for resource in Resource::ALL {
         let target = WatchTarget::Resource(resource);
         observed.handle_event(target, Event::Listing);
-        for (_, object) in objects.iter().filter(|(of, _)| *of == resource) {
+        for (_, object) in objects.iter().filter(|(kind, _)| *kind == resource) {
             observed.handle_event(target, Event::Listed(raw(object)));
         }
         observed.handle_event(target, Event::Complete);
@@ -52,15 +54,15 @@ fn raw(object: &Value) -> RawObject {
     serde_json::from_value(object.clone()).unwrap()
 }
 
-/// The object as the API server stores it after the action.
-fn applied(action: &Action, more: &Value) -> (Resource, Value) {
+/// The object as the API server stores it after the action, with the top-level fields in `extra_fields` set.
+fn applied(action: &Action, extra_fields: &Value) -> (Resource, Value) {
     let (Action::Create { id, body, .. } | Action::Update { id, body }) = action else {
         panic!("{action:?}")
     };
     let mut object = body.clone();
     object["metadata"]["uid"] = "1".into();
     object["spec"]["clusterIP"] = "10.96.0.1".into();
-    for (field, value) in more.as_object().into_iter().flatten() {
+    for (field, value) in extra_fields.as_object().into_iter().flatten() {
         object[field] = value.clone();
     }
     (id.resource, object)
@@ -69,12 +71,12 @@ fn applied(action: &Action, more: &Value) -> (Resource, Value) {
 #[test]
 fn an_object_is_applied_once_and_again_after_it_drifts() {
     let desired = desired_fleet(vec![manifest(Resource::Service, &json!({"ports": [{"port": 80}]}))]);
-    let first = actions(&observed(&[]), US, &desired);
+    let first = actions(&observed(&[]), OUR_CONTROLLER, &desired);
     assert!(matches!(first.as_slice(), [Action::Create { may_be_foreign: false, .. }]), "{first:?}");
     let (resource, mut object) = applied(&first[0], &json!({}));
-    assert_eq!(actions(&observed(&[(resource, object.clone())]), US, &desired), []);
+    assert_eq!(actions(&observed(&[(resource, object.clone())]), OUR_CONTROLLER, &desired), []);
     object["spec"]["ports"][0]["port"] = 81.into();
-    let again = actions(&observed(&[(resource, object)]), US, &desired);
+    let again = actions(&observed(&[(resource, object)]), OUR_CONTROLLER, &desired);
     let [Action::Update { body, .. }] = again.as_slice() else { panic!("{again:?}") };
     assert_eq!(body["metadata"]["uid"], "1", "the update is conditional on the uid");
 }
@@ -84,58 +86,70 @@ fn an_object_is_applied_once_and_again_after_it_drifts() {
 fn a_removed_field_triggers_an_update() {
     let before =
         desired_fleet(vec![manifest(Resource::Service, &json!({"ports": [], "sessionAffinity": "None"}))]);
-    let object = applied(&actions(&observed(&[]), US, &before)[0], &json!({}));
+    let object = applied(&actions(&observed(&[]), OUR_CONTROLLER, &before)[0], &json!({}));
     let now = desired_fleet(vec![manifest(Resource::Service, &json!({"ports": []}))]);
-    assert!(matches!(actions(&observed(&[object]), US, &now).as_slice(), [Action::Update { .. }]));
+    assert!(matches!(
+        actions(&observed(&[object]), OUR_CONTROLLER, &now).as_slice(),
+        [Action::Update { .. }]
+    ));
 }
 
 #[test]
 fn objects_of_other_owners_are_neither_changed_nor_deleted() {
     let desired = desired_fleet(vec![manifest(Resource::Service, &json!({}))]);
-    let ours = applied(&actions(&observed(&[]), US, &desired)[0], &json!({}));
+    let our_object = applied(&actions(&observed(&[]), OUR_CONTROLLER, &desired)[0], &json!({}));
     let owners = BTreeSet::from(["u"]);
     let with = |pointer: &str, value: Value| {
-        let (resource, mut object) = ours.clone();
+        let (resource, mut object) = our_object.clone();
         *object.pointer_mut(pointer).unwrap() = value;
         observed(&[(resource, object)])
     };
     let other_owner = with("/metadata/ownerReferences/0/uid", "other".into());
     // Create reads the object first, and so finds that it exists.
-    assert!(matches!(actions(&other_owner, US, &desired).as_slice(), [Action::Create { .. }]));
-    assert_eq!(orphaned(&other_owner, US, &owners).len(), 1, "its owner no longer has a fleet");
-    let nothing = desired_fleet(Vec::new());
+    assert!(matches!(actions(&other_owner, OUR_CONTROLLER, &desired).as_slice(), [Action::Create { .. }]));
+    assert_eq!(orphaned(&other_owner, OUR_CONTROLLER, &owners).len(), 1, "its owner no longer has a fleet");
+    let empty_fleet = desired_fleet(Vec::new());
     assert_eq!(
-        actions(&with("/metadata/annotations/portcullis.dev~1controller", "theirs".into()), US, &nothing),
+        actions(
+            &with("/metadata/annotations/portcullis.dev~1controller", "theirs".into()),
+            OUR_CONTROLLER,
+            &empty_fleet
+        ),
         []
     );
     assert_eq!(
-        actions(&with("/metadata/labels/app.kubernetes.io~1managed-by", "helm".into()), US, &nothing),
+        actions(
+            &with("/metadata/labels/app.kubernetes.io~1managed-by", "helm".into()),
+            OUR_CONTROLLER,
+            &empty_fleet
+        ),
         []
     );
     assert!(
-        matches!(actions(&observed(std::slice::from_ref(&ours)), US, &nothing).as_slice(), [Action::Delete { uid, .. }] if uid == "1")
+        matches!(actions(&observed(std::slice::from_ref(&our_object)), OUR_CONTROLLER, &empty_fleet).as_slice(), [Action::Delete { uid, .. }] if uid == "1")
     );
-    assert_eq!(orphaned(&observed(&[ours]), US, &owners), []);
+    assert_eq!(orphaned(&observed(&[our_object]), OUR_CONTROLLER, &owners), []);
 }
 
 #[test]
 fn a_fleet_with_unusable_settings_is_left_unchanged() {
     let desired = desired_fleet(vec![manifest(Resource::Service, &json!({}))]);
-    let object = applied(&actions(&observed(&[]), US, &desired)[0], &json!({}));
+    let object = applied(&actions(&observed(&[]), OUR_CONTROLLER, &desired)[0], &json!({}));
     let stay = DesiredFleet::Stay { uid: "u".into(), why: "no such EnvoyProxy".into() };
     let observed = observed(&[object]);
-    assert_eq!(actions(&observed, US, &stay), []);
-    assert_eq!(orphaned(&observed, US, &BTreeSet::from(["u"])), []);
+    assert_eq!(actions(&observed, OUR_CONTROLLER, &stay), []);
+    assert_eq!(orphaned(&observed, OUR_CONTROLLER, &BTreeSet::from(["u"])), []);
     assert_eq!(status_of(&observed, &stay, None), (None, Some("no such EnvoyProxy".to_owned())));
 }
 
 /// A fleet whose Service exists with this spec and status.
 fn with_service(spec: &Value, status: &Value) -> (ObservedState, DesiredFleet) {
     let desired = desired_fleet(vec![manifest(Resource::Service, spec)]);
-    let service = applied(&actions(&observed(&[]), US, &desired)[0], &json!({"status": status}));
+    let service = applied(&actions(&observed(&[]), OUR_CONTROLLER, &desired)[0], &json!({"status": status}));
     (observed(&[service]), desired)
 }
 
+/// The fleet's addresses, and the reason why it is not ready (`awaits`), both as text.
 fn status_of(
     observed: &ObservedState,
     desired_fleet: &DesiredFleet,
@@ -148,9 +162,10 @@ fn status_of(
 
 #[test]
 fn addresses_come_from_the_load_balancer_the_nodes_or_the_cluster_ip() {
-    let at = |spec: Value, status: Value| {
+    let addresses_for = |spec: Value, status: Value| {
         let desired = desired_fleet(vec![manifest(Resource::Service, &spec)]);
-        let object = applied(&actions(&observed(&[]), US, &desired)[0], &json!({"status": status}));
+        let object =
+            applied(&actions(&observed(&[]), OUR_CONTROLLER, &desired)[0], &json!({"status": status}));
         let (resource, mut object) = object;
         object["spec"]["clusterIPs"] = json!(["10.96.0.1"]);
         let mut observed = observed(&[(resource, object)]);
@@ -166,29 +181,33 @@ fn addresses_come_from_the_load_balancer_the_nodes_or_the_cluster_ip() {
         status_of(&observed, &desired, None).0.unwrap()
     };
     let balancer = json!({"loadBalancer": {"ingress": [{"ip": "198.51.100.1"}, {"hostname": "lb.example"}]}});
-    assert_eq!(at(json!({"type": "LoadBalancer"}), balancer), "[Ip(198.51.100.1), Hostname(\"lb.example\")]");
-    assert_eq!(at(json!({"type": "LoadBalancer"}), json!({})), "[]", "it has none yet");
-    assert_eq!(at(json!({"type": "NodePort"}), json!({})), "[Ip(192.0.2.1), Ip(192.0.2.2)]");
-    assert_eq!(at(json!({"type": "ClusterIP"}), json!({})), "[Ip(10.96.0.1)]");
+    assert_eq!(
+        addresses_for(json!({"type": "LoadBalancer"}), balancer),
+        "[Ip(198.51.100.1), Hostname(\"lb.example\")]"
+    );
+    assert_eq!(addresses_for(json!({"type": "LoadBalancer"}), json!({})), "[]", "it has none yet");
+    assert_eq!(addresses_for(json!({"type": "NodePort"}), json!({})), "[Ip(192.0.2.1), Ip(192.0.2.2)]");
+    assert_eq!(addresses_for(json!({"type": "ClusterIP"}), json!({})), "[Ip(10.96.0.1)]");
 }
 
 #[test]
 fn a_fleet_without_a_ready_pod_reports_why() {
     let desired = desired_fleet(vec![manifest(Resource::Deployment, &json!({}))]);
-    let awaits = |status: Value, failure: Option<&str>| {
-        let object = applied(&actions(&observed(&[]), US, &desired)[0], &json!({"status": status}));
+    let not_ready_reason = |status: Value, failure: Option<&str>| {
+        let object =
+            applied(&actions(&observed(&[]), OUR_CONTROLLER, &desired)[0], &json!({"status": status}));
         status_of(&observed(&[object]), &desired, failure.map(Arc::from).as_ref()).1
     };
     assert_eq!(status_of(&observed(&[]), &desired, None).1.unwrap(), "Deployment n/web is being created");
-    assert_eq!(awaits(json!({}), None).unwrap(), "no pod of Deployment n/web is ready");
+    assert_eq!(not_ready_reason(json!({}), None).unwrap(), "no pod of Deployment n/web is ready");
     let failing = json!({"conditions": [
         {"type": "ReplicaFailure", "status": "True", "message": "pods are forbidden: exceeded quota"},
         {"type": "Available", "status": "False", "message": "not enough"},
     ]});
     assert_eq!(
-        awaits(failing, None).unwrap(),
+        not_ready_reason(failing, None).unwrap(),
         "no pod of Deployment n/web is ready: pods are forbidden: exceeded quota"
     );
-    assert_eq!(awaits(json!({"readyReplicas": 1}), None), None);
-    assert_eq!(awaits(json!({"readyReplicas": 1}), Some("denied")).unwrap(), "denied");
+    assert_eq!(not_ready_reason(json!({"readyReplicas": 1}), None), None);
+    assert_eq!(not_ready_reason(json!({"readyReplicas": 1}), Some("denied")).unwrap(), "denied");
 }

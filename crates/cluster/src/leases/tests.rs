@@ -11,7 +11,7 @@ fn candidate(identity: &str) -> Candidate {
     Candidate { namespace: "portcullis".into(), name: "controller".into(), identity: identity.into() }
 }
 
-fn campaign(cluster: &Cluster, identity: &str) -> LeaderElection {
+fn start_election(cluster: &Cluster, identity: &str) -> LeaderElection {
     LeaderElection::start(cluster.client(), candidate(identity))
 }
 
@@ -19,7 +19,8 @@ fn spec(cluster: &Cluster, field: &str) -> serde_json::Value {
     cluster.object(PATH).unwrap()["spec"][field].clone()
 }
 
-async fn leads(election: &LeaderElection) -> Duration {
+/// Returns how long it took to become the leader.
+async fn wait_for_leadership(election: &LeaderElection) -> Duration {
     let start = Instant::now();
     election.leading().wait_for(|leading| *leading).await.unwrap();
     start.elapsed()
@@ -28,9 +29,9 @@ async fn leads(election: &LeaderElection) -> Duration {
 #[tokio::test(start_paused = true)]
 async fn the_first_leads_and_renews_and_the_second_waits() {
     let cluster = Cluster::default();
-    let first = campaign(&cluster, "a");
-    leads(&first).await;
-    let second = campaign(&cluster, "b");
+    let first = start_election(&cluster, "a");
+    wait_for_leadership(&first).await;
+    let second = start_election(&cluster, "b");
     sleep(Duration::from_secs(60)).await;
     assert!(*first.leading().borrow() && !*second.leading().borrow());
     assert_eq!(
@@ -44,14 +45,14 @@ async fn the_first_leads_and_renews_and_the_second_waits() {
 #[tokio::test(start_paused = true)]
 async fn a_released_lease_is_acquired_immediately() {
     let cluster = Cluster::default();
-    let first = campaign(&cluster, "a");
-    leads(&first).await;
-    let second = campaign(&cluster, "b");
+    let first = start_election(&cluster, "a");
+    wait_for_leadership(&first).await;
+    let second = start_election(&cluster, "b");
     sleep(Duration::from_secs(10)).await;
     let leading = first.leading();
     first.end().await;
     assert!(!*leading.borrow());
-    assert!(leads(&second).await <= 2 * RETRY_PERIOD);
+    assert!(wait_for_leadership(&second).await <= 2 * RETRY_PERIOD);
     assert_eq!(
         (spec(&cluster, "holderIdentity"), spec(&cluster, "leaseTransitions")),
         (json!("b"), json!(1))
@@ -62,19 +63,19 @@ async fn a_released_lease_is_acquired_immediately() {
 #[tokio::test(start_paused = true)]
 async fn a_leader_that_cannot_renew_steps_down_before_another_takes_over() {
     let (cluster, cut_off) = (Cluster::default(), Cluster::default());
-    let first = campaign(&cut_off, "a");
-    leads(&first).await;
+    let first = start_election(&cut_off, "a");
+    wait_for_leadership(&first).await;
     sleep(Duration::from_secs(5)).await;
     // The Lease as both saw it last; from here on the first one is cut off.
     let lease = cut_off.object(PATH).unwrap();
     cluster.put(PATH, lease);
     cut_off.hang(true);
-    let second = campaign(&cluster, "b");
+    let second = start_election(&cluster, "b");
     let start = Instant::now();
     first.leading().wait_for(|leading| !*leading).await.unwrap();
     assert!(start.elapsed() <= RENEW_DEADLINE, "{:?}", start.elapsed());
     assert!(!*second.leading().borrow());
-    leads(&second).await;
+    wait_for_leadership(&second).await;
     let waited = start.elapsed();
     assert!(waited >= LEASE_DURATION && waited <= LEASE_DURATION + 2 * RETRY_PERIOD, "{waited:?}");
 }
@@ -89,13 +90,13 @@ async fn a_dead_holder_is_replaced_and_a_living_one_with_a_wrong_clock_is_not() 
         }})
     };
     cluster.put(PATH, renewed("2001-01-01T00:00:00.000000Z"));
-    let election = campaign(&cluster, "a");
+    let election = start_election(&cluster, "a");
     for second in 0..20 {
         sleep(Duration::from_secs(5)).await;
         cluster.put(PATH, renewed(&format!("2001-01-01T00:00:{second:02}.000000Z")));
     }
     assert!(!*election.leading().borrow());
-    let waited = leads(&election).await;
+    let waited = wait_for_leadership(&election).await;
     assert!(
         waited >= LEASE_DURATION - 2 * RETRY_PERIOD && waited <= LEASE_DURATION + 4 * RETRY_PERIOD,
         "{waited:?}"
@@ -106,8 +107,8 @@ async fn a_dead_holder_is_replaced_and_a_living_one_with_a_wrong_clock_is_not() 
 #[tokio::test(start_paused = true)]
 async fn a_leader_that_finds_another_holder_steps_down_immediately() {
     let cluster = Cluster::default();
-    let election = campaign(&cluster, "a");
-    leads(&election).await;
+    let election = start_election(&cluster, "a");
+    wait_for_leadership(&election).await;
     cluster.interfere(PATH, |lease| lease["spec"]["holderIdentity"] = "b".into());
     let start = Instant::now();
     election.leading().wait_for(|leading| !*leading).await.unwrap();
@@ -118,8 +119,8 @@ async fn a_leader_that_finds_another_holder_steps_down_immediately() {
 async fn transient_errors_keep_the_leader_and_denials_only_delay_it() {
     let cluster = Cluster::default();
     cluster.fail_with(&[403, 403, 403]);
-    let election = campaign(&cluster, "a");
-    leads(&election).await;
+    let election = start_election(&cluster, "a");
+    wait_for_leadership(&election).await;
     cluster.fail_with(&[500, 500, 500]);
     sleep(Duration::from_secs(30)).await;
     assert!(*election.leading().borrow());
@@ -128,8 +129,8 @@ async fn transient_errors_keep_the_leader_and_denials_only_delay_it() {
 #[tokio::test(start_paused = true)]
 async fn a_deleted_lease_is_recreated() {
     let cluster = Cluster::default();
-    let election = campaign(&cluster, "a");
-    leads(&election).await;
+    let election = start_election(&cluster, "a");
+    wait_for_leadership(&election).await;
     cluster.remove(PATH);
     sleep(Duration::from_secs(30)).await;
     assert!(*election.leading().borrow());
@@ -153,7 +154,7 @@ async fn the_lease_is_acquired_only_after_a_quiet_watch_has_reconnected() {
         }
     };
     tokio::select! {
-        waited = leads(&election) => assert!(waited <= 2 * RETRY_PERIOD),
+        waited = wait_for_leadership(&election) => assert!(waited <= 2 * RETRY_PERIOD),
         () = reconnecting => {}
     }
 }
@@ -163,7 +164,7 @@ async fn a_leader_with_disconnected_watches_releases_the_lease() {
     let (cluster, freshness) = (Cluster::default(), Freshness::default());
     let watch = freshness.register();
     let election = LeaderElection::start_while_fresh(cluster.client(), candidate("a"), freshness);
-    leads(&election).await;
+    wait_for_leadership(&election).await;
     watch.failed(&crate::message::ReadError { message: String::new(), code: None });
     sleep(Duration::from_secs(39)).await;
     assert!(*election.leading().borrow());

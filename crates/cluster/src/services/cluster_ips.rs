@@ -14,7 +14,7 @@ use crate::addresses::{diff_reports, is_ours};
 #[derive(Debug)]
 pub struct ClusterIpTracker {
     controllers: Vec<Arc<str>>,
-    /// As last reported.
+    /// Each Gateway's cluster IPs, as last reported.
     cluster_ips: BTreeMap<ObjectKey, Arc<[IpAddr]>>,
 }
 
@@ -42,7 +42,8 @@ impl ClusterIpTracker {
     }
 }
 
-/// The cluster IPs of the Gateways that request a routability. Other Gateways do not list them in their status.
+/// The cluster IPs of the Gateways that set `routability` in `spec.addresses`. Other Gateways do not list them in
+/// their status.
 fn addresses(store: &Store, controllers: &[Arc<str>]) -> BTreeMap<ObjectKey, Arc<[IpAddr]>> {
     let requesting = requesting(store, controllers);
     let mut cluster_ips: BTreeMap<ObjectKey, Vec<IpAddr>> = BTreeMap::new();
@@ -60,7 +61,7 @@ fn addresses(store: &Store, controllers: &[Arc<str>]) -> BTreeMap<ObjectKey, Arc
     cluster_ips.into_iter().map(|(gateway, ips)| (gateway, ips.into())).collect()
 }
 
-/// Our Gateways that request a routability, by uid.
+/// Our Gateways that set `routability` in `spec.addresses`, by uid.
 fn requesting<'a>(store: &'a Store, controllers: &[Arc<str>]) -> HashMap<&'a str, ObjectKey> {
     let gateways = store.list(Kind::Gateway).filter_map(|object| {
         let Object::Gateway(gateway) = object else { return None };

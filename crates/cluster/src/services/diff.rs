@@ -96,15 +96,16 @@ fn desired<'a>(
 fn addresses(store: &Store, key: &ObjectKey, gateway: &Gateway) -> Vec<IpAddr> {
     let entries = &gateway.spec.addresses;
     let spec_addresses = entries.iter().filter(|entry| !entry.is_in_cluster()).filter_map(GatewayAddress::ip);
-    let own = store.cluster_ips(key).unwrap_or_default();
+    let cluster_ips = store.cluster_ips(key).unwrap_or_default();
     let mut addresses: Vec<IpAddr> = spec_addresses
-        .filter(|ip| !store.conflicting_addresses(key).contains(ip) && !own.contains(ip))
+        .filter(|ip| !store.conflicting_addresses(key).contains(ip) && !cluster_ips.contains(ip))
         .collect();
     if entries.is_empty() || entries.iter().any(|entry| entry.is_unspecified() || entry.is_in_cluster()) {
         addresses
             .extend(store.allocated_addresses(key).or_else(|| store.default_addresses()).unwrap_or_default());
     }
     let ports: Vec<u16> = gateway.spec.listeners.iter().map(|listener| listener.port.get()).collect();
+    // Drop the addresses that failed to bind because this node does not have them.
     addresses.retain(|ip| {
         !ports.iter().any(|port| {
             let bind_point = BindPoint { transport: Transport::Tcp, address: SocketAddr::new(*ip, *port) };
@@ -120,12 +121,13 @@ fn addresses(store: &Store, key: &ObjectKey, gateway: &Gateway) -> Vec<IpAddr> {
 fn service_name(store: &Store, gateway: &Gateway) -> Option<String> {
     let (name, namespace) = (gateway.metadata.name.as_deref()?, gateway.metadata.namespace.as_deref()?);
     let names = names::service(name, gateway.spec.gateway_class_name.as_str());
-    let owner = |name: &String| {
+    // `None` if no Service has this name.
+    let is_owned = |name: &String| {
         let service = store.get(&ObjectKey::new(Kind::Service, namespace, name.as_str()))?;
         Some(belongs_to(service.metadata(), gateway))
     };
-    let own = names.iter().find(|name| owner(name) == Some(true));
-    own.or_else(|| names.iter().find(|name| owner(name).is_none())).cloned()
+    let existing = names.iter().find(|name| is_owned(name) == Some(true));
+    existing.or_else(|| names.iter().find(|name| is_owned(name).is_none())).cloned()
 }
 
 /// Whether we created the object for this Gateway.
@@ -149,6 +151,7 @@ fn is_created_by_us(metadata: &ObjectMeta) -> bool {
         && owners.iter().any(|owner| owner.kind == "Gateway" && owner.controller == Some(true))
 }
 
+/// The create or update that one object needs. `None` if it is up to date or has another owner.
 fn apply(store: &Store, gateway: &Gateway, key: &ObjectKey, mut body: Value) -> Option<Action> {
     let applied = hash(&body);
     insert(&mut body, "/metadata/annotations", APPLIED, applied);

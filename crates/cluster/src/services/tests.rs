@@ -8,7 +8,7 @@ use tokio::time::sleep;
 use super::*;
 use crate::mock::Cluster;
 
-const US: &str = "portcullis.dev/gateway-controller";
+const OUR_CONTROLLER: &str = "portcullis.dev/gateway-controller";
 
 struct Fixture {
     cluster: Cluster,
@@ -20,12 +20,12 @@ struct Fixture {
 impl Fixture {
     fn new() -> Fixture {
         let cluster = Cluster::default();
-        let (leading, led) = watch::channel(true);
-        let writer = ServiceWriter::new(cluster.client(), vec![US.into()], led);
+        let (leading, leading_receiver) = watch::channel(true);
+        let writer = ServiceWriter::new(cluster.client(), vec![OUR_CONTROLLER.into()], leading_receiver);
         let mut fixture = Fixture { cluster, store: Store::new(), leading, writer };
         fixture.put(&json!({
             "apiVersion": "gateway.networking.k8s.io/v1", "kind": "GatewayClass",
-            "metadata": {"name": "portcullis"}, "spec": {"controllerName": US},
+            "metadata": {"name": "portcullis"}, "spec": {"controllerName": OUR_CONTROLLER},
         }));
         fixture.store.apply([Change::Report(Report::DefaultAddresses(
             ["10.0.0.9".parse().unwrap(), "fd00::9".parse().unwrap(), "127.0.0.1".parse().unwrap()].into(),
@@ -59,18 +59,19 @@ impl Fixture {
         for _ in 0..3 {
             self.writer.update(&self.store, &|set| &*set.name != "refused");
             sleep(Duration::from_secs(1)).await;
-            self.watch();
+            self.sync_store();
         }
         self.cluster.writes().split_off(before)
     }
 
-    fn watch(&mut self) -> ChangeSet {
+    /// Copies the mock's Services and EndpointSlices into the store, as a watch would.
+    fn sync_store(&mut self) -> ChangeSet {
         let mut changes = ChangeSet::default();
         for kind in [Kind::Service, Kind::EndpointSlice] {
             let known = self.store.list(kind).map(Object::key);
-            let gone: Vec<Change> =
+            let removed: Vec<Change> =
                 known.filter(|key| self.observed(key).is_none()).map(Change::Remove).collect();
-            changes.merge(self.store.apply(gone));
+            changes.merge(self.store.apply(removed));
             let prefix = requests::path(&ObjectKey::new(kind, "n", ""), "v1");
             for mut object in self.cluster.with_prefix(&prefix) {
                 object["metadata"].as_object_mut().unwrap().remove("resourceVersion");
@@ -122,17 +123,20 @@ async fn a_restart_writes_nothing_and_drift_is_corrected() {
     let mut fixture = Fixture::new();
     fixture.gateway("web", "portcullis", &json!({"labels": {"team": "edge"}}));
     fixture.settle().await;
-    fixture.writer =
-        ServiceWriter::new(fixture.cluster.client(), vec![US.into()], fixture.leading.subscribe());
+    fixture.writer = ServiceWriter::new(
+        fixture.cluster.client(),
+        vec![OUR_CONTROLLER.into()],
+        fixture.leading.subscribe(),
+    );
     assert_eq!(fixture.settle().await, [""; 0]);
     let mut changed = fixture.service("web-portcullis").unwrap();
     changed["metadata"]["labels"]["theirs"] = "stays".into();
     fixture.cluster.change(SERVICE, |object| *object = changed);
-    let changes = fixture.watch();
-    assert!(fixture.writer.is_affected_by(&changes), "though this one has never written it");
+    let changes = fixture.sync_store();
+    assert!(fixture.writer.is_affected_by(&changes), "even though the restarted writer has never written it");
     assert_eq!(fixture.settle().await, [""; 0], "other writers' labels are kept");
     fixture.cluster.change(SERVICE, |object| object["spec"]["ports"][0]["port"] = 81.into());
-    fixture.watch();
+    fixture.sync_store();
     assert_eq!(fixture.settle().await, [format!("PATCH {SERVICE}?fieldManager=portcullis&force=true")]);
     fixture.gateway("web", "portcullis", &json!({}));
     assert_eq!(fixture.settle().await.len(), 3, "a label that is no longer wanted");
@@ -144,8 +148,8 @@ async fn retries_stop_when_the_gateway_is_deleted() {
     fixture.cluster.fail_with(&[403; 50]);
     fixture.gateway("web", "portcullis", &json!({}));
     fixture.settle().await;
-    let gone = Change::Remove(ObjectKey::new(Kind::Gateway, "n", "web"));
-    let changes = fixture.store.apply([gone]);
+    let removed = Change::Remove(ObjectKey::new(Kind::Gateway, "n", "web"));
+    let changes = fixture.store.apply([removed]);
     assert!(fixture.writer.is_affected_by(&changes));
     fixture.settle().await;
     let requests_before = fixture.cluster.requests().len();
@@ -157,12 +161,12 @@ async fn retries_stop_when_the_gateway_is_deleted() {
 #[tokio::test(start_paused = true)]
 async fn a_service_of_another_owner_is_never_modified() {
     let mut fixture = Fixture::new();
-    let foreign = json!({
+    let unowned_service = json!({
         "apiVersion": "v1", "kind": "Service", "spec": {"ports": [{"port": 1}]},
         "metadata": {"name": "web-portcullis", "namespace": "n", "labels": {"app.kubernetes.io/managed-by": "portcullis"}},
     });
-    fixture.cluster.put(SERVICE, foreign);
-    fixture.watch();
+    fixture.cluster.put(SERVICE, unowned_service);
+    fixture.sync_store();
     fixture.gateway("web", "portcullis", &json!({}));
     let hashed = names::service("web", "portcullis").pop().unwrap();
     let writes = fixture.settle().await;

@@ -23,10 +23,10 @@ impl Merger<'_> {
         let is_ours = |condition: &Value| {
             let condition_type = text(condition, "type").unwrap_or_default();
             level.types().contains(&condition_type)
-                || desired.iter().any(|ours| text(ours, "type") == Some(condition_type))
+                || desired.iter().any(|our_condition| text(our_condition, "type") == Some(condition_type))
         };
-        let foreign = live.iter().filter(|condition| !is_ours(condition)).count();
-        let capacity = MAX_CONDITIONS.saturating_sub(foreign);
+        let others_count = live.iter().filter(|condition| !is_ours(condition)).count();
+        let capacity = MAX_CONDITIONS.saturating_sub(others_count);
         let mut unmerged: Vec<Option<&Value>> = desired.iter().take(capacity).map(Some).collect();
         let mut updated = Vec::with_capacity(live.len().max(unmerged.len()));
         for condition in live {
@@ -37,24 +37,31 @@ impl Merger<'_> {
             if observed_generation(condition) > Some(self.observed_generation) {
                 return Err(NewerGeneration);
             }
-            let slot = unmerged.iter_mut().find(|slot| slot.is_some_and(|ours| same_type(ours, condition)));
-            if let Some(ours) = slot.and_then(Option::take) {
-                updated.push(self.with_transition_time(ours, Some(condition)));
+            let slot = unmerged
+                .iter_mut()
+                .find(|slot| slot.is_some_and(|our_condition| same_type(our_condition, condition)));
+            if let Some(our_condition) = slot.and_then(Option::take) {
+                updated.push(self.with_transition_time(our_condition, Some(condition)));
             }
         }
-        updated.extend(unmerged.into_iter().flatten().map(|ours| self.with_transition_time(ours, None)));
+        updated.extend(
+            unmerged
+                .into_iter()
+                .flatten()
+                .map(|our_condition| self.with_transition_time(our_condition, None)),
+        );
         Ok(updated)
     }
 
     /// Sets `lastTransitionTime`: that of the previous condition, unless the status changed.
-    fn with_transition_time(&self, ours: &Value, live: Option<&Value>) -> Value {
-        let same_status = live.filter(|live| live.get("status") == ours.get("status"));
+    fn with_transition_time(&self, our_condition: &Value, live: Option<&Value>) -> Value {
+        let same_status = live.filter(|live| live.get("status") == our_condition.get("status"));
         let since = same_status.and_then(|live| text(live, "lastTransitionTime"));
-        let mut with_transition_time = ours.clone();
-        if let Some(fields) = with_transition_time.as_object_mut() {
+        let mut condition = our_condition.clone();
+        if let Some(fields) = condition.as_object_mut() {
             fields.insert("lastTransitionTime".to_owned(), since.unwrap_or(self.context.now).into());
         }
-        with_transition_time
+        condition
     }
 }
 

@@ -69,30 +69,31 @@ impl Merger<'_> {
         let (live, desired) = (list(live, entries.field), list(desired, entries.field));
         let is_ours = |entry: &Value| match entries.owner {
             Owner::Controller => self.is_ours(entry),
-            Owner::Reference => desired.iter().any(|ours| entries.is_same_entry(ours, entry)),
+            Owner::Reference => desired.iter().any(|our_entry| entries.is_same_entry(our_entry, entry)),
         };
-        let foreign = live.iter().filter(|entry| !is_ours(entry)).count();
-        let capacity = entries.max.saturating_sub(foreign);
+        let others_count = live.iter().filter(|entry| !is_ours(entry)).count();
+        let capacity = entries.max.saturating_sub(others_count);
         let mut unmerged: Vec<Option<&Value>> = desired.iter().take(capacity).map(Some).collect();
-        let mut merged = Vec::with_capacity(foreign + unmerged.len());
+        let mut merged = Vec::with_capacity(others_count + unmerged.len());
         for entry in live {
             if !is_ours(entry) {
                 merged.push(entry.clone());
                 continue;
             }
-            let slot =
-                unmerged.iter_mut().find(|slot| slot.is_some_and(|ours| entries.is_same_entry(ours, entry)));
-            let ours = slot.and_then(Option::take).filter(|ours| entries.should_keep(ours));
+            let slot = unmerged
+                .iter_mut()
+                .find(|slot| slot.is_some_and(|our_entry| entries.is_same_entry(our_entry, entry)));
+            let our_entry = slot.and_then(Option::take).filter(|our_entry| entries.should_keep(our_entry));
             let conditions = self.conditions(
                 entries.level,
                 list(entry, "conditions"),
-                ours.map_or(&[], |ours| list(ours, "conditions")),
+                our_entry.map_or(&[], |our_entry| list(our_entry, "conditions")),
             )?;
-            merged.extend(ours.map(|ours| with_conditions(ours, conditions)));
+            merged.extend(our_entry.map(|our_entry| with_conditions(our_entry, conditions)));
         }
-        for ours in unmerged.into_iter().flatten().filter(|ours| entries.should_keep(ours)) {
-            let conditions = self.conditions(entries.level, &[], list(ours, "conditions"))?;
-            merged.push(with_conditions(ours, conditions));
+        for our_entry in unmerged.into_iter().flatten().filter(|our_entry| entries.should_keep(our_entry)) {
+            let conditions = self.conditions(entries.level, &[], list(our_entry, "conditions"))?;
+            merged.push(with_conditions(our_entry, conditions));
         }
         updated.insert(entries.field.to_owned(), merged.into());
         Ok(())
@@ -100,7 +101,7 @@ impl Merger<'_> {
 
     fn is_ours(&self, entry: &Value) -> bool {
         let controller = text(entry, "controllerName");
-        self.context.controllers.iter().any(|ours| Some(&**ours) == controller)
+        self.context.controllers.iter().any(|name| Some(&**name) == controller)
     }
 }
 
@@ -110,7 +111,7 @@ impl EntryList {
     }
 
     fn is_same_entry(&self, one: &Value, other: &Value) -> bool {
-        let reference = |entry: &Value| entry.get(self.reference).map(Reference::of);
+        let reference = |entry: &Value| entry.get(self.reference).map(Reference::parse);
         one.get("controllerName") == other.get("controllerName") && reference(one) == reference(other)
     }
 }
@@ -123,7 +124,7 @@ struct Reference {
 }
 
 impl Reference {
-    fn of(reference: &Value) -> Reference {
+    fn parse(reference: &Value) -> Reference {
         let or = |field, default: Option<&str>| text(reference, field).or(default).map(str::to_owned);
         Reference {
             fields: [

@@ -7,32 +7,33 @@ use super::*;
 
 const NOW: &str = "2026-11-30T07:00:00Z";
 const OLD: &str = "2025-01-01T00:00:00Z";
-const US: &str = "portcullis.dev/gateway-controller";
-const THEM: &str = "other.example/controller";
+const OUR_CONTROLLER: &str = "portcullis.dev/gateway-controller";
+const OTHER_CONTROLLER: &str = "other.example/controller";
 
-/// Parses `Accepted=True@3` into a condition as resolution produces it.
-fn desired(short: &str) -> Value {
-    let (named, rest) = short.split_once('=').unwrap();
+/// Parses `TYPE=STATUS@GENERATION`, such as `Accepted=True@3`, into a condition as resolution produces it.
+fn desired(spec: &str) -> Value {
+    let (condition_type, rest) = spec.split_once('=').unwrap();
     let (status, generation) = rest.split_once('@').unwrap();
     json!({
-        "type": named, "status": status, "reason": named, "message": "m",
+        "type": condition_type, "status": status, "reason": condition_type, "message": "m",
         "observedGeneration": generation.parse::<i64>().unwrap(),
     })
 }
 
 /// The same condition as the API server stores it.
-fn stored(short: &str, since: &str) -> Value {
-    let mut condition = desired(short);
+fn stored(spec: &str, since: &str) -> Value {
+    let mut condition = desired(spec);
     condition["lastTransitionTime"] = since.into();
     condition
 }
 
-fn foreign() -> Value {
+/// A condition of a type that we do not own.
+fn third_party_condition() -> Value {
     stored("conformance.gateway.networking.k8s.io/StaleCondition=True@1", "2020-02-02T02:02:02Z")
 }
 
 fn merged_at(kind: Kind, generation: i64, before: &Value, desired: &Value) -> MergeResult {
-    let controllers = [Arc::from(US)];
+    let controllers = [Arc::from(OUR_CONTROLLER)];
     let context = MergeContext { controllers: &controllers, now: NOW, pruned: &PrunedFields::default() };
     merge(kind, generation, before, desired, &context)
 }
@@ -65,7 +66,8 @@ fn the_transition_time_moves_only_when_the_status_flips() {
 
 #[test]
 fn nothing_is_written_when_nothing_differs() {
-    let before = json!([stored("Accepted=True@1", OLD), foreign(), stored("Programmed=True@1", OLD)]);
+    let before =
+        json!([stored("Accepted=True@1", OLD), third_party_condition(), stored("Programmed=True@1", OLD)]);
     let same = json!([desired("Programmed=True@1"), desired("Accepted=True@1")]);
     assert_eq!(gateway_conditions(&before, &same), MergeResult::Unchanged);
 }
@@ -74,11 +76,15 @@ fn nothing_is_written_when_nothing_differs() {
 fn foreign_conditions_are_preserved_and_our_stale_ones_removed() {
     assert_eq!(
         gateway_conditions(
-            &json!([stored("AddressesAssigned=False@1", OLD), foreign(), stored("Accepted=True@1", OLD)]),
+            &json!([
+                stored("AddressesAssigned=False@1", OLD),
+                third_party_condition(),
+                stored("Accepted=True@1", OLD)
+            ]),
             &json!([desired("Accepted=True@2"), desired("ResolvedRefs=True@2")]),
         ),
         MergeResult::Write(json!([
-            foreign(),
+            third_party_condition(),
             stored("Accepted=True@2", OLD),
             stored("ResolvedRefs=True@2", NOW)
         ])),
@@ -89,7 +95,7 @@ fn foreign_conditions_are_preserved_and_our_stale_ones_removed() {
 fn a_status_from_a_newer_generation_is_not_overwritten() {
     let newer = json!([stored("Accepted=True@3", OLD)]);
     assert_eq!(gateway_conditions(&newer, &json!([desired("Accepted=False@2")])), MergeResult::Stale);
-    let entry = |short| json!({"parents": [parent("gw", US, &json!([stored(short, OLD)]))]});
+    let entry = |spec| json!({"parents": [parent("gw", OUR_CONTROLLER, &json!([stored(spec, OLD)]))]});
     let none = json!({"parents": []});
     assert_eq!(merged_at(Kind::HttpRoute, 2, &entry("Accepted=True@3"), &none), MergeResult::Stale);
     assert_eq!(merged_at(Kind::HttpRoute, 3, &entry("Accepted=True@3"), &none), MergeResult::Write(none));
@@ -97,23 +103,23 @@ fn a_status_from_a_newer_generation_is_not_overwritten() {
 
 #[test]
 fn foreign_conditions_of_a_newer_generation_do_not_block_a_write() {
-    let foreign = stored("example.com/Checked=True@9", OLD);
+    let third_party = stored("example.com/Checked=True@9", OLD);
     assert_eq!(
-        gateway_conditions(&json!([foreign]), &json!([desired("Accepted=True@1")])),
-        MergeResult::Write(json!([foreign, stored("Accepted=True@1", NOW)])),
+        gateway_conditions(&json!([third_party]), &json!([desired("Accepted=True@1")])),
+        MergeResult::Write(json!([third_party, stored("Accepted=True@1", NOW)])),
     );
 }
 
 #[test]
 fn in_a_full_list_of_conditions_foreign_ones_stay() {
-    let foreign: Vec<Value> = (0..7).map(|n| stored(&format!("example.com/C{n}=True@1"), OLD)).collect();
+    let third_party: Vec<Value> = (0..7).map(|n| stored(&format!("example.com/C{n}=True@1"), OLD)).collect();
     let MergeResult::Write(after) = gateway_conditions(
-        &json!(foreign),
+        &json!(third_party),
         &json!([desired("Accepted=True@1"), desired("Programmed=True@1")]),
     ) else {
         panic!("one of ours must fit")
     };
-    assert_eq!(after.as_array().unwrap()[..7], foreign);
+    assert_eq!(after.as_array().unwrap()[..7], third_party);
     assert_eq!(after.as_array().unwrap()[7..], [stored("Accepted=True@1", NOW)]);
 }
 
@@ -123,22 +129,22 @@ fn listeners_follow_the_spec_and_keep_what_others_added() {
     let mut known = listener(
         "b",
         1,
-        json!([foreign(), stored("Accepted=True@1", OLD), stored("Conflicted=True@1", OLD)]),
+        json!([third_party_condition(), stored("Accepted=True@1", OLD), stored("Conflicted=True@1", OLD)]),
     );
     known["theirs"] = json!({"x": 1});
-    let before = json!({"conditions": [], "listeners": [listener("gone", 0, json!([foreign()])), known]});
-    let ours = json!({"conditions": [], "listeners": [
+    let before = json!({"conditions": [], "listeners": [listener("gone", 0, json!([third_party_condition()])), known]});
+    let our_status = json!({"conditions": [], "listeners": [
         {"name": "a", "attachedRoutes": 0, "conditions": [desired("Accepted=False@2")]},
         {"name": "b", "attachedRoutes": 2, "supportedKinds": [{"kind": "HTTPRoute"}], "conditions": [desired("Accepted=True@2")]},
     ]});
-    let mut b = listener("b", 2, json!([foreign(), stored("Accepted=True@2", OLD)]));
+    let mut b = listener("b", 2, json!([third_party_condition(), stored("Accepted=True@2", OLD)]));
     b["theirs"] = json!({"x": 1});
     b["supportedKinds"] = json!([{"kind": "HTTPRoute"}]);
     let a = listener("a", 0, json!([stored("Accepted=False@2", NOW)]));
     let after = json!({"conditions": [], "listeners": [a, b]});
-    assert_eq!(merged(Kind::Gateway, &before, &ours), MergeResult::Write(after.clone()));
-    assert_eq!(merged(Kind::ListenerSet, &before, &ours), MergeResult::Write(after.clone()));
-    assert_eq!(merged(Kind::Gateway, &after, &ours), MergeResult::Unchanged);
+    assert_eq!(merged(Kind::Gateway, &before, &our_status), MergeResult::Write(after.clone()));
+    assert_eq!(merged(Kind::ListenerSet, &before, &our_status), MergeResult::Write(after.clone()));
+    assert_eq!(merged(Kind::Gateway, &after, &our_status), MergeResult::Unchanged);
 }
 
 #[test]
@@ -156,12 +162,12 @@ fn fields_that_a_gateway_no_longer_has_are_removed() {
 
 #[test]
 fn a_class_has_conditions_and_features_in_one_write() {
-    let ours =
+    let our_status =
         json!({"conditions": [desired("Accepted=True@1")], "supportedFeatures": [{"name": "Gateway"}]});
     let before = json!({"conditions": [stored("Accepted=Unknown@0", "1970-01-01T00:00:00Z")]});
     let after =
         json!({"conditions": [stored("Accepted=True@1", NOW)], "supportedFeatures": [{"name": "Gateway"}]});
-    assert_eq!(merged(Kind::GatewayClass, &before, &ours), MergeResult::Write(after));
+    assert_eq!(merged(Kind::GatewayClass, &before, &our_status), MergeResult::Write(after));
 }
 
 fn parent(name: &str, controller: &str, conditions: &Value) -> Value {
@@ -170,24 +176,24 @@ fn parent(name: &str, controller: &str, conditions: &Value) -> Value {
 
 #[test]
 fn entries_of_other_controllers_keep_their_position_and_content() {
-    let foreign = parent("gw", THEM, &json!([{"type": "Accepted", "odd": true}]));
+    let third_party = parent("gw", OTHER_CONTROLLER, &json!([{"type": "Accepted", "odd": true}]));
     let before = json!({"parents": [
-        parent("b", US, &json!([stored("Accepted=True@1", OLD)])),
-        foreign,
-        parent("stale", US, &json!([stored("Accepted=True@1", OLD)])),
+        parent("b", OUR_CONTROLLER, &json!([stored("Accepted=True@1", OLD)])),
+        third_party,
+        parent("stale", OUR_CONTROLLER, &json!([stored("Accepted=True@1", OLD)])),
     ]});
-    let ours = json!({"parents": [
-        parent("gw", US, &json!([desired("Accepted=True@2")])),
-        parent("b", US, &json!([desired("Accepted=True@2"), desired("ResolvedRefs=True@2")])),
+    let our_status = json!({"parents": [
+        parent("gw", OUR_CONTROLLER, &json!([desired("Accepted=True@2")])),
+        parent("b", OUR_CONTROLLER, &json!([desired("Accepted=True@2"), desired("ResolvedRefs=True@2")])),
     ]});
     let after = json!({"parents": [
-        parent("b", US, &json!([stored("Accepted=True@2", OLD), stored("ResolvedRefs=True@2", NOW)])),
-        foreign,
-        parent("gw", US, &json!([stored("Accepted=True@2", NOW)])),
+        parent("b", OUR_CONTROLLER, &json!([stored("Accepted=True@2", OLD), stored("ResolvedRefs=True@2", NOW)])),
+        third_party,
+        parent("gw", OUR_CONTROLLER, &json!([stored("Accepted=True@2", NOW)])),
     ]});
-    assert_eq!(merged(Kind::HttpRoute, &before, &ours), MergeResult::Write(after.clone()));
+    assert_eq!(merged(Kind::HttpRoute, &before, &our_status), MergeResult::Write(after.clone()));
     assert_eq!(
-        merged(Kind::HttpRoute, &after, &ours),
+        merged(Kind::HttpRoute, &after, &our_status),
         MergeResult::Unchanged,
         "the order of entries means nothing"
     );
@@ -195,21 +201,22 @@ fn entries_of_other_controllers_keep_their_position_and_content() {
 
 #[test]
 fn entries_are_keyed_by_section_and_port_with_defaults_applied() {
-    let entry = |reference: Value, condition: Value| json!({"parentRef": reference, "controllerName": US, "conditions": [condition]});
-    let long = json!({"group": "gateway.networking.k8s.io", "kind": "Gateway", "name": "gw", "port": 80});
+    let entry = |reference: Value, condition: Value| json!({"parentRef": reference, "controllerName": OUR_CONTROLLER, "conditions": [condition]});
+    let explicit_reference =
+        json!({"group": "gateway.networking.k8s.io", "kind": "Gateway", "name": "gw", "port": 80});
     let before = json!({"parents": [
         entry(json!({"name": "gw"}), stored("Accepted=True@1", OLD)),
         entry(json!({"name": "gw", "port": 80}), stored("Accepted=False@1", OLD)),
     ]});
-    let ours = json!({"parents": [
-        entry(long.clone(), desired("Accepted=False@1")),
+    let our_status = json!({"parents": [
+        entry(explicit_reference.clone(), desired("Accepted=False@1")),
         entry(json!({"name": "gw", "sectionName": "web"}), desired("Accepted=True@1")),
     ]});
     let after = json!({"parents": [
-        entry(long, stored("Accepted=False@1", OLD)),
+        entry(explicit_reference, stored("Accepted=False@1", OLD)),
         entry(json!({"name": "gw", "sectionName": "web"}), stored("Accepted=True@1", NOW)),
     ]});
-    assert_eq!(merged(Kind::TlsRoute, &before, &ours), MergeResult::Write(after));
+    assert_eq!(merged(Kind::TlsRoute, &before, &our_status), MergeResult::Write(after));
 }
 
 #[test]
@@ -219,32 +226,35 @@ fn in_full_lists_of_entries_foreign_ones_stay() {
         (Kind::BackendTlsPolicy, "ancestors", "ancestorRef", 16),
     ] {
         let entry = |name: String, controller, condition: Value| json!({reference: {"name": name}, "controllerName": controller, "conditions": [condition]});
-        let foreign = (0..max - 1).map(|n| entry(format!("x{n}"), THEM, stored("Accepted=True@1", OLD)));
-        let foreign: Vec<Value> = foreign.collect();
-        let ours = ["a", "b"].map(|name| entry(name.into(), US, desired("Accepted=True@1")));
-        let MergeResult::Write(after) = merged(kind, &json!({ field: foreign }), &json!({ field: ours }))
+        let third_party =
+            (0..max - 1).map(|n| entry(format!("x{n}"), OTHER_CONTROLLER, stored("Accepted=True@1", OLD)));
+        let third_party: Vec<Value> = third_party.collect();
+        let our_status =
+            ["a", "b"].map(|name| entry(name.into(), OUR_CONTROLLER, desired("Accepted=True@1")));
+        let MergeResult::Write(after) =
+            merged(kind, &json!({ field: third_party }), &json!({ field: our_status }))
         else {
             panic!("one of ours must fit")
         };
         let after = after[field].as_array().unwrap();
-        assert_eq!(after[..max - 1], foreign);
-        assert_eq!(after[max - 1..], [entry("a".into(), US, stored("Accepted=True@1", NOW))]);
+        assert_eq!(after[..max - 1], third_party);
+        assert_eq!(after[max - 1..], [entry("a".into(), OUR_CONTROLLER, stored("Accepted=True@1", NOW))]);
     }
 }
 
 #[test]
 fn a_foreign_object_without_a_status_gets_none() {
     assert_eq!(merged(Kind::HttpRoute, &Value::Null, &json!({"parents": []})), MergeResult::Unchanged);
-    let foreign = json!({"parents": [parent("gw", THEM, &json!([]))]});
-    assert_eq!(merged(Kind::HttpRoute, &foreign, &json!({"parents": []})), MergeResult::Unchanged);
+    let third_party = json!({"parents": [parent("gw", OTHER_CONTROLLER, &json!([]))]});
+    assert_eq!(merged(Kind::HttpRoute, &third_party, &json!({"parents": []})), MergeResult::Unchanged);
 }
 
 #[test]
 fn pruned_fields_do_not_count_as_a_difference() {
-    let controllers = [Arc::from(US)];
+    let controllers = [Arc::from(OUR_CONTROLLER)];
     let mut pruned = PrunedFields::default();
-    let ours = json!({"conditions": [desired("Accepted=True@1")], "attachedListenerSets": 0});
-    let written = match merged(Kind::Gateway, &Value::Null, &ours) {
+    let our_status = json!({"conditions": [desired("Accepted=True@1")], "attachedListenerSets": 0});
+    let written = match merged(Kind::Gateway, &Value::Null, &our_status) {
         MergeResult::Write(written) => written,
         other => panic!("{other:?}"),
     };
@@ -252,17 +262,18 @@ fn pruned_fields_do_not_count_as_a_difference() {
     returned.as_object_mut().unwrap().remove("attachedListenerSets");
     assert!(pruned.learn(&written, &returned));
     let context = MergeContext { controllers: &controllers, now: NOW, pruned: &pruned };
-    assert_eq!(merge(Kind::Gateway, 1, &returned, &ours, &context), MergeResult::Unchanged);
+    assert_eq!(merge(Kind::Gateway, 1, &returned, &our_status, &context), MergeResult::Unchanged);
 }
 
 fn withdrawn(kind: Kind, before: &Value, managed_fields: &Value) -> MergeResult {
-    let controllers = [Arc::from(US)];
+    let controllers = [Arc::from(OUR_CONTROLLER)];
     let context = MergeContext { controllers: &controllers, now: NOW, pruned: &PrunedFields::default() };
     withdraw(kind, 2, before, managed_fields, &context)
 }
 
-fn manager(named: &str, status: &Value) -> Value {
-    json!({"manager": named, "operation": "Update", "subresource": "status", "fieldsV1": {"f:status": status}})
+/// An entry of `metadata.managedFields`. In its FieldsV1 notation, `f:` is a field and `k:` a list item by key.
+fn manager(name: &str, status: &Value) -> Value {
+    json!({"manager": name, "operation": "Update", "subresource": "status", "fieldsV1": {"f:status": status}})
 }
 
 fn accepted_fields() -> Value {
@@ -273,16 +284,16 @@ fn accepted_fields() -> Value {
 fn fields_that_only_we_own_are_withdrawn_from_a_gateway_of_another_class() {
     let before = json!({
         "addresses": [{"value": "10.0.0.1"}],
-        "conditions": [stored("Accepted=True@1", OLD), stored("Programmed=True@2", OLD), stored("ResolvedRefs=True@1", OLD), foreign()],
+        "conditions": [stored("Accepted=True@1", OLD), stored("Programmed=True@2", OLD), stored("ResolvedRefs=True@1", OLD), third_party_condition()],
         "listeners": [
             {"name": "a", "attachedRoutes": 1, "conditions": [stored("Accepted=True@1", OLD)]},
-            {"name": "b", "attachedRoutes": 1, "conditions": [stored("Accepted=True@1", OLD), foreign()]},
+            {"name": "b", "attachedRoutes": 1, "conditions": [stored("Accepted=True@1", OLD), third_party_condition()]},
             {"name": "theirs", "attachedRoutes": 1, "conditions": [stored("Accepted=True@2", OLD)]},
         ],
     });
     let entry =
         json!({".": {}, "f:name": {}, "f:conditions": {"k:{\"type\":\"Accepted\"}": accepted_fields()}});
-    let ours = json!({
+    let our_status = json!({
         "f:addresses": {},
         "f:conditions": {
             "k:{\"type\":\"Accepted\"}": accepted_fields(),
@@ -291,19 +302,19 @@ fn fields_that_only_we_own_are_withdrawn_from_a_gateway_of_another_class() {
         },
         "f:listeners": {"k:{\"name\":\"a\"}": entry, "k:{\"name\":\"b\"}": entry},
     });
-    let foreign_value = json!({"f:conditions": {"k:{\"type\":\"Programmed\"}": accepted_fields()}});
+    let other_fields = json!({"f:conditions": {"k:{\"type\":\"Programmed\"}": accepted_fields()}});
     let default = json!({
         "type": "Accepted", "status": "Unknown", "reason": "Pending", "message": "Waiting for controller",
         "lastTransitionTime": "1970-01-01T00:00:00Z",
     });
     let after = json!({
-        "conditions": [default, stored("Programmed=True@2", OLD), foreign()],
+        "conditions": [default, stored("Programmed=True@2", OLD), third_party_condition()],
         "listeners": [
-            {"name": "b", "attachedRoutes": 1, "conditions": [foreign()]},
+            {"name": "b", "attachedRoutes": 1, "conditions": [third_party_condition()]},
             {"name": "theirs", "attachedRoutes": 1, "conditions": [stored("Accepted=True@2", OLD)]},
         ],
     });
-    let fields = json!([manager("portcullis", &ours), manager("other", &foreign_value)]);
+    let fields = json!([manager("portcullis", &our_status), manager("other", &other_fields)]);
     assert_eq!(withdrawn(Kind::Gateway, &before, &fields), MergeResult::Write(after.clone()));
     assert_eq!(withdrawn(Kind::Gateway, &after, &fields), MergeResult::Unchanged);
 }
@@ -312,17 +323,17 @@ fn fields_that_only_we_own_are_withdrawn_from_a_gateway_of_another_class() {
 fn fields_that_another_manager_wrote_or_shares_are_not_withdrawn() {
     let before = json!({"conditions": [stored("Accepted=True@1", OLD)]});
     let fields = json!({"f:conditions": {"k:{\"type\":\"Accepted\"}": accepted_fields()}});
-    let foreign = json!([manager("other", &fields)]);
-    assert_eq!(withdrawn(Kind::Gateway, &before, &foreign), MergeResult::Unchanged);
+    let third_party = json!([manager("other", &fields)]);
+    assert_eq!(withdrawn(Kind::Gateway, &before, &third_party), MergeResult::Unchanged);
     let shared = json!([manager("portcullis", &fields), manager("other", &fields)]);
     assert_eq!(withdrawn(Kind::Gateway, &before, &shared), MergeResult::Unchanged);
 }
 
 #[test]
 fn our_entries_are_withdrawn_by_controller_name() {
-    let foreign = parent("gw", THEM, &json!([]));
-    let before = json!({"parents": [foreign, parent("gw", US, &json!([stored("Accepted=True@2", OLD)]))]});
-    let after = json!({"parents": [foreign]});
+    let third_party = parent("gw", OTHER_CONTROLLER, &json!([]));
+    let before = json!({"parents": [third_party, parent("gw", OUR_CONTROLLER, &json!([stored("Accepted=True@2", OLD)]))]});
+    let after = json!({"parents": [third_party]});
     assert_eq!(withdrawn(Kind::GrpcRoute, &before, &Value::Null), MergeResult::Write(after));
 }
 
@@ -330,10 +341,10 @@ fn our_entries_are_withdrawn_by_controller_name() {
 #[test]
 fn envoy_proxy_entries_are_replaced_or_removed_by_reference() {
     let entry = |kind: &str, name: &str, conditions: Value| json!({"ancestorRef": {"group": "gateway.networking.k8s.io", "kind": kind, "name": name}, "conditions": conditions});
-    let foreign = entry("Gateway", "theirs", json!([stored("Accepted=True@1", OLD)]));
+    let third_party = entry("Gateway", "theirs", json!([stored("Accepted=True@1", OLD)]));
     let before = json!({"ancestors": [
         entry("Gateway", "gone", json!([stored("Accepted=True@1", OLD)])),
-        foreign,
+        third_party,
         entry("GatewayClass", "ours", json!([stored("Accepted=True@1", OLD), stored("Warning=True@1", OLD)])),
     ]});
     let desired = json!({"ancestors": [
@@ -342,7 +353,7 @@ fn envoy_proxy_entries_are_replaced_or_removed_by_reference() {
         entry("Gateway", "gone", json!([])),
     ]});
     let after = json!({"ancestors": [
-        foreign,
+        third_party,
         entry("GatewayClass", "ours", json!([stored("Accepted=False@1", NOW)])),
         entry("Gateway", "new", json!([stored("Accepted=True@1", NOW)])),
     ]});

@@ -19,7 +19,7 @@ struct FieldOwnership<'a> {
 
 impl<'a> FieldOwnership<'a> {
     /// Reads `metadata.managedFields`.
-    fn of(managed_fields: &'a Value, manager: &str) -> FieldOwnership<'a> {
+    fn parse(managed_fields: &'a Value, manager: &str) -> FieldOwnership<'a> {
         let mut ownership = FieldOwnership { ours: Vec::new(), others: Vec::new() };
         for entry in managed_fields.as_array().into_iter().flatten() {
             let Some(status) = entry.get("fieldsV1").and_then(|fields| fields.get("f:status")) else {
@@ -35,19 +35,19 @@ impl<'a> FieldOwnership<'a> {
 
     /// Whether we are the only owner of the field at this path under `status`.
     fn is_sole_owner(&self, path: &[&str]) -> bool {
-        let has = |ownership: &[&Value]| ownership.iter().any(|fields| at(fields, path).is_some());
+        let has = |ownership: &[&Value]| ownership.iter().any(|fields| field_at(fields, path).is_some());
         has(&self.ours) && !has(&self.others)
     }
 
     /// The ownership of the fields under a list item, such as a listener.
     fn descend(&self, path: &[&str]) -> FieldOwnership<'a> {
         let narrow =
-            |ownership: &[&'a Value]| ownership.iter().filter_map(|fields| at(fields, path)).collect();
+            |ownership: &[&'a Value]| ownership.iter().filter_map(|fields| field_at(fields, path)).collect();
         FieldOwnership { ours: narrow(&self.ours), others: narrow(&self.others) }
     }
 }
 
-fn at<'a>(fields: &'a Value, path: &[&str]) -> Option<&'a Value> {
+fn field_at<'a>(fields: &'a Value, path: &[&str]) -> Option<&'a Value> {
     path.iter().try_fold(fields, |fields, step| fields.get(step))
 }
 
@@ -72,7 +72,7 @@ pub(crate) fn withdraw(
         return merge(kind, generation, live, &Value::Null, context);
     }
     let Some(mut updated) = live.as_object().cloned() else { return MergeResult::Unchanged };
-    let ownership = &FieldOwnership::of(managed_fields, FIELD_MANAGER);
+    let ownership = &FieldOwnership::parse(managed_fields, FIELD_MANAGER);
     for field in owned_fields(kind) {
         if ownership.is_sole_owner(&[&format!("f:{field}")]) {
             updated.remove(*field);
@@ -82,7 +82,7 @@ pub(crate) fn withdraw(
     replace(&mut updated, "conditions", conditions(level, list(live, "conditions"), ownership));
     let listeners = list(live, "listeners").iter().filter_map(|entry| listener(entry, ownership));
     replace(&mut updated, "listeners", listeners.collect());
-    MergeResult::of(live, updated)
+    MergeResult::compare(live, updated)
 }
 
 /// Whether statuses of this kind do not say which controller wrote them.
@@ -99,9 +99,9 @@ fn replace(status: &mut Map<String, Value>, field: &str, list: Vec<Value>) {
 fn conditions(level: Level, live: &[Value], ownership: &FieldOwnership<'_>) -> Vec<Value> {
     let updated = live.iter().filter_map(|condition| {
         let condition_type = text(condition, "type").unwrap_or_default();
-        let ours = level.types().contains(&condition_type)
+        let is_ours = level.types().contains(&condition_type)
             && ownership.is_sole_owner(&["f:conditions", &item("type", condition_type), "f:status"]);
-        if !ours {
+        if !is_ours {
             return Some(condition.clone());
         }
         level.defaults().contains(&condition_type).then(|| pending(condition_type))

@@ -9,7 +9,7 @@ use super::*;
 use crate::ObservedObject;
 use crate::mock::Cluster;
 
-const US: &str = "portcullis.dev/gateway-controller";
+const OUR_CONTROLLER: &str = "portcullis.dev/gateway-controller";
 
 fn route(name: &str) -> ObjectKey {
     ObjectKey::new(Kind::HttpRoute, "default", name)
@@ -25,15 +25,15 @@ fn put(cluster: &Cluster, key: &ObjectKey) {
 }
 
 /// The observation that a watch would produce for an object.
-fn seen(cluster: &Cluster, key: &ObjectKey) -> Observation {
-    let held = cluster.object(&path(key)).map(|object| ObservedObject {
+fn observation(cluster: &Cluster, key: &ObjectKey) -> Observation {
+    let observed = cluster.object(&path(key)).map(|object| ObservedObject {
         version: "v1",
         uid: object["metadata"]["uid"].as_str().unwrap().into(),
         resource_version: object["metadata"]["resourceVersion"].as_str().unwrap().into(),
         generation: object["metadata"]["generation"].as_i64().unwrap(),
         status: object.get("status").map(PackedJson::new),
     });
-    Observation { key: key.clone(), held }
+    Observation { key: key.clone(), held: observed }
 }
 
 fn entry(controller: &str, accepted: &str) -> Value {
@@ -44,7 +44,7 @@ fn entry(controller: &str, accepted: &str) -> Value {
 }
 
 fn desired(accepted: &str) -> Option<PackedJson> {
-    Some(PackedJson::new(&json!({"parents": [entry(US, accepted)]})))
+    Some(PackedJson::new(&json!({"parents": [entry(OUR_CONTROLLER, accepted)]})))
 }
 
 struct Fixture {
@@ -54,14 +54,14 @@ struct Fixture {
 }
 
 impl Fixture {
-    fn new(cluster: &Cluster, leads: bool) -> Fixture {
-        let (leading, led) = watch::channel(leads);
-        let writer = StatusWriter::start(cluster.client(), vec![US.into()], led);
+    fn new(cluster: &Cluster, is_leader: bool) -> Fixture {
+        let (leading, leading_receiver) = watch::channel(is_leader);
+        let writer = StatusWriter::start(cluster.client(), vec![OUR_CONTROLLER.into()], leading_receiver);
         Fixture { cluster: cluster.clone(), writer, leading }
     }
 
-    fn see(&self, key: &ObjectKey) {
-        self.writer.observe(vec![seen(&self.cluster, key)]);
+    fn observe(&self, key: &ObjectKey) {
+        self.writer.observe(vec![observation(&self.cluster, key)]);
     }
 
     fn set_desired(&self, key: &ObjectKey, status: Option<PackedJson>) {
@@ -86,10 +86,10 @@ async fn a_status_is_written_once_and_a_restart_writes_nothing() {
     put(&cluster, &key);
     for _ in 0..2 {
         let fixture = Fixture::new(&cluster, true);
-        fixture.see(&key);
+        fixture.observe(&key);
         fixture.set_desired(&key, desired("True"));
         fixture.settled().await;
-        fixture.see(&key);
+        fixture.observe(&key);
         fixture.settled().await;
         assert_eq!(fixture.accepted(&key), "True");
     }
@@ -101,7 +101,7 @@ async fn nothing_is_written_before_a_desired_status_is_set() {
     let (cluster, key) = (Cluster::default(), route("r"));
     put(&cluster, &key);
     let fixture = Fixture::new(&cluster, true);
-    fixture.see(&key);
+    fixture.observe(&key);
     fixture.settled().await;
     assert_eq!(cluster.requests(), [""; 0]);
 }
@@ -111,17 +111,17 @@ async fn nothing_is_written_before_a_desired_status_is_set() {
 async fn a_conflict_is_merged_again() {
     let (cluster, key) = (Cluster::default(), route("r"));
     put(&cluster, &key);
-    let foreign = entry("other.example/controller", "False");
-    let status = json!({"parents": [foreign]});
+    let other_entry = entry("other.example/controller", "False");
+    let status = json!({"parents": [other_entry]});
     cluster.interfere(&path(&key), move |object| object["status"] = status);
     let fixture = Fixture::new(&cluster, true);
-    fixture.see(&key);
+    fixture.observe(&key);
     fixture.set_desired(&key, desired("True"));
     let counts = fixture.settled().await;
     assert_eq!((counts.written, counts.conflicts, counts.failures), (1, 1, 0));
     let parents = cluster.object(&path(&key)).unwrap()["status"]["parents"].clone();
-    assert_eq!(parents[0], foreign);
-    assert_eq!(parents[1]["controllerName"], US);
+    assert_eq!(parents[0], other_entry);
+    assert_eq!(parents[1]["controllerName"], OUR_CONTROLLER);
 }
 
 #[tokio::test(start_paused = true)]
@@ -130,7 +130,7 @@ async fn the_newest_desired_status_wins_and_one_write_is_in_flight() {
     put(&cluster, &key);
     cluster.latency(Duration::from_millis(100));
     let fixture = Fixture::new(&cluster, true);
-    fixture.see(&key);
+    fixture.observe(&key);
     fixture.set_desired(&key, desired("True"));
     tokio::time::sleep(Duration::from_millis(50)).await;
     fixture.set_desired(&key, desired("Unknown"));
@@ -146,7 +146,7 @@ async fn an_observation_older_than_our_write_is_ignored() {
     let (cluster, key) = (Cluster::default(), route("r"));
     put(&cluster, &key);
     let fixture = Fixture::new(&cluster, true);
-    let old = seen(&cluster, &key);
+    let old = observation(&cluster, &key);
     fixture.writer.observe(vec![old.clone()]);
     fixture.set_desired(&key, desired("True"));
     fixture.settled().await;
@@ -160,7 +160,7 @@ async fn only_the_leader_writes_and_a_new_leader_starts_immediately() {
     let (cluster, key) = (Cluster::default(), route("r"));
     put(&cluster, &key);
     let fixture = Fixture::new(&cluster, false);
-    fixture.see(&key);
+    fixture.observe(&key);
     fixture.set_desired(&key, desired("True"));
     fixture.settled().await;
     assert_eq!(cluster.requests(), [""; 0]);
@@ -180,7 +180,7 @@ async fn losing_leadership_aborts_requests_in_flight() {
     put(&cluster, &key);
     cluster.latency(Duration::from_secs(1));
     let fixture = Fixture::new(&cluster, true);
-    fixture.see(&key);
+    fixture.observe(&key);
     fixture.set_desired(&key, desired("True"));
     tokio::time::sleep(Duration::from_millis(500)).await;
     fixture.leading.send_replace(false);
@@ -194,7 +194,7 @@ async fn failures_are_retried_with_exponential_backoff() {
     put(&cluster, &key);
     cluster.fail_with(&[500, 503, 429]);
     let fixture = Fixture::new(&cluster, true);
-    fixture.see(&key);
+    fixture.observe(&key);
     fixture.set_desired(&key, desired("True"));
     let start = tokio::time::Instant::now();
     let counts = fixture.settled().await;
@@ -209,7 +209,7 @@ async fn a_write_succeeds_after_the_api_server_hangs_for_minutes() {
     put(&cluster, &key);
     cluster.hang(true);
     let fixture = Fixture::new(&cluster, true);
-    fixture.see(&key);
+    fixture.observe(&key);
     fixture.set_desired(&key, desired("True"));
     tokio::time::sleep(Duration::from_secs(300)).await;
     cluster.hang(false);
@@ -225,7 +225,7 @@ async fn not_found_is_retried_until_the_watch_reports_the_deletion() {
     put(&cluster, &key);
     cluster.fail_with(&[404, 404]);
     let fixture = Fixture::new(&cluster, true);
-    fixture.see(&key);
+    fixture.observe(&key);
     fixture.set_desired(&key, desired("True"));
     let counts = fixture.settled().await;
     assert_eq!((counts.written, counts.failures), (1, 0));
@@ -251,10 +251,10 @@ async fn pruned_fields_are_learned_from_the_first_response() {
         |sets| Some(PackedJson::new(&json!({"conditions": conditions, "attachedListenerSets": sets})));
     for key in &keys {
         put(&cluster, key);
-        fixture.see(key);
+        fixture.observe(key);
         fixture.set_desired(key, desired(0));
         fixture.settled().await;
-        fixture.see(key);
+        fixture.observe(key);
         fixture.settled().await;
     }
     assert_eq!(cluster.writes().len(), 2);
@@ -266,15 +266,15 @@ async fn pruned_fields_are_learned_from_the_first_response() {
 #[tokio::test(start_paused = true)]
 async fn our_entries_are_removed_when_no_parent_is_ours() {
     let (cluster, key) = (Cluster::default(), route("r"));
-    let foreign = entry("other.example/controller", "True");
+    let other_entry = entry("other.example/controller", "True");
     let metadata = json!({"name": "r", "namespace": "default", "generation": 1});
-    let status = json!({"parents": [entry(US, "True"), foreign]});
+    let status = json!({"parents": [entry(OUR_CONTROLLER, "True"), other_entry]});
     cluster.put(&path(&key), json!({"metadata": metadata, "status": status}));
     let fixture = Fixture::new(&cluster, true);
-    fixture.see(&key);
+    fixture.observe(&key);
     fixture.set_desired(&key, None);
     fixture.settled().await;
-    assert_eq!(cluster.object(&path(&key)).unwrap()["status"], json!({"parents": [foreign]}));
+    assert_eq!(cluster.object(&path(&key)).unwrap()["status"], json!({"parents": [other_entry]}));
 }
 
 /// Conditions name no owner, so a Gateway of another class is read once to find out who owns them.
@@ -291,47 +291,48 @@ async fn a_gateway_that_lost_its_class_returns_to_the_defaults_and_a_foreign_one
         cluster.put(&path(&key), json!({"metadata": metadata, "status": {"conditions": condition}}));
         key
     };
-    let (ours, foreign) = (key("portcullis"), key("other"));
+    let (our_gateway, other_gateway) = (key("portcullis"), key("other"));
     let fixture = Fixture::new(&cluster, true);
-    for key in [&ours, &foreign] {
-        fixture.see(key);
+    for key in [&our_gateway, &other_gateway] {
+        fixture.observe(key);
         fixture.set_desired(key, None);
         fixture.settled().await;
-        fixture.see(key);
+        fixture.observe(key);
         fixture.settled().await;
     }
-    assert_eq!(cluster.object(&path(&ours)).unwrap()["status"]["conditions"][0]["status"], "Unknown");
-    assert_eq!(cluster.object(&path(&foreign)).unwrap()["status"]["conditions"], condition);
+    assert_eq!(cluster.object(&path(&our_gateway)).unwrap()["status"]["conditions"][0]["status"], "Unknown");
+    assert_eq!(cluster.object(&path(&other_gateway)).unwrap()["status"]["conditions"], condition);
     assert_eq!(cluster.writes().len(), 1);
-    let reads = cluster.requests().iter().filter(|line| **line == format!("GET {}", path(&foreign))).count();
+    let reads =
+        cluster.requests().iter().filter(|line| **line == format!("GET {}", path(&other_gateway))).count();
     assert_eq!(reads, 1);
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_object_of_the_same_name_is_another_object() {
+async fn a_recreated_object_gets_the_desired_status_again() {
     let (cluster, key) = (Cluster::default(), route("r"));
     put(&cluster, &key);
     let fixture = Fixture::new(&cluster, true);
-    fixture.see(&key);
+    fixture.observe(&key);
     fixture.set_desired(&key, desired("True"));
     fixture.settled().await;
     fixture.writer.observe(vec![Observation { key: key.clone(), held: None }]);
     put(&cluster, &key);
-    fixture.see(&key);
+    fixture.observe(&key);
     fixture.settled().await;
     assert_eq!(fixture.accepted(&key), "True", "the desired status applies to the new object too");
 }
 
 /// 2,000 routes, with 20 ms of latency per response.
 #[tokio::test(start_paused = true)]
-async fn a_flood_of_routes_settles_in_time() {
+async fn two_thousand_statuses_are_written_within_five_seconds() {
     let cluster = Cluster::default();
     cluster.latency(Duration::from_millis(20));
     let fixture = Fixture::new(&cluster, true);
     let keys: Vec<ObjectKey> = (0..2000).map(|n| route(&format!("r{n}"))).collect();
     for key in &keys {
         put(&cluster, key);
-        fixture.see(key);
+        fixture.observe(key);
         fixture.set_desired(key, desired("True"));
     }
     let start = tokio::time::Instant::now();

@@ -93,6 +93,7 @@ fn read_token(stream: &mut BufReader<impl Read>) -> Option<String> {
     (!head.is_empty()).then(|| token.unwrap_or_default().to_owned())
 }
 
+/// The credential that the server saw in a request, or the error.
 async fn identity(client: &Client) -> String {
     let response = client.request_text(http::Request::get("/version").body(Vec::new()).unwrap()).await;
     response.unwrap_or_else(|error| error.to_string())

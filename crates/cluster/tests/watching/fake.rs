@@ -17,7 +17,7 @@ use std::time::Duration;
 
 /// The API server. Clones share their state.
 #[derive(Clone, Default)]
-pub(crate) struct Fake(Arc<Mutex<State>>);
+pub(crate) struct FakeApiServer(Arc<Mutex<State>>);
 
 /// Its objects and injected faults.
 #[derive(Default)]
@@ -27,13 +27,13 @@ pub(crate) struct State {
     served: BTreeMap<(String, String), Vec<String>>,
     /// By group and plural, then namespace and name.
     objects: BTreeMap<(String, String), BTreeMap<(String, String), Value>>,
-    /// Every event so far, with its revision.
+    /// Every event so far: its revision, group and plural, type (such as `ADDED`) and object.
     history: Vec<(u64, (String, String), &'static str, Value)>,
     watches: Vec<Watch>,
     /// Every request but watches, as method and path.
     pub(crate) requests: Vec<String>,
     /// Plurals whose watch events are withheld.
-    pub(crate) mute: BTreeSet<String>,
+    pub(crate) paused_watches: BTreeSet<String>,
     /// Plurals for which access is denied.
     pub(crate) forbidden: BTreeSet<String>,
     /// Paths whose responses are delayed by a second, and show the state at the time of the request.
@@ -51,6 +51,7 @@ pub(crate) struct State {
 struct Watch {
     resource: (String, String),
     is_metadata_only: bool,
+    /// The revision up to which events have been sent.
     sent_to: u64,
     events: UnboundedSender<Value>,
 }
@@ -79,7 +80,7 @@ fn name_of(object: &Value) -> (String, String) {
     (text("namespace"), text("name"))
 }
 
-impl Fake {
+impl FakeApiServer {
     /// An API server with the built-in kinds and the Gateway API's standard-channel versions.
     pub(crate) fn new() -> Self {
         let fake = Self::default();
@@ -146,16 +147,16 @@ impl Fake {
         let revision = state.revision;
         let resource = resource_of(object);
         let objects = state.objects.entry(resource.clone()).or_default();
-        let mut old = objects.remove(&name_of(object)).expect("it is there");
+        let mut old = objects.remove(&name_of(object)).expect("the object exists");
         old["metadata"]["resourceVersion"] = revision.to_string().into();
         state.history.push((revision, resource, "DELETED", old));
         state.notify_watches();
     }
 
     /// Resumes the watch events of a kind.
-    pub(crate) fn unmute(&self, plural: &str) {
+    pub(crate) fn resume_watch(&self, plural: &str) {
         let mut state = self.state();
-        state.mute.remove(plural);
+        state.paused_watches.remove(plural);
         state.notify_watches();
     }
 
@@ -221,7 +222,7 @@ impl<'a> Target<'a> {
         let (group, version, rest) = match parts.as_slice() {
             ["api", version, rest @ ..] => ("", *version, rest),
             ["apis", group, version, rest @ ..] => (*group, *version, rest),
-            _ => panic!("what is {path}?"),
+            _ => panic!("unexpected path {path}"),
         };
         let (namespace, rest) = match rest {
             ["namespaces", namespace, rest @ ..] if !rest.is_empty() => (Some(*namespace), rest),
@@ -336,7 +337,7 @@ impl State {
     /// Sends each watch its pending events.
     fn notify_watches(&mut self) {
         for watch in &mut self.watches {
-            if self.mute.contains(&watch.resource.1) {
+            if self.paused_watches.contains(&watch.resource.1) {
                 continue;
             }
             for (revision, resource, event, object) in &self.history {

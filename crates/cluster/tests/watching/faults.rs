@@ -1,14 +1,14 @@
 //! Outages, compaction and denied access.
 
-use crate::fake::Fake;
+use crate::fake::FakeApiServer;
 use crate::objects::{class, gateway, route, service, slice};
 use crate::watcher::{Watcher, key};
 use portcullis_api::Kind;
 use portcullis_cluster::{ProblemSubject, ReadProblem};
 use std::time::Duration;
 
-fn filled() -> Fake {
-    let fake = Fake::new();
+fn populated_server() -> FakeApiServer {
+    let fake = FakeApiServer::new();
     fake.put(class());
     fake.put(gateway("web", 80, &[]));
     fake.put(service("a"));
@@ -22,11 +22,11 @@ fn filled() -> Fake {
 #[tokio::test(start_paused = true)]
 async fn only_differences_are_delivered_after_an_outage() {
     for is_compacted in [false, true] {
-        let fake = filled();
+        let fake = populated_server();
         let mut watcher = Watcher::synced(&fake).await;
         fake.set_down(true);
-        watcher.for_a_while(Duration::from_secs(120)).await;
-        assert_eq!(watcher.changes, Vec::<String>::new(), "what is known stays");
+        watcher.until_quiet_for(Duration::from_secs(120)).await;
+        assert_eq!(watcher.changes, Vec::<String>::new(), "nothing is removed during the outage");
 
         fake.delete(&route("one", "a"));
         fake.put(route("two", "b"));
@@ -35,9 +35,10 @@ async fn only_differences_are_delivered_after_an_outage() {
             fake.compact();
         }
         fake.set_down(false);
-        watcher.for_a_while(Duration::from_secs(60)).await;
-        let over = watcher.problems.iter().rev().find(|problem| problem.subject == ProblemSubject::Discovery);
-        assert_eq!(over.map(|problem| &problem.message), Some(&None));
+        watcher.until_quiet_for(Duration::from_secs(60)).await;
+        let recovery =
+            watcher.problems.iter().rev().find(|problem| problem.subject == ProblemSubject::Discovery);
+        assert_eq!(recovery.map(|problem| &problem.message), Some(&None));
         watcher.changes.sort();
         let changes = ["-HTTPRoute/default/one", "HTTPRoute/default/four", "HTTPRoute/default/two"];
         assert_eq!(watcher.changes, changes);
@@ -46,9 +47,9 @@ async fn only_differences_are_delivered_after_an_outage() {
 
 #[tokio::test(start_paused = true)]
 async fn a_forbidden_kind_is_a_problem_until_access_is_granted() {
-    let fake = filled();
+    let fake = populated_server();
     fake.state().forbidden.insert("services".to_owned());
-    let mut watcher = Watcher::begin(&fake);
+    let mut watcher = Watcher::start(&fake);
     assert!(!watcher.next().await, "the sync is incomplete without Services");
     let message = "services is forbidden: User \"portcullis\" cannot list it";
     let problem =
@@ -58,15 +59,15 @@ async fn a_forbidden_kind_is_a_problem_until_access_is_granted() {
 
     fake.state().forbidden.clear();
     watcher.until(|watcher| watcher.has(&key(Kind::Service, "a"))).await;
-    let over = ReadProblem { subject: ProblemSubject::Kind(Kind::Service), message: None };
-    assert_eq!(watcher.problems.last(), Some(&over));
+    let recovery = ReadProblem { subject: ProblemSubject::Kind(Kind::Service), message: None };
+    assert_eq!(watcher.problems.last(), Some(&recovery));
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_feed_waits_for_an_api_server_that_is_not_up_yet() {
-    let fake = filled();
+    let fake = populated_server();
     fake.set_down(true);
-    let mut watcher = Watcher::begin(&fake);
+    let mut watcher = Watcher::start(&fake);
     assert!(!watcher.next().await);
     assert_eq!(watcher.problems[0].subject, ProblemSubject::Discovery);
     fake.set_down(false);

@@ -1,6 +1,6 @@
 //! Staleness, and the fallback from streaming lists.
 
-use crate::fake::Fake;
+use crate::fake::FakeApiServer;
 use crate::objects::service;
 use crate::watcher::{Watcher, key};
 use portcullis_api::Kind;
@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 #[tokio::test(start_paused = true)]
 async fn any_error_of_a_streaming_list_leads_to_a_paginated_one_at_once() {
     for error in [(500, false), (500, true), (429, false), (504, true)] {
-        let fake = Fake::new();
+        let fake = FakeApiServer::new();
         fake.put(service("a"));
         fake.state().streamed_list_error = Some(error);
         let start = Instant::now();
@@ -28,11 +28,11 @@ async fn any_error_of_a_streaming_list_leads_to_a_paginated_one_at_once() {
 
 #[tokio::test(start_paused = true)]
 async fn staleness_grows_during_an_outage_and_ends_without_any_event() {
-    let fake = Fake::new();
+    let fake = FakeApiServer::new();
     let mut watcher = Watcher::synced(&fake).await;
     let freshness = watcher.feed.freshness();
     let state = || (freshness.staleness().as_secs(), freshness.is_disconnected());
-    watcher.for_a_while(Duration::from_secs(100)).await;
+    watcher.until_quiet_for(Duration::from_secs(100)).await;
     assert_eq!(state(), (0, false));
     fake.set_down(true);
     sleep(Duration::from_secs(39)).await;
@@ -40,7 +40,7 @@ async fn staleness_grows_during_an_outage_and_ends_without_any_event() {
     sleep(Duration::from_secs(1)).await;
     assert_eq!(state(), (40, true));
     fake.set_down(false);
-    watcher.for_a_while(Duration::from_secs(5)).await;
+    watcher.until_quiet_for(Duration::from_secs(5)).await;
     assert_eq!(state(), (0, false));
     assert!(
         watcher
@@ -51,9 +51,9 @@ async fn staleness_grows_during_an_outage_and_ends_without_any_event() {
 
 #[tokio::test(start_paused = true)]
 async fn one_forbidden_kind_is_stale_but_not_a_disconnection() {
-    let fake = Fake::new();
+    let fake = FakeApiServer::new();
     let mut watcher = Watcher::synced(&fake).await;
-    watcher.for_a_while(Duration::from_secs(10)).await;
+    watcher.until_quiet_for(Duration::from_secs(10)).await;
     fake.state().forbidden.insert("services".to_owned());
     fake.set_down(true);
     fake.set_down(false);

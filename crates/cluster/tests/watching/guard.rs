@@ -1,6 +1,6 @@
 //! A malformed object affects only itself.
 
-use crate::fake::Fake;
+use crate::fake::FakeApiServer;
 use crate::objects::{class, gateway, namespace};
 use crate::watcher::{Watcher, key};
 use portcullis_api::Kind;
@@ -8,7 +8,7 @@ use serde_json::json;
 
 #[tokio::test(start_paused = true)]
 async fn a_malformed_object_is_reported_and_the_watch_goes_on() {
-    let fake = Fake::new();
+    let fake = FakeApiServer::new();
     fake.put(namespace("default"));
     fake.put(class());
     let mut malformed = gateway("bad", 80, &[]);
@@ -17,10 +17,10 @@ async fn a_malformed_object_is_reported_and_the_watch_goes_on() {
     let mut watcher = Watcher::synced(&fake).await;
     let (bad, good) = (key(Kind::Gateway, "bad"), key(Kind::Gateway, "good"));
     assert!(watcher.is_rejected(&bad) && !watcher.has(&bad));
-    let refusal = watcher.store.admission_error(&bad).unwrap();
-    assert!(refusal.diagnostics.iter().any(|found| found.path.to_string() == "spec.listeners"));
-    assert_eq!(refusal.written["spec"], malformed["spec"]);
-    assert!(watcher.held.contains_key(&bad), "its status is still ours to write");
+    let error = watcher.store.admission_error(&bad).unwrap();
+    assert!(error.diagnostics.iter().any(|found| found.path.to_string() == "spec.listeners"));
+    assert_eq!(error.written["spec"], malformed["spec"]);
+    assert!(watcher.observed.contains_key(&bad), "its status is still ours to write");
 
     fake.put(gateway("good", 80, &[]));
     watcher.until(|watcher| watcher.has(&good)).await;
@@ -35,12 +35,12 @@ async fn a_malformed_object_is_reported_and_the_watch_goes_on() {
 
     fake.delete(&malformed);
     watcher.until(|watcher| !watcher.is_rejected(&bad)).await;
-    assert!(!watcher.held.contains_key(&bad));
+    assert!(!watcher.observed.contains_key(&bad));
 }
 
 #[tokio::test(start_paused = true)]
-async fn metadata_of_any_form_does_not_end_a_watch() {
-    let fake = Fake::new();
+async fn malformed_metadata_does_not_end_a_watch() {
+    let fake = FakeApiServer::new();
     fake.put(class());
     let mut watcher = Watcher::synced(&fake).await;
     let mut strange = gateway("strange", 80, &[]);
@@ -52,8 +52,8 @@ async fn metadata_of_any_form_does_not_end_a_watch() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_change_of_the_status_alone_is_no_change_to_the_store() {
-    let fake = Fake::new();
+async fn a_status_only_update_does_not_change_the_store() {
+    let fake = FakeApiServer::new();
     fake.put(class());
     fake.put(gateway("web", 80, &[]));
     let mut watcher = Watcher::synced(&fake).await;
@@ -61,9 +61,9 @@ async fn a_change_of_the_status_alone_is_no_change_to_the_store() {
     let mut with_status = gateway("web", 80, &[]);
     with_status["status"] = json!({"conditions": []});
     fake.put(with_status);
-    watcher.until(|watcher| watcher.held[&web].status.is_some()).await;
+    watcher.until(|watcher| watcher.observed[&web].status.is_some()).await;
     assert_eq!(
-        watcher.held[&web].status,
+        watcher.observed[&web].status,
         Some(portcullis_cluster::PackedJson::new(&json!({"conditions": []})))
     );
     assert_eq!(watcher.changes, Vec::<String>::new());

@@ -1,6 +1,6 @@
 //! Kinds are added and removed while a feed runs.
 
-use crate::fake::Fake;
+use crate::fake::FakeApiServer;
 use crate::objects::{class, gateway, route, service};
 use crate::watcher::{Watcher, key};
 use portcullis_api::Kind;
@@ -10,28 +10,28 @@ const GROUP: &str = "gateway.networking.k8s.io";
 
 #[tokio::test(start_paused = true)]
 async fn a_new_kind_is_watched_and_a_removed_kind_loses_its_objects() {
-    let fake = Fake::new();
+    let fake = FakeApiServer::new();
     fake.put(class());
     fake.put(gateway("web", 80, &[]));
     let mut watcher = Watcher::synced(&fake).await;
     let set = json!({"apiVersion": "gateway.networking.k8s.io/v1", "kind": "ListenerSet",
         "metadata": {"name": "more", "namespace": "default"},
         "spec": {"parentRef": {"name": "web"}, "listeners": [{"name": "a", "port": 81, "protocol": "HTTP"}]}});
-    let more = key(Kind::ListenerSet, "more");
+    let set_key = key(Kind::ListenerSet, "more");
 
     fake.serve(GROUP, "listenersets", &["v1"]);
     fake.put(set);
-    watcher.until(|watcher| watcher.has(&more)).await;
+    watcher.until(|watcher| watcher.has(&set_key)).await;
 
     fake.serve(GROUP, "listenersets", &[]);
-    watcher.until(|watcher| !watcher.has(&more)).await;
-    assert!(!watcher.held.contains_key(&more));
+    watcher.until(|watcher| !watcher.has(&set_key)).await;
+    assert!(!watcher.observed.contains_key(&set_key));
     assert!(watcher.has(&key(Kind::Gateway, "web")), "other kinds stay");
 }
 
 #[tokio::test(start_paused = true)]
-async fn another_version_is_read_without_a_gap() {
-    let fake = Fake::new();
+async fn objects_are_kept_when_the_served_api_version_changes() {
+    let fake = FakeApiServer::new();
     fake.serve(GROUP, "httproutes", &["v1beta1"]);
     fake.put(class());
     fake.put(gateway("web", 80, &[]));
@@ -39,10 +39,10 @@ async fn another_version_is_read_without_a_gap() {
     fake.put(route("r", "a"));
     let mut watcher = Watcher::synced(&fake).await;
     let r = key(Kind::HttpRoute, "r");
-    assert_eq!(watcher.held[&r].version, "v1beta1");
+    assert_eq!(watcher.observed[&r].version, "v1beta1");
 
     fake.serve(GROUP, "httproutes", &["v1"]);
-    watcher.until(|watcher| watcher.held[&r].version == "v1").await;
+    watcher.until(|watcher| watcher.observed[&r].version == "v1").await;
     assert!(!watcher.changes.contains(&"-HTTPRoute/default/r".to_owned()), "{:?}", watcher.changes);
 
     fake.put(route("later", "a"));
@@ -51,7 +51,7 @@ async fn another_version_is_read_without_a_gap() {
 
 #[tokio::test(start_paused = true)]
 async fn falls_back_to_paginated_lists() {
-    let fake = Fake::new();
+    let fake = FakeApiServer::new();
     fake.state().has_no_streamed_lists = true;
     fake.put(class());
     fake.put(gateway("web", 80, &[]));

@@ -39,7 +39,7 @@ pub(crate) fn service(name: &str) -> Value {
         "spec": {"ports": [{"port": 80}]}})
 }
 
-/// A slice of a Service with one endpoint.
+/// An EndpointSlice of a Service, with one endpoint.
 pub(crate) fn slice(service: &str) -> Value {
     json!({"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice",
         "metadata": {"name": format!("{service}-1"), "namespace": "default",

@@ -1,6 +1,6 @@
-//! Only referenced Secrets are read and kept.
+//! Only referenced Secrets are read and kept. Their data is base64: `b25l` is "one" and `dHdv` is "two".
 
-use crate::fake::Fake;
+use crate::fake::FakeApiServer;
 use crate::objects::{class, gateway, secret};
 use crate::watcher::{Watcher, key};
 use portcullis_api::{Kind, Object, ObjectKey};
@@ -13,13 +13,13 @@ fn content(watcher: &Watcher, key: &ObjectKey) -> Option<Vec<u8>> {
     }
 }
 
-fn reads_of_secrets(fake: &Fake) -> Vec<String> {
+fn reads_of_secrets(fake: &FakeApiServer) -> Vec<String> {
     fake.state().requests.iter().filter(|path| path.contains("/secrets/")).cloned().collect()
 }
 
 #[tokio::test(start_paused = true)]
 async fn only_referenced_secrets_are_read() {
-    let fake = Fake::new();
+    let fake = FakeApiServer::new();
     fake.put(class());
     for name in ["a", "b", "unrelated"] {
         fake.put(secret(name, "b25l"));
@@ -42,7 +42,7 @@ async fn only_referenced_secrets_are_read() {
     fake.put(gateway("web", 443, &["b"]));
     watcher.changes.clear();
     watcher.until(|watcher| watcher.has(&b)).await;
-    watcher.for_a_while(Duration::from_secs(1)).await;
+    watcher.until_quiet_for(Duration::from_secs(1)).await;
     assert_eq!(watcher.changes, ["Secret/default/b", "Gateway/default/web"]);
     fake.delete(&gateway("other", 444, &[]));
     watcher.until(|watcher| !watcher.has(&a)).await;
@@ -50,8 +50,8 @@ async fn only_referenced_secrets_are_read() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_secret_created_later_is_read_then() {
-    let fake = Fake::new();
+async fn a_referenced_secret_is_read_when_it_is_created() {
+    let fake = FakeApiServer::new();
     fake.put(class());
     fake.put(gateway("web", 443, &["late"]));
     let mut watcher = Watcher::synced(&fake).await;
@@ -67,19 +67,19 @@ async fn a_secret_created_later_is_read_then() {
 
 #[tokio::test(start_paused = true)]
 async fn a_secret_created_during_its_read_is_read_again() {
-    let fake = Fake::new();
+    let fake = FakeApiServer::new();
     fake.put(class());
     let mut watcher = Watcher::synced(&fake).await;
     fake.state().slow.insert("/api/v1/namespaces/default/secrets/late".to_owned());
     fake.put(gateway("web", 443, &["late"]));
-    watcher.for_a_while(Duration::from_millis(100)).await;
+    watcher.until_quiet_for(Duration::from_millis(100)).await;
     fake.put(secret("late", "b25l"));
     watcher.until(|watcher| watcher.has(&key(Kind::Secret, "late"))).await;
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lost_watch_misses_no_change_of_a_secret() {
-    let fake = Fake::new();
+async fn secret_changes_during_a_watch_outage_are_delivered() {
+    let fake = FakeApiServer::new();
     fake.put(class());
     fake.put(secret("a", "b25l"));
     fake.put(secret("b", "b25l"));

@@ -1,6 +1,6 @@
 //! [`Watcher`]: a feed and the store that it fills.
 
-use crate::fake::Fake;
+use crate::fake::FakeApiServer;
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_cluster::{Batch, Feed, ObservedObject, ReadProblem};
 use portcullis_store::{Change, ReportKey, Store};
@@ -14,7 +14,8 @@ const TIMEOUT: Duration = Duration::from_secs(300);
 pub(crate) struct Watcher {
     pub(crate) feed: Feed,
     pub(crate) store: Store,
-    pub(crate) held: BTreeMap<ObjectKey, ObservedObject>,
+    /// The live state of the objects whose status we write.
+    pub(crate) observed: BTreeMap<ObjectKey, ObservedObject>,
     pub(crate) problems: Vec<ReadProblem>,
     /// The keys of all changes, in order. Removals are prefixed with a minus.
     pub(crate) changes: Vec<String>,
@@ -22,15 +23,15 @@ pub(crate) struct Watcher {
 
 impl Watcher {
     /// Starts the feed without waiting.
-    pub(crate) fn begin(fake: &Fake) -> Self {
+    pub(crate) fn start(fake: &FakeApiServer) -> Self {
         let feed = Feed::start(fake.client());
-        let (store, held) = (Store::new(), BTreeMap::new());
-        Self { feed, store, held, problems: Vec::new(), changes: Vec::new() }
+        let (store, observed) = (Store::new(), BTreeMap::new());
+        Self { feed, store, observed, problems: Vec::new(), changes: Vec::new() }
     }
 
     /// Starts the feed and waits for the initial sync.
-    pub(crate) async fn synced(fake: &Fake) -> Self {
-        let mut watcher = Self::begin(fake);
+    pub(crate) async fn synced(fake: &FakeApiServer) -> Self {
+        let mut watcher = Self::start(fake);
         while !watcher.next().await {}
         watcher.changes.clear();
         watcher
@@ -39,7 +40,7 @@ impl Watcher {
     /// Applies the next batch. Returns whether the feed is synced.
     pub(crate) async fn next(&mut self) -> bool {
         let batch = tokio::time::timeout(TIMEOUT, self.feed.next()).await.expect("a batch");
-        self.take(batch)
+        self.apply_batch(batch)
     }
 
     /// Applies batches until the condition holds.
@@ -50,13 +51,13 @@ impl Watcher {
     }
 
     /// Applies batches until none arrives for this much virtual time.
-    pub(crate) async fn for_a_while(&mut self, time: Duration) {
+    pub(crate) async fn until_quiet_for(&mut self, time: Duration) {
         while let Ok(batch) = tokio::time::timeout(time, self.feed.next()).await {
-            self.take(batch);
+            self.apply_batch(batch);
         }
     }
 
-    fn take(&mut self, batch: Batch) -> bool {
+    fn apply_batch(&mut self, batch: Batch) -> bool {
         for change in &batch.changes {
             self.changes.push(match change {
                 Change::Put(object) => object.key().to_string(),
@@ -68,8 +69,8 @@ impl Watcher {
         self.store.apply(batch.changes);
         for seen in batch.seen {
             match seen.held {
-                Some(held) => self.held.insert(seen.key, held),
-                None => self.held.remove(&seen.key),
+                Some(observed) => self.observed.insert(seen.key, observed),
+                None => self.observed.remove(&seen.key),
             };
         }
         self.problems.extend(batch.problems);

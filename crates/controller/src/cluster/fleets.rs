@@ -44,7 +44,7 @@ pub(super) struct Fleets {
     server: Server,
     translation: FleetEngine,
     state: Arc<Mutex<State>>,
-    /// Notified when the next absence deadline may have moved earlier.
+    /// Notified when the next deadline for reporting a fleet as having no proxy may have moved earlier.
     deadline_changed: Arc<Notify>,
 }
 
@@ -142,6 +142,7 @@ impl Fleets {
     /// Records the observed status of a fleet's Kubernetes objects. Returns the reports that changed.
     pub(super) fn observe(&self, status: &FleetStatus) -> Vec<Change> {
         let mut state = self.state();
+        // `awaits` is the reason why the fleet has no ready pod, if it has none.
         let reports =
             state.acks.observe(&identity::name(&status.fleet), status.awaits.as_ref(), Instant::now());
         self.deadline_changed.notify_one();
@@ -149,7 +150,7 @@ impl Fleets {
     }
 
     /// Records where the pods of all fleets run, and updates the proxies of the fleets in which that changed.
-    fn locate(&self, pods: BTreeMap<ObjectKey, PodLocations>) {
+    fn set_pod_locations(&self, pods: BTreeMap<ObjectKey, PodLocations>) {
         if self.translation.has_fixed_locality() {
             return;
         }
@@ -191,7 +192,7 @@ async fn serve(server: Server, listener: TcpListener, mut tls_state: TlsReceiver
         pending::<()>().await; // keep the last certificates
     };
     tokio::select! {
-        served = server.serve_tls(listener, tls, server_tls::authorizer()) => if let Err(error) = served {
+        result = server.serve_tls(listener, tls, server_tls::authorizer()) => if let Err(error) = result {
             tracing::error!("{error}");
         },
         () = follow => {}
@@ -203,15 +204,15 @@ impl DataPlane for Fleets {
         let mut state = self.state();
         let now = Instant::now();
         let mut changes = Vec::new();
-        let gone: Vec<Origin> =
+        let removed: Vec<Origin> =
             state.fleets.keys().filter(|fleet| !model.fleets.contains_key(*fleet)).cloned().collect();
-        for fleet in gone {
-            let Some(served) = state.fleets.remove(&fleet) else { continue };
+        for fleet in removed {
+            let Some(published) = state.fleets.remove(&fleet) else { continue };
             // Its proxies keep their configuration until they are terminated.
-            self.server.withdraw(&Audience::Cluster(Arc::clone(&served.name)));
-            changes.extend(state.acks.withdraw(&served.name));
-            changes.extend(state.nacks.publish(Some(&served.name), None));
-            changes.extend(state.nacks.set_over_limit(&served.name, Vec::new()));
+            self.server.withdraw(&Audience::Cluster(Arc::clone(&published.name)));
+            changes.extend(state.acks.withdraw(&published.name));
+            changes.extend(state.nacks.publish(Some(&published.name), None));
+            changes.extend(state.nacks.set_over_limit(&published.name, Vec::new()));
         }
         for (fleet, ports) in model.fleets.iter() {
             if self.set_model(&mut state, fleet, ports, model) {
@@ -227,9 +228,9 @@ impl Fleets {
     /// Records a fleet's inputs. Returns whether they changed.
     fn set_model(&self, state: &mut State, fleet: &Origin, ports: &Arc<Ports>, model: &Arc<Model>) -> bool {
         let Some(owner) = object_key(fleet) else { return false };
-        let served = state.fleets.entry(fleet.clone());
+        let published = state.fleets.entry(fleet.clone());
         let mut is_new = false;
-        let served = served.or_insert_with(|| {
+        let published = published.or_insert_with(|| {
             is_new = true;
             PublishedFleet {
                 name: identity::name(&owner).into(),
@@ -239,27 +240,27 @@ impl Fleets {
                 model: Arc::clone(model),
             }
         });
-        let same = served.ports == *ports
-            && Arc::ptr_eq(&served.model.clusters, &model.clusters)
-            && Arc::ptr_eq(&served.model.endpoints, &model.endpoints);
+        let same = published.ports == *ports
+            && Arc::ptr_eq(&published.model.clusters, &model.clusters)
+            && Arc::ptr_eq(&published.model.endpoints, &model.endpoints);
         if !same {
-            (served.ports, served.model) = (Arc::clone(ports), Arc::clone(model));
+            (published.ports, published.model) = (Arc::clone(ports), Arc::clone(model));
         }
         is_new || !same
     }
 
     /// Publishes a fleet's snapshot, with a variant for each pod that prefers other endpoints.
     fn publish(&self, state: &mut State, fleet: &Origin, now: Instant) -> Vec<Change> {
-        let (Some(served), Some(owner)) = (state.fleets.get_mut(fleet), object_key(fleet)) else {
+        let (Some(published), Some(owner)) = (state.fleets.get_mut(fleet), object_key(fleet)) else {
             return Vec::new();
         };
-        let Some(model) = served.model.of_fleet(fleet).map(Arc::new) else { return Vec::new() };
-        let over_limit = served.translator.over_limit(&model);
-        let snapshot = Arc::new(served.translator.update(&model));
+        let Some(model) = published.model.of_fleet(fleet).map(Arc::new) else { return Vec::new() };
+        let over_limit = published.translator.over_limit(&model);
+        let snapshot = Arc::new(published.translator.update(&model));
         let no_pods = PodLocations::new();
         let pods = state.pods.get(&owner).unwrap_or(&no_pods);
-        let variants = served.local_snapshots.update(&served.translator, (&model, &snapshot), pods);
-        let name = Arc::clone(&served.name);
+        let variants = published.local_snapshots.update(&published.translator, (&model, &snapshot), pods);
+        let name = Arc::clone(&published.name);
         let audience = Audience::Cluster(Arc::clone(&name));
         let generation = self.server.publish_with_variants(audience, Arc::clone(&snapshot), variants);
         let mut changes = state.nacks.publish(Some(&name), Some(&snapshot));
@@ -297,7 +298,7 @@ async fn process_events(
 ) {
     let locked = || state.lock().unwrap_or_else(PoisonError::into_inner);
     loop {
-        let next = locked().acks.next();
+        let next = locked().acks.next_deadline();
         tokio::select! {
             event = events.recv() => match event {
                 Some(event) => locked().handle_event(&event),

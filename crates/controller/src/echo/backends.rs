@@ -42,7 +42,7 @@ impl Drop for EchoServer {
 
 impl EchoBackends {
     /// The servers will listen on this address. If its port is not 0, they use consecutive ports from there.
-    pub(crate) fn on(address: SocketAddr) -> Self {
+    pub(crate) fn new(address: SocketAddr) -> Self {
         Self { address, servers: BTreeMap::new() }
     }
 

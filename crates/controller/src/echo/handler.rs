@@ -56,7 +56,7 @@ enum Values {
 
 impl Handler for EchoHandler {
     async fn handle(&self, request: Request) -> Response {
-        let query = EchoQuery::of(request.head.uri.query().unwrap_or_default());
+        let query = EchoQuery::parse(request.head.uri.query().unwrap_or_default());
         if !query.delay.is_zero() {
             tokio::time::sleep(query.delay).await;
         }

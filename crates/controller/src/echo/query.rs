@@ -16,7 +16,7 @@ pub(super) struct EchoQuery {
 
 impl EchoQuery {
     /// Parses a query string, ignoring unknown parameters and invalid values.
-    pub(super) fn of(text: &str) -> Self {
+    pub(super) fn parse(text: &str) -> Self {
         let mut query = Self { delay: Duration::ZERO, status: 200 };
         for (name, value) in text.split('&').filter_map(|pair| pair.split_once('=')) {
             match name {
@@ -45,13 +45,13 @@ mod tests {
     #[test]
     fn the_query_sets_delay_and_status() {
         let plain = EchoQuery { delay: Duration::ZERO, status: 200 };
-        assert_eq!(EchoQuery::of(""), plain);
-        assert_eq!(EchoQuery::of("x=1&delay=oops&status=42"), plain);
+        assert_eq!(EchoQuery::parse(""), plain);
+        assert_eq!(EchoQuery::parse("x=1&delay=oops&status=42"), plain);
         assert_eq!(
-            EchoQuery::of("delay=1500ms&status=503"),
+            EchoQuery::parse("delay=1500ms&status=503"),
             EchoQuery { delay: Duration::from_millis(1500), status: 503 }
         );
-        assert_eq!(EchoQuery::of("delay=10h").delay, MAX_DELAY);
-        assert_eq!(EchoQuery::of("status=100").status, 200);
+        assert_eq!(EchoQuery::parse("delay=10h").delay, MAX_DELAY);
+        assert_eq!(EchoQuery::parse("status=100").status, 200);
     }
 }

@@ -23,7 +23,7 @@ pub const QUEUE_BYTES: usize = 16 << 20;
 /// The destination of a log that cannot be relayed.
 const DEV_NULL: &str = "/dev/null";
 
-/// The relays of one Envoy. None is stopped earlier, because Envoy never closes a log.
+/// The relays of one Envoy. They all run until it exits, because Envoy never closes a log.
 #[derive(Default)]
 pub(crate) struct LogRelays {
     by_path: HashMap<Arc<str>, Relay>,
@@ -44,16 +44,19 @@ struct Relay {
 impl LogRelays {
     /// The model with every access log that could block redirected to a relay.
     pub(crate) fn model(&mut self, model: &Arc<Model>) -> Arc<Model> {
-        let all = || model.ports.values().flat_map(|port| &port.listeners);
-        let mut before = std::mem::take(&mut self.listeners);
-        for listener in all().filter(|listener| !listener.access_logs.is_empty()) {
+        let all_listeners = || model.ports.values().flat_map(|port| &port.listeners);
+        let mut previous = std::mem::take(&mut self.listeners);
+        for listener in all_listeners().filter(|listener| !listener.access_logs.is_empty()) {
             if !self.listeners.contains_key(&listener.id) {
-                let cached = before.remove(&listener.id).filter(|(cached, _)| Arc::ptr_eq(cached, listener));
+                let cached =
+                    previous.remove(&listener.id).filter(|(cached, _)| Arc::ptr_eq(cached, listener));
                 let pair = cached.unwrap_or_else(|| (Arc::clone(listener), self.listener(listener)));
                 self.listeners.insert(listener.id.clone(), pair);
             }
         }
-        if self.by_path.is_empty() && self.listeners.values().all(|(one, other)| Arc::ptr_eq(one, other)) {
+        if self.by_path.is_empty()
+            && self.listeners.values().all(|(original, relayed)| Arc::ptr_eq(original, relayed))
+        {
             return Arc::clone(model);
         }
         let replaced = |listener: &Arc<Listener>| {

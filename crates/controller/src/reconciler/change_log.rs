@@ -91,11 +91,10 @@ fn count_line(counts: &mut BTreeMap<String, usize>, category: &str) -> bool {
 }
 
 fn format_conditions(transitions: &[Transition], include: impl Fn(&Transition) -> bool) -> Option<String> {
-    let format_conditions = transitions.iter().filter(|transition| include(transition));
-    let format_conditions = format_conditions
+    let included = transitions.iter().filter(|transition| include(transition));
+    let formatted = included
         .map(|transition| format!("{}={}/{}", transition.condition, transition.status, transition.reason));
-    Some(format_conditions.collect::<Vec<_>>().join(" "))
-        .filter(|format_conditions| !format_conditions.is_empty())
+    Some(formatted.collect::<Vec<_>>().join(" ")).filter(|text| !text.is_empty())
 }
 
 fn is_recovery(transition: &Transition) -> bool {

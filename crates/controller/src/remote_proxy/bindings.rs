@@ -40,7 +40,7 @@ impl Bindings {
     }
 
     /// Forgets the results of addresses that are not in `model`.
-    pub(super) fn keep(&self, model: &Model) {
+    pub(super) fn retain_ports_of(&self, model: &Model) {
         self.results.send_modify(|results| results.retain(|address, _| model.ports.contains_key(address)));
     }
 

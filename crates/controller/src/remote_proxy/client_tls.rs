@@ -101,18 +101,18 @@ mod tests {
     #[test]
     fn only_a_controller_certificate_from_our_ca_is_trusted() {
         let now = SystemTime::now();
-        let (ours, other) =
+        let (our_ca, other_ca) =
             (CertificateAuthority::new(now).unwrap(), CertificateAuthority::new(now).unwrap());
         let algorithms = aws_lc_rs::default_provider().signature_verification_algorithms;
-        let credentials = ours.for_fleet("edge/web", None, now).unwrap();
+        let credentials = our_ca.for_fleet("edge/web", None, now).unwrap();
         let verifier = ControllerVerifier { roots: mtls::roots(&credentials).unwrap(), algorithms };
-        let verdict = |shown: &IssuedCertificate| {
-            let leaf = CertificateDer::from_pem_slice(shown.chain.as_bytes()).unwrap();
+        let verdict = |presented: &IssuedCertificate| {
+            let leaf = CertificateDer::from_pem_slice(presented.chain.as_bytes()).unwrap();
             let name = ServerName::try_from("anywhere.test").unwrap();
             verifier.verify_server_cert(&leaf, &[], &name, &[], UnixTime::now()).map(drop)
         };
-        assert_eq!(verdict(&ours.for_controller(None, now).unwrap()), Ok(()));
-        assert!(verdict(&other.for_controller(None, now).unwrap()).is_err());
+        assert_eq!(verdict(&our_ca.for_controller(None, now).unwrap()), Ok(()));
+        assert!(verdict(&other_ca.for_controller(None, now).unwrap()).is_err());
         assert!(verdict(&credentials).is_err());
     }
 }

@@ -24,12 +24,12 @@ const FINAL_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) struct StateFile {
     file: PathBuf,
     fleet: Arc<str>,
-    newest: watch::Sender<Option<ResourceCache>>,
+    sender: watch::Sender<Option<ResourceCache>>,
     write_task: JoinHandle<()>,
 }
 
-/// Sets the content of the file.
-pub(super) type Writer = watch::Sender<Option<ResourceCache>>;
+/// A handle through which the configuration to save is sent.
+pub(super) type StateFileWriter = watch::Sender<Option<ResourceCache>>;
 
 impl StateFile {
     /// Spawns the task that writes the latest configuration.
@@ -41,9 +41,9 @@ impl StateFile {
                 .hint("set --state-dir to a writable directory")
         })?;
         let (file, fleet) = (directory.join(FILE), Arc::from(fleet));
-        let (newest, latest) = watch::channel(None);
+        let (sender, latest) = watch::channel(None);
         let write_task = tokio::spawn(write_all(file.clone(), Arc::clone(&fleet), latest));
-        Ok(StateFile { file, fleet, newest, write_task })
+        Ok(StateFile { file, fleet, sender, write_task })
     }
 
     /// The saved configuration, if the file is intact and belongs to this fleet.
@@ -67,13 +67,13 @@ impl StateFile {
     }
 
     /// A handle that sets the content of the file.
-    pub(super) fn writer(&self) -> Writer {
-        self.newest.clone()
+    pub(super) fn writer(&self) -> StateFileWriter {
+        self.sender.clone()
     }
 
     /// Waits for the final write. All writers must have been dropped.
     pub(super) async fn end(self) {
-        drop(self.newest);
+        drop(self.sender);
         if timeout(FINAL_WRITE_TIMEOUT, self.write_task).await.is_err() {
             tracing::warn!("timed out saving the last configuration");
         }
@@ -82,18 +82,18 @@ impl StateFile {
 
 /// Writes the latest configuration until all senders are dropped.
 async fn write_all(file: PathBuf, fleet: Arc<str>, mut latest: watch::Receiver<Option<ResourceCache>>) {
-    let mut failing = None;
+    let mut last_error = None;
     while latest.changed().await.is_ok() {
         let Some(cache) = latest.borrow_and_update().clone() else { continue };
         let (to, fleet) = (file.clone(), Arc::clone(&fleet));
         let written = tokio::task::spawn_blocking(move || write(&to, &cache.to_file(&fleet))).await;
         let problem = written.unwrap_or_else(|error| Err(io::Error::other(error))).err();
         let problem = problem.map(|error| error.to_string());
-        if let Some(error) = problem.as_ref().filter(|error| failing.as_ref() != Some(*error)) {
+        if let Some(error) = problem.as_ref().filter(|error| last_error.as_ref() != Some(*error)) {
             let file = file.display();
             tracing::warn!(%file, "cannot save the configuration, so a restart will need a controller: {error}");
         }
-        failing = problem;
+        last_error = problem;
         tokio::select! {
             () = sleep(WRITE_INTERVAL) => {}
             () = closed(&latest) => {}
@@ -141,9 +141,9 @@ mod tests {
         state_file.end().await;
         let file = directory.path().join("state").join(FILE);
         assert_eq!(std::fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
-        let again = StateFile::open(&directory.path().join("state"), "site/web").unwrap();
-        assert_eq!(again.read(), Some(cache));
-        let of_another = StateFile::open(&directory.path().join("state"), "site/other").unwrap();
-        assert_eq!(of_another.read(), None);
+        let reopened = StateFile::open(&directory.path().join("state"), "site/web").unwrap();
+        assert_eq!(reopened.read(), Some(cache));
+        let other_fleet = StateFile::open(&directory.path().join("state"), "site/other").unwrap();
+        assert_eq!(other_fleet.read(), None);
     }
 }

@@ -1,9 +1,9 @@
-//! Applies xDS updates to the proxy.
+//! Applies xDS updates to a native proxy. A port that cannot be bound is NACKed like an invalid resource.
 
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use portcullis_ads::names::{address_of, listener as name_of};
+use portcullis_ads::names::{address_of, listener as port_name};
 use portcullis_ads::{
     ReceivedResource, RejectedResource, ResourceCache, ResourceType, Update, UpdateHandler, Versions,
 };
@@ -12,23 +12,26 @@ use portcullis_proxy::ProxyHandle;
 use portcullis_wire::ModelAssembler;
 
 use super::bindings::{self, Bindings};
-use super::state_file::Writer;
+use super::state_file::StateFileWriter;
 
 /// Assembles received resources into a model and serves it.
-pub(super) struct Updates {
+pub(super) struct UpdateApplier {
     assembler: ModelAssembler,
+    /// The accepted resources in their encoded form, for the state file and for reconnecting.
     cache: ResourceCache,
-    served: Option<Arc<Model>>,
+    /// The model that the proxy is serving.
+    current_model: Option<Arc<Model>>,
     proxy: Arc<ProxyHandle>,
+    /// The bind result of each port.
     bindings: Bindings,
-    state_file: Writer,
+    state_file: StateFileWriter,
 }
 
-impl Updates {
+impl UpdateApplier {
     /// Starts with no resources.
-    pub(super) fn new(proxy: Arc<ProxyHandle>, bindings: Bindings, state_file: Writer) -> Self {
+    pub(super) fn new(proxy: Arc<ProxyHandle>, bindings: Bindings, state_file: StateFileWriter) -> Self {
         let (assembler, cache) = (ModelAssembler::new(), ResourceCache::default());
-        Self { assembler, cache, served: None, proxy, bindings, state_file }
+        Self { assembler, cache, current_model: None, proxy, bindings, state_file }
     }
 
     /// Loads a saved configuration. Resources that cannot be decoded, for example from another release, are
@@ -36,12 +39,13 @@ impl Updates {
     pub(super) fn restore(&mut self, cache: &ResourceCache) {
         for kind in ResourceType::NATIVE {
             let changed: Vec<ReceivedResource> = cache.of(kind).collect();
-            for RejectedResource { name, why } in self.put(kind, changed, &[]) {
+            for RejectedResource { name, why } in self.apply_changes(kind, changed, &[]) {
                 tracing::warn!(?kind, name, "skipping part of the saved configuration: {why}");
             }
         }
-        self.serve();
-        match self.assembler.awaits() {
+        self.serve_latest_model();
+        let missing_resource = self.assembler.awaits();
+        match missing_resource {
             None => tracing::info!("serving the saved configuration until a controller sends updates"),
             Some(missing) => {
                 tracing::warn!("the saved configuration is incomplete: it lacks {missing}");
@@ -50,7 +54,7 @@ impl Updates {
     }
 
     /// Applies the changes to one resource type. Returns the resources that were rejected.
-    fn put(
+    fn apply_changes(
         &mut self,
         kind: ResourceType,
         changed: Vec<ReceivedResource>,
@@ -67,33 +71,34 @@ impl Updates {
     }
 
     /// Serves the latest complete model, and saves its resources.
-    fn serve(&mut self) {
+    fn serve_latest_model(&mut self) {
         let Some(model) = self.assembler.model() else { return };
-        if self.served.as_ref().is_some_and(|served| Arc::ptr_eq(served, &model)) {
+        if self.current_model.as_ref().is_some_and(|current_model| Arc::ptr_eq(current_model, &model)) {
             return;
         }
-        self.bindings.keep(&model);
+        self.bindings.retain_ports_of(&model);
         self.proxy.apply(&model);
-        self.served = Some(model);
-        if self.assembler.awaits().is_none() {
+        self.current_model = Some(model);
+        let is_complete = self.assembler.awaits().is_none();
+        if is_complete {
             self.state_file.send_replace(Some(self.cache.clone()));
         }
     }
 
     /// Forgets ports that cannot be bound, so that the controller sends them again.
-    fn forget_ports(&mut self, ports: &[String]) {
+    fn remove_ports(&mut self, ports: &[String]) {
         if !ports.is_empty() {
-            self.put(ResourceType::NativePort, Vec::new(), ports);
-            self.serve();
+            self.apply_changes(ResourceType::NativePort, Vec::new(), ports);
+            self.serve_latest_model();
         }
     }
 
     /// The bind errors of those `ports` that are in the current model.
-    async fn unbound(&self, ports: &[String]) -> Vec<RejectedResource> {
+    async fn bind_failures(&self, ports: &[String]) -> Vec<RejectedResource> {
         let mut rejected = Vec::new();
         for name in ports {
             let is_served = |address: &BindAddress| {
-                self.served.as_ref().is_some_and(|model| model.ports.contains_key(address))
+                self.current_model.as_ref().is_some_and(|model| model.ports.contains_key(address))
             };
             let Some(address) = address_of(name).filter(is_served) else { continue };
             if let Some(failure) = self.bindings.failure(address).await {
@@ -107,36 +112,39 @@ impl Updates {
     }
 }
 
-impl UpdateHandler for Updates {
+impl UpdateHandler for UpdateApplier {
+    /// The versions of the resources that we have, sent as `initial_resource_versions` when a stream opens.
     fn held(&mut self) -> Versions {
-        // These ports came from the state file, before a controller was connected.
-        let unbound: Vec<String> =
-            self.bindings.failed().iter().map(|address| name_of(address).to_string()).collect();
-        self.forget_ports(&unbound);
+        // Ports restored from the state file may have failed to bind, with no controller to NACK them to. Leaving
+        // them out makes the controller send them again.
+        let failed_ports: Vec<String> =
+            self.bindings.failed().iter().map(|address| port_name(address).to_string()).collect();
+        self.remove_ports(&failed_ports);
         self.cache.versions()
     }
 
+    /// Applies one xDS response. Returns the resources to NACK.
     async fn take(&mut self, update: Update) -> Vec<RejectedResource> {
         let Update { kind, changed, removed, bytes } = update;
-        let resources = changed.len() + removed.len();
+        let resource_count = changed.len() + removed.len();
         let names: Vec<String> = changed.iter().map(|resource| resource.name.clone()).collect();
-        let mut rejected = self.put(kind, changed, &removed);
-        self.serve();
+        let mut rejected = self.apply_changes(kind, changed, &removed);
+        self.serve_latest_model();
         if kind == ResourceType::NativePort {
             let rejected_names: HashSet<&str> =
                 rejected.iter().map(|rejected| rejected.name.as_str()).collect();
             let accepted: Vec<String> =
                 names.into_iter().filter(|name| !rejected_names.contains(name.as_str())).collect();
-            let unbound = self.unbound(&accepted).await;
-            let ports: Vec<String> = unbound.iter().map(|rejected| rejected.name.clone()).collect();
-            self.forget_ports(&ports);
-            rejected.extend(unbound);
+            let bind_failures = self.bind_failures(&accepted).await;
+            let ports: Vec<String> = bind_failures.iter().map(|rejected| rejected.name.clone()).collect();
+            self.remove_ports(&ports);
+            rejected.extend(bind_failures);
         }
         for RejectedResource { name, why } in &rejected {
             tracing::warn!(?kind, name, "rejected a resource and kept its previous version: {why}");
         }
-        let count = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
-        self.proxy.count_xds_message(count(bytes), count(resources), count(rejected.len()));
+        let to_u64 = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
+        self.proxy.count_xds_message(to_u64(bytes), to_u64(resource_count), to_u64(rejected.len()));
         rejected
     }
 }

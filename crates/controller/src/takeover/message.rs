@@ -11,9 +11,9 @@ use super::descriptors;
 /// The largest payload, in bytes: several times what a thousand workers on a hundred ports need.
 const MAX_PAYLOAD_BYTES: u32 = 64 << 20;
 
-pub(super) async fn send(stream: &mut UnixStream, text: &[u8], sockets: &[OwnedFd]) -> io::Result<()> {
+pub(super) async fn send(stream: &mut UnixStream, payload: &[u8], sockets: &[OwnedFd]) -> io::Result<()> {
     descriptors::send(stream, sockets).await?;
-    write(stream, text).await
+    write(stream, payload).await
 }
 
 /// Receives what [`send`] sends.
@@ -22,10 +22,10 @@ pub(super) async fn receive(stream: &mut UnixStream) -> io::Result<(Vec<u8>, Vec
     Ok((read(stream).await?, sockets))
 }
 
-pub(super) async fn write(stream: &mut UnixStream, text: &[u8]) -> io::Result<()> {
-    let length = u32::try_from(text.len()).map_err(io::Error::other)?;
+pub(super) async fn write(stream: &mut UnixStream, payload: &[u8]) -> io::Result<()> {
+    let length = u32::try_from(payload.len()).map_err(io::Error::other)?;
     stream.write_u32(length).await?;
-    stream.write_all(text).await
+    stream.write_all(payload).await
 }
 
 /// Reads what [`write()`] writes.
@@ -34,10 +34,10 @@ pub(super) async fn read(stream: &mut UnixStream) -> io::Result<Vec<u8>> {
     if length > MAX_PAYLOAD_BYTES {
         return Err(io::ErrorKind::InvalidData.into());
     }
-    let mut text = Vec::new();
-    let read = stream.take(length.into()).read_to_end(&mut text).await?;
+    let mut payload = Vec::new();
+    let read = stream.take(length.into()).read_to_end(&mut payload).await?;
     if read == usize::try_from(length).unwrap_or(usize::MAX) {
-        Ok(text)
+        Ok(payload)
     } else {
         Err(io::ErrorKind::UnexpectedEof.into())
     }

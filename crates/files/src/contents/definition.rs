@@ -48,9 +48,12 @@ impl Definition {
             is_substitute,
             source: source.clone(),
         };
-        let own =
+        let under_own_key =
             key.map(|key| definition(key, admission_error.clone().filter(|_| substitute.is_none()), false));
-        own.into_iter().chain(substitute.map(|key| definition(key, admission_error, true))).collect()
+        under_own_key
+            .into_iter()
+            .chain(substitute.map(|key| definition(key, admission_error, true)))
+            .collect()
     }
 
     /// Marks a policy as coming from a file that is unusable for these reasons.

@@ -46,12 +46,14 @@ pub(super) fn invisible_name(object: &Node, diagnostics: &[Diagnostic]) -> Optio
         Some(Diagnostic::new(&INVISIBLE_CHARACTER, path.clone(), message))
     };
     // Admission stops at a missing `apiVersion` or `kind`, without naming the misspelt key.
-    let at_top = || {
+    let in_top_level_key = || {
         let Content::Mapping(entries) = &object.content else { return None };
         diagnostics.iter().find(|diagnostic| diagnostic.is_error())?;
         entries.iter().find_map(|entry| in_key(&FieldPath::of(&entry.key)))
     };
-    in_type.or_else(|| diagnostics.iter().find_map(|diagnostic| in_key(&diagnostic.path))).or_else(at_top)
+    in_type
+        .or_else(|| diagnostics.iter().find_map(|diagnostic| in_key(&diagnostic.path)))
+        .or_else(in_top_level_key)
 }
 
 /// Extends a syntax error with any copy-and-paste debris in the preceding lines: an invisible character or a code

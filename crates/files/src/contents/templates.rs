@@ -72,13 +72,16 @@ pub(super) fn replace_errors(file: &Path, object: &Node, diagnostics: &mut Vec<D
         first = first.take().or(cause);
         is_kept
     });
-    let in_targets = || {
+    let unrendered_target = || {
         let spec = object.get("spec")?;
         let mut written = TARGETS.into_iter().filter_map(|field| Some((field, spec.get(field)?)));
         written.find_map(|(field, node)| unrendered(file, node, &FieldPath::of("spec").field(field), 3))
     };
-    let is_ours = object.get("apiVersion").and_then(Node::as_str).is_some_and(super::mentions_gateway_api);
-    let Some(cause) = first.or_else(|| is_ours.then(in_targets).flatten()) else { return false };
+    let is_gateway_api =
+        object.get("apiVersion").and_then(Node::as_str).is_some_and(super::mentions_gateway_api);
+    let Some(cause) = first.or_else(|| is_gateway_api.then(unrendered_target).flatten()) else {
+        return false;
+    };
     diagnostics.insert(0, cause);
     true
 }

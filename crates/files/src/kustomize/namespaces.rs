@@ -26,12 +26,12 @@ pub(crate) struct FolderNamespaces {
 }
 
 impl FolderNamespaces {
-    pub(crate) fn below(roots: &[PathBuf]) -> Self {
+    pub(crate) fn new(roots: &[PathBuf]) -> Self {
         Self { roots: roots.to_vec(), known: HashMap::new() }
     }
 
     /// The `namespace` of the nearest kustomization beside or above a file that has one.
-    pub(crate) fn of(&mut self, file: &Path) -> Option<Arc<str>> {
+    pub(crate) fn for_file(&mut self, file: &Path) -> Option<Arc<str>> {
         let Self { roots, known } = self;
         let mut folders =
             file.ancestors().skip(1).take_while(|folder| roots.iter().any(|root| folder.starts_with(root)));

@@ -15,10 +15,10 @@ pub(crate) struct PathEntry {
     pub(crate) name: OsString,
 }
 
-/// The hops of an absolute path, up to and including the first that does not exist.
+/// The directory entries that resolving an absolute path visits, up to and including the first that does not exist.
 ///
-/// For the kubelet's `/conf/a.yaml -> ..data/a.yaml` with `..data -> ..2026`, these are the hops of `/conf`, then
-/// `a.yaml`, `..data` and `..2026` in `/conf`, and `a.yaml` in `/conf/..2026`.
+/// For the kubelet's `/conf/a.yaml -> ..data/a.yaml` with `..data -> ..2026`, these are the entries for `/conf`,
+/// then `a.yaml`, `..data` and `..2026` in `/conf`, and `a.yaml` in `/conf/..2026`.
 pub(crate) fn resolve(path: &Path, watch: Watch<'_>) -> Vec<PathEntry> {
     let mut path_entries = Vec::new();
     let mut canonical = PathBuf::from("/");

@@ -1,4 +1,4 @@
-//! Maps an event's path to the paths of ours that it affects.
+//! Maps an event's canonical path to the paths in the [`Tree`] that it affects.
 
 use crate::tree::{Tree, is_hidden};
 use std::collections::{HashMap, HashSet};
@@ -7,25 +7,25 @@ use std::path::{Path, PathBuf};
 /// Keyed by canonical path, as in events. Rebuilt when directories or symlinks change.
 #[derive(Debug, Default)]
 pub(super) struct WatchIndex {
-    /// Our paths to each directory.
+    /// The tree's paths that resolve to each directory.
     folders: HashMap<PathBuf, Vec<PathBuf>>,
     /// The roots and symlinks whose resolution depends on each path.
     path_entries: HashMap<PathBuf, Vec<PathBuf>>,
 }
 
 impl WatchIndex {
-    pub(super) fn of(tree: &Tree) -> Self {
+    pub(super) fn new(tree: &Tree) -> Self {
         let mut index = Self::default();
         for (folder, canonical) in &tree.folders {
             index.folders.entry(canonical.clone()).or_default().push(folder.clone());
         }
-        for (owner, path_entries) in &tree.links {
+        for (link, path_entries) in &tree.links {
             for path_entry in path_entries {
                 index
                     .path_entries
                     .entry(path_entry.folder.join(&path_entry.name))
                     .or_default()
-                    .push(owner.clone());
+                    .push(link.clone());
             }
         }
         index
@@ -58,6 +58,6 @@ impl WatchIndex {
             .path_entries
             .iter()
             .filter(|(path_entry, _)| path_entry.parent().is_some_and(|parent| parent.starts_with(path)));
-        folders.chain(path_entries).flat_map(|(_, owners)| owners).cloned().collect()
+        folders.chain(path_entries).flat_map(|(_, tree_paths)| tree_paths).cloned().collect()
     }
 }

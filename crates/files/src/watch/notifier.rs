@@ -26,7 +26,7 @@ impl Notifier {
     }
 
     /// Creates a notifier that sends events to the reloader.
-    pub(super) fn to(messages: Sender<Message>) -> Self {
+    pub(super) fn sending_to(messages: Sender<Message>) -> Self {
         if ALWAYS_POLL {
             return Self::new(None);
         }

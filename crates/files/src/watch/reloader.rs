@@ -70,8 +70,8 @@ impl Reloader {
         updates: mpsc::Sender<Update>,
     ) -> (LoadResult, Self) {
         let mut reader = Reader::start(paths, &mut |folder| notifier.ensure_watched(folder));
-        let mut loaded = LoadResult::of(&mut reader);
-        let watch_index = WatchIndex::of(&reader.tree);
+        let mut loaded = LoadResult::from_reader(&mut reader);
+        let watch_index = WatchIndex::new(&reader.tree);
         let mut reloader = Self {
             reader,
             notifier,
@@ -134,13 +134,13 @@ impl Reloader {
         self.track_rename(&event);
         for path in &event.paths {
             if effect == Effect::Removed && self.notifier.is_watched(path) {
-                for owner in self.watch_index.within(path) {
-                    self.schedule_scan(owner, ScanCause::Changed);
+                for tree_path in self.watch_index.within(path) {
+                    self.schedule_scan(tree_path, ScanCause::Changed);
                 }
                 self.notifier.forget(path);
             }
-            for owner in self.watch_index.affected(path) {
-                self.apply_effect(owner, effect);
+            for tree_path in self.watch_index.affected(path) {
+                self.apply_effect(tree_path, effect);
             }
         }
     }
@@ -238,7 +238,7 @@ impl Reloader {
         let now = Instant::now();
         self.busy.extend(still_being_written.into_iter().map(|path| (path, now)));
         if structure_changed {
-            self.watch_index = WatchIndex::of(&self.reader.tree);
+            self.watch_index = WatchIndex::new(&self.reader.tree);
             self.notifier.retain(&self.watch_index.watched());
         }
         self.send_update()
@@ -304,7 +304,7 @@ mod tests {
             Ok(Event::new(kind).add_path(path.to_owned()).set_tracker(7))
         };
         let wait = |reloader: &Reloader| {
-            let batch = reloader.batch.as_ref().expect("there is something to look at");
+            let batch = reloader.batch.as_ref().expect("a batch is pending");
             reloader.batch_end().expect("it ends").saturating_duration_since(batch.first)
         };
         reloader.handle_event(half(RenameMode::From, &old));

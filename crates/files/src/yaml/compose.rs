@@ -58,7 +58,10 @@ fn options() -> Options {
 struct FatalError(ParseError);
 
 fn syntax_error(error: &ScanError, start: Location) -> FatalError {
-    FatalError(ParseError::new(location(error.marker()).from(start), format!("not YAML: {}", error.info())))
+    FatalError(ParseError::new(
+        location(error.marker()).offset_by(start),
+        format!("not YAML: {}", error.info()),
+    ))
 }
 
 fn location(mark: &Marker) -> Location {
@@ -131,7 +134,7 @@ impl<'b> Composer<'b> {
 
     /// Handles an event. Returns the root once it is complete.
     fn event(&mut self, event: Event<'_>, span: Span) -> Result<Option<Node>, FatalError> {
-        let location = location(&span.start).from(self.start);
+        let location = location(&span.start).offset_by(self.start);
         match event {
             Event::Scalar(text, style, anchor, tag) => {
                 let plain = style == ScalarStyle::Plain;
@@ -255,7 +258,7 @@ impl<'b> Composer<'b> {
         }
         if open.size.nodes > MAX_DOCUMENT_NODES {
             let message = format!("a document with more than {} nodes", with_separators(MAX_DOCUMENT_NODES));
-            return Err(FatalError(ParseError::of(&TOO_LARGE, open.location, message)));
+            return Err(FatalError(ParseError::with_rule(&TOO_LARGE, open.location, message)));
         }
         match &mut open.items {
             Items::Sequence(items) => items.push(node),

@@ -41,7 +41,7 @@ impl Location {
     }
 
     /// Converts a location within a text that starts at `start` into one within the file.
-    pub(super) fn from(self, start: Self) -> Self {
+    pub(super) fn offset_by(self, start: Self) -> Self {
         let column = if self.line == 1 { start.column + self.column - 1 } else { self.column };
         Self { line: start.line + self.line - 1, column }
     }

@@ -50,19 +50,19 @@ pub(super) fn entries(pairs: Vec<Pair>, parse_errors: &mut Vec<ParseError>) -> V
 
 /// The number of entries that the merge keys among these pairs copy.
 pub(super) fn merged_entries(pairs: &[Pair]) -> usize {
-    let of_mapping = |node: &Node| match &node.content {
+    let entry_count = |node: &Node| match &node.content {
         Content::Mapping(entries) => entries.len(),
         Content::Sequence(_) | Content::Scalar(_) => 0,
     };
-    let of_pair = |pair: &Pair| match &pair.value.content {
-        Content::Sequence(items) => items.iter().map(of_mapping).sum(),
-        Content::Mapping(_) | Content::Scalar(_) => of_mapping(&pair.value),
+    let merged_count = |pair: &Pair| match &pair.value.content {
+        Content::Sequence(items) => items.iter().map(entry_count).sum(),
+        Content::Mapping(_) | Content::Scalar(_) => entry_count(&pair.value),
     };
-    pairs.iter().filter(|pair| pair.key.merge).map(of_pair).sum()
+    pairs.iter().filter(|pair| pair.key.merge).map(merged_count).sum()
 }
 
 /// The hint for files that were concatenated without a separator.
-const NEXT_DOCUMENT: &str = "remove one of them, or write --- before it if another object begins here";
+const SEPARATOR_HINT: &str = "remove one of them, or write --- before it if another object begins here";
 
 #[derive(Default)]
 struct Mapping {
@@ -78,7 +78,7 @@ impl Mapping {
             Slot::Occupied(mut slot) => {
                 if let (_, Some(first)) = slot.get() {
                     let message = format!("the key {:?} is already set at {first}", entry.key);
-                    let hint = (&*entry.key == "apiVersion").then(|| NEXT_DOCUMENT.to_owned());
+                    let hint = (&*entry.key == "apiVersion").then(|| SEPARATOR_HINT.to_owned());
                     parse_errors.push(ParseError { hint, ..ParseError::new(location, message) });
                     return;
                 }
@@ -99,11 +99,11 @@ impl Mapping {
                 for item in items.iter().rev() {
                     match &item.content {
                         Content::Mapping(entries) => self.insert_merged(entries), // the earlier mapping wins
-                        _ => parse_errors.push(ParseError::new(item.location, NO_MAPPING)),
+                        _ => parse_errors.push(ParseError::new(item.location, INVALID_MERGE_VALUE)),
                     }
                 }
             }
-            Content::Scalar(_) => parse_errors.push(ParseError::new(value.location, NO_MAPPING)),
+            Content::Scalar(_) => parse_errors.push(ParseError::new(value.location, INVALID_MERGE_VALUE)),
         }
     }
 
@@ -120,7 +120,7 @@ impl Mapping {
     }
 }
 
-const NO_MAPPING: &str = "the merge key << takes a mapping, or a list of mappings";
+const INVALID_MERGE_VALUE: &str = "the merge key << takes a mapping, or a list of mappings";
 
 fn replace(entries: &mut [Entry], at: usize, entry: Entry) {
     if let Some(old) = entries.get_mut(at) {
@@ -131,7 +131,7 @@ fn replace(entries: &mut [Entry], at: usize, entry: Entry) {
 /// A key as a JSON string, even if YAML resolves it to a boolean (`on:` is `true`) or a number.
 fn text(node: &Node) -> Result<Rc<str>, (String, Option<&'static str>)> {
     let Content::Scalar(Scalar { text, value }) = &node.content else {
-        return Err(("a key must be a scalar".into(), Some(TEMPLATE)));
+        return Err(("a key must be a scalar".into(), Some(TEMPLATE_HINT)));
     };
     match value {
         Resolved::Text => Ok(text.clone()),
@@ -147,7 +147,7 @@ fn text(node: &Node) -> Result<Rc<str>, (String, Option<&'static str>)> {
 }
 
 /// `{{ .Values.name }}` is, to YAML, a mapping whose key is a mapping.
-const TEMPLATE: &str = "if the file is a template, render it first; if the braces are text, quote them";
+const TEMPLATE_HINT: &str = "if the file is a template, render it first; if the braces are text, quote them";
 
 /// As Go's `FormatFloat(value, 'g', -1, 32)`: shortest digits that give the same 32-bit float.
 fn short_float(value: f64) -> String {

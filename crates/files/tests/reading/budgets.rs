@@ -1,14 +1,14 @@
 //! Small but expensive inputs are rejected at a stated limit, and large legitimate ones are read.
 
-use crate::folder::{Folder, Watched, diagnostic_lines, diagnostics_of, map};
+use crate::folder::{Folder, Watched, config_map_yaml, diagnostic_lines, diagnostics_of};
 use portcullis_files::limits::{MAX_DIAGNOSTICS_PER_RULE, MAX_FOLDERS, MAX_OBJECT_NODES};
 use portcullis_files::{load, read};
 use std::path::Path;
 
 const ROUTE: &str = "apiVersion: gateway.networking.k8s.io/v1\nkind: HTTPRoute\n";
 
-fn documents(count: usize, one: impl Fn(usize) -> String) -> String {
-    (0..count).map(one).collect::<Vec<_>>().join("---\n")
+fn documents(count: usize, document: impl Fn(usize) -> String) -> String {
+    (0..count).map(document).collect::<Vec<_>>().join("---\n")
 }
 
 fn config_map(index: usize, rest: &str) -> String {
@@ -24,13 +24,13 @@ fn repeated(anchor: &str, node: &str, count: usize) -> String {
 fn rejection(text: &str) -> String {
     let loaded = read(Path::new("a.yaml"), text.as_bytes());
     assert_eq!(loaded.objects, []);
-    let last = loaded.diagnostics.iter().rfind(|found| found.rule.code.starts_with("PC01"));
+    let last = loaded.diagnostics.iter().rfind(|diagnostic| diagnostic.rule.code.starts_with("PC01"));
     let last = last.expect("it is rejected");
     assert!(last.is_error() && loaded.diagnostics.len() <= 3 * (MAX_DIAGNOSTICS_PER_RULE + 1));
     format!("{} {}", last.rule.code, last.message)
 }
 
-fn past_alias_nodes(text: &str) -> String {
+fn alias_budget_error(text: &str) -> String {
     let limit = portcullis_api::diagnostic::with_separators(400_000 + text.len() / 4);
     format!("PC0104 aliases and merge keys add more than {limit} nodes to this file")
 }
@@ -39,19 +39,19 @@ fn past_alias_nodes(text: &str) -> String {
 fn the_alias_node_budget_is_per_file_not_per_document() {
     let nested =
         ["a", "b", "c", "d", "e"].iter().fold("x".to_owned(), |inner, name| repeated(name, &inner, 12));
-    let one = |index| config_map(index, &format!("x: {nested}"));
-    assert_eq!(read(Path::new("a.yaml"), one(0).as_bytes()).objects.len(), 2);
-    let text = documents(1_000, one);
-    assert_eq!(rejection(&text), past_alias_nodes(&text));
+    let document = |index| config_map(index, &format!("x: {nested}"));
+    assert_eq!(read(Path::new("a.yaml"), document(0).as_bytes()).objects.len(), 2);
+    let text = documents(1_000, document);
+    assert_eq!(rejection(&text), alias_budget_error(&text));
 }
 
 #[test]
 fn the_alias_text_budget_is_per_file_too() {
     let aliases: String = (0..100).map(|key| format!("  k{key}: *a\n")).collect();
-    let one = |index| config_map(index, &format!("data:\n  a: &a {}\n{aliases}", "x".repeat(20_000)));
-    assert_eq!(read(Path::new("a.yaml"), documents(4, one).as_bytes()).objects.len(), 5);
+    let document = |index| config_map(index, &format!("data:\n  a: &a {}\n{aliases}", "x".repeat(20_000)));
+    assert_eq!(read(Path::new("a.yaml"), documents(4, document).as_bytes()).objects.len(), 5);
     assert_eq!(
-        rejection(&documents(40, one)),
+        rejection(&documents(40, document)),
         "PC0104 aliases and merge keys add more than 9,231,114 bytes to this file"
     );
 }
@@ -60,23 +60,24 @@ fn the_alias_text_budget_is_per_file_too() {
 fn nested_merge_keys_are_charged_without_any_alias() {
     let keys: String = (0..10_000).map(|key| format!("k{key}: 1,")).collect();
     let text = format!("{}{{{keys}}}{}", "{<<: ".repeat(90), "}".repeat(90));
-    assert_eq!(rejection(&text), past_alias_nodes(&text));
+    assert_eq!(rejection(&text), alias_budget_error(&text));
 }
 
 #[test]
 fn an_aliased_empty_mapping_is_charged_for_its_defaults() {
     let text = |aliases| repeated("a", &format!("[{}]", "{},".repeat(1_000)), aliases);
     assert_eq!(read(Path::new("a.yaml"), text(51).as_bytes()).diagnostics[0].rule.code, "PC0112");
-    assert_eq!(rejection(&text(52)), past_alias_nodes(&text(52)));
+    assert_eq!(rejection(&text(52)), alias_budget_error(&text(52)));
 }
 
 #[test]
 fn errors_that_aliases_multiply_are_counted() {
     let headers = format!("{{headers: {}}}", repeated("h", "{bad: 1}", 16));
     let rules = repeated("r", &format!("{{matches: {}}}", repeated("m", &headers, 64)), 16);
-    let one = |index| format!("{ROUTE}metadata: {{name: r{index}}}\nspec: {{rules: {rules}}}\n");
-    let loaded = read(Path::new("a.yaml"), one(0).as_bytes());
-    let counts = loaded.diagnostics.iter().filter(|found| found.omitted > 0).map(ToString::to_string);
+    let document = |index| format!("{ROUTE}metadata: {{name: r{index}}}\nspec: {{rules: {rules}}}\n");
+    let loaded = read(Path::new("a.yaml"), document(0).as_bytes());
+    let counts =
+        loaded.diagnostics.iter().filter(|diagnostic| diagnostic.omitted > 0).map(ToString::to_string);
     let expected = [
         "warning[PC0204] HTTPRoute/default/r0: and 16,284 more: an unknown field",
         "error[PC0205] HTTPRoute/default/r0: and 32,668 more: a required field is missing",
@@ -85,21 +86,21 @@ fn errors_that_aliases_multiply_are_counted() {
         (counts.collect::<Vec<_>>(), loaded.diagnostics.len()),
         (expected.map(String::from).to_vec(), 202)
     );
-    let text = documents(100, one);
-    assert_eq!(rejection(&text), past_alias_nodes(&text));
+    let text = documents(100, document);
+    assert_eq!(rejection(&text), alias_budget_error(&text));
 }
 
 #[test]
 fn the_diagnostics_of_a_file_are_capped_and_no_rejected_object_passes() {
-    let one = |index| format!("{ROUTE}metadata: {{name: r{index}}}\nspec: {{hostnames: [A]}}\n");
-    let loaded = read(Path::new("a.yaml"), documents(4_200, one).as_bytes());
+    let document = |index| format!("{ROUTE}metadata: {{name: r{index}}}\nspec: {{hostnames: [A]}}\n");
+    let loaded = read(Path::new("a.yaml"), documents(4_200, document).as_bytes());
     assert_eq!((loaded.objects.len(), loaded.diagnostics.len()), (0, MAX_DIAGNOSTICS_PER_RULE + 1));
     assert_eq!(
         loaded.diagnostics[200].to_string(),
         "error[PC0208]: and 4,000 more: a string with an invalid format"
     );
 
-    let duplicates = diagnostics_of("a.yaml", documents(1_001, |_| map("a", "1")).as_bytes());
+    let duplicates = diagnostics_of("a.yaml", documents(1_001, |_| config_map_yaml("a", "1")).as_bytes());
     assert_eq!(duplicates[200..], ["1006:1 PC0106 and 800 more: an object that is defined twice"]);
     let faults = diagnostics_of("a.yaml", "a: 1\n".repeat(1_001).as_bytes());
     assert_eq!(faults[200..], ["202:1 PC0104 and 800 more: invalid YAML"]);
@@ -107,9 +108,9 @@ fn the_diagnostics_of_a_file_are_capped_and_no_rejected_object_passes() {
 
 #[test]
 fn rejected_objects_share_a_budget() {
-    let one = |index| config_map(index, &format!("data: [{}]", "1,".repeat(80_000)));
+    let document = |index| config_map(index, &format!("data: [{}]", "1,".repeat(80_000)));
     let expected = "PC0109 the rejected objects up to here have more than 200,000 nodes; reading stops";
-    assert_eq!(rejection(&documents(4, one)), expected);
+    assert_eq!(rejection(&documents(4, document)), expected);
 }
 
 #[test]
@@ -138,7 +139,7 @@ fn a_list_may_have_more_nodes_than_an_object_and_a_large_file_more_aliases() {
 
 /// Directories 0 to 30, each with two symlinks to the next: a billion paths to the last.
 fn diamond() -> Folder {
-    let folder = Folder::with(&[("30/a.yaml", &map("a", "1")), ("30/broken.yaml", "kind: [")]);
+    let folder = Folder::with(&[("30/a.yaml", &config_map_yaml("a", "1")), ("30/broken.yaml", "kind: [")]);
     for level in 0..30 {
         std::fs::create_dir(folder.path(&level.to_string())).expect("it can be made");
         for name in ["a", "b"] {
@@ -172,7 +173,7 @@ async fn another_link_takes_over_when_the_one_that_was_followed_goes() {
         "{:?}",
         watched.diagnostic_lines()
     );
-    watched.folder.replace("30/a.yaml", &map("a", "2"));
+    watched.folder.replace("30/a.yaml", &config_map_yaml("a", "2"));
     watched.until(&["a=2"]).await;
     watched.folder.remove("7/b");
     watched.until(&[]).await;
@@ -182,8 +183,8 @@ async fn another_link_takes_over_when_the_one_that_was_followed_goes() {
 fn skipped_entries_are_reported() {
     let (deepest, deeper) = ("d/".repeat(MAX_FOLDERS - 1), "d/".repeat(MAX_FOLDERS));
     let folder = Folder::with(&[
-        (&format!("{deepest}a.yaml"), &map("a", "1")),
-        (&format!("{deeper}b.yaml"), &map("b", "1")),
+        (&format!("{deepest}a.yaml"), &config_map_yaml("a", "1")),
+        (&format!("{deeper}b.yaml"), &config_map_yaml("b", "1")),
         ("route.yaml.j2", "{{ x }}"),
     ]);
     folder.link("unmounted", "policies");

@@ -1,6 +1,6 @@
 //! Encodings and stray characters from editors, shells and web pages.
 
-use crate::folder::{Folder, diagnostics_of, map};
+use crate::folder::{Folder, config_map_yaml, diagnostics_of};
 use portcullis_files::{load, read};
 use std::path::Path;
 
@@ -10,7 +10,7 @@ fn utf16(text: &str, bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
 
 #[test]
 fn utf16_byte_order_marks_and_crlf_change_nothing() {
-    let (a, b) = (map("a", "é😀"), map("b", "2") + "immutable: true\n");
+    let (a, b) = (config_map_yaml("a", "é😀"), config_map_yaml("b", "2") + "immutable: true\n");
     let expected = read(Path::new("a.yaml"), format!("{a}---\n{b}").as_bytes()).objects;
     assert_eq!(expected.len(), 3);
     let texts = [
@@ -58,7 +58,8 @@ fn decoding_errors_name_their_cause() {
 
 #[test]
 fn extensions_are_read_in_either_case() {
-    let folder = Folder::with(&[("A.YAML", &map("a", "1")), ("b.Yml", &map("b", "1"))]);
+    let folder =
+        Folder::with(&[("A.YAML", &config_map_yaml("a", "1")), ("b.Yml", &config_map_yaml("b", "1"))]);
     let loaded = load(&[folder.0.path().to_owned()]);
     assert_eq!((loaded.diagnostics, loaded.objects.len()), (vec![], 3));
 }
@@ -88,12 +89,12 @@ fn an_invisible_character_is_named_and_rejects_its_object() {
         assert!(matches!(&diagnostic_lines[..], [only] if only.ends_with(expected)), "{diagnostic_lines:?}");
         assert_eq!(read(Path::new("a.yaml"), text.as_bytes()).objects, []);
     }
-    let as_text = map("a", "1").replace('1', "1\u{a0}km").replacen("1\u{a0}km", "1", 1);
+    let as_text = config_map_yaml("a", "1").replace('1', "1\u{a0}km").replacen("1\u{a0}km", "1", 1);
     assert_eq!(diagnostics_of("a.yaml", format!("# a\u{a0}comment\n{as_text}").as_bytes()), [""; 0]);
 }
 
 #[test]
 fn a_markdown_code_fence_is_named() {
-    let loaded = read(Path::new("a.yaml"), format!("```yaml\n{}```\n", map("a", "1")).as_bytes());
+    let loaded = read(Path::new("a.yaml"), format!("```yaml\n{}```\n", config_map_yaml("a", "1")).as_bytes());
     assert_eq!(loaded.diagnostics[0].hint(), "remove the lines with ```: they are Markdown's code fence");
 }

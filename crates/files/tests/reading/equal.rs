@@ -1,6 +1,6 @@
 //! However files change, watching them converges on the result of a fresh load.
 
-use crate::folder::{Folder, Watched, map};
+use crate::folder::{Folder, Watched, config_map_yaml};
 use portcullis_files::load;
 use proptest::prelude::*;
 use std::fs;
@@ -23,22 +23,24 @@ fn edit() -> impl Strategy<Value = Edit> {
     let text = || {
         let objects = prop::collection::vec((prop::sample::select(vec!["p", "q", "r"]), 0..9_u8), 1..3);
         objects.prop_map(|objects| {
-            let texts: Vec<_> = objects.iter().map(|(name, value)| map(name, &value.to_string())).collect();
+            let texts: Vec<_> =
+                objects.iter().map(|(name, value)| config_map_yaml(name, &value.to_string())).collect();
             texts.join("---\n")
         })
     };
-    let place = || prop_oneof![file(), folder().prop_map(|folder| folder.trim_end_matches('/').to_owned())];
+    let any_path =
+        || prop_oneof![file(), folder().prop_map(|folder| folder.trim_end_matches('/').to_owned())];
     prop_oneof![
         4 => (file(), text()).prop_map(|(file, text)| Edit::Write(file, text)),
         4 => (file(), text()).prop_map(|(file, text)| Edit::Replace(file, text)),
-        4 => (place(), place()).prop_map(|(from, to)| Edit::Rename(from, to)),
-        2 => place().prop_map(Edit::Remove),
-        4 => (place(), file()).prop_map(|(target, link)| Edit::Link(target, link)),
+        4 => (any_path(), any_path()).prop_map(|(from, to)| Edit::Rename(from, to)),
+        2 => any_path().prop_map(Edit::Remove),
+        4 => (any_path(), file()).prop_map(|(target, link)| Edit::Link(target, link)),
     ]
 }
 
 /// Applies a change as far as possible.
-fn make(root: &Path, edit: &Edit) -> std::io::Result<()> {
+fn apply_edit(root: &Path, edit: &Edit) -> std::io::Result<()> {
     let inside = |name: &str| if name.is_empty() { None } else { Some(root.join(name)) };
     match edit {
         Edit::Write(file, text) | Edit::Replace(file, text) => {
@@ -47,9 +49,9 @@ fn make(root: &Path, edit: &Edit) -> std::io::Result<()> {
             if matches!(edit, Edit::Write(..)) {
                 return fs::write(path, text);
             }
-            let beside = path.with_extension("tmp");
-            fs::write(&beside, text)?;
-            fs::rename(beside, path)
+            let temporary = path.with_extension("tmp");
+            fs::write(&temporary, text)?;
+            fs::rename(temporary, path)
         }
         Edit::Rename(from, to) => match (inside(from), inside(to)) {
             (Some(from), Some(to)) => fs::rename(from, to),
@@ -63,9 +65,9 @@ fn make(root: &Path, edit: &Edit) -> std::io::Result<()> {
         Edit::Link(target, link) => {
             let path = root.join(link);
             fs::create_dir_all(path.parent().unwrap_or(root))?;
-            let beside = path.with_extension("tmp");
-            std::os::unix::fs::symlink(root.join(target), &beside)?;
-            fs::rename(beside, path)
+            let temporary = path.with_extension("tmp");
+            std::os::unix::fs::symlink(root.join(target), &temporary)?;
+            fs::rename(temporary, path)
         }
     }
 }
@@ -90,14 +92,14 @@ proptest! {
     #[test]
     fn watching_equals_a_fresh_load(batches in prop::collection::vec(prop::collection::vec(edit(), 1..6), 1..6)) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
-        let mut watched = Watched::new(Folder::with(&[("a.yaml", &map("p", "0")), ("d/b.yaml", &map("q", "0"))]));
+        let mut watched = Watched::new(Folder::with(&[("a.yaml", &config_map_yaml("p", "0")), ("d/b.yaml", &config_map_yaml("q", "0"))]));
         for batch in batches {
             for edit in &batch {
                 // An edit that fails (a directory is in the way) is skipped.
-                let _ = make(watched.folder.0.path(), edit);
+                let _ = apply_edit(watched.folder.0.path(), edit);
             }
             let expected = fresh_load(&watched.folder);
-            if expected.1.iter().any(|diagnostic_lines| diagnostic_lines.contains("PC0101")) {
+            if expected.1.iter().any(|line| line.contains("PC0101")) {
                 return Ok(()); // a dangling symlink keeps its last good contents, which a fresh load cannot know
             }
             runtime.block_on(async {

@@ -37,9 +37,9 @@ impl Folder {
 
     /// Replaces a file atomically, by renaming a temporary one.
     pub(crate) fn replace(&self, name: &str, text: &str) {
-        let beside = format!("{name}.tmp");
-        self.write(&beside, text);
-        self.rename(&beside, name);
+        let temporary = format!("{name}.tmp");
+        self.write(&temporary, text);
+        self.rename(&temporary, name);
     }
 
     pub(crate) fn rename(&self, from: &str, to: &str) {
@@ -56,7 +56,7 @@ impl Folder {
 }
 
 /// A ConfigMap with one value, `v`.
-pub(crate) fn map(name: &str, value: &str) -> String {
+pub(crate) fn config_map_yaml(name: &str, value: &str) -> String {
     format!("apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: {name}}}\ndata: {{v: {value:?}}}\n")
 }
 
@@ -74,7 +74,7 @@ pub(crate) fn diagnostic_lines(folder: &Folder, diagnostics: &[Diagnostic]) -> V
 pub(crate) fn diagnostics_of(name: &str, bytes: &[u8]) -> Vec<String> {
     let diagnostic_lines =
         portcullis_files::read(Path::new(name), bytes).diagnostics.into_iter().map(|diagnostic| {
-            let position = diagnostic.position.expect("it has a place");
+            let position = diagnostic.position.expect("it has a position");
             format!("{}:{} {} {}", position.line, position.column, diagnostic.rule.code, diagnostic.message)
         });
     diagnostic_lines.collect()
@@ -134,16 +134,16 @@ impl Watched {
         self.diagnostics = update.diagnostics;
     }
 
-    /// Applies updates until the ConfigMaps are these, calling `passing` with each intermediate state.
-    pub(crate) async fn until_passing(&mut self, maps: &[&str], mut passing: impl FnMut(&Self)) {
+    /// Applies updates until the ConfigMaps are these, calling `check_state` with each intermediate state.
+    pub(crate) async fn until_checking(&mut self, maps: &[&str], mut check_state: impl FnMut(&Self)) {
         while self.maps() != maps {
-            passing(self);
+            check_state(self);
             self.update().await;
         }
     }
 
     /// Applies updates until the ConfigMaps are these.
     pub(crate) async fn until(&mut self, maps: &[&str]) {
-        self.until_passing(maps, |_| {}).await;
+        self.until_checking(maps, |_| {}).await;
     }
 }

@@ -69,7 +69,7 @@ proptest! {
         let loaded = read(Path::new("hostile.yaml"), &bytes);
         let lines = bytes.iter().filter(|byte| matches!(byte, b'\n' | b'\r')).count() + 1;
         for diagnostic in &loaded.diagnostics {
-            let Some(position) = &diagnostic.position else { panic!("{diagnostic} has no place") };
+            let Some(position) = &diagnostic.position else { panic!("{diagnostic} has no position") };
             prop_assert!(position.line >= 1 && position.line as usize <= lines + 1, "{} at {}", diagnostic, position);
             prop_assert!(position.column >= 1, "{} at {}", diagnostic, position);
         }

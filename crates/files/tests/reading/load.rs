@@ -1,6 +1,6 @@
 //! Loading files once: the objects and the diagnostics.
 
-use crate::folder::{Folder, diagnostic_lines, map};
+use crate::folder::{Folder, config_map_yaml, diagnostic_lines};
 use portcullis_api::{FieldPath, Severity};
 use portcullis_files::{LoadResult, load};
 use portcullis_store::{Kind, Object, ObjectKey};
@@ -36,10 +36,10 @@ spec:
 #[test]
 fn directories_are_read_recursively_and_filtered_by_extension() {
     let folder = Folder::with(&[
-        ("a.yaml", &map("a", "1")),
-        ("b.yml", &map("b", "1")),
+        ("a.yaml", &config_map_yaml("a", "1")),
+        ("b.yml", &config_map_yaml("b", "1")),
         ("c.json", r#"{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "c"}}"#),
-        ("deep/er/d.yaml", &map("d", "1")),
+        ("deep/er/d.yaml", &config_map_yaml("d", "1")),
         // none of these is read
         (".hidden.yaml", "]["),
         (".git/e.yaml", "]["),
@@ -60,14 +60,14 @@ fn directories_are_read_recursively_and_filtered_by_extension() {
 
 #[test]
 fn an_explicitly_given_file_is_read_whatever_its_name() {
-    let folder = Folder::with(&[(".odd", &map("a", "1"))]);
+    let folder = Folder::with(&[(".odd", &config_map_yaml("a", "1"))]);
     let loaded = load(&[folder.path(".odd")]);
     assert_eq!(keys(&loaded), ["ConfigMap/default/a", "Namespace/default"]);
 }
 
 #[test]
 fn a_config_map_as_kubelet_mounts_it_is_read_once() {
-    let folder = Folder::with(&[("..2026_01/a.yaml", &map("a", "1"))]);
+    let folder = Folder::with(&[("..2026_01/a.yaml", &config_map_yaml("a", "1"))]);
     folder.link("..2026_01", "..data");
     folder.link("..data/a.yaml", "a.yaml");
     let loaded = loaded(&folder);
@@ -77,7 +77,7 @@ fn a_config_map_as_kubelet_mounts_it_is_read_once() {
 
 #[test]
 fn symlink_loops_terminate_and_one_file_by_two_names_is_no_duplicate() {
-    let folder = Folder::with(&[("sub/a.yaml", &map("a", "1"))]);
+    let folder = Folder::with(&[("sub/a.yaml", &config_map_yaml("a", "1"))]);
     folder.link("..", "sub/up");
     folder.link("sub", "again");
     std::fs::hard_link(folder.path("sub/a.yaml"), folder.path("b.yaml")).expect("links work here");
@@ -88,7 +88,7 @@ fn symlink_loops_terminate_and_one_file_by_two_names_is_no_duplicate() {
 
 #[test]
 fn nested_roots_are_read_once() {
-    let folder = Folder::with(&[("sub/a.yaml", &map("a", "1"))]);
+    let folder = Folder::with(&[("sub/a.yaml", &config_map_yaml("a", "1"))]);
     let loaded = load(&[folder.path("sub"), folder.path("sub/a.yaml"), folder.0.path().to_owned()]);
     assert_eq!(diagnostic_lines(&folder, &loaded.diagnostics), [""; 0]);
     assert_eq!(keys(&loaded), ["ConfigMap/default/a", "Namespace/default"]);
@@ -123,7 +123,7 @@ items:
 #[test]
 fn files_get_what_an_api_server_would_add() {
     let folder = Folder::with(&[
-        ("a.yaml", &map("a", "1")),
+        ("a.yaml", &config_map_yaml("a", "1")),
         ("g.yaml", GATEWAY),
         ("ns.yaml", "{apiVersion: v1, kind: Namespace, metadata: {name: edge, labels: {tier: front}}}"),
     ]);
@@ -145,7 +145,7 @@ fn a_diagnostic_has_the_position_of_its_field() {
         + &GATEWAY.replace("  name: web\n", "");
     let folder = Folder::with(&[("g.yaml", &text)]);
     let loaded = loaded(&folder);
-    let places: Vec<_> = loaded
+    let positions: Vec<_> = loaded
         .diagnostics
         .iter()
         .map(|d| (d.position.as_ref().map(|p| (p.line, p.column)), d.path.to_string()))
@@ -155,7 +155,7 @@ fn a_diagnostic_has_the_position_of_its_field() {
         ((11, 14), "spec.listeners[0].hostnam"),
         ((16, 1), "metadata.name"), // absent, so the position of metadata
     ];
-    assert_eq!(places, expected.map(|(place, path)| (Some(place), path.to_owned())));
+    assert_eq!(positions, expected.map(|(line_and_column, path)| (Some(line_and_column), path.to_owned())));
 }
 
 #[test]
@@ -174,9 +174,9 @@ fn any_field_of_an_object_can_be_located() {
         (spec.field("listeners").index(0).field("hostname"), (9, 5)),
         (spec.field("listeners").index(7).field("port"), (8, 3)),
     ];
-    for (path, place) in cases {
+    for (path, line_and_column) in cases {
         let position = loaded.sources.locate(&key, &path).expect("the object is known");
-        assert_eq!((position.line, position.column), place, "{path}");
+        assert_eq!((position.line, position.column), line_and_column, "{path}");
     }
     assert_eq!(loaded.sources.locate(&ObjectKey::new(Kind::Gateway, "edge", "other"), &spec), None);
 }
@@ -192,14 +192,14 @@ fn an_entry_of_a_secret_is_found_in_data_and_in_string_data() {
     };
     let folder = Folder::with(&[("a.yaml", &secret("data")), ("b.yaml", &secret("stringData"))]);
     let loaded = loaded(&folder);
-    let places: Vec<_> = loaded
+    let positions: Vec<_> = loaded
         .diagnostics
         .iter()
         .map(|d| format!("{} {}", d.position.as_ref().expect("a place"), d.path))
-        .filter(|diagnostic_lines| diagnostic_lines.contains("data[tls.key]"))
-        .map(|diagnostic_lines| diagnostic_lines.replace(&format!("{}/", folder.0.path().display()), ""))
+        .filter(|line| line.contains("data[tls.key]"))
+        .map(|line| line.replace(&format!("{}/", folder.0.path().display()), ""))
         .collect();
-    assert_eq!(places, ["a.yaml:5:1 data[tls.key]", "b.yaml:5:1 data[tls.key]"]);
+    assert_eq!(positions, ["a.yaml:5:1 data[tls.key]", "b.yaml:5:1 data[tls.key]"]);
 }
 
 #[test]
@@ -237,8 +237,8 @@ fn all_errors_are_reported_at_once() {
         ("a.yaml", "a: [1\n"),
         ("b.yaml", "kind: ConfigMap\nkind: Secret\n---\napiVers\n"),
         ("c.yaml", "apiVersion: v1\n---\n- {apiVersion: v1, kind: A}\n"),
-        ("d.yaml", &map("same", "1")),
-        ("e.yaml", &format!("# first line\n{}", map("same", "2"))),
+        ("d.yaml", &config_map_yaml("same", "1")),
+        ("e.yaml", &format!("# first line\n{}", config_map_yaml("same", "2"))),
     ]);
     std::fs::write(folder.path("f.yaml"), b"a: b\nc: \xff\n").expect("the file can be written");
     let loaded = loaded(&folder);
@@ -265,7 +265,8 @@ fn all_errors_are_reported_at_once() {
 /// `cat *.yaml` makes one document of files that do not begin with a separator.
 #[test]
 fn concatenated_files_get_a_hint_about_the_separator() {
-    let folder = Folder::with(&[("a.yaml", &[map("a", "1"), map("b", "1")].concat())]);
+    let folder =
+        Folder::with(&[("a.yaml", &[config_map_yaml("a", "1"), config_map_yaml("b", "1")].concat())]);
     let loaded = load(&[folder.path("a.yaml")]);
     let found = loaded.diagnostics.first().expect("keys are set twice");
     assert!(found.message.starts_with("the key \"apiVersion\" is already set at 1:1"), "{found}");

@@ -1,7 +1,7 @@
 //! What a GitOps repository holds besides plain manifests: other tools' YAML, and files that must first be built,
 //! rendered, substituted or decrypted.
 
-use crate::folder::{Folder, Watched, diagnostics_of, map};
+use crate::folder::{Folder, Watched, config_map_yaml, diagnostics_of};
 use portcullis_files::{load, read};
 use std::path::Path;
 
@@ -12,7 +12,7 @@ fn hints(files: &[(&str, &str)]) -> Vec<String> {
     let folder = Folder::with(files);
     let root = folder.0.path().display().to_string();
     let hints = load(&[folder.0.path().to_owned()]).diagnostics.into_iter().map(|found| {
-        let file = found.position.as_ref().expect("it has a place").file.display();
+        let file = found.position.as_ref().expect("it has a position").file.display();
         format!("{file} {} {}: {}", found.severity(), found.rule.code, found.hint()).replace(&root, "repo")
     });
     hints.collect()
@@ -24,7 +24,7 @@ fn codes(name: &str, text: &str) -> Vec<&'static str> {
 
 #[test]
 fn other_yaml_is_a_note_and_a_damaged_object_an_error() {
-    let after_object = |text: &str| format!("{}---\n{text}", map("a", "1"));
+    let after_object = |text: &str| format!("{}---\n{text}", config_map_yaml("a", "1"));
     let cases = [
         ("replicas: 2\nimage: {tag: x}\n".to_owned(), "PC0112"),
         ("- hosts: all\n  tasks: []\n".to_owned(), "PC0112"),
@@ -48,7 +48,7 @@ fn other_yaml_is_a_note_and_a_damaged_object_an_error() {
 
 #[tokio::test]
 async fn a_file_that_is_truncated_or_overwritten_keeps_its_objects_with_a_notice() {
-    let whole = format!("{}---\n{}", map("a", "1"), map("b", "1"));
+    let whole = format!("{}---\n{}", config_map_yaml("a", "1"), config_map_yaml("b", "1"));
     let mut watched = Watched::new(Folder::with(&[("a.yaml", &whole)]));
     let cut = |end: &str| whole[..whole.rfind(end).expect("it is there")].to_owned();
     let lost = "PC0113 this is not a Kubernetes object, and the file has lost ConfigMap/default/";
@@ -64,7 +64,7 @@ async fn a_file_that_is_truncated_or_overwritten_keeps_its_objects_with_a_notice
         assert_eq!(watched.maps(), ["a=1", "b=1"]);
         assert!(watched.diagnostic_lines().contains(&expected), "{:?}", watched.diagnostic_lines());
     }
-    watched.folder.replace("a.yaml", &map("a", "2"));
+    watched.folder.replace("a.yaml", &config_map_yaml("a", "2"));
     watched.until(&["a=2"]).await;
     assert_eq!(watched.diagnostic_lines(), [""; 0]);
 }
@@ -148,7 +148,7 @@ fn a_template_is_an_error_where_it_may_render_what_is_served() {
 
 #[test]
 fn braces_and_variables_that_are_text_stay_text() {
-    let script = map("a", "echo ${HOME} {{ .Labels.job }}");
+    let script = config_map_yaml("a", "echo ${HOME} {{ .Labels.job }}");
     assert_eq!(codes("a.yaml", &script), [""; 0]);
     assert_eq!(codes("a.yaml", &format!("{script}immutable: [\n")), ["PC0104"]);
 }
@@ -205,8 +205,8 @@ fn objects_encrypted_with_sops_are_never_used() {
 
 #[tokio::test]
 async fn an_object_that_comes_back_encrypted_keeps_its_last_good_version() {
-    let mut watched = Watched::new(Folder::with(&[("a.yaml", &map("a", "1"))]));
-    watched.folder.replace("a.yaml", &(map("a", "ENC[AES256_GCM,data:AA==]") + "sops: {}\n"));
+    let mut watched = Watched::new(Folder::with(&[("a.yaml", &config_map_yaml("a", "1"))]));
+    watched.folder.replace("a.yaml", &(config_map_yaml("a", "ENC[AES256_GCM,data:AA==]") + "sops: {}\n"));
     watched.update().await;
     assert_eq!(watched.diagnostic_lines(), ["a.yaml:1:1 PC0120 encrypted with SOPS, and not used"]);
     assert_eq!(watched.maps(), ["a=1"]);

@@ -1,46 +1,52 @@
 //! Reloading: what is read again, when, and what is kept meanwhile. These tests use real files and events, and each
 //! step waits for the update that it causes.
 
-use crate::folder::{Folder, Watched, map};
+use crate::folder::{Folder, Watched, config_map_yaml};
 use portcullis_api::FieldPath;
 use portcullis_store::{Kind, ObjectKey};
 use std::fs::{self, File, OpenOptions};
 use std::io::Write as _;
 use std::time::{Duration, Instant};
 
-fn one() -> Watched {
-    Watched::new(Folder::with(&[("a.yaml", &map("a", "1"))]))
+fn watch_one_file() -> Watched {
+    Watched::new(Folder::with(&[("a.yaml", &config_map_yaml("a", "1"))]))
 }
 
 #[tokio::test]
 async fn writing_in_place() {
-    let mut watched = one();
-    watched.folder.write("a.yaml", &map("a", "2"));
-    watched.until_passing(&["a=2"], |passing| assert_eq!(passing.maps(), ["a=1"])).await;
-    watched.folder.write("b.yaml", &map("b", "1"));
+    let mut watched = watch_one_file();
+    watched.folder.write("a.yaml", &config_map_yaml("a", "2"));
+    watched.until_checking(&["a=2"], |state| assert_eq!(state.maps(), ["a=1"])).await;
+    watched.folder.write("b.yaml", &config_map_yaml("b", "1"));
     watched.until(&["a=2", "b=1"]).await;
 }
 
 #[tokio::test]
 async fn renaming_into_place_is_acted_on_at_once() {
-    let mut watched = one();
-    let mut took = Vec::new();
+    let mut watched = watch_one_file();
+    let mut delays = Vec::new();
     for value in 2..12 {
         let value = value.to_string();
-        watched.folder.write("a.yaml.tmp", &map("a", &value));
+        watched.folder.write("a.yaml.tmp", &config_map_yaml("a", &value));
         let start = Instant::now();
         watched.folder.rename("a.yaml.tmp", "a.yaml");
         watched.update().await;
-        took.push(start.elapsed());
+        delays.push(start.elapsed());
         assert_eq!(watched.maps(), [format!("a={value}")]);
     }
-    took.sort();
-    assert!(took[took.len() / 2] < Duration::from_millis(50), "well below the 100 ms idle timeout: {took:?}");
+    delays.sort();
+    assert!(
+        delays[delays.len() / 2] < Duration::from_millis(50),
+        "well below the 100 ms idle timeout: {delays:?}"
+    );
 }
 
 #[tokio::test]
 async fn removing_and_renaming_away() {
-    let mut watched = Watched::new(Folder::with(&[("a.yaml", &map("a", "1")), ("b.yaml", &map("b", "1"))]));
+    let mut watched = Watched::new(Folder::with(&[
+        ("a.yaml", &config_map_yaml("a", "1")),
+        ("b.yaml", &config_map_yaml("b", "1")),
+    ]));
     watched.folder.remove("a.yaml");
     watched.until(&["b=1"]).await;
     watched.folder.rename("b.yaml", "b.yaml~");
@@ -50,44 +56,47 @@ async fn removing_and_renaming_away() {
 
 #[tokio::test]
 async fn an_object_that_moves_to_another_file_is_never_missed() {
-    let mut watched = one();
+    let mut watched = watch_one_file();
     watched.folder.rename("a.yaml", "z.yaml");
-    watched.folder.write("b.yaml", &map("b", "1"));
-    watched.until_passing(&["a=1", "b=1"], |passing| assert_eq!(passing.maps(), ["a=1"])).await;
+    watched.folder.write("b.yaml", &config_map_yaml("b", "1"));
+    watched.until_checking(&["a=1", "b=1"], |state| assert_eq!(state.maps(), ["a=1"])).await;
 }
 
 #[tokio::test]
 async fn saving_as_vim_does() {
-    let mut watched = one();
+    let mut watched = watch_one_file();
     watched.folder.write(".a.yaml.swp", "b0VIM");
     watched.folder.write("4913", "");
     watched.folder.remove("4913");
     watched.folder.rename("a.yaml", "a.yaml~");
-    watched.folder.write("a.yaml", &map("a", "2"));
+    watched.folder.write("a.yaml", &config_map_yaml("a", "2"));
     watched.folder.remove("a.yaml~");
     watched.folder.remove(".a.yaml.swp");
-    watched.until_passing(&["a=2"], |passing| assert_eq!(passing.maps(), ["a=1"])).await;
+    watched.until_checking(&["a=2"], |state| assert_eq!(state.maps(), ["a=1"])).await;
 }
 
 #[tokio::test]
 async fn swapping_links_as_kubelet_does() {
-    let folder = Folder::with(&[("..1/a.yaml", &map("a", "1")), ("..1/b.yaml", &map("b", "1"))]);
+    let folder = Folder::with(&[
+        ("..1/a.yaml", &config_map_yaml("a", "1")),
+        ("..1/b.yaml", &config_map_yaml("b", "1")),
+    ]);
     folder.link("..1", "..data");
     folder.link("..data/a.yaml", "a.yaml");
     folder.link("..data/b.yaml", "b.yaml");
     let mut watched = Watched::new(folder);
     for round in 2..5 {
         let folder = &watched.folder;
-        folder.write(&format!("..{round}/a.yaml"), &map("a", &round.to_string()));
-        folder.write(&format!("..{round}/b.yaml"), &map("b", &round.to_string()));
+        folder.write(&format!("..{round}/a.yaml"), &config_map_yaml("a", &round.to_string()));
+        folder.write(&format!("..{round}/b.yaml"), &config_map_yaml("b", &round.to_string()));
         folder.link(format!("..{round}"), "..data_tmp");
         folder.rename("..data_tmp", "..data");
         fs::remove_dir_all(folder.path(&format!("..{}", round - 1))).expect("the old version can be removed");
         let expected = [format!("a={round}"), format!("b={round}")];
         let before = watched.maps();
         watched
-            .until_passing(&expected.each_ref().map(String::as_str), |passing| {
-                assert_eq!(passing.maps(), before, "both change together");
+            .until_checking(&expected.each_ref().map(String::as_str), |state| {
+                assert_eq!(state.maps(), before, "both change together");
             })
             .await;
     }
@@ -96,28 +105,28 @@ async fn swapping_links_as_kubelet_does() {
 
 #[tokio::test]
 async fn a_link_to_a_file_elsewhere_follows_that_file() {
-    let elsewhere = Folder::with(&[("real.yaml", &map("a", "1"))]);
+    let elsewhere = Folder::with(&[("real.yaml", &config_map_yaml("a", "1"))]);
     let folder = Folder::new();
     folder.link(elsewhere.path("real.yaml"), "a.yaml");
     let mut watched = Watched::new(folder);
-    elsewhere.write("real.yaml", &map("a", "2"));
+    elsewhere.write("real.yaml", &config_map_yaml("a", "2"));
     watched.until(&["a=2"]).await;
-    elsewhere.replace("real.yaml", &map("a", "3"));
+    elsewhere.replace("real.yaml", &config_map_yaml("a", "3"));
     watched.until(&["a=3"]).await;
 }
 
 #[tokio::test]
 async fn directories_are_created_moved_and_deleted() {
-    let mut watched = one();
-    watched.folder.write("new/deep/b.yaml", &map("b", "1"));
+    let mut watched = watch_one_file();
+    watched.folder.write("new/deep/b.yaml", &config_map_yaml("b", "1"));
     watched.until(&["a=1", "b=1"]).await;
-    watched.folder.write("new/deep/b.yaml", &map("b", "2"));
+    watched.folder.write("new/deep/b.yaml", &config_map_yaml("b", "2"));
     watched.until(&["a=1", "b=2"]).await;
 
     watched.folder.rename("new", "renamed");
-    watched.folder.replace("renamed/deep/b.yaml", &map("b", "3"));
-    watched.until_passing(&["a=1", "b=3"], |passing| assert_eq!(passing.maps(), ["a=1", "b=2"])).await;
-    watched.folder.write("renamed/deep/b.yaml", &map("b", "4"));
+    watched.folder.replace("renamed/deep/b.yaml", &config_map_yaml("b", "3"));
+    watched.until_checking(&["a=1", "b=3"], |state| assert_eq!(state.maps(), ["a=1", "b=2"])).await;
+    watched.folder.write("renamed/deep/b.yaml", &config_map_yaml("b", "4"));
     watched.until(&["a=1", "b=4"]).await;
 
     watched.folder.rename("renamed", ".out-of-sight");
@@ -130,24 +139,26 @@ async fn directories_are_created_moved_and_deleted() {
 
 #[tokio::test]
 async fn a_swapped_directory_stays_watched() {
-    let mut watched =
-        Watched::new(Folder::with(&[("d/a.yaml", &map("a", "1")), (".next/a.yaml", &map("a", "2"))]));
+    let mut watched = Watched::new(Folder::with(&[
+        ("d/a.yaml", &config_map_yaml("a", "1")),
+        (".next/a.yaml", &config_map_yaml("a", "2")),
+    ]));
     watched.folder.rename("d", ".old");
     watched.folder.rename(".next", "d");
     watched.until(&["a=2"]).await;
-    watched.folder.write("d/a.yaml", &map("a", "3"));
+    watched.folder.write("d/a.yaml", &config_map_yaml("a", "3"));
     watched.until(&["a=3"]).await;
-    watched.folder.write(".old/a.yaml", &map("a", "9"));
-    watched.folder.write("d/b.yaml", &map("b", "1"));
+    watched.folder.write(".old/a.yaml", &config_map_yaml("a", "9"));
+    watched.folder.write("d/b.yaml", &config_map_yaml("b", "1"));
     watched.until(&["a=3", "b=1"]).await;
 }
 
 #[tokio::test]
 async fn the_root_itself_vanishes_and_comes_back() {
     let folder = Folder::with(&[
-        ("root/a.yaml", &map("a", "1")),
-        ("root/deep/b.yaml", &map("b", "1")),
-        ("next/a.yaml", &map("a", "2")),
+        ("root/a.yaml", &config_map_yaml("a", "1")),
+        ("root/deep/b.yaml", &config_map_yaml("b", "1")),
+        ("next/a.yaml", &config_map_yaml("a", "2")),
     ]);
     let root = folder.path("root");
     let mut watched = Watched::paths(folder, &[root]);
@@ -160,20 +171,21 @@ async fn the_root_itself_vanishes_and_comes_back() {
     watched.folder.rename("next", "root");
     watched.until(&["a=2"]).await;
     assert!(watched.diagnostic_lines().is_empty(), "{:?}", watched.diagnostic_lines());
-    watched.folder.write("root/a.yaml", &map("a", "3"));
+    watched.folder.write("root/a.yaml", &config_map_yaml("a", "3"));
     watched.until(&["a=3"]).await;
 }
 
 #[tokio::test]
 async fn the_root_may_be_a_link_that_is_swapped() {
-    let folder = Folder::with(&[("v1/a.yaml", &map("a", "1")), ("v2/a.yaml", &map("a", "2"))]);
+    let folder =
+        Folder::with(&[("v1/a.yaml", &config_map_yaml("a", "1")), ("v2/a.yaml", &config_map_yaml("a", "2"))]);
     folder.link("v1", "current");
     let root = folder.path("current");
     let mut watched = Watched::paths(folder, &[root]);
     watched.folder.link("v2", "next");
     watched.folder.rename("next", "current");
     watched.until(&["a=2"]).await;
-    watched.folder.write("v2/a.yaml", &map("a", "3"));
+    watched.folder.write("v2/a.yaml", &config_map_yaml("a", "3"));
     watched.until(&["a=3"]).await;
 }
 
@@ -183,50 +195,52 @@ async fn the_root_may_appear_later_with_the_folders_above_it() {
     let root = folder.path("x/y/root");
     let mut watched = Watched::paths(folder, &[root]);
     assert_eq!(watched.diagnostic_lines(), ["x/y/root:1:1 PC0100 no such file or directory"]);
-    watched.folder.write("x/y/root/a.yaml", &map("a", "1"));
+    watched.folder.write("x/y/root/a.yaml", &config_map_yaml("a", "1"));
     watched.until(&["a=1"]).await;
     assert!(watched.diagnostic_lines().is_empty(), "{:?}", watched.diagnostic_lines());
 }
 
 #[tokio::test]
 async fn a_single_file_is_watched_and_its_neighbours_are_not() {
-    let folder = Folder::with(&[("a.yaml", &map("a", "1"))]);
+    let folder = Folder::with(&[("a.yaml", &config_map_yaml("a", "1"))]);
     let path = folder.path("a.yaml");
     let mut watched = Watched::paths(folder, &[path]);
-    watched.folder.write("b.yaml", &map("b", "1"));
-    watched.folder.replace("a.yaml", &map("a", "2"));
+    watched.folder.write("b.yaml", &config_map_yaml("b", "1"));
+    watched.folder.replace("a.yaml", &config_map_yaml("a", "2"));
     watched.until(&["a=2"]).await;
     watched.folder.remove("a.yaml");
     watched.update().await;
     assert_eq!(watched.maps(), ["a=2"], "what was read stays until the file is back");
-    watched.folder.write("a.yaml", &map("a", "3"));
+    watched.folder.write("a.yaml", &config_map_yaml("a", "3"));
     watched.until(&["a=3"]).await;
 }
 
 #[tokio::test]
 async fn a_file_that_is_open_for_writing_removes_nothing() {
-    let both = format!("{}---\n{}", map("a", "1"), map("b", "1"));
+    let both = format!("{}---\n{}", config_map_yaml("a", "1"), config_map_yaml("b", "1"));
     let mut watched = Watched::new(Folder::with(&[("ab.yaml", &both)]));
     // Cut at the end of a document this is valid YAML without `b`.
     let mut file = File::create(watched.folder.path("ab.yaml")).expect("the file can be written");
-    file.write_all(map("a", "2").as_bytes()).expect("the file can be written");
+    file.write_all(config_map_yaml("a", "2").as_bytes()).expect("the file can be written");
     file.flush().expect("the file can be written");
-    watched.folder.write("c.yaml", &map("c", "1"));
-    watched.until_passing(&["a=1", "b=1", "c=1"], |passing| assert_eq!(passing.maps(), ["a=1", "b=1"])).await;
-    file.write_all(format!("---\n{}", map("b", "2")).as_bytes()).expect("the file can be written");
+    watched.folder.write("c.yaml", &config_map_yaml("c", "1"));
+    watched.until_checking(&["a=1", "b=1", "c=1"], |state| assert_eq!(state.maps(), ["a=1", "b=1"])).await;
+    file.write_all(format!("---\n{}", config_map_yaml("b", "2")).as_bytes())
+        .expect("the file can be written");
     drop(file);
     watched
-        .until_passing(&["a=2", "b=2", "c=1"], |passing| assert_eq!(passing.maps(), ["a=1", "b=1", "c=1"]))
+        .until_checking(&["a=2", "b=2", "c=1"], |state| assert_eq!(state.maps(), ["a=1", "b=1", "c=1"]))
         .await;
 }
 
 #[tokio::test]
 async fn a_file_that_is_never_closed_is_read_once_it_is_idle() {
-    let mut watched = one();
+    let mut watched = watch_one_file();
     let start = Instant::now();
     let mut file =
         OpenOptions::new().append(true).open(watched.folder.path("a.yaml")).expect("it can be opened");
-    file.write_all(format!("---\n{}", map("b", "1")).as_bytes()).expect("the file can be written");
+    file.write_all(format!("---\n{}", config_map_yaml("b", "1")).as_bytes())
+        .expect("the file can be written");
     watched.until(&["a=1", "b=1"]).await;
     assert!(start.elapsed() >= Duration::from_millis(100), "{:?}", start.elapsed());
     drop(file);
@@ -234,12 +248,12 @@ async fn a_file_that_is_never_closed_is_read_once_it_is_idle() {
 
 #[tokio::test]
 async fn a_file_that_does_not_parse_keeps_its_last_good_version() {
-    let mut watched = one();
-    watched.folder.replace("a.yaml", &format!("{}---\nb: [\n", map("a", "2")));
+    let mut watched = watch_one_file();
+    watched.folder.replace("a.yaml", &format!("{}---\nb: [\n", config_map_yaml("a", "2")));
     watched.update().await;
     assert_eq!(watched.maps(), ["a=1"]);
     assert_eq!(watched.diagnostic_lines(), ["a.yaml:6:4 PC0104 not YAML: unclosed bracket '['"]);
-    watched.folder.replace("a.yaml", &map("a", "3"));
+    watched.folder.replace("a.yaml", &config_map_yaml("a", "3"));
     watched.until(&["a=3"]).await;
     assert!(watched.diagnostic_lines().is_empty());
 }
@@ -252,7 +266,7 @@ async fn a_rejected_object_keeps_its_last_good_version_and_affects_no_other() {
              gatewayClassName: c\n  listeners: [{{name: l, port: {port}, protocol: HTTP}}]\n---\n"
         )
     };
-    let text = |port, value| gateway(port) + &map("a", value);
+    let text = |port, value| gateway(port) + &config_map_yaml("a", value);
     let mut watched = Watched::new(Folder::with(&[("a.yaml", &text("80", "1"))]));
     watched.folder.replace("a.yaml", &text("0", "2"));
     watched.until(&["a=2"]).await;
@@ -264,17 +278,17 @@ async fn a_rejected_object_keeps_its_last_good_version_and_affects_no_other() {
     );
     // It stays even when it moves, still broken, to another file.
     watched.folder.rename("a.yaml", "b.yaml");
-    watched.folder.replace("c.yaml", &map("c", "1"));
+    watched.folder.replace("c.yaml", &config_map_yaml("c", "1"));
     watched.until(&["a=2", "c=1"]).await;
     assert!(watched.has(Kind::Gateway, "default", "g"));
-    watched.folder.replace("b.yaml", &map("a", "3"));
+    watched.folder.replace("b.yaml", &config_map_yaml("a", "3"));
     watched.until(&["a=3", "c=1"]).await;
     assert!(!watched.has(Kind::Gateway, "default", "g"), "no file mentions it any more");
 }
 
 #[tokio::test]
 async fn while_a_document_has_no_name_nothing_is_removed() {
-    let both = format!("{}---\n{}", map("a", "1"), map("b", "1"));
+    let both = format!("{}---\n{}", config_map_yaml("a", "1"), config_map_yaml("b", "1"));
     let mut watched = Watched::new(Folder::with(&[("ab.yaml", &both)]));
     watched.folder.replace("ab.yaml", &both.replace("{name: b}", "{}").replace("\"1\"", "\"2\""));
     watched.until(&["a=2", "b=1"]).await;
@@ -283,8 +297,8 @@ async fn while_a_document_has_no_name_nothing_is_removed() {
 
 #[tokio::test]
 async fn a_duplicate_reports_both_positions_and_takes_over_when_the_first_is_deleted() {
-    let mut watched = one();
-    watched.folder.replace("b.yaml", &map("a", "2"));
+    let mut watched = watch_one_file();
+    watched.folder.replace("b.yaml", &config_map_yaml("a", "2"));
     watched.update().await;
     assert_eq!(
         watched.diagnostic_lines(),
@@ -300,7 +314,7 @@ async fn a_duplicate_reports_both_positions_and_takes_over_when_the_first_is_del
 
 #[tokio::test]
 async fn a_namespace_defined_later_replaces_the_implicit_one() {
-    let mut watched = one();
+    let mut watched = watch_one_file();
     let labels = |watched: &Watched| {
         let namespace = watched.store.list(Kind::Namespace).next().expect("it exists");
         namespace.metadata().labels.clone().unwrap_or_default().len()
@@ -317,12 +331,12 @@ async fn a_namespace_defined_later_replaces_the_implicit_one() {
 
 #[tokio::test]
 async fn rewriting_a_file_with_the_same_meaning_is_no_update() {
-    let mut watched = one();
-    watched.folder.replace("a.yaml", &format!("# a comment\n{}", map("a", "1")));
-    watched.folder.replace("b.yaml", &map("b", "1"));
+    let mut watched = watch_one_file();
+    watched.folder.replace("a.yaml", &format!("# a comment\n{}", config_map_yaml("a", "1")));
+    watched.folder.replace("b.yaml", &config_map_yaml("b", "1"));
     watched.update().await;
     assert_eq!(watched.maps(), ["a=1", "b=1"], "the first update is that of b");
-    let place =
+    let position =
         watched.sources.locate(&ObjectKey::new(Kind::ConfigMap, "default", "a"), &FieldPath::of("data"));
-    assert_eq!(place.map(|place| place.line), Some(5), "but places follow");
+    assert_eq!(position.map(|position| position.line), Some(5), "positions are still updated");
 }

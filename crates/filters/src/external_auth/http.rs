@@ -91,9 +91,9 @@ pub(super) fn decision(Subresponse { head, body, .. }: Subresponse, listed: &[He
 }
 
 fn is_copied(name: &HeaderName, known: Option<Known>, listed: &[HeaderName]) -> bool {
-    let is = |set: KnownSet| known.is_some_and(|known| set.contains(known));
+    let is_in = |set: KnownSet| known.is_some_and(|known| set.contains(known));
     match listed {
-        [] => !is(RESPONSE_METADATA) && !is(KnownSet::NOT_FORWARDED),
+        [] => !is_in(RESPONSE_METADATA) && !is_in(KnownSet::NOT_FORWARDED),
         listed => is_listable(known) && listed.contains(name),
     }
 }

@@ -57,12 +57,12 @@ fn escaped(text: &str, also: &str) -> String {
     while let Some((byte, tail)) = rest.split_first() {
         let is_escape =
             matches!(tail, [high, low, ..] if high.is_ascii_hexdigit() && low.is_ascii_hexdigit());
-        let stays = match byte {
+        let is_allowed = match byte {
             b'%' => is_escape,
             byte if also.as_bytes().contains(byte) => false,
             byte => byte.is_ascii_alphanumeric() || b"-._~!$'()*+,;=:@/?".contains(byte),
         };
-        match stays {
+        match is_allowed {
             true => escaped.push(char::from(*byte)),
             false => escaped.push_str(&format!("%{byte:02X}")),
         }

@@ -30,11 +30,11 @@ impl CompiledRedirect {
         port: u16,
         offset: u16,
     ) -> Result<CompiledRedirect, RedirectPortTooHigh> {
-        let own = match scheme {
+        let listener_scheme = match scheme {
             Scheme::Http => "http",
             Scheme::Https => "https",
         };
-        let target = redirect.target(own, port, offset)?;
+        let target = redirect.target(listener_scheme, port, offset)?;
         Ok(CompiledRedirect {
             status: redirect.status,
             scheme: target.scheme,
@@ -101,23 +101,23 @@ mod tests {
     }
 
     #[test]
-    fn an_offset_moves_the_ports_of_the_gateway_itself() {
+    fn the_port_offset_applies_only_to_redirects_to_the_gateway_itself() {
         assert_eq!(location(&redirect(), Scheme::Http, 80, 8000), "http://a.test:8080/p/q?x=1");
         let to_https = Redirect { scheme: Some("https".into()), ..redirect() };
         assert_eq!(location(&to_https, Scheme::Http, 80, 8000), "https://a.test:8443/p/q?x=1");
-        let elsewhere =
+        let other_host =
             Redirect { hostname: Hostname::new("b.test"), scheme: Some("https".into()), ..redirect() };
-        assert_eq!(location(&elsewhere, Scheme::Http, 80, 8000), "https://b.test/p/q?x=1");
+        assert_eq!(location(&other_host, Scheme::Http, 80, 8000), "https://b.test/p/q?x=1");
     }
 
     #[test]
-    fn an_offset_that_leads_beyond_the_last_port_is_an_error() {
+    fn a_port_plus_offset_above_65535_is_an_error() {
         let explicit = Redirect { port: Some(60_000), ..redirect() };
-        let elsewhere = Redirect { hostname: Hostname::new("b.test"), ..explicit.clone() };
+        let other_host = Redirect { hostname: Hostname::new("b.test"), ..explicit.clone() };
         let compiled = |redirect, offset| CompiledRedirect::compile(redirect, Scheme::Http, 80, offset).err();
         assert_eq!(compiled(&explicit, 5_535), None);
         assert_eq!(compiled(&explicit, 5_536), Some(RedirectPortTooHigh { port: 60_000, offset: 5_536 }));
-        assert_eq!(compiled(&elsewhere, 5_536), None);
+        assert_eq!(compiled(&other_host, 5_536), None);
     }
 
     #[test]

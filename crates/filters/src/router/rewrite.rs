@@ -42,7 +42,7 @@ mod tests {
 
     /// The table of HTTPPathModifier.replacePrefixMatch; the model holds prefixes without a trailing slash.
     #[test]
-    fn prefixes_are_replaced_as_the_api_tabulates() {
+    fn prefixes_are_replaced_as_in_the_api_documentation() {
         for (path, prefix, replacement, expected) in [
             ("/foo/bar", "/foo", "/xyz", "/xyz/bar"),
             ("/foo/bar", "/foo", "/xyz/", "/xyz/bar"),

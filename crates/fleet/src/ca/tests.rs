@@ -25,16 +25,16 @@ fn trusted(ca: &CertificateAuthority) -> Vec<String> {
 fn each_step_trusts_the_signatures_of_its_neighbours() {
     let first = round_trip(&CertificateAuthority::new(day(0)).unwrap());
     assert!(first.renewed(day(244), OVERLAP).unwrap().is_none());
-    let announced = round_trip(&first.renewed(day(246), OVERLAP).unwrap().unwrap());
-    assert_eq!(announced.signer.certificate, first.signer.certificate);
-    assert!(announced.renewed(day(246) + OVERLAP - Duration::from_secs(5), OVERLAP).unwrap().is_none());
-    let signing = round_trip(&announced.renewed(day(246) + OVERLAP, OVERLAP).unwrap().unwrap());
-    assert_ne!(signing.signer.certificate, first.signer.certificate);
-    assert!(trusted(&announced).contains(&signing.signer.certificate));
-    assert!(trusted(&signing).contains(&first.signer.certificate));
-    assert!(signing.renewed(day(360), OVERLAP).unwrap().is_none());
-    let alone = round_trip(&signing.renewed(day(366), OVERLAP).unwrap().unwrap());
-    assert_eq!(trusted(&alone), std::slice::from_ref(&signing.signer.certificate));
+    let next_trusted = round_trip(&first.renewed(day(246), OVERLAP).unwrap().unwrap());
+    assert_eq!(next_trusted.signer.certificate, first.signer.certificate);
+    assert!(next_trusted.renewed(day(246) + OVERLAP - Duration::from_secs(5), OVERLAP).unwrap().is_none());
+    let next_signing = round_trip(&next_trusted.renewed(day(246) + OVERLAP, OVERLAP).unwrap().unwrap());
+    assert_ne!(next_signing.signer.certificate, first.signer.certificate);
+    assert!(trusted(&next_trusted).contains(&next_signing.signer.certificate));
+    assert!(trusted(&next_signing).contains(&first.signer.certificate));
+    assert!(next_signing.renewed(day(360), OVERLAP).unwrap().is_none());
+    let old_expired = round_trip(&next_signing.renewed(day(366), OVERLAP).unwrap().unwrap());
+    assert_eq!(trusted(&old_expired), std::slice::from_ref(&next_signing.signer.certificate));
 }
 
 /// A reused certificate still gets the current trust bundle.
@@ -44,19 +44,19 @@ fn a_certificate_is_reused_while_it_is_good() {
     let issued = ca.for_fleet("edge/web", None, day(0)).unwrap();
     let leaf = CertificateDer::from_pem_slice(issued.chain.as_bytes()).unwrap();
     assert!(identity_is_only(&leaf, "edge/web"));
-    let again =
+    let reissue =
         |ca: &CertificateAuthority, fleet: &str, at| ca.for_fleet(fleet, Some(issued.clone()), at).unwrap();
-    assert!(again(&ca, "edge/web", day(19)) == issued);
-    assert!(again(&ca, "edge/web", day(21)).chain != issued.chain);
-    assert!(again(&ca, "edge/other", day(1)).chain != issued.chain);
-    let announced = ca.renewed(day(246), OVERLAP).unwrap().unwrap();
-    let announced = again(&announced, "edge/web", day(1));
-    assert!(announced.chain == issued.chain && announced.authorities.len() > issued.authorities.len());
+    assert!(reissue(&ca, "edge/web", day(19)) == issued);
+    assert!(reissue(&ca, "edge/web", day(21)).chain != issued.chain);
+    assert!(reissue(&ca, "edge/other", day(1)).chain != issued.chain);
+    let next_trusted = ca.renewed(day(246), OVERLAP).unwrap().unwrap();
+    let next_trusted = reissue(&next_trusted, "edge/web", day(1));
+    assert!(next_trusted.chain == issued.chain && next_trusted.authorities.len() > issued.authorities.len());
     let other = CertificateAuthority::new(day(1)).unwrap();
-    assert!(again(&other, "edge/web", day(1)).chain != issued.chain);
-    let foreign =
+    assert!(reissue(&other, "edge/web", day(1)).chain != issued.chain);
+    let with_wrong_key =
         IssuedCertificate { key: other.for_fleet("edge/web", None, day(0)).unwrap().key, ..issued.clone() };
-    assert!(ca.for_fleet("edge/web", Some(foreign), day(1)).unwrap().chain != issued.chain);
+    assert!(ca.for_fleet("edge/web", Some(with_wrong_key), day(1)).unwrap().chain != issued.chain);
 }
 
 fn identity_is_only(leaf: &[u8], fleet: &str) -> bool {

@@ -8,7 +8,7 @@ use super::manifest::{ManifestBuilder, ObjectOverrides, Resource};
 use super::program::{BOOTSTRAP, Program};
 use super::{Fleet, PodInputs};
 
-/// Adds both.
+/// Adds the ServiceAccount and, for Envoy, the ConfigMap.
 pub(super) fn add(fleet: &Fleet, inputs: &PodInputs, builder: &mut ManifestBuilder) {
     let account = fleet.kubernetes().and_then(|settings| settings.service_account.as_ref());
     let overrides = ObjectOverrides {

@@ -222,7 +222,7 @@ impl ManifestBuilder {
 
 /// The first identifying field or label that a patch changed.
 fn changed_identity(fleet: &Fleet, before: &Value, after: &Value) -> Option<String> {
-    let fixed = [
+    let immutable_fields = [
         "/apiVersion",
         "/kind",
         "/metadata/name",
@@ -231,11 +231,11 @@ fn changed_identity(fleet: &Fleet, before: &Value, after: &Value) -> Option<Stri
         "/spec/selector",
         "/spec/scaleTargetRef",
     ];
-    let changed = fixed.iter().find(|pointer| before.pointer(pointer) != after.pointer(pointer));
+    let changed = immutable_fields.iter().find(|pointer| before.pointer(pointer) != after.pointer(pointer));
     let labels = ["/metadata/labels", "/spec/template/metadata/labels"];
     let labels = labels.iter().flat_map(|pointer| {
-        let own = metadata::own_labels(fleet).into_iter().map(|(name, _)| name);
-        own.map(move |name| (*pointer, name))
+        let label_names = metadata::identifying_labels(fleet).into_iter().map(|(name, _)| name);
+        label_names.map(move |name| (*pointer, name))
     });
     let differs = |(pointer, name): &(&str, &str)| {
         let label = |object: &Value| object.pointer(pointer).and_then(|labels| labels.get(name)).cloned();

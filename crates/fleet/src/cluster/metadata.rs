@@ -37,7 +37,7 @@ pub(super) fn metadata(
 /// The labels of an object.
 pub(super) fn labels(fleet: &Fleet, overrides: Option<&Map<String, Value>>) -> Map<String, Value> {
     let mut labels = merged(&fleet.labels, overrides);
-    labels.extend(own_labels(fleet).into_iter().map(|(name, value)| (name.to_owned(), value.into())));
+    labels.extend(identifying_labels(fleet).into_iter().map(|(name, value)| (name.to_owned(), value.into())));
     labels
 }
 
@@ -52,7 +52,7 @@ pub(super) fn selector(fleet: &Fleet) -> Value {
 }
 
 /// The labels that identify our objects.
-pub(super) fn own_labels(fleet: &Fleet) -> Vec<(&'static str, String)> {
+pub(super) fn identifying_labels(fleet: &Fleet) -> Vec<(&'static str, String)> {
     let mut labels = vec![
         (MANAGED_BY.0, MANAGED_BY.1.to_owned()),
         (CLASS_NAME, names::label_value(&fleet.class)),

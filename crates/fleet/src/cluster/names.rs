@@ -34,7 +34,8 @@ pub fn label_value(name: &str) -> String {
     if name.len() <= MAX_LENGTH { name.to_owned() } else { hashed(name, name) }
 }
 
-/// Appends a hash of `whole` to `prefix`, which is truncated so that the result fits in 63 bytes.
+/// Appends a hash of `whole` (the full, unique name) to `prefix`, which is truncated so that the result fits in 63
+/// bytes.
 #[must_use]
 pub fn hashed(prefix: &str, whole: &str) -> String {
     let hash = digest(whole.as_bytes(), 4);

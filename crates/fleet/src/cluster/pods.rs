@@ -33,10 +33,10 @@ pub(super) const STATE_VOLUME: &str = "portcullis-state";
 /// The pod template.
 pub(super) fn template(fleet: &Fleet, inputs: &PodInputs, builder: &mut ManifestBuilder) -> Value {
     let settings = fleet.pod_settings();
-    let labels = settings.map(|settings| super::map(&settings.labels)).unwrap_or_default();
+    let labels = settings.map(|settings| super::json_map(&settings.labels)).unwrap_or_default();
     let mut annotations = scrape_annotations(fleet);
     annotations.insert(SAFE_TO_EVICT_VOLUMES.to_owned(), empty_dir_names(fleet, inputs).into());
-    annotations.extend(settings.map(|settings| super::map(&settings.annotations)).unwrap_or_default());
+    annotations.extend(settings.map(|settings| super::json_map(&settings.annotations)).unwrap_or_default());
     if let Program::Envoy(envoy) = &inputs.program {
         // Envoy reads its bootstrap only at startup, so a change must restart the pods.
         let digest = names::digest(envoy.bootstrap.as_bytes(), 8);
@@ -85,7 +85,7 @@ fn spec(fleet: &Fleet, inputs: &PodInputs, builder: &mut ManifestBuilder) -> Map
         set(field, values.into());
     }
     if !settings.node_selector.is_empty() {
-        set("nodeSelector", super::map(&settings.node_selector).into());
+        set("nodeSelector", super::json_map(&settings.node_selector).into());
     }
     if let Some(class) = settings.priority_class_name.as_deref() {
         set("priorityClassName", class.into());

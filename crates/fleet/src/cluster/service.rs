@@ -14,7 +14,7 @@ pub(super) fn add(fleet: &Fleet, builder: &mut ManifestBuilder) {
     }
     let settings = fleet.kubernetes().and_then(|settings| settings.service.as_ref());
     let (labels, annotations) = settings.map_or_else(Default::default, |settings| {
-        (super::map(&settings.labels), super::map(&settings.annotations))
+        (super::json_map(&settings.labels), super::json_map(&settings.annotations))
     });
     let overrides = ObjectOverrides {
         field: "envoyService",
@@ -44,9 +44,9 @@ fn spec(fleet: &Fleet, settings: Option<&ServiceSettings>) -> Map<String, Value>
         let policy = settings.and_then(|settings| settings.external_traffic_policy.as_ref());
         set("externalTrafficPolicy", policy.map_or("Local", |policy| policy.as_str()).into());
     }
-    families(fleet, &mut set);
+    set_ip_families(fleet, &mut set);
     if let Some(settings) = settings {
-        load_balancer(settings, &mut set);
+        set_load_balancer_fields(settings, &mut set);
     }
     if service_type == ServiceType::LoadBalancer
         && settings.is_none_or(|settings| settings.load_balancer_ip.is_none())
@@ -57,7 +57,7 @@ fn spec(fleet: &Fleet, settings: Option<&ServiceSettings>) -> Map<String, Value>
     spec
 }
 
-fn families(fleet: &Fleet, set: &mut impl FnMut(&str, Value)) {
+fn set_ip_families(fleet: &Fleet, set: &mut impl FnMut(&str, Value)) {
     let (policy, families) = match fleet.settings.as_ref().and_then(|settings| settings.ip_family.as_ref()) {
         Some(IpFamily::Ipv4) => ("SingleStack", json!(["IPv4"])),
         Some(IpFamily::Ipv6) => ("SingleStack", json!(["IPv6"])),
@@ -70,7 +70,7 @@ fn families(fleet: &Fleet, set: &mut impl FnMut(&str, Value)) {
 }
 
 /// Sets the LoadBalancer-only fields. Admission has checked that the Service has that type.
-fn load_balancer(settings: &ServiceSettings, set: &mut impl FnMut(&str, Value)) {
+fn set_load_balancer_fields(settings: &ServiceSettings, set: &mut impl FnMut(&str, Value)) {
     if let Some(class) = settings.load_balancer_class.as_deref() {
         set("loadBalancerClass", class.into());
     }

@@ -20,7 +20,7 @@ pub fn exec_with_parent_death_signal<A: AsRef<OsStr>>(
     program: &OsStr,
     arguments: impl IntoIterator<Item = A>,
 ) -> io::Error {
-    if let Err(error) = terminate_with(parent) {
+    if let Err(error) = terminate_with_parent(parent) {
         return error;
     }
     let actual_parent = getppid().map(|pid| pid.as_raw_nonzero().get().unsigned_abs());
@@ -31,16 +31,17 @@ pub fn exec_with_parent_death_signal<A: AsRef<OsStr>>(
 }
 
 #[cfg(all(target_os = "linux", not(feature = "portable")))]
-fn terminate_with(_parent: u32) -> io::Result<()> {
+fn terminate_with_parent(_parent: u32) -> io::Result<()> {
     use rustix::process::{Signal, set_parent_process_death_signal};
     Ok(set_parent_process_death_signal(Some(Signal::TERM))?)
 }
 
 #[cfg(any(not(target_os = "linux"), feature = "portable"))]
-fn terminate_with(parent: u32) -> io::Result<()> {
+fn terminate_with_parent(parent: u32) -> io::Result<()> {
     use std::process::Stdio;
 
-    // The watchdog is a child of the program ($1). While that holds, the program's ID cannot have been reused.
+    // $1 is this process, which becomes the program, and $2 its parent. The watchdog runs only while it is a child
+    // of $1, so that ID cannot have been reused.
     const WATCHDOG: &str = r#"
         parent_of() { echo $(ps -o ppid= -p "$1"); }
         while [ "$(parent_of $$)" = "$1" ]; do

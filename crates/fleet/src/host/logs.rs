@@ -30,8 +30,8 @@ pub(crate) async fn forward(stream: impl AsyncRead + Unpin) -> Vec<String> {
     last_errors.into()
 }
 
-/// A line that does not match the format continues a multi-line message, or was written before Envoy parsed its
-/// options.
+/// Splits a line into level, component and message. A line that does not match the format continues a multi-line
+/// message, or was written before Envoy parsed its options.
 fn split_line(line: &str) -> (&str, &str, &str) {
     let mut parts = line.splitn(3, '\t');
     match (parts.next(), parts.next(), parts.next()) {

@@ -49,16 +49,16 @@ impl Supervisor {
         options: Options,
         state: watch::Sender<State>,
     ) -> Result<Supervisor, HostError> {
-        let file = |path: &Path| {
+        let file_error = |path: &Path| {
             let path = path.to_owned();
             move |cause| HostError::File { path, cause }
         };
         let mut folder = tempfile::Builder::new();
         let folder = folder.prefix("portcullis-envoy-").permissions(Permissions::from_mode(0o700)).tempdir();
-        let folder = folder.map_err(file(&std::env::temp_dir()))?;
+        let folder = folder.map_err(file_error(&std::env::temp_dir()))?;
         let paths = Paths::new(folder.path());
         let text = format!("{:#}\n", options.final_bootstrap(&paths));
-        fs::write(paths.bootstrap(), text).map_err(file(&paths.bootstrap()))?;
+        fs::write(paths.bootstrap(), text).map_err(file_error(&paths.bootstrap()))?;
         Ok(Supervisor { program: program.to_owned(), options, paths, _folder: folder, state })
     }
 
@@ -101,8 +101,8 @@ impl Supervisor {
         command.args(parts).args(arguments);
         // Access logs may go to our standard output. Envoy's own log goes to standard error.
         command.stdin(Stdio::null()).stdout(Stdio::inherit()).stderr(Stdio::piped()).kill_on_drop(true);
-        let run = |cause| HostError::Run { program: PathBuf::from(first), cause };
-        let mut child = command.spawn().map_err(run)?;
+        let run_error = |cause| HostError::Run { program: PathBuf::from(first), cause };
+        let mut child = command.spawn().map_err(run_error)?;
         let stderr = child.stderr.take();
         let log = tokio::spawn(async move {
             match stderr {

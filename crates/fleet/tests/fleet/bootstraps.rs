@@ -19,11 +19,11 @@ fn controllers(folder: &Path) -> [Discovery; 2] {
     }
     ["127.0.0.1", "portcullis.portcullis.svc"].map(|host| {
         let (certificates, files) = (folder.to_owned(), folder.to_owned());
-        let certified = RemoteDiscovery { host: host.to_owned(), port: 18_000, certificates, files };
-        for (file, json) in certified.files() {
+        let remote = RemoteDiscovery { host: host.to_owned(), port: 18_000, certificates, files };
+        for (file, json) in remote.files() {
             fs::write(folder.join(file), json.to_string()).unwrap();
         }
-        Discovery::Certified(certified)
+        Discovery::Certified(remote)
     })
 }
 
@@ -33,10 +33,11 @@ fn envoy_accepts_every_bootstrap() {
     let folder = tempfile::tempdir().unwrap();
     let [by_address, by_name] = controllers(folder.path());
     let nodes = [Some(("one".to_owned(), "edge/web".to_owned())), None];
-    let observed = [None, Some("127.0.0.1:9975".parse().unwrap()), Some("[::]:9975".parse().unwrap())];
+    let metrics_addresses =
+        [None, Some("127.0.0.1:9975".parse().unwrap()), Some("[::]:9975".parse().unwrap())];
     let mut bootstraps = vec![Options::new("local", "local", "").canonical_bootstrap()];
     for discovery in [Discovery::Socket(folder.path().join("discovery.sock")), by_address, by_name] {
-        for observed_at in observed {
+        for observed_at in metrics_addresses {
             let node = nodes[usize::from(observed_at.is_none())].clone();
             let runtime = Map::from_iter([("envoy.reloadable_features.a".to_owned(), json!(false))]);
             let admin = folder.path().join("admin.sock");
@@ -50,7 +51,8 @@ fn envoy_accepts_every_bootstrap() {
     }
     for bootstrap in bootstraps {
         let has_no_node = bootstrap.get("node").is_none();
-        let bootstrap = if has_no_node { named(bootstrap) } else { bootstrap };
+        let bootstrap = if has_no_node { with_node(bootstrap) } else { bootstrap };
+        // `refusal` is Envoy's validation error, if any.
         assert_eq!(portcullis_envoy::refusal(&envoy, &bootstrap).unwrap(), None, "{bootstrap:#}");
     }
 }
@@ -80,7 +82,7 @@ fn sink() -> MetricSink {
 }
 
 /// A pod's bootstrap leaves the node to Envoy's arguments.
-fn named(mut bootstrap: serde_json::Value) -> serde_json::Value {
+fn with_node(mut bootstrap: serde_json::Value) -> serde_json::Value {
     bootstrap["node"] = json!({ "id": "pod", "cluster": "edge/web" });
     bootstrap
 }

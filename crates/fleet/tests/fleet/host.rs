@@ -103,19 +103,19 @@ fn envoy_accepts_the_bootstrap_of_a_pod() {
         fs::write(folder.path().join(file), text).unwrap();
     }
     for host in ["portcullis.portcullis.svc", "192.0.2.1"] {
-        let certified = RemoteDiscovery {
+        let remote = RemoteDiscovery {
             host: host.to_owned(),
             port: 18_000,
             certificates: folder.path().to_owned(),
             files: folder.path().to_owned(),
         };
-        for (file, json) in certified.files() {
-            fs::write(certified.files.join(file), json.to_string()).unwrap();
+        for (file, json) in remote.files() {
+            fs::write(remote.files.join(file), json.to_string()).unwrap();
         }
         let bootstrap = Bootstrap {
             node: None,
             admin: folder.path().join("admin.sock"),
-            discovery: Discovery::Certified(certified),
+            discovery: Discovery::Certified(remote),
             max_connections: 1,
             observed_at: Some(([0, 0, 0, 0], 19_001).into()),
             metrics: Metrics::default(),
@@ -136,8 +136,8 @@ fn envoy_accepts_the_bootstrap_of_a_pod() {
 async fn is_ready_once_it_serves() {
     let Some(program) = portcullis_envoy::for_test() else { return };
     let fixture = fixture();
-    let nowhere = Options::new("test", "tests", "/nowhere/discovery.sock");
-    let waiting = Envoy::start(&program, nowhere).await.unwrap();
+    let without_controller = Options::new("test", "tests", "/nowhere/discovery.sock");
+    let waiting = Envoy::start(&program, without_controller).await.unwrap();
     let envoy = Envoy::start(&program, fixture.options).await.unwrap();
     assert_eq!(envoy.version().to_string(), portcullis_envoy::VERSION);
     timeout(TIMEOUT, envoy.ready()).await.unwrap().unwrap();
@@ -217,7 +217,7 @@ async fn other_programs_and_old_versions_are_rejected() {
     fs::set_permissions(&old, fs::Permissions::from_mode(0o700)).unwrap();
     let start = async |program: PathBuf| {
         let started = Envoy::start(&program, Options::new("test", "tests", "/nowhere")).await;
-        started.expect_err("it is refused")
+        started.expect_err("expected the start to fail")
     };
     let too_old = start(old.clone()).await;
     assert_eq!(

@@ -41,6 +41,7 @@ struct Case {
     /// Further objects that must exist, whose fields are not checked.
     #[serde(default)]
     also: BTreeSet<String>,
+    /// The expected error messages.
     #[serde(default)]
     problems: Vec<String>,
 }
@@ -64,7 +65,7 @@ fn generated_objects_match_the_cases() {
 }
 
 fn check(case: &Case) {
-    let actual = match objects(&fleet(case), &supply(case)) {
+    let actual = match objects(&fleet(case), &pod_inputs(case)) {
         Ok(actual) => actual,
         Err(problems) => {
             let messages: Vec<String> = problems.iter().map(ToString::to_string).collect();
@@ -110,7 +111,7 @@ fn fleet(case: &Case) -> Fleet {
     }
 }
 
-fn supply(case: &Case) -> PodInputs {
+fn pod_inputs(case: &Case) -> PodInputs {
     let program = match case.native {
         true => Program::Native(Native { image: "portcullis:1".into(), arguments: vec!["proxy".into()] }),
         false => Program::Envoy(Envoy {

@@ -13,14 +13,14 @@ use portcullis_fleet::host::exec_with_parent_death_signal;
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Marks a helper process, and holds its parent's ID.
-const STARTER: &str = "PORTCULLIS_TEST_STARTER";
+const PARENT_PID_VAR: &str = "PORTCULLIS_TEST_STARTER";
 
 /// Runs this test binary in a helper role.
 fn helper(name: &str) -> Command {
     let mut command = Command::new(env::current_exe().unwrap());
     command
         .args(["--exact", &format!("tied::{name}"), "--ignored", "--nocapture"])
-        .env(STARTER, id().to_string());
+        .env(PARENT_PID_VAR, id().to_string());
     command
 }
 
@@ -32,28 +32,30 @@ fn the_program_exits_when_its_parent_is_killed() {
     let mut line = String::new();
     while !line.contains("sleeping") {
         line.clear();
-        assert_ne!(output.read_line(&mut line).unwrap(), 0, "it never sleeps");
+        assert_ne!(output.read_line(&mut line).unwrap(), 0, "the program exited before it started sleeping");
     }
     starter.kill().unwrap();
     starter.wait().unwrap();
     // The sleeping process holds the other end of this pipe.
-    let (ended, end) = channel();
-    thread::spawn(move || ended.send(output.read_to_end(&mut Vec::new()).is_ok()));
-    assert_eq!(end.recv_timeout(TIMEOUT), Ok(true));
+    let (eof_sender, eof) = channel();
+    thread::spawn(move || eof_sender.send(output.read_to_end(&mut Vec::new()).is_ok()));
+    assert_eq!(eof.recv_timeout(TIMEOUT), Ok(true));
 }
 
+/// The parent, which the test kills.
 #[test]
 #[ignore = "a helper process of the test above"]
 fn starter() {
-    if env::var_os(STARTER).is_some() {
+    if env::var_os(PARENT_PID_VAR).is_some() {
         helper("tied").status().unwrap();
     }
 }
 
+/// Its child, which execs `sleep` with a parent death signal.
 #[test]
 #[ignore = "a helper process of the test above"]
 fn tied() {
-    let Ok(starter) = env::var(STARTER) else { return };
+    let Ok(starter) = env::var(PARENT_PID_VAR) else { return };
     let error = exec_with_parent_death_signal(
         starter.parse().unwrap(),
         "sh".as_ref(),

@@ -38,7 +38,7 @@ pub struct ChunkDecoder {
 enum State {
     /// In the size, after this many digits.
     Size(u8),
-    /// After white space that an extension must follow (`BWS`).
+    /// After white space (`BWS`, RFC 9110 §5.6.3), which must be followed by an extension.
     BeforeExtension,
     Extension,
     LineLf,

@@ -1,4 +1,4 @@
-//! Bodies: chunks against the corpus of request smuggling, and the other framings.
+//! Body decoding: chunked bodies, including known request smuggling inputs, and the other framings.
 
 use portcullis_http1::{
     BodyDecoder, BodyError, ChunkDecoder, ChunkLimits, Framing, HeadError, HeadLimits, Piece,
@@ -23,7 +23,7 @@ fn decode(input: &str) -> Result<(Vec<u8>, Option<usize>), BodyError> {
     decode_with(ChunkLimits::default(), input.as_bytes())
 }
 
-fn refused(input: &str, error: BodyError) {
+fn assert_rejected(input: &str, error: BodyError) {
     assert_eq!(decode(input), Err(error), "{input:?}");
 }
 
@@ -44,26 +44,26 @@ fn rfc_9112_7_1_a_size_is_hexadecimal_digits() {
         "", "+5", "-5", " 5", "\t5", "5 ", "5\t", "0x5", "x", "5g", "5,5", "5.0", "\u{ff15}", "_5", "5_0",
         "\0", "5\0",
     ] {
-        refused(&format!("{size}\r\nabcde\r\n0\r\n\r\n"), BodyError::ChunkSize);
+        assert_rejected(&format!("{size}\r\nabcde\r\n0\r\n\r\n"), BodyError::ChunkSize);
     }
-    refused("\r\n0\r\n\r\n", BodyError::ChunkSize);
+    assert_rejected("\r\n0\r\n\r\n", BodyError::ChunkSize);
     assert_eq!(decode("ffffffffffffffff\r\nab"), Ok((b"ab".to_vec(), None)));
-    refused("10000000000000000\r\n", BodyError::ChunkSizeOverflow);
-    refused("00000000000000005\r\nabcde\r\n", BodyError::ChunkSizeOverflow);
-    refused("fffffffffffffffff\r\n", BodyError::ChunkSizeOverflow);
+    assert_rejected("10000000000000000\r\n", BodyError::ChunkSizeOverflow);
+    assert_rejected("00000000000000005\r\nabcde\r\n", BodyError::ChunkSizeOverflow);
+    assert_rejected("fffffffffffffffff\r\n", BodyError::ChunkSizeOverflow);
 }
 
 #[test]
 fn rfc_9112_7_1_lines_and_data_end_with_crlf() {
-    refused("5\nabcde\r\n0\r\n\r\n", BodyError::ChunkSize);
-    refused("5\rabcde\r\n0\r\n\r\n", BodyError::ChunkEnd);
-    refused("5\r\rabcde\r\n0\r\n\r\n", BodyError::ChunkEnd);
-    refused("5\r\nabcde\n0\r\n\r\n", BodyError::ChunkEnd);
-    refused("5\r\nabcde0\r\n\r\n", BodyError::ChunkEnd);
-    refused("5\r\nabcdef\r\n0\r\n\r\n", BodyError::ChunkEnd);
-    refused("5\r\nabcde\r0\r\n\r\n", BodyError::ChunkEnd);
-    refused("5\r\nabc\r\n0\r\n\r\n", BodyError::ChunkEnd);
-    refused("0\n\r\n", BodyError::ChunkSize);
+    assert_rejected("5\nabcde\r\n0\r\n\r\n", BodyError::ChunkSize);
+    assert_rejected("5\rabcde\r\n0\r\n\r\n", BodyError::ChunkEnd);
+    assert_rejected("5\r\rabcde\r\n0\r\n\r\n", BodyError::ChunkEnd);
+    assert_rejected("5\r\nabcde\n0\r\n\r\n", BodyError::ChunkEnd);
+    assert_rejected("5\r\nabcde0\r\n\r\n", BodyError::ChunkEnd);
+    assert_rejected("5\r\nabcdef\r\n0\r\n\r\n", BodyError::ChunkEnd);
+    assert_rejected("5\r\nabcde\r0\r\n\r\n", BodyError::ChunkEnd);
+    assert_rejected("5\r\nabc\r\n0\r\n\r\n", BodyError::ChunkEnd);
+    assert_rejected("0\n\r\n", BodyError::ChunkSize);
 }
 
 #[test]
@@ -72,11 +72,11 @@ fn rfc_9112_7_1_1_extensions_are_bounded_and_dropped() {
         let input = format!("3{extension}\r\nabc\r\n0{extension}\r\n\r\n");
         assert_eq!(decode(&input), Ok((b"abc".to_vec(), Some(input.len()))), "{extension:?}");
     }
-    refused("3 a\r\nabc\r\n", BodyError::ChunkSize);
-    refused("3;a\nabc\r\n0\r\n\r\n", BodyError::ChunkExtension);
-    refused("3;a\0\r\nabc\r\n", BodyError::ChunkExtension);
-    refused("3;a\rb\r\nabc\r\n", BodyError::ChunkEnd);
-    refused("3;\"\r\n\"\r\nabc\r\n", BodyError::ChunkEnd); // a quoted string holds no line end
+    assert_rejected("3 a\r\nabc\r\n", BodyError::ChunkSize);
+    assert_rejected("3;a\nabc\r\n0\r\n\r\n", BodyError::ChunkExtension);
+    assert_rejected("3;a\0\r\nabc\r\n", BodyError::ChunkExtension);
+    assert_rejected("3;a\rb\r\nabc\r\n", BodyError::ChunkEnd);
+    assert_rejected("3;\"\r\n\"\r\nabc\r\n", BodyError::ChunkEnd); // a quoted string holds no line end
     let limits = ChunkLimits { extensions: 4, total_extensions: 6, ..ChunkLimits::default() };
     assert!(decode_with(limits, b"1;abc\r\na\r\n0\r\n\r\n").is_ok());
     let too_long = decode_with(limits, b"1;abcd\r\na\r\n0\r\n\r\n");
@@ -107,7 +107,7 @@ fn rfc_9112_7_1_2_trailers_are_checked_like_fields() {
         ("X: a\tb\r\r\n", HeadError::BareCr),
         ("GET / HTTP/1.1\r\n", HeadError::FieldLine),
     ] {
-        refused(&format!("0\r\n{line}\r\n"), BodyError::Trailer(error));
+        assert_rejected(&format!("0\r\n{line}\r\n"), BodyError::Trailer(error));
     }
 }
 

@@ -15,7 +15,7 @@ fn names(head: &RequestHead) -> Vec<String> {
 
 #[test]
 fn rfc_9112_9_3_persistence() {
-    for (version, fields, lives) in [
+    for (version, fields, keep_alive) in [
         ("1.1", "", true),
         ("1.1", "Connection: close\r\n", false),
         ("1.1", "Connection: foo\r\nConnection: x,CLOSE\r\n", false),
@@ -25,12 +25,12 @@ fn rfc_9112_9_3_persistence() {
         ("1.0", "Connection: keep-alive, close\r\n", false),
         ("1.0", "Proxy-Connection: keep-alive\r\n", false),
     ] {
-        assert_eq!(request(version, fields).keep_alive(), lives, "{version} {fields:?}");
+        assert_eq!(request(version, fields).keep_alive(), keep_alive, "{version} {fields:?}");
     }
 }
 
 #[test]
-fn rfc_9110_7_6_1_hop_by_hop_fields_go_and_others_stay() {
+fn rfc_9110_7_6_1_only_hop_by_hop_fields_are_stripped() {
     let mut head = request(
         "1.1",
         "Connection: x-one, Close\r\nX-One: 1\r\nx-ONE: 2\r\nX-Two: 2\r\nKeep-Alive: timeout=5\r\nTE: trailers\r\n\

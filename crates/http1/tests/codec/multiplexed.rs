@@ -21,12 +21,12 @@ fn head(pseudo: PseudoFields<'_>, fields: &[(&str, &str)], ended: bool) -> Resul
     Ok(head)
 }
 
-fn refused(pseudo: PseudoFields<'_>, fields: &[(&str, &str)], error: HeadError) {
+fn assert_rejected(pseudo: PseudoFields<'_>, fields: &[(&str, &str)], error: HeadError) {
     assert_eq!(head(pseudo, fields, true).map(|_| ()), Err(error), "{pseudo:?} {fields:?}");
 }
 
 #[test]
-fn a_request() {
+fn a_valid_request_is_accepted() {
     let head = head(GET, &[("accept", "*/*"), ("te", "trailers")], true).unwrap();
     assert_eq!((head.version(), head.scheme()), (Version::Http2, Some(Scheme::Https)));
     assert_eq!((head.path(), head.query()), (&b"/x"[..], Some(&b"y"[..])));
@@ -39,59 +39,59 @@ fn a_request() {
 
 #[test]
 fn rfc_9113_8_3_1_host_equals_authority() {
-    refused(GET, &[("host", "b.example")], HeadError::AuthorityMismatch);
-    refused(GET, &[("host", "a.example:443")], HeadError::AuthorityMismatch);
-    refused(GET, &[("host", "a.example"), ("host", "a.example")], HeadError::RepeatedHost);
+    assert_rejected(GET, &[("host", "b.example")], HeadError::AuthorityMismatch);
+    assert_rejected(GET, &[("host", "a.example:443")], HeadError::AuthorityMismatch);
+    assert_rejected(GET, &[("host", "a.example"), ("host", "a.example")], HeadError::RepeatedHost);
     assert!(head(GET, &[("host", "A.example")], true).is_ok());
     let no_authority = PseudoFields { authority: None, ..GET };
     assert_eq!(head(no_authority, &[("host", "b")], true).unwrap().authority(), Some(&b"b"[..]));
-    refused(no_authority, &[], HeadError::MissingHost);
-    refused(PseudoFields { authority: Some(b"u@a"), ..GET }, &[], HeadError::Userinfo);
-    refused(PseudoFields { authority: Some(b"a b"), ..GET }, &[], HeadError::Host);
+    assert_rejected(no_authority, &[], HeadError::MissingHost);
+    assert_rejected(PseudoFields { authority: Some(b"u@a"), ..GET }, &[], HeadError::Userinfo);
+    assert_rejected(PseudoFields { authority: Some(b"a b"), ..GET }, &[], HeadError::Host);
 }
 
 #[test]
 fn rfc_9113_8_3_pseudo_fields() {
-    refused(PseudoFields { scheme: None, ..GET }, &[], HeadError::PseudoField);
-    refused(PseudoFields { path: None, ..GET }, &[], HeadError::PseudoField);
-    refused(PseudoFields { scheme: Some(b"ftp"), ..GET }, &[], HeadError::Scheme);
-    refused(PseudoFields { path: Some(b""), ..GET }, &[], HeadError::Target);
-    refused(PseudoFields { path: Some(b"x"), ..GET }, &[], HeadError::Target);
-    refused(PseudoFields { path: Some(b"*"), ..GET }, &[], HeadError::Target);
-    refused(PseudoFields { path: Some(b"http://a.example/"), ..GET }, &[], HeadError::Target);
-    refused(PseudoFields { path: Some(b"/ /"), ..GET }, &[], HeadError::TargetCharacter);
-    refused(PseudoFields { path: Some(b"/\r\nX: 1"), ..GET }, &[], HeadError::TargetCharacter);
-    refused(PseudoFields { method: b"G T", ..GET }, &[], HeadError::Method);
-    refused(GET, &[(":path", "/")], HeadError::PseudoField);
+    assert_rejected(PseudoFields { scheme: None, ..GET }, &[], HeadError::PseudoField);
+    assert_rejected(PseudoFields { path: None, ..GET }, &[], HeadError::PseudoField);
+    assert_rejected(PseudoFields { scheme: Some(b"ftp"), ..GET }, &[], HeadError::Scheme);
+    assert_rejected(PseudoFields { path: Some(b""), ..GET }, &[], HeadError::Target);
+    assert_rejected(PseudoFields { path: Some(b"x"), ..GET }, &[], HeadError::Target);
+    assert_rejected(PseudoFields { path: Some(b"*"), ..GET }, &[], HeadError::Target);
+    assert_rejected(PseudoFields { path: Some(b"http://a.example/"), ..GET }, &[], HeadError::Target);
+    assert_rejected(PseudoFields { path: Some(b"/ /"), ..GET }, &[], HeadError::TargetCharacter);
+    assert_rejected(PseudoFields { path: Some(b"/\r\nX: 1"), ..GET }, &[], HeadError::TargetCharacter);
+    assert_rejected(PseudoFields { method: b"G T", ..GET }, &[], HeadError::Method);
+    assert_rejected(GET, &[(":path", "/")], HeadError::PseudoField);
     let options = PseudoFields { method: b"OPTIONS", path: Some(b"*"), ..GET };
     assert_eq!(head(options, &[], true).unwrap().form(), TargetForm::Asterisk);
     let connect = PseudoFields { method: b"CONNECT", scheme: None, authority: Some(b"a:1"), path: None };
     assert_eq!(head(connect, &[], false).unwrap().form(), TargetForm::Authority);
-    refused(PseudoFields { scheme: Some(b"https"), ..connect }, &[], HeadError::PseudoField);
+    assert_rejected(PseudoFields { scheme: Some(b"https"), ..connect }, &[], HeadError::PseudoField);
 }
 
 #[test]
 fn rfc_9113_8_2_2_no_connection_specific_fields() {
     for name in ["connection", "keep-alive", "proxy-connection", "transfer-encoding", "upgrade"] {
-        refused(GET, &[(name, "x")], HeadError::ConnectionField);
+        assert_rejected(GET, &[(name, "x")], HeadError::ConnectionField);
     }
     for te in ["gzip", "trailers, gzip", ""] {
-        refused(GET, &[("te", te)], HeadError::ConnectionField);
+        assert_rejected(GET, &[("te", te)], HeadError::ConnectionField);
     }
 }
 
 #[test]
 fn rfc_9113_8_2_1_names_and_values() {
-    refused(GET, &[("X-Upper", "1")], HeadError::FieldName);
-    refused(GET, &[("a b", "1")], HeadError::FieldName);
-    refused(GET, &[("", "1")], HeadError::FieldName);
+    assert_rejected(GET, &[("X-Upper", "1")], HeadError::FieldName);
+    assert_rejected(GET, &[("a b", "1")], HeadError::FieldName);
+    assert_rejected(GET, &[("", "1")], HeadError::FieldName);
     for value in [" 1", "1 ", "\t1", "1\t", " "] {
-        refused(GET, &[("x", value)], HeadError::FieldValueSpace);
+        assert_rejected(GET, &[("x", value)], HeadError::FieldValueSpace);
     }
     assert!(head(GET, &[("x", "1 2"), ("y", "")], true).is_ok());
-    refused(GET, &[("a", "1\r\nb: 2")], HeadError::BareCr);
-    refused(GET, &[("a", "1\n2")], HeadError::FieldValue);
-    refused(GET, &[("a", "\0")], HeadError::Nul);
+    assert_rejected(GET, &[("a", "1\r\nb: 2")], HeadError::BareCr);
+    assert_rejected(GET, &[("a", "1\n2")], HeadError::FieldValue);
+    assert_rejected(GET, &[("a", "\0")], HeadError::Nul);
 }
 
 #[test]

@@ -13,8 +13,8 @@ use proptest::prelude::*;
 use proptest::sample::select;
 
 /// Text built from grammar fragments, so that most inputs are nearly valid.
-fn pieces(of: &'static [&'static str]) -> impl Strategy<Value = Vec<u8>> {
-    prop::collection::vec(select(of), 0..24).prop_map(|pieces| pieces.concat().into_bytes())
+fn pieces(fragments: &'static [&'static str]) -> impl Strategy<Value = Vec<u8>> {
+    prop::collection::vec(select(fragments), 0..24).prop_map(|pieces| pieces.concat().into_bytes())
 }
 
 fn request_text() -> impl Strategy<Value = Vec<u8>> {
@@ -91,7 +91,7 @@ fn summary(used: usize, head: &RequestHead) -> (usize, Vec<u8>) {
 }
 
 /// Feeds growing prefixes of `input`.
-fn parse_grown(input: &[u8], cuts: &[usize]) -> Summary {
+fn parse_incrementally(input: &[u8], cuts: &[usize]) -> Summary {
     let (mut parser, mut head) = (RequestParser::default(), RequestHead::new());
     for end in cuts.iter().copied().filter(|cut| *cut < input.len()).chain([input.len()]) {
         if let Some(used) = parser.parse(&input[..end], &mut head)? {
@@ -105,7 +105,7 @@ proptest! {
     /// Cutting a request head anywhere gives the same head, or the same error.
     #[test]
     fn heads_do_not_depend_on_cuts(input in request_text(), cuts in cuts()) {
-        prop_assert_eq!(parse_grown(&input, &cuts), parse_grown(&input, &[]));
+        prop_assert_eq!(parse_incrementally(&input, &cuts), parse_incrementally(&input, &[]));
     }
 
     /// What is accepted here is accepted by httparse, which is laxer, with the same fields.
@@ -118,9 +118,9 @@ proptest! {
         prop_assert_eq!(other.parse(&input), Ok(httparse::Status::Complete(used)));
         prop_assert_eq!(other.method.map(str::as_bytes), Some(head.method_name()));
         let absolute = head.authority().is_some() && head.scheme().is_some();
-        let foreign: Vec<_> = other.headers.iter().map(|h| (h.name.as_bytes(), h.value)).collect();
-        let ours: Vec<_> = head.fields.iter().map(|(name, value, _)| (name, value)).collect();
-        prop_assert!(absolute || ours == foreign, "{:?} {:?}", ours, foreign);
+        let httparse_fields: Vec<_> = other.headers.iter().map(|h| (h.name.as_bytes(), h.value)).collect();
+        let our_fields: Vec<_> = head.fields.iter().map(|(name, value, _)| (name, value)).collect();
+        prop_assert!(absolute || our_fields == httparse_fields, "{:?} {:?}", our_fields, httparse_fields);
     }
 
     /// A head that is written is read back the same, and writing it again gives the same bytes.
@@ -144,7 +144,7 @@ proptest! {
     /// No bytes make the parsers panic.
     #[test]
     fn arbitrary_bytes_do_not_panic(input in prop::collection::vec(any::<u8>(), 0..200), cuts in cuts()) {
-        let _ = parse_grown(&input, &cuts);
+        let _ = parse_incrementally(&input, &cuts);
         let mut head = ResponseHead::new();
         let _ = ResponseParser::default().parse(&input, Exchange::default(), &mut head);
     }
@@ -167,7 +167,7 @@ proptest! {
             write_chunk(&mut text, chunk);
         }
         write_last_chunk(&mut text, &trailers);
-        let expected = reference::Outcome::Whole {
+        let expected = reference::Outcome::Complete {
             data: chunks.concat(),
             trailers: vec![(b"grpc-status".to_vec(), b"0".to_vec())],
             used: text.len(),
@@ -178,8 +178,9 @@ proptest! {
 
 #[test]
 fn the_generators_produce_valid_inputs() {
-    // The generators would be of no use if every head were wrong.
-    let whole = parse_grown(b"POST /a?b HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n", &[3, 40]);
+    // The property tests would prove nothing if every generated head were invalid.
+    let whole =
+        parse_incrementally(b"POST /a?b HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n", &[3, 40]);
     assert!(whole.is_ok_and(|whole| whole.is_some_and(|(_, text)| text.starts_with(b"Chunked"))));
     assert_eq!(Framing::default(), Framing::None);
 }

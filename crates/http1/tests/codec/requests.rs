@@ -1,4 +1,4 @@
-//! Request heads: one case a clause of RFC 9110 and RFC 9112, and the corpus of request smuggling.
+//! Request heads: a test for each clause of RFC 9110 and RFC 9112, and known request smuggling inputs.
 
 use portcullis_http1::{
     Framing, HeadError, HeadLimits, Method, RequestHead, RequestParser, Scheme, TargetForm, Version,
@@ -21,12 +21,12 @@ fn with_fields(lines: &str) -> Result<RequestHead, HeadError> {
     parse(format!("POST / HTTP/1.1\r\nHost: a.example\r\n{lines}\r\n").as_bytes())
 }
 
-fn refused(input: impl AsRef<[u8]>, error: HeadError) {
+fn assert_rejected(input: impl AsRef<[u8]>, error: HeadError) {
     let input = input.as_ref();
     assert_eq!(parse(input).map(|_| ()), Err(error), "{}", input.escape_ascii());
 }
 
-fn refused_fields(lines: &str, error: HeadError) {
+fn assert_fields_rejected(lines: &str, error: HeadError) {
     assert_eq!(with_fields(lines).map(|_| ()), Err(error), "{lines:?}");
 }
 
@@ -50,37 +50,37 @@ fn a_request_in_origin_form() {
 #[test]
 fn rfc_9112_2_2_one_empty_line_may_come_first() {
     assert!(parse(b"\r\nGET / HTTP/1.1\r\nHost: a\r\n\r\n").is_ok());
-    refused(b"\r\n\r\nGET / HTTP/1.1\r\nHost: a\r\n\r\n", HeadError::LeadingEmptyLines);
+    assert_rejected(b"\r\n\r\nGET / HTTP/1.1\r\nHost: a\r\n\r\n", HeadError::LeadingEmptyLines);
 }
 
 #[test]
 fn rfc_9112_2_2_lines_end_with_crlf_only() {
-    refused(b"GET / HTTP/1.1\nHost: a\r\n\r\n", HeadError::BareLf);
-    refused(b"GET / HTTP/1.1\r\nHost: a\n\r\n", HeadError::BareLf);
-    refused(b"GET / HTTP/1.1\r\nHost: a\r\n\n", HeadError::BareLf);
-    refused(b"\nGET / HTTP/1.1\r\nHost: a\r\n\r\n", HeadError::BareLf);
-    refused(b"GET / HTTP/1.1\r\nHost: a\r\nX: a\rb\r\n\r\n", HeadError::BareCr);
-    refused(b"GET / HTTP/1.1\r\nHost: a\r\nX: a\r\r\n\r\n", HeadError::BareCr);
-    refused(b"GET / HTTP/1.1\r\nHost: a\r\nX: a\tb\r\r\n\r\n", HeadError::BareCr);
-    refused(b"GET / HTTP/1.1\r\nHost: a\r\nX\r: a\r\n\r\n", HeadError::BareCr);
-    refused(b"GET /\r HTTP/1.1\r\nHost: a\r\n\r\n", HeadError::BareCr);
-    refused(b"GET / HTTP/1.1\r\nHost: a\r\n\r\r\n", HeadError::BareCr);
+    assert_rejected(b"GET / HTTP/1.1\nHost: a\r\n\r\n", HeadError::BareLf);
+    assert_rejected(b"GET / HTTP/1.1\r\nHost: a\n\r\n", HeadError::BareLf);
+    assert_rejected(b"GET / HTTP/1.1\r\nHost: a\r\n\n", HeadError::BareLf);
+    assert_rejected(b"\nGET / HTTP/1.1\r\nHost: a\r\n\r\n", HeadError::BareLf);
+    assert_rejected(b"GET / HTTP/1.1\r\nHost: a\r\nX: a\rb\r\n\r\n", HeadError::BareCr);
+    assert_rejected(b"GET / HTTP/1.1\r\nHost: a\r\nX: a\r\r\n\r\n", HeadError::BareCr);
+    assert_rejected(b"GET / HTTP/1.1\r\nHost: a\r\nX: a\tb\r\r\n\r\n", HeadError::BareCr);
+    assert_rejected(b"GET / HTTP/1.1\r\nHost: a\r\nX\r: a\r\n\r\n", HeadError::BareCr);
+    assert_rejected(b"GET /\r HTTP/1.1\r\nHost: a\r\n\r\n", HeadError::BareCr);
+    assert_rejected(b"GET / HTTP/1.1\r\nHost: a\r\n\r\r\n", HeadError::BareCr);
 }
 
 #[test]
 fn rfc_9112_3_the_request_line_has_single_spaces() {
     for line in ["GET", "GET /", "GET HTTP/1.1", "GET  HTTP/1.1"] {
-        refused(format!("{line}\r\nHost: a\r\n\r\n"), HeadError::RequestLine);
+        assert_rejected(format!("{line}\r\nHost: a\r\n\r\n"), HeadError::RequestLine);
     }
     for line in
         ["GET  / HTTP/1.1", "GET /  HTTP/1.1", "GET /a b HTTP/1.1", "GET\t/ / HTTP/1.1", "GET /\t HTTP/1.1"]
     {
         assert!(parse(format!("{line}\r\nHost: a\r\n\r\n").as_bytes()).is_err(), "{line:?}");
     }
-    refused(" GET / HTTP/1.1\r\nHost: a\r\n\r\n", HeadError::Method);
-    refused("GET / HTTP/1.1 \r\nHost: a\r\n\r\n", HeadError::Version);
-    refused("G(T / HTTP/1.1\r\nHost: a\r\n\r\n", HeadError::Method);
-    refused("GET / HTTP/1.1\0\r\nHost: a\r\n\r\n", HeadError::Nul);
+    assert_rejected(" GET / HTTP/1.1\r\nHost: a\r\n\r\n", HeadError::Method);
+    assert_rejected("GET / HTTP/1.1 \r\nHost: a\r\n\r\n", HeadError::Version);
+    assert_rejected("G(T / HTTP/1.1\r\nHost: a\r\n\r\n", HeadError::Method);
+    assert_rejected("GET / HTTP/1.1\0\r\nHost: a\r\n\r\n", HeadError::Nul);
 }
 
 #[test]
@@ -95,24 +95,24 @@ fn rfc_9110_9_1_methods_are_case_sensitive_tokens() {
 fn rfc_9112_2_3_versions() {
     assert_eq!(parse(b"GET / HTTP/1.0\r\n\r\n").unwrap().version(), Version::Http10);
     for version in ["HTTP/2.0", "HTTP/0.9", "HTTP/1.2", "HTTP/3.0"] {
-        refused(format!("GET / {version}\r\nHost: a\r\n\r\n"), HeadError::UnsupportedVersion);
+        assert_rejected(format!("GET / {version}\r\nHost: a\r\n\r\n"), HeadError::UnsupportedVersion);
     }
     for version in
         ["http/1.1", "HTTP/1", "HTTP/1.10", "HTTP/11", "HTTP/1,1", "HTTP/a.1", "XTTP/1.1", "HTTP/+1.1"]
     {
-        refused(format!("GET / {version}\r\nHost: a\r\n\r\n"), HeadError::Version);
+        assert_rejected(format!("GET / {version}\r\nHost: a\r\n\r\n"), HeadError::Version);
     }
 }
 
 #[test]
 fn rfc_9112_3_2_1_characters_of_a_target() {
-    for (byte, fine) in (0x21..=0xff).map(|b| (b, b != b'#' && b != 0x7f)) {
+    for (byte, is_valid) in (0x21..=0xff).map(|b| (b, b != b'#' && b != 0x7f)) {
         let mut input = b"GET /".to_vec();
         input.push(byte);
         input.extend_from_slice(b" HTTP/1.1\r\nHost: a\r\n\r\n");
-        assert_eq!(parse(&input).is_ok(), fine, "{byte:#x}");
+        assert_eq!(parse(&input).is_ok(), is_valid, "{byte:#x}");
     }
-    refused("GET /#fragment HTTP/1.1\r\nHost: a\r\n\r\n", HeadError::TargetCharacter);
+    assert_rejected("GET /#fragment HTTP/1.1\r\nHost: a\r\n\r\n", HeadError::TargetCharacter);
 }
 
 #[test]
@@ -133,14 +133,14 @@ fn rfc_9112_3_2_2_an_absolute_target_replaces_host() {
     let head = parse(b"GET https://b/ HTTP/1.0\r\n\r\n").unwrap();
     assert_eq!((head.scheme(), head.authority()), (Some(Scheme::Https), Some(&b"b"[..])));
     assert_eq!(head.fields.get(b"host"), Some(&b"b"[..]));
-    refused("GET http://b/ HTTP/1.1\r\n\r\n", HeadError::MissingHost);
-    refused("GET ftp://b/ HTTP/1.1\r\nHost: b\r\n\r\n", HeadError::Scheme);
-    refused("GET http:/// HTTP/1.1\r\nHost: b\r\n\r\n", HeadError::Host);
-    refused("GET http://u@b/ HTTP/1.1\r\nHost: b\r\n\r\n", HeadError::Userinfo);
-    refused("GET http://u:p@b/ HTTP/1.1\r\nHost: b\r\n\r\n", HeadError::Userinfo);
-    refused("GET http://b:x/ HTTP/1.1\r\nHost: b\r\n\r\n", HeadError::Host);
-    refused("GET http:b/ HTTP/1.1\r\nHost: b\r\n\r\n", HeadError::Target);
-    refused("GET a/b HTTP/1.1\r\nHost: b\r\n\r\n", HeadError::Target);
+    assert_rejected("GET http://b/ HTTP/1.1\r\n\r\n", HeadError::MissingHost);
+    assert_rejected("GET ftp://b/ HTTP/1.1\r\nHost: b\r\n\r\n", HeadError::Scheme);
+    assert_rejected("GET http:/// HTTP/1.1\r\nHost: b\r\n\r\n", HeadError::Host);
+    assert_rejected("GET http://u@b/ HTTP/1.1\r\nHost: b\r\n\r\n", HeadError::Userinfo);
+    assert_rejected("GET http://u:p@b/ HTTP/1.1\r\nHost: b\r\n\r\n", HeadError::Userinfo);
+    assert_rejected("GET http://b:x/ HTTP/1.1\r\nHost: b\r\n\r\n", HeadError::Host);
+    assert_rejected("GET http:b/ HTTP/1.1\r\nHost: b\r\n\r\n", HeadError::Target);
+    assert_rejected("GET a/b HTTP/1.1\r\nHost: b\r\n\r\n", HeadError::Target);
 }
 
 #[test]
@@ -148,34 +148,34 @@ fn rfc_9112_3_2_3_authority_form_is_for_connect() {
     let head = parse(b"CONNECT b.example:443 HTTP/1.1\r\nHost: b.example:443\r\n\r\n").unwrap();
     assert_eq!((head.form(), head.path()), (TargetForm::Authority, &b""[..]));
     assert_eq!((head.host(), head.port()), (Some(&b"b.example"[..]), Some(443)));
-    refused("GET b.example:443 HTTP/1.1\r\nHost: b\r\n\r\n", HeadError::Target);
-    refused("CONNECT b.example HTTP/1.1\r\nHost: b\r\n\r\n", HeadError::Target);
-    refused("CONNECT :443 HTTP/1.1\r\nHost: b\r\n\r\n", HeadError::Target);
-    refused("CONNECT /x HTTP/1.1\r\nHost: b\r\n\r\n", HeadError::Host);
-    refused("CONNECT u@b:1 HTTP/1.1\r\nHost: b\r\n\r\n", HeadError::Userinfo);
+    assert_rejected("GET b.example:443 HTTP/1.1\r\nHost: b\r\n\r\n", HeadError::Target);
+    assert_rejected("CONNECT b.example HTTP/1.1\r\nHost: b\r\n\r\n", HeadError::Target);
+    assert_rejected("CONNECT :443 HTTP/1.1\r\nHost: b\r\n\r\n", HeadError::Target);
+    assert_rejected("CONNECT /x HTTP/1.1\r\nHost: b\r\n\r\n", HeadError::Host);
+    assert_rejected("CONNECT u@b:1 HTTP/1.1\r\nHost: b\r\n\r\n", HeadError::Userinfo);
 }
 
 #[test]
 fn rfc_9112_3_2_4_asterisk_form_is_for_options() {
     let head = parse(b"OPTIONS * HTTP/1.1\r\nHost: a\r\n\r\n").unwrap();
     assert_eq!((head.form(), head.path(), head.query()), (TargetForm::Asterisk, &b"*"[..], None));
-    refused("GET * HTTP/1.1\r\nHost: a\r\n\r\n", HeadError::Target);
-    refused("OPTIONS *x HTTP/1.1\r\nHost: a\r\n\r\n", HeadError::Target);
+    assert_rejected("GET * HTTP/1.1\r\nHost: a\r\n\r\n", HeadError::Target);
+    assert_rejected("OPTIONS *x HTTP/1.1\r\nHost: a\r\n\r\n", HeadError::Target);
 }
 
 #[test]
-fn rfc_9112_3_2_host_is_there_once_and_well_formed() {
-    refused("GET / HTTP/1.1\r\n\r\n", HeadError::MissingHost);
-    refused("GET / HTTP/1.1\r\nHost: a\r\nHost: a\r\n\r\n", HeadError::RepeatedHost);
-    refused("GET / HTTP/1.1\r\nHost: a\r\nhOST: b\r\n\r\n", HeadError::RepeatedHost);
-    refused("GET / HTTP/1.0\r\nHost: a\r\nHost: a\r\n\r\n", HeadError::RepeatedHost);
+fn rfc_9112_3_2_exactly_one_valid_host_is_required() {
+    assert_rejected("GET / HTTP/1.1\r\n\r\n", HeadError::MissingHost);
+    assert_rejected("GET / HTTP/1.1\r\nHost: a\r\nHost: a\r\n\r\n", HeadError::RepeatedHost);
+    assert_rejected("GET / HTTP/1.1\r\nHost: a\r\nhOST: b\r\n\r\n", HeadError::RepeatedHost);
+    assert_rejected("GET / HTTP/1.0\r\nHost: a\r\nHost: a\r\n\r\n", HeadError::RepeatedHost);
     for host in ["a b", "a,b", "a/b", "http://a", "a:b", "a:99999", "[::1", "a?b", "a\\b", "a\u{e4}"] {
         let expected = if host == "a,b" { Ok(()) } else { Err(HeadError::Host) };
         let input = format!("GET / HTTP/1.1\r\nHost: {host}\r\n\r\n");
         assert_eq!(parse(input.as_bytes()).map(|_| ()), expected, "{host}"); // a comma is a sub-delim of reg-name
     }
-    refused("GET / HTTP/1.1\r\nHost: u@a\r\n\r\n", HeadError::Userinfo);
-    refused("GET http://a/ HTTP/1.1\r\nHost: a b\r\n\r\n", HeadError::Host);
+    assert_rejected("GET / HTTP/1.1\r\nHost: u@a\r\n\r\n", HeadError::Userinfo);
+    assert_rejected("GET http://a/ HTTP/1.1\r\nHost: a b\r\n\r\n", HeadError::Host);
 }
 
 #[test]
@@ -188,23 +188,23 @@ fn requests_that_name_no_host_have_no_authority() {
 
 #[test]
 fn rfc_9112_5_field_lines() {
-    refused_fields("X-A : 1\r\n", HeadError::SpaceBeforeColon);
-    refused_fields("Content-Length : 5\r\n", HeadError::SpaceBeforeColon);
-    refused_fields("Transfer-Encoding\t: chunked\r\n", HeadError::SpaceBeforeColon);
-    refused_fields("X-A: 1\r\n folded\r\n", HeadError::ObsFold);
-    refused_fields("X-A: 1\r\n\tfolded: x\r\n", HeadError::ObsFold);
-    refused_fields("X-A: 1\r\n \r\n", HeadError::ObsFold);
-    refused("GET / HTTP/1.1\r\n Host: a\r\n\r\n", HeadError::ObsFold);
-    refused_fields("no colon\r\n", HeadError::FieldLine);
-    refused_fields("nocolon\r\n", HeadError::FieldLine);
-    refused_fields(": no name\r\n", HeadError::FieldName);
-    refused_fields("X\u{e4}: 1\r\n", HeadError::FieldName);
-    refused_fields("X A: 1\r\n", HeadError::FieldName);
-    refused_fields("X\u{b}: 1\r\n", HeadError::FieldName);
-    refused_fields("X\0: 1\r\n", HeadError::Nul);
-    refused_fields("X: a\0b\r\n", HeadError::Nul);
-    refused_fields("X: a\u{b}b\r\n", HeadError::FieldValue);
-    refused_fields("X: a\u{7f}b\r\n", HeadError::FieldValue);
+    assert_fields_rejected("X-A : 1\r\n", HeadError::SpaceBeforeColon);
+    assert_fields_rejected("Content-Length : 5\r\n", HeadError::SpaceBeforeColon);
+    assert_fields_rejected("Transfer-Encoding\t: chunked\r\n", HeadError::SpaceBeforeColon);
+    assert_fields_rejected("X-A: 1\r\n folded\r\n", HeadError::ObsFold);
+    assert_fields_rejected("X-A: 1\r\n\tfolded: x\r\n", HeadError::ObsFold);
+    assert_fields_rejected("X-A: 1\r\n \r\n", HeadError::ObsFold);
+    assert_rejected("GET / HTTP/1.1\r\n Host: a\r\n\r\n", HeadError::ObsFold);
+    assert_fields_rejected("no colon\r\n", HeadError::FieldLine);
+    assert_fields_rejected("nocolon\r\n", HeadError::FieldLine);
+    assert_fields_rejected(": no name\r\n", HeadError::FieldName);
+    assert_fields_rejected("X\u{e4}: 1\r\n", HeadError::FieldName);
+    assert_fields_rejected("X A: 1\r\n", HeadError::FieldName);
+    assert_fields_rejected("X\u{b}: 1\r\n", HeadError::FieldName);
+    assert_fields_rejected("X\0: 1\r\n", HeadError::Nul);
+    assert_fields_rejected("X: a\0b\r\n", HeadError::Nul);
+    assert_fields_rejected("X: a\u{b}b\r\n", HeadError::FieldValue);
+    assert_fields_rejected("X: a\u{7f}b\r\n", HeadError::FieldValue);
     let head = with_fields("Empty:\r\nHigh: \u{e4}\u{20ac}\r\nTab: a\tb\r\n").unwrap();
     assert_eq!(head.fields.get(b"empty"), Some(&b""[..]));
     assert_eq!(head.fields.get(b"high"), Some("\u{e4}\u{20ac}".as_bytes()));
@@ -216,17 +216,29 @@ fn rfc_9112_6_3_framing_is_unambiguous() {
     assert_eq!(with_fields("Content-Length: 5\r\n").unwrap().framing(), Framing::Length(5));
     assert_eq!(with_fields("Content-Length: 0\r\n").unwrap().framing(), Framing::Length(0));
     assert_eq!(with_fields("Transfer-Encoding: Chunked\r\n").unwrap().framing(), Framing::Chunked);
-    refused_fields("Content-Length: 5\r\nContent-Length: 5\r\n", HeadError::RepeatedContentLength);
-    refused_fields("Content-Length: 5\r\ncontent-length: 6\r\n", HeadError::RepeatedContentLength);
+    assert_fields_rejected("Content-Length: 5\r\nContent-Length: 5\r\n", HeadError::RepeatedContentLength);
+    assert_fields_rejected("Content-Length: 5\r\ncontent-length: 6\r\n", HeadError::RepeatedContentLength);
     for value in
         ["5, 5", "5,6", "+5", "-5", "0x5", "5 5", "", "5.0", "1e1", "\"5\"", "18446744073709551616", "5;"]
     {
-        refused_fields(&format!("Content-Length: {value}\r\n"), HeadError::ContentLength);
+        assert_fields_rejected(&format!("Content-Length: {value}\r\n"), HeadError::ContentLength);
     }
-    refused_fields("Content-Length: 5\r\nTransfer-Encoding: chunked\r\n", HeadError::ConflictingFraming);
-    refused_fields("Transfer-Encoding: chunked\r\nContent-Length: 5\r\n", HeadError::ConflictingFraming);
-    refused_fields("Transfer-Encoding: identity\r\nContent-Length: 5\r\n", HeadError::ConflictingFraming);
-    refused_fields("Transfer-Encoding: chunked\r\nContent-Length: x\r\n", HeadError::ConflictingFraming);
+    assert_fields_rejected(
+        "Content-Length: 5\r\nTransfer-Encoding: chunked\r\n",
+        HeadError::ConflictingFraming,
+    );
+    assert_fields_rejected(
+        "Transfer-Encoding: chunked\r\nContent-Length: 5\r\n",
+        HeadError::ConflictingFraming,
+    );
+    assert_fields_rejected(
+        "Transfer-Encoding: identity\r\nContent-Length: 5\r\n",
+        HeadError::ConflictingFraming,
+    );
+    assert_fields_rejected(
+        "Transfer-Encoding: chunked\r\nContent-Length: x\r\n",
+        HeadError::ConflictingFraming,
+    );
     for value in [
         "gzip, chunked",
         "chunked, gzip",
@@ -242,17 +254,20 @@ fn rfc_9112_6_3_framing_is_unambiguous() {
         "chunked identity",
         "\u{ff}chunked",
     ] {
-        refused_fields(&format!("Transfer-Encoding: {value}\r\n"), HeadError::TransferEncoding);
+        assert_fields_rejected(&format!("Transfer-Encoding: {value}\r\n"), HeadError::TransferEncoding);
     }
-    refused_fields(
+    assert_fields_rejected(
         "Transfer-Encoding: chunked\r\nTransfer-Encoding: chunked\r\n",
         HeadError::TransferEncoding,
     );
-    refused_fields(
+    assert_fields_rejected(
         "Transfer-Encoding: chunked\r\nTransfer-Encoding: identity\r\n",
         HeadError::TransferEncoding,
     );
-    refused("POST / HTTP/1.0\r\nTransfer-Encoding: chunked\r\n\r\n", HeadError::TransferEncodingInHttp10);
+    assert_rejected(
+        "POST / HTTP/1.0\r\nTransfer-Encoding: chunked\r\n\r\n",
+        HeadError::TransferEncodingInHttp10,
+    );
 }
 
 #[test]

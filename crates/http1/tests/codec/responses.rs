@@ -15,7 +15,7 @@ fn parse(input: &str) -> Result<ResponseHead, HeadError> {
     parse_for(Exchange::default(), input.as_bytes())
 }
 
-fn refused(input: &str, error: HeadError) {
+fn assert_rejected(input: &str, error: HeadError) {
     assert_eq!(parse(input).map(|_| ()), Err(error), "{input:?}");
 }
 
@@ -51,21 +51,21 @@ fn rfc_9112_4_status_lines() {
         "HTTP/1.1 +20 x",
         "HTTP/1.1 200 a\u{7}b",
     ] {
-        refused(&format!("{line}\r\n\r\n"), HeadError::StatusLine);
+        assert_rejected(&format!("{line}\r\n\r\n"), HeadError::StatusLine);
     }
     assert_eq!(parse("HTTP/1.0 200 OK\r\n\r\n").unwrap().version(), Version::Http10);
-    refused("HTTP/2.0 200 OK\r\n\r\n", HeadError::UnsupportedVersion);
-    refused("http/1.1 200 OK\r\n\r\n", HeadError::Version);
+    assert_rejected("HTTP/2.0 200 OK\r\n\r\n", HeadError::UnsupportedVersion);
+    assert_rejected("http/1.1 200 OK\r\n\r\n", HeadError::Version);
 }
 
 #[test]
 fn rfc_9112_2_2_and_5_lines_of_responses() {
-    refused("HTTP/1.1 200 OK\nX: 1\r\r\n\n", HeadError::BareCr);
-    refused("HTTP/1.1 200 OK\r\nX: 1\0\n\r\n", HeadError::Nul);
-    refused("HTTP/1.1 200 O\rK\r\n\r\n", HeadError::BareCr);
-    refused("HTTP/1.1 200 O\0K\r\n\r\n", HeadError::Nul);
-    refused("HTTP/1.1 200 OK\r\nX: 1\r\n 2\r\n\r\n", HeadError::ObsFold);
-    refused("HTTP/1.1 200 OK\r\nX : 1\r\n\r\n", HeadError::SpaceBeforeColon);
+    assert_rejected("HTTP/1.1 200 OK\nX: 1\r\r\n\n", HeadError::BareCr);
+    assert_rejected("HTTP/1.1 200 OK\r\nX: 1\0\n\r\n", HeadError::Nul);
+    assert_rejected("HTTP/1.1 200 O\rK\r\n\r\n", HeadError::BareCr);
+    assert_rejected("HTTP/1.1 200 O\0K\r\n\r\n", HeadError::Nul);
+    assert_rejected("HTTP/1.1 200 OK\r\nX: 1\r\n 2\r\n\r\n", HeadError::ObsFold);
+    assert_rejected("HTTP/1.1 200 OK\r\nX : 1\r\n\r\n", HeadError::SpaceBeforeColon);
 }
 
 #[test]
@@ -99,12 +99,15 @@ fn rfc_9112_11_1_ambiguous_responses_are_rejected() {
             assert_eq!(framing(method, 200, fields), Err(error), "{fields:?}");
         }
     }
-    refused("HTTP/1.0 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n", HeadError::TransferEncodingInHttp10);
+    assert_rejected(
+        "HTTP/1.0 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n",
+        HeadError::TransferEncodingInHttp10,
+    );
 }
 
 #[test]
 fn rfc_9112_9_3_persistence() {
-    for (head, lives) in [
+    for (head, keep_alive) in [
         ("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n", true),
         ("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n", true),
         ("HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: foo, Close\r\n", false),
@@ -119,7 +122,7 @@ fn rfc_9112_9_3_persistence() {
         ("HTTP/1.1 204 No Content\r\nContent-Length: 5\r\n", false),
         ("HTTP/1.1 204 No Content\r\nTransfer-Encoding: chunked\r\n", false),
     ] {
-        assert_eq!(parse(&format!("{head}\r\n")).unwrap().keep_alive(), lives, "{head:?}");
+        assert_eq!(parse(&format!("{head}\r\n")).unwrap().keep_alive(), keep_alive, "{head:?}");
     }
 }
 

@@ -18,13 +18,13 @@ fn response(method: Method, input: &str) -> ResponseHead {
     head
 }
 
-fn forwarded(head: &RequestHead, connection: ConnectionField, more: &str) -> String {
+fn forwarded(head: &RequestHead, connection: ConnectionField, extra_lines: &str) -> String {
     let mut out = Vec::new();
-    write_request(&mut out, head, head.framing(), connection, more.as_bytes());
+    write_request(&mut out, head, head.framing(), connection, extra_lines.as_bytes());
     String::from_utf8(out).unwrap()
 }
 
-fn answered(head: &ResponseHead, framing: Framing, connection: ConnectionField) -> String {
+fn written(head: &ResponseHead, framing: Framing, connection: ConnectionField) -> String {
     let mut out = Vec::new();
     write_response(&mut out, head, framing, connection, b"");
     String::from_utf8(out).unwrap()
@@ -77,7 +77,7 @@ fn rewritten_requests() {
 }
 
 #[test]
-fn a_path_makes_origin_form_of_asterisk_form_only() {
+fn setting_a_path_changes_only_asterisk_form_to_origin_form() {
     for (target, form) in
         [("*", TargetForm::Origin), ("/", TargetForm::Origin), ("http://a/", TargetForm::Absolute)]
     {
@@ -103,7 +103,7 @@ fn rfc_9112_3_2_forms_as_forwarded() {
 }
 
 #[test]
-fn an_upgrade_is_passed_on_on_request() {
+fn an_upgrade_is_written_only_with_connection_upgrade() {
     let mut head = request("GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n");
     head.strip_hop_by_hop();
     let upgraded = "GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n";
@@ -114,7 +114,7 @@ fn an_upgrade_is_passed_on_on_request() {
     let mut head = response(Method::Get, switch);
     head.strip_hop_by_hop();
     assert_eq!(
-        answered(&head, head.framing(), ConnectionField::Upgrade),
+        written(&head, head.framing(), ConnectionField::Upgrade),
         "HTTP/1.1 101 Switching Protocols\r\nX: 1\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n"
     );
 }
@@ -133,7 +133,7 @@ fn rfc_9112_6_responses_are_framed_for_their_client() {
     }
     let head = response(Method::Get, "HTTP/1.0 200 Fine\r\nA: 1\r\n\r\n");
     assert_eq!(
-        answered(&head, Framing::Chunked, ConnectionField::Absent),
+        written(&head, Framing::Chunked, ConnectionField::Absent),
         "HTTP/1.1 200 Fine\r\nA: 1\r\nTransfer-Encoding: chunked\r\n\r\n"
     );
 }
@@ -147,42 +147,42 @@ fn rfc_9110_8_6_content_length_without_a_body() {
         (Method::Get, 103, false),
     ] {
         let head = response(method, &format!("HTTP/1.1 {status} X\r\nContent-Length: 0\r\n\r\n"));
-        let text = answered(&head, head.framing(), ConnectionField::Absent);
+        let text = written(&head, head.framing(), ConnectionField::Absent);
         let line = if kept { "Content-Length: 0\r\n" } else { "" };
         assert_eq!(text, format!("HTTP/1.1 {status} X\r\n{line}\r\n"), "{method:?} {status}");
     }
     let head = response(Method::Head, "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n");
-    assert_eq!(answered(&head, head.framing(), ConnectionField::Absent), "HTTP/1.1 200 OK\r\n\r\n");
+    assert_eq!(written(&head, head.framing(), ConnectionField::Absent), "HTTP/1.1 200 OK\r\n\r\n");
 }
 
 #[test]
 fn rfc_9112_6_3_a_body_is_framed_once() {
     let head = response(Method::Get, "HTTP/1.1 200 OK\r\nContent-Length: 3\r\nX: 1\r\n\r\n");
     assert_eq!(
-        answered(&head, Framing::Length(4), ConnectionField::Absent),
+        written(&head, Framing::Length(4), ConnectionField::Absent),
         "HTTP/1.1 200 OK\r\nX: 1\r\nContent-Length: 4\r\n\r\n",
         "the length passed to the writer, not the one that was received"
     );
     assert_eq!(
-        answered(&head, Framing::Chunked, ConnectionField::Absent),
+        written(&head, Framing::Chunked, ConnectionField::Absent),
         "HTTP/1.1 200 OK\r\nX: 1\r\nTransfer-Encoding: chunked\r\n\r\n"
     );
 }
 
 #[test]
-fn responses_of_our_own() {
+fn local_replies_are_written() {
     let mut head = ResponseHead::new();
     head.start(Version::Http11, 503);
     head.fields.push_known(Known::ContentType, b"text/plain");
     assert_eq!(
-        answered(&head, Framing::Length(1_234_567_890), ConnectionField::KeepAlive),
+        written(&head, Framing::Length(1_234_567_890), ConnectionField::KeepAlive),
         "HTTP/1.1 503 Service Unavailable\r\ncontent-type: text/plain\r\nContent-Length: 1234567890\r\n\
          Connection: keep-alive\r\n\r\n"
     );
     head.set_status(299);
-    assert!(answered(&head, Framing::Length(0), ConnectionField::Close).starts_with("HTTP/1.1 299 \r\n"));
+    assert!(written(&head, Framing::Length(0), ConnectionField::Close).starts_with("HTTP/1.1 299 \r\n"));
     assert!(
-        answered(&head, Framing::Length(u64::MAX), ConnectionField::Close)
+        written(&head, Framing::Length(u64::MAX), ConnectionField::Close)
             .contains(": 18446744073709551615\r\n")
     );
     let mut out = Vec::new();
@@ -192,12 +192,12 @@ fn responses_of_our_own() {
 
 #[test]
 fn rfc_9112_9_3_persistence_is_written_unless_it_is_the_default() {
-    for (version, keep, expected) in [
+    for (version, keep_alive, expected) in [
         (Version::Http11, true, ConnectionField::Absent),
         (Version::Http11, false, ConnectionField::Close),
         (Version::Http10, true, ConnectionField::KeepAlive),
         (Version::Http10, false, ConnectionField::Close),
     ] {
-        assert_eq!(ConnectionField::persistence(version, keep), expected);
+        assert_eq!(ConnectionField::persistence(version, keep_alive), expected);
     }
 }

@@ -36,7 +36,7 @@ pub(crate) fn samples(
     let ports = ports.filter(move |(address, port)| seen.insert((address.port, Arc::as_ptr(port))));
     ports.flat_map(move |(address, port)| {
         let number = address.port.saturating_add(port_offset);
-        port.listeners.iter().flat_map(move |listener| of_listener(model, listener, *address, number))
+        port.listeners.iter().flat_map(move |listener| listener_samples(model, listener, *address, number))
     })
 }
 
@@ -47,7 +47,7 @@ pub(crate) fn has_routes(model: &Model, is_bound: impl Fn(BindAddress) -> bool) 
     listeners.any(|listener| !listener.routes.is_empty() || !listener.grpc_routes.is_empty())
 }
 
-fn of_listener(
+fn listener_samples(
     model: &Model,
     listener: &Listener,
     address: BindAddress,
@@ -56,14 +56,14 @@ fn of_listener(
     let mut routes: Vec<&Arc<Route>> = listener.routes.iter().collect();
     routes.sort_by(|one, other| one.origin.cmp(&other.origin));
     let routes = routes.into_iter().filter_map(|route| Some((route, host(listener, route)?)));
-    let of_routes = routes.flat_map(move |(route, host)| {
+    let route_samples = routes.flat_map(move |(route, host)| {
         route.rules.iter().filter_map(move |rule| {
-            let site = Site { address, listener, host: &host, port };
-            let command = rule.matches.iter().find_map(|candidate| site.command(candidate))?;
+            let target = ListenerTarget { address, listener, host: &host, port };
+            let command = rule.matches.iter().find_map(|candidate| target.command(candidate))?;
             Some(Sample { command, destination: destination(model, rule) })
         })
     });
-    l4::samples(listener, address, port).into_iter().chain(of_routes)
+    l4::samples(listener, address, port).into_iter().chain(route_samples)
 }
 
 /// The most specific hostname that both the listener and the route match.
@@ -73,14 +73,14 @@ fn host(listener: &Listener, route: &Route) -> Option<HostPattern> {
 }
 
 /// Where a listener is reached.
-struct Site<'a> {
+struct ListenerTarget<'a> {
     address: BindAddress,
     listener: &'a Listener,
     host: &'a HostPattern,
     port: u16,
 }
 
-impl Site<'_> {
+impl ListenerTarget<'_> {
     fn command(&self, matcher: &Match) -> Option<String> {
         let mut command = String::from("curl");
         if let Some(method) = &matcher.method {

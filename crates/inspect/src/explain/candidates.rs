@@ -78,7 +78,7 @@ pub(crate) struct ValueView {
 }
 
 /// The rules of a trace other than the winner, each with its closest match.
-pub(super) fn of(
+pub(super) fn collect(
     traced: &Traced<'_, ()>,
     table: &ListenerTable<()>,
     request: &HeaderRequest<'_>,
@@ -115,9 +115,11 @@ fn candidate(tried: &Tried<'_, ()>, shadows: &[Shadowed], request: &HeaderReques
     let matched = MatchView::of(rule, tried.match_index, tried.hostname)?;
     let (verdict, by, detail) = match tried.verdict {
         Verdict::Won => return None,
-        Verdict::Lost(criterion) => (CandidateVerdict::Lost, criterion_name(criterion), lost(criterion)),
+        Verdict::Lost(criterion) => {
+            (CandidateVerdict::Lost, criterion_name(criterion), loss_reason(criterion))
+        }
         Verdict::Unmatched(mismatch) => {
-            let (by, detail) = unmatched(mismatch, &matched, request);
+            let (by, detail) = describe_mismatch(mismatch, &matched, request);
             (CandidateVerdict::Unmatched, by, detail)
         }
     };
@@ -128,10 +130,10 @@ fn candidate(tried: &Tried<'_, ()>, shadows: &[Shadowed], request: &HeaderReques
 
 /// The rule that shadows `rule`, if all of its matches are shadowed.
 fn shadowing_rule(rule: &Arc<Rule>, shadows: &[Shadowed]) -> Option<Shadow> {
-    let of_rule: Vec<_> = shadows.iter().filter(|shadow| Arc::ptr_eq(&shadow.rule, rule)).collect();
-    let by = &of_rule.first()?.by;
+    let shadowed_matches: Vec<_> = shadows.iter().filter(|shadow| Arc::ptr_eq(&shadow.rule, rule)).collect();
+    let by = &shadowed_matches.first()?.by;
     let view = || Shadow { route: Object::of(&by.id.route), rule: RuleView::of(by) };
-    (of_rule.len() == rule.matches.len()).then(view)
+    (shadowed_matches.len() == rule.matches.len()).then(view)
 }
 
 fn criterion_name(criterion: Criterion) -> &'static str {
@@ -152,7 +154,7 @@ fn criterion_name(criterion: Criterion) -> &'static str {
     }
 }
 
-fn lost(criterion: Criterion) -> String {
+fn loss_reason(criterion: Criterion) -> String {
     let why = match criterion {
         Criterion::Kind => "gRPC calls try GRPCRoutes first",
         Criterion::Hostname => "its route's hostname is less specific",
@@ -171,7 +173,7 @@ fn lost(criterion: Criterion) -> String {
     format!("matches too, but {why}")
 }
 
-fn unmatched(
+fn describe_mismatch(
     mismatch: Mismatch<'_>,
     view: &MatchView,
     request: &HeaderRequest<'_>,

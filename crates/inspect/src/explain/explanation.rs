@@ -144,6 +144,7 @@ pub(crate) struct ListenerView {
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct LosingListener {
     pub(crate) listener: ListenerView,
+    /// Why it was not selected.
     pub(crate) lost: String,
 }
 
@@ -341,7 +342,7 @@ impl Rejection {
 }
 
 impl Explanation {
-    pub(super) fn to(query: &RequestQuery) -> Explanation {
+    pub(super) fn new(query: &RequestQuery) -> Explanation {
         Explanation {
             outcome: Outcome::Reject,
             status: None,

@@ -28,7 +28,7 @@ pub(super) use text::text;
 
 /// Explains what happens to a connection or datagram.
 pub(super) fn explain(model: &Model, query: &ConnectionQuery) -> Explanation {
-    let mut explanation = Explanation::to(query);
+    let mut explanation = Explanation::new(query);
     if let Err(rejection) = trace(model, query, &mut explanation) {
         explanation.reject(&rejection);
     }
@@ -89,8 +89,8 @@ fn reached_port<'m>(model: &'m Model, query: &ConnectionQuery) -> Result<(Socket
 
 /// The listener that handles a connection or datagram.
 fn find_listener<'p>(port: &'p Port, query: &ConnectionQuery) -> Option<&'p Arc<Listener>> {
-    if let Some(everything) = port.listeners.iter().find(|listener| forwards_everything(listener)) {
-        return Some(everything);
+    if let Some(catch_all) = port.listeners.iter().find(|listener| forwards_everything(listener)) {
+        return Some(catch_all);
     }
     if query.scheme != Scheme::Tls {
         return None;
@@ -184,7 +184,9 @@ fn loss_reason(route: &L4Route, winner: Option<&L4Route>, server_name: Option<&s
     };
     match (best(route), winner.and_then(best)) {
         (None, _) => "none of its hostnames matches the server name".to_owned(),
-        (Some(own), Some(other)) if own != other => format!("{own} is less specific than {other}"),
+        (Some(hostname), Some(other)) if hostname != other => {
+            format!("{hostname} is less specific than {other}")
+        }
         _ => "only one route can serve, and this one is newer or sorts later by name".to_owned(),
     }
 }

@@ -66,7 +66,7 @@ impl RequestQuery {
             _ => return Err(QueryError::Scheme(scheme.to_owned())),
         };
         if HeaderName::new(method).is_none() {
-            return Err(QueryError::Method(method.to_owned())); // both are tokens
+            return Err(QueryError::Method(method.to_owned())); // methods and header names are both HTTP tokens
         }
         let rest = rest.split('#').next().unwrap_or_default(); // clients do not send the fragment
         let end = rest.find(['/', '?']).unwrap_or(rest.len());

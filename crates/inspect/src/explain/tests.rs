@@ -34,14 +34,14 @@ fn rule(matched: Match, action: Action) -> Rule {
 }
 
 fn route(name: &str, hosts: &[&str], rules: Vec<Rule>) -> Arc<Route> {
-    let of = origin("HTTPRoute", name);
+    let route_origin = origin("HTTPRoute", name);
     let place = |(index, rule): (usize, Rule)| {
-        Arc::new(Rule { id: RuleId { route: of.clone(), index, ..rule.id.clone() }, ..rule })
+        Arc::new(Rule { id: RuleId { route: route_origin.clone(), index, ..rule.id.clone() }, ..rule })
     };
     let hosts: &[&str] = if hosts.is_empty() { &[""] } else { hosts };
     let hostnames = hosts.iter().map(|host| HostPattern::parse(host)).collect();
     let rules = rules.into_iter().enumerate().map(place).collect();
-    Arc::new(Route { origin: of, age: Age::UNKNOWN, hostnames, rules })
+    Arc::new(Route { origin: route_origin, age: Age::UNKNOWN, hostnames, rules })
 }
 
 fn listener(
@@ -65,7 +65,8 @@ fn backend(service: &str, weight: u32) -> WeightedBackend {
     WeightedBackend { origin: origin("Service", service), port: Some(80), weight, target, filters: vec![] }
 }
 
-fn to(services: &[(&str, u32)]) -> Action {
+/// Forwards to these Services, each with its weight.
+fn forward_to(services: &[(&str, u32)]) -> Action {
     let backends = services.iter().map(|(service, weight)| backend(service, *weight)).collect();
     Action::Forward(Forward { backends })
 }
@@ -98,14 +99,16 @@ fn model(listeners: Vec<Arc<Listener>>) -> Model {
     model
 }
 
-fn ask(model: &Model, url: &str, headers: &[&str]) -> Value {
+/// The explanation as JSON. `url` may start with a method and a space; the default is GET.
+fn explain_json(model: &Model, url: &str, headers: &[&str]) -> Value {
     let (method, url) = url.split_once(' ').unwrap_or(("GET", url));
     let headers: Vec<String> = headers.iter().map(|header| (*header).to_owned()).collect();
     let explanation = explain(model, &RequestQuery::new(method, url, &headers).unwrap());
     serde_json::to_value(explanation).unwrap()
 }
 
-fn clear(routes: Vec<Arc<Route>>) -> Model {
+/// A model with these routes on one plaintext listener on port 80.
+fn http_model(routes: Vec<Arc<Route>>) -> Model {
     model(vec![listener("web", 80, "", ListenerProtocol::Http, routes)])
 }
 
@@ -115,11 +118,15 @@ fn a_forwarded_request_shows_listener_route_filters_and_endpoints() {
         hostname: Hostname::new("inner.test"),
         path: Some(PathRewrite::Prefix(ReplacementPath::new("/").unwrap())),
     };
-    let mut forwarding = rule(prefix("/v1"), to(&[("a", 3), ("empty", 1)]));
+    let mut forwarding = rule(prefix("/v1"), forward_to(&[("a", 3), ("empty", 1)]));
     forwarding.filters = vec![Filter::Rewrite(rewrite)];
     forwarding.timeouts.request = Some(std::time::Duration::from_millis(1500));
-    let model = clear(vec![route("r", &["a.test"], vec![forwarding, rule(prefix("/"), to(&[("a", 1)]))])]);
-    let explanation = ask(&model, "http://a.test/v1/x?q=1", &[]);
+    let model = http_model(vec![route(
+        "r",
+        &["a.test"],
+        vec![forwarding, rule(prefix("/"), forward_to(&[("a", 1)]))],
+    )]);
+    let explanation = explain_json(&model, "http://a.test/v1/x?q=1", &[]);
     assert_eq!(explanation["outcome"], "forward");
     assert_eq!(explanation.get("status"), None);
     assert_eq!(explanation["gateway"], json!({"kind": "Gateway", "namespace": "default", "name": "gw"}));
@@ -164,13 +171,16 @@ fn a_forwarded_request_shows_listener_route_filters_and_endpoints() {
 }
 
 #[test]
-fn a_backends_rewrite_replaces_what_the_rule_matched() {
-    let mut own = backend("a", 1);
+fn a_backend_rewrite_replaces_the_prefix_that_the_rule_matched() {
+    let mut filtered_backend = backend("a", 1);
     let change = Some(PathRewrite::Prefix(ReplacementPath::new("/own").unwrap()));
-    own.filters = vec![Filter::Rewrite(RewriteUrl { hostname: None, path: change })];
-    let forward = Action::Forward(Forward { backends: vec![own] });
-    let explanation =
-        ask(&clear(vec![route("r", &[], vec![rule(prefix("/v1"), forward)])]), "http://a/v1/x", &[]);
+    filtered_backend.filters = vec![Filter::Rewrite(RewriteUrl { hostname: None, path: change })];
+    let forward = Action::Forward(Forward { backends: vec![filtered_backend] });
+    let explanation = explain_json(
+        &http_model(vec![route("r", &[], vec![rule(prefix("/v1"), forward)])]),
+        "http://a/v1/x",
+        &[],
+    );
     assert_eq!(explanation["backends"][0]["path"], "/own/x");
     assert_eq!(explanation["backends"][0]["host"], "a");
 }
@@ -183,16 +193,16 @@ fn a_host_that_a_filter_sets_is_the_one_forwarded() {
         Filter::RequestHeaders(HeaderModifier { set: vec![field], ..HeaderModifier::default() })
     };
     let rewrite = |host| Filter::Rewrite(RewriteUrl { hostname: Hostname::new(host), path: None });
-    for (of_rule, of_backend, host) in [
+    for (rule_filters, backend_filters, host) in [
         (vec![set("set.test:81")], vec![], "set.test:81"),
         (vec![set("set.test")], vec![rewrite("own.test")], "own.test"),
         (vec![rewrite("rule.test")], vec![set("own.test")], "own.test"),
     ] {
-        let mut own = backend("a", 1);
-        own.filters = of_backend;
-        let mut rule = rule(prefix("/"), Action::Forward(Forward { backends: vec![own] }));
-        rule.filters = of_rule;
-        let explanation = ask(&clear(vec![route("r", &[], vec![rule])]), "http://a/", &[]);
+        let mut filtered_backend = backend("a", 1);
+        filtered_backend.filters = backend_filters;
+        let mut rule = rule(prefix("/"), Action::Forward(Forward { backends: vec![filtered_backend] }));
+        rule.filters = rule_filters;
+        let explanation = explain_json(&http_model(vec![route("r", &[], vec![rule])]), "http://a/", &[]);
         assert_eq!(explanation["backends"][0]["host"], host);
     }
 }
@@ -201,7 +211,7 @@ fn a_host_that_a_filter_sets_is_the_one_forwarded() {
 fn a_preflight_is_matched_by_the_method_it_announces() {
     let mut put = prefix("/");
     put.method = Some("PUT".into());
-    let mut announced = rule(put, to(&[("a", 1)]));
+    let mut announced = rule(put, forward_to(&[("a", 1)]));
     announced.filters = vec![Filter::Cors(Cors {
         origins: Origins::Matching(vec![OriginPattern::new("https://*.b.test").unwrap()]),
         credentials: false,
@@ -210,26 +220,31 @@ fn a_preflight_is_matched_by_the_method_it_announces() {
         exposed_headers: Listed::Only(vec![]),
         max_age: 5,
     })];
-    let model = clear(vec![route("r", &[], vec![announced, rule(prefix("/"), to(&[("a", 1)]))])]);
-    let ask = |method: &str, requested: &str| {
-        ask(&model, "OPTIONS http://a.test/", &[&format!("origin: {method}"), &format!("{requested}: PUT")])
+    let model =
+        http_model(vec![route("r", &[], vec![announced, rule(prefix("/"), forward_to(&[("a", 1)]))])]);
+    let preflight = |origin: &str, header: &str| {
+        explain_json(
+            &model,
+            "OPTIONS http://a.test/",
+            &[&format!("origin: {origin}"), &format!("{header}: PUT")],
+        )
     };
-    let explanation = ask("https://a.b.test", "access-control-request-method");
+    let explanation = preflight("https://a.b.test", "access-control-request-method");
     assert_eq!((&explanation["rule"]["index"], &explanation["outcome"]), (&json!(0), &json!("respond")));
     assert_eq!((&explanation["status"], &explanation["reason"]), (&json!(204), &json!("cors_preflight")));
     assert_eq!(explanation["filters"][0]["originAllowed"], json!(true));
     assert_eq!(explanation["filters"][0]["allowOrigins"], json!(["https://*.b.test:443"]));
-    let explanation = ask("https://b.test", "access-control-request-method");
+    let explanation = preflight("https://b.test", "access-control-request-method");
     assert_eq!(explanation["message"], "the origin is not allowed");
-    assert_eq!(ask("https://a.b.test", "x")["rule"]["index"], json!(1), "no preflight request");
+    assert_eq!(preflight("https://a.b.test", "x")["rule"]["index"], json!(1), "no preflight request");
 }
 
 #[test]
 fn a_redirect_has_its_location() {
     let redirect =
         Redirect { scheme: Some("https".into()), hostname: None, port: None, path: None, status: 301 };
-    let model = clear(vec![route("r", &[], vec![rule(prefix("/"), Action::Redirect(redirect))])]);
-    let explanation = ask(&model, "http://a.test/x?y=z", &[]);
+    let model = http_model(vec![route("r", &[], vec![rule(prefix("/"), Action::Redirect(redirect))])]);
+    let explanation = explain_json(&model, "http://a.test/x?y=z", &[]);
     assert_eq!((&explanation["outcome"], &explanation["status"]), (&json!("redirect"), &json!(301)));
     assert_eq!(explanation["location"], "https://a.test/x?y=z");
     assert_eq!(
@@ -238,29 +253,31 @@ fn a_redirect_has_its_location() {
     );
 }
 
-/// `run --port-offset`: the URL has the moved port, and so has Location.
+/// With `run --port-offset`, both the URL and the Location header have the offset added to their ports.
 #[test]
-fn an_offset_moves_ports() {
+fn the_port_offset_applies_to_urls_and_redirects() {
     let redirect =
         Redirect { scheme: Some("https".into()), hostname: None, port: None, path: None, status: 301 };
-    let model = clear(vec![route("r", &[], vec![rule(prefix("/"), Action::Redirect(redirect))])]);
+    let model = http_model(vec![route("r", &[], vec![rule(prefix("/"), Action::Redirect(redirect))])]);
     let query = RequestQuery::new("GET", "http://a.test:8080/x", &[]).unwrap().with_port_offset(8000);
     let explanation = explain(&model, &query);
     assert_eq!(explanation.location.as_deref(), Some("https://a.test:8443/x"));
     assert_eq!(explanation.listener.unwrap().port, 80);
-    let beyond = RequestQuery::new("GET", "http://a.test:65180/", &[]).unwrap().with_port_offset(65_100);
-    let explanation = explain(&model, &beyond); // 443 plus the offset is out of range
+    let overflowing = RequestQuery::new("GET", "http://a.test:65180/", &[]).unwrap().with_port_offset(65_100);
+    let explanation = explain(&model, &overflowing); // 443 plus the offset is out of range
     assert_eq!((explanation.status, explanation.reason), (Some(500), Some("rule_invalid")));
-    let below = RequestQuery::new("GET", "http://a.test/", &[]).unwrap().with_port_offset(8000);
-    assert_eq!(explain(&model, &below).reason, Some("no_listener"));
+    let under_offset = RequestQuery::new("GET", "http://a.test/", &[]).unwrap().with_port_offset(8000);
+    assert_eq!(explain(&model, &under_offset).reason, Some("no_listener"));
 }
 
 /// KEP-2433, KEP-3015: if every ready endpoint has a zone hint, those for the proxy's zone are used.
 #[test]
 fn endpoints_hinted_for_another_zone_are_marked_unused() {
-    let mut model = clear(vec![route("r", &[], vec![rule(prefix("/"), to(&[("a", 1)]))])]);
+    let mut model = http_model(vec![route("r", &[], vec![rule(prefix("/"), forward_to(&[("a", 1)]))])]);
     let mut endpoints = Arc::clone(model.endpoints.get(&cluster("a").endpoints).unwrap());
-    let [first, second] = &mut Arc::make_mut(&mut endpoints).endpoints[..] else { panic!("not two") };
+    let [first, second] = &mut Arc::make_mut(&mut endpoints).endpoints[..] else {
+        panic!("expected two endpoints")
+    };
     (first.state, second.state) = (EndpointState::Ready, EndpointState::Ready);
     (first.hints.zones, second.hints.zones) = (vec!["one".into()], vec!["two".into()]);
     Arc::make_mut(&mut model.endpoints).insert(cluster("a").endpoints, endpoints);
@@ -280,7 +297,7 @@ fn endpoints_hinted_for_another_zone_are_marked_unused() {
 /// Only a running proxy knows about ejection and slow start.
 #[test]
 fn live_state_shows_ejected_endpoints() {
-    let mut model = clear(vec![route("r", &[], vec![rule(prefix("/"), to(&[("a", 1)]))])]);
+    let mut model = http_model(vec![route("r", &[], vec![rule(prefix("/"), forward_to(&[("a", 1)]))])]);
     let mut endpoints = Arc::clone(model.endpoints.get(&cluster("a").endpoints).unwrap());
     Arc::make_mut(&mut endpoints).endpoints[1].state = EndpointState::Ready;
     Arc::make_mut(&mut model.endpoints).insert(cluster("a").endpoints, endpoints);
@@ -307,7 +324,7 @@ fn live_state_shows_ejected_endpoints() {
 /// The gateway replies locally if the configuration requires it or there is no endpoint. Only the former is the
 /// outcome `respond`, because missing endpoints are transient.
 #[test]
-fn a_rule_that_fails_responds() {
+fn a_failing_rule_or_backend_gets_a_local_reply() {
     let failure =
         Failure { status: 500, reason: FailureReason::RuleInvalid, message: "a filter is unknown".into() };
     let mut missing = backend("gone", 2);
@@ -318,26 +335,26 @@ fn a_rule_that_fails_responds() {
     });
     let backends = vec![backend("empty", 1), missing.clone()];
     let gone = Action::Forward(Forward { backends: vec![missing] });
-    let model = clear(vec![route(
+    let model = http_model(vec![route(
         "r",
         &[],
         vec![
             rule(prefix("/invalid"), Action::Fail(failure)),
-            rule(prefix("/empty"), to(&[("empty", 1)])),
+            rule(prefix("/empty"), forward_to(&[("empty", 1)])),
             rule(prefix("/mixed"), Action::Forward(Forward { backends })),
             rule(prefix("/gone"), gone),
-            rule(prefix("/drained"), to(&[("drained", 1)])),
+            rule(prefix("/drained"), forward_to(&[("drained", 1)])),
         ],
     )]);
-    let short = |path: &str| {
-        let explanation = ask(&model, &format!("http://a{path}"), &[]);
+    let outcome = |path: &str| {
+        let explanation = explain_json(&model, &format!("http://a{path}"), &[]);
         json!([explanation["outcome"], explanation["status"], explanation["reason"]])
     };
-    assert_eq!(short("/invalid"), json!(["respond", 500, "rule_invalid"]));
-    assert_eq!(short("/empty"), json!(["forward", 503, "no_endpoint"]));
-    assert_eq!(short("/mixed"), json!(["forward", 500, "backend_invalid"]));
-    assert_eq!(short("/gone"), json!(["respond", 500, "backend_invalid"]));
-    assert_eq!(short("/drained"), json!(["forward", null, null]));
+    assert_eq!(outcome("/invalid"), json!(["respond", 500, "rule_invalid"]));
+    assert_eq!(outcome("/empty"), json!(["forward", 503, "no_endpoint"]));
+    assert_eq!(outcome("/mixed"), json!(["forward", 500, "backend_invalid"]));
+    assert_eq!(outcome("/gone"), json!(["respond", 500, "backend_invalid"]));
+    assert_eq!(outcome("/drained"), json!(["forward", null, null]));
 }
 
 /// A shop on port 80 whose API requires a header, and a listener for all hosts on port 8080.
@@ -354,7 +371,10 @@ fn shop() -> Model {
             vec![route(
                 "r",
                 &["www.shop.test"],
-                vec![rule(with_header, to(&[("a", 1)])), rule(prefix("/carts"), to(&[("a", 1)]))],
+                vec![
+                    rule(with_header, forward_to(&[("a", 1)])),
+                    rule(prefix("/carts"), forward_to(&[("a", 1)])),
+                ],
             )],
         ),
         listener("other", 8080, "", ListenerProtocol::Http, vec![]),
@@ -362,8 +382,8 @@ fn shop() -> Model {
 }
 
 /// Outcome, status, reason code and nearest misses.
-fn refusal(model: &Model, url: &str, headers: &[&str]) -> Value {
-    let explanation = ask(model, url, headers);
+fn rejection_summary(model: &Model, url: &str, headers: &[&str]) -> Value {
+    let explanation = explain_json(model, url, headers);
     json!([explanation["outcome"], explanation["status"], explanation["reason"], explanation["nearest"]])
 }
 
@@ -371,7 +391,7 @@ fn refusal(model: &Model, url: &str, headers: &[&str]) -> Value {
 fn an_unmatched_request_is_rejected_with_near_misses() {
     let model = shop();
     assert_eq!(
-        refusal(&model, "http://www.shop.test/api", &["X-Version: 1"]),
+        rejection_summary(&model, "http://www.shop.test/api", &["X-Version: 1"]),
         json!([
             "reject",
             404,
@@ -380,7 +400,7 @@ fn an_unmatched_request_is_rejected_with_near_misses() {
         ])
     );
     assert_eq!(
-        refusal(&model, "http://www.shop.test/crats/1", &[]),
+        rejection_summary(&model, "http://www.shop.test/crats/1", &[]),
         json!([
             "reject",
             404,
@@ -389,7 +409,7 @@ fn an_unmatched_request_is_rejected_with_near_misses() {
         ])
     );
     assert_eq!(
-        refusal(&model, "http://wwv.shop.test/carts", &[]),
+        rejection_summary(&model, "http://wwv.shop.test/carts", &[]),
         json!([
             "reject",
             404,
@@ -406,17 +426,17 @@ fn an_unmatched_request_is_rejected_with_near_misses() {
 #[test]
 fn each_rejection_has_its_status() {
     let model = shop();
-    assert_eq!(refusal(&model, "http://shop.test/carts", &[])[2], json!("no_listener"));
+    assert_eq!(rejection_summary(&model, "http://shop.test/carts", &[])[2], json!("no_listener"));
     assert_eq!(
-        refusal(&model, "http://shop.test/", &["content-type: application/grpc+proto"])[1],
+        rejection_summary(&model, "http://shop.test/", &["content-type: application/grpc+proto"])[1],
         json!(200) // grpc-status 12
     );
-    assert_eq!(refusal(&model, "http://www.shop.test:81/", &[])[1], json!(null));
-    assert_eq!(refusal(&model, "http://www.shop.test/%zz", &[])[1], json!(400));
-    assert_eq!(refusal(&model, "http://www.shop.test/", &["host: a", "host: b"])[1], json!(400));
-    assert_eq!(refusal(&model, "http://www.shop.test/%zz", &[])[3], json!([])); // no near misses for a malformed request
+    assert_eq!(rejection_summary(&model, "http://www.shop.test:81/", &[])[1], json!(null));
+    assert_eq!(rejection_summary(&model, "http://www.shop.test/%zz", &[])[1], json!(400));
+    assert_eq!(rejection_summary(&model, "http://www.shop.test/", &["host: a", "host: b"])[1], json!(400));
+    assert_eq!(rejection_summary(&model, "http://www.shop.test/%zz", &[])[3], json!([])); // no near misses for a malformed request
     assert_eq!(
-        refusal(&model, "https://www.shop.test:80/", &[]),
+        rejection_summary(&model, "https://www.shop.test:80/", &[]),
         json!([
             "reject",
             null,
@@ -437,40 +457,41 @@ fn tls(name: &str) -> ListenerProtocol {
 
 #[test]
 fn a_server_name_chooses_listener_and_certificate() {
-    let routes = || vec![route("r", &[], vec![rule(prefix("/"), to(&[("a", 1)]))])];
+    let routes = || vec![route("r", &[], vec![rule(prefix("/"), forward_to(&[("a", 1)]))])];
     let model = model(vec![
         listener("wild", 443, "*.a.test", tls("*.a.test"), routes()),
         listener("own", 443, "b.a.test", tls("other.test"), routes()),
         listener("bare", 443, "c.a.test", ListenerProtocol::Https(None), routes()),
     ]);
-    let explanation = ask(&model, "https://x.a.test/", &[]);
+    let explanation = explain_json(&model, "https://x.a.test/", &[]);
     assert_eq!(explanation["outcome"], "forward");
     assert_eq!(explanation["tls"]["serverName"], "x.a.test");
     assert_eq!(explanation["tls"]["listener"]["name"], "wild");
     assert_eq!(explanation["tls"]["certificate"]["names"], json!(["*.a.test"]));
     assert_eq!(explanation["tls"]["certificate"]["namesServer"], true);
-    let own = ask(&model, "https://b.a.test/", &[]);
-    assert_eq!(own["listener"]["name"], "own");
-    assert_eq!(own["tls"]["certificate"]["namesServer"], false);
-    assert_eq!(own["rivalListeners"][0]["listener"]["name"], "wild");
-    assert_eq!(own["rivalListeners"][0]["lost"], "*.a.test is less specific than b.a.test");
-    let short = |url: &str, headers: &[&str]| {
-        let explanation = ask(&model, url, headers);
+    let exact = explain_json(&model, "https://b.a.test/", &[]);
+    assert_eq!(exact["listener"]["name"], "own");
+    assert_eq!(exact["tls"]["certificate"]["namesServer"], false);
+    assert_eq!(exact["rivalListeners"][0]["listener"]["name"], "wild");
+    assert_eq!(exact["rivalListeners"][0]["lost"], "*.a.test is less specific than b.a.test");
+    let outcome = |url: &str, headers: &[&str]| {
+        let explanation = explain_json(&model, url, headers);
         json!([explanation["outcome"], explanation["status"], explanation["reason"]])
     };
-    assert_eq!(short("https://x.a.test/", &["Host: b.a.test"]), json!(["reject", 421, "misdirected"]));
-    assert_eq!(short("https://x.a.test/", &["Host: y.a.test"]), json!(["forward", null, null]));
-    assert_eq!(short("https://x.a.test/", &["Host: z.test"]), json!(["reject", 404, "no_listener"]));
-    assert_eq!(short("https://z.test/", &[]), json!(["reject", null, "unknown_server_name"]));
-    assert_eq!(short("https://10.0.0.1/", &[]), json!(["reject", null, "unknown_server_name"]));
-    assert_eq!(short("https://c.a.test/", &[]), json!(["reject", null, "no_certificate"]));
-    assert_eq!(short("http://x.a.test:443/", &[]), json!(["reject", null, "tls_handshake"]));
+    assert_eq!(outcome("https://x.a.test/", &["Host: b.a.test"]), json!(["reject", 421, "misdirected"]));
+    assert_eq!(outcome("https://x.a.test/", &["Host: y.a.test"]), json!(["forward", null, null]));
+    assert_eq!(outcome("https://x.a.test/", &["Host: z.test"]), json!(["reject", 404, "no_listener"]));
+    assert_eq!(outcome("https://z.test/", &[]), json!(["reject", null, "unknown_server_name"]));
+    assert_eq!(outcome("https://10.0.0.1/", &[]), json!(["reject", null, "unknown_server_name"]));
+    assert_eq!(outcome("https://c.a.test/", &[]), json!(["reject", null, "no_certificate"]));
+    assert_eq!(outcome("http://x.a.test:443/", &[]), json!(["reject", null, "tls_handshake"]));
 }
 
 #[test]
 fn a_shadowed_rule_is_marked() {
-    let rules = vec![rule(prefix("/"), to(&[("a", 1)])), rule(prefix("/"), to(&[("empty", 1)]))];
-    let explanation = ask(&clear(vec![route("r", &[], rules)]), "http://a/", &[]);
+    let rules =
+        vec![rule(prefix("/"), forward_to(&[("a", 1)])), rule(prefix("/"), forward_to(&[("empty", 1)]))];
+    let explanation = explain_json(&http_model(vec![route("r", &[], rules)]), "http://a/", &[]);
     assert_eq!(
         explanation["candidates"][0]["shadowedBy"],
         json!({"route": {"kind": "HTTPRoute", "namespace": "default", "name": "r"}, "rule": {"index": 0}})
@@ -480,9 +501,9 @@ fn a_shadowed_rule_is_marked() {
 /// Each rule appears once among the candidates.
 #[test]
 fn a_candidate_shows_its_closest_match() {
-    let mut two = rule(prefix("/far"), to(&[("a", 1)]));
+    let mut two = rule(prefix("/far"), forward_to(&[("a", 1)]));
     two.matches.push(Match { method: Some("POST".into()), ..prefix("/x") });
-    let explanation = ask(&clear(vec![route("r", &[], vec![two])]), "http://a/x", &[]);
+    let explanation = explain_json(&http_model(vec![route("r", &[], vec![two])]), "http://a/x", &[]);
     assert_eq!(explanation["candidates"].as_array().unwrap().len(), 1);
     assert_eq!(explanation["candidates"][0]["match"]["index"], 1);
     assert_eq!(explanation["candidates"][0]["detail"], "method: want POST, got GET");
@@ -491,13 +512,14 @@ fn a_candidate_shows_its_closest_match() {
 
 #[test]
 fn the_text_form_has_one_labelled_row_per_step() {
-    let mut forwarding = rule(prefix("/v1"), to(&[("a", 2), ("empty", 1)]));
+    let mut forwarding = rule(prefix("/v1"), forward_to(&[("a", 2), ("empty", 1)]));
     let value = |text: &str| HeaderValue::new(text.as_bytes()).unwrap();
     forwarding.filters = vec![Filter::RequestHeaders(HeaderModifier {
         set: vec![(HeaderName::new("x-a").unwrap(), value("1"))],
         ..HeaderModifier::default()
     })];
-    let model = clear(vec![route("r", &[], vec![rule(prefix("/"), to(&[("a", 1)])), forwarding])]);
+    let model =
+        http_model(vec![route("r", &[], vec![rule(prefix("/"), forward_to(&[("a", 1)])), forwarding])]);
     let explanation = explain(&model, &RequestQuery::new("GET", "http://a.test/v1/x?q", &[]).unwrap());
     assert_eq!(explanation.outcome, Outcome::Forward);
     let expected = "\
@@ -529,8 +551,8 @@ not chosen = HTTPRoute default/r, rule 0: matches too, but its path is shorter
 fn rules_match_the_request_after_listener_filters() {
     let header =
         HeaderMatch { name: HeaderName::new("x-tenant").unwrap(), value: ValueMatch::Exact("gold".into()) };
-    let gold = rule(Match { headers: vec![header], ..prefix("/") }, to(&[("a", 1)]));
-    let routes = vec![route("r", &[], vec![gold, rule(prefix("/"), to(&[("drained", 1)]))])];
+    let gold = rule(Match { headers: vec![header], ..prefix("/") }, forward_to(&[("a", 1)]));
+    let routes = vec![route("r", &[], vec![gold, rule(prefix("/"), forward_to(&[("drained", 1)]))])];
     let auth = ExternalAuth {
         origin: origin("Service", "auth"),
         port: Some(80),
@@ -548,10 +570,11 @@ fn rules_match_the_request_after_listener_filters() {
         let open = listener("web", 80, "", ListenerProtocol::Http, routes.clone());
         model(vec![Arc::new(Listener { filters, ..Arc::unwrap_or_clone(open) })])
     };
+    // `Ask` lists the external authorization filters that run before route matching.
     let guarded = filtered(ListenerFilters::Ask(vec![auth]));
     let lines = |lines: &[&str]| lines.iter().map(|line| (*line).to_owned()).collect::<Vec<_>>();
     let query = RequestQuery::new("GET", "http://h/p", &lines(&["x-tenant: lead"])).unwrap();
-    let asked = |granted: &[&str]| {
+    let explain_with = |granted: &[&str]| {
         let query = query.clone().granted(&lines(granted)).unwrap();
         serde_json::to_value(explain(&guarded, &query)).unwrap()
     };
@@ -562,7 +585,7 @@ fn rules_match_the_request_after_listener_filters() {
         "path": "/check/p"
     }]);
     for (granted, rule) in [(&[][..], 1), (&["x-tenant: gold", "host: other"], 0)] {
-        let explanation = asked(granted);
+        let explanation = explain_with(granted);
         assert_eq!((&explanation["listenerFilters"], &explanation["rule"]["index"]), (&first, &json!(rule)));
         assert_eq!(explanation["backends"][0]["host"], "h");
     }
@@ -572,14 +595,11 @@ fn rules_match_the_request_after_listener_filters() {
         "{page}"
     );
     let listing = filtered(ListenerFilters::Ask(vec![listing]));
-    assert_eq!(ask(&guarded, "http://h/p", &["x-tenant: gold"])["rule"]["index"], 0, "nobody says otherwise");
-    assert_eq!(
-        ask(&listing, "http://h/p", &["x-tenant: gold"])["rule"]["index"],
-        1,
-        "the service says nothing"
-    );
+    let rule_in = |model| explain_json(model, "http://h/p", &["x-tenant: gold"])["rule"]["index"].clone();
+    assert_eq!(rule_in(&guarded), 0, "a header that the authorization service does not control is kept");
+    assert_eq!(rule_in(&listing), 1, "a header that the authorization service controls is removed");
     let failure = Failure { status: 500, reason: FailureReason::FilterUnresolved, message: "no auth".into() };
-    let explanation = ask(&filtered(ListenerFilters::Fail(failure)), "http://h/p", &[]);
+    let explanation = explain_json(&filtered(ListenerFilters::Fail(failure)), "http://h/p", &[]);
     assert_eq!((&explanation["outcome"], &explanation["status"]), (&json!("reject"), &json!(500)));
     assert_eq!(
         (&explanation["reason"], &explanation["message"]),
@@ -588,10 +608,10 @@ fn rules_match_the_request_after_listener_filters() {
     assert_eq!(explanation["nearest"], json!([]));
 }
 
-/// Whatever order they are written in, authorization runs before the router's step, and `filterOrder` applies.
+/// Whatever order they are written in, CORS and authorization run before header changes, and `filterOrder` applies.
 #[test]
 fn filters_are_listed_in_the_order_in_which_they_run() {
-    let mut guarded = rule(prefix("/"), to(&[("a", 1)]));
+    let mut guarded = rule(prefix("/"), forward_to(&[("a", 1)]));
     guarded.filters = vec![
         Filter::RequestHeaders(HeaderModifier {
             remove: vec![HeaderName::new("x-a").unwrap()],
@@ -616,13 +636,14 @@ fn filters_are_listed_in_the_order_in_which_they_run() {
     ];
     let mut web = listener("web", 80, "", ListenerProtocol::Http, vec![route("r", &[], vec![guarded])]);
     let types = |web: &Arc<Listener>| -> Vec<Value> {
-        let explanation = ask(&model(vec![Arc::clone(web)]), "http://a/", &[]);
+        let explanation = explain_json(&model(vec![Arc::clone(web)]), "http://a/", &[]);
         explanation["filters"].as_array().unwrap().iter().map(|filter| filter["type"].clone()).collect()
     };
     assert_eq!(types(&web), ["CORS", "ExternalAuth", "RequestHeaderModifier"]);
 
     let place = FilterPlace::After("envoy.filters.http.ext_authz".into());
     let cors_last = FilterMove { filter: "envoy.filters.http.cors".into(), place };
+    // `tuning` holds the listener's settings from its EnvoyProxy.
     Arc::make_mut(&mut Arc::make_mut(&mut web).tuning).filter_order = [cors_last].into();
     assert_eq!(types(&web), ["ExternalAuth", "CORS", "RequestHeaderModifier"]);
 }

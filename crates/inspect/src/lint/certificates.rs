@@ -38,10 +38,9 @@ fn check_expiry(certificate: &Certificate, now: i64) -> Option<Diagnostic> {
         1..=EXPIRY_WARNING_SECONDS => (&CERTIFICATE_EXPIRES_SOON, "expires"),
         _ => return None,
     };
-    let when = Timestamp::from_second(not_after_seconds)
-        .map(|not_after_seconds| not_after_seconds.to_string())
-        .unwrap_or_default();
-    Some(about(certificate, Diagnostic::new(rule, chain(), format!("{verb} at {when}"))))
+    let when =
+        Timestamp::from_second(not_after_seconds).map(|timestamp| timestamp.to_string()).unwrap_or_default();
+    Some(about(certificate, Diagnostic::new(rule, certificate_field(), format!("{verb} at {when}"))))
 }
 
 /// A listener with an exact hostname presents its certificate for that name only.
@@ -51,12 +50,12 @@ fn check_hostname(listener: &Listener, certificate: &Certificate) -> Option<Diag
     (!name_matches).then(|| {
         let message =
             format!("{} has no name that matches {} of {}", certificate.origin(), name.as_str(), listener.id);
-        about(certificate, Diagnostic::new(&CERTIFICATE_HOSTNAME_MISMATCH, chain(), message))
+        about(certificate, Diagnostic::new(&CERTIFICATE_HOSTNAME_MISMATCH, certificate_field(), message))
     })
 }
 
 /// The field of a Secret that holds the certificate.
-fn chain() -> FieldPath {
+fn certificate_field() -> FieldPath {
     FieldPath::of("data").key("tls.crt")
 }
 

@@ -2,6 +2,8 @@
 
 use portcullis_api::{Rule, Severity};
 
+/// Declares each rule as a static, and lists them in `RULES`. An entry is `NAME = "code" Severity: "summary",
+/// "hint";`.
 macro_rules! rules {
     ($($(#[$meta:meta])* $name:ident = $code:literal $severity:ident: $summary:literal, $hint:literal;)+) => {
         $(

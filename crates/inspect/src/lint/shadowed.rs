@@ -15,6 +15,7 @@ pub(super) fn lint(model: &Model) -> Vec<Diagnostic> {
     listeners.sort_by_key(|listener| (listener.id.clone(), listener.port));
     listeners.dedup_by(|one, other| Arc::ptr_eq(one, other));
     let mut listener_counts: BTreeMap<&RuleId, usize> = BTreeMap::new();
+    // By rule and match index: the number of listeners on which the match is shadowed, and a rule that shadows it.
     let mut found: BTreeMap<(RuleId, usize), (usize, RuleId)> = BTreeMap::new();
     for listener in &listeners {
         for rule in listener.routes.iter().flat_map(|route| &route.rules) {

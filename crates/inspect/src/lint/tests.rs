@@ -1,3 +1,5 @@
+//! Tests of the lint rules. The `PC07xx` codes are defined in `rules.rs`.
+
 use portcullis_testkit::CertificateBuilder;
 
 use super::*;
@@ -33,11 +35,14 @@ const HTTPS: &str =
 const NOW: i64 = 1_898_553_600;
 
 /// The code, object and path of each lint diagnostic for a manifest.
-fn found(text: &str) -> Vec<(&'static str, String, String)> {
+fn findings(text: &str) -> Vec<(&'static str, String, String)> {
     let (offline, _) = Offline::of(text);
     assert_eq!(offline.admission, []);
-    let found = lint(&offline.store, offline.resolver.resolved(), NOW);
-    found.iter().map(|d| (d.rule.code, d.object.as_ref().unwrap().to_string(), d.path.to_string())).collect()
+    let findings = lint(&offline.store, offline.resolver.resolved(), NOW);
+    findings
+        .iter()
+        .map(|d| (d.rule.code, d.object.as_ref().unwrap().to_string(), d.path.to_string()))
+        .collect()
 }
 
 /// A Gateway with these listeners, a route attached to all of them, and its backend.
@@ -51,35 +56,39 @@ fn secret(name: &str, day: u8) -> String {
     format!("---\n{}", certificate.self_signed().secret("cert"))
 }
 
-fn one(code: &'static str, object: &str, path: &str) -> Vec<(&'static str, String, String)> {
+fn single_finding(code: &'static str, object: &str, path: &str) -> Vec<(&'static str, String, String)> {
     vec![(code, object.to_owned(), path.to_owned())]
 }
 
 #[test]
 fn a_clean_configuration_has_no_findings() {
-    assert_eq!(found(&gateway(HTTP)), []);
-    assert_eq!(found(&format!("{}{}", gateway(HTTPS), secret("a.test", 30))), []);
+    assert_eq!(findings(&gateway(HTTP)), []);
+    assert_eq!(findings(&format!("{}{}", gateway(HTTPS), secret("a.test", 30))), []);
 }
 
 /// The keys make a Secret a certificate, whatever its type.
 #[test]
 fn an_opaque_secret_with_both_entries_is_a_certificate() {
     let opaque = secret("a.test", 10).replace("kubernetes.io/tls", "Opaque");
-    let expected = one("PC0711", "Secret/default/cert", "data[tls.crt]");
-    assert_eq!(found(&format!("{}{opaque}", gateway(HTTPS))), expected, "its end is near, and nothing else");
+    let expected = single_finding("PC0711", "Secret/default/cert", "data[tls.crt]");
+    assert_eq!(
+        findings(&format!("{}{opaque}", gateway(HTTPS))),
+        expected,
+        "only its upcoming expiry is reported"
+    );
 }
 
 #[test]
 fn expired_expiring_and_mismatched_certificates_are_reported() {
-    let with = |name, day| found(&format!("{}{}", gateway(HTTPS), secret(name, day)));
-    assert_eq!(with("a.test", 1), one("PC0710", "Secret/default/cert", "data[tls.crt]"));
-    assert_eq!(with("a.test", 10), one("PC0711", "Secret/default/cert", "data[tls.crt]"));
-    assert_eq!(with("b.test", 30), one("PC0712", "Secret/default/cert", "data[tls.crt]"));
+    let with = |name, day| findings(&format!("{}{}", gateway(HTTPS), secret(name, day)));
+    assert_eq!(with("a.test", 1), single_finding("PC0710", "Secret/default/cert", "data[tls.crt]"));
+    assert_eq!(with("a.test", 10), single_finding("PC0711", "Secret/default/cert", "data[tls.crt]"));
+    assert_eq!(with("b.test", 30), single_finding("PC0712", "Secret/default/cert", "data[tls.crt]"));
     assert_eq!(with("*.test", 30), []);
     // Once each, whatever the number of addresses that the listener has.
     let both = [
-        one("PC0712", "Secret/default/cert", "data[tls.crt]"),
-        one("PC0711", "Secret/default/cert", "data[tls.crt]"),
+        single_finding("PC0712", "Secret/default/cert", "data[tls.crt]"),
+        single_finding("PC0711", "Secret/default/cert", "data[tls.crt]"),
     ];
     assert_eq!(with("b.test", 10), both.concat());
 }
@@ -90,23 +99,23 @@ fn a_duplicate_match_is_shadowed() {
         "  - backendRefs: [{name: a, port: 80}]\n",
         "  - backendRefs: [{name: a, port: 80}]\n  - backendRefs: [{name: a, port: 80}]\n",
     );
-    assert_eq!(found(&twice), one("PC0701", "HTTPRoute/default/r", "spec.rules[1].matches[0]"));
+    assert_eq!(findings(&twice), single_finding("PC0701", "HTTPRoute/default/r", "spec.rules[1].matches[0]"));
 }
 
 #[test]
 fn unused_services_and_certificates_are_reported() {
     let service = "---\napiVersion: v1\nkind: Service\nmetadata: {name: b}\nspec: {ports: [{port: 80}]}\n";
     let unused = format!("{}{service}", gateway(HTTP));
-    assert_eq!(found(&unused), one("PC0720", "Service/default/b", ""));
+    assert_eq!(findings(&unused), single_finding("PC0720", "Service/default/b", ""));
     let unused = format!("{}{}", gateway(HTTP), secret("a.test", 30));
-    assert_eq!(found(&unused), one("PC0721", "Secret/default/cert", ""));
+    assert_eq!(findings(&unused), single_finding("PC0721", "Secret/default/cert", ""));
 }
 
 #[test]
 fn a_listener_without_routes_and_a_service_without_endpoints() {
     let two = gateway(&format!("{HTTP}, {{name: idle, protocol: HTTP, port: 81}}"));
     let idle = two.replace("parentRefs: [{name: web}]", "parentRefs: [{name: web, sectionName: l}]");
-    assert_eq!(found(&idle), one("PC0722", "Gateway/default/web", "spec.listeners[1]"));
+    assert_eq!(findings(&idle), single_finding("PC0722", "Gateway/default/web", "spec.listeners[1]"));
     let bare = gateway(HTTP).replace("endpoints: [{addresses: [192.0.2.1]}]", "endpoints: []");
-    assert_eq!(found(&bare), one("PC0723", "Service/default/a", ""));
+    assert_eq!(findings(&bare), single_finding("PC0723", "Service/default/a", ""));
 }

@@ -121,7 +121,7 @@ mod tests {
              spec: {{controllerName: {ENVOY_CONTROLLER}}}\n"
         ));
         let resolver = Resolver::new(engine(&offline.store), &offline.store);
-        let judged: Vec<&ObjectKey> = resolver.resolved().statuses.keys().collect();
-        assert_eq!(judged, [&ObjectKey::new(Kind::GatewayClass, "", "e")]);
+        let with_status: Vec<&ObjectKey> = resolver.resolved().statuses.keys().collect();
+        assert_eq!(with_status, [&ObjectKey::new(Kind::GatewayClass, "", "e")]);
     }
 }

@@ -65,7 +65,7 @@ impl ForCluster {
     pub(crate) fn adjust(&self, found: Vec<Diagnostic>) -> Vec<Diagnostic> {
         let kept = found.into_iter().filter(|finding| !self.is_irrelevant(finding));
         let mut kept: Vec<Diagnostic> =
-            kept.map(|finding| noise::reworded(self.unless_labels_unknown(finding))).collect();
+            kept.map(|finding| noise::reworded(self.downgrade_if_labels_unknown(finding))).collect();
         let undecided: BTreeSet<ObjectKey> = kept
             .iter()
             .filter(|one| one.rule == &EXTERNAL_OBJECT)
@@ -89,8 +89,9 @@ impl ForCluster {
                 && self.external.is_target_of(finding, &self.offline.store)
     }
 
-    /// A namespace selector cannot be evaluated for a namespace that the files do not define.
-    fn unless_labels_unknown(&self, finding: Diagnostic) -> Diagnostic {
+    /// Turns a "not allowed by the selector" error into a note if the files do not define the object's namespace,
+    /// since its labels are then unknown.
+    fn downgrade_if_labels_unknown(&self, finding: Diagnostic) -> Diagnostic {
         let Some(object) = finding.object.as_ref().filter(|_| self.depends_on_labels(&finding)) else {
             return finding;
         };

@@ -90,7 +90,7 @@ fn reference(store: &Store, finding: &Diagnostic) -> Option<Reference> {
     let (_, kind) = REFERENCE_CODES.iter().find(|(code, _)| *code == finding.rule.code)?;
     let owner = finding.object.as_ref()?;
     let object = json(store.get(owner)?)?;
-    read(at(&object, &finding.path)?, *kind, owner)
+    parse_reference(value_at(&object, &finding.path)?, *kind, owner)
 }
 
 /// The target of the reference that a diagnostic is about.
@@ -121,14 +121,14 @@ pub(super) fn json(object: &Object) -> Option<Value> {
     }
 }
 
-fn at<'a>(object: &'a Value, path: &FieldPath) -> Option<&'a Value> {
+fn value_at<'a>(object: &'a Value, path: &FieldPath) -> Option<&'a Value> {
     path.steps().iter().try_fold(object, |value, step| match step {
         Step::Field(name) | Step::Key(name) => value.get(&**name),
         Step::Index(index) => value.get(index),
     })
 }
 
-fn read(reference_json: &Value, kind: Kind, owner: &ObjectKey) -> Option<Reference> {
+fn parse_reference(reference_json: &Value, kind: Kind, owner: &ObjectKey) -> Option<Reference> {
     if let Some(name) = reference_json.as_str() {
         return Some(Reference { target: ObjectKey::new(kind, "", name), section: None, port: None });
     }

@@ -39,14 +39,14 @@ fn write_one(text: &mut String, diagnostic: &Diagnostic, paint: Paint) {
 
 /// The count per severity, such as `1 error, 2 warnings`; empty if there are no diagnostics.
 pub fn tally(diagnostics: &[Diagnostic]) -> String {
-    let of = |severity| -> usize {
+    let count_of = |severity| -> usize {
         let found = diagnostics.iter().filter(|diagnostic| diagnostic.severity() == severity);
         found.map(|diagnostic| diagnostic.omitted.max(1)).sum()
     };
     let parts = [
-        (of(Severity::Error), "error", "errors"),
-        (of(Severity::Warning), "warning", "warnings"),
-        (of(Severity::Info), "note", "notes"),
+        (count_of(Severity::Error), "error", "errors"),
+        (count_of(Severity::Warning), "warning", "warnings"),
+        (count_of(Severity::Info), "note", "notes"),
     ];
     let parts = parts.into_iter().filter(|(count, ..)| *count > 0);
     let parts = parts.map(|(count, one, many)| format!("{count} {}", if count == 1 { one } else { many }));
@@ -104,22 +104,23 @@ pub(super) mod tests {
 
     use super::*;
 
-    static REFUSED: Rule = Rule {
+    static BAD_PORT: Rule = Rule {
         code: "PC0203",
         severity: Severity::Error,
         summary: "port out of range",
         hint: "choose another",
     };
-    static ODD: Rule = Rule { code: "PC0701", severity: Severity::Warning, summary: "shadowed", hint: "" };
+    static SHADOWED: Rule =
+        Rule { code: "PC0701", severity: Severity::Warning, summary: "shadowed", hint: "" };
 
     pub(in crate::render) fn samples() -> Vec<Diagnostic> {
         let path = FieldPath::of("spec").field("listeners").index(2).field("port");
         let at = Position { file: Arc::new(PathBuf::from("gateways/my web.yaml")), line: 12, column: 7 };
         vec![
-            Diagnostic::new(&REFUSED, path, "70000 is no port")
+            Diagnostic::new(&BAD_PORT, path, "70000 is no port")
                 .about(ObjectKey::new(Kind::Gateway, "edge", "web"))
                 .at(at),
-            Diagnostic::new(&ODD, FieldPath::ROOT, "never reached"),
+            Diagnostic::new(&SHADOWED, FieldPath::ROOT, "never reached"),
         ]
     }
 
@@ -139,7 +140,7 @@ pub(super) mod tests {
     /// This happens with an unknown kind, or an object without a name.
     #[test]
     fn an_object_without_a_key_is_identified_as_far_as_possible() {
-        let mut diagnostic = Diagnostic::new(&REFUSED, FieldPath::of("kind"), "there is no such kind");
+        let mut diagnostic = Diagnostic::new(&BAD_PORT, FieldPath::of("kind"), "there is no such kind");
         diagnostic.document = Some(Box::new(Document {
             api_version: Some("gateway.networking.k8s.io/v1".to_owned()),
             kind: Some("HTTPRoutes".to_owned()),

@@ -71,9 +71,9 @@ impl Field {
             None => (argument, None),
         };
         let read = |name: &str| {
-            let plain = name.strip_prefix(':').unwrap_or(name);
+            let token = name.strip_prefix(':').unwrap_or(name);
             let is_name = |byte: u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte);
-            (!plain.is_empty() && plain.bytes().all(is_name)).then(|| Arc::from(name.to_ascii_lowercase()))
+            (!token.is_empty() && token.bytes().all(is_name)).then(|| Arc::from(name.to_ascii_lowercase()))
         };
         let otherwise = match otherwise {
             Some(name) => Some(read(name)?),
@@ -228,7 +228,7 @@ const ENVOY_ONLY: &[(&str, ArgumentRule)] = {
 };
 
 /// The operators without an argument that both engines implement.
-fn plain(name: &str) -> Option<(&'static str, Operator)> {
+fn without_argument(name: &str) -> Option<(&'static str, Operator)> {
     Some(match name {
         "DURATION" => ("DURATION", Operator::Duration),
         "PROTOCOL" => ("PROTOCOL", Operator::Protocol),
@@ -264,7 +264,7 @@ fn plain(name: &str) -> Option<(&'static str, Operator)> {
 
 impl Operator {
     pub(super) fn new(name: &str, argument: Option<&str>) -> Result<Operator, FormatError> {
-        if let Some((known, operator)) = plain(name) {
+        if let Some((known, operator)) = without_argument(name) {
             return match (argument, &operator) {
                 (None, _) => Ok(operator),
                 // The argument is a network prefix length.

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Filter, FilterKind, Listener, ListenerFilters, Rule, WeightedBackend};
 
-/// The default order of the filters that run before the router's step.
+/// The default order of the filters that run before the router, which is the last step of every chain.
 ///
 /// Source: `EnvoyProxy.spec.filterOrder` field documentation.
 const DEFAULT_ORDER: [FilterKind; 3] = [FilterKind::Cors, FilterKind::Auth, FilterKind::Compression];
@@ -30,6 +30,7 @@ impl Listener {
         rule: &'m Rule,
         backend: Option<&'m WeightedBackend>,
     ) -> FilterChain<'m> {
+        // `tuning` holds the listener's `ListenerOptions`.
         let order = FilterOrder::new(&self.tuning.filter_order);
         FilterChain {
             listener: &self.filters,

@@ -72,7 +72,7 @@ impl Cors {
         match &self.origins {
             Origins::Any => true,
             Origins::Matching(patterns) => {
-                let parts = std::str::from_utf8(origin).ok().and_then(parts);
+                let parts = std::str::from_utf8(origin).ok().and_then(split_origin);
                 parts.is_some_and(|parts| patterns.iter().any(|pattern| pattern.matches(parts)))
             }
         }
@@ -84,7 +84,7 @@ impl OriginPattern {
     #[must_use]
     pub fn new(text: &str) -> Option<OriginPattern> {
         let lower = text.to_ascii_lowercase();
-        let (scheme, host, port) = parts(&lower)?;
+        let (scheme, host, port) = split_origin(&lower)?;
         let host = match host.strip_prefix('*') {
             Some("") => OriginHost::Any,
             Some(suffix) if suffix.starts_with('.') => OriginHost::Suffix(suffix.into()),
@@ -95,13 +95,13 @@ impl OriginPattern {
     }
 
     fn matches(&self, (scheme, host, port): (&str, &str, u16)) -> bool {
-        let end = |suffix: &str| host.len().checked_sub(suffix.len()).filter(|start| *start > 0);
+        let suffix_start = |suffix: &str| host.len().checked_sub(suffix.len()).filter(|start| *start > 0);
         self.port == port
             && self.scheme.eq_ignore_ascii_case(scheme)
             && match &self.host {
                 OriginHost::Any => true,
                 OriginHost::Exact(name) => name.eq_ignore_ascii_case(host),
-                OriginHost::Suffix(suffix) => end(suffix)
+                OriginHost::Suffix(suffix) => suffix_start(suffix)
                     .and_then(|start| host.get(start..))
                     .is_some_and(|end| end.eq_ignore_ascii_case(suffix)),
             }
@@ -121,7 +121,7 @@ impl fmt::Display for OriginPattern {
 }
 
 /// Scheme, host and port of an origin. The port defaults to the scheme's.
-fn parts(origin: &str) -> Option<(&str, &str, u16)> {
+fn split_origin(origin: &str) -> Option<(&str, &str, u16)> {
     let (scheme, rest) = origin.split_once("://")?;
     let well_known = match scheme {
         scheme if scheme.eq_ignore_ascii_case("http") => 80,
@@ -132,8 +132,8 @@ fn parts(origin: &str) -> Option<(&str, &str, u16)> {
         Some((host, port)) if !port.ends_with(']') => (host, port.parse().ok()?),
         _ => (rest, well_known),
     };
-    let plain = !host.is_empty() && !host.contains(['/', '@', '?', '#']);
-    plain.then_some((scheme, host, port))
+    let is_valid_host = !host.is_empty() && !host.contains(['/', '@', '?', '#']);
+    is_valid_host.then_some((scheme, host, port))
 }
 
 #[cfg(test)]
@@ -143,13 +143,13 @@ mod tests {
     fn allows(pattern: &str, origin: &str) -> bool {
         let origins = Origins::Matching(vec![OriginPattern::new(pattern).unwrap()]);
         let none = || Listed::Only(Vec::new());
-        let (methods, request_headers, exposed_headers) = (none_of(), none(), none());
+        let (methods, request_headers, exposed_headers) = (no_methods(), none(), none());
         let cors =
             Cors { origins, credentials: false, methods, request_headers, exposed_headers, max_age: 5 };
         cors.allows(origin.as_bytes())
     }
 
-    fn none_of() -> Listed<Arc<str>> {
+    fn no_methods() -> Listed<Arc<str>> {
         Listed::Only(Vec::new())
     }
 

@@ -55,7 +55,8 @@ impl FilterKind {
         FilterKind::ALL.into_iter().find(|kind| kind.name() == name)
     }
 
-    /// The name that `EnvoyProxy.filterOrder` uses for it. `None` for filters of the router's step, which is always last.
+    /// The name that `EnvoyProxy.filterOrder` uses for it. `None` for header modifiers, rewrites and mirrors, which
+    /// are applied by the router and so always run last.
     #[must_use]
     pub const fn envoy_name(self) -> Option<&'static str> {
         match self {

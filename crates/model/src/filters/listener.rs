@@ -13,7 +13,8 @@ use crate::{ClusterKey, ExternalAuth, Failure};
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ListenerFilters {
-    /// ExternalAuth filters, in order. The first denial ends the request. May be empty.
+    /// Sends a check request to each of these ExternalAuth services, in order. The first denial ends the request.
+    /// May be empty.
     Ask(Vec<ExternalAuth>),
     /// A filter cannot run, so every request fails with this error rather than pass unfiltered.
     Fail(Failure),

@@ -52,7 +52,8 @@ impl Automaton {
         }
     }
 
-    /// Runs the NFA itself: slower, but never gives up. It is built for every NFA that a DFA is built for.
+    /// Runs the NFA directly: slower, but never gives up. Building the `PikeVM` cannot fail, since a DFA was built
+    /// from the same NFA.
     #[cold]
     fn simulate(&self, input: Input<'_>) -> bool {
         PikeVM::new_from_nfa(self.dfa.get_nfa().clone())
@@ -69,9 +70,10 @@ impl Automaton {
 mod tests {
     use super::*;
 
-    /// The 41st byte from the end decides, so nearly every byte of an irregular text is a new state.
+    /// The match depends on the 41st byte from the end, so nearly every byte of a random text needs a new DFA
+    /// state.
     #[test]
-    fn the_verdict_is_right_where_the_dfa_gives_up() {
+    fn matching_falls_back_to_the_nfa_when_the_dfa_gives_up() {
         let pattern = Pattern::new("[ab]*a[ab]{40}").unwrap();
         let step = |state: &u64| Some(state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1));
         let letter = |state: u64| if state >> 63 == 0 { b'a' } else { b'b' };

@@ -27,6 +27,7 @@ macro_rules! from_text {
     )*};
 }
 
+// Each entry is `Type: parser;`.
 from_text! {
     HostPattern: |text| Ok(if text == "*" { HostPattern::Any } else { HostPattern::parse(text) });
     Hostname: |text| Hostname::new(text).ok_or_else(|| invalid("hostname", text));
@@ -123,7 +124,7 @@ pub(super) enum Address<'a> {
 }
 
 impl Address<'_> {
-    pub(super) fn of(address: &EndpointAddress) -> Address<'_> {
+    pub(super) fn new(address: &EndpointAddress) -> Address<'_> {
         match address {
             EndpointAddress::Socket(address) => Address::Socket(address.to_string().into()),
             EndpointAddress::Name { hostname, port } => Address::Name(hostname.as_str().into(), *port),

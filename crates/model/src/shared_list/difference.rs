@@ -29,6 +29,7 @@ impl<T> SharedList<T> {
 /// Nodes of one height, and that height.
 type Level<'l, T> = (&'l [Arc<Node<T>>], usize);
 
+/// Descends both trees one level at a time, dropping the nodes that they share.
 fn diff_levels<T>((old, old_height): Level<'_, T>, (new, new_height): Level<'_, T>) -> Difference<T> {
     if old_height > new_height {
         return diff_levels((&flatten_parts(old, Node::children), old_height - 1), (new, new_height));
@@ -51,6 +52,7 @@ fn diff_levels<T>((old, old_height): Level<'_, T>, (new, new_height): Level<'_, 
     Difference { gone, new }
 }
 
+/// The children or items (`parts`) of all these nodes, in order.
 fn flatten_parts<T, P: Clone>(nodes: &[Arc<Node<T>>], parts: impl Fn(&Node<T>) -> &[P]) -> Cow<'_, [P]> {
     match nodes {
         [only] => Cow::Borrowed(parts(only)),
@@ -58,6 +60,7 @@ fn flatten_parts<T, P: Clone>(nodes: &[Arc<Node<T>>], parts: impl Fn(&Node<T>) -
     }
 }
 
+/// Each slice without the pointers that the other one has too.
 fn unshared<'l, P>(old: &'l [Arc<P>], new: &'l [Arc<P>]) -> [Cow<'l, [Arc<P>]>; 2] {
     let same = |pair: &(&Arc<P>, &Arc<P>)| Arc::ptr_eq(pair.0, pair.1);
     let head = old.iter().zip(new).take_while(same).count();
@@ -91,7 +94,7 @@ fn equal<T: PartialEq>((one, other): (&Arc<Node<T>>, &Arc<Node<T>>)) -> bool {
     if pairs().next().is_some() && pairs().all(|(one, other)| one.len() == other.len()) {
         return pairs().all(equal);
     }
-    Items::of(Some(one))
-        .zip(Items::of(Some(other)))
+    Items::new(Some(one))
+        .zip(Items::new(Some(other)))
         .all(|(one, other)| Arc::ptr_eq(one, other) || one == other)
 }

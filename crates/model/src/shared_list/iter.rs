@@ -14,7 +14,7 @@ pub struct Items<'l, T> {
 }
 
 impl<'l, T> Items<'l, T> {
-    pub(super) fn of(root: Option<&'l Node<T>>) -> Self {
+    pub(super) fn new(root: Option<&'l Node<T>>) -> Self {
         Items { root, leaf: [].iter(), next: 0 }
     }
 }
@@ -53,9 +53,9 @@ impl<'l, T> IntoIterator for &'l SharedList<T> {
 
 impl<T> FromIterator<Arc<T>> for SharedList<T> {
     fn from_iter<I: IntoIterator<Item = Arc<T>>>(items: I) -> Self {
-        let mut level = nodes(items, Node::Leaf);
+        let mut level = group_into_nodes(items, Node::Leaf);
         while level.len() > 1 {
-            level = nodes(level, Node::branch);
+            level = group_into_nodes(level, Node::branch);
         }
         SharedList { root: level.pop() }
     }
@@ -67,7 +67,10 @@ impl<T> From<Vec<Arc<T>>> for SharedList<T> {
     }
 }
 
-fn nodes<P, T>(parts: impl IntoIterator<Item = P>, node: fn(Vec<P>) -> Node<T>) -> Vec<Arc<Node<T>>> {
+fn group_into_nodes<P, T>(
+    parts: impl IntoIterator<Item = P>,
+    node: fn(Vec<P>) -> Node<T>,
+) -> Vec<Arc<Node<T>>> {
     let (mut parts, mut nodes) = (parts.into_iter().peekable(), Vec::new());
     while parts.peek().is_some() {
         nodes.push(Arc::new(node(parts.by_ref().take(WIDTH).collect())));

@@ -9,7 +9,7 @@ pub(super) const WIDTH: usize = 16;
 
 pub(super) enum Node<T> {
     Leaf(Vec<Arc<T>>),
-    /// With the number of all items below it.
+    /// The children, and the total number of items below them.
     Branch(Vec<Arc<Node<T>>>, usize),
 }
 

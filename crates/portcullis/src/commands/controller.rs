@@ -69,10 +69,11 @@ impl Controller {
         match self.mode {
             DataPlaneMode::Embedded => {
                 let drain = self.data_plane.overrides().drain(None);
-                runtime()?.block_on(controller.run_embedded(self.embedded()?, drain))?;
+                runtime()?.block_on(controller.run_embedded(self.embedded_options()?, drain))?;
             }
             DataPlaneMode::Fleet => {
-                let config = self.fleets.config(self.fleets()?, self.upstreams.scope(), self.proxy_args());
+                let config =
+                    self.fleets.config(self.fleet_engine()?, self.upstreams.scope(), self.proxy_args());
                 runtime()?.block_on(controller.run_fleets(&config, self.proxy()?))?;
             }
         }
@@ -82,7 +83,7 @@ impl Controller {
     /// The options of the embedded proxy.
     ///
     /// Fails if a fleet option was given, so that it is not silently ignored.
-    fn embedded(&self) -> Result<ProxyOptions, FatalError> {
+    fn embedded_options(&self) -> Result<ProxyOptions, FatalError> {
         match self.fleets.first_given() {
             None => self.proxy(),
             Some(option) => {
@@ -100,7 +101,7 @@ impl Controller {
     /// The engine that fleets run.
     ///
     /// Fails if an option was given that does not apply to fleets, so that it is not silently ignored.
-    fn fleets(&self) -> Result<FleetEngine, FatalError> {
+    fn fleet_engine(&self) -> Result<FleetEngine, FatalError> {
         let engine = self.fleets.engine();
         let first_per_process_option =
             self.data_plane.first_per_process_option().filter(|_| engine == EngineName::Native);
@@ -180,26 +181,26 @@ mod tests {
     #[test]
     fn options_of_the_other_data_plane_are_rejected() {
         for line in ["--xds-listen [::]:1", "--xds-certificates /x", "--image a", "--xds-ca-overlap 1s"] {
-            assert!(parse(line).unwrap().embedded().is_err(), "{line}");
-            assert!(parse(&format!("--data-plane fleet {line}")).unwrap().fleets().is_ok(), "{line}");
+            assert!(parse(line).unwrap().embedded_options().is_err(), "{line}");
+            assert!(parse(&format!("--data-plane fleet {line}")).unwrap().fleet_engine().is_ok(), "{line}");
         }
         for line in
             ["--address-pool 10.0.0.0/24", "--publish-service a/b", "--workers 2", "--trusted-proxies ::/0"]
         {
-            assert!(parse(line).unwrap().embedded().is_ok(), "{line}");
-            assert!(parse(&format!("--data-plane fleet {line}")).unwrap().fleets().is_err(), "{line}");
+            assert!(parse(line).unwrap().embedded_options().is_ok(), "{line}");
+            assert!(parse(&format!("--data-plane fleet {line}")).unwrap().fleet_engine().is_err(), "{line}");
         }
         for line in
             ["--workers 2", "--node a", "--drain-delay 1s", "--envoy-image a", "--publish-service a/b"]
         {
             let native = parse(&format!("--data-plane fleet --engine native {line}")).unwrap();
-            assert!(native.fleets().is_err(), "{line}");
+            assert!(native.fleet_engine().is_err(), "{line}");
         }
         let native =
             parse("--data-plane fleet --engine native --trusted-proxies ::/0 --allow-backend ::1").unwrap();
-        assert!(matches!(native.fleets(), Ok(FleetEngine::Native)));
+        assert!(matches!(native.fleet_engine(), Ok(FleetEngine::Native)));
         assert_eq!(native.proxy_args(), ["--allow-backend=::1/128", "--trusted-proxies=::/0"]);
-        assert!(parse("--engine native").unwrap().embedded().is_err());
+        assert!(parse("--engine native").unwrap().embedded_options().is_err());
         assert!(parse("--data-plane fleet --xds-certificates /x --xds-secret a/b").is_err());
     }
 

@@ -54,9 +54,10 @@ pub(crate) struct Explain {
 
 impl Explain {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
-        let (method, url, more) = self.request()?;
+        let (method, url, extra_paths) = self.request()?;
         let query = self.query(method, url)?;
-        let paths: Vec<PathBuf> = self.from.iter().cloned().chain(more.iter().map(PathBuf::from)).collect();
+        let paths: Vec<PathBuf> =
+            self.from.iter().cloned().chain(extra_paths.iter().map(PathBuf::from)).collect();
         let offline = self.access.read_cluster_or(&paths)?;
         let report = query.explain(&offline, self.admin)?;
         match self.output {
@@ -100,8 +101,8 @@ impl Explain {
     fn request(&self) -> Result<(Option<&str>, &str, &[String]), FatalError> {
         let is_method = |word: &str| !word.contains(['/', ':', '.']);
         match self.request.as_slice() {
-            [method, url, more @ ..] if is_method(method) => Ok((Some(method), url, more)),
-            [url, more @ ..] => Ok((None, url, more)),
+            [method, url, extra_paths @ ..] if is_method(method) => Ok((Some(method), url, extra_paths)),
+            [url, extra_paths @ ..] => Ok((None, url, extra_paths)),
             [] => Err(FatalError::usage("a URL is missing")),
         }
     }
@@ -121,15 +122,15 @@ mod tests {
 
     fn parsed(words: &[&str]) -> (Option<String>, String, Vec<String>) {
         let line = Line::try_parse_from([&["explain"], words].concat()).unwrap();
-        let (method, url, more) = line.explain.request().unwrap();
-        (method.map(str::to_owned), url.to_owned(), more.to_vec())
+        let (method, url, extra_paths) = line.explain.request().unwrap();
+        (method.map(str::to_owned), url.to_owned(), extra_paths.to_vec())
     }
 
     #[test]
     fn the_method_is_optional_and_paths_may_follow() {
-        let expected = |method: Option<&str>, more: &[&str]| {
+        let expected = |method: Option<&str>, extra_paths: &[&str]| {
             let method = method.map(str::to_owned);
-            (method, "http://a/".to_owned(), more.iter().map(|one| (*one).to_owned()).collect())
+            (method, "http://a/".to_owned(), extra_paths.iter().map(|one| (*one).to_owned()).collect())
         };
         assert_eq!(parsed(&["http://a/", "--from", "x"]), expected(None, &[]));
         assert_eq!(parsed(&["PUT", "http://a/", "--from", "x", "y"]), expected(Some("PUT"), &["y"]));

@@ -111,14 +111,14 @@ enum EngineOptions<'a> {
 /// Prints all errors and warnings, when the manifests prevent startup. Notes are only for `check`.
 fn reject(diagnostics: &[Diagnostic]) -> Outcome {
     let is_problem = |diagnostic: &&Diagnostic| diagnostic.severity() > Severity::Info;
-    let wrong: Vec<Diagnostic> = diagnostics.iter().filter(is_problem).cloned().collect();
+    let invalid: Vec<Diagnostic> = diagnostics.iter().filter(is_problem).cloned().collect();
     // Write directly, so that a slow reader gets everything. No signal handler is installed yet, so SIGTERM still
     // ends the wait.
     logs::flush();
     output::print_error(&format!(
         "{}{}: nothing is served\n",
-        diagnostics_text(&wrong, Paint::stderr()),
-        tally(&wrong)
+        diagnostics_text(&invalid, Paint::stderr()),
+        tally(&invalid)
     ));
     Outcome::Errors
 }
@@ -164,8 +164,8 @@ mod tests {
 
     #[test]
     fn a_path_is_required_and_bind_addresses_are_validated() {
-        for wrong in ["d --bind nowhere", ""] {
-            assert!(parse(wrong).is_err(), "{wrong}");
+        for invalid in ["d --bind nowhere", ""] {
+            assert!(parse(invalid).is_err(), "{invalid}");
         }
     }
 
@@ -175,9 +175,9 @@ mod tests {
         assert_eq!(run.echo, Some(EchoAddress("127.0.0.1:0".parse().unwrap())));
         assert_eq!(parse("dir --echo [::1]:3000").unwrap().echo.unwrap().0, "[::1]:3000".parse().unwrap());
         assert_eq!(parse("dir --echo=10.0.0.1").unwrap().echo.unwrap().0, "10.0.0.1:0".parse().unwrap());
-        let taken = parse("--echo dir").unwrap_err().to_string();
+        let error = parse("--echo dir").unwrap_err().to_string();
         assert_eq!(
-            taken.lines().next(),
+            error.lines().next(),
             Some(
                 "error: invalid value 'dir' for '--echo [<IP[:PORT]>]': expected no value, or an address as in --echo=127.0.0.1:3000; put paths before --echo"
             )

@@ -274,9 +274,9 @@ mod tests {
         assert_eq!((proxy.access_log, proxy.limits), (None, Limits::default()));
     }
 
-    /// An option wins; the EnvoyProxy supplies the rest.
+    /// Command-line options take precedence; the EnvoyProxy supplies the rest.
     #[test]
-    fn settings_say_what_no_option_says() {
+    fn options_override_the_envoy_proxy() {
         let settings = serde_json::json!({"concurrency": 3, "shutdown": {"drainTimeout": "20s"}});
         let settings: EnvoyProxySpec = serde_json::from_value(settings).unwrap();
         let options = parse("").unwrap();
@@ -286,12 +286,12 @@ mod tests {
             Drain { delay: seconds(10), timeout: seconds(10) }
         );
         assert_eq!(options.overrides().workers(Some(&settings)), Some(3));
-        let ending = serde_json::json!({"shutdown": {
+        let with_delays = serde_json::json!({"shutdown": {
             "healthCheckFailureDelay": "2s", "minDrainDuration": "3s", "drainTimeout": "30s",
         }});
-        let ending: EnvoyProxySpec = serde_json::from_value(ending).unwrap();
+        let with_delays: EnvoyProxySpec = serde_json::from_value(with_delays).unwrap();
         assert_eq!(
-            options.overrides().drain(Some(&ending)),
+            options.overrides().drain(Some(&with_delays)),
             Drain { delay: seconds(5), timeout: seconds(27) }
         );
         let options = parse("--workers 2 --drain-delay 1s").unwrap();

@@ -65,9 +65,9 @@ pub(crate) struct FleetOptions {
 }
 
 /// The default listen address of the xDS server.
-const LISTEN: SocketAddr = SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), 18_000);
-/// Kubelets propagate a changed Secret to its pods within minutes.
-const OVERLAP: Duration = Duration::from_secs(3600);
+const DEFAULT_XDS_LISTEN: SocketAddr = SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), 18_000);
+/// The default of `--xds-ca-overlap`. Kubelets propagate a changed Secret to its pods within minutes.
+const DEFAULT_CA_OVERLAP: Duration = Duration::from_secs(3600);
 /// The Envoy version that the xDS resources are tested with.
 const ENVOY_IMAGE: &str = "docker.io/envoyproxy/envoy:distroless-v1.40.0";
 /// The image name that `deploy/` uses.
@@ -107,7 +107,7 @@ impl FleetOptions {
         upstreams: UpstreamScope,
         proxy_args: Vec<String>,
     ) -> FleetConfig {
-        let listen = self.xds_listen.unwrap_or(LISTEN);
+        let listen = self.xds_listen.unwrap_or(DEFAULT_XDS_LISTEN);
         let ca_secret = self.xds_secret.clone().unwrap_or_else(|| NamespacedName::here("portcullis-xds"));
         let service = || (format!("portcullis-xds.{}.svc", ca_secret.namespace), listen.port());
         FleetConfig {
@@ -116,7 +116,7 @@ impl FleetOptions {
             listen,
             advertised: self.xds_address.clone().unwrap_or_else(service),
             ca_secret,
-            ca_overlap: self.xds_ca_overlap.unwrap_or(OVERLAP),
+            ca_overlap: self.xds_ca_overlap.unwrap_or(DEFAULT_CA_OVERLAP),
             certificates: self.xds_certificates.clone(),
             envoy_image: self.envoy_image.as_deref().unwrap_or(ENVOY_IMAGE).to_owned(),
             image: self.image.as_deref().unwrap_or(IMAGE).to_owned(),

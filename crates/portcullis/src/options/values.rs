@@ -7,15 +7,15 @@ pub(crate) use portcullis_controller::parse_duration as duration;
 
 /// A port.
 pub(crate) fn port(text: &str) -> Result<u16, String> {
-    ports(text, 1)
+    port_at_least(text, 1)
 }
 
 /// A port offset.
 pub(crate) fn port_offset(text: &str) -> Result<u16, String> {
-    ports(text, 0)
+    port_at_least(text, 0)
 }
 
-fn ports(text: &str, min: u16) -> Result<u16, String> {
+fn port_at_least(text: &str, min: u16) -> Result<u16, String> {
     let number = text.parse().ok().filter(|number| *number >= min);
     number.ok_or_else(|| format!("expected a number from {min} to {}", u16::MAX))
 }
@@ -51,9 +51,9 @@ mod tests {
 
     #[test]
     fn host_and_port_accepts_names_and_addresses() {
-        let of = |host: &str, port: u16| Ok((host.to_owned(), port));
-        assert_eq!(host_and_port("portcullis-xds.edge.svc:18000"), of("portcullis-xds.edge.svc", 18_000));
-        assert_eq!(host_and_port("[::1]:1"), of("::1", 1));
+        let parsed = |host: &str, port: u16| Ok((host.to_owned(), port));
+        assert_eq!(host_and_port("portcullis-xds.edge.svc:18000"), parsed("portcullis-xds.edge.svc", 18_000));
+        assert_eq!(host_and_port("[::1]:1"), parsed("::1", 1));
         for wrong in ["", "a", ":1", "a:", "a:0", "a:65536"] {
             assert!(host_and_port(wrong).is_err(), "{wrong}");
         }

@@ -2,7 +2,7 @@
 
 mod huffman;
 
-/// The greatest shift under which 7 bits more keep an integer below 2⁶³.
+/// The largest shift of a 7-bit continuation group that keeps an integer below 2⁶³.
 const MAX_SHIFT: u32 = 56;
 
 /// An integer or string is truncated or invalid.
@@ -36,7 +36,7 @@ impl CodedString<'_> {
     }
 }
 
-/// Reads a section from its beginning.
+/// A cursor over an encoded header block or field section.
 pub(super) struct Reader<'s> {
     rest: &'s [u8],
 }
@@ -123,7 +123,7 @@ mod tests {
 
     /// RFC 7541 §C.1, the examples.
     #[test]
-    fn integers_are_those_of_the_specification() {
+    fn integers_match_the_rfc_examples() {
         for (bits, bytes, value) in
             [(5, &[0x0a][..], 10), (5, &[0x1f, 0x9a, 0x0a], 1337), (8, &[0x2a], 42), (5, &[0x1f, 0x00], 31)]
         {
@@ -132,7 +132,7 @@ mod tests {
             assert_eq!(written, bytes);
             assert_eq!(Reader::new(bytes).integer(bits), Ok((bytes[0], value as u64)));
         }
-        assert_eq!(Reader::new(&[0xff; 12]).integer(8), Err(Malformed), "it never ends");
+        assert_eq!(Reader::new(&[0xff; 12]).integer(8), Err(Malformed), "an unterminated integer");
     }
 
     proptest! {

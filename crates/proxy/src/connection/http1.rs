@@ -18,23 +18,23 @@ use crate::reason::Reason;
 use crate::scratch::Scratch;
 use crate::stream::Stream;
 use crate::telemetry::{Record, http_date};
-use crate::timer::within;
+use crate::timer::with_timeout;
 use crate::tunnel;
 use crate::upstream::UpstreamStream;
 
 /// Used in place of "no idle timeout": the connection still needs a timer, to be woken when the proxy drains.
 pub(super) const NO_TIMEOUT: Duration = Duration::from_secs(100 * 24 * 3600);
 
-/// The largest body that is assumed to be sent at once, in bytes. With a larger one, a client that sends more data
-/// after all would lose the rest to a TCP reset.
+/// The largest response body after which the connection may close without lingering, in bytes. A larger one may
+/// still be in flight, so a client that sends more data after all would lose the rest to a TCP reset.
 const SMALL_BODY_BYTES: u64 = 2048;
 
-/// Serves a connection until it ends. With `or_http2`, it may turn out to be HTTP/2.
-pub(super) async fn serve(connection: Connection, stream: Stream, input: InBuf, or_http2: bool) {
+/// Serves a connection until it ends. With `may_be_http2`, an HTTP/2 preface switches it to HTTP/2.
+pub(super) async fn serve(connection: Connection, stream: Stream, input: InBuf, may_be_http2: bool) {
     let mut http1 = Http1::new(&connection, stream, input);
     let mut first = true;
     loop {
-        let mut scratch = match head::next(&connection, &mut http1, first, or_http2 && first).await {
+        let mut scratch = match head::next(&connection, &mut http1, first, may_be_http2 && first).await {
             Next::Request(scratch) => scratch,
             Next::Http2(prefix) => {
                 return http2::serve(connection, http1.into_stream(), prefix).await;
@@ -52,17 +52,17 @@ pub(super) async fn serve(connection: Connection, stream: Stream, input: InBuf, 
         let ended = exchange(&connection, &mut http1, &mut scratch, &mut record).await;
         record.count(&connection.worker.metrics);
         connection.worker.scratches.give_back(scratch);
-        if let Ok(Ended::Switched(endpoint, more)) = ended {
-            return Box::pin(switch(&connection, http1, endpoint, more, record)).await;
+        if let Ok(Ended::Switched(endpoint, from_endpoint)) = ended {
+            return Box::pin(run_tunnel(&connection, http1, endpoint, from_endpoint, record)).await;
         }
         log(&connection, &record);
         if !http1.ended() {
             return http1.abort();
         }
-        if is_last && record.sent <= SMALL_BODY_BYTES && http1.is_quiet() {
+        if is_last && record.sent <= SMALL_BODY_BYTES && http1.can_close_without_lingering() {
             return; // the client promised to send nothing more (RFC 9112 §9.6), so no lingering is needed
         }
-        if !http1.persists() {
+        if !http1.can_reuse() {
             return linger::close(http1.into_stream(), &connection).await;
         }
     }
@@ -92,35 +92,36 @@ fn log(connection: &Connection, record: &Record) {
 async fn reject(connection: &Connection, http1: &mut Http1, rejection: head::Rejection) {
     let mut record = Record::new(connection.client.address, Version::Http11);
     (record.status, record.reason) = (rejection.status, rejection.reason);
-    record.unparsed(connection.worker.config().port(&connection.address));
+    record.prepare_unparsed_log(connection.worker.config().port(&connection.address));
     http1.start(&RequestHead::new());
     http1.close();
     let mut response = ResponseHead::new();
     response.start(Version::Http11, rejection.status);
     response.fields.push(b"date", http_date().as_bytes());
-    let begun = http1.begin(&response, Framing::Length(0), false);
-    if begun.and_then(|()| http1.end(None)).is_ok() {
+    let head_sent = http1.send_head(&response, Framing::Length(0), false);
+    if head_sent.and_then(|()| http1.end(None)).is_ok() {
         connection.timer.set(connection.worker.shared.options.limits.body_timeout);
         // It does not matter if the client has disconnected.
-        let _ = within(&connection.timer, poll_fn(|cx| http1.poll_flush(cx))).await;
+        let _ = with_timeout(&connection.timer, poll_fn(|cx| http1.poll_flush(cx))).await;
     }
     record.count(&connection.worker.metrics);
     log(connection, &record);
 }
 
 /// Serves a tunnel until it ends, then logs the request with the tunnel's byte counts.
-async fn switch(
+async fn run_tunnel(
     connection: &Connection,
     http1: Http1,
     mut endpoint: UpstreamStream,
-    more: InBuf,
+    from_endpoint: InBuf,
     mut record: Record,
 ) {
     connection.timer.clear();
     let (mut stream, input) = http1.into_parts();
     let worker = &connection.worker;
     (record.received, record.sent) =
-        tunnel::upgraded(&worker.splicer, &worker.metrics, &mut stream, input, &mut endpoint, more).await;
+        tunnel::upgraded(&worker.splicer, &worker.metrics, &mut stream, input, &mut endpoint, from_endpoint)
+            .await;
     log(connection, &record);
 }
 

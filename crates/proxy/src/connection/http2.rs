@@ -34,7 +34,7 @@ use crate::limits::Limits;
 use crate::reason::Reason;
 use crate::stream::{Prefixed, Stream};
 use crate::telemetry::Record;
-use crate::timer::{Timer, within};
+use crate::timer::{Timer, with_timeout};
 use crate::tunnel;
 use crate::upstream::UpstreamStream;
 use crate::worker::Worker;
@@ -72,11 +72,11 @@ struct Driver {
 /// Which timeout is running.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Waiting {
-    /// That of a head which started at this time.
+    /// The head timeout, for a header block that started at this time.
     Head(Instant),
-    /// That of a connection without streams.
+    /// The idle timeout of a connection without streams.
     Idle,
-    /// The same after a graceful GOAWAY.
+    /// The shorter idle timeout after a graceful GOAWAY.
     Draining,
     /// None: streams have their own timeouts.
     Streams,
@@ -103,10 +103,10 @@ async fn open(connection: Connection, stream: Prefixed<Batched>) -> Option<Box<D
     let guard = FloodGuard::new(stream, PREFACE.len(), limits.h2_control_frames);
     let stats = guard.stats();
     let handshake = builder(limits).handshake(EncodeTargets::new(guard, limits));
-    let opened = within(&timer, handshake).await.ok_or(Reason::ClientTimeout);
+    let opened = with_timeout(&timer, handshake).await.ok_or(Reason::ClientTimeout);
     let opened = opened.and_then(|h2| h2.map_err(|_| Reason::Http2Protocol));
     let mut h2 = opened.inspect_err(|reason| worker.metrics.refused(*reason)).ok()?;
-    let keepalive = Keepalive::new(h2.ping_pong(), limits.h2_ping, limits.h2_ping_timeout, timer.another());
+    let keepalive = Keepalive::new(h2.ping_pong(), limits.h2_ping, limits.h2_ping_timeout, timer.new_timer());
     let resets = RefCell::new(ResetCounter::new(worker.shared.options.limits.h2_resets));
     let shared = Shared { worker, client, address, streams: Cell::new(0), resets };
     let shared = Rc::new(shared);
@@ -276,7 +276,7 @@ async fn stream(shared: &Shared, request: Request<RecvStream>, respond: SendResp
     let mut http2 = Http2::new(respond, body, &scratch.request);
     if let Err(rejection) = read {
         (record.status, record.reason) = (rejection.status, rejection.reason);
-        record.unparsed(worker.config().port(&shared.address));
+        record.prepare_unparsed_log(worker.config().port(&shared.address));
         http2.reject(rejection.status);
         record.count(&worker.metrics);
     } else {
@@ -290,7 +290,7 @@ async fn stream(shared: &Shared, request: Request<RecvStream>, respond: SendResp
                 worker.scratches.give_back(scratch);
                 if let Ended::Switched(endpoint, received) = ended {
                     drop(config);
-                    Box::pin(switch(worker, http2, endpoint, received, &mut record)).await;
+                    Box::pin(run_tunnel(worker, http2, endpoint, received, &mut record)).await;
                 }
             }
             Err(error) => {
@@ -305,7 +305,7 @@ async fn stream(shared: &Shared, request: Request<RecvStream>, respond: SendResp
 }
 
 /// Serves a tunnel to its end.
-async fn switch(
+async fn run_tunnel(
     worker: &Worker,
     http2: Http2,
     mut endpoint: UpstreamStream,

@@ -36,9 +36,9 @@ use self::frame::Code;
 use self::handshake::{Established, establish, failure_reason};
 use super::resets::ResetCounter;
 use crate::exchange::Client;
-use crate::quic::Handshake;
+use crate::quic::HandshakePermit;
 use crate::reason::Reason;
-use crate::timer::{Timer, within};
+use crate::timer::{Timer, with_timeout};
 use crate::tls::ClientAuth;
 use crate::worker::Worker;
 
@@ -80,28 +80,28 @@ impl Shared {
     fn client(&self) -> Rc<Client> {
         let (address, mut client) = (self.quic.remote_address(), self.client.borrow_mut());
         if client.address != address {
-            *client = Rc::new(client.at(address, self.worker.shared.options.trusts(address.ip())));
+            *client = Rc::new(client.with_address(address, self.worker.shared.options.trusts(address.ip())));
         }
         Rc::clone(&client)
     }
 }
 
-/// Serves a connection until it ends. `handshake` is held while the client's address is not validated.
+/// Serves a connection until it ends. `handshake_permit` is held while the client's address is not validated.
 pub(crate) async fn serve(
     worker: &Rc<Worker>,
     address: BindAddress,
     incoming: Incoming,
-    handshake: Option<Handshake>,
+    handshake_permit: Option<HandshakePermit>,
 ) {
     let timer = worker.timer();
     timer.set(worker.shared.options.limits.head_timeout);
     let established = match incoming.accept() {
         Ok(connecting) => {
-            within(&timer, establish(connecting)).await.unwrap_or(Err(Some(Reason::ClientTimeout)))
+            with_timeout(&timer, establish(connecting)).await.unwrap_or(Err(Some(Reason::ClientTimeout)))
         }
         Err(error) => Err(failure_reason(&error)),
     };
-    drop(handshake);
+    drop(handshake_permit);
     match established {
         Ok((quic, selection, client_auth)) => {
             worker.metrics.tls_handshakes.add(1);
@@ -122,7 +122,7 @@ async fn run(
     let limits = &worker.shared.options.limits;
     // A client must allow three unidirectional streams (RFC 9114 §6.2). One that allows none times out.
     timer.set(limits.head_timeout);
-    let control = match within(&timer, quic.open_uni()).await {
+    let control = match with_timeout(&timer, quic.open_uni()).await {
         Some(Ok(control)) => control,
         Some(Err(_)) => return,
         None => {

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::Connection;
-use crate::buffers::{InBuf, READ};
+use crate::buffers::{InBuf, READ_BUFFER_BYTES};
 use crate::stream::Stream;
-use crate::timer::{Timer, within};
+use crate::timer::{Timer, with_timeout};
 use crate::worker::Worker;
 
 /// How long a client that is still sending gets to read the last response.
@@ -21,7 +21,7 @@ const LINGER: Duration = Duration::from_secs(1);
 pub(super) async fn close(mut stream: Stream, connection: &Connection) {
     connection.timer.set(LINGER);
     let stream = &mut stream;
-    let shut = within(&connection.timer, poll_fn(|cx| Pin::new(&mut *stream).poll_shutdown(cx))).await;
+    let shut = with_timeout(&connection.timer, poll_fn(|cx| Pin::new(&mut *stream).poll_shutdown(cx))).await;
     if !matches!(shut, Some(Ok(()))) {
         return;
     }
@@ -29,14 +29,14 @@ pub(super) async fn close(mut stream: Stream, connection: &Connection) {
     let drained = poll_fn(|cx| {
         loop {
             discarded.clear();
-            match discarded.poll_fill(cx, stream, READ) {
+            match discarded.poll_fill(cx, stream, READ_BUFFER_BYTES) {
                 Poll::Ready(Ok(read)) if read > 0 => {}
                 Poll::Ready(_) => return Poll::Ready(()),
                 Poll::Pending => return Poll::Pending,
             }
         }
     });
-    within(&connection.timer, drained).await;
+    with_timeout(&connection.timer, drained).await;
 }
 
 /// Waits for an HTTP/2 client to close. It sends window updates as it reads, so closing first would cause a reset
@@ -47,7 +47,8 @@ pub(super) async fn wait_for_close(mut stream: impl AsyncRead + Unpin, worker: &
     let (mut discarded, since) = (InBuf::new(&worker.buffers), Instant::now());
     while since.elapsed() < limits.body_timeout {
         timer.set(limits.drain_idle_timeout.max(LINGER));
-        let read = within(timer, poll_fn(|cx| discarded.poll_fill(cx, &mut stream, READ))).await;
+        let read =
+            with_timeout(timer, poll_fn(|cx| discarded.poll_fill(cx, &mut stream, READ_BUFFER_BYTES))).await;
         let Some(Ok(1..)) = read else { return };
         discarded.clear();
     }

@@ -31,7 +31,7 @@ pub(super) struct Attempts<'r> {
     /// The number of retries so far.
     retries: u32,
     /// Whether to bypass the connection pool.
-    pub(super) fresh: bool,
+    pub(super) bypass_pool: bool,
 }
 
 /// What follows a failed attempt.
@@ -51,7 +51,7 @@ impl<'r> Attempts<'r> {
         started: Instant,
     ) -> Result<Attempts<'r>, ProxyError> {
         let input = BalancerInput { source: &ctx.client.address, headers: Some(&scratch.request.fields) };
-        let picker = ctx.worker.pools.take(cluster, input);
+        let picker = ctx.worker.pools.new_picker(cluster, input);
         let mut picker = picker
             .inspect_err(|error| cluster.log_failure(None, error.reason, &ctx.worker.shared.options))?;
         if let Some(target) = ctx.client.pinned.target_in(cluster.id) {
@@ -65,14 +65,14 @@ impl<'r> Attempts<'r> {
             idempotent: scratch.request.method().is_idempotent(),
             requirement: requirement(&scratch.request),
             retries: 0,
-            fresh: false,
+            bypass_pool: false,
         })
     }
 
     /// Where the next attempt goes.
     pub(super) fn target(&mut self) -> Result<Rc<LocalTarget>, ProxyError> {
-        let none = ProxyError::upstream(Stage::Connect, Replay::NothingSent, Reason::NoEndpoint);
-        self.picker.endpoint().cloned().ok_or(none)
+        let no_endpoint = ProxyError::upstream(Stage::Connect, Replay::NothingSent, Reason::NoEndpoint);
+        self.picker.endpoint().cloned().ok_or(no_endpoint)
     }
 
     /// The deadlines of an attempt that starts now.
@@ -86,11 +86,11 @@ impl<'r> Attempts<'r> {
     }
 
     /// What follows a failure. `None` if it is final.
-    pub(super) fn after(&mut self, error: &ProxyError, outgoing: &Outgoing) -> Option<Next> {
+    pub(super) fn after_failure(&mut self, error: &ProxyError, outgoing: &Outgoing) -> Option<Next> {
         if error.is_client_fault() || self.expired() || !outgoing.can_rewind() {
             return None;
         }
-        if self.reconnects(error, outgoing) && !std::mem::replace(&mut self.fresh, true) {
+        if self.is_stale_connection(error, outgoing) && !std::mem::replace(&mut self.bypass_pool, true) {
             if error.replay == Replay::Unprocessed {
                 self.picker.next(false); // another endpoint may accept what this one refused
             }
@@ -107,7 +107,7 @@ impl<'r> Attempts<'r> {
     /// Whether a failure only means that the pooled connection was stale: nothing was sent, or the endpoint had
     /// sent GOAWAY, or a bodiless idempotent request got no response byte. A refused stream counts only if there is
     /// no retry policy to handle it.
-    fn reconnects(&self, error: &ProxyError, outgoing: &Outgoing) -> bool {
+    fn is_stale_connection(&self, error: &ProxyError, outgoing: &Outgoing) -> bool {
         match error.replay {
             Replay::NothingSent => error.stage != Stage::Connect,
             Replay::Unprocessed => error.code.is_none() || self.rule.retry.is_none(),

@@ -11,7 +11,7 @@ use super::filters::RequestFilters;
 use super::forward::forward;
 use super::subrequest::SubrequestClient;
 use super::{Client, ConnectionContext};
-use crate::buffers::READ;
+use crate::buffers::READ_BUFFER_BYTES;
 use crate::tables::rule::{Backend, RoutePolicy};
 use crate::telemetry::Record;
 use crate::worker::Worker;
@@ -27,7 +27,7 @@ pub(crate) async fn call(
     let ctx = ConnectionContext { worker, timer: &timer, client: &client, served: None };
     let mut scratch = worker.scratches.take();
     scratch.request = head;
-    let mut caller = SubrequestClient::new(None, body, READ);
+    let mut caller = SubrequestClient::new(None, body, READ_BUFFER_BYTES);
     let mut record = Record::new(client.address, Version::Http2);
     let policy = RoutePolicy { request_timeout: Some(timeout), ..RoutePolicy::default() };
     let forwarded = forward(

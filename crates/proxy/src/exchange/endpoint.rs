@@ -70,7 +70,7 @@ impl<D: Downstream> BodySink for D {
     }
 
     fn write_shared(&mut self, data: Bytes) -> Result<(), ProxyError> {
-        self.shared(data)
+        self.shared_data(data)
     }
 
     fn finish(&mut self, trailers: Option<&Fields>) -> Result<(), ProxyError> {

@@ -10,7 +10,7 @@ use portcullis_filters::{ActiveFilters, Host, Stop, Subrequest, Subresponse};
 use portcullis_http1::{Framing, Known, RequestHead, ResponseHead, Version};
 
 use super::forward::forward;
-use super::response::{Local, send_local};
+use super::response::{LocalResponse, send_local};
 use super::subrequest::SubrequestClient;
 use super::{ConnectionContext, Downstream, RequestError};
 use crate::error::{ProxyError, Stage};
@@ -19,7 +19,7 @@ use crate::scratch::Scratch;
 use crate::tables::BoundChain;
 use crate::tables::rule::{CompiledTarget, RoutePolicy};
 use crate::telemetry::Record;
-use crate::timer::within;
+use crate::timer::with_timeout;
 
 const TOO_LARGE: ProxyError = ProxyError::downstream(Stage::ReceiveBody, Reason::BodyTooLarge);
 
@@ -45,8 +45,8 @@ impl RequestFilters {
     }
 
     /// The response that a hook wants to send in place of the abandoned one.
-    pub(super) fn take_response(&mut self) -> Option<Local<'static>> {
-        self.stop.take().and_then(Local::after)
+    pub(super) fn take_response(&mut self) -> Option<LocalResponse<'static>> {
+        self.stop.take().and_then(LocalResponse::from_stop)
     }
 }
 
@@ -72,7 +72,7 @@ pub(super) async fn run_request_hooks<D: Downstream>(
     match chain.on_request(&mut host, &mut filters.active).await {
         Ok(()) => Ok(true),
         Err(Stop::Reply(reply)) => {
-            send_local(ctx, scratch, down, record, filters, Local::Reply(reply)).await?;
+            send_local(ctx, scratch, down, record, filters, LocalResponse::Reply(reply)).await?;
             Ok(false)
         }
         Err(Stop::Error { status, reason }) => {
@@ -152,7 +152,7 @@ impl<D: Downstream> FilterHost<'_, D> {
         deadline.set(limits.auth_timeout);
         let forwarding =
             forward(&ctx, &mut scratch, &mut client, &mut record, filters, (&policy, backend), None);
-        let Some(forwarded) = within(&deadline, forwarding).await else {
+        let Some(forwarded) = with_timeout(&deadline, forwarding).await else {
             if let CompiledTarget::Cluster(cluster) = &backend.target {
                 let target = record.endpoint.as_ref().map(|endpoint| &*endpoint.target);
                 cluster.log_failure(target, failure_reason, &worker.shared.options);
@@ -179,7 +179,7 @@ async fn buffer<D: Downstream>(
     if scratch.request.expects_continue() {
         let mut interim = ResponseHead::new();
         interim.start(Version::Http11, 100);
-        down.interim(&interim);
+        down.send_interim(&interim);
         scratch.request.fields.remove_known(Known::Expect);
     }
     let idle_timeout = ctx.worker.shared.options.limits.body_timeout;

@@ -68,7 +68,7 @@ pub(super) async fn forward<D: Downstream>(
             Ok(Some(ended)) => return Ok(ended),
             Ok(None) => attempts.next_retry(false),
             Err(error) => {
-                let next = attempts.after(&error, &scratch.outgoing);
+                let next = attempts.after_failure(&error, &scratch.outgoing);
                 // A stale pooled connection is not a failure of the backend.
                 if next != Some(Next::Reconnect) {
                     let target = record.endpoint.as_ref().map(|endpoint| &*endpoint.target);
@@ -102,7 +102,7 @@ async fn attempt<D: Downstream>(
 ) -> Result<Option<Ended>, ProxyError> {
     let policy = attempts.policy();
     if policy.is_some() {
-        scratch.outgoing.keep();
+        scratch.outgoing.keep_for_replay();
     }
     let target = attempts.target()?;
     record.endpoint = Some(Rc::clone(&target));
@@ -111,7 +111,7 @@ async fn attempt<D: Downstream>(
         trace.attempt_begins(ctx.worker.random(), &target, &mut scratch.request);
     }
     let deadlines = attempts.deadlines();
-    let reused = if attempts.fresh { None } else { reuse(ctx, &target, attempts.requirement) };
+    let reused = if attempts.bypass_pool { None } else { reuse(ctx, &target, attempts.requirement) };
     let connected = match reused {
         Some(pooled) => {
             ctx.worker.metrics.upstream_reuses.add(1);
@@ -193,8 +193,8 @@ impl Exchange<'_> {
                     return Ok(None);
                 }
                 if outcome.switched {
-                    let none = ProxyError::internal(Stage::RelayResponse);
-                    let stream = endpoint.into_tunnel().ok_or(none)?;
+                    let no_tunnel = ProxyError::internal(Stage::RelayResponse);
+                    let stream = endpoint.into_tunnel().ok_or(no_tunnel)?;
                     return Ok(Some(Ended::Switched(stream, InBuf::new(&worker.buffers))));
                 }
             }
@@ -208,7 +208,7 @@ impl Exchange<'_> {
         let ConnectionContext { worker, client, .. } = self.ctx;
         if upstream.pinned || authenticates_connection(request) {
             let limit = worker.shared.options.limits.pinned_connections;
-            client.pinned.keep(self.cluster.id, self.target.target.id, upstream.stream, limit);
+            client.pinned.insert(self.cluster.id, self.target.target.id, upstream.stream, limit);
         } else {
             worker.pools.give_back(&self.target, upstream);
         }
@@ -222,7 +222,7 @@ impl Exchange<'_> {
         filters: &mut RequestFilters,
         endpoint: E,
     ) -> Result<(E, RelayOutcome), ProxyError> {
-        if !scratch.outgoing.begin(&scratch.request, E::WIRE) {
+        if !scratch.outgoing.rewind(&scratch.request, E::WIRE) {
             return Err(ProxyError::internal(Stage::SendRequest));
         }
         let mut relay = Relay::new(
@@ -259,8 +259,8 @@ async fn connect<D: Downstream>(
     deadlines: &Deadlines,
 ) -> Result<Connected, ProxyError> {
     let (requirement, limit) = (attempts.requirement, attempts.picker.connect_timeout());
-    let left = deadlines.first().map(|(at, _)| at.saturating_duration_since(Instant::now()));
-    let timeout = left.map_or(limit, |left| left.min(limit)).max(Duration::from_millis(1));
+    let time_left = deadlines.first().map(|(at, _)| at.saturating_duration_since(Instant::now()));
+    let timeout = time_left.map_or(limit, |time_left| time_left.min(limit)).max(Duration::from_millis(1));
     ctx.worker.metrics.upstream_connects.add(1);
     let mut connecting = pin!(ctx.worker.pools.connect(endpoint, requirement, ctx.timer, timeout));
     let connected = poll_fn(|cx| match down.poll_disconnected(cx) {

@@ -52,7 +52,7 @@ impl Client {
     }
 
     /// The same client at another address.
-    pub(crate) fn at(&self, address: SocketAddr, trusted: bool) -> Client {
+    pub(crate) fn with_address(&self, address: SocketAddr, trusted: bool) -> Client {
         Client {
             scheme: self.scheme,
             tls_listener: self.tls_listener.clone(),
@@ -106,7 +106,7 @@ pub(super) fn set_forwarding_headers(
     head.fields.remove_aliases(MANAGED_HEADERS);
     let debug = ctx.worker.shared.options.debug_header.as_ref();
     if let Some(name) = debug {
-        record.explain = head.fields.remove(name.as_str().as_bytes()) && client.trusted;
+        record.wants_debug_header = head.fields.remove(name.as_str().as_bytes()) && client.trusted;
     }
     if client.trusted {
         append(head, Known::XForwardedFor, client.ip.as_bytes());
@@ -157,7 +157,7 @@ fn request_id(ctx: &ConnectionContext<'_>, head: &mut RequestHead, record: &mut 
     }
     let id = RequestId::new(ctx.worker.random(), ctx.worker.random());
     replace(head, Known::XRequestId, id.as_bytes());
-    if record.summary.is_some() || record.explain {
+    if record.summary.is_some() || record.wants_debug_header {
         record.request_id = id.as_bytes().to_vec();
     }
 }

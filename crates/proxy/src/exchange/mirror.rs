@@ -14,7 +14,7 @@ use self::queue::Queue;
 use super::filters::RequestFilters;
 use super::forward::forward;
 use super::{Client, ConnectionContext, Downstream, Outgoing};
-use crate::buffers::READ;
+use crate::buffers::READ_BUFFER_BYTES;
 use crate::error::{ProxyError, Stage};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
@@ -25,7 +25,7 @@ use crate::timer::Timer;
 use crate::worker::Worker;
 
 /// Starts the mirrored copies of a request. They receive its body through `scratch`.
-pub(super) fn begin(
+pub(super) fn spawn_all(
     ctx: &ConnectionContext<'_>,
     scratch: &mut Scratch,
     bound: &BoundChain,
@@ -35,7 +35,7 @@ pub(super) fn begin(
     for mirror in
         router.sample_mirrors(&scratch.request, || worker.random()).filter_map(|id| bound.service(id))
     {
-        let Some(permit) = worker.mirror_limit.take() else {
+        let Some(permit) = worker.mirror_limit.try_acquire() else {
             worker.metrics.mirrors_lost.add(1);
             continue;
         };
@@ -63,7 +63,7 @@ async fn send(worker: &Rc<Worker>, mirror: &Backend, head: RequestHead, queue: R
     let mut client_side = MirrorClient {
         queue,
         timeout: worker.shared.options.limits.mirror_timeout,
-        timer: timer.another(),
+        timer: timer.new_timer(),
         sent: false,
         response_started: false,
         progress: 0,
@@ -106,7 +106,7 @@ impl Downstream for MirrorClient {
     fn poll_body(&mut self, cx: &mut Context<'_>, into: &mut Outgoing) -> Poll<Result<(), ProxyError>> {
         self.progress += 1;
         match ready!(self.queue.poll_next(cx)) {
-            Some(Some(data)) => Poll::Ready(into.shared(data)),
+            Some(Some(data)) => Poll::Ready(into.shared_data(data)),
             Some(None) => {
                 into.end(&self.queue.trailers());
                 Poll::Ready(Ok(()))
@@ -131,15 +131,15 @@ impl Downstream for MirrorClient {
         false
     }
 
-    fn interim(&mut self, _: &ResponseHead) {}
+    fn send_interim(&mut self, _: &ResponseHead) {}
 
-    fn begin(&mut self, _: &ResponseHead, _: Framing, _: bool) -> Result<(), ProxyError> {
+    fn send_head(&mut self, _: &ResponseHead, _: Framing, _: bool) -> Result<(), ProxyError> {
         self.response_started = true;
         Ok(())
     }
 
     fn poll_capacity(&mut self, _: &mut Context<'_>) -> Poll<Result<usize, ProxyError>> {
-        Poll::Ready(Ok(READ))
+        Poll::Ready(Ok(READ_BUFFER_BYTES))
     }
 
     fn data(&mut self, _: &[u8]) -> Result<(), ProxyError> {

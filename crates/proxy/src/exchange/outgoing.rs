@@ -18,7 +18,7 @@ pub(super) use self::frames::Frames;
 use self::replay::ReplayBuffer;
 use super::mirror::MirrorSender;
 use crate::budget::Budget;
-use crate::buffers::{Buffers, OutBuf, READ};
+use crate::buffers::{Buffers, OutBuf, READ_BUFFER_BYTES};
 use crate::error::{ProxyError, Stage};
 use crate::limits::Limits;
 use crate::reason::Reason;
@@ -39,7 +39,7 @@ pub(crate) struct Outgoing {
     /// The body was buffered before forwarding.
     buffered: bool,
     /// `out` still holds the request from its start.
-    whole: bool,
+    holds_whole_request: bool,
     body: u64,
     body_limit: u64,
 }
@@ -62,7 +62,7 @@ impl Outgoing {
             framing: Framing::None,
             ended: true,
             buffered: false,
-            whole: true,
+            holds_whole_request: true,
             body: 0,
             body_limit: if limits.body_bytes.0 == 0 { u64::MAX } else { limits.body_bytes.0 as u64 },
         }
@@ -98,13 +98,13 @@ impl Outgoing {
         self.frames.clear();
         self.replay.reset();
         self.buffered = false;
-        (self.framing, self.ended, self.whole, self.body) = (Framing::None, true, true, 0);
+        (self.framing, self.ended, self.holds_whole_request, self.body) = (Framing::None, true, true, 0);
     }
 
     /// Starts a request whose body, up to this many bytes, is buffered before forwarding.
     pub(super) fn start_buffering(&mut self, head: &RequestHead, bytes: usize) -> Result<(), ProxyError> {
         self.start(head)?;
-        self.replay.keep_up_to(bytes);
+        self.replay.enable_up_to(bytes);
         (self.buffered, self.wire) = (true, Wire::Http2); // frames share their memory with the replay buffer
         Ok(())
     }
@@ -124,12 +124,12 @@ impl Outgoing {
     }
 
     /// Keeps the body for a retry until the response starts, within the limits.
-    pub(super) fn keep(&mut self) {
-        self.replay.keep();
+    pub(super) fn keep_for_replay(&mut self) {
+        self.replay.enable();
     }
 
     /// Rewinds the request for an endpoint. False if its start is no longer available.
-    pub(super) fn begin(&mut self, head: &RequestHead, wire: Wire) -> bool {
+    pub(super) fn rewind(&mut self, head: &RequestHead, wire: Wire) -> bool {
         if !self.can_rewind() {
             return false;
         }
@@ -140,11 +140,11 @@ impl Outgoing {
                 self.out.clear();
                 let upgrade = head.upgrade().map_or(ConnectionField::Absent, |_| ConnectionField::Upgrade);
                 write_request(self.out.tail(), head, self.framing, upgrade, b"");
-                self.whole = true;
+                self.holds_whole_request = true;
             }
             Wire::Http2 => {
                 self.out.release();
-                self.replay.keep(); // an endpoint that refuses a stream has usually received its body already
+                self.replay.enable(); // an endpoint that refuses a stream has usually received its body already
             }
         }
         self.requeue();
@@ -191,14 +191,14 @@ impl Outgoing {
     }
 
     /// Whether the head is still unwritten, and the body is small enough to share a packet with it.
-    pub(super) fn awaits_small_body(&self) -> bool {
-        let is_small = matches!(self.framing, Framing::Length(length) if length <= READ.min(self.replay.remaining_capacity()) as u64);
+    pub(super) fn should_coalesce_body(&self) -> bool {
+        let is_small = matches!(self.framing, Framing::Length(length) if length <= READ_BUFFER_BYTES.min(self.replay.remaining_capacity()) as u64);
         is_small && self.wire == Wire::Http1 && self.body == 0 && !self.ended && self.is_unsent()
     }
 
     /// Whether the body has turned out to be large, and nothing retains its chunks.
     pub(crate) fn wants_bulk_reads(&self) -> bool {
-        self.body >= READ as u64 / 2 && !self.is_shared()
+        self.body >= READ_BUFFER_BYTES as u64 / 2 && !self.is_shared()
     }
 
     fn is_shared(&self) -> bool {
@@ -208,15 +208,15 @@ impl Outgoing {
     /// Adds body bytes. The endpoint must have accepted the previous ones.
     pub(crate) fn data(&mut self, data: &[u8]) -> Result<(), ProxyError> {
         if self.is_shared() {
-            return self.shared(Bytes::copy_from_slice(data));
+            return self.shared_data(Bytes::copy_from_slice(data));
         }
         self.count(data.len())?;
         self.write(data);
         Ok(())
     }
 
-    /// The same from a shared buffer.
-    pub(crate) fn shared(&mut self, data: Bytes) -> Result<(), ProxyError> {
+    /// Like [`Self::data`], for a reference-counted buffer that need not be copied.
+    pub(crate) fn shared_data(&mut self, data: Bytes) -> Result<(), ProxyError> {
         self.count(data.len())?;
         self.replay.push(data.clone());
         self.mirrors.iter().for_each(|mirror| mirror.push(&data));
@@ -262,7 +262,7 @@ impl Outgoing {
     fn forget_written(&mut self) {
         if self.out.pending() == 0 && self.framing != Framing::None {
             self.out.clear();
-            self.whole = false;
+            self.holds_whole_request = false;
         }
     }
 
@@ -279,16 +279,16 @@ impl Outgoing {
 
     /// Whether nothing has been written to an HTTP/1 endpoint.
     pub(crate) fn is_unsent(&self) -> bool {
-        self.whole && self.out.is_unwritten()
+        self.holds_whole_request && self.out.is_unwritten()
     }
 
-    /// The request will not be sent again.
+    /// Frees the replay buffer: the request will not be sent again.
     pub(super) fn commit(&mut self) {
         self.replay.forget();
     }
 
-    /// The same, if it has a body and an HTTP/1 endpoint has received part of it. Only a retry policy repeats such
-    /// a request.
+    /// Like [`Self::commit`], but only if the request has a body and an HTTP/1 endpoint has received part of it.
+    /// Only a retry policy repeats such a request.
     pub(super) fn commit_if_written(&mut self) {
         if self.wire == Wire::Http1 && self.replay.is_replayable() && !self.is_unsent() {
             self.commit();

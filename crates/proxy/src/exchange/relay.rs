@@ -14,7 +14,7 @@ use super::endpoint::{BodyProgress, Endpoint};
 use super::filters::RequestFilters;
 use super::response::{BodyWriter, HeadOptions, poll_send_head};
 use super::{ConnectionContext, Downstream, websocket};
-use crate::buffers::READ;
+use crate::buffers::READ_BUFFER_BYTES;
 use crate::error::{ProxyError, Replay, Stage};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
@@ -44,7 +44,7 @@ pub(super) struct Relay<'a, D, E> {
     /// The endpoint accepts no more of the request. It may still respond.
     send_failed: bool,
     request_sent: bool,
-    interim: usize,
+    interim_count: usize,
     /// The request is a gRPC call. Its client may be idle indefinitely, as streaming calls are.
     is_grpc_call: bool,
 }
@@ -118,7 +118,7 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
             state: State::Head,
             send_failed: false,
             request_sent: false,
-            interim: 0,
+            interim_count: 0,
             is_grpc_call,
         }
     }
@@ -151,9 +151,9 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
 
     /// Sends the part of the request that has arrived.
     fn poll_request(&mut self, cx: &mut Context<'_>) -> Result<Waiting, ProxyError> {
-        if self.scratch.outgoing.awaits_small_body() {
+        if self.scratch.outgoing.should_coalesce_body() {
             // Kept until it is written, because the connection may turn out to be stale.
-            self.scratch.outgoing.keep();
+            self.scratch.outgoing.keep_for_replay();
             let _ = self.poll_request_body(cx)?; // the head does not wait for a body that has not arrived
         }
         while !self.request_sent && !self.send_failed {
@@ -220,31 +220,31 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
             return Ok(Some(Waiting::Response));
         };
         if !self.scratch.response.is_interim() {
-            self.begin(framing)?;
+            self.on_final_head(framing)?;
             return Ok(None);
         }
-        self.interim += 1;
-        if self.interim > self.ctx.worker.shared.options.limits.interim_responses {
-            return Err(protocol(Stage::ReceiveResponse));
+        self.interim_count += 1;
+        if self.interim_count > self.ctx.worker.shared.options.limits.interim_responses {
+            return Err(protocol_error(Stage::ReceiveResponse));
         }
         self.scratch.response.strip_hop_by_hop();
-        self.down.interim(&self.scratch.response);
+        self.down.send_interim(&self.scratch.response);
         Ok(None)
     }
 
     /// Decides whether the final response head is rejected, retried or sent to the client.
-    fn begin(&mut self, framing: Framing) -> Result<(), ProxyError> {
+    fn on_final_head(&mut self, framing: Framing) -> Result<(), ProxyError> {
         if let Some(endpoint) = &self.record.endpoint {
             endpoint.target.health.succeeded();
         }
         if framing == Framing::Tunnel && !self.request_sent {
             // The rest of the request would be parsed as the new protocol (RFC 9110 §7.8).
-            return Err(protocol(Stage::ReceiveResponse));
+            return Err(protocol_error(Stage::ReceiveResponse));
         }
         if framing == Framing::Tunnel
             && !websocket::is_accepted(&self.scratch.request, &self.scratch.response)
         {
-            return Err(protocol(Stage::ReceiveResponse));
+            return Err(protocol_error(Stage::ReceiveResponse));
         }
         if self.policy.is_some_and(|policy| self.should_retry(policy)) {
             self.state = State::Retry;
@@ -298,7 +298,7 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
         Ok(None)
     }
 
-    /// The same for a body that passes through filters.
+    /// Like [`Self::poll_body`], for a body that passes through filters.
     #[inline(never)]
     fn poll_filtered_body(&mut self, cx: &mut Context<'_>) -> Result<Option<Waiting>, ProxyError> {
         let body = &mut **self.body.get_or_insert_default();
@@ -309,7 +309,7 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
             self.state = State::Flush;
             return Ok(None);
         }
-        let received = self.endpoint.poll_body(cx, self.scratch, READ, body)?;
+        let received = self.endpoint.poll_body(cx, self.scratch, READ_BUFFER_BYTES, body)?;
         Ok(received.is_pending().then_some(Waiting::Response))
     }
 
@@ -348,6 +348,6 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
     }
 }
 
-fn protocol(stage: Stage) -> ProxyError {
+fn protocol_error(stage: Stage) -> ProxyError {
     ProxyError::upstream(stage, Replay::Never, Reason::UpstreamProtocol)
 }

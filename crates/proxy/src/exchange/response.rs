@@ -16,7 +16,7 @@ use crate::error::{ProxyError, Stage};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
 use crate::telemetry::{Record, http_date};
-use crate::timer::within;
+use crate::timer::with_timeout;
 
 /// How to send the response head that is in the scratch.
 pub(super) struct HeadOptions<'a> {
@@ -48,12 +48,13 @@ pub(super) fn poll_send_head<D: Downstream>(
     if options.is_local {
         head.fields.push(b"date", http_date().as_bytes());
     }
-    if let Some(name) = ctx.worker.shared.options.debug_header.as_ref().filter(|_| record.explain) {
+    if let Some(name) = ctx.worker.shared.options.debug_header.as_ref().filter(|_| record.wants_debug_header)
+    {
         head.fields.set(name.as_str().as_bytes(), record.debug_header().as_bytes());
     }
     advertise_http3(head, ctx);
     record.set_response(head);
-    Poll::Ready(down.begin(head, options.framing, options.request_ended))
+    Poll::Ready(down.send_head(head, options.framing, options.request_ended))
 }
 
 /// Adds Alt-Svc for clients that reached an HTTP/3 listener over TCP (RFC 7838 §3).
@@ -68,7 +69,7 @@ fn advertise_http3(head: &mut ResponseHead, ctx: &ConnectionContext<'_>) {
 }
 
 /// A response that the proxy generates.
-pub(super) enum Local<'a> {
+pub(super) enum LocalResponse<'a> {
     /// A filter's reply.
     Reply(Box<LocalReply>),
     /// An error, which is trailers-only for gRPC calls.
@@ -77,12 +78,12 @@ pub(super) enum Local<'a> {
     Redirect { redirect: &'a CompiledRedirect, prefix_len: Option<usize>, router: Option<&'a RouterStep> },
 }
 
-impl Local<'_> {
-    /// The response to a filter's decision. `None` if the client is to blame.
-    pub(super) fn after(stop: Stop) -> Option<Local<'static>> {
+impl LocalResponse<'_> {
+    /// The response for a filter's decision to stop. `None` if the client disconnected or broke the protocol.
+    pub(super) fn from_stop(stop: Stop) -> Option<LocalResponse<'static>> {
         match stop {
-            Stop::Reply(reply) => Some(Local::Reply(reply)),
-            Stop::Error { status, reason } => Some(Local::Error { status, reason }),
+            Stop::Reply(reply) => Some(LocalResponse::Reply(reply)),
+            Stop::Error { status, reason } => Some(LocalResponse::Error { status, reason }),
             Stop::ClientFailed => None,
         }
     }
@@ -90,7 +91,7 @@ impl Local<'_> {
     /// Writes the head into the scratch. Returns the reason code and the body.
     fn render(self, Scratch { request, response, .. }: &mut Scratch) -> Result<(Reason, Bytes), ProxyError> {
         match self {
-            Local::Reply(reply) => {
+            LocalResponse::Reply(reply) => {
                 response.start(Version::Http11, reply.status);
                 for (name, value, known) in reply.headers.iter() {
                     if !matches!(known, Some(Known::ContentLength | Known::Date)) {
@@ -99,7 +100,7 @@ impl Local<'_> {
                 }
                 Ok((reply.reason, reply.body))
             }
-            Local::Error { status, reason } => {
+            LocalResponse::Error { status, reason } => {
                 let content_type = request.fields.known_value(Known::ContentType).unwrap_or_default();
                 if is_grpc(content_type) {
                     let (status, grpc_status) = grpc::error_status(status);
@@ -112,7 +113,7 @@ impl Local<'_> {
                 }
                 Ok((reason, Bytes::new()))
             }
-            Local::Redirect { redirect, prefix_len, .. } => {
+            LocalResponse::Redirect { redirect, prefix_len, .. } => {
                 let host = std::str::from_utf8(request.host().unwrap_or_default()).unwrap_or_default();
                 let path = std::str::from_utf8(request.path()).unwrap_or("/");
                 let location = redirect.location(host, path, request.query(), prefix_len);
@@ -132,10 +133,10 @@ pub(super) async fn send_local<D: Downstream>(
     down: &mut D,
     record: &mut Record,
     filters: &mut RequestFilters,
-    mut local: Local<'_>,
+    mut local: LocalResponse<'_>,
 ) -> Result<(), ProxyError> {
     loop {
-        let router = if let Local::Redirect { router, .. } = local { router } else { None };
+        let router = if let LocalResponse::Redirect { router, .. } = local { router } else { None };
         let data;
         (record.reason, data) = local.render(scratch)?;
         let has_body = has_body(scratch.request.method(), scratch.response.status());
@@ -155,7 +156,7 @@ pub(super) async fn send_local<D: Downstream>(
             ready!(body.poll_write(cx, down, record, filters))?;
             down.poll_flush(cx)
         });
-        let sent = within(ctx.timer, send).await;
+        let sent = with_timeout(ctx.timer, send).await;
         ctx.timer.clear();
         // This repeats at most once: after a hook has stopped a request, responses bypass the hooks.
         match filters.take_response().filter(|_| !down.response_started()) {
@@ -217,7 +218,7 @@ impl BodyWriter {
         while !self.chunk.data.is_empty() {
             let capacity = ready!(down.poll_capacity(cx))?.min(self.chunk.data.len());
             record.sent += capacity as u64;
-            down.shared(self.chunk.data.split_to(capacity))?;
+            down.shared_data(self.chunk.data.split_to(capacity))?;
         }
         self.phase = Phase::Empty;
         if self.chunk.is_last {

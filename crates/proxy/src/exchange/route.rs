@@ -42,11 +42,11 @@ pub(super) fn route<'s>(
     head: &mut RequestHead,
     record: &mut Record,
 ) -> Result<RouteMatch<'s>, ProxyError> {
-    let (routed, changed) = lookup(ctx, head, record)?;
-    if logged(record) {
+    let (routed, changed_path) = lookup(ctx, head, record)?;
+    if needs_match_details(record) {
         record.rule = Some(Arc::clone(routed.entry));
     }
-    if let Some(path) = changed {
+    if let Some(path) = changed_path {
         head.set_path(path.as_bytes());
     }
     Ok(routed)
@@ -59,7 +59,7 @@ pub(super) fn find_listener<'s>(
     record: &mut Record,
 ) -> Result<&'s Arc<portcullis_model::Listener>, ProxyError> {
     let RequestTarget { listener, path, .. } = RequestTarget::find(ctx, head, record)?;
-    if let Some(path) = changed(path) {
+    if let Some(path) = changed_path(path) {
         head.set_path(path.as_bytes());
     }
     Ok(listener.listener())
@@ -82,25 +82,26 @@ impl<'s, 'h> RequestTarget<'s, 'h> {
             return Err(ProxyError::downstream(Stage::ReceiveHead, Reason::Unsupported)); // CONNECT
         }
         let served = ctx.served.ok_or(ProxyError::configuration(Reason::NoListener))?;
-        let authority = Authority::parse(text(head.authority().unwrap_or_default())?).map_err(|_| BAD)?;
-        let path = canonical_path(text(head.path())?).map_err(|_| BAD)?;
+        let authority =
+            Authority::parse(text(head.authority().unwrap_or_default())?).map_err(|_| BAD_REQUEST)?;
+        let path = canonical_path(text(head.path())?).map_err(|_| BAD_REQUEST)?;
         let listener = listener(ctx, served, &authority.host)?;
-        if logged(record) {
+        if needs_match_details(record) {
             record.listener = Some(Arc::clone(listener.listener()));
         }
         Ok(RequestTarget { authority, path, listener })
     }
 }
 
-const BAD: ProxyError = ProxyError::downstream(Stage::ReceiveHead, Reason::BadRequest);
-const AMBIGUOUS: ProxyError = ProxyError::configuration(Reason::AmbiguousPath);
+const BAD_REQUEST: ProxyError = ProxyError::downstream(Stage::ReceiveHead, Reason::BadRequest);
+const AMBIGUOUS_PATH: ProxyError = ProxyError::configuration(Reason::AmbiguousPath);
 
 fn text(bytes: &[u8]) -> Result<&str, ProxyError> {
-    std::str::from_utf8(bytes).map_err(|_| BAD)
+    std::str::from_utf8(bytes).map_err(|_| BAD_REQUEST)
 }
 
 /// The canonical path, if it is not the one received.
-fn changed(path: Cow<'_, str>) -> Option<String> {
+fn changed_path(path: Cow<'_, str>) -> Option<String> {
     match path {
         Cow::Owned(path) => Some(path),
         Cow::Borrowed(_) => None,
@@ -127,18 +128,19 @@ fn lookup<'s>(
         None => {
             let request = request()?;
             let matched = listener.lookup(&request).ok_or(ProxyError::configuration(Reason::NoRule))?;
-            listener.check_path(&request, matched.entry().rule()).map_err(|_| AMBIGUOUS)?;
+            listener.check_path(&request, matched.entry().rule()).map_err(|_| AMBIGUOUS_PATH)?;
             matched
         }
     };
     let routed = RouteMatch { entry: matched.entry(), prefix_len: matched.prefix_len(), preflight };
-    Ok((routed, changed(path)))
+    Ok((routed, changed_path(path)))
 }
 
 /// What a CORS preflight request announces. Other requests cost one bit test.
 fn announced<'h>(head: &RequestHead, headers: &'h Headers<'_>) -> Option<Preflight<'h>> {
-    let may_be = head.method() == Method::Options && head.fields.has(Known::AccessControlRequestMethod);
-    may_be.then(|| Preflight::of("OPTIONS", headers)).flatten()
+    let may_be_preflight =
+        head.method() == Method::Options && head.fields.has(Known::AccessControlRequestMethod);
+    may_be_preflight.then(|| Preflight::of("OPTIONS", headers)).flatten()
 }
 
 /// Whether a rule replies to preflight requests: it has a CORS filter and does not fail all requests.
@@ -147,8 +149,8 @@ fn handles_preflight(matched: &Matched<'_, CompiledRule>) -> bool {
     rule.policy.filters.handles_preflight() && !matches!(rule.action, CompiledAction::Fail(_))
 }
 
-fn logged(record: &Record) -> bool {
-    record.is_logged() || record.explain
+fn needs_match_details(record: &Record) -> bool {
+    record.is_logged() || record.wants_debug_header
 }
 
 /// The listener that matches the host. With TLS it must be the one that SNI selected.

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use portcullis_filters::Subresponse;
 use portcullis_http1::{Fields, Framing, ResponseHead};
 
-use crate::buffers::READ;
+use crate::buffers::READ_BUFFER_BYTES;
 use crate::error::ProxyError;
 use crate::exchange::{Downstream, Outgoing};
 
@@ -49,7 +49,7 @@ impl<'d> SubrequestClient<'d> {
 impl Downstream for SubrequestClient<'_> {
     fn poll_body(&mut self, _: &mut Context<'_>, into: &mut Outgoing) -> Poll<Result<(), ProxyError>> {
         self.progress += 1;
-        into.shared(std::mem::take(&mut self.request_body))?;
+        into.shared_data(std::mem::take(&mut self.request_body))?;
         into.end(&Fields::new());
         Poll::Ready(Ok(()))
     }
@@ -62,15 +62,15 @@ impl Downstream for SubrequestClient<'_> {
         self.down.as_ref().is_some_and(|down| down.reads_paused())
     }
 
-    fn interim(&mut self, _: &ResponseHead) {}
+    fn send_interim(&mut self, _: &ResponseHead) {}
 
-    fn begin(&mut self, head: &ResponseHead, _: Framing, _: bool) -> Result<(), ProxyError> {
+    fn send_head(&mut self, head: &ResponseHead, _: Framing, _: bool) -> Result<(), ProxyError> {
         self.head = Some(head.clone());
         Ok(())
     }
 
     fn poll_capacity(&mut self, _: &mut Context<'_>) -> Poll<Result<usize, ProxyError>> {
-        Poll::Ready(Ok(READ))
+        Poll::Ready(Ok(READ_BUFFER_BYTES))
     }
 
     /// Keeps one byte more than the limit, to detect that it was exceeded.

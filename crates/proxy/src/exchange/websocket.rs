@@ -11,7 +11,7 @@ const GUID: &[u8] = b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 pub(crate) const WEBSOCKET: &str = "websocket";
 
 /// Adds a key for an HTTP/2 or HTTP/3 client, which sends none (RFC 6455 §4.1).
-pub(crate) fn begin(request: &mut RequestHead, nonce: [u8; 16]) {
+pub(crate) fn add_key(request: &mut RequestHead, nonce: [u8; 16]) {
     request.fields.set(b"sec-websocket-key", BASE64_STANDARD.encode(nonce).as_bytes());
 }
 

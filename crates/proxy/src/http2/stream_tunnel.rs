@@ -8,7 +8,7 @@ use bytes::{Buf, Bytes};
 use h2::{Reason as Code, RecvStream, SendStream};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use crate::buffers::READ;
+use crate::buffers::READ_BUFFER_BYTES;
 
 /// An HTTP/2 stream as a byte stream.
 pub(crate) struct StreamTunnel {
@@ -48,7 +48,7 @@ impl AsyncRead for StreamTunnel {
         let len = this.buffered.len().min(buf.remaining());
         buf.put_slice(this.buffered.get(..len).unwrap_or_default());
         this.buffered.advance(len);
-        // It fails only for more than was received.
+        // This only fails when more is released than was received.
         let _ = this.receive.flow_control().release_capacity(len);
         Poll::Ready(Ok(()))
     }
@@ -57,7 +57,7 @@ impl AsyncRead for StreamTunnel {
 impl AsyncWrite for StreamTunnel {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         let send = &mut self.get_mut().send;
-        let requested = buf.len().min(READ);
+        let requested = buf.len().min(READ_BUFFER_BYTES);
         send.reserve_capacity(requested);
         while send.capacity() == 0 && requested > 0 {
             let Some(Ok(_)) = ready!(send.poll_capacity(cx)) else { return Poll::Ready(Err(broken())) };

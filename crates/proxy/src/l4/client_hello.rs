@@ -11,10 +11,10 @@ const CLIENT_HELLO: u8 = 1;
 const SERVER_NAME: u16 = 0;
 const HOST_NAME: u8 = 0;
 /// The header sizes of a record and of a handshake message, in bytes.
-const RECORD_HEAD: usize = 5;
-const MESSAGE_HEAD: usize = 4;
+const RECORD_HEADER_BYTES: usize = 5;
+const MESSAGE_HEADER_BYTES: usize = 4;
 /// The maximum payload of a record, in bytes (RFC 8446 §5.1).
-const RECORD: usize = 1 << 14;
+const MAX_RECORD_BYTES: usize = 1 << 14;
 
 /// An incremental ClientHello parser.
 ///
@@ -44,21 +44,21 @@ pub struct NoClientHello;
 impl ClientHelloReader {
     /// Continues parsing. `input` is everything received so far, including the bytes of earlier calls.
     ///
-    /// As soon as the input is known not to be a valid ClientHello.
+    /// Fails as soon as the input is known not to be a valid ClientHello.
     pub fn read(&mut self, input: &[u8]) -> Result<ClientHello, NoClientHello> {
         while let Some(rest @ [kind, ..]) = input.get(self.read..) {
             if *kind != HANDSHAKE {
                 return Err(NoClientHello);
             }
-            let Some((head, content)) = rest.split_at_checked(RECORD_HEAD) else { break };
+            let Some((head, content)) = rest.split_at_checked(RECORD_HEADER_BYTES) else { break };
             let &[_, major, _, high, low] = head else { break };
             let length = usize::from(u16::from_be_bytes([high, low]));
-            if major != 3 || length == 0 || length > RECORD {
+            if major != 3 || length == 0 || length > MAX_RECORD_BYTES {
                 return Err(NoClientHello);
             }
             let Some(content) = content.get(..length) else { break };
             self.message.extend_from_slice(content);
-            self.read += RECORD_HEAD + length;
+            self.read += RECORD_HEADER_BYTES + length;
             if let Some(body) = self.body()? {
                 return server_name(body).map(ClientHello::Whole).ok_or(NoClientHello);
             }
@@ -68,7 +68,7 @@ impl ClientHelloReader {
 
     /// The message body, once it is complete.
     fn body(&self) -> Result<Option<&[u8]>, NoClientHello> {
-        let Some((head, rest)) = self.message.split_at_checked(MESSAGE_HEAD) else { return Ok(None) };
+        let Some((head, rest)) = self.message.split_at_checked(MESSAGE_HEADER_BYTES) else { return Ok(None) };
         match *head {
             [CLIENT_HELLO, a, b, c] => Ok(rest.get(..u32::from_be_bytes([0, a, b, c]) as usize)),
             _ => Err(NoClientHello),
@@ -77,9 +77,9 @@ impl ClientHelloReader {
 }
 
 /// A cursor over the rest of a message.
-struct Fields<'a>(&'a [u8]);
+struct Cursor<'a>(&'a [u8]);
 
-impl<'a> Fields<'a> {
+impl<'a> Cursor<'a> {
     fn take(&mut self, length: usize) -> Option<&'a [u8]> {
         let (field, rest) = self.0.split_at_checked(length)?;
         self.0 = rest;
@@ -90,7 +90,7 @@ impl<'a> Fields<'a> {
         self.take(1)?.first().copied()
     }
 
-    fn number(&mut self) -> Option<u16> {
+    fn read_u16(&mut self) -> Option<u16> {
         Some(u16::from_be_bytes(self.take(2)?.try_into().ok()?))
     }
 
@@ -101,14 +101,14 @@ impl<'a> Fields<'a> {
     }
 
     fn u16_prefixed(&mut self) -> Option<&'a [u8]> {
-        let length = self.number()?;
+        let length = self.read_u16()?;
         self.take(length.into())
     }
 }
 
 /// The server name of a ClientHello. The outer `None` means that it is malformed.
 fn server_name(body: &[u8]) -> Option<Option<String>> {
-    let mut hello = Fields(body);
+    let mut hello = Cursor(body);
     hello.take(2 + 32)?; // version and random
     hello.u8_prefixed()?; // session
     hello.u16_prefixed()?; // cipher suites
@@ -116,10 +116,10 @@ fn server_name(body: &[u8]) -> Option<Option<String>> {
     if hello.0.is_empty() {
         return Some(None); // before TLS 1.3 there may be no extensions
     }
-    let mut extensions = Fields(hello.u16_prefixed()?);
+    let mut extensions = Cursor(hello.u16_prefixed()?);
     let mut name = None;
     while !extensions.0.is_empty() {
-        let (kind, content) = (extensions.number()?, extensions.u16_prefixed()?);
+        let (kind, content) = (extensions.read_u16()?, extensions.u16_prefixed()?);
         if kind == SERVER_NAME {
             name = host_name(content)?;
         }
@@ -129,7 +129,7 @@ fn server_name(body: &[u8]) -> Option<Option<String>> {
 
 /// The canonical host name in an SNI extension.
 fn host_name(content: &[u8]) -> Option<Option<String>> {
-    let mut names = Fields(Fields(content).u16_prefixed()?);
+    let mut names = Cursor(Cursor(content).u16_prefixed()?);
     while !names.0.is_empty() {
         let (kind, name) = (names.byte()?, names.u16_prefixed()?);
         if kind == HOST_NAME {
@@ -144,36 +144,36 @@ fn host_name(content: &[u8]) -> Option<Option<String>> {
 mod tests {
     use super::*;
 
-    fn sized<const N: usize>(content: &[u8]) -> Vec<u8> {
+    fn length_prefixed<const N: usize>(content: &[u8]) -> Vec<u8> {
         let length = (content.len() as u32).to_be_bytes();
         [&length[4 - N..], content].concat()
     }
 
     fn extension(kind: u16, content: &[u8]) -> Vec<u8> {
-        [kind.to_be_bytes().to_vec(), sized::<2>(content)].concat()
+        [kind.to_be_bytes().to_vec(), length_prefixed::<2>(content)].concat()
     }
 
-    fn named(name: &[u8]) -> Vec<u8> {
-        extension(0, &sized::<2>(&[vec![0], sized::<2>(name)].concat()))
+    fn sni_extension(name: &[u8]) -> Vec<u8> {
+        extension(0, &length_prefixed::<2>(&[vec![0], length_prefixed::<2>(name)].concat()))
     }
 
     /// A ClientHello with these extensions, without records around it.
     fn message(extensions: &[Vec<u8>]) -> Vec<u8> {
-        let suites = sized::<2>(&[0x1a, 0x1a, 0x13, 0x01]); // one of them GREASE (RFC 8701)
+        let suites = length_prefixed::<2>(&[0x1a, 0x1a, 0x13, 0x01]); // one of them GREASE (RFC 8701)
         let body = [
             vec![3, 3],
             vec![7; 32],
-            sized::<1>(&[9; 32]),
+            length_prefixed::<1>(&[9; 32]),
             suites,
-            sized::<1>(&[0]),
-            sized::<2>(&extensions.concat()),
+            length_prefixed::<1>(&[0]),
+            length_prefixed::<2>(&extensions.concat()),
         ];
-        [vec![1], sized::<3>(&body.concat())].concat()
+        [vec![1], length_prefixed::<3>(&body.concat())].concat()
     }
 
     /// The message in records of at most this size.
     fn records(message: &[u8], size: usize) -> Vec<u8> {
-        message.chunks(size).flat_map(|part| [vec![22, 3, 1], sized::<2>(part)].concat()).collect()
+        message.chunks(size).flat_map(|part| [vec![22, 3, 1], length_prefixed::<2>(part)].concat()).collect()
     }
 
     fn read(input: &[u8]) -> Result<ClientHello, NoClientHello> {
@@ -188,7 +188,8 @@ mod tests {
     fn the_name_is_found_wherever_records_and_segments_end() {
         let key_shares = extension(51, &[5; 1300]); // as X25519MLKEM768 makes them
         let grease = extension(0x2a2a, &[]);
-        let message = message(&[grease, key_shares, named(b"A.Example.COM."), extension(0xfe0d, &[1; 200])]);
+        let message =
+            message(&[grease, key_shares, sni_extension(b"A.Example.COM."), extension(0xfe0d, &[1; 200])]);
         for size in [1, 2, 3, 100, 1000, message.len()] {
             let input = records(&message, size);
             assert_eq!(read(&input), whole(Some("a.example.com")), "records of {size}");
@@ -202,20 +203,30 @@ mod tests {
 
     #[test]
     fn data_after_the_hello_is_ignored() {
-        let input = [records(&message(&[named(b"a.test")]), 4000), vec![23, 3, 3, 0, 1, 0]].concat();
+        let input = [records(&message(&[sni_extension(b"a.test")]), 4000), vec![23, 3, 3, 0, 1, 0]].concat();
         assert_eq!(read(&input), whole(Some("a.test")));
     }
 
     /// RFC 6066 §3: IP addresses are not server names.
     #[test]
-    fn a_hello_may_name_no_server() {
-        for extensions in
-            [vec![], vec![extension(16, b"\0\x03\x02h2")], vec![named(b"192.0.2.1")], vec![named(b"::1")]]
-        {
+    fn a_hello_without_a_host_name_has_no_server_name() {
+        for extensions in [
+            vec![],
+            vec![extension(16, b"\0\x03\x02h2")],
+            vec![sni_extension(b"192.0.2.1")],
+            vec![sni_extension(b"::1")],
+        ] {
             assert_eq!(read(&records(&message(&extensions), 4000)), whole(None), "{extensions:?}");
         }
-        let old = [vec![3, 3], vec![7; 32], vec![0], sized::<2>(&[0x13, 0x01]), sized::<1>(&[0])].concat();
-        assert_eq!(read(&records(&[vec![1], sized::<3>(&old)].concat(), 4000)), whole(None));
+        let old = [
+            vec![3, 3],
+            vec![7; 32],
+            vec![0],
+            length_prefixed::<2>(&[0x13, 0x01]),
+            length_prefixed::<1>(&[0]),
+        ]
+        .concat();
+        assert_eq!(read(&records(&[vec![1], length_prefixed::<3>(&old)].concat(), 4000)), whole(None));
     }
 
     #[test]
@@ -230,9 +241,9 @@ mod tests {
         ] {
             assert_eq!(read(input), Err(NoClientHello), "{input:?}");
         }
-        let mut cut = message(&[named(b"a.test")]);
+        let mut cut = message(&[sni_extension(b"a.test")]);
         cut[3] -= 1; // the last extension ends beyond the message
         assert_eq!(read(&records(&cut, 4000)), Err(NoClientHello));
-        assert_eq!(read(&records(&message(&[named(b"\xff")]), 4000)), Err(NoClientHello));
+        assert_eq!(read(&records(&message(&[sni_extension(b"\xff")]), 4000)), Err(NoClientHello));
     }
 }

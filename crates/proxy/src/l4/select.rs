@@ -41,7 +41,7 @@ pub(crate) async fn datagrams(
 ) -> Result<(DatagramSocket, u64), Reason> {
     let picker = worker
         .pools
-        .take(cluster, BalancerInput { source: &record.client, headers: None })
+        .new_picker(cluster, BalancerInput { source: &record.client, headers: None })
         .map_err(|error| error.reason)?;
     let endpoint = picker.endpoint().ok_or(Reason::NoEndpoint)?;
     record.endpoint = Some(Rc::clone(endpoint));
@@ -63,7 +63,7 @@ pub(crate) async fn connect(
 ) -> Result<UpstreamStream, Reason> {
     let picker = worker
         .pools
-        .take(cluster, BalancerInput { source: &record.client, headers: None })
+        .new_picker(cluster, BalancerInput { source: &record.client, headers: None })
         .map_err(|error| error.reason);
     let mut picker = picker.inspect_err(|reason| record.log_failure(*reason, worker))?;
     let timeout = picker.connect_timeout();

@@ -15,9 +15,9 @@ use crate::connection::Connection;
 use crate::reason::Reason;
 use crate::stream::{Prefixed, Stream};
 use crate::telemetry::{L4Protocol, SessionRecord};
-use crate::timer::within;
+use crate::timer::with_timeout;
 use crate::tls;
-use crate::view::Version;
+use crate::view::ConfigSnapshot;
 
 /// Waits for the ClientHello and returns its server name, without consuming the input.
 pub(crate) async fn server_name(
@@ -33,7 +33,7 @@ pub(crate) async fn server_name(
             Ok(ClientHello::Part) if input.filled().len() < limit => {}
             _ => return Err(Reason::TlsHandshake),
         }
-        match within(&connection.timer, poll_fn(|cx| input.poll_fill(cx, stream, limit))).await {
+        match with_timeout(&connection.timer, poll_fn(|cx| input.poll_fill(cx, stream, limit))).await {
             Some(Ok(read)) if read > 0 => {}
             Some(_) => return Err(Reason::ClientClosed),
             None => return Err(Reason::ClientTimeout),
@@ -51,7 +51,7 @@ pub(crate) struct SniMatch {
 /// learns nothing.
 pub(crate) async fn serve(
     connection: Connection,
-    config: Rc<Version>,
+    config: Rc<ConfigSnapshot>,
     stream: TcpStream,
     input: InBuf,
     sni_match: SniMatch,
@@ -67,7 +67,7 @@ pub(crate) async fn serve(
 
 async fn forward(
     connection: &Connection,
-    config: Rc<Version>,
+    config: Rc<ConfigSnapshot>,
     stream: TcpStream,
     mut input: InBuf,
     listener: Arc<L4Listener>,
@@ -82,7 +82,7 @@ async fn forward(
             let served = config.port(&connection.address).ok_or(Reason::NoListener)?;
             let accepting =
                 Box::pin(tls::accept(&served.table, &served.tls, Prefixed::new(input.take(), stream)));
-            let established = within(timer, accepting).await.unwrap_or(Err(Reason::ClientTimeout))?;
+            let established = with_timeout(timer, accepting).await.unwrap_or(Err(Reason::ClientTimeout))?;
             worker.metrics.tls_handshakes.add(1);
             Stream::Tls(established.stream)
         }

@@ -117,7 +117,7 @@ impl Flows {
         if self.worker.draining() {
             return;
         }
-        if let Some(flow) = self.begin(peer) {
+        if let Some(flow) = self.create_flow(peer) {
             flow.forward(self, batch);
         }
     }
@@ -140,7 +140,7 @@ impl Flows {
         config.port(&self.port.address)?.l4.catch_all().cloned()
     }
 
-    fn begin(self: &Rc<Flows>, peer: Peer) -> Option<Rc<Flow>> {
+    fn create_flow(self: &Rc<Flows>, peer: Peer) -> Option<Rc<Flow>> {
         let listener = self.listener()?;
         let make = || Rc::new(Flow::new(&self.worker));
         let inserted = self.flows.borrow_mut().begin(peer, make, |flow| flow.has_reply());

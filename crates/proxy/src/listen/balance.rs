@@ -12,7 +12,7 @@ use super::Accepted;
 type Inbox = Box<dyn Fn(std::net::TcpStream, Accepted) + Send + Sync>;
 
 /// The number of other workers compared for each connection. Each costs a cache miss.
-const COMPARED: usize = 7;
+const WORKERS_COMPARED: usize = 7;
 /// A worker keeps a connection unless its load exceeds another's by more than 1/`SLACK`, because a transfer costs a
 /// wakeup.
 const SLACK: usize = 8;
@@ -47,11 +47,12 @@ impl WorkerBalancer {
     /// Assigns a connection to the worker that accepted it, unless one of the following workers has clearly fewer.
     pub(crate) fn assign(&self, worker: usize) -> Option<Assignment> {
         let (before, rest) = self.0.split_at_checked(worker)?;
-        let (own, after) = rest.split_first()?;
-        let others = after.iter().chain(before).take(COMPARED).map(|other| (other.connections(), other));
+        let (acceptor, following) = rest.split_first()?;
+        let others =
+            following.iter().chain(before).take(WORKERS_COMPARED).map(|other| (other.connections(), other));
         let least = others.min_by_key(|(connections, _)| *connections);
-        let lighter = least.filter(|(least, _)| own.connections() > least + least / SLACK);
-        let load = lighter.map_or(own, |(_, other)| other);
+        let lighter = least.filter(|(least, _)| acceptor.connections() > least + least / SLACK);
+        let load = lighter.map_or(acceptor, |(_, other)| other);
         load.connections.fetch_add(1, Ordering::Relaxed);
         Some(Assignment(Arc::clone(load)))
     }

@@ -59,7 +59,7 @@ pub(crate) fn bind_set(
     Ok(sockets.into_iter().map(TcpListener::from).collect())
 }
 
-/// The same for UDP. The kernel sends all datagrams of a client to one of the sockets.
+/// Like [`bind_set`], for UDP. The kernel sends all datagrams of a client to one of the sockets.
 pub(crate) fn bind_datagrams(
     address: SocketAddr,
     workers: usize,
@@ -129,11 +129,11 @@ mod tests {
 
     #[test]
     fn a_port_held_with_reuseport_by_another_socket_is_in_use() {
-        let foreign = open(loopback()).unwrap();
-        foreign.set_reuse_port(true).unwrap();
-        foreign.bind(&loopback().into()).unwrap();
-        foreign.listen(1).unwrap();
-        let address = foreign.local_addr().unwrap().as_socket().unwrap();
+        let other_socket = open(loopback()).unwrap();
+        other_socket.set_reuse_port(true).unwrap();
+        other_socket.bind(&loopback().into()).unwrap();
+        other_socket.listen(1).unwrap();
+        let address = other_socket.local_addr().unwrap().as_socket().unwrap();
         assert_eq!(bind_set(address, 1, false).unwrap_err(), BindFailure::InUse);
     }
 

@@ -73,6 +73,6 @@ mod tests {
         assert_eq!(exhaustion.take_if_ended(last + pause * 19, pause), Err(last + pause * 20));
         let period = exhaustion.take_if_ended(last + pause * 20, pause).unwrap().unwrap();
         assert_eq!((period.pauses, period.lasted()), (31, pause * 30));
-        assert!(exhaustion.record_pause(last + pause * 21), "the next is another one");
+        assert!(exhaustion.record_pause(last + pause * 21), "the next pause starts a new period");
     }
 }

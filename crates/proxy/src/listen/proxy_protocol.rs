@@ -16,7 +16,7 @@ const V2_MAX: usize = 2048;
 pub(crate) enum Header {
     /// More bytes are needed.
     Partial,
-    /// There is none, or it is malformed.
+    /// The input does not start with a valid header.
     Invalid,
     /// A header of `len` bytes. `client` is `None` for the load balancer's own connections, such as health checks.
     Complete { len: usize, client: Option<SocketAddr> },
@@ -79,6 +79,7 @@ fn parse_v2(input: &[u8]) -> Header {
     }
     let Some(body) = rest.get(..len) else { return Header::Partial };
     let len = V2_SIGNATURE.len() + 4 + len;
+    // Commands: 0 is LOCAL, 1 is PROXY. Families: 0x11 is TCP over IPv4, 0x21 is TCP over IPv6.
     match (version_command & 0xf, family) {
         (0, _) => Header::Complete { len, client: None },
         (1, 0x11) => v2_client::<4>(body).map_or(Header::Invalid, |(ip, port)| Header::Complete {

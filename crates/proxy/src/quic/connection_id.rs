@@ -117,11 +117,11 @@ impl Key {
 
     /// The destination of a datagram.
     pub(super) fn destination<'a>(&self, datagram: &'a [u8]) -> Destination<'a> {
-        self.of(datagram).unwrap_or(Destination::Unknown)
+        self.parse_destination(datagram).unwrap_or(Destination::Unknown)
     }
 
-    /// RFC 9000 §17.2, §17.3.
-    fn of<'a>(&self, datagram: &'a [u8]) -> Option<Destination<'a>> {
+    /// Parses a long or short header (RFC 9000 §17.2, §17.3).
+    fn parse_destination<'a>(&self, datagram: &'a [u8]) -> Option<Destination<'a>> {
         let first = datagram.first()?;
         if first & LONG_HEADER == 0 {
             return self.issuer(datagram.get(1..=LENGTH)?).map(Destination::Owner);
@@ -138,11 +138,11 @@ impl Key {
             .then_some(Destination::ClientChosen { id, is_initial: kind == INITIAL })
     }
 
-    /// Hashes an ID to one of `number` workers.
-    pub(super) fn hash_to_worker(&self, id: &[u8], number: u16) -> u16 {
+    /// Hashes an ID to one of `workers` workers.
+    pub(super) fn hash_to_worker(&self, id: &[u8], workers: u16) -> u16 {
         let parts = id.chunks(NONCE).map(|part| self.part_of_block(AUTHENTICATION, part, [u8::MAX; OWNER]));
         let sum = parts.fold(0_u16, |sum, [high, low, ..]| sum ^ u16::from_be_bytes([high, low]));
-        sum.checked_rem(number).unwrap_or_default()
+        sum.checked_rem(workers).unwrap_or_default()
     }
 }
 
@@ -189,7 +189,7 @@ mod tests {
         Key::new(&[byte; 32]).unwrap()
     }
 
-    fn long(first: u8, id: &[u8], rest: &[u8]) -> Vec<u8> {
+    fn long_header_packet(first: u8, id: &[u8], rest: &[u8]) -> Vec<u8> {
         let length = u8::try_from(id.len()).unwrap();
         [&[first | LONG_HEADER], &VERSION_1[..], &[length], id, rest].concat()
     }
@@ -203,7 +203,7 @@ mod tests {
             let owner = Owner { generation, worker };
             let id = key(1).issue(owner, random);
             let short = [&[flags & !LONG_HEADER], &id[..], &rest].concat();
-            for datagram in [short, long(flags, &id, &rest)] {
+            for datagram in [short, long_header_packet(flags, &id, &rest)] {
                 prop_assert_eq!(key(1).destination(&datagram), Destination::Owner(owner));
                 prop_assert!(!matches!(key(2).destination(&datagram), Destination::Owner(_)));
             }
@@ -225,10 +225,10 @@ mod tests {
 
         /// All initial datagrams of a connection go to the same worker.
         #[test]
-        fn a_client_chosen_id_always_hashes_to_the_same_worker(id in prop::collection::vec(any::<u8>(), 0..=MAX_ID_BYTES), number in 1_u16..9) {
-            let hash_to_worker = key(1).hash_to_worker(&id, number);
-            prop_assert!(hash_to_worker < number);
-            prop_assert_eq!(key(1).hash_to_worker(&id, number), hash_to_worker);
+        fn a_client_chosen_id_always_hashes_to_the_same_worker(id in prop::collection::vec(any::<u8>(), 0..=MAX_ID_BYTES), workers in 1_u16..9) {
+            let hash_to_worker = key(1).hash_to_worker(&id, workers);
+            prop_assert!(hash_to_worker < workers);
+            prop_assert_eq!(key(1).hash_to_worker(&id, workers), hash_to_worker);
         }
     }
 
@@ -236,19 +236,27 @@ mod tests {
     fn a_connection_begins_with_an_initial_of_version_1() {
         let id = [9; 8];
         let chosen = |is_initial| Destination::ClientChosen { id: &id, is_initial };
-        assert_eq!(key(1).destination(&long(INITIAL, &id, b"")), chosen(true));
-        assert_eq!(key(1).destination(&long(ZERO_RTT, &id, b"")), chosen(false));
-        assert_eq!(key(1).destination(&long(0x20, &id, b"")), Destination::Unknown, "a handshake packet");
-        assert_eq!(key(1).destination(&long(INITIAL, &[9; 21], b"")), Destination::Unknown);
+        assert_eq!(key(1).destination(&long_header_packet(INITIAL, &id, b"")), chosen(true));
+        assert_eq!(key(1).destination(&long_header_packet(ZERO_RTT, &id, b"")), chosen(false));
+        assert_eq!(
+            key(1).destination(&long_header_packet(0x20, &id, b"")),
+            Destination::Unknown,
+            "a handshake packet"
+        );
+        assert_eq!(key(1).destination(&long_header_packet(INITIAL, &[9; 21], b"")), Destination::Unknown);
         let other_version = [&[LONG_HEADER, 0, 0, 0, 2, 8], &id[..]].concat();
         assert_eq!(key(1).destination(&other_version), Destination::Unknown);
     }
 
     #[test]
     fn generations_are_ordered_with_wraparound() {
-        let of = |generation| Owner { generation, worker: 0 };
-        assert!(of(1).is_newer_than(0) && of(0).is_newer_than(255) && of(100).is_newer_than(0));
-        assert!(!of(0).is_newer_than(0) && !of(0).is_newer_than(1) && !of(255).is_newer_than(0));
+        let owner_in = |generation| Owner { generation, worker: 0 };
+        assert!(
+            owner_in(1).is_newer_than(0) && owner_in(0).is_newer_than(255) && owner_in(100).is_newer_than(0)
+        );
+        assert!(
+            !owner_in(0).is_newer_than(0) && !owner_in(0).is_newer_than(1) && !owner_in(255).is_newer_than(0)
+        );
     }
 
     /// RFC 9000 §5.1: the IDs of one connection must not be linkable.

@@ -129,7 +129,7 @@ fn refused() -> TransportError {
 
 /// Whether a ClientHello is complete (RFC 8446 §4).
 ///
-/// If it is another message, or too large.
+/// Fails if it is another message, or too large.
 fn is_complete(hello: &[u8]) -> Result<bool, Reason> {
     match hello {
         [] => Ok(false),
@@ -144,7 +144,7 @@ fn is_complete(hello: &[u8]) -> Result<bool, Reason> {
 
 impl Session {
     /// Restarts the session with the selected listener's settings.
-    fn begin(&mut self, hello: &[u8]) -> Result<(), TransportError> {
+    fn restart(&mut self, hello: &[u8]) -> Result<(), TransportError> {
         let (selection, config) = self.crypto.choose(hello).map_err(|reason| self.refuse(reason))?;
         self.inner = crypto::ServerConfig::start_session(Arc::new(config), self.version, &self.params);
         self.selection = Some(selection);
@@ -191,7 +191,7 @@ impl crypto::Session for Session {
             self.hello = Some(hello);
             return Ok(false);
         }
-        self.begin(&hello)?;
+        self.restart(&hello)?;
         self.inner.read_handshake(&hello)
     }
 

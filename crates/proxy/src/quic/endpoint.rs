@@ -26,7 +26,7 @@ use crate::worker::Worker;
 const VERSION_1: u32 = 1;
 
 /// The limit on a client's unidirectional streams: the three of HTTP/3, plus room for extensions.
-const UNIDIRECTIONAL: u32 = 8;
+const MAX_UNIDIRECTIONAL_STREAMS: u32 = 8;
 
 /// What a worker needs to serve QUIC on a port.
 pub(crate) struct EndpointSetup {
@@ -40,17 +40,17 @@ pub(crate) struct EndpointSetup {
 #[derive(Default)]
 struct UnvalidatedHandshakes(Cell<usize>);
 
-/// One such handshake, counted until it is dropped.
-pub(crate) struct Handshake(Rc<UnvalidatedHandshakes>);
+/// Counts one handshake with an unvalidated client until it is dropped.
+pub(crate) struct HandshakePermit(Rc<UnvalidatedHandshakes>);
 
 impl UnvalidatedHandshakes {
-    fn begin(self: &Rc<UnvalidatedHandshakes>) -> Handshake {
+    fn acquire(self: &Rc<UnvalidatedHandshakes>) -> HandshakePermit {
         self.0.set(self.0.get() + 1);
-        Handshake(Rc::clone(self))
+        HandshakePermit(Rc::clone(self))
     }
 }
 
-impl Drop for Handshake {
+impl Drop for HandshakePermit {
     fn drop(&mut self) {
         self.0.0.set(self.0.0.get().saturating_sub(1));
     }
@@ -106,7 +106,7 @@ fn transport(limits: &Limits) -> TransportConfig {
     let mut transport = TransportConfig::default();
     transport
         .max_concurrent_bidi_streams(count(limits.h3_streams))
-        .max_concurrent_uni_streams(UNIDIRECTIONAL.into())
+        .max_concurrent_uni_streams(MAX_UNIDIRECTIONAL_STREAMS.into())
         .stream_receive_window(count(limits.h3_window_bytes.0))
         .receive_window(count(limits.h3_connection_window_bytes.0))
         .send_window(limits.h3_send_bytes.0 as u64)
@@ -172,13 +172,13 @@ impl Acceptor {
             worker.metrics.refused(Reason::ConnectionLimit);
             return incoming.refuse();
         };
-        let handshake = (!is_validated).then(|| self.unvalidated.begin());
+        let handshake_permit = (!is_validated).then(|| self.unvalidated.acquire());
         let open = worker.open_connection();
         let (worker, address) = (Rc::clone(worker), self.port.address);
         tokio::task::spawn_local(async move {
             let _slot = slot;
             let _open = open;
-            http3::serve(&worker, address, incoming, handshake).await;
+            http3::serve(&worker, address, incoming, handshake_permit).await;
         });
     }
 }

@@ -8,7 +8,7 @@ use std::os::fd::OwnedFd;
 use super::identity::{Identity, Keys};
 use super::port_state::PortState;
 use super::predecessors::{Predecessors, RelayInfo, Relays};
-use super::relay::Pair;
+use super::relay::RelayPair;
 
 /// What a new process needs to start serving. Nothing is lost if it fails to start.
 pub struct HandoverState {
@@ -23,12 +23,12 @@ pub struct HandoverState {
 pub(crate) struct PreparedPort {
     address: SocketAddr,
     port_state: PortState,
-    pairs: Vec<Pair>,
+    pairs: Vec<RelayPair>,
 }
 
 impl PreparedPort {
     pub(crate) fn prepare(address: SocketAddr, port_state: &PortState) -> io::Result<PreparedPort> {
-        Ok(PreparedPort { address, port_state: port_state.clone(), pairs: port_state.pairs()? })
+        Ok(PreparedPort { address, port_state: port_state.clone(), pairs: port_state.open_relay_pairs()? })
     }
 }
 
@@ -49,7 +49,7 @@ pub enum HandoverError {
 
 impl DrainingRelays {
     /// Hands over the ports in `served`, and keeps receiving on the others.
-    pub(crate) fn of(
+    pub(crate) fn hand_over(
         ports_to_hand_over: Vec<PreparedPort>,
         keys: &Keys,
         served: &[SocketAddr],
@@ -62,22 +62,22 @@ impl DrainingRelays {
 
     /// Splits the relays into a description and their sockets, whose order matters.
     ///
-    /// If the description cannot be serialized.
+    /// Fails if the description cannot be serialized.
     pub fn into_parts(self) -> Result<(Vec<u8>, Vec<OwnedFd>), HandoverError> {
         let info: Vec<&RelayInfo> = self.0.iter().map(|relays| &relays.info).collect();
         let info = serde_json::to_vec(&info)?;
-        Ok((info, self.0.into_iter().flat_map(|relays| relays.ends).collect()))
+        Ok((info, self.0.into_iter().flat_map(|relays| relays.senders).collect()))
     }
 
     /// The inverse of [`DrainingRelays::into_parts`].
     ///
-    /// If the description is invalid or does not match the sockets.
+    /// Fails if the description is invalid or does not match the sockets.
     pub fn from_parts(info: &[u8], sockets: Vec<OwnedFd>) -> Result<DrainingRelays, HandoverError> {
         let all: Vec<RelayInfo> = serde_json::from_slice(info)?;
         let (number, mut rest) = (sockets.len(), sockets.into_iter());
         let relays = all.into_iter().map(|info| {
-            let ends: Vec<OwnedFd> = rest.by_ref().take(info.workers).collect();
-            (ends.len() == info.workers).then_some(Relays { info, ends })
+            let senders: Vec<OwnedFd> = rest.by_ref().take(info.workers).collect();
+            (senders.len() == info.workers).then_some(Relays { info, senders })
         });
         let relays = relays.collect::<Option<_>>().ok_or(HandoverError::Sockets(number))?;
         if rest.next().is_some() { Err(HandoverError::Sockets(number)) } else { Ok(DrainingRelays(relays)) }
@@ -99,15 +99,15 @@ mod tests {
 
     #[test]
     fn relays_survive_a_round_trip_through_their_parts() {
-        let keys = Keys::of(Identity::random().unwrap()).unwrap();
+        let keys = Keys::new(Identity::random().unwrap()).unwrap();
         let address = |port| SocketAddr::from(([127, 0, 0, 1], port));
-        let (taken, kept) = (PortState::of(2, false), PortState::of(1, false));
+        let (handed_over_port, kept_port) = (PortState::new(2, false), PortState::new(1, false));
         let ports_to_hand_over = vec![
-            PreparedPort::prepare(address(1), &taken).unwrap(),
-            PreparedPort::prepare(address(2), &kept).unwrap(),
+            PreparedPort::prepare(address(1), &handed_over_port).unwrap(),
+            PreparedPort::prepare(address(2), &kept_port).unwrap(),
         ];
-        let draining = DrainingRelays::of(ports_to_hand_over, &keys, &[address(1), address(3)]);
-        assert!(taken.is_handed_over() && !kept.is_handed_over());
+        let draining = DrainingRelays::hand_over(ports_to_hand_over, &keys, &[address(1), address(3)]);
+        assert!(handed_over_port.is_handed_over() && !kept_port.is_handed_over());
         let (info, mut sockets) = draining.into_parts().unwrap();
         assert_eq!(sockets.len(), 2);
         let whole = DrainingRelays::from_parts(&info, std::mem::take(&mut sockets)).unwrap();
@@ -123,21 +123,21 @@ mod tests {
     #[test]
     fn open_relays_are_passed_on_to_each_new_process() {
         let address = SocketAddr::from(([127, 0, 0, 1], 1));
-        let mut keys = Keys::of(Identity::random().unwrap()).unwrap();
-        let mut junctions = vec![PortState::of(2, false)];
+        let mut keys = Keys::new(Identity::random().unwrap()).unwrap();
+        let mut port_states = vec![PortState::new(2, false)];
         let mut draining = DrainingRelays::default();
         let mut lengths = Vec::new();
         for workers in [1, 3, 2] {
-            let port_state = junctions.last().unwrap().clone();
+            let port_state = port_states.last().unwrap().clone();
             let ports_to_hand_over = vec![PreparedPort::prepare(address, &port_state).unwrap()];
-            draining = DrainingRelays::of(ports_to_hand_over, &keys, &[address]);
+            draining = DrainingRelays::hand_over(ports_to_hand_over, &keys, &[address]);
             let (info, sockets) = draining.into_parts().unwrap();
             lengths.push(sockets.len());
             draining = DrainingRelays::from_parts(&info, sockets).unwrap();
-            let next = PortState::of(workers, true);
-            next.begin(draining.by_port().remove(&address).unwrap());
-            junctions.push(next);
-            keys = Keys::of(keys.successor()).unwrap();
+            let next = PortState::new(workers, true);
+            next.start_receiving(draining.by_port().remove(&address).unwrap());
+            port_states.push(next);
+            keys = Keys::new(keys.successor()).unwrap();
             draining = DrainingRelays::default();
         }
         assert!(draining.0.is_empty());

@@ -57,7 +57,7 @@ pub(crate) struct Keys {
 }
 
 impl Keys {
-    pub(crate) fn of(identity: Identity) -> Result<Keys, Unspecified> {
+    pub(crate) fn new(identity: Identity) -> Result<Keys, Unspecified> {
         let tokens = hkdf::Salt::new(hkdf::HKDF_SHA256, &[]).extract(&identity.derive("retry tokens")?);
         Ok(Keys {
             generation: identity.generation,

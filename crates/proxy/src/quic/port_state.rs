@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 
 use super::initial_ids::InitialIds;
 use super::predecessors::{Predecessors, RelayInfo, Relays};
-use super::relay::Pair;
+use super::relay::RelayPair;
 
 /// The length of a worker's queue of forwarded datagrams. More are dropped, as on a full socket.
 const QUEUE_SIZE: usize = 1024;
@@ -34,7 +34,7 @@ struct Shared {
     handed_over: AtomicBool,
 }
 
-/// One worker's part of it.
+/// One worker's part of a port's state.
 struct WorkerState {
     /// The queue from the other workers.
     forwarded: Mutex<ForwardQueue>,
@@ -105,8 +105,8 @@ impl WorkerState {
 }
 
 impl PortState {
-    /// With `awaits_handover`, the workers receive nothing until [`PortState::begin`].
-    pub(crate) fn of(workers: usize, awaits_handover: bool) -> PortState {
+    /// With `awaits_handover`, the workers receive nothing until [`PortState::start_receiving`].
+    pub(crate) fn new(workers: usize, awaits_handover: bool) -> PortState {
         let workers = (0..workers).map(|_| WorkerState::new(awaits_handover)).collect();
         PortState(Arc::new(Shared { workers, handed_over: AtomicBool::new(false) }))
     }
@@ -121,7 +121,7 @@ impl PortState {
     }
 
     /// The receiving end of a worker's queue. A worker that serves the port again gets a new queue.
-    pub(super) fn take(&self, worker: u16) -> Option<mpsc::Receiver<Forwarded>> {
+    pub(super) fn take_receiver(&self, worker: u16) -> Option<mpsc::Receiver<Forwarded>> {
         let mut queue = self.worker_state(worker)?.queue();
         if queue.from.is_none() {
             *queue = ForwardQueue::new();
@@ -143,7 +143,7 @@ impl PortState {
     }
 
     /// Closes the relay of a worker that has no connections left.
-    pub(super) fn end(&self, worker: u16) {
+    pub(super) fn close_relay(&self, worker: u16) {
         if let Some(mut reader) = self.reader(worker)
             && matches!(reader.source, Source::PendingRelay(_) | Source::Successor(_))
         {
@@ -152,7 +152,7 @@ impl PortState {
     }
 
     /// Starts receiving from the network, also on behalf of these previous processes.
-    pub(crate) fn begin(&self, predecessors: Predecessors) {
+    pub(crate) fn start_receiving(&self, predecessors: Predecessors) {
         let predecessors = Arc::new(predecessors);
         for worker_state in &self.0.workers {
             worker_state.reader().change(Source::Network(Arc::clone(&predecessors)));
@@ -165,15 +165,20 @@ impl PortState {
     }
 
     /// Creates a relay socket pair for each worker.
-    pub(super) fn pairs(&self) -> io::Result<Vec<Pair>> {
-        self.0.workers.iter().map(|_| Pair::open()).collect()
+    pub(super) fn open_relay_pairs(&self) -> io::Result<Vec<RelayPair>> {
+        self.0.workers.iter().map(|_| RelayPair::open()).collect()
     }
 
     /// Switches every worker from the network to its relay; no network packet is read after this returns. Returns
     /// the relays to this process, of `generation`, and to its predecessors.
-    pub(super) fn hand_over(&self, pairs: Vec<Pair>, address: SocketAddr, generation: u8) -> Vec<Relays> {
+    pub(super) fn hand_over(
+        &self,
+        pairs: Vec<RelayPair>,
+        address: SocketAddr,
+        generation: u8,
+    ) -> Vec<Relays> {
         self.0.handed_over.store(true, Ordering::Release);
-        let (mut initial_ids, mut ends, mut previous) = (Vec::new(), Vec::new(), None);
+        let (mut initial_ids, mut senders, mut previous) = (Vec::new(), Vec::new(), None);
         for (worker_state, pair) in self.0.workers.iter().zip(pairs) {
             let mut reader = worker_state.reader();
             if let Source::Network(predecessors) = reader.change(Source::PendingRelay(pair.receiver)) {
@@ -181,10 +186,10 @@ impl PortState {
             }
             initial_ids
                 .extend(reader.initial_ids.take(Instant::now()).map(|(id, worker)| (id.to_vec(), worker)));
-            ends.push(pair.sender);
+            senders.push(pair.sender);
         }
-        let info = RelayInfo { address, generation, workers: ends.len(), initial_ids };
-        let mut relays = vec![Relays { info, ends }];
+        let info = RelayInfo { address, generation, workers: senders.len(), initial_ids };
+        let mut relays = vec![Relays { info, senders }];
         relays.extend(previous.iter().flat_map(|predecessors| predecessors.relays(address)));
         relays
     }

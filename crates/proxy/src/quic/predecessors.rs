@@ -17,7 +17,7 @@ use super::relay::{Relay, Sent};
 pub(crate) struct Relays {
     pub(crate) info: RelayInfo,
     /// The sending end for each of its workers.
-    pub(crate) ends: Vec<OwnedFd>,
+    pub(crate) senders: Vec<OwnedFd>,
 }
 
 /// The description of a process's relays. It is exchanged as JSON between releases.
@@ -54,28 +54,28 @@ impl Predecessors {
     /// If two processes have the same generation, after wraparound, the newer one wins.
     pub(crate) fn new(relays: impl IntoIterator<Item = Relays>) -> Predecessors {
         let mut processes: Vec<Process> = Vec::new();
-        for Relays { info, ends } in relays {
+        for Relays { info, senders } in relays {
             if processes.iter().all(|process| process.generation != info.generation) {
-                processes.push(Process::new(info, ends));
+                processes.push(Process::new(info, senders));
             }
         }
         Predecessors(processes)
     }
 
     /// The worker that owns one of our IDs, unless its relay has closed.
-    pub(super) fn of(&self, owner: Owner) -> Option<RelayIndex> {
+    pub(super) fn find_by_owner(&self, owner: Owner) -> Option<RelayIndex> {
         let process = self.0.iter().position(|process| process.generation == owner.generation)?;
         self.open(RelayIndex { process, worker: owner.worker })
     }
 
     /// The worker that owns a client-chosen ID, which has at most 20 bytes.
-    pub(super) fn of_client_id(&self, id: &[u8]) -> Option<RelayIndex> {
+    pub(super) fn find_by_client_id(&self, id: &[u8]) -> Option<RelayIndex> {
         if self.0.is_empty() {
             return None;
         }
         let id = ConnectionId::new(id);
-        let with = |(process, known): (usize, &Process)| Some((process, *known.initial_ids.get(&id)?));
-        let (process, worker) = self.0.iter().enumerate().find_map(with)?;
+        let lookup = |(process, known): (usize, &Process)| Some((process, *known.initial_ids.get(&id)?));
+        let (process, worker) = self.0.iter().enumerate().find_map(lookup)?;
         self.open(RelayIndex { process, worker })
     }
 
@@ -101,11 +101,11 @@ impl Predecessors {
 }
 
 impl Process {
-    fn new(info: RelayInfo, ends: Vec<OwnedFd>) -> Process {
+    fn new(info: RelayInfo, senders: Vec<OwnedFd>) -> Process {
         let initial_ids = info.initial_ids.into_iter().filter(|(id, _)| id.len() <= MAX_ID_BYTES);
         Process {
             generation: info.generation,
-            relays: ends.into_iter().map(Relay::new).collect(),
+            relays: senders.into_iter().map(Relay::new).collect(),
             initial_ids: initial_ids.map(|(id, worker)| (ConnectionId::new(&id), worker)).collect(),
         }
     }
@@ -114,21 +114,21 @@ impl Process {
         let initial_ids = self.initial_ids.iter().map(|(id, worker)| (id.to_vec(), *worker)).collect();
         let workers = self.relays.len();
         let info = RelayInfo { address, generation: self.generation, workers, initial_ids };
-        Ok(Relays { info, ends: self.relays.iter().map(Relay::end).collect::<io::Result<_>>()? })
+        Ok(Relays { info, senders: self.relays.iter().map(Relay::try_clone).collect::<io::Result<_>>()? })
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::relay::Pair;
+    use super::super::relay::RelayPair;
     use super::*;
 
-    fn relays(generation: u8, initial_ids: &[(&[u8], u16)]) -> (Relays, Pair) {
-        let pair = Pair::open().unwrap();
+    fn relays(generation: u8, initial_ids: &[(&[u8], u16)]) -> (Relays, RelayPair) {
+        let pair = RelayPair::open().unwrap();
         let initial_ids = initial_ids.iter().map(|(id, worker)| (id.to_vec(), *worker)).collect();
         let address = SocketAddr::from(([127, 0, 0, 1], 1));
         let info = RelayInfo { address, generation, workers: 1, initial_ids };
-        (Relays { info, ends: vec![pair.sender.try_clone().unwrap()] }, pair)
+        (Relays { info, senders: vec![pair.sender.try_clone().unwrap()] }, pair)
     }
 
     /// Generations wrap around, and descriptions from another process are validated.
@@ -137,13 +137,16 @@ mod tests {
         let (latest, pair) = relays(7, &[(&[1; 8], 0), (&[2; 8], 1), (&[3; 21], 0)]);
         let (before, _ended) = relays(7, &[(&[4; 8], 0)]);
         let predecessors = Predecessors::new([latest, before]);
-        let at = predecessors.of(Owner { generation: 7, worker: 0 });
-        assert!(at.is_some() && at == predecessors.of_client_id(&[1; 8]));
-        assert_eq!(predecessors.of(Owner { generation: 7, worker: 1 }), None);
-        assert_eq!(predecessors.of(Owner { generation: 8, worker: 0 }), None);
-        assert_eq!((predecessors.of_client_id(&[2; 8]), predecessors.of_client_id(&[4; 8])), (None, None));
+        let at = predecessors.find_by_owner(Owner { generation: 7, worker: 0 });
+        assert!(at.is_some() && at == predecessors.find_by_client_id(&[1; 8]));
+        assert_eq!(predecessors.find_by_owner(Owner { generation: 7, worker: 1 }), None);
+        assert_eq!(predecessors.find_by_owner(Owner { generation: 8, worker: 0 }), None);
+        assert_eq!(
+            (predecessors.find_by_client_id(&[2; 8]), predecessors.find_by_client_id(&[4; 8])),
+            (None, None)
+        );
         drop(pair);
         assert_eq!(predecessors.send(at.unwrap(), &RecvMeta::default(), b"x"), Sent::Ended);
-        assert_eq!(predecessors.of_client_id(&[1; 8]), None, "nothing is left of it");
+        assert_eq!(predecessors.find_by_client_id(&[1; 8]), None, "a closed relay is no longer found");
     }
 }

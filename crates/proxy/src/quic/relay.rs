@@ -23,27 +23,27 @@ use crate::platform::set_buffer_size;
 const BUFFER_BYTES: usize = 4 << 20;
 
 /// The size of an encoded address: its family and 16 bytes.
-const ADDRESS: usize = 1 + 16;
+const ADDRESS_BYTES: usize = 1 + 16;
 /// The size of a message header: the client's address, port and scope, the destination address, ECN, and the
 /// segment size.
-const HEADER: usize = ADDRESS + 2 + 4 + ADDRESS + 1 + 4;
+const HEADER_BYTES: usize = ADDRESS_BYTES + 2 + 4 + ADDRESS_BYTES + 1 + 4;
 
 /// The two ends of a relay to this process.
-pub(super) struct Pair {
+pub(super) struct RelayPair {
     /// The receiving end.
     pub(super) receiver: UnixDatagram,
     /// The sending end, for later processes.
     pub(super) sender: OwnedFd,
 }
 
-impl Pair {
-    pub(super) fn open() -> io::Result<Pair> {
+impl RelayPair {
+    pub(super) fn open() -> io::Result<RelayPair> {
         let (receiver, sender) = UnixDatagram::pair()?;
         receiver.set_nonblocking(true)?;
-        let end = SockRef::from(&sender);
-        end.set_nonblocking(true)?;
-        set_buffer_size(BUFFER_BYTES, |bytes| end.set_send_buffer_size(bytes))?;
-        Ok(Pair { receiver, sender: sender.into() })
+        let sender_end = SockRef::from(&sender);
+        sender_end.set_nonblocking(true)?;
+        set_buffer_size(BUFFER_BYTES, |bytes| sender_end.set_send_buffer_size(bytes))?;
+        Ok(RelayPair { receiver, sender: sender.into() })
     }
 }
 
@@ -60,18 +60,18 @@ pub(super) enum Sent {
 /// The sending end of a relay to a worker of a previous process.
 #[derive(Debug)]
 pub(super) struct Relay {
-    end: OwnedFd,
+    sender_end: OwnedFd,
     ended: AtomicBool,
 }
 
 impl Relay {
-    pub(super) fn new(end: OwnedFd) -> Relay {
-        Relay { end, ended: AtomicBool::new(false) }
+    pub(super) fn new(sender_end: OwnedFd) -> Relay {
+        Relay { sender_end, ended: AtomicBool::new(false) }
     }
 
     /// A duplicate for another process.
-    pub(super) fn end(&self) -> io::Result<OwnedFd> {
-        self.end.try_clone()
+    pub(super) fn try_clone(&self) -> io::Result<OwnedFd> {
+        self.sender_end.try_clone()
     }
 
     /// Whether the receiver has closed the relay.
@@ -86,8 +86,8 @@ impl Relay {
         }
         let header = header(meta);
         let parts = [IoSlice::new(&header), IoSlice::new(datagrams)];
-        let mut nothing = SendAncillaryBuffer::default();
-        match sendmsg(&self.end, &parts, &mut nothing, SendFlags::DONTWAIT) {
+        let mut no_ancillary = SendAncillaryBuffer::default();
+        match sendmsg(&self.sender_end, &parts, &mut no_ancillary, SendFlags::DONTWAIT) {
             Ok(_) => Sent::Forwarded,
             Err(Errno::AGAIN | Errno::NOBUFS | Errno::NOMEM | Errno::MSGSIZE | Errno::INTR) => Sent::Dropped,
             Err(_) => {
@@ -122,19 +122,20 @@ pub(super) fn poll_receive(
 
 /// Receives one message. A malformed one yields an empty datagram.
 ///
-/// `WouldBlock` for any failure, so that relay errors do not close connections.
+/// Any failure is reported as `WouldBlock`, so that relay errors do not close connections.
 fn receive(socket: &tokio::net::UnixDatagram, buf: &mut [u8]) -> io::Result<RecvMeta> {
-    let mut header = [0; HEADER];
+    let mut header = [0; HEADER_BYTES];
     let mut parts = [IoSliceMut::new(&mut header), IoSliceMut::new(buf)];
-    let mut nothing = RecvAncillaryBuffer::default();
-    let received = recvmsg(socket.as_fd(), &mut parts, &mut nothing, RecvFlags::DONTWAIT);
+    let mut no_ancillary = RecvAncillaryBuffer::default();
+    let received = recvmsg(socket.as_fd(), &mut parts, &mut no_ancillary, RecvFlags::DONTWAIT);
     let received = received.map_err(|_| io::Error::from(io::ErrorKind::WouldBlock))?;
-    let length = received.bytes.checked_sub(HEADER).filter(|_| !received.flags.contains(ReturnFlags::TRUNC));
+    let length =
+        received.bytes.checked_sub(HEADER_BYTES).filter(|_| !received.flags.contains(ReturnFlags::TRUNC));
     let meta = length.and_then(|length| parse(&header, length));
     Ok(meta.unwrap_or_else(|| RecvMeta { len: 0, ..RecvMeta::default() }))
 }
 
-fn header(meta: &RecvMeta) -> [u8; HEADER] {
+fn header(meta: &RecvMeta) -> [u8; HEADER_BYTES] {
     let scope = match meta.addr {
         SocketAddr::V4(_) => 0,
         SocketAddr::V6(address) => address.scope_id(),
@@ -143,13 +144,13 @@ fn header(meta: &RecvMeta) -> [u8; HEADER] {
     let ecn = meta.ecn.map_or(0, |ecn| ecn as u8);
     let (port, scope, stride) = (meta.addr.port().to_be_bytes(), scope.to_be_bytes(), stride.to_be_bytes());
     let (peer, local) = (address(Some(meta.addr.ip())), address(meta.dst_ip));
-    let mut header = [0; HEADER];
+    let mut header = [0; HEADER_BYTES];
     let parts = [&peer[..], &port, &scope, &local, &[ecn], &stride];
     header.iter_mut().zip(parts.into_iter().flatten()).for_each(|(byte, part)| *byte = *part);
     header
 }
 
-fn parse(header: &[u8; HEADER], length: usize) -> Option<RecvMeta> {
+fn parse(header: &[u8; HEADER_BYTES], length: usize) -> Option<RecvMeta> {
     let (peer, rest) = header.split_first_chunk()?;
     let (port, rest) = rest.split_first_chunk()?;
     let (scope, rest) = rest.split_first_chunk()?;
@@ -165,18 +166,18 @@ fn parse(header: &[u8; HEADER], length: usize) -> Option<RecvMeta> {
     Some(RecvMeta { addr, len: length, stride, ecn: EcnCodepoint::from_bits(*ecn), dst_ip: ip(local) })
 }
 
-fn address(ip: Option<IpAddr>) -> [u8; ADDRESS] {
+fn address(ip: Option<IpAddr>) -> [u8; ADDRESS_BYTES] {
     let (family, octets) = match ip {
         None => (0, [0; 16]),
         Some(IpAddr::V4(ip)) => (4, ip.to_ipv6_mapped().octets()),
         Some(IpAddr::V6(ip)) => (6, ip.octets()),
     };
-    let mut bytes = [family; ADDRESS];
+    let mut bytes = [family; ADDRESS_BYTES];
     bytes.iter_mut().skip(1).zip(octets).for_each(|(byte, octet)| *byte = octet);
     bytes
 }
 
-fn ip(bytes: &[u8; ADDRESS]) -> Option<IpAddr> {
+fn ip(bytes: &[u8; ADDRESS_BYTES]) -> Option<IpAddr> {
     let (family, octets) = bytes.split_first()?;
     let ip = Ipv6Addr::from(<[u8; 16]>::try_from(octets).ok()?);
     match family {
@@ -215,22 +216,22 @@ mod tests {
 
         /// Another release may write a different header, which must not cause a panic.
         #[test]
-        fn any_header_is_read(header: [u8; 32], rest: [u8; HEADER - 32], len: usize) {
-            let header: [u8; HEADER] = [&header[..], &rest].concat().try_into().unwrap();
+        fn any_header_is_parsed_without_a_panic(header: [u8; 32], rest: [u8; HEADER_BYTES - 32], len: usize) {
+            let header: [u8; HEADER_BYTES] = [&header[..], &rest].concat().try_into().unwrap();
             let _ = parse(&header, len);
         }
     }
 
     #[tokio::test]
     async fn datagrams_arrive_in_order_until_their_receiver_has_ended() {
-        let pair = Pair::open().unwrap();
+        let pair = RelayPair::open().unwrap();
         let relay = Relay::new(pair.sender);
-        let also = Relay::new(relay.end().unwrap());
+        let duplicate = Relay::new(relay.try_clone().unwrap());
         let from = SocketAddr::from(([192, 0, 2, 1], 9));
         let first = meta(from, Some([192, 0, 2, 2].into()), 1, (5, 2));
         let second = meta(from, None, 0, (3, 3));
         assert_eq!(relay.send(&first, b"aabbc"), Sent::Forwarded);
-        assert_eq!(also.send(&second, b"ddd"), Sent::Forwarded);
+        assert_eq!(duplicate.send(&second, b"ddd"), Sent::Forwarded);
         let receiver = tokio::net::UnixDatagram::from_std(pair.receiver).unwrap();
         let (mut one, mut two) = ([0; 64], [0; 64]);
         let mut metas = [RecvMeta::default(); 2];
@@ -244,16 +245,16 @@ mod tests {
         drop(receiver);
         assert!(!relay.is_ended());
         assert_eq!((relay.send(&first, b"aabbc"), relay.is_ended()), (Sent::Ended, true));
-        assert_eq!(also.send(&second, b"ddd"), Sent::Ended);
+        assert_eq!(duplicate.send(&second, b"ddd"), Sent::Ended);
     }
 
     /// A process that does not read must not block the sender.
     #[test]
     fn datagrams_are_dropped_when_the_relay_is_full() {
-        let pair = Pair::open().unwrap();
+        let pair = RelayPair::open().unwrap();
         let relay = Relay::new(pair.sender);
         let meta = meta(SocketAddr::from(([192, 0, 2, 1], 9)), None, 0, (1200, 1200));
-        let lost = (0..100_000).find(|_| relay.send(&meta, &[0; 1200]) == Sent::Dropped);
-        assert!(lost.is_some_and(|passed| passed > 16), "{lost:?}");
+        let first_dropped = (0..100_000).find(|_| relay.send(&meta, &[0; 1200]) == Sent::Dropped);
+        assert!(first_dropped.is_some_and(|passed| passed > 16), "{first_dropped:?}");
     }
 }

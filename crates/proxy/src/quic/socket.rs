@@ -25,8 +25,8 @@ use super::relay::{self, Sent};
 /// datagrams.
 pub(crate) struct Sockets {
     /// At least one. The worker sends with the first.
-    pub(crate) own: Vec<UdpSocket>,
-    /// Whether another worker receives on it, so that this one only sends.
+    pub(crate) worker_sockets: Vec<UdpSocket>,
+    /// Whether another worker receives on that socket, so that this one only sends.
     pub(crate) send_only: bool,
     /// Whether there are fewer sockets than workers. New connections are then assigned by their ID, not by the
     /// receiving socket.
@@ -35,22 +35,22 @@ pub(crate) struct Sockets {
 
 impl Sockets {
     /// A worker's share of the port's sockets.
-    pub(crate) fn of(all: &[UdpSocket], worker: usize, workers: usize) -> io::Result<Sockets> {
+    pub(crate) fn for_worker(all: &[UdpSocket], worker: usize, workers: usize) -> io::Result<Sockets> {
         let assigned = all.iter().skip(worker).step_by(workers.max(1));
-        let mut own = assigned.map(UdpSocket::try_clone).collect::<io::Result<Vec<_>>>()?;
-        let send_only = own.is_empty();
+        let mut worker_sockets = assigned.map(UdpSocket::try_clone).collect::<io::Result<Vec<_>>>()?;
+        let send_only = worker_sockets.is_empty();
         if send_only {
             let shared_socket = all.get(worker.checked_rem(all.len()).unwrap_or_default());
-            own.push(shared_socket.ok_or(io::ErrorKind::NotFound)?.try_clone()?);
+            worker_sockets.push(shared_socket.ok_or(io::ErrorKind::NotFound)?.try_clone()?);
         }
-        Ok(Sockets { own, send_only, has_fewer_sockets: all.len() < workers })
+        Ok(Sockets { worker_sockets, send_only, has_fewer_sockets: all.len() < workers })
     }
 }
 
 /// A worker's socket.
 pub(super) struct Socket {
     first: Arc<dyn AsyncUdpSocket>,
-    more: Vec<Arc<dyn AsyncUdpSocket>>,
+    others: Vec<Arc<dyn AsyncUdpSocket>>,
     send_only: bool,
     /// Rotates which socket is read first.
     next_socket: AtomicUsize,
@@ -80,18 +80,19 @@ impl Socket {
         port_state: PortState,
         metrics: Arc<WorkerMetrics>,
     ) -> io::Result<Socket> {
-        let mut own = sockets.own.into_iter().map(|socket| TokioRuntime.wrap_udp_socket(socket));
-        let first = own.next().ok_or(io::ErrorKind::NotFound)??;
+        let mut worker_sockets =
+            sockets.worker_sockets.into_iter().map(|socket| TokioRuntime.wrap_udp_socket(socket));
+        let first = worker_sockets.next().ok_or(io::ErrorKind::NotFound)??;
         let hash_over = u16::try_from(port_state.workers()).ok().filter(|_| sockets.has_fewer_sockets);
         Ok(Socket {
             first,
-            more: own.collect::<io::Result<_>>()?,
+            others: worker_sockets.collect::<io::Result<_>>()?,
             send_only: sockets.send_only,
             next_socket: AtomicUsize::new(0),
             owner,
             key,
             hash_over,
-            forwarded: Mutex::new(port_state.take(owner.worker).ok_or(io::ErrorKind::NotFound)?),
+            forwarded: Mutex::new(port_state.take_receiver(owner.worker).ok_or(io::ErrorKind::NotFound)?),
             port_state,
             metrics,
         })
@@ -126,9 +127,9 @@ impl Socket {
         bufs: &mut [IoSliceMut<'_>],
         meta: &mut [RecvMeta],
     ) -> Poll<io::Result<usize>> {
-        let own = std::iter::once(&self.first).chain(&self.more).filter(|_| !self.send_only);
-        let next_socket = self.next_socket.fetch_add(1, Ordering::Relaxed) % (self.more.len() + 1);
-        for socket in own.clone().skip(next_socket).chain(own.take(next_socket)) {
+        let worker_sockets = std::iter::once(&self.first).chain(&self.others).filter(|_| !self.send_only);
+        let next_socket = self.next_socket.fetch_add(1, Ordering::Relaxed) % (self.others.len() + 1);
+        for socket in worker_sockets.clone().skip(next_socket).chain(worker_sockets.take(next_socket)) {
             let Poll::Ready(received) = socket.poll_recv(cx, bufs, meta)? else { continue };
             for (buf, meta) in bufs.iter_mut().zip(meta).take(received) {
                 self.demultiplex((predecessors, initial_ids), buf, meta);
@@ -143,7 +144,7 @@ impl Socket {
         match self.key.destination(datagram) {
             Destination::Owner(owner) => self.target_of_owner(predecessors, owner),
             Destination::ClientChosen { id, is_initial } => {
-                if let Some(at) = predecessors.of_client_id(id) {
+                if let Some(at) = predecessors.find_by_client_id(id) {
                     return Target::Predecessors(at);
                 }
                 let worker =
@@ -162,7 +163,7 @@ impl Socket {
         if owner.generation == self.owner.generation {
             return self.target_of_worker(owner.worker);
         }
-        match predecessors.of(owner) {
+        match predecessors.find_by_owner(owner) {
             Some(at) => Target::Predecessors(at),
             None if owner.is_newer_than(self.owner.generation) => Target::Discard,
             None => Target::Here,
@@ -255,7 +256,7 @@ impl fmt::Debug for Socket {
 
 impl Drop for Socket {
     fn drop(&mut self) {
-        self.port_state.end(self.owner.worker);
+        self.port_state.close_relay(self.owner.worker);
     }
 }
 
@@ -316,30 +317,35 @@ mod tests {
     fn every_socket_has_exactly_one_receiving_worker() {
         for (sockets, workers) in [(1, 3), (3, 1), (3, 2), (2, 2)] {
             let all: Vec<_> = (0..sockets).map(|_| UdpSocket::bind("127.0.0.1:0").unwrap()).collect();
-            let of = |worker| Sockets::of(&all, worker, workers).unwrap();
+            let sockets_of = |worker| Sockets::for_worker(&all, worker, workers).unwrap();
             let address = |socket: &UdpSocket| socket.local_addr().unwrap();
-            let receives = |worker| of(worker).own.into_iter().filter(move |_| !of(worker).send_only);
+            let receives = |worker| {
+                sockets_of(worker).worker_sockets.into_iter().filter(move |_| !sockets_of(worker).send_only)
+            };
             let mut received: Vec<_> =
                 (0..workers).flat_map(receives).map(|socket| address(&socket)).collect();
             received.sort_unstable();
             let mut expected: Vec<_> = all.iter().map(address).collect();
             expected.sort_unstable();
             assert_eq!(received, expected);
-            assert!((0..workers).all(|worker| !of(worker).own.is_empty()), "each sends");
-            assert_eq!(of(0).has_fewer_sockets, sockets < workers);
+            assert!(
+                (0..workers).all(|worker| !sockets_of(worker).worker_sockets.is_empty()),
+                "every worker has a socket to send with"
+            );
+            assert_eq!(sockets_of(0).has_fewer_sockets, sockets < workers);
         }
-        assert!(Sockets::of(&[], 0, 1).is_err());
+        assert!(Sockets::for_worker(&[], 0, 1).is_err());
     }
 
     /// The socket of the first of two workers.
     fn socket(keys: &Keys, has_fewer_sockets: bool) -> Socket {
-        let own = vec![UdpSocket::bind("127.0.0.1:0").unwrap()];
-        let sockets = Sockets { own, send_only: false, has_fewer_sockets };
+        let worker_sockets = vec![UdpSocket::bind("127.0.0.1:0").unwrap()];
+        let sockets = Sockets { worker_sockets, send_only: false, has_fewer_sockets };
         let owner = Owner { generation: keys.generation, worker: 0 };
-        Socket::new(sockets, (owner, keys.ids.clone()), PortState::of(2, true), Arc::default()).unwrap()
+        Socket::new(sockets, (owner, keys.ids.clone()), PortState::new(2, true), Arc::default()).unwrap()
     }
 
-    fn short(keys: &Keys, generation: u8, worker: u16) -> Vec<u8> {
+    fn short_header_packet(keys: &Keys, generation: u8, worker: u16) -> Vec<u8> {
         let id = keys.ids.issue(Owner { generation, worker }, 1);
         [&[0x40], &id[..], &[0; 20]].concat()
     }
@@ -348,40 +354,45 @@ mod tests {
     #[tokio::test]
     async fn datagrams_go_to_the_worker_and_process_that_have_their_connection() {
         let address = SocketAddr::from(([127, 0, 0, 1], 9));
-        let old = Keys::of(Identity::random().unwrap()).unwrap();
-        let keys = Keys::of(old.successor()).unwrap();
-        let port_state = PortState::of(2, false);
-        let draining =
-            DrainingRelays::of(vec![PreparedPort::prepare(address, &port_state).unwrap()], &old, &[address]);
+        let old = Keys::new(Identity::random().unwrap()).unwrap();
+        let keys = Keys::new(old.successor()).unwrap();
+        let port_state = PortState::new(2, false);
+        let draining = DrainingRelays::hand_over(
+            vec![PreparedPort::prepare(address, &port_state).unwrap()],
+            &old,
+            &[address],
+        );
         let (predecessors, mut initial_ids) =
             (draining.by_port().remove(&address).unwrap(), InitialIds::default());
         let socket = socket(&keys, false);
         let mut target = |datagram: &[u8]| socket.target(&predecessors, &mut initial_ids, datagram);
-        let to_old = |worker| Target::Predecessors(predecessors.of(Owner { generation: 0, worker }).unwrap());
-        assert!(target(&short(&keys, 1, 0)) == Target::Here);
-        assert!(target(&short(&keys, 1, 1)) == Target::Worker(1));
-        assert!(target(&short(&keys, 0, 0)) == to_old(0));
-        assert!(target(&short(&keys, 0, 1)) == to_old(1));
+        let to_old = |worker| {
+            Target::Predecessors(predecessors.find_by_owner(Owner { generation: 0, worker }).unwrap())
+        };
+        assert!(target(&short_header_packet(&keys, 1, 0)) == Target::Here);
+        assert!(target(&short_header_packet(&keys, 1, 1)) == Target::Worker(1));
+        assert!(target(&short_header_packet(&keys, 0, 0)) == to_old(0));
+        assert!(target(&short_header_packet(&keys, 0, 1)) == to_old(1));
         assert!(
-            target(&short(&keys, 255, 0)) == Target::Here,
+            target(&short_header_packet(&keys, 255, 0)) == Target::Here,
             "that process has exited, so the client gets a stateless reset"
         );
-        assert!(target(&short(&keys, 2, 0)) == Target::Discard, "a newer process handles it");
+        assert!(target(&short_header_packet(&keys, 2, 0)) == Target::Discard, "a newer process handles it");
         assert!(target(b"") == Target::Here);
     }
 
     /// With fewer sockets than workers, the datagrams of one ClientHello may arrive on different sockets.
     #[tokio::test]
     async fn new_connections_are_assigned_to_workers_by_the_clients_id() {
-        let keys = Keys::of(Identity::random().unwrap()).unwrap();
+        let keys = Keys::new(Identity::random().unwrap()).unwrap();
         let (socket, mut initial_ids) = (socket(&keys, true), InitialIds::default());
         let hello = |id: u8| [&[0xc0, 0, 0, 0, 1, 8], &[id; 8][..], &[0; 20]].concat();
-        let ways = (0..64).map(|id| {
+        let stays_here = (0..64).map(|id| {
             let first = socket.target(&Predecessors::default(), &mut initial_ids, &hello(id));
             assert!(socket.target(&Predecessors::default(), &mut initial_ids, &hello(id)) == first);
             usize::from(first == Target::Here)
         });
-        let here: usize = ways.sum();
+        let here: usize = stays_here.sum();
         assert!((8..56).contains(&here), "{here} of 64");
         assert_eq!(initial_ids.take(Instant::now()).count(), 64);
     }

@@ -88,7 +88,7 @@ impl Builder {
             listener_filters: previous.listener_filters.update(&changes, &self.clusters),
             tls: previous.tls.update(&changes, transport, self.port_offset),
             l4: previous.l4.update(&changes, |listener, route| {
-                let gateway = GatewayTls::of(listener);
+                let gateway = GatewayTls::for_listener(listener);
                 WeightedBackends::compile(&route.backends, &self.clusters, &gateway, self.workers)
             }),
             quic: representatives.serves_http3(),

@@ -80,7 +80,7 @@ impl Clusters {
             protocol: key.protocol,
             definition: self.model.clusters.get(key).cloned(),
             endpoints: self.model.endpoints.get(&key.endpoints).cloned(),
-            set: self.sets.of(&key.endpoints),
+            set: self.sets.get_or_insert(&key.endpoints),
             gateway: gateway.clone(),
             tls: None,
         };
@@ -157,7 +157,7 @@ impl ClusterEntry {
         self.set.update(self.endpoints.as_ref()?, locality);
         Some(
             targets
-                .of(&self.set, self.protocol, self.tls.as_ref().map(|(_, client)| client))
+                .intern(&self.set, self.protocol, self.tls.as_ref().map(|(_, client)| client))
                 .with_policy(&definition.policy),
         )
     }

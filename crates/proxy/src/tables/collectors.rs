@@ -28,7 +28,7 @@ impl ExportChannel {
         let head = grpc::call(&format!("{}.{}", origin.name, origin.namespace), target.path, headers)
             .inspect_err(|error| tracing::error!(collector = %origin, %error, "cannot export telemetry"))
             .ok()?;
-        let backend = Backend::plain(target.cluster, clusters, &GatewayTls::of(target.listener));
+        let backend = Backend::plain(target.cluster, clusters, &GatewayTls::for_listener(target.listener));
         Some(ExportChannel { backend, head })
     }
 }

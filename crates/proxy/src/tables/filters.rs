@@ -86,16 +86,17 @@ impl ListenerChains {
     }
 
     /// The filters of a listener, if it has any.
-    pub(crate) fn of(&self, listener: &Listener) -> Option<&Result<Filters, DirectResponse>> {
+    pub(crate) fn get(&self, listener: &Listener) -> Option<&Result<Filters, DirectResponse>> {
         self.0.get(&listener.id)
     }
 }
 
 fn compile_listener(listener: &Listener, clusters: &Clusters) -> Result<Filters, DirectResponse> {
     let filters: Vec<Filter> = match &listener.filters {
+        // `Ask` lists the external authorization checks.
         ListenerFilters::Ask(auths) => auths.iter().cloned().map(Filter::Auth).collect(),
         ListenerFilters::Fail(failure) => return Err(failure.into()),
     };
-    Filters::compile(&filters, clusters, &GatewayTls::of(listener))
+    Filters::compile(&filters, clusters, &GatewayTls::for_listener(listener))
         .map_err(|_| DirectResponse { status: 500, reason: Reason::FilterUnresolved })
 }

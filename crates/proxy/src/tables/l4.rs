@@ -36,8 +36,9 @@ impl L4Port {
             let l4_listener = change.new.as_ref().filter(|new| Scheme::of(&new.protocol).is_none());
             let served = l4_listener.map(|listener| {
                 let previous = self.listeners.get(id);
-                let previous = previous
-                    .filter(|previous| GatewayTls::of(&previous.listener) == GatewayTls::of(listener));
+                let previous = previous.filter(|previous| {
+                    GatewayTls::for_listener(&previous.listener) == GatewayTls::for_listener(listener)
+                });
                 let (routes, previous) =
                     (listener.protocol.l4_routes(), previous.map(|previous| &previous.routes));
                 let routes = L4Table::build(routes, previous, |route| compile(listener, route));

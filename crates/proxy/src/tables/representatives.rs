@@ -23,7 +23,8 @@ pub(super) fn representatives(port: &Port, previous: &Port, changes: &[ListenerC
         })
 }
 
-/// A collector gets the client certificate of the first listener that logs to it.
+/// Whether the order of the listeners matters: a collector gets the client certificate of the first listener that
+/// logs to it, so it does if their certificates differ.
 fn order_matters(representatives: &Port) -> bool {
     let logging =
         representatives.listeners.iter().filter(|representative| !representative.access_logs.is_empty());
@@ -66,17 +67,23 @@ mod tests {
     #[test]
     fn representatives_belong_to_the_port_and_cover_every_kind() {
         let protocols = [ListenerProtocol::Http, ListenerProtocol::Http, ListenerProtocol::Http3(None)];
-        let forms = [0, 1, 2].map(|name| protocols.clone().map(|protocol| listener(name, protocol)));
+        let variants = [0, 1, 2].map(|name| protocols.clone().map(|protocol| listener(name, protocol)));
+        // Two bits of `code` per listener select one of its three variants, or 3 to omit it.
         let port = |code: usize| Port {
-            listeners: (0..3).filter_map(|name| forms[name].get((code >> (2 * name)) & 3)).cloned().collect(),
+            listeners: (0..3)
+                .filter_map(|name| variants[name].get((code >> (2 * name)) & 3))
+                .cloned()
+                .collect(),
         };
         for (old, new) in (0..64 * 64).map(|code| (port(code / 64), port(code % 64))) {
             let previous = representatives(&old, &Port::default(), &old.since(&Port::default()));
-            let after = representatives(&new, &previous, &new.since(&old)).listeners;
-            assert!(after.since(&new.listeners).new.is_empty());
-            assert_eq!(after.first(), new.listeners.first());
+            let current = representatives(&new, &previous, &new.since(&old)).listeners;
+            assert!(current.since(&new.listeners).new.is_empty());
+            assert_eq!(current.first(), new.listeners.first());
             assert!(
-                new.listeners.iter().all(|one| after.iter().filter(|it| kind(it) == kind(one)).count() == 1)
+                new.listeners
+                    .iter()
+                    .all(|one| current.iter().filter(|it| kind(it) == kind(one)).count() == 1)
             );
         }
     }

@@ -93,7 +93,7 @@ impl CompiledRule {
         port_offset: u16,
         workers: usize,
     ) -> CompiledRule {
-        let gateway = GatewayTls::of(listener);
+        let gateway = GatewayTls::for_listener(listener);
         let chain = listener.filter_chain(rule, None).rule;
         // A rule that fails every request calls no service, but its other filters still apply to the error response.
         let without_services = || {
@@ -215,12 +215,13 @@ impl WeightedBackends {
     /// Whether this cluster is a backend with a weight above 0.
     pub(crate) fn routes_to(&self, cluster: &Arc<Cluster>) -> bool {
         self.backends.iter().any(|backend| match &backend.target {
-            CompiledTarget::Cluster(own) => Arc::ptr_eq(own, cluster),
+            CompiledTarget::Cluster(backend_cluster) => Arc::ptr_eq(backend_cluster, cluster),
             CompiledTarget::Fail(_) => false,
         })
     }
 
-    /// The backend to which a client has a pinned connection: it overrides the weights, or a handshake would be split.
+    /// The backend to which a client has a pinned (NTLM or Negotiate) connection. It overrides the weights, or the
+    /// authentication handshake would be split across backends.
     pub(crate) fn pinned(&self, connections: &PinnedConnections) -> Option<&Backend> {
         if !connections.is_used() {
             return None;
@@ -304,8 +305,8 @@ mod tests {
     fn backends_are_interleaved_evenly() {
         let backends = backends(&[9, 1]);
         let round_robin: Vec<usize> = (0..40).map(|_| backends.next_index(1)).collect();
-        for ten in round_robin.windows(12) {
-            assert!(ten.contains(&1), "{round_robin:?}");
+        for window in round_robin.windows(12) {
+            assert!(window.contains(&1), "{round_robin:?}");
         }
     }
 }

@@ -39,7 +39,7 @@ pub(crate) struct Record {
     /// Present only if the port has access logs or tracing.
     pub(crate) log_context: Option<Box<LogContext>>,
     /// A trusted client asked for the debug header.
-    pub(crate) explain: bool,
+    pub(crate) wants_debug_header: bool,
 }
 
 /// What the listeners' access logs and traces need beyond the record itself.
@@ -50,7 +50,7 @@ pub(crate) struct LogContext {
 
 impl LogContext {
     /// Captures the request headers and starts the trace.
-    pub(crate) fn of(
+    pub(crate) fn new(
         plan: &Arc<PortLogs>,
         head: &RequestHead,
         client: &Client,
@@ -82,7 +82,7 @@ impl Record {
             received: 0,
             sent: 0,
             log_context: None,
-            explain: false,
+            wants_debug_header: false,
         }
     }
 
@@ -94,7 +94,7 @@ impl Record {
     }
 
     /// Prepares the logging of a request that could not be parsed.
-    pub(crate) fn unparsed(&mut self, served: Option<&Arc<ServedPort>>) {
+    pub(crate) fn prepare_unparsed_log(&mut self, served: Option<&Arc<ServedPort>>) {
         let logs = served.and_then(|served| served.logs.as_ref());
         self.log_context =
             logs.map(|logs| Box::new(LogContext { capture: RequestCapture::empty(logs), cluster: None }));

@@ -21,15 +21,15 @@ pub(crate) struct ClientAuth {
 }
 
 impl ClientAuth {
-    /// Validates the chain that a client presented. The chain of a resumed session (not `fresh`) is verified again,
+    /// Validates the chain that a client presented. The chain of a resumed session is verified again,
     /// because it may have expired or its CA may no longer be trusted.
     pub(super) fn new(
         listener: &ListenerId,
         validator: &ClientValidator,
         chain: &[CertificateDer<'_>],
-        fresh: bool,
+        is_full_handshake: bool,
     ) -> Result<ClientAuth, Reason> {
-        let is_verified = validator.is_strict() && fresh;
+        let is_verified = validator.is_strict() && is_full_handshake;
         let chain = if is_verified || validator.verifies(chain) { chain } else { &[] };
         if chain.is_empty() && validator.is_strict() {
             return Err(Reason::ClientCertificate);

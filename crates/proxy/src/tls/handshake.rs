@@ -46,8 +46,8 @@ pub(crate) async fn accept<R>(
     let (validator, sole_alpn) = (tls.validator.as_ref(), tls.sole_alpn);
     let client_auth = validator.map(|validator| {
         let chain = session.peer_certificates().unwrap_or_default();
-        let fresh = session.handshake_kind() != Some(HandshakeKind::Resumed);
-        ClientAuth::new(&listener.id, validator, chain, fresh)
+        let is_full_handshake = session.handshake_kind() != Some(HandshakeKind::Resumed);
+        ClientAuth::new(&listener.id, validator, chain, is_full_handshake)
     });
     let client_auth = client_auth.transpose()?;
     let alpn = match session.alpn_protocol() {
@@ -71,7 +71,7 @@ pub(crate) struct Selection {
 
 /// Selects the listener and its settings by SNI, for TCP or QUIC.
 ///
-/// If no listener matches the server name, or the one that does has no usable certificate.
+/// Fails if no listener matches the server name, or the one that does has no usable certificate.
 pub(crate) fn choose<R>(
     table: &PortTable<R>,
     port: &TlsPort,

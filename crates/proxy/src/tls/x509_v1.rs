@@ -72,7 +72,7 @@ impl V1Certificate {
     }
 }
 
-/// The error decides which alert the client gets.
+/// Converts a webpki error. The variant decides which alert the client gets.
 fn invalid(error: webpki::Error) -> Error {
     Error::InvalidCertificate(match error {
         webpki::Error::UnknownIssuer => CertificateError::UnknownIssuer,
@@ -153,14 +153,14 @@ mod tests {
     }
 
     #[test]
-    fn it_is_accepted_only_within_its_validity_period() {
+    fn a_v1_certificate_is_accepted_only_within_its_validity_period() {
         assert_eq!(verify(&leaf(), VALID_AT), Some(Ok(())));
         assert_eq!(verify(&leaf(), VALID_AT + 30 * DAY), Some(Err(CertificateError::Expired.into())));
         assert_eq!(verify(&leaf(), VALID_AT - 2 * DAY), Some(Err(CertificateError::NotValidYet.into())));
     }
 
     #[test]
-    fn no_bit_of_it_can_be_changed() {
+    fn flipping_any_bit_invalidates_the_certificate() {
         for bit in 0..leaf().len() * 8 {
             let mut changed = leaf();
             changed[bit / 8] ^= 1 << (bit % 8);

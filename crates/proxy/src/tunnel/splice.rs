@@ -13,14 +13,14 @@ use rustix::pipe::{PipeFlags, SpliceFlags, fcntl_setpipe_size, pipe_with, splice
 use tokio::net::TcpStream;
 
 use super::BrokenEnd;
-use crate::buffers::{BULK, InBuf};
+use crate::buffers::{BULK_BUFFER_BYTES, InBuf};
 
 /// A worker's pipe, created on first use.
 #[derive(Default)]
 pub(crate) struct Splicer(Cell<Option<(File, OwnedFd)>>);
 
 impl Splicer {
-    /// Moves up to [`BULK`] bytes and returns how many were taken from the source. Those that the sink did not
+    /// Moves up to [`BULK_BUFFER_BYTES`] bytes and returns how many were taken from the source. Those that the sink did not
     /// accept go into `rest`. If it returns 0, an ordinary read must check for end of stream.
     pub(super) fn transfer(
         &self,
@@ -29,8 +29,9 @@ impl Splicer {
         rest: &mut InBuf,
     ) -> Result<usize, BrokenEnd> {
         let Some((read_end, write_end)) = self.0.take().or_else(|| open().ok()) else { return Ok(0) };
-        let read_len = spliced_len(splice(from, None, &write_end, None, BULK, SpliceFlags::NONBLOCK))
-            .ok_or(BrokenEnd::Source)?;
+        let read_len =
+            spliced_len(splice(from, None, &write_end, None, BULK_BUFFER_BYTES, SpliceFlags::NONBLOCK))
+                .ok_or(BrokenEnd::Source)?;
         let written = match read_len {
             0 => 0,
             _ => spliced_len(splice(&read_end, None, to, None, read_len, SpliceFlags::NONBLOCK))
@@ -55,6 +56,6 @@ fn spliced_len(spliced: Result<usize, Errno>) -> Option<usize> {
 fn open() -> io::Result<(File, OwnedFd)> {
     let (read_end, write_end) = pipe_with(PipeFlags::CLOEXEC | PipeFlags::NONBLOCK)?;
     // The pipe holds fragments that may be smaller than a page. A smaller pipe works too.
-    let _ = fcntl_setpipe_size(&write_end, 2 * BULK);
+    let _ = fcntl_setpipe_size(&write_end, 2 * BULK_BUFFER_BYTES);
     Ok((read_end.into(), write_end))
 }

@@ -164,7 +164,7 @@ type TargetKey = (u64, UpstreamProtocol, Option<u64>);
 
 impl Targets {
     /// The targets of a backend's endpoints.
-    pub(crate) fn of(
+    pub(crate) fn intern(
         &mut self,
         set: &EndpointSet,
         protocol: UpstreamProtocol,
@@ -225,20 +225,20 @@ mod tests {
     fn an_endpoint_that_stays_keeps_its_identity() {
         let sets = EndpointSets::new(&Limits::default(), &Clock::manual());
         let mut targets = Targets::default();
-        let mut of = |ports: &[u16], protocol| {
+        let mut targets_for = |ports: &[u16], protocol| {
             let endpoints = endpoints(ports);
-            let set = sets.of(&endpoints.key);
+            let set = sets.get_or_insert(&endpoints.key);
             set.update(&endpoints, &Locality::default());
-            targets.of(&set, protocol, None).used
+            targets.intern(&set, protocol, None).used
         };
-        let before = of(&[1, 2], UpstreamProtocol::Http1);
-        let after = of(&[2, 3], UpstreamProtocol::Http1);
+        let before = targets_for(&[1, 2], UpstreamProtocol::Http1);
+        let after = targets_for(&[2, 3], UpstreamProtocol::Http1);
         assert_eq!(before[1].id, after[0].id);
         assert_ne!(before[0].id, after[1].id);
-        let otherwise = of(&[2, 3], UpstreamProtocol::Http2);
-        assert_ne!(otherwise[0].id, after[0].id);
-        assert_eq!(otherwise[0].health.id, after[0].health.id);
-        drop((before, after, otherwise));
+        let over_http2 = targets_for(&[2, 3], UpstreamProtocol::Http2);
+        assert_ne!(over_http2[0].id, after[0].id);
+        assert_eq!(over_http2[0].health.id, after[0].health.id);
+        drop((before, after, over_http2));
         targets.sweep();
         assert!(targets.known.is_empty());
     }

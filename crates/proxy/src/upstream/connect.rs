@@ -35,8 +35,9 @@ impl AddressPolicy {
     pub(crate) fn is_admin(&self, peer: SocketAddr, local: SocketAddr) -> bool {
         let Some(admin) = self.admin else { return false };
         let (peer_ip, local_ip) = (peer.ip().to_canonical(), local.ip().to_canonical());
-        let ours = peer_ip.is_loopback() || peer_ip == local_ip || peer_ip == admin.ip().to_canonical();
-        peer.port() == admin.port() && ours
+        let is_this_host =
+            peer_ip.is_loopback() || peer_ip == local_ip || peer_ip == admin.ip().to_canonical();
+        peer.port() == admin.port() && is_this_host
     }
 }
 

@@ -56,7 +56,7 @@ impl Dns {
     }
 
     /// Keeps a name in the cache while pooled connections make lookups unnecessary.
-    pub(crate) fn keep(&self, name: &str, now: Instant) {
+    pub(crate) fn mark_used(&self, name: &str, now: Instant) {
         if let Some(cached) = self.names().get(name) {
             cached.update(|entry| entry.last_used = now);
         }

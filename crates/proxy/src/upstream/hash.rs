@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mapped_address_is_its_ipv4_address_and_an_unspecified_one_is_no_key() {
+    fn mapped_addresses_hash_as_ipv4_and_unspecified_ones_have_no_key() {
         for address in (1..20).map(Ipv4Addr::from_bits) {
             assert_eq!(pick(address.to_ipv6_mapped().into()), pick(address.into()));
         }

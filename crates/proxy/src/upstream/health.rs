@@ -152,7 +152,7 @@ impl AsRef<Health> for Health {
     }
 }
 
-/// Milliseconds in seconds, rounded up for display.
+/// Converts milliseconds to seconds, rounded up for display.
 fn seconds(millis: u64) -> u64 {
     Duration::from_millis(millis).as_secs_f64().ceil() as u64
 }

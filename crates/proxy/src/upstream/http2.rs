@@ -72,7 +72,7 @@ pub(crate) struct StreamSlot {
 pub(super) enum TunnelSlot {
     StreamSlot(StreamSlot),
     /// The endpoint does not support it.
-    Refused,
+    Unsupported,
     /// A new connection is needed to find out.
     Unknown,
 }
@@ -124,7 +124,7 @@ impl Http2Pool {
                 .iter()
                 .any(|conn| conn.has_settings.get() && !conn.supports_extended_connect()) =>
             {
-                TunnelSlot::Refused
+                TunnelSlot::Unsupported
             }
             None => TunnelSlot::Unknown,
         }
@@ -135,19 +135,19 @@ impl Http2Pool {
         PendingConnection::open_or_wait(&self.opening)
     }
 
-    /// Performs the HTTP/2 handshake and reserves a stream. With `has_settings` it waits for the endpoint's SETTINGS,
-    /// which costs a round trip that only extended CONNECT needs.
+    /// Performs the HTTP/2 handshake and reserves a stream. With `wait_for_settings` it waits for the endpoint's
+    /// SETTINGS, which costs a round trip that only extended CONNECT needs.
     pub(super) async fn establish(
         &self,
         stream: UpstreamStream,
         settings: &Settings,
         timer: Timer,
-        has_settings: bool,
+        wait_for_settings: bool,
     ) -> Result<StreamSlot, ProxyError> {
         let handshake = settings.builder().handshake(stream).await;
         let (send, mut connection) = handshake.map_err(|_| connect::failed(Reason::ConnectFailed))?;
         let mut pings = connection.ping_pong();
-        if let Some(pings) = pings.as_mut().filter(|_| has_settings) {
+        if let Some(pings) = pings.as_mut().filter(|_| wait_for_settings) {
             driver::await_settings(&mut connection, pings).await?;
         }
         let conn = Rc::new(Http2Connection {
@@ -156,7 +156,7 @@ impl Http2Pool {
             streams: Cell::new(0),
             broken: Cell::new(false),
             used: Cell::new(false),
-            has_settings: Cell::new(has_settings),
+            has_settings: Cell::new(wait_for_settings),
             last_received: Cell::new(Instant::now()),
             last_stream_end: Cell::new(Instant::now()),
         });
@@ -243,7 +243,12 @@ impl Drop for StreamSlot {
 
 /// Converts a stream error. `response_started` means that part of a response has arrived; `reused` that the connection
 /// served an earlier request.
-pub(crate) fn failed(error: &h2::Error, stage: Stage, response_started: bool, reused: bool) -> ProxyError {
+pub(crate) fn stream_error(
+    error: &h2::Error,
+    stage: Stage,
+    response_started: bool,
+    reused: bool,
+) -> ProxyError {
     // RFC 9113 §8.7: a stream that was refused, or is above the last stream ID of a GOAWAY, was not processed. `h2`
     // reports the endpoint's GOAWAY as the error of such streams only.
     let refused = error.is_reset() && error.reason() == Some(Code::REFUSED_STREAM);

@@ -40,7 +40,7 @@ impl EndpointPicker {
             Some(index) => index,
             None => {
                 let next_index = cluster.next_index.replace(cluster.next_index.get().wrapping_add(1));
-                RoundRobin { endpoints: &targets, clock }.at(next_index)?
+                RoundRobin { endpoints: &targets, clock }.pick(next_index)?
             }
         };
         cluster.requests.set(cluster.requests.get() + 1);
@@ -61,12 +61,12 @@ impl EndpointPicker {
     /// are a last resort if the previous one was unreachable.
     pub(crate) fn next(&mut self, unreachable: bool) {
         self.tried.extend(self.endpoint().map(|endpoint| endpoint.target.id));
-        self.index = self.after(unreachable);
+        self.index = self.pick_for_retry(unreachable);
     }
 
-    fn after(&self, last_resort: bool) -> usize {
+    fn pick_for_retry(&self, last_resort: bool) -> usize {
         let round_robin = RoundRobin { endpoints: &self.targets, clock: &self.clock };
-        round_robin.after(self.index, |index| self.was_tried(index), last_resort)
+        round_robin.pick_for_retry(self.index, |index| self.was_tried(index), last_resort)
     }
 
     fn was_tried(&self, index: usize) -> bool {
@@ -83,7 +83,7 @@ impl EndpointPicker {
         self.targets = Rc::clone(targets);
         self.index = position.unwrap_or(self.index);
         if position.is_none() || self.was_tried(self.index) {
-            self.index = self.after(false);
+            self.index = self.pick_for_retry(false);
         }
     }
 

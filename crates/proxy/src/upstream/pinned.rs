@@ -64,7 +64,7 @@ impl PinnedConnections {
     }
 
     /// Keeps a connection for the client's next request. Beyond `limit` connections the oldest is closed.
-    pub(crate) fn keep(&self, cluster: u64, target: u64, stream: UpstreamStream, limit: usize) {
+    pub(crate) fn insert(&self, cluster: u64, target: u64, stream: UpstreamStream, limit: usize) {
         let mut all = self.0.get_or_init(Rc::default).borrow_mut();
         all.push(Pinned { cluster, target, stream });
         if all.len() > limit {

@@ -19,7 +19,7 @@ use crate::clock::Clock;
 use crate::error::ProxyError;
 use crate::limits::Limits;
 use crate::reason::Reason;
-use crate::timer::{Timer, within};
+use crate::timer::{Timer, with_timeout};
 
 type Map<V> = hashbrown::HashMap<u64, V, foldhash::fast::RandomState>;
 
@@ -150,7 +150,7 @@ impl Pools {
     }
 
     /// Counts a request against the cluster's limit and selects its first endpoint.
-    pub(crate) fn take(
+    pub(crate) fn new_picker(
         &self,
         cluster: &Cluster,
         input: BalancerInput<'_>,
@@ -229,7 +229,7 @@ impl Pools {
         if endpoint.needs_extended_connect(requirement) {
             return match endpoint.h2_pool.tunnel() {
                 TunnelSlot::StreamSlot(slot) => Some(Connected::Http2(slot)),
-                TunnelSlot::Refused | TunnelSlot::Unknown => None,
+                TunnelSlot::Unsupported | TunnelSlot::Unknown => None,
             };
         }
         let shared = if endpoint.is_multiplexed(requirement) { endpoint.h2_pool.slot() } else { None };
@@ -268,11 +268,11 @@ impl Pools {
     ) -> Result<Connected, ProxyError> {
         timer.set(timeout);
         let connected = if endpoint.needs_extended_connect(requirement) {
-            within(timer, Box::pin(self.connect_tunnel(endpoint, timer))).await
+            with_timeout(timer, Box::pin(self.connect_tunnel(endpoint, timer))).await
         } else if endpoint.is_multiplexed(requirement) {
-            within(timer, Box::pin(self.connect_shared(endpoint, timer))).await
+            with_timeout(timer, Box::pin(self.connect_shared(endpoint, timer))).await
         } else {
-            let stream = within(timer, self.open(endpoint, requirement)).await;
+            let stream = with_timeout(timer, self.open(endpoint, requirement)).await;
             stream.map(|stream| Ok(Connected::Http1(Upstream::new(stream?))))
         };
         timer.clear();
@@ -287,7 +287,7 @@ impl Pools {
         timeout: Duration,
     ) -> Result<UpstreamStream, ProxyError> {
         timer.set(timeout);
-        let opened = within(timer, self.open(endpoint, ProtocolRequirement::Any)).await;
+        let opened = with_timeout(timer, self.open(endpoint, ProtocolRequirement::Any)).await;
         timer.clear();
         opened.unwrap_or_else(|| Err(connect::failed(Reason::ConnectTimeout)))
     }
@@ -301,7 +301,7 @@ impl Pools {
     ) -> Result<DatagramSocket, ProxyError> {
         timer.set(timeout);
         let opening = connect::datagrams(&endpoint.target.address, &self.dns, &self.policy);
-        within(timer, opening).await.unwrap_or_else(|| Err(connect::failed(Reason::ConnectTimeout)))
+        with_timeout(timer, opening).await.unwrap_or_else(|| Err(connect::failed(Reason::ConnectTimeout)))
     }
 
     async fn open(
@@ -332,18 +332,18 @@ impl Pools {
 
     /// A stream for extended CONNECT, if the endpoint supports it.
     async fn connect_tunnel(&self, endpoint: &LocalTarget, timer: &Timer) -> Result<Connected, ProxyError> {
-        let refused = connect::failed(Reason::Unsupported);
+        let unsupported = connect::failed(Reason::Unsupported);
         match endpoint.h2_pool.tunnel() {
             TunnelSlot::StreamSlot(slot) => return Ok(Connected::Http2(slot)),
-            TunnelSlot::Refused => return Err(refused),
+            TunnelSlot::Unsupported => return Err(unsupported),
             TunnelSlot::Unknown => {}
         }
         let stream = self.open(endpoint, ProtocolRequirement::Any).await?;
         if stream.is_tls() && !stream.chose_http2() {
             return Err(connect::failed(Reason::UpstreamProtocol));
         }
-        let slot = endpoint.h2_pool.establish(stream, &self.http2, timer.another(), true).await?;
-        if slot.supports_extended_connect() { Ok(Connected::Http2(slot)) } else { Err(refused) }
+        let slot = endpoint.h2_pool.establish(stream, &self.http2, timer.new_timer(), true).await?;
+        if slot.supports_extended_connect() { Ok(Connected::Http2(slot)) } else { Err(unsupported) }
     }
 
     async fn open_shared(&self, endpoint: &LocalTarget, timer: &Timer) -> Result<Connected, ProxyError> {
@@ -359,7 +359,7 @@ impl Pools {
         if !http2 {
             return Ok(Connected::Http1(Upstream::new(stream)));
         }
-        endpoint.h2_pool.establish(stream, &self.http2, timer.another(), false).await.map(Connected::Http2)
+        endpoint.h2_pool.establish(stream, &self.http2, timer.new_timer(), false).await.map(Connected::Http2)
     }
 
     /// Returns a connection to the pool after a complete request and response.
@@ -376,7 +376,7 @@ impl Pools {
         self.endpoints.borrow_mut().retain(|_, endpoint| {
             let Some(endpoint) = endpoint.upgrade() else { return false };
             if let Some((name, _)) = endpoint.target.address.dns_name() {
-                self.dns.keep(&name, Instant::now());
+                self.dns.mark_used(&name, Instant::now());
             }
             let mut idle = endpoint.idle.borrow_mut();
             let expired = idle.partition_point(|idle| idle.since.elapsed() >= self.idle_timeout);

@@ -97,7 +97,7 @@ impl TlsClient {
             ProtocolRequirement::Upgrade | ProtocolRequirement::WebSocket => &self.http1,
         };
         let connector = TlsConnector::from(Arc::clone(config));
-        let connected = Box::pin(connector.connect(self.names.of(endpoint), socket)).await;
+        let connected = Box::pin(connector.connect(self.names.for_endpoint(endpoint), socket)).await;
         connected.map(Box::new).map_err(|error| ConnectError { reason: reason(&error), cause: Some(error) })
     }
 }

@@ -9,10 +9,10 @@ use portcullis_model::{BindAddress, Model, Port};
 use portcullis_testkit::model::{ListenerBuilder, origin};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Set in the other process.
+/// The environment variable that marks the child process.
 const HOLD: &str = "PORTCULLIS_TEST_HOLD";
 
-/// The other process. The test binary needs a test `hold_connections` that calls [`hold`].
+/// The child process. It re-runs the test binary, which needs a test `hold_connections` that calls [`hold`].
 pub(crate) struct Holder(Child);
 
 impl Holder {
@@ -22,19 +22,20 @@ impl Holder {
         Holder(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap())
     }
 
-    /// Opens connections, `silent` or `asking` for something first, and waits until all are open.
-    pub(crate) fn open(&mut self, address: SocketAddr, count: usize, how: &str) {
-        writeln!(self.0.stdin.as_mut().unwrap(), "{address} {count} {how}").unwrap();
-        let mut reported = String::new();
-        while !reported.contains("all are held") {
+    /// Opens connections and waits until all are open. With `mode` `asking` each completes one request first; with
+    /// `silent` it sends nothing.
+    pub(crate) fn open(&mut self, address: SocketAddr, count: usize, mode: &str) {
+        writeln!(self.0.stdin.as_mut().unwrap(), "{address} {count} {mode}").unwrap();
+        let mut output = String::new();
+        while !output.contains("all are held") {
             let mut buffer = [0; 256];
             let read = self.0.stdout.as_mut().unwrap().read(&mut buffer).unwrap();
-            assert_ne!(read, 0, "{reported}");
-            reported.push_str(std::str::from_utf8(&buffer[..read]).unwrap());
+            assert_ne!(read, 0, "{output}");
+            output.push_str(std::str::from_utf8(&buffer[..read]).unwrap());
         }
     }
 
-    /// Closes them and waits for the end of the process.
+    /// Closes the connections and waits for the child to exit.
     pub(crate) fn close(mut self) {
         writeln!(self.0.stdin.take().unwrap()).unwrap();
         self.0.wait().unwrap();

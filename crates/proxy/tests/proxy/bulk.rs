@@ -1,13 +1,15 @@
 //! Large bodies and slow clients: every byte arrives, in order.
+//!
+//! Raw HTTP/2 frames are `frame(type, flags, stream, payload)`: type 1 is HEADERS, 7 GOAWAY and 8 WINDOW_UPDATE.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 
 use socket2::{Domain, Socket, Type};
 
-use crate::support::http2::{Raw, frame, preface};
-use crate::support::tls::{Authority, secure};
-use crate::support::{Backend, Client, Gateway, Rules, Running, TEST_TIMEOUT, eventually};
+use crate::support::http2::{RawHttp2, frame, preface};
+use crate::support::tls::{Ca, tls_handshake};
+use crate::support::{Backend, Client, Gateway, Rules, TEST_TIMEOUT, TestProxy, eventually};
 
 /// Text without repetitions, so that reordering is detected.
 fn text(len: usize) -> String {
@@ -17,7 +19,7 @@ fn text(len: usize) -> String {
 }
 
 /// Responds to `/N` with N bytes.
-pub(crate) fn source() -> Backend {
+pub(crate) fn sized_backend() -> Backend {
     Backend::scripted(|connection| {
         while let Some(head) = connection.request() {
             connection.respond(&text(head.split([' ', '/']).nth(2).unwrap().parse().unwrap()));
@@ -26,7 +28,7 @@ pub(crate) fn source() -> Backend {
 }
 
 /// A slow connection: the proxy's socket buffer is full most of the time.
-pub(crate) fn narrow(address: SocketAddr) -> TcpStream {
+pub(crate) fn slow_connection(address: SocketAddr) -> TcpStream {
     let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
     socket.set_recv_buffer_size(4096).unwrap();
     socket.set_tcp_mss(536).unwrap();
@@ -35,8 +37,8 @@ pub(crate) fn narrow(address: SocketAddr) -> TcpStream {
     socket.into()
 }
 
-/// Several concurrent clients request responses from a [`source`] that end at many different buffer offsets.
-pub(crate) fn all_arrives<S: Read + Write>(connect: impl Fn() -> Client<S>) {
+/// Several concurrent clients request responses from a [`sized_backend`] that end at many different buffer offsets.
+pub(crate) fn assert_all_bytes_arrive<S: Read + Write>(connect: impl Fn() -> Client<S>) {
     let request_bytes = |len: usize| {
         let mut client = connect();
         client.send(format!("GET /{len} HTTP/1.1\r\nhost: a.test\r\n\r\n"));
@@ -49,32 +51,32 @@ pub(crate) fn all_arrives<S: Read + Write>(connect: impl Fn() -> Client<S>) {
 
 #[test]
 fn a_slow_client_gets_its_whole_response() {
-    let backend = source();
-    let running = Running::start(&Gateway::to(backend.address));
-    all_arrives(|| Client::over(narrow(running.address())));
+    let backend = sized_backend();
+    let running = TestProxy::start(&Gateway::to(backend.address));
+    assert_all_bytes_arrive(|| Client::over(slow_connection(running.address())));
 }
 
 /// Closing with unread bytes would reset the connection and discard what the kernel has not sent yet.
 #[test]
-fn a_slow_client_gets_the_whole_response_to_its_last_request_also_if_more_came_with_it() {
-    let backend = source();
-    let running = Running::start(&Gateway::to(backend.address));
-    for more in [0, 2, 40_000] {
-        let mut client = Client::over(narrow(running.address()));
+fn a_slow_client_gets_the_whole_response_despite_bytes_after_its_request() {
+    let backend = sized_backend();
+    let running = TestProxy::start(&Gateway::to(backend.address));
+    for extra in [0, 2, 40_000] {
+        let mut client = Client::over(slow_connection(running.address()));
         client.send(format!(
             "GET /100000 HTTP/1.1\r\nhost: a.test\r\nconnection: close\r\n\r\n{}",
-            "x".repeat(more)
+            "x".repeat(extra)
         ));
-        assert!(client.read_response().body == text(100_000), "{more} bytes more");
-        assert_eq!(client.rest(), "");
+        assert!(client.read_response().body == text(100_000), "{extra} bytes more");
+        assert_eq!(client.read_rest(), "");
     }
 }
 
 #[test]
-fn a_slow_client_that_speaks_after_its_last_request_gets_the_whole_response() {
-    let backend = source();
-    let running = Running::start(&Gateway::to(backend.address));
-    let mut client = Client::over(narrow(running.address()));
+fn a_slow_client_that_sends_after_its_last_request_gets_the_whole_response() {
+    let backend = sized_backend();
+    let running = TestProxy::start(&Gateway::to(backend.address));
+    let mut client = Client::over(slow_connection(running.address()));
     client.send("GET /16000 HTTP/1.1\r\nhost: a.test\r\nconnection: close\r\n\r\n");
     let is_sent = |line: &str| line.starts_with("portcullis_requests_total") && line.ends_with(" 1");
     eventually(|| running.metrics().lines().any(is_sent).then_some(()));
@@ -85,24 +87,25 @@ fn a_slow_client_that_speaks_after_its_last_request_gets_the_whole_response() {
 /// rustls buffers records that do not fit the socket, and sends them only when flushed again.
 #[test]
 fn a_slow_client_gets_its_whole_response_over_tls() {
-    let (backend, authority) = (source(), Authority::new());
-    let gateway =
-        Gateway::new().listener("a.test", authority.https(&["a.test"]), Rules::new().to("/", "web"));
-    let running = Running::start(&gateway.backend("web", &[backend.address]));
-    all_arrives(|| secure(narrow(running.address()), "a.test", authority.client(&[])).unwrap());
+    let (backend, ca) = (sized_backend(), Ca::new());
+    let gateway = Gateway::new().listener("a.test", ca.https(&["a.test"]), Rules::new().to("/", "web"));
+    let running = TestProxy::start(&gateway.backend("web", &[backend.address]));
+    assert_all_bytes_arrive(|| {
+        tls_handshake(slow_connection(running.address()), "a.test", ca.client(&[])).unwrap()
+    });
 }
 
 #[test]
-fn the_request_after_a_large_body_begins_where_that_ends() {
+fn a_request_pipelined_after_a_large_body_is_parsed() {
     const LEN: usize = 1_000_003;
     let backend = Backend::scripted(|connection| {
-        let head = connection.until("\r\n\r\n");
-        let is_whole = head.starts_with("PUT") && connection.exactly(LEN) == text(LEN);
+        let head = connection.read_until("\r\n\r\n");
+        let is_whole = head.starts_with("PUT") && connection.read_exactly(LEN) == text(LEN);
         connection.respond(&is_whole.to_string());
-        let head = connection.until("\r\n\r\n");
+        let head = connection.read_until("\r\n\r\n");
         connection.respond(head.lines().next().unwrap());
     });
-    let running = Running::start(&Gateway::to(backend.address));
+    let running = TestProxy::start(&Gateway::to(backend.address));
     let mut client = running.client();
     let put = format!("PUT / HTTP/1.1\r\nhost: a\r\ncontent-length: {LEN}\r\n\r\n{}", text(LEN));
     client.send(put + "GET /next HTTP/1.1\r\nhost: a\r\n\r\n");
@@ -112,11 +115,11 @@ fn the_request_after_a_large_body_begins_where_that_ends() {
 /// The connection must be closed, not treated as idle with part of its response unsent.
 #[test]
 fn a_client_that_is_too_slow_for_the_last_bytes_is_cut_off() {
-    let backend = source();
+    let backend = sized_backend();
     let rules = Rules::new().to("/", "web").timeouts(Some(500), None);
-    let running = Running::start(&Gateway::new().http("", rules).backend("web", &[backend.address]));
+    let running = TestProxy::start(&Gateway::new().http("", rules).backend("web", &[backend.address]));
     let request_bytes = |len: usize| {
-        let mut stream = narrow(running.address());
+        let mut stream = slow_connection(running.address());
         write!(stream, "GET /{len} HTTP/1.1\r\nhost: a\r\n\r\n").unwrap();
         (len, stream)
     };
@@ -135,7 +138,7 @@ fn a_client_that_is_too_slow_for_the_last_bytes_is_cut_off() {
     }
 }
 
-/// A HEADERS frame for stream 1 that requests 20,000 bytes from a [`source`].
+/// A HEADERS frame for stream 1 that requests 20,000 bytes from a [`sized_backend`].
 fn request_for_20_000() -> Vec<u8> {
     frame(1, 5, 1, b"\x82\x86\x04\x06/20000\x01\x01a")
 }
@@ -143,19 +146,19 @@ fn request_for_20_000() -> Vec<u8> {
 /// An empty DATA frame needs no window (RFC 9113 §6.9.1).
 #[test]
 fn a_response_that_fills_the_window_exactly_ends() {
-    let backend = source();
-    let running = Running::start(&Gateway::to(backend.address));
-    let mut client = Raw::connect(running.address(), &[&[0, 4][..], &20_000_u32.to_be_bytes()].concat());
+    let backend = sized_backend();
+    let running = TestProxy::start(&Gateway::to(backend.address));
+    let mut client = RawHttp2::connect(running.address(), &[&[0, 4][..], &20_000_u32.to_be_bytes()].concat());
     client.send(&request_for_20_000());
-    assert!(client.until(&[0, 1, 0, 0, 0, 1]), "DATA with END_STREAM");
+    assert!(client.read_until(&[0, 1, 0, 0, 0, 1]), "DATA with END_STREAM");
 }
 
 /// A WINDOW_UPDATE that reaches a closed socket resets the connection, and unsent data is lost.
 #[test]
 fn a_closing_http2_connection_lets_its_client_finish_reading() {
-    let backend = source();
-    let running = Running::start(&Gateway::to(backend.address));
-    let mut stream = narrow(running.address());
+    let backend = sized_backend();
+    let running = TestProxy::start(&Gateway::to(backend.address));
+    let mut stream = slow_connection(running.address());
     let goaway = frame(7, 0, 0, &[0; 8]);
     stream.write_all(&[preface(), request_for_20_000(), goaway].concat()).unwrap();
     let (mut received, mut part) = (Vec::new(), [0; 512]);

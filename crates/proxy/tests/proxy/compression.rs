@@ -10,8 +10,8 @@ use portcullis_model::{Compression, Filter};
 use crate::support::http2::{Http2, run};
 use crate::support::http2_backend::{Http2Backend, IncomingRequest};
 use crate::support::http3::{Http3, request};
-use crate::support::tls::{Authority, http3};
-use crate::support::{Backend, Client, Gateway, Rules, Running};
+use crate::support::tls::{Ca, http3};
+use crate::support::{Backend, Client, Gateway, Rules, TestProxy};
 
 /// Exactly the minimum length.
 const TEXT: &str = "thirty bytes of text, exactly.";
@@ -33,8 +33,8 @@ enum Protocol {
 const PROTOCOLS: [Protocol; 3] = [Protocol::Http1, Protocol::Http2, Protocol::Http3];
 
 struct Setup {
-    running: Running,
-    ca: Authority,
+    running: TestProxy,
+    ca: Ca,
 }
 
 struct Received {
@@ -46,12 +46,12 @@ struct Received {
 impl Setup {
     /// The backend's name selects its protocol.
     fn new(backend: &str, address: std::net::SocketAddr) -> Setup {
-        let (ca, rules) = (Authority::new(), Rules::new().to("/", backend).filters(vec![compression()]));
+        let (ca, rules) = (Ca::new(), Rules::new().to("/", backend).filters(vec![compression()]));
         let gateway = Gateway::new()
             .http("a.test", rules.clone())
             .listener("a.test", http3(ca.https(&["a.test"])), rules)
             .backend(backend, &[address]);
-        Setup { running: Running::start(&gateway), ca }
+        Setup { running: TestProxy::start(&gateway), ca }
     }
 
     fn fetch(&self, protocol: Protocol, method: &str, accept_encoding: &str) -> Received {
@@ -94,12 +94,12 @@ impl Setup {
         let (mut body, mut trailers) = (Vec::new(), HeaderMap::new());
         if head.header("transfer-encoding") == Some("chunked") {
             body = std::iter::from_fn(|| next_chunk(&mut client)).flatten().collect();
-            while let Some((name, value)) = client.until("\r\n").split_once(':') {
+            while let Some((name, value)) = client.read_until("\r\n").split_once(':') {
                 trailers.extend([pair(name, value)]);
             }
         } else if method != "HEAD" && head.status != 304 {
-            body = client
-                .exactly_bytes(head.header("content-length").map_or(0, |length| length.parse().unwrap()));
+            body =
+                client.read_bytes(head.header("content-length").map_or(0, |length| length.parse().unwrap()));
         }
         Received { headers, body, trailers }
     }
@@ -125,10 +125,10 @@ impl Received {
 
 /// The next chunk of an HTTP/1.1 body, or `None` at its end.
 fn next_chunk(client: &mut Client) -> Option<Vec<u8>> {
-    let length = usize::from_str_radix(client.until("\r\n").trim_end(), 16).unwrap();
+    let length = usize::from_str_radix(client.read_until("\r\n").trim_end(), 16).unwrap();
     (length > 0).then(|| {
-        let data = client.exactly_bytes(length);
-        assert_eq!(client.until("\r\n"), "\r\n");
+        let data = client.read_bytes(length);
+        assert_eq!(client.read_until("\r\n"), "\r\n");
         data
     })
 }
@@ -305,5 +305,5 @@ fn a_truncated_body_is_not_ended_as_if_it_were_complete() {
     let setup = Setup::new("web", backend.address);
     let mut client = setup.running.client();
     client.send("GET / HTTP/1.1\r\nHost: a.test\r\nAccept-Encoding: gzip\r\n\r\n");
-    assert!(!client.rest().ends_with("0\r\n\r\n"));
+    assert!(!client.read_rest().ends_with("0\r\n\r\n"));
 }

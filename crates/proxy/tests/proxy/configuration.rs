@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 
 use portcullis_proxy::{BindFailure, Drain};
 
-use crate::support::{Backend, Client, Gateway, Rules, Running, TEST_TIMEOUT, admin, eventually};
+use crate::support::{Backend, Client, Gateway, Rules, TEST_TIMEOUT, TestProxy, admin, eventually};
 
 #[test]
-fn a_change_is_swapped_in_under_open_connections() {
+fn a_route_change_applies_to_open_connections() {
     let (one, two) = (Backend::named("one"), Backend::named("two"));
     let gateway = |target| {
         Gateway::new()
@@ -17,7 +17,7 @@ fn a_change_is_swapped_in_under_open_connections() {
             .backend("two", &[two.address])
             .model()
     };
-    let mut running = Running::start(&Gateway::to(one.address));
+    let mut running = TestProxy::start(&Gateway::to(one.address));
     let mut client = running.client();
     for _ in 0..20 {
         for name in ["one", "two"] {
@@ -28,10 +28,10 @@ fn a_change_is_swapped_in_under_open_connections() {
 }
 
 #[test]
-fn endpoints_change_under_the_rules_that_lead_to_them() {
+fn an_endpoint_change_applies_without_a_rule_change() {
     let (one, two) = (Backend::named("one"), Backend::named("two"));
     let gateway = Gateway::to(one.address);
-    let mut running = Running::start(&gateway);
+    let mut running = TestProxy::start(&gateway);
     let mut client = running.client();
     assert_eq!(client.get("a", "/").body, "one");
     running.apply(&gateway.clone().backend("web", &[two.address]).model());
@@ -41,20 +41,20 @@ fn endpoints_change_under_the_rules_that_lead_to_them() {
 }
 
 #[test]
-fn a_tunnel_notices_no_change() {
+fn a_tunnel_survives_a_configuration_change() {
     let server = Backend::scripted(|connection| {
         connection.request();
         connection.write("HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: x\r\n\r\n");
-        let output = connection.exactly(2);
-        connection.write(output);
+        let received = connection.read_exactly(2);
+        connection.write(received);
     });
-    let mut running = Running::start(&Gateway::to(server.address));
+    let mut running = TestProxy::start(&Gateway::to(server.address));
     let mut client = running.client();
     client.send("GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: x\r\n\r\n");
     assert_eq!(client.head().status, 101);
     running.apply(&Gateway::new().http("", Rules::new()).model());
     client.send("ok");
-    assert_eq!(client.exactly(2), "ok");
+    assert_eq!(client.read_exactly(2), "ok");
 }
 
 /// A listening socket closes only when its port is removed, and connections in its accept queue are still served.
@@ -62,7 +62,7 @@ fn a_tunnel_notices_no_change() {
 fn a_removed_port_is_closed_and_can_be_added_again() {
     let backend = Backend::named("web");
     let gateway = Gateway::to(backend.address);
-    let mut running = Running::start(&gateway);
+    let mut running = TestProxy::start(&gateway);
     let address = running.address();
     let mut open = running.client();
     assert_eq!(open.get("a", "/").status, 200);
@@ -81,7 +81,7 @@ fn a_port_in_use_is_reported_and_bound_when_it_is_free() {
     let mut model = portcullis_model::Model::clone(&Gateway::to(backend.address).model());
     let port = model.ports.pop_first().unwrap().1;
     model.ports.insert(portcullis_model::BindAddress::tcp(address.ip(), address.port()), port);
-    let running = Running::idle(Running::options());
+    let running = TestProxy::unconfigured(TestProxy::options());
     running.proxy.apply(&model.into());
     let report = running.reports.recv_timeout(TEST_TIMEOUT).unwrap();
     assert_eq!(report.result, Err(BindFailure::InUse));
@@ -93,9 +93,9 @@ fn a_port_in_use_is_reported_and_bound_when_it_is_free() {
 
 #[test]
 fn ready_after_the_first_configuration_and_not_while_draining() {
-    let mut options = Running::options();
+    let mut options = TestProxy::options();
     options.limits.drain_idle_timeout = Duration::from_millis(50);
-    let mut running = Running::idle(options);
+    let mut running = TestProxy::unconfigured(options);
     let address = running.proxy.admin().unwrap();
     assert_eq!(admin(address, "/livez").0, 200);
     assert_eq!(admin(address, "/readyz").0, 503);
@@ -109,15 +109,15 @@ fn ready_after_the_first_configuration_and_not_while_draining() {
     eventually(|| admin(address, "/metrics").1.contains(counted).then_some(()));
     assert!(running.proxy.drain(Drain { delay: Duration::ZERO, timeout: TEST_TIMEOUT }));
     assert_eq!(admin(address, "/readyz").0, 503);
-    assert_eq!(client.rest(), "", "an idle connection ends");
+    assert_eq!(client.read_rest(), "", "an idle connection ends");
     assert!(TcpStream::connect(running.address()).is_err(), "nothing is accepted any more");
 }
 
 /// Clients are served as before until load balancers have noticed the drain.
 #[test]
-fn accepting_goes_on_for_the_drain_delay() {
+fn connections_are_accepted_during_the_drain_delay() {
     let backend = Backend::named("web");
-    let running = Running::start(&Gateway::to(backend.address));
+    let running = TestProxy::start(&Gateway::to(backend.address));
     let admin_address = running.proxy.admin().unwrap();
     let delay = Duration::from_secs(1);
     std::thread::scope(|scope| {
@@ -136,8 +136,8 @@ fn accepting_goes_on_for_the_drain_delay() {
 
 #[test]
 fn an_in_flight_request_completes_and_then_its_connection_closes() {
-    let (server, go) = Backend::late();
-    let running = Running::start(&Gateway::to(server.address));
+    let (server, release) = Backend::late();
+    let running = TestProxy::start(&Gateway::to(server.address));
     let mut client = running.client();
     client.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
     server.head();
@@ -145,7 +145,7 @@ fn an_in_flight_request_completes_and_then_its_connection_closes() {
         let proxy = &running.proxy;
         let drain = scope.spawn(move || proxy.drain(Drain { delay: Duration::ZERO, timeout: TEST_TIMEOUT }));
         eventually(|| TcpStream::connect(running.address()).err());
-        go.send(()).unwrap();
+        release.send(()).unwrap();
         let response = client.read_response();
         assert_eq!((response.body.as_str(), response.header("connection")), ("late", Some("close")));
         assert!(drain.join().unwrap());
@@ -155,13 +155,13 @@ fn an_in_flight_request_completes_and_then_its_connection_closes() {
 #[test]
 fn requests_are_aborted_after_the_drain_timeout() {
     let server = Backend::silent();
-    let running = Running::start(&Gateway::to(server.address));
+    let running = TestProxy::start(&Gateway::to(server.address));
     let mut client = running.client();
     client.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
     server.head();
     assert!(!running.proxy.drain(Drain { delay: Duration::ZERO, timeout: Duration::from_millis(100) }));
     drop(running);
-    assert_eq!(client.rest(), "");
+    assert_eq!(client.read_rest(), "");
 }
 
 #[test]
@@ -169,10 +169,12 @@ fn the_access_log_says_why_a_request_failed() {
     use portcullis_proxy::{AccessLogFormat, AccessLogOptions};
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("access.log");
-    let mut options = Running::options();
+    let mut options = TestProxy::options();
     options.access_log = Some(AccessLogOptions { format: AccessLogFormat::Json, path: Some(path.clone()) });
-    let running =
-        Running::with(&Gateway::new().http("", Rules::new().to("/", "web")).backend("web", &[]), options);
+    let running = TestProxy::with_options(
+        &Gateway::new().http("", Rules::new().to("/", "web")).backend("web", &[]),
+        options,
+    );
     assert_eq!(running.client().get("a.test", "/x?y=1").status, 503);
     let line = eventually(|| std::fs::read_to_string(&path).ok().filter(|text| text.ends_with('\n')));
     let line: serde_json::Value = serde_json::from_str(line.trim()).unwrap();
@@ -191,23 +193,25 @@ fn the_access_log_is_reopened_on_request_and_kept_when_that_fails() {
     use portcullis_proxy::{AccessLogFormat, AccessLogOptions};
     let folder = tempfile::tempdir().unwrap();
     let (path, moved) = (folder.path().join("access.log"), folder.path().join("access.log.1"));
-    let mut options = Running::options();
+    let mut options = TestProxy::options();
     options.access_log = Some(AccessLogOptions { format: AccessLogFormat::Text, path: Some(path.clone()) });
-    let running =
-        Running::with(&Gateway::new().http("", Rules::new().to("/", "web")).backend("web", &[]), options);
+    let running = TestProxy::with_options(
+        &Gateway::new().http("", Rules::new().to("/", "web")).backend("web", &[]),
+        options,
+    );
     let lines = |path: &std::path::Path| std::fs::read_to_string(path).unwrap().lines().count();
-    let request_makes = |path: &std::path::Path, count: usize| {
+    let request_and_expect_lines = |path: &std::path::Path, count: usize| {
         assert_eq!(running.client().get("a.test", "/").status, 503);
         eventually(|| (lines(path) == count).then_some(()));
     };
-    request_makes(&path, 1);
+    request_and_expect_lines(&path, 1);
     std::fs::rename(&path, &moved).unwrap();
     std::fs::create_dir(&path).unwrap();
     assert!(running.proxy.reopen_access_log().is_err());
-    request_makes(&moved, 2);
+    request_and_expect_lines(&moved, 2);
     std::fs::remove_dir(&path).unwrap();
     assert!(running.proxy.reopen_access_log().unwrap());
-    request_makes(&path, 1);
+    request_and_expect_lines(&path, 1);
     assert_eq!(lines(&moved), 2);
 }
 
@@ -217,51 +221,54 @@ fn a_trusted_client_may_ask_how_its_request_was_handled() {
     let backend = Backend::named("web");
     let gateway = Gateway::to(backend.address);
     let request = "GET / HTTP/1.1\r\nHost: a\r\nX-Debug: 1\r\n\r\n";
-    let mut options = Running::options();
+    let mut options = TestProxy::options();
     options.debug_header = HeaderName::new("x-debug");
-    assert_eq!(Running::with(&gateway, options.clone()).send(request).header("x-debug"), None);
+    assert_eq!(TestProxy::with_options(&gateway, options.clone()).send(request).header("x-debug"), None);
     options.trusted_proxies = vec!["127.0.0.1/32".parse().unwrap()];
-    let response = Running::with(&gateway, options).send(request);
+    let response = TestProxy::with_options(&gateway, options).send(request);
     let expected = format!("endpoint={}; attempts=1; reason=ok", backend.address);
-    let reported = response.header("x-debug").unwrap();
+    let debug_value = response.header("x-debug").unwrap();
     assert!(
-        reported.contains(&expected) && reported.contains("route=HTTPRoute/default/route; rule=0"),
-        "{reported}"
+        debug_value.contains(&expected) && debug_value.contains("route=HTTPRoute/default/route; rule=0"),
+        "{debug_value}"
     );
     assert!(!backend.head().to_lowercase().contains("x-debug"));
 }
 
 #[test]
-fn a_proxy_header_names_the_client() {
-    use crate::support::backend::fields;
+fn a_proxy_protocol_header_sets_the_client_address() {
+    use crate::support::backend::header_values;
     let backend = Backend::named("web");
-    let mut options = Running::options();
+    let mut options = TestProxy::options();
     options.proxy_protocol_ports = vec![0];
-    let running = Running::with(&Gateway::to(backend.address), options);
+    let running = TestProxy::with_options(&Gateway::to(backend.address), options);
     let request = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
     let response = running.send(&format!("PROXY TCP4 192.0.2.7 127.0.0.1 4000 80\r\n{request}"));
     assert_eq!(response.status, 200);
-    assert_eq!(fields(&backend.head(), "x-forwarded-for"), ["192.0.2.7"]);
+    assert_eq!(header_values(&backend.head(), "x-forwarded-for"), ["192.0.2.7"]);
     let mut without = running.client();
     without.send(request);
-    assert_eq!(without.rest(), "");
+    assert_eq!(without.read_rest(), "");
 }
 
 /// A PROXY header can claim any client address, so if trusted proxies are configured, only they may send one.
 #[test]
-fn a_proxy_header_from_elsewhere_than_the_trusted_proxies_is_refused() {
+fn a_proxy_protocol_header_from_an_untrusted_address_is_refused() {
     let backend = Backend::named("web");
-    let mut options = Running::options();
+    let mut options = TestProxy::options();
     options.proxy_protocol_ports = vec![0];
     options.trusted_proxies = vec!["127.0.0.1/32".parse().unwrap()];
     let request = "PROXY TCP4 192.0.2.7 127.0.0.1 4000 80\r\nGET / HTTP/1.1\r\nHost: a\r\n\r\n";
-    assert_eq!(Running::with(&Gateway::to(backend.address), options.clone()).send(request).status, 200);
+    assert_eq!(
+        TestProxy::with_options(&Gateway::to(backend.address), options.clone()).send(request).status,
+        200
+    );
     backend.head();
     options.trusted_proxies = vec!["192.0.2.0/24".parse().unwrap()]; // the client address in the header
-    let running = Running::with(&Gateway::to(backend.address), options);
+    let running = TestProxy::with_options(&Gateway::to(backend.address), options);
     let mut elsewhere = running.client();
     elsewhere.send(request);
-    assert_eq!(elsewhere.rest(), "");
+    assert_eq!(elsewhere.read_rest(), "");
     assert!(backend.no_more_heads());
     let counted = "portcullis_refused_total{reason=\"untrusted_proxy\"} 1\n";
     eventually(|| running.metrics().contains(counted).then_some(()));

@@ -9,14 +9,14 @@ use portcullis_model::{Filter, Mirror, MirrorShare};
 use crate::auth::auth;
 use crate::support::http2::{Http2, get, run};
 use crate::support::http3::{Http3, request};
-use crate::support::model::{cluster_key, forward, origin, requests};
-use crate::support::tls::{Authority, http3};
-use crate::support::{Backend, Client, Gateway, Rules, Running, TEST_TIMEOUT, fields};
+use crate::support::model::{cluster_key, forward, origin, protocol_of};
+use crate::support::tls::{Ca, http3};
+use crate::support::{Backend, Client, Gateway, Rules, TEST_TIMEOUT, TestProxy, header_values};
 
 const ALICE: &str = "Authorization: NTLM alice\r\n";
 
-/// A backend that authenticates connections: it responds with the last credentials seen on the connection, or `closed_port`.
-struct Sessions {
+/// A backend that authenticates connections: it responds with the user last seen on the connection, or `nobody`.
+struct NtlmBackend {
     backend: Backend,
     /// The user of each request.
     served: Receiver<String>,
@@ -24,26 +24,27 @@ struct Sessions {
     closed: Receiver<String>,
 }
 
-fn sessions() -> Sessions {
+fn ntlm_backend() -> NtlmBackend {
     let ((on_request, served), (on_close, closed)) = (channel(), channel());
     let senders = Mutex::new((on_request, on_close));
     let backend = Backend::scripted(move |connection| {
         let (on_request, on_close) = senders.lock().unwrap().clone();
         let mut user = "nobody".to_owned();
         while let Some(head) = connection.request() {
-            let credentials = [fields(&head, "authorization"), fields(&head, "proxy-authorization")].concat();
+            let credentials =
+                [header_values(&head, "authorization"), header_values(&head, "proxy-authorization")].concat();
             user = credentials.last().map_or(user, |value| value.rsplit(' ').next().unwrap().to_owned());
             let _ = on_request.send(user.clone());
             connection.respond(&user);
         }
         let _ = on_close.send(user);
     });
-    Sessions { backend, served, closed }
+    NtlmBackend { backend, served, closed }
 }
 
-/// The pool keeps its connections for as long as a test runs.
-fn start(gateway: &Gateway) -> Running {
-    Running::limited(gateway, |limits| limits.upstream_idle_timeout = Duration::from_secs(600))
+/// Starts a proxy whose pooled connections do not time out during a test.
+fn start(gateway: &Gateway) -> TestProxy {
+    TestProxy::with_limits(gateway, |limits| limits.upstream_idle_timeout = Duration::from_secs(600))
 }
 
 fn user(client: &mut Client, headers: &str) -> String {
@@ -61,7 +62,7 @@ fn the_connection_serves_its_client_alone_and_closes_with_it() {
         "Proxy-Authorization: NTLM alice\r\n",
         "Authorization: Basic x\r\nAuthorization: NTLM alice\r\n",
     ] {
-        let web = sessions();
+        let web = ntlm_backend();
         let running = start(&Gateway::to(web.backend.address));
         let (mut alice, mut other) = (running.client(), running.client());
         assert_eq!(user(&mut alice, credentials), "alice");
@@ -77,7 +78,7 @@ fn the_connection_serves_its_client_alone_and_closes_with_it() {
 
 #[test]
 fn other_credentials_leave_the_connection_in_the_pool() {
-    let web = sessions();
+    let web = ntlm_backend();
     let running = start(&Gateway::to(web.backend.address));
     for credentials in ["Authorization: Basic YQ==\r\n", "Authorization: Bearer ntlm\r\n", ""] {
         user(&mut running.client(), credentials);
@@ -87,7 +88,7 @@ fn other_credentials_leave_the_connection_in_the_pool() {
 
 #[test]
 fn the_client_stays_with_its_backend_and_endpoint() {
-    let all = [sessions(), sessions(), sessions(), sessions()];
+    let all = [ntlm_backend(), ntlm_backend(), ntlm_backend(), ntlm_backend()];
     let [a, b, c, d] = all.each_ref().map(|one| one.backend.address);
     let rules = Rules::new().rule("/", forward(&[("one", 1), ("two", 1)]));
     let running = start(&Gateway::new().http("", rules).backend("one", &[a, b]).backend("two", &[c, d]));
@@ -111,12 +112,12 @@ fn a_pinned_connection_that_the_backend_has_closed_is_replaced() {
 
 #[test]
 fn a_client_keeps_no_more_connections_than_the_limit() {
-    let (first, second) = (sessions(), sessions());
+    let (first, second) = (ntlm_backend(), ntlm_backend());
     let gateway = Gateway::new()
         .http("", Rules::new().to("/", "first").to("/second", "second"))
         .backend("first", &[first.backend.address])
         .backend("second", &[second.backend.address]);
-    let running = Running::limited(&gateway, |limits| limits.pinned_connections = 1);
+    let running = TestProxy::with_limits(&gateway, |limits| limits.pinned_connections = 1);
     let mut alice = running.client();
     user(&mut alice, ALICE);
     alice.send(format!("GET /second HTTP/1.1\r\nHost: a.test\r\n{ALICE}\r\n"));
@@ -126,7 +127,7 @@ fn a_client_keeps_no_more_connections_than_the_limit() {
 
 #[test]
 fn the_connection_to_an_authorization_service_is_pinned_too() {
-    let (service, web) = (sessions(), Backend::named("web"));
+    let (service, web) = (ntlm_backend(), Backend::named("web"));
     let rules = Rules::new().to("/", "web").filters(vec![Filter::Auth(auth())]);
     let gateway = Gateway::new().http("", rules).backend("web", &[web.address]);
     let running = start(&gateway.backend("auth", &[service.backend.address]));
@@ -137,8 +138,8 @@ fn the_connection_to_an_authorization_service_is_pinned_too() {
 
 #[test]
 fn the_connection_to_a_mirror_closes_after_its_request() {
-    let (copies, web) = (sessions(), Backend::named("web"));
-    let (origin, cluster) = (origin("Service", "copies"), cluster_key("copies", requests("copies")));
+    let (copies, web) = (ntlm_backend(), Backend::named("web"));
+    let (origin, cluster) = (origin("Service", "copies"), cluster_key("copies", protocol_of("copies")));
     let mirror = Filter::Mirror(Mirror { origin, port: Some(80), cluster, share: MirrorShare::ALL });
     let gateway = Gateway::new().http("", Rules::new().to("/", "web").filters(vec![mirror]));
     let running = start(&gateway.backend("web", &[web.address]).backend("copies", &[copies.backend.address]));
@@ -150,8 +151,8 @@ fn the_connection_to_a_mirror_closes_after_its_request() {
 }
 
 #[test]
-fn it_holds_for_http2_clients() {
-    let web = sessions();
+fn connections_are_pinned_for_http2_clients() {
+    let web = ntlm_backend();
     let running = start(&Gateway::to(web.backend.address));
     run(async {
         let mut alice = Http2::connect(running.address()).await;
@@ -166,13 +167,13 @@ fn it_holds_for_http2_clients() {
 }
 
 #[test]
-fn it_holds_for_http3_clients_though_they_change_their_address() {
-    let (web, authority) = (sessions(), Authority::new());
+fn connections_are_pinned_for_http3_clients_across_migration() {
+    let (web, ca) = (ntlm_backend(), Ca::new());
     let gateway = Gateway::new()
-        .listener("a.test", http3(authority.https(&["a.test"])), Rules::new().to("/", "web"))
+        .listener("a.test", http3(ca.https(&["a.test"])), Rules::new().to("/", "web"))
         .backend("web", &[web.backend.address]);
     let running = start(&gateway);
-    let connect = || Http3::connect(running.quic(), "a.test", authority.client(&["h3"])).unwrap();
+    let connect = || Http3::connect(running.quic(), "a.test", ca.client(&["h3"])).unwrap();
     let (alice, other) = (connect(), connect());
     let mut login = request("GET", "a.test", "/");
     login.headers_mut().insert("authorization", "Negotiate alice".parse().unwrap());

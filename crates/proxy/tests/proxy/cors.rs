@@ -6,7 +6,7 @@ use portcullis_model::{
 
 use crate::support::client::TestResponse;
 use crate::support::model::{forward, prefix};
-use crate::support::{Backend, Gateway, Rules, Running};
+use crate::support::{Backend, Gateway, Rules, TestProxy};
 
 fn none<T>() -> Listed<T> {
     Listed::Only(Vec::new())
@@ -31,27 +31,27 @@ fn cors() -> Cors {
     }
 }
 
-fn served(cors: Cors) -> (Backend, Running) {
+fn start(cors: Cors) -> (Backend, TestProxy) {
     let backend = Backend::named("web");
     let rules = Rules::new().to("/", "web").filters(vec![Filter::Cors(cors)]);
-    let running = Running::start(&Gateway::new().http("", rules).backend("web", &[backend.address]));
+    let running = TestProxy::start(&Gateway::new().http("", rules).backend("web", &[backend.address]));
     (backend, running)
 }
 
-fn preflight(running: &Running, fields: &str) -> TestResponse {
+fn preflight(running: &TestProxy, fields: &str) -> TestResponse {
     running.send(&format!("OPTIONS / HTTP/1.1\r\nHost: a\r\n{fields}\r\n"))
 }
 
-fn observed(response: &TestResponse) -> Vec<(&str, &str)> {
-    let reported =
+fn cors_headers(response: &TestResponse) -> Vec<(&str, &str)> {
+    let headers =
         response.headers.iter().filter(|(name, _)| name.starts_with("access-control") || name == "vary");
-    reported.map(|(name, value)| (name.as_str(), value.as_str())).collect()
+    headers.map(|(name, value)| (name.as_str(), value.as_str())).collect()
 }
 
 /// HTTPCORSFilter: allowed origins receive the lists as configured.
 #[test]
 fn a_preflight_request_gets_what_the_filter_lists() {
-    let (backend, running) = served(Cors {
+    let (backend, running) = start(Cors {
         credentials: true,
         methods: Listed::Only(vec!["GET".into(), "OPTIONS".into()]),
         request_headers: names(&["x-1", "x-2"]),
@@ -65,7 +65,7 @@ fn a_preflight_request_gets_what_the_filter_lists() {
     );
     assert_eq!(response.status, 204);
     assert_eq!(
-        observed(&response),
+        cors_headers(&response),
         [
             ("vary", "Origin"),
             ("access-control-allow-origin", "https://a.b.bar.test"),
@@ -82,11 +82,11 @@ fn a_preflight_request_gets_what_the_filter_lists() {
 /// HTTPCORSFilter.allowOrigins: without CORS headers in the response, the browser fails the request.
 #[test]
 fn a_disallowed_origin_gets_no_cors_headers() {
-    let (backend, running) = served(cors());
+    let (backend, running) = start(cors());
     for origin in ["https://foo.test", "http://www.foo.test", "null", "https://www.foo.test\r\nOrigin: x"] {
         let response =
             preflight(&running, &format!("Origin: {origin}\r\nAccess-Control-Request-Method: GET\r\n"));
-        assert_eq!((response.status, observed(&response)), (204, vec![("vary", "Origin")]), "{origin}");
+        assert_eq!((response.status, cors_headers(&response)), (204, vec![("vary", "Origin")]), "{origin}");
     }
     assert!(backend.no_more_heads());
 }
@@ -102,9 +102,9 @@ fn with_credentials_the_requested_value_is_echoed() {
         exposed_headers: Listed::All,
         max_age: 5,
     };
-    let requested = "Origin: https://x.test:1234\r\nAccess-Control-Request-Method: PUT\r\n";
+    let request_fields = "Origin: https://x.test:1234\r\nAccess-Control-Request-Method: PUT\r\n";
     let headers = "Access-Control-Request-Headers: x-1, authorization\r\n";
-    let (_backend, running) = served(everything(true));
+    let (_backend, running) = start(everything(true));
     let with = [
         ("vary", "Origin"),
         ("access-control-allow-origin", "https://x.test:1234"),
@@ -112,10 +112,10 @@ fn with_credentials_the_requested_value_is_echoed() {
         ("access-control-allow-methods", "PUT"),
         ("access-control-max-age", "5"),
     ];
-    assert_eq!(observed(&preflight(&running, requested)), with);
-    let response = preflight(&running, &format!("{requested}{headers}"));
+    assert_eq!(cors_headers(&preflight(&running, request_fields)), with);
+    let response = preflight(&running, &format!("{request_fields}{headers}"));
     assert_eq!(response.header("access-control-allow-headers"), Some("x-1, authorization"));
-    let (_backend, running) = served(everything(false));
+    let (_backend, running) = start(everything(false));
     let without = [
         ("access-control-allow-origin", "*"),
         ("access-control-expose-headers", "*"),
@@ -123,7 +123,7 @@ fn with_credentials_the_requested_value_is_echoed() {
         ("access-control-allow-headers", "x-1, authorization"),
         ("access-control-max-age", "5"),
     ];
-    assert_eq!(observed(&preflight(&running, &format!("{requested}{headers}"))), without);
+    assert_eq!(cors_headers(&preflight(&running, &format!("{request_fields}{headers}"))), without);
 }
 
 /// The filter replaces the backend's CORS headers, and keeps its Vary.
@@ -140,11 +140,11 @@ fn an_actual_response_has_the_filters_fields_and_not_the_backends() {
     let set =
         HeaderModifier { remove: vec![HeaderName::new("origin").unwrap()], ..HeaderModifier::default() };
     let rules = Rules::new().to("/", "web").filters(vec![Filter::RequestHeaders(set), Filter::Cors(cors())]);
-    let running = Running::start(&Gateway::new().http("", rules).backend("web", &[backend.address]));
+    let running = TestProxy::start(&Gateway::new().http("", rules).backend("web", &[backend.address]));
     let mut client = running.client();
     let mut send_request = |origin: &str| {
         client.send(format!("GET / HTTP/1.1\r\nHost: a\r\n{origin}\r\n"));
-        observed(&client.read_response())
+        cors_headers(&client.read_response())
             .iter()
             .map(|(name, value)| format!("{name}: {value}"))
             .collect::<Vec<_>>()
@@ -160,9 +160,9 @@ fn an_actual_response_has_the_filters_fields_and_not_the_backends() {
 
 /// Without CORS headers a script would see that the request failed, but not why.
 #[test]
-fn an_error_of_the_proxy_has_the_fields_too() {
+fn a_local_error_has_cors_headers_too() {
     let rules = Rules::new().to("/", "web").filters(vec![Filter::Cors(cors())]);
-    let running = Running::start(&Gateway::new().http("", rules).backend("web", &[]));
+    let running = TestProxy::start(&Gateway::new().http("", rules).backend("web", &[]));
     let response = running.send("GET / HTTP/1.1\r\nHost: a\r\nOrigin: https://www.foo.test\r\n\r\n");
     assert_eq!(response.status, 503);
     assert_eq!(response.header("access-control-allow-origin"), Some("https://www.foo.test"));
@@ -181,14 +181,17 @@ fn a_preflight_request_is_handled_by_the_rule_that_it_announces() {
     let max_age = |max_age| vec![Filter::Cors(Cors { max_age, ..cors() })];
     let rules = Rules::new().rule("/", forward(&[("web", 1)])).matching(vec![put]).filters(max_age(1));
     let rules = rules.rule("/", forward(&[("web", 1)])).matching(vec![get]).filters(max_age(2));
-    let running = Running::start(&Gateway::new().http("", rules).backend("web", &[backend.address]));
+    let running = TestProxy::start(&Gateway::new().http("", rules).backend("web", &[backend.address]));
     let send_request = |fields: &str| {
         let response = preflight(&running, &format!("Origin: https://www.foo.test\r\n{fields}"));
         let max_age = response.header("access-control-max-age").map(str::to_owned);
         (response.status, max_age.unwrap_or_default())
     };
-    let promised = "Access-Control-Request-Headers: X-Version\r\n";
-    assert_eq!(send_request(&format!("Access-Control-Request-Method: PUT\r\n{promised}")), (204, "1".into()));
+    let announced = "Access-Control-Request-Headers: X-Version\r\n";
+    assert_eq!(
+        send_request(&format!("Access-Control-Request-Method: PUT\r\n{announced}")),
+        (204, "1".into())
+    );
     assert_eq!(send_request("Access-Control-Request-Method: GET\r\n"), (204, "2".into()));
     assert_eq!(send_request("Access-Control-Request-Method: PUT\r\n"), (404, String::new()));
     assert_eq!(send_request(""), (404, String::new()));
@@ -198,7 +201,7 @@ fn a_preflight_request_is_handled_by_the_rule_that_it_announces() {
 #[test]
 fn without_a_filter_the_backend_handles_preflight_requests() {
     let backend = Backend::named("web");
-    let running = Running::start(&Gateway::to(backend.address));
+    let running = TestProxy::start(&Gateway::to(backend.address));
     let response = preflight(&running, "Origin: https://a\r\nAccess-Control-Request-Method: GET\r\n");
     assert_eq!((response.status, response.body.as_str()), (200, "web"));
 }

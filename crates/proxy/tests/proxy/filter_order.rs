@@ -8,10 +8,10 @@ use portcullis_model::{
 
 use crate::auth::{auth, echo_backend, responding};
 use crate::compression::compression;
-use crate::support::{Gateway, Rules, Running};
+use crate::support::{Gateway, Rules, TestProxy};
 
 /// The same model with one filter moved before another. Its routes stay the same allocations.
-fn moved(model: &Model, filter: &str, before: &str) -> Arc<Model> {
+fn with_filter_moved(model: &Model, filter: &str, before: &str) -> Arc<Model> {
     let name = |short: &str| Arc::from(format!("envoy.filters.http.{short}"));
     let filter_order = vec![FilterMove { filter: name(filter), place: FilterPlace::Before(name(before)) }];
     let options = Arc::new(ListenerOptions { filter_order, ..ListenerOptions::default() });
@@ -42,8 +42,8 @@ fn moving_a_filter_changes_which_requests_and_replies_it_sees() {
     let gateway =
         Gateway::new().http("", rules).backend("web", &[web.address]).backend("auth", &[service.address]);
     let model = gateway.model();
-    let mut running = Running::start(&gateway);
-    let head = |running: &Running, start: &str| {
+    let mut running = TestProxy::start(&gateway);
+    let head = |running: &TestProxy, start: &str| {
         let mut client = running.client();
         client.send(format!("{start}Host: a\r\nOrigin: https://b\r\nAccept-Encoding: gzip\r\n\r\n"));
         let head = client.head();
@@ -53,10 +53,10 @@ fn moving_a_filter_changes_which_requests_and_replies_it_sees() {
         ("GET / HTTP/1.1\r\n", "OPTIONS / HTTP/1.1\r\nAccess-Control-Request-Method: GET\r\n");
     assert_eq!([head(&running, get), head(&running, preflight)], [(401, false), (204, false)]);
 
-    running.apply(&moved(&model, "compressor", "ext_authz"));
+    running.apply(&with_filter_moved(&model, "compressor", "ext_authz"));
     assert_eq!([head(&running, get), head(&running, preflight)], [(401, true), (204, false)]);
 
-    running.apply(&moved(&model, "ext_authz", "cors"));
+    running.apply(&with_filter_moved(&model, "ext_authz", "cors"));
     assert_eq!([head(&running, get), head(&running, preflight)], [(401, false), (401, false)]);
     assert!(web.no_more_heads());
 }

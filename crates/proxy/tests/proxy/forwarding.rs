@@ -5,14 +5,14 @@ use portcullis_model::{
     ReplacementPath, RewriteUrl,
 };
 
-use crate::support::backend::{closed_port, fields};
+use crate::support::backend::{closed_port, header_values};
 use crate::support::model::forward;
-use crate::support::{Backend, Gateway, Rules, Running};
+use crate::support::{Backend, Gateway, Rules, TestProxy};
 
 #[test]
-fn requests_and_connections_are_reused_both_sides() {
+fn client_and_backend_connections_are_reused() {
     let backend = Backend::named("web");
-    let running = Running::start(&Gateway::to(backend.address));
+    let running = TestProxy::start(&Gateway::to(backend.address));
     let mut client = running.client();
     for _ in 0..5 {
         let response = client.get("a.test", "/");
@@ -30,7 +30,7 @@ fn pipelined_requests_get_responses_in_order() {
             connection.respond(&path);
         }
     });
-    let running = Running::start(&Gateway::to(backend.address));
+    let running = TestProxy::start(&Gateway::to(backend.address));
     let mut client = running.client();
     client.send("GET /1 HTTP/1.1\r\nHost: a\r\n\r\nGET /2 HTTP/1.1\r\nHost: a\r\n\r\nGET /3 HTTP/1.1\r\nHost: a\r\n\r\n");
     for expected in ["/1", "/2", "/3"] {
@@ -43,7 +43,7 @@ fn no_rule_is_404_and_the_connection_lives() {
     let backend = Backend::named("web");
     let gateway =
         Gateway::new().http("a.test", Rules::new().to("/x", "web")).backend("web", &[backend.address]);
-    let running = Running::start(&gateway);
+    let running = TestProxy::start(&gateway);
     let mut client = running.client();
     assert_eq!(client.get("a.test", "/").status, 404);
     assert_eq!(client.get("b.test", "/x").status, 404);
@@ -54,20 +54,20 @@ fn no_rule_is_404_and_the_connection_lives() {
 fn bodies_are_streamed_with_their_framing() {
     let backend = Backend::scripted(|connection| {
         while let Some(head) = connection.request() {
-            let body = match fields(&head, "content-length").first() {
-                Some(length) => connection.exactly(length.parse().unwrap()),
-                None => connection.until("0\r\n\r\n"),
+            let body = match header_values(&head, "content-length").first() {
+                Some(length) => connection.read_exactly(length.parse().unwrap()),
+                None => connection.read_until("0\r\n\r\n"),
             };
             connection.respond(&body);
         }
     });
-    let running = Running::start(&Gateway::to(backend.address));
+    let running = TestProxy::start(&Gateway::to(backend.address));
     let response = running.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nhello");
     assert_eq!(response.body, "hello");
     let mut client = running.client();
     client.send("POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhe\r\n");
     assert!(backend.head().starts_with("POST"));
-    assert!(fields(&backend.head(), "transfer-encoding").contains(&"chunked".to_owned()));
+    assert!(header_values(&backend.head(), "transfer-encoding").contains(&"chunked".to_owned()));
     client.send("3\r\nllo\r\n0\r\n\r\n");
     assert!(client.read_response().body.contains("llo"));
 }
@@ -76,11 +76,11 @@ fn bodies_are_streamed_with_their_framing() {
 fn a_large_body_goes_both_ways() {
     let backend = Backend::scripted(|connection| {
         let head = connection.request().unwrap();
-        let length: usize = fields(&head, "content-length")[0].parse().unwrap();
-        let body = connection.exactly(length);
+        let length: usize = header_values(&head, "content-length")[0].parse().unwrap();
+        let body = connection.read_exactly(length);
         connection.respond(&body);
     });
-    let running = Running::start(&Gateway::to(backend.address));
+    let running = TestProxy::start(&Gateway::to(backend.address));
     let body = "0123456789abcdef".repeat(256 * 1024); // 4 MiB
     let request = format!("PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: {}\r\n\r\n{body}", body.len());
     assert!(running.send(&request).body == body);
@@ -90,12 +90,12 @@ fn a_large_body_goes_both_ways() {
 fn trailers_pass_both_ways() {
     let backend = Backend::scripted(|connection| {
         connection.request();
-        let body = connection.until("\r\n\r\n");
+        let body = connection.read_until("\r\n\r\n");
         assert!(body.contains("x-sum: 1"), "{body}");
         connection
             .write("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n0\r\nx-check: 2\r\n\r\n");
     });
-    let running = Running::start(&Gateway::to(backend.address));
+    let running = TestProxy::start(&Gateway::to(backend.address));
     let response = running.send(
         "POST / HTTP/1.1\r\nHost: a\r\nTE: trailers\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\nx-sum: 1\r\n\r\n",
     );
@@ -103,7 +103,7 @@ fn trailers_pass_both_ways() {
 }
 
 #[test]
-fn responses_without_a_body_keep_the_connection_in_step() {
+fn responses_without_a_body_keep_the_connection_usable() {
     let backend = Backend::scripted(|connection| {
         while let Some(head) = connection.request() {
             connection.write(match head.split(' ').next().unwrap() {
@@ -114,7 +114,7 @@ fn responses_without_a_body_keep_the_connection_in_step() {
             });
         }
     });
-    let running = Running::start(&Gateway::to(backend.address));
+    let running = TestProxy::start(&Gateway::to(backend.address));
     let mut client = running.client();
     for (method, status, length) in
         [("HEAD", 200, Some("1000")), ("PUT", 204, None), ("OPTIONS", 304, Some("12"))]
@@ -132,12 +132,12 @@ fn responses_without_a_body_keep_the_connection_in_step() {
 fn expect_100_continue_is_forwarded_to_the_backend() {
     let backend = Backend::scripted(|connection| {
         let head = connection.request().unwrap();
-        assert_eq!(fields(&head, "expect"), ["100-continue"]);
+        assert_eq!(header_values(&head, "expect"), ["100-continue"]);
         connection.write("HTTP/1.1 100 Continue\r\n\r\n");
-        let body = connection.exactly(4);
+        let body = connection.read_exactly(4);
         connection.respond(&body);
     });
-    let running = Running::start(&Gateway::to(backend.address));
+    let running = TestProxy::start(&Gateway::to(backend.address));
     let mut client = running.client();
     client.send("POST / HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nContent-Length: 4\r\n\r\n");
     assert_eq!(client.head().status, 100);
@@ -156,7 +156,7 @@ fn early_hints_are_relayed_and_a_flood_of_them_ends() {
             connection.write("HTTP/1.1 103 Early Hints\r\n\r\n");
         }
     });
-    let running = Running::start(&Gateway::to(backend.address));
+    let running = TestProxy::start(&Gateway::to(backend.address));
     let mut client = running.client();
     client.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
     assert_eq!(client.head().header("link"), Some("</a>"));
@@ -173,32 +173,32 @@ fn a_101_before_the_request_is_whole_is_502() {
     let backend = Backend::scripted(|connection| {
         connection.request();
         connection.write("HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: x\r\n\r\n");
-        assert_eq!(connection.rest(), "half");
+        assert_eq!(connection.read_rest(), "half");
     });
-    let running = Running::start(&Gateway::to(backend.address));
+    let running = TestProxy::start(&Gateway::to(backend.address));
     let mut client = running.client();
     let head = "POST / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: x\r\nContent-Length: 8\r\n\r\n";
     client.send(format!("{head}half"));
     assert_eq!(client.read_response().status, 502);
-    assert_eq!(client.rest(), "");
+    assert_eq!(client.read_rest(), "");
 }
 
 #[test]
 fn an_upgrade_is_a_tunnel_only_after_101() {
     let backend = Backend::scripted(|connection| {
         let head = connection.request().unwrap();
-        assert_eq!(fields(&head, "upgrade"), ["websocket"]);
+        assert_eq!(header_values(&head, "upgrade"), ["websocket"]);
         if head.starts_with("GET /no") {
             return connection.respond("refused");
         }
         connection
             .write("HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\nhi");
-        let output = connection.exactly(4);
-        connection.write(output.to_uppercase());
+        let received = connection.read_exactly(4);
+        connection.write(received.to_uppercase());
         connection.half_close();
-        assert_eq!(connection.rest(), "more");
+        assert_eq!(connection.read_rest(), "more");
     });
-    let running = Running::start(&Gateway::to(backend.address));
+    let running = TestProxy::start(&Gateway::to(backend.address));
     let upgrade =
         |path| format!("GET {path} HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n");
     let mut client = running.client();
@@ -208,18 +208,18 @@ fn an_upgrade_is_a_tunnel_only_after_101() {
     client.send(upgrade("/yes"));
     let head = client.head();
     assert_eq!((head.status, head.header("upgrade")), (101, Some("websocket")));
-    assert_eq!(client.exactly(2), "hi");
+    assert_eq!(client.read_exactly(2), "hi");
     client.send("ping");
-    assert_eq!(client.exactly(4), "PING");
+    assert_eq!(client.read_exactly(4), "PING");
     client.send("more"); // the backend has half-closed; our direction stays open
     client.half_close();
-    assert_eq!(client.rest(), "");
+    assert_eq!(client.read_rest(), "");
 }
 
 /// There is no tunnel before the backend's 101. Bytes after an upgrade request are parsed and routed as the next
 /// request, never relayed raw.
 #[test]
-fn what_follows_an_upgrade_that_is_not_taken_is_the_next_request() {
+fn bytes_after_a_declined_upgrade_are_the_next_request() {
     let backend = Backend::scripted(|connection| {
         let head = connection.request().unwrap();
         assert!(head.starts_with("GET /ws "), "{head}");
@@ -229,7 +229,7 @@ fn what_follows_an_upgrade_that_is_not_taken_is_the_next_request() {
             connection.respond("next");
         }
     });
-    let running = Running::start(
+    let running = TestProxy::start(
         &Gateway::new().http("a", Rules::new().to("/ws", "web")).backend("web", &[backend.address]),
     );
     for protocol in ["websocket", "x"] {
@@ -240,7 +240,7 @@ fn what_follows_an_upgrade_that_is_not_taken_is_the_next_request() {
              GET /ws/next HTTP/1.1\r\nHost: a\r\n\r\n"
         ));
         assert_eq!(client.read_response().body, "no upgrade here");
-        assert_eq!(client.read_response().status, 404, "by the rules");
+        assert_eq!(client.read_response().status, 404, "/admin is routed, and matches no rule");
         assert_eq!(client.read_response().body, "next");
         let mut client = running.client();
         client.send(format!(
@@ -248,20 +248,20 @@ fn what_follows_an_upgrade_that_is_not_taken_is_the_next_request() {
              \x01\x05frame\r\n\r\n"
         ));
         assert_eq!(client.read_response().body, "no upgrade here");
-        assert_eq!(client.read_response().status, 400, "a frame is no request");
-        assert_eq!(client.rest(), "");
+        assert_eq!(client.read_response().status, 400, "a WebSocket frame is not a valid request");
+        assert_eq!(client.read_rest(), "");
     }
 }
 
 #[test]
 fn a_half_closed_client_still_gets_its_response() {
     let backend = Backend::named("web");
-    let running = Running::start(&Gateway::to(backend.address));
+    let running = TestProxy::start(&Gateway::to(backend.address));
     let mut client = running.client();
     client.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
     client.half_close();
     assert_eq!(client.read_response().body, "web");
-    assert_eq!(client.rest(), "");
+    assert_eq!(client.read_rest(), "");
 }
 
 #[test]
@@ -271,7 +271,7 @@ fn http_1_0_clients_get_no_chunks() {
         connection
             .write("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nab\r\n1\r\nc\r\n0\r\n\r\n");
     });
-    let running = Running::start(&Gateway::to(backend.address));
+    let running = TestProxy::start(&Gateway::to(backend.address));
     let response = running.send("GET / HTTP/1.0\r\nHost: a\r\nConnection: keep-alive\r\n\r\n");
     assert_eq!((response.header("transfer-encoding"), response.body.as_str()), (None, "abc"));
     assert_eq!(response.header("connection"), Some("close"));
@@ -283,7 +283,7 @@ fn a_response_that_ends_with_its_connection_is_chunked_for_http_1_1() {
         connection.request();
         connection.write("HTTP/1.1 200 OK\r\n\r\nuntil the end");
     });
-    let running = Running::start(&Gateway::to(backend.address));
+    let running = TestProxy::start(&Gateway::to(backend.address));
     let mut client = running.client();
     assert_eq!(client.get("a", "/").body, "until the end");
     assert_eq!(client.get("a", "/").body, "until the end");
@@ -297,10 +297,10 @@ fn a_truncated_response_is_detectable() {
         connection.request();
         connection.write("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhe");
     });
-    let running = Running::start(&Gateway::to(backend.address));
+    let running = TestProxy::start(&Gateway::to(backend.address));
     let mut client = running.client();
     client.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
-    let all = client.rest();
+    let all = client.read_rest();
     assert!(!all.ends_with("0\r\n\r\n"), "{all:?}");
 }
 
@@ -318,7 +318,7 @@ fn a_request_on_a_stale_pooled_connection_is_replayed() {
             }
         }
     });
-    let running = Running::start(&Gateway::to(backend.address));
+    let running = TestProxy::start(&Gateway::to(backend.address));
     let mut client = running.client();
     assert_eq!(client.get("a", "/").body, "first");
     assert_eq!(client.get("a", "/").body, "first");
@@ -333,7 +333,7 @@ fn a_request_with_a_body_is_not_sent_twice() {
         connection.respond("first");
         connection.request();
     });
-    let running = Running::start(&Gateway::to(backend.address));
+    let running = TestProxy::start(&Gateway::to(backend.address));
     let mut client = running.client();
     assert_eq!(client.get("a", "/").body, "first");
     client.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\nx");
@@ -345,18 +345,18 @@ fn a_request_with_a_body_is_not_sent_twice() {
 fn a_failed_connect_tries_one_more_endpoint() {
     let backend = Backend::named("web");
     let gateway = Gateway::new().http("", Rules::new().to("/", "web"));
-    let running = Running::start(&gateway.clone().backend("web", &[closed_port(), backend.address]));
+    let running = TestProxy::start(&gateway.clone().backend("web", &[closed_port(), backend.address]));
     let mut client = running.client();
     for _ in 0..4 {
         assert_eq!(client.get("a", "/").body, "web");
     }
-    let running = Running::start(&gateway.backend("web", &[closed_port(), closed_port(), closed_port()]));
+    let running = TestProxy::start(&gateway.backend("web", &[closed_port(), closed_port(), closed_port()]));
     assert_eq!(running.client().get("a", "/").status, 503);
 }
 
 #[test]
 fn a_backend_without_endpoints_is_503() {
-    let running = Running::start(&Gateway::new().http("", Rules::new().to("/", "web")).backend("web", &[]));
+    let running = TestProxy::start(&Gateway::new().http("", Rules::new().to("/", "web")).backend("web", &[]));
     assert_eq!(running.client().get("a", "/").status, 503);
 }
 
@@ -366,7 +366,7 @@ fn weights_are_exact() {
     let rules = Rules::new().rule("/", forward(&[("one", 3), ("two", 1), ("never", 0)]));
     let gateway =
         Gateway::new().http("", rules).backend("one", &[one.address]).backend("two", &[two.address]);
-    let running = Running::start(&gateway.backend("never", &[closed_port()]));
+    let running = TestProxy::start(&gateway.backend("never", &[closed_port()]));
     let mut client = running.client();
     let responses: Vec<String> = (0..40).map(|_| client.get("a", "/").body).collect();
     assert_eq!(responses.iter().filter(|body| *body == "one").count(), 30);
@@ -377,7 +377,7 @@ fn weights_are_exact() {
 fn endpoints_are_used_round_robin() {
     let (one, two) = (Backend::named("one"), Backend::named("two"));
     let gateway = Gateway::new().http("", Rules::new().to("/", "web"));
-    let running = Running::start(&gateway.backend("web", &[one.address, two.address]));
+    let running = TestProxy::start(&gateway.backend("web", &[one.address, two.address]));
     let mut client = running.client();
     let responses: Vec<String> = (0..4).map(|_| client.get("a", "/").body).collect();
     let whichever_is_first = if responses[0] == "one" { ["one", "two"] } else { ["two", "one"] };
@@ -404,7 +404,7 @@ fn unix_sockets_and_names_are_endpoints_too() {
         .http("", rules)
         .endpoints("unix", vec![EndpointAddress::Unix(path.to_str().unwrap().into())])
         .endpoints("named", vec![name]);
-    let running = Running::start(&gateway);
+    let running = TestProxy::start(&gateway);
     assert_eq!(running.client().get("a", "/unix").body, "unix");
     assert_eq!(running.client().get("a", "/named").body, "named");
 }
@@ -430,15 +430,15 @@ fn filters_change_request_and_response() {
         Filter::ResponseHeaders(response),
         Filter::Rewrite(rewrite),
     ]);
-    let running = Running::start(&Gateway::new().http("", rules).backend("web", &[backend.address]));
+    let running = TestProxy::start(&Gateway::new().http("", rules).backend("web", &[backend.address]));
     let response = running.send("GET /out/a?q=1 HTTP/1.1\r\nHost: outside.test\r\nX-Old: x\r\n\r\n");
     assert_eq!(response.header("x-answer"), Some("2"));
     let head = backend.head();
     assert!(head.starts_with("GET /in/a?q=1 HTTP/1.1\r\n"), "{head}");
-    assert_eq!(fields(&head, "host"), ["inside.test"]);
-    assert_eq!(fields(&head, "x-new"), ["1"]);
-    assert!(fields(&head, "x-old").is_empty());
-    assert_eq!(fields(&head, "x-forwarded-host"), ["outside.test"]);
+    assert_eq!(header_values(&head, "host"), ["inside.test"]);
+    assert_eq!(header_values(&head, "x-new"), ["1"]);
+    assert!(header_values(&head, "x-old").is_empty());
+    assert_eq!(header_values(&head, "x-forwarded-host"), ["outside.test"]);
 }
 
 #[test]
@@ -447,7 +447,7 @@ fn redirects_are_local_responses() {
     let redirect =
         Redirect { scheme: Some("https".into()), hostname: None, port: None, path: None, status: 301 };
     let rules = Rules::new().rule("/", Action::Redirect(redirect));
-    let running = Running::start(&Gateway::new().http("", rules));
+    let running = TestProxy::start(&Gateway::new().http("", rules));
     let mut client = running.client();
     let response = client.get("a.test:8080", "/x/./y?z=1");
     assert_eq!((response.status, response.header("location")), (301, Some("https://a.test/x/y?z=1")));
@@ -464,7 +464,7 @@ fn a_request_without_a_host_is_redirected_to_a_host_or_refused() {
         Redirect { scheme: Some("https".into()), hostname, port: None, path: None, status: 302 }
     };
     let rules = Rules::new().rule("/", Action::Redirect(to(""))).rule("/b", Action::Redirect(to("b.test")));
-    let running = Running::start(&Gateway::new().http("", rules));
+    let running = TestProxy::start(&Gateway::new().http("", rules));
     for request in ["GET //a.test HTTP/1.0\r\n\r\n", "GET //a.test HTTP/1.1\r\nHost:\r\n\r\n"] {
         let response = running.send(request);
         assert_eq!((response.status, response.header("location")), (400, None), "{request:?}");
@@ -477,15 +477,15 @@ fn a_request_without_a_host_is_redirected_to_a_host_or_refused() {
 #[test]
 fn the_canonical_path_is_forwarded() {
     let backend = Backend::named("web");
-    let running = Running::start(&Gateway::to(backend.address));
+    let running = TestProxy::start(&Gateway::to(backend.address));
     running.client().get("a", "/a/../%62/%2f//c?d=%2f..");
     assert!(backend.head().starts_with("GET /b/%2F//c?d=%2f.. HTTP/1.1\r\n"));
 }
 
 /// The admin endpoint exposes data that clients must not see.
 #[test]
-fn no_backend_is_the_admin_address() {
-    let mut running = Running::start(&Gateway::to(closed_port()));
+fn the_admin_address_is_blocked_as_a_backend() {
+    let mut running = TestProxy::start(&Gateway::to(closed_port()));
     let admin = running.proxy.admin().unwrap();
     running.apply(&Gateway::to(admin).model());
     assert_eq!(running.client().get("a", "/metrics").status, 503);
@@ -494,7 +494,7 @@ fn no_backend_is_the_admin_address() {
 /// gRPC clients understand only gRPC statuses.
 #[test]
 fn grpc_without_a_rule_is_unimplemented() {
-    let running = Running::start(&Gateway::new().http("", Rules::new()));
+    let running = TestProxy::start(&Gateway::new().http("", Rules::new()));
     let response = running.send(
         "POST /a.B/C HTTP/1.1\r\nHost: a\r\nContent-Type: application/grpc\r\nContent-Length: 0\r\n\r\n",
     );

@@ -8,10 +8,10 @@ use http::{HeaderMap, Request, Response};
 use portcullis_model::{Action, Failure, FailureReason, Filter, HeaderModifier, HeaderName, HeaderValue};
 
 use crate::support::backend::closed_port;
-use crate::support::http2::{Http2, TestResponse, run, whole};
+use crate::support::http2::{Http2, TestResponse, read_full, run};
 use crate::support::http2_backend::{Http2Backend, IncomingRequest};
 use crate::support::model::forward;
-use crate::support::{Backend, Gateway, Rules, Running};
+use crate::support::{Backend, Gateway, Rules, TestProxy};
 
 fn call(path: &str) -> Request<()> {
     let request = Request::post(format!("http://a{path}")).header("te", "trailers");
@@ -20,13 +20,13 @@ fn call(path: &str) -> Request<()> {
 
 /// A backend that echoes a call's metadata and message.
 fn echo() -> Http2Backend {
-    Http2Backend::handling(&Builder::new(), |mut requested: IncomingRequest| async move {
+    Http2Backend::handling(&Builder::new(), |mut incoming: IncomingRequest| async move {
         let mut response = Response::builder().header("content-type", "application/grpc");
-        for (name, value) in requested.request.headers() {
+        for (name, value) in incoming.request.headers() {
             response = response.header(format!("got-{name}"), value);
         }
-        let body = requested.body().await;
-        let mut reply = requested.respond.send_response(response.body(()).unwrap(), false).unwrap();
+        let body = incoming.body().await;
+        let mut reply = incoming.respond.send_response(response.body(()).unwrap(), false).unwrap();
         reply.send_data(body.into(), false).unwrap();
         reply.send_trailers(status("0")).unwrap();
     })
@@ -37,9 +37,9 @@ fn status(status: &str) -> HeaderMap {
 }
 
 async fn send(client: &mut Http2, request: Request<()>, message: &'static [u8]) -> TestResponse {
-    let (response, mut body) = client.begin(request, false).await;
+    let (response, mut body) = client.send_head(request, false).await;
     body.send_data(Bytes::from_static(message), true).unwrap();
-    whole(response.await.unwrap()).await.unwrap()
+    read_full(response.await.unwrap()).await.unwrap()
 }
 
 /// RequestHeaderModifier on calls, binary metadata included; `grpc-timeout` and `te` reach the backend.
@@ -53,10 +53,11 @@ fn metadata_reaches_the_backend_as_the_filters_leave_it() {
         add: vec![field("x-add", "more")],
         remove: vec![name("x-gone")],
     };
-    let rules = Rules::new().call("a.B", "", forward(&[("web-h2c", 1)]));
+    let rules = Rules::new().grpc_rule("a.B", "", forward(&[("web-h2c", 1)]));
     let rules = rules.filters(vec![Filter::RequestHeaders(modifier)]);
-    let running =
-        Running::start(&Gateway::new().grpc("", Rules::new(), rules).backend("web-h2c", &[backend.address]));
+    let running = TestProxy::start(
+        &Gateway::new().grpc("", Rules::new(), rules).backend("web-h2c", &[backend.address]),
+    );
     run(async {
         let mut client = Http2::connect(running.address()).await;
         let mut request = call("/a.B/Get");
@@ -87,18 +88,19 @@ fn metadata_reaches_the_backend_as_the_filters_leave_it() {
 /// A trailers-only response is a single head that ends the stream, and is forwarded as such.
 #[test]
 fn trailers_only_responses_pass_unchanged() {
-    let backend = Http2Backend::handling(&Builder::new(), |mut requested: IncomingRequest| async move {
+    let backend = Http2Backend::handling(&Builder::new(), |mut incoming: IncomingRequest| async move {
         let response = Response::builder().header("content-type", "application/grpc");
         let response =
             response.header("grpc-status", "5").header("grpc-message", "none%20such").body(()).unwrap();
-        requested.respond.send_response(response, true).unwrap();
+        incoming.respond.send_response(response, true).unwrap();
     });
-    let rules = Rules::new().call("", "", forward(&[("web-h2c", 1)]));
-    let running =
-        Running::start(&Gateway::new().grpc("", Rules::new(), rules).backend("web-h2c", &[backend.address]));
+    let rules = Rules::new().grpc_rule("", "", forward(&[("web-h2c", 1)]));
+    let running = TestProxy::start(
+        &Gateway::new().grpc("", Rules::new(), rules).backend("web-h2c", &[backend.address]),
+    );
     run(async {
         let mut client = Http2::connect(running.address()).await;
-        let (response, _body) = client.begin(call("/a.B/Get"), false).await;
+        let (response, _body) = client.send_head(call("/a.B/Get"), false).await;
         let response = response.await.unwrap();
         assert!(response.body().is_end_stream());
         assert_eq!(response.headers()["grpc-status"], "5");
@@ -117,9 +119,9 @@ fn trailers_of_a_stream_that_fails_midway_pass_unchanged() {
         ("grpc-status-details-bin", "CAoSBGxvc3Q"),
         ("x-own", "1"),
     ];
-    let backend = Http2Backend::handling(&Builder::new(), |mut requested: IncomingRequest| async move {
+    let backend = Http2Backend::handling(&Builder::new(), |mut incoming: IncomingRequest| async move {
         let response = Response::builder().header("content-type", "application/grpc").body(()).unwrap();
-        let mut reply = requested.respond.send_response(response, false).unwrap();
+        let mut reply = incoming.respond.send_response(response, false).unwrap();
         for message in MESSAGES {
             reply.send_data(Bytes::from_static(message), false).unwrap();
             tokio::time::sleep(Duration::from_millis(20)).await; // in separate frames
@@ -127,9 +129,10 @@ fn trailers_of_a_stream_that_fails_midway_pass_unchanged() {
         let trailers = TRAILERS.map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
         reply.send_trailers(HeaderMap::from_iter(trailers)).unwrap();
     });
-    let rules = Rules::new().call("", "", forward(&[("web-h2c", 1)]));
-    let running =
-        Running::start(&Gateway::new().grpc("", Rules::new(), rules).backend("web-h2c", &[backend.address]));
+    let rules = Rules::new().grpc_rule("", "", forward(&[("web-h2c", 1)]));
+    let running = TestProxy::start(
+        &Gateway::new().grpc("", Rules::new(), rules).backend("web-h2c", &[backend.address]),
+    );
     run(async {
         let mut client = Http2::connect(running.address()).await;
         let reply = send(&mut client, call("/a.B/Watch"), b"\0\0\0\0\0").await;
@@ -144,15 +147,15 @@ fn trailers_of_a_stream_that_fails_midway_pass_unchanged() {
 
 /// Calls try GRPCRoutes first, then HTTPRoutes; other requests see HTTPRoutes alone.
 #[test]
-fn calls_fall_back_to_http_routes_and_requests_see_these_alone() {
+fn grpc_calls_fall_back_to_http_routes_but_not_the_reverse() {
     let (grpc, http) = (echo(), Backend::named("http"));
     let gateway = Gateway::new().grpc(
         "",
         Rules::new().to("/", "http"),
-        Rules::new().call("a.B", "", forward(&[("grpc-h2c", 1)])),
+        Rules::new().grpc_rule("a.B", "", forward(&[("grpc-h2c", 1)])),
     );
     let gateway = gateway.backend("grpc-h2c", &[grpc.address]).backend("http", &[http.address]);
-    let running = Running::start(&gateway);
+    let running = TestProxy::start(&gateway);
     run(async {
         let mut client = Http2::connect(running.address()).await;
         assert_eq!(&send(&mut client, call("/a.B/Get"), b"call").await.body[..], b"call");
@@ -168,23 +171,23 @@ fn local_errors_have_a_grpc_status() {
         let reason = FailureReason::BackendInvalid;
         Action::Fail(Failure { status, reason, message: "".into() })
     };
-    let silent = Http2Backend::handling(&Builder::new(), |requested: IncomingRequest| async move {
+    let silent = Http2Backend::handling(&Builder::new(), |incoming: IncomingRequest| async move {
         std::future::pending::<()>().await;
-        drop(requested);
+        drop(incoming);
     });
     let rules = Rules::new()
-        .call("fail", "", fail(500))
-        .call("weightless", "", fail(503))
-        .call("nobody", "", forward(&[("nobody-h2c", 1)]))
-        .call("nowhere", "", forward(&[("nowhere-h2c", 1)]))
-        .call("late", "", forward(&[("silent-h2c", 1)]))
+        .grpc_rule("fail", "", fail(500))
+        .grpc_rule("weightless", "", fail(503))
+        .grpc_rule("nobody", "", forward(&[("nobody-h2c", 1)]))
+        .grpc_rule("nowhere", "", forward(&[("nowhere-h2c", 1)]))
+        .grpc_rule("late", "", forward(&[("silent-h2c", 1)]))
         .timeouts(None, Some(50));
     let gateway = Gateway::new().grpc("a", Rules::new().rule("/http", fail(500)), rules);
     let gateway = gateway
         .backend("nobody-h2c", &[closed_port()])
         .backend("nowhere-h2c", &[])
         .backend("silent-h2c", &[silent.address]);
-    let running = Running::limited(&gateway, |limits| limits.body_bytes = portcullis_proxy::Bytes(3));
+    let running = TestProxy::with_limits(&gateway, |limits| limits.body_bytes = portcullis_proxy::Bytes(3));
     run(async {
         let mut client = Http2::connect(running.address()).await;
         for (path, status, reason) in [
@@ -217,67 +220,68 @@ fn local_errors_have_a_grpc_status() {
 
 /// A gRPC stream may be idle indefinitely, unlike a body with outstanding bytes.
 #[test]
-fn a_silent_stream_lives_on() {
+fn an_idle_stream_stays_open() {
     let backend = echo();
-    let rules = Rules::new().call("", "", forward(&[("web-h2c", 1)]));
+    let rules = Rules::new().grpc_rule("", "", forward(&[("web-h2c", 1)]));
     let gateway = Gateway::new().grpc("", Rules::new(), rules).backend("web-h2c", &[backend.address]);
-    let running = Running::limited(&gateway, |limits| limits.body_timeout = Duration::from_millis(50));
+    let running = TestProxy::with_limits(&gateway, |limits| limits.body_timeout = Duration::from_millis(50));
     run(async {
         let mut client = Http2::connect(running.address()).await;
-        let (response, mut body) = client.begin(call("/a.B/Watch"), false).await;
+        let (response, mut body) = client.send_head(call("/a.B/Watch"), false).await;
         body.send_data(Bytes::from_static(b"one"), false).unwrap();
         tokio::time::sleep(Duration::from_millis(300)).await;
         body.send_data(Bytes::from_static(b"two"), true).unwrap();
-        assert_eq!(&whole(response.await.unwrap()).await.unwrap().body[..], b"onetwo");
+        assert_eq!(&read_full(response.await.unwrap()).await.unwrap().body[..], b"onetwo");
     });
 }
 
 /// A keepalive ping detects a dead client, even on an idle stream.
 #[test]
 fn a_client_that_died_silently_is_found_by_a_ping() {
-    use crate::support::http2::{Raw, frame};
-    let (reported, ended) = std::sync::mpsc::channel();
-    let reported = std::sync::Arc::new(std::sync::Mutex::new(reported));
-    let backend = Http2Backend::handling(&Builder::new(), move |mut requested: IncomingRequest| {
-        let reported = std::sync::Arc::clone(&reported);
+    use crate::support::http2::{RawHttp2, frame};
+    let (reset_sender, resets) = std::sync::mpsc::channel();
+    let reset_sender = std::sync::Arc::new(std::sync::Mutex::new(reset_sender));
+    let backend = Http2Backend::handling(&Builder::new(), move |mut incoming: IncomingRequest| {
+        let reset_sender = std::sync::Arc::clone(&reset_sender);
         async move {
-            let code = std::future::poll_fn(|cx| requested.respond.poll_reset(cx)).await.unwrap();
-            reported.lock().unwrap().send(code).unwrap();
+            let code = std::future::poll_fn(|cx| incoming.respond.poll_reset(cx)).await.unwrap();
+            reset_sender.lock().unwrap().send(code).unwrap();
         }
     });
     let gateway = Gateway::new().http("", Rules::new().to("/", "web-h2c"));
     let gateway = gateway.backend("web-h2c", &[backend.address]);
-    let running = Running::limited(&gateway, |limits| {
+    let running = TestProxy::with_limits(&gateway, |limits| {
         limits.h2_ping = Duration::from_millis(50);
         limits.h2_ping_timeout = Duration::from_millis(50);
     });
-    let mut client = Raw::connect(running.address(), b"");
-    client.send(&frame(1, 5, 1, crate::support::http2::GET));
-    assert_eq!(ended.recv_timeout(crate::support::TEST_TIMEOUT).unwrap(), h2::Reason::CANCEL);
+    let mut client = RawHttp2::connect(running.address(), b"");
+    client.send(&frame(1, 5, 1, crate::support::http2::GET)); // a HEADERS frame that ends stream 1
+    assert_eq!(resets.recv_timeout(crate::support::TEST_TIMEOUT).unwrap(), h2::Reason::CANCEL);
 }
 
 /// Data that an endpoint does not read is bounded by the flow-control windows.
 #[test]
 fn a_stream_that_is_not_read_holds_no_more_than_its_windows() {
-    let backend = Http2Backend::handling(&Builder::new(), |requested: IncomingRequest| async move {
+    let backend = Http2Backend::handling(&Builder::new(), |incoming: IncomingRequest| async move {
         std::future::pending::<()>().await;
-        drop(requested);
+        drop(incoming);
     });
-    let rules = Rules::new().call("", "", forward(&[("web-h2c", 1)]));
-    let running =
-        Running::start(&Gateway::new().grpc("", Rules::new(), rules).backend("web-h2c", &[backend.address]));
+    let rules = Rules::new().grpc_rule("", "", forward(&[("web-h2c", 1)]));
+    let running = TestProxy::start(
+        &Gateway::new().grpc("", Rules::new(), rules).backend("web-h2c", &[backend.address]),
+    );
     run(async {
         let mut client = Http2::connect(running.address()).await;
-        let (_answer, mut body) = client.begin(call("/a.B/Upload"), false).await;
+        let (_response, mut body) = client.send_head(call("/a.B/Upload"), false).await;
         let mut sent = 0;
         loop {
             body.reserve_capacity(64 * 1024);
-            let room = std::future::poll_fn(|cx| body.poll_capacity(cx));
-            match tokio::time::timeout(Duration::from_millis(300), room).await {
-                Ok(room) => {
-                    let room = room.unwrap().unwrap();
-                    body.send_data(vec![0; room].into(), false).unwrap();
-                    sent += room;
+            let capacity = std::future::poll_fn(|cx| body.poll_capacity(cx));
+            match tokio::time::timeout(Duration::from_millis(300), capacity).await {
+                Ok(capacity) => {
+                    let capacity = capacity.unwrap().unwrap();
+                    body.send_data(vec![0; capacity].into(), false).unwrap();
+                    sent += capacity;
                 }
                 Err(_) => break,
             }

@@ -8,33 +8,34 @@ use portcullis_model::{
     Filter, HeaderModifier, HeaderName, HeaderValue, Hostname, Mirror, MirrorShare, RewriteUrl,
 };
 
-use crate::support::backend::fields;
+use crate::support::backend::header_values;
 use crate::support::http2::{Http2, run};
 use crate::support::http2_backend::{Http2Backend, IncomingRequest};
-use crate::support::model::{cluster_key, origin, requests};
-use crate::support::{Backend, Gateway, Rules, Running, TEST_TIMEOUT};
+use crate::support::model::{cluster_key, origin, protocol_of};
+use crate::support::{Backend, Gateway, Rules, TEST_TIMEOUT, TestProxy};
 
 /// An HTTP/2 backend, and the `:authority` values that it receives.
 fn http2_backend() -> (Http2Backend, Receiver<String>) {
-    let (tell, reported) = std::sync::mpsc::channel();
-    let backend = Http2Backend::handling(&Builder::new(), move |requested: IncomingRequest| {
-        let tell = tell.clone();
+    let (sender, authorities) = std::sync::mpsc::channel();
+    let backend = Http2Backend::handling(&Builder::new(), move |incoming: IncomingRequest| {
+        let sender = sender.clone();
         async move {
-            assert_eq!(requested.request.headers().get("host"), None);
-            tell.send(requested.request.uri().authority().unwrap().to_string()).unwrap();
-            requested.respond("");
+            assert_eq!(incoming.request.headers().get("host"), None);
+            sender.send(incoming.request.uri().authority().unwrap().to_string()).unwrap();
+            incoming.respond("");
         }
     });
-    (backend, reported)
+    (backend, authorities)
 }
 
-/// The Host that each backend and mirror receives when a client of either HTTP version requests `host`.
-fn observed(host: &str, filters: &[Filter]) -> Vec<String> {
+/// The Host that each backend and mirror receives when a client of either HTTP version requests `host`. Repeats are
+/// removed, so the result has one element if all agree.
+fn received_hosts(host: &str, filters: &[Filter]) -> Vec<String> {
     let (web, copy) = (Backend::named("web"), Backend::named("copy"));
-    let (web2, webs2) = http2_backend();
-    let (copy2, copies2) = http2_backend();
+    let (web2, web2_hosts) = http2_backend();
+    let (copy2, copy2_hosts) = http2_backend();
     let mirror = |name: &str| {
-        let (origin, cluster) = (origin("Service", name), cluster_key(name, requests(name)));
+        let (origin, cluster) = (origin("Service", name), cluster_key(name, protocol_of(name)));
         Filter::Mirror(Mirror { origin, port: Some(80), cluster, share: MirrorShare::ALL })
     };
     let filters = [filters, &[mirror("copy"), mirror("copy-h2c")]].concat();
@@ -45,7 +46,7 @@ fn observed(host: &str, filters: &[Filter]) -> Vec<String> {
         .backend("web-h2c", &[web2.address])
         .backend("copy", &[copy.address])
         .backend("copy-h2c", &[copy2.address]);
-    let running = Running::start(&gateway);
+    let running = TestProxy::start(&gateway);
     for path in ["/1", "/2"] {
         assert_eq!(running.client().get(host, path).status, 200);
         run(async {
@@ -54,13 +55,19 @@ fn observed(host: &str, filters: &[Filter]) -> Vec<String> {
             assert_eq!(client.send(request).await.unwrap().status(), 200);
         });
     }
-    let heads = |backend: &Backend, count| -> Vec<String> {
-        (0..count).map(|_| fields(&backend.head(), "host").join(" and ")).collect()
+    let http1_hosts = |backend: &Backend, count| -> Vec<String> {
+        (0..count).map(|_| header_values(&backend.head(), "host").join(" and ")).collect()
     };
-    let two = |reported: &Receiver<String>, count| -> Vec<String> {
-        (0..count).map(|_| reported.recv_timeout(TEST_TIMEOUT).unwrap()).collect()
+    let http2_hosts = |authorities: &Receiver<String>, count| -> Vec<String> {
+        (0..count).map(|_| authorities.recv_timeout(TEST_TIMEOUT).unwrap()).collect()
     };
-    let mut all = [heads(&web, 2), two(&webs2, 2), heads(&copy, 4), two(&copies2, 4)].concat();
+    let mut all = [
+        http1_hosts(&web, 2),
+        http2_hosts(&web2_hosts, 2),
+        http1_hosts(&copy, 4),
+        http2_hosts(&copy2_hosts, 4),
+    ]
+    .concat();
     all.dedup();
     all
 }
@@ -78,13 +85,13 @@ fn set(value: &str) -> Filter {
 #[test]
 fn host_is_forwarded_and_mirrored_as_it_came() {
     for host in ["a.test", "a.test:8082", "A.Test", "127.0.0.1:80", "[::1]:80"] {
-        assert_eq!(observed(host, &[]), [host]);
+        assert_eq!(received_hosts(host, &[]), [host]);
     }
 }
 
 /// HTTPURLRewriteFilter.hostname. A RequestHeaderModifier that sets Host is equivalent.
 #[test]
 fn a_rewritten_host_reaches_backends_and_mirrors_of_every_version() {
-    assert_eq!(observed("a.test:8082", &[rewrite("inside.test")]), ["inside.test"]);
-    assert_eq!(observed("a.test:8082", &[set("inside.test:81")]), ["inside.test:81"]);
+    assert_eq!(received_hosts("a.test:8082", &[rewrite("inside.test")]), ["inside.test"]);
+    assert_eq!(received_hosts("a.test:8082", &[set("inside.test:81")]), ["inside.test:81"]);
 }

@@ -12,32 +12,32 @@ use h2::server::Builder;
 use http::{HeaderMap, Request, Response};
 use portcullis_model::Retry;
 
-use crate::support::http2::{Http2, frame, get, run, whole};
-use crate::support::http2_backend::{Http2Backend, IncomingRequest, requests};
-use crate::support::{Backend, Gateway, Rules, Running, eventually};
+use crate::support::http2::{Http2, frame, get, read_full, run};
+use crate::support::http2_backend::{Http2Backend, IncomingRequest, serve_requests};
+use crate::support::{Backend, Gateway, Rules, TestProxy, eventually};
 
 fn gateway(backends: &[&Http2Backend]) -> Gateway {
     let addresses: Vec<_> = backends.iter().map(|backend| backend.address).collect();
     Gateway::new().http("", Rules::new().to("/", "web-h2c")).backend("web-h2c", &addresses)
 }
 
-fn default() -> Builder {
+fn default_settings() -> Builder {
     Builder::new()
 }
 
 #[test]
 fn http1_clients_reach_it_over_one_connection() {
-    let backend = Http2Backend::handling(&default(), |mut requested: IncomingRequest| async move {
-        let body = String::from_utf8(requested.body().await).unwrap();
-        let (parts, _) = (requested.request.method().clone(), ());
-        let uri = requested.request.uri().clone();
-        assert_eq!(requested.request.headers().get("host"), None);
-        assert_eq!(requested.request.headers().get("connection"), None);
+    let backend = Http2Backend::handling(&default_settings(), |mut incoming: IncomingRequest| async move {
+        let body = String::from_utf8(incoming.body().await).unwrap();
+        let method = incoming.request.method().clone();
+        let uri = incoming.request.uri().clone();
+        assert_eq!(incoming.request.headers().get("host"), None);
+        assert_eq!(incoming.request.headers().get("connection"), None);
         let length =
-            requested.request.headers().get("content-length").map(|value| value.to_str().unwrap().to_owned());
-        requested.respond(format!("{parts} {uri} {length:?} {body}"));
+            incoming.request.headers().get("content-length").map(|value| value.to_str().unwrap().to_owned());
+        incoming.respond(format!("{method} {uri} {length:?} {body}"));
     });
-    let running = Running::start(&gateway(&[&backend]));
+    let running = TestProxy::start(&gateway(&[&backend]));
     let mut client = running.client();
     client.send(
         "GET /x?y=1 HTTP/1.1\r\nHost: a.test:81\r\nConnection: keep-alive, x-gone\r\nX-Gone: 1\r\n\r\n",
@@ -55,15 +55,15 @@ fn http1_clients_reach_it_over_one_connection() {
 /// A response that ends with its head must not leave an HTTP/1 client waiting for the end of the connection.
 #[test]
 fn responses_without_a_body_have_an_end_for_http1_clients() {
-    let backend = Http2Backend::handling(&default(), |mut requested: IncomingRequest| async move {
-        let status = requested.request.uri().path()[1..].parse::<u16>().unwrap();
+    let backend = Http2Backend::handling(&default_settings(), |mut incoming: IncomingRequest| async move {
+        let status = incoming.request.uri().path()[1..].parse::<u16>().unwrap();
         let mut response = Response::builder().status(status);
         if status == 304 {
             response = response.header("content-length", "12");
         }
-        requested.respond.send_response(response.body(()).unwrap(), true).unwrap();
+        incoming.respond.send_response(response.body(()).unwrap(), true).unwrap();
     });
-    let running = Running::start(&gateway(&[&backend]));
+    let running = TestProxy::start(&gateway(&[&backend]));
     let mut client = running.client();
     client.send("GET /200 HTTP/1.1\r\nHost: a\r\n\r\n");
     assert_eq!(client.read_response().header("content-length"), Some("0"));
@@ -84,19 +84,19 @@ fn large_heads_of_responses_meet_the_same_limit_as_over_http1() {
     fn lines(fields: usize, kib: usize) -> impl Iterator<Item = (String, String)> {
         (0..fields).map(move |number| (format!("x-{number:03}"), "x".repeat((kib << 10) / fields - 9)))
     }
-    fn wish(path: &str) -> (usize, usize) {
+    fn count_and_kib(path: &str) -> (usize, usize) {
         let (fields, kib) = path[1..].split_once('/').unwrap();
         (fields.parse().unwrap(), kib.parse().unwrap())
     }
-    let http2 = Http2Backend::handling(&default(), |mut requested: IncomingRequest| async move {
-        let (fields, kib) = wish(requested.request.uri().path());
+    let http2 = Http2Backend::handling(&default_settings(), |mut incoming: IncomingRequest| async move {
+        let (fields, kib) = count_and_kib(incoming.request.uri().path());
         let response =
             lines(fields, kib).fold(Response::builder(), |head, (name, value)| head.header(name, value));
-        requested.respond.send_response(response.body(()).unwrap(), true).unwrap();
+        incoming.respond.send_response(response.body(()).unwrap(), true).unwrap();
     });
     let http1 = Backend::scripted(|connection| {
         while let Some(head) = connection.request() {
-            let (fields, kib) = wish(head.split(' ').nth(1).unwrap());
+            let (fields, kib) = count_and_kib(head.split(' ').nth(1).unwrap());
             let lines: String =
                 lines(fields, kib).map(|(name, value)| format!("{name}: {value}\r\n")).collect();
             connection.write(format!("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n{lines}\r\n"));
@@ -107,7 +107,7 @@ fn large_heads_of_responses_meet_the_same_limit_as_over_http1() {
         .http("two.test", Rules::new().to("/", "web-h2c"))
         .backend("web", &[http1.address])
         .backend("web-h2c", &[http2.address]);
-    let running = Running::start(&gateway);
+    let running = TestProxy::start(&gateway);
     for host in ["one.test", "two.test"] {
         for (path, status) in [
             ("/1/60", 200),
@@ -123,7 +123,7 @@ fn large_heads_of_responses_meet_the_same_limit_as_over_http1() {
 }
 
 /// An HTTP/2 backend that reads a request and then violates the protocol, and its connection count.
-fn breaking() -> (SocketAddr, Arc<AtomicUsize>) {
+fn misbehaving_backend() -> (SocketAddr, Arc<AtomicUsize>) {
     let listener = std::net::TcpListener::bind(("127.0.0.1", 0)).unwrap();
     let address = listener.local_addr().unwrap();
     let connections = Arc::new(AtomicUsize::new(0));
@@ -132,14 +132,14 @@ fn breaking() -> (SocketAddr, Arc<AtomicUsize>) {
         for stream in listener.incoming() {
             counted.fetch_add(1, Ordering::SeqCst);
             let mut stream = stream.unwrap();
-            stream.write_all(&frame(4, 0, 0, b"")).unwrap();
+            stream.write_all(&frame(4, 0, 0, b"")).unwrap(); // SETTINGS
             let mut received = Vec::new();
             let mut buffer = [0; 4096];
             while !received.windows(9).any(|window| window == b"processed") {
                 let read = stream.read(&mut buffer).unwrap();
                 received.extend_from_slice(&buffer[..read]);
             }
-            stream.write_all(&frame(0, 0, 0, b"data of no stream")).unwrap();
+            stream.write_all(&frame(0, 0, 0, b"data of no stream")).unwrap(); // DATA on stream 0 is illegal
             let _ = stream.read_to_end(&mut received);
         }
     });
@@ -149,20 +149,21 @@ fn breaking() -> (SocketAddr, Arc<AtomicUsize>) {
 /// RFC 9110 §9.2.2: what may have been processed is not sent again, whether or not the rule has retries.
 #[test]
 fn a_post_is_not_sent_again_when_its_connection_breaks() {
-    let every = Retry { codes: vec![500, 502, 503, 504], attempts: 5, backoff: Duration::from_millis(1) };
-    for retry in [None, Some(every)] {
-        let (address, connections) = breaking();
+    let all_errors =
+        Retry { codes: vec![500, 502, 503, 504], attempts: 5, backoff: Duration::from_millis(1) };
+    for retry in [None, Some(all_errors)] {
+        let (address, connections) = misbehaving_backend();
         let mut rules = Rules::new().to("/", "web-h2c");
         if let Some(retry) = retry {
             rules = rules.retry(retry);
         }
-        let running = Running::start(&Gateway::new().http("", rules).backend("web-h2c", &[address]));
+        let running = TestProxy::start(&Gateway::new().http("", rules).backend("web-h2c", &[address]));
         let response = running.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\nprocessed");
         assert_eq!((response.status, connections.load(Ordering::SeqCst)), (502, 1));
         run(async {
             let mut client = Http2::connect(running.address()).await;
             let (response, mut body) =
-                client.begin(Request::post("http://a/").body(()).unwrap(), false).await;
+                client.send_head(Request::post("http://a/").body(()).unwrap(), false).await;
             body.send_data(Bytes::from_static(b"processed"), true).unwrap();
             assert_eq!(response.await.unwrap().status(), 502);
         });
@@ -172,31 +173,31 @@ fn a_post_is_not_sent_again_when_its_connection_breaks() {
 
 #[test]
 fn bodies_trailers_and_interim_responses_pass() {
-    let backend = Http2Backend::handling(&default(), |mut requested: IncomingRequest| async move {
-        assert_eq!(requested.request.headers()["te"], "trailers");
+    let backend = Http2Backend::handling(&default_settings(), |mut incoming: IncomingRequest| async move {
+        assert_eq!(incoming.request.headers()["te"], "trailers");
         let early = Response::builder().status(103).header("link", "</x>").body(()).unwrap();
-        requested.respond.send_informational(early).unwrap();
-        let body = requested.body().await;
-        let trailers = requested.request.body_mut().trailers().await.unwrap().unwrap();
+        incoming.respond.send_informational(early).unwrap();
+        let body = incoming.body().await;
+        let trailers = incoming.request.body_mut().trailers().await.unwrap().unwrap();
         assert_eq!((&body[..], trailers["x-sum"].to_str().unwrap()), (&b"hello"[..], "1"));
-        let mut response = requested.respond.send_response(Response::new(()), false).unwrap();
+        let mut response = incoming.respond.send_response(Response::new(()), false).unwrap();
         response.send_data(Bytes::from_static(b"hi"), false).unwrap();
         let mut trailers = HeaderMap::new();
         trailers.insert("grpc-status", "0".parse().unwrap());
         response.send_trailers(trailers).unwrap();
     });
-    let running = Running::start(&gateway(&[&backend]));
+    let running = TestProxy::start(&gateway(&[&backend]));
     run(async {
         let mut client = Http2::connect(running.address()).await;
         let request = Request::post("http://a/").header("te", "trailers").body(()).unwrap();
-        let (mut response, mut body) = client.begin(request, false).await;
+        let (mut response, mut body) = client.send_head(request, false).await;
         body.send_data(Bytes::from_static(b"hello"), false).unwrap();
         let mut trailers = HeaderMap::new();
         trailers.insert("x-sum", "1".parse().unwrap());
         body.send_trailers(trailers).unwrap();
         let early = std::future::poll_fn(|cx| response.poll_informational(cx)).await.unwrap().unwrap();
         assert_eq!((early.status().as_u16(), &early.headers()["link"]), (103, &"</x>".parse().unwrap()));
-        let response = whole(response.await.unwrap()).await.unwrap();
+        let response = read_full(response.await.unwrap()).await.unwrap();
         assert_eq!(
             (&response.body[..], &response.trailers.unwrap()["grpc-status"]),
             (&b"hi"[..], &"0".parse().unwrap())
@@ -211,27 +212,27 @@ fn bodies_trailers_and_interim_responses_pass() {
 
 #[test]
 fn a_large_body_goes_both_ways_under_flow_control() {
-    let backend = Http2Backend::handling(&default(), |mut requested: IncomingRequest| async move {
-        let mut response = requested.respond.send_response(Response::new(()), false).unwrap();
-        while let Some(data) = requested.request.body_mut().data().await {
+    let backend = Http2Backend::handling(&default_settings(), |mut incoming: IncomingRequest| async move {
+        let mut response = incoming.respond.send_response(Response::new(()), false).unwrap();
+        while let Some(data) = incoming.request.body_mut().data().await {
             let mut data = data.unwrap();
-            requested.request.body_mut().flow_control().release_capacity(data.len()).unwrap();
+            incoming.request.body_mut().flow_control().release_capacity(data.len()).unwrap();
             while !data.is_empty() {
                 response.reserve_capacity(data.len());
-                let room = std::future::poll_fn(|cx| response.poll_capacity(cx)).await.unwrap().unwrap();
-                response.send_data(data.split_to(room.min(data.len())), false).unwrap();
+                let capacity = std::future::poll_fn(|cx| response.poll_capacity(cx)).await.unwrap().unwrap();
+                response.send_data(data.split_to(capacity.min(data.len())), false).unwrap();
             }
         }
         response.send_data(Bytes::new(), true).unwrap();
     });
-    let running = Running::start(&gateway(&[&backend]));
+    let running = TestProxy::start(&gateway(&[&backend]));
     let text = "0123456789abcdef".repeat(256 * 1024); // 4 MiB
     run(async {
         let mut client = Http2::connect(running.address()).await;
         let request = Request::put("http://a/").body(()).unwrap();
-        let (response, mut body) = client.begin(request, false).await;
+        let (response, mut body) = client.send_head(request, false).await;
         body.send_data(Bytes::from(text.clone()), true).unwrap();
-        let response = whole(response.await.unwrap()).await.unwrap();
+        let response = read_full(response.await.unwrap()).await.unwrap();
         assert!(response.body == text);
     });
     let mut client = running.client();
@@ -247,27 +248,27 @@ fn a_large_body_goes_both_ways_under_flow_control() {
 
 /// Requests share a connection up to the endpoint's stream limit. Beyond it, another is opened.
 #[test]
-fn an_endpoints_limit_of_streams_is_kept() {
+fn the_endpoints_stream_limit_is_respected() {
     let mut settings = Builder::new();
     settings.max_concurrent_streams(2);
-    let backend = Http2Backend::handling(&settings, |requested: IncomingRequest| async move {
-        if requested.request.uri().path() != "/first" {
+    let backend = Http2Backend::handling(&settings, |incoming: IncomingRequest| async move {
+        if incoming.request.uri().path() != "/first" {
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
-        let connection = requested.connection.to_string();
-        requested.respond(connection);
+        let connection = incoming.connection.to_string();
+        incoming.respond(connection);
     });
-    let running = Running::start(&gateway(&[&backend]));
+    let running = TestProxy::start(&gateway(&[&backend]));
     run(async {
         let mut client = Http2::connect(running.address()).await;
         client.get("a", "/first").await; // its SETTINGS are known now
         let mut responses = Vec::new();
         for _ in 0..5 {
-            responses.push(client.begin(get("a", "/"), true).await.0);
+            responses.push(client.send_head(get("a", "/"), true).await.0);
         }
         let mut seen = std::collections::BTreeMap::new();
         for response in responses {
-            *seen.entry(whole(response.await.unwrap()).await.unwrap().body).or_insert(0) += 1;
+            *seen.entry(read_full(response.await.unwrap()).await.unwrap().body).or_insert(0) += 1;
         }
         assert!(seen.values().all(|streams| *streams <= 2), "{seen:?}");
     });
@@ -278,7 +279,7 @@ fn an_endpoints_limit_of_streams_is_kept() {
 #[test]
 fn streams_are_balanced_over_endpoints() {
     let backends = [Http2Backend::named("a"), Http2Backend::named("b"), Http2Backend::named("c")];
-    let running = Running::start(&gateway(&backends.iter().collect::<Vec<_>>()));
+    let running = TestProxy::start(&gateway(&backends.iter().collect::<Vec<_>>()));
     run(async {
         let mut client = Http2::connect(running.address()).await;
         for _ in 0..30 {
@@ -292,19 +293,20 @@ fn streams_are_balanced_over_endpoints() {
 /// RFC 9113 §8.7: a stream refused unprocessed is sent again, with its body.
 #[test]
 fn a_refused_stream_is_sent_again_with_its_body() {
-    let backend = Http2Backend::handling(&default(), |mut requested: IncomingRequest| async move {
-        let body = requested.body().await;
-        match requested.stream {
-            0 => requested.respond.send_reset(Reason::REFUSED_STREAM),
-            _ => requested.respond(body),
+    let backend = Http2Backend::handling(&default_settings(), |mut incoming: IncomingRequest| async move {
+        let body = incoming.body().await;
+        match incoming.stream {
+            0 => incoming.respond.send_reset(Reason::REFUSED_STREAM),
+            _ => incoming.respond(body),
         }
     });
-    let running = Running::start(&gateway(&[&backend]));
+    let running = TestProxy::start(&gateway(&[&backend]));
     run(async {
         let mut client = Http2::connect(running.address()).await;
-        let (response, mut body) = client.begin(Request::post("http://a/").body(()).unwrap(), false).await;
+        let (response, mut body) =
+            client.send_head(Request::post("http://a/").body(()).unwrap(), false).await;
         body.send_data(Bytes::from_static(b"hello"), true).unwrap();
-        let response = whole(response.await.unwrap()).await.unwrap();
+        let response = read_full(response.await.unwrap()).await.unwrap();
         assert_eq!((response.status(), &response.body[..]), (200, &b"hello"[..]));
     });
     assert_eq!(backend.streams(), 2);
@@ -312,10 +314,10 @@ fn a_refused_stream_is_sent_again_with_its_body() {
 
 #[test]
 fn a_stream_refused_twice_is_503() {
-    let backend = Http2Backend::handling(&default(), |mut requested: IncomingRequest| async move {
-        requested.respond.send_reset(Reason::REFUSED_STREAM);
+    let backend = Http2Backend::handling(&default_settings(), |mut incoming: IncomingRequest| async move {
+        incoming.respond.send_reset(Reason::REFUSED_STREAM);
     });
-    let running = Running::start(&gateway(&[&backend]));
+    let running = TestProxy::start(&gateway(&[&backend]));
     assert_eq!(running.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").status, 503);
     assert_eq!(backend.streams(), 2);
     eventually(|| running.metrics().contains("reason=\"upstream_refused\"").then_some(()));
@@ -324,10 +326,10 @@ fn a_stream_refused_twice_is_503() {
 /// A stream that was reset after it started may have been processed.
 #[test]
 fn a_stream_reset_otherwise_is_502_and_not_sent_again() {
-    let backend = Http2Backend::handling(&default(), |mut requested: IncomingRequest| async move {
-        requested.respond.send_reset(Reason::INTERNAL_ERROR);
+    let backend = Http2Backend::handling(&default_settings(), |mut incoming: IncomingRequest| async move {
+        incoming.respond.send_reset(Reason::INTERNAL_ERROR);
     });
-    let running = Running::start(&gateway(&[&backend]));
+    let running = TestProxy::start(&gateway(&[&backend]));
     assert_eq!(running.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").status, 502);
     assert_eq!(backend.streams(), 1);
 }
@@ -335,19 +337,20 @@ fn a_stream_reset_otherwise_is_502_and_not_sent_again() {
 /// After a GOAWAY the connection closes when its streams finish, and no request is lost.
 #[test]
 fn requests_beyond_a_goaway_take_another_connection() {
-    let backend = Http2Backend::serving(&default(), None, |mut connection, number, streams| async move {
-        let mut left = 5;
-        while let Some(Ok((request, respond))) = connection.accept().await {
-            let stream = streams.fetch_add(1, Ordering::SeqCst);
-            let requested = IncomingRequest { request, respond, connection: number, stream };
-            tokio::spawn(async move { requested.respond(number.to_string()) });
-            left -= 1;
-            if left == 0 {
-                connection.graceful_shutdown();
+    let backend =
+        Http2Backend::serving(&default_settings(), None, |mut connection, number, streams| async move {
+            let mut left = 5;
+            while let Some(Ok((request, respond))) = connection.accept().await {
+                let stream = streams.fetch_add(1, Ordering::SeqCst);
+                let incoming = IncomingRequest { request, respond, connection: number, stream };
+                tokio::spawn(async move { incoming.respond(number.to_string()) });
+                left -= 1;
+                if left == 0 {
+                    connection.graceful_shutdown();
+                }
             }
-        }
-    });
-    let running = Running::start(&gateway(&[&backend]));
+        });
+    let running = TestProxy::start(&gateway(&[&backend]));
     run(async {
         let mut client = Http2::connect(running.address()).await;
         for _ in 0..50 {
@@ -359,28 +362,29 @@ fn requests_beyond_a_goaway_take_another_connection() {
 
 #[test]
 fn resets_pass_both_ways() {
-    let (reported, cancelled) = std::sync::mpsc::channel();
-    let reported = Arc::new(std::sync::Mutex::new(reported));
-    let backend = Http2Backend::handling(&default(), move |mut requested: IncomingRequest| {
-        let reported = Arc::clone(&reported);
+    let (reset_sender, cancelled) = std::sync::mpsc::channel();
+    let reset_sender = Arc::new(std::sync::Mutex::new(reset_sender));
+    let backend = Http2Backend::handling(&default_settings(), move |mut incoming: IncomingRequest| {
+        let reset_sender = Arc::clone(&reset_sender);
         async move {
-            let mut response = requested.respond.send_response(Response::new(()), false).unwrap();
-            if requested.request.uri().path() == "/reset" {
+            let mut response = incoming.respond.send_response(Response::new(()), false).unwrap();
+            if incoming.request.uri().path() == "/reset" {
                 response.send_data(Bytes::from_static(b"part"), false).unwrap();
                 tokio::time::sleep(Duration::from_millis(50)).await;
                 return response.send_reset(Reason::CANCEL);
             }
             let code = std::future::poll_fn(|cx| response.poll_reset(cx)).await.unwrap();
-            reported.lock().unwrap().send(code).unwrap();
+            reset_sender.lock().unwrap().send(code).unwrap();
         }
     });
-    let running = Running::start(&gateway(&[&backend]));
+    let running = TestProxy::start(&gateway(&[&backend]));
     run(async {
         let mut client = Http2::connect(running.address()).await;
-        let (response, _) = client.begin(get("a", "/reset"), true).await;
-        let error = whole(response.await.unwrap()).await.unwrap_err();
+        let (response, _) = client.send_head(get("a", "/reset"), true).await;
+        let error = read_full(response.await.unwrap()).await.unwrap_err();
         assert_eq!(error.reason(), Some(Reason::CANCEL));
-        let (response, body) = client.begin(Request::post("http://a/hold").body(()).unwrap(), false).await;
+        let (response, body) =
+            client.send_head(Request::post("http://a/hold").body(()).unwrap(), false).await;
         let response = response.await.unwrap();
         drop((response, body)); // resets the stream
         let code = tokio::task::spawn_blocking(move || cancelled.recv().unwrap()).await.unwrap();
@@ -390,14 +394,14 @@ fn resets_pass_both_ways() {
 
 /// One request opens a connection while the others wait for it.
 #[test]
-fn requests_that_come_at_once_share_the_connection_that_the_first_opens() {
+fn concurrent_requests_share_one_new_connection() {
     let backend = Http2Backend::named("web");
-    let running = Running::start(&gateway(&[&backend]));
+    let running = TestProxy::start(&gateway(&[&backend]));
     run(async {
         let mut client = Http2::connect(running.address()).await;
         let mut responses = Vec::new();
         for _ in 0..50 {
-            responses.push(client.begin(get("a", "/"), true).await.0);
+            responses.push(client.send_head(get("a", "/"), true).await.0);
         }
         for response in responses {
             assert_eq!(response.await.unwrap().status(), 200);
@@ -409,12 +413,12 @@ fn requests_that_come_at_once_share_the_connection_that_the_first_opens() {
 #[test]
 fn a_refused_connection_is_503_for_all_waiting_requests() {
     let gateway = Gateway::new().http("", Rules::new().to("/", "web-h2c"));
-    let running = Running::start(&gateway.backend("web-h2c", &[crate::support::backend::closed_port()]));
+    let running = TestProxy::start(&gateway.backend("web-h2c", &[crate::support::backend::closed_port()]));
     run(async {
         let mut client = Http2::connect(running.address()).await;
         let mut responses = Vec::new();
         for _ in 0..20 {
-            responses.push(client.begin(get("a", "/"), true).await.0);
+            responses.push(client.send_head(get("a", "/"), true).await.0);
         }
         for response in responses {
             assert_eq!(response.await.unwrap().status(), 503);
@@ -426,10 +430,10 @@ fn a_refused_connection_is_503_for_all_waiting_requests() {
 fn an_endpoint_that_speaks_something_else_is_502() {
     let backend = Backend::scripted(|connection| {
         connection.write("HTTP/1.1 400 Bad Request\r\nContent-Length: 0\r\n\r\n");
-        connection.rest();
+        connection.read_rest();
     });
     let gateway = Gateway::new().http("", Rules::new().to("/", "web-h2c"));
-    let running = Running::start(&gateway.backend("web-h2c", &[backend.address]));
+    let running = TestProxy::start(&gateway.backend("web-h2c", &[backend.address]));
     assert_eq!(running.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").status, 502);
 }
 
@@ -439,7 +443,7 @@ fn an_endpoint_that_died_silently_is_found_by_a_ping() {
     let listener = std::net::TcpListener::bind(("127.0.0.1", 0)).unwrap();
     let gateway = Gateway::new().http("", Rules::new().to("/", "web-h2c"));
     let gateway = gateway.backend("web-h2c", &[listener.local_addr().unwrap()]);
-    let running = Running::limited(&gateway, |limits| {
+    let running = TestProxy::with_limits(&gateway, |limits| {
         limits.upstream_h2_ping = Duration::from_millis(50);
         limits.upstream_h2_ping_timeout = Duration::from_millis(50);
     });
@@ -448,11 +452,11 @@ fn an_endpoint_that_died_silently_is_found_by_a_ping() {
 }
 
 #[test]
-fn requests_that_time_out_do_not_keep_a_dead_endpoint_from_being_found() {
+fn request_timeouts_do_not_hide_a_dead_endpoint() {
     let listener = std::net::TcpListener::bind(("127.0.0.1", 0)).unwrap();
     let gateway = Gateway::new().http("", Rules::new().to("/", "web-h2c").timeouts(Some(50), None));
     let gateway = gateway.backend("web-h2c", &[listener.local_addr().unwrap()]);
-    let running = Running::limited(&gateway, |limits| {
+    let running = TestProxy::with_limits(&gateway, |limits| {
         limits.upstream_h2_ping = Duration::from_millis(200);
         limits.upstream_h2_ping_timeout = Duration::from_millis(20);
     });
@@ -468,15 +472,16 @@ fn requests_that_time_out_do_not_keep_a_dead_endpoint_from_being_found() {
 #[test]
 fn idle_connections_are_closed() {
     let ended = Arc::new(std::sync::atomic::AtomicBool::new(false));
-    let reported = Arc::clone(&ended);
-    let backend = Http2Backend::serving(&default(), None, move |connection, number, streams| {
-        let reported = Arc::clone(&reported);
+    let flag = Arc::clone(&ended);
+    let backend = Http2Backend::serving(&default_settings(), None, move |connection, number, streams| {
+        let flag = Arc::clone(&flag);
         async move {
-            requests(connection, number, &streams, |requested| async move { requested.respond("web") }).await;
-            reported.store(true, Ordering::SeqCst);
+            serve_requests(connection, number, &streams, |incoming| async move { incoming.respond("web") })
+                .await;
+            flag.store(true, Ordering::SeqCst);
         }
     });
-    let running = Running::limited(&gateway(&[&backend]), |limits| {
+    let running = TestProxy::with_limits(&gateway(&[&backend]), |limits| {
         limits.upstream_h2_idle_timeout = Duration::from_millis(1);
     });
     assert_eq!(running.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n").status, 200);

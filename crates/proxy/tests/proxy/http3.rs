@@ -13,33 +13,37 @@ use http::{HeaderMap, Response};
 
 use crate::support::http2_backend::{Http2Backend, IncomingRequest};
 use crate::support::http3::{Http3, request};
-use crate::support::tls::{Authority, connect as connect_tls, http3};
-use crate::support::{Backend, Gateway, Rules, Running, eventually, fields};
+use crate::support::tls::{Ca, connect as connect_tls, http3};
+use crate::support::{Backend, Gateway, Rules, TestProxy, eventually, header_values};
 
 /// A listener for `a.test` that forwards to a backend.
-fn gateway(authority: &Authority, backend: &Backend) -> Gateway {
+fn gateway(ca: &Ca, backend: &Backend) -> Gateway {
     Gateway::new()
-        .listener("a.test", http3(authority.https(&["a.test"])), Rules::new().to("/", "web"))
+        .listener("a.test", http3(ca.https(&["a.test"])), Rules::new().to("/", "web"))
         .backend("web", &[backend.address])
 }
 
-fn connect(running: &Running, authority: &Authority) -> Http3 {
-    Http3::connect(running.quic(), "a.test", authority.client(&["h3"])).unwrap()
+fn connect(running: &TestProxy, ca: &Ca) -> Http3 {
+    Http3::connect(running.quic(), "a.test", ca.client(&["h3"])).unwrap()
 }
 
 #[test]
 fn a_request_is_served_as_over_the_other_versions() {
-    let (backend, authority) = (Backend::named("web"), Authority::new());
-    let running = Running::start(&gateway(&authority, &backend));
-    let client = connect(&running, &authority);
+    let (backend, ca) = (Backend::named("web"), Ca::new());
+    let running = TestProxy::start(&gateway(&ca, &backend));
+    let client = connect(&running, &ca);
     let response = client.get("a.test", "/p?q");
     assert_eq!((response.status, response.text()), (200, "web"));
     let head = backend.head();
     assert!(head.starts_with("GET /p?q HTTP/1.1\r\n"), "{head}");
-    assert_eq!(fields(&head, "host"), ["a.test"]);
-    assert_eq!(fields(&head, "x-forwarded-proto"), ["https"]);
-    assert_eq!(fields(&head, "x-forwarded-for"), ["127.0.0.1"]);
-    assert_eq!(fields(&head, "transfer-encoding"), Vec::<String>::new(), "no body, so none that is empty");
+    assert_eq!(header_values(&head, "host"), ["a.test"]);
+    assert_eq!(header_values(&head, "x-forwarded-proto"), ["https"]);
+    assert_eq!(header_values(&head, "x-forwarded-for"), ["127.0.0.1"]);
+    assert_eq!(
+        header_values(&head, "transfer-encoding"),
+        Vec::<String>::new(),
+        "a request without a body is not chunked"
+    );
     let counted = |page: &String| {
         page.lines().any(|line| line.contains("version=\"3\"") && line.ends_with(" 1"))
             && page.contains("portcullis_tls_handshakes_total 1\n")
@@ -55,15 +59,15 @@ fn bodies_pass_both_ways_whole() {
     let length = body.len();
     let backend = Backend::scripted(move |connection| {
         let Some(head) = connection.request() else { return };
-        assert_eq!(fields(&head, "content-length"), [length.to_string()]);
-        let body = connection.exactly(length);
+        assert_eq!(header_values(&head, "content-length"), [length.to_string()]);
+        let body = connection.read_exactly(length);
         connection.respond(&body);
     });
-    let authority = Authority::new();
-    let running = Running::start(&gateway(&authority, &backend));
+    let ca = Ca::new();
+    let running = TestProxy::start(&gateway(&ca, &backend));
     let mut post = request("POST", "a.test", "/");
     post.headers_mut().insert("content-length", length.into());
-    let response = connect(&running, &authority).exchange(post, body.as_bytes(), None).unwrap();
+    let response = connect(&running, &ca).exchange(post, body.as_bytes(), None).unwrap();
     assert_eq!(
         (response.status, response.head["content-length"].to_str().unwrap()),
         (200, &*length.to_string())
@@ -75,15 +79,15 @@ fn bodies_pass_both_ways_whole() {
 fn trailers_pass_both_ways() {
     let backend = Backend::scripted(|connection| {
         connection.request();
-        assert_eq!(connection.until("0\r\nx-sum: 1\r\n\r\n"), "2\r\nhi\r\n0\r\nx-sum: 1\r\n\r\n");
+        assert_eq!(connection.read_until("0\r\nx-sum: 1\r\n\r\n"), "2\r\nhi\r\n0\r\nx-sum: 1\r\n\r\n");
         connection
             .write("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nho\r\n0\r\nX-Sum: 2\r\n\r\n");
     });
-    let authority = Authority::new();
-    let running = Running::start(&gateway(&authority, &backend));
+    let ca = Ca::new();
+    let running = TestProxy::start(&gateway(&ca, &backend));
     let mut trailers = HeaderMap::new();
     trailers.insert("x-sum", "1".parse().unwrap());
-    let client = connect(&running, &authority);
+    let client = connect(&running, &ca);
     let response = client.exchange(request("POST", "a.test", "/"), b"hi", Some(trailers)).unwrap();
     assert_eq!(
         (response.text(), response.trailers.as_ref().unwrap()["x-sum"].to_str().unwrap()),
@@ -97,7 +101,7 @@ fn responses_without_a_body_end_with_their_head() {
         while let Some(head) = connection.request() {
             let response = match head.split(' ').next() {
                 Some("HEAD") => "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\n",
-                _ if !fields(&head, "if-none-match").is_empty() => {
+                _ if !header_values(&head, "if-none-match").is_empty() => {
                     "HTTP/1.1 304 Not Modified\r\nContent-Length: 12\r\n\r\n"
                 }
                 _ => "HTTP/1.1 204 No Content\r\n\r\n",
@@ -105,9 +109,9 @@ fn responses_without_a_body_end_with_their_head() {
             connection.write(response);
         }
     });
-    let authority = Authority::new();
-    let running = Running::start(&gateway(&authority, &backend));
-    let client = connect(&running, &authority);
+    let ca = Ca::new();
+    let running = TestProxy::start(&gateway(&ca, &backend));
+    let client = connect(&running, &ca);
     let head = client.exchange(request("HEAD", "a.test", "/"), b"", None).unwrap();
     assert_eq!((head.status, head.head["content-length"].to_str().unwrap(), head.text()), (200, "5", ""));
     let empty = client.get("a.test", "/");
@@ -117,31 +121,31 @@ fn responses_without_a_body_end_with_their_head() {
     let unchanged = client.exchange(conditional, b"", None).unwrap();
     assert_eq!((unchanged.status, unchanged.text()), (304, ""));
     assert_eq!(unchanged.head["content-length"], "12");
-    assert_eq!(client.get("a.test", "/").status, 204, "the connection lives");
+    assert_eq!(client.get("a.test", "/").status, 204, "the connection stays open");
 }
 
 /// As in other HTTP versions: Host is preserved, the path is normalized, head size is limited, and invalid backends
 /// fail.
 #[test]
-fn a_request_means_what_it_means_over_the_other_versions() {
-    let (backend, authority) = (Backend::named("web"), Authority::new());
+fn requests_are_handled_as_in_other_http_versions() {
+    let (backend, ca) = (Backend::named("web"), Ca::new());
     let rules = Rules::new().to("/", "web").to("/empty", "empty");
     let gateway = Gateway::new()
-        .listener("a.test", http3(authority.https(&["a.test"])), rules)
+        .listener("a.test", http3(ca.https(&["a.test"])), rules)
         .backend("web", &[backend.address])
         .backend("empty", &[]);
-    let running = Running::start(&gateway);
-    let client = connect(&running, &authority);
-    for (requested, forwarded) in [
+    let running = TestProxy::start(&gateway);
+    let client = connect(&running, &ca);
+    for (path, forwarded) in [
         ("/empty/../adm", "/adm"),
         ("/empty/%2e%2E/adm", "/adm"),
         ("/x/..%2fadm", "/x/..%2Fadm"),
         ("//adm?a=/../b", "//adm?a=/../b"),
     ] {
-        assert_eq!(client.get("A.test:8443", requested).status, 200, "{requested}");
+        assert_eq!(client.get("A.test:8443", path).status, 200, "{path}");
         let head = backend.head();
-        assert!(head.starts_with(&format!("GET {forwarded} HTTP/1.1\r\n")), "{requested} is {head}");
-        assert_eq!(fields(&head, "host"), ["A.test:8443"]);
+        assert!(head.starts_with(&format!("GET {forwarded} HTTP/1.1\r\n")), "{path} is {head}");
+        assert_eq!(header_values(&head, "host"), ["A.test:8443"]);
     }
     assert_eq!(client.get("a.test", "/x/../empty").status, 503);
     assert_eq!(client.get("a.test", "/%zz").status, 400);
@@ -156,45 +160,45 @@ fn a_request_means_what_it_means_over_the_other_versions() {
         let response = client.exchange(large, b"", None).unwrap();
         assert_eq!(response.status, status, "{kib} KiB in {fields}");
     }
-    assert_eq!(client.get("a.test", "/").status, 200, "the connection lives");
+    assert_eq!(client.get("a.test", "/").status, 200, "the connection stays open");
 }
 
 #[test]
 fn local_responses_are_sent() {
-    let (backend, authority) = (Backend::silent(), Authority::new());
+    let (backend, ca) = (Backend::silent(), Ca::new());
     let gateway = Gateway::new()
         .listener(
             "a.test",
-            http3(authority.https(&["a.test"])),
+            http3(ca.https(&["a.test"])),
             Rules::new().to("/slow", "web").timeouts(Some(50), None),
         )
         .backend("web", &[backend.address]);
-    let running = Running::start(&gateway);
-    let client = connect(&running, &authority);
+    let running = TestProxy::start(&gateway);
+    let client = connect(&running, &ca);
     assert_eq!(client.get("a.test", "/none").status, 404);
     assert_eq!(client.get("a.test", "/slow").status, 504);
 }
 
 /// A gRPC call, with its trailers, to a backend that speaks HTTP/2.
 #[test]
-fn trailers_of_calls_pass() {
-    let backend = Http2Backend::handling(&Builder::new(), |mut requested: IncomingRequest| async move {
-        let body = requested.body().await;
+fn grpc_trailers_are_forwarded() {
+    let backend = Http2Backend::handling(&Builder::new(), |mut incoming: IncomingRequest| async move {
+        let body = incoming.body().await;
         let head = Response::builder().header("content-type", "application/grpc").body(()).unwrap();
-        let mut response = requested.respond.send_response(head, false).unwrap();
+        let mut response = incoming.respond.send_response(head, false).unwrap();
         response.send_data(body.into(), false).unwrap();
         let status = HeaderMap::from_iter([("grpc-status".parse().unwrap(), "0".parse().unwrap())]);
         response.send_trailers(status).unwrap();
     });
-    let authority = Authority::new();
+    let ca = Ca::new();
     let gateway = Gateway::new()
-        .listener("a.test", http3(authority.https(&["a.test"])), Rules::new().to("/", "web-h2c"))
+        .listener("a.test", http3(ca.https(&["a.test"])), Rules::new().to("/", "web-h2c"))
         .backend("web-h2c", &[backend.address]);
-    let running = Running::start(&gateway);
+    let running = TestProxy::start(&gateway);
     let mut call = request("POST", "a.test", "/pkg.Service/Method");
     call.headers_mut().insert("content-type", "application/grpc".parse().unwrap());
     call.headers_mut().insert("te", "trailers".parse().unwrap());
-    let response = connect(&running, &authority).exchange(call, b"\0\0\0\0\x02hi", None).unwrap();
+    let response = connect(&running, &ca).exchange(call, b"\0\0\0\0\x02hi", None).unwrap();
     assert_eq!((response.status, &*response.body), (200, &b"\0\0\0\0\x02hi"[..]));
     assert_eq!(response.trailers.unwrap()["grpc-status"].to_str().unwrap(), "0");
 }
@@ -202,20 +206,20 @@ fn trailers_of_calls_pass() {
 /// RFC 7838 §3: responses over TCP advertise HTTP/3 in Alt-Svc, with the port that clients see.
 #[test]
 fn responses_over_tcp_advertise_http3() {
-    let (backend, authority) = (Backend::named("web"), Authority::new());
-    let listener = http3(authority.https(&["a.test"]));
+    let (backend, ca) = (Backend::named("web"), Ca::new());
+    let listener = http3(ca.https(&["a.test"]));
     let gateway = Gateway::new()
         .listener("a.test", listener, Rules::new().to("/p", "web"))
-        .listener("b.test", authority.https(&["b.test"]), Rules::new().to("/p", "web"))
+        .listener("b.test", ca.https(&["b.test"]), Rules::new().to("/p", "web"))
         .backend("web", &[backend.address]);
-    let running = Running::start(&gateway);
+    let running = TestProxy::start(&gateway);
     let alt_svc = |name: &str, path: &str| {
-        let mut client = connect_tls(running.address(), name, authority.client(&["http/1.1"])).unwrap();
+        let mut client = connect_tls(running.address(), name, ca.client(&["http/1.1"])).unwrap();
         client.get(name, path).header("alt-svc").map(str::to_owned)
     };
     for path in ["/p", "/none"] {
         assert_eq!(alt_svc("a.test", path).as_deref(), Some("h3=\":80\"; ma=86400"), "{path}");
-        assert_eq!(alt_svc("b.test", path), None, "a listener for TCP alone");
+        assert_eq!(alt_svc("b.test", path), None, "a listener without HTTP/3");
     }
-    assert!(!connect(&running, &authority).get("a.test", "/p").head.contains_key("alt-svc"));
+    assert!(!connect(&running, &ca).get("a.test", "/p").head.contains_key("alt-svc"));
 }

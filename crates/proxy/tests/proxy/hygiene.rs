@@ -3,76 +3,78 @@
 use http::Request;
 use portcullis_proxy::Bytes;
 
-use crate::support::backend::fields;
+use crate::support::backend::header_values;
 use crate::support::http2::{Http2, run};
-use crate::support::{Backend, Gateway, Running};
+use crate::support::{Backend, Gateway, TestProxy};
 
 /// Asserts that the request gets 400, that the connection closes, and that the backend sees nothing.
-fn refused(request: &str) {
+fn assert_rejected(request: &str) {
     let backend = Backend::named("web");
-    let running = Running::start(&Gateway::to(backend.address));
+    let running = TestProxy::start(&Gateway::to(backend.address));
     let mut client = running.client();
     client.send(request);
     let response = client.read_response();
     assert_eq!(response.status, 400, "{request:?}");
     assert_eq!(response.header("connection"), Some("close"), "{request:?}");
-    assert_eq!(client.rest(), "", "{request:?}: the connection must end");
+    assert_eq!(client.read_rest(), "", "{request:?}: the connection must end");
     assert!(backend.no_more_heads(), "{request:?} reached the backend");
 }
 
 #[test]
 fn content_length_beside_transfer_encoding_is_refused() {
-    refused("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 4\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n");
+    assert_rejected(
+        "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 4\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
+    );
 }
 
 #[test]
 fn repeated_or_malformed_content_length_is_refused() {
-    refused("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\nContent-Length: 1\r\n\r\nx");
-    refused("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1, 1\r\n\r\nx");
-    refused("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: +1\r\n\r\nx");
+    assert_rejected("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\nContent-Length: 1\r\n\r\nx");
+    assert_rejected("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1, 1\r\n\r\nx");
+    assert_rejected("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: +1\r\n\r\nx");
 }
 
 #[test]
 fn transfer_encoding_other_than_chunked_is_refused() {
-    refused("POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: gzip, chunked\r\n\r\n0\r\n\r\n");
-    refused("POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: xchunked\r\n\r\n0\r\n\r\n");
+    assert_rejected("POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: gzip, chunked\r\n\r\n0\r\n\r\n");
+    assert_rejected("POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: xchunked\r\n\r\n0\r\n\r\n");
 }
 
 #[test]
 fn bare_line_feeds_and_carriage_returns_are_refused() {
-    refused("GET / HTTP/1.1\nHost: a\n\n");
-    refused("GET / HTTP/1.1\r\nHost: a\r\nX: a\rb\r\n\r\n");
+    assert_rejected("GET / HTTP/1.1\nHost: a\n\n");
+    assert_rejected("GET / HTTP/1.1\r\nHost: a\r\nX: a\rb\r\n\r\n");
 }
 
 #[test]
 fn whitespace_before_the_colon_and_invalid_names_are_refused() {
-    refused("GET / HTTP/1.1\r\nHost : a\r\n\r\n");
-    refused("GET / HTTP/1.1\r\nHost: a\r\nX Y: b\r\n\r\n");
+    assert_rejected("GET / HTTP/1.1\r\nHost : a\r\n\r\n");
+    assert_rejected("GET / HTTP/1.1\r\nHost: a\r\nX Y: b\r\n\r\n");
 }
 
 #[test]
 fn no_host_or_two_are_refused() {
-    refused("GET / HTTP/1.1\r\n\r\n");
-    refused("GET / HTTP/1.1\r\nHost: a\r\nHost: a\r\n\r\n");
+    assert_rejected("GET / HTTP/1.1\r\n\r\n");
+    assert_rejected("GET / HTTP/1.1\r\nHost: a\r\nHost: a\r\n\r\n");
 }
 
 #[test]
 fn malformed_escapes_in_the_path_are_refused() {
     let backend = Backend::named("web");
-    let running = Running::start(&Gateway::to(backend.address));
+    let running = TestProxy::start(&Gateway::to(backend.address));
     assert_eq!(running.client().get("a", "/%zz").status, 400);
     assert!(backend.no_more_heads());
 }
 
 /// HTTP/1.0 without Host matches only listeners without a hostname.
 #[test]
-fn http_1_0_without_host_meets_only_hostless_listeners() {
+fn http_1_0_without_host_matches_only_listeners_without_a_hostname() {
     use crate::support::Rules;
     let backend = Backend::named("web");
-    let running = Running::start(&Gateway::to(backend.address));
+    let running = TestProxy::start(&Gateway::to(backend.address));
     assert_eq!(running.send("GET / HTTP/1.0\r\n\r\n").status, 200);
     let named = Gateway::new().http("a.test", Rules::new().to("/", "web")).backend("web", &[backend.address]);
-    let running = Running::start(&named);
+    let running = TestProxy::start(&named);
     assert_eq!(running.send("GET / HTTP/1.0\r\n\r\n").status, 404);
 }
 
@@ -80,11 +82,11 @@ fn http_1_0_without_host_meets_only_hostless_listeners() {
 #[test]
 fn the_authority_of_an_absolute_target_replaces_host() {
     let backend = Backend::named("web");
-    let running = Running::start(&Gateway::to(backend.address));
+    let running = TestProxy::start(&Gateway::to(backend.address));
     assert_eq!(running.send("GET http://b.test/x HTTP/1.1\r\nHost: a.test\r\n\r\n").status, 200);
     let head = backend.head();
     assert!(head.starts_with("GET /x HTTP/1.1\r\n"), "{head}");
-    assert_eq!(fields(&head, "host"), ["b.test"]);
+    assert_eq!(header_values(&head, "host"), ["b.test"]);
 }
 
 #[test]
@@ -97,16 +99,16 @@ fn hop_by_hop_headers_are_removed() {
             );
         }
     });
-    let running = Running::start(&Gateway::to(backend.address));
+    let running = TestProxy::start(&Gateway::to(backend.address));
     let response = running.send(
         "GET / HTTP/1.1\r\nHost: a\r\nConnection: x-hop, keep-alive\r\nX-Hop: 1\r\nKeep-Alive: 5\r\nTE: gzip\r\n\
          Proxy-Connection: x\r\nUpgrade: h2c\r\nX-End: 1\r\n\r\n",
     );
     let head = backend.head();
     for gone in ["connection", "x-hop", "keep-alive", "te", "proxy-connection", "upgrade"] {
-        assert!(fields(&head, gone).is_empty(), "{gone} in {head}");
+        assert!(header_values(&head, gone).is_empty(), "{gone} in {head}");
     }
-    assert_eq!(fields(&head, "x-end"), ["1"]);
+    assert_eq!(header_values(&head, "x-end"), ["1"]);
     for gone in ["connection", "x-hop", "keep-alive", "proxy-connection"] {
         assert_eq!(response.header(gone), None, "{gone}");
     }
@@ -116,7 +118,7 @@ fn hop_by_hop_headers_are_removed() {
 #[test]
 fn a_head_over_the_limit_gets_431() {
     let backend = Backend::named("web");
-    let running = Running::start(&Gateway::to(backend.address));
+    let running = TestProxy::start(&Gateway::to(backend.address));
     let response =
         running.send(&format!("GET / HTTP/1.1\r\nHost: a\r\nX: {}\r\n\r\n", "x".repeat(64 * 1024)));
     assert_eq!(response.status, 431);
@@ -132,25 +134,25 @@ fn forwarded_fields_are_set_and_those_of_untrusted_clients_dropped() {
     let gateway = Gateway::to(backend.address);
     let request = "GET / HTTP/1.1\r\nHost: a.test:81\r\nX-Forwarded-For: 192.0.2.9\r\nX-Forwarded-Proto: https\r\n\
                    X-Forwarded-Host: evil\r\nX-Request-Id: mine\r\nX-Forwarded-Client-Cert: By=x\r\nForwarded: for=x\r\n\r\n";
-    Running::start(&gateway).send(request);
+    TestProxy::start(&gateway).send(request);
     let head = backend.head();
-    assert_eq!(fields(&head, "x-forwarded-for"), ["127.0.0.1"]);
-    assert_eq!(fields(&head, "x-forwarded-proto"), ["http"]);
-    assert_eq!(fields(&head, "x-forwarded-host"), ["a.test:81"]);
-    let id = fields(&head, "x-request-id");
+    assert_eq!(header_values(&head, "x-forwarded-for"), ["127.0.0.1"]);
+    assert_eq!(header_values(&head, "x-forwarded-proto"), ["http"]);
+    assert_eq!(header_values(&head, "x-forwarded-host"), ["a.test:81"]);
+    let id = header_values(&head, "x-request-id");
     assert_eq!((id.len(), id[0].len()), (1, 36), "{id:?}");
-    assert!(fields(&head, "x-forwarded-client-cert").is_empty());
-    assert!(fields(&head, "forwarded").is_empty());
+    assert!(header_values(&head, "x-forwarded-client-cert").is_empty());
+    assert!(header_values(&head, "forwarded").is_empty());
 
-    let mut options = Running::options();
+    let mut options = TestProxy::options();
     options.trusted_proxies = vec!["127.0.0.0/8".parse().unwrap()];
-    Running::with(&gateway, options).send(request);
+    TestProxy::with_options(&gateway, options).send(request);
     let head = backend.head();
-    assert_eq!(fields(&head, "x-forwarded-for"), ["192.0.2.9, 127.0.0.1"]);
-    assert_eq!(fields(&head, "x-forwarded-proto"), ["https"]);
-    assert_eq!(fields(&head, "x-forwarded-host"), ["evil"]);
-    assert_eq!(fields(&head, "x-request-id"), ["mine"]);
-    assert_eq!(fields(&head, "x-forwarded-client-cert"), ["By=x"]);
+    assert_eq!(header_values(&head, "x-forwarded-for"), ["192.0.2.9, 127.0.0.1"]);
+    assert_eq!(header_values(&head, "x-forwarded-proto"), ["https"]);
+    assert_eq!(header_values(&head, "x-forwarded-host"), ["evil"]);
+    assert_eq!(header_values(&head, "x-request-id"), ["mine"]);
+    assert_eq!(header_values(&head, "x-forwarded-client-cert"), ["By=x"]);
 }
 
 /// CGI maps `X_Forwarded_For` and `X-Forwarded-For` to one variable. No proxy writes the former, so it is dropped
@@ -163,14 +165,14 @@ fn underscores_for_hyphens_do_not_hide_a_forwarded_field() {
                    X_FORWARDED_HOST: evil\r\nX_Forwarded_Port: 1\r\nX_Request-Id: mine\r\n\
                    X_Forwarded-Client_Cert: By=x\r\nX_Other: stays\r\n\r\n";
     for trusted in [&[][..], &["127.0.0.0/8".parse().unwrap()]] {
-        let mut options = Running::options();
+        let mut options = TestProxy::options();
         options.trusted_proxies = trusted.to_vec();
-        Running::with(&gateway, options).send(request);
+        TestProxy::with_options(&gateway, options).send(request);
         let head = backend.head();
         let names = head.lines().filter_map(|line| line.split_once(':')).map(|(name, _)| name);
         let underscored: Vec<&str> = names.filter(|name| name.contains('_')).collect();
         assert_eq!(underscored, ["X_Other"]);
-        assert_eq!(fields(&head, "x-forwarded-for"), ["127.0.0.1"]);
+        assert_eq!(header_values(&head, "x-forwarded-for"), ["127.0.0.1"]);
     }
 }
 
@@ -178,11 +180,11 @@ fn underscores_for_hyphens_do_not_hide_a_forwarded_field() {
 #[test]
 fn nothing_after_a_refused_request_is_served() {
     let backend = Backend::named("web");
-    let running = Running::start(&Gateway::to(backend.address));
+    let running = TestProxy::start(&Gateway::to(backend.address));
     let mut client = running.client();
     client.send("GET / HTTP/1.1\r\nHost : a\r\n\r\nGET / HTTP/1.1\r\nHost: a\r\n\r\n");
     assert_eq!(client.read_response().status, 400);
-    assert_eq!(client.rest(), "");
+    assert_eq!(client.read_rest(), "");
     assert!(backend.no_more_heads());
 }
 
@@ -199,7 +201,7 @@ fn a_response_that_cannot_be_framed_is_502() {
             connection.request();
             connection.write(response);
         });
-        let running = Running::start(&Gateway::to(backend.address));
+        let running = TestProxy::start(&Gateway::to(backend.address));
         assert_eq!(running.client().get("a", "/").status, 502, "{response:?}");
     }
 }
@@ -211,14 +213,14 @@ fn large_cookies_meet_the_same_limit_in_every_version() {
     let backend = Backend::named("web");
     let gateway = Gateway::to(backend.address);
     for (limit, passing, refused) in [(64, 20, 100), (64, 60, 65), (8, 6, 20), (256, 200, 300)] {
-        let running = Running::limited(&gateway, |limits| limits.head_bytes = Bytes(limit << 10));
+        let running = TestProxy::with_limits(&gateway, |limits| limits.head_bytes = Bytes(limit << 10));
         let cookie = |kib: usize| format!("a={}", "x".repeat((kib << 10) - 2));
         let crumbs = |kib: usize| (0..kib / 2).map(|number| format!("c{number}={}", "x".repeat(2044)));
         let http1 = |kib: usize| {
             running.send(&format!("GET / HTTP/1.1\r\nHost: a\r\nCookie: {}\r\n\r\n", cookie(kib))).status
         };
         assert_eq!((http1(passing), http1(refused)), (200, 431), "{limit} KiB");
-        assert_eq!(fields(&backend.head(), "cookie"), [cookie(passing)]);
+        assert_eq!(header_values(&backend.head(), "cookie"), [cookie(passing)]);
         run(async {
             let mut client = Http2::connect(running.address()).await;
             let whole = |kib| Request::get("http://a/").header("cookie", cookie(kib)).body(()).unwrap();
@@ -238,8 +240,11 @@ fn large_cookies_meet_the_same_limit_in_every_version() {
                 assert_eq!(client.send(request).await.unwrap().status(), status, "{limit} KiB");
             }
         });
-        assert_eq!(fields(&backend.head(), "cookie"), [cookie(passing)]);
-        assert_eq!(fields(&backend.head(), "cookie"), [crumbs(passing).collect::<Vec<_>>().join("; ")]);
+        assert_eq!(header_values(&backend.head(), "cookie"), [cookie(passing)]);
+        assert_eq!(
+            header_values(&backend.head(), "cookie"),
+            [crumbs(passing).collect::<Vec<_>>().join("; ")]
+        );
         backend.head();
     }
 }

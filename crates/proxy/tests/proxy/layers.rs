@@ -41,10 +41,10 @@ fn no_module_imports_from_a_higher_layer() {
         .filter_map(|line| line.trim_start_matches("pub ").strip_prefix("mod ")?.strip_suffix(';'));
     let mut upward = Vec::new();
     for module in modules {
-        let own = layers.get(module).unwrap_or_else(|| panic!("lib.rs puts `{module}` in no layer"));
+        let own_layer = layers.get(module).unwrap_or_else(|| panic!("lib.rs puts `{module}` in no layer"));
         let code = code(&source.join(format!("{module}.rs"))) + &code(&source.join(module));
         let higher =
-            imports(&code).into_iter().filter(|name| layers.get(name).is_some_and(|layer| layer > own));
+            imports(&code).into_iter().filter(|name| layers.get(name).is_some_and(|layer| layer > own_layer));
         upward.extend(higher.map(|name| format!("{module} imports {name}")));
     }
     assert_eq!(upward, [""; 0]);

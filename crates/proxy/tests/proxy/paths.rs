@@ -4,8 +4,8 @@ use portcullis_model::{
     Action, AuthProtocol, ExternalAuth, Filter, Forward, PathRewrite, Redirect, ReplacementPath, RewriteUrl,
 };
 
-use crate::support::model::{cluster_key, forward, origin, requests};
-use crate::support::{Backend, Gateway, Rules, Running};
+use crate::support::model::{cluster_key, forward, origin, protocol_of};
+use crate::support::{Backend, Gateway, Rules, TestProxy};
 
 /// The path of a request line.
 fn path(head: &str) -> String {
@@ -21,7 +21,7 @@ fn one_canonical_path_is_matched_authorized_and_forwarded() {
     let auth = ExternalAuth {
         origin: origin("Service", "auth"),
         port: Some(80),
-        cluster: cluster_key("auth", requests("auth")),
+        cluster: cluster_key("auth", protocol_of("auth")),
         protocol: AuthProtocol::Http { path_prefix: "".into(), response_headers: Vec::new() },
         request_headers: Vec::new(),
         body_limit: 0,
@@ -32,9 +32,9 @@ fn one_canonical_path_is_matched_authorized_and_forwarded() {
         .backend("web", &[web.address])
         .backend("admin", &[admin.address])
         .backend("auth", &[service.address]);
-    let running = Running::start(&gateway);
+    let running = TestProxy::start(&gateway);
     let mut client = running.client();
-    for (requested, response, forwarded) in [
+    for (request_path, response, forwarded) in [
         ("/pub/../adm", "admin", "/adm"),
         ("/pub/%2e%2e/adm", "admin", "/adm"),
         ("/pub/%2E./adm/x", "admin", "/adm/x"),
@@ -50,14 +50,14 @@ fn one_canonical_path_is_matched_authorized_and_forwarded() {
         ("/pub/x\\..\\..\\other", "public", "/pub/x%5C..%5C..%5Cother"),
         ("/pub//adm", "public", "/pub//adm"),
     ] {
-        assert_eq!(client.get("a", requested).body, response, "{requested}");
+        assert_eq!(client.get("a", request_path).body, response, "{request_path}");
         let backend = if response == "admin" { &admin } else { &web };
-        assert_eq!(path(&backend.head()), forwarded, "{requested}");
+        assert_eq!(path(&backend.head()), forwarded, "{request_path}");
         if response == "admin" {
-            assert_eq!(path(&service.head()), forwarded, "{requested}");
+            assert_eq!(path(&service.head()), forwarded, "{request_path}");
         }
     }
-    for (requested, status) in [
+    for (request_path, status) in [
         // A backend may read these as the protected path.
         ("/pub/..%2fadm", 400),
         ("/pub/%2e%2e%2Fadm", 400),
@@ -74,7 +74,7 @@ fn one_canonical_path_is_matched_authorized_and_forwarded() {
         ("/adm%", 400),
         ("/adm%2", 400),
     ] {
-        assert_eq!(running.client().get("a", requested).status, status, "{requested}");
+        assert_eq!(running.client().get("a", request_path).status, status, "{request_path}");
     }
     assert!(web.no_more_heads() && admin.no_more_heads() && service.no_more_heads());
 }
@@ -90,7 +90,7 @@ fn an_asterisk_is_forwarded_as_one() {
         .http("b.test", Rules::new().to("/", "moved").filters(vec![rewrite]))
         .backend("web", &[web.address])
         .backend("moved", &[moved.address]);
-    let running = Running::start(&gateway);
+    let running = TestProxy::start(&gateway);
     for (host, backend) in [("a.test", &web), ("b.test", &moved)] {
         let response = running.send(&format!("OPTIONS * HTTP/1.1\r\nHost: {host}\r\n\r\n"));
         assert_eq!(response.status, 200, "{host}");
@@ -101,8 +101,8 @@ fn an_asterisk_is_forwarded_as_one() {
 /// HTTPPathModifier.replacePrefixMatch: the specification's table, then trailing slashes and the query. Rule
 /// rewrites, backend rewrites and redirects behave alike.
 #[test]
-fn a_replaced_prefix_loses_and_doubles_no_slash() {
-    for (prefix, replacement, requested, expected) in [
+fn replacing_a_prefix_neither_drops_nor_doubles_a_slash() {
+    for (prefix, replacement, request_path, expected) in [
         ("/foo", "/xyz", "/foo/bar", "/xyz/bar"),
         ("/foo", "/xyz/", "/foo/bar", "/xyz/bar"),
         ("/foo/", "/xyz", "/foo/bar", "/xyz/bar"),
@@ -135,14 +135,22 @@ fn a_replaced_prefix_loses_and_doubles_no_slash() {
             .http("backend.test", Rules::new().rule(prefix, Action::Forward(Forward { backends })))
             .http("redirect.test", Rules::new().rule(prefix, Action::Redirect(redirect)))
             .backend("web", &[backend.address]);
-        let running = Running::start(&gateway);
+        let running = TestProxy::start(&gateway);
         let mut client = running.client();
         for host in ["rule.test", "backend.test"] {
-            assert_eq!(client.get(host, requested).status, 200);
-            assert_eq!(path(&backend.head()), expected, "{prefix} by {replacement} in {requested} at {host}");
+            assert_eq!(client.get(host, request_path).status, 200);
+            assert_eq!(
+                path(&backend.head()),
+                expected,
+                "{prefix} by {replacement} in {request_path} at {host}"
+            );
         }
-        let response = client.get("redirect.test", requested);
+        let response = client.get("redirect.test", request_path);
         let expected = format!("http://redirect.test{expected}");
-        assert_eq!(response.header("location"), Some(&*expected), "{prefix} by {replacement} in {requested}");
+        assert_eq!(
+            response.header("location"),
+            Some(&*expected),
+            "{prefix} by {replacement} in {request_path}"
+        );
     }
 }

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use portcullis_model::Retry;
 use portcullis_proxy::Bytes;
 
-use crate::support::backend::{Connection, closed_port, fields};
-use crate::support::{Backend, Gateway, Rules, Running};
+use crate::support::backend::{Connection, closed_port, header_values};
+use crate::support::{Backend, Gateway, Rules, TestProxy};
 
 fn retry(codes: &[u16], attempts: u32) -> Retry {
     Retry { codes: codes.to_vec(), attempts, backoff: Duration::from_millis(1) }
@@ -19,32 +19,34 @@ fn rules(retry: Retry) -> Rules {
     Rules::new().to("/", "web").retry(retry)
 }
 
-fn to(retry: Retry, backend: &Backend) -> Gateway {
+fn gateway_with(retry: Retry, backend: &Backend) -> Gateway {
     Gateway::new().http("", rules(retry)).backend("web", &[backend.address])
 }
 
 fn body(connection: &mut Connection, head: &str) -> String {
-    match fields(head, "content-length").first() {
-        Some(length) => connection.exactly(length.parse().unwrap()),
-        None if fields(head, "transfer-encoding").is_empty() => String::new(),
-        None => connection.until("0\r\n\r\n"),
+    match header_values(head, "content-length").first() {
+        Some(length) => connection.read_exactly(length.parse().unwrap()),
+        None if header_values(head, "transfer-encoding").is_empty() => String::new(),
+        None => connection.read_until("0\r\n\r\n"),
     }
 }
 
 /// Responds to each path with the given statuses in order, repeating the last. The body identifies the attempt.
 fn failing(statuses: &'static [u16]) -> Backend {
-    let requested: Arc<Mutex<HashMap<String, usize>>> = Arc::default();
+    let attempts_by_path: Arc<Mutex<HashMap<String, usize>>> = Arc::default();
     Backend::scripted(move |connection| {
         while let Some(head) = connection.request() {
             let sent = body(connection, &head);
             let path = head.split(' ').nth(1).unwrap().to_owned();
-            let mut requested = requested.lock().unwrap();
-            let count = requested.entry(path).or_default();
+            let mut attempts_by_path = attempts_by_path.lock().unwrap();
+            let count = attempts_by_path.entry(path).or_default();
             let status = statuses.get(*count).or(statuses.last()).unwrap();
             *count += 1;
-            let output = format!("{count} {sent}");
-            connection
-                .write(format!("HTTP/1.1 {status} S\r\nContent-Length: {}\r\n\r\n{output}", output.len()));
+            let response_body = format!("{count} {sent}");
+            connection.write(format!(
+                "HTTP/1.1 {status} S\r\nContent-Length: {}\r\n\r\n{response_body}",
+                response_body.len()
+            ));
         }
     })
 }
@@ -52,7 +54,7 @@ fn failing(statuses: &'static [u16]) -> Backend {
 /// HTTPRouteRetry: `attempts` counts retries after the first attempt. The client gets the last response, whatever
 /// its status.
 #[test]
-fn statuses_are_tried_again_as_often_as_the_rule_says() {
+fn statuses_are_retried_up_to_the_attempt_limit() {
     for (statuses, retry, expected) in [
         (&[500, 500, 200][..], retry(&[500], 2), (200, "3 ")),
         (&[500, 502, 503], retry(&[500, 502, 503], 2), (503, "3 ")),
@@ -62,7 +64,7 @@ fn statuses_are_tried_again_as_often_as_the_rule_says() {
     ] {
         let statuses: &'static [u16] = statuses.to_vec().leak();
         let backend = failing(statuses);
-        let running = Running::start(&to(retry, &backend));
+        let running = TestProxy::start(&gateway_with(retry, &backend));
         let response = running.send("GET /a?b HTTP/1.1\r\nHost: a\r\n\r\n");
         assert_eq!((response.status, response.body.as_str()), expected, "{statuses:?}");
     }
@@ -79,7 +81,7 @@ fn a_grpc_server_that_is_not_available_is_retried() {
                 .write(format!("HTTP/1.1 200 OK\r\ngrpc-status: {status}\r\nContent-Length: 0\r\n\r\n"));
         }
     });
-    let running = Running::start(&to(retry(&[], 3), &backend));
+    let running = TestProxy::start(&gateway_with(retry(&[], 3), &backend));
     assert_eq!(running.client().get("a", "/").header("grpc-status"), Some("5"));
 }
 
@@ -87,7 +89,7 @@ fn a_grpc_server_that_is_not_available_is_retried() {
 #[test]
 fn a_body_is_sent_again_whole() {
     let backend = failing(&[503, 503, 200]);
-    let running = Running::start(&to(retry(&[503], 2), &backend));
+    let running = TestProxy::start(&gateway_with(retry(&[503], 2), &backend));
     let response = running.send("POST /length HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nhello");
     assert_eq!((response.status, response.body.as_str()), (200, "3 hello"));
     let mut client = running.client();
@@ -98,7 +100,7 @@ fn a_body_is_sent_again_whole() {
     assert_eq!(response.status, 200);
     let sent = response.body.strip_prefix("3 ").unwrap().replace("2\r\nhe\r\n3\r\nllo\r\n", "5\r\nhello\r\n");
     assert_eq!(sent, "5\r\nhello\r\n0\r\n\r\n");
-    assert_eq!(client.get("a", "/after").status, 200, "the client's connection is in step");
+    assert_eq!(client.get("a", "/after").status, 200, "the client's connection is still usable");
 }
 
 /// A body over the replay limit is not retried, so the first response is final.
@@ -110,7 +112,7 @@ fn a_body_beyond_the_limit_is_sent_once() {
             "replay" => limits.replay_bytes = Bytes(4),
             _ => limits.copied_bytes = Bytes(4),
         };
-        Running::limited(&to(retry(&[503], 3), &backend), limit)
+        TestProxy::with_limits(&gateway_with(retry(&[503], 3), &backend), limit)
     };
     for name in ["replay", "all"] {
         let running = limited(name);
@@ -131,7 +133,7 @@ fn another_endpoint_is_tried_after_a_refused_connection() {
     let backend = Backend::named("alive");
     let gateway = Gateway::new().http("", rules(retry(&[], 3)));
     let gateway = gateway.backend("web", &[closed_port(), backend.address, closed_port(), closed_port()]);
-    let running = Running::start(&gateway);
+    let running = TestProxy::start(&gateway);
     for _ in 0..8 {
         let response = running.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n");
         assert_eq!((response.status, response.body.as_str()), (200, "alive"));
@@ -143,7 +145,7 @@ fn another_endpoint_is_tried_after_a_refused_connection() {
 fn connection_errors_end_with_503() {
     let backend = Backend::named("alive");
     let gateway = |attempts, addresses: &[std::net::SocketAddr]| {
-        Running::start(&Gateway::new().http("", rules(retry(&[], attempts))).backend("web", addresses))
+        TestProxy::start(&Gateway::new().http("", rules(retry(&[], attempts))).backend("web", addresses))
     };
     let running = gateway(0, &[closed_port(), backend.address]);
     let statuses: Vec<u16> = (0..4).map(|_| running.client().get("a", "/").status).collect();
@@ -159,19 +161,19 @@ fn a_request_that_may_have_been_processed_is_not_sent_again() {
     let backend = Backend::scripted(|connection| {
         connection.request();
     });
-    let running = Running::start(&to(retry(&[500, 502, 503, 504], 5), &backend));
+    let running = TestProxy::start(&gateway_with(retry(&[500, 502, 503, 504], 5), &backend));
     assert_eq!(running.client().get("a", "/").status, 502);
     assert_eq!(backend.connections(), 1);
 }
 
 /// An attempt that takes longer than `backendRequest` is followed by another if the method is idempotent.
 #[test]
-fn an_attempt_that_timed_out_is_followed_by_another_if_that_is_safe() {
+fn a_timed_out_attempt_is_retried_if_idempotent() {
     let script = |connection: &mut Connection| {
         while let Some(head) = connection.request() {
             if connection.number == 0 || head.starts_with("POST") {
                 connection.write("HTTP/1.1 200 O"); // a partial head must not be joined to the next response
-                connection.rest();
+                connection.read_rest();
             } else {
                 connection.respond("second");
             }
@@ -180,7 +182,7 @@ fn an_attempt_that_timed_out_is_followed_by_another_if_that_is_safe() {
     let backend = Backend::scripted(script);
     let rules = rules(retry(&[], 3)).timeouts(None, Some(50));
     let gateway = Gateway::new().http("", rules).backend("web", &[backend.address]);
-    let running = Running::start(&gateway);
+    let running = TestProxy::start(&gateway);
     assert_eq!(running.client().get("a", "/").body, "second");
     let response = running.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n");
     assert_eq!(response.status, 504);
@@ -193,7 +195,7 @@ fn the_request_timeout_covers_attempts_and_backoff() {
     let retry = Retry { backoff: Duration::from_secs(3600), ..retry(&[500], 1) };
     let rules = rules(retry).timeouts(Some(100), None);
     let gateway = Gateway::new().http("", rules).backend("web", &[backend.address]);
-    let running = Running::start(&gateway);
+    let running = TestProxy::start(&gateway);
     let began = Instant::now();
     assert_eq!(running.client().get("a", "/").status, 504);
     assert!((Duration::from_millis(100)..Duration::from_secs(5)).contains(&began.elapsed()));
@@ -204,7 +206,7 @@ fn the_request_timeout_covers_attempts_and_backoff() {
 fn a_disconnect_during_backoff_cancels_the_retry() {
     let backend = failing(&[500]);
     let retry = Retry { backoff: Duration::from_secs(3600), ..retry(&[500], 1) };
-    let running = Running::start(&to(retry, &backend));
+    let running = TestProxy::start(&gateway_with(retry, &backend));
     let mut client = running.client();
     client.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
     backend.head();
@@ -219,10 +221,10 @@ fn a_disconnect_during_backoff_cancels_the_retry() {
 /// HTTPRouteTimeouts.backendRequest limits each attempt, excluding the backoff. Attempts that time out are retried
 /// as often as the rule allows.
 #[test]
-fn every_attempt_has_the_same_time() {
+fn the_backend_timeout_applies_to_each_attempt() {
     let backend = Backend::silent();
     let rules = rules(retry(&[], 2)).timeouts(None, Some(100));
-    let running = Running::start(&Gateway::new().http("", rules).backend("web", &[backend.address]));
+    let running = TestProxy::start(&Gateway::new().http("", rules).backend("web", &[backend.address]));
     let began = Instant::now();
     assert_eq!(running.client().get("a", "/").status, 504);
     assert!((Duration::from_millis(300)..Duration::from_secs(3)).contains(&began.elapsed()));

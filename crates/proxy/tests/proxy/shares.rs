@@ -8,7 +8,7 @@ use portcullis_model::{Action, Failure, FailureReason, Forward, Target, Weighted
 use crate::support::http2::{Http2, run};
 use crate::support::http2_backend::Http2Backend;
 use crate::support::model::forward;
-use crate::support::{Backend, Gateway, Rules, Running};
+use crate::support::{Backend, Gateway, Rules, TestProxy};
 
 /// Three weighted backends: a working one, an invalid one, and one without endpoints.
 fn shares(good: (&str, u32), invalid: u32, empty: u32) -> Action {
@@ -32,7 +32,7 @@ fn count<T: PartialEq>(all: &[T], one: &T) -> usize {
 fn the_share_of_a_backend_that_is_invalid_or_empty_fails_and_no_more() {
     let good = Backend::named("good");
     let gateway = Gateway::new().http("", Rules::new().rule("/", shares(("good", 85), 10, 5)));
-    let running = Running::start(&gateway.backend("good", &[good.address]).backend("empty", &[]));
+    let running = TestProxy::start(&gateway.backend("good", &[good.address]).backend("empty", &[]));
     let mut client = running.client();
     let statuses: Vec<u16> = (0..2_000).map(|_| client.get("a", "/").status).collect();
     assert_eq!([200, 500, 503].map(|status| count(&statuses, &status)), [1_700, 200, 100]);
@@ -42,9 +42,9 @@ fn the_share_of_a_backend_that_is_invalid_or_empty_fails_and_no_more() {
 #[test]
 fn the_share_of_a_backend_that_is_invalid_or_empty_fails_calls_with_unavailable() {
     let good = Http2Backend::named("good");
-    let rules = Rules::new().call("", "", shares(("good-h2c", 85), 10, 5));
+    let rules = Rules::new().grpc_rule("", "", shares(("good-h2c", 85), 10, 5));
     let gateway = Gateway::new().grpc("", Rules::new(), rules);
-    let running = Running::start(&gateway.backend("good-h2c", &[good.address]).backend("empty", &[]));
+    let running = TestProxy::start(&gateway.backend("good-h2c", &[good.address]).backend("empty", &[]));
     run(async {
         let mut client = Http2::connect(running.address()).await;
         let mut statuses = Vec::new();
@@ -64,7 +64,7 @@ fn the_share_of_a_backend_that_is_invalid_or_empty_fails_calls_with_unavailable(
 #[test]
 fn an_upgrade_to_no_endpoint_is_503() {
     let rules = Rules::new().to("/empty", "empty").rule("/invalid", shares(("empty", 0), 1, 0));
-    let running = Running::start(&Gateway::new().http("", rules).backend("empty", &[]));
+    let running = TestProxy::start(&Gateway::new().http("", rules).backend("empty", &[]));
     let expected = [("/empty", 503), ("/invalid", 500)];
     let mut client = running.client();
     for (path, status) in expected {
@@ -76,13 +76,13 @@ fn an_upgrade_to_no_endpoint_is_503() {
     }
     run(async {
         let mut client = Http2::connect(running.address()).await;
-        while !client.tunnels() {
+        while !client.allows_extended_connect() {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
         for (path, status) in expected {
             let mut request = Request::connect(format!("http://a{path}")).body(()).unwrap();
             request.extensions_mut().insert(h2::ext::Protocol::from_static("websocket"));
-            let (response, _body) = client.begin(request, false).await;
+            let (response, _body) = client.send_head(request, false).await;
             assert_eq!(response.await.unwrap().status(), status, "{path} over HTTP/2");
         }
     });

@@ -14,13 +14,13 @@ mod valid;
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 
-use crate::support::{Gateway, Running, TEST_TIMEOUT};
+use crate::support::{Gateway, TEST_TIMEOUT, TestProxy};
 use recorder::{Message, Recorder};
 
 /// The bytes sent on one connection, and the expected result.
 #[derive(Debug)]
 struct Exchange {
-    /// What is special about it.
+    /// The case's name in failure messages.
     name: String,
     bytes: Vec<u8>,
     /// The messages that reach the backend.
@@ -41,51 +41,52 @@ impl Exchange {
 }
 
 /// The proxy and its backend.
-struct Stage {
-    running: Running,
+struct Fixture {
+    running: TestProxy,
     recorder: Recorder,
 }
 
-impl Stage {
-    fn start() -> Stage {
+impl Fixture {
+    fn start() -> Fixture {
         let recorder = Recorder::start();
-        Stage { running: Running::start(&Gateway::to(recorder.address)), recorder }
+        Fixture { running: TestProxy::start(&Gateway::to(recorder.address)), recorder }
     }
 
     /// Another client's request, which must arrive intact and get its own response.
-    fn bystander(&self, after: &str) {
+    fn assert_bystander_served(&self, after: &str) {
         let mut client = self.running.client();
         client.send("GET /bystander HTTP/1.1\r\nHost: bystander\r\n\r\n");
         assert_eq!(client.read_response().body, "GET /bystander ", "after {after}");
-        assert_eq!(self.recorder.taken(), [Message::get("/bystander")], "after {after}");
+        assert_eq!(self.recorder.take_messages(), [Message::get("/bystander")], "after {after}");
     }
 
     /// Describes how an exchange differed from its expectation.
     fn mismatch(&self, exchange: &Exchange) -> Option<String> {
         let Exchange { name, bytes, served, refused } = exchange;
-        let received = talk(self.running.address(), bytes);
-        let messages = self.recorder.taken();
-        self.bystander(name);
+        let received = send_and_read_all(self.running.address(), bytes);
+        let messages = self.recorder.take_messages();
+        self.assert_bystander_served(name);
         let responses = collect_responses(&received);
         let expected: Vec<(u16, String)> = served.iter().map(|message| (200, message.echoed())).collect();
-        let ours = responses.get(expected.len()).map(|(status, _)| *status);
-        let right =
-            responses.starts_with(&expected) && responses.len() <= expected.len() + 1 && ours == *refused;
+        let local_status = responses.get(expected.len()).map(|(status, _)| *status);
+        let responses_match = responses.starts_with(&expected)
+            && responses.len() <= expected.len() + 1
+            && local_status == *refused;
         let bytes = String::from_utf8_lossy(bytes);
-        (&messages != served || !right)
+        (&messages != served || !responses_match)
             .then(|| format!("{name}\n  {bytes:?}\n  reached: {messages:?}\n  heard: {received:?}"))
     }
 }
 
 /// Panics with all mismatches.
 fn assert_all(exchanges: &[Exchange]) {
-    let stage = Stage::start();
-    let wrong: Vec<String> = exchanges.iter().filter_map(|exchange| stage.mismatch(exchange)).collect();
+    let fixture = Fixture::start();
+    let wrong: Vec<String> = exchanges.iter().filter_map(|exchange| fixture.mismatch(exchange)).collect();
     assert!(wrong.is_empty(), "{} of {}:\n{}", wrong.len(), exchanges.len(), wrong.join("\n"));
 }
 
 /// Sends bytes, half-closes, and returns everything received.
-pub(crate) fn talk(address: SocketAddr, bytes: &[u8]) -> String {
+pub(crate) fn send_and_read_all(address: SocketAddr, bytes: &[u8]) -> String {
     let mut stream = TcpStream::connect(address).unwrap();
     stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
     stream.write_all(bytes).unwrap();
@@ -125,11 +126,11 @@ pub(crate) fn collect_responses(mut received: &str) -> Vec<(u16, String)> {
     responses
 }
 
-/// The required number of exchanges, and of valid ones.
+/// The minimum size of the corpus: all cases, and valid ones.
 const MINIMUM: (usize, usize) = (300, 100);
 
 #[test]
-fn the_corpus_is_as_large_as_it_says() {
+fn the_corpus_has_its_minimum_size() {
     let (valid, refused) = (valid::exchanges().len(), refused::exchanges().len());
     let others = responses::cases().len() + http2::cases().len() * 2;
     println!("{valid} valid and {refused} refused exchanges, {others} of backends and of HTTP/2 and 3");

@@ -21,7 +21,7 @@ use std::time::Duration;
 use portcullis_model::{BindAddress, Model, Transport};
 use portcullis_proxy::{Drain, DrainingRelays, Inherited, Limits, Proxy, ProxyHandle, ProxyOptions, Report};
 
-pub(crate) use backend::{Backend, fields};
+pub(crate) use backend::{Backend, header_values};
 pub(crate) use client::Client;
 pub(crate) use model::{Gateway, Rules};
 pub(crate) use portcullis_testkit::eventually;
@@ -40,58 +40,58 @@ pub(crate) fn admin(address: SocketAddr, path: &str) -> (u16, String) {
 }
 
 /// A running proxy.
-pub(crate) struct Running {
+pub(crate) struct TestProxy {
     pub(crate) proxy: ProxyHandle,
     pub(crate) reports: Receiver<Report>,
     pub(crate) bound: Vec<(BindAddress, SocketAddr)>,
 }
 
-impl Running {
-    /// With an admin endpoint and one worker, so that the test sees all per-worker state.
+impl TestProxy {
+    /// Default options, with an admin endpoint and one worker, so that the test sees all per-worker state.
     pub(crate) fn options() -> ProxyOptions {
         let admin = Some(([127, 0, 0, 1], 0).into());
         ProxyOptions { workers: 1, admin, ..ProxyOptions::default() }
     }
 
-    pub(crate) fn start(gateway: &Gateway) -> Running {
-        Running::with(gateway, Running::options())
+    pub(crate) fn start(gateway: &Gateway) -> TestProxy {
+        TestProxy::with_options(gateway, TestProxy::options())
     }
 
-    pub(crate) fn limited(gateway: &Gateway, limit: impl FnOnce(&mut Limits)) -> Running {
-        let mut options = Running::options();
+    pub(crate) fn with_limits(gateway: &Gateway, limit: impl FnOnce(&mut Limits)) -> TestProxy {
+        let mut options = TestProxy::options();
         limit(&mut options.limits);
-        Running::with(gateway, options)
+        TestProxy::with_options(gateway, options)
     }
 
-    pub(crate) fn with(gateway: &Gateway, options: ProxyOptions) -> Running {
-        let mut running = Running::idle(options);
+    pub(crate) fn with_options(gateway: &Gateway, options: ProxyOptions) -> TestProxy {
+        let mut running = TestProxy::unconfigured(options);
         running.apply(&gateway.model());
         running
     }
 
-    /// Without a configuration.
-    pub(crate) fn idle(options: ProxyOptions) -> Running {
+    /// Starts a proxy without a configuration.
+    pub(crate) fn unconfigured(options: ProxyOptions) -> TestProxy {
         let (proxy, reports) = Proxy::start(options, Inherited::default()).unwrap();
-        Running { proxy, reports, bound: Vec::new() }
+        TestProxy { proxy, reports, bound: Vec::new() }
     }
 
     /// Starts a successor that takes over this proxy's sockets. They share a port, so this one must have a port
     /// offset.
-    pub(crate) fn succeeded_by(&self, gateway: &Gateway, options: ProxyOptions) -> Running {
+    pub(crate) fn hand_over_to(&self, gateway: &Gateway, options: ProxyOptions) -> TestProxy {
         let mut handover = self.proxy.prepare_handover().unwrap();
         let sockets = std::mem::take(&mut handover.sockets);
         let inherited = Inherited::new(sockets).unwrap().with_quic_identity(handover.identity.clone());
         let (proxy, reports) = Proxy::start(options, inherited).unwrap();
-        let mut next = Running { proxy, reports, bound: Vec::new() };
+        let mut next = TestProxy { proxy, reports, bound: Vec::new() };
         next.apply(&gateway.model());
-        let (output, ends) =
+        let (description, ends) =
             self.proxy.complete_handover(handover, &next.proxy.quic_addresses()).into_parts().unwrap();
-        next.proxy.take_over_quic(DrainingRelays::from_parts(&output, ends).unwrap());
+        next.proxy.take_over_quic(DrainingRelays::from_parts(&description, ends).unwrap());
         next.proxy.close_unclaimed();
         next
     }
 
-    /// Starts draining, with the tests' timeout.
+    /// Starts draining in a thread, which returns whether all connections finished within the tests' timeout.
     pub(crate) fn drain(self) -> JoinHandle<bool> {
         std::thread::spawn(move || self.proxy.drain(Drain { delay: Duration::ZERO, timeout: TEST_TIMEOUT }))
     }

@@ -5,19 +5,19 @@ use std::time::{Duration, Instant};
 
 use portcullis_model::{Filter, HeaderModifier, Hostname, Mirror, MirrorShare, Retry, RewriteUrl};
 
-use crate::support::http2::{GET, Http2, Raw, frame, run};
+use crate::support::http2::{GET, Http2, RawHttp2, frame, run};
 use crate::support::http2_backend::{Http2Backend, IncomingRequest};
-use crate::support::model::{cluster_key, forward, origin, requests, upstream_tls};
-use crate::support::tls::Authority;
+use crate::support::model::{cluster_key, forward, origin, protocol_of, upstream_tls};
+use crate::support::tls::Ca;
 use crate::support::tls_backend::{TlsBackend, config};
-use crate::support::{Backend, Client, Gateway, Rules, Running, TEST_TIMEOUT, eventually};
+use crate::support::{Backend, Client, Gateway, Rules, TEST_TIMEOUT, TestProxy, eventually};
 
 #[test]
 fn a_request_timeout_is_504_and_the_connection_lives() {
     for (request, backend) in [(Some(100), None), (None, Some(100)), (Some(100), Some(5000))] {
         let server = Backend::silent();
         let rules = Rules::new().to("/slow", "web").timeouts(request, backend);
-        let running = Running::start(&Gateway::new().http("", rules).backend("web", &[server.address]));
+        let running = TestProxy::start(&Gateway::new().http("", rules).backend("web", &[server.address]));
         let mut client = running.client();
         let before = Instant::now();
         assert_eq!(client.get("a", "/slow").status, 504);
@@ -31,18 +31,18 @@ fn timed_rules() -> Rules {
     let mirror = Mirror {
         origin: origin("Service", "web"),
         port: Some(80),
-        cluster: cluster_key("web", requests("web")),
+        cluster: cluster_key("web", protocol_of("web")),
         share: MirrorShare::ALL,
     };
     let rewrite = RewriteUrl { hostname: Hostname::new("x.test"), path: None };
-    let every = Retry { codes: vec![500], attempts: 9, backoff: Duration::from_millis(1) };
+    let retry = Retry { codes: vec![500], attempts: 9, backoff: Duration::from_millis(1) };
     let timed = |rules: Rules| rules.timeouts(Some(100), None);
     let mut rules = timed(Rules::new().to("/filters", "web").filters(vec![
         Filter::Rewrite(rewrite),
         Filter::RequestHeaders(HeaderModifier::default()),
         Filter::Mirror(mirror),
     ]));
-    rules = timed(rules.to("/retry", "web").retry(every));
+    rules = timed(rules.to("/retry", "web").retry(retry));
     rules = timed(rules.rule("/weights", forward(&[("web", 1), ("web-h2c", 1)])));
     rules = timed(rules.to("/h2c", "web-h2c"));
     timed(rules.to("/tls", "secure"))
@@ -51,24 +51,24 @@ fn timed_rules() -> Rules {
 /// A rule's timeout applies whatever its other features, and whatever the client's and backend's protocols.
 #[test]
 fn a_rules_timeout_holds_with_every_other_feature() {
-    let authority = Authority::new();
+    let ca = Ca::new();
     let silent = Backend::silent();
     let hanging =
-        || TlsBackend::with(config(&authority.server(&["b.test"]), None), |client| drop(client.rest()));
+        || TlsBackend::with(config(&ca.server(&["b.test"]), None), |client| drop(client.read_rest()));
     let secure = hanging();
-    let silent2 =
-        Http2Backend::handling(&h2::server::Builder::new(), |requested: IncomingRequest| async move {
+    let silent_http2 =
+        Http2Backend::handling(&h2::server::Builder::new(), |incoming: IncomingRequest| async move {
             std::future::pending::<()>().await;
-            drop(requested);
+            drop(incoming);
         });
-    let policy = upstream_tls(&authority, "b.test");
+    let policy = upstream_tls(&ca, "b.test");
     let gateway = Gateway::new()
         .http("", timed_rules())
         .backend("web", &[silent.address])
-        .backend("web-h2c", &[silent2.address])
+        .backend("web-h2c", &[silent_http2.address])
         .backend("secure", &[secure.address])
         .tls("secure", policy);
-    let running = Running::start(&gateway);
+    let running = TestProxy::start(&gateway);
     for path in ["/filters", "/retry", "/weights", "/weights", "/h2c", "/tls"] {
         let before = Instant::now();
         let mut client = running.client();
@@ -86,66 +86,66 @@ fn a_rules_timeout_holds_with_every_other_feature() {
 }
 
 #[test]
-fn past_the_head_expiry_cuts_the_response() {
+fn a_timeout_after_the_response_head_truncates_the_body() {
     let server = Backend::scripted(|connection| {
         connection.request();
         connection.write("HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\nhalf");
-        connection.rest();
+        connection.read_rest();
     });
     let rules = Rules::new().to("/", "web").timeouts(Some(100), None);
-    let running = Running::start(&Gateway::new().http("", rules).backend("web", &[server.address]));
+    let running = TestProxy::start(&Gateway::new().http("", rules).backend("web", &[server.address]));
     let mut client = running.client();
     client.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
     assert_eq!(client.head().status, 200);
-    assert_eq!(client.rest(), "half");
+    assert_eq!(client.read_rest(), "half");
 }
 
 #[test]
-fn a_tunnel_is_free_of_timeouts() {
+fn rule_timeouts_do_not_apply_to_tunnels() {
     let server = Backend::scripted(|connection| {
         connection.request();
         connection.write("HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: x\r\n\r\n");
-        let output = connection.exactly(2);
-        connection.write(output);
+        let received = connection.read_exactly(2);
+        connection.write(received);
     });
     let rules = Rules::new().to("/", "web").timeouts(Some(50), Some(50));
-    let running = Running::start(&Gateway::new().http("", rules).backend("web", &[server.address]));
+    let running = TestProxy::start(&Gateway::new().http("", rules).backend("web", &[server.address]));
     let mut client = running.client();
     client.send("GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: x\r\n\r\n");
     assert_eq!(client.head().status, 101);
     std::thread::sleep(Duration::from_millis(150)); // longer than both timeouts; there is no event to wait for
     client.send("ok");
-    assert_eq!(client.exactly(2), "ok");
+    assert_eq!(client.read_exactly(2), "ok");
 }
 
 #[test]
 fn a_slow_head_is_408() {
-    let running = Running::limited(&Gateway::to(Backend::silent().address), |limits| {
+    let running = TestProxy::with_limits(&Gateway::to(Backend::silent().address), |limits| {
         limits.head_timeout = Duration::from_millis(100);
     });
     let mut client = running.client();
     client.send("GET / HTTP/1.1\r\nHost:");
     assert_eq!(client.read_response().status, 408);
-    assert_eq!(client.rest(), "");
+    assert_eq!(client.read_rest(), "");
 }
 
 #[test]
 fn a_connection_without_a_request_ends_silently() {
     let backend = Backend::named("web");
-    let running = Running::limited(&Gateway::to(backend.address), |limits| {
+    let running = TestProxy::with_limits(&Gateway::to(backend.address), |limits| {
         limits.head_timeout = Duration::from_millis(100);
         limits.idle_timeout = Duration::from_millis(100);
     });
-    assert_eq!(running.client().rest(), "");
+    assert_eq!(running.client().read_rest(), "");
     let mut client = running.client();
     assert_eq!(client.get("a", "/").status, 200);
-    assert_eq!(client.rest(), "");
+    assert_eq!(client.read_rest(), "");
 }
 
 #[test]
 fn a_slow_body_is_408() {
     let server = Backend::silent();
-    let running = Running::limited(&Gateway::to(server.address), |limits| {
+    let running = TestProxy::with_limits(&Gateway::to(server.address), |limits| {
         limits.body_timeout = Duration::from_millis(100);
     });
     let mut client = running.client();
@@ -164,7 +164,7 @@ fn a_client_that_does_not_read_is_cut_off() {
         connection.write(vec![b'x'; 64 << 20]); // more than any buffer: it ends when the proxy closes
         ended.lock().unwrap().send(()).unwrap();
     });
-    let running = Running::limited(&Gateway::to(server.address), |limits| {
+    let running = TestProxy::with_limits(&Gateway::to(server.address), |limits| {
         limits.body_timeout = Duration::from_millis(100);
     });
     let mut client = running.client();
@@ -176,15 +176,15 @@ fn a_client_that_does_not_read_is_cut_off() {
 #[test]
 fn a_client_that_opens_no_window_is_cut_off() {
     let server = Backend::named("web");
-    let running = Running::limited(&Gateway::to(server.address), |limits| {
+    let running = TestProxy::with_limits(&Gateway::to(server.address), |limits| {
         limits.body_timeout = Duration::from_millis(100);
     });
     let no_window = [0, 4, 0, 0, 0, 0]; // SETTINGS_INITIAL_WINDOW_SIZE
-    let mut client = Raw::connect(running.address(), &no_window);
-    client.send(&frame(1, 5, 1, GET));
+    let mut client = RawHttp2::connect(running.address(), &no_window);
+    client.send(&frame(1, 5, 1, GET)); // a HEADERS frame that ends stream 1
     assert!(
-        client.until(&frame(3, 0, 1, &2u32.to_be_bytes())),
-        "the stream is reset, and the connection lives"
+        client.read_until(&frame(3, 0, 1, &2u32.to_be_bytes())),
+        "RST_STREAM with INTERNAL_ERROR, and the connection stays open"
     );
     client.ping();
 }
@@ -192,7 +192,7 @@ fn a_client_that_opens_no_window_is_cut_off() {
 #[test]
 fn a_body_over_the_limit_is_413() {
     let server = Backend::silent();
-    let running = Running::limited(&Gateway::to(server.address), |limits| {
+    let running = TestProxy::with_limits(&Gateway::to(server.address), |limits| {
         limits.set("body-bytes", "10").unwrap();
     });
     assert_eq!(running.send("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 11\r\n\r\n").status, 413);
@@ -203,17 +203,18 @@ fn a_body_over_the_limit_is_413() {
 #[test]
 fn connections_over_the_limit_are_closed() {
     let backend = Backend::named("web");
-    let running = Running::limited(&Gateway::to(backend.address), |limits| limits.connections_per_port = 1);
+    let running =
+        TestProxy::with_limits(&Gateway::to(backend.address), |limits| limits.connections_per_port = 1);
     let mut first = running.client();
     assert_eq!(first.get("a", "/").status, 200);
-    assert_eq!(running.client().rest(), "");
+    assert_eq!(running.client().read_rest(), "");
     assert_eq!(first.get("a", "/").status, 200);
 }
 
 #[test]
 fn a_backend_with_too_many_requests_is_503() {
     let server = Backend::silent();
-    let running = Running::limited(&Gateway::to(server.address), |limits| limits.upstream_requests = 1);
+    let running = TestProxy::with_limits(&Gateway::to(server.address), |limits| limits.upstream_requests = 1);
     let mut first = running.client();
     first.send("GET / HTTP/1.1\r\nHost: a\r\n\r\n");
     server.head();
@@ -228,10 +229,10 @@ fn idle_connections_to_backends_are_closed() {
     let server = Backend::scripted(move |connection| {
         connection.request();
         connection.respond("x");
-        connection.rest();
+        connection.read_rest();
         closed.lock().unwrap().send(()).unwrap();
     });
-    let running = Running::limited(&Gateway::to(server.address), |limits| {
+    let running = TestProxy::with_limits(&Gateway::to(server.address), |limits| {
         limits.upstream_idle_timeout = Duration::from_millis(10);
     });
     assert_eq!(running.client().get("a", "/").status, 200);
@@ -239,12 +240,12 @@ fn idle_connections_to_backends_are_closed() {
 }
 
 /// A backend that never reads, and reports when its connection has closed.
-fn deaf() -> (Backend, std::sync::mpsc::Receiver<String>) {
+fn non_reading_backend() -> (Backend, std::sync::mpsc::Receiver<String>) {
     let (ended, has_ended) = std::sync::mpsc::channel();
     let ended = std::sync::Mutex::new(ended);
     let server = Backend::scripted(move |connection| {
         connection.wait_for_end();
-        ended.lock().unwrap().send(connection.rest()).unwrap();
+        ended.lock().unwrap().send(connection.read_rest()).unwrap();
     });
     (server, has_ended)
 }
@@ -260,8 +261,8 @@ fn upload_until_blocked(client: &mut Client) {
 /// unread data.
 #[test]
 fn a_client_that_resets_its_upload_to_an_endpoint_that_hangs_is_noticed() {
-    let (server, has_ended) = deaf();
-    let running = Running::start(&Gateway::to(server.address));
+    let (server, has_ended) = non_reading_backend();
+    let running = TestProxy::start(&Gateway::to(server.address));
     let mut client = running.client();
     upload_until_blocked(&mut client);
     socket2::SockRef::from(&client.stream).set_linger(Some(Duration::ZERO)).unwrap();
@@ -271,9 +272,9 @@ fn a_client_that_resets_its_upload_to_an_endpoint_that_hangs_is_noticed() {
 }
 
 #[test]
-fn an_endpoint_that_takes_nothing_of_an_upload_is_504() {
-    let (server, has_ended) = deaf();
-    let running = Running::limited(&Gateway::to(server.address), |limits| {
+fn an_endpoint_that_does_not_read_an_upload_is_504() {
+    let (server, has_ended) = non_reading_backend();
+    let running = TestProxy::with_limits(&Gateway::to(server.address), |limits| {
         limits.set("upstream-send-timeout", "500ms").unwrap();
     });
     let mut client = running.client();
@@ -287,16 +288,16 @@ fn an_endpoint_that_takes_nothing_of_an_upload_is_504() {
 
 /// An endpoint that reads slowly is not idle.
 #[test]
-fn an_endpoint_that_takes_an_upload_slowly_is_waited_for() {
+fn an_endpoint_that_reads_an_upload_slowly_does_not_time_out() {
     let server = Backend::scripted(|connection| {
         connection.request();
         for _ in 0..24 {
             std::thread::sleep(Duration::from_millis(50)); // longer than the timeout in total; there is no event to wait for
-            connection.exactly(1 << 20);
+            connection.read_exactly(1 << 20);
         }
         connection.respond("taken");
     });
-    let running = Running::limited(&Gateway::to(server.address), |limits| {
+    let running = TestProxy::with_limits(&Gateway::to(server.address), |limits| {
         limits.upstream_send_timeout = Duration::from_secs(1);
     });
     let request = format!("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: {}\r\n\r\n", 24 << 20);

@@ -14,8 +14,8 @@ use rustls::{HandshakeKind, NamedGroup, ProtocolVersion};
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 
 use crate::support::http2::{Http2, run};
-use crate::support::tls::{Authority, TlsClient, connect, https};
-use crate::support::{Backend, Client, Gateway, Rules, Running};
+use crate::support::tls::{Ca, TlsClient, connect, https};
+use crate::support::{Backend, Client, Gateway, Rules, TestProxy};
 
 fn rules() -> Rules {
     Rules::new().to("/", "web")
@@ -28,9 +28,9 @@ fn leaf(client: &TlsClient) -> Vec<u8> {
 #[test]
 fn the_server_name_chooses_the_most_specific_listener() {
     let backend = Backend::named("web");
-    let authority = Authority::new();
-    let wide = authority.https(&["*.example.test"]);
-    let narrow = authority.https(&["a.example.test"]);
+    let ca = Ca::new();
+    let wide = ca.https(&["*.example.test"]);
+    let narrow = ca.https(&["a.example.test"]);
     let narrow_leaf = match &narrow {
         ListenerProtocol::Https(Some(server)) => server.certificates[0].certified_key().cert[0].to_vec(),
         _ => unreachable!(),
@@ -39,23 +39,23 @@ fn the_server_name_chooses_the_most_specific_listener() {
         .listener("*.example.test", wide, rules())
         .listener("a.example.test", narrow, rules())
         .backend("web", &[backend.address]);
-    let running = Running::start(&gateway);
-    let mut client = authority.connect(running.address(), "a.example.test").unwrap();
+    let running = TestProxy::start(&gateway);
+    let mut client = ca.connect(running.address(), "a.example.test").unwrap();
     assert_eq!(client.get("a.example.test", "/").body, "web");
     assert_eq!(leaf(&client), narrow_leaf);
-    let mut client = authority.connect(running.address(), "b.example.test").unwrap();
+    let mut client = ca.connect(running.address(), "b.example.test").unwrap();
     assert_eq!(client.get("b.example.test", "/").body, "web");
     assert_ne!(leaf(&client), narrow_leaf);
 }
 
 /// If no listener matches the server name, the connection is closed without even an alert.
 #[test]
-fn an_unknown_server_name_gets_a_close_alone() {
-    let authority = Authority::new();
-    let gateway = Gateway::new().listener("a.test", authority.https(&["a.test"]), Rules::new());
-    let running = Running::start(&gateway);
+fn an_unknown_server_name_is_closed_without_an_alert() {
+    let ca = Ca::new();
+    let gateway = Gateway::new().listener("a.test", ca.https(&["a.test"]), Rules::new());
+    let running = TestProxy::start(&gateway);
     for name in ["b.test", "127.0.0.1"] {
-        let mut config = authority.client(&[]);
+        let mut config = ca.client(&[]);
         config.enable_sni = name == "b.test"; // an IP address is never sent as a server name
         let mut connection =
             rustls::ClientConnection::new(Arc::new(config), ServerName::try_from(name.to_owned()).unwrap())
@@ -72,13 +72,13 @@ fn an_unknown_server_name_gets_a_close_alone() {
 #[test]
 fn without_a_server_name_the_hostless_listener_serves() {
     let backend = Backend::named("web");
-    let authority = Authority::new();
+    let ca = Ca::new();
     let gateway = Gateway::new()
-        .listener("", authority.https(&["127.0.0.1", "any.test"]), rules())
-        .listener("a.test", authority.https(&["a.test"]), rules())
+        .listener("", ca.https(&["127.0.0.1", "any.test"]), rules())
+        .listener("a.test", ca.https(&["a.test"]), rules())
         .backend("web", &[backend.address]);
-    let running = Running::start(&gateway);
-    let mut client = authority.connect(running.address(), "127.0.0.1").unwrap();
+    let running = TestProxy::start(&gateway);
+    let mut client = ca.connect(running.address(), "127.0.0.1").unwrap();
     assert_eq!(client.get("any.test", "/").body, "web");
     assert_eq!(client.get("a.test", "/").status, 421);
 }
@@ -87,13 +87,13 @@ fn without_a_server_name_the_hostless_listener_serves() {
 #[test]
 fn a_host_of_another_listener_is_misdirected() {
     let backend = Backend::named("web");
-    let authority = Authority::new();
+    let ca = Ca::new();
     let gateway = Gateway::new()
-        .listener("a.test", authority.https(&["a.test"]), rules())
-        .listener("b.test", authority.https(&["b.test"]), rules())
+        .listener("a.test", ca.https(&["a.test"]), rules())
+        .listener("b.test", ca.https(&["b.test"]), rules())
         .backend("web", &[backend.address]);
-    let running = Running::start(&gateway);
-    let mut client = authority.connect(running.address(), "a.test").unwrap();
+    let running = TestProxy::start(&gateway);
+    let mut client = ca.connect(running.address(), "a.test").unwrap();
     assert_eq!(client.get("b.test", "/").status, 421);
     assert_eq!(client.get("c.test", "/").status, 404);
     assert_eq!(client.get("A.test:8443", "/").status, 200);
@@ -104,17 +104,17 @@ fn a_host_of_another_listener_is_misdirected() {
 #[test]
 fn hosts_that_share_a_connection_are_served_misdirected_or_not_found() {
     let backend = Backend::named("web");
-    let authority = Authority::new();
+    let ca = Ca::new();
     let narrow = Rules::new().to("/", "web");
     let gateway = Gateway::new()
-        .listener("*.a.test", authority.https(&["*.a.test", "own.b.test", "none.test"]), rules())
-        .listener("own.a.test", authority.https(&["own.a.test"]), narrow)
-        .listener("own.b.test", authority.https(&["own.b.test"]), rules())
+        .listener("*.a.test", ca.https(&["*.a.test", "own.b.test", "none.test"]), rules())
+        .listener("own.a.test", ca.https(&["own.a.test"]), narrow)
+        .listener("own.b.test", ca.https(&["own.b.test"]), rules())
         .http("none.test", rules()) // a different protocol, so it serves no host on TLS connections
         .backend("web", &[backend.address]);
-    let running = Running::start(&gateway);
+    let running = TestProxy::start(&gateway);
     run(async {
-        let mut client = Http2::over_tls(running.address(), "one.a.test", &authority).await;
+        let mut client = Http2::over_tls(running.address(), "one.a.test", &ca).await;
         for (host, status) in [
             ("one.a.test", 200),
             ("two.a.test", 200),
@@ -133,13 +133,13 @@ fn hosts_that_share_a_connection_are_served_misdirected_or_not_found() {
 
 /// A client that trusts only the root needs all intermediate certificates.
 #[test]
-fn a_chain_is_shown_whole() {
+fn the_full_chain_is_sent() {
     let backend = Backend::named("web");
-    let authority = Authority::new();
-    let protocol = https(vec![authority.intermediate().server(&["a.test"])], TlsOptions::default());
+    let ca = Ca::new();
+    let protocol = https(vec![ca.intermediate().server(&["a.test"])], TlsOptions::default());
     let gateway = Gateway::new().listener("a.test", protocol, rules()).backend("web", &[backend.address]);
-    let running = Running::start(&gateway);
-    let mut client = authority.connect(running.address(), "a.test").unwrap();
+    let running = TestProxy::start(&gateway);
+    let mut client = ca.connect(running.address(), "a.test").unwrap();
     assert_eq!(client.get("a.test", "/").body, "web");
     assert_eq!(client.stream.conn.peer_certificates().unwrap().len(), 2);
 }
@@ -148,14 +148,14 @@ fn a_chain_is_shown_whole() {
 #[test]
 fn a_listener_without_a_certificate_fails_its_handshakes_and_keeps_its_host() {
     let backend = Backend::named("web");
-    let authority = Authority::new();
+    let ca = Ca::new();
     let gateway = Gateway::new()
-        .listener("*.example.test", authority.https(&["*.example.test"]), rules())
+        .listener("*.example.test", ca.https(&["*.example.test"]), rules())
         .listener("a.example.test", ListenerProtocol::Https(None), rules())
         .backend("web", &[backend.address]);
-    let running = Running::start(&gateway);
-    assert!(authority.connect(running.address(), "a.example.test").is_err());
-    let mut client = authority.connect(running.address(), "b.example.test").unwrap();
+    let running = TestProxy::start(&gateway);
+    assert!(ca.connect(running.address(), "a.example.test").is_err());
+    let mut client = ca.connect(running.address(), "b.example.test").unwrap();
     assert_eq!(client.get("b.example.test", "/").body, "web");
     assert_eq!(client.get("a.example.test", "/").status, 421);
 }
@@ -164,22 +164,22 @@ fn a_listener_without_a_certificate_fails_its_handshakes_and_keeps_its_host() {
 #[test]
 fn the_certificate_fits_the_name_and_then_the_client() {
     use rustls::SignatureScheme as Scheme;
-    let authority = Authority::new();
-    let rsa = authority.issue(&["a.test"], KeyAlgorithm::Rsa2048);
-    let ecdsa = authority.issue(&["a.test"], KeyAlgorithm::P256);
-    let other = authority.issue(&["b.test"], KeyAlgorithm::P256);
+    let ca = Ca::new();
+    let rsa = ca.issue(&["a.test"], KeyAlgorithm::Rsa2048);
+    let ecdsa = ca.issue(&["a.test"], KeyAlgorithm::P256);
+    let other = ca.issue(&["b.test"], KeyAlgorithm::P256);
     let der = |certificate: &Arc<portcullis_model::Certificate>| certificate.certified_key().cert[0].to_vec();
     let protocol = https(vec![other.clone(), rsa.clone(), ecdsa.clone()], TlsOptions::default());
-    let running = Running::start(&Gateway::new().listener("", protocol, Rules::new()));
+    let running = TestProxy::start(&Gateway::new().listener("", protocol, Rules::new()));
     let seen = |name, schemes: Option<&[Scheme]>| {
-        let mut config = authority.client(&[]);
+        let mut config = ca.client(&[]);
         if let Some(schemes) = schemes {
             let mut provider = rustls::crypto::aws_lc_rs::default_provider();
             let mapping = provider.signature_verification_algorithms.mapping;
             let kept: Vec<_> =
                 mapping.iter().filter(|(scheme, _)| schemes.contains(scheme)).copied().collect();
             provider.signature_verification_algorithms.mapping = kept.leak();
-            config = authority.client_with(provider);
+            config = ca.client_with(provider);
         }
         leaf(&connect(running.address(), name, config).unwrap())
     };
@@ -190,13 +190,13 @@ fn the_certificate_fits_the_name_and_then_the_client() {
 
 /// rustls picks by the client's order; the listener's order of preference holds nevertheless.
 #[test]
-fn the_group_is_chosen_in_our_order() {
-    let authority = Authority::new();
-    let running = Running::start(&Gateway::new().listener("", authority.https(&["a.test"]), Rules::new()));
+fn the_key_exchange_group_follows_the_servers_preference() {
+    let ca = Ca::new();
+    let running = TestProxy::start(&Gateway::new().listener("", ca.https(&["a.test"]), Rules::new()));
     let group = |groups: &[&'static dyn rustls::crypto::SupportedKxGroup]| {
         let mut provider = rustls::crypto::aws_lc_rs::default_provider();
         provider.kx_groups = groups.to_vec();
-        let client = connect(running.address(), "a.test", authority.client_with(provider)).unwrap();
+        let client = connect(running.address(), "a.test", ca.client_with(provider)).unwrap();
         client.stream.conn.negotiated_key_exchange_group().unwrap().name()
     };
     use rustls::crypto::aws_lc_rs::kx_group::{SECP256R1, X25519, X25519MLKEM768};
@@ -207,34 +207,34 @@ fn the_group_is_chosen_in_our_order() {
 
 #[test]
 fn versions_and_curves_follow_the_options() {
-    let authority = Authority::new();
-    let certificate = authority.issue(&["a.test"], KeyAlgorithm::P256);
+    let ca = Ca::new();
+    let certificate = ca.issue(&["a.test"], KeyAlgorithm::P256);
     let old =
         TlsOptions { max_version: TlsVersion::V1_2, curves: vec![Curve::P384], ..TlsOptions::default() };
     let protocol = https(vec![certificate.clone()], old);
-    let running = Running::start(&Gateway::new().listener("", protocol, Rules::new()));
-    let client = authority.connect(running.address(), "a.test").unwrap();
+    let running = TestProxy::start(&Gateway::new().listener("", protocol, Rules::new()));
+    let client = ca.connect(running.address(), "a.test").unwrap();
     assert_eq!(client.stream.conn.protocol_version(), Some(ProtocolVersion::TLSv1_2));
     assert_eq!(client.stream.conn.negotiated_key_exchange_group().unwrap().name(), NamedGroup::secp384r1);
 }
 
-/// With one application protocol, others are refused even to clients that name none.
+/// A listener with a single ALPN protocol refuses the other one, even from clients that do not use ALPN.
 #[test]
-fn one_application_protocol_binds_clients_that_name_none() {
+fn a_single_alpn_protocol_is_enforced_for_clients_without_alpn() {
     let backend = Backend::named("web");
-    let authority = Authority::new();
-    let certificate = authority.issue(&["a.test"], KeyAlgorithm::P256);
+    let ca = Ca::new();
+    let certificate = ca.issue(&["a.test"], KeyAlgorithm::P256);
     for (alpn, serves_http1) in [(Alpn::H2, false), (Alpn::Http11, true)] {
         let options = TlsOptions { alpn: vec![alpn], ..TlsOptions::default() };
         let protocol = https(vec![certificate.clone()], options);
         let gateway = Gateway::new().listener("", protocol, rules()).backend("web", &[backend.address]);
-        let running = Running::start(&gateway);
-        let mut client = connect(running.address(), "a.test", authority.client(&[])).unwrap();
+        let running = TestProxy::start(&gateway);
+        let mut client = connect(running.address(), "a.test", ca.client(&[])).unwrap();
         client.send("GET / HTTP/1.1\r\nHost: a.test\r\nConnection: close\r\n\r\n");
-        assert_eq!(client.rest().starts_with("HTTP/1.1 200"), serves_http1, "{alpn:?}");
-        let mut client = connect(running.address(), "a.test", authority.client(&[])).unwrap();
+        assert_eq!(client.read_rest().starts_with("HTTP/1.1 200"), serves_http1, "{alpn:?}");
+        let mut client = connect(running.address(), "a.test", ca.client(&[])).unwrap();
         client.send("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0");
-        let response = client.stream.sock.peek(&mut [0]).map(|_| client.exactly(9));
+        let response = client.stream.sock.peek(&mut [0]).map(|_| client.read_exactly(9));
         let http2 = response.is_ok_and(|frame| frame.as_bytes()[3] == 4);
         assert_eq!(http2, !serves_http1, "{alpn:?}");
     }
@@ -244,13 +244,13 @@ fn one_application_protocol_binds_clients_that_name_none() {
 #[test]
 fn http_and_https_share_a_port() {
     let backend = Backend::named("web");
-    let authority = Authority::new();
+    let ca = Ca::new();
     let gateway = Gateway::new()
         .http("", Rules::new().to("/clear", "web"))
-        .listener("a.test", authority.https(&["a.test"]), Rules::new().to("/tls", "web"))
+        .listener("a.test", ca.https(&["a.test"]), Rules::new().to("/tls", "web"))
         .backend("web", &[backend.address]);
-    let running = Running::start(&gateway);
-    let mut client = authority.connect(running.address(), "a.test").unwrap();
+    let running = TestProxy::start(&gateway);
+    let mut client = ca.connect(running.address(), "a.test").unwrap();
     assert_eq!((client.get("a.test", "/tls").status, client.get("a.test", "/clear").status), (200, 404));
     let mut client = running.client();
     assert_eq!((client.get("a.test", "/tls").status, client.get("a.test", "/clear").status), (404, 200));
@@ -258,14 +258,14 @@ fn http_and_https_share_a_port() {
 
 #[test]
 fn the_scheme_is_passed_to_the_backend() {
-    use crate::support::backend::fields;
+    use crate::support::backend::header_values;
     let backend = Backend::named("web");
-    let authority = Authority::new();
+    let ca = Ca::new();
     let gateway =
-        Gateway::new().listener("", authority.https(&["a.test"]), rules()).backend("web", &[backend.address]);
-    let running = Running::start(&gateway);
-    authority.connect(running.address(), "a.test").unwrap().get("a.test", "/");
-    assert_eq!(fields(&backend.head(), "x-forwarded-proto"), ["https"]);
+        Gateway::new().listener("", ca.https(&["a.test"]), rules()).backend("web", &[backend.address]);
+    let running = TestProxy::start(&gateway);
+    ca.connect(running.address(), "a.test").unwrap().get("a.test", "/");
+    assert_eq!(header_values(&backend.head(), "x-forwarded-proto"), ["https"]);
 }
 
 /// A client session cache that offers every session to every server.
@@ -278,31 +278,31 @@ impl SharedSessionCache {
     }
 }
 
-fn anyone() -> ServerName<'static> {
+fn shared_name() -> ServerName<'static> {
     ServerName::try_from("anyone.test").unwrap()
 }
 
 impl ClientSessionStore for SharedSessionCache {
     fn set_kx_hint(&self, _: ServerName<'static>, group: NamedGroup) {
-        self.0.set_kx_hint(anyone(), group);
+        self.0.set_kx_hint(shared_name(), group);
     }
     fn kx_hint(&self, _: &ServerName<'_>) -> Option<NamedGroup> {
-        self.0.kx_hint(&anyone())
+        self.0.kx_hint(&shared_name())
     }
     fn set_tls12_session(&self, _: ServerName<'static>, value: Tls12ClientSessionValue) {
-        self.0.set_tls12_session(anyone(), value);
+        self.0.set_tls12_session(shared_name(), value);
     }
     fn tls12_session(&self, _: &ServerName<'_>) -> Option<Tls12ClientSessionValue> {
-        self.0.tls12_session(&anyone())
+        self.0.tls12_session(&shared_name())
     }
     fn remove_tls12_session(&self, _: &ServerName<'static>) {
-        self.0.remove_tls12_session(&anyone());
+        self.0.remove_tls12_session(&shared_name());
     }
     fn insert_tls13_ticket(&self, _: ServerName<'static>, value: Tls13ClientSessionValue) {
-        self.0.insert_tls13_ticket(anyone(), value);
+        self.0.insert_tls13_ticket(shared_name(), value);
     }
     fn take_tls13_ticket(&self, _: &ServerName<'static>) -> Option<Tls13ClientSessionValue> {
-        self.0.take_tls13_ticket(&anyone())
+        self.0.take_tls13_ticket(&shared_name())
     }
 }
 
@@ -310,17 +310,17 @@ impl ClientSessionStore for SharedSessionCache {
 #[test]
 fn a_session_resumes_only_where_it_began() {
     let backend = Backend::named("web");
-    let authority = Authority::new();
+    let ca = Ca::new();
     let gateway = Gateway::new()
-        .listener("a.test", authority.https(&["a.test"]), rules())
-        .listener("b.test", authority.https(&["b.test"]), rules())
+        .listener("a.test", ca.https(&["a.test"]), rules())
+        .listener("b.test", ca.https(&["b.test"]), rules())
         .backend("web", &[backend.address])
         .also_at([127, 0, 0, 2]);
-    let mut options = Running::options();
+    let mut options = TestProxy::options();
     options.workers = 2;
-    let running = Running::with(&gateway, options);
+    let running = TestProxy::with_options(&gateway, options);
     for version in [&rustls::version::TLS12, &rustls::version::TLS13] {
-        let mut config = authority.client_for(version);
+        let mut config = ca.client_for(version);
         config.resumption = Resumption::store(SharedSessionCache::new());
         let kind = |address, name: &str| {
             let mut client = connect(address, name, config.clone()).unwrap();
@@ -342,37 +342,37 @@ fn a_session_resumes_only_where_it_began() {
 #[test]
 fn a_new_certificate_serves_new_connections_and_ends_no_old_one() {
     let backend = Backend::named("web");
-    let authority = Authority::new();
+    let ca = Ca::new();
     let gateway = || {
-        let protocol = authority.https(&["a.test"]);
+        let protocol = ca.https(&["a.test"]);
         Gateway::new().listener("a.test", protocol, rules()).backend("web", &[backend.address])
     };
-    let mut running = Running::start(&gateway());
-    let mut old = authority.connect(running.address(), "a.test").unwrap();
+    let mut running = TestProxy::start(&gateway());
+    let mut old = ca.connect(running.address(), "a.test").unwrap();
     running.apply(&gateway().model());
-    let new = authority.connect(running.address(), "a.test").unwrap();
+    let new = ca.connect(running.address(), "a.test").unwrap();
     assert_ne!(leaf(&old), leaf(&new));
     assert_eq!(old.get("a.test", "/").body, "web");
 }
 
 #[test]
 fn a_stalled_handshake_times_out() {
-    let authority = Authority::new();
-    let gateway = Gateway::new().listener("", authority.https(&["a.test"]), Rules::new());
-    let running = Running::limited(&gateway, |limits| {
+    let ca = Ca::new();
+    let gateway = Gateway::new().listener("", ca.https(&["a.test"]), Rules::new());
+    let running = TestProxy::with_limits(&gateway, |limits| {
         limits.head_timeout = std::time::Duration::from_millis(100);
     });
     let mut client: Client = running.client();
     client.send(b"\x16\x03\x01");
-    assert_eq!(client.rest(), "");
+    assert_eq!(client.read_rest(), "");
 }
 
 /// RFC 6066 §8: the certificate's OCSP response is stapled for clients that request it.
 #[test]
 fn an_ocsp_response_is_stapled() {
     #[derive(Debug)]
-    struct Keeps(Arc<dyn ServerCertVerifier>, Mutex<Vec<u8>>);
-    impl ServerCertVerifier for Keeps {
+    struct OcspRecorder(Arc<dyn ServerCertVerifier>, Mutex<Vec<u8>>);
+    impl ServerCertVerifier for OcspRecorder {
         fn verify_server_cert(
             &self,
             leaf: &CertificateDer<'_>,
@@ -404,17 +404,17 @@ fn an_ocsp_response_is_stapled() {
             self.0.supported_verify_schemes()
         }
     }
-    let authority = Authority::new();
+    let ca = Ca::new();
     let response = [0x30, 0x03, 0x0a, 0x01, 0x00];
-    let certificate = (*authority.server(&["a.test"])).clone().with_staple(&response);
+    let certificate = (*ca.server(&["a.test"])).clone().with_staple(&response);
     let listener = https(vec![Arc::new(certificate)], TlsOptions::default());
     let backend = Backend::named("web");
     let gateway = Gateway::new().listener("a.test", listener, rules()).backend("web", &[backend.address]);
-    let running = Running::start(&gateway);
-    let keeps = Arc::new(Keeps(authority.server_verifier(), Mutex::default()));
-    let mut config = authority.client(&["http/1.1"]);
-    config.dangerous().set_certificate_verifier(Arc::clone(&keeps) as _);
+    let running = TestProxy::start(&gateway);
+    let recorder = Arc::new(OcspRecorder(ca.server_verifier(), Mutex::default()));
+    let mut config = ca.client(&["http/1.1"]);
+    config.dangerous().set_certificate_verifier(Arc::clone(&recorder) as _);
     let mut client = connect(running.address(), "a.test", config).unwrap();
     assert_eq!(client.get("a.test", "/").body, "web");
-    assert_eq!(*keeps.1.lock().unwrap(), response);
+    assert_eq!(*recorder.1.lock().unwrap(), response);
 }

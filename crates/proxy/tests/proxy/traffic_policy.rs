@@ -12,7 +12,7 @@ use socket2::{Domain, Socket, Type};
 
 use crate::support::backend::{closed_port, full_backlog};
 use crate::support::model::tcp_route;
-use crate::support::{Backend, Client, Gateway, Rules, Running, TEST_TIMEOUT, eventually};
+use crate::support::{Backend, Client, Gateway, Rules, TEST_TIMEOUT, TestProxy, eventually};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 
@@ -21,7 +21,9 @@ fn http(addresses: &[SocketAddr]) -> Gateway {
 }
 
 fn tcp(addresses: &[SocketAddr]) -> Gateway {
-    Gateway::new().below("", ListenerProtocol::Tcp(vec![tcp_route(&[("web", 1)])])).backend("web", addresses)
+    Gateway::new()
+        .l4_listener("", ListenerProtocol::Tcp(vec![tcp_route(&[("web", 1)])]))
+        .backend("web", addresses)
 }
 
 /// The gateway's model, with this policy on every cluster.
@@ -37,10 +39,10 @@ fn model(gateway: &Gateway, policy: &TrafficPolicy) -> Arc<Model> {
 }
 
 /// A proxy with two workers whose own connect timeout is longer than a test waits.
-fn start(gateway: &Gateway, policy: &TrafficPolicy) -> Running {
-    let mut options = ProxyOptions { workers: 2, clock: Clock::manual(), ..Running::options() };
+fn start(gateway: &Gateway, policy: &TrafficPolicy) -> TestProxy {
+    let mut options = ProxyOptions { workers: 2, clock: Clock::manual(), ..TestProxy::options() };
     options.limits.connect_timeout = TEST_TIMEOUT * 10;
-    let mut running = Running::idle(options);
+    let mut running = TestProxy::unconfigured(options);
     running.apply(&model(gateway, policy));
     running
 }
@@ -54,7 +56,7 @@ fn hash_by_user() -> TrafficPolicy {
 }
 
 /// The backend of each of 100 users, each on a new connection.
-fn backends_of_users(running: &Running) -> Vec<String> {
+fn backends_of_users(running: &TestProxy) -> Vec<String> {
     let request = |user| running.send(&format!("GET / HTTP/1.1\r\nHost: a\r\nX-User: {user}\r\n\r\n")).body;
     (0..100).map(request).collect()
 }
@@ -64,7 +66,7 @@ fn distinct(names: &[String]) -> Vec<&str> {
 }
 
 /// Connects from 127.0.0.`host`.
-fn connect_from(host: u8, running: &Running) -> TcpStream {
+fn connect_from(host: u8, running: &TestProxy) -> TcpStream {
     let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
     socket.bind(&SocketAddr::from(([127, 0, 0, host], 0)).into()).unwrap();
     socket.connect(&running.address().into()).unwrap();

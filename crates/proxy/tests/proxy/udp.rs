@@ -15,9 +15,10 @@ use portcullis_model::{
 use portcullis_proxy::{BindFailure, Drain};
 
 use crate::support::model::{l4_route, tcp_route};
-use crate::support::{Gateway, Running, TEST_TIMEOUT, eventually};
+use crate::support::{Gateway, TEST_TIMEOUT, TestProxy, eventually};
 
-/// A backend that replies to each datagram with its name, the number of its clients so far, and the datagram.
+/// A backend that replies to each datagram with its name, the index of the sender among its clients, and the
+/// datagram.
 struct UdpBackend {
     address: SocketAddr,
     received: Arc<AtomicUsize>,
@@ -59,10 +60,10 @@ fn route(name: &str, backends: &[(&str, u32)]) -> Arc<L4Route> {
 }
 
 fn gateway(backends: &[(&str, u32)]) -> Gateway {
-    Gateway::new().below("", ListenerProtocol::Udp(vec![route("udp", backends)]))
+    Gateway::new().l4_listener("", ListenerProtocol::Udp(vec![route("udp", backends)]))
 }
 
-fn client(running: &Running) -> UdpSocket {
+fn client(running: &TestProxy) -> UdpSocket {
     client_of(running.address())
 }
 
@@ -86,7 +87,7 @@ fn receive(client: &UdpSocket) -> String {
     String::from_utf8(buffer[..length].to_vec()).unwrap()
 }
 
-fn metric(running: &Running, name: &str) -> u64 {
+fn metric(running: &TestProxy, name: &str) -> u64 {
     running
         .metrics()
         .lines()
@@ -94,7 +95,7 @@ fn metric(running: &Running, name: &str) -> u64 {
         .unwrap_or(0)
 }
 
-fn sessions(running: &Running, reason: &str) -> u64 {
+fn session_count(running: &TestProxy, reason: &str) -> u64 {
     metric(running, &format!("portcullis_sessions_total{{protocol=\"udp\",reason=\"{reason}\"}}"))
 }
 
@@ -102,7 +103,7 @@ fn sessions(running: &Running, reason: &str) -> u64 {
 #[test]
 fn a_client_is_a_flow_with_a_socket_of_its_own() {
     let backend = UdpBackend::named("a");
-    let running = Running::start(&gateway(&[("app", 1)]).backend("app", &[backend.address]));
+    let running = TestProxy::start(&gateway(&[("app", 1)]).backend("app", &[backend.address]));
     let (one, other) = (client(&running), client(&running));
     assert_eq!(round_trip(&one, "x"), "a 0 x");
     assert_eq!(round_trip(&other, "y"), "a 1 y");
@@ -118,11 +119,11 @@ fn flows_are_shared_by_weight_of_the_oldest_route() {
     let mut old = route("old", &[("a", 7), ("b", 3), ("c", 0)]);
     Arc::make_mut(&mut old).age = Age::created_at(1);
     let mut gateway =
-        Gateway::new().below("", ListenerProtocol::Udp(vec![route("another", &[("young", 1)]), old]));
+        Gateway::new().l4_listener("", ListenerProtocol::Udp(vec![route("another", &[("young", 1)]), old]));
     for (name, backend) in &backends {
         gateway = gateway.backend(name, &[backend.address]);
     }
-    let running = Running::start(&gateway);
+    let running = TestProxy::start(&gateway);
     let responses: Vec<String> = (0..20).map(|_| round_trip(&client(&running), "")).collect();
     let count = |name: &str| responses.iter().filter(|response| response.starts_with(name)).count();
     assert_eq!((count("a"), count("b"), count("c"), count("young")), (14, 6, 0, 0));
@@ -132,7 +133,7 @@ fn flows_are_shared_by_weight_of_the_oldest_route() {
 #[test]
 fn the_largest_datagrams_arrive_whole() {
     let backend = UdpBackend::named("a");
-    let running = Running::start(&gateway(&[("app", 1)]).backend("app", &[backend.address]));
+    let running = TestProxy::start(&gateway(&[("app", 1)]).backend("app", &[backend.address]));
     let client = client(&running);
     let sent: Vec<u8> = (0..65_507u32).map(|n| n as u8).collect();
     client.send(&sent).unwrap();
@@ -145,13 +146,13 @@ fn the_largest_datagrams_arrive_whole() {
 #[test]
 fn a_response_comes_from_the_address_that_was_requested() {
     let backend = UdpBackend::named("a");
-    for (every, requested) in [
+    for (wildcard, target) in [
         (IpAddr::V4(Ipv4Addr::UNSPECIFIED), IpAddr::V4(Ipv4Addr::new(127, 0, 0, 77))),
         (Ipv6Addr::UNSPECIFIED.into(), Ipv6Addr::LOCALHOST.into()),
     ] {
-        let gateway = gateway(&[("app", 1)]).at_any(every).backend("app", &[backend.address]);
-        let running = Running::start(&gateway);
-        let client = client_of(SocketAddr::new(requested, running.address().port()));
+        let gateway = gateway(&[("app", 1)]).at_any(wildcard).backend("app", &[backend.address]);
+        let running = TestProxy::start(&gateway);
+        let client = client_of(SocketAddr::new(target, running.address().port()));
         assert!(round_trip(&client, "x").ends_with(" x"));
     }
 }
@@ -159,22 +160,22 @@ fn a_response_comes_from_the_address_that_was_requested() {
 #[test]
 fn an_endpoint_may_be_reached_over_ipv6() {
     let backend = UdpBackend::at("six", Ipv6Addr::LOCALHOST.into());
-    let running = Running::start(&gateway(&[("app", 1)]).backend("app", &[backend.address]));
+    let running = TestProxy::start(&gateway(&[("app", 1)]).backend("app", &[backend.address]));
     assert_eq!(round_trip(&client(&running), "x"), "six 0 x");
 }
 
 /// The flows in an unusable backend's share are dropped.
 #[test]
-fn a_share_that_leads_nowhere_is_dropped() {
+fn flows_of_an_unusable_backend_are_dropped() {
     for (backends, reason) in
         [(&[("app", 1)][..], "no_endpoint"), (&[("app", 0)], "zero_weight"), (&[], "no_backends")]
     {
-        let running = Running::limited(&gateway(backends).backend("app", &[]), |limits| {
+        let running = TestProxy::with_limits(&gateway(backends).backend("app", &[]), |limits| {
             limits.udp_idle_timeout = Duration::from_millis(100);
         });
         let client = client(&running);
         client.send(b"x").unwrap();
-        eventually(|| (sessions(&running, reason) == 1).then_some(()));
+        eventually(|| (session_count(&running, reason) == 1).then_some(()));
         assert_eq!(metric(&running, "portcullis_udp_dropped_datagrams_total"), 1);
     }
 }
@@ -184,10 +185,11 @@ fn a_share_that_leads_nowhere_is_dropped() {
 fn an_idle_flow_expires() {
     let backend = UdpBackend::named("a");
     let gateway = gateway(&[("app", 1)]).backend("app", &[backend.address]);
-    let running = Running::limited(&gateway, |limits| limits.udp_idle_timeout = Duration::from_millis(100));
+    let running =
+        TestProxy::with_limits(&gateway, |limits| limits.udp_idle_timeout = Duration::from_millis(100));
     let client = client(&running);
     assert_eq!(round_trip(&client, "x"), "a 0 x");
-    eventually(|| (sessions(&running, "ok") == 1).then_some(()));
+    eventually(|| (session_count(&running, "ok") == 1).then_some(()));
     assert_eq!(round_trip(&client, "y"), "a 1 y");
 }
 
@@ -199,14 +201,14 @@ fn flows_are_bounded_and_those_with_responses_stay() {
     let gateway = gateway(&[("a", 1), ("silent", 1)])
         .backend("a", &[backend.address])
         .backend("silent", &[silent.local_addr().unwrap()]);
-    let running = Running::limited(&gateway, |limits| limits.udp_flows = 2);
-    let (responded, forged) = (client(&running), client(&running));
+    let running = TestProxy::with_limits(&gateway, |limits| limits.udp_flows = 2);
+    let (responded, unanswered) = (client(&running), client(&running));
     assert_eq!(round_trip(&responded, "x"), "a 0 x");
-    forged.send(b"x").unwrap();
+    unanswered.send(b"x").unwrap();
     silent.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
     silent.recv_from(&mut [0; 8]).unwrap();
     assert_eq!(round_trip(&client(&running), "y"), "a 1 y");
-    eventually(|| (sessions(&running, "flow_limit") == 1).then_some(()));
+    eventually(|| (session_count(&running, "flow_limit") == 1).then_some(()));
     assert_eq!(round_trip(&responded, "z"), "a 0 z");
     client(&running).send(b"none has room").unwrap();
     eventually(|| (metric(&running, "portcullis_refused_total{reason=\"flow_limit\"}") == 1).then_some(()));
@@ -216,12 +218,12 @@ fn flows_are_bounded_and_those_with_responses_stay() {
 #[test]
 fn a_flow_stays_on_a_terminating_endpoint() {
     let (old, new) = (UdpBackend::named("old"), UdpBackend::named("new"));
-    let mut running = Running::start(&gateway(&[("app", 1)]).backend("app", &[old.address]));
+    let mut running = TestProxy::start(&gateway(&[("app", 1)]).backend("app", &[old.address]));
     let first = client(&running);
     assert_eq!(round_trip(&first, "x"), "old 0 x");
     let ready = |address| Endpoint::ready(EndpointAddress::Socket(address));
-    let ending = Endpoint { state: EndpointState::Draining, ..ready(old.address) };
-    let gateway = gateway(&[("app", 1)]).instances("app", vec![ending, ready(new.address)]);
+    let terminating = Endpoint { state: EndpointState::Draining, ..ready(old.address) };
+    let gateway = gateway(&[("app", 1)]).instances("app", vec![terminating, ready(new.address)]);
     running.apply(&gateway.model());
     assert_eq!(round_trip(&first, "y"), "old 0 y");
     assert_eq!(round_trip(&client(&running), "x"), "new 0 x");
@@ -229,16 +231,16 @@ fn a_flow_stays_on_a_terminating_endpoint() {
 
 /// When a flow's endpoint is removed, the client's next datagram goes to another.
 #[test]
-fn a_flow_whose_endpoint_is_gone_begins_again_and_others_stay() {
+fn a_flow_is_rerouted_only_when_its_endpoint_is_removed() {
     let (old, new) = (UdpBackend::named("old"), UdpBackend::named("new"));
-    let mut running = Running::start(&gateway(&[("app", 1)]).backend("app", &[old.address]));
+    let mut running = TestProxy::start(&gateway(&[("app", 1)]).backend("app", &[old.address]));
     let client = client(&running);
     assert_eq!(round_trip(&client, "x"), "old 0 x");
     running.apply(&gateway(&[("app", 1)]).backend("app", &[old.address, new.address]).model());
     assert_eq!(round_trip(&client, "y"), "old 0 y");
     running.apply(&gateway(&[("app", 1)]).backend("app", &[new.address]).model());
     assert_eq!(round_trip(&client, "z"), "new 0 z");
-    eventually(|| (sessions(&running, "rerouted") == 1).then_some(()));
+    eventually(|| (session_count(&running, "rerouted") == 1).then_some(()));
     assert_eq!(old.received.load(Ordering::SeqCst), 2);
 }
 
@@ -247,12 +249,13 @@ fn a_flow_whose_endpoint_is_gone_begins_again_and_others_stay() {
 fn tcp_and_udp_share_a_port_number() {
     let backend = UdpBackend::named("a");
     let both = gateway(&[("app", 1)])
-        .below("", ListenerProtocol::Tcp(vec![tcp_route(&[("app", 0)])]))
+        .l4_listener("", ListenerProtocol::Tcp(vec![tcp_route(&[("app", 0)])]))
         .backend("app", &[backend.address]);
-    let running = Running::start(&both);
-    let of = |transport| running.bound.iter().find(|(bound, _)| bound.transport == transport).unwrap().1;
-    assert_eq!(round_trip(&client_of(of(Transport::Udp)), "x"), "a 0 x");
-    assert!(TcpStream::connect(of(Transport::Tcp)).is_ok());
+    let running = TestProxy::start(&both);
+    let address_of =
+        |transport| running.bound.iter().find(|(bound, _)| bound.transport == transport).unwrap().1;
+    assert_eq!(round_trip(&client_of(address_of(Transport::Udp)), "x"), "a 0 x");
+    assert!(TcpStream::connect(address_of(Transport::Tcp)).is_ok());
 }
 
 /// A port that another process has bound is reported, as for TCP.
@@ -263,7 +266,7 @@ fn a_port_in_use_is_reported() {
     let (mut address, port) = model.ports.pop_first().unwrap();
     address.port = taken.local_addr().unwrap().port();
     model.ports.insert(address, port);
-    let running = Running::idle(Running::options());
+    let running = TestProxy::unconfigured(TestProxy::options());
     running.proxy.apply(&Arc::new(model));
     let report = running.reports.recv_timeout(TEST_TIMEOUT).unwrap();
     assert_eq!((report.address, report.result), (address, Err(BindFailure::InUse)));
@@ -274,14 +277,15 @@ fn a_port_in_use_is_reported() {
 fn a_draining_proxy_ends_its_flows() {
     let backend = UdpBackend::named("a");
     let gateway = gateway(&[("app", 1)]).backend("app", &[backend.address]);
-    let running = Running::limited(&gateway, |limits| limits.drain_idle_timeout = Duration::from_millis(100));
+    let running =
+        TestProxy::with_limits(&gateway, |limits| limits.drain_idle_timeout = Duration::from_millis(100));
     assert_eq!(round_trip(&client(&running), "x"), "a 0 x");
     assert!(running.proxy.drain(Drain { delay: Duration::ZERO, timeout: TEST_TIMEOUT }));
-    assert_eq!(sessions(&running, "ok"), 1);
+    assert_eq!(session_count(&running, "ok"), 1);
 }
 
 /// Sends one GSO batch (`UDP_SEGMENT`) of datagrams of this size. The last one holds the remainder.
-fn send_train(socket: &UdpSocket, bytes: &[u8], size: u16, to: SocketAddr) {
+fn send_gso_batch(socket: &UdpSocket, bytes: &[u8], size: u16, to: SocketAddr) {
     let control = [ControlMessage::UdpGsoSegments(&size)];
     let to = SockaddrStorage::from(to);
     let sent = sendmsg(socket.as_raw_fd(), &[IoSlice::new(bytes)], &control, MsgFlags::empty(), Some(&to));
@@ -289,7 +293,7 @@ fn send_train(socket: &UdpSocket, bytes: &[u8], size: u16, to: SocketAddr) {
 }
 
 /// Receives ten datagrams of 1,000 bytes and one of 500, each filled with its index, and returns their sender.
-fn eleven(socket: &UdpSocket) -> SocketAddr {
+fn receive_batch(socket: &UdpSocket) -> SocketAddr {
     let mut buffer = [0; 2000];
     let mut from = None;
     for number in 0..11_u8 {
@@ -309,16 +313,16 @@ fn a_gso_batch_arrives_as_separate_datagrams_in_both_directions() {
     let gateway = gateway(&[("app", 1)]).backend("app", &[backend.local_addr().unwrap()]);
     let bytes: Vec<u8> = (0..11_u8).flat_map(|number| vec![number; 1000]).take(10_500).collect();
     for gateway in [gateway.clone(), gateway.at_any(Ipv4Addr::UNSPECIFIED.into())] {
-        let running = Running::start(&gateway);
-        let requested = SocketAddr::new(Ipv4Addr::LOCALHOST.into(), running.address().port());
-        let client = client_of(requested);
-        send_train(&client, &bytes, 1000, requested);
-        let flow = eleven(&backend); // the first one waits for its flow's socket
+        let running = TestProxy::start(&gateway);
+        let target = SocketAddr::new(Ipv4Addr::LOCALHOST.into(), running.address().port());
+        let client = client_of(target);
+        send_gso_batch(&client, &bytes, 1000, target);
+        let flow = receive_batch(&backend); // the first one waits for its flow's socket
         for _ in 0..3 {
-            send_train(&client, &bytes, 1000, requested);
-            assert_eq!(eleven(&backend), flow);
-            send_train(&backend, &bytes, 1000, flow);
-            assert_eq!(eleven(&client), requested);
+            send_gso_batch(&client, &bytes, 1000, target);
+            assert_eq!(receive_batch(&backend), flow);
+            send_gso_batch(&backend, &bytes, 1000, flow);
+            assert_eq!(receive_batch(&client), target);
         }
         assert_eq!(metric(&running, "portcullis_udp_dropped_datagrams_total"), 0);
     }

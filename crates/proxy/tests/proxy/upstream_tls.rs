@@ -13,31 +13,31 @@ use portcullis_model::{
 
 use crate::auth::auth;
 use crate::support::http2_backend::{Http2Backend, IncomingRequest};
-use crate::support::model::{cluster_key, requests, tcp_route, upstream_tls as tls};
-use crate::support::tls::Authority;
+use crate::support::model::{cluster_key, protocol_of, tcp_route, upstream_tls as tls};
+use crate::support::tls::Ca;
 use crate::support::tls_backend::{TlsBackend, config, request};
-use crate::support::{Backend, Gateway, Rules, Running, eventually, fields, model::origin};
+use crate::support::{Backend, Gateway, Rules, TestProxy, eventually, header_values, model::origin};
 
 /// A proxy in front of one TLS backend.
-fn before(backend: &TlsBackend, tls: UpstreamTls) -> Running {
-    Running::start(&Gateway::to(backend.address).tls("web", tls))
+fn proxy_for(backend: &TlsBackend, tls: UpstreamTls) -> TestProxy {
+    TestProxy::start(&Gateway::to(backend.address).tls("web", tls))
 }
 
-fn get(running: &Running) -> (u16, String) {
+fn get(running: &TestProxy) -> (u16, String) {
     let response = running.send("GET / HTTP/1.1\r\nHost: a.test\r\n\r\n");
     (response.status, response.body)
 }
 
-fn served() -> (u16, String) {
+fn ok_from_web() -> (u16, String) {
     (200, "web".to_owned())
 }
 
 #[test]
-fn the_hostname_is_sent_and_expected() {
-    let authority = Authority::new();
-    let backend = TlsBackend::named("web", &authority.server(&["b.test"]));
-    let running = before(&backend, tls(&authority, "b.test"));
-    assert_eq!(get(&running), served());
+fn the_hostname_is_sent_as_sni_and_verified() {
+    let ca = Ca::new();
+    let backend = TlsBackend::named("web", &ca.server(&["b.test"]));
+    let running = proxy_for(&backend, tls(&ca, "b.test"));
+    assert_eq!(get(&running), ok_from_web());
     let handshake = backend.handshake();
     assert_eq!(handshake.server_name.as_deref(), Some("b.test"));
     assert_eq!(handshake.alpn.as_deref(), Some(&b"http/1.1"[..]));
@@ -47,27 +47,27 @@ fn the_hostname_is_sent_and_expected() {
 /// A connection is reused even though unsolicited session tickets arrive on it.
 #[test]
 fn connections_are_kept_and_sessions_resume() {
-    let authority = Authority::new();
-    let backend = TlsBackend::named("web", &authority.server(&["b.test"]));
-    let running = before(&backend, tls(&authority, "b.test"));
+    let ca = Ca::new();
+    let backend = TlsBackend::named("web", &ca.server(&["b.test"]));
+    let running = proxy_for(&backend, tls(&ca, "b.test"));
     for _ in 0..3 {
-        assert_eq!(get(&running), served());
+        assert_eq!(get(&running), ok_from_web());
     }
     assert!(!backend.handshake().resumed);
     assert!(backend.no_more_connections());
 }
 
 #[test]
-fn a_backend_that_closes_is_connected_to_again_with_its_session() {
-    let authority = Authority::new();
-    let certificate = authority.server(&["b.test"]);
+fn a_reconnect_resumes_the_session() {
+    let ca = Ca::new();
+    let certificate = ca.server(&["b.test"]);
     let backend = TlsBackend::with(config(&certificate, None), |client| {
         request(client);
         client.send("HTTP/1.1 200 OK\r\nContent-Length: 3\r\nConnection: close\r\n\r\nweb");
     });
-    let running = before(&backend, tls(&authority, "b.test"));
-    assert_eq!(get(&running), served());
-    assert_eq!(get(&running), served());
+    let running = proxy_for(&backend, tls(&ca, "b.test"));
+    assert_eq!(get(&running), ok_from_web());
+    assert_eq!(get(&running), ok_from_web());
     assert!(!backend.handshake().resumed);
     assert!(backend.handshake().resumed);
 }
@@ -75,11 +75,11 @@ fn a_backend_that_closes_is_connected_to_again_with_its_session() {
 /// The protocol that an endpoint selects by ALPN is used, and requests then share its connection.
 #[test]
 fn http2_is_spoken_to_an_endpoint_that_chooses_it() {
-    let authority = Authority::new();
-    let backend = Http2Backend::over_tls(config(&authority.server(&["b.test"]), None), "web");
-    let running = Running::start(&Gateway::to(backend.address).tls("web", tls(&authority, "b.test")));
+    let ca = Ca::new();
+    let backend = Http2Backend::over_tls(config(&ca.server(&["b.test"]), None), "web");
+    let running = TestProxy::start(&Gateway::to(backend.address).tls("web", tls(&ca, "b.test")));
     for _ in 0..3 {
-        assert_eq!(get(&running), served());
+        assert_eq!(get(&running), ok_from_web());
     }
     assert_eq!((backend.connections(), backend.streams()), (1, 3));
 }
@@ -87,55 +87,52 @@ fn http2_is_spoken_to_an_endpoint_that_chooses_it() {
 /// HTTP/2 has no upgrades, so they use an HTTP/1 connection, whatever the endpoint would otherwise select.
 #[test]
 fn an_upgrade_gets_a_connection_of_its_own_over_http1() {
-    let authority = Authority::new();
-    let mut config = config(&authority.server(&["b.test"]), None);
+    let ca = Ca::new();
+    let mut config = config(&ca.server(&["b.test"]), None);
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     let backend = TlsBackend::with(config, |client| {
         assert!(request(client));
         client
             .send("HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\nhi");
-        client.rest();
+        client.read_rest();
     });
-    let running = before(&backend, tls(&authority, "b.test"));
+    let running = proxy_for(&backend, tls(&ca, "b.test"));
     let mut client = running.client();
     client.send("GET / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n");
-    assert!(client.until("\r\n\r\n").starts_with("HTTP/1.1 101 "));
-    assert_eq!(client.exactly(2), "hi");
+    assert!(client.read_until("\r\n\r\n").starts_with("HTTP/1.1 101 "));
+    assert_eq!(client.read_exactly(2), "hi");
     assert_eq!(backend.handshake().alpn.as_deref(), Some(&b"http/1.1"[..]));
 }
 
 /// An HTTP/2-only backend must select it by ALPN.
 #[test]
-fn a_backend_that_is_to_speak_http2_must_choose_it() {
-    let authority = Authority::new();
-    let backend = TlsBackend::named("web", &authority.server(&["b.test"]));
+fn an_http2_only_backend_must_select_h2() {
+    let ca = Ca::new();
+    let backend = TlsBackend::named("web", &ca.server(&["b.test"]));
     let gateway = Gateway::new().http("", Rules::new().to("/", "web-h2c"));
-    let gateway = gateway.backend("web-h2c", &[backend.address]).tls("web-h2c", tls(&authority, "b.test"));
-    assert_eq!(get(&Running::start(&gateway)).0, 503);
-    let backend = Http2Backend::over_tls(config(&authority.server(&["b.test"]), None), "web");
-    assert_eq!(get(&Running::start(&gateway.backend("web-h2c", &[backend.address]))), served());
+    let gateway = gateway.backend("web-h2c", &[backend.address]).tls("web-h2c", tls(&ca, "b.test"));
+    assert_eq!(get(&TestProxy::start(&gateway)).0, 503);
+    let backend = Http2Backend::over_tls(config(&ca.server(&["b.test"]), None), "web");
+    assert_eq!(get(&TestProxy::start(&gateway.backend("web-h2c", &[backend.address]))), ok_from_web());
 }
 
 /// The client never gets a backend's response, and no request is sent in plaintext.
 #[test]
 fn an_unverified_backend_gets_no_request() {
-    let (authority, other) = (Authority::new(), Authority::new());
+    let (ca, other) = (Ca::new(), Ca::new());
     let cases = [
-        (authority.server(&["b.test"]), tls(&authority, "c.test")),
-        (authority.server(&["b.test"]), tls(&other, "b.test")),
-        (authority.server(&["b.test"]), UpstreamTls { trust: Trust::System, ..tls(&authority, "b.test") }),
+        (ca.server(&["b.test"]), tls(&ca, "c.test")),
+        (ca.server(&["b.test"]), tls(&other, "b.test")),
+        (ca.server(&["b.test"]), UpstreamTls { trust: Trust::System, ..tls(&ca, "b.test") }),
         (
-            authority.server(&["b.test"]),
-            UpstreamTls {
-                names: vec![SubjectName::Dns(HostPattern::parse("x.test"))],
-                ..tls(&authority, "b.test")
-            },
+            ca.server(&["b.test"]),
+            UpstreamTls { names: vec![SubjectName::Dns(HostPattern::parse("x.test"))], ..tls(&ca, "b.test") },
         ),
-        (authority.server_called("b.test"), tls(&authority, "b.test")),
+        (ca.server_with_common_name("b.test"), tls(&ca, "b.test")),
     ];
     for (certificate, tls) in cases {
         let backend = TlsBackend::named("web", &certificate);
-        let running = before(&backend, tls.clone());
+        let running = proxy_for(&backend, tls.clone());
         let response = running.send("GET / HTTP/1.1\r\nHost: a.test\r\n\r\n");
         assert_eq!(response.status, 503, "{tls:?}");
         assert!(backend.failure().contains("alert"), "{tls:?}");
@@ -147,20 +144,20 @@ fn an_unverified_backend_gets_no_request() {
 #[test]
 fn a_backend_in_plaintext_gets_no_request() {
     let backend = Backend::scripted(|connection| {
-        connection.until("\u{1}"); // the first bytes are a ClientHello
+        connection.read_until("\u{1}"); // the first bytes are a ClientHello
         connection.write("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n");
     });
-    let authority = Authority::new();
-    let running = Running::start(&Gateway::to(backend.address).tls("web", tls(&authority, "b.test")));
+    let ca = Ca::new();
+    let running = TestProxy::start(&Gateway::to(backend.address).tls("web", tls(&ca, "b.test")));
     assert_eq!(get(&running).0, 503);
     assert!(running.metrics().contains("reason=\"upstream_tls\"} 1"));
 }
 
 /// With `BackendTLSPolicyValidation.subjectAltNames`, the hostname is used only for SNI.
 #[test]
-fn names_decide_instead_of_the_hostname() {
-    let authority = Authority::new();
-    let certificate = authority.server_with(&["b.test"], &["spiffe://one.test/web"]);
+fn subject_alt_names_are_verified_instead_of_the_hostname() {
+    let ca = Ca::new();
+    let certificate = ca.server_with_uris(&["b.test"], &["spiffe://one.test/web"]);
     let uri = |uri: &str| SubjectName::Uri(uri.into());
     let dns = |name: &str| SubjectName::Dns(HostPattern::parse(name));
     for (names, status) in [
@@ -169,7 +166,7 @@ fn names_decide_instead_of_the_hostname() {
         (vec![dns("a.test"), uri("spiffe://one.test/other")], 503),
     ] {
         let backend = TlsBackend::named("web", &certificate);
-        let running = before(&backend, UpstreamTls { names: names.clone(), ..tls(&authority, "a.test") });
+        let running = proxy_for(&backend, UpstreamTls { names: names.clone(), ..tls(&ca, "a.test") });
         assert_eq!(get(&running).0, status, "{names:?}");
         if status == 200 {
             assert_eq!(backend.handshake().server_name.as_deref(), Some("a.test"));
@@ -179,66 +176,66 @@ fn names_decide_instead_of_the_hostname() {
 
 /// docs/reference/semantics.md: a backend's own certificate can be trusted without a CA. Its name is still checked.
 #[test]
-fn a_leaf_that_is_given_is_trusted() {
-    let own = Authority::self_signed("b.test");
+fn a_self_signed_certificate_can_be_trusted() {
+    let own = Ca::self_signed("b.test");
     let backend = TlsBackend::named("web", own.certificate());
-    assert_eq!(get(&before(&backend, tls(&own, "b.test"))), served());
-    assert_eq!(get(&before(&backend, tls(&own, "c.test"))).0, 503);
+    assert_eq!(get(&proxy_for(&backend, tls(&own, "b.test"))), ok_from_web());
+    assert_eq!(get(&proxy_for(&backend, tls(&own, "c.test"))).0, 503);
 }
 
 /// A handshake that fails is a failed connect: another endpoint is tried.
 #[test]
 fn a_failed_handshake_tries_one_more_endpoint() {
-    let authority = Authority::new();
-    let wrong = TlsBackend::named("wrong", &authority.server(&["x.test"]));
-    let right = TlsBackend::named("web", &authority.server(&["b.test"]));
+    let ca = Ca::new();
+    let wrong = TlsBackend::named("wrong", &ca.server(&["x.test"]));
+    let right = TlsBackend::named("web", &ca.server(&["b.test"]));
     let gateway = Gateway::new().http("", Rules::new().to("/", "web"));
     let gateway = gateway.backend("web", &[wrong.address, right.address]);
-    let running = Running::start(&gateway.tls("web", tls(&authority, "b.test")));
-    assert_eq!(get(&running), served());
-    assert_eq!(get(&running), served());
+    let running = TestProxy::start(&gateway.tls("web", tls(&ca, "b.test")));
+    assert_eq!(get(&running), ok_from_web());
+    assert_eq!(get(&running), ok_from_web());
 }
 
 /// A new policy or a changed CA takes effect immediately, also for pooled connections.
 #[test]
-fn what_changes_holds_for_the_next_request() {
-    let (authority, other) = (Authority::new(), Authority::new());
-    let clear = Backend::scripted(|connection| {
+fn a_policy_change_applies_to_the_next_request() {
+    let (ca, other) = (Ca::new(), Ca::new());
+    let plaintext = Backend::scripted(|connection| {
         if connection.number == 0 {
             connection.request();
             connection.respond("clear");
-            connection.rest();
+            connection.read_rest();
         } else {
             connection.write("no TLS here");
         }
     });
-    let mut running = Running::start(&Gateway::to(clear.address));
+    let mut running = TestProxy::start(&Gateway::to(plaintext.address));
     assert_eq!(get(&running), (200, "clear".to_owned()));
-    running.apply(&Gateway::to(clear.address).tls("web", tls(&authority, "b.test")).model());
+    running.apply(&Gateway::to(plaintext.address).tls("web", tls(&ca, "b.test")).model());
     assert_eq!(get(&running).0, 503);
-    let backend = TlsBackend::named("web", &authority.server(&["b.test"]));
-    running.apply(&Gateway::to(backend.address).tls("web", tls(&authority, "b.test")).model());
-    assert_eq!(get(&running), served());
+    let backend = TlsBackend::named("web", &ca.server(&["b.test"]));
+    running.apply(&Gateway::to(backend.address).tls("web", tls(&ca, "b.test")).model());
+    assert_eq!(get(&running), ok_from_web());
     running.apply(&Gateway::to(backend.address).tls("web", tls(&other, "b.test")).model());
     assert_eq!(get(&running).0, 503);
 }
 
 #[test]
-fn versions_are_kept() {
-    let authority = Authority::new();
-    let certificate = authority.server(&["b.test"]);
+fn the_maximum_tls_version_is_respected() {
+    let ca = Ca::new();
+    let certificate = ca.server(&["b.test"]);
     let backend = TlsBackend::with(config(&certificate, None), |_| ());
     let options = TlsOptions { max_version: TlsVersion::V1_2, ..TlsOptions::default() };
-    let running = before(&backend, UpstreamTls { options, ..tls(&authority, "b.test") });
-    assert_eq!(get(&running).0, 502, "the handshake is one of TLS 1.2, and the script closes");
+    let running = proxy_for(&backend, UpstreamTls { options, ..tls(&ca, "b.test") });
+    assert_eq!(get(&running).0, 502, "the TLS 1.2 handshake succeeds, and then the backend closes");
     assert!(!backend.handshake().resumed);
 }
 
 /// RFC 9112 §9.8: a close-delimited response is incomplete if its connection fails.
 #[test]
-fn a_response_that_is_cut_is_not_taken_for_whole() {
-    let authority = Authority::new();
-    let certificate = authority.server(&["b.test"]);
+fn a_truncated_response_does_not_look_complete() {
+    let ca = Ca::new();
+    let certificate = ca.server(&["b.test"]);
     let relayed = Arc::new(std::sync::Barrier::new(2));
     let backend_relayed = Arc::clone(&relayed);
     let backend = TlsBackend::with(config(&certificate, None), move |client| {
@@ -248,21 +245,21 @@ fn a_response_that_is_cut_is_not_taken_for_whole() {
         // A record that cannot be decrypted.
         let _ = client.stream.sock.write_all(&[&b"\x17\x03\x03\x00\x20"[..], &[0; 32]].concat());
     });
-    let running = before(&backend, tls(&authority, "b.test"));
+    let running = proxy_for(&backend, tls(&ca, "b.test"));
     let mut client = running.client();
     client.send("GET / HTTP/1.1\r\nHost: a.test\r\n\r\n");
-    client.until("part\r\n");
+    client.read_until("part\r\n");
     relayed.wait();
-    assert_eq!(client.rest(), "", "no last chunk follows");
+    assert_eq!(client.read_rest(), "", "no last chunk follows");
 }
 
 /// `Gateway.spec.tls.backend.clientCertificateRef` is presented only by that Gateway's listeners, and Gateways
 /// never share a backend connection.
 #[test]
-fn each_gateway_shows_its_own_certificate() {
-    let authority = Authority::new();
-    let backend = TlsBackend::guarded("web", &authority.server(&["b.test"]), &authority);
-    let (one, two) = (authority.client_certificate("one"), authority.client_certificate("two"));
+fn each_gateway_presents_its_own_client_certificate() {
+    let ca = Ca::new();
+    let backend = TlsBackend::requiring_mtls("web", &ca.server(&["b.test"]), &ca);
+    let (one, two) = (ca.client_certificate("one"), ca.client_certificate("two"));
     let leaf = |certificate: &portcullis_model::Certificate| certificate.certified_key().cert[0].to_vec();
     let rules = || Rules::new().to("/", "web");
     let gateway = Gateway::new()
@@ -272,9 +269,9 @@ fn each_gateway_shows_its_own_certificate() {
         .client_certificate(Arc::clone(&two))
         .http("none.test", rules())
         .backend("web", &[backend.address])
-        .tls("web", tls(&authority, "b.test"));
-    let mut running = Running::start(&gateway);
-    let get = |running: &Running, host: &str| {
+        .tls("web", tls(&ca, "b.test"));
+    let mut running = TestProxy::start(&gateway);
+    let get = |running: &TestProxy, host: &str| {
         running.send(&format!("GET / HTTP/1.1\r\nHost: {host}\r\n\r\n")).status
     };
     assert_eq!(get(&running, "one.test"), 200);
@@ -284,12 +281,12 @@ fn each_gateway_shows_its_own_certificate() {
     assert_ne!(get(&running, "none.test"), 200);
     assert!(backend.failure().contains("certificate"));
     // A renewed certificate is presented from then on.
-    let renewed = authority.client_certificate("one");
+    let renewed = ca.client_certificate("one");
     let gateway = Gateway::new()
         .http("one.test", rules())
         .client_certificate(Arc::clone(&renewed))
         .backend("web", &[backend.address])
-        .tls("web", tls(&authority, "b.test"));
+        .tls("web", tls(&ca, "b.test"));
     running.apply(&gateway.model());
     assert_eq!(get(&running, "one.test"), 200);
     assert_eq!(backend.handshake().client, Some(leaf(&renewed)));
@@ -298,17 +295,17 @@ fn each_gateway_shows_its_own_certificate() {
 /// Bodies of any size are relayed in both directions.
 #[test]
 fn large_bodies_pass_both_ways() {
-    let authority = Authority::new();
-    let certificate = authority.server(&["b.test"]);
+    let ca = Ca::new();
+    let certificate = ca.server(&["b.test"]);
     let body = "x".repeat(3_000_000);
     let sent = body.clone();
     let backend = TlsBackend::with(config(&certificate, None), move |client| {
-        let head = client.until("\r\n\r\n");
-        let len: usize = fields(&head, "content-length")[0].parse().unwrap();
-        let received = client.exactly(len);
+        let head = client.read_until("\r\n\r\n");
+        let len: usize = header_values(&head, "content-length")[0].parse().unwrap();
+        let received = client.read_exactly(len);
         client.send(format!("HTTP/1.1 200 OK\r\nContent-Length: {len}\r\n\r\n{received}"));
     });
-    let running = before(&backend, tls(&authority, "b.test"));
+    let running = proxy_for(&backend, tls(&ca, "b.test"));
     let mut client = running.client();
     client.send(format!("POST / HTTP/1.1\r\nHost: a.test\r\nContent-Length: {}\r\n\r\n", body.len()));
     client.send(&sent);
@@ -319,15 +316,15 @@ fn large_bodies_pass_both_ways() {
 
 #[test]
 fn an_https_listener_encrypts_again() {
-    let authority = Authority::new();
-    let backend = TlsBackend::named("web", &authority.server(&["b.test"]));
-    let front: ListenerProtocol = authority.https(&["a.test"]);
+    let ca = Ca::new();
+    let backend = TlsBackend::named("web", &ca.server(&["b.test"]));
+    let front: ListenerProtocol = ca.https(&["a.test"]);
     let gateway = Gateway::new()
         .listener("a.test", front, Rules::new().to("/", "web"))
         .backend("web", &[backend.address])
-        .tls("web", tls(&authority, "b.test"));
-    let running = Running::start(&gateway);
-    let mut client = authority.connect(running.address(), "a.test").unwrap();
+        .tls("web", tls(&ca, "b.test"));
+    let running = TestProxy::start(&gateway);
+    let mut client = ca.connect(running.address(), "a.test").unwrap();
     assert_eq!(client.get("a.test", "/").body, "web");
     assert_eq!(backend.handshake().server_name.as_deref(), Some("b.test"));
 }
@@ -335,51 +332,51 @@ fn an_https_listener_encrypts_again() {
 /// A BackendTLSPolicy also applies to mirrors and to the authorization services of rules and listeners.
 #[test]
 fn mirrors_and_check_requests_use_tls() {
-    let authority = Authority::new();
+    let ca = Ca::new();
     let web = Backend::named("web");
-    let copy = TlsBackend::named("copy", &authority.server(&["copy.test"]));
-    let requested = TlsBackend::named("asked", &authority.server(&["asked.test"]));
-    let cluster = cluster_key("copy", requests("copy"));
+    let copy = TlsBackend::named("copy", &ca.server(&["copy.test"]));
+    let auth_service = TlsBackend::named("asked", &ca.server(&["asked.test"]));
+    let cluster = cluster_key("copy", protocol_of("copy"));
     let mirror = Mirror { origin: origin("Service", "copy"), port: None, cluster, share: MirrorShare::ALL };
     let filters = vec![Filter::Auth(auth()), Filter::Mirror(mirror)];
-    let gateway = |trusted: &Authority| {
+    let gateway = |trusted: &Ca| {
         Gateway::new()
             .http("", Rules::new().to("/", "web").filters(filters.clone()))
-            .filtered(ListenerFilters::Ask(vec![auth()]))
+            .listener_filters(ListenerFilters::Ask(vec![auth()]))
             .backend("web", &[web.address])
             .backend("copy", &[copy.address])
-            .backend("auth", &[requested.address])
+            .backend("auth", &[auth_service.address])
             .tls("copy", tls(trusted, "copy.test"))
-            .tls("auth", tls(&authority, "asked.test"))
+            .tls("auth", tls(&ca, "asked.test"))
     };
-    let running = Running::start(&gateway(&authority));
-    assert_eq!(get(&running), served());
+    let running = TestProxy::start(&gateway(&ca));
+    assert_eq!(get(&running), ok_from_web());
     assert_eq!(copy.handshake().server_name.as_deref(), Some("copy.test"));
-    assert_eq!(requested.handshake().server_name.as_deref(), Some("asked.test"));
+    assert_eq!(auth_service.handshake().server_name.as_deref(), Some("asked.test"));
     assert!(
-        requested.no_more_connections(),
-        "the rule's question goes over the connection of the listener's"
+        auth_service.no_more_connections(),
+        "the rule's check request reuses the connection of the listener's"
     );
 
-    let untrusted = Authority::new();
-    let running = Running::start(&gateway(&untrusted));
-    assert_eq!(get(&running), served(), "a failed mirror does not affect the request");
+    let untrusted = Ca::new();
+    let running = TestProxy::start(&gateway(&untrusted));
+    assert_eq!(get(&running), ok_from_web(), "a failed mirror does not affect the request");
     assert!(copy.failure().contains("alert"));
     eventually(|| running.metrics().contains("portcullis_upstream_mirrors_lost_total 1\n").then_some(()));
-    let running = Running::start(&gateway(&authority).tls("auth", tls(&untrusted, "asked.test")));
-    assert_eq!(get(&running).0, 503, "nothing passes without the word of a service that proves itself");
+    let running = TestProxy::start(&gateway(&ca).tls("auth", tls(&untrusted, "asked.test")));
+    assert_eq!(get(&running).0, 503, "an unverified authorization service fails the request");
 }
 
 /// A gRPC authorization service must select HTTP/2 by ALPN.
 #[test]
 fn grpc_check_requests_use_tls() {
-    let authority = Authority::new();
+    let ca = Ca::new();
     let web = Backend::named("web");
-    let mut settings = config(&authority.server(&["asked.test"]), None);
+    let mut settings = config(&ca.server(&["asked.test"]), None);
     settings.alpn_protocols = vec![b"h2".to_vec()];
-    let service = Http2Backend::handling_over_tls(settings, |mut requested: IncomingRequest| async move {
-        requested.body().await;
-        let mut response = requested.respond.send_response(http::Response::new(()), false).unwrap();
+    let service = Http2Backend::handling_over_tls(settings, |mut incoming: IncomingRequest| async move {
+        incoming.body().await;
+        let mut response = incoming.respond.send_response(http::Response::new(()), false).unwrap();
         response.send_data(vec![0, 0, 0, 0, 0].into(), false).unwrap(); // an empty `CheckResponse` allows the request
         let trailers = http::HeaderMap::from_iter([(
             http::HeaderName::from_static("grpc-status"),
@@ -388,7 +385,7 @@ fn grpc_check_requests_use_tls() {
         response.send_trailers(trailers).unwrap();
     });
     let by_grpc = ExternalAuth {
-        cluster: cluster_key("auth-h2c", requests("auth-h2c")),
+        cluster: cluster_key("auth-h2c", protocol_of("auth-h2c")),
         protocol: AuthProtocol::Grpc,
         ..auth()
     };
@@ -396,34 +393,34 @@ fn grpc_check_requests_use_tls() {
         .http("", Rules::new().to("/", "web").filters(vec![Filter::Auth(by_grpc)]))
         .backend("web", &[web.address])
         .backend("auth-h2c", &[service.address])
-        .tls("auth-h2c", tls(&authority, "asked.test"));
-    assert_eq!(get(&Running::start(&gateway)), served());
+        .tls("auth-h2c", tls(&ca, "asked.test"));
+    assert_eq!(get(&TestProxy::start(&gateway)), ok_from_web());
     assert_eq!(service.streams(), 1);
-    let other = TlsBackend::named("asked", &authority.server(&["asked.test"]));
-    let running = Running::start(&gateway.backend("auth-h2c", &[other.address]));
+    let other = TlsBackend::named("asked", &ca.server(&["asked.test"]));
+    let running = TestProxy::start(&gateway.backend("auth-h2c", &[other.address]));
     assert_eq!(get(&running).0, 503, "a backend that does not select HTTP/2 gets no request");
 }
 
 /// A TCPRoute to a backend with a BackendTLSPolicy: plaintext is forwarded over TLS, whichever side sends or closes
 /// first.
 #[test]
-fn connections_in_plaintext_leave_over_tls() {
-    let authority = Authority::new();
-    let backend = TlsBackend::with(config(&authority.server(&["b.test"]), None), |client| {
+fn plaintext_tcp_is_forwarded_over_tls() {
+    let ca = Ca::new();
+    let backend = TlsBackend::with(config(&ca.server(&["b.test"]), None), |client| {
         client.send("hello ");
-        let output = client.exactly(3);
-        client.send(output.to_uppercase());
+        let received = client.read_exactly(3);
+        client.send(received.to_uppercase());
         client.stream.conn.send_close_notify();
         let _ = client.stream.flush();
         // Closing before the peer's EOF is read would send a reset, which discards the data in flight.
         let _ = client.stream.sock.read_to_end(&mut Vec::new());
     });
     let gateway = Gateway::new()
-        .below("", ListenerProtocol::Tcp(vec![tcp_route(&[("b", 1)])]))
+        .l4_listener("", ListenerProtocol::Tcp(vec![tcp_route(&[("b", 1)])]))
         .backend("b", &[backend.address])
-        .tls("b", tls(&authority, "b.test"));
-    let running = Running::start(&gateway);
-    let say = |running: &Running| {
+        .tls("b", tls(&ca, "b.test"));
+    let running = TestProxy::start(&gateway);
+    let round_trip = |running: &TestProxy| {
         let mut stream = running.client().stream;
         // A rejected client may be disconnected before it has sent anything.
         let _ = stream.write_all(b"you");
@@ -433,64 +430,64 @@ fn connections_in_plaintext_leave_over_tls() {
         assert!(end.is_ok() || end.unwrap_err().kind() == std::io::ErrorKind::ConnectionReset);
         response
     };
-    assert_eq!(say(&running), "hello YOU");
+    assert_eq!(round_trip(&running), "hello YOU");
     let handshake = backend.handshake();
     assert_eq!((handshake.server_name.as_deref(), handshake.alpn), (Some("b.test"), None));
-    let running = Running::start(&gateway.tls("b", tls(&Authority::new(), "b.test")));
-    assert_eq!(say(&running), "", "no data is exchanged with an unverified backend");
+    let running = TestProxy::start(&gateway.tls("b", tls(&Ca::new(), "b.test")));
+    assert_eq!(round_trip(&running), "", "no data is exchanged with an unverified backend");
     assert!(backend.failure().contains("alert"));
 }
 
 /// A Backend's `insecureSkipVerify` accepts any certificate. An endpoint without a name gets no SNI.
 #[test]
 fn insecure_skip_verify_accepts_any_certificate() {
-    let (authority, other) = (Authority::new(), Authority::new());
+    let (ca, other) = (Ca::new(), Ca::new());
     let backend = TlsBackend::named("web", &other.server(&["x.test"]));
-    let unchecked = UpstreamTls { trust: Trust::Unchecked, ..tls(&authority, "b.test") };
-    assert_eq!(get(&before(&backend, unchecked.clone())), served());
+    let unchecked = UpstreamTls { trust: Trust::Unchecked, ..tls(&ca, "b.test") };
+    assert_eq!(get(&proxy_for(&backend, unchecked.clone())), ok_from_web());
     assert_eq!(backend.handshake().server_name.as_deref(), Some("b.test"));
     let nameless = UpstreamName::OfEndpoints(BTreeMap::new());
-    assert_eq!(get(&before(&backend, UpstreamTls { server_name: nameless, ..unchecked })), served());
+    assert_eq!(get(&proxy_for(&backend, UpstreamTls { server_name: nameless, ..unchecked })), ok_from_web());
     assert_eq!(backend.handshake().server_name, None);
 }
 
 /// A Backend's `autoSNIFromEndpointHostname`: an endpoint without a hostname cannot be verified.
 #[test]
 fn each_endpoint_may_have_a_name_of_its_own() {
-    let authority = Authority::new();
-    let backend = |name: &'static str| TlsBackend::named(name, &authority.server(&[name]));
+    let ca = Ca::new();
+    let backend = |name: &'static str| TlsBackend::named(name, &ca.server(&[name]));
     let (one, two, nameless) = (backend("one.test"), backend("two.test"), backend("three.test"));
     let name =
         |backend: &TlsBackend, name| (EndpointAddress::Socket(backend.address), Hostname::new(name).unwrap());
     let names = BTreeMap::from([name(&one, "one.test"), name(&two, "two.test")]);
-    let own = UpstreamTls { server_name: UpstreamName::OfEndpoints(names), ..tls(&authority, "x.test") };
+    let own = UpstreamTls { server_name: UpstreamName::OfEndpoints(names), ..tls(&ca, "x.test") };
     for (backend, name) in [(&one, "one.test"), (&two, "two.test")] {
-        assert_eq!(get(&before(backend, own.clone())), (200, name.to_owned()));
+        assert_eq!(get(&proxy_for(backend, own.clone())), (200, name.to_owned()));
         assert_eq!(backend.handshake().server_name.as_deref(), Some(name));
     }
-    assert_eq!(get(&before(&nameless, own)).0, 503);
+    assert_eq!(get(&proxy_for(&nameless, own)).0, 503);
 }
 
 /// A Backend's `clientCertificateRef` takes precedence over the Gateway's.
 #[test]
-fn a_backend_may_be_shown_a_certificate_of_its_own() {
-    let authority = Authority::new();
-    let backend = TlsBackend::guarded("web", &authority.server(&["b.test"]), &authority);
-    let (own, gateways) = (authority.client_certificate("own"), authority.client_certificate("gateway"));
+fn a_backends_client_certificate_overrides_the_gateways() {
+    let ca = Ca::new();
+    let backend = TlsBackend::requiring_mtls("web", &ca.server(&["b.test"]), &ca);
+    let (own, gateways) = (ca.client_certificate("own"), ca.client_certificate("gateway"));
     let gateway = Gateway::new()
         .http("", Rules::new().to("/", "web"))
         .client_certificate(gateways)
         .backend("web", &[backend.address])
-        .tls("web", UpstreamTls { identity: Some(Arc::clone(&own)), ..tls(&authority, "b.test") });
-    assert_eq!(get(&Running::start(&gateway)), served());
+        .tls("web", UpstreamTls { identity: Some(Arc::clone(&own)), ..tls(&ca, "b.test") });
+    assert_eq!(get(&TestProxy::start(&gateway)), ok_from_web());
     assert_eq!(backend.handshake().client, Some(own.certified_key().cert[0].to_vec()));
 }
 
 /// `alpnProtocols` of a Backend: with an empty list nothing is offered.
 #[test]
 fn the_protocols_that_are_listed_are_offered() {
-    let authority = Authority::new();
-    let mut config = config(&authority.server(&["b.test"]), None);
+    let ca = Ca::new();
+    let mut config = config(&ca.server(&["b.test"]), None);
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     for (listed, chosen) in [(vec![Alpn::Http11], Some(&b"http/1.1"[..])), (Vec::new(), None)] {
         let backend = TlsBackend::with(config.clone(), |client| {
@@ -498,8 +495,8 @@ fn the_protocols_that_are_listed_are_offered() {
                 client.send("HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nweb");
             }
         });
-        let running = before(&backend, UpstreamTls { alpn: Some(listed), ..tls(&authority, "b.test") });
-        assert_eq!(get(&running), served());
+        let running = proxy_for(&backend, UpstreamTls { alpn: Some(listed), ..tls(&ca, "b.test") });
+        assert_eq!(get(&running), ok_from_web());
         assert_eq!(backend.handshake().alpn.as_deref(), chosen);
     }
 }

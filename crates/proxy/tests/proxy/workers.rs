@@ -2,14 +2,17 @@
 
 use portcullis_proxy::ProxyOptions;
 
-use crate::support::{Backend, Client, Gateway, Running};
+use crate::support::{Backend, Client, Gateway, TestProxy};
 
-/// Each worker has its own backend connection. With the kernel's hash, this would pass only once in 400 runs.
+/// Each worker has its own backend connection. If the kernel's `SO_REUSEPORT` hash distributed the clients, this
+/// would pass only once in 400 runs.
 #[test]
 fn eight_connections_are_served_by_eight_workers() {
     let backend = Backend::named("web");
-    let running =
-        Running::with(&Gateway::to(backend.address), ProxyOptions { workers: 8, ..Running::options() });
+    let running = TestProxy::with_options(
+        &Gateway::to(backend.address),
+        ProxyOptions { workers: 8, ..TestProxy::options() },
+    );
     let mut clients = Vec::new();
     for _ in 0..8 {
         let mut client = Client::connect(running.address());

@@ -7,7 +7,7 @@ use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::{L4Route, Origin, Route, SharedList, SharedMap};
 
 use super::{AttachedRoute, AttachedRouteOf};
-use crate::aggregate::{Aggregate, Total};
+use crate::aggregate::{Aggregate, AggregateOf};
 use crate::engine::Engine;
 use crate::memo::Query;
 use crate::routes::ServedRoute;
@@ -57,7 +57,7 @@ struct RoutesOf {
 
 impl Aggregate for RoutesOf {
     type Part = AttachedRouteOf;
-    type Sum = BTreeMap<Arc<str>, AttachedRoutes>;
+    type Combined = BTreeMap<Arc<str>, AttachedRoutes>;
 
     fn parents(&self) -> &[ObjectKey] {
         std::slice::from_ref(&self.parent)
@@ -75,7 +75,12 @@ impl Aggregate for RoutesOf {
         engine.capabilities.route_kinds.iter().copied().collect()
     }
 
-    fn replace(&self, sum: &mut Self::Sum, old: Option<&AttachedRoute>, new: Option<&AttachedRoute>) {
+    fn replace(
+        &self,
+        combined: &mut Self::Combined,
+        old: Option<&AttachedRoute>,
+        new: Option<&AttachedRoute>,
+    ) {
         let stays_attached =
             |name| new.is_some_and(|new| new.listeners(&self.parent).any(|other| other == name));
         for (attached_route, is_attached) in [(old, false), (new, true)] {
@@ -87,7 +92,7 @@ impl Aggregate for RoutesOf {
             for name in
                 attached_route.listeners(&self.parent).filter(|name| is_attached || !stays_attached(*name))
             {
-                let attached = sum.entry(Arc::clone(name)).or_default();
+                let attached = combined.entry(Arc::clone(name)).or_default();
                 attached.set(route, is_attached);
                 let is_invalid = is_attached && !attached_route.is_accepted();
                 if is_invalid || !attached.invalid.is_empty() {
@@ -95,11 +100,11 @@ impl Aggregate for RoutesOf {
                 }
             }
         }
-        sum.retain(|_, attached| attached.len() > 0);
+        combined.retain(|_, attached| attached.len() > 0);
     }
 }
 
-/// The routes of one listener, whether or not the listener itself is accepted.
+/// Query: the routes of one listener, whether or not the listener itself is accepted.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ListenerRoutes {
     pub(crate) owner: ObjectKey,
@@ -110,15 +115,15 @@ impl Query for ListenerRoutes {
     type Value = AttachedRoutes;
 
     fn compute(&self, view: &View<'_>) -> AttachedRoutes {
-        view.get(&Total(RoutesOf { parent: self.owner.clone() }))
-            .sum
+        view.get(&AggregateOf(RoutesOf { parent: self.owner.clone() }))
+            .combined
             .get(&self.name)
             .cloned()
             .unwrap_or_default()
     }
 }
 
-/// The number of accepted routes in [`ListenerRoutes`].
+/// Query: the number of accepted routes in [`ListenerRoutes`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct RouteCount {
     pub(crate) owner: ObjectKey,

@@ -9,7 +9,7 @@ use crate::memo::Query;
 use crate::routes::{ResolvedRoute, ResolvedRouteOf, ServedRoute};
 use crate::view::View;
 
-/// The input of both the route's status and its listeners' route lists.
+/// Query: the input of both the route's status and its listeners' route lists.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct AttachedRouteOf {
     pub(crate) route: ObjectKey,

@@ -11,8 +11,8 @@ use crate::memo::Query;
 use crate::policies::{Target, effective_policy, mistargeted_policy};
 use crate::view::View;
 
-/// The TLS settings for a backend's port, given by name. `None` if neither a policy nor the backend requires TLS, and an
-/// error if TLS is required but its settings cannot be used.
+/// Query: the TLS settings for a backend's port, given by name. `None` if neither a policy nor the backend requires
+/// TLS, and an error if TLS is required but its settings cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct BackendTls {
     pub(crate) backend: ObjectKey,

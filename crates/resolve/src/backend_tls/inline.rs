@@ -27,7 +27,7 @@ use crate::policies::{Target, effective_policy};
 use crate::tls_options::{self, of_backend};
 use crate::view::View;
 
-/// A Backend's inline TLS settings merged with its policy. `None` if it has no `spec.tls`.
+/// Query: a Backend's inline TLS settings merged with its policy. `None` if it has no `spec.tls`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct InlineTlsOf {
     pub(crate) backend: ObjectKey,
@@ -119,7 +119,7 @@ impl Reader<'_> {
     fn trust(&mut self, tls: &BackendTls) -> Option<Trust> {
         if tls.insecure_skip_verify {
             let path = self.path.field("insecureSkipVerify");
-            self.findings.push(Finding::plain(&BACKEND_TLS_UNCHECKED, path));
+            self.findings.push(Finding::from_cause(&BACKEND_TLS_UNCHECKED, path));
             return Some(Trust::Unchecked);
         }
         match &tls.well_known_ca_certificates {
@@ -194,7 +194,7 @@ impl Reader<'_> {
             let path = self.path.field("alpnProtocols");
             self.findings.push(Finding::new(&LISTENER_OPTION_DROPPED, path, message));
         } else if supported.is_empty() && !self.view.engine().capabilities.omits_alpn {
-            self.findings.push(Finding::plain(&BACKEND_ALPN_ALWAYS, self.path.field("alpnProtocols")));
+            self.findings.push(Finding::from_cause(&BACKEND_ALPN_ALWAYS, self.path.field("alpnProtocols")));
         }
         Some(supported)
     }

@@ -22,7 +22,7 @@ use crate::origin::origin;
 use crate::tls_options;
 use crate::view::View;
 
-/// The TLS settings of a BackendTLSPolicy, independent of its targets.
+/// Query: the TLS settings of a BackendTLSPolicy, independent of its targets.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct PolicyTlsOf {
     pub(super) policy: ObjectKey,
@@ -99,7 +99,7 @@ impl Reader<'_> {
             load_ca_refs(self.view, self.policy, &validation.ca_certificate_refs, &path);
         self.resolved.unresolved.extend(unresolved);
         if trust.is_none() {
-            self.resolved.errors.push(Finding::plain(&POLICY_NO_CA, path));
+            self.resolved.errors.push(Finding::from_cause(&POLICY_NO_CA, path));
         }
         trust
     }
@@ -126,7 +126,7 @@ impl Reader<'_> {
         let notes = &mut self.resolved.notes;
         match tls_options::parse_for_backends(&spec.options, &self.view.engine().capabilities) {
             Ok(options) => {
-                for key in &options.foreign {
+                for key in &options.other_vendor_keys {
                     let message =
                         format!("the option {key} belongs to another implementation and is ignored");
                     notes.push(Finding::new(&LISTENER_OPTION_FOREIGN, path.key(key), message));

@@ -26,14 +26,14 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
 }
 
 fn conditions(generation: i64, errors: &[Finding], settings: &PolicyTls) -> Vec<Condition> {
-    let mut conditions = Conditions::at(generation);
+    let mut conditions = Conditions::for_generation(generation);
     let conflict = errors.iter().find(|finding| finding.cause == &POLICY_CONFLICTED);
     match conflict.or(errors.first()) {
-        Some(first) => conditions.no(condition::ACCEPTED, first.cause.reason, messages(errors)),
-        None => conditions.yes(condition::ACCEPTED, "Accepted", "the policy is accepted"),
+        Some(first) => conditions.set_false(condition::ACCEPTED, first.cause.reason, messages(errors)),
+        None => conditions.set_true(condition::ACCEPTED, "Accepted", "the policy is accepted"),
     }
     let resolved = "all references are resolved";
-    conditions.resolved(condition::RESOLVED_REFS, "ResolvedRefs", resolved, &settings.unresolved);
+    conditions.set_true_unless(condition::RESOLVED_REFS, "ResolvedRefs", resolved, &settings.unresolved);
     conditions.finish()
 }
 

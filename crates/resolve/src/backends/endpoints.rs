@@ -19,7 +19,7 @@ use crate::view::View;
 /// The `addressType` of an EndpointSlice with DNS names.
 const FQDN: &str = "FQDN";
 
-/// The endpoints of a backend; none if it does not exist.
+/// Query: the endpoints of a backend; none if it does not exist.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct EndpointsOf {
     pub(crate) key: EndpointsKey,
@@ -32,8 +32,8 @@ impl Query for EndpointsOf {
         let origin = &self.key.origin;
         let object = |kind| ObjectKey::new(kind, &origin.namespace, Arc::clone(&origin.name));
         let mut endpoints = match &*origin.kind {
-            "Service" => of_service(view, &object(Kind::Service), self.key.port, self.key.transport),
-            "Backend" => of_backend(view, &object(Kind::Backend)),
+            "Service" => service_endpoints(view, &object(Kind::Service), self.key.port, self.key.transport),
+            "Backend" => backend_endpoints(view, &object(Kind::Backend)),
             _ => Vec::new(),
         };
         endpoints.retain(|endpoint| in_scope(view, &endpoint.address));
@@ -57,7 +57,7 @@ pub(super) fn in_scope(view: &View<'_>, address: &EndpointAddress) -> bool {
 
 /// The endpoints in the Service's EndpointSlices, whether or not it is headless or has a selector. With
 /// `routingType: Service`, its cluster IPs instead, if it has any.
-fn of_service(view: &View<'_>, key: &ObjectKey, port: u16, transport: Transport) -> Vec<Endpoint> {
+fn service_endpoints(view: &View<'_>, key: &ObjectKey, port: u16, transport: Transport) -> Vec<Endpoint> {
     let Some(service) = view.service(key) else { return Vec::new() };
     if *view.get(&UsesClusterIps)
         && let cluster_endpoints = cluster_ip_endpoints(&service, port, transport)
@@ -67,7 +67,7 @@ fn of_service(view: &View<'_>, key: &ObjectKey, port: u16, transport: Transport)
     }
     let slices = view.attached(Kind::EndpointSlice, key);
     let slices = slices.iter().filter_map(|slice| view.endpoint_slice(slice));
-    slices.flat_map(|slice| of_slice(&slice, &service, port, transport)).collect()
+    slices.flat_map(|slice| slice_endpoints(&slice, &service, port, transport)).collect()
 }
 
 /// The cluster IPs of a Service. Headless Services have none.
@@ -81,7 +81,12 @@ fn cluster_ip_endpoints(service: &Service, port: u16, transport: Transport) -> V
 }
 
 /// A slice's port is matched to the Service's port by name, which may be empty on both.
-fn of_slice(slice: &EndpointSlice, service: &Service, port: u16, transport: Transport) -> Vec<Endpoint> {
+fn slice_endpoints(
+    slice: &EndpointSlice,
+    service: &Service,
+    port: u16,
+    transport: Transport,
+) -> Vec<Endpoint> {
     let Some(service_port) = find_port(service, port, transport) else { return Vec::new() };
     let name = service_port.name.as_deref().unwrap_or_default();
     let ports = slice.ports.iter().flatten();
@@ -101,7 +106,8 @@ fn of_slice(slice: &EndpointSlice, service: &Service, port: u16, transport: Tran
     endpoints
 }
 
-/// An IP address is taken as one even in a slice of type FQDN, so that it is checked against the scope.
+/// An IP address is treated as one even in a slice of type FQDN, so that it is checked against the allowed
+/// networks.
 fn slice_address(slice: &EndpointSlice, address: &str, port: u16) -> Option<EndpointAddress> {
     match address.parse::<IpAddr>() {
         Ok(ip) => Some(EndpointAddress::Socket(SocketAddr::new(ip, port))),
@@ -110,8 +116,8 @@ fn slice_address(slice: &EndpointSlice, address: &str, port: u16) -> Option<Endp
     }
 }
 
-/// Whether a Service has an EndpointSlice of type FQDN. As a query of its own, it keeps other changes of endpoints
-/// away from routes.
+/// Query: whether a Service has an EndpointSlice of type FQDN. It is a separate query, so that other endpoint
+/// changes do not invalidate routes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct HasFqdnSlice {
     pub(super) service: ObjectKey,
@@ -139,7 +145,7 @@ fn state(conditions: Option<&EndpointConditions>) -> Option<EndpointState> {
     }
 }
 
-fn of_backend(view: &View<'_>, key: &ObjectKey) -> Vec<Endpoint> {
+fn backend_endpoints(view: &View<'_>, key: &ObjectKey) -> Vec<Endpoint> {
     let Some(backend) = view.backend(key) else { return Vec::new() };
     let addresses = backend.spec.endpoints.iter().filter_map(address);
     addresses.map(Endpoint::ready).collect()

@@ -58,14 +58,14 @@ pub(crate) fn backend_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let mut findings = Vec::new();
     let spec = FieldPath::of("spec");
     if backend.spec.fallback == Some(true) {
-        findings.push(Finding::plain(&BACKEND_FALLBACK_NO_EFFECT, spec.field("fallback")));
+        findings.push(Finding::from_cause(&BACKEND_FALLBACK_NO_EFFECT, spec.field("fallback")));
     }
     findings.extend(endpoint_findings(view, &backend, &spec.field("endpoints")));
     if backend.spec.app_protocols.contains(&AppProtocol::Wss)
         && backend.spec.app_protocols.iter().any(|protocol| *protocol != AppProtocol::Wss)
         && view.get(&BackendTls { backend: key.clone(), port: None }).is_none()
     {
-        findings.push(Finding::plain(&BACKEND_WSS_NO_EFFECT, spec.field("appProtocols")));
+        findings.push(Finding::from_cause(&BACKEND_WSS_NO_EFFECT, spec.field("appProtocols")));
     }
     let inline_tls = view.get(&InlineTlsOf { backend: key.clone() });
     findings.extend(inline_tls.iter().flat_map(|inline_tls| inline_tls.findings.iter().cloned()));
@@ -85,7 +85,7 @@ fn endpoint_findings(view: &View<'_>, backend: &Backend, path: &FieldPath) -> Ve
                 findings.push(Finding::new(&BACKEND_LOOPBACK, path.index(index), message));
             }
             Some(_) => {}
-            None => findings.push(Finding::plain(&BACKEND_ENDPOINT_IGNORED, path.index(index))),
+            None => findings.push(Finding::from_cause(&BACKEND_ENDPOINT_IGNORED, path.index(index))),
         }
     }
     findings

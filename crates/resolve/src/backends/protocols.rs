@@ -20,7 +20,7 @@ pub(crate) enum RouteProtocol {
 }
 
 impl RouteProtocol {
-    /// The protocol of a route kind. For a TLSRoute it is that of terminated connections.
+    /// The protocol of a route kind. For a TLSRoute, the protocol after TLS termination.
     pub(super) fn of(route: Kind) -> RouteProtocol {
         match route {
             Kind::GrpcRoute => RouteProtocol::Grpc,

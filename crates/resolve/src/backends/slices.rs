@@ -54,15 +54,15 @@ fn app_protocols(view: &View<'_>, key: &ObjectKey, slice: &EndpointSlice) -> Vec
     let Some(service) = service_of(view, key, slice) else { return Vec::new() };
     let ports = slice.ports.iter().flatten().enumerate();
     let differing = ports.filter_map(|(index, port)| {
-        let of_slice_port = port.app_protocol.as_deref()?;
-        let of_service_port = port_of(&service, port)?.app_protocol.as_deref().unwrap_or_default();
-        if of_slice_port.eq_ignore_ascii_case(of_service_port) {
+        let slice_protocol = port.app_protocol.as_deref()?;
+        let service_protocol = port_of(&service, port)?.app_protocol.as_deref().unwrap_or_default();
+        if slice_protocol.eq_ignore_ascii_case(service_protocol) {
             return None;
         }
         let path = FieldPath::of("ports").index(index).field("appProtocol");
-        let of_service_port = if of_service_port.is_empty() { "none".to_owned() } else { format!("{of_service_port:?}") };
+        let service_protocol = if service_protocol.is_empty() { "none".to_owned() } else { format!("{service_protocol:?}") };
         let message =
-            format!("appProtocol is {of_slice_port:?} here and {of_service_port} on the Service's port, which takes precedence");
+            format!("appProtocol is {slice_protocol:?} here and {service_protocol} on the Service's port, which takes precedence");
         Some(Finding::new(&SLICE_APP_PROTOCOL_NO_EFFECT, path, message))
     });
     differing.collect()
@@ -78,11 +78,11 @@ fn unmatched_port(service: &Service, slice: &EndpointSlice) -> Option<Finding> {
     let ports = || slice.ports.iter().flatten();
     let (index, port) = ports().enumerate().find(|(_, port)| port_of(service, port).is_none())?;
     let matched: Vec<&ServicePort> = ports().filter_map(|port| port_of(service, port)).collect();
-    let left = service.spec.as_ref()?.ports.iter().flatten().find(|one| !matched.contains(one))?;
+    let unmatched = service.spec.as_ref()?.ports.iter().flatten().find(|one| !matched.contains(one))?;
     let message = format!(
         "ports are matched by name and protocol, and these differ: {} here, {} at the Service",
         describe(port.name.as_deref(), port.protocol.as_deref()),
-        describe(left.name.as_deref(), left.protocol.as_deref()),
+        describe(unmatched.name.as_deref(), unmatched.protocol.as_deref()),
     );
     Some(Finding::new(&SLICE_PORT_NAME, FieldPath::of("ports").index(index), message))
 }

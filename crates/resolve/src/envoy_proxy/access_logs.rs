@@ -21,7 +21,7 @@ use crate::view::View;
 const STANDARD_OUTPUT: &str = "/dev/stdout";
 
 /// The access logs that are valid and have at least one usable sink.
-pub(super) fn of(view: &View<'_>, config: &ProxyConfig) -> Arc<[AccessLog]> {
+pub(super) fn resolve(view: &View<'_>, config: &ProxyConfig) -> Arc<[AccessLog]> {
     let spec = &config.spec;
     let Some(configured) = configured(spec).filter(|configured| configured.disable != Some(true)) else {
         return Arc::default();
@@ -45,7 +45,7 @@ fn configured(spec: &EnvoyProxySpec) -> Option<&access_log::AccessLog> {
 
 fn log(view: &View<'_>, proxy: &ObjectKey, setting: &AccessLogSetting) -> Option<AccessLog> {
     let files: Vec<Arc<str>> = setting.sinks.iter().filter_map(file).collect();
-    let services = log_services::of(view, proxy, setting);
+    let services = log_services::resolve(view, proxy, setting);
     if files.is_empty() && services.is_empty() {
         return None;
     }
@@ -91,12 +91,16 @@ pub(super) fn findings(spec: &EnvoyProxySpec, engine: &Capabilities) -> Vec<Find
     settings
         .iter()
         .enumerate()
-        .flat_map(|(index, setting)| of_setting(setting, &base_path(index), engine))
+        .flat_map(|(index, setting)| setting_findings(setting, &base_path(index), engine))
         .collect()
 }
 
-fn of_setting(setting: &AccessLogSetting, base_path: &FieldPath, engine: &Capabilities) -> Vec<Finding> {
-    let mut findings = of_format(setting.format.as_ref(), &base_path.field("format"), engine);
+fn setting_findings(
+    setting: &AccessLogSetting,
+    base_path: &FieldPath,
+    engine: &Capabilities,
+) -> Vec<Finding> {
+    let mut findings = format_findings(setting.format.as_ref(), &base_path.field("format"), engine);
     findings.extend(log_services::findings(setting, base_path));
     let path = base_path.field("type");
     match subject(setting.log_type.as_ref()) {
@@ -113,15 +117,15 @@ fn of_setting(setting: &AccessLogSetting, base_path: &FieldPath, engine: &Capabi
     findings
 }
 
-fn of_format(format: Option<&Format>, base_path: &FieldPath, engine: &Capabilities) -> Vec<Finding> {
+fn format_findings(format: Option<&Format>, base_path: &FieldPath, engine: &Capabilities) -> Vec<Finding> {
     let Some(format) = format else { return Vec::new() };
     let text = format.text.iter().map(|text| (base_path.field("text"), text));
     let json = format.json.iter().map(|(key, value)| (base_path.field("json").field(key), value));
-    of_formats(text.chain(json), engine)
+    format_string_findings(text.chain(json), engine)
 }
 
 /// Reports invalid format strings, and operators that the engine does not support.
-pub(super) fn of_formats<'f>(
+pub(super) fn format_string_findings<'f>(
     texts: impl Iterator<Item = (FieldPath, &'f Arc<str>)>,
     engine: &Capabilities,
 ) -> Vec<Finding> {

@@ -81,12 +81,13 @@ pub(super) fn findings(spec: &EnvoyProxySpec) -> Vec<Finding> {
         Finding::new(&PROXY_VALUE, path, format!("spec.extraArgs[{index}]: {problem}"))
     };
     let arguments: Vec<&str> = spec.extra_args.iter().map(|argument| &**argument).collect();
-    let ours =
+    let reserved_arguments =
         arguments.iter().enumerate().filter_map(|(index, argument)| Some((index, reserved(argument)?)));
-    let ours: Vec<_> =
-        ours.map(|(index, name)| finding(index, format!("--{name} is set by Portcullis"))).collect();
-    if !ours.is_empty() {
-        return ours;
+    let reserved_arguments: Vec<_> = reserved_arguments
+        .map(|(index, name)| finding(index, format!("--{name} is set by Portcullis")))
+        .collect();
+    if !reserved_arguments.is_empty() {
+        return reserved_arguments;
     }
     let has_components =
         spec.logging.iter().flat_map(|logging| logging.level.keys()).any(|name| &**name != "default");
@@ -107,10 +108,11 @@ fn first_error(arguments: &[&str], has_components: bool) -> Option<(usize, Strin
     let mut seen = BTreeSet::new();
     let mut rest = arguments.iter().copied().enumerate();
     // Envoy skips empty arguments, and all after `--`.
-    while let Some((index, argument)) = rest.find(|(_, one)| !one.is_empty()).filter(|(_, one)| *one != "--")
+    while let Some((index, argument)) =
+        rest.find(|(_, text)| !text.is_empty()).filter(|(_, text)| *text != "--")
     {
         let (option, joined) =
-            argument.split_once(' ').map_or((argument, None), |(one, value)| (one, Some(value)));
+            argument.split_once(' ').map_or((argument, None), |(text, value)| (text, Some(value)));
         let Some((name, expected)) =
             ALLOWED_OPTIONS.iter().find(|(name, _)| option.strip_prefix("--") == Some(name))
         else {

@@ -50,7 +50,11 @@ pub(super) fn findings(view: &View<'_>, proxy: &ObjectKey, spec: &EnvoyProxySpec
     let has_effect = |collector: &Collector<'_>| {
         matches!(effects.get(collector.field), Some(FieldEffect::Takes | FieldEffect::OfProcess))
     };
-    collectors(spec).into_iter().filter(has_effect).flat_map(|one| of_collector(view, proxy, &one)).collect()
+    collectors(spec)
+        .into_iter()
+        .filter(has_effect)
+        .flat_map(|collector| collector_findings(view, proxy, &collector))
+        .collect()
 }
 
 /// Reports headers that cannot be sent. Their values may be API keys, so they are not shown.
@@ -68,7 +72,7 @@ pub(super) fn header_findings(spec: &EnvoyProxySpec) -> Vec<Finding> {
     collectors(spec).into_iter().filter_map(invalid).collect()
 }
 
-fn of_collector(view: &View<'_>, proxy: &ObjectKey, collector: &Collector<'_>) -> Vec<Finding> {
+fn collector_findings(view: &View<'_>, proxy: &ObjectKey, collector: &Collector<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
     let mut chosen = false;
     for (index, backend) in collector.backends.iter().enumerate() {
@@ -100,7 +104,7 @@ fn collectors(spec: &EnvoyProxySpec) -> Vec<Collector<'_>> {
     let Some(telemetry) = &spec.telemetry else { return Vec::new() };
     let path = FieldPath::of("spec").field("telemetry");
     let settings = telemetry.access_log.iter().flat_map(|log| log.settings.iter().enumerate());
-    let of_logs = settings.flat_map(|(index, setting)| {
+    let log_collectors = settings.flat_map(|(index, setting)| {
         let path = path.fields("accessLog.settings").index(index).field("sinks");
         setting.sinks.iter().enumerate().flat_map(move |(index, sink)| {
             let path = path.index(index);
@@ -122,7 +126,7 @@ fn collectors(spec: &EnvoyProxySpec) -> Vec<Collector<'_>> {
         })
     });
     let sinks = telemetry.metrics.iter().flat_map(|metrics| metrics.sinks.iter().enumerate());
-    let of_metrics = sinks.filter_map(|(index, sink)| {
+    let metric_collectors = sinks.filter_map(|(index, sink)| {
         Some(Collector {
             field: "telemetry.metrics.sinks",
             path: path.fields("metrics.sinks").index(index).field("openTelemetry"),
@@ -131,14 +135,14 @@ fn collectors(spec: &EnvoyProxySpec) -> Vec<Collector<'_>> {
             route_protocol: RouteProtocol::Grpc,
         })
     });
-    let of_traces = telemetry.tracing.iter().map(|tracing| Collector {
+    let trace_collectors = telemetry.tracing.iter().map(|tracing| Collector {
         field: "telemetry.tracing.provider",
         path: path.fields("tracing.provider"),
         backends: &tracing.provider.backend_refs,
-        headers: tracing.provider.open_telemetry.as_ref().map_or(&[], |own| &own.headers),
+        headers: tracing.provider.open_telemetry.as_ref().map_or(&[], |config| &config.headers),
         route_protocol: tracing_protocol(&tracing.provider.provider_type),
     });
-    of_logs.chain(of_metrics).chain(of_traces).collect()
+    log_collectors.chain(metric_collectors).chain(trace_collectors).collect()
 }
 
 /// The protocol used to reach a trace collector.

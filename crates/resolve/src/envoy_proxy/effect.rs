@@ -1,4 +1,4 @@
-//! The effect of each EnvoyProxy field on each engine.
+//! The effect of each EnvoyProxy field on each engine. `FieldEffect::Takes` means that the field takes effect.
 
 use std::collections::BTreeMap;
 
@@ -96,7 +96,7 @@ pub(crate) fn envoy() -> BTreeMap<&'static str, FieldEffect> {
 }
 
 /// Adjusts the effects for a fleet, which serves one Gateway or one set of merged Gateways.
-pub(crate) fn in_fleets(
+pub(crate) fn adjust_for_fleets(
     mut effects: BTreeMap<&'static str, FieldEffect>,
 ) -> BTreeMap<&'static str, FieldEffect> {
     for (path, effect) in &mut effects {
@@ -111,7 +111,7 @@ pub(crate) fn in_fleets(
 }
 
 /// Adjusts the effects for a single process that serves all Gateways from files.
-pub(crate) fn of_process(effects: &mut BTreeMap<&'static str, FieldEffect>) {
+pub(crate) fn adjust_for_single_process(effects: &mut BTreeMap<&'static str, FieldEffect>) {
     let is_envoy = effects.get("extraArgs") == Some(&FieldEffect::NotYet);
     for (path, effect) in effects {
         *effect = match (*path, *effect) {
@@ -131,22 +131,22 @@ mod tests {
 
     #[test]
     fn envoy_only_fields_are_rejected_by_the_native_engine() {
-        let of_native = native();
-        let refused = of_native.iter().filter(|(_, effect)| **effect == FieldEffect::OtherEngine);
-        let refused: Vec<&str> = refused.map(|(path, _)| *path).collect();
-        assert_eq!(refused, ["bootstrap", "dynamicModules", "extraArgs", "lua", "luaValidation"]);
+        let native_effects = native();
+        let rejected = native_effects.iter().filter(|(_, effect)| **effect == FieldEffect::OtherEngine);
+        let rejected: Vec<&str> = rejected.map(|(path, _)| *path).collect();
+        assert_eq!(rejected, ["bootstrap", "dynamicModules", "extraArgs", "lua", "luaValidation"]);
         assert!(envoy().values().all(|effect| *effect != FieldEffect::OtherEngine));
         assert_eq!(envoy().get("preserveRouteOrder"), Some(&FieldEffect::Takes));
     }
 
     #[test]
     fn pod_settings_take_effect_in_a_fleet() {
-        let of_native = in_fleets(native());
-        assert_eq!(of_native.get("concurrency"), Some(&FieldEffect::Takes));
-        assert_eq!(of_native.get("extraArgs"), Some(&FieldEffect::OtherEngine));
-        let of_fleets = in_fleets(envoy());
+        let native_effects = adjust_for_fleets(native());
+        assert_eq!(native_effects.get("concurrency"), Some(&FieldEffect::Takes));
+        assert_eq!(native_effects.get("extraArgs"), Some(&FieldEffect::OtherEngine));
+        let fleet_effects = adjust_for_fleets(envoy());
         let before = envoy();
-        let differs = of_fleets.iter().filter(|(path, effect)| before.get(*path) != Some(effect));
+        let differs = fleet_effects.iter().filter(|(path, effect)| before.get(*path) != Some(effect));
         let differs: Vec<String> = differs.map(|(path, effect)| format!("{path} {effect:?}")).collect();
         assert_eq!(
             differs,

@@ -79,7 +79,7 @@ const DEPRECATED: &[(&str, &str)] = &[
 
 /// The fields that an EnvoyProxy sets, with their paths. Values without effect (`false`, or a default that the API
 /// server fills in) are left out.
-pub(super) fn set(spec: &EnvoyProxySpec) -> Vec<(&'static str, FieldPath)> {
+pub(super) fn configured(spec: &EnvoyProxySpec) -> Vec<(&'static str, FieldPath)> {
     let spec_json = serde_json::to_value(spec).unwrap_or_default();
     let found = FIELDS
         .iter()

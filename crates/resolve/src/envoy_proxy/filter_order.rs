@@ -11,7 +11,7 @@ use crate::causes::PROXY_VALUE;
 use crate::finding::Finding;
 
 /// The moves, in the order in which they are applied.
-pub(super) fn of(spec: &EnvoyProxySpec) -> Vec<FilterMove> {
+pub(super) fn resolve(spec: &EnvoyProxySpec) -> Vec<FilterMove> {
     spec.filter_order.iter().filter_map(filter_move).collect()
 }
 
@@ -35,21 +35,21 @@ pub(super) fn finding(spec: &EnvoyProxySpec) -> Option<Finding> {
 
 /// A cycle: each filter must precede the next, and the last is the same as the first.
 fn cycle(positions: &[FilterPosition]) -> Option<Vec<&FilterName>> {
-    let mut after: BTreeMap<&FilterName, BTreeSet<&FilterName>> = BTreeMap::new();
+    let mut successors: BTreeMap<&FilterName, BTreeSet<&FilterName>> = BTreeMap::new();
     for position in positions {
         if let Some(other) = &position.before {
-            after.entry(&position.name).or_default().insert(other);
+            successors.entry(&position.name).or_default().insert(other);
         } else if let Some(other) = &position.after {
-            after.entry(other).or_default().insert(&position.name);
+            successors.entry(other).or_default().insert(&position.name);
         }
     }
-    let starts: Vec<&FilterName> = after.keys().copied().collect();
-    starts.into_iter().find_map(|start| cycle_through(&after, start))
+    let starts: Vec<&FilterName> = successors.keys().copied().collect();
+    starts.into_iter().find_map(|start| cycle_through(&successors, start))
 }
 
 /// The shortest cycle through `start`, by breadth-first search.
 fn cycle_through<'p>(
-    after: &BTreeMap<&'p FilterName, BTreeSet<&'p FilterName>>,
+    successors: &BTreeMap<&'p FilterName, BTreeSet<&'p FilterName>>,
     start: &'p FilterName,
 ) -> Option<Vec<&'p FilterName>> {
     let mut seen = BTreeSet::new();
@@ -57,7 +57,7 @@ fn cycle_through<'p>(
     while !paths.is_empty() {
         let mut longer = Vec::new();
         for path in paths {
-            for next in path.last().and_then(|last| after.get(last)).into_iter().flatten() {
+            for next in path.last().and_then(|last| successors.get(last)).into_iter().flatten() {
                 let path: Vec<_> = path.iter().copied().chain([*next]).collect();
                 if *next == start {
                     return Some(path);

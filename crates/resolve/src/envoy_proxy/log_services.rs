@@ -20,7 +20,7 @@ use crate::view::View;
 const ALS: &str = "telemetry.accessLog.settings[].sinks[].als";
 
 /// The usable service sinks of an access log.
-pub(super) fn of(view: &View<'_>, proxy: &ObjectKey, setting: &AccessLogSetting) -> Vec<LogService> {
+pub(super) fn resolve(view: &View<'_>, proxy: &ObjectKey, setting: &AccessLogSetting) -> Vec<LogService> {
     let has_als = view.engine().capabilities.envoy_proxy.get(ALS) == Some(&FieldEffect::Takes);
     let sinks = setting.sinks.iter();
     let services = sinks.flat_map(|sink| {

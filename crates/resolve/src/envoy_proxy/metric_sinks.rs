@@ -26,7 +26,7 @@ pub struct MetricCollector {
 }
 
 /// The metric sinks whose backend is usable.
-pub(super) fn of(view: &View<'_>, config: &ProxyConfig) -> Vec<MetricSink> {
+pub(super) fn resolve(view: &View<'_>, config: &ProxyConfig) -> Vec<MetricSink> {
     let metrics = config.spec.telemetry.as_ref().and_then(|telemetry| telemetry.metrics.as_ref());
     let sinks = metrics.iter().flat_map(|metrics| &metrics.sinks);
     let configured = sinks.filter_map(|sink| sink.open_telemetry.as_ref());
@@ -54,7 +54,7 @@ pub(crate) fn metric_collectors(view: &View<'_>, config: &ProxyConfig) -> Vec<Me
         let cluster = Arc::new(Cluster::new(base_cluster.key.clone(), tls));
         MetricCollector { sink, cluster, named: named.then(|| Arc::clone(&*endpoints)) }
     };
-    of(view, config).into_iter().map(collector).collect()
+    resolve(view, config).into_iter().map(collector).collect()
 }
 
 /// The metric collectors of a process that serves all Gateways. Empty unless all Gateways have the same EnvoyProxy

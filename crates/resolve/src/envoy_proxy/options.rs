@@ -17,7 +17,7 @@ use crate::view::View;
 
 /// The options for the proxies that serve a Gateway. If those proxies serve other Gateways too, all must have the
 /// same settings, because listeners share filters and metrics.
-pub(super) fn of(view: &View<'_>, gateway: &ObjectKey, config: &ProxyConfig) -> Arc<ListenerOptions> {
+pub(super) fn resolve(view: &View<'_>, gateway: &ObjectKey, config: &ProxyConfig) -> Arc<ListenerOptions> {
     let takes_effect = |field| match view.engine().capabilities.envoy_proxy.get(field) {
         Some(FieldEffect::Takes) => true,
         Some(FieldEffect::OfProcess) => view.get(&ProcessConfig).is_some(),
@@ -26,7 +26,7 @@ pub(super) fn of(view: &View<'_>, gateway: &ObjectKey, config: &ProxyConfig) -> 
     let (spec, mut listener_options) = (&config.spec, ListenerOptions::default());
     // Each field checked here represents the group of fields that have the same effect.
     if takes_effect("filterOrder") {
-        listener_options.filter_order = filter_order::of(spec);
+        listener_options.filter_order = filter_order::resolve(spec);
     }
     if takes_effect("telemetry.requestID") {
         listener_options.statistics = statistics(spec);
@@ -34,8 +34,8 @@ pub(super) fn of(view: &View<'_>, gateway: &ObjectKey, config: &ProxyConfig) -> 
     }
     if takes_effect("telemetry.metrics.sinks") {
         listener_options.exposition = metrics::exposition(spec);
-        listener_options.metric_sinks = metric_sinks::of(view, config);
-        listener_options.tracing = tracing::of(view, gateway, config);
+        listener_options.metric_sinks = metric_sinks::resolve(view, config);
+        listener_options.tracing = tracing::resolve(view, gateway, config);
     }
     Arc::new(listener_options)
 }

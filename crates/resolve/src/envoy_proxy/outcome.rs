@@ -18,18 +18,18 @@ use crate::causes::{
 };
 use crate::engine::Placement;
 use crate::finding::{Conditions, Finding, condition, messages};
-use crate::gateway_classes::{Class, is_foreign};
+use crate::gateway_classes::{Class, is_for_other_controller};
 use crate::memo::Query;
 use crate::outcome::{Outcome, Status};
 use crate::policies::ancestor_reference;
 use crate::view::View;
 
-/// Validates an EnvoyProxy for the engine. `foreign` is whether the referring class was written for another
-/// controller.
+/// Query: validates an EnvoyProxy for the engine. `for_other_controller` is true if the referring class names
+/// another controller.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ProxyValidationOf {
     pub(crate) proxy: ObjectKey,
-    pub(crate) foreign: bool,
+    pub(crate) for_other_controller: bool,
 }
 
 /// The result of validating an EnvoyProxy.
@@ -57,14 +57,14 @@ impl Query for ProxyValidationOf {
             return if is_rejected { ProxyValidation::Rejected } else { ProxyValidation::Missing };
         };
         let effects = &view.engine().capabilities.envoy_proxy;
-        let mut findings: Vec<Finding> = fields::set(&proxy.spec)
+        let mut findings: Vec<Finding> = fields::configured(&proxy.spec)
             .into_iter()
             .filter_map(|(field, path)| {
                 let effect = effects.get(field).copied().unwrap_or(FieldEffect::NotYet);
-                of_field(effect, self.foreign, path)
+                field_finding(effect, self.for_other_controller, path)
             })
             .collect();
-        findings.extend(values(&self.proxy, &proxy.spec));
+        findings.extend(invalid_values(&self.proxy, &proxy.spec));
         if matches!(effects.get("extraArgs"), Some(FieldEffect::Takes | FieldEffect::OfProcess)) {
             findings.extend(arguments::findings(&proxy.spec));
         }
@@ -89,10 +89,12 @@ impl Query for ProxyValidationOf {
 }
 
 /// The finding for a field that is set, if it does not simply take effect.
-fn of_field(effect: FieldEffect, foreign: bool, path: FieldPath) -> Option<Finding> {
+fn field_finding(effect: FieldEffect, for_other_controller: bool, path: FieldPath) -> Option<Finding> {
     let (cause, what): (&'static Cause, _) = match effect {
         FieldEffect::Takes | FieldEffect::OfProcess => return None,
-        FieldEffect::OtherEngine if foreign => (&PROXY_FIELD_IGNORED, "has no effect on this engine"),
+        FieldEffect::OtherEngine if for_other_controller => {
+            (&PROXY_FIELD_IGNORED, "has no effect on this engine")
+        }
         FieldEffect::OtherEngine => (&PROXY_FIELD_OF_OTHER_ENGINE, "is not supported by this engine"),
         FieldEffect::NotYet => (&PROXY_FIELD_NOT_YET, "has no effect yet"),
         FieldEffect::ForPolicies => {
@@ -119,7 +121,7 @@ fn container_ports(spec: &EnvoyProxySpec) -> Option<Finding> {
 }
 
 /// Reports values that the CRD accepts but that are invalid.
-fn values(key: &ObjectKey, spec: &EnvoyProxySpec) -> Vec<Finding> {
+fn invalid_values(key: &ObjectKey, spec: &EnvoyProxySpec) -> Vec<Finding> {
     let mut findings = Vec::new();
     let path = FieldPath::of("spec");
     if let Some(RoutingType::Other(value)) = &spec.routing_type {
@@ -143,7 +145,8 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let generation = proxy.metadata.generation.unwrap_or(1);
     let (mut ancestors, mut findings) = (Vec::new(), Vec::new());
     for user in &users {
-        let validation = view.get(&ProxyValidationOf { proxy: key.clone(), foreign: user.foreign });
+        let validation = view
+            .get(&ProxyValidationOf { proxy: key.clone(), for_other_controller: user.for_other_controller });
         let ProxyValidation::Admitted { errors, notes } = validation.as_ref() else { continue };
         let conditions = conditions(generation, errors, notes);
         ancestors.extend(
@@ -159,7 +162,7 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         findings.extend(collectors::findings(view, key, &proxy.spec));
     }
     if users.is_empty() {
-        findings.push(Finding::plain(&PROXY_UNUSED, FieldPath::ROOT));
+        findings.push(Finding::from_cause(&PROXY_UNUSED, FieldPath::ROOT));
     }
     ancestors.extend(stale_ancestors(view, key, &users));
     let status = (!ancestors.is_empty()).then_some(Status::EnvoyProxy(EnvoyProxyStatus { ancestors }));
@@ -178,7 +181,7 @@ fn class_only_fields(spec: &EnvoyProxySpec, user: &ObjectKey) -> Option<Finding>
 /// Reports process-wide fields if the EnvoyProxy does not apply to all Gateways of the process.
 fn process_wide_fields(view: &View<'_>, key: &ObjectKey, spec: &EnvoyProxySpec) -> Vec<Finding> {
     let effects = &view.engine().capabilities.envoy_proxy;
-    let mut set = fields::set(spec);
+    let mut set = fields::configured(spec);
     set.retain(|(field, _)| effects.get(field) == Some(&FieldEffect::OfProcess));
     if set.is_empty() {
         return Vec::new();
@@ -197,13 +200,13 @@ fn process_wide_fields(view: &View<'_>, key: &ObjectKey, spec: &EnvoyProxySpec) 
 }
 
 fn conditions(generation: i64, errors: &[Finding], notes: &[Finding]) -> Vec<Condition> {
-    let mut conditions = Conditions::at(generation);
-    conditions.resolved(condition::ACCEPTED, "Accepted", "the EnvoyProxy is in use", errors);
+    let mut conditions = Conditions::for_generation(generation);
+    conditions.set_true_unless(condition::ACCEPTED, "Accepted", "the EnvoyProxy is in use", errors);
     let deprecated: Vec<&Finding> =
         notes.iter().filter(|finding| finding.cause == &PROXY_DEPRECATED).collect();
     if !deprecated.is_empty() {
         let message = messages(deprecated.iter().copied());
-        conditions.yes(condition::WARNING, PROXY_DEPRECATED.reason, message);
+        conditions.set_true(condition::WARNING, PROXY_DEPRECATED.reason, message);
     }
     conditions.finish()
 }
@@ -225,39 +228,39 @@ pub(crate) fn rejected_status(
 struct User {
     key: ObjectKey,
     reference: Option<ParentRef>,
-    foreign: bool,
+    for_other_controller: bool,
 }
 
 /// The managed GatewayClasses and Gateways that refer to an EnvoyProxy.
 fn users(view: &View<'_>, proxy: &ObjectKey) -> Vec<User> {
     let classes = view.referring(Kind::GatewayClass, proxy).into_iter().filter_map(|key| {
         let class = view.gateway_class(&key)?;
-        let foreign = foreign_class(view, &class)?;
-        Some(User { reference: ancestor_reference(&key), key, foreign })
+        let for_other_controller = for_other_controller_if_managed(view, &class)?;
+        Some(User { reference: ancestor_reference(&key), key, for_other_controller })
     });
     let mut users: Vec<User> = classes.collect();
     users.extend(view.referring(Kind::Gateway, proxy).into_iter().filter_map(|key| {
         let gateway = view.gateway(&key).filter(|gateway| has_parameters_ref(gateway))?;
         let class = view.get(&Class { name: gateway.spec.gateway_class_name.shared() });
-        let foreign = class.as_ref().as_ref()?.foreign;
-        Some(User { reference: ancestor_reference(&key), key, foreign })
+        let for_other_controller = class.as_ref().as_ref()?.for_other_controller;
+        Some(User { reference: ancestor_reference(&key), key, for_other_controller })
     }));
     users
 }
 
 /// Whether a managed class was written for another controller. `None` if we do not manage the class.
-fn foreign_class(view: &View<'_>, class: &GatewayClass) -> Option<bool> {
-    let ours = view.engine().owns(class.spec.controller_name.as_str());
-    ours.then(|| is_foreign(view, class))
+fn for_other_controller_if_managed(view: &View<'_>, class: &GatewayClass) -> Option<bool> {
+    let is_managed = view.engine().owns(class.spec.controller_name.as_str());
+    is_managed.then(|| is_for_other_controller(view, class))
 }
 
 fn has_parameters_ref(gateway: &Gateway) -> bool {
     gateway.spec.infrastructure.as_ref().is_some_and(|infrastructure| infrastructure.parameters_ref.is_some())
 }
 
-/// Entries for objects that no longer use the EnvoyProxy. They have no conditions, which tells the writer to remove
-/// them. Entries name no controller, so one is left to another controller if its object exists and we do not manage
-/// it.
+/// Entries for objects that no longer use the EnvoyProxy. They have no conditions, which tells the status writer to
+/// remove them. Entries have no controllerName, so one whose object exists but is not managed by us is assumed to
+/// be another controller's and is left alone.
 fn stale_ancestors(view: &View<'_>, proxy: &ObjectKey, users: &[User]) -> Vec<EnvoyProxyAncestor> {
     let entries = view.ancestors(proxy).iter().filter_map(|entry| entry.ancestor.clone());
     let mut stale: Vec<ObjectKey> = entries
@@ -278,9 +281,9 @@ fn stale_ancestors(view: &View<'_>, proxy: &ObjectKey, users: &[User]) -> Vec<En
 
 fn is_managed_elsewhere(view: &View<'_>, ancestor: &ObjectKey) -> bool {
     match ancestor.kind {
-        Kind::GatewayClass => {
-            view.gateway_class(ancestor).is_some_and(|class| foreign_class(view, &class).is_none())
-        }
+        Kind::GatewayClass => view
+            .gateway_class(ancestor)
+            .is_some_and(|class| for_other_controller_if_managed(view, &class).is_none()),
         Kind::Gateway => view.gateway(ancestor).is_some_and(|gateway| {
             view.get(&Class { name: gateway.spec.gateway_class_name.shared() }).is_none()
         }),

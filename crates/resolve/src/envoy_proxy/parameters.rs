@@ -38,13 +38,17 @@ struct Reference<'a> {
     name: &'a str,
     path: FieldPath,
     /// Whether the class was written for another controller.
-    foreign: bool,
+    for_other_controller: bool,
     invalid: &'static Cause,
     ignored: &'static Cause,
 }
 
 /// Resolves a GatewayClass's `parametersRef`. Its namespace defaults to `default`.
-pub(crate) fn of_class(view: &View<'_>, class: &GatewayClass, foreign: bool) -> Parameters {
+pub(crate) fn class_parameters(
+    view: &View<'_>,
+    class: &GatewayClass,
+    for_other_controller: bool,
+) -> Parameters {
     let Some(parameters) = &class.spec.parameters_ref else { return Parameters::default() };
     let namespace =
         parameters.namespace.as_ref().map_or(PARAMETERS_NAMESPACE, |namespace| namespace.as_str());
@@ -56,7 +60,7 @@ pub(crate) fn of_class(view: &View<'_>, class: &GatewayClass, foreign: bool) -> 
             namespace,
             name: parameters.name.as_str(),
             path: FieldPath::of("spec").field("parametersRef"),
-            foreign,
+            for_other_controller,
             invalid: &CLASS_PARAMETERS,
             ignored: &CLASS_PARAMETERS_IGNORED,
         },
@@ -64,7 +68,12 @@ pub(crate) fn of_class(view: &View<'_>, class: &GatewayClass, foreign: bool) -> 
 }
 
 /// Resolves a Gateway's `parametersRef`, in the Gateway's namespace.
-pub(crate) fn of_gateway(view: &View<'_>, key: &ObjectKey, gateway: &Gateway, foreign: bool) -> Parameters {
+pub(crate) fn gateway_parameters(
+    view: &View<'_>,
+    key: &ObjectKey,
+    gateway: &Gateway,
+    for_other_controller: bool,
+) -> Parameters {
     let infrastructure = gateway.spec.infrastructure.as_ref();
     let Some(parameters) = infrastructure.and_then(|infrastructure| infrastructure.parameters_ref.as_ref())
     else {
@@ -78,7 +87,7 @@ pub(crate) fn of_gateway(view: &View<'_>, key: &ObjectKey, gateway: &Gateway, fo
             namespace: &key.namespace,
             name: parameters.name.as_str(),
             path: FieldPath::of("spec").fields("infrastructure.parametersRef"),
-            foreign,
+            for_other_controller,
             invalid: &GATEWAY_PARAMETERS,
             ignored: &GATEWAY_PARAMETERS_IGNORED,
         },
@@ -92,14 +101,22 @@ fn resolve(view: &View<'_>, reference: &Reference<'_>) -> Parameters {
         finding: Some(Finding::new(cause, reference.path.clone(), message)),
     };
     if Kind::of(group, kind) != Some(Kind::EnvoyProxy) {
-        // A misspelt EnvoyProxy is not another controller's kind: ignoring it would drop its protections.
+        // A misspelt EnvoyProxy is an error and not another controller's kind: ignoring it would drop its security
+        // settings.
         let is_misspelt =
             group == ENVOY_GATEWAY || nearest(kind, [Kind::EnvoyProxy.as_str()].into_iter()).is_some();
-        let cause = if reference.foreign && !is_misspelt { reference.ignored } else { reference.invalid };
+        let cause = if reference.for_other_controller && !is_misspelt {
+            reference.ignored
+        } else {
+            reference.invalid
+        };
         return unusable(cause, format!("{kind} {name} is not a supported kind of parameters"));
     }
     let proxy = ObjectKey::new(Kind::EnvoyProxy, namespace, name);
-    let validation = view.get(&ProxyValidationOf { proxy: proxy.clone(), foreign: reference.foreign });
+    let validation = view.get(&ProxyValidationOf {
+        proxy: proxy.clone(),
+        for_other_controller: reference.for_other_controller,
+    });
     match validation.as_ref() {
         ProxyValidation::Missing => {
             unusable(reference.invalid, format!("EnvoyProxy {namespace}/{name} does not exist"))

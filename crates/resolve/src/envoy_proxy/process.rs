@@ -12,7 +12,7 @@ use crate::gateway_classes::Class;
 use crate::memo::{Memo, Query};
 use crate::view::View;
 
-/// The configuration that all managed Gateways have in common. `None` if any has a different one, or none.
+/// Query: the configuration that all managed Gateways have in common. `None` if any has a different one, or none.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ProcessConfig;
 
@@ -25,16 +25,16 @@ impl Query for ProcessConfig {
             class.is_some_and(|name| view.get(&Class { name }).is_some())
         };
         let gateways = view.all(Kind::Gateway).into_iter().filter(is_managed);
-        let mut each = gateways.map(|gateway| match view.get(&ProxyConfigOf { gateway }).as_ref() {
+        let mut configs = gateways.map(|gateway| match view.get(&ProxyConfigOf { gateway }).as_ref() {
             Ok(config) => config.clone(),
             Err(_) => None,
         });
-        let first = each.next()??;
-        each.all(|one| one.is_some_and(|one| one.spec == first.spec)).then_some(first)
+        let first = configs.next()??;
+        configs.all(|other| other.is_some_and(|other| other.spec == first.spec)).then_some(first)
     }
 }
 
-/// Whether traffic to Services goes to their cluster IPs. All Gateways share endpoints, so they must agree.
+/// Query: whether traffic to Services goes to their cluster IPs. All Gateways share endpoints, so they must agree.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct UsesClusterIps;
 

@@ -8,13 +8,13 @@ use portcullis_api::references::SecretObjectRef;
 use portcullis_api::{Object, ObjectKey};
 use portcullis_model::{AccessLog, BackendTlsDefaults, ClusterKey, ListenerOptions, RouteOrder};
 
-use super::parameters::of_gateway;
+use super::parameters::gateway_parameters;
 use super::{access_logs, options, upstream_tls};
 use crate::gateway_classes::Class;
 use crate::memo::Query;
 use crate::view::View;
 
-/// A Gateway's own EnvoyProxy merged over that of its class. `None` if neither has a usable one.
+/// Query: a Gateway's own EnvoyProxy merged over that of its class. `None` if neither has a usable one.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ProxyConfigOf {
     pub(crate) gateway: ObjectKey,
@@ -55,29 +55,30 @@ impl Query for ProxyConfigOf {
             let key = Object::EnvoyProxy(Arc::clone(proxy)).key();
             Some(ProxyConfig { proxy: key, base: None, spec: proxy.spec.clone() })
         };
-        let of_class =
+        let class_config =
             if class.has_invalid_parameters { last_good() } else { read(class.parameters.as_ref()) };
-        let own = of_gateway(view, &self.gateway, &gateway, class.foreign).proxy;
-        let own = read(own.as_ref().filter(|_| !class.merges));
-        match (of_class, own) {
-            (Some(class), Some(own)) => match class.spec.merged_with(&own.spec) {
+        let gateway_config =
+            gateway_parameters(view, &self.gateway, &gateway, class.for_other_controller).proxy;
+        let gateway_config = read(gateway_config.as_ref().filter(|_| !class.merges));
+        match (class_config, gateway_config) {
+            (Some(class), Some(gateway_config)) => match class.spec.merged_with(&gateway_config.spec) {
                 Ok(spec) => {
-                    let merges = !matches!(own.spec.merge_type, None | Some(MergeType::Replace));
+                    let merges = !matches!(gateway_config.spec.merge_type, None | Some(MergeType::Replace));
                     let base = merges.then_some(class.proxy);
-                    Ok(Some(Arc::new(ProxyConfig { proxy: own.proxy, base, spec })))
+                    Ok(Some(Arc::new(ProxyConfig { proxy: gateway_config.proxy, base, spec })))
                 }
                 Err(found) => {
                     let found: Vec<String> =
                         found.iter().map(|found| format!("{}: {}", found.path, found.message)).collect();
-                    Err(format!("{} over {}: {}", own.proxy, class.proxy, found.join("; ")))
+                    Err(format!("{} over {}: {}", gateway_config.proxy, class.proxy, found.join("; ")))
                 }
             },
-            (class, own) => Ok(own.or(class).map(Arc::new)),
+            (class, gateway_config) => Ok(gateway_config.or(class).map(Arc::new)),
         }
     }
 }
 
-/// The settings derived from a Gateway's EnvoyProxy configuration.
+/// Query: the settings derived from a Gateway's EnvoyProxy configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct SettingsOf {
     pub(crate) gateway: ObjectKey,
@@ -115,8 +116,8 @@ impl Query for SettingsOf {
             },
             ip_family: spec.ip_family.clone(),
             backend_tls: upstream_tls::defaults(spec, &view.engine().capabilities),
-            access_logs: access_logs::of(view, config),
-            listener_options: options::of(view, &self.gateway, config),
+            access_logs: access_logs::resolve(view, config),
+            listener_options: options::resolve(view, &self.gateway, config),
             client_certificate: certificate.map(|reference| (config.proxy.clone(), reference)),
         }
     }

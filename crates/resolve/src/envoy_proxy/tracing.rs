@@ -27,7 +27,7 @@ fn configured(spec: &EnvoyProxySpec) -> Option<&api::Tracing> {
 }
 
 /// The tracing settings of a Gateway. `None` if there is no usable collector.
-pub(super) fn of(view: &View<'_>, gateway: &ObjectKey, config: &ProxyConfig) -> Option<Tracing> {
+pub(super) fn resolve(view: &View<'_>, gateway: &ObjectKey, config: &ProxyConfig) -> Option<Tracing> {
     let configured = configured(&config.spec)
         .filter(|configured| is_supported(configured, &view.engine().capabilities))?;
     let provider = &configured.provider;
@@ -184,5 +184,5 @@ fn formats(configured: &api::Tracing, path: &FieldPath, engine: &Capabilities) -
         let path = path.field("spanName");
         [(path.field("client"), &names.client), (path.field("server"), &names.server)]
     });
-    access_logs::of_formats(tags.chain(names), engine)
+    access_logs::format_string_findings(tags.chain(names), engine)
 }

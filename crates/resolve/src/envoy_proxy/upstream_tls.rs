@@ -41,7 +41,7 @@ pub(super) fn findings(spec: &EnvoyProxySpec, engine: &Capabilities) -> Vec<Find
     let (supported, others) = of_backend::protocols(listed);
     let path = base_path.field("alpnProtocols");
     match (others.is_empty(), supported.is_empty()) {
-        (true, true) if !engine.omits_alpn => findings.push(Finding::plain(&BACKEND_ALPN_ALWAYS, path)),
+        (true, true) if !engine.omits_alpn => findings.push(Finding::from_cause(&BACKEND_ALPN_ALWAYS, path)),
         (true, _) => {}
         (false, true) => findings
             .push(invalid(path, &format!("none of these protocols is supported: {}", others.join(", ")))),

@@ -16,7 +16,7 @@ use crate::finding::Finding;
 use crate::memo::Query;
 use crate::view::View;
 
-/// Resolves a Gateway's `spec.addresses`.
+/// Query: resolves a Gateway's `spec.addresses`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Addresses {
     pub(crate) gateway: ObjectKey,
@@ -290,16 +290,16 @@ impl AddressPlan {
     }
 }
 
-/// Whether the engine has bound a port of a Gateway.
+/// Query: whether the engine has bound a port of a Gateway.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Binding {
+pub(crate) struct BindStateOf {
     pub(crate) gateway: ObjectKey,
     pub(crate) port: u16,
     pub(crate) transport: Transport,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Bound {
+pub(crate) enum BindState {
     /// It is bound on every address that this machine has.
     Yes,
     /// The engine has not reported on every address yet.
@@ -314,16 +314,16 @@ pub(crate) enum Bound {
     NoAddress,
 }
 
-impl Query for Binding {
-    type Value = Bound;
+impl Query for BindStateOf {
+    type Value = BindState;
 
-    fn compute(&self, view: &View<'_>) -> Bound {
+    fn compute(&self, view: &View<'_>) -> BindState {
         let plan = view.get(&Addresses { gateway: self.gateway.clone() });
         let fleet = view.get(&FleetOf { gateway: self.gateway.clone() });
         if let Some(pending_message) =
             fleet.as_ref().as_ref().and_then(|fleet| view.fleet_pending_reason(fleet))
         {
-            return Bound::Waiting(Arc::clone(pending_message));
+            return BindState::Waiting(Arc::clone(pending_message));
         }
         let (mut errors, mut engine_errors, mut pending, mut bound) = (Vec::new(), None, false, false);
         for ip in &plan.bind {
@@ -340,13 +340,13 @@ impl Query for Binding {
             }
         }
         if let Some(message) = engine_errors.filter(|_| errors.is_empty()) {
-            return Bound::Rejected(message.to_string());
+            return BindState::Rejected(message.to_string());
         }
         match (errors.is_empty(), pending, bound) {
-            (false, _, _) => Bound::Unavailable(errors.join("; ")),
-            (true, true, _) => Bound::Pending,
-            (true, false, true) => Bound::Yes,
-            (true, false, false) => Bound::NoAddress,
+            (false, _, _) => BindState::Unavailable(errors.join("; ")),
+            (true, true, _) => BindState::Pending,
+            (true, false, true) => BindState::Yes,
+            (true, false, false) => BindState::NoAddress,
         }
     }
 }

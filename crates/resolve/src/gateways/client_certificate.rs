@@ -14,7 +14,7 @@ use crate::grants::Referrer;
 use crate::memo::Query;
 use crate::view::View;
 
-/// The client certificate for TLS backends, or why the referenced one cannot be used. In that case none is
+/// Query: the client certificate for TLS backends, or why the referenced one cannot be used. In that case none is
 /// presented, and backends that require one reject the connection.
 ///
 /// The Gateway's own reference takes precedence over its EnvoyProxy's. Source:

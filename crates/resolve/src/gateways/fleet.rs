@@ -7,8 +7,8 @@ use crate::engine::Placement;
 use crate::memo::Query;
 use crate::view::View;
 
-/// The owner of a managed Gateway's fleet: the Gateway itself, or its class if that merges Gateways. `None` if the
-/// engine runs on one machine and not in fleets.
+/// Query: the owner of a managed Gateway's fleet: the Gateway itself, or its class if that merges Gateways. `None`
+/// if the engine runs on one machine and not in fleets.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct FleetOf {
     pub(crate) gateway: ObjectKey,

@@ -21,7 +21,7 @@ pub struct FleetSettings {
     pub metric_collectors: Vec<MetricCollector>,
 }
 
-/// The effective EnvoyProxy of a managed Gateway. `None` if the engine does not run in fleets.
+/// Query: the effective EnvoyProxy of a managed Gateway. `None` if the engine does not run in fleets.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct FleetSettingsOf {
     pub(crate) gateway: ObjectKey,

@@ -46,13 +46,13 @@ impl Member {
     pub(crate) fn covers(&self, address: IpAddr) -> bool {
         self.addresses
             .iter()
-            .any(|own| *own == address || own.is_unspecified() && own.is_ipv4() == address.is_ipv4())
+            .any(|bound| *bound == address || bound.is_unspecified() && bound.is_ipv4() == address.is_ipv4())
     }
 }
 
 impl Group {
-    /// The oldest Gateway, which identifies the group in queries.
-    pub(crate) fn leader(&self) -> Option<&ObjectKey> {
+    /// The key that identifies the group in queries: that of its oldest Gateway.
+    pub(crate) fn key(&self) -> Option<&ObjectKey> {
         self.members.first().map(|member| &member.gateway)
     }
 
@@ -75,7 +75,7 @@ impl Group {
     }
 }
 
-/// The group of a Gateway. A Gateway that is not served forms a group of its own.
+/// Query: the group of a Gateway. A Gateway that is not served forms a group of its own.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct GroupOf {
     pub(crate) gateway: ObjectKey,
@@ -100,7 +100,7 @@ impl Query for GroupOf {
     }
 }
 
-/// All groups, indexed by member.
+/// Query: all groups, indexed by member.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Groups;
 

@@ -10,7 +10,7 @@ use portcullis_store::{BindFailure, BindOutcome, PublishedAddress};
 
 use super::addresses::{AddressLocation, AddressPlan};
 use super::{Addresses, ClientCertificate, FleetOf, GatewayInfo, ManagedGateway, is_eligible};
-use crate::aggregate::Total;
+use crate::aggregate::AggregateOf;
 use crate::causes::{
     ADDRESS_NOT_ASSIGNED, ADDRESS_NOT_USABLE, ADDRESSES_NOT_ASSIGNED, ADDRESSES_PARTLY_ASSIGNED,
     CLASS_MISSING, CLIENT_VALIDATION_INSECURE, Cause, DEFAULT_GATEWAY_NO_EFFECT, GATEWAY_CLASS_INVALID,
@@ -28,7 +28,7 @@ use crate::outcome::{Outcome, Status};
 use crate::policies::UnappliedPolicies;
 use crate::view::View;
 
-/// Whether a managed Gateway is programmed.
+/// Query: whether a managed Gateway is programmed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct GatewayProgrammed {
     pub(crate) gateway: ObjectKey,
@@ -152,7 +152,7 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let mut builder = StatusBuilder {
         view,
         key,
-        conditions: Conditions::at(gateway.metadata.generation.unwrap_or(1)),
+        conditions: Conditions::for_generation(gateway.metadata.generation.unwrap_or(1)),
         findings: Vec::new(),
     };
     builder.accepted(info);
@@ -170,7 +170,9 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         addresses: addresses(view, key),
         conditions: conditions.finish(),
         listeners: listeners::statuses(view, key, gateway.metadata.generation.unwrap_or(1)),
-        attached_listener_sets: Some(view.get(&Total(AttachedSetCount { gateway: key.clone() })).sum),
+        attached_listener_sets: Some(
+            view.get(&AggregateOf(AttachedSetCount { gateway: key.clone() })).combined,
+        ),
     };
     Outcome::new(key, Some(Status::Gateway(status)), &findings)
 }
@@ -210,7 +212,7 @@ struct StatusBuilder<'a> {
 
 impl StatusBuilder<'_> {
     fn reject(&mut self, condition_type: &'static str, finding: Finding) {
-        self.conditions.no(condition_type, finding.cause.reason, finding.message.clone());
+        self.conditions.set_false(condition_type, finding.cause.reason, finding.message.clone());
         self.findings.push(finding);
     }
 
@@ -218,11 +220,11 @@ impl StatusBuilder<'_> {
     fn accepted(&mut self, info: &GatewayInfo) {
         let plan = self.view.get(&Addresses { gateway: self.key.clone() });
         if info.class.has_invalid_parameters {
-            self.findings.push(Finding::plain(
+            self.findings.push(Finding::from_cause(
                 &GATEWAY_CLASS_INVALID,
                 FieldPath::of("spec").field("gatewayClassName"),
             ));
-            self.conditions.pending(condition::ACCEPTED, GATEWAY_CLASS_INVALID.rule.summary);
+            self.conditions.set_pending(condition::ACCEPTED, GATEWAY_CLASS_INVALID.rule.summary);
             return;
         }
         self.findings.extend(plan.unsupported.iter().cloned());
@@ -230,25 +232,29 @@ impl StatusBuilder<'_> {
             self.findings.push(parameters.clone());
         }
         if let Some(parameters) = info.parameters.as_ref().filter(|_| info.has_invalid_parameters()) {
-            self.conditions.no(condition::ACCEPTED, parameters.cause.reason, parameters.message.clone());
+            self.conditions.set_false(
+                condition::ACCEPTED,
+                parameters.cause.reason,
+                parameters.message.clone(),
+            );
             return;
         }
         if let Some(first) = plan.unsupported.first() {
-            self.conditions.no(condition::ACCEPTED, first.cause.reason, messages(&plan.unsupported));
+            self.conditions.set_false(condition::ACCEPTED, first.cause.reason, messages(&plan.unsupported));
             return;
         }
-        let (good, bad) = self.split(ListenerState::is_accepted);
-        if bad.is_empty() {
-            self.conditions.yes(condition::ACCEPTED, "Accepted", "the Gateway is accepted");
+        let (passing, failing) = self.split(ListenerState::is_accepted);
+        if failing.is_empty() {
+            self.conditions.set_true(condition::ACCEPTED, "Accepted", "the Gateway is accepted");
             return;
         }
-        let accepted = if good.is_empty() { "none".to_owned() } else { good.join(", ") };
-        let message = format!("listeners not accepted: {}; accepted: {accepted}", bad.join(", "));
+        let accepted = if passing.is_empty() { "none".to_owned() } else { passing.join(", ") };
+        let message = format!("listeners not accepted: {}; accepted: {accepted}", failing.join(", "));
         let cause = &GATEWAY_LISTENERS_NOT_VALID;
         self.findings.push(Finding::new(cause, FieldPath::of("spec").field("listeners"), message.as_str()));
-        match good.is_empty() {
-            true => self.conditions.no(condition::ACCEPTED, cause.reason, message),
-            false => self.conditions.yes(condition::ACCEPTED, cause.reason, message),
+        match passing.is_empty() {
+            true => self.conditions.set_false(condition::ACCEPTED, cause.reason, message),
+            false => self.conditions.set_true(condition::ACCEPTED, cause.reason, message),
         }
     }
 
@@ -256,28 +262,28 @@ impl StatusBuilder<'_> {
     fn split(&self, test: impl Fn(&ListenerState) -> bool) -> (Vec<String>, Vec<String>) {
         let declared = self.view.get(&DeclaredListeners { owner: self.key.clone() });
         let states = self.view.get(&ListenerStates { owner: self.key.clone() });
-        let (mut good, mut bad) = (Vec::new(), Vec::new());
+        let (mut passing, mut failing) = (Vec::new(), Vec::new());
         for (listener, state) in declared.iter().zip(states.iter()) {
-            if test(state) { &mut good } else { &mut bad }.push(listener.name.to_string());
+            if test(state) { &mut passing } else { &mut failing }.push(listener.name.to_string());
         }
-        (good, bad)
+        (passing, failing)
     }
 
     fn programmed(&mut self, info: &GatewayInfo) {
         if info.class.has_invalid_parameters {
-            self.conditions.pending(condition::PROGRAMMED, GATEWAY_CLASS_INVALID.rule.summary);
+            self.conditions.set_pending(condition::PROGRAMMED, GATEWAY_CLASS_INVALID.rule.summary);
             return;
         }
         match &*self.view.get(&GatewayProgrammed { gateway: self.key.clone() }) {
             ProgrammedState::Yes => {
-                self.conditions.yes(condition::PROGRAMMED, "Programmed", "the Gateway is served");
+                self.conditions.set_true(condition::PROGRAMMED, "Programmed", "the Gateway is served");
             }
             ProgrammedState::Pending => {
                 self.conditions
-                    .pending(condition::PROGRAMMED, "the engine has not confirmed the Gateway yet");
+                    .set_pending(condition::PROGRAMMED, "the engine has not confirmed the Gateway yet");
             }
             ProgrammedState::Waiting(pending_message) => {
-                self.conditions.no(condition::PROGRAMMED, "Pending", Arc::clone(pending_message));
+                self.conditions.set_false(condition::PROGRAMMED, "Pending", Arc::clone(pending_message));
             }
             ProgrammedState::No(cause, message) => {
                 let finding = Finding::new(cause, FieldPath::of("spec"), message.clone());
@@ -294,9 +300,9 @@ impl StatusBuilder<'_> {
             unresolved.push(finding.clone());
         }
         let declared = self.view.get(&DeclaredListeners { owner: self.key.clone() });
-        let (_, bad) = self.split(ListenerState::is_resolved);
+        let (_, failing) = self.split(ListenerState::is_resolved);
         let invalid_kinds = declared.iter().filter(|listener| !listener.invalid_kinds.is_empty());
-        let mut names: Vec<String> = bad;
+        let mut names: Vec<String> = failing;
         for listener in invalid_kinds.map(|listener| listener.name.to_string()) {
             if !names.contains(&listener) {
                 names.push(listener);
@@ -308,7 +314,7 @@ impl StatusBuilder<'_> {
             unresolved.push(Finding::new(&GATEWAY_LISTENERS_NOT_RESOLVED, path, message));
         }
         let resolved = "all references are resolved";
-        self.conditions.resolved(condition::RESOLVED_REFS, "ResolvedRefs", resolved, &unresolved);
+        self.conditions.set_true_unless(condition::RESOLVED_REFS, "ResolvedRefs", resolved, &unresolved);
         self.findings.extend(unresolved);
     }
 
@@ -320,15 +326,15 @@ impl StatusBuilder<'_> {
         }
         let Some(first) = plan.unassigned.first() else {
             let message = "all requested addresses are assigned";
-            return self.conditions.yes(condition::ADDRESSES_ASSIGNED, "AddressesAssigned", message);
+            return self.conditions.set_true(condition::ADDRESSES_ASSIGNED, "AddressesAssigned", message);
         };
         self.findings.extend(plan.unassigned.iter().cloned());
         let cause =
             if plan.reachable.is_empty() { &ADDRESSES_NOT_ASSIGNED } else { &ADDRESSES_PARTLY_ASSIGNED };
         if plan.reachable.is_empty() {
-            self.findings.push(Finding::plain(cause, first.path.clone()));
+            self.findings.push(Finding::from_cause(cause, first.path.clone()));
         }
-        self.conditions.no(condition::ADDRESSES_ASSIGNED, cause.reason, messages(&plan.unassigned));
+        self.conditions.set_false(condition::ADDRESSES_ASSIGNED, cause.reason, messages(&plan.unassigned));
     }
 
     /// Written only while True. Source: `GatewayConditionInsecureFrontendValidationMode`.
@@ -336,8 +342,12 @@ impl StatusBuilder<'_> {
         let frontend = gateway.spec.tls.as_ref().and_then(|tls| tls.frontend.as_ref());
         if frontend.is_some_and(is_insecure) {
             let cause = &CLIENT_VALIDATION_INSECURE;
-            self.conditions.yes(condition::INSECURE_FRONTEND, "ConfigurationChanged", cause.rule.summary);
-            self.findings.push(Finding::plain(cause, FieldPath::of("spec").fields("tls.frontend")));
+            self.conditions.set_true(
+                condition::INSECURE_FRONTEND,
+                "ConfigurationChanged",
+                cause.rule.summary,
+            );
+            self.findings.push(Finding::from_cause(cause, FieldPath::of("spec").fields("tls.frontend")));
         }
     }
 
@@ -352,7 +362,7 @@ impl StatusBuilder<'_> {
         };
         let findings: Vec<Finding> = policies.iter().map(to_finding).collect();
         if !findings.is_empty() {
-            self.conditions.yes(condition::POLICY_NOT_APPLIED, cause.reason, messages(&findings));
+            self.conditions.set_true(condition::POLICY_NOT_APPLIED, cause.reason, messages(&findings));
         }
         self.findings.extend(findings);
     }
@@ -370,7 +380,7 @@ impl StatusBuilder<'_> {
         if let Some(message) = fleet.as_ref().as_ref().and_then(|fleet| self.view.load_balancer_error(fleet))
         {
             let cause = &LOAD_BALANCER_FAILED;
-            self.conditions.yes(condition::LOAD_BALANCER_ERROR, cause.reason, Arc::clone(message));
+            self.conditions.set_true(condition::LOAD_BALANCER_ERROR, cause.reason, Arc::clone(message));
             self.findings.push(Finding::new(cause, FieldPath::of("spec"), Arc::clone(message)));
         }
     }
@@ -378,7 +388,7 @@ impl StatusBuilder<'_> {
     fn notes(&mut self, gateway: &Gateway) {
         let spec = FieldPath::of("spec");
         if gateway.spec.default_scope.is_some() {
-            self.findings.push(Finding::plain(&DEFAULT_GATEWAY_NO_EFFECT, spec.field("defaultScope")));
+            self.findings.push(Finding::from_cause(&DEFAULT_GATEWAY_NO_EFFECT, spec.field("defaultScope")));
         }
         let namespaces = gateway.spec.allowed_listeners.as_ref().map(|allowed| &allowed.namespaces);
         let error = namespaces.and_then(|allowed| selector_error(&allowed.from, allowed.selector.as_ref()));

@@ -165,19 +165,20 @@ impl ResolvedRule {
 
     fn note(&mut self, rule: &HttpRouteRule, filters: &Filters, path: &FieldPath) {
         if rule.session_persistence.is_some() {
-            self.notes.push(Finding::plain(&RULE_SESSION_NO_EFFECT, path.field("sessionPersistence")));
+            self.notes.push(Finding::from_cause(&RULE_SESSION_NO_EFFECT, path.field("sessionPersistence")));
         }
         if !self.invalid.is_empty() || !filters.unresolved.is_empty() {
+            // The rule fails anyway, so the notes below would only add noise.
         } else if filters.redirect.is_some() {
             let needs_backend_request =
                 |filter: &Filter| matches!(filter, Filter::RequestHeaders(_) | Filter::Mirror(_));
             if filters.filters.iter().any(needs_backend_request) {
-                self.notes.push(Finding::plain(&RULE_FILTER_UNUSED_BY_REDIRECT, path.field("filters")));
+                self.notes.push(Finding::from_cause(&RULE_FILTER_UNUSED_BY_REDIRECT, path.field("filters")));
             }
         } else if rule.backend_refs.is_empty() {
-            self.notes.push(Finding::plain(&RULE_NO_BACKENDS, path.field("backendRefs")));
+            self.notes.push(Finding::from_cause(&RULE_NO_BACKENDS, path.field("backendRefs")));
         } else if rule.backend_refs.iter().all(|backend| backend.weight == 0) {
-            self.notes.push(Finding::plain(&RULE_ZERO_WEIGHT, path.field("backendRefs")));
+            self.notes.push(Finding::from_cause(&RULE_ZERO_WEIGHT, path.field("backendRefs")));
         }
     }
 

@@ -17,7 +17,7 @@ use crate::memo::Query;
 use crate::outcome::{Outcome, Status};
 use crate::view::View;
 
-/// Whether a ListenerSet counts in `attachedListenerSets`: it is attached and has a valid listener.
+/// Query: whether a ListenerSet counts in `attachedListenerSets`: it is attached and has a valid listener.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct CountsAsAttached {
     pub(crate) set: ObjectKey,
@@ -39,15 +39,15 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let parent = FieldPath::of("spec").field("parentRef");
     let mut findings = Vec::new();
     let mut reject = |cause: &'static Cause| {
-        findings.push(Finding::plain(cause, parent.clone()));
-        let mut conditions = Conditions::at(generation);
-        conditions.no(condition::ACCEPTED, cause.reason, cause.rule.summary);
-        conditions.no(condition::PROGRAMMED, cause.reason, cause.rule.summary);
+        findings.push(Finding::from_cause(cause, parent.clone()));
+        let mut conditions = Conditions::for_generation(generation);
+        conditions.set_false(condition::ACCEPTED, cause.reason, cause.rule.summary);
+        conditions.set_false(condition::PROGRAMMED, cause.reason, cause.rule.summary);
         conditions.finish()
     };
     let conditions = match &*view.get(&SetAttachmentOf { set: key.clone() }) {
         SetAttachment::NoParent => {
-            let finding = Finding::plain(&SET_PARENT_UNKNOWN, parent);
+            let finding = Finding::from_cause(&SET_PARENT_UNKNOWN, parent);
             return Outcome::new(key, None, &[finding]);
         }
         SetAttachment::NotAllowed(_) => reject(&SET_NOT_ALLOWED),
@@ -71,41 +71,41 @@ fn attached(
 ) -> Vec<Condition> {
     let declared = view.get(&DeclaredListeners { owner: set.clone() });
     let states = view.get(&ListenerStates { owner: set.clone() });
-    let bad: Vec<&str> = declared
+    let invalid_names: Vec<&str> = declared
         .iter()
         .zip(states.iter())
         .filter(|(_, state)| !state.is_valid())
         .map(|(listener, _)| listener.name.as_str())
         .collect();
-    let mut conditions = Conditions::at(generation);
+    let mut conditions = Conditions::for_generation(generation);
     let path = FieldPath::of("spec").field("listeners");
-    let message = format!("listeners that cannot be served: {}", bad.join(", "));
-    if !bad.is_empty() {
+    let message = format!("listeners that cannot be served: {}", invalid_names.join(", "));
+    if !invalid_names.is_empty() {
         findings.push(Finding::new(&SET_LISTENERS_NOT_VALID, path, message.as_str()));
     }
-    if bad.len() == states.len() {
-        conditions.no(condition::ACCEPTED, SET_LISTENERS_NOT_VALID.reason, message.as_str());
-        conditions.no(condition::PROGRAMMED, SET_LISTENERS_NOT_VALID.reason, message);
+    if invalid_names.len() == states.len() {
+        conditions.set_false(condition::ACCEPTED, SET_LISTENERS_NOT_VALID.reason, message.as_str());
+        conditions.set_false(condition::PROGRAMMED, SET_LISTENERS_NOT_VALID.reason, message);
         return conditions.finish();
     }
-    match bad.is_empty() {
-        true => conditions.yes(condition::ACCEPTED, "Accepted", "the ListenerSet is accepted"),
-        false => conditions.yes(condition::ACCEPTED, SET_LISTENERS_NOT_VALID.reason, message),
+    match invalid_names.is_empty() {
+        true => conditions.set_true(condition::ACCEPTED, "Accepted", "the ListenerSet is accepted"),
+        false => conditions.set_true(condition::ACCEPTED, SET_LISTENERS_NOT_VALID.reason, message),
     }
     let served = states.iter().any(|state| state.programmed == Programmed::Yes);
     match (&*view.get(&GatewayProgrammed { gateway: gateway.clone() }), served) {
         (ProgrammedState::Waiting(pending_message), _) => {
-            conditions.no(condition::PROGRAMMED, "Pending", pending_message.clone());
+            conditions.set_false(condition::PROGRAMMED, "Pending", pending_message.clone());
         }
         (ProgrammedState::No(..), _) => {
             let cause = &SET_PARENT_NOT_PROGRAMMED;
-            findings.push(Finding::plain(cause, FieldPath::of("spec").field("parentRef")));
-            conditions.no(condition::PROGRAMMED, cause.reason, cause.rule.summary);
+            findings.push(Finding::from_cause(cause, FieldPath::of("spec").field("parentRef")));
+            conditions.set_false(condition::PROGRAMMED, cause.reason, cause.rule.summary);
         }
         (ProgrammedState::Yes, true) => {
-            conditions.yes(condition::PROGRAMMED, "Programmed", "the ListenerSet is served");
+            conditions.set_true(condition::PROGRAMMED, "Programmed", "the ListenerSet is served");
         }
-        _ => conditions.pending(condition::PROGRAMMED, "the engine has not confirmed the listeners yet"),
+        _ => conditions.set_pending(condition::PROGRAMMED, "the engine has not confirmed the listeners yet"),
     }
     let engine_errors = engine_rejections::findings(view, set);
     engine_rejections::add_condition(&mut conditions, &engine_errors);

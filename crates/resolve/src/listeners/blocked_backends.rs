@@ -22,49 +22,49 @@ pub(super) struct BlockedBackends<'a> {
 }
 
 impl BlockedBackends<'_> {
-    pub(super) fn requests(&self, routes: SharedList<Route>) -> SharedList<Route> {
+    pub(super) fn block_http(&self, routes: SharedList<Route>) -> SharedList<Route> {
         if self.policies.is_empty() {
             return routes;
         }
         let block = |route: &Arc<Route>| {
-            let rules = route.rules.iter().map(|rule| self.rule(rule)).collect();
+            let rules = route.rules.iter().map(|rule| self.block_rule(rule)).collect();
             Arc::new(Route { rules, ..Route::clone(route) })
         };
         routes.iter().map(block).collect()
     }
 
-    pub(super) fn l4(&self, routes: Vec<Arc<L4Route>>) -> Vec<Arc<L4Route>> {
+    pub(super) fn block_l4(&self, routes: Vec<Arc<L4Route>>) -> Vec<Arc<L4Route>> {
         if self.policies.is_empty() {
             return routes;
         }
         let block = |route: Arc<L4Route>| {
             let mut route = (*route).clone();
-            route.backends.iter_mut().for_each(|backend| self.target(&mut backend.target));
+            route.backends.iter_mut().for_each(|backend| self.block_target(&mut backend.target));
             Arc::new(route)
         };
         routes.into_iter().map(block).collect()
     }
 
     /// If an authorization service is blocked, every request fails.
-    pub(super) fn filters(&self, filters: &ListenerFilters) -> ListenerFilters {
+    pub(super) fn block_filters(&self, filters: &ListenerFilters) -> ListenerFilters {
         match filters.clusters().any(|cluster| self.is_blocked(cluster)) {
             true => ListenerFilters::Fail(failure()),
             false => filters.clone(),
         }
     }
 
-    fn rule(&self, rule: &Arc<Rule>) -> Arc<Rule> {
+    fn block_rule(&self, rule: &Arc<Rule>) -> Arc<Rule> {
         let mirrored = rule.mirrors().map(|mirror| &mirror.cluster);
         if mirrored.chain(rule.auths().map(|auth| &auth.cluster)).any(|cluster| self.is_blocked(cluster)) {
             let action = Action::Fail(failure());
             return Arc::new(Rule { filters: Vec::new(), action, ..(**rule).clone() });
         }
         let Action::Forward(Forward { mut backends }) = rule.action.clone() else { return Arc::clone(rule) };
-        backends.iter_mut().for_each(|backend| self.target(&mut backend.target));
+        backends.iter_mut().for_each(|backend| self.block_target(&mut backend.target));
         Arc::new(Rule { action: Action::Forward(Forward { backends }), ..(**rule).clone() })
     }
 
-    fn target(&self, target: &mut Target) {
+    fn block_target(&self, target: &mut Target) {
         if matches!(target, Target::Cluster(cluster) if self.is_blocked(cluster)) {
             *target = Target::Fail(failure());
         }

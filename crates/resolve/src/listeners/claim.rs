@@ -81,7 +81,7 @@ pub(crate) struct Claim {
     pub(crate) hostname: HostPattern,
 }
 
-/// Why two listeners are not distinct; the greater is reported when both hold.
+/// Why two listeners are not distinct. If both apply, `Protocol` is reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Conflict {
     Hostname,
@@ -127,31 +127,31 @@ mod tests {
     #[test]
     fn pairs_of_protocols() {
         use Protocol::{Http, Http3, Https, Tcp, Tls, Udp};
-        const H: Option<Conflict> = Some(Conflict::Hostname);
-        const P: Option<Conflict> = Some(Conflict::Protocol);
+        const HOSTNAME: Option<Conflict> = Some(Conflict::Hostname);
+        const PROTOCOL: Option<Conflict> = Some(Conflict::Protocol);
         let table = [
-            // one, other, same hostname, different hostname
-            (Http, Http, H, None),
+            // Columns: two protocols, the conflict with equal hostnames, the conflict with different hostnames.
+            (Http, Http, HOSTNAME, None),
             (Http, Https, None, None),
-            (Http, Tls, P, P),
-            (Http, Tcp, P, P),
+            (Http, Tls, PROTOCOL, PROTOCOL),
+            (Http, Tcp, PROTOCOL, PROTOCOL),
             (Http, Udp, None, None),
             (Http, Http3, None, None),
-            (Https, Https, H, None),
-            (Https, Tls, P, None),
-            (Https, Tcp, P, P),
+            (Https, Https, HOSTNAME, None),
+            (Https, Tls, PROTOCOL, None),
+            (Https, Tcp, PROTOCOL, PROTOCOL),
             (Https, Udp, None, None),
-            (Https, Http3, H, None),
-            (Tls, Tls, H, None),
-            (Tls, Tcp, P, P),
+            (Https, Http3, HOSTNAME, None),
+            (Tls, Tls, HOSTNAME, None),
+            (Tls, Tcp, PROTOCOL, PROTOCOL),
             (Tls, Udp, None, None),
-            (Tls, Http3, P, None),
-            (Tcp, Tcp, P, P),
+            (Tls, Http3, PROTOCOL, None),
+            (Tcp, Tcp, PROTOCOL, PROTOCOL),
             (Tcp, Udp, None, None),
-            (Tcp, Http3, P, P),
-            (Udp, Udp, P, P),
-            (Udp, Http3, P, P),
-            (Http3, Http3, H, None),
+            (Tcp, Http3, PROTOCOL, PROTOCOL),
+            (Udp, Udp, PROTOCOL, PROTOCOL),
+            (Udp, Http3, PROTOCOL, PROTOCOL),
+            (Http3, Http3, HOSTNAME, None),
         ];
         let claim =
             |protocol, hostname| Claim { port: 443, protocol, hostname: HostPattern::parse(hostname) };

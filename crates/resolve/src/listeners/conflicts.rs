@@ -74,13 +74,13 @@ impl<'a> AcceptedListeners<'a> {
 
     /// The conflict between a claim and the accepted listeners. Conflicts within its own Gateway take precedence.
     fn loss(&self, claim: &Claim, gateway: GatewayIndex) -> Option<Loss> {
-        let (mut own, mut shared) = (None, None::<GatewayIndex>);
+        let (mut own_conflict, mut shared) = (None, None::<GatewayIndex>);
         let mut check_against = |other: Claim, holder: GatewayIndex| {
             if let Some(found) = conflict(claim, &other) {
                 let relation =
                     if holder == gateway { Relation::Merged } else { (self.relation)(gateway, holder) };
                 match relation {
-                    Relation::Merged => own = own.max(Some(found)),
+                    Relation::Merged => own_conflict = own_conflict.max(Some(found)),
                     Relation::Shared => shared = Some(shared.map_or(holder, |other| other.min(holder))),
                     Relation::Unrelated => {}
                 }
@@ -96,7 +96,7 @@ impl<'a> AcceptedListeners<'a> {
                 check_against(other_host.clone(), *holder);
             }
         }
-        own.map(Loss::Conflict).or(shared.map(Loss::Shared))
+        own_conflict.map(Loss::Conflict).or(shared.map(Loss::Shared))
     }
 
     /// Evaluates objects in order of precedence. An earlier object's listener wins; within one object, all
@@ -143,19 +143,19 @@ mod tests {
         for (claimant_index, claimant) in claimants.iter().enumerate() {
             let mut remaining = Vec::new();
             for entry in &claimant.entries {
-                let meets =
+                let conflict_with =
                     |holder: &(Claim, GatewayIndex)| conflict(&entry.claim, &holder.0).map(|c| (c, holder.1));
-                let met: Vec<_> = accepted.iter().filter_map(meets).collect();
-                let own = met
+                let conflicts: Vec<_> = accepted.iter().filter_map(conflict_with).collect();
+                let own_conflict = conflicts
                     .iter()
                     .filter(|(_, gateway)| relation(claimant.gateway, *gateway) == Relation::Merged)
                     .map(|(found, _)| *found)
                     .max();
-                let shared = met
+                let shared = conflicts
                     .iter()
                     .map(|(_, gateway)| *gateway)
                     .filter(|gateway| relation(claimant.gateway, *gateway) == Relation::Shared);
-                match own.map(Loss::Conflict).or(shared.min().map(Loss::Shared)) {
+                match own_conflict.map(Loss::Conflict).or(shared.min().map(Loss::Shared)) {
                     Some(loss) => losses.push((claimant_index, Arc::clone(&entry.name), loss)),
                     None if !entry.rejected => remaining.push(entry),
                     None => {}
@@ -175,7 +175,7 @@ mod tests {
     }
 
     /// A claimant's Gateway and its listeners: protocol, hostname and whether it is rejected.
-    type Drawn = (GatewayIndex, Vec<(Protocol, &'static str, bool)>);
+    type GeneratedClaimant = (GatewayIndex, Vec<(Protocol, &'static str, bool)>);
 
     fn claimants() -> impl Strategy<Value = Vec<Claimant>> {
         use Protocol::{Http, Http3, Https, Tcp, Tls, Udp};
@@ -184,7 +184,7 @@ mod tests {
         let candidate = (protocol, hostname, prop::bool::weighted(0.2));
         let claimant = (0_usize..4, prop::collection::vec(candidate, 1..4));
         prop::collection::vec(claimant, 0..6).prop_map(|list| {
-            let claimant = |(claimant_index, (gateway, entries)): (usize, Drawn)| Claimant {
+            let claimant = |(claimant_index, (gateway, entries)): (usize, GeneratedClaimant)| Claimant {
                 owner: ObjectKey::new(Kind::ListenerSet, "default", format!("s{claimant_index}")),
                 gateway,
                 entries: entries

@@ -13,7 +13,7 @@ use portcullis_model::{HostPattern, SharedMap};
 use super::claim::{Protocol, can_share};
 use super::conflicts::{Candidate, Claimant};
 use super::declared::{DeclaredListener, DeclaredListeners};
-use crate::aggregate::{Aggregate, Total};
+use crate::aggregate::{Aggregate, AggregateOf};
 use crate::gateways::Group;
 use crate::listener_sets::{Rank, RankOf};
 use crate::memo::Query;
@@ -33,8 +33,8 @@ pub(super) fn candidates(view: &View<'_>, owner: &ObjectKey) -> BTreeMap<u16, Ve
 /// The ListenerSets of a group that may conflict on a port, with each other or with `gateways`, in order of
 /// precedence.
 pub(super) fn contenders(view: &View<'_>, group: &Group, port: u16, gateways: &[Claimant]) -> Vec<Claimant> {
-    let port_claims = view.get(&Total(AllPortClaims { gateways: group.gateways() }));
-    let Some(port_claims) = port_claims.sum.get(&port) else { return Vec::new() };
+    let port_claims = view.get(&AggregateOf(AllPortClaims { gateways: group.gateways() }));
+    let Some(port_claims) = port_claims.combined.get(&port) else { return Vec::new() };
     let claimants = port_claims.contenders(gateways).into_iter().filter_map(|port_claim| {
         let gateway = group.members.iter().position(|member| member.gateway == port_claim.rank.gateway)?;
         Some(Claimant {
@@ -53,7 +53,7 @@ struct PortClaim {
     entries: Vec<Candidate>,
 }
 
-/// A ListenerSet's claims, if it is attached.
+/// Query: a ListenerSet's claims, if it is attached.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct PortClaimsOf {
     set: ObjectKey,
@@ -88,14 +88,15 @@ struct PortClaims {
 
 impl PortClaims {
     fn contenders(&self, gateways: &[Claimant]) -> Vec<&Arc<PortClaim>> {
-        let own = || gateways.iter().flat_map(|gateway| &gateway.entries).map(|entry| &entry.claim);
+        let gateway_claims =
+            || gateways.iter().flat_map(|gateway| &gateway.entries).map(|entry| &entry.claim);
         let protocols: BTreeSet<Protocol> =
-            own().map(|claim| claim.protocol).chain(self.protocols.keys().copied()).collect();
+            gateway_claims().map(|claim| claim.protocol).chain(self.protocols.keys().copied()).collect();
         let mut found: Vec<&Arc<PortClaim>> = if protocols
             .iter()
             .all(|one| protocols.iter().all(|other| can_share(*one, *other)))
         {
-            let hostnames = self.contested.iter().chain(own().map(|claim| &claim.hostname));
+            let hostnames = self.contested.iter().chain(gateway_claims().map(|claim| &claim.hostname));
             hostnames.filter_map(|hostname| self.by_host.get(hostname)).flat_map(SharedMap::values).collect()
         } else {
             self.by_host.values().flat_map(SharedMap::values).collect()
@@ -130,7 +131,7 @@ struct AllPortClaims {
 
 impl Aggregate for AllPortClaims {
     type Part = PortClaimsOf;
-    type Sum = BTreeMap<u16, PortClaims>;
+    type Combined = BTreeMap<u16, PortClaims>;
 
     fn parents(&self) -> &[ObjectKey] {
         &self.gateways
@@ -146,7 +147,7 @@ impl Aggregate for AllPortClaims {
 
     fn replace(
         &self,
-        sum: &mut Self::Sum,
+        combined: &mut Self::Combined,
         old: Option<&Vec<Arc<PortClaim>>>,
         new: Option<&Vec<Arc<PortClaim>>>,
     ) {
@@ -156,10 +157,10 @@ impl Aggregate for AllPortClaims {
                 .flatten()
                 .flat_map(|port_claim| std::iter::repeat(port_claim).zip(&port_claim.entries))
             {
-                let on_port = sum.entry(entry.claim.port).or_default();
+                let on_port = combined.entry(entry.claim.port).or_default();
                 on_port.count(port_claim, entry, added);
                 if on_port.protocols.is_empty() {
-                    sum.remove(&entry.claim.port);
+                    combined.remove(&entry.claim.port);
                 }
             }
         }

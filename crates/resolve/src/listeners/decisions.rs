@@ -31,7 +31,7 @@ pub(crate) enum Decision {
     Undecided,
 }
 
-/// The decisions about the listeners of a Gateway or ListenerSet, in their order.
+/// Query: the decisions about the listeners of a Gateway or ListenerSet, in their order.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Decisions {
     pub(crate) owner: ObjectKey,
@@ -49,7 +49,7 @@ impl Query for Decisions {
 
     fn compute(&self, view: &View<'_>) -> Vec<Decision> {
         let listeners = view.get(&DeclaredListeners { owner: self.owner.clone() });
-        let (gateway, sets) = match self.owner.kind {
+        let (gateway, for_listener_sets) = match self.owner.kind {
             portcullis_api::Kind::ListenerSet => {
                 match &*view.get(&SetAttachmentOf { set: self.owner.clone() }) {
                     SetAttachment::Attached(gateway) => (gateway.clone(), true),
@@ -58,12 +58,13 @@ impl Query for Decisions {
             }
             _ => (self.owner.clone(), false),
         };
-        let Some(leader) = view.get(&GroupOf { gateway }).leader().cloned() else {
+        let Some(group_key) = view.get(&GroupOf { gateway }).key().cloned() else {
             return vec![Decision::Undecided; listeners.len()];
         };
         let mut decisions = Vec::with_capacity(listeners.len());
         for listener in listeners.iter() {
-            let losses = view.get(&Losses { leader: leader.clone(), port: listener.port, sets });
+            let losses =
+                view.get(&Losses { group_key: group_key.clone(), port: listener.port, for_listener_sets });
             let name = (self.owner.clone(), listener.name.shared());
             decisions.push(match losses.get(&name) {
                 Some(loss) => Decision::Lost(*loss),
@@ -76,14 +77,14 @@ impl Query for Decisions {
     }
 }
 
-/// The listeners that lost a conflict on a port: those of Gateways, or those of ListenerSets, which are evaluated
-/// after all Gateways. Only losers are listed, so that adding or removing a listener without conflicts invalidates
-/// nothing else.
+/// Query: the listeners that lost a conflict on a port: those of Gateways, or those of ListenerSets, which are
+/// evaluated after all Gateways. Only losers are listed, so that adding or removing a listener without conflicts
+/// invalidates nothing else.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Losses {
-    pub(super) leader: ObjectKey,
+    pub(super) group_key: ObjectKey,
     pub(super) port: u16,
-    pub(super) sets: bool,
+    pub(super) for_listener_sets: bool,
 }
 
 type LossesByListener = HashMap<(ObjectKey, Arc<str>), Loss, FixedState>;
@@ -92,24 +93,25 @@ impl Query for Losses {
     type Value = LossesByListener;
 
     fn barrier(&self) -> Option<Barrier> {
-        self.sets.then_some(Barrier::Losses)
+        self.for_listener_sets.then_some(Barrier::Losses)
     }
 
     fn compute(&self, view: &View<'_>) -> LossesByListener {
-        let group = view.get(&GroupOf { gateway: self.leader.clone() });
+        let group = view.get(&GroupOf { gateway: self.group_key.clone() });
         let group: &Group = &group;
-        if group.leader() != Some(&self.leader) {
-            return LossesByListener::default(); // a barrier runs even after its group has merged into another
+        if group.key() != Some(&self.group_key) {
+            // Barrier queries are refreshed even after their group has merged into another.
+            return LossesByListener::default();
         }
         let relation = |one: usize, other: usize| group.relation(one, other);
-        let own = view.get(&Claims { leader: self.leader.clone() });
-        let own = own.get(&self.port).map(Vec::as_slice).unwrap_or_default();
+        let gateway_claims = view.get(&Claims { group_key: self.group_key.clone() });
+        let gateway_claims = gateway_claims.get(&self.port).map(Vec::as_slice).unwrap_or_default();
         let mut accepted = AcceptedListeners::new(&relation);
-        let losses = accepted.evaluate(own);
-        if !self.sets {
-            return by_listener(own, losses);
+        let losses = accepted.evaluate(gateway_claims);
+        if !self.for_listener_sets {
+            return by_listener(gateway_claims, losses);
         }
-        let sets = contenders(view, group, self.port, own);
+        let sets = contenders(view, group, self.port, gateway_claims);
         let losses = accepted.evaluate(&sets);
         by_listener(&sets, losses)
     }
@@ -120,10 +122,10 @@ fn by_listener(claimants: &[Claimant], losses: Vec<(usize, Arc<str>, Loss)>) -> 
     losses.into_iter().filter_map(|(index, name, loss)| Some(((owner(index)?, name), loss))).collect()
 }
 
-/// The claims of a group's Gateways, without ListenerSets, by port and in order of precedence.
+/// Query: the claims of a group's Gateways, without ListenerSets, by port and in order of precedence.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Claims {
-    leader: ObjectKey,
+    group_key: ObjectKey,
 }
 
 impl Query for Claims {
@@ -132,7 +134,7 @@ impl Query for Claims {
     fn compute(&self, view: &View<'_>) -> Self::Value {
         let mut by_port = Self::Value::new();
         for (gateway, member) in
-            view.get(&GroupOf { gateway: self.leader.clone() }).members.iter().enumerate()
+            view.get(&GroupOf { gateway: self.group_key.clone() }).members.iter().enumerate()
         {
             for (port, entries) in candidates(view, &member.gateway) {
                 by_port.entry(port).or_default().push(Claimant {

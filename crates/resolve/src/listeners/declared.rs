@@ -22,7 +22,7 @@ use crate::origin::namespace_or;
 use crate::view::View;
 use crate::{rejected, tls_options};
 
-/// The listeners of a Gateway, or the entries of a ListenerSet, in their order.
+/// Query: the listeners of a Gateway, or the entries of a ListenerSet, in their order.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct DeclaredListeners {
     pub(crate) owner: ObjectKey,
@@ -162,7 +162,7 @@ impl Reader<'_> {
         if let Some(tls) = listener.tls.as_ref().filter(|tls| tls.mode == TlsMode::Passthrough)
             && (!tls.certificate_refs.is_empty() || !tls.options.is_empty())
         {
-            declared.notes.push(Finding::plain(&PASSTHROUGH_CERTIFICATES, path.field("tls")));
+            declared.notes.push(Finding::from_cause(&PASSTHROUGH_CERTIFICATES, path.field("tls")));
         }
         match served {
             Some(protocol) => self.read_served(listener, protocol, &mut declared),
@@ -191,11 +191,11 @@ impl Reader<'_> {
             self.read_tls(listener.tls.as_ref(), protocol, declared);
         }
         if matches!(protocol, Protocol::Https | Protocol::Http3) && self.lacks_client_ca(declared.port) {
-            declared.fail_closed.push(Finding::plain(&LISTENER_NO_CLIENT_CA, path.clone()));
+            declared.fail_closed.push(Finding::from_cause(&LISTENER_NO_CLIENT_CA, path.clone()));
         }
         if let Some(source) = &listener.filters {
             let path = path.field("filters");
-            if filters::apply_to(protocol) {
+            if filters::is_supported_on(protocol) {
                 // If it were rejected, a broader listener would serve its requests without the filters.
                 declared.fail_closed.extend(filters::errors(
                     &source.requests,
@@ -230,7 +230,7 @@ impl Reader<'_> {
         match tls_options::parse(&raw, protocol, &self.view.engine().capabilities) {
             Ok(options) => {
                 let path = path.field("options");
-                for key in &options.foreign {
+                for key in &options.other_vendor_keys {
                     let message =
                         format!("tls.options {key} belongs to another implementation and is ignored");
                     declared.notes.push(Finding::new(&LISTENER_OPTION_FOREIGN, path.key(key), message));

@@ -24,7 +24,7 @@ use crate::memo::Query;
 use crate::view::View;
 
 /// Whether a protocol carries HTTP requests, so that filters can apply.
-pub(super) fn apply_to(protocol: Protocol) -> bool {
+pub(super) fn is_supported_on(protocol: Protocol) -> bool {
     match protocol {
         Protocol::Http | Protocol::Https | Protocol::Http3 => true,
         Protocol::Tls | Protocol::Tcp | Protocol::Udp => false,
@@ -73,7 +73,7 @@ fn at_index(index: usize, what: &str) -> String {
     format!("filters.requests[{index}]: {what}")
 }
 
-/// Resolves the filters of a listener.
+/// Query: resolves the filters of a listener.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct FiltersOf {
     pub(crate) owner: ObjectKey,
@@ -106,6 +106,7 @@ impl Query for FiltersOf {
         }
         let Reader { auths, mut outcome, .. } = reader;
         outcome.filters = match failing.is_empty() {
+            // The ExternalAuth checks to run on each request.
             true => ListenerFilters::Ask(auths),
             false => ListenerFilters::Fail(Failure {
                 status: 500,
@@ -149,7 +150,7 @@ impl Reader<'_> {
         let changes_host = source.http.iter().flat_map(|http| &http.allowed_response_headers);
         if changes_host.into_iter().any(|name| name.eq_ignore_ascii_case("host")) {
             let path = path.fields("externalAuth.http.allowedResponseHeaders");
-            self.outcome.notes.push(Finding::plain(&LISTENER_FILTER_HOST, path));
+            self.outcome.notes.push(Finding::from_cause(&LISTENER_FILTER_HOST, path));
         }
         match external_auth::resolve(self.view, self.owner, source) {
             Ok(auth) => {
@@ -172,7 +173,7 @@ impl Reader<'_> {
     }
 }
 
-/// The clusters used by the listener filters of a Gateway or ListenerSet, and by a Gateway's telemetry.
+/// Query: the clusters used by the listener filters of a Gateway or ListenerSet, and by a Gateway's telemetry.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ListenerClusters {
     pub(crate) owner: ObjectKey,

@@ -34,7 +34,7 @@ pub(super) fn supported(
         return (compatible, Vec::new());
     }
     // Terminated TLS carries plain TCP, so TCPRoutes may attach, but only if listed explicitly and never in
-    // Passthrough mode (semantics 1.13).
+    // Passthrough mode (docs/reference/semantics.md, 1.13).
     if protocol == Protocol::Tls && terminates_tls {
         compatible.extend(self::compatible(Protocol::Tcp, engine));
     }

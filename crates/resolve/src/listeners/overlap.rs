@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use portcullis_model::{HostPattern, SharedMap};
 
-/// How a listener overlaps others; the greater is reported when both hold.
+/// How a listener overlaps others. If both apply, `Certificates` is reported.
 ///
 /// Source: `ListenerConditionOverlappingTLSConfig` of the Gateway API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -55,9 +55,9 @@ impl NameCounts {
     pub(super) fn count<'n>(&mut self, owners: impl IntoIterator<Item = (&'n [HostPattern], isize)>) {
         let mut changes: BTreeMap<HostPattern, ListenerCounts> = BTreeMap::new();
         for (names, delta) in owners {
-            let own: BTreeSet<&HostPattern> = names.iter().collect();
+            let exact_names: BTreeSet<&HostPattern> = names.iter().collect();
             for name in names.iter().flat_map(HostPattern::covering).collect::<BTreeSet<_>>() {
-                let exact = if own.contains(&name) { delta } else { 0 };
+                let exact = if exact_names.contains(&name) { delta } else { 0 };
                 let change = changes.entry(name).or_default();
                 *change = ListenerCounts { exact: change.exact + exact, covered: change.covered + delta };
             }
@@ -109,11 +109,11 @@ mod tests {
     proptest! {
         /// OverlappingTLSConfig is on exactly those listeners that share a host with another.
         #[test]
-        fn agrees_with_comparing_all_pairs(owners in prop::collection::vec(names(), 0..6), gone in names()) {
+        fn agrees_with_comparing_all_pairs(owners in prop::collection::vec(names(), 0..6), removed in names()) {
             let mut counts = NameCounts::default();
-            counts.count([(&gone[..], 1)]);
+            counts.count([(&removed[..], 1)]);
             owners.iter().for_each(|names| counts.count([(&names[..], 1)]));
-            counts.count([(&gone[..], -1)]);
+            counts.count([(&removed[..], -1)]);
             let overlapping: Vec<bool> = owners.iter().map(|names| counts.overlapping.overlaps_any(names)).collect();
             prop_assert_eq!(overlapping, oracle(&owners));
         }

@@ -10,7 +10,7 @@ use portcullis_model::HostPattern;
 use super::decisions::Decisions;
 use super::declared::{DeclaredListener, DeclaredListeners, parent_of};
 use super::overlap::{NameCounts, Overlap, OverlappingNames};
-use crate::aggregate::{Aggregate, Total};
+use crate::aggregate::{Aggregate, AggregateOf};
 use crate::certificates::ListenerTls;
 use crate::gateways::GroupOf;
 use crate::listener_sets::RankOf;
@@ -22,8 +22,8 @@ pub(super) fn overlap(view: &View<'_>, owner: &ObjectKey, listener: &DeclaredLis
     listener.tls.as_ref()?;
     let names = view.get(&TlsNamesOf { owner: owner.clone() });
     let names = names.iter().find(|names| *names.listener == *listener.name.as_str())?;
-    let leader = view.get(&GroupOf { gateway: parent_of(view, owner)? }).leader().cloned()?;
-    let overlapping = view.get(&Overlaps { leader, port: listener.port });
+    let group_key = view.get(&GroupOf { gateway: parent_of(view, owner)? }).key().cloned()?;
+    let overlapping = view.get(&Overlaps { group_key, port: listener.port });
     let by_hostname =
         || overlapping.hostnames.overlaps_any(slice::from_ref(&names.hostname)).then_some(Overlap::Hostnames);
     overlapping
@@ -42,7 +42,7 @@ struct TlsNames {
     certificates: Vec<HostPattern>,
 }
 
-/// The TLS names of the listeners of a served Gateway or attached ListenerSet.
+/// Query: the TLS names of the listeners of a served Gateway or attached ListenerSet.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct TlsNamesOf {
     owner: ObjectKey,
@@ -90,7 +90,7 @@ struct AllNames {
 
 impl Aggregate for AllNames {
     type Part = TlsNamesOf;
-    type Sum = BTreeMap<u16, ByNameKind<NameCounts>>;
+    type Combined = BTreeMap<u16, ByNameKind<NameCounts>>;
 
     const WITH_PARENTS: bool = true;
 
@@ -106,26 +106,31 @@ impl Aggregate for AllNames {
         &part.owner
     }
 
-    fn replace(&self, sum: &mut Self::Sum, old: Option<&Vec<TlsNames>>, new: Option<&Vec<TlsNames>>) {
+    fn replace(
+        &self,
+        combined: &mut Self::Combined,
+        old: Option<&Vec<TlsNames>>,
+        new: Option<&Vec<TlsNames>>,
+    ) {
         let removed = old.into_iter().flatten().map(|names| (names, -1));
         let all = removed.chain(new.into_iter().flatten().map(|names| (names, 1)));
         for port in all.clone().map(|(names, _)| names.port).collect::<BTreeSet<u16>>() {
             let on_port = || all.clone().filter(|(names, _)| names.port == port);
-            let ByNameKind { hostnames, certificates } = sum.entry(port).or_default();
+            let ByNameKind { hostnames, certificates } = combined.entry(port).or_default();
             hostnames.count(on_port().map(|(names, delta)| (slice::from_ref(&names.hostname), delta)));
             certificates.count(on_port().map(|(names, delta)| (names.certificates.as_slice(), delta)));
             if hostnames.is_empty() {
-                sum.remove(&port);
+                combined.remove(&port);
             }
         }
     }
 }
 
-/// The names at which a port's listeners overlap. Adding a listener under a wildcard that already overlaps
+/// Query: the names at which a port's listeners overlap. Adding a listener under a wildcard that already overlaps
 /// invalidates nothing else.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Overlaps {
-    pub(super) leader: ObjectKey,
+    pub(super) group_key: ObjectKey,
     pub(super) port: u16,
 }
 
@@ -137,11 +142,11 @@ impl Query for Overlaps {
     }
 
     fn compute(&self, view: &View<'_>) -> ByNameKind<OverlappingNames> {
-        let group = view.get(&GroupOf { gateway: self.leader.clone() });
-        // A barrier runs even after its group has merged into another.
-        let is_leader = group.leader() == Some(&self.leader);
-        let names = is_leader.then(|| view.get(&Total(AllNames { gateways: group.gateways() })));
-        let on_port = names.and_then(|names| names.sum.get(&self.port).cloned()).unwrap_or_default();
+        let group = view.get(&GroupOf { gateway: self.group_key.clone() });
+        // Barrier queries are refreshed even after their group has merged into another, which changes its key.
+        let is_current_key = group.key() == Some(&self.group_key);
+        let names = is_current_key.then(|| view.get(&AggregateOf(AllNames { gateways: group.gateways() })));
+        let on_port = names.and_then(|names| names.combined.get(&self.port).cloned()).unwrap_or_default();
         ByNameKind {
             hostnames: on_port.hostnames.overlapping,
             certificates: on_port.certificates.overlapping,

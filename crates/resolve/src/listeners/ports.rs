@@ -13,7 +13,7 @@ use crate::listener_sets::{Rank, RankOf};
 use crate::memo::Query;
 use crate::view::View;
 
-/// The listeners that a Gateway or ListenerSet adds to the model.
+/// Query: the listeners that a Gateway or ListenerSet adds to the model.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct ServedBy {
     owner: ObjectKey,
@@ -64,7 +64,7 @@ pub(super) struct PortsOf {
 
 impl Aggregate for PortsOf {
     type Part = ServedBy;
-    type Sum = BTreeMap<(u16, Transport), MergedPort>;
+    type Combined = BTreeMap<(u16, Transport), MergedPort>;
 
     const WITH_PARENTS: bool = true;
 
@@ -82,7 +82,7 @@ impl Aggregate for PortsOf {
 
     fn replace(
         &self,
-        sum: &mut Self::Sum,
+        combined: &mut Self::Combined,
         old: Option<&PositionedListeners>,
         new: Option<&PositionedListeners>,
     ) {
@@ -91,10 +91,10 @@ impl Aggregate for PortsOf {
         for key @ (port_key, position) in
             added_or_changed.chain(old.keys().filter(|key| !new.contains_key(key)))
         {
-            let merged = sum.entry(*port_key).or_default();
+            let merged = combined.entry(*port_key).or_default();
             merged.set(position, new.get(key).copied());
             if merged.positions.is_empty() {
-                sum.remove(port_key);
+                combined.remove(port_key);
             }
         }
     }

@@ -1,4 +1,5 @@
-//! Builds the model's listeners and ports.
+//! Builds the model's listeners and ports. `view.get(&Query)` returns the memoised result of a query (see
+//! [`memo`](crate::memo)).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -16,7 +17,7 @@ use super::decisions::Decisions;
 use super::declared::DeclaredListeners;
 use super::filters::{self, FiltersOf};
 use super::ports::PortsOf;
-use crate::aggregate::Total;
+use crate::aggregate::AggregateOf;
 use crate::attachment::ListenerRoutes;
 use crate::certificates::ListenerTls;
 use crate::envoy_proxy::SettingsOf;
@@ -28,16 +29,17 @@ use crate::policies::{self, PolicyBlock};
 use crate::routes::ServedRoute;
 use crate::view::View;
 
-/// A listener in the model. `None` unless it is accepted or fails closed.
+/// Query: a listener in the model. `None` unless it is accepted or fails closed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ServedListener {
     pub(crate) gateway: ObjectKey,
+    /// The Gateway or ListenerSet that declares the listener.
     pub(crate) owner: ObjectKey,
     pub(crate) name: Arc<str>,
 }
 
 impl ServedListener {
-    fn index(&self, view: &View<'_>) -> Option<usize> {
+    fn index_if_served(&self, view: &View<'_>) -> Option<usize> {
         let listeners = view.get(&DeclaredListeners { owner: self.owner.clone() });
         let index = listeners.iter().position(|listener| listener.name.as_str() == &*self.name)?;
         let decisions = view.get(&Decisions { owner: self.owner.clone() });
@@ -49,39 +51,41 @@ impl Query for ServedListener {
     type Value = Option<Arc<Listener>>;
 
     fn compute(&self, view: &View<'_>) -> Option<Arc<Listener>> {
-        let index = self.index(view)?;
+        let index = self.index_if_served(view)?;
         let listeners = view.get(&DeclaredListeners { owner: self.owner.clone() });
         let listener = listeners.get(index)?;
         let attached = view.get(&ListenerRoutes { owner: self.owner.clone(), name: Arc::clone(&self.name) });
-        let blocks = policies::blocks_on_listener(view, &self.owner, listener);
+        let policy_blocks = policies::blocks_on_listener(view, &self.owner, listener);
         let fail_closed = listener.fail_closed.first().map(|finding| Failure {
             status: 500,
             reason: FailureReason::FilterUnresolved,
             message: Arc::clone(&finding.message),
         });
         // Requests must fail as well as handshakes, because a connection may predate the change.
-        let failure = blocks.first().map(PolicyBlock::failure).or(fail_closed);
-        let server = || {
+        let failure = policy_blocks.first().map(PolicyBlock::failure).or(fail_closed);
+        let tls_server = || {
             let tls = view.get(&ListenerTls { owner: self.owner.clone(), index });
-            tls.server.clone().filter(|_| !blocks.iter().any(PolicyBlock::fails_handshakes))
+            tls.server.clone().filter(|_| !policy_blocks.iter().any(PolicyBlock::fails_handshakes))
         };
         let unapplied = UnappliedPolicies { gateway: self.gateway.clone() };
-        let blocked = BlockedBackends { view, policies: view.get(&unapplied) };
-        let l4 = || with_failure(blocked.l4(attached.l4(ServedRoute::l4)), failure.as_ref());
+        let blocked_backends = BlockedBackends { view, policies: view.get(&unapplied) };
+        let l4 = || with_failure(blocked_backends.block_l4(attached.l4(ServedRoute::l4)), failure.as_ref());
         let passthrough = || with_failure(attached.l4(ServedRoute::passthrough), failure.as_ref());
         let protocol = match listener.protocol? {
             Protocol::Http => ListenerProtocol::Http,
-            Protocol::Https => ListenerProtocol::Https(server()),
+            Protocol::Https => ListenerProtocol::Https(tls_server()),
             Protocol::Tls if listener.tls.is_some() || !listener.fail_closed.is_empty() => {
-                ListenerProtocol::TlsTerminate(server(), l4())
+                ListenerProtocol::TlsTerminate(tls_server(), l4())
             }
             Protocol::Tls => ListenerProtocol::TlsPassthrough(passthrough()),
             Protocol::Tcp => ListenerProtocol::Tcp(l4()),
             Protocol::Udp => ListenerProtocol::Udp(l4()),
-            Protocol::Http3 => ListenerProtocol::Http3(server()),
+            Protocol::Http3 => ListenerProtocol::Http3(tls_server()),
         };
-        let filters = blocked.filters(&view.get(&FiltersOf { owner: self.owner.clone(), index }).filters);
-        let filters = match failure.filter(|_| listener.protocol.is_some_and(filters::apply_to)) {
+        let filters = blocked_backends
+            .block_filters(&view.get(&FiltersOf { owner: self.owner.clone(), index }).filters);
+        // `Ask` holds the ExternalAuth checks, possibly none. Filters that already fail keep their own error.
+        let filters = match failure.filter(|_| listener.protocol.is_some_and(filters::is_supported_on)) {
             Some(failure) if matches!(filters, ListenerFilters::Ask(_)) => ListenerFilters::Fail(failure),
             _ => filters,
         };
@@ -100,14 +104,14 @@ impl Query for ServedListener {
             client_certificate: client_certificate
                 .as_ref()
                 .as_ref()
-                .and_then(|one| one.as_ref().ok())
+                .and_then(|loaded| loaded.as_ref().ok())
                 .cloned(),
             backend_tls: settings.backend_tls.clone(),
             route_order: settings.route_order,
             access_logs: Arc::clone(&settings.access_logs),
             tuning: Arc::clone(&settings.listener_options),
-            routes: blocked.requests(attached.http.clone()),
-            grpc_routes: blocked.requests(attached.grpc.clone()),
+            routes: blocked_backends.block_http(attached.http.clone()),
+            grpc_routes: blocked_backends.block_http(attached.grpc.clone()),
         }))
     }
 }
@@ -121,9 +125,9 @@ fn with_failure(mut routes: L4Routes, failure: Option<&Failure>) -> L4Routes {
     routes
 }
 
-/// All bound ports and their listeners.
+/// Query: all bound ports and their listeners, on this machine and in every fleet.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Served;
+pub(crate) struct AllBoundPorts;
 
 /// The ports bound on this machine, and those bound by each fleet in its own network.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -132,11 +136,11 @@ pub(crate) struct Bindings {
     pub(crate) fleets: BTreeMap<Origin, Arc<Ports>>,
 }
 
-impl Query for Served {
+impl Query for AllBoundPorts {
     type Value = Bindings;
 
     fn compute(&self, view: &View<'_>) -> Bindings {
-        let mut leaders = BTreeSet::new();
+        let mut group_keys = BTreeSet::new();
         let mut bindings = Bindings::default();
         for gateway in view.all(Kind::Gateway) {
             // A fleet with nothing to serve still needs its empty configuration to become ready.
@@ -144,43 +148,48 @@ impl Query for Served {
                 bindings.fleets.entry(origin(fleet)).or_default();
             }
             if *view.get(&IsServed { gateway: gateway.clone() }) {
-                leaders.extend(view.get(&GroupOf { gateway }).leader().cloned());
+                group_keys.extend(view.get(&GroupOf { gateway }).key().cloned());
             }
         }
-        for leader in leaders {
-            let group = view.get(&GroupOf { gateway: leader.clone() });
-            let ports = view.get(&GroupPorts { leader });
+        for group_key in group_keys {
+            let group = view.get(&GroupOf { gateway: group_key.clone() });
+            let ports = view.get(&GroupPorts { group_key });
             match group.members.first().and_then(|member| member.fleet.as_ref()) {
                 // The Gateways of one fleet share its addresses, so they form one group.
                 Some(fleet) => drop(bindings.fleets.insert(origin(fleet), ports)),
-                None => bindings.local.extend(ports.iter().map(|(at, port)| (*at, Arc::clone(port)))),
+                None => {
+                    bindings.local.extend(ports.iter().map(|(address, port)| (*address, Arc::clone(port))));
+                }
             }
         }
         bindings
     }
 }
 
-/// The ports that a group of Gateways binds, and their listeners.
+/// Query: the ports that a group of Gateways (those that share addresses) binds, and their listeners.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct GroupPorts {
-    leader: ObjectKey,
+    group_key: ObjectKey,
 }
 
 impl Query for GroupPorts {
     type Value = Ports;
 
     fn compute(&self, view: &View<'_>) -> Ports {
-        let group = view.get(&GroupOf { gateway: self.leader.clone() });
+        let group = view.get(&GroupOf { gateway: self.group_key.clone() });
         let addresses = group.members.iter().flat_map(|member| member.addresses.iter().copied());
         let mut ports = Ports::new();
         for ip in addresses.collect::<BTreeSet<IpAddr>>() {
-            let covering = group.members.iter().filter(|member| member.covers(ip));
-            let gateways: Arc<[ObjectKey]> = covering.map(|member| member.gateway.clone()).collect();
-            let served = view.get(&Total(PortsOf { gateways }));
-            for (&(port, transport), merged) in &served.sum {
-                // A UDP port has either one listener or only QUIC listeners, so the first one decides.
+            let members_at_ip = group.members.iter().filter(|member| member.covers(ip));
+            let gateways: Arc<[ObjectKey]> = members_at_ip.map(|member| member.gateway.clone()).collect();
+            let merged_ports = view.get(&AggregateOf(PortsOf { gateways }));
+            for (&(port, transport), merged) in &merged_ports.combined {
+                // A QUIC port serves the same listeners as the TCP port of that number, so it shares that entry. A
+                // UDP port has either one UDP listener or only QUIC listeners, so its first listener tells which it
+                // is.
                 let is_quic = transport == Transport::Udp && merged.port.serves_http3();
-                let merged = served.sum.get(&(port, Transport::Tcp)).filter(|_| is_quic).unwrap_or(merged);
+                let merged =
+                    merged_ports.combined.get(&(port, Transport::Tcp)).filter(|_| is_quic).unwrap_or(merged);
                 ports.insert(BindAddress { ip, port, transport }, Arc::clone(&merged.port));
             }
         }

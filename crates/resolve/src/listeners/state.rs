@@ -9,12 +9,12 @@ use super::decisions::{Decision, Decisions};
 use super::declared::{DeclaredListener, DeclaredListeners, parent_of};
 use super::filters::{FilterOutcome, FiltersOf};
 use crate::certificates::{ListenerTls, TlsOutcome};
-use crate::gateways::{Binding, Bound, GroupOf, is_eligible};
+use crate::gateways::{BindState, BindStateOf, GroupOf, is_eligible};
 use crate::memo::Query;
 use crate::policies::{self, PolicyBlock};
 use crate::view::View;
 
-/// The states of the listeners of a Gateway or ListenerSet, in their order.
+/// Query: the states of the listeners of a Gateway or ListenerSet, in their order.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ListenerStates {
     pub(crate) owner: ObjectKey,
@@ -23,8 +23,8 @@ pub(crate) struct ListenerStates {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct ListenerState {
     pub(crate) decision: Decision,
-    /// The Gateway on the same address that won this listener's port. Not disclosed to ListenerSets (semantics
-    /// 1.17).
+    /// The Gateway on the same address that won this listener's port. Not disclosed to ListenerSets
+    /// (docs/reference/semantics.md, 1.17).
     pub(crate) port_holder: Option<ObjectKey>,
     pub(crate) tls: Arc<TlsOutcome>,
     pub(crate) filters: Arc<FilterOutcome>,
@@ -78,13 +78,13 @@ fn bound(view: &View<'_>, gateway: &ObjectKey, listener: &DeclaredListener) -> P
     let mut found = Programmed::Yes;
     for transport in listener.transports() {
         let (gateway, port, transport) = (gateway.clone(), listener.port, *transport);
-        match &*view.get(&Binding { gateway, port, transport }) {
-            Bound::Yes => {}
-            Bound::Rejected(why) => return Programmed::Rejected(why.clone()),
-            Bound::Unavailable(why) => return Programmed::PortUnavailable(why.clone()),
-            Bound::Pending => found = Programmed::Pending,
-            Bound::Waiting(pending_message) => return Programmed::Waiting(Arc::clone(pending_message)),
-            Bound::NoAddress => return Programmed::NoAddress,
+        match &*view.get(&BindStateOf { gateway, port, transport }) {
+            BindState::Yes => {}
+            BindState::Rejected(why) => return Programmed::Rejected(why.clone()),
+            BindState::Unavailable(why) => return Programmed::PortUnavailable(why.clone()),
+            BindState::Pending => found = Programmed::Pending,
+            BindState::Waiting(pending_message) => return Programmed::Waiting(Arc::clone(pending_message)),
+            BindState::NoAddress => return Programmed::NoAddress,
         }
     }
     found

@@ -51,47 +51,55 @@ fn conditions(
     overlap: Option<Overlap>,
     generation: i64,
 ) -> Vec<Condition> {
-    let mut conditions = Conditions::at(generation);
+    let mut conditions = Conditions::for_generation(generation);
     let acceptance = Acceptance::of(listener, state);
     match &acceptance {
-        Acceptance::Accepted(message) => conditions.yes(condition::ACCEPTED, "Accepted", message.clone()),
-        Acceptance::Rejected(cause, message) => {
-            conditions.no(condition::ACCEPTED, cause.reason, message.clone());
+        Acceptance::Accepted(message) => {
+            conditions.set_true(condition::ACCEPTED, "Accepted", message.clone());
         }
-        Acceptance::Undecided => conditions.pending(condition::ACCEPTED, "the ListenerSet is not accepted"),
+        Acceptance::Rejected(cause, message) => {
+            conditions.set_false(condition::ACCEPTED, cause.reason, message.clone());
+        }
+        Acceptance::Undecided => {
+            conditions.set_pending(condition::ACCEPTED, "the ListenerSet is not accepted");
+        }
     }
     match (&state.programmed, &acceptance) {
-        (Programmed::Yes, _) => conditions.yes(condition::PROGRAMMED, "Programmed", "the listener is served"),
+        (Programmed::Yes, _) => {
+            conditions.set_true(condition::PROGRAMMED, "Programmed", "the listener is served");
+        }
         (Programmed::Pending, _) => {
-            conditions.pending(condition::PROGRAMMED, "the engine has not confirmed the listener yet");
+            conditions.set_pending(condition::PROGRAMMED, "the engine has not confirmed the listener yet");
         }
         (Programmed::Waiting(pending_message), _) => {
-            conditions.no(condition::PROGRAMMED, "Pending", Arc::clone(pending_message));
+            conditions.set_false(condition::PROGRAMMED, "Pending", Arc::clone(pending_message));
         }
         (_, Acceptance::Rejected(cause, message)) if shows_on_programmed(cause) => {
-            conditions.no(condition::PROGRAMMED, cause.reason, message.clone());
+            conditions.set_false(condition::PROGRAMMED, cause.reason, message.clone());
         }
         (Programmed::PortUnavailable(why), _) => {
-            conditions.no(condition::PROGRAMMED, LISTENER_PORT_IN_USE.reason, why.as_str());
+            conditions.set_false(condition::PROGRAMMED, LISTENER_PORT_IN_USE.reason, why.as_str());
         }
-        (Programmed::Rejected(why), _) => conditions.no(condition::PROGRAMMED, "Invalid", why.as_str()),
+        (Programmed::Rejected(why), _) => {
+            conditions.set_false(condition::PROGRAMMED, "Invalid", why.as_str());
+        }
         (Programmed::NoAddress, _) => {
             let why = "the Gateway has no address that can be bound";
-            conditions.no(condition::PROGRAMMED, "Invalid", why);
+            conditions.set_false(condition::PROGRAMMED, "Invalid", why);
         }
-        (Programmed::No(why), _) => conditions.no(condition::PROGRAMMED, "Invalid", *why),
+        (Programmed::No(why), _) => conditions.set_false(condition::PROGRAMMED, "Invalid", *why),
     }
     let unresolved = unresolved(listener, state);
     let resolved = "all references are resolved";
-    conditions.resolved(condition::RESOLVED_REFS, "ResolvedRefs", resolved, &unresolved);
+    conditions.set_true_unless(condition::RESOLVED_REFS, "ResolvedRefs", resolved, &unresolved);
     if let Acceptance::Rejected(cause, message) = &acceptance
         && is_conflict(cause)
     {
-        conditions.yes(condition::CONFLICTED, cause.reason, message.clone());
+        conditions.set_true(condition::CONFLICTED, cause.reason, message.clone());
     }
     policies::report_blocks(&mut conditions, &state.blocks);
     if let Some(cause) = overlap.map(overlap_cause) {
-        conditions.yes(condition::OVERLAPPING_TLS, cause.reason, cause.rule.summary);
+        conditions.set_true(condition::OVERLAPPING_TLS, cause.reason, cause.rule.summary);
     }
     conditions.finish()
 }
@@ -195,7 +203,7 @@ pub(crate) fn findings(view: &View<'_>, owner: &ObjectKey) -> Vec<Finding> {
         findings.extend(listener.errors.iter().chain(&listener.fail_closed).cloned());
         findings.extend(unresolved(listener, state));
         if let Some(overlap) = overlap(view, owner, listener) {
-            findings.push(Finding::plain(overlap_cause(overlap), listener.path.clone()));
+            findings.push(Finding::from_cause(overlap_cause(overlap), listener.path.clone()));
         }
         findings
             .extend(listener.notes.iter().chain(&state.tls.warnings).chain(&state.filters.notes).cloned());

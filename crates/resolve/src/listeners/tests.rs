@@ -14,7 +14,7 @@ fn put(kind: Kind, name: &str, spec: &Value) -> Change {
     Change::Put(admit(object).object.unwrap())
 }
 
-/// The number of queries that `query` runs for Gateway `name`, in a group that `a` leads and `b` belongs to.
+/// The number of queries that `query` runs for Gateway `name`. Gateways `a` and `b` form a group whose key is `a`.
 fn runs<Q: Query>(name: &str, query: impl Fn(ObjectKey) -> Q) -> u64 {
     let class = json!({"controllerName": "portcullis.dev/gateway-controller"});
     let spec =
@@ -32,12 +32,12 @@ fn runs<Q: Query>(name: &str, query: impl Fn(ObjectKey) -> Q) -> u64 {
     memo.runs() - before
 }
 
-/// When Gateways merge, each one's barriers run once more. If each read the whole group, the cost would be
-/// quadratic.
+/// When groups merge, the barrier queries (see `memo::Barrier`) of each former group run once more. If each read
+/// the whole group, the cost would be quadratic.
 #[test]
-fn barriers_of_a_non_leader_do_not_read_the_group() {
-    let losses = |leader| Losses { leader, port: 80, sets: true };
-    let overlaps = |leader| Overlaps { leader, port: 80 };
+fn barriers_with_a_stale_group_key_do_not_read_the_group() {
+    let losses = |group_key| Losses { group_key, port: 80, for_listener_sets: true };
+    let overlaps = |group_key| Overlaps { group_key, port: 80 };
     assert!(runs("a", losses) > 1 && runs("a", overlaps) > 1);
     assert_eq!((runs("b", losses), runs("b", overlaps)), (1, 1));
 }

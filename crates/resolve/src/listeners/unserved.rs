@@ -9,8 +9,8 @@ use super::state::{ListenerStates, Programmed};
 use crate::memo::{Barrier, Query};
 use crate::view::View;
 
-/// The listeners of a Gateway or ListenerSet that are not served. Those that are only waiting for the engine are
-/// left out, so that startup does not rewrite the status of every route.
+/// Query: the listeners of a Gateway or ListenerSet that are not served. Those that are only waiting for the engine
+/// are left out, so that startup does not rewrite the status of every route.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct UnservedListeners {
     pub(crate) owner: ObjectKey,
@@ -19,7 +19,7 @@ pub(crate) struct UnservedListeners {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Unserved {
     pub(crate) listener: Arc<str>,
-    /// Names no object, because the route's owner may not be allowed to see it.
+    /// The reason. It mentions no object, because the route's owner may not be allowed to see it.
     pub(crate) why: &'static str,
     /// Whether the engine reported it, and so has already logged it.
     pub(crate) is_reported: bool,

@@ -24,7 +24,7 @@ pub(crate) fn enforced_status(view: &View<'_>, policy: &ObjectKey, conditions: &
     ancestors::status(&view.get(&AncestorsOf { policy: policy.clone() }).listed, conditions)
 }
 
-/// The ancestors of all of a policy's targets.
+/// Query: the ancestors of all of a policy's targets.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct AncestorsOf {
     policy: ObjectKey,
@@ -47,8 +47,8 @@ impl Query for AncestorsOf {
         // Ancestors that are already listed keep their entries: a new one never displaces them.
         let entries = view.ancestors(&self.policy);
         let is_listed = |ancestor: &Ancestor| {
-            let mut ours = entries.iter().filter(|entry| view.engine().owns(&entry.controller));
-            ours.any(|entry| entry.ancestor.as_ref() == Some(&ancestor.object))
+            let mut our_entries = entries.iter().filter(|entry| view.engine().owns(&entry.controller));
+            our_entries.any(|entry| entry.ancestor.as_ref() == Some(&ancestor.object))
         };
         let (listed, new): (Vec<_>, Vec<_>) = all.into_iter().partition(is_listed);
         let mut all = listed.into_iter().chain(new);
@@ -60,7 +60,7 @@ impl Query for AncestorsOf {
 /// For each Gateway, the policies whose status it does not fit into.
 type ByGateway = BTreeMap<ObjectKey, BTreeSet<ObjectKey>>;
 
-/// The overflow of all policies.
+/// Query: the overflow of all policies.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Overflow;
 
@@ -82,7 +82,7 @@ impl Query for Overflow {
     }
 }
 
-/// The overflow of one namespace's policies, so that a change there does not revisit other namespaces.
+/// Query: the overflow of one namespace's policies, so that a change there does not revisit other namespaces.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct OverflowIn {
     namespace: Arc<str>,
@@ -103,7 +103,7 @@ impl Query for OverflowIn {
     }
 }
 
-/// The namespaces that have enforced policies.
+/// Query: the namespaces that have enforced policies.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Namespaces;
 
@@ -116,7 +116,7 @@ impl Query for Namespaces {
     }
 }
 
-/// The policies that are not in effect for a Gateway. It must not reach their targets.
+/// Query: the policies that are not in effect for a Gateway. It must not reach their targets.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct UnappliedPolicies {
     pub(crate) gateway: ObjectKey,

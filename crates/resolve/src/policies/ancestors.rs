@@ -78,8 +78,9 @@ fn route_parents(view: &View<'_>, key: &ObjectKey) -> Vec<Ancestor> {
 
 /// The number of entries that other controllers leave free in a policy's status.
 pub(super) fn capacity(view: &View<'_>, policy: &ObjectKey) -> usize {
-    let foreign = view.ancestors(policy).iter().filter(|entry| !view.engine().owns(&entry.controller));
-    MAX_ANCESTORS.saturating_sub(foreign.count())
+    let other_controllers_entries =
+        view.ancestors(policy).iter().filter(|entry| !view.engine().owns(&entry.controller));
+    MAX_ANCESTORS.saturating_sub(other_controllers_entries.count())
 }
 
 /// A status with the same conditions for each ancestor.
@@ -107,7 +108,7 @@ pub(crate) fn reference(object: &ObjectKey) -> Option<ParentRef> {
     })
 }
 
-/// The managed Gateways that use a backend, through a route or a listener filter.
+/// Query: the managed Gateways that use a backend, through a route or a listener filter.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct GatewaysUsing {
     backend: ObjectKey,

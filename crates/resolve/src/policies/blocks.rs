@@ -41,8 +41,8 @@ impl PolicyBlock {
         self.protection != Protection::Everything
     }
 
-    /// The response to requests. Proxies of every release know this reason. With a new reason, an older one would keep
-    /// its previous, unprotected rule.
+    /// The response to blocked requests. It reuses `FilterUnresolved`, which proxies of every release know: an
+    /// older proxy would reject a new reason and keep its previous, unprotected rule.
     pub(crate) fn failure(&self) -> Failure {
         Failure { status: 500, reason: FailureReason::FilterUnresolved, message: Arc::clone(&self.message) }
     }
@@ -90,7 +90,7 @@ pub(crate) fn blocks_on(view: &View<'_>, target: &ObjectKey) -> Vec<PolicyBlock>
     }
 }
 
-/// Whether any policy of a protecting kind exists. Without one, routes need no query of their own.
+/// Query: whether any policy of a protecting kind exists. Without one, routes need no query of their own.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct AnyProtectingKind;
 
@@ -132,6 +132,6 @@ pub(crate) fn report_blocks(conditions: &mut Conditions, blocks: &[PolicyBlock])
     let messages: BTreeSet<&str> = blocks.iter().map(|block| &*block.message).collect();
     if !messages.is_empty() {
         let message = messages.into_iter().collect::<Vec<_>>().join("; ");
-        conditions.yes(condition::POLICY_NOT_APPLIED, POLICY_NOT_ENFORCED.reason, message);
+        conditions.set_true(condition::POLICY_NOT_APPLIED, POLICY_NOT_ENFORCED.reason, message);
     }
 }

@@ -40,10 +40,10 @@ impl Query for Winner {
 
 fn creation_order(view: &View<'_>, policy: &ObjectKey) -> CreationOrder {
     if let Some(admitted) = view.object(policy) {
-        return CreationOrder::of(policy, admitted.metadata());
+        return CreationOrder::new(policy, admitted.metadata());
     }
     let written = view.admission_error(policy).and_then(|rejection| rejection.written.get("metadata"));
     let metadata: Option<ObjectMeta> =
         written.and_then(|written| serde_json::from_value(written.clone()).ok());
-    CreationOrder::of(policy, &metadata.unwrap_or_default())
+    CreationOrder::new(policy, &metadata.unwrap_or_default())
 }

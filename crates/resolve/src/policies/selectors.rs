@@ -34,7 +34,8 @@ impl Selector {
                     configured.selector.as_ref(),
                     &policy.namespace,
                 ) {
-                    // An invalid selector selects more, never less. Other namespaces still need a grant.
+                    // An invalid selector selects all namespaces, to fail closed. Other namespaces still need a
+                    // ReferenceGrant.
                     AllowedNamespaces::Selected(selector) if selector.validate().is_err() => {
                         AllowedNamespaces::All
                     }

@@ -146,7 +146,7 @@ pub(super) fn attachments(view: &View<'_>, kind: Kind, object: &ObjectKey) -> Ve
     found
 }
 
-/// The selectors of one policy kind that apply to one target kind in a namespace.
+/// Query: the selectors of one policy kind that apply to one target kind in a namespace.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct SelectorsIn {
     policy_kind: Kind,

@@ -41,13 +41,14 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let protection = versions.iter().filter_map(|version| version.protection).max();
     let effect = effect(key.kind, newest, protection, &managed);
     let metadata = view.object(key).or_else(|| view.salvaged(key)).map(Object::metadata);
-    let mut conditions = Conditions::at(metadata.and_then(|metadata| metadata.generation).unwrap_or(1));
+    let mut conditions =
+        Conditions::for_generation(metadata.and_then(|metadata| metadata.generation).unwrap_or(1));
     match view.admission_error(key) {
         Some(error) => {
             let message = format!("{}; {}", rejected::message(&error.diagnostics), effect.message);
-            conditions.no(condition::ACCEPTED, "Invalid", message);
+            conditions.set_false(condition::ACCEPTED, "Invalid", message);
         }
-        None => conditions.no(condition::ACCEPTED, effect.cause.reason, Arc::clone(&effect.message)),
+        None => conditions.set_false(condition::ACCEPTED, effect.cause.reason, Arc::clone(&effect.message)),
     }
     findings.insert(0, effect);
     // Targets are blocked whether or not their ancestor fits into the status.

@@ -52,7 +52,7 @@ pub(super) const REPORTED_KINDS: [Kind; 17] = [
     Kind::EnvoyPatchPolicy,
 ];
 
-/// The result for an object of one of the [`REPORTED_KINDS`].
+/// Query: the result for an object of one of the [`REPORTED_KINDS`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct ObjectResultOf {
     pub(super) key: ObjectKey,

@@ -14,7 +14,7 @@ use crate::memo::Query;
 use crate::view::View;
 use crate::{grpc_routes, http_routes, l4_routes};
 
-/// Resolves a route. `None` if it does not exist or the engine does not support its kind.
+/// Query: resolves a route. `None` if it does not exist or the engine does not support its kind.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ResolvedRouteOf {
     pub(crate) route: ObjectKey,
@@ -52,7 +52,7 @@ pub(crate) enum ServedRoute {
 
 impl ResolvedRoute {
     /// An accepted route without invalid rules.
-    pub(crate) fn plain(
+    pub(crate) fn accepted(
         route: ServedRoute,
         unresolved: Vec<Finding>,
         findings: Vec<Finding>,

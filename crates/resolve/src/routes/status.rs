@@ -34,9 +34,9 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
             continue;
         };
         if let Err(cause) = attachment.listeners {
-            findings.push(Finding::plain(cause, path));
+            findings.push(Finding::from_cause(cause, path));
         }
-        let unserved = unserved::of(view, attachment);
+        let unserved = unserved::resolve(view, attachment);
         findings.extend(unserved.as_ref().and_then(|unserved| unserved.finding(references.index(index))));
         parents.push(RouteParentStatus {
             parent_ref: reference.clone(),
@@ -57,20 +57,29 @@ fn conditions(
     unserved: Option<&UnservedRoute>,
     engine_errors: &[Finding],
 ) -> Vec<Condition> {
-    let mut conditions = Conditions::at(generation);
+    let mut conditions = Conditions::for_generation(generation);
     match (&attachment.listeners, &resolved_route.rejection) {
-        (Err(cause), _) => conditions.no(condition::ACCEPTED, cause.reason, cause.rule.summary),
-        (Ok(_), Some((cause, message))) => conditions.no(condition::ACCEPTED, cause.reason, message.clone()),
+        (Err(cause), _) => conditions.set_false(condition::ACCEPTED, cause.reason, cause.rule.summary),
+        (Ok(_), Some((cause, message))) => {
+            conditions.set_false(condition::ACCEPTED, cause.reason, message.clone());
+        }
         (Ok(_), None) => match unserved {
-            Some(unserved) => conditions.yes(condition::ACCEPTED, "Accepted", unserved.accepted_message()),
-            None => conditions.yes(condition::ACCEPTED, "Accepted", "the route is accepted"),
+            Some(unserved) => {
+                conditions.set_true(condition::ACCEPTED, "Accepted", unserved.accepted_message());
+            }
+            None => conditions.set_true(condition::ACCEPTED, "Accepted", "the route is accepted"),
         },
     }
     let resolved = "all references are resolved";
-    conditions.resolved(condition::RESOLVED_REFS, "ResolvedRefs", resolved, &resolved_route.unresolved);
+    conditions.set_true_unless(
+        condition::RESOLVED_REFS,
+        "ResolvedRefs",
+        resolved,
+        &resolved_route.unresolved,
+    );
     // Never set for a parent that does not accept the route (`RouteConditionPartiallyInvalid`).
     if let Some(dropped) = resolved_route.dropped.as_ref().filter(|_| attachment.listeners.is_ok()) {
-        conditions.yes(condition::PARTIALLY_INVALID, "UnsupportedValue", dropped.clone());
+        conditions.set_true(condition::PARTIALLY_INVALID, "UnsupportedValue", dropped.clone());
     }
     if let Some(blocked) = &resolved_route.blocked {
         policies::report_blocks(&mut conditions, &blocked.policies);
@@ -87,7 +96,7 @@ fn notes(route: &CommonRouteSpec<'_>) -> Vec<Finding> {
         notes.push(Finding::new(&HOSTNAME_IS_ADDRESS, spec.field("hostnames").index(index), message));
     }
     if route.parent_refs.is_empty() {
-        notes.push(Finding::plain(&ROUTE_NO_PARENT, spec.field("parentRefs")));
+        notes.push(Finding::from_cause(&ROUTE_NO_PARENT, spec.field("parentRefs")));
     }
     notes
 }

@@ -1,7 +1,7 @@
 //! Routes that are attached to listeners which are not served.
 //!
-//! Such a route stays `Accepted=True` and counts in `attachedRoutes` (semantics 1.6, 1.16, 2.2), so the condition's
-//! message must say that it is not served.
+//! Such a route stays `Accepted=True` and counts in `attachedRoutes` (docs/reference/semantics.md, 1.6, 1.16, 2.2),
+//! so the condition's message must say that it is not served.
 
 use portcullis_api::FieldPath;
 
@@ -23,10 +23,10 @@ pub(super) struct UnservedRoute {
 }
 
 /// `None` if the route is not attached, or if all listeners that it is attached to are served.
-pub(super) fn of(view: &View<'_>, attachment: &Attachment) -> Option<UnservedRoute> {
+pub(super) fn resolve(view: &View<'_>, attachment: &Attachment) -> Option<UnservedRoute> {
     let attached = attachment.listeners.as_ref().ok()?;
     let all = view.get(&UnservedListeners { owner: attachment.parent.clone() });
-    let unserved: Vec<&Unserved> = all.iter().filter(|one| attached.contains(&one.listener)).collect();
+    let unserved: Vec<&Unserved> = all.iter().filter(|entry| attached.contains(&entry.listener)).collect();
     if unserved.is_empty() {
         return None;
     }
@@ -37,16 +37,16 @@ pub(super) fn of(view: &View<'_>, attachment: &Attachment) -> Option<UnservedRou
     let named = unserved
         .iter()
         .take(MAX_NAMED_LISTENERS)
-        .map(|one| format!("listener {}: {}", one.listener, one.why));
-    let more = (unserved.len() > MAX_NAMED_LISTENERS)
+        .map(|entry| format!("listener {}: {}", entry.listener, entry.why));
+    let remainder = (unserved.len() > MAX_NAMED_LISTENERS)
         .then(|| format!("and {} more", unserved.len() - MAX_NAMED_LISTENERS));
-    let reasons = named.chain(more).collect::<Vec<_>>().join("; ");
+    let reasons = named.chain(remainder).collect::<Vec<_>>().join("; ");
     let parent = &attachment.parent;
     let message = format!(
         "{extent} the route through {} {}/{} ({reasons})",
         parent.kind, parent.namespace, parent.name
     );
-    Some(UnservedRoute { cause, message, is_reported: unserved.iter().all(|one| one.is_reported) })
+    Some(UnservedRoute { cause, message, is_reported: unserved.iter().all(|entry| entry.is_reported) })
 }
 
 impl UnservedRoute {

@@ -10,10 +10,10 @@ fn read(protocol: Protocol, options: &[(&str, &str)]) -> Result<Options, Vec<Str
 
 /// Unset options have the same defaults on every engine.
 #[test]
-fn nothing_set() {
+fn unset_options_have_defaults() {
     let options = read(Protocol::Https, &[]).unwrap();
     assert_eq!(options.options, TlsOptions::default());
-    assert!(options.dropped.is_empty() && options.foreign.is_empty());
+    assert!(options.dropped.is_empty() && options.other_vendor_keys.is_empty());
 }
 
 /// Lists keep their order, and whitespace around items is ignored.
@@ -39,7 +39,7 @@ fn lists_in_order() {
 
 /// A valid value that the engine does not support is dropped and reported.
 #[test]
-fn lacking_values_are_dropped() {
+fn unsupported_values_are_dropped() {
     let options = read(
         Protocol::Https,
         &[
@@ -62,14 +62,14 @@ fn lacking_values_are_dropped() {
 
 /// Keys of other implementations are ignored.
 #[test]
-fn foreign_keys() {
+fn keys_of_other_implementations_are_ignored() {
     let options = read(Protocol::Https, &[("example.com/x", "y")]).unwrap();
-    assert_eq!(options.foreign, [Arc::from("example.com/x")]);
+    assert_eq!(options.other_vendor_keys, [Arc::from("example.com/x")]);
 }
 
 /// An option set under both prefixes must have the same value.
 #[test]
-fn both_prefixes() {
+fn both_prefixes_must_agree() {
     let one = ("portcullis.dev/ecdhCurves", "X25519,P-256");
     assert!(read(Protocol::Https, &[one, ("microgateway.airlock.com/ecdhCurves", "X25519, P-256")]).is_ok());
     let errors = read(Protocol::Https, &[one, ("microgateway.airlock.com/ecdhCurves", "P-256")]).unwrap_err();

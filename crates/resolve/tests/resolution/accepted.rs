@@ -16,11 +16,11 @@ use super::cases;
 #[test]
 fn envoy_accepts_the_configuration_of_every_case() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
-    let (mut snapshots, mut seen, mut unseen) = (Vec::new(), HashSet::new(), 0);
+    let (mut snapshots, mut seen, mut unserialisable) = (Vec::new(), HashSet::new(), 0);
     for (file, case) in cases::all() {
         for (step, model) in case.models_for_envoy().iter().enumerate() {
             let Some(resources) = resources(model) else {
-                unseen += 1;
+                unserialisable += 1;
                 continue;
             };
             if seen.insert(resources.to_string()) {
@@ -29,14 +29,14 @@ fn envoy_accepts_the_configuration_of_every_case() {
             }
         }
     }
-    println!("{} snapshots that differ, {unseen} that cannot be written", snapshots.len());
-    assert_eq!(unseen, 0);
+    println!("{} distinct snapshots, {unserialisable} that cannot be serialised", snapshots.len());
+    assert_eq!(unserialisable, 0);
     assert!(snapshots.len() > 200, "{}", snapshots.len());
     let refused = refused(&envoy, &Value::Object(runtime()), &snapshots).unwrap();
     assert!(refused.is_empty(), "{refused:#?}");
 }
 
-/// `None` if the descriptors lack one of its messages.
+/// The model's xDS resources as JSON. `None` if a protobuf descriptor for one of them is missing.
 fn resources(model: &Arc<Model>) -> Option<Value> {
     let mut translator = Translator::new(Settings::default());
     let snapshot = translator.update(model);
@@ -47,9 +47,9 @@ fn resources(model: &Arc<Model>) -> Option<Value> {
         ("listeners", ResourceType::Listener),
         ("routes", ResourceType::Routes),
     ];
-    let shown = kinds.into_iter().map(|(title, kind)| {
+    let by_type = kinds.into_iter().map(|(title, kind)| {
         let resources = snapshot.of(kind).map(|resource| resource.json_with_keys().ok());
         Some((title.to_owned(), Value::Array(resources.collect::<Option<_>>()?)))
     });
-    Some(Value::Object(shown.collect::<Option<_>>()?))
+    Some(Value::Object(by_type.collect::<Option<_>>()?))
 }

@@ -9,15 +9,15 @@ use portcullis_store::{Bucket, Store};
 use super::expect;
 use super::universe::{self, Edit};
 
-/// Applies edits, and reports where the two resolutions differ or a change went unreported. Each resolution is
-/// recorded.
-pub(crate) fn follow(
+/// Applies edits, and reports where incremental and full resolution differ or a change went unreported. `observe` is
+/// called with the result of each edit.
+pub(crate) fn check_edits(
     engine: &Engine,
     edits: &[Edit],
-    mut note: impl FnMut(&Store, &Resolved),
+    mut observe: impl FnMut(&Store, &Resolved),
 ) -> Result<(), String> {
     let mut store = Store::new();
-    store.apply(universe::beginning());
+    store.apply(universe::initial_objects());
     let mut resolver = Resolver::new(engine.clone(), &store);
     for edit in edits {
         let Some(changes) = edit.changes() else { continue };
@@ -30,28 +30,28 @@ pub(crate) fn follow(
             return Err(format!("{edit}: {difference}"));
         }
         // Queries between updates must not affect what is reported later.
-        let from_nothing = Resolver::new(engine.clone(), &store);
+        let fresh_resolver = Resolver::new(engine.clone(), &store);
         for gateway in store.keys(&Bucket::all(Kind::Gateway)) {
-            if resolver.fleet_settings(&store, gateway) != from_nothing.fleet_settings(&store, gateway) {
-                return Err(format!("{edit}: another governance of {gateway}"));
+            if resolver.fleet_settings(&store, gateway) != fresh_resolver.fleet_settings(&store, gateway) {
+                return Err(format!("{edit}: the fleet settings of {gateway} differ"));
             }
         }
         let resolved = resolver.resolved();
         if changed.model == Arc::ptr_eq(&before, &resolved.model) {
             return Err(format!("{edit}: whether the model has changed is reported wrongly"));
         }
-        let silent = resolved
+        let unreported = resolved
             .statuses
             .iter()
             .find(|(key, status)| statuses.get(*key) != Some(*status) && !changed.objects.contains(*key));
-        if let Some((key, _)) = silent {
+        if let Some((key, _)) = unreported {
             return Err(format!("{edit}: the status of {key} changed silently"));
         }
-        let gone = statuses.keys().find(|key| !resolved.statuses.contains_key(*key));
-        if let Some(key) = gone.filter(|key| !changed.objects.contains(*key)) {
+        let removed = statuses.keys().find(|key| !resolved.statuses.contains_key(*key));
+        if let Some(key) = removed.filter(|key| !changed.objects.contains(*key)) {
             return Err(format!("{edit}: {key} lost its status silently"));
         }
-        note(&store, resolved);
+        observe(&store, resolved);
     }
     Ok(())
 }

@@ -1,4 +1,5 @@
-//! A test case: steps of objects and expectations.
+//! Parses and runs one YAML test case: a sequence of steps, each with objects and expectations.
+//! `tests/cases/README.md` describes the format.
 
 use std::sync::Arc;
 
@@ -7,7 +8,7 @@ use portcullis_resolve::{Engine, NATIVE_CONTROLLER, Placement, Protocol, Resolve
 use portcullis_store::Store;
 use serde_json::Value;
 
-use crate::wire::Wire;
+use crate::wire::RemoteProxies;
 use crate::{expect, given, invariants};
 
 pub(crate) struct Case {
@@ -23,7 +24,8 @@ struct Step {
     expect: Value,
 }
 
-const KEYS: [&str; 7] = ["name", "engine", "given", "reports", "remove", "expect", "then"];
+/// The fields allowed in a case or step. `then` lists the steps after the first.
+const FIELDS: [&str; 7] = ["name", "engine", "given", "reports", "remove", "expect", "then"];
 
 impl Case {
     pub(crate) fn read_all(text: &str) -> Result<Vec<Case>, String> {
@@ -46,7 +48,7 @@ impl Case {
         let mut store = Store::new();
         store.apply(given::defaults());
         let mut resolver = Resolver::new(self.engine.clone(), &store);
-        let (mut failures, mut wire) = (Vec::new(), Wire::default());
+        let (mut failures, mut proxies) = (Vec::new(), RemoteProxies::default());
         for (index, step) in self.steps.iter().enumerate() {
             let changes = match given::changes(&step.given, &step.reports, &step.remove) {
                 Ok(changes) => changes,
@@ -56,15 +58,15 @@ impl Case {
             resolver.update(&store, &changes);
             let changes = store.apply(resolver.last_good_parameters(&store, &changes));
             resolver.update(&store, &changes);
-            let fresh = resolve(&store, &self.engine);
-            if let Some(difference) = expect::difference(resolver.resolved(), &fresh) {
+            let rebuilt = resolve(&store, &self.engine);
+            if let Some(difference) = expect::difference(resolver.resolved(), &rebuilt) {
                 failures.push(format!("step {index}: update differs from a rebuild: {difference}"));
             }
-            let found = expect::check(&step.expect, &fresh);
-            let broken = invariants::broken(&fresh, &store);
-            let lost = wire.broken(&resolver.resolved().model);
-            let found = found.into_iter().chain(broken).chain(lost);
-            failures.extend(found.map(|failure| format!("step {index}: {failure}")));
+            let unmet = expect::check(&step.expect, &rebuilt);
+            let violations = invariants::violations(&rebuilt, &store);
+            let round_trip_errors = proxies.round_trip_errors(&resolver.resolved().model);
+            let step_failures = unmet.into_iter().chain(violations).chain(round_trip_errors);
+            failures.extend(step_failures.map(|failure| format!("step {index}: {failure}")));
         }
         failures
     }
@@ -95,10 +97,10 @@ impl Case {
 }
 
 /// The native engine on files with every port bound, modified by the case's `engine` keywords.
-fn engine(words: &Value) -> Result<Engine, String> {
+fn engine(options: &Value) -> Result<Engine, String> {
     let mut engine = Engine::native_from_files().assuming_bound();
-    for word in words.as_array().into_iter().flatten() {
-        match word.as_str() {
+    for option in options.as_array().into_iter().flatten() {
+        match option.as_str() {
             Some("cluster") => engine.source = Source::Cluster(vec![NATIVE_CONTROLLER.into()]),
             Some("fleets") => engine.placement = Placement::Fleets,
             Some("envoy") => engine.capabilities = Engine::envoy_from_files().capabilities,
@@ -107,7 +109,7 @@ fn engine(words: &Value) -> Result<Engine, String> {
             Some("without-http3") => {
                 engine.capabilities.protocols.retain(|protocol| *protocol != Protocol::Http3);
             }
-            _ => return Err(format!("{word} is no word about the engine")),
+            _ => return Err(format!("unknown engine option {option}")),
         }
     }
     Ok(engine)
@@ -115,9 +117,9 @@ fn engine(words: &Value) -> Result<Engine, String> {
 
 impl Step {
     fn read(document: &Value) -> Result<Step, String> {
-        let fields = document.as_object().ok_or("a step is no mapping")?;
-        if let Some(unknown) = fields.keys().find(|key| !KEYS.contains(&key.as_str())) {
-            return Err(format!("{unknown} is no part of a case"));
+        let fields = document.as_object().ok_or("a step must be a mapping")?;
+        if let Some(unknown) = fields.keys().find(|key| !FIELDS.contains(&key.as_str())) {
+            return Err(format!("unknown field {unknown}"));
         }
         let remove = document["remove"].as_array().into_iter().flatten();
         Ok(Step {

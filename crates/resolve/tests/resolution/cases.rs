@@ -17,7 +17,7 @@ fn every_case_holds() {
         failures.extend(case.run().into_iter().map(|failure| format!("{name}: {}: {failure}", case.name)));
     }
     println!("{run} cases");
-    assert!(run > 0, "no case is named so");
+    assert!(run > 0, "no case name contains $CASE");
     assert!(failures.is_empty(), "{} failures:\n{}", failures.len(), failures.join("\n"));
 }
 

@@ -27,14 +27,14 @@ fn store(entries: &[Value]) -> Store {
     store
 }
 
-fn refused(kind: &str, spec: &Value) -> Change {
+fn rejection(kind: &str, spec: &Value) -> Change {
     let key = key_of(kind).unwrap();
     let path = FieldPath::of("spec").field("x");
-    let refusal = AdmissionError {
+    let error = AdmissionError {
         diagnostics: vec![Diagnostic::new(&RULE, path, "is wrong").about(key.clone())],
         written: json!({"metadata": {"generation": 7}, "spec": spec}),
     };
-    Change::Report(Report::Refused(key, Arc::new(refusal)))
+    Change::Report(Report::Refused(key, Arc::new(error)))
 }
 
 /// A parentRef as an API server holds it, with its defaults.
@@ -43,7 +43,7 @@ fn parent(name: &str) -> Value {
 }
 
 /// Each condition as `Type=Status/Reason@generation: message`.
-fn reported(conditions: &[portcullis_api::status::Condition]) -> Vec<String> {
+fn condition_lines(conditions: &[portcullis_api::status::Condition]) -> Vec<String> {
     let output = conditions.iter().map(|condition| {
         let (kind, status) = (condition.condition_type.as_str(), condition.status.as_str());
         let generation = condition.observed_generation.unwrap();
@@ -60,10 +60,10 @@ fn a_rejected_object_reports_it_in_its_status_and_recovers() {
     let mut resolver = Resolver::new(engine.clone(), &store);
     let route = json!({"parentRefs": [parent("gw"), parent("none"), {"name": 7}]});
     let changes = vec![
-        refused("Gateway/broken", &json!({"gatewayClassName": "portcullis"})),
-        refused("Gateway/foreign", &json!({"gatewayClassName": "other"})),
-        refused("ListenerSet/broken", &json!({"parentRef": parent("gw")})),
-        refused("HTTPRoute/broken", &route),
+        rejection("Gateway/broken", &json!({"gatewayClassName": "portcullis"})),
+        rejection("Gateway/foreign", &json!({"gatewayClassName": "other"})),
+        rejection("ListenerSet/broken", &json!({"parentRef": parent("gw")})),
+        rejection("HTTPRoute/broken", &route),
     ];
     let set = store.apply(changes);
     resolver.update(&store, &set);
@@ -71,25 +71,28 @@ fn a_rejected_object_reports_it_in_its_status_and_recovers() {
     let both = [format!("Accepted=False/Invalid@7: {why}"), format!("Programmed=False/Invalid@7: {why}")];
     let statuses = &resolver.resolved().statuses;
     match &*statuses[&key_of("Gateway/broken").unwrap()] {
-        Status::Gateway(status) => assert_eq!(reported(&status.conditions), both),
+        Status::Gateway(status) => assert_eq!(condition_lines(&status.conditions), both),
         other => panic!("{other:?}"),
     }
     match &*statuses[&key_of("ListenerSet/broken").unwrap()] {
-        Status::ListenerSet(status) => assert_eq!(reported(&status.conditions), both),
+        Status::ListenerSet(status) => assert_eq!(condition_lines(&status.conditions), both),
         other => panic!("{other:?}"),
     }
     match &*statuses[&key_of("HTTPRoute/broken").unwrap()] {
         Status::Route(status) => {
             assert_eq!(status.parents.len(), 1);
             assert_eq!(
-                reported(&status.parents[0].conditions),
+                condition_lines(&status.parents[0].conditions),
                 [format!("Accepted=False/UnsupportedValue@7: {why}")]
             );
         }
         other => panic!("{other:?}"),
     }
-    let foreign = key_of("Gateway/foreign").unwrap();
-    assert!(!statuses.contains_key(&foreign) && resolver.resolved().diagnostics.contains_key(&foreign));
+    let other_class_gateway = key_of("Gateway/foreign").unwrap();
+    assert!(
+        !statuses.contains_key(&other_class_gateway)
+            && resolver.resolved().diagnostics.contains_key(&other_class_gateway)
+    );
     let fresh = resolve(&store, &engine);
     assert_eq!((&fresh.statuses, &fresh.diagnostics), (statuses, &resolver.resolved().diagnostics));
 
@@ -115,14 +118,14 @@ fn a_rejected_class_is_unsupported_and_a_rejected_policy_has_no_status() {
     let mut store =
         store(&[json!({"Gateway": "gw", "listeners": [{"name": "a", "port": 80, "protocol": "HTTP"}]})]);
     store.apply([
-        refused("GatewayClass/ours", &json!({"controllerName": "portcullis.dev/gateway-controller"})),
-        refused("GatewayClass/theirs", &json!({"controllerName": "example.com/other"})),
-        refused("BackendTLSPolicy/p", &json!({"parentRefs": [parent("gw")]})),
+        rejection("GatewayClass/ours", &json!({"controllerName": "portcullis.dev/gateway-controller"})),
+        rejection("GatewayClass/theirs", &json!({"controllerName": "example.com/other"})),
+        rejection("BackendTLSPolicy/p", &json!({"parentRefs": [parent("gw")]})),
     ]);
     let resolved = resolve(&store, &engine());
     match &*resolved.statuses[&key_of("GatewayClass/ours").unwrap()] {
         Status::GatewayClass(status) => assert_eq!(
-            reported(&status.conditions),
+            condition_lines(&status.conditions),
             ["Accepted=False/Unsupported@7: the object is invalid: spec.x: is wrong"]
         ),
         other => panic!("{other:?}"),
@@ -143,7 +146,7 @@ fn the_targets_of_a_rejected_policy_get_no_traffic() {
         json!({"HTTPRoute": "r", "parentRefs": [{"name": "gw"}], "rules": [{"backendRefs": [{"name": "app", "port": 80}]}]}),
     ]);
     let mut resolver = Resolver::new(engine.clone(), &store);
-    let mut follow = |changes: Vec<Change>, rule: &str| {
+    let mut apply_and_expect = |changes: Vec<Change>, rule: &str| {
         let set = store.apply(changes);
         resolver.update(&store, &set);
         let mut failures = Vec::new();
@@ -154,16 +157,16 @@ fn the_targets_of_a_rejected_policy_get_no_traffic() {
         assert_eq!(expect::difference(&fresh, resolver.resolved()), None);
         fresh.statuses
     };
-    follow(Vec::new(), "app:80 1");
+    apply_and_expect(Vec::new(), "app:80 1");
 
     let key = key_of("BackendTLSPolicy/p").unwrap();
     let targets = json!({"targetRefs": [{"kind": "Service", "name": "app"}, {"name": 7}], "validation": {}});
-    let statuses = follow(vec![refused("BackendTLSPolicy/p", &targets)], "500 backend_guarded 1");
+    let statuses = apply_and_expect(vec![rejection("BackendTLSPolicy/p", &targets)], "500 backend_guarded 1");
     match &*statuses[&key] {
         Status::Policy(status) => {
             assert_eq!(status.ancestors.len(), 1);
             let why = "Accepted=False/Invalid@7: the object is invalid: spec.x: is wrong";
-            assert_eq!(reported(&status.ancestors[0].conditions), [why]);
+            assert_eq!(condition_lines(&status.ancestors[0].conditions), [why]);
         }
         other => panic!("{other:?}"),
     }
@@ -171,12 +174,12 @@ fn the_targets_of_a_rejected_policy_get_no_traffic() {
     let elsewhere = json!({"BackendTLSPolicy": "p", "targetRefs": [{"group": "", "kind": "Service", "name": "other"}],
         "validation": {"hostname": "app.test", "wellKnownCACertificates": "System"}});
     let fixed = || Change::Put(objects(&elsewhere).unwrap().remove(0));
-    follow(vec![retract(), fixed()], "app:80 1");
-    follow(
-        vec![Change::Remove(key.clone()), refused("BackendTLSPolicy/p", &targets)],
+    apply_and_expect(vec![retract(), fixed()], "app:80 1");
+    apply_and_expect(
+        vec![Change::Remove(key.clone()), rejection("BackendTLSPolicy/p", &targets)],
         "500 backend_guarded 1",
     );
-    follow(vec![retract()], "app:80 1");
+    apply_and_expect(vec![retract()], "app:80 1");
 }
 
 #[test]
@@ -185,8 +188,8 @@ fn classes_of_other_controllers_are_ignored() {
     let gateway = json!({"Gateway": "gw", "gatewayClassName": "other",
         "listeners": [{"name": "http", "port": 80, "protocol": "HTTP"}]});
     let resolved = resolve(&store(&[other, gateway]), &engine());
-    let ours: Vec<String> = resolved.statuses.keys().map(ToString::to_string).collect();
-    assert_eq!(ours, ["GatewayClass/portcullis"]);
+    let with_status: Vec<String> = resolved.statuses.keys().map(ToString::to_string).collect();
+    assert_eq!(with_status, ["GatewayClass/portcullis"]);
     assert!(resolved.model.ports.is_empty());
 }
 
@@ -196,13 +199,13 @@ fn loopback_and_link_local_backends_are_dropped_unless_allowed() {
     let ip = |address: &str| json!({"ip": {"address": address, "port": 80}});
     let backend = json!({"Backend": "mixed", "endpoints":
         [ip("10.0.0.9"), ip("127.0.0.1"), ip("127.0.0.2"), ip("169.254.169.254"), {"unix": {"path": "/run/x.sock"}}]});
-    let doors =
+    let all_blocked =
         json!({"Backend": "doors", "endpoints": [ip("127.0.0.1"), {"unix": {"path": "/run/x.sock"}}]});
     let refs = ["mixed", "doors"]
         .map(|name| json!({"group": "gateway.envoyproxy.io", "kind": "Backend", "name": name}));
     let route = json!({"HTTPRoute": "r", "parentRefs": [{"name": "gw"}], "rules": [{"backendRefs": refs}]});
     let gateway = json!({"Gateway": "gw", "listeners": [{"name": "http", "port": 80, "protocol": "HTTP"}]});
-    let resolved = resolve(&store(&[backend, doors, gateway, route]), &engine());
+    let resolved = resolve(&store(&[backend, all_blocked, gateway, route]), &engine());
     let origin = Origin { kind: "Backend".into(), namespace: "default".into(), name: "mixed".into() };
     let endpoints = &resolved
         .model
@@ -210,8 +213,8 @@ fn loopback_and_link_local_backends_are_dropped_unless_allowed() {
         .get(&EndpointsKey { origin, port: 0, transport: Transport::Tcp })
         .unwrap()
         .endpoints;
-    let left: Vec<String> = endpoints.iter().map(|endpoint| format!("{:?}", endpoint.address)).collect();
-    assert_eq!(left, ["Socket(10.0.0.9:80)", "Socket(127.0.0.2:80)"]);
+    let remaining: Vec<String> = endpoints.iter().map(|endpoint| format!("{:?}", endpoint.address)).collect();
+    assert_eq!(remaining, ["Socket(10.0.0.9:80)", "Socket(127.0.0.2:80)"]);
     let key = |name: &str| ObjectKey::new(Kind::Backend, "default", name);
     let codes = |name| {
         let found = resolved.diagnostics[&key(name)].iter();

@@ -72,7 +72,7 @@ fn cpu_time() -> Duration {
 /// Changes one route among 10,000, each with its own Service. The time is printed but not asserted, because it
 /// depends on the machine and the profile.
 #[test]
-fn a_route_among_ten_thousand() {
+fn editing_one_of_10000_routes_reruns_few_queries() {
     let mut store = Store::new();
     store.apply(given::defaults());
     let gateway = json!({"Gateway": "gw", "listeners": [{"name": "web", "port": 80, "protocol": "HTTP"}]});
@@ -82,30 +82,30 @@ fn a_route_among_ten_thousand() {
     store.apply(changes);
     let started = cpu_time();
     let mut resolver = Resolver::new(Engine::native_from_files().assuming_bound(), &store);
-    println!("{ROUTES} routes from nothing: {:?}", cpu_time() - started);
+    println!("{ROUTES} routes from scratch: {:?}", cpu_time() - started);
     let runs = resolver.runs();
     let mut time = Duration::ZERO;
     for edit in 0..EDITS {
         let change = store.apply([template.route(edit * 37, &format!("b{edit}"))]);
-        let held = std::sync::Arc::clone(&resolver.resolved().model); // as an engine holds it
+        let old_model = std::sync::Arc::clone(&resolver.resolved().model); // keeps the old model alive, as an engine would
         let started = cpu_time();
         let changed = resolver.update(&store, &change);
         time += cpu_time() - started;
-        drop(held);
+        drop(old_model);
         assert!(changed.model);
         assert_eq!(changed.objects.len(), 0, "no status changes");
     }
     println!("one route of {ROUTES}: {:?} each", time / EDITS as u32);
-    let each = (resolver.runs() - runs) / EDITS as u64;
-    assert!(each <= 14, "{each} queries run again");
-    println!("{each} queries run again");
+    let queries_per_edit = (resolver.runs() - runs) / EDITS as u64;
+    assert!(queries_per_edit <= 14, "{queries_per_edit} queries run again");
+    println!("{queries_per_edit} queries run again");
 }
 
 const SETS: usize = 2_500;
 
 /// One ListenerSet's change among 2,500 of a Gateway, all on one port, each with a hostname of its own.
 #[test]
-fn a_listener_set_among_2500() {
+fn editing_one_of_2500_listener_sets_reruns_few_queries() {
     let set = |index: usize, hostname: &str| {
         let listener = json!({"name": "web", "port": 80, "protocol": "HTTP", "hostname": hostname});
         let set =
@@ -121,7 +121,7 @@ fn a_listener_set_among_2500() {
     store.apply((0..SETS).flat_map(|index| set(index, &format!("h{index}.test"))));
     let started = cpu_time();
     let mut resolver = Resolver::new(Engine::native_from_files().assuming_bound(), &store);
-    println!("{SETS} ListenerSets from nothing: {:?}", cpu_time() - started);
+    println!("{SETS} ListenerSets from scratch: {:?}", cpu_time() - started);
     let (runs, started) = (resolver.runs(), cpu_time());
     for edit in 0..EDITS {
         let change = store.apply(set(edit * 37, &format!("x{edit}.test")));
@@ -130,7 +130,7 @@ fn a_listener_set_among_2500() {
         assert_eq!(changed.objects.len(), 0, "no status changes");
     }
     println!("one ListenerSet of {SETS}: {:?} each", (cpu_time() - started) / EDITS as u32);
-    let each = (resolver.runs() - runs) / EDITS as u64;
-    println!("{each} queries run again");
-    assert!(each <= 24, "{each} queries run again");
+    let queries_per_edit = (resolver.runs() - runs) / EDITS as u64;
+    println!("{queries_per_edit} queries run again");
+    assert!(queries_per_edit <= 24, "{queries_per_edit} queries run again");
 }

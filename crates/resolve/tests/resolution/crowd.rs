@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::{expect, given, universe};
 
-/// More than a node of the model's lists holds.
+/// More objects than fit in one tree node of the model's `SharedList`.
 const MANY: usize = 40;
 
 fn listeners() -> impl Strategy<Value = Vec<Value>> {
@@ -48,18 +48,18 @@ fn edit() -> impl Strategy<Value = (Value, bool)> {
 }
 
 #[test]
-fn an_update_of_several_among_many_is_a_rebuild() {
+fn batched_updates_equal_a_rebuild() {
     let config = Config { cases: 6, failure_persistence: None, max_shrink_iters: 50, ..Config::default() };
     let mut runner = TestRunner::new_with_rng(config, TestRng::deterministic_rng(RngAlgorithm::ChaCha));
-    let followed = runner.run(&vec(vec(edit(), 1..8), 80), |batches| {
+    let result = runner.run(&vec(vec(edit(), 1..8), 80), |batches| {
         let (engine, mut store) = (Engine::native_from_files().assuming_bound(), Store::new());
-        store.apply(universe::beginning());
+        store.apply(universe::initial_objects());
         let mut resolver = Resolver::new(engine.clone(), &store);
         for batch in batches {
             let mut changes = ChangeSet::default();
-            for (object, is_there) in batch {
+            for (object, exists) in batch {
                 let object = given::objects(&object).unwrap().remove(0);
-                changes.merge(store.apply([if is_there {
+                changes.merge(store.apply([if exists {
                     Change::Put(object)
                 } else {
                     Change::Remove(object.key())
@@ -70,5 +70,5 @@ fn an_update_of_several_among_many_is_a_rebuild() {
         }
         Ok(())
     });
-    followed.unwrap();
+    result.unwrap();
 }

@@ -18,15 +18,15 @@ use portcullis_resolve::{BootstrapValidator, ENVOY_CONTROLLER, Engine, NATIVE_CO
 use serde_json::Value;
 
 use self::checked::{Admission, Checked, Checker};
-use self::paths::{below, found, places, schema_path};
-use self::table::{Row, Seen, Table};
+use self::paths::{concrete_paths, found, is_within, schema_path};
+use self::table::{Coverage, Row, Table};
 
-/// Objects that together have every field of the CRD.
-const RICH: [&str; 2] = ["envoy_proxy.yaml", "envoy_proxy_in_kubernetes.yaml"];
+/// Files of EnvoyProxies that together set every field of the CRD.
+const FULL_EXAMPLES: [&str; 2] = ["envoy_proxy.yaml", "envoy_proxy_in_kubernetes.yaml"];
 
 /// The engines by their names in the table.
 fn engines() -> [(&'static str, Checker); 5] {
-    let judged = |engine: Engine| engine.with_bootstrap_validator(BootstrapValidator(|_| Ok(())));
+    let with_validator = |engine: Engine| engine.with_bootstrap_validator(BootstrapValidator(|_| Ok(())));
     let anywhere = || UpstreamScope::Anywhere;
     let admission = Rc::new(Admission::default());
     let checker = |engine, controller| Checker::new(engine, controller, &admission);
@@ -34,8 +34,8 @@ fn engines() -> [(&'static str, Checker); 5] {
         ("native", checker(Engine::native_from_files(), NATIVE_CONTROLLER)),
         ("controller", checker(Engine::native_in_cluster(anywhere()), NATIVE_CONTROLLER)),
         ("native fleets", checker(Engine::native_fleets(anywhere()), NATIVE_CONTROLLER)),
-        ("envoy", checker(judged(Engine::envoy_from_files()), NATIVE_CONTROLLER)),
-        ("envoy fleets", checker(judged(Engine::envoy_fleets(anywhere())), ENVOY_CONTROLLER)),
+        ("envoy", checker(with_validator(Engine::envoy_from_files()), NATIVE_CONTROLLER)),
+        ("envoy fleets", checker(with_validator(Engine::envoy_fleets(anywhere())), ENVOY_CONTROLLER)),
     ]
 }
 
@@ -47,14 +47,14 @@ fn root() -> PathBuf {
 fn leaves() -> Vec<String> {
     let all: BTreeSet<String> =
         constraints(Kind::EnvoyProxy, "v1alpha1").into_iter().map(|line| line.path).collect();
-    let is_leaf = |path: &&String| !all.iter().any(|other| other != *path && below(other, path));
+    let is_leaf = |path: &&String| !all.iter().any(|other| other != *path && is_within(other, path));
     all.iter().filter(is_leaf).filter_map(|path| path.strip_prefix("spec.").map(str::to_owned)).collect()
 }
 
 /// The specs of the objects that have every field.
-fn rich() -> Vec<Value> {
+fn full_specs() -> Vec<Value> {
     let folder = root().join("testing/referee/objects");
-    let text = RICH.map(|name| std::fs::read_to_string(folder.join(name)).unwrap()).into_iter();
+    let text = FULL_EXAMPLES.map(|name| std::fs::read_to_string(folder.join(name)).unwrap()).into_iter();
     let all = text.flat_map(|text| serde_saphyr::from_multiple::<Value>(&text).unwrap());
     all.map(|object| object["spec"].clone()).filter(Value::is_object).collect()
 }
@@ -63,14 +63,14 @@ fn rich() -> Vec<Value> {
 fn every_field_is_tested_or_reported() {
     let (table, leaves) = (Table::read(), leaves());
     let mut failures = table.errors(&leaves);
-    let specs: Vec<Value> = rich().into_iter().chain(table.samples.iter().cloned()).collect();
+    let specs: Vec<Value> = full_specs().into_iter().chain(table.samples.iter().cloned()).collect();
     let mut by_field: BTreeMap<&str, Vec<&String>> = BTreeMap::new();
     for leaf in &leaves {
         by_field.entry(table.row_of(leaf).map_or("", |(field, _)| field)).or_default().push(leaf);
     }
     for (name, checker) in engines() {
         for (field, row) in table.fields() {
-            let differs = of_row(name, field, row, &by_field[field], &checker, &specs);
+            let differs = row_failures(name, field, row, &by_field[field], &checker, &specs);
             failures.extend(differs.into_iter().map(|failure| format!("on {name}: {failure}")));
         }
     }
@@ -78,7 +78,7 @@ fn every_field_is_tested_or_reported() {
 }
 
 /// Reports where an engine's handling of a field differs from its row.
-fn of_row(
+fn row_failures(
     engine: &str,
     field: &str,
     row: &Row,
@@ -86,20 +86,25 @@ fn of_row(
     checker: &Checker,
     specs: &[Value],
 ) -> Vec<String> {
-    if let Some(Seen::Refused) = row.on(engine) {
-        let have: Vec<&Value> = specs.iter().filter(|spec| !places(spec, field).is_empty()).collect();
-        let is_refused = !have.is_empty() && have.iter().all(|spec| checker.of(spec).is_none());
-        return if is_refused { Vec::new() } else { vec![format!("{field} is not refused")] };
+    if let Some(Coverage::Refused) = row.on(engine) {
+        let with_field: Vec<&Value> =
+            specs.iter().filter(|spec| !concrete_paths(spec, field).is_empty()).collect();
+        let is_refused =
+            !with_field.is_empty() && with_field.iter().all(|spec| checker.check(spec).is_none());
+        return if is_refused { Vec::new() } else { vec![format!("{field} is not rejected")] };
     }
-    let known: Vec<Rc<Checked>> = specs.iter().filter_map(|spec| checker.of_field(spec, field)).collect();
+    let known: Vec<Rc<Checked>> = specs.iter().filter_map(|spec| checker.check_field(spec, field)).collect();
     let failure = |leaf: &&String| {
-        let having: Vec<&Checked> =
-            known.iter().map(|one| &**one).filter(|one| !places(&one.spec, leaf).is_empty()).collect();
+        let with_leaf: Vec<&Checked> = known
+            .iter()
+            .map(|one| &**one)
+            .filter(|one| !concrete_paths(&one.spec, leaf).is_empty())
+            .collect();
         let failure = match row.on(engine)? {
-            _ if having.is_empty() => Some("no object has it".to_owned()),
-            Seen::Test(_) => contradicted(field, leaf, &having),
-            Seen::Named { code, above } => unnamed(code, field, above, &having),
-            Seen::Refused | Seen::Chooses => None,
+            _ if with_leaf.is_empty() => Some("no object has it".to_owned()),
+            Coverage::Test(_) => unexpected_diagnostic(field, leaf, &with_leaf),
+            Coverage::Diagnostic { code, above } => missing_diagnostic(code, field, above, &with_leaf),
+            Coverage::Refused | Coverage::Discriminator => None,
         };
         failure.map(|failure| format!("{leaf}: {failure}"))
     };
@@ -108,31 +113,32 @@ fn of_row(
     leaves.iter().filter_map(failure).collect()
 }
 
-/// A path that lacks the expected diagnostic. A value of `false` needs none.
-fn unnamed(code: &str, field: &str, above: bool, having: &[&Checked]) -> Option<String> {
-    having.iter().find_map(|one| {
+/// Reports a concrete path of `field` that lacks the diagnostic `code`, which is expected on a parent path if
+/// `above` is true. A value of `false` needs none.
+fn missing_diagnostic(code: &str, field: &str, above: bool, with_leaf: &[&Checked]) -> Option<String> {
+    with_leaf.iter().find_map(|one| {
         let is_reported = |place: &String| {
             one.diagnostics.iter().any(|(diagnostics, path)| {
-                diagnostics == code && below(place, path) && (above != (place == path))
+                diagnostics == code && is_within(place, path) && (above != (place == path))
             })
         };
-        let mut asking = found(&one.spec, field).into_iter().filter(|(_, value)| **value != false);
-        let (place, _) = asking.find(|(place, _)| !is_reported(place))?;
+        let mut enabled = found(&one.spec, field).into_iter().filter(|(_, value)| **value != false);
+        let (place, _) = enabled.find(|(place, _)| !is_reported(place))?;
         Some(format!("{place} is not reported as {code}, but {:?}", one.diagnostics))
     })
 }
 
 /// Reports a diagnostic that says a supported field has no effect, or that no valid object has the field.
-fn contradicted(field: &str, leaf: &str, having: &[&Checked]) -> Option<String> {
-    let taken: Vec<&&Checked> = having.iter().filter(|one| !one.is_refused()).collect();
-    if taken.is_empty() {
+fn unexpected_diagnostic(field: &str, leaf: &str, with_leaf: &[&Checked]) -> Option<String> {
+    let valid: Vec<&&Checked> = with_leaf.iter().filter(|one| !one.is_refused()).collect();
+    if valid.is_empty() {
         return Some(format!(
-            "no object with it is taken, but {:?}",
-            having.iter().map(|one| &one.diagnostics).collect::<Vec<_>>()
+            "no object with it is valid: {:?}",
+            with_leaf.iter().map(|one| &one.diagnostics).collect::<Vec<_>>()
         ));
     }
-    let diagnostics = taken.iter().flat_map(|one| one.without_effect());
-    let diagnostics =
-        diagnostics.filter(|(_, path)| below(field, &schema_path(path)) || below(leaf, &schema_path(path)));
+    let diagnostics = valid.iter().flat_map(|one| one.without_effect());
+    let diagnostics = diagnostics
+        .filter(|(_, path)| is_within(field, &schema_path(path)) || is_within(leaf, &schema_path(path)));
     diagnostics.map(|(code, path)| format!("{code} is reported at {path}")).next()
 }

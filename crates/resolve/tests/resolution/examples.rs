@@ -33,8 +33,8 @@ fn every_example_has_its_specified_status() {
         }
     }
     let all: BTreeSet<String> = yaml_files(&folder, "").into_iter().collect();
-    failures.extend(all.difference(&checked).map(|file| format!("{file} is not judged")));
-    failures.extend(checked.difference(&all).map(|file| format!("{file} is no example")));
+    failures.extend(all.difference(&checked).map(|file| format!("{file} is not listed in examples.yaml")));
+    failures.extend(checked.difference(&all).map(|file| format!("{file} is not among the examples")));
     assert!(failures.is_empty(), "{} failures:\n{}", failures.len(), failures.join("\n"));
 }
 
@@ -55,7 +55,7 @@ fn check_example(folder: &Path, files: &[&str], expected: &Value) -> Vec<String>
     store.apply(missing_classes(&store));
     let resolved = resolve(&store, &Engine::native_from_files().assuming_bound());
     failures.extend(expect::check(expected, &resolved));
-    failures.extend(invariants::broken(&resolved, &store));
+    failures.extend(invariants::violations(&resolved, &store));
     failures.extend(unexpected(&resolved, expected));
     failures
 }
@@ -70,7 +70,7 @@ fn admitted(mut document: Value) -> Result<Object, String> {
     }
     let admitted = admit(document);
     let why: Vec<String> = admitted.diagnostics.iter().map(ToString::to_string).collect();
-    admitted.object.ok_or_else(|| format!("{name} is refused: {}", why.join("; ")))
+    admitted.object.ok_or_else(|| format!("{name} is rejected: {}", why.join("; ")))
 }
 
 fn missing_classes(store: &Store) -> Vec<Change> {

@@ -62,7 +62,7 @@ fn object(name: &str, expected: &Value, resolved: &Resolved, failures: &mut Vec<
         let mut found: Vec<&str> =
             found.iter().flat_map(|list| list.iter()).map(|found| found.rule.code).collect();
         found.dedup();
-        same(&format!("{name} findings"), &codes, &found.into(), failures);
+        expect_equal(&format!("{name} findings"), &codes, &found.into(), failures);
     }
     let status = resolved.statuses.get(&key);
     if fields.remove("status").is_some_and(|status| status == "none") {
@@ -75,15 +75,15 @@ fn object(name: &str, expected: &Value, resolved: &Resolved, failures: &mut Vec<
         return;
     }
     match status {
-        Some(status) => reported(name, fields, status, failures),
+        Some(status) => check_status(name, fields, status, failures),
         None => failures.push(format!("{name} has no status")),
     }
 }
 
-fn reported(name: &str, mut fields: Map<String, Value>, status: &Status, failures: &mut Vec<String>) {
+fn check_status(name: &str, mut fields: Map<String, Value>, status: &Status, failures: &mut Vec<String>) {
     let mut list = |field: &str, found: Value, failures: &mut Vec<String>| {
         if let Some(expected) = fields.remove(field) {
-            same(&format!("{name} {field}"), &expected, &found, failures);
+            expect_equal(&format!("{name} {field}"), &expected, &found, failures);
         }
     };
     match status {
@@ -93,7 +93,7 @@ fn reported(name: &str, mut fields: Map<String, Value>, status: &Status, failure
             conditions(name, &fields, &status.conditions, failures);
         }
         Status::Gateway(status) => {
-            let addresses: Vec<String> = status.addresses.iter().map(shown).collect();
+            let addresses: Vec<String> = status.addresses.iter().map(address_text).collect();
             list("addresses", addresses.iter().map(String::as_str).collect(), failures);
             list("attachedListenerSets", status.attached_listener_sets.into(), failures);
             listeners(name, &mut fields, &status.listeners, failures);
@@ -119,7 +119,7 @@ fn reported(name: &str, mut fields: Map<String, Value>, status: &Status, failure
 }
 
 /// An address of a Gateway, with its routability if it has one.
-fn shown(address: &GatewayStatusAddress) -> String {
+fn address_text(address: &GatewayStatusAddress) -> String {
     match address.routability.as_deref().unwrap_or_default() {
         "" => address.value.to_string(),
         routability => format!("{} for {routability}", address.value),
@@ -134,7 +134,7 @@ fn listeners(
 ) {
     if let Some(expected) = fields.remove("listenerNames") {
         let names: Vec<&str> = found.iter().map(|status| status.name.as_str()).collect();
-        same(&format!("{name} listenerNames"), &expected, &names.into(), failures);
+        expect_equal(&format!("{name} listenerNames"), &expected, &names.into(), failures);
     }
     let Some(expected) = fields.remove("listeners") else { return };
     for (listener, expected) in expected.as_object().into_iter().flatten() {
@@ -145,11 +145,16 @@ fn listeners(
         };
         let mut fields = expected.as_object().cloned().unwrap_or_default();
         if let Some(expected) = fields.remove("attachedRoutes") {
-            same(&format!("{label} attachedRoutes"), &expected, &status.attached_routes.into(), failures);
+            expect_equal(
+                &format!("{label} attachedRoutes"),
+                &expected,
+                &status.attached_routes.into(),
+                failures,
+            );
         }
         if let Some(expected) = fields.remove("supportedKinds") {
             let kinds: Vec<&str> = status.supported_kinds.iter().map(|kind| kind.kind.as_str()).collect();
-            same(&format!("{label} supportedKinds"), &expected, &kinds.into(), failures);
+            expect_equal(&format!("{label} supportedKinds"), &expected, &kinds.into(), failures);
         }
         conditions(&label, &fields, &status.conditions, failures);
     }
@@ -157,7 +162,8 @@ fn listeners(
 
 type Entry<'a> = (&'a ParentRef, &'a Vec<Condition>);
 
-/// A list of entries, each with `ref: name`, `ref: name/section` or `ref: name:port`, in the order of the status.
+/// Checks a route's `parents` or a policy's `ancestors`. The expected entries are in the order of the status, each
+/// with `ref: name`, `ref: name/section` or `ref: name:port`.
 fn parents(
     name: &str,
     mut fields: Map<String, Value>,
@@ -169,27 +175,27 @@ fn parents(
     let expected = expected.as_array().cloned().unwrap_or_default();
     failures.extend(fields.keys().map(|field| format!("{name} has no {field}")));
     if expected.len() != found.len() {
-        let refs: Vec<String> = found.iter().map(|(reference, _)| short(reference)).collect();
+        let refs: Vec<String> = found.iter().map(|(reference, _)| reference_text(reference)).collect();
         failures.push(format!("{name} has the {list} {}", refs.join(", ")));
         return;
     }
     for (expected, (reference, found)) in expected.iter().zip(found) {
         let mut fields = expected.as_object().cloned().unwrap_or_default();
-        let label = format!("{name} {}", short(reference));
+        let label = format!("{name} {}", reference_text(reference));
         if let Some(expected) = fields.remove("ref") {
-            same(&label, &expected, &short(reference).into(), failures);
+            expect_equal(&label, &expected, &reference_text(reference).into(), failures);
         }
         conditions(&label, &fields, found, failures);
     }
 }
 
-fn short(reference: &ParentRef) -> String {
+fn reference_text(reference: &ParentRef) -> String {
     let section = reference.section_name.as_ref().map(|section| format!("/{section}")).unwrap_or_default();
     let port = reference.port.map(|port| format!(":{}", port.get())).unwrap_or_default();
     format!("{}{section}{port}", reference.name)
 }
 
-/// Conditions that are there only while True, so that one that a case does not name must be absent.
+/// Conditions that are written only while True. They must be absent unless the case lists them.
 const ONLY_WHILE_TRUE: [&str; 6] = [
     "portcullis.dev/PolicyNotApplied",
     "Conflicted",
@@ -199,8 +205,12 @@ const ONLY_WHILE_TRUE: [&str; 6] = [
     "DefaultGateway",
 ];
 
-/// `Type: Status/Reason`, then `~ words` for what the message must have, or `!~ words` for what it must not, or
-/// `= message`; `Type: absent`.
+/// Checks conditions against expectations of these forms:
+///
+/// - `Type: Status/Reason`, or `Type: absent`
+/// - `Type: Status/Reason ~ text`: the message contains the text
+/// - `Type: Status/Reason !~ text`: the message does not contain it
+/// - `Type: Status/Reason = text`: the message equals it
 fn conditions(label: &str, expected: &Map<String, Value>, found: &[Condition], failures: &mut Vec<String>) {
     let mut expected = expected.clone();
     for condition_type in ONLY_WHILE_TRUE {
@@ -222,18 +232,18 @@ fn conditions(label: &str, expected: &Map<String, Value>, found: &[Condition], f
             continue;
         }
         for words in words.filter(|words| !message.contains(words)) {
-            failures.push(format!("{label} {condition_type}: {message:?} does not say {words:?}"));
+            failures.push(format!("{label} {condition_type}: {message:?} does not contain {words:?}"));
         }
         if message != exact {
             failures.push(format!("{label} {condition_type}: {message:?}, expected {exact:?}"));
         }
         if let Some(absent_text) = absent_text.filter(|absent_text| message.contains(absent_text)) {
-            failures.push(format!("{label} {condition_type}: {message:?} says {absent_text:?}"));
+            failures.push(format!("{label} {condition_type}: {message:?} must not contain {absent_text:?}"));
         }
     }
 }
 
-pub(crate) fn same(label: &str, expected: &Value, found: &Value, failures: &mut Vec<String>) {
+pub(crate) fn expect_equal(label: &str, expected: &Value, found: &Value, failures: &mut Vec<String>) {
     if expected != found {
         failures.push(format!("{label}: {found}, expected {expected}"));
     }

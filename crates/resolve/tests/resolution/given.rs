@@ -1,4 +1,4 @@
-//! Expands the short form of objects in cases to what an API server would store.
+//! Expands the short form of objects in cases (see `tests/cases/README.md`) to what an API server would store.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -41,24 +41,35 @@ pub(crate) fn changes(given: &Value, reports: &Value, remove: &[String]) -> Resu
     Ok(changes)
 }
 
-/// `Kind/name` is in the namespace `default`, `Kind/namespace/name` in another; `Secret/…` and the like.
+/// Parses `Kind/name` (in the namespace `default`) or `Kind/namespace/name`.
 pub(crate) fn key_of(text: &str) -> Result<ObjectKey, String> {
-    let (kind, name) = text.split_once('/').ok_or_else(|| format!("{text} is no Kind/name"))?;
+    let (kind, name) = text.split_once('/').ok_or_else(|| format!("{text} must be Kind/name"))?;
     let kind = kind_of(kind)?;
     let (namespace, name) = name.split_once('/').unwrap_or(("default", name));
     Ok(ObjectKey::new(kind, namespace, name))
 }
 
 fn kind_of(name: &str) -> Result<Kind, String> {
-    Kind::ALL.iter().copied().find(|kind| kind.as_str() == name).ok_or_else(|| format!("{name} is no kind"))
+    Kind::ALL.iter().copied().find(|kind| kind.as_str() == name).ok_or_else(|| format!("unknown kind {name}"))
 }
 
-/// `addresses: [IP…]`, `unserved: [kind…]`, `bundle versions: {kind: version or null…}`, `published: [IP or name…]`, `GATEWAY allotted: [IP…]`, `GATEWAY taken: [IP…]`, `GATEWAY services: [IP…]`, `POLICY ancestors: [entry of the status…]` (of a BackendTLSPolicy, unless its kind is named), or `IP:port: bound|in use|not permitted|not local|refused`, and those of fleets.
+/// Parses one entry of a step's `reports`:
+///
+/// - `addresses: [IP…]`: the default addresses
+/// - `published: [IP or name…]`: where clients reach them
+/// - `unserved: [kind…]`: kinds that the cluster does not serve
+/// - `bundle versions: {kind: version or null…}`: the versions of the CRDs
+/// - `GATEWAY allotted: [IP…]`: addresses assigned to the Gateway
+/// - `GATEWAY taken: [IP…]`: addresses that it requests but that another Gateway has
+/// - `GATEWAY services: [IP…]`: the cluster IPs of its Services
+/// - `POLICY ancestors: [status entry…]`: of a BackendTLSPolicy, unless a kind is given
+/// - `IP:port: bound|in use|not permitted|not local|refused`: the result of a bind
+/// - the entries that [`fleet_report`] parses
 fn report(point: &str, outcome: &Value) -> Result<Report, String> {
     let texts: Vec<&str> = outcome.as_array().into_iter().flatten().filter_map(Value::as_str).collect();
     let ips = || {
         let addresses: Result<Arc<[IpAddr]>, _> = texts.iter().map(|text| text.parse()).collect();
-        addresses.map_err(|_| format!("{point}: addresses are wrong"))
+        addresses.map_err(|_| format!("{point}: invalid IP address"))
     };
     match point.split_once(' ') {
         None if point == "addresses" => return Ok(Report::DefaultAddresses(ips()?)),
@@ -93,15 +104,21 @@ fn report(point: &str, outcome: &Value) -> Result<Report, String> {
         _ => {}
     }
     if let Some((fleet, what)) = point.split_once(' ') {
-        return of_fleet(fleet, what, outcome);
+        return fleet_report(fleet, what, outcome);
     }
     let (point, outcome) = bind(point, outcome)?;
     Ok(Report::Bind(point, outcome))
 }
 
-/// `KIND/NAME awaits: text`, `KIND/NAME reached: [IP or name…]`, `KIND/NAME IP:port: …` as of a machine; of any object:
-/// `KIND/NAME refused: [text…]`.
-fn of_fleet(fleet: &str, what: &str, outcome: &Value) -> Result<Report, String> {
+/// Parses a report about the fleet `KIND/NAME`:
+///
+/// - `KIND/NAME awaits: text`: why it is pending
+/// - `KIND/NAME reached: [IP or name…]`: its external addresses
+/// - `KIND/NAME binds: [IP…]`: its wildcard addresses
+/// - `KIND/NAME load balancer: text`: its load balancer's error
+/// - `KIND/NAME IP:port: …`: the result of a bind
+/// - `KIND/NAME refused: [text…]`: the engine's errors, for an object of any kind
+fn fleet_report(fleet: &str, what: &str, outcome: &Value) -> Result<Report, String> {
     let fleet = key_of(fleet)?;
     let texts = outcome.as_array().into_iter().flatten().filter_map(Value::as_str);
     Ok(match what {
@@ -129,7 +146,7 @@ fn bind(point: &str, outcome: &Value) -> Result<(BindPoint, BindOutcome), String
         Some(point) => (point, Transport::Udp),
         None => (point, Transport::Tcp),
     };
-    let address = point.parse().map_err(|_| format!("{point} is no address and port"))?;
+    let address = point.parse().map_err(|_| format!("{point} must be IP:port"))?;
     let text = outcome.as_str().unwrap_or_default();
     let failure = match text {
         "bound" => None,
@@ -137,21 +154,22 @@ fn bind(point: &str, outcome: &Value) -> Result<(BindPoint, BindOutcome), String
         "not permitted" => Some(BindFailure::NotPermitted),
         "not local" => Some(BindFailure::NotLocal),
         "refused" => Some(BindFailure::Refused),
-        _ => return Err(format!("{text} is no outcome of a bind")),
+        _ => return Err(format!("unknown bind outcome {text}")),
     };
     let message: Arc<str> = format!("{point} {text}").into();
     let outcome = failure.map_or(BindOutcome::Bound, |failure| BindOutcome::Failed { failure, message });
     Ok((BindPoint { transport, address }, outcome))
 }
 
-/// The object of an entry such as `{Gateway: other/gw, created: 2026-01-01, listeners: […]}`: the first key is
-/// the kind, `created`, `labels` and `generation` are metadata, `apiVersion` is another than the first version, and the
+/// The objects for an entry such as `{Gateway: other/gw, created: 2026-01-01, listeners: […]}`. The first key is
+/// the kind. `created`, `labels` and `generation` are metadata, `apiVersion` overrides the default version, and the
 /// rest is the spec.
 pub(crate) fn objects(entry: &Value) -> Result<Vec<Object>, String> {
     documents(entry)?.into_iter().map(admitted).collect()
 }
 
-/// An entry with `rejected: alone`, or with `rejected: beside its last good version`, which admission must reject.
+/// The changes for an entry that admission must reject. `rejected: alone` also removes the stored object, and
+/// `rejected: beside its last good version` keeps it.
 fn rejected(entry: &Value) -> Result<Vec<Change>, String> {
     let mut entry = entry.clone();
     let how = entry.as_object_mut().and_then(|fields| fields.remove("rejected"));
@@ -160,12 +178,12 @@ fn rejected(entry: &Value) -> Result<Vec<Change>, String> {
     let key =
         admitted.key.filter(|_| admitted.object.is_none()).ok_or(format!("{written} is not rejected"))?;
     let removal = (how == Some(json!("alone"))).then(|| Change::Remove(key.clone()));
-    let refusal = Arc::new(AdmissionError { diagnostics: admitted.diagnostics, written });
-    Ok(removal.into_iter().chain([Change::Report(Report::Refused(key, refusal))]).collect())
+    let error = Arc::new(AdmissionError { diagnostics: admitted.diagnostics, written });
+    Ok(removal.into_iter().chain([Change::Report(Report::Refused(key, error))]).collect())
 }
 
 fn documents(entry: &Value) -> Result<Vec<Value>, String> {
-    let fields = entry.as_object().ok_or("an object is no mapping")?;
+    let fields = entry.as_object().ok_or("an object must be a mapping")?;
     let named = fields.iter().find(|(key, _)| kind_of(key).is_ok());
     let (kind, name) = named.ok_or_else(|| format!("no kind is named in {entry}"))?;
     let key = key_of(&format!("{kind}/{}", name.as_str().unwrap_or_default()))?;
@@ -281,8 +299,8 @@ fn certificate(names: &str, until: Option<&str>) -> (String, String) {
 }
 
 fn certificate_with_key(names: &str, until: Option<&str>, key: KeyAlgorithm) -> (String, String) {
-    static MADE: OnceLock<Mutex<BTreeMap<String, (String, String)>>> = OnceLock::new();
-    let mut made = MADE.get_or_init(Mutex::default).lock().unwrap();
+    static CACHE: OnceLock<Mutex<BTreeMap<String, (String, String)>>> = OnceLock::new();
+    let mut cache = CACHE.get_or_init(Mutex::default).lock().unwrap();
     let make = || {
         let list: Vec<String> = serde_json::from_str(names).unwrap();
         let mut builder = CertificateBuilder::new(&list.iter().map(String::as_str).collect::<Vec<_>>());
@@ -296,12 +314,12 @@ fn certificate_with_key(names: &str, until: Option<&str>, key: KeyAlgorithm) -> 
         let generated = builder.key(key).self_signed();
         (generated.certificate, generated.key)
     };
-    made.entry(format!("{names} {until:?} {key:?}")).or_insert_with(make).clone()
+    cache.entry(format!("{names} {until:?} {key:?}")).or_insert_with(make).clone()
 }
 
 fn admitted(object: Value) -> Result<Object, String> {
     let text = object.to_string();
     let admitted = admit(object);
     let why: Vec<String> = admitted.diagnostics.iter().map(ToString::to_string).collect();
-    admitted.object.ok_or_else(|| format!("{text} is refused: {}", why.join("; ")))
+    admitted.object.ok_or_else(|| format!("{text} is rejected: {}", why.join("; ")))
 }

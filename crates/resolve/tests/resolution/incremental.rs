@@ -10,7 +10,7 @@ use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestError, TestRng, TestRunner};
 
 use crate::agreement;
-use crate::reached::Reached;
+use crate::reached::Coverage;
 use crate::universe::{self, Edit};
 
 /// The number of edit sequences and their length. `RESOLVE_RUNS` overrides the number.
@@ -20,12 +20,12 @@ const EDITS: usize = 40;
 /// [`Resolver::update`] gives the same model, statuses and findings as [`resolve`], and keeps the allocation of an
 /// unchanged model. The edits reach every cause, condition and tie-break.
 #[test]
-fn an_update_is_a_rebuild() {
+fn an_update_equals_a_rebuild() {
     let runs = std::env::var("RESOLVE_RUNS").ok().and_then(|runs| runs.parse().ok()).unwrap_or(RUNS);
     let config =
         Config { cases: runs, failure_persistence: None, max_shrink_iters: 2000, ..Config::default() };
     let mut runner = TestRunner::new_with_rng(config, TestRng::deterministic_rng(RngAlgorithm::ChaCha));
-    let reached = std::cell::RefCell::new(Reached::default());
+    let reached = std::cell::RefCell::new(Coverage::default());
     let edits = prop::collection::vec(universe::edit(), 1..EDITS);
     let kind = prop::sample::select(vec![0, 0, 0, 0, 0, 0, 0, 1, 1, 2]);
     let result = runner.run(&(edits, kind), |(edits, kind)| {
@@ -38,7 +38,7 @@ fn an_update_is_a_rebuild() {
         engine.capabilities.omits_alpn = false;
         engine.capabilities.selects_ed25519 = false;
         let mut reached = reached.borrow_mut();
-        agreement::follow(&engine, &edits, |store, resolved| reached.note(store, resolved))
+        agreement::check_edits(&engine, &edits, |store, resolved| reached.record(store, resolved))
             .map_err(TestCaseError::fail)
     });
     match result {
@@ -68,10 +68,10 @@ pub(crate) fn causes() -> BTreeMap<&'static str, &'static str> {
 
 /// Applying an unchanged object changes nothing.
 #[test]
-fn equal_input_is_equal_output() {
+fn applying_unchanged_objects_changes_nothing() {
     let engine = Engine::native_from_files();
     let mut store = Store::new();
-    store.apply(universe::beginning());
+    store.apply(universe::initial_objects());
     let mut resolver = Resolver::new(engine, &store);
     let before = Arc::clone(&resolver.resolved().model);
     let same: Vec<Change> = store.objects().cloned().map(Change::Put).collect();

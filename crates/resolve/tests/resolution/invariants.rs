@@ -9,83 +9,86 @@ use portcullis_store::Store;
 /// Sources: the field documentation of the conditions. Each listener has Accepted, Programmed and ResolvedRefs, and
 /// each parent of a route has Accepted and ResolvedRefs. `observedGeneration` is the object's generation in all
 /// conditions, and each type occurs once. Messages are one line, because tables and logs print them.
-pub(crate) fn broken(resolved: &Resolved, store: &Store) -> Vec<String> {
-    let mut broken = Vec::new();
+pub(crate) fn violations(resolved: &Resolved, store: &Store) -> Vec<String> {
+    let mut violations = Vec::new();
     for (key, status) in &resolved.statuses {
         let generation = store.get(key).and_then(|object| object.metadata().generation).unwrap_or(1);
-        for (part, conditions, always) in parts(status) {
-            let mut say = |what: String| broken.push(format!("{key} {part}: {what}"));
+        for (part, conditions, required_types) in parts(status) {
+            let mut report = |what: String| violations.push(format!("{key} {part}: {what}"));
             // Rejected and unenforced objects have no ResolvedRefs.
-            let is_judged = store.get(key).is_some() && !key.kind.is_envoy_gateway_policy();
-            for condition_type in always.iter().filter(|name| is_judged || **name == "Accepted") {
+            let needs_all_conditions = store.get(key).is_some() && !key.kind.is_envoy_gateway_policy();
+            for condition_type in
+                required_types.iter().filter(|name| needs_all_conditions || **name == "Accepted")
+            {
                 if !conditions.iter().any(|found| found.condition_type.as_str() == *condition_type) {
-                    say(format!("{condition_type} is missing"));
+                    report(format!("{condition_type} is missing"));
                 }
             }
             for condition in conditions {
-                check(condition, conditions, generation, &mut say);
+                check(condition, conditions, generation, &mut report);
             }
         }
         if let Some(fault) = more_programmed_than_accepted(status) {
-            broken.push(format!("{key}: {fault}"));
+            violations.push(format!("{key}: {fault}"));
         }
     }
     for diagnostic in resolved.diagnostics.values().flat_map(|list| list.iter()) {
         if diagnostic.message.contains('\n') {
-            broken.push(format!("a finding is not one line: {:?}", diagnostic.message));
+            violations.push(format!("a finding is not one line: {:?}", diagnostic.message));
         }
     }
-    broken.extend(unknown(resolved, store));
-    broken.extend(indistinct(resolved));
-    broken
+    violations.extend(orphaned_statuses(resolved, store));
+    violations.extend(indistinct_listeners(resolved));
+    violations
 }
 
 /// Gateway.spec.listeners, "Distinct Listeners": an engine can always distinguish a port's listeners by SNI or
 /// Host, and a protocol that has neither never shares a port.
-fn indistinct(resolved: &Resolved) -> Vec<String> {
-    let mut broken = Vec::new();
+fn indistinct_listeners(resolved: &Resolved) -> Vec<String> {
+    let mut violations = Vec::new();
     let fleets = resolved.model.fleets.values().flat_map(|ports| ports.iter());
     for (address, port) in resolved.model.ports.iter().chain(fleets) {
-        let all: Vec<Chosen<'_>> = port.listeners.iter().map(|listener| Chosen::of(listener)).collect();
+        let all: Vec<SelectedBy<'_>> =
+            port.listeners.iter().map(|listener| SelectedBy::of(listener)).collect();
         let twice = (0..all.len()).any(|place| all[..place].contains(&all[place]));
-        if twice || (all.contains(&Chosen::Always) && all.len() > 1) {
-            broken.push(format!("listeners of {address:?} that are not distinct"));
+        if twice || (all.contains(&SelectedBy::PortOnly) && all.len() > 1) {
+            violations.push(format!("listeners of {address:?} that are not distinct"));
         }
     }
-    broken
+    violations
 }
 
 /// What distinguishes a listener from the others on its port.
 #[derive(PartialEq)]
-enum Chosen<'a> {
-    ByHost(&'a HostPattern),
-    ByServerName(&'a HostPattern),
-    Always,
+enum SelectedBy<'a> {
+    Host(&'a HostPattern),
+    ServerName(&'a HostPattern),
+    PortOnly,
 }
 
-impl Chosen<'_> {
-    fn of(listener: &Listener) -> Chosen<'_> {
+impl SelectedBy<'_> {
+    fn of(listener: &Listener) -> SelectedBy<'_> {
         match listener.protocol {
-            ListenerProtocol::Http => Chosen::ByHost(&listener.hostname),
-            ListenerProtocol::Tcp(_) | ListenerProtocol::Udp(_) => Chosen::Always,
-            _ => Chosen::ByServerName(&listener.hostname),
+            ListenerProtocol::Http => SelectedBy::Host(&listener.hostname),
+            ListenerProtocol::Tcp(_) | ListenerProtocol::Udp(_) => SelectedBy::PortOnly,
+            _ => SelectedBy::ServerName(&listener.hostname),
         }
     }
 }
 
-fn check(condition: &Condition, all: &[Condition], generation: i64, say: &mut impl FnMut(String)) {
+fn check(condition: &Condition, all: &[Condition], generation: i64, report: &mut impl FnMut(String)) {
     let name = condition.condition_type.as_str();
     if condition.observed_generation != Some(generation) {
-        say(format!(
-            "{name} is of generation {:?}, the object of {generation}",
+        report(format!(
+            "{name} has observedGeneration {:?}, expected {generation}",
             condition.observed_generation
         ));
     }
     if all.iter().filter(|other| other.condition_type == condition.condition_type).count() != 1 {
-        say(format!("{name} is there twice"));
+        report(format!("{name} occurs twice"));
     }
     if condition.message.is_empty() || condition.message.contains('\n') {
-        say(format!("the message of {name} is not one line: {:?}", condition.message));
+        report(format!("the message of {name} is not one line: {:?}", condition.message));
     }
 }
 
@@ -144,9 +147,9 @@ fn more_programmed_than_accepted(status: &Status) -> Option<String> {
 }
 
 /// Objects that do not exist have no status or diagnostics.
-fn unknown(resolved: &Resolved, store: &Store) -> Vec<String> {
+fn orphaned_statuses(resolved: &Resolved, store: &Store) -> Vec<String> {
     let output: Vec<&ObjectKey> = resolved.statuses.keys().chain(resolved.diagnostics.keys()).collect();
-    let gone =
+    let deleted =
         output.into_iter().filter(|key| store.get(key).is_none() && store.admission_error(key).is_none());
-    gone.map(|key| format!("{key} does not exist but has a status")).collect()
+    deleted.map(|key| format!("{key} does not exist but has a status")).collect()
 }

@@ -49,7 +49,7 @@ fn engine() -> Engine {
 }
 
 #[test]
-fn the_newest_routes_of_the_namespace_that_needs_most_respond_with_500() {
+fn the_newest_routes_of_the_largest_namespace_exceed_the_budget() {
     let fitting = PATTERN_BUDGET_BYTES / (64 * Pattern::repetition_bytes("x{7000}"));
     assert_eq!(fitting, 6);
     let mut store = store();
@@ -68,7 +68,7 @@ fn the_newest_routes_of_the_namespace_that_needs_most_respond_with_500() {
 }
 
 #[test]
-fn a_rule_over_the_budget_keeps_its_requests() {
+fn a_rule_over_the_budget_responds_with_500_and_does_not_fall_through() {
     let mut store = store();
     let header = |index: usize, rule: usize| json!({"name": format!("h{index}"), "type": "RegularExpression", "value": format!("{rule}-{index}x{{99999}}")});
     let matches = |rule| json!([{"headers": (0..16).map(|index| header(index, rule)).collect::<Vec<_>>()}]);
@@ -92,9 +92,9 @@ fn key(name: &str) -> ObjectKey {
     given::key_of(&format!("HTTPRoute/{name}")).unwrap()
 }
 
-/// Routes of a sixth of the budget come and go in three namespaces.
+/// Routes that each cost a sixth of the budget are added and removed in three namespaces.
 #[test]
-fn an_update_is_a_rebuild_around_the_budget() {
+fn an_update_equals_a_rebuild_near_the_budget() {
     let config = Config { cases: 2, failure_persistence: None, max_shrink_iters: 20, ..Config::default() };
     let mut runner = TestRunner::new_with_rng(config, TestRng::deterministic_rng(RngAlgorithm::ChaCha));
     let edit = (0..3_usize, 0..4_usize, 1..4_usize, prop::sample::select(vec![0, 1, 64, 64, 64, 64]));

@@ -11,7 +11,7 @@ use portcullis_store::{Bucket, Store};
 use crate::incremental::causes;
 
 #[derive(Default)]
-pub(crate) struct Reached {
+pub(crate) struct Coverage {
     counts: BTreeMap<String, usize>,
 }
 
@@ -44,12 +44,12 @@ const TIE_BREAKS: [&str; 4] = [
     "tie-break: a Gateway by name",
 ];
 
-impl Reached {
+impl Coverage {
     fn count(&mut self, what: String) {
         *self.counts.entry(what).or_default() += 1;
     }
 
-    pub(crate) fn note(&mut self, store: &Store, resolved: &Resolved) {
+    pub(crate) fn record(&mut self, store: &Store, resolved: &Resolved) {
         for diagnostic in resolved.diagnostics.values().flat_map(|list| list.iter()) {
             self.count(diagnostic.rule.code.to_owned());
         }
@@ -89,30 +89,30 @@ impl Reached {
         }
     }
 
-    fn conditions(&mut self, of: &str, conditions: &[Condition]) {
+    fn conditions(&mut self, subject: &str, conditions: &[Condition]) {
         for found in conditions {
-            self.count(format!("{of} {}={}/{}", found.condition_type, found.status, found.reason));
+            self.count(format!("{subject} {}={}/{}", found.condition_type, found.status, found.reason));
         }
     }
 
-    /// A listener that lost, while another object of its kind came earlier by age or by name.
+    /// Counts whether age or name decided the conflict that a listener of `loser` lost, if it lost one.
     fn tie_break(&mut self, store: &Store, loser: &ObjectKey, conditions: &[Condition], kind: &str) {
-        let lost = |found: &&Condition| {
+        let is_conflict = |found: &&Condition| {
             let reason = found.reason.as_str();
             kind == "ListenerSet" && found.condition_type.as_str() == "Conflicted"
                 || reason == "PortUnavailable"
         };
-        if !conditions.iter().any(|found| lost(&found)) {
+        if !conditions.iter().any(|found| is_conflict(&found)) {
             return;
         }
         let created = |object: &Object| object.metadata().creation_timestamp.as_ref().map(|time| time.0);
-        let Some(own) = store.get(loser).map(created) else { return };
+        let Some(loser_created) = store.get(loser).map(created) else { return };
         let rivals = store.bucket(&Bucket::all(loser.kind)).filter(|object| object.key() != *loser);
         for rival in rivals {
-            let by = match (created(rival), own) {
-                (Some(rival), Some(own)) if rival < own => "age",
+            let by = match (created(rival), loser_created) {
+                (Some(rival), Some(loser_created)) if rival < loser_created => "age",
                 (Some(_), None) => "age",
-                (rival, own) if rival == own => "name",
+                (rival, loser_created) if rival == loser_created => "name",
                 _ => continue,
             };
             self.count(format!("tie-break: a {kind} by {by}"));
@@ -135,7 +135,7 @@ impl Reached {
     }
 }
 
-impl fmt::Display for Reached {
+impl fmt::Display for Coverage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let causes = causes();
         for (what, count) in &self.counts {

@@ -1,4 +1,5 @@
-//! Compares a case's expected model with the resolved one.
+//! Compares a case's expected model with the resolved one. Each function renders one part of the model in the
+//! notation of the cases, which its comment shows (see also `tests/cases/README.md`).
 
 use std::sync::Arc;
 
@@ -10,11 +11,11 @@ use portcullis_model::{
 };
 use serde_json::{Map, Value, json};
 
-use super::expect::same;
+use super::expect::expect_equal;
 use super::tuned;
 
 /// The parts of the model of which cases list only some entries.
-const NAMED: [&str; 3] = ["options", "tuning", "backend options"];
+const PARTIAL_PARTS: [&str; 3] = ["options", "tuning", "backend options"];
 
 /// Reports the expectations about the model that fail.
 pub(crate) fn check(expected: &Value, model: &Model, failures: &mut Vec<String>) {
@@ -44,24 +45,29 @@ pub(crate) fn check(expected: &Value, model: &Model, failures: &mut Vec<String>)
             _ => return failures.push(format!("the model has no {part}")),
         };
         let found = Value::Object(found);
-        let found = if NAMED.contains(&part.as_str()) { named(expected, &found) } else { found };
-        same(&format!("model {part}"), expected, &found, failures);
+        let found = if PARTIAL_PARTS.contains(&part.as_str()) {
+            restrict_to_expected(expected, &found)
+        } else {
+            found
+        };
+        expect_equal(&format!("model {part}"), expected, &found, failures);
     }
 }
 
 /// Restricts the actual value to the keys of the expected one.
-fn named(expected: &Value, found: &Value) -> Value {
+fn restrict_to_expected(expected: &Value, found: &Value) -> Value {
     match (expected, found) {
         (Value::Object(expected), Value::Object(found)) => {
-            let pairs =
-                expected.iter().filter_map(|(key, one)| Some((key.clone(), named(one, found.get(key)?))));
+            let pairs = expected
+                .iter()
+                .filter_map(|(key, one)| Some((key.clone(), restrict_to_expected(one, found.get(key)?))));
             Value::Object(pairs.collect())
         }
         _ => found.clone(),
     }
 }
 
-/// `Kind/name: {IP:port: …}`, in the same form as for a machine.
+/// `Kind/name: {IP:port: …}`, with each fleet's ports as in [`ports`].
 fn fleets(model: &Model) -> Map<String, Value> {
     let fleets = model.fleets.iter();
     fleets.map(|(fleet, bound)| (fleet.to_string().replace("/default/", "/"), ports(bound).into())).collect()
@@ -91,9 +97,9 @@ pub(super) fn listener_name(id: &portcullis_model::ListenerId) -> String {
 fn routes(model: &Model) -> Map<String, Value> {
     let mut routes = Map::new();
     for listener in model.ports.values().flat_map(|port| &port.listeners) {
-        let below = listener.protocol.l4_routes().iter().map(|route| &route.origin);
+        let l4_origins = listener.protocol.l4_routes().iter().map(|route| &route.origin);
         let origins =
-            listener.routes.iter().chain(&listener.grpc_routes).map(|route| &route.origin).chain(below);
+            listener.routes.iter().chain(&listener.grpc_routes).map(|route| &route.origin).chain(l4_origins);
         let mut names: Vec<String> = origins.map(|origin| origin.name.to_string()).collect();
         names.sort();
         routes.insert(listener_name(&listener.id), names.into());
@@ -118,13 +124,13 @@ fn shares(model: &Model) -> Map<String, Value> {
     shares
 }
 
-fn by_route(model: &Model, tell: impl Fn(&Route) -> Value) -> Map<String, Value> {
+fn by_route(model: &Model, render: impl Fn(&Route) -> Value) -> Map<String, Value> {
     let listeners = model.ports.values().flat_map(|port| &port.listeners);
     let routes = listeners.flat_map(|listener| listener.routes.iter().chain(&listener.grpc_routes));
-    routes.map(|route| (route.origin.name.to_string(), tell(route))).collect()
+    routes.map(|route| (route.origin.name.to_string(), render(route))).collect()
 }
 
-/// `route: [hostname…]`, `*` for one that names none.
+/// `route: [hostname…]`, with `*` for a route without hostnames.
 fn hostnames(model: &Model) -> Map<String, Value> {
     by_route(model, |route| route.hostnames.iter().map(host).collect())
 }
@@ -201,30 +207,30 @@ fn filter(filter: &Filter) -> String {
 
 fn auth_text(auth: &ExternalAuth) -> String {
     let names = |names: &[HeaderName]| names.iter().map(HeaderName::as_str).collect::<Vec<_>>().join(" ");
-    let (service, sees, body) =
+    let (service, header_names, body) =
         (&auth.cluster.endpoints.origin.name, names(&auth.request_headers), auth.body_limit);
-    let manner = match &auth.protocol {
+    let protocol_text = match &auth.protocol {
         AuthProtocol::Http { path_prefix, response_headers } => {
             format!("at {path_prefix:?}, adds [{}]", names(response_headers))
         }
         AuthProtocol::Grpc => format!("by gRPC over {:?}", auth.cluster.protocol),
     };
-    format!("auth by {service}, sees [{sees}] and {body} bytes, {manner}")
+    format!("auth by {service}, sees [{header_names}] and {body} bytes, {protocol_text}")
 }
 
 /// `owner/listener: [filter…]` of the listeners that have some; `500 filter_unresolved` if they cannot be run.
 fn listener_filters(model: &Model) -> Map<String, Value> {
     let listeners = model.ports.values().flat_map(|port| &port.listeners);
-    let reported = listeners.filter(|listener| !listener.filters.is_empty()).map(|listener| {
+    let rendered = listeners.filter(|listener| !listener.filters.is_empty()).map(|listener| {
         let filters = match &listener.filters {
-            ListenerFilters::Ask(asked) => asked.iter().map(auth_text).collect(),
+            ListenerFilters::Ask(auth_checks) => auth_checks.iter().map(auth_text).collect(),
             ListenerFilters::Fail(failure) => {
                 format!("{} {}", failure.status, failure.reason.as_str()).into()
             }
         };
         (listener_name(&listener.id), filters)
     });
-    reported.collect()
+    rendered.collect()
 }
 
 fn cors_text(cors: &Cors) -> String {
@@ -266,7 +272,7 @@ fn path_rewrite(path: &PathRewrite) -> String {
     }
 }
 
-/// `route: [request 10s, backend 2s…]`, for each rule; `none`.
+/// `route: [request 10s backend 2s…]`, one entry per rule, or `none` for a rule without timeouts.
 fn timeouts(model: &Model) -> Map<String, Value> {
     by_route(model, |route| {
         let one = |rule: &Arc<Rule>| {
@@ -279,7 +285,7 @@ fn timeouts(model: &Model) -> Map<String, Value> {
     })
 }
 
-/// `route: [2 on [500] after 25ms…]`, for each rule; `none`.
+/// `route: [2 on [500] after 25ms…]`, one entry per rule, or `none` for a rule without retries.
 fn retries(model: &Model) -> Map<String, Value> {
     by_route(model, |route| {
         let one = |rule: &Arc<Rule>| match &rule.retry {
@@ -300,27 +306,27 @@ fn certificates(model: &Model) -> Map<String, Value> {
 
 /// `owner/listener: [mode, CA…]` of the listeners that validate client certificates.
 fn clients(model: &Model) -> Map<String, Value> {
-    let mut reported = by_server(model, |server| {
+    let mut rendered = by_server(model, |server| {
         server.clients.as_ref().map_or(Value::Null, |clients| {
             let names = clients.authorities.origins().map(|origin| origin.name.to_string());
             std::iter::once(format!("{:?}", clients.mode)).chain(names).collect()
         })
     });
-    reported.retain(|_, clients| !clients.is_null());
-    reported
+    rendered.retain(|_, clients| !clients.is_null());
+    rendered
 }
 
 /// `owner/listener: Secret` of the listeners that present a client certificate to backends.
 fn client_certificates(model: &Model) -> Map<String, Value> {
     let listeners = model.ports.values().flat_map(|port| &port.listeners);
-    let reported = listeners.filter_map(|listener| {
+    let rendered = listeners.filter_map(|listener| {
         let certificate = listener.client_certificate.as_ref()?;
         Some((listener_name(&listener.id), certificate.origin().name.to_string().into()))
     });
-    reported.collect()
+    rendered.collect()
 }
 
-/// `owner/listener: as written`, for the listeners of which that is true.
+/// `owner/listener: as written`, for the listeners that match rules in written order.
 fn route_order(model: &Model) -> Map<String, Value> {
     let listeners = model.ports.values().flat_map(|port| &port.listeners);
     let as_written = listeners.filter(|listener| listener.route_order == RouteOrder::AsWritten);
@@ -344,14 +350,14 @@ fn options(model: &Model) -> Map<String, Value> {
     })
 }
 
-fn by_server(model: &Model, tell: impl Fn(&TlsServer) -> Value) -> Map<String, Value> {
-    let mut reported = Map::new();
+fn by_server(model: &Model, render: impl Fn(&TlsServer) -> Value) -> Map<String, Value> {
+    let mut rendered = Map::new();
     for listener in model.ports.values().flat_map(|port| &port.listeners) {
         if let Some(server) = listener.protocol.tls() {
-            reported.insert(listener_name(&listener.id), tell(server));
+            rendered.insert(listener_name(&listener.id), render(server));
         }
     }
-    reported
+    rendered
 }
 
 fn backends(backends: &[WeightedBackend]) -> String {
@@ -389,7 +395,7 @@ fn action(action: &Action) -> String {
 /// of the TLS backends. Per-endpoint server names are `name at address`.
 fn upstream_tls(model: &Model) -> Map<String, Value> {
     let clusters = model.clusters.values().filter_map(|cluster| Some((cluster, cluster.tls.as_ref()?)));
-    let reported = clusters.map(|(cluster, tls)| {
+    let rendered = clusters.map(|(cluster, tls)| {
         let names = tls.names.iter().map(|name| match name {
             SubjectName::Dns(name) => host(name),
             SubjectName::Uri(uri) => uri.to_string(),
@@ -411,7 +417,7 @@ fn upstream_tls(model: &Model) -> Map<String, Value> {
             sent.into_iter().chain(names).chain(trusted).chain(offered).chain(shown).collect();
         (named_backend(&cluster.key.endpoints), whole.into())
     });
-    reported.collect()
+    rendered.collect()
 }
 
 pub(super) fn named_backend(key: &EndpointsKey) -> String {

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::given;
 
-fn beginning() -> (Store, Resolver) {
+fn fixture() -> (Store, Resolver) {
     let mut store = Store::new();
     store.apply(given::defaults());
     store.apply(put(
@@ -26,7 +26,7 @@ fn put(object: &Value) -> Vec<Change> {
 
 #[test]
 fn a_rule_keeps_its_allocation_when_another_is_edited() {
-    let (mut store, mut resolver) = beginning();
+    let (mut store, mut resolver) = fixture();
     let [old, new] = ["/old", "/new"].map(|edited| {
         let rules = [edited, "/same"].map(|path| json!({"matches": [{"path": {"value": path}}]}));
         let changes =
@@ -42,12 +42,12 @@ fn a_rule_keeps_its_allocation_when_another_is_edited() {
 #[test]
 fn routes_added_together_share_equal_statuses() {
     const PARENTS: usize = 30;
-    let (mut store, mut resolver) = beginning();
+    let (mut store, mut resolver) = fixture();
     let changes = store.apply((0..4 * PARENTS).flat_map(|number| {
         let section = format!("s{}", number % PARENTS);
         put(&json!({"HTTPRoute": format!("{section}-{number}"), "parentRefs": [{"name": "gw", "sectionName": section}]}))
     }));
     resolver.update(&store, &changes);
-    let of_routes = resolver.resolved().statuses.iter().filter(|(key, _)| key.kind == Kind::HttpRoute);
-    assert_eq!(of_routes.map(|(_, status)| Arc::as_ptr(status)).collect::<BTreeSet<_>>().len(), PARENTS);
+    let route_statuses = resolver.resolved().statuses.iter().filter(|(key, _)| key.kind == Kind::HttpRoute);
+    assert_eq!(route_statuses.map(|(_, status)| Arc::as_ptr(status)).collect::<BTreeSet<_>>().len(), PARENTS);
 }

@@ -5,13 +5,13 @@ use serde_json::{Map, Value, json};
 
 use super::served::{listener_name, named_backend};
 
-/// `owner/listener: {filterOrder, statistics, tracing, requestId}` as the model serialises them, for listeners with
-/// non-default options.
+/// `owner/listener: {filterOrder, statistics, tracing, requestId}` as the model serialises them, for listeners
+/// whose options (`Listener::tuning`) are not the defaults.
 pub(super) fn tuning(model: &Model) -> Map<String, Value> {
     let listeners = model.ports.values().flat_map(|port| &port.listeners);
     let tuned = listeners.filter(|listener| !listener.tuning.is_default());
-    let told = |tuning| serde_json::to_value(tuning).unwrap_or_default();
-    tuned.map(|listener| (listener_name(&listener.id), told(&*listener.tuning))).collect()
+    let to_json = |tuning| serde_json::to_value(tuning).unwrap_or_default();
+    tuned.map(|listener| (listener_name(&listener.id), to_json(&*listener.tuning))).collect()
 }
 
 /// `owner/listener: [subject format > file or service…]`, where format is `text` or `json`.
@@ -24,8 +24,8 @@ pub(super) fn access_logs(model: &Model) -> Map<String, Value> {
                 LogFormat::Json(_) => "json",
             };
             let services = log.services.iter().map(log_service);
-            let places: Vec<String> = log.files.iter().map(ToString::to_string).chain(services).collect();
-            format!("{} {format} > {}", log.subject, places.join(" "))
+            let sinks: Vec<String> = log.files.iter().map(ToString::to_string).chain(services).collect();
+            format!("{} {format} > {}", log.subject, sinks.join(" "))
         });
         (listener_name(&listener.id), logs.collect::<Vec<_>>().into())
     });
@@ -51,16 +51,16 @@ pub(super) fn backend_options(model: &Model) -> Map<String, Value> {
     let clusters: Vec<_> = clusters.collect();
     let listeners = model.ports.values().flat_map(|port| &port.listeners);
     let pairs = listeners.flat_map(|listener| clusters.iter().map(move |cluster| (listener, cluster)));
-    let reported = pairs.map(|(listener, (cluster, tls))| {
+    let rendered = pairs.map(|(listener, (cluster, tls))| {
         let tls = tls.with_defaults(listener.backend_tls.as_deref());
-        let reported = json!({
+        let rendered = json!({
             "alpn": tls.alpn.as_deref().map(names),
             "versions": names(&[tls.options.min_version, tls.options.max_version]),
             "ciphers": names(&tls.options.cipher_suites),
             "curves": names(&tls.options.curves),
             "signatures": names(&tls.options.signature_schemes),
         });
-        (format!("{} to {}", listener_name(&listener.id), named_backend(&cluster.key.endpoints)), reported)
+        (format!("{} to {}", listener_name(&listener.id), named_backend(&cluster.key.endpoints)), rendered)
     });
-    reported.collect()
+    rendered.collect()
 }

@@ -1,4 +1,4 @@
-//! A small universe of objects, and random edits of it.
+//! A small, fixed set of object names, and random edits of those objects, for property tests.
 //!
 //! An edit is an object's name and a list of picks. A pick of 0, or a missing one, selects the simplest option, so
 //! that a failure shrinks to simple objects.
@@ -26,26 +26,26 @@ pub(crate) struct Edit {
 
 /// Random choices, consumed one by one.
 pub(crate) struct Picks<'a> {
-    left: std::slice::Iter<'a, u8>,
+    remaining: std::slice::Iter<'a, u8>,
 }
 
 impl Picks<'_> {
     /// One of the options, or the first if no picks are left.
     pub(crate) fn of<'o, T>(&mut self, options: &'o [T]) -> &'o T {
-        let pick = usize::from(self.left.next().copied().unwrap_or(0));
+        let pick = usize::from(self.remaining.next().copied().unwrap_or(0));
         &options[pick % options.len()]
     }
 
-    /// One of the values.
+    /// One element of a JSON array, chosen like [`Picks::of`].
     pub(crate) fn value(&mut self, options: Value) -> Value {
         let Value::Array(mut options) = options else { return options };
-        let pick = usize::from(self.left.next().copied().unwrap_or(0));
+        let pick = usize::from(self.remaining.next().copied().unwrap_or(0));
         options.swap_remove(pick % options.len())
     }
 
-    /// True once in `odds` times.
+    /// True with probability `1 / odds`.
     pub(crate) fn chance(&mut self, odds: u8) -> bool {
-        self.left.next().is_some_and(|pick| *pick % odds == odds - 1)
+        self.remaining.next().is_some_and(|pick| *pick % odds == odds - 1)
     }
 }
 
@@ -77,8 +77,8 @@ const SUBJECTS: &[Subject] = &[
     Subject { key: "Backend/ext", make: others::backend, weight: 4 },
     Subject { key: "BackendTLSPolicy/tls", make: others::policy, weight: 2 },
     Subject { key: "BackendTLSPolicy/more", make: others::policy, weight: 2 },
-    Subject { key: "ConfigMap/ca", make: others::authority, weight: 1 },
-    Subject { key: "ClusterTrustBundle/ca", make: others::authority, weight: 1 },
+    Subject { key: "ConfigMap/ca", make: others::ca_bundle, weight: 1 },
+    Subject { key: "ClusterTrustBundle/ca", make: others::ca_bundle, weight: 1 },
     Subject { key: "ReferenceGrant/other/g", make: others::grant, weight: 2 },
     Subject { key: "Secret/cert", make: others::secret, weight: 1 },
     Subject { key: "Secret/other/cert", make: others::secret, weight: 1 },
@@ -95,7 +95,7 @@ const SUBJECTS: &[Subject] = &[
     Subject { key: "report", make: others::report, weight: 4 },
     Subject { key: "report", make: others::bundle_versions, weight: 1 },
     Subject { key: "report", make: others::ancestors, weight: 2 },
-    Subject { key: "report", make: others::refused, weight: 1 },
+    Subject { key: "report", make: others::engine_rejection, weight: 1 },
     Subject { key: "report", make: others::fleet, weight: 1 },
 ];
 
@@ -106,8 +106,8 @@ pub(crate) fn edit() -> impl Strategy<Value = Edit> {
         .prop_map(|(subject, picks)| Edit { subject, picks })
 }
 
-/// A Gateway with HTTP and HTTPS, a ListenerSet, routes and their backends.
-pub(crate) fn beginning() -> Vec<Change> {
+/// The initial objects: a Gateway with HTTP and HTTPS, a ListenerSet, routes and their backends.
+pub(crate) fn initial_objects() -> Vec<Change> {
     let mut changes = given::defaults();
     let plain = [
         "Gateway/gw",
@@ -119,7 +119,7 @@ pub(crate) fn beginning() -> Vec<Change> {
         "GatewayClass/vendor",
     ];
     for subject in SUBJECTS.iter().filter(|subject| plain.contains(&subject.key)) {
-        let object = (subject.make)(name(subject.key), &mut Picks { left: [].iter() });
+        let object = (subject.make)(name(subject.key), &mut Picks { remaining: [].iter() });
         changes.extend(given::changes(&json!([object]), &Value::Null, &[]).unwrap());
     }
     changes
@@ -137,7 +137,7 @@ impl Edit {
     /// The edit in the short form of the cases. `None` if it removes the object.
     fn short_form(&self) -> Option<Value> {
         let subject = self.subject();
-        let mut picks = Picks { left: self.picks.iter() };
+        let mut picks = Picks { remaining: self.picks.iter() };
         let removed = picks.chance(8) && subject.key != "report";
         (!removed).then(|| (subject.make)(name(subject.key), &mut picks))
     }

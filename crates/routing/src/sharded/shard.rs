@@ -74,7 +74,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_is_a_set_also_where_hashes_collide_and_wrap_around(hashes in vec(28..36_u32, 30), toggled in vec(0..30_usize, 100)) {
+        fn behaves_like_a_set_when_hashes_collide_and_wrap_around(hashes in vec(28..36_u32, 30), toggled in vec(0..30_usize, 100)) {
             let (mut shard, mut set) = (Shard::default(), BTreeSet::new());
             for key in toggled {
                 let removed = shard.remove(hashes[key], &key);

@@ -16,18 +16,18 @@ pub(crate) fn assert_agreement(table: &ListenerTable<()>, requested: &TestReques
 
 /// A verdict without the failed predicate, which the oracle does not report.
 #[derive(Debug, PartialEq)]
-pub(crate) enum Kind {
+pub(crate) enum VerdictKind {
     Won,
     Lost(Criterion),
     Unmatched,
 }
 
-fn expected_verdicts(ranked: &[(Rank, bool)]) -> Vec<(Id, Kind)> {
+fn expected_verdicts(ranked: &[(Rank, bool)]) -> Vec<(Id, VerdictKind)> {
     let winner = ranked.iter().find(|(_, fits)| *fits).map(|(rank, _)| rank);
     let kind = |rank: &Rank, fits: bool| match winner {
-        Some(winner) if fits && winner != rank => Kind::Lost(first_difference(winner, rank)),
-        _ if fits => Kind::Won,
-        _ => Kind::Unmatched,
+        Some(winner) if fits && winner != rank => VerdictKind::Lost(first_difference(winner, rank)),
+        _ if fits => VerdictKind::Won,
+        _ => VerdictKind::Unmatched,
     };
     ranked.iter().map(|(rank, fits)| (rank.id(), kind(rank, *fits))).collect()
 }
@@ -69,11 +69,14 @@ pub(crate) fn lookup(table: &ListenerTable<()>, requested: &TestRequest) -> Opti
     with_request(requested, |request| table.lookup(request).as_ref().map(matched_id))
 }
 
-pub(crate) fn verdicts(table: &ListenerTable<()>, requested: &TestRequest) -> (Option<Id>, Vec<(Id, Kind)>) {
+pub(crate) fn verdicts(
+    table: &ListenerTable<()>,
+    requested: &TestRequest,
+) -> (Option<Id>, Vec<(Id, VerdictKind)>) {
     let kind = |tried: &Tried<'_, ()>| match tried.verdict {
-        Verdict::Won => Kind::Won,
-        Verdict::Lost(criterion) => Kind::Lost(criterion),
-        Verdict::Unmatched(_) => Kind::Unmatched,
+        Verdict::Won => VerdictKind::Won,
+        Verdict::Lost(criterion) => VerdictKind::Lost(criterion),
+        Verdict::Unmatched(_) => VerdictKind::Unmatched,
     };
     let id = |tried: &Tried<'_, ()>| id(&tried.entry.rule().id, tried.match_index);
     let read = |traced: Traced<'_, ()>| {

@@ -12,21 +12,21 @@ use portcullis_testkit::ListenerBuilder;
 
 pub(crate) type Headers = Vec<(HeaderName, HeaderValue)>;
 
-fn on(path: PathMatch) -> Match {
+fn path_only(path: PathMatch) -> Match {
     Match { path, method: None, headers: vec![], query: vec![] }
 }
 
 pub(crate) fn exact(path: &str) -> Match {
-    on(PathMatch::Exact(path.into()))
+    path_only(PathMatch::Exact(path.into()))
 }
 
-/// As resolution gives it: without a trailing slash.
+/// A prefix match without its trailing slash, as resolution produces it.
 pub(crate) fn prefix(path: &str) -> Match {
-    on(PathMatch::Prefix(path.strip_suffix('/').unwrap_or(path).into()))
+    path_only(PathMatch::Prefix(path.strip_suffix('/').unwrap_or(path).into()))
 }
 
 pub(crate) fn regex(pattern: &str) -> Match {
-    on(PathMatch::Regex(Pattern::new(pattern).unwrap()))
+    path_only(PathMatch::Regex(Pattern::new(pattern).unwrap()))
 }
 
 /// `~` before a value makes it a regular expression.
@@ -37,13 +37,13 @@ pub(crate) fn value(text: &str) -> ValueMatch {
     }
 }
 
-pub(crate) trait With {
+pub(crate) trait MatchBuilder {
     fn method(self, method: &str) -> Self;
     fn header(self, name: &str, value: &str) -> Self;
     fn query(self, name: &str, value: &str) -> Self;
 }
 
-impl With for Match {
+impl MatchBuilder for Match {
     fn method(mut self, method: &str) -> Self {
         self.method = Some(method.into());
         self
@@ -119,7 +119,7 @@ pub(crate) fn headers(given: &[(&str, &str)]) -> Headers {
     given.iter().map(header).collect()
 }
 
-/// A request such as `GET a.com/path?query`, canonical as a proxy makes it.
+/// Calls `act` with the request for a line such as `GET a.com/path?query`, normalised as a proxy would.
 pub(crate) fn with_request<R>(
     line: &str,
     fields: &[(&str, &str)],

@@ -1,4 +1,6 @@
 //! GRPCRoutes: GRPCRouteRule.matches, and their precedence over HTTPRoutes.
+//!
+//! A result such as `r 1.0` means route `r`, rule 1, match 0.
 
 use std::sync::Arc;
 
@@ -10,12 +12,14 @@ use proptest::prelude::*;
 use proptest::sample::select;
 
 use crate::build::{
-    With, aged_route, listener_of, matching_rule_with, port, prefix, route, table, value, with_request,
+    MatchBuilder, aged_route, listener_of, matching_rule_with, port, prefix, route, table, value,
+    with_request,
 };
 use crate::generate::cases;
 use crate::oracle;
 
-/// An empty name matches anything. A leading `~` makes it a regular expression.
+/// A match on a gRPC service and method. An empty name matches anything, and a leading `~` makes it a regular
+/// expression.
 fn call(service: &str, method: &str) -> Match {
     let name = |name: &str| (!name.is_empty()).then(|| value(name));
     let path = PathMatch::Call(CallMatch { service: name(service), method: name(method) });
@@ -36,7 +40,7 @@ fn matching_rule(listener: &Arc<Listener>, path: &str) -> Option<String> {
 }
 
 /// Every rule in the list matches the call, and the last must win.
-fn wins(matches: Vec<Match>, path: &str) {
+fn assert_last_wins(matches: Vec<Match>, path: &str) {
     let last = matches.len() - 1;
     let route = route("r", &[], matches.into_iter().map(|one| vec![one]).collect());
     assert_eq!(matching_rule(&listener(vec![], vec![route]), path), Some(format!("r {last}.0")));
@@ -44,11 +48,11 @@ fn wins(matches: Vec<Match>, path: &str) {
 
 #[test]
 fn service_then_method_then_headers() {
-    wins(vec![call("", ""), call("", "Get"), call("a.C", ""), call("a.C", "Get")], "/a.C/Get");
-    wins(vec![call("", "GetEverything"), call("a", "")], "/a/GetEverything");
-    wins(vec![call("a", ""), call("a", "").header("content-type", "~.*")], "/a/Get");
+    assert_last_wins(vec![call("", ""), call("", "Get"), call("a.C", ""), call("a.C", "Get")], "/a.C/Get");
+    assert_last_wins(vec![call("", "GetEverything"), call("a", "")], "/a/GetEverything");
+    assert_last_wins(vec![call("a", ""), call("a", "").header("content-type", "~.*")], "/a/Get");
     // a regular expression counts by its own characters
-    wins(vec![call("~a.", "Get"), call("abc", ""), call("~a[b]c", "")], "/abc/Get");
+    assert_last_wins(vec![call("~a.", "Get"), call("abc", ""), call("~a[b]c", "")], "/abc/Get");
 }
 
 #[test]
@@ -84,9 +88,9 @@ fn headers_alone_match_every_method() {
     let matched = call("", "").header("x-version", "2");
     let listener = listener(vec![], vec![route("r", &[], vec![vec![matched]])]);
     for path in ["/a.B/C", "/d.E/F"] {
-        let asked =
+        let with_version =
             |value| matching_rule_with(&listener, &format!("POST h{path}"), &[GRPC, ("x-version", value)]);
-        assert_eq!((asked("2").as_deref(), asked("1")), (Some("r 0.0"), None), "{path}");
+        assert_eq!((with_version("2").as_deref(), with_version("1")), (Some("r 0.0"), None), "{path}");
         assert_eq!(matching_rule(&listener, path), None, "{path}");
     }
 }
@@ -127,11 +131,12 @@ struct TestRequest {
     host: &'static str,
     service: &'static str,
     method: &'static str,
+    /// The value of the header `x`, if it is sent.
     x: Option<&'static str>,
 }
 
 /// The oracle's match for a call.
-fn best(listener: &Listener, requested: &TestRequest) -> Option<String> {
+fn oracle_result(listener: &Listener, requested: &TestRequest) -> Option<String> {
     let of_calls = Listener { routes: listener.grpc_routes.clone(), ..listener.clone() };
     let requested = oracle::TestRequest {
         host: requested.host.into(),
@@ -205,17 +210,17 @@ proptest! {
         kept in any::<u8>(),
         calls in vec(arb_call(), 20),
     ) {
-        let of = |routes: Vec<Arc<Route>>| {
+        let grpc_listener = |routes: Vec<Arc<Route>>| {
             Arc::new(Listener { grpc_routes: routes.into(), ..Arc::unwrap_or_clone(listener(vec![], vec![])) })
         };
         let keeps = |(index, _): &(usize, &Arc<Route>)| kept & (1 << index) != 0;
         let some: Vec<_> = before.iter().enumerate().filter(keeps).map(|(_, route)| Arc::clone(route)).collect();
-        let (old, new) = (of(before), of(some.into_iter().chain(after).collect()));
+        let (old, new) = (grpc_listener(before), grpc_listener(some.into_iter().chain(after).collect()));
         let first = PortTable::build(&port(vec![Arc::clone(&old)]), |_, _, _| ());
         let second = first.update(&port(vec![Arc::clone(&new)]), |_, _, _| ());
         for requested in &calls {
-            prop_assert_eq!(found(first.listeners()[0], requested), best(&old, requested), "{:?}", requested);
-            prop_assert_eq!(found(second.listeners()[0], requested), best(&new, requested), "{:?}", requested);
+            prop_assert_eq!(found(first.listeners()[0], requested), oracle_result(&old, requested), "{:?}", requested);
+            prop_assert_eq!(found(second.listeners()[0], requested), oracle_result(&new, requested), "{:?}", requested);
         }
     }
 }

@@ -11,7 +11,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 
 use crate::agreement::assert_agreement;
-use crate::build::{With, listener_of, port, prefix, regex, route, table};
+use crate::build::{MatchBuilder, listener_of, port, prefix, regex, route, table};
 use crate::generate::cases;
 use crate::oracle::TestRequest;
 
@@ -47,31 +47,31 @@ proptest! {
     #![proptest_config(cases(60))]
 
     #[test]
-    fn lookup_agrees_with_the_oracle_while_routes_come_and_go(
+    fn lookup_agrees_with_the_oracle_as_routes_are_added_and_removed(
         routes in vec(vec(arb_match(), 1..4), 50),
         versions in vec(vec(any::<bool>(), 50), 4),
         order in select(&[RouteOrder::BySpecificity, RouteOrder::AsWritten][..]),
         requests in vec(arb_request(), 10),
     ) {
         let routes: Vec<_> = routes.into_iter().enumerate().map(numbered).collect();
-        let mut followed = PortTable::default();
-        for there in versions {
-            let routes = routes.iter().zip(there).filter(|(_, there)| *there).map(|(route, _)| Arc::clone(route));
+        let mut updated = PortTable::default();
+        for present in versions {
+            let routes = routes.iter().zip(present).filter(|(_, present)| *present).map(|(route, _)| Arc::clone(route));
             let mut listener = listener_of("web", ListenerProtocol::Http, "", routes.collect());
             Arc::make_mut(&mut listener).route_order = order;
-            followed = followed.update(&port(vec![listener]), |_, _, _| ());
-            for table in followed.listeners() {
+            updated = updated.update(&port(vec![listener]), |_, _, _| ());
+            for table in updated.listeners() {
                 requests.iter().for_each(|requested| assert_agreement(table, requested));
             }
         }
     }
 }
 
-/// The headers of the last of a thousand tenants. They count their reads.
+/// The request headers of tenant 999, with a count of header lookups.
 #[derive(Default)]
-struct Counting(Cell<usize>);
+struct CountingHeaders(Cell<usize>);
 
-impl HeaderSource for Counting {
+impl HeaderSource for CountingHeaders {
     fn values<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a [u8]> {
         self.0.set(self.0.get() + 1);
         let fields = [("x-stage", "live"), ("x-tenant", "999")].into_iter();
@@ -79,20 +79,21 @@ impl HeaderSource for Counting {
     }
 }
 
-fn thousand(matched: impl Fn(usize) -> Match) -> Arc<ListenerTable<()>> {
+fn table_of_1000_routes(matched: impl Fn(usize) -> Match) -> Arc<ListenerTable<()>> {
     let routes = (0..1_000).map(|number| numbered((number, vec![matched(number)])));
     table(&listener_of("web", ListenerProtocol::Http, "", routes.collect()))
 }
 
-fn winner<'t>(table: &'t ListenerTable<()>, request: &Request<'_, Counting>) -> Option<&'t str> {
+fn winner<'t>(table: &'t ListenerTable<()>, request: &Request<'_, CountingHeaders>) -> Option<&'t str> {
     table.lookup(request).map(|matched| &*matched.entry().route().origin.name)
 }
 
 #[test]
 fn a_tenant_is_found_without_trying_the_others() {
-    let table =
-        thousand(|number| prefix("/").header("x-stage", "live").header("x-tenant", &number.to_string()));
-    let headers = Counting::default();
+    let table = table_of_1000_routes(|number| {
+        prefix("/").header("x-stage", "live").header("x-tenant", &number.to_string())
+    });
+    let headers = CountingHeaders::default();
     assert_eq!(winner(&table, &Request::new("a.test", "/", "", "GET", &headers)), Some("r0999"));
     assert_eq!(
         headers.0.get(),
@@ -102,9 +103,12 @@ fn a_tenant_is_found_without_trying_the_others() {
 }
 
 #[test]
-fn a_header_that_a_preflight_request_promises_may_have_any_value() {
-    let table = thousand(|number| prefix("/").header(&format!("x-{}", number / 500), &number.to_string()));
-    let (headers, preflight) = (Counting::default(), Preflight { method: "GET", headers: b"Z,,X-1 , a,b,c" });
+fn a_header_announced_by_a_preflight_matches_any_value() {
+    let table = table_of_1000_routes(|number| {
+        prefix("/").header(&format!("x-{}", number / 500), &number.to_string())
+    });
+    let (headers, preflight) =
+        (CountingHeaders::default(), Preflight { method: "GET", headers: b"Z,,X-1 , a,b,c" });
     assert_eq!(
         winner(&table, &Request::new("a.test", "/", "", "OPTIONS", &headers).announced(preflight)),
         Some("r0500")
@@ -113,8 +117,8 @@ fn a_header_that_a_preflight_request_promises_may_have_any_value() {
 
 #[test]
 fn a_path_that_repeats_a_literal_has_its_pattern_tried_once() {
-    let table = thousand(|number| regex(&format!(".*/t{number}/.*")).header("x-absent", "1"));
-    let (headers, path) = (Counting::default(), "/t777/".repeat(100));
+    let table = table_of_1000_routes(|number| regex(&format!(".*/t{number}/.*")).header("x-absent", "1"));
+    let (headers, path) = (CountingHeaders::default(), "/t777/".repeat(100));
     assert_eq!(winner(&table, &Request::new("a.test", &path, "", "GET", &headers)), None);
     assert_eq!(headers.0.get(), 1);
 }

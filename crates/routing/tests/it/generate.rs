@@ -8,10 +8,10 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use super::build::{With, aged_route, exact, prefix, regex};
+use super::build::{MatchBuilder, aged_route, exact, prefix, regex};
 use super::oracle::TestRequest;
 
-/// `PROPTEST_CASES` or this many.
+/// A proptest configuration with `PROPTEST_CASES` cases, or `default` if that is unset.
 pub(crate) fn cases(default: u32) -> ProptestConfig {
     let requested = std::env::var("PROPTEST_CASES").ok().and_then(|cases| cases.parse().ok());
     ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(requested.unwrap_or(default)) }
@@ -37,8 +37,8 @@ fn arb_path() -> impl Strategy<Value = String> {
         .prop_map(|path| path.replace("//", "/"))
 }
 
-/// A value with this probability. No strategy here is a union, because each union would consume half of the bytes
-/// that a fuzzer supplies in place of random ones.
+/// `Some` with the given probability. `prop_oneof!` and `option::of` are avoided in this file: the fuzzer supplies
+/// the random bytes, and each such union would consume half of them.
 fn sometimes<T: std::fmt::Debug>(
     probability: f64,
     value: impl Strategy<Value = T>,
@@ -70,7 +70,7 @@ fn arb_match() -> impl Strategy<Value = Match> {
     )
 }
 
-/// A route; `number` keeps names apart.
+/// A random route. `number` makes its name unique.
 pub(crate) fn arb_route(number: usize) -> impl Strategy<Value = Arc<Route>> {
     let host = select(&["", "*.b", "*.a.b", "a.b", "x.a.b", "*.x.a.b", "1.2.3.4", "b"][..]);
     let age = select(&[0, 0, 1, 2][..])

@@ -1,4 +1,7 @@
 //! Route hostnames: HTTPRoute.spec.hostnames and GatewayRouteHostnameIntersectionPrecedence.
+//!
+//! `route(name, hostnames, rules)` takes a list of matches per rule. A result such as `r 1.0` means route `r`, rule
+//! 1, match 0.
 
 use portcullis_model::Age;
 
@@ -34,7 +37,7 @@ fn a_specific_hostname_beats_age() {
 /// Order is by the route's own hostname, not by its intersection with the listener's: under the listener
 /// `a.example.com` both routes' intersections are that name.
 #[test]
-fn the_routes_own_hostname_ranks() {
+fn precedence_uses_the_hostname_of_the_route() {
     let routes = vec![
         aged_route("wide", Age::created_at(1), &["*.example.com"], vec![vec![exact("/x")]]),
         aged_route("same", Age::created_at(2), &["a.example.com"], vec![vec![prefix("/")]]),
@@ -44,10 +47,10 @@ fn the_routes_own_hostname_ranks() {
     assert_eq!(matching_rule(&listener, "GET a.example.com/x").as_deref(), Some("same 0.0"));
 }
 
-/// A listener's wildcard and a route's meet where both match, whichever is the longer.
+/// A request must match both the listener's and the route's hostname, whichever is more specific.
 #[test]
 fn wildcards_of_listener_and_route_intersect() {
-    let asked = |listener_host: &str, route_host: &str, host: &str| {
+    let is_routed = |listener_host: &str, route_host: &str, host: &str| {
         let routes = vec![std::sync::Arc::new(route("r", &[route_host], vec![vec![prefix("/")]]))];
         let http = portcullis_model::ListenerProtocol::Http;
         let port = crate::build::port(vec![listener_of("l", http, listener_host, routes)]);
@@ -57,12 +60,12 @@ fn wildcards_of_listener_and_route_intersect() {
             listener.is_some_and(|listener| listener.lookup(request).is_some())
         })
     };
-    assert!(asked("*.l.org", "t.l.org", "t.l.org"));
-    assert!(!asked("*.l.org", "t.l.org", "u.l.org"));
-    assert!(asked("*.e.com", "*.a.e.com", "x.a.e.com"));
-    assert!(!asked("*.e.com", "*.a.e.com", "x.e.com"));
-    assert!(asked("*.a.e.com", "*.e.com", "x.a.e.com"));
-    assert!(!asked("*.a.e.com", "*.e.com", "x.e.com"));
+    assert!(is_routed("*.l.org", "t.l.org", "t.l.org"));
+    assert!(!is_routed("*.l.org", "t.l.org", "u.l.org"));
+    assert!(is_routed("*.e.com", "*.a.e.com", "x.a.e.com"));
+    assert!(!is_routed("*.e.com", "*.a.e.com", "x.e.com"));
+    assert!(is_routed("*.a.e.com", "*.e.com", "x.a.e.com"));
+    assert!(!is_routed("*.a.e.com", "*.e.com", "x.e.com"));
 }
 
 #[test]

@@ -58,22 +58,22 @@ proptest! {
 
     /// Listeners are added and removed, and take over each other's hostnames, even while the other still has it.
     #[test]
-    fn updated_ports_choose_the_first_listener_that_fits(versions in vec(vec((0..5_usize, 0..4_usize, 0..4_usize), 1..3), 1..20)) {
+    fn updated_ports_choose_the_first_matching_listener(versions in vec(vec((0..5_usize, 0..4_usize, 0..4_usize), 1..3), 1..20)) {
         let protocols = [ListenerProtocol::Http, ListenerProtocol::Https(None), ListenerProtocol::TlsPassthrough(vec![])];
         let hosts = ["a.com", "b.com", "c.com", "d.com"];
-        let (mut listeners, mut followed) = (vec![None; 5], PortTable::default());
+        let (mut listeners, mut updated) = (vec![None; 5], PortTable::default());
         for edits in versions {
             for (at, protocol, host) in edits {
                 let name = format!("l{}", 5 - at);
                 listeners[at] = protocols.get(protocol).map(|it| listener_of(&name, it.clone(), hosts[host], vec![]));
             }
             let port = port(listeners.iter().flatten().cloned().collect());
-            followed = followed.update(&port, |_, _, _| ());
+            updated = updated.update(&port, |_, _, _| ());
             for host in hosts {
                 for (found, fitting) in [
-                    (followed.listener_for_host(Scheme::Http, host), &protocols[..1]),
-                    (followed.listener_for_host(Scheme::Https, host), &protocols[1..2]),
-                    (followed.listener_for_sni(Some(host)), &protocols[1..]),
+                    (updated.listener_for_host(Scheme::Http, host), &protocols[..1]),
+                    (updated.listener_for_host(Scheme::Https, host), &protocols[1..2]),
+                    (updated.listener_for_sni(Some(host)), &protocols[1..]),
                 ] {
                     let fits = |one: &&Arc<Listener>| one.hostname.to_string() == host && fitting.contains(&one.protocol);
                     prop_assert_eq!(found.map(|table| table.listener()), port.listeners.iter().find(fits));
@@ -85,13 +85,13 @@ proptest! {
     #[test]
     fn updates_equal_builds(edits in vec((0..2_usize, arb_edit()), 1..25), requests in vec(arb_request(), 8)) {
         let mut routes = [Vec::new(), Vec::new()];
-        let mut followed = PortTable::build(&two_listeners(&routes), |_, _, _| ());
+        let mut updated = PortTable::build(&two_listeners(&routes), |_, _, _| ());
         for (which, edit) in &edits {
             apply(edit, &mut routes[*which]);
             let port = two_listeners(&routes);
-            followed = followed.update(&port, |_, _, _| ());
+            updated = updated.update(&port, |_, _, _| ());
             let fresh = PortTable::build(&port, |_, _, _| ());
-            for (one, two) in followed.listeners().iter().zip(fresh.listeners()) {
+            for (one, two) in updated.listeners().iter().zip(fresh.listeners()) {
                 for requested in &requests {
                     prop_assert_eq!(lookup(one, requested), lookup(two, requested));
                     prop_assert_eq!(verdicts(one, requested), verdicts(two, requested));
@@ -104,7 +104,7 @@ proptest! {
 /// Of a change among many, only the rules that changed are compiled, and an unchanged listener's table is the
 /// same allocation.
 #[test]
-fn a_change_compiles_what_it_touches() {
+fn an_update_compiles_only_changed_rules() {
     let numbered = |number: usize, path: &str| {
         let name = format!("r{number}");
         Arc::new(route(&name, &["a.com", "*.b.com"], vec![vec![prefix(path)], vec![exact(path)]]))
@@ -146,11 +146,11 @@ fn a_change_compiles_what_it_touches() {
 #[test]
 fn a_changed_scheme_recompiles() {
     let routes = vec![Arc::new(route("r", &[], vec![vec![prefix("/")]]))];
-    let in_clear = port(vec![listener_of("l", ListenerProtocol::Http, "", routes.clone())]);
+    let plaintext = port(vec![listener_of("l", ListenerProtocol::Http, "", routes.clone())]);
     let over_tls = port(vec![listener_of("l", ListenerProtocol::Https(None), "", routes)]);
     let scheme =
         |listener: &Listener, _: &Arc<Route>, _: &Arc<portcullis_model::Rule>| Scheme::of(&listener.protocol);
-    let table = PortTable::build(&in_clear, scheme).update(&over_tls, scheme);
+    let table = PortTable::build(&plaintext, scheme).update(&over_tls, scheme);
     let compiled = crate::build::with_request("GET a/", &[], |request| {
         *table.listeners()[0].lookup(request).unwrap().entry().compiled()
     });

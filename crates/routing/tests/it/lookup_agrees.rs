@@ -1,4 +1,4 @@
-//! Lookup and trace against the oracle.
+//! Property tests: lookups and traces agree with the naive reference implementation in `oracle.rs`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -46,7 +46,7 @@ proptest! {
 #[test]
 fn the_generator_reaches_every_verdict() {
     let mut runner = TestRunner::deterministic();
-    let mut met: BTreeMap<String, usize> = BTreeMap::new();
+    let mut verdict_counts: BTreeMap<String, usize> = BTreeMap::new();
     for _ in 0..2_000 {
         let mut make = |most| (arb_routes(most), arb_request()).new_tree(&mut runner).unwrap().current();
         let (routes, requested) = make(10);
@@ -55,11 +55,11 @@ fn the_generator_reaches_every_verdict() {
             for tried in table.lookup_traced(request).tried {
                 let verdict = format!("{:?}", tried.verdict);
                 let verdict = verdict.split([' ', '"', '{']).next().unwrap_or_default();
-                *met.entry(verdict.to_owned()).or_default() += 1;
+                *verdict_counts.entry(verdict.to_owned()).or_default() += 1;
             }
         });
     }
-    println!("{met:#?}");
+    println!("{verdict_counts:#?}");
     let expected = [
         "Lost(Age)",
         "Lost(Headers)",
@@ -77,5 +77,5 @@ fn the_generator_reaches_every_verdict() {
         "Unmatched(Query(QueryMatch",
         "Won",
     ];
-    assert_eq!(met.keys().collect::<Vec<_>>(), expected);
+    assert_eq!(verdict_counts.keys().collect::<Vec<_>>(), expected);
 }

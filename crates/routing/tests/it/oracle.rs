@@ -24,7 +24,7 @@ pub(crate) enum PathRank {
     Prefix(usize),
     Pattern(usize),
     Exact,
-    /// GRPCRouteRule.matches: characters of the service, then of the method. Calls are compared with calls alone.
+    /// GRPCRouteRule.matches: the length of the service, then of the method. Only compared with other gRPC matches.
     Call(usize, usize),
 }
 

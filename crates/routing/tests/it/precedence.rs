@@ -1,13 +1,15 @@
 //! Precedence: HTTPRouteRule.matches.
+//!
+//! A request is written `METHOD host/path?query`. A result such as `r 1.0` means route `r`, rule 1, match 0.
 
 use portcullis_model::Age;
 
 use crate::build::{
-    With, aged_route, exact, listener, matching_rule, matching_rule_with, prefix, regex, route,
+    MatchBuilder, aged_route, exact, listener, matching_rule, matching_rule_with, prefix, regex, route,
 };
 
 /// Every rule in the list matches the request, and the last must win.
-fn wins(rules: Vec<portcullis_model::Match>, line: &str, fields: &[(&str, &str)]) {
+fn assert_last_wins(rules: Vec<portcullis_model::Match>, line: &str, fields: &[(&str, &str)]) {
     let last = rules.len() - 1;
     let listener = listener(vec![route("r", &[], rules.into_iter().map(|one| vec![one]).collect())]);
     assert_eq!(matching_rule_with(&listener, line, fields), Some(format!("r {last}.0")));
@@ -15,19 +17,19 @@ fn wins(rules: Vec<portcullis_model::Match>, line: &str, fields: &[(&str, &str)]
 
 #[test]
 fn exact_then_pattern_then_prefix() {
-    wins(vec![prefix("/a/b"), regex("/a/.*"), exact("/a/b")], "GET h/a/b", &[]);
-    wins(vec![prefix("/user/12"), prefix("/"), regex("/user/[0-9]+")], "GET h/user/12", &[]);
+    assert_last_wins(vec![prefix("/a/b"), regex("/a/.*"), exact("/a/b")], "GET h/a/b", &[]);
+    assert_last_wins(vec![prefix("/user/12"), prefix("/"), regex("/user/[0-9]+")], "GET h/user/12", &[]);
 }
 
 #[test]
 fn the_longer_pattern_is_first() {
-    wins(vec![regex("/.*"), regex("/user/[0-9]+")], "GET h/user/12", &[]);
+    assert_last_wins(vec![regex("/.*"), regex("/user/[0-9]+")], "GET h/user/12", &[]);
 }
 
 /// By characters, a trailing slash not counted.
 #[test]
 fn the_longer_prefix_is_first() {
-    wins(vec![prefix("/"), prefix("/a"), prefix("/a/b")], "GET h/a/b/c", &[]);
+    assert_last_wins(vec![prefix("/"), prefix("/a"), prefix("/a/b")], "GET h/a/b/c", &[]);
     // `/a/` and `/a` are the same prefix: the earlier rule wins
     let listener = listener(vec![route("r", &[], vec![vec![prefix("/a")], vec![prefix("/a/")]])]);
     assert_eq!(matching_rule(&listener, "GET h/a/").as_deref(), Some("r 0.0"));
@@ -36,18 +38,22 @@ fn the_longer_prefix_is_first() {
 #[test]
 fn method_then_headers_then_query() {
     let headers = [("x", "1"), ("y", "1")];
-    wins(vec![prefix("/").header("x", "1").header("y", "1"), prefix("/").method("GET")], "GET h/", &headers);
-    wins(
+    assert_last_wins(
+        vec![prefix("/").header("x", "1").header("y", "1"), prefix("/").method("GET")],
+        "GET h/",
+        &headers,
+    );
+    assert_last_wins(
         vec![prefix("/").header("x", "1"), prefix("/").header("x", "1").header("y", "1")],
         "GET h/",
         &headers,
     );
-    wins(
+    assert_last_wins(
         vec![prefix("/").query("q", "1").query("r", "1"), prefix("/").header("x", "1")],
         "GET h/?q=1&r=1",
         &headers,
     );
-    wins(
+    assert_last_wins(
         vec![prefix("/").query("q", "1"), prefix("/").query("q", "1").query("r", "1")],
         "GET h/?q=1&r=1",
         &[],
@@ -57,7 +63,11 @@ fn method_then_headers_then_query() {
 /// A more specific path wins over any number of predicates.
 #[test]
 fn path_before_predicates() {
-    wins(vec![prefix("/a").method("GET").header("x", "1"), prefix("/a/b")], "GET h/a/b", &[("x", "1")]);
+    assert_last_wins(
+        vec![prefix("/a").method("GET").header("x", "1"), prefix("/a/b")],
+        "GET h/a/b",
+        &[("x", "1")],
+    );
 }
 
 #[test]

@@ -1,15 +1,18 @@
 //! Path, method, header and query matching.
+//!
+//! A request is written `METHOD host/path?query`. A value that starts with `~` is a regular expression. A result
+//! such as `r 1.0` means route `r`, rule 1, match 0.
 
-use crate::build::{With, exact, listener, matching_rule, matching_rule_with, prefix, regex, route};
+use crate::build::{MatchBuilder, exact, listener, matching_rule, matching_rule_with, prefix, regex, route};
 
-fn takes(matched: portcullis_model::Match, line: &str, fields: &[(&str, &str)]) -> bool {
+fn is_match(matched: portcullis_model::Match, line: &str, fields: &[(&str, &str)]) -> bool {
     matching_rule_with(&listener(vec![route("r", &[], vec![vec![matched]])]), line, fields).is_some()
 }
 
 /// HTTPPathMatch: PathPrefix matches element by element; a trailing slash is ignored.
 #[test]
 fn prefixes_match_by_elements() {
-    for (desired, path, expected) in [
+    for (match_path, path, expected) in [
         ("/foo", "/foo", true),
         ("/foo", "/foo/", true),
         ("/foo", "/foo/bar", true),
@@ -26,13 +29,17 @@ fn prefixes_match_by_elements() {
         ("/a", "/%61/x", true),
         ("/a", "/a%2Fb", false),
     ] {
-        assert_eq!(takes(prefix(desired), &format!("GET h{path}"), &[]), expected, "{desired} takes {path}");
+        assert_eq!(
+            is_match(prefix(match_path), &format!("GET h{path}"), &[]),
+            expected,
+            "{match_path} against {path}"
+        );
     }
 }
 
 #[test]
 fn exact_paths_keep_their_trailing_slash() {
-    for (desired, path, expected) in [
+    for (match_path, path, expected) in [
         ("/two", "/two", true),
         ("/two", "/two/", false),
         ("/two/", "/two/", true),
@@ -40,17 +47,21 @@ fn exact_paths_keep_their_trailing_slash() {
         ("/two", "/one/../two", true),
         ("/", "/", true),
     ] {
-        assert_eq!(takes(exact(desired), &format!("GET h{path}"), &[]), expected, "{desired} takes {path}");
+        assert_eq!(
+            is_match(exact(match_path), &format!("GET h{path}"), &[]),
+            expected,
+            "{match_path} against {path}"
+        );
     }
 }
 
 /// Regular expressions match the whole path (our decision where the API is silent).
 #[test]
 fn patterns_match_the_whole_path() {
-    assert!(takes(regex("/admin"), "GET h/admin", &[]));
-    assert!(!takes(regex("/admin"), "GET h/foo/admin", &[]));
-    assert!(!takes(regex("/admin"), "GET h/admin/bar", &[]));
-    assert!(takes(regex("/admin"), "GET h/x/../%61dmin", &[]));
+    assert!(is_match(regex("/admin"), "GET h/admin", &[]));
+    assert!(!is_match(regex("/admin"), "GET h/foo/admin", &[]));
+    assert!(!is_match(regex("/admin"), "GET h/admin/bar", &[]));
+    assert!(is_match(regex("/admin"), "GET h/x/../%61dmin", &[]));
 }
 
 /// `OPTIONS *` matches only the root prefix.
@@ -69,50 +80,50 @@ fn an_asterisk_matches_the_root_prefix() {
 
 #[test]
 fn methods_are_compared_exactly() {
-    assert!(takes(prefix("/").method("GET"), "GET h/", &[]));
-    assert!(!takes(prefix("/").method("GET"), "get h/", &[]));
-    assert!(!takes(prefix("/").method("GET"), "HEAD h/", &[]));
+    assert!(is_match(prefix("/").method("GET"), "GET h/", &[]));
+    assert!(!is_match(prefix("/").method("GET"), "get h/", &[]));
+    assert!(!is_match(prefix("/").method("GET"), "HEAD h/", &[]));
 }
 
 #[test]
-fn all_headers_and_parameters_must_fit() {
+fn all_headers_and_parameters_must_match() {
     let wanted = || prefix("/").header("X", "1").header("y", "~[0-9]+").query("q", "1").query("r", "~a|b");
-    assert!(takes(wanted(), "GET h/?q=1&r=b", &[("x", "1"), ("Y", "22")]));
-    assert!(!takes(wanted(), "GET h/?q=1&r=b", &[("x", "1")]));
-    assert!(!takes(wanted(), "GET h/?q=1&r=b", &[("x", "1"), ("y", "22z")]));
-    assert!(!takes(wanted(), "GET h/?q=1&r=c", &[("x", "1"), ("y", "22")]));
-    assert!(!takes(wanted(), "GET h/?r=b", &[("x", "1"), ("y", "22")]));
+    assert!(is_match(wanted(), "GET h/?q=1&r=b", &[("x", "1"), ("Y", "22")]));
+    assert!(!is_match(wanted(), "GET h/?q=1&r=b", &[("x", "1")]));
+    assert!(!is_match(wanted(), "GET h/?q=1&r=b", &[("x", "1"), ("y", "22z")]));
+    assert!(!is_match(wanted(), "GET h/?q=1&r=c", &[("x", "1"), ("y", "22")]));
+    assert!(!is_match(wanted(), "GET h/?r=b", &[("x", "1"), ("y", "22")]));
 }
 
 /// RFC 9110 §5.3: several fields of a name are one, joined by commas.
 #[test]
 fn repeated_fields_are_one_value() {
-    assert!(takes(prefix("/").header("x", "1,2"), "GET h/", &[("x", "1"), ("z", "9"), ("X", "2")]));
-    assert!(!takes(prefix("/").header("x", "1"), "GET h/", &[("x", "1"), ("x", "2")]));
-    assert!(takes(prefix("/").header("x", "~1,.*"), "GET h/", &[("x", "1"), ("x", "2")]));
+    assert!(is_match(prefix("/").header("x", "1,2"), "GET h/", &[("x", "1"), ("z", "9"), ("X", "2")]));
+    assert!(!is_match(prefix("/").header("x", "1"), "GET h/", &[("x", "1"), ("x", "2")]));
+    assert!(is_match(prefix("/").header("x", "~1,.*"), "GET h/", &[("x", "1"), ("x", "2")]));
 }
 
 #[test]
 fn the_first_of_repeated_parameters_counts() {
-    assert!(takes(prefix("/").query("q", "1"), "GET h/?q=1&q=2", &[]));
-    assert!(!takes(prefix("/").query("q", "2"), "GET h/?q=1&q=2", &[]));
+    assert!(is_match(prefix("/").query("q", "1"), "GET h/?q=1&q=2", &[]));
+    assert!(!is_match(prefix("/").query("q", "2"), "GET h/?q=1&q=2", &[]));
 }
 
 /// HTTPURLRewriteFilter, ReplacePrefixMatch: the prefix is replaced without its trailing slash. Exact paths and
 /// regular expressions have no prefix.
 #[test]
 fn a_prefix_match_reports_its_length() {
-    let taken = |matched, path: &str| {
+    let matched_prefix_len = |matched, path: &str| {
         let listener = listener(vec![route("r", &[], vec![vec![matched]])]);
         let table = crate::build::table(&listener);
         crate::build::with_request(&format!("GET h{path}"), &[], |request| {
             table.lookup(request).map(|found| found.prefix_len())
         })
     };
-    assert_eq!(taken(prefix("/app/x/"), "/app/x/y"), Some(Some(6)));
-    assert_eq!(taken(prefix("/"), "/app"), Some(Some(0)));
-    assert_eq!(taken(exact("/app"), "/app"), Some(None));
-    assert_eq!(taken(regex("/app.*"), "/app/x"), Some(None));
+    assert_eq!(matched_prefix_len(prefix("/app/x/"), "/app/x/y"), Some(Some(6)));
+    assert_eq!(matched_prefix_len(prefix("/"), "/app"), Some(Some(0)));
+    assert_eq!(matched_prefix_len(exact("/app"), "/app"), Some(None));
+    assert_eq!(matched_prefix_len(regex("/app.*"), "/app/x"), Some(None));
 }
 
 /// When the longest prefix's other predicates fail, shorter ones are tried, and so are patterns and exact paths
@@ -139,23 +150,23 @@ fn failed_predicates_fall_back_to_less_specific_paths() {
 #[test]
 fn announced_headers_match_any_value() {
     let none: &[(portcullis_model::HeaderName, portcullis_model::HeaderValue)] = &[];
-    let takes = |matched, method, headers: &[u8]| {
+    let is_match = |matched, method, headers: &[u8]| {
         let listener = listener(vec![route("r", &[], vec![vec![matched]])]);
         let preflight = portcullis_routing::Preflight { method, headers };
         let request = portcullis_routing::Request::new("h", "/", "", "OPTIONS", none).announced(preflight);
         crate::build::table(&listener).lookup(&request).is_some()
     };
-    assert!(takes(prefix("/").method("PUT"), "PUT", b""));
-    assert!(!takes(prefix("/").method("OPTIONS"), "PUT", b""));
+    assert!(is_match(prefix("/").method("PUT"), "PUT", b""));
+    assert!(!is_match(prefix("/").method("OPTIONS"), "PUT", b""));
     let wanted = || prefix("/").header("x-a", "1").header("x-b", "~2+");
-    assert!(takes(wanted(), "GET", b"x-b, X-A"));
-    assert!(!takes(wanted(), "GET", b"x-a"));
-    assert!(!takes(wanted(), "GET", b"x-a,x-bb"));
+    assert!(is_match(wanted(), "GET", b"x-b, X-A"));
+    assert!(!is_match(wanted(), "GET", b"x-a"));
+    assert!(!is_match(wanted(), "GET", b"x-a,x-bb"));
 }
 
 /// Fetch standard, "CORS-preflight request".
 #[test]
-fn a_preflight_request_is_options_with_origin_and_a_method_asked_for() {
+fn a_preflight_is_options_with_origin_and_a_requested_method() {
     let preflight = |method: &str, fields: &[(&str, &str)]| {
         let fields: Vec<_> = fields
             .iter()

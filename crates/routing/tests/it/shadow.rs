@@ -1,4 +1,6 @@
 //! Shadowed matches, which lint reports as unreachable.
+//!
+//! `b 1.0 by a 2.0` means that match 0 of rule 1 of route `b` is shadowed by match 0 of rule 2 of route `a`.
 
 use std::sync::Arc;
 
@@ -7,7 +9,7 @@ use portcullis_routing::shadowed;
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-use crate::build::{With, exact, listener, listener_of, prefix, regex, route};
+use crate::build::{MatchBuilder, exact, listener, listener_of, prefix, regex, route};
 use crate::generate::{arb_request, arb_routes, cases};
 use crate::oracle;
 
@@ -38,7 +40,7 @@ fn an_equal_match_shadows_later_ones() {
 }
 
 #[test]
-fn an_open_pattern_shadows_prefixes() {
+fn a_catch_all_regex_shadows_prefixes() {
     let listener = listener(vec![route(
         "r",
         &[],
@@ -54,7 +56,7 @@ fn an_open_pattern_shadows_prefixes() {
 }
 
 #[test]
-fn an_open_pattern_with_predicates_shadows_matches_that_have_them_too() {
+fn a_catch_all_regex_with_predicates_shadows_matches_that_have_them_too() {
     let rules = vec![
         vec![regex("/.*").method("GET")],
         vec![prefix("/").method("GET").header("x", "1")],
@@ -66,7 +68,7 @@ fn an_open_pattern_with_predicates_shadows_matches_that_have_them_too() {
 
 /// A match is shadowed only if it is shadowed under every hostname of its route that the listener serves.
 #[test]
-fn one_free_hostname_keeps_a_match_reachable() {
+fn one_unshadowed_hostname_keeps_a_match_reachable() {
     let routes = || {
         let one = route("a", &["a.com"], vec![vec![prefix("/")]]);
         let two = route("b", &["a.com", "b.com"], vec![vec![prefix("/")]]);
@@ -77,7 +79,7 @@ fn one_free_hostname_keeps_a_match_reachable() {
 }
 
 #[test]
-fn a_repeated_match_of_one_rule_is_no_finding() {
+fn a_duplicate_match_within_a_rule_is_not_reported() {
     let listener = listener(vec![route("r", &[], vec![vec![prefix("/"), prefix("/")]])]);
     assert_eq!(shadows(&listener), Vec::<String>::new());
 }

@@ -1,9 +1,9 @@
-//! The outcome of each match in a trace.
+//! The outcome of each match in a trace. `r 1.0 Won` means that match 0 of rule 1 of route `r` was selected.
 
-use crate::build::{With, exact, listener, prefix, regex, route, trace};
+use crate::build::{MatchBuilder, exact, listener, prefix, regex, route, trace};
 
 #[test]
-fn a_trace_names_the_first_mismatch_and_the_decider() {
+fn a_trace_names_the_first_mismatch_and_the_deciding_criterion() {
     let listener = listener(vec![
         route(
             "r",

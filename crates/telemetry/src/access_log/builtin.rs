@@ -211,7 +211,7 @@ mod tests {
 
     /// RFC 3339 in milliseconds, always three digits of them, so that lines sort and columns align.
     #[test]
-    fn times_have_three_digits_of_a_second() {
+    fn timestamps_have_millisecond_precision() {
         let (text, json) = (text(&entry()), json(&entry()));
         let json: serde_json::Value = serde_json::from_str(&json).unwrap();
         for time in [text.split(' ').next().unwrap(), json["time"].as_str().unwrap()] {

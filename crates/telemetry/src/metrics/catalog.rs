@@ -62,8 +62,8 @@ impl MetricSources<'_> {
     #[must_use]
     pub fn collect(&self) -> Vec<MetricFamily> {
         let mut all = Catalog { families: Vec::new(), sources: self };
-        for (name, help, of) in UNLABELLED_COUNTERS {
-            all.count(name, help, all.sum(of));
+        for (name, help, read) in UNLABELLED_COUNTERS {
+            all.count(name, help, all.sum(read));
         }
         all.connections();
         all.requests();
@@ -85,7 +85,7 @@ impl MetricSources<'_> {
 }
 
 impl MetricFamily {
-    /// The metric of a controller that says how outdated its view of the cluster may be.
+    /// A controller's gauge of how stale its view of the cluster may be.
     #[must_use]
     pub fn cluster_staleness(staleness: Duration) -> MetricFamily {
         MetricFamily {
@@ -106,8 +106,8 @@ fn series(labels: &[(&'static str, &str)], value: u64) -> Series {
 }
 
 impl Catalog<'_> {
-    fn sum(&self, of: impl Fn(&WorkerMetrics) -> u64) -> u64 {
-        self.sources.workers.iter().map(|metrics| of(metrics)).sum()
+    fn sum(&self, read: impl Fn(&WorkerMetrics) -> u64) -> u64 {
+        self.sources.workers.iter().map(|metrics| read(metrics)).sum()
     }
 
     fn add(&mut self, name: &str, help: &'static str, value: MetricValue) {
@@ -122,10 +122,10 @@ impl Catalog<'_> {
     fn by_reason(
         &self,
         labels: &[(&'static str, &str)],
-        of: impl Fn(&WorkerMetrics, Reason) -> u64,
+        read: impl Fn(&WorkerMetrics, Reason) -> u64,
     ) -> Vec<Series> {
         let counts =
-            Reason::ALL.iter().map(|reason| (reason.as_str(), self.sum(|metrics| of(metrics, *reason))));
+            Reason::ALL.iter().map(|reason| (reason.as_str(), self.sum(|metrics| read(metrics, *reason))));
         let occurred = counts.filter(|(_, count)| *count > 0);
         occurred.map(|(reason, count)| series(&[labels, &[("reason", reason)]].concat(), count)).collect()
     }
@@ -177,9 +177,14 @@ impl Catalog<'_> {
         let help = "Ejections skipped because too few of the backend's endpoints would have remained.";
         self.count("upstream_ejections_spared", help, self.sources.ejections_spared);
         let ejected = self.sources.ejected.iter().map(|(key, count)| {
-            let (of, port) = (&key.origin, key.port.to_string());
+            let (origin, port) = (&key.origin, key.port.to_string());
             series(
-                &[("kind", &of.kind), ("namespace", &of.namespace), ("name", &of.name), ("port", &port)],
+                &[
+                    ("kind", &origin.kind),
+                    ("namespace", &origin.namespace),
+                    ("name", &origin.name),
+                    ("port", &port),
+                ],
                 *count,
             )
         });
@@ -188,8 +193,11 @@ impl Catalog<'_> {
     }
 
     fn certificates(&mut self) {
-        let expiries = self.sources.certificate_expiries.iter().map(|(of, &expiry)| {
-            series(&[("namespace", &of.namespace), ("secret", &of.name)], expiry.try_into().unwrap_or(0))
+        let expiries = self.sources.certificate_expiries.iter().map(|(origin, &expiry)| {
+            series(
+                &[("namespace", &origin.namespace), ("secret", &origin.name)],
+                expiry.try_into().unwrap_or(0),
+            )
         });
         let help = "When the first certificate of a served chain expires, in Unix time.";
         self.add("certificate_expiry_timestamp_seconds", help, MetricValue::Gauge(expiries.collect()));

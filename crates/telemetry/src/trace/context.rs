@@ -49,7 +49,7 @@ mod tests {
         let known = |sampled| Some(SpanContext { trace: 0xab, span: 0xcd, sampled });
         assert_eq!(read(format!("00-{trace}-{span}-03")), known(true));
         assert_eq!(read(format!("01-{trace}-{span}-02-more")), known(false));
-        let sound = format!("00-{trace}-{span}-01");
+        let valid = format!("00-{trace}-{span}-01");
         for (right, wrong) in [
             ("00-", "ff-"),
             ("ab", "00"),
@@ -59,7 +59,7 @@ mod tests {
             ("-01", "-+1"),
             ("-01", "-01-x"),
         ] {
-            assert_eq!(read(sound.replace(right, wrong)), None, "{wrong} for {right}");
+            assert_eq!(read(valid.replace(right, wrong)), None, "{wrong} for {right}");
         }
     }
 

@@ -68,7 +68,7 @@ impl<C> Tracer<C> {
         for (name, text) in DEFAULT_TAGS {
             tags.entry(name.into()).or_insert(Tag::Formatted(format(text)?));
         }
-        let attributes = tags.into_iter().map(Attribute::of).collect();
+        let attributes = tags.into_iter().map(Attribute::from_tag).collect();
         Some(Tracer {
             collector,
             names: config.span_names.clone().unwrap_or(default_names),
@@ -87,8 +87,8 @@ impl<C> Tracer<C> {
     /// Continues the request's trace, or starts a new one.
     pub(crate) fn begin(&self, head: &RequestHead, random: impl Fn() -> u64) -> Trace {
         let parent = head.fields.get(TRACEPARENT).and_then(SpanContext::read);
-        let trace =
-            parent.map_or_else(|| u128::from(random()) << 64 | u128::from(random().max(1)), |it| it.trace);
+        let trace = parent
+            .map_or_else(|| u128::from(random()) << 64 | u128::from(random().max(1)), |parent| parent.trace);
         let sampled = match (&self.sampler, parent) {
             (Some(sampler), _) => samples(sampler, trace, parent),
             (None, Some(parent)) => parent.sampled,
@@ -116,7 +116,8 @@ impl<C> Tracer<C> {
             trace_id: trace.server_span.trace.to_be_bytes().into(),
             span_id: span_id.to_be_bytes().into(),
             parent_span_id: parent.map(|parent| parent.to_be_bytes().into()).unwrap_or_default(),
-            status: failure.map(|why| Status { message: why.to_owned(), code: StatusCode::Error.into() }),
+            status: failure
+                .map(|reason| Status { message: reason.to_owned(), code: StatusCode::Error.into() }),
             ..Span::default()
         };
         for attempt in &trace.attempts {
@@ -130,14 +131,14 @@ impl<C> Tracer<C> {
             };
             queue.push(&self.collector, span);
         }
-        let why = if entry.reason == Reason::Ok { "" } else { entry.reason.as_str() };
+        let reason = if entry.reason == Reason::Ok { "" } else { entry.reason.as_str() };
         let span = Span {
             name: render(&self.names.request, values),
             kind: SpanKind::Server.into(),
             start_time_unix_nano: unix_nanos(entry.started),
             end_time_unix_nano: unix_nanos(now),
             attributes: self.attributes.iter().filter_map(|attribute| attribute.evaluate(values)).collect(),
-            ..base(trace.server_span.span, trace.parent, matches!(entry.status, 0 | 500..).then_some(why))
+            ..base(trace.server_span.span, trace.parent, matches!(entry.status, 0 | 500..).then_some(reason))
         };
         queue.push(&self.collector, span);
     }
@@ -148,12 +149,14 @@ fn samples(sampler: &Sampler, trace: u128, parent: Option<SpanContext>) -> bool 
         Sampler::AlwaysOn => true,
         // Only the last seven bytes of a trace ID are guaranteed to be random.
         Sampler::ByTraceId(share) => share.samples((trace as u64) << 8),
-        Sampler::ByParent(fallback) => parent.map_or_else(|| samples(fallback, trace, None), |it| it.sampled),
+        Sampler::ByParent(fallback) => {
+            parent.map_or_else(|| samples(fallback, trace, None), |parent| parent.sampled)
+        }
     }
 }
 
 impl Attribute {
-    fn of((name, tag): (Arc<str>, Tag)) -> Attribute {
+    fn from_tag((name, tag): (Arc<str>, Tag)) -> Attribute {
         let (format, fallback) = match tag {
             Tag::Literal(text) => (None, Some(text)),
             Tag::Environment(variable, text) => {

@@ -15,7 +15,7 @@ pub(super) struct Losses {
     path: String,
     /// The reports go to this log itself, so they have to wait until it can be written again.
     is_process_log: bool,
-    /// The metric, which logs may share.
+    /// The counter behind the metric. Several logs may share it.
     total: Arc<AtomicU64>,
     state: Mutex<State>,
 }
@@ -32,16 +32,16 @@ struct State {
 }
 
 impl Losses {
-    pub(super) fn of_access_log(destination: &Destination, total: &Arc<AtomicU64>) -> Losses {
+    pub(super) fn for_access_log(destination: &Destination, total: &Arc<AtomicU64>) -> Losses {
         let (path, total) = (destination.to_string(), Arc::clone(total));
         Losses { path, is_process_log: false, total, state: Mutex::default() }
     }
 
-    pub(super) fn of_process_log(destination: &Destination, total: &Arc<AtomicU64>) -> Losses {
-        Losses { is_process_log: true, ..Losses::of_access_log(destination, total) }
+    pub(super) fn for_process_log(destination: &Destination, total: &Arc<AtomicU64>) -> Losses {
+        Losses { is_process_log: true, ..Losses::for_access_log(destination, total) }
     }
 
-    /// Never held during I/O.
+    /// The lock is never held during I/O.
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }

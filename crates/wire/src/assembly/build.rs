@@ -47,7 +47,7 @@ impl<'a> Builder<'a> {
     /// # Errors
     /// When a referenced resource has not arrived.
     pub(super) fn build(mut self) -> Result<CompleteModel, Missing> {
-        self.store.received()?;
+        self.store.check_all_types_received()?;
         let attached = routes_by_listener(self.store);
         let mut ports = Ports::new();
         let mut equal_ports: HashMap<&[Reference], Arc<Port>> = HashMap::new();
@@ -63,7 +63,7 @@ impl<'a> Builder<'a> {
             equal_ports.entry(&body.listeners).or_insert_with(|| Arc::clone(&port));
             ports.insert(*address, port);
         }
-        let (clusters, endpoints) = self.upstreams.used();
+        let (clusters, endpoints) = self.upstreams.take_used();
         let model = self.model(ports, clusters, endpoints);
         Ok(CompleteModel {
             model,
@@ -146,7 +146,8 @@ impl<'a> Builder<'a> {
             ProtocolBody::Tcp => ListenerProtocol::Tcp(l4_routes),
             ProtocolBody::Udp => ListenerProtocol::Udp(l4_routes),
         };
-        for collector in body.tuning.collectors(&body.access_logs) {
+        let listener_options = &body.tuning;
+        for collector in listener_options.collectors(&body.access_logs) {
             self.upstreams.cluster(collector)?; // telemetry for an unusable collector is dropped
         }
         let access_logs = previous.map(|listener| &listener.access_logs);
@@ -181,7 +182,7 @@ impl<'a> Builder<'a> {
         let existing = previous.and_then(|server| server.clients.as_ref());
         let clients = match &body.clients {
             None => None,
-            Some(clients) => match self.upstreams.clients(clients, existing)? {
+            Some(clients) => match self.upstreams.client_validation(clients, existing)? {
                 None => return Ok(None),
                 clients => clients,
             },

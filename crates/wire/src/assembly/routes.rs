@@ -82,7 +82,7 @@ impl<'a> Routes<'a> {
             }
             RouteTraffic::Connections(backends) => {
                 let previous = previous.and_then(AttachedRoute::as_l4);
-                let backends = usable(backends, upstreams)?;
+                let backends = fail_unusable_backends(backends, upstreams)?;
                 let (origin, hostnames) = (body.origin.clone(), body.hostnames.clone());
                 AttachedRoute::L4(reuse(previous, L4Route { origin, age: body.age, hostnames, backends }))
             }
@@ -144,7 +144,7 @@ fn rule(rule: &Arc<Rule>, upstreams: &mut Upstreams<'_>) -> Result<Arc<Rule>, Mi
         }
     }
     let Action::Forward(forward) = &rule.action else { return Ok(Arc::clone(rule)) };
-    let backends = usable(&forward.backends, upstreams)?;
+    let backends = fail_unusable_backends(&forward.backends, upstreams)?;
     Ok(Arc::new(Rule { action: Action::Forward(Forward { backends }), ..(**rule).clone() }))
 }
 
@@ -154,7 +154,7 @@ fn filter_clusters(rule: &Rule) -> impl Iterator<Item = &portcullis_model::Clust
 }
 
 /// The backends, with 500 in place of those whose cluster is unusable.
-fn usable(
+fn fail_unusable_backends(
     backends: &[WeightedBackend],
     upstreams: &mut Upstreams<'_>,
 ) -> Result<Vec<WeightedBackend>, Missing> {

@@ -27,6 +27,7 @@ pub(super) struct ResourceStore {
 pub(super) struct TypeStore<T> {
     /// Whether any response has arrived, even an empty one.
     received: bool,
+    /// `None` for a resource that was rejected and has no earlier version.
     entries: BTreeMap<Reference, Option<T>>,
     /// Resources that stay in use because their next version was rejected. They may refer to removed resources.
     outdated: BTreeSet<Reference>,
@@ -77,7 +78,7 @@ impl ResourceStore {
                 let why = || format!("this proxy does not use resources of type {}", kind.url());
                 return changed
                     .into_iter()
-                    .map(|one| RejectedResource { name: one.name, why: why() })
+                    .map(|resource| RejectedResource { name: resource.name, why: why() })
                     .collect();
             }
         };
@@ -116,7 +117,7 @@ impl ResourceStore {
     }
 
     /// Fails with a type for which no response has arrived.
-    pub(super) fn received(&self) -> Result<(), Missing> {
+    pub(super) fn check_all_types_received(&self) -> Result<(), Missing> {
         let received = [
             (ResourceType::NativeSecret, self.secrets.received),
             (ResourceType::NativeCluster, self.clusters.received),
@@ -161,10 +162,10 @@ impl<T: PartialEq> TypeStore<T> {
                 self.removed_names.insert(name);
             }
         }
-        changed.into_iter().filter_map(|received| self.take(received, read)).collect()
+        changed.into_iter().filter_map(|received| self.decode_and_insert(received, read)).collect()
     }
 
-    fn take(
+    fn decode_and_insert(
         &mut self,
         received: ReceivedResource,
         read: fn(&str, &[u8]) -> Result<T, String>,

@@ -46,7 +46,7 @@ impl<'a> Upstreams<'a> {
     }
 
     /// Takes the clusters and endpoints that were used.
-    pub(super) fn used(&mut self) -> Used {
+    pub(super) fn take_used(&mut self) -> Used {
         let clusters = self.clusters.drain().filter_map(|(key, cluster)| Some((key, cluster?)));
         (clusters.collect(), std::mem::take(&mut self.endpoints))
     }
@@ -84,11 +84,11 @@ impl<'a> Upstreams<'a> {
     fn use_endpoints(&mut self, key: &EndpointsKey) -> Result<(), Missing> {
         if !self.endpoints.contains_key(key) {
             let name = names::endpoints(key);
-            let store = self.store.endpoints.get(ResourceType::NativeEndpoints, &name)?;
+            let received = self.store.endpoints.get(ResourceType::NativeEndpoints, &name)?;
             self.looked_up.endpoints.insert(name);
             let previous = self.previous.and_then(|model| model.endpoints.get(key));
             let empty = || reuse(previous, Endpoints { key: key.clone(), endpoints: Vec::new() });
-            self.endpoints.insert(key.clone(), store.map_or_else(empty, Arc::clone));
+            self.endpoints.insert(key.clone(), received.map_or_else(empty, Arc::clone));
         }
         Ok(())
     }
@@ -106,14 +106,14 @@ impl<'a> Upstreams<'a> {
         let trust = match &body.trust {
             TrustBody::System => Some(Trust::System),
             TrustBody::Unchecked => Some(Trust::Unchecked),
-            TrustBody::Given(names) => self.authorities(names, existing)?.map(Trust::Given),
+            TrustBody::Given(names) => self.ca_set(names, existing)?.map(Trust::Given),
         };
         let identity = match &body.identity {
             None => Some(None),
             Some(name) => self.certificate(name)?.map(Some),
         };
         let (Some(trust), Some(identity)) = (trust, identity) else { return Ok(None) };
-        let (options, alpn) = body.own();
+        let (options, alpn) = body.without_defaults();
         let tls = UpstreamTls {
             origin: body.origin.clone(),
             server_name: body.server_name.clone(),
@@ -128,13 +128,13 @@ impl<'a> Upstreams<'a> {
     }
 
     /// A listener's client validation. `None` if none of its CAs is usable.
-    pub(super) fn clients(
+    pub(super) fn client_validation(
         &self,
         body: &ClientsBody,
         previous: Option<&Arc<ClientValidation>>,
     ) -> Result<Option<Arc<ClientValidation>>, Missing> {
         let existing = previous.map(|clients| &clients.authorities);
-        let authorities = self.authorities(&body.authorities, existing)?;
+        let authorities = self.ca_set(&body.authorities, existing)?;
         let clients = authorities.map(|authorities| ClientValidation { mode: body.mode, authorities });
         Ok(clients.map(|clients| reuse(previous, clients)))
     }
@@ -147,7 +147,7 @@ impl<'a> Upstreams<'a> {
     }
 
     /// The CA bundles with these names. `None` if none could be decoded.
-    fn authorities(
+    fn ca_set(
         &self,
         names: &[Reference],
         previous: Option<&Arc<CaSet>>,

@@ -30,10 +30,11 @@ pub(crate) struct UpstreamTlsBody {
     pub(crate) server_name: UpstreamName,
     pub(crate) names: Vec<SubjectName>,
     pub(crate) trust: TrustBody,
-    /// With the listeners' defaults applied, like `alpn`: proxies of the first release know no such defaults.
+    /// The options with the listeners' defaults applied (as is `alpn`), because proxies of the first release do not
+    /// apply them.
     options: TlsOptionsBody,
     alpn: Option<Vec<Alpn>>,
-    /// The same two without the defaults, if they differ.
+    /// `options` and `alpn` before the listeners' defaults were applied, if that changed them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     own: Option<(TlsOptionsBody, Option<Vec<Alpn>>)>,
     #[serde(default)]
@@ -54,31 +55,31 @@ pub(crate) enum TrustBody {
 }
 
 impl ClusterBody {
-    pub(crate) fn of(cluster: &Cluster, defaults: &ListenerDefaults) -> ClusterBody {
+    pub(crate) fn from_model(cluster: &Cluster, defaults: &ListenerDefaults) -> ClusterBody {
         ClusterBody {
             key: cluster.key.clone(),
             policy: cluster.policy.clone(),
-            tls: cluster.tls.as_deref().map(|tls| UpstreamTlsBody::of(tls, defaults)),
+            tls: cluster.tls.as_deref().map(|tls| UpstreamTlsBody::from_model(tls, defaults)),
         }
     }
 }
 
 impl UpstreamTlsBody {
     /// The options and ALPN protocols before a listener's defaults are applied.
-    pub(crate) fn own(&self) -> (TlsOptions, Option<Vec<Alpn>>) {
+    pub(crate) fn without_defaults(&self) -> (TlsOptions, Option<Vec<Alpn>>) {
         let (options, alpn) =
             self.own.as_ref().map_or((&self.options, &self.alpn), |(options, alpn)| (options, alpn));
         (options.to_model(), alpn.clone())
     }
 
-    fn of(tls: &UpstreamTls, defaults: &ListenerDefaults) -> UpstreamTlsBody {
+    fn from_model(tls: &UpstreamTls, defaults: &ListenerDefaults) -> UpstreamTlsBody {
         let own = (tls.options.clone(), tls.alpn.clone());
         let each = defaults.iter().map(|defaults| tls.with_defaults(defaults.as_deref()));
         let applied = each
             .map(|tls| (tls.options, tls.alpn))
             .reduce(|(one, alpn), (other, other_alpn)| (strictest(one, &other), alpn.or(other_alpn)));
         let applied = applied.unwrap_or_else(|| own.clone());
-        let own = (own != applied).then(|| (TlsOptionsBody::of(&own.0), own.1));
+        let own = (own != applied).then(|| (TlsOptionsBody::from_model(&own.0), own.1));
         let (options, alpn) = applied;
         let trust = match &tls.trust {
             Trust::System => TrustBody::System,
@@ -90,7 +91,7 @@ impl UpstreamTlsBody {
             server_name: tls.server_name.clone(),
             names: tls.names.clone(),
             trust,
-            options: TlsOptionsBody::of(&options),
+            options: TlsOptionsBody::from_model(&options),
             alpn,
             own,
             inherits: tls.inherits,

@@ -27,6 +27,7 @@ pub(crate) struct ListenerBody {
     pub(crate) backend_tls: Option<BackendTlsDefaultsBody>,
     pub(crate) route_order: RouteOrder,
     pub(crate) access_logs: Arc<[AccessLog]>,
+    /// Telemetry settings and the filter order.
     #[serde(default, skip_serializing_if = "ListenerOptions::is_default")]
     pub(crate) tuning: Arc<ListenerOptions>,
 }
@@ -62,7 +63,7 @@ pub(crate) struct ClientsBody {
 }
 
 impl ListenerBody {
-    pub(crate) fn of(listener: &Listener) -> ListenerBody {
+    pub(crate) fn from_model(listener: &Listener) -> ListenerBody {
         let ListenerId { gateway, owner, name } = listener.id.clone();
         let client_certificate = listener.client_certificate.as_ref();
         ListenerBody {
@@ -71,11 +72,11 @@ impl ListenerBody {
             name,
             port: listener.port,
             hostname: listener.hostname.clone(),
-            protocol: ProtocolBody::of(&listener.protocol),
+            protocol: ProtocolBody::from_model(&listener.protocol),
             filters: listener.filters.clone(),
             client_certificate: client_certificate
                 .map(|certificate| names::certificate(certificate.origin())),
-            backend_tls: listener.backend_tls.as_deref().map(BackendTlsDefaultsBody::of),
+            backend_tls: listener.backend_tls.as_deref().map(BackendTlsDefaultsBody::from_model),
             route_order: listener.route_order,
             access_logs: Arc::clone(&listener.access_logs),
             tuning: Arc::clone(&listener.tuning),
@@ -88,8 +89,8 @@ impl ListenerBody {
 }
 
 impl ProtocolBody {
-    fn of(protocol: &ListenerProtocol) -> ProtocolBody {
-        let body = |server: &Option<Arc<TlsServer>>| server.as_deref().map(ServerBody::of);
+    fn from_model(protocol: &ListenerProtocol) -> ProtocolBody {
+        let body = |server: &Option<Arc<TlsServer>>| server.as_deref().map(ServerBody::from_model);
         match protocol {
             ListenerProtocol::Http => ProtocolBody::Http,
             ListenerProtocol::Https(server) => ProtocolBody::Https(body(server)),
@@ -103,7 +104,7 @@ impl ProtocolBody {
 }
 
 impl ServerBody {
-    fn of(server: &TlsServer) -> ServerBody {
+    fn from_model(server: &TlsServer) -> ServerBody {
         let certificates = server.certificates.iter();
         let clients = server.clients.as_ref().map(|clients| ClientsBody {
             mode: clients.mode,
@@ -111,7 +112,7 @@ impl ServerBody {
         });
         ServerBody {
             certificates: certificates.map(|certificate| names::certificate(certificate.origin())).collect(),
-            options: TlsOptionsBody::of(&server.options),
+            options: TlsOptionsBody::from_model(&server.options),
             clients,
         }
     }

@@ -23,7 +23,7 @@ pub(crate) enum RouteTraffic {
     /// HTTP requests, with this many rules. Each rule names its route. An extra rule, which is about to be removed
     /// or arrived early, is served too.
     Requests(usize),
-    /// gRPC calls, likewise.
+    /// gRPC calls, with this many rules.
     Calls(usize),
     /// L4 connections or datagrams.
     Connections(Vec<WeightedBackend>),

@@ -34,7 +34,7 @@ pub(crate) struct BackendTlsDefaultsBody {
 }
 
 impl TlsOptionsBody {
-    pub(crate) fn of(options: &TlsOptions) -> TlsOptionsBody {
+    pub(crate) fn from_model(options: &TlsOptions) -> TlsOptionsBody {
         let (curves, p521_curve) = remove(&options.curves, Curve::P521);
         let (signature_schemes, p521_scheme) =
             remove(&options.signature_schemes, SignatureScheme::EcdsaSecp521r1Sha512);
@@ -67,8 +67,11 @@ impl TlsOptionsBody {
 }
 
 impl BackendTlsDefaultsBody {
-    pub(crate) fn of(defaults: &BackendTlsDefaults) -> BackendTlsDefaultsBody {
-        BackendTlsDefaultsBody { options: TlsOptionsBody::of(&defaults.options), alpn: defaults.alpn.clone() }
+    pub(crate) fn from_model(defaults: &BackendTlsDefaults) -> BackendTlsDefaultsBody {
+        BackendTlsDefaultsBody {
+            options: TlsOptionsBody::from_model(&defaults.options),
+            alpn: defaults.alpn.clone(),
+        }
     }
 
     pub(crate) fn to_model(&self) -> BackendTlsDefaults {
@@ -109,7 +112,7 @@ mod tests {
             (with_curves(vec![Curve::P521, Curve::P256]), with_curves(vec![Curve::P256])),
         ] {
             let mut bytes = Vec::new();
-            ciborium::into_writer(&TlsOptionsBody::of(&options), &mut bytes).unwrap();
+            ciborium::into_writer(&TlsOptionsBody::from_model(&options), &mut bytes).unwrap();
             assert_eq!(cbor::read::<TlsOptions>(&bytes), Ok(first_release));
             assert_eq!(cbor::read::<TlsOptionsBody>(&bytes).map(|body| body.to_model()), Ok(options));
         }

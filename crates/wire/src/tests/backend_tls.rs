@@ -50,31 +50,31 @@ fn with_listeners(model: &Model, defaults: &[Option<&BackendTlsDefaults>]) -> Ar
 
 #[test]
 fn a_proxy_of_the_first_release_uses_no_weaker_tls_than_its_listeners_ask_for() {
-    let of = |min_version, curves: &[Curve], alpn| BackendTlsDefaults {
+    let tls_defaults = |min_version, curves: &[Curve], alpn| BackendTlsDefaults {
         options: TlsOptions { min_version, curves: curves.into(), ..TlsOptions::default() },
         alpn,
     };
-    let strict = of(TlsVersion::V1_3, &[Curve::P384, Curve::P256], Some(vec![Alpn::H2]));
+    let strict = tls_defaults(TlsVersion::V1_3, &[Curve::P384, Curve::P256], Some(vec![Alpn::H2]));
     let unset = BackendTlsDefaults { options: TlsOptions::default(), alpn: None };
-    let both = of(TlsVersion::V1_3, &[Curve::P256], Some(vec![Alpn::H2]));
+    let strictest_of_both = tls_defaults(TlsVersion::V1_3, &[Curve::P256], Some(vec![Alpn::H2]));
     let (model, mut translator) = (with_tls_backend(), NativeTranslator::new());
     let cases = [
         (&[None][..], &unset),
         (&[Some(&strict)], &strict),
-        (&[None, Some(&strict)], &both),
+        (&[None, Some(&strict)], &strictest_of_both),
         (&[None], &unset),
     ];
     for (defaults, expected) in cases {
         let snapshot = translator.update(&with_listeners(&model, defaults));
-        let body = &snapshot.of(ResourceType::NativeCluster).next().expect("there is one").body.value;
+        let body = &snapshot.of(ResourceType::NativeCluster).next().expect("expected a cluster").body.value;
         let mut expected = expected.clone();
         expected.options.signature_schemes.retain(|scheme| *scheme != SignatureScheme::EcdsaSecp521r1Sha512);
         assert_eq!(cbor::read::<FirstRelease>(body).map(|read| read.tls), Ok(expected));
-        let current = cbor::read::<ClusterBody>(body).map(|read| read.tls.map(|tls| tls.own()));
+        let current = cbor::read::<ClusterBody>(body).map(|read| read.tls.map(|tls| tls.without_defaults()));
         assert_eq!(
             current,
             Ok(Some((TlsOptions::default(), None))),
-            "later ones apply each listener's defaults"
+            "later releases apply each listener's defaults"
         );
     }
 }

@@ -31,7 +31,8 @@ impl Frontends {
             if !listeners.contains_key(&listener.id) {
                 let previous = self.listeners.remove(&listener.id);
                 let encode = |body: &ListenerBody| encode_listener(listener, body);
-                let cached = Cached::update(previous, listener, || ListenerBody::of(listener), encode);
+                let cached =
+                    Cached::update(previous, listener, || ListenerBody::from_model(listener), encode);
                 listeners.insert(listener.id.clone(), cached);
             }
         }
@@ -46,10 +47,12 @@ impl Frontends {
         });
         let ports = ports.collect();
         let routes = routes(&listeners, self.routes);
-        let of_listeners = listeners.values().map(|cached| &cached.source).flat_map(|listener| {
+        // The listeners' ExternalAuth services and telemetry collectors.
+        let listener_clusters = listeners.values().map(|cached| &cached.source).flat_map(|listener| {
             listener.filters.clusters().chain(listener.tuning.collectors(&listener.access_logs))
         });
-        let clusters = routes.values().flat_map(CachedRoute::clusters).chain(of_listeners).cloned().collect();
+        let clusters =
+            routes.values().flat_map(CachedRoute::clusters).chain(listener_clusters).cloned().collect();
         Frontends { ports, listeners, routes, clusters }
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use portcullis_ads::Resource;
 use portcullis_model::{Endpoint, EndpointState, Endpoints, Locality, Selection};
 
-use super::{NativeTranslator, assignment};
+use super::{NativeTranslator, encode_endpoints};
 
 impl NativeTranslator {
     /// The endpoints that the last update sent.
@@ -22,6 +22,6 @@ impl NativeTranslator {
             endpoint.state != EndpointState::Ready || selection.includes(endpoint, locality)
         };
         let endpoints = all.endpoints.iter().filter(is_kept).cloned().collect();
-        assignment(&Arc::new(Endpoints { key: all.key.clone(), endpoints }))
+        encode_endpoints(&Arc::new(Endpoints { key: all.key.clone(), endpoints }))
     }
 }

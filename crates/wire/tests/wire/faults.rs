@@ -8,7 +8,7 @@ use portcullis_ads::{ReceivedResource, ResourceType, nack_message};
 use portcullis_model::{Action, FailureReason, ListenerFilters, Model, PathMatch, Rule, Target};
 use portcullis_wire::ModelAssembler;
 
-use super::models::{Typed, assembly, encoded, example, examples, is_complete};
+use super::models::{TypedResource, assembler_with, encoded, example, examples, is_complete};
 
 fn value(body: &[u8]) -> Value {
     ciborium::from_reader(body).unwrap()
@@ -27,30 +27,36 @@ fn fields(value: &mut Value, kind: ResourceType) -> &mut Vec<(Value, Value)> {
 }
 
 /// Replaces one field of a resource.
-fn with_field(resource: &ReceivedResource, kind: ResourceType, field: &str, put: Value) -> ReceivedResource {
+fn with_field(
+    resource: &ReceivedResource,
+    kind: ResourceType,
+    field: &str,
+    new_value: Value,
+) -> ReceivedResource {
     let mut body = value(&resource.body);
     let fields = fields(&mut body, kind);
     fields.retain(|(name, _)| name.as_text() != Some(field));
-    fields.push((Value::Text(field.to_owned()), put));
+    fields.push((Value::Text(field.to_owned()), new_value));
     ReceivedResource { body: bytes(&body), ..resource.clone() }
 }
 
-fn of(resources: &[Typed], kind: ResourceType) -> &ReceivedResource {
-    &resources.iter().find(|(of, _)| *of == kind).unwrap().1
+fn first_of_type(resources: &[TypedResource], kind: ResourceType) -> &ReceivedResource {
+    &resources.iter().find(|(other_kind, _)| *other_kind == kind).unwrap().1
 }
 
-fn unknown() -> Value {
+/// An enum variant that no release knows.
+fn unknown_variant() -> Value {
     Value::Map(vec![(Value::Text("teleport".to_owned()), Value::Map(Vec::new()))])
 }
 
 #[test]
 fn fields_of_a_later_release_are_ignored() {
     for (name, model) in examples() {
-        let later: Vec<Typed> = encoded(&model)
+        let later: Vec<TypedResource> = encoded(&model)
             .into_iter()
-            .map(|(kind, one)| (kind, with_field(&one, kind, "fromALaterRelease", unknown())))
+            .map(|(kind, one)| (kind, with_field(&one, kind, "fromALaterRelease", unknown_variant())))
             .collect();
-        let received = assembly(&later).model().unwrap();
+        let received = assembler_with(&later).model().unwrap();
         assert_eq!(received.ports, model.ports, "{name}");
     }
 }
@@ -60,19 +66,19 @@ fn fields_of_a_later_release_are_ignored() {
 fn an_unprotected_rule_with_an_unknown_action_is_rejected_alone() {
     let model = example("quickstart");
     let resources = encoded(&model);
-    let mut assembly = assembly(&resources);
-    let before = assembly.model().unwrap();
+    let mut assembler = assembler_with(&resources);
+    let before = assembler.model().unwrap();
     let rules: Vec<&ReceivedResource> =
         resources.iter().filter(|(kind, _)| *kind == ResourceType::NativeRule).map(|(_, one)| one).collect();
-    let undecodable = with_field(rules[0], ResourceType::NativeRule, "action", unknown());
+    let undecodable = with_field(rules[0], ResourceType::NativeRule, "action", unknown_variant());
     let good = with_field(rules[1], ResourceType::NativeRule, "retry", Value::Null);
-    let refused = assembly.apply(ResourceType::NativeRule, vec![undecodable, good], &[]);
-    assert_eq!(refused.iter().map(|one| &one.name).collect::<Vec<_>>(), [&rules[0].name]);
-    assert!(refused[0].why.contains("teleport"), "{refused:?}");
-    assert_eq!(assembly.model().unwrap().ports, before.ports);
+    let rejected = assembler.apply(ResourceType::NativeRule, vec![undecodable, good], &[]);
+    assert_eq!(rejected.iter().map(|one| &one.name).collect::<Vec<_>>(), [&rules[0].name]);
+    assert!(rejected[0].why.contains("teleport"), "{rejected:?}");
+    assert_eq!(assembler.model().unwrap().ports, before.ports);
     assert_eq!(
-        nack_message(&refused),
-        format!("Error in resource(s) {}: {}", refused[0].name, refused[0].why)
+        nack_message(&rejected),
+        format!("Error in resource(s) {}: {}", rejected[0].name, rejected[0].why)
     );
 }
 
@@ -82,21 +88,27 @@ fn a_resource_that_was_never_valid_affects_only_itself() {
     for kind in ResourceType::NATIVE {
         for (name, model) in examples() {
             let mut resources = encoded(&model);
-            let Some(one) = resources.iter_mut().find(|(of, _)| *of == kind) else { continue };
-            one.1.body = bytes(&unknown());
+            let Some(one) = resources.iter_mut().find(|(other_kind, _)| *other_kind == kind) else {
+                continue;
+            };
+            one.1.body = bytes(&unknown_variant());
             let broken = one.1.name.clone();
-            let mut assembly = ModelAssembler::new();
-            let mut refused = BTreeSet::new();
+            let mut assembler = ModelAssembler::new();
+            let mut rejected = BTreeSet::new();
             for kind in ResourceType::NATIVE {
-                let of_kind = resources.iter().filter(|(of, _)| *of == kind).map(|(_, one)| one.clone());
-                refused.extend(assembly.apply(kind, of_kind.collect(), &[]).into_iter().map(|one| one.name));
+                let of_kind = resources
+                    .iter()
+                    .filter(|(other_kind, _)| *other_kind == kind)
+                    .map(|(_, one)| one.clone());
+                rejected
+                    .extend(assembler.apply(kind, of_kind.collect(), &[]).into_iter().map(|one| one.name));
             }
-            assert_eq!(refused, [broken].into(), "{name}");
-            let received = assembly.model();
+            assert_eq!(rejected, [broken].into(), "{name}");
+            let received = assembler.model();
             assert!(
                 received.is_some_and(|received| is_complete(&received)),
                 "{name}: {:?}",
-                assembly.awaits()
+                assembler.awaits()
             );
         }
     }
@@ -117,17 +129,18 @@ fn targets(model: &Model) -> Vec<Target> {
 fn requests_to_an_undecodable_cluster_get_500() {
     let model = example("quickstart");
     let mut resources = encoded(&model);
-    let cluster = of(&resources, ResourceType::NativeCluster).name.clone();
+    let cluster = first_of_type(&resources, ResourceType::NativeCluster).name.clone();
     resources
         .iter_mut()
         .filter(|(_, one)| one.name == cluster)
-        .for_each(|(_, one)| one.body = bytes(&unknown()));
-    let mut assembly = ModelAssembler::new();
+        .for_each(|(_, one)| one.body = bytes(&unknown_variant()));
+    let mut assembler = ModelAssembler::new();
     for kind in ResourceType::NATIVE {
-        let of_kind = resources.iter().filter(|(of, _)| *of == kind).map(|(_, one)| one.clone());
-        assembly.apply(kind, of_kind.collect(), &[]);
+        let of_kind =
+            resources.iter().filter(|(other_kind, _)| *other_kind == kind).map(|(_, one)| one.clone());
+        assembler.apply(kind, of_kind.collect(), &[]);
     }
-    let received = assembly.model().unwrap();
+    let received = assembler.model().unwrap();
     let mut failed = 0;
     for (sent, received) in targets(&model).iter().zip(targets(&received)) {
         match (sent, received) {
@@ -139,7 +152,7 @@ fn requests_to_an_undecodable_cluster_get_500() {
         }
     }
     assert!(failed > 0);
-    let again = assembly.model().unwrap();
+    let again = assembler.model().unwrap();
     assert!(Arc::ptr_eq(&received, &again));
 }
 
@@ -160,10 +173,10 @@ fn a_corrupt_body_is_rejected() {
         let longer = ReceivedResource { body: [&resource.body[..], &[0]].concat(), ..resource.clone() };
         assert_eq!(ModelAssembler::new().apply(*kind, vec![longer], &[]).len(), 1, "{}", resource.name);
         let other = ReceivedResource { name: format!("{}0", resource.name), ..resource.clone() };
-        let named = *kind != ResourceType::NativeRoute;
+        let is_name_checked = *kind != ResourceType::NativeRoute;
         assert_eq!(
             ModelAssembler::new().apply(*kind, vec![other], &[]).len(),
-            usize::from(named),
+            usize::from(is_name_checked),
             "{}",
             resource.name
         );
@@ -175,17 +188,18 @@ fn a_corrupt_body_is_rejected() {
 fn endpoints_wait_for_nothing() {
     let model = example("quickstart");
     let resources = encoded(&model);
-    let mut assembly = assembly(&resources);
-    let before = assembly.model().unwrap();
-    let cluster = of(&resources, ResourceType::NativeCluster);
-    assembly.apply(ResourceType::NativeCluster, Vec::new(), std::slice::from_ref(&cluster.name));
+    let mut assembler = assembler_with(&resources);
+    let before = assembler.model().unwrap();
+    let cluster = first_of_type(&resources, ResourceType::NativeCluster);
+    assembler.apply(ResourceType::NativeCluster, Vec::new(), std::slice::from_ref(&cluster.name));
     let key = before.endpoints.keys().next().unwrap().clone();
-    let moved = of(&resources, ResourceType::NativeEndpoints);
+    let moved = first_of_type(&resources, ResourceType::NativeEndpoints);
     assert_eq!(moved.name, key.to_string());
-    let nowhere = with_field(moved, ResourceType::NativeEndpoints, "endpoints", Value::Array(Vec::new()));
-    assert_eq!(assembly.apply(ResourceType::NativeEndpoints, vec![nowhere], &[]), []);
-    let after = assembly.model().unwrap();
-    assert_eq!(assembly.awaits(), Some(format!("type.portcullis.dev/v1.Cluster {}", cluster.name)));
+    let emptied = with_field(moved, ResourceType::NativeEndpoints, "endpoints", Value::Array(Vec::new()));
+    assert_eq!(assembler.apply(ResourceType::NativeEndpoints, vec![emptied], &[]), []);
+    let after = assembler.model().unwrap();
+    // `awaits` names the missing resource that blocks a newer model.
+    assert_eq!(assembler.awaits(), Some(format!("type.portcullis.dev/v1.Cluster {}", cluster.name)));
     assert_eq!(after.endpoints.get(&key).unwrap().endpoints, []);
     assert!(Arc::ptr_eq(&after.clusters, &before.clusters));
     assert_eq!(after.ports, before.ports);
@@ -198,15 +212,17 @@ fn an_outdated_resource_does_not_wait_for_a_removed_one() {
     for name in ["quickstart", "certificates.yaml"] {
         let resources = encoded(&example(name));
         for (kind, outdated) in &resources {
-            let undecodable = ReceivedResource { body: bytes(&unknown()), ..outdated.clone() };
-            for (of, gone) in resources.iter().filter(|(of, one)| (of, &one.name) != (kind, &outdated.name)) {
-                let mut assembly = assembly(&resources);
-                assembly.model().unwrap();
-                assert_eq!(assembly.apply(*kind, vec![undecodable.clone()], &[]).len(), 1);
-                assembly.apply(*of, Vec::new(), std::slice::from_ref(&gone.name));
-                let received = assembly.model().unwrap();
-                assert_eq!(assembly.awaits(), None, "{}, without {}", outdated.name, gone.name);
-                assert!(is_complete(&received), "{}, without {}", outdated.name, gone.name);
+            let undecodable = ReceivedResource { body: bytes(&unknown_variant()), ..outdated.clone() };
+            for (removed_kind, removed) in
+                resources.iter().filter(|(other_kind, one)| (other_kind, &one.name) != (kind, &outdated.name))
+            {
+                let mut assembler = assembler_with(&resources);
+                assembler.model().unwrap();
+                assert_eq!(assembler.apply(*kind, vec![undecodable.clone()], &[]).len(), 1);
+                assembler.apply(*removed_kind, Vec::new(), std::slice::from_ref(&removed.name));
+                let received = assembler.model().unwrap();
+                assert_eq!(assembler.awaits(), None, "{}, without {}", outdated.name, removed.name);
+                assert!(is_complete(&received), "{}, without {}", outdated.name, removed.name);
             }
         }
     }
@@ -215,17 +231,19 @@ fn an_outdated_resource_does_not_wait_for_a_removed_one() {
 #[test]
 fn a_removed_resource_is_awaited_again_once_nothing_is_outdated() {
     let resources = encoded(&example("quickstart"));
-    let mut assembly = assembly(&resources);
-    let (rule, cluster) =
-        (of(&resources, ResourceType::NativeRule), of(&resources, ResourceType::NativeCluster));
-    let undecodable = ReceivedResource { body: bytes(&unknown()), ..rule.clone() };
-    assembly.apply(ResourceType::NativeRule, vec![undecodable], &[]);
-    assembly.apply(ResourceType::NativeCluster, Vec::new(), std::slice::from_ref(&cluster.name));
-    assembly.model().unwrap();
-    assert_eq!(assembly.awaits(), None);
-    assembly.apply(ResourceType::NativeRule, vec![rule.clone()], &[]);
-    assembly.model().unwrap();
-    assert_eq!(assembly.awaits(), Some(format!("type.portcullis.dev/v1.Cluster {}", cluster.name)));
+    let mut assembler = assembler_with(&resources);
+    let (rule, cluster) = (
+        first_of_type(&resources, ResourceType::NativeRule),
+        first_of_type(&resources, ResourceType::NativeCluster),
+    );
+    let undecodable = ReceivedResource { body: bytes(&unknown_variant()), ..rule.clone() };
+    assembler.apply(ResourceType::NativeRule, vec![undecodable], &[]);
+    assembler.apply(ResourceType::NativeCluster, Vec::new(), std::slice::from_ref(&cluster.name));
+    assembler.model().unwrap();
+    assert_eq!(assembler.awaits(), None);
+    assembler.apply(ResourceType::NativeRule, vec![rule.clone()], &[]);
+    assembler.model().unwrap();
+    assert_eq!(assembler.awaits(), Some(format!("type.portcullis.dev/v1.Cluster {}", cluster.name)));
 }
 
 fn field<'v>(map: &'v mut Value, name: &str) -> &'v mut Value {
@@ -235,19 +253,20 @@ fn field<'v>(map: &'v mut Value, name: &str) -> &'v mut Value {
 /// The first rule of the quick start as it is served before and after a newer controller edits it.
 fn edited_rule(edit: impl FnOnce(&mut Value)) -> [Arc<Rule>; 2] {
     let resources = encoded(&example("quickstart"));
-    let (mut assembly, sent) = (assembly(&resources), of(&resources, ResourceType::NativeRule));
-    let served = |assembly: &mut ModelAssembler| {
-        let model = assembly.model().unwrap();
+    let (mut assembler, sent) =
+        (assembler_with(&resources), first_of_type(&resources, ResourceType::NativeRule));
+    let served = |assembler: &mut ModelAssembler| {
+        let model = assembler.model().unwrap();
         let routes =
             model.ports.values().flat_map(|port| &port.listeners).flat_map(|listener| &listener.routes);
         let mut rules = routes.flat_map(|route| &route.rules);
         Arc::clone(rules.find(|rule| format!("{}#{}", rule.id.route, rule.id.index) == sent.name).unwrap())
     };
-    let (before, mut body) = (served(&mut assembly), value(&sent.body));
+    let (before, mut body) = (served(&mut assembler), value(&sent.body));
     edit(&mut body);
     let edited = ReceivedResource { body: bytes(&body), ..sent.clone() };
-    assert_eq!(assembly.apply(ResourceType::NativeRule, vec![edited], &[]), []);
-    [before, served(&mut assembly)]
+    assert_eq!(assembler.apply(ResourceType::NativeRule, vec![edited], &[]), []);
+    [before, served(&mut assembler)]
 }
 
 fn assert_responds_500(rule: &Rule) {
@@ -261,13 +280,13 @@ fn assert_responds_500(rule: &Rule) {
 #[test]
 fn a_rule_with_an_unknown_filter_responds_500_instead_of_keeping_its_previous_version() {
     let filters = |filter| Value::Array(vec![filter]);
-    let new_setting = Value::Map(vec![("auth".into(), unknown())]);
+    let new_setting = Value::Map(vec![("auth".into(), unknown_variant())]);
     for [before, after] in [
-        edited_rule(|rule| *field(rule, "filters") = filters(unknown())),
+        edited_rule(|rule| *field(rule, "filters") = filters(unknown_variant())),
         edited_rule(|rule| *field(rule, "filters") = filters(new_setting)),
         edited_rule(|rule| {
             let backends = field(field(field(rule, "action"), "forward"), "backends");
-            *field(&mut backends.as_array_mut().unwrap()[0], "filters") = filters(unknown());
+            *field(&mut backends.as_array_mut().unwrap()[0], "filters") = filters(unknown_variant());
         }),
     ] {
         assert_responds_500(&after);
@@ -276,10 +295,10 @@ fn a_rule_with_an_unknown_filter_responds_500_instead_of_keeping_its_previous_ve
 }
 
 #[test]
-fn an_unknown_match_beside_an_unknown_filter_is_widened() {
+fn an_unknown_match_in_a_rule_with_an_unknown_filter_is_widened() {
     let [_, after] = edited_rule(|rule| {
-        *field(rule, "filters") = Value::Array(vec![unknown()]);
-        *field(&mut field(rule, "matches").as_array_mut().unwrap()[0], "path") = unknown();
+        *field(rule, "filters") = Value::Array(vec![unknown_variant()]);
+        *field(&mut field(rule, "matches").as_array_mut().unwrap()[0], "path") = unknown_variant();
     });
     assert_responds_500(&after);
     assert_eq!(after.matches[0].path, PathMatch::Prefix("".into()));
@@ -288,11 +307,11 @@ fn an_unknown_match_beside_an_unknown_filter_is_widened() {
 #[test]
 fn a_listener_with_an_unknown_filter_responds_500() {
     let resources = encoded(&example("quickstart"));
-    let (mut assembly, kind) = (assembly(&resources), ResourceType::NativeListener);
-    let edited = with_field(of(&resources, kind), kind, "filters", unknown());
+    let (mut assembler, kind) = (assembler_with(&resources), ResourceType::NativeListener);
+    let edited = with_field(first_of_type(&resources, kind), kind, "filters", unknown_variant());
     let name = edited.name.clone();
-    assert_eq!(assembly.apply(kind, vec![edited], &[]), []);
-    let model = assembly.model().unwrap();
+    assert_eq!(assembler.apply(kind, vec![edited], &[]), []);
+    let model = assembler.model().unwrap();
     let mut listeners = model.ports.values().flat_map(|port| &port.listeners);
     let listener =
         listeners.find(|listener| portcullis_ads::names::listener_id(&listener.id) == name).unwrap();

@@ -9,13 +9,14 @@ use ciborium::Value;
 use portcullis_ads::{ReceivedResource, ResourceType};
 use serde::{Deserialize, Serialize};
 
-use super::models::{Typed, assembly, encoded, examples};
+use super::models::{TypedResource, assembler_with, encoded, examples};
 
 #[derive(Deserialize, Serialize)]
 struct Golden {
     example: String,
     /// The type URL, name and body of each resource.
     resources: Vec<(String, String, Value)>,
+    /// The decoded model as JSON.
     shown: String,
 }
 
@@ -24,29 +25,33 @@ fn folder() -> PathBuf {
 }
 
 /// This release's file.
-fn own() -> PathBuf {
+fn current_release_file() -> PathBuf {
     folder().join(concat!(env!("CARGO_PKG_VERSION"), ".cbor"))
 }
 
 fn golden() -> Vec<Golden> {
-    let of = |(example, model): (String, std::sync::Arc<portcullis_model::Model>)| Golden {
+    let to_golden = |(example, model): (String, std::sync::Arc<portcullis_model::Model>)| Golden {
         example,
         resources: encoded(&model)
             .into_iter()
-            .map(|(kind, one)| {
-                (kind.url().to_owned(), one.name, ciborium::from_reader(one.body.as_slice()).unwrap())
+            .map(|(kind, resource)| {
+                (
+                    kind.url().to_owned(),
+                    resource.name,
+                    ciborium::from_reader(resource.body.as_slice()).unwrap(),
+                )
             })
             .collect(),
-        shown: shown(&assembly(&encoded(&model)).model().unwrap()),
+        shown: model_json(&assembler_with(&encoded(&model)).model().unwrap()),
     };
-    examples().into_iter().map(of).collect()
+    examples().into_iter().map(to_golden).collect()
 }
 
-fn shown(model: &portcullis_model::Model) -> String {
+fn model_json(model: &portcullis_model::Model) -> String {
     serde_json::to_string(model).unwrap()
 }
 
-fn json(text: &str) -> Value {
+fn parse_json(text: &str) -> Value {
     serde_json::from_str(text).unwrap()
 }
 
@@ -55,9 +60,9 @@ fn releases() -> Vec<(String, Vec<Golden>)> {
     if std::env::var("GOLDEN").is_ok_and(|word| word == "write") {
         let mut bytes = Vec::new();
         ciborium::into_writer(&golden(), &mut bytes).unwrap();
-        std::fs::write(own(), bytes).unwrap();
+        std::fs::write(current_release_file(), bytes).unwrap();
     }
-    assert!(own().exists(), "this release has no golden file: write it as this module says");
+    assert!(current_release_file().exists(), "this release has no golden file: write it as this module says");
     let files = std::fs::read_dir(folder()).unwrap().map(|entry| entry.unwrap().path());
     let read = |path: PathBuf| {
         let bytes = std::fs::read(&path).unwrap();
@@ -66,14 +71,14 @@ fn releases() -> Vec<(String, Vec<Golden>)> {
     files.map(read).collect()
 }
 
-fn typed(golden: &Golden) -> Vec<Typed> {
-    let typed = |(url, name, body): &(String, String, Value)| {
+fn typed_resources(golden: &Golden) -> Vec<TypedResource> {
+    let typed_resources = |(url, name, body): &(String, String, Value)| {
         let mut bytes = Vec::new();
         ciborium::into_writer(body, &mut bytes).unwrap();
         let received = ReceivedResource { name: name.clone(), version: String::new(), body: bytes };
         (ResourceType::of_url(url).unwrap(), received)
     };
-    golden.resources.iter().map(typed).collect()
+    golden.resources.iter().map(typed_resources).collect()
 }
 
 /// Whether `new` has every field of `old`, with the same value.
@@ -93,8 +98,8 @@ fn has_all_of(new: &Value, old: &Value) -> bool {
 fn this_proxy_decodes_the_resources_of_earlier_controllers() {
     for (release, all) in releases() {
         for golden in all {
-            let received = assembly(&typed(&golden)).model().unwrap();
-            let (now, then): (Value, Value) = (json(&shown(&received)), json(&golden.shown));
+            let received = assembler_with(&typed_resources(&golden)).model().unwrap();
+            let (now, then): (Value, Value) = (parse_json(&model_json(&received)), parse_json(&golden.shown));
             assert!(has_all_of(&now, &then), "{release}: {}: {then:?} became {now:?}", golden.example);
         }
     }
@@ -104,15 +109,15 @@ fn this_proxy_decodes_the_resources_of_earlier_controllers() {
 fn earlier_proxies_find_every_field_that_they_know() {
     for (release, all) in releases() {
         for golden in all {
-            let received = assembly(&typed(&golden)).model().unwrap();
-            for (kind, one) in encoded(&received) {
-                let new: Value = ciborium::from_reader(one.body.as_slice()).unwrap();
+            let received = assembler_with(&typed_resources(&golden)).model().unwrap();
+            for (kind, resource) in encoded(&received) {
+                let new: Value = ciborium::from_reader(resource.body.as_slice()).unwrap();
                 let old = golden
                     .resources
                     .iter()
-                    .find(|(url, name, _)| (url, name) == (&kind.url().to_owned(), &one.name));
-                let (.., old) = old.unwrap_or_else(|| panic!("{release}: {} is new", one.name));
-                assert!(has_all_of(&new, old), "{release}: {}: {old:?} became {new:?}", one.name);
+                    .find(|(url, name, _)| (url, name) == (&kind.url().to_owned(), &resource.name));
+                let (.., old) = old.unwrap_or_else(|| panic!("{release}: {} is new", resource.name));
+                assert!(has_all_of(&new, old), "{release}: {}: {old:?} became {new:?}", resource.name);
             }
         }
     }

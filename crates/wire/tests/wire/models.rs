@@ -10,7 +10,7 @@ use portcullis_store::{Change, Store};
 use portcullis_wire::{ModelAssembler, NativeTranslator};
 
 /// A resource with its type.
-pub(crate) type Typed = (ResourceType, ReceivedResource);
+pub(crate) type TypedResource = (ResourceType, ReceivedResource);
 
 /// The model of every example, by name.
 pub(crate) fn examples() -> Vec<(String, Arc<Model>)> {
@@ -20,38 +20,41 @@ pub(crate) fn examples() -> Vec<(String, Arc<Model>)> {
     paths.retain(|path| path.is_dir() || path.extension().is_some_and(|extension| extension == "yaml"));
     paths.sort();
     let name = |path: &PathBuf| path.file_stem().unwrap().to_string_lossy().into_owned();
-    paths.into_iter().map(|path| (name(&path), of(path))).collect()
+    paths.into_iter().map(|path| (name(&path), load_model(path))).collect()
 }
 
 /// The model of one example.
 pub(crate) fn example(name: &str) -> Arc<Model> {
-    of(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples").join(name))
+    load_model(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../examples").join(name))
 }
 
-fn of(path: PathBuf) -> Arc<Model> {
+fn load_model(path: PathBuf) -> Arc<Model> {
     let mut store = Store::new();
     store.apply(portcullis_files::load(&[path]).objects.into_iter().map(Change::Put));
     resolve(&store, &Engine::native_from_files().assuming_bound()).model
 }
 
 /// A model's encoded resources, ordered by type.
-pub(crate) fn encoded(model: &Arc<Model>) -> Vec<Typed> {
-    all(NativeTranslator::new().update(model))
+pub(crate) fn encoded(model: &Arc<Model>) -> Vec<TypedResource> {
+    all_resources(NativeTranslator::new().update(model))
 }
 
-pub(crate) fn all(snapshot: &Snapshot) -> Vec<Typed> {
+pub(crate) fn all_resources(snapshot: &Snapshot) -> Vec<TypedResource> {
     let typed = |kind| snapshot.of(kind).map(move |resource| (kind, ReceivedResource::from(&**resource)));
     ResourceType::NATIVE.into_iter().flat_map(typed).collect()
 }
 
-/// An assembly that has received these resources, in one response per type.
-pub(crate) fn assembly(resources: &[Typed]) -> ModelAssembler {
-    let mut assembly = ModelAssembler::new();
+/// An assembler that has received these resources, in one response per type.
+pub(crate) fn assembler_with(resources: &[TypedResource]) -> ModelAssembler {
+    let mut assembler = ModelAssembler::new();
     for kind in ResourceType::NATIVE {
-        let of_kind = resources.iter().filter(|(of, _)| *of == kind).map(|(_, one)| one.clone());
-        assert_eq!(assembly.apply(kind, of_kind.collect(), &[]), []);
+        let of_kind = resources
+            .iter()
+            .filter(|(other_kind, _)| *other_kind == kind)
+            .map(|(_, resource)| resource.clone());
+        assert_eq!(assembler.apply(kind, of_kind.collect(), &[]), []);
     }
-    assembly
+    assembler
 }
 
 /// The clusters that a model uses.
@@ -59,9 +62,9 @@ pub(crate) fn used_clusters(model: &Model) -> Vec<&ClusterKey> {
     let listeners = || model.ports.values().flat_map(|port| &port.listeners);
     let routes = listeners().flat_map(|listener| listener.routes.iter().chain(&listener.grpc_routes));
     let rules = routes.flat_map(|route| &route.rules).flat_map(|rule| rule.clusters());
-    let below =
+    let l4_clusters =
         listeners().flat_map(|listener| listener.protocol.l4_routes()).flat_map(|route| route.clusters());
-    rules.chain(below).chain(listeners().flat_map(|listener| listener.filters.clusters())).collect()
+    rules.chain(l4_clusters).chain(listeners().flat_map(|listener| listener.filters.clusters())).collect()
 }
 
 /// Whether a model has every cluster that it uses, with endpoints.

@@ -10,23 +10,25 @@ use portcullis_model::{
 };
 use portcullis_wire::{ModelAssembler, NativeTranslator};
 
-use super::models::{all, assembly, encoded, example, examples, is_complete, used_clusters};
+use super::models::{all_resources, assembler_with, encoded, example, examples, is_complete, used_clusters};
 
 /// The private keys of all certificates, by source object.
 fn keys(model: &Model) -> BTreeMap<String, Vec<u8>> {
     let listeners = model.ports.values().flat_map(|port| &port.listeners);
-    let served = listeners.filter_map(|listener| listener.protocol.tls()).flat_map(|tls| &tls.certificates);
-    let own = model.clusters.values().filter_map(|cluster| cluster.tls.as_ref()?.identity.as_ref());
+    let server_certificates =
+        listeners.filter_map(|listener| listener.protocol.tls()).flat_map(|tls| &tls.certificates);
+    let client_certificates =
+        model.clusters.values().filter_map(|cluster| cluster.tls.as_ref()?.identity.as_ref());
     let key = |one: &Arc<Certificate>| (one.origin().to_string(), one.private_key().secret_der().to_vec());
-    served.chain(own).map(key).collect()
+    server_certificates.chain(client_certificates).map(key).collect()
 }
 
 #[test]
 fn every_example_round_trips() {
     let mut with_keys = 0;
     for (name, model) in examples() {
-        let mut assembly = assembly(&encoded(&model));
-        let received = assembly.model().unwrap_or_else(|| panic!("{name} lacks {:?}", assembly.awaits()));
+        let mut assembler = assembler_with(&encoded(&model));
+        let received = assembler.model().unwrap_or_else(|| panic!("{name} lacks {:?}", assembler.awaits()));
         assert_eq!(received.ports, model.ports, "{name}");
         assert!(is_complete(&received), "{name}");
         for key in used_clusters(&model) {
@@ -44,7 +46,7 @@ fn every_example_round_trips() {
 fn a_decoded_model_encodes_to_the_same_resources() {
     for (name, model) in examples() {
         let sent = encoded(&model);
-        let received = assembly(&sent).model().unwrap();
+        let received = assembler_with(&sent).model().unwrap();
         assert_eq!(encoded(&received), sent, "{name}");
     }
 }
@@ -57,9 +59,9 @@ fn private_keys_appear_only_in_secrets() {
     for (name, model) in examples() {
         for (kind, resource) in encoded(&model) {
             for key in keys(&model).values() {
-                let holds = contains(&resource.body, key);
-                assert!(!holds || kind == ResourceType::NativeSecret, "{name}: {}", resource.name);
-                found += usize::from(holds);
+                let contains_key = contains(&resource.body, key);
+                assert!(!contains_key || kind == ResourceType::NativeSecret, "{name}: {}", resource.name);
+                found += usize::from(contains_key);
             }
             assert!(!contains(&resource.body, b"PRIVATE KEY"), "{name}: {}", resource.name);
             assert!(!format!("{resource:?}").contains(&format!("{:?}", resource.body)), "{name}");
@@ -72,32 +74,33 @@ fn private_keys_appear_only_in_secrets() {
 #[test]
 fn unchanged_parts_keep_their_allocation() {
     let mut model = Model::clone(&example("quickstart"));
-    let (mut translator, mut assembly) = (NativeTranslator::new(), ModelAssembler::new());
+    let (mut translator, mut assembler) = (NativeTranslator::new(), ModelAssembler::new());
     let mut send = |model: &Model| {
         let snapshot = translator.update(&Arc::new(model.clone()));
-        let resources = all(snapshot);
+        let resources = all_resources(snapshot);
         for kind in ResourceType::NATIVE {
-            let of_kind = resources.iter().filter(|(of, _)| *of == kind).map(|(_, one)| one.clone());
-            assert_eq!(assembly.apply(kind, of_kind.collect(), &[]), []);
+            let of_kind =
+                resources.iter().filter(|(other_kind, _)| *other_kind == kind).map(|(_, one)| one.clone());
+            assert_eq!(assembler.apply(kind, of_kind.collect(), &[]), []);
         }
-        assembly.model().unwrap()
+        assembler.model().unwrap()
     };
     let before = send(&model);
     assert!(Arc::ptr_eq(&send(&model), &before), "an equal model is the same");
     let changed = change_a_rule(&mut model);
     let after = send(&model);
-    let (mut same, mut other) = (0, 0);
+    let (mut reused, mut rebuilt) = (0, 0);
     for (address, port) in &after.ports {
         let old = before.ports[address].listeners.iter();
         for (new, old) in port.listeners.iter().zip(old) {
             assert_eq!(new.protocol.tls().map(Arc::as_ptr), old.protocol.tls().map(Arc::as_ptr));
             for (new, old) in new.routes.iter().zip(&old.routes) {
-                let stays = Arc::ptr_eq(new, old);
-                assert_eq!(stays, new.origin.to_string() != changed, "{}", new.origin);
-                if stays {
-                    same += 1;
+                let is_reused = Arc::ptr_eq(new, old);
+                assert_eq!(is_reused, new.origin.to_string() != changed, "{}", new.origin);
+                if is_reused {
+                    reused += 1;
                 } else {
-                    other += 1;
+                    rebuilt += 1;
                 }
                 for (new, old) in new.rules.iter().zip(&old.rules) {
                     assert_eq!(Arc::ptr_eq(new, old), new == old, "{:?}", new.id);
@@ -105,7 +108,7 @@ fn unchanged_parts_keep_their_allocation() {
             }
         }
     }
-    assert!(same > 0 && other > 0, "{same} routes stay, {other} do not");
+    assert!(reused > 0 && rebuilt > 0, "{reused} routes stay, {rebuilt} do not");
     assert!(
         Arc::ptr_eq(&after.clusters, &before.clusters) && Arc::ptr_eq(&after.endpoints, &before.endpoints)
     );
@@ -141,6 +144,6 @@ fn a_traffic_policy_arrives_unchanged() {
     let policy = TrafficPolicy { connect_timeout: Some(Duration::from_millis(250)), load_balancer };
     let cluster = Arc::new(Cluster { key: key.clone(), tls: None, policy });
     Arc::make_mut(&mut model.clusters).insert(key.clone(), Arc::clone(&cluster));
-    let received = assembly(&encoded(&Arc::new(model))).model().unwrap();
+    let received = assembler_with(&encoded(&Arc::new(model))).model().unwrap();
     assert_eq!(received.clusters.get(&key), Some(&cluster));
 }

@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn the_networks_end_where_those_of_the_scope_do() {
+    fn the_blocked_networks_have_the_same_boundaries_as_upstream_scope() {
         let scope = UpstreamScope::Network { allowed: [].into(), unix: false };
         for (first, hosts) in BLOCKED.map(bits) {
             for probe in [first.wrapping_sub(1), first, first | hosts, (first | hosts).wrapping_add(1)] {

@@ -17,7 +17,7 @@ pub(super) fn policy(balancer: &LoadBalancer) -> LbPolicy {
 
 /// The policy of a cluster of DNS names, whose addresses no readiness probe checks. Envoy's TCP proxy may retry the
 /// address that has just failed, unless round robin moves it on.
-pub(super) fn policy_for_names(cluster: &Cluster) -> LbPolicy {
+pub(super) fn policy_for_dns_names(cluster: &Cluster) -> LbPolicy {
     match (&cluster.policy.load_balancer, cluster.key.protocol) {
         (LoadBalancer::EngineDefault, UpstreamProtocol::Tcp | UpstreamProtocol::Tls) => LbPolicy::RoundRobin,
         (balancer, _) => policy(balancer),

@@ -38,10 +38,10 @@ pub(crate) fn resource(
             ..LocalityLbEndpoints::default()
         }
     });
-    let has_names = |endpoints: &Arc<Endpoints>| endpoints::has_names(endpoints);
+    let has_dns_names = |endpoints: &Arc<Endpoints>| endpoints::has_dns_names(endpoints);
     let mut cluster = base(&name, CONNECT_TIMEOUT);
     cluster.cluster_discovery_type = Some(inline_discovery_type(
-        backends.iter().filter_map(|backend| endpoints_of(backend)).any(has_names),
+        backends.iter().filter_map(|backend| endpoints_of(backend)).any(has_dns_names),
     ));
     cluster.load_assignment = Some(ClusterLoadAssignment {
         cluster_name: name.to_string(),

@@ -78,17 +78,18 @@ pub(crate) fn for_virtual_host<'r>(
     rules: impl Iterator<Item = &'r Rule> + Clone,
     context: &RuleContext<'_>,
 ) -> PerFilterConfig {
+    // `Ask` holds the listener's ExternalAuth filters. Otherwise the listener fails every request.
     let ListenerFilters::Ask(auths) = &context.listener.filters else { return PerFilterConfig::new() };
     let (mut chain, mut configs) = (Vec::new(), PerFilterConfig::new());
-    for filter in external_auth::of_listener(auths, context) {
+    for filter in external_auth::for_listener(auths, context) {
         chain.push(filter.extension());
         configs.insert(filter.name, filter.config.on);
     }
     if rules.clone().any(Rule::is_protected) {
         chain.extend(ambiguous_paths::in_chain(context.listener));
     }
-    let of_rules: BTreeMap<_, _> = rules.flat_map(|rule| ordered(rule, context)).collect();
-    for filter in of_rules.into_values() {
+    let rule_filters: BTreeMap<_, _> = rules.flat_map(|rule| ordered(rule, context)).collect();
+    for filter in rule_filters.into_values() {
         if filter.scope == Scope::VirtualHost {
             chain.push(filter.extension());
         }
@@ -103,9 +104,9 @@ pub(crate) fn for_rule(rule: &Rule, context: &RuleContext<'_>) -> PerFilterConfi
     // A route's chain runs after the virtual host's, and a filter that is in both runs only in the route's. Filters
     // are not repeated if a listener filter may still change the route, because that could reorder another rule's filters.
     let is_route_final = context.listener.filters.is_empty();
-    let own = filters.iter().skip_while(|filter| filter.scope != Scope::Route);
-    let own = own.filter(|filter| is_route_final || filter.scope == Scope::Route);
-    let chain = own.map(EnvoyFilter::extension).collect();
+    let route_filters = filters.iter().skip_while(|filter| filter.scope != Scope::Route);
+    let route_filters = route_filters.filter(|filter| is_route_final || filter.scope == Scope::Route);
+    let chain = route_filters.map(EnvoyFilter::extension).collect();
     with_chain(filters.into_iter().map(|filter| (filter.name, filter.config.on)).collect(), chain)
 }
 
@@ -120,7 +121,8 @@ fn ordered(rule: &Rule, context: &RuleContext<'_>) -> BTreeMap<(usize, String), 
     if rule.filters.is_empty() || matches!(rule.action, Action::Fail(_)) {
         return ordered;
     }
-    let order = FilterOrder::new(&context.listener.tuning.filter_order);
+    let listener_options = &context.listener.tuning;
+    let order = FilterOrder::new(&listener_options.filter_order);
     for same_kind in order.sort(&rule.filters).chunk_by(|one, next| one.kind() == next.kind()) {
         for (index, filter) in same_kind.iter().enumerate() {
             let position = order.position(filter.kind());

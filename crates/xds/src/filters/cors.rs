@@ -36,7 +36,7 @@ impl Translate for &Cors {
 
 /// The routes that respond to preflight requests for a match.
 pub(crate) fn preflights(cors: &Cors, matched: &Match, name: &str) -> Vec<Route> {
-    let allowed = allowed(cors);
+    let allowed_origin = allowed_origin(cors);
     let responses = preflight_matches(matched).into_iter().map(|matched| Route {
         name: name.to_owned(),
         r#match: Some(matched),
@@ -44,7 +44,7 @@ pub(crate) fn preflights(cors: &Cors, matched: &Match, name: &str) -> Vec<Route>
         ..Route::default()
     });
     let route_pairs = responses.flat_map(|denied| {
-        let mut allowed_route = add_allow_headers(cors, narrowed(denied.clone(), &allowed));
+        let mut allowed_route = add_allow_headers(cors, narrowed(denied.clone(), &allowed_origin));
         add_preflight_headers(cors, &mut allowed_route);
         [allowed_route, add_vary(cors, denied)]
     });
@@ -53,25 +53,27 @@ pub(crate) fn preflights(cors: &Cors, matched: &Match, name: &str) -> Vec<Route>
 
 /// A rule's own routes, first for allowed origins and then for all others.
 fn routes(cors: &Cors, plain: Vec<Route>) -> Vec<Route> {
-    let allowed = allowed(cors);
+    let allowed_origin = allowed_origin(cors);
     let allowed_route = plain
         .clone()
         .into_iter()
-        .map(|route| add_allow_headers(cors, narrowed(strip_backend_headers(route), &allowed)));
+        .map(|route| add_allow_headers(cors, narrowed(strip_backend_headers(route), &allowed_origin)));
     let others = plain.into_iter().map(|route| add_vary(cors, strip_backend_headers(route)));
     allowed_route.chain(others).map(apply_to_denials).collect()
 }
 
-/// Moves the response header changes to the filter that also covers denials, if the route has it.
+/// If the route has the [`denials`] filter, moves its response header changes there, so that they apply to
+/// ExternalAuth denials too.
 fn apply_to_denials(mut route: Route) -> Route {
-    if let Some(switch) = route.typed_per_filter_config.get_mut(denials::NAME) {
+    if let Some(filter_config) = route.typed_per_filter_config.get_mut(denials::NAME) {
         let removed = take(&mut route.response_headers_to_remove);
-        *switch = denials::response_mutations(removed, take(&mut route.response_headers_to_add));
+        *filter_config = denials::response_mutations(removed, take(&mut route.response_headers_to_add));
     }
     route
 }
 
-/// Matches the preflights for a match. Its required headers may be announced or present.
+/// Matches the preflights for a match. Its required headers may be listed in `Access-Control-Request-Headers`, or
+/// be present.
 pub(crate) fn preflight_matches(matched: &Match) -> Vec<RouteMatch> {
     let preflight_match = preflight(&Match { headers: Vec::new(), ..matched.clone() }, &matched.method);
     let names = matched.headers.iter().map(|header_match| lists_request_header(&header_match.name));
@@ -90,9 +92,9 @@ fn preflight(matched: &Match, method: &Option<Arc<str>>) -> RouteMatch {
     let mut preflight = route_match(&Match { method: None, ..matched.clone() });
     let requested = match method {
         Some(method) => header(REQUEST_METHOD, exact(method)),
-        None => present(REQUEST_METHOD),
+        None => is_present(REQUEST_METHOD),
     };
-    preflight.headers.extend([header(":method", exact("OPTIONS")), present(ORIGIN), requested]);
+    preflight.headers.extend([header(":method", exact("OPTIONS")), is_present(ORIGIN), requested]);
     preflight
 }
 
@@ -101,7 +103,7 @@ fn lists_request_header(name: &HeaderName) -> HeaderMatcher {
     header(REQUEST_HEADERS, matcher(MatchPattern::SafeRegex(regex(list))))
 }
 
-fn present(name: &str) -> HeaderMatcher {
+fn is_present(name: &str) -> HeaderMatcher {
     HeaderMatcher {
         name: name.to_owned(),
         header_match_specifier: Some(HeaderMatchSpecifier::PresentMatch(true)),
@@ -110,7 +112,7 @@ fn present(name: &str) -> HeaderMatcher {
 }
 
 /// Matches an allowed Origin. Repeated Origin headers are joined with commas and never match.
-fn allowed(cors: &Cors) -> HeaderMatcher {
+fn allowed_origin(cors: &Cors) -> HeaderMatcher {
     let expression = match &cors.origins {
         Origins::Any => "[^,]*".to_owned(),
         Origins::Matching(patterns) => patterns.iter().map(expression).collect::<Vec<_>>().join("|"),

@@ -42,7 +42,7 @@ impl Translate for &ExternalAuth {
 }
 
 /// The filters for a listener's ExternalAuths, in order.
-pub(super) fn of_listener(auths: &[ExternalAuth], context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+pub(super) fn for_listener(auths: &[ExternalAuth], context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
     auths
         .iter()
         .enumerate()
@@ -67,7 +67,11 @@ fn filters(auth: &ExternalAuth, index: usize, owner: Owner, context: &RuleContex
         on: disabled(false),
         off: Some(disabled(true)),
     });
-    let parts = detection.into_iter().chain(claims::before(auth)).chain(checks).chain(claims::after(auth));
+    let parts = detection
+        .into_iter()
+        .chain(claims::before_check(auth))
+        .chain(checks)
+        .chain(claims::after_check(auth));
     let owner = if owner == Owner::Listener { "listener" } else { "rule" };
     let named = |(part, config)| EnvoyFilter {
         name: format!("{owner}/{index:02}/{hex}/{part}"),

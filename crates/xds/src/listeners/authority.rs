@@ -102,10 +102,11 @@ mod tests {
 
     use super::*;
 
-    type Test = Box<dyn Fn(&str) -> bool>;
+    type HostPredicate = Box<dyn Fn(&str) -> bool>;
 
-    fn compiled(rule: &Permission) -> Test {
-        let each = |set: &permission::Set| set.rules.iter().map(compiled).collect::<Vec<_>>();
+    /// Evaluates an RBAC permission on an `:authority` value, as Envoy would.
+    fn compile(rule: &Permission) -> HostPredicate {
+        let each = |set: &permission::Set| set.rules.iter().map(compile).collect::<Vec<_>>();
         match rule.rule.as_ref().unwrap() {
             permission::Rule::AndRules(set) => {
                 let tests = each(set);
@@ -116,7 +117,7 @@ mod tests {
                 Box::new(move |text| tests.iter().any(|test| test(text)))
             }
             permission::Rule::NotRule(rule) => {
-                let test = compiled(rule);
+                let test = compile(rule);
                 Box::new(move |text| !test(text))
             }
             permission::Rule::Header(header) => {
@@ -135,7 +136,7 @@ mod tests {
         }
     }
 
-    fn address(random: &mut fastrand::Rng) -> String {
+    fn random_ipv6_authority(random: &mut fastrand::Rng) -> String {
         let groups = ["0", "a", "F1", "ffff", "1234", "1", "1", "1", "", "12345", "g", "1.2.3.4"];
         let ends = [
             "1",
@@ -162,14 +163,14 @@ mod tests {
     /// Every byte, every port, and seeded IPv6 addresses with faults of each kind.
     #[test]
     fn envoy_rejects_the_same_hosts_as_the_native_engine() {
-        let is_rejected = compiled(&is_invalid());
+        let is_rejected = compile(&is_invalid());
         let mut random = fastrand::Rng::with_seed(1);
         let bytes =
             (0..=127).map(char::from).flat_map(|c| [format!("a{c}b"), format!("a:1{c}"), format!("[::{c}]")]);
         let ports = (0..70_000).chain([99_999, 100_000, 655_350]).map(|port| format!("a:{port}"));
         let others =
             ["", ":", "a:", "a:0000080", "a.example:1@evil.test", "me@a", "::1", "[]", "[::1", "[::]"];
-        let addresses = std::iter::repeat_with(|| address(&mut random)).take(50_000);
+        let addresses = std::iter::repeat_with(|| random_ipv6_authority(&mut random)).take(50_000);
         for text in bytes.chain(ports).chain(others.map(str::to_owned)).chain(addresses) {
             // The codec checks escapes, before routing reads the host.
             let is_invalid = Authority::parse(&text).is_err() || text == "a%b";

@@ -19,7 +19,7 @@ pub(super) const TLS: &str = "tls";
 const PLAINTEXT: &str = "raw_buffer";
 
 /// The chains of a port, plaintext first.
-pub(super) fn of_port(
+pub(super) fn for_port(
     address: &BindAddress,
     port: &Port,
     settings: &Settings,

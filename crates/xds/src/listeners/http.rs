@@ -97,10 +97,10 @@ pub(super) fn manager(
             config_source: Some(ads_config_source()),
             route_config_name: table.to_owned(),
         })),
-        http_filters: http_filters::of(listeners, alt_svc_filter, upstreams),
-        access_log: access_log::of(listeners, LogPoint::Requests, upstreams),
+        http_filters: http_filters::for_listeners(listeners, alt_svc_filter, upstreams),
+        access_log: access_log::for_listeners(listeners, LogPoint::Requests, upstreams),
         upgrade_configs: vec![upgrades::config()],
-        tracing: tracing::of(listeners, upstreams),
+        tracing: tracing::for_listeners(listeners, upstreams),
         http3_protocol_options: matches!(downstream, Downstream::Quic(_)).then(|| http3(settings)),
         request_id_extension: request_id(listeners),
         ..request_settings(settings)
@@ -123,7 +123,7 @@ pub(super) fn misdirected(
         route_specifier: Some(RouteSpecifier::RouteConfig(misdirected_table(""))),
         http3_protocol_options: Some(http3(settings)),
         http_filters: vec![http_filters::router(listeners, upstreams)],
-        access_log: access_log::of(listeners, LogPoint::Requests, upstreams),
+        access_log: access_log::for_listeners(listeners, LogPoint::Requests, upstreams),
         ..request_settings(settings)
     })
 }

@@ -26,19 +26,20 @@ const GRPC_STATS: &str = "envoy.filters.http.grpc_stats";
 type KindAndFilter = (&'static str, HttpFilter);
 
 /// The filters of a connection manager that serves these listeners.
-pub(super) fn of(
+pub(super) fn for_listeners(
     listeners: &[&Arc<Listener>],
     alt_svc: Option<HttpFilter>,
     upstreams: &Upstreams<'_>,
 ) -> Vec<HttpFilter> {
     let mutations = alt_svc.into_iter().map(|filter| (HEADER_MUTATION, filter));
     let authorization = [(EXT_AUTHZ, ambiguous_paths::gate()), (EXT_AUTHZ, chain::placeholder())];
+    // `tuning` holds a listener's telemetry settings and filter order.
     let has_grpc_stats = listeners.iter().any(|listener| listener.tuning.statistics.calls);
     let statistics = has_grpc_stats.then(|| (GRPC_STATS, grpc_stats()));
     let mut filters: Vec<KindAndFilter> = mutations.chain(authorization).chain(statistics).collect();
     let moves = listeners.first().map(|listener| &*listener.tuning.filter_order).unwrap_or_default();
-    for one in moves {
-        filters = apply_move(filters, one);
+    for filter_move in moves {
+        filters = apply_move(filters, filter_move);
     }
     let filters = filters.into_iter().map(|(_, filter)| filter);
     let last = [super::connection_auth::filter(), upgrades::filter(), router(listeners, upstreams)];
@@ -46,15 +47,15 @@ pub(super) fn of(
 }
 
 /// Applies one `filterOrder` move, if both kinds are present.
-fn apply_move<T>(filters: Vec<(&'static str, T)>, one: &FilterMove) -> Vec<(&'static str, T)> {
-    let (FilterPlace::Before(other) | FilterPlace::After(other)) = &one.place;
-    if one.filter == *other || !filters.iter().any(|(kind, _)| *kind == &**other) {
+fn apply_move<T>(filters: Vec<(&'static str, T)>, filter_move: &FilterMove) -> Vec<(&'static str, T)> {
+    let (FilterPlace::Before(other) | FilterPlace::After(other)) = &filter_move.place;
+    if filter_move.filter == *other || !filters.iter().any(|(kind, _)| *kind == &**other) {
         return filters;
     }
     let (moving, mut rest): (Vec<_>, Vec<_>) =
-        filters.into_iter().partition(|(kind, _)| *kind == &*one.filter);
+        filters.into_iter().partition(|(kind, _)| *kind == &*filter_move.filter);
     let is_other = |(kind, _): &(&'static str, T)| *kind == &**other;
-    let at = match &one.place {
+    let at = match &filter_move.place {
         FilterPlace::Before(_) => rest.iter().position(is_other),
         FilterPlace::After(_) => rest.iter().rposition(is_other).map(|last| last + 1),
     };
@@ -80,7 +81,7 @@ fn grpc_stats() -> HttpFilter {
 
 /// The router, which is always the last filter.
 pub(super) fn router(listeners: &[&Arc<Listener>], upstreams: &Upstreams<'_>) -> HttpFilter {
-    let upstream_log = access_log::of(listeners, LogPoint::Attempts, upstreams);
+    let upstream_log = access_log::for_listeners(listeners, LogPoint::Attempts, upstreams);
     let router = Router { suppress_envoy_headers: true, upstream_log, ..Router::default() };
     HttpFilter {
         name: "envoy.filters.http.router".to_owned(),
@@ -93,7 +94,8 @@ pub(super) fn router(listeners: &[&Arc<Listener>], upstreams: &Upstreams<'_>) ->
 mod tests {
     use super::*;
 
-    fn after(moves: &[(&str, &str, &str)]) -> Vec<u8> {
+    /// The order of four numbered filters after these moves, each (filter, "before" or "after", other filter).
+    fn order_after(moves: &[(&str, &str, &str)]) -> Vec<u8> {
         let filters = vec![(HEADER_MUTATION, 1), (EXT_AUTHZ, 2), (EXT_AUTHZ, 3), (GRPC_STATS, 4)];
         let kind = |short: &str| format!("envoy.filters.http.{short}").into();
         let moves = moves.iter().map(|(filter, how, other)| FilterMove {
@@ -103,22 +105,22 @@ mod tests {
                 _ => FilterPlace::After(kind(other)),
             },
         });
-        let filters = moves.fold(filters, |filters, one| apply_move(filters, &one));
+        let filters = moves.fold(filters, |filters, filter_move| apply_move(filters, &filter_move));
         filters.into_iter().map(|(_, number)| number).collect()
     }
 
     /// A kind moves as a whole, and a move that names an absent kind has no effect.
     #[test]
     fn filters_are_moved_one_after_the_other() {
-        assert_eq!(after(&[]), [1, 2, 3, 4]);
-        assert_eq!(after(&[("grpc_stats", "before", "ext_authz")]), [1, 4, 2, 3]);
-        assert_eq!(after(&[("header_mutation", "after", "ext_authz")]), [2, 3, 1, 4]);
-        assert_eq!(after(&[("ext_authz", "before", "header_mutation")]), [2, 3, 1, 4]);
-        assert_eq!(after(&[("ext_authz", "after", "grpc_stats")]), [1, 4, 2, 3]);
+        assert_eq!(order_after(&[]), [1, 2, 3, 4]);
+        assert_eq!(order_after(&[("grpc_stats", "before", "ext_authz")]), [1, 4, 2, 3]);
+        assert_eq!(order_after(&[("header_mutation", "after", "ext_authz")]), [2, 3, 1, 4]);
+        assert_eq!(order_after(&[("ext_authz", "before", "header_mutation")]), [2, 3, 1, 4]);
+        assert_eq!(order_after(&[("ext_authz", "after", "grpc_stats")]), [1, 4, 2, 3]);
         let both = [("ext_authz", "after", "grpc_stats"), ("header_mutation", "after", "grpc_stats")];
-        assert_eq!(after(&both), [4, 1, 2, 3]);
+        assert_eq!(order_after(&both), [4, 1, 2, 3]);
         for absent in [("ext_authz", "before", "cors"), ("cors", "before", "header_mutation")] {
-            assert_eq!(after(&[absent]), [1, 2, 3, 4]);
+            assert_eq!(order_after(&[absent]), [1, 2, 3, 4]);
         }
     }
 }

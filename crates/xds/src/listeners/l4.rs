@@ -26,8 +26,8 @@ pub(super) fn table(routes: &L4Routes) -> L4Table<()> {
     L4Table::build(routes, None, |_| ())
 }
 
-/// The route for the server names of a pattern that no narrower pattern matches. A wildcard's own text serves as
-/// such a name.
+/// The route for the server names that match `pattern` and no narrower one. A wildcard is looked up as its literal
+/// text, such as `*.a.test`.
 pub(super) fn select_route<'t>(table: &'t L4Table<()>, pattern: &HostPattern) -> Option<&'t Arc<L4Route>> {
     let name = Some(pattern).filter(|pattern| **pattern != HostPattern::Any).map(ToString::to_string);
     Some(&table.lookup(name.as_deref())?.route)
@@ -43,8 +43,8 @@ pub(super) fn connections(
     let weighted_backends = route.backends.iter().filter(|backend| backend.weight > 0);
     let clusters = weighted_backends.map(|backend| {
         let name = match &backend.target {
-            Target::Cluster(key) => upstreams.cluster(key, listener),
-            Target::Fail(_) => names::ABSENT.to_owned(),
+            Target::Cluster(key) => upstreams.use_cluster(key, listener),
+            Target::Fail(_) => names::MISSING_CLUSTER.to_owned(),
         };
         ClusterWeight { name, weight: backend.weight, metadata_match: None }
     });
@@ -60,7 +60,7 @@ pub(super) fn connections(
             .into_iter()
             .collect(),
         stat_prefix: "tcp".to_owned(),
-        access_log: access_log::of(&[listener], LogPoint::Requests, upstreams),
+        access_log: access_log::for_listeners(&[listener], LogPoint::Requests, upstreams),
         max_connect_attempts: Some(number(CONNECT_ATTEMPTS)),
         cluster_specifier: Some(ClusterSpecifier::WeightedClusters(WeightedCluster { clusters })),
         ..TcpProxy::default()

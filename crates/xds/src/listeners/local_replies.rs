@@ -20,7 +20,7 @@ use crate::values::{exact, number};
 /// The mappers, of which the first that matches applies.
 pub(super) fn config() -> LocalReplyConfig {
     let mappers = vec![
-        // gRPC calls fail with UNAVAILABLE, which Envoy derives from 503 but not from these.
+        // gRPC calls must fail with UNAVAILABLE, which Envoy derives from 503 but not from 421 or 500.
         mapper([either([status(Op::Eq, 421), status(Op::Eq, 500)]), request(is_grpc_call())], 503),
         // The backend closed the connection, or reset the stream, without a response.
         mapper([status(Op::Eq, 503), any_flag(&["UC", "UR"])], 502),

@@ -57,7 +57,7 @@ pub(super) fn listener(
             ..UdpListenerConfig::default()
         }),
         filter_chains: quic_listeners.iter().map(chain).collect(),
-        access_log: access_log::of_connections(port, upstreams),
+        access_log: access_log::for_connections(port, upstreams),
         ..EnvoyListener::default()
     })
 }

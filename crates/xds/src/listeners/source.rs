@@ -29,9 +29,9 @@ impl ListenerSource {
         }
         let clusters = self.clusters.iter().map(|cluster| (cluster.key.clone(), Arc::clone(cluster)));
         let model = Model { clusters: Arc::new(clusters.collect()), ..Model::default() };
-        let backends = Backends::of(&model);
+        let backends = Backends::new(&model);
         let statistics = port.listeners.first().map(|listener| listener.tuning.statistics);
-        let upstreams = Upstreams::of(&backends, &self.settings.locality, statistics.unwrap_or_default());
+        let upstreams = Upstreams::new(&backends, &self.settings.locality, statistics.unwrap_or_default());
         super::resource(&self.address, &port, &self.settings, &upstreams)
     }
 }

@@ -26,9 +26,10 @@ use crate::values::{any, boolean, encoded_as};
 const ZIPKIN_PATH: &str = "/api/v2/spans";
 
 /// The tracing settings of listeners that share a connection manager. They are the same for all of them.
-pub(super) fn of(listeners: &[&Arc<Listener>], upstreams: &Upstreams<'_>) -> Option<EnvoyTracing> {
+pub(super) fn for_listeners(listeners: &[&Arc<Listener>], upstreams: &Upstreams<'_>) -> Option<EnvoyTracing> {
     let listener = listeners.first()?;
-    let tracing = listener.tuning.tracing.as_ref()?;
+    let listener_options = &listener.tuning;
+    let tracing = listener_options.tracing.as_ref()?;
     let names = tracing.span_names.as_ref();
     Some(EnvoyTracing {
         client_sampling: Some(percent(tracing.client_share)),
@@ -129,9 +130,9 @@ fn extension<M: Message + Name>(name: &str, config: &M) -> TypedExtensionConfig 
 }
 
 fn millionths(share: SamplingFraction) -> FractionalPercent {
-    const OF_A_PERCENT: f64 = 10_000.0;
+    const MILLIONTHS_PER_PERCENT: f64 = 10_000.0;
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it is from 0 to a million")]
-    let numerator = (share.percent() * OF_A_PERCENT).round() as u32;
+    let numerator = (share.percent() * MILLIONTHS_PER_PERCENT).round() as u32;
     FractionalPercent { numerator, denominator: DenominatorType::Million.into() }
 }
 

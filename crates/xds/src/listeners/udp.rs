@@ -41,12 +41,16 @@ pub(super) fn listener(
         }
         _ => None,
     });
-    let (cluster, is_hashed) = target.unwrap_or_else(|| (names::ABSENT.to_owned(), false));
+    let (cluster, is_hashed) = target.unwrap_or_else(|| (names::MISSING_CLUSTER.to_owned(), false));
     let by_address = HashPolicy { policy_specifier: Some(PolicySpecifier::SourceIp(true)) };
     let proxy = UdpProxyConfig {
         hash_policies: is_hashed.then_some(by_address).into_iter().collect(),
         stat_prefix: "udp".to_owned(),
-        access_log: access_log::of(&port.listeners.iter().collect::<Vec<_>>(), LogPoint::Requests, upstreams),
+        access_log: access_log::for_listeners(
+            &port.listeners.iter().collect::<Vec<_>>(),
+            LogPoint::Requests,
+            upstreams,
+        ),
         idle_timeout: Some(duration(settings.udp_idle_timeout)),
         upstream_socket_config: Some(socket()),
         route_specifier: Some(RouteSpecifier::Matcher(always(cluster))),
@@ -69,12 +73,12 @@ pub(super) fn listener(
 fn cluster(listener: &Listener, route: &L4Route, upstreams: &Upstreams<'_>) -> String {
     let weighted_backends: Vec<_> = route.backends.iter().filter(|backend| backend.weight > 0).collect();
     match &*weighted_backends {
-        [] => names::ABSENT.to_owned(),
+        [] => names::MISSING_CLUSTER.to_owned(),
         [only] => match &only.target {
-            Target::Cluster(key) => upstreams.cluster(key, listener),
-            Target::Fail(_) => names::ABSENT.to_owned(),
+            Target::Cluster(key) => upstreams.use_cluster(key, listener),
+            Target::Fail(_) => names::MISSING_CLUSTER.to_owned(),
         },
-        several => upstreams.shared(&route.origin, several),
+        several => upstreams.weighted_udp_cluster(&route.origin, several),
     }
 }
 

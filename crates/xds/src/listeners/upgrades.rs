@@ -112,7 +112,7 @@ fn backend_headers() -> HeaderMutation {
 /// - It has a body. Envoy holds that back until the backend's 101, while the backend waits for it.
 /// - It is an extended CONNECT, which [`ignored`] does not cover: `:protocol: h2c` would become `Upgrade: h2c`.
 fn deny_unsupported() -> RbacFilter {
-    let has = |name, pattern| {
+    let header_matches = |name, pattern| {
         let value = matcher(MatchPattern::SafeRegex(regex(pattern)));
         Principal { identifier: Some(principal::Identifier::Header(header(name, value))) }
     };
@@ -127,8 +127,8 @@ fn deny_unsupported() -> RbacFilter {
     let policy = Policy {
         permissions: vec![Permission { rule: Some(permission::Rule::NotRule(Box::new(is_websocket))) }],
         principals: vec![
-            has("content-length", "0*[1-9][0-9]*"),
-            has("connection", "(?i).*chunked"),
+            header_matches("content-length", "0*[1-9][0-9]*"),
+            header_matches("connection", "(?i).*chunked"),
             other_version,
         ],
         ..Policy::default()

@@ -130,7 +130,7 @@ mod tests {
             let (faulty, tests) = find(candidates, &bad, &named);
             prop_assert_eq!(&faulty, &bad);
             let halvings = candidates.next_power_of_two().ilog2() as usize + 1;
-            prop_assert!(tests <= 2 * bad.len() * halvings, "{} questions", tests);
+            prop_assert!(tests <= 2 * bad.len() * halvings, "{} tests", tests);
         }
     }
 }

@@ -52,7 +52,7 @@ impl RejectedRule {
     pub(crate) fn replacement_rule(&self) -> Option<Arc<Rule>> {
         let mut rule = failing(&self.rule, Arc::clone(&self.message));
         match self.replacement {
-            // A rule that protects nothing does not close its whole host.
+            // For an unprotected rule, skip a match that would make the whole host respond 500 once widened.
             Replacement::Widened if !self.rule.is_protected() => {
                 rule.matches.retain(|one| !widens_to_all(one));
             }

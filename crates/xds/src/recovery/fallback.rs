@@ -98,7 +98,7 @@ pub(crate) fn table(rejected: &TableSource, last_good: Option<&TableSource>) -> 
         .flat_map(|last_good| &last_good.listeners)
         .map(|listener| (&listener.hostname, listener));
     let previous_listeners: HashMap<_, _> = previous_listeners.collect();
-    let mut differs = last_good.is_some_and(|last_good| last_good.others != rejected.others);
+    let mut differs = last_good.is_some_and(|last_good| last_good.port_hostnames != rejected.port_hostnames);
     let mut listeners = Vec::new();
     for listener in &rejected.listeners {
         let earlier = previous_listeners.get(&listener.hostname).copied();
@@ -112,7 +112,7 @@ pub(crate) fn table(rejected: &TableSource, last_good: Option<&TableSource>) -> 
     let clusters = last_good.map(|last_good| last_good.clusters.clone()).unwrap_or_default();
     differs.then(|| TableSource {
         listeners,
-        others: Arc::clone(&rejected.others),
+        port_hostnames: Arc::clone(&rejected.port_hostnames),
         scheme: rejected.scheme,
         clusters,
     })

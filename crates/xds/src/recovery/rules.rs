@@ -113,15 +113,15 @@ impl RuleSearch {
         let (accepted_rules, desired_rules) =
             (self.accepted.as_ref().map(Variant::rules).unwrap_or_default(), source.rules());
         let mut defer = |id: &RuleId| {
-            let unprotected = desired_rules
+            let newly_protected = desired_rules
                 .get(id)
                 .filter(|rule| fallback::protects_more(rule, accepted_rules.get(id).map(|old| &**old)));
-            if unprotected.is_some()
+            if newly_protected.is_some()
                 || self.accepted.as_ref().is_some_and(|accepted| accepted.widened.contains(id))
             {
                 widened.insert(id.clone());
             }
-            let closed = unprotected.map(|rule| Arc::new(failing(rule, Arc::default())));
+            let closed = newly_protected.map(|rule| Arc::new(failing(rule, Arc::default())));
             replacements.insert(id.clone(), closed.or_else(|| accepted_rules.get(id).cloned()));
         };
         match self.replaced {
@@ -132,7 +132,7 @@ impl RuleSearch {
     }
 
     /// Moves on to a rule's next replacement. False if none is left, so the rule was not the cause.
-    fn replace(&mut self, id: &RuleId) -> bool {
+    fn try_next_replacement(&mut self, id: &RuleId) -> bool {
         let Some(dropped) = self.dropped.get_mut(id) else { return false };
         match dropped.next() {
             Some(next) => dropped.replacement = next,
@@ -249,7 +249,7 @@ impl RuleIsolation for RuleSearch {
         }
         let (complete, source) = (Arc::clone(complete), Arc::clone(&sent.source));
         let can_continue = match self.replaced.clone() {
-            Some(id) => self.replace(&id),
+            Some(id) => self.try_next_replacement(&id),
             None => self.record_failure(&source, message),
         };
         self.sent = None;
@@ -266,9 +266,11 @@ impl RuleIsolation for RuleSearch {
             &*complete.table_recovery::<TableSource>()?,
             self.accepted.as_ref().map(|accepted| &*accepted.source),
         )?;
-        let none = (Replacements::new(), WidenedRules::new());
-        let (replacements, widened) =
-            self.accepted.as_ref().map_or((&none.0, &none.1), |it| (&it.replacements, &it.widened));
+        let empty = (Replacements::new(), WidenedRules::new());
+        let (replacements, widened) = self
+            .accepted
+            .as_ref()
+            .map_or((&empty.0, &empty.1), |variant| (&variant.replacements, &variant.widened));
         Some(closed.table_with(&complete.name, replacements, widened, None, &mut VirtualHostCache::default()))
     }
 
@@ -298,10 +300,10 @@ impl RuleIsolation for RuleSearch {
 impl Variant {
     /// The rules of this variant.
     fn rules(&self) -> BTreeMap<RuleId, Arc<Rule>> {
-        let own = |(id, rule): (&RuleId, &Arc<Rule>)| {
+        let with_replacement = |(id, rule): (&RuleId, &Arc<Rule>)| {
             let rule = self.replacements.get(id).map_or_else(|| Some(Arc::clone(rule)), Clone::clone);
             Some((id.clone(), rule?))
         };
-        self.source.rules().into_iter().filter_map(own).collect()
+        self.source.rules().into_iter().filter_map(with_replacement).collect()
     }
 }

@@ -74,7 +74,10 @@ impl TestServer {
             node: Some(node),
             type_url: Routes.url().to_owned(),
             resource_names_subscribe: vec![table.to_owned()],
-            initial_resource_versions: accepted.iter().map(|has| (table.to_owned(), has.clone())).collect(),
+            initial_resource_versions: accepted
+                .iter()
+                .map(|accepted_version| (table.to_owned(), accepted_version.clone()))
+                .collect(),
             ..DeltaDiscoveryRequest::default()
         };
         let (requests, receiver) = unbounded_channel();
@@ -116,7 +119,8 @@ impl MockEnvoy {
     }
 }
 
-fn expected() -> String {
+/// The version of the table in which the bad rule has its replacement.
+fn expected_version() -> String {
     table(&POISONED.map(RuleKind::served)).version.to_string()
 }
 
@@ -128,11 +132,11 @@ async fn a_dropped_rule_is_reported_until_it_is_fixed() {
     let mut envoy = server.connect("a", "1.40.0", &poisoned.name, None).await;
     let dropped = server.dropped_rules(&mut envoy).await;
     assert_eq!(dropped, [DroppedRule { rule: id(1), message: "it is bad".into() }]);
-    assert_eq!(envoy.accepted, Some(expected()));
+    assert_eq!(envoy.accepted, Some(expected_version()));
 
     drop(envoy);
     while !matches!(server.events.recv().await.unwrap(), Event::Disconnected { .. }) {}
-    let mut envoy = server.connect("a", "1.40.0", &poisoned.name, Some(expected())).await;
+    let mut envoy = server.connect("a", "1.40.0", &poisoned.name, Some(expected_version())).await;
     assert_eq!(server.dropped_rules(&mut envoy).await, dropped);
 
     let fixed = table(&[RuleKind::Good(0), RuleKind::Good(2), RuleKind::Good(1)]);
@@ -148,9 +152,9 @@ async fn a_new_envoy_starts_with_the_table_that_its_fleet_serves() {
     let mut server = TestServer::start(&poisoned);
     let mut first = server.connect("a", "1.40.0", &poisoned.name, None).await;
     let dropped = server.dropped_rules(&mut first).await;
-    for (version, initial) in [("1.40.0", expected()), ("1.41.0", poisoned.version.to_string())] {
+    for (version, initial) in [("1.40.0", expected_version()), ("1.41.0", poisoned.version.to_string())] {
         let mut joining = server.connect("b", version, &poisoned.name, None).await;
         assert_eq!(server.dropped_rules(&mut joining).await, dropped);
-        assert_eq!((joining.received.first(), joining.accepted), (Some(&initial), Some(expected())));
+        assert_eq!((joining.received.first(), joining.accepted), (Some(&initial), Some(expected_version())));
     }
 }

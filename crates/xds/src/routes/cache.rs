@@ -12,7 +12,7 @@ use super::{Upstreams, UsedClusters, refresh_clusters};
 #[cfg(test)]
 thread_local! {
     /// How many virtual hosts this thread has built.
-    pub(crate) static HOSTS: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
+    pub(crate) static HOSTS_BUILT: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
 }
 
 /// The virtual hosts of a table, by listener and first hostname.
@@ -83,13 +83,13 @@ impl CacheUpdate<'_> {
             return encoded;
         }
         #[cfg(test)]
-        HOSTS.with(|count| count.set(count.get() + 1));
-        let own = upstreams.empty_copy();
-        let encoded = make(&own);
-        let has_missing = own.has_missing();
-        let (used, shared) = own.used();
+        HOSTS_BUILT.with(|count| count.set(count.get() + 1));
+        let host_upstreams = upstreams.empty_copy();
+        let encoded = make(&host_upstreams);
+        let has_missing = host_upstreams.has_missing();
+        let (used, udp_clusters) = host_upstreams.used();
         // Not cached if a missing cluster may appear later, or if a generated cluster holds endpoints.
-        if !has_missing && shared.is_empty() {
+        if !has_missing && udp_clusters.is_empty() {
             let entry = CachedHost {
                 hostnames: group.hostnames.iter().copied().cloned().collect(),
                 is_list: group.is_list,
@@ -99,7 +99,7 @@ impl CacheUpdate<'_> {
             };
             self.hosts.insert(pattern.clone(), entry);
         }
-        upstreams.record(&used, shared);
+        upstreams.record(&used, udp_clusters);
         encoded
     }
 }

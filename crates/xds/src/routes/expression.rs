@@ -14,17 +14,18 @@ use regex_syntax::hir::{Class, ClassBytes, ClassBytesRange, Hir, HirKind, Look, 
 const NEVER: &str = r"[^\x00-\xff]";
 
 /// An expression for a path that cannot match into the query. `None` if it has an anchor in the middle.
-pub(super) fn of_path(pattern: &str) -> Option<String> {
-    without(pattern, b"?")
+pub(super) fn for_path(pattern: &str) -> Option<String> {
+    excluding(pattern, b"?")
 }
 
-/// The same at the start of `:path`, where an end anchor in the middle can be expressed too: it consumes the query,
-/// after which only the empty string matches. `None` if it also has word boundaries, which the query would affect.
-pub(super) fn of_whole_path(pattern: &str) -> Option<String> {
-    of_path(pattern).or_else(|| {
+/// Like [`for_path`], for an expression that starts where `:path` does. An end anchor in the middle can then be
+/// expressed too: it consumes the query, after which only the empty string matches. `None` if it also has word
+/// boundaries, which the query would affect.
+pub(super) fn for_whole_path(pattern: &str) -> Option<String> {
+    for_path(pattern).or_else(|| {
         let hir = parsed(pattern).filter(|hir| !hir.properties().look_set().contains_word())?;
         let mut out = String::new();
-        grouped(&hir, &|bytes| other_bytes(bytes, b"?"), Position::Whole, &mut out)?;
+        grouped(&hir, &|bytes| class_excluding(bytes, b"?"), Position::Whole, &mut out)?;
         Some(out)
     })
 }
@@ -36,34 +37,34 @@ pub(super) fn literal_prefix(pattern: &str) -> String {
     prefix.iter().take_while(|byte| byte.is_ascii_graphic()).map(|byte| char::from(*byte)).collect()
 }
 
-/// [`of_path`] for one path segment.
-pub(super) fn of_element(pattern: &str) -> Option<String> {
-    without(pattern, b"/?")
+/// [`for_path`] for one path segment.
+pub(super) fn for_segment(pattern: &str) -> Option<String> {
+    excluding(pattern, b"/?")
 }
 
-fn without(pattern: &str, excluded: &[u8]) -> Option<String> {
-    rewritten(pattern, &|bytes| other_bytes(bytes, excluded))
+fn excluding(pattern: &str, excluded: &[u8]) -> Option<String> {
+    rewritten(pattern, &|bytes| class_excluding(bytes, excluded))
 }
 
-fn other_bytes(bytes: &ClassBytes, excluded: &[u8]) -> String {
+fn class_excluding(bytes: &ClassBytes, excluded: &[u8]) -> String {
     let raw = ranges(bytes, |byte| byte.is_ascii() && !excluded.contains(&byte));
     if raw.is_empty() { NEVER.to_owned() } else { raw }
 }
 
 /// An expression for a query value whose bytes may be percent-encoded. `None` if it has an anchor in the middle, or
 /// word boundaries.
-pub(super) fn of_parameter(pattern: &str) -> Option<String> {
+pub(super) fn for_query_value(pattern: &str) -> Option<String> {
     let has_word_boundary = parsed(pattern)?.properties().look_set().contains_word();
     (!has_word_boundary).then(|| rewritten(pattern, &|bytes| encoded(bytes, b"%&#"))).flatten()
 }
 
 /// An expression for a literal whose bytes may be percent-encoded. Those in `special` must be.
-pub(super) fn of_text(text: &[u8], special: &[u8]) -> String {
-    (0..text.len()).filter_map(|at| of_byte(text, at, special)).collect()
+pub(super) fn for_literal(text: &[u8], special: &[u8]) -> String {
+    (0..text.len()).filter_map(|at| for_literal_byte(text, at, special)).collect()
 }
 
-/// The same for one byte of a literal.
-pub(super) fn of_byte(text: &[u8], at: usize, special: &[u8]) -> Option<String> {
+/// Like [`for_literal`], for the byte at index `at`.
+pub(super) fn for_literal_byte(text: &[u8], at: usize, special: &[u8]) -> Option<String> {
     let byte = *text.get(at)?;
     // A percent sign is literal unless it starts an escape.
     let is_digit = |at: usize| text.get(at).is_some_and(u8::is_ascii_hexdigit);
@@ -85,9 +86,9 @@ fn parsed(pattern: &str) -> Option<Hir> {
     ParserBuilder::new().unicode(false).utf8(false).build().parse(pattern).ok()
 }
 
-fn rewritten(pattern: &str, set: &dyn Fn(&ClassBytes) -> String) -> Option<String> {
+fn rewritten(pattern: &str, write_class: &dyn Fn(&ClassBytes) -> String) -> Option<String> {
     let mut out = String::new();
-    grouped(&parsed(pattern)?, set, Position::Part { first: true, last: true }, &mut out)?;
+    grouped(&parsed(pattern)?, write_class, Position::Part { first: true, last: true }, &mut out)?;
     Some(out)
 }
 
@@ -123,34 +124,39 @@ impl Position {
     }
 }
 
-/// Writes an expression.
-fn write(hir: &Hir, set: &dyn Fn(&ClassBytes) -> String, position: Position, out: &mut String) -> Option<()> {
+/// Writes an expression. `write_class` gives the text for each set of bytes in it.
+fn write(
+    hir: &Hir,
+    write_class: &dyn Fn(&ClassBytes) -> String,
+    position: Position,
+    out: &mut String,
+) -> Option<()> {
     match hir.kind() {
         HirKind::Empty => {}
         HirKind::Literal(literal) => {
-            let one = |byte: &u8| set(&ClassBytes::new([ClassBytesRange::new(*byte, *byte)]));
+            let one = |byte: &u8| write_class(&ClassBytes::new([ClassBytesRange::new(*byte, *byte)]));
             out.extend(literal.0.iter().map(one));
         }
-        HirKind::Class(Class::Bytes(class)) => out.push_str(&set(class)),
-        HirKind::Class(Class::Unicode(class)) => out.push_str(&set(&class.to_byte_class()?)),
+        HirKind::Class(Class::Bytes(class)) => out.push_str(&write_class(class)),
+        HirKind::Class(Class::Unicode(class)) => out.push_str(&write_class(&class.to_byte_class()?)),
         HirKind::Look(Look::WordAscii) => out.push_str(r"\b"),
         HirKind::Look(Look::WordAsciiNegate) => out.push_str(r"\B"),
         HirKind::Look(look) => out.push_str(position.anchor(*look)?),
-        HirKind::Capture(capture) => grouped(&capture.sub, set, position, out)?,
+        HirKind::Capture(capture) => grouped(&capture.sub, write_class, position, out)?,
         HirKind::Repetition(repetition) => {
-            grouped(&repetition.sub, set, position.child(false, false), out)?;
+            grouped(&repetition.sub, write_class, position.child(false, false), out)?;
             out.push_str(&quantifier(repetition));
         }
         HirKind::Concat(parts) => {
             let last = parts.len().saturating_sub(1);
             for (index, part) in parts.iter().enumerate() {
-                grouped(part, set, position.child(index == 0, index == last), out)?;
+                grouped(part, write_class, position.child(index == 0, index == last), out)?;
             }
         }
         HirKind::Alternation(choices) => {
             for (index, choice) in choices.iter().enumerate() {
                 out.push_str(if index > 0 { "|" } else { "" });
-                write(choice, set, position, out)?;
+                write(choice, write_class, position, out)?;
             }
         }
     }
@@ -160,12 +166,12 @@ fn write(hir: &Hir, set: &dyn Fn(&ClassBytes) -> String, position: Position, out
 /// Writes an expression as a non-capturing group.
 fn grouped(
     hir: &Hir,
-    set: &dyn Fn(&ClassBytes) -> String,
+    write_class: &dyn Fn(&ClassBytes) -> String,
     position: Position,
     out: &mut String,
 ) -> Option<()> {
     out.push_str("(?:");
-    write(hir, set, position, out)?;
+    write(hir, write_class, position, out)?;
     out.push(')');
     Some(())
 }

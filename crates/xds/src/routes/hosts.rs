@@ -30,18 +30,22 @@ pub(super) fn with_trailing_dot(domain: String) -> Vec<String> {
 }
 
 /// The hostnames that a listener may route differently, sorted: its own and those of its routes, except those that
-/// belong to a more specific listener in `others`.
+/// belong to a more specific listener in `port_hostnames`.
 pub(crate) fn patterns<'m>(
     listener: &'m Listener,
     hostnames: impl Iterator<Item = &'m HostPattern>,
-    others: &Hostnames<'_>,
+    port_hostnames: &Hostnames<'_>,
 ) -> BTreeSet<&'m HostPattern> {
-    let own = &listener.hostname;
-    let mut patterns: BTreeSet<_> = hostnames.filter_map(|hostname| hostname.meet(own)).collect();
-    patterns.insert(own);
-    if others.len() > 1 {
+    let listener_hostname = &listener.hostname;
+    let mut patterns: BTreeSet<_> =
+        hostnames.filter_map(|hostname| hostname.meet(listener_hostname)).collect();
+    patterns.insert(listener_hostname);
+    if port_hostnames.len() > 1 {
         let has_narrower_listener = |pattern: &HostPattern| {
-            pattern.covering().take_while(|broader| broader != own).any(|broader| others.contains(&broader))
+            pattern
+                .covering()
+                .take_while(|broader| broader != listener_hostname)
+                .any(|broader| port_hostnames.contains(&broader))
         };
         patterns.retain(|pattern| !has_narrower_listener(pattern));
     }

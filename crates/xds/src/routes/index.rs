@@ -33,7 +33,7 @@ impl<'r> HostRoutes<'r> {
 pub(super) struct Index<'r>(HashMap<&'r HostPattern, HostRoutes<'r>>);
 
 impl<'r> Index<'r> {
-    pub(super) fn of(listener: &'r Listener) -> Index<'r> {
+    pub(super) fn new(listener: &'r Listener) -> Index<'r> {
         let mut index = HashMap::with_capacity(listener.routes.len());
         let grpc = listener.grpc_routes.iter().map(|route| (route, true));
         for (route, is_grpc) in grpc.chain(listener.routes.iter().map(|route| (route, false))) {

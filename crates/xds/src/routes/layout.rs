@@ -1,8 +1,10 @@
 //! Which hostnames of a listener share a virtual host.
 //!
-//! A virtual host holds the matches of its hostnames and a copy of those that they inherit from broader ones. A virtual host for
-//! each hostname would make the table hostnames × inherited matches. So hostnames share one until their own matches are as many
-//! as the inherited ones: the copies are then no more than the originals, plus [`INHERITED_PER_HOST`] for each virtual host.
+//! A virtual host holds the matches of its hostnames and a copy of those that they inherit from broader ones
+//! (`a.example.com` inherits from `*.example.com`). With a virtual host for each hostname, the table's size would
+//! be hostnames × inherited matches. So hostnames are added to one virtual host until it has as many matches of its
+//! own as inherited ones. The copies then never outnumber the originals by more than [`INHERITED_PER_HOST`] for
+//! each virtual host.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -39,7 +41,7 @@ struct Host<'i> {
 
 impl<'i> Layout<'i> {
     /// The virtual hosts for these hostnames.
-    pub(super) fn of(hostnames: impl Iterator<Item = &'i HostPattern>, index: &'i Index<'i>) -> Layout<'i> {
+    pub(super) fn new(hostnames: impl Iterator<Item = &'i HostPattern>, index: &'i Index<'i>) -> Layout<'i> {
         let hosts = hostnames.map(|hostname| Host { hostname, routes: index.covering(hostname) });
         let (mut lists, mut trees): (Vec<_>, Vec<_>) = hosts.partition(Host::needs_list);
         let mut copies = 0_usize;
@@ -51,15 +53,15 @@ impl<'i> Layout<'i> {
             trees.append(&mut lists);
         }
         let mut groups = grouped(trees);
-        groups.extend(lists.into_iter().map(|host| HostGroup { is_list: true, ..HostGroup::of(host) }));
+        groups.extend(lists.into_iter().map(|host| HostGroup { is_list: true, ..HostGroup::new(host) }));
         groups.sort_by_key(|group| group.hostnames.first().copied());
         Layout { groups, exceeds_limit }
     }
 }
 
 fn grouped(mut hosts: Vec<Host<'_>>) -> Vec<HostGroup<'_>> {
-    if hosts.iter().map(Host::inherited).sum::<usize>() <= INHERITED_PER_LISTENER {
-        return hosts.into_iter().map(HostGroup::of).collect();
+    if hosts.iter().map(Host::inherited_matches).sum::<usize>() <= INHERITED_PER_LISTENER {
+        return hosts.into_iter().map(HostGroup::new).collect();
     }
     // A wildcard sorts directly before the hostnames that it covers, so a group inherits only what its first
     // hostname does.
@@ -67,12 +69,12 @@ fn grouped(mut hosts: Vec<Host<'_>>) -> Vec<HostGroup<'_>> {
     let mut hosts = hosts.into_iter();
     let mut groups = Vec::new();
     while let Some(first) = hosts.next() {
-        let excess = first.inherited().saturating_sub(first.own());
-        let mut missing = if excess > INHERITED_PER_HOST { excess } else { 0 };
-        let mut group = HostGroup::of(first);
-        while missing > 0 {
+        let excess = first.inherited_matches().saturating_sub(first.own_matches());
+        let mut matches_needed = if excess > INHERITED_PER_HOST { excess } else { 0 };
+        let mut group = HostGroup::new(first);
+        while matches_needed > 0 {
             let Some(host) = hosts.next() else { break };
-            missing = missing.saturating_sub(host.own());
+            matches_needed = matches_needed.saturating_sub(host.own_matches());
             group.hostnames.push(host.hostname);
             group.routes.extend(host.routes);
         }
@@ -85,23 +87,23 @@ fn grouped(mut hosts: Vec<Host<'_>>) -> Vec<HostGroup<'_>> {
 }
 
 impl<'i> HostGroup<'i> {
-    fn of(host: Host<'i>) -> HostGroup<'i> {
+    fn new(host: Host<'i>) -> HostGroup<'i> {
         HostGroup { hostnames: vec![host.hostname], routes: host.routes, is_list: false }
     }
 }
 
 impl Host<'_> {
-    fn all(&self) -> usize {
+    fn total_matches(&self) -> usize {
         self.routes.iter().map(|routes| routes.matches).sum()
     }
 
-    fn own(&self) -> usize {
-        let own = self.routes.first().filter(|routes| routes.hostname == self.hostname);
-        own.map_or(0, |routes| routes.matches)
+    fn own_matches(&self) -> usize {
+        let own_routes = self.routes.first().filter(|routes| routes.hostname == self.hostname);
+        own_routes.map_or(0, |routes| routes.matches)
     }
 
-    fn inherited(&self) -> usize {
-        self.all() - self.own()
+    fn inherited_matches(&self) -> usize {
+        self.total_matches() - self.own_matches()
     }
 
     fn needs_list(&self) -> bool {
@@ -113,14 +115,14 @@ impl Host<'_> {
     fn list_copies(&self) -> usize {
         let rules = || self.routes.iter().flat_map(|routes| routes.routes()).flat_map(|route| &route.rules);
         if rules().all(|rule| rule.cors().is_none()) {
-            return self.inherited();
+            return self.inherited_matches();
         }
         let has_conditions = |matched: &&Match| {
             let is_regex = matches!(matched.path, PathMatch::Regex(_));
             is_regex || matched.method.is_some() || !matched.headers.is_empty() || !matched.query.is_empty()
         };
         let without_cors = rules().filter(|rule| rule.cors().is_none()).flat_map(|rule| &rule.matches);
-        self.inherited()
-            .saturating_add(without_cors.filter(has_conditions).count().saturating_mul(self.all()))
+        self.inherited_matches()
+            .saturating_add(without_cors.filter(has_conditions).count().saturating_mul(self.total_matches()))
     }
 }

@@ -107,7 +107,7 @@ fn path(spec: &PathMatch) -> PathSpecifier {
 
 /// A path pattern as a regular expression for `:path`, including the query. `None` if it cannot be expressed.
 pub(crate) fn pattern_expression(pattern: &str) -> Option<String> {
-    Some(with_query(&expression::of_whole_path(pattern)?))
+    Some(with_query(&expression::for_whole_path(pattern)?))
 }
 
 fn with_query(path: &str) -> String {
@@ -133,8 +133,8 @@ fn call(spec: &CallMatch) -> PathSpecifier {
             PathSpecifier::Path(format!("/{service}/{method}"))
         }
         (service, method) => {
-            let service = name(service, ".+", expression::of_path);
-            let method = name(method, "[^/]+", expression::of_element);
+            let service = name(service, ".+", expression::for_path);
+            let method = name(method, "[^/]+", expression::for_segment);
             PathSpecifier::SafeRegex(regex(format!("/{service}/{method}")))
         }
     }

@@ -14,8 +14,12 @@ use crate::values::exact;
 pub(crate) const LISTENER_HEADER: &str = "x-portcullis-listener";
 
 /// The first route of each virtual host of a TLS listener. It matches requests on other listeners' connections.
-pub(super) fn of_other_listeners(listener: &Listener) -> proto::Route {
-    let own = header(LISTENER_HEADER, exact(&names::tls_listener(listener)));
-    let other = HeaderMatcher { invert_match: true, treat_missing_header_as_empty: true, ..own };
-    proto::Route { typed_per_filter_config: chain::disabled(), ..narrowed(rule::catch_all(421), &other) }
+pub(super) fn route_for_other_listeners(listener: &Listener) -> proto::Route {
+    let is_this_listener = header(LISTENER_HEADER, exact(&names::tls_listener(listener)));
+    let is_other_listener =
+        HeaderMatcher { invert_match: true, treat_missing_header_as_empty: true, ..is_this_listener };
+    proto::Route {
+        typed_per_filter_config: chain::disabled(),
+        ..narrowed(rule::catch_all(421), &is_other_listener)
+    }
 }

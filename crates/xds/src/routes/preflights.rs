@@ -1,8 +1,9 @@
 //! Routes for CORS preflight requests, which precede all others of a virtual host.
 //!
-//! A preflight belongs to the rule of the request that it announces, regardless of which rule matches OPTIONS. If
-//! that rule has CORS, it responds. Otherwise the preflight is routed like any other request, and no later rule
-//! with CORS may respond to it.
+//! A preflight "announces" a request: its path, `Access-Control-Request-Method` and
+//! `Access-Control-Request-Headers`. It belongs to the rule of that request, regardless of which rule matches
+//! OPTIONS. If that rule has CORS, it responds. Otherwise the preflight is routed like any other request, and no
+//! later rule with CORS may respond to it.
 
 use envoy_types::pb::envoy::config::route::v3::RouteMatch;
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
@@ -33,8 +34,8 @@ pub(super) fn routes(ordered: &[Ordered<'_>], context: &RuleContext<'_>) -> Vec<
     each.collect()
 }
 
-/// The indexes of the matches that affect preflights: those with CORS, and earlier ones without it whose paths
-/// overlap an affecting one.
+/// The indexes of the matches that affect preflights: those with CORS, and those without it whose paths overlap a
+/// later match in this result.
 fn relevant_matches(ordered: &[Ordered<'_>]) -> Vec<usize> {
     let mut relevant_matches: Vec<(usize, &Match)> = Vec::new();
     for (index, requested) in ordered.iter().enumerate().rev() {
@@ -69,8 +70,8 @@ fn routes_without_cors(
     let candidates = earlier.chain(rest).filter(overlap);
     let mut routes = Vec::new();
     for preflight_match in cors::preflight_matches(requested_match) {
-        let mut narrow = |route: Route, of: Option<&Match>| {
-            routes.extend(restrict_to_preflight(route, of, requested_match, &preflight_match));
+        let mut narrow = |route: Route, source_match: Option<&Match>| {
+            routes.extend(restrict_to_preflight(route, source_match, requested_match, &preflight_match));
         };
         let mut is_fully_matched = false;
         for candidate in candidates.clone() {
@@ -89,10 +90,11 @@ fn routes_without_cors(
     routes
 }
 
-/// Restricts a route to preflights with this announcement. `None` if no regular expression can express that.
+/// Restricts a route, built from `source_match`, to the preflights for `requested_match`. `None` if no regular
+/// expression can express that.
 fn restrict_to_preflight(
     route: Route,
-    of: Option<&Match>,
+    source_match: Option<&Match>,
     requested_match: &Match,
     preflight_match: &RouteMatch,
 ) -> Option<Route> {
@@ -100,7 +102,7 @@ fn restrict_to_preflight(
     let matched = route.r#match.as_mut()?;
     matched.headers.extend(preflight_match.headers.iter().cloned());
     matched.query_parameters.extend(preflight_match.query_parameters.iter().cloned());
-    if !of.is_some_and(|of| covers(&requested_match.path, &of.path)) {
+    if !source_match.is_some_and(|source_match| covers(&requested_match.path, &source_match.path)) {
         let path = MatchPattern::SafeRegex(regex(path_expression(&requested_match.path)?));
         matched.headers.push(header(":path", matcher(path)));
     }

@@ -45,14 +45,15 @@ pub(crate) fn default_policy() -> RetryPolicy {
     policy(None, &Timeouts::default())
 }
 
-/// The policy of a rule's routes. `None` if its clusters have it.
-pub(super) fn own(rule: &Rule) -> Option<RetryPolicy> {
+/// The policy to set on a rule's routes. `None` for the default policy, which is set on the clusters.
+pub(super) fn route_policy(rule: &Rule) -> Option<RetryPolicy> {
     (!is_default(rule)).then(|| policy(rule.retry.as_ref(), &rule.timeouts))
 }
 
-/// A rule's routes, preceded by copies for idempotent methods if those are retried after `backendRequest`. Envoy cannot limit
-/// one retry condition to some methods. It counts a timeout as a reset, so other resets of these requests are retried too.
-pub(super) fn by_method(rule: &Rule, routes: Vec<Route>) -> Vec<Route> {
+/// If a rule has both `retry` and a `backendRequest` timeout, puts copies of its routes first that match idempotent
+/// methods and also retry that timeout. Envoy cannot limit one retry condition to some methods. It counts a timeout
+/// as a reset, so other resets of these requests are retried too.
+pub(super) fn with_idempotent_retries(rule: &Rule, routes: Vec<Route>) -> Vec<Route> {
     if rule.retry.is_none() || rule.timeouts.backend_request.is_none() {
         return routes;
     }

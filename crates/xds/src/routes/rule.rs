@@ -26,7 +26,7 @@ pub(super) fn routes(ordered: &Ordered<'_>, context: &RuleContext<'_>) -> Vec<Ro
     let rule = &**ordered.rule;
     let matched = route_match(ordered.matched);
     let typed_per_filter_config = chain::for_rule(rule, context);
-    let metadata = ambiguous_paths::of_rule(rule, context.listener);
+    let metadata = ambiguous_paths::rule_metadata(rule, context.listener);
     let base = Route {
         name: name(ordered),
         r#match: Some(matched),
@@ -43,7 +43,7 @@ pub(super) fn routes(ordered: &Ordered<'_>, context: &RuleContext<'_>) -> Vec<Ro
             }
         }
         portcullis_model::Action::Forward(forward) => {
-            retry::by_method(rule, forwarding(base, rule, forward, ordered, context))
+            retry::with_idempotent_retries(rule, forwarding(base, rule, forward, ordered, context))
         }
     };
     filters::expand_routes(rule, routes)
@@ -166,7 +166,7 @@ fn action(rule: &Rule, ordered: &Ordered<'_>, backend: &[Filter], context: &Rule
         cluster_not_found_response_code: ClusterNotFoundResponseCode::InternalServerError.into(),
         timeout: Some(duration(timeouts::response(rule))),
         idle_timeout: timeouts::idle(rule, &ordered.matched.path).map(duration),
-        retry_policy: retry::own(rule),
+        retry_policy: retry::route_policy(rule),
         request_mirror_policies: router.mirrors,
         regex_rewrite: router.path_rewrite,
         ..RouteAction::default()
@@ -189,7 +189,7 @@ fn cluster(target: &Target, rule: &Rule, context: &RuleContext<'_>) -> String {
     match target {
         Target::Cluster(key) => context.backend(key, rule),
         Target::Fail(failure) if failure.status == 503 => names::NO_ENDPOINTS.to_owned(),
-        Target::Fail(_) => names::ABSENT.to_owned(),
+        Target::Fail(_) => names::MISSING_CLUSTER.to_owned(),
     }
 }
 

@@ -22,7 +22,7 @@ pub(crate) type WidenedRules = BTreeSet<RuleId>;
 pub(crate) struct TableSource {
     pub(crate) listeners: Vec<Arc<Listener>>,
     /// For a TLS table, the hostnames of all listeners that share its port.
-    pub(crate) others: Arc<[HostPattern]>,
+    pub(crate) port_hostnames: Arc<[HostPattern]>,
     pub(crate) scheme: Scheme,
     /// The clusters that it uses.
     pub(crate) clusters: Vec<Arc<Cluster>>,
@@ -42,7 +42,7 @@ impl TableSource {
         upstreams: &Upstreams<'_>,
         hosts: &mut VirtualHostCache,
     ) -> Resource {
-        self.table_of(name, &self.listeners, &WidenedRules::new(), upstreams, hosts)
+        self.build_table(name, &self.listeners, &WidenedRules::new(), upstreams, hosts)
     }
 
     /// The same with some rules replaced. The replacements may come from an `earlier` table.
@@ -61,12 +61,12 @@ impl TableSource {
         let model = Model { clusters: Arc::new(clusters), ..Model::default() };
         let locality = Locality::default();
         let statistics = self.listeners.first().map(|listener| listener.tuning.statistics);
-        let backends = Backends::of(&model);
-        let upstreams = Upstreams::of(&backends, &locality, statistics.unwrap_or_default());
-        self.table_of(name, &listeners, widened, &upstreams, hosts)
+        let backends = Backends::new(&model);
+        let upstreams = Upstreams::new(&backends, &locality, statistics.unwrap_or_default());
+        self.build_table(name, &listeners, widened, &upstreams, hosts)
     }
 
-    fn table_of(
+    fn build_table(
         &self,
         name: &Arc<str>,
         listeners: &[Arc<Listener>],
@@ -74,7 +74,7 @@ impl TableSource {
         upstreams: &Upstreams<'_>,
         hosts: &mut VirtualHostCache,
     ) -> Resource {
-        let table = Table { listeners, port: &self.others, scheme: self.scheme, widened };
+        let table = Table { listeners, tls_hostnames: &self.port_hostnames, scheme: self.scheme, widened };
         let table = table.build(name, upstreams, hosts);
         let origins = listeners.iter().flat_map(|listener| origins(listener)).collect();
         encode(Arc::clone(name), &table, origins)

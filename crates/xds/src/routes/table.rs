@@ -35,7 +35,7 @@ pub(crate) struct Scheme {
 pub(super) struct Table<'t> {
     pub(super) listeners: &'t [Arc<Listener>],
     /// For a TLS table, the hostnames of all TLS listeners of the port.
-    pub(super) port: &'t [HostPattern],
+    pub(super) tls_hostnames: &'t [HostPattern],
     pub(super) scheme: Scheme,
     pub(super) widened: &'t WidenedRules,
 }
@@ -49,19 +49,21 @@ impl Table<'_> {
         cache: &mut VirtualHostCache,
     ) -> RouteTable {
         cache.retain_listeners(self.listeners);
-        let own: Hostnames<'_> = self.listeners.iter().map(|listener| &listener.hostname).collect();
-        let all: Hostnames<'_> = own.iter().copied().chain(self.port).collect();
-        let checked = &CheckedListeners::of(&self.listeners.iter().collect::<Vec<_>>());
+        let table_hostnames: Hostnames<'_> =
+            self.listeners.iter().map(|listener| &listener.hostname).collect();
+        let all: Hostnames<'_> = table_hostnames.iter().copied().chain(self.tls_hostnames).collect();
+        let checked = &CheckedListeners::new(&self.listeners.iter().collect::<Vec<_>>());
         let hosts = self.listeners.iter().enumerate().flat_map(|(index, listener)| {
             let hosts = self.hosts(listener, &all, upstreams, cache);
             hosts.into_iter().map(move |host| checked.host(index, host))
         });
-        let in_other_tables = self.port.iter().filter(|hostname| !own.contains(hostname));
+        let in_other_tables =
+            self.tls_hostnames.iter().filter(|hostname| !table_hostnames.contains(hostname));
         let removed =
             INTERNAL_HEADERS.into_iter().chain(self.scheme.tls.then_some(misdirected::LISTENER_HEADER));
         RouteTable {
             name: name.to_owned(),
-            virtual_hosts: hosts.chain(of_other_tables(in_other_tables)).collect(),
+            virtual_hosts: hosts.chain(misdirected_host(in_other_tables)).collect(),
             request_headers_to_remove: removed.map(str::to_owned).collect(),
             validate_clusters: Some(boolean(false)),
             ignore_port_in_host_matching: true,
@@ -73,42 +75,42 @@ impl Table<'_> {
     fn hosts(
         &self,
         listener: &Listener,
-        others: &Hostnames<'_>,
+        port_hostnames: &Hostnames<'_>,
         upstreams: &Upstreams<'_>,
         cache: &mut VirtualHostCache,
     ) -> Vec<Bytes> {
-        let index = Index::of(listener);
+        let index = Index::new(listener);
         let mut update = cache.begin_update(listener);
         let host = |group: &HostGroup<'_>| {
             let pattern = *group.hostnames.first()?;
             Some(update.host(pattern, group, upstreams, |upstreams| {
                 let Scheme { tls, port_offset } = self.scheme;
                 let context = RuleContext { pattern, port_offset, tls, listener, upstreams };
-                encoded(&virtual_host::of(group, &context, self.widened))
+                encoded(&virtual_host::build(group, &context, self.widened))
             }))
         };
-        layout(listener, &index, others).groups.iter().filter_map(host).collect()
+        layout(listener, &index, port_hostnames).groups.iter().filter_map(host).collect()
     }
 }
 
-fn layout<'i>(listener: &'i Listener, index: &'i Index<'i>, others: &Hostnames<'_>) -> Layout<'i> {
-    let hostnames = patterns(listener, index.hostnames(), others).into_iter();
-    Layout::of(hostnames.filter(|hostname| domain(hostname).is_some()), index)
+fn layout<'i>(listener: &'i Listener, index: &'i Index<'i>, port_hostnames: &Hostnames<'_>) -> Layout<'i> {
+    let hostnames = patterns(listener, index.hostnames(), port_hostnames).into_iter();
+    Layout::new(hostnames.filter(|hostname| domain(hostname).is_some()), index)
 }
 
 /// The route and index of each rule of a listener that has a match that responds 500, because route lists would be
-/// too large. `others` are the hostnames of the listeners that share its port and scheme.
-pub(crate) fn rules_over_limit(listener: &Listener, others: &Hostnames<'_>) -> Vec<(Origin, usize)> {
+/// too large. `port_hostnames` are the hostnames of the listeners that share its port and scheme.
+pub(crate) fn rules_over_limit(listener: &Listener, port_hostnames: &Hostnames<'_>) -> Vec<(Origin, usize)> {
     let rules = listener.grpc_routes.iter().chain(&listener.routes).flat_map(|route| &route.rules);
     let affected: Vec<_> = rules.filter(|rule| !rule.matches.iter().all(tree::can_express)).collect();
-    if affected.is_empty() || !layout(listener, &Index::of(listener), others).exceeds_limit {
+    if affected.is_empty() || !layout(listener, &Index::new(listener), port_hostnames).exceeds_limit {
         return Vec::new();
     }
     affected.into_iter().map(|rule| (rule.id.route.clone(), rule.id.index)).collect()
 }
 
 /// The virtual host that responds 421 for the hostnames of listeners in other tables.
-fn of_other_tables<'h>(hostnames: impl Iterator<Item = &'h HostPattern>) -> Option<Bytes> {
+fn misdirected_host<'h>(hostnames: impl Iterator<Item = &'h HostPattern>) -> Option<Bytes> {
     let domains: Vec<String> = hostnames.filter_map(domain).flat_map(with_trailing_dot).collect();
     let routes = vec![rule::catch_all(421)];
     let host = VirtualHost { name: "misdirected".to_owned(), domains, routes, ..VirtualHost::default() };

@@ -16,7 +16,8 @@ pub(super) fn response(rule: &Rule) -> Duration {
 
 /// How long a stream may be silent, if that is longer than the connection manager allows. Zero means no timeout.
 pub(super) fn idle(rule: &Rule, path: &PathMatch) -> Option<Duration> {
-    // A GRPCRoute has no timeouts with which to raise it. Keepalive pings detect dead peers.
+    // A GRPCRoute has no timeout fields that could raise the idle timeout, so it is off. Keepalive pings detect
+    // dead peers.
     if matches!(path, PathMatch::Call(_)) {
         return Some(Duration::ZERO);
     }

@@ -46,13 +46,13 @@ pub(super) fn can_express(matched: &Match) -> bool {
         PathMatch::Exact(_) | PathMatch::Prefix(_) => false,
     };
     !(may_need_list || matched.query.iter().any(|query| has_assertion(&query.value)))
-        || Conditions::of(&matching::route_match(matched)).is_some()
+        || Conditions::new(&matching::route_match(matched)).is_some()
 }
 
 /// The tree of a virtual host whose matches it [`can_express`]. It tries `first`, CORS preflights, GRPCRoutes,
 /// HTTPRoutes and `last`. `hosts` are sorted most specific first. `is_shared` means that the virtual host has
 /// several hostnames.
-pub(super) fn of(
+pub(super) fn build(
     first: Option<Route>,
     hosts: &[HostMatches<'_>],
     last: Option<Route>,
@@ -65,8 +65,8 @@ pub(super) fn of(
         by_path(&matches.iter().flat_map(|ordered| rule::routes(ordered, &context)).collect::<Vec<_>>())
     };
     let grpc = hostnames::steps(hosts, |host| routes(host, &host.grpc));
-    let grpc =
-        first_of(grpc).map(|then| Step { when: predicate::of_header(&matching::is_grpc_call()), then });
+    let grpc = first_of(grpc)
+        .map(|then| Step { when: predicate::from_header_matcher(&matching::is_grpc_call()), then });
     let http = hostnames::steps(hosts, |host| routes(host, &host.http));
     let as_steps = |route: Option<Route>| entries(route.as_slice()).map(Entry::step).collect::<Vec<_>>();
     let steps = as_steps(first).into_iter().chain(preflight::step(hosts, context)).chain(grpc).chain(http);
@@ -114,7 +114,7 @@ fn by_path(routes: &[Route]) -> Option<OnMatch> {
     for entry in entries(routes) {
         match runs.last_mut().filter(|run| run.can_append(&entry)) {
             Some(run) => run.push(entry),
-            None => runs.push(Run::of(entry)),
+            None => runs.push(Run::new(entry)),
         }
     }
     first_of(runs.into_iter().flat_map(Run::steps))
@@ -138,7 +138,7 @@ fn entries(routes: &[Route]) -> impl Iterator<Item = Entry> {
     let has_fraction =
         |route: &Route| route.r#match.as_ref().is_some_and(|matched| matched.runtime_fraction.is_some());
     routes.chunk_by(move |one, _| has_fraction(one)).map(|group| {
-        match group.first().and_then(|route| Conditions::of(route.r#match.as_ref()?)) {
+        match group.first().and_then(|route| Conditions::new(route.r#match.as_ref()?)) {
             Some(conditions) => Entry { conditions, action: action(group) },
             None => Entry { conditions: Conditions::everything(), action: action(&[rule::catch_all(500)]) },
         }

@@ -16,16 +16,16 @@ use super::tree::{self, HostMatches};
 use super::widened::WidenedMatches;
 use super::{RuleContext, WidenedRules, domain, misdirected, preflights, rule};
 use crate::filters::chain;
-use crate::limits::LIST_ROUTES;
+use crate::limits::MAX_LIST_ROUTES;
 use crate::names;
 use crate::values::{matcher, regex};
 
 /// The virtual host of a group. `context` is that of its first hostname.
-pub(super) fn of(group: &HostGroup<'_>, context: &RuleContext<'_>, widened: &WidenedRules) -> VirtualHost {
+pub(super) fn build(group: &HostGroup<'_>, context: &RuleContext<'_>, widened: &WidenedRules) -> VirtualHost {
     let listener = context.listener;
     let rules = group.routes.iter().flat_map(|host| host.routes()).flat_map(|route| &route.rules);
     let needs_list = !group.is_list && group.routes.iter().any(|host| host.needs_list);
-    let replaced = WidenedMatches::of(rules, |rule, matched| {
+    let replaced = WidenedMatches::new(rules, |rule, matched| {
         widened.contains(&rule.id) || (needs_list && !tree::can_express(matched))
     });
     let hosts: Vec<HostMatches<'_>> = (group.routes.iter())
@@ -67,19 +67,19 @@ fn routing(
     context: &RuleContext<'_>,
 ) -> (Vec<Route>, Option<Matcher>) {
     let listener = context.listener;
-    let first = context.tls.then(|| rule::exempt(misdirected::of_other_listeners(listener), context));
+    let first = context.tls.then(|| rule::exempt(misdirected::route_for_other_listeners(listener), context));
     if let ListenerFilters::Fail(failure) = &listener.filters {
         return (first.into_iter().chain([rule::catch_all(failure.status)]).collect(), None);
     }
     // Filters run only for requests that have a route, so listener filters need a catch-all route.
     let last = (!listener.filters.is_empty()).then(|| rule::not_found(context));
-    if group.is_list || (group.hostnames.len() == 1 && all.len() <= LIST_ROUTES) {
+    if group.is_list || (group.hostnames.len() == 1 && all.len() <= MAX_LIST_ROUTES) {
         let routes = list(all, context);
-        if group.is_list || routes.len() <= LIST_ROUTES {
+        if group.is_list || routes.len() <= MAX_LIST_ROUTES {
             return (first.into_iter().chain(routes).chain(last).collect(), None);
         }
     }
-    (Vec::new(), tree::of(first, hosts, last, group.hostnames.len() > 1, context))
+    (Vec::new(), tree::build(first, hosts, last, group.hostnames.len() > 1, context))
 }
 
 /// The routes for these matches, in their order.

@@ -55,7 +55,7 @@ pub(super) struct WidenedMatches<'r>(HashMap<&'r RuleId, (Arc<Rule>, Vec<Option<
 
 impl<'r> WidenedMatches<'r> {
     /// For the matches of these rules that `is_widened` selects.
-    pub(super) fn of(
+    pub(super) fn new(
         rules: impl Iterator<Item = &'r Arc<Rule>>,
         is_widened: impl Fn(&Rule, &Match) -> bool,
     ) -> WidenedMatches<'r> {

@@ -16,7 +16,7 @@ pub(super) struct Cached {
     /// The clusters that it uses.
     pub(super) used: UsedClusters,
     /// The weighted UDP clusters generated for it.
-    pub(super) shared: Vec<Arc<Resource>>,
+    pub(super) udp_clusters: Vec<Arc<Resource>>,
     /// A listener's client validation Secrets.
     pub(super) validations: Vec<Arc<Resource>>,
     /// The virtual hosts of a route table.
@@ -27,7 +27,7 @@ pub(super) struct Cached {
 #[derive(Debug)]
 pub(super) struct Input {
     pub(super) listeners: Vec<Arc<Listener>>,
-    pub(super) others: Arc<[HostPattern]>,
+    pub(super) port_hostnames: Arc<[HostPattern]>,
 }
 
 impl Cached {
@@ -43,7 +43,7 @@ impl Cached {
         let mut hosts = VirtualHostCache::default();
         if let Some(mut previous) = previous {
             if previous.input.is_same(&input)
-                && previous.shared.is_empty()
+                && previous.udp_clusters.is_empty()
                 && refresh_clusters(&mut previous.used, backends)
             {
                 return Some(previous);
@@ -51,11 +51,11 @@ impl Cached {
             hosts = previous.hosts;
         }
         let statistics = input.listeners.first().map(|listener| listener.tuning.statistics);
-        let upstreams = Upstreams::of(backends, locality, statistics.unwrap_or_default());
+        let upstreams = Upstreams::new(backends, locality, statistics.unwrap_or_default());
         let resource = make(&input, &upstreams, &mut hosts)?;
         let validations = upstreams.validations();
-        let (used, shared) = upstreams.used();
-        Some(Cached { input, resource, used, shared, validations, hosts })
+        let (used, udp_clusters) = upstreams.used();
+        Some(Cached { input, resource, used, udp_clusters, validations, hosts })
     }
 }
 
@@ -64,7 +64,7 @@ impl Input {
         let same = |(one, other): (&Arc<Listener>, &Arc<Listener>)| Arc::ptr_eq(one, other);
         self.listeners.len() == other.listeners.len()
             && self.listeners.iter().zip(&other.listeners).all(same)
-            && self.others == other.others
+            && self.port_hostnames == other.port_hostnames
     }
 }
 

@@ -30,22 +30,23 @@ impl Translator {
     #[must_use]
     pub fn inline_clusters_in(&self, model: &Model, locality: &Locality) -> Vec<Arc<Resource>> {
         let settings = Settings { locality: locality.clone(), ..self.settings.clone() };
-        let named = self.previous.clusters.iter().filter(|cluster| cluster.assignment.is_none());
-        let named = named.filter_map(|cluster| {
+        let dns_clusters = self.previous.clusters.iter().filter(|cluster| cluster.assignment.is_none());
+        let dns_clusters = dns_clusters.filter_map(|cluster| {
             let hinted = cluster.endpoints.as_deref().filter(|all| has_hints(all))?;
             Some(clusters::resource(&cluster.resource.name, &cluster.used, Some(hinted), &settings))
         });
-        let mut inline: Vec<Arc<Resource>> = named.collect();
-        let weighted = self.previous.listeners.iter().filter(|(_, cached)| !cached.shared.is_empty());
+        let mut inline: Vec<Arc<Resource>> = dns_clusters.collect();
+        let weighted = self.previous.listeners.iter().filter(|(_, cached)| !cached.udp_clusters.is_empty());
         let mut backends = None;
         for (address, port) in weighted.filter_map(|(address, _)| model.ports.get_key_value(address)) {
-            let backends = backends.get_or_insert_with(|| Backends::of(model));
-            let input = Input { listeners: port.listeners.iter().cloned().collect(), others: Arc::default() };
+            let backends = backends.get_or_insert_with(|| Backends::new(model));
+            let input =
+                Input { listeners: port.listeners.iter().cloned().collect(), port_hostnames: Arc::default() };
             let make = |_: &Input, upstreams: &Upstreams<'_>, _: &mut VirtualHostCache| {
                 listeners::resource(address, port, &settings, upstreams)
             };
             let listener = Cached::update(None, input, backends, locality, make);
-            inline.extend(listener.into_iter().flat_map(|listener| listener.shared));
+            inline.extend(listener.into_iter().flat_map(|listener| listener.udp_clusters));
         }
         inline
     }

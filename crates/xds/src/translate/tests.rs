@@ -75,8 +75,8 @@ fn model() -> Model {
     let mut model = Model::default();
     for number in 1..=PORTS {
         model.ports.insert(address(number), Port { listeners: vec![listener(number, "/a")].into() }.into());
-        let known = Cluster::new(cluster(number), None);
-        Arc::make_mut(&mut model.clusters).insert(cluster(number), Arc::new(known));
+        let plain_cluster = Cluster::new(cluster(number), None);
+        Arc::make_mut(&mut model.clusters).insert(cluster(number), Arc::new(plain_cluster));
         Arc::make_mut(&mut model.endpoints).insert(backend(number), endpoints(number, 8080));
     }
     model
@@ -106,13 +106,13 @@ fn unchanged_resources_are_not_encoded_again() {
 }
 
 /// Asserts that an incremental update equals a fresh translation.
-fn keeps_what_would_be_made(translator: &mut Translator, model: &Model) {
+fn assert_equals_fresh_translation(translator: &mut Translator, model: &Model) {
     let model = Arc::new(model.clone());
     let mut rebuilt = Translator::new(Settings::default());
-    let (kept, rebuilt) = (translator.update(&model), rebuilt.update(&model));
+    let (incremental, rebuilt) = (translator.update(&model), rebuilt.update(&model));
     for kind in ResourceType::ENVOY {
         let all = |snapshot: &Snapshot| snapshot.of(kind).map(|one| Resource::clone(one)).collect::<Vec<_>>();
-        assert!(all(kept) == all(rebuilt), "{kind:?}");
+        assert!(all(incremental) == all(rebuilt), "{kind:?}");
     }
 }
 
@@ -124,7 +124,7 @@ fn an_incremental_update_equals_a_fresh_translation() {
     model.ports.insert(address(3), Port { listeners: vec![listener(3, "/b")].into() }.into());
     model.ports.remove(&address(1));
     Arc::make_mut(&mut model.endpoints).insert(backend(2), endpoints(2, 8081));
-    keeps_what_would_be_made(&mut translator, &model);
+    assert_equals_fresh_translation(&mut translator, &model);
 }
 
 fn certificate(number: u16) -> Arc<Certificate> {
@@ -150,14 +150,14 @@ fn tls(identity: Option<&Arc<Certificate>>) -> UpstreamTls {
 fn the_client_certificate_follows_a_backends_tls_settings() {
     let mut translator = Translator::new(Settings::default());
     let mut model = model();
-    let presented =
+    let with_client_certificate =
         Listener { client_certificate: Some(certificate(1)), ..Listener::clone(&listener(1, "/a")) };
-    model.ports.insert(address(1), Port { listeners: vec![Arc::new(presented)].into() }.into());
-    let own = certificate(2);
-    for tls in [None, Some(tls(None)), Some(tls(Some(&own))), Some(tls(None)), None] {
-        let spoken = Cluster::new(cluster(1), tls.map(Arc::new));
-        Arc::make_mut(&mut model.clusters).insert(cluster(1), Arc::new(spoken));
-        keeps_what_would_be_made(&mut translator, &model);
+    model.ports.insert(address(1), Port { listeners: vec![Arc::new(with_client_certificate)].into() }.into());
+    let backend_certificate = certificate(2);
+    for tls in [None, Some(tls(None)), Some(tls(Some(&backend_certificate))), Some(tls(None)), None] {
+        let with_tls = Cluster::new(cluster(1), tls.map(Arc::new));
+        Arc::make_mut(&mut model.clusters).insert(cluster(1), Arc::new(with_tls));
+        assert_equals_fresh_translation(&mut translator, &model);
     }
 }
 
@@ -186,6 +186,6 @@ fn a_tcp_listener_follows_the_load_balancer_of_its_cluster() {
         let mut changed = Cluster::new(cluster(1), None);
         changed.policy.load_balancer = balancer;
         Arc::make_mut(&mut model.clusters).insert(cluster(1), Arc::new(changed));
-        keeps_what_would_be_made(&mut translator, &model);
+        assert_equals_fresh_translation(&mut translator, &model);
     }
 }

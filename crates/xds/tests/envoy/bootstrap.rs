@@ -12,6 +12,7 @@ fn default() -> Value {
 fn changed(change: &BootstrapChange) -> Result<Value, String> {
     let changed = changed_bootstrap(&default(), change).map_err(|error| error.to_string())?;
     if let Some(envoy) = portcullis_envoy::for_test() {
+        // `refusal` is Envoy's validation error, if any.
         assert_eq!(portcullis_envoy::refusal(&envoy, &changed).unwrap(), None, "{changed:#}");
     }
     Ok(changed)
@@ -64,8 +65,9 @@ fn patches_apply_to_jsonpath_matches() {
     let patched = changed(&timeouts).unwrap();
     let clusters = patched["static_resources"]["clusters"].as_array().unwrap();
     assert!(clusters.iter().any(|cluster| cluster["connect_timeout"] == "9s"), "{clusters:?}");
-    let below = patch("add", "/alt_stat_name", Some("$.static_resources.clusters[0]"), json!("first"));
-    assert_eq!(changed(&below).unwrap()["static_resources"]["clusters"][0]["alt_stat_name"], "first");
+    let relative_path =
+        patch("add", "/alt_stat_name", Some("$.static_resources.clusters[0]"), json!("first"));
+    assert_eq!(changed(&relative_path).unwrap()["static_resources"]["clusters"][0]["alt_stat_name"], "first");
 }
 
 #[test]
@@ -92,8 +94,9 @@ fn the_connection_to_the_controller_cannot_be_changed() {
     let discovery = "the load_assignment of cluster portcullis_discovery must not be changed";
     assert_eq!(remove("/static_resources/clusters"), discovery);
     assert_eq!(rejected(BootstrapChange::Replace(json!({}))), "node must not be changed");
-    let waits = patch("replace", "/dynamic_resources/cds_config/initial_fetch_timeout", None, json!("5s"));
-    assert!(changed(&waits).is_ok());
+    let fetch_timeout =
+        patch("replace", "/dynamic_resources/cds_config/initial_fetch_timeout", None, json!("5s"));
+    assert!(changed(&fetch_timeout).is_ok());
 }
 
 #[test]

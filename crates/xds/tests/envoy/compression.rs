@@ -166,6 +166,7 @@ async fn filter_order_moves_compression_before_external_auth() {
             body_limit: 0,
         });
         let mut listener = listener(port, vec![route("", vec![compress(&[Gzip]), auth], &app())]).build();
+        // `tuning` holds the listener's options.
         Arc::make_mut(&mut Arc::make_mut(&mut listener).tuning).filter_order = moves;
         let mut model = model(&listener);
         add_cluster(&mut model, Cluster::new(service, None), &[server(403)]);

@@ -69,7 +69,7 @@ impl Fixture {
 
     pub(crate) async fn event(&mut self) -> Event {
         let event = timeout(TIMEOUT, self.events.recv()).await;
-        event.expect("timed out waiting for an event").expect("the server is there")
+        event.expect("timed out waiting for an event").expect("the server was dropped")
     }
 
     /// Waits until a generation has settled, and returns the earlier events.
@@ -82,7 +82,7 @@ impl Fixture {
             }
         }
         // Envoy acknowledges its first configuration before its workers listen.
-        timeout(TIMEOUT, self.envoy.ready()).await.expect("Envoy gets ready").unwrap();
+        timeout(TIMEOUT, self.envoy.ready()).await.expect("timed out waiting for Envoy").unwrap();
         before
     }
 }

@@ -150,12 +150,15 @@ async fn invalid_routes_and_endpoints_keep_their_last_good_version() {
     let generation = fixture.publish(&snapshot);
     fixture.settled(generation).await;
 
-    let mut twice: RouteConfiguration = routes("a", "app");
-    twice.virtual_hosts.push(twice.virtual_hosts[0].clone());
-    let mut nowhere = endpoints("app", &[backend.port]);
-    nowhere.cluster_name = String::new();
-    let snapshot =
-        snapshot.put(ResourceType::Routes, "a", &twice).put(ResourceType::Endpoints, "app", &nowhere);
+    let mut duplicate_domain: RouteConfiguration = routes("a", "app");
+    duplicate_domain.virtual_hosts.push(duplicate_domain.virtual_hosts[0].clone());
+    let mut without_cluster_name = endpoints("app", &[backend.port]);
+    without_cluster_name.cluster_name = String::new();
+    let snapshot = snapshot.put(ResourceType::Routes, "a", &duplicate_domain).put(
+        ResourceType::Endpoints,
+        "app",
+        &without_cluster_name,
+    );
     let generation = fixture.publish(&snapshot);
     let events = fixture.settled(generation).await;
     let mut found: Vec<_> = rejected(&events).into_iter().map(|(kind, name, ..)| (kind, name)).collect();

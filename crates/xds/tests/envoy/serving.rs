@@ -26,9 +26,8 @@ async fn a_snapshot_is_served() {
     assert_eq!(fixture::get(port).await, "one");
 }
 
-/// Within 50 ms.
 #[tokio::test]
-async fn endpoints_change_at_once() {
+async fn an_endpoint_change_takes_effect_within_50_ms() {
     let backends = [Backend::start("one").await, Backend::start("two").await];
     let port = free_port();
     let Some(mut fixture) = Fixture::start().await else { return };
@@ -74,12 +73,12 @@ async fn no_request_fails_while_routes_move_to_new_clusters() {
     let backend = Backend::start("one").await;
     let port = free_port();
     let Some(mut fixture) = Fixture::start().await else { return };
-    let of = |name: &str| {
+    let snapshot_for = |name: &str| {
         let snapshot =
             SnapshotBuilder::default().listener("web", port, "routes").routes("routes", name).cluster(name);
         snapshot.endpoints(name, &[backend.port])
     };
-    let generation = fixture.publish(&of("app"));
+    let generation = fixture.publish(&snapshot_for("app"));
     fixture.settled(generation).await;
     let load = tokio::spawn(async move {
         let mut responses = Vec::new();
@@ -93,7 +92,7 @@ async fn no_request_fails_while_routes_move_to_new_clusters() {
     let mut changes = 0;
     while !load.is_finished() {
         changes += 1;
-        let generation = fixture.publish(&of(&format!("app{changes}")));
+        let generation = fixture.publish(&snapshot_for(&format!("app{changes}")));
         fixture.settled(generation).await;
     }
     assert!(changes >= 20, "{changes} changes");

@@ -16,26 +16,26 @@ pub(super) fn serve(address: Ipv4Addr, letter: u8) -> Result<SocketAddrV4, Error
     thread::spawn(move || {
         for connection in listener.incoming().flatten() {
             // The proxy replaces a failed connection.
-            thread::spawn(move || answer(connection, letter));
+            thread::spawn(move || serve_connection(connection, letter));
         }
     });
     Ok(SocketAddrV4::new(address, port))
 }
 
 /// Serves consecutive requests without bodies.
-fn answer(mut connection: TcpStream, letter: u8) -> io::Result<()> {
+fn serve_connection(mut connection: TcpStream, letter: u8) -> io::Result<()> {
     connection.set_nodelay(true)?;
-    let answer = [b"HTTP/1.1 200 OK\r\ncontent-length: 1\r\n\r\n".as_slice(), &[letter]].concat();
-    let (mut head, mut piece) = (Vec::new(), [0; 4096]);
+    let response = [b"HTTP/1.1 200 OK\r\ncontent-length: 1\r\n\r\n".as_slice(), &[letter]].concat();
+    let (mut head, mut buffer) = (Vec::new(), [0; 4096]);
     loop {
-        let read = connection.read(&mut piece)?;
+        let read = connection.read(&mut buffer)?;
         if read == 0 {
             return Ok(());
         }
-        head.extend_from_slice(piece.get(..read).unwrap_or_default());
+        head.extend_from_slice(buffer.get(..read).unwrap_or_default());
         if head.ends_with(b"\r\n\r\n") {
             head.clear();
-            connection.write_all(&answer)?;
+            connection.write_all(&response)?;
         }
     }
 }

@@ -8,7 +8,7 @@ use kube::{Api, api::ListParams};
 use super::{Stage, objects::GATEWAY};
 use crate::{
     Error,
-    conformance::{Engine, install_brief_fleets},
+    conformance::{Engine, install_fleet_prerequisites},
     programs,
 };
 
@@ -24,7 +24,7 @@ const LABEL: &str = "portcullis.dev/fleet";
 impl Stage {
     /// Installs what the fleet needs.
     pub(super) fn install_fleet(&self) -> Result<(), Error> {
-        install_brief_fleets(&self.cluster, self.engine, &settings())
+        install_fleet_prerequisites(&self.cluster, self.engine, &envoy_proxy_manifest())
     }
 
     /// Waits until all of the Gateway's proxies are ready.
@@ -49,13 +49,13 @@ impl Stage {
     }
 
     fn received_by(&self, pod: Ipv4Addr) -> Result<u64, Error> {
-        let mut send = self.cluster.network().command("curl");
-        send.args(["--silent", "--show-error", "--fail", &format!("http://{pod}:{METRICS_PORT}/metrics")]);
-        let metrics = programs::output(&mut send)?;
-        let expected = received_metric(self.engine);
+        let mut curl = self.cluster.network().command("curl");
+        curl.args(["--silent", "--show-error", "--fail", &format!("http://{pod}:{METRICS_PORT}/metrics")]);
+        let metrics = programs::output(&mut curl)?;
+        let metric = received_metric(self.engine);
         let value = metrics
             .lines()
-            .find_map(|line| line.strip_prefix(expected)?.strip_prefix(' ')?.trim().parse().ok());
+            .find_map(|line| line.strip_prefix(metric)?.strip_prefix(' ')?.trim().parse().ok());
         value.ok_or_else(|| Error::Measurement(format!("pod {pod} does not report the bytes it received")))
     }
 }
@@ -71,7 +71,7 @@ fn received_metric(engine: Engine) -> &'static str {
 }
 
 /// The EnvoyProxy that the class refers to.
-fn settings() -> String {
+fn envoy_proxy_manifest() -> String {
     format!(
         "
 apiVersion: gateway.envoyproxy.io/v1alpha1

@@ -15,10 +15,10 @@ use clients::Clients;
 use site::Site;
 
 /// The pause between two changes.
-const PERIOD: Duration = Duration::from_millis(20);
+const CHANGE_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How long after the last change all proxies may take to serve it.
-const SETTLED: Duration = Duration::from_secs(30);
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The results.
 #[derive(Clone, Debug)]
@@ -37,18 +37,18 @@ pub struct Figures {
 /// If the API server rejects a change, or the last changes are never served.
 pub async fn measure(stage: &mut Stage, changes: usize) -> Result<Figures, Error> {
     let mut site = Site::build(stage).await?;
-    let clients = Clients::start(stage.address, site.authority());
+    let clients = Clients::start(stage.address, site.ca());
     for change in 0..changes {
         if change == changes / 2 {
             stage.replace_controller()?;
         }
         site.change(change).await?;
-        sleep(PERIOD).await;
+        sleep(CHANGE_INTERVAL).await;
     }
     let changed = Instant::now();
-    site.await_newest(stage.address, SETTLED).await?;
+    site.await_newest(stage.address, SETTLE_TIMEOUT).await?;
     let settled = changed.elapsed();
-    let (right, wrong) = clients.end().await;
+    let (right, wrong) = clients.stop().await;
     Ok(Figures { right, wrong, settled })
 }
 

@@ -39,47 +39,47 @@ pub(super) struct Change {
 /// The client. It stops when dropped.
 #[derive(Debug)]
 pub(super) struct Probe {
-    ends: Arc<AtomicBool>,
-    answers: Arc<AtomicU64>,
+    should_stop: Arc<AtomicBool>,
+    completed: Arc<AtomicU64>,
     thread: Option<JoinHandle<()>>,
     pub(super) changes: mpsc::UnboundedReceiver<Change>,
 }
 
 impl Probe {
     pub(super) fn start(address: SocketAddrV4, host: &str) -> Self {
-        let (changed, changes) = mpsc::unbounded_channel();
-        let (ends, answers) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
+        let (sender, changes) = mpsc::unbounded_channel();
+        let (should_stop, completed) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
         let mut client = ProbeClient {
             address,
             request: format!("GET / HTTP/1.1\r\nhost: {host}\r\n\r\n").into_bytes(),
             connection: None,
         };
-        let (until, counter) = (Arc::clone(&ends), Arc::clone(&answers));
+        let (stop_flag, counter) = (Arc::clone(&should_stop), Arc::clone(&completed));
         let thread = thread::spawn(move || {
             let mut last = None;
-            while !until.load(Ordering::Relaxed) {
+            while !stop_flag.load(Ordering::Relaxed) {
                 let observation = client.send().unwrap_or_else(|error| Observation::Wrong(error.to_string()));
                 counter.fetch_add(1, Ordering::Relaxed);
                 if last.as_ref() != Some(&observation) {
                     last = Some(observation.clone());
                     // The receiver is gone once the measurement has ended.
-                    let _ = changed.send(Change { observation, at: Instant::now() });
+                    let _ = sender.send(Change { observation, at: Instant::now() });
                 }
                 thread::sleep(PAUSE);
             }
         });
-        Self { ends, answers, thread: Some(thread), changes }
+        Self { should_stop, completed, thread: Some(thread), changes }
     }
 
     /// The number of requests completed.
-    pub(super) fn answers(&self) -> u64 {
-        self.answers.load(Ordering::Relaxed)
+    pub(super) fn completed(&self) -> u64 {
+        self.completed.load(Ordering::Relaxed)
     }
 }
 
 impl Drop for Probe {
     fn drop(&mut self) {
-        self.ends.store(true, Ordering::Relaxed);
+        self.should_stop.store(true, Ordering::Relaxed);
         if let Some(thread) = self.thread.take() {
             // It does not panic.
             let _ = thread.join();
@@ -100,14 +100,14 @@ impl ProbeClient {
             None => self.connect()?,
         };
         connection.write_all(&self.request)?;
-        let (mut response, mut piece) = (Vec::new(), [0; 4096]);
+        let (mut response, mut buffer) = (Vec::new(), [0; 4096]);
         loop {
-            let read = connection.read(&mut piece)?;
-            response.extend_from_slice(piece.get(..read).unwrap_or_default());
+            let read = connection.read(&mut buffer)?;
+            response.extend_from_slice(buffer.get(..read).unwrap_or_default());
             match response.as_slice() {
                 _ if read == 0 => return Ok(Observation::Wrong("the connection ended".to_owned())),
-                whole if !whole.starts_with(b"HTTP/1.1 200 ") => {
-                    let line = whole.split(|byte| *byte == b'\r').next().unwrap_or_default();
+                received if !received.starts_with(b"HTTP/1.1 200 ") => {
+                    let line = received.split(|byte| *byte == b'\r').next().unwrap_or_default();
                     return Ok(Observation::Wrong(String::from_utf8_lossy(line).into_owned()));
                 }
                 [head @ .., letter] if head.ends_with(b"\r\n\r\n") => {

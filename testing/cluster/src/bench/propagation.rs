@@ -20,7 +20,7 @@ use crate::Error;
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long responses are checked after the first correct one, before the next change.
-const REST: Duration = Duration::from_millis(20);
+const STABILITY_WINDOW: Duration = Duration::from_millis(20);
 
 /// Which object changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,9 +53,9 @@ impl Figures {
 
     /// The time at a percentile from 0 to 100.
     #[must_use]
-    pub fn percentile(&self, share: usize) -> Duration {
+    pub fn percentile(&self, percent: usize) -> Duration {
         let last = self.times.len().saturating_sub(1);
-        self.times.get(last * share.min(100) / 100).copied().unwrap_or_default()
+        self.times.get(last * percent.min(100) / 100).copied().unwrap_or_default()
     }
 }
 
@@ -65,26 +65,26 @@ impl Figures {
 /// # Errors
 /// If the API server rejects a change, or a change is never served.
 pub async fn measure(stage: &Stage, subject: Subject, changes: usize) -> Result<Figures, Error> {
-    let mut toggle = Toggle::begin(stage, subject).await?;
+    let mut toggle = Toggle::start(stage, subject).await?;
     let mut figures = Figures { times: Vec::with_capacity(changes), answers: 0, wrong: Vec::new() };
-    toggle.until(b'0', &mut figures.wrong).await?;
+    toggle.wait_for_backend(b'0', &mut figures.wrong).await?;
     for change in 1..=changes {
-        let side = change % 2;
-        toggle.patch(side).await?;
+        let backend_index = change % 2;
+        toggle.patch(backend_index).await?;
         let acknowledged = Instant::now();
-        let letter = if side == 0 { b'0' } else { b'1' };
-        let seen = toggle.until(letter, &mut figures.wrong).await?;
+        let letter = if backend_index == 0 { b'0' } else { b'1' };
+        let seen = toggle.wait_for_backend(letter, &mut figures.wrong).await?;
         figures.times.push(seen.saturating_duration_since(acknowledged));
-        sleep(REST).await;
-        while let Ok(turn) = toggle.probe.changes.try_recv() {
-            figures.wrong.push(format!("after change {change}: {:?}", turn.observation));
+        sleep(STABILITY_WINDOW).await;
+        while let Ok(observed) = toggle.probe.changes.try_recv() {
+            figures.wrong.push(format!("after change {change}: {:?}", observed.observation));
         }
     }
     if changes % 2 == 1 {
         toggle.patch(0).await?; // restores the initial state for another measurement
-        toggle.until(b'0', &mut figures.wrong).await?;
+        toggle.wait_for_backend(b'0', &mut figures.wrong).await?;
     }
-    figures.answers = toggle.probe.answers();
+    figures.answers = toggle.probe.completed();
     figures.times.sort();
     Ok(figures)
 }
@@ -94,39 +94,39 @@ struct Toggle {
     api: Api<DynamicObject>,
     name: &'static str,
     /// The patch that selects each backend.
-    sides: [Value; 2],
+    patches: [Value; 2],
     probe: Probe,
 }
 
 impl Toggle {
-    async fn begin(stage: &Stage, subject: Subject) -> Result<Self, Error> {
+    async fn start(stage: &Stage, subject: Subject) -> Result<Self, Error> {
         let backends = stage.backends;
-        let (name, kind, sides) = match subject {
+        let (name, kind, patches) = match subject {
             Subject::Route => {
                 for (service, backend) in ["zero", "one"].into_iter().zip(backends) {
                     stage.create(Kind::Service, [objects::service(service)]).await?;
                     stage.create(Kind::EndpointSlice, [objects::endpoints(service, backend)]).await?;
                 }
                 stage.create(Kind::HttpRoute, [objects::route("turning", "zero")]).await?;
-                let side = |service| json!({"spec": {"rules": objects::rules(service)}});
-                ("turning", Kind::HttpRoute, ["zero", "one"].map(side))
+                let patch_for = |service| json!({"spec": {"rules": objects::rules(service)}});
+                ("turning", Kind::HttpRoute, ["zero", "one"].map(patch_for))
             }
             Subject::Endpoints => {
                 let [backend, _] = backends;
                 stage.create(Kind::Service, [objects::service("moving")]).await?;
                 stage.create(Kind::EndpointSlice, [objects::endpoints("moving", backend)]).await?;
                 stage.create(Kind::HttpRoute, [objects::route("moving", "moving")]).await?;
-                let side = |backend| json!({"ports": objects::ports(backend)});
-                ("moving", Kind::EndpointSlice, backends.map(side))
+                let patch_for = |backend| json!({"ports": objects::ports(backend)});
+                ("moving", Kind::EndpointSlice, backends.map(patch_for))
             }
         };
-        super::settling::all_settled(stage, super::READY).await?;
+        super::settling::all_settled(stage, super::READY_TIMEOUT).await?;
         let probe = Probe::start(stage.address, &objects::host(name));
-        Ok(Self { api: stage.api(kind).await?, name, sides, probe })
+        Ok(Self { api: stage.api(kind).await?, name, patches, probe })
     }
 
-    async fn patch(&self, side: usize) -> Result<(), Error> {
-        let patch = self.sides.get(side).unwrap_or(&Value::Null);
+    async fn patch(&self, backend_index: usize) -> Result<(), Error> {
+        let patch = self.patches.get(backend_index).unwrap_or(&Value::Null);
         self.api
             .patch(self.name, &PatchParams::default(), &Patch::Merge(patch))
             .await
@@ -135,17 +135,17 @@ impl Toggle {
     }
 
     /// Waits for this letter, recording every other result as wrong.
-    async fn until(&mut self, letter: u8, wrong: &mut Vec<String>) -> Result<Instant, Error> {
+    async fn wait_for_backend(&mut self, letter: u8, wrong: &mut Vec<String>) -> Result<Instant, Error> {
         let awaited = async {
-            while let Some(turn) = self.probe.changes.recv().await {
-                if turn.observation == Observation::Letter(letter) {
-                    return Some(turn.at);
+            while let Some(observed) = self.probe.changes.recv().await {
+                if observed.observation == Observation::Letter(letter) {
+                    return Some(observed.at);
                 }
-                wrong.push(format!("instead of {}: {:?}", char::from(letter), turn.observation));
+                wrong.push(format!("instead of {}: {:?}", char::from(letter), observed.observation));
             }
             None
         };
-        let never = || Error::Measurement(format!("backend {} never responded", char::from(letter)));
-        timeout(TIMEOUT, awaited).await.ok().flatten().ok_or_else(never)
+        let timed_out = || Error::Measurement(format!("backend {} never responded", char::from(letter)));
+        timeout(TIMEOUT, awaited).await.ok().flatten().ok_or_else(timed_out)
     }
 }

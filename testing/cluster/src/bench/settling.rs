@@ -45,37 +45,37 @@ pub async fn measure(stage: &Stage, routes: usize) -> Result<Figures, Error> {
     };
     stream::iter(0..routes).map(change).buffer_unordered(CONCURRENCY).try_collect::<()>().await?;
     let changed = started.elapsed();
-    all_settled(stage, super::READY).await?;
+    all_settled(stage, super::READY_TIMEOUT).await?;
     Ok(Figures { changed, settled: started.elapsed() })
 }
 
 /// Waits until every route has a status for its current generation.
 pub(super) async fn all_settled(stage: &Stage, limit: Duration) -> Result<(), Error> {
-    let mut open: HashMap<String, bool> = HashMap::new();
+    let mut pending_by_route: HashMap<String, bool> = HashMap::new();
     let mut events =
         watcher(stage.api(Kind::HttpRoute).await?, watcher::Config::default()).default_backoff().boxed();
-    let mut is_whole = false;
+    let mut is_listed = false;
     let settled = async {
         while let Some(event) = events.next().await {
             match event {
                 Ok(watcher::Event::Apply(route) | watcher::Event::InitApply(route)) => {
-                    open.insert(route.name_any(), is_open(&route));
+                    pending_by_route.insert(route.name_any(), is_pending(&route));
                 }
-                Ok(watcher::Event::InitDone) => is_whole = true,
+                Ok(watcher::Event::InitDone) => is_listed = true,
                 // The watcher restarts itself.
                 Ok(_) | Err(_) => {}
             }
-            if is_whole && !open.values().any(|is_open| *is_open) {
+            if is_listed && !pending_by_route.values().any(|is_pending| *is_pending) {
                 break;
             }
         }
     };
     let settled = timeout(limit, settled).await;
-    let left = open.values().filter(|is_open| **is_open).count();
-    settled.map_err(|_| Error::Measurement(format!("{left} routes have no status after {limit:?}")))
+    let remaining = pending_by_route.values().filter(|is_pending| **is_pending).count();
+    settled.map_err(|_| Error::Measurement(format!("{remaining} routes have no status after {limit:?}")))
 }
 
-fn is_open(route: &DynamicObject) -> bool {
+fn is_pending(route: &DynamicObject) -> bool {
     let conditions = route.data.pointer("/status/parents/0/conditions").and_then(Value::as_array);
     let is_current = |condition: &Value| {
         condition.get("observedGeneration").and_then(Value::as_i64) == route.metadata.generation

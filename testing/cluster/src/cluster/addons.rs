@@ -57,7 +57,7 @@ impl Cluster {
         lookup
             .args(["hosts", "kubernetes.default.svc.cluster.local."])
             .env("RES_OPTIONS", "timeout:1 attempts:1");
-        self.ready(KUBE_PROXY, async {
+        self.wait_until_ready(KUBE_PROXY, async {
             while programs::output(&mut lookup).is_err() {
                 tokio::time::sleep(super::start::POLL_INTERVAL).await;
             }

@@ -32,14 +32,14 @@ pub(crate) const NODE: &str = "node";
 const NODE_KUBECONFIG: &str = "node.kubeconfig";
 
 /// How long a component may take to be ready; on an idle machine none takes more than 5 s.
-const READY: Duration = Duration::from_secs(120);
+const READY_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The interval between readiness checks.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The audit policy: log every request by a ServiceAccount and whether it was allowed, so that granted and used
 /// permissions can be compared.
-const AUDIT: &str = "apiVersion: audit.k8s.io/v1
+const AUDIT_POLICY: &str = "apiVersion: audit.k8s.io/v1
 kind: Policy
 omitStages: [RequestReceived]
 rules:
@@ -66,7 +66,7 @@ impl Cluster {
         let node = node_program::build()?;
         let echo_basic = conformance::echo_basic()?;
         let addons = networking.addons.then(addons::program).transpose()?;
-        let record = state::claim(&options.name, ProcessId::own(), networking)?;
+        let record = state::claim(&options.name, ProcessId::current(), networking)?;
         let mut cluster = Self {
             folder: state::folder(&options.name),
             network: record.network(),
@@ -76,12 +76,12 @@ impl Cluster {
             remove_on_drop: true,
         };
         cluster.write_files(&images(&echo_basic, &programs(&cluster.folder)?))?;
-        cluster.start_part(ETCD, control_plane::etcd(&cluster.folder))?;
+        cluster.start_component(ETCD, control_plane::etcd(&cluster.folder))?;
         cluster.start_apiserver(&[]).await?;
         if let Some(bundle) = &options.bundle {
             cluster.install(bundle)?;
         }
-        cluster.start_part(CONTROLLER_MANAGER, control_plane::controller_manager(&cluster.folder))?;
+        cluster.start_component(CONTROLLER_MANAGER, control_plane::controller_manager(&cluster.folder))?;
         cluster.start_node(&node)?;
         cluster.await_pods().await?;
         if let Some(program) = addons {
@@ -99,7 +99,7 @@ impl Cluster {
             fs::write(&path, text).map_err(Error::file(&path))
         };
         save("tokens.csv", &format!("{token},admin,admin,system:masters\n"))?;
-        save("audit.yaml", AUDIT)?;
+        save("audit.yaml", AUDIT_POLICY)?;
         save("images.yaml", images)?;
         let kubeconfig = |path: &Path, address| {
             let server = SocketAddr::new(address, control_plane::API_PORT);
@@ -110,12 +110,12 @@ impl Cluster {
     }
 
     /// Starts kube-apiserver with additional arguments and waits until it is ready.
-    pub(super) async fn start_apiserver(&mut self, more: &[&str]) -> Result<(), Error> {
+    pub(super) async fn start_apiserver(&mut self, extra_arguments: &[&str]) -> Result<(), Error> {
         let mut arguments = control_plane::apiserver(&self.folder, self.network);
-        arguments.extend(more.iter().map(|&argument| argument.to_owned()));
-        self.start_part(API_SERVER, arguments)?;
+        arguments.extend(extra_arguments.iter().map(|&argument| argument.to_owned()));
+        self.start_component(API_SERVER, arguments)?;
         let client = self.client().await?;
-        self.ready(API_SERVER, async {
+        self.wait_until_ready(API_SERVER, async {
             while !is_ready(&client).await {
                 sleep(POLL_INTERVAL).await;
             }
@@ -143,18 +143,26 @@ impl Cluster {
     async fn await_pods(&self) -> Result<(), Error> {
         let client = self.client().await?;
         let accounts: Api<ServiceAccount> = Api::default_namespaced(client.clone());
-        self.ready(CONTROLLER_MANAGER, until(accounts, "default", |account| account.is_some())).await?;
-        self.ready(NODE, until(Api::all(client), NODE, is_node_ready)).await
+        self.wait_until_ready(
+            CONTROLLER_MANAGER,
+            wait_for_object(accounts, "default", |account| account.is_some()),
+        )
+        .await?;
+        self.wait_until_ready(NODE, wait_for_object(Api::all(client), NODE, is_node_ready)).await
     }
 
     /// Starts a control plane component.
-    fn start_part(&mut self, name: &str, arguments: Vec<String>) -> Result<(), Error> {
+    fn start_component(&mut self, name: &str, arguments: Vec<String>) -> Result<(), Error> {
         let mut command = self.network.command(&self.program);
         self.run(name, command.args(arguments))
     }
 
-    /// Waits for `shown`, which signals that a component is ready. Fails if the component exits first.
-    pub(crate) async fn ready(&self, name: &str, shown: impl Future<Output = ()>) -> Result<(), Error> {
+    /// Waits for `readiness`, which signals that a component is ready. Fails if the component exits first.
+    pub(crate) async fn wait_until_ready(
+        &self,
+        name: &str,
+        readiness: impl Future<Output = ()>,
+    ) -> Result<(), Error> {
         let Some(component) = self.components.iter().find(|component| component.name == name) else {
             return Ok(());
         };
@@ -163,23 +171,25 @@ impl Cluster {
                 sleep(POLL_INTERVAL).await;
             }
         };
-        let first = async {
+        let ready_or_exited = async {
             tokio::select! {
-                () = shown => Ok(()),
+                () = readiness => Ok(()),
                 () = ended => Err(component.unready("ended")),
             }
         };
-        timeout(READY, first).await.unwrap_or_else(|_| Err(component.unready("did not get ready")))
+        timeout(READY_TIMEOUT, ready_or_exited)
+            .await
+            .unwrap_or_else(|_| Err(component.unready("did not get ready")))
     }
 }
 
 /// Waits until an object satisfies a condition.
-pub(crate) async fn until<K>(objects: Api<K>, name: &str, is_so: fn(Option<&K>) -> bool)
+pub(crate) async fn wait_for_object<K>(objects: Api<K>, name: &str, condition: fn(Option<&K>) -> bool)
 where
     K: Clone + Debug + Send + DeserializeOwned + Resource + 'static,
 {
     // Retry if the watch cannot be started.
-    while await_condition(objects.clone(), name, is_so).await.is_err() {
+    while await_condition(objects.clone(), name, condition).await.is_err() {
         sleep(POLL_INTERVAL).await;
     }
 }

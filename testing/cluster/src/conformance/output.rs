@@ -11,15 +11,15 @@ use crate::{Error, programs};
 
 /// Runs a command, prints its progress lines and saves all output to a file. Returns whether it succeeded.
 pub(super) fn tee(command: &mut Command, log: &Path) -> Result<bool, Error> {
-    let mut kept = File::create(log).map_err(Error::file(log))?;
-    let errors = kept.try_clone().map_err(Error::file(log))?;
+    let mut file = File::create(log).map_err(Error::file(log))?;
+    let errors = file.try_clone().map_err(Error::file(log))?;
     let started = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(errors).spawn();
     let mut child = started.map_err(|cause| programs::start_failure(command, cause))?;
     let lines = child.stdout.take().map(BufReader::new).into_iter().flat_map(|output| output.split(b'\n'));
     for line in lines {
         let mut line = line.map_err(Error::file(log))?;
         line.push(b'\n');
-        kept.write_all(&line).map_err(Error::file(log))?;
+        file.write_all(&line).map_err(Error::file(log))?;
         let text = String::from_utf8_lossy(&line);
         if is_progress(&text) {
             print!("{text}");

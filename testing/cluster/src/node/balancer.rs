@@ -48,16 +48,16 @@ pub(crate) struct Balancer {
     kube_proxy: bool,
     services: BTreeMap<Name, Service>,
     slices: BTreeMap<Name, EndpointSlice>,
-    listening: BTreeMap<Frontend, Listening>,
+    listening: BTreeMap<Frontend, ListenerTask>,
 }
 
 /// A listener, closed when dropped.
-struct Listening {
+struct ListenerTask {
     endpoints: watch::Sender<Arc<[SocketAddr]>>,
     task: AbortHandle,
 }
 
-impl Drop for Listening {
+impl Drop for ListenerTask {
     fn drop(&mut self) {
         self.task.abort();
     }
@@ -129,19 +129,19 @@ impl Balancer {
     fn listen(&mut self) {
         let mut frontends = BTreeMap::new();
         for service in self.services.values() {
-            frontends.extend(frontends::of(service, &self.addresses(service), &self.hosts));
+            frontends.extend(frontends::for_service(service, &self.addresses(service), &self.hosts));
         }
         self.listening.retain(|frontend, _| frontends.contains_key(frontend));
         for (frontend, target) in frontends {
             let family = family(frontend.address.ip());
             let slices = self.slices.values().filter(|slice| slice.address_type == family);
-            let endpoints: Arc<[SocketAddr]> = endpoints::of(&target, slices).into();
+            let endpoints: Arc<[SocketAddr]> = endpoints::for_target(&target, slices).into();
             match self.listening.get(&frontend) {
                 Some(listening) => drop(listening.endpoints.send_replace(endpoints)),
                 None => {
                     let (endpoints, receiver) = watch::channel(endpoints);
                     let task = tokio::spawn(forwarding::forward(frontend, receiver)).abort_handle();
-                    self.listening.insert(frontend, Listening { endpoints, task });
+                    self.listening.insert(frontend, ListenerTask { endpoints, task });
                 }
             }
         }
@@ -172,11 +172,11 @@ fn has_family_of(service: &Service, address: IpAddr) -> bool {
 
 /// Applies a watch event to a cache. A relist only adds objects, so a deletion during a watch outage is missed. No
 /// test depends on that.
-fn apply_event<K: kube::Resource>(known: &mut BTreeMap<Name, K>, event: Event<K>) {
+fn apply_event<K: kube::Resource>(cache: &mut BTreeMap<Name, K>, event: Event<K>) {
     let name = |object: &K| (object.namespace().unwrap_or_default(), object.name_any());
     match event {
-        Event::Apply(object) | Event::InitApply(object) => drop(known.insert(name(&object), object)),
-        Event::Delete(object) => drop(known.remove(&name(&object))),
+        Event::Apply(object) | Event::InitApply(object) => drop(cache.insert(name(&object), object)),
+        Event::Delete(object) => drop(cache.remove(&name(&object))),
         Event::Init | Event::InitDone => {}
     }
 }

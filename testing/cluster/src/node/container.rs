@@ -17,7 +17,7 @@ pub(crate) use restart::Restart;
 use self::back_off::BackOff;
 use super::{
     launch::Launch,
-    logs::Owner,
+    logs::ContainerKey,
     pod::{PodRun, stopping},
     sandbox::Sandbox,
     state::{Phase, Termination},
@@ -38,27 +38,27 @@ pub(crate) async fn run(
     let mut back_off = BackOff::default();
     loop {
         let launch = tokio::select! {
-            launch = setup::prepared(run, sandbox, container) => launch,
-            _ = stopping(stop) => return run.report(name, |report| report.finished = true),
+            launch = setup::wait_until_launchable(run, sandbox, container) => launch,
+            _ = stopping(stop) => return run.update_container(name, |record| record.finished = true),
         };
         let ended = run_once(run, sandbox, container, &launch, stop).await;
-        let again = stop.borrow().is_none() && restart.again(&ended);
-        run.report(name, |report| {
-            report.phase = Phase::Termination(ended.clone());
-            (report.ready, report.started, report.finished) = (false, false, !again);
+        let should_restart = stop.borrow().is_none() && restart.should_restart(&ended);
+        run.update_container(name, |record| {
+            record.phase = Phase::Termination(ended.clone());
+            (record.ready, record.started, record.finished) = (false, false, !should_restart);
         });
-        if !again {
+        if !should_restart {
             return;
         }
         if !back_off_elapsed(run, name, &ended, back_off.next(&ended), stop).await {
-            return run.report(name, |report| {
-                report.phase = Phase::Termination(ended);
-                report.finished = true;
+            return run.update_container(name, |record| {
+                record.phase = Phase::Termination(ended);
+                record.finished = true;
             });
         }
-        run.report(name, |report| {
-            report.last = Some(ended);
-            report.restarts = report.restarts.saturating_add(1);
+        run.update_container(name, |record| {
+            record.last = Some(ended);
+            record.restarts = record.restarts.saturating_add(1);
         });
     }
 }
@@ -72,9 +72,9 @@ async fn back_off_elapsed(
     stop: &Stop,
 ) -> bool {
     if !wait.is_zero() {
-        run.report(name, |report| {
-            report.last = Some(ended.clone());
-            report.phase = Phase::Waiting {
+        run.update_container(name, |record| {
+            record.last = Some(ended.clone());
+            record.phase = Phase::Waiting {
                 reason: "CrashLoopBackOff",
                 message: format!("back-off {} s restarting failed container", wait.as_secs()),
             };
@@ -95,17 +95,18 @@ async fn run_once(
     stop: &Stop,
 ) -> Termination {
     let name = &container.name;
-    let restarts = run.state.borrow().containers.get(name).map_or(0, |report| report.restarts);
+    let restarts = run.state.borrow().containers.get(name).map_or(0, |record| record.restarts);
     let id = format!("process://{}/{name}/{restarts}", run.uid);
-    let owner = Owner { namespace: run.namespace.clone(), pod: run.name.clone(), container: name.clone() };
-    let output = run.node.logs.open(&owner);
+    let key =
+        ContainerKey { namespace: run.namespace.clone(), pod: run.name.clone(), container: name.clone() };
+    let output = run.node.logs.open(&key);
     let started = Timestamp::now();
     let end = match launch.start(sandbox, &run.folder.join("layers").join(name)).await {
-        Err(error) => supervisor::End::not_started(error.to_string()),
+        Err(error) => supervisor::Exit::not_started(error.to_string()),
         Ok(mut process) => {
-            run.report(name, |report| {
-                report.phase = Phase::Running { since: started };
-                report.id = Some(id.clone());
+            run.update_container(name, |record| {
+                record.phase = Phase::Running { since: started };
+                record.id = Some(id.clone());
             });
             let copying = output::copy(&mut process, &output);
             let end = supervisor::supervise(run, sandbox, container, launch, &mut process, stop).await;

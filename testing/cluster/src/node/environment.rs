@@ -34,7 +34,7 @@ pub(crate) fn environment(
     }
     for variable in container.env.iter().flatten() {
         let value = match &variable.value_from {
-            Some(from) => taken(&variable.name, from, pod, addresses, inputs)?,
+            Some(from) => value_from_source(&variable.name, from, pod, addresses, inputs)?,
             None => Some(expand(variable.value.as_deref().unwrap_or_default(), &variables)),
         };
         variables.extend(value.map(|value| (variable.name.clone(), value)));
@@ -57,7 +57,7 @@ fn entries(from: &EnvFromSource, inputs: &Inputs) -> Result<Vec<(String, String)
 }
 
 /// `None` if the source is optional and missing, in which case the variable is omitted.
-fn taken(
+fn value_from_source(
     name: &str,
     from: &EnvVarSource,
     pod: &Pod,

@@ -22,10 +22,10 @@ use super::{
     tools::{self, ToolError},
 };
 
-/// Mounts the overlay and the volumes, then waits for a line on stdin before it execs the program, so that the node
-/// can read its PID while it is certain to be alive. Mount paths are resolved inside the overlay, so that a symlink
-/// cannot escape it.
-const LAYER: &str = r#"
+/// Mounts the overlay and the volumes and prints `is_mounted`, then waits for a line on stdin before it execs the
+/// program, so that the node can read its PID while it is certain to be alive. Mount paths are resolved inside the
+/// overlay, so that a symlink cannot escape it.
+const OVERLAY_SCRIPT: &str = r#"
 scratch=$1 directory=$2
 shift 2
 root=$scratch/root
@@ -107,9 +107,9 @@ impl Launch<'_> {
         };
         let mut stdout = BufReader::new(stdout);
         let mut line = String::new();
-        let laid = stdout.read_line(&mut line).await.is_ok() && line == "laid\n";
+        let is_mounted = stdout.read_line(&mut line).await.is_ok() && line == "laid\n";
         let pid = child.id().and_then(child_of);
-        if let (true, Some(pid)) = (laid, pid)
+        if let (true, Some(pid)) = (is_mounted, pid)
             && stdin.write_all(b"go\n").await.is_ok()
         {
             let bundle = self.runc.as_ref().map(|_| scratch.to_owned());
@@ -142,7 +142,7 @@ impl Launch<'_> {
             "sh",
             "-e",
             "-c",
-            LAYER,
+            OVERLAY_SCRIPT,
             "layer",
         ]);
         command.arg(scratch).arg(self.directory);

@@ -29,7 +29,7 @@ pub(crate) const LOG_BYTES: usize = 1 << 20;
 pub(crate) const LINE_BYTES: usize = 16 << 10;
 
 /// How long to wait for the remaining output after a process exits, because a child may still hold the pipe.
-pub(crate) const LAST_OUTPUT: Duration = Duration::from_millis(200);
+pub(crate) const OUTPUT_DRAIN_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// The timeout for creating a pod's namespaces on a busy machine.
-pub(crate) const SANDBOX: Duration = Duration::from_secs(20);
+pub(crate) const SANDBOX_TIMEOUT: Duration = Duration::from_secs(20);

@@ -42,12 +42,12 @@ impl Network {
     /// # Errors
     /// When there is no such bridge, or it has no address in one of the pods' ranges.
     pub(crate) async fn open(bridge: &str, ranges: &[IpNet]) -> Result<Self, ToolError> {
-        let shown =
+        let json =
             tools::run(Command::new("ip").args(["-json", "address", "show", "dev", bridge]), "").await?;
         let links: Vec<Link> =
-            serde_json::from_str(&shown).map_err(|error| ToolError::failed("ip", error.to_string()))?;
+            serde_json::from_str(&json).map_err(|error| ToolError::failed("ip", error.to_string()))?;
         let addresses =
-            links.into_iter().flat_map(|link| link.addr_info).filter_map(|shown| shown.local.parse().ok());
+            links.into_iter().flat_map(|link| link.addr_info).filter_map(|info| info.local.parse().ok());
         let addresses: BTreeSet<IpAddr> = addresses.collect();
         let mut subnets = Vec::new();
         for &pods in ranges {
@@ -69,7 +69,7 @@ impl Network {
     /// A pod's address of each family; `None` when a range is exhausted.
     pub(crate) fn lease(&self) -> Option<Vec<Lease>> {
         let lease = |subnet: &Arc<Subnet>| {
-            let address = subnet.pool.lock().unwrap_or_else(PoisonError::into_inner).take()?;
+            let address = subnet.pool.lock().unwrap_or_else(PoisonError::into_inner).allocate()?;
             Some(Lease { address, subnet: Arc::clone(subnet) })
         };
         self.subnets.iter().map(lease).collect()
@@ -132,11 +132,11 @@ pub(crate) fn rotation(range: IpNet, last: IpAddr) -> impl Iterator<Item = IpAdd
 #[derive(Deserialize)]
 struct Link {
     #[serde(default)]
-    addr_info: Vec<Shown>,
+    addr_info: Vec<AddressInfo>,
 }
 
 #[derive(Deserialize)]
-struct Shown {
+struct AddressInfo {
     local: String,
 }
 
@@ -149,7 +149,7 @@ struct Pool {
 }
 
 impl Pool {
-    fn take(&mut self) -> Option<IpAddr> {
+    fn allocate(&mut self) -> Option<IpAddr> {
         let address = rotation(self.pods, self.last).find(|address| !self.taken.contains(address))?;
         self.taken.insert(address);
         self.last = address;
@@ -166,11 +166,14 @@ mod tests {
         let pods: IpNet = "10.244.0.0/29".parse().unwrap();
         let address = |last| IpAddr::from([10, 244, 0, last]);
         let mut pool = Pool { pods, taken: BTreeSet::from([address(1)]), last: pods.network() };
-        let mut take = || pool.take();
-        assert_eq!([take(), take(), take(), take(), take()], [2, 3, 4, 5, 6].map(address).map(Some));
-        assert_eq!(take(), None, "neither the broadcast address nor the bridge's");
+        let mut allocate = || pool.allocate();
+        assert_eq!(
+            [allocate(), allocate(), allocate(), allocate(), allocate()],
+            [2, 3, 4, 5, 6].map(address).map(Some)
+        );
+        assert_eq!(allocate(), None, "neither the broadcast address nor the bridge's");
         pool.taken.remove(&address(3));
-        assert_eq!(pool.take(), Some(address(3)));
+        assert_eq!(pool.allocate(), Some(address(3)));
     }
 
     #[test]

@@ -45,17 +45,17 @@ impl PodRun {
     /// Records whether the volumes and namespaces are ready.
     pub(crate) fn set_preparation(&self, preparation: Preparation) {
         self.state.send_if_modified(|state| {
-            let events = state.preparation != preparation;
+            let is_changed = state.preparation != preparation;
             state.preparation = preparation;
-            events
+            is_changed
         });
     }
 
     /// Updates a container's state.
-    pub(crate) fn report(&self, container: &str, change: impl FnOnce(&mut ContainerRecord)) {
+    pub(crate) fn update_container(&self, container: &str, change: impl FnOnce(&mut ContainerRecord)) {
         self.state.send_modify(|state| {
-            if let Some(report) = state.containers.get_mut(container) {
-                change(report);
+            if let Some(record) = state.containers.get_mut(container) {
+                change(record);
             }
         });
     }
@@ -83,16 +83,16 @@ enum End {
 
 /// Runs a pod from binding to deletion.
 pub(crate) async fn run(node: Arc<Node>, pod: watch::Receiver<Arc<Pod>>) {
-    let first = pod.borrow().clone();
+    let initial = pod.borrow().clone();
     let (inputs_sender, inputs) = watch::channel(Inputs::default());
     let (stop_sender, stop) = watch::channel(None);
-    let uid = first.metadata.uid.clone().unwrap_or_default();
+    let uid = initial.metadata.uid.clone().unwrap_or_default();
     let run = PodRun {
-        namespace: first.metadata.namespace.clone().unwrap_or_default(),
-        name: first.metadata.name.clone().unwrap_or_default(),
-        spec: first.spec.clone().unwrap_or_default(),
+        namespace: initial.metadata.namespace.clone().unwrap_or_default(),
+        name: initial.metadata.name.clone().unwrap_or_default(),
+        spec: initial.spec.clone().unwrap_or_default(),
         folder: node.pods_folder().join(&uid),
-        state: watch::Sender::new(State::new(&first, Timestamp::now())),
+        state: watch::Sender::new(State::new(&initial, Timestamp::now())),
         written: watch::Sender::new(None),
         uid,
         node,
@@ -100,12 +100,13 @@ pub(crate) async fn run(node: Arc<Node>, pod: watch::Receiver<Arc<Pod>>) {
         inputs,
         stop,
     };
-    if is_finished(&first) {
+    if is_finished(&initial) {
         // It finished under a previous node and only awaits deletion.
         deletion::run_until_deleted(run.pod.clone(), &stop_sender, std::future::ready(())).await;
         return deletion::remove(&run).await;
     }
-    if run_with_background_tasks(&run, &first, &inputs_sender, &stop_sender).await == End::DeletionRequested {
+    if run_with_background_tasks(&run, &initial, &inputs_sender, &stop_sender).await == End::DeletionRequested
+    {
         deletion::remove(&run).await;
     }
     run.node.logs.forget(&run.namespace, &run.name);
@@ -118,22 +119,22 @@ pub(crate) async fn run(node: Arc<Node>, pod: watch::Receiver<Arc<Pod>>) {
 /// Runs a pod's containers and background tasks until the pod stops.
 async fn run_with_background_tasks(
     run: &PodRun,
-    first: &Pod,
+    initial: &Pod,
     inputs: &watch::Sender<Inputs>,
     stop: &watch::Sender<Option<Duration>>,
 ) -> End {
     let client = &run.node.client;
     let background = async {
         futures::join!(
-            sources::watch(client.clone(), &run.namespace, sources::named(&run.spec), inputs.clone()),
-            sources::request_tokens(client.clone(), first, sources::claims(&run.spec), inputs.clone()),
-            volumes::keep(run),
-            status::keep(run),
+            sources::watch(client.clone(), &run.namespace, sources::referenced(&run.spec), inputs.clone()),
+            sources::request_tokens(client.clone(), initial, sources::token_specs(&run.spec), inputs.clone()),
+            volumes::keep_updated(run),
+            status::keep_updated(run),
         )
     };
-    let life = deletion::run_until_deleted(run.pod.clone(), stop, run_containers(run));
-    let (life, background) = (pin!(life), pin!(background));
-    match futures::future::select(life, background).await {
+    let lifecycle = deletion::run_until_deleted(run.pod.clone(), stop, run_containers(run));
+    let (lifecycle, background) = (pin!(lifecycle), pin!(background));
+    match futures::future::select(lifecycle, background).await {
         futures::future::Either::Left((end, _)) => end,
         futures::future::Either::Right(_) => End::Gone,
     }

@@ -31,7 +31,7 @@ pub(crate) async fn run(node: Arc<Node>) {
     loop {
         tokio::select! {
             event = events.next() => match event {
-                Some(Ok(event)) => pods.take(event),
+                Some(Ok(event)) => pods.handle_event(event),
                 Some(Err(error)) => tracing::warn!(%error, "the pod watch failed; retrying"),
                 None => return,
             },
@@ -53,7 +53,7 @@ struct Pods {
 }
 
 impl Pods {
-    fn take(&mut self, event: Event<Pod>) {
+    fn handle_event(&mut self, event: Event<Pod>) {
         match event {
             Event::Init => self.listed.clear(),
             Event::InitApply(pod) => {
@@ -87,9 +87,9 @@ impl Pods {
             worker.send_replace(pod);
             return;
         }
-        let (worker, seen) = watch::channel(pod);
+        let (worker, receiver) = watch::channel(pod);
         self.workers.insert(uid, worker);
-        self.tasks.spawn(pod::run(Arc::clone(&self.node), seen));
+        self.tasks.spawn(pod::run(Arc::clone(&self.node), receiver));
     }
 }
 

@@ -14,7 +14,7 @@ use tokio::{
 };
 
 use super::{
-    limits::SANDBOX,
+    limits::SANDBOX_TIMEOUT,
     network::{Lease, Network},
     tools::{self, ToolError},
 };
@@ -27,7 +27,7 @@ const INIT_SCRIPT: &str = r#"hostname "$1" 2>/dev/null; echo ready; while :; do 
 pub(crate) struct Sandbox {
     parent: Child,
     /// The init process's PID in the node's PID namespace.
-    first: Pid,
+    init_pid: Pid,
     /// Empty for a `hostNetwork` pod.
     leases: Vec<Lease>,
     host: IpAddr,
@@ -59,12 +59,12 @@ impl Sandbox {
         command.args(["sh", "-c", INIT_SCRIPT, "sh", name]).stdin(Stdio::null());
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut parent = tools::start(&mut command)?;
-        let first = timeout(SANDBOX, first_process(&mut parent)).await;
-        let first = first.map_err(|_| ToolError::failed("unshare", "no namespaces in time"))??;
-        let mut sandbox = Self { parent, first, leases: Vec::new(), host: network.host };
+        let init_pid = timeout(SANDBOX_TIMEOUT, wait_for_init(&mut parent)).await;
+        let init_pid = init_pid.map_err(|_| ToolError::failed("unshare", "no namespaces in time"))??;
+        let mut sandbox = Self { parent, init_pid, leases: Vec::new(), host: network.host };
         if !host_network {
             let leases = network.lease().ok_or_else(|| ToolError::failed("ip", "no address is left"))?;
-            network.attach(first, &leases).await?;
+            network.attach(init_pid, &leases).await?;
             sandbox.leases = leases;
         }
         Ok(sandbox)
@@ -88,7 +88,7 @@ impl Sandbox {
     /// process.
     pub(crate) fn enter(&self) -> Command {
         let mut command = Command::new("nsenter");
-        command.arg("--target").arg(self.first.as_raw_nonzero().to_string());
+        command.arg("--target").arg(self.init_pid.as_raw_nonzero().to_string());
         command.args(["--pid", "--net", "--mount", "--uts"]);
         command
     }
@@ -96,7 +96,7 @@ impl Sandbox {
     /// Kills every process in the namespaces, which removes them.
     pub(crate) async fn end(mut self) {
         // The init process exits only after all others (pid_namespaces(7)), and its parent after that.
-        if let Err(error) = kill_process(self.first, Signal::KILL) {
+        if let Err(error) = kill_process(self.init_pid, Signal::KILL) {
             tracing::debug!(%error, "the pod's init process has already exited");
         }
         if let Err(error) = self.parent.wait().await {
@@ -105,7 +105,7 @@ impl Sandbox {
     }
 }
 
-async fn first_process(parent: &mut Child) -> Result<Pid, ToolError> {
+async fn wait_for_init(parent: &mut Child) -> Result<Pid, ToolError> {
     let failed = |message: &str| ToolError::failed("unshare", message);
     let output = parent.stdout.take().ok_or_else(|| failed("no output"))?;
     let mut errors = parent.stderr.take().ok_or_else(|| failed("no output"))?;

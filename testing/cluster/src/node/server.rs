@@ -21,7 +21,7 @@ use tokio::{
 };
 use tokio_rustls::TlsAcceptor;
 
-use super::logs::{Logs, Owner, Query, Ring};
+use super::logs::{ContainerKey, Logs, Query, Ring};
 
 type Body = UnsyncBoxBody<Bytes, Infallible>;
 
@@ -108,9 +108,12 @@ fn response(method: &Method, uri: &http::Uri, logs: &Logs) -> Response<Body> {
         Ok(query) => query,
         Err(error) => return text(StatusCode::BAD_REQUEST, error.to_string()),
     };
-    let owner =
-        Owner { namespace: namespace.to_owned(), pod: pod.to_owned(), container: container.to_owned() };
-    match logs.find(&owner, query.previous) {
+    let key = ContainerKey {
+        namespace: namespace.to_owned(),
+        pod: pod.to_owned(),
+        container: container.to_owned(),
+    };
+    match logs.find(&key, query.previous) {
         Some(output) => lines(output.subscribe(), query),
         None => text(
             StatusCode::NOT_FOUND,
@@ -127,24 +130,24 @@ fn text(status: StatusCode, text: impl Into<Bytes>) -> Response<Body> {
 
 /// The buffered lines and, with `follow`, new lines until the run ends.
 fn lines(mut output: watch::Receiver<Ring>, query: Query) -> Response<Body> {
-    let (now, next) = {
+    let (buffered, next) = {
         let ring = output.borrow_and_update();
         (query.select(&ring), ring.next_number())
     };
     if !query.follow {
-        return Response::new(Full::new(now).boxed_unsync());
+        return Response::new(Full::new(buffered).boxed_unsync());
     }
-    let now = stream::once(async { now });
-    let chunks = now.chain(stream::unfold((output, query, next), following));
+    let buffered = stream::once(async { buffered });
+    let chunks = buffered.chain(stream::unfold((output, query, next), next_chunk));
     Response::new(StreamBody::new(chunks.map(|chunk| Ok(Frame::data(chunk)))).boxed_unsync())
 }
 
 /// Waits for new lines. `None` when the run has ended.
-async fn following(
+async fn next_chunk(
     (mut output, query, next): (watch::Receiver<Ring>, Query, usize),
 ) -> Option<(Bytes, (watch::Receiver<Ring>, Query, usize))> {
-    let events = output.wait_for(|ring| ring.next_number() > next || ring.has_ended()).await.ok()?;
-    let (lines, now) = (query.render(events.from(next)), events.next_number());
-    drop(events);
-    (now > next).then_some((lines, (output, query, now)))
+    let ring = output.wait_for(|ring| ring.next_number() > next || ring.has_ended()).await.ok()?;
+    let (lines, new_next) = (query.render(ring.lines_from(next)), ring.next_number());
+    drop(ring);
+    (new_next > next).then_some((lines, (output, query, new_next)))
 }

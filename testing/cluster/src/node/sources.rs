@@ -6,7 +6,7 @@ mod watching;
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
-pub(crate) use named::{claims, named};
+pub(crate) use named::{referenced, token_specs};
 pub(crate) use tokens::request_tokens;
 pub(crate) use watching::watch;
 

@@ -74,7 +74,7 @@ impl State {
     /// The initial state of a pod. Containers that ran under a previous node count as restarted.
     pub(crate) fn new(pod: &Pod, now: Timestamp) -> Self {
         let status = pod.status.as_ref();
-        let before = |name: &str| {
+        let previous = |name: &str| {
             let statuses = status.into_iter().flat_map(|status| {
                 status
                     .container_statuses
@@ -86,22 +86,22 @@ impl State {
         };
         let spec = pod.spec.clone().unwrap_or_default();
         let init = spec.init_containers.unwrap_or_default();
-        let first = if init.is_empty() { "ContainerCreating" } else { "PodInitializing" };
+        let main_reason = if init.is_empty() { "ContainerCreating" } else { "PodInitializing" };
         let init = init.into_iter().map(|container| (container, "ContainerCreating"));
-        let main = spec.containers.into_iter().map(|container| (container, first));
-        let report = |(container, reason): (Container, _)| {
-            let report = ContainerRecord::new(reason, before(&container.name));
-            (container.name, report)
+        let main = spec.containers.into_iter().map(|container| (container, main_reason));
+        let record = |(container, reason): (Container, _)| {
+            let record = ContainerRecord::new(reason, previous(&container.name));
+            (container.name, record)
         };
-        let containers = init.chain(main).map(report).collect();
+        let containers = init.chain(main).map(record).collect();
         let start = status.and_then(|status| status.start_time.as_ref()).map_or(now, |time| time.0);
         Self { start, addresses: Vec::new(), preparation: Preparation::Waiting(String::new()), containers }
     }
 }
 
 impl ContainerRecord {
-    fn new(reason: &'static str, before: Option<&ContainerStatus>) -> Self {
-        let ran = before.filter(|status| status.container_id.is_some());
+    fn new(reason: &'static str, previous: Option<&ContainerStatus>) -> Self {
+        let ran = previous.filter(|status| status.container_id.is_some());
         Self {
             phase: Phase::Waiting { reason, message: String::new() },
             last: None,

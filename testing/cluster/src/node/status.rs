@@ -14,14 +14,14 @@ use k8s_openapi::{
 
 use super::state::{ContainerRecord, Phase, State};
 
-pub(crate) use writing::{keep, write};
+pub(crate) use writing::{keep_updated, write};
 
 /// The pod's status at `now`. An unchanged condition keeps its transition time.
 fn status(pod: &Pod, before: &[PodCondition], state: &State, hosts: &[IpAddr], now: Timestamp) -> PodStatus {
     let spec = pod.spec.clone().unwrap_or_default();
     let statuses = |containers: &[Container]| {
         let each = containers.iter().filter_map(|container| {
-            state.containers.get(&container.name).map(|report| containers::status(container, report))
+            state.containers.get(&container.name).map(|record| containers::status(container, record))
         });
         Some(each.collect::<Vec<_>>()).filter(|statuses| !statuses.is_empty())
     };
@@ -48,25 +48,25 @@ fn whole_seconds(time: Timestamp) -> Time {
 
 /// Source: `PodStatus.phase` field documentation.
 fn phase(spec: &PodSpec, state: &State) -> &'static str {
-    let reports = |containers: &[Container]| -> Vec<&ContainerRecord> {
+    let records = |containers: &[Container]| -> Vec<&ContainerRecord> {
         containers.iter().filter_map(|container| state.containers.get(&container.name)).collect()
     };
-    let main = reports(&spec.containers);
-    let init = reports(spec.init_containers.as_deref().unwrap_or_default());
-    if init.iter().any(|report| failed(report)) {
+    let main = records(&spec.containers);
+    let init = records(spec.init_containers.as_deref().unwrap_or_default());
+    if init.iter().any(|record| failed(record)) {
         return "Failed";
     }
-    if !main.is_empty() && main.iter().all(|report| report.finished) {
-        return if main.iter().any(|report| failed(report)) { "Failed" } else { "Succeeded" };
+    if !main.is_empty() && main.iter().all(|record| record.finished) {
+        return if main.iter().any(|record| failed(record)) { "Failed" } else { "Succeeded" };
     }
     let ran =
-        |report: &&ContainerRecord| !matches!(report.phase, Phase::Waiting { .. }) || report.last.is_some();
+        |record: &&ContainerRecord| !matches!(record.phase, Phase::Waiting { .. }) || record.last.is_some();
     if main.iter().any(ran) { "Running" } else { "Pending" }
 }
 
 /// Whether a container has failed and will not be restarted.
-fn failed(report: &ContainerRecord) -> bool {
-    report.finished && matches!(&report.phase, Phase::Termination(ended) if !ended.succeeded())
+fn failed(record: &ContainerRecord) -> bool {
+    record.finished && matches!(&record.phase, Phase::Termination(ended) if !ended.succeeded())
 }
 
 /// Whether an init container is a sidecar (`Container.restartPolicy: Always`).
@@ -75,11 +75,11 @@ pub(crate) fn is_sidecar(container: &Container) -> bool {
 }
 
 /// Whether an init container lets the next one start.
-pub(crate) fn is_passed(container: &Container, report: &ContainerRecord) -> bool {
+pub(crate) fn is_passed(container: &Container, record: &ContainerRecord) -> bool {
     if is_sidecar(container) {
-        report.started
+        record.started
     } else {
-        matches!(&report.phase, Phase::Termination(ended) if ended.succeeded())
+        matches!(&record.phase, Phase::Termination(ended) if ended.succeeded())
     }
 }
 
@@ -130,11 +130,11 @@ mod tests {
     fn running(state: &mut State, ready: bool) {
         state.preparation = Preparation::Ready;
         state.addresses = vec![[10, 244, 0, 7].into()];
-        set(state, "first", |report| (report.phase, report.finished) = (ended(0), true));
+        set(state, "first", |record| (record.phase, record.finished) = (ended(0), true));
         for name in ["a", "b"] {
-            set(state, name, |report| {
-                report.phase = Phase::Running { since: at(30) };
-                (report.started, report.ready) = (true, ready);
+            set(state, name, |record| {
+                record.phase = Phase::Running { since: at(30) };
+                (record.started, record.ready) = (true, ready);
             });
         }
     }
@@ -190,7 +190,7 @@ mod tests {
     fn an_unready_container_is_named() {
         let status = compute(&state(|state| {
             running(state, true);
-            set(state, "b", |report| report.ready = false);
+            set(state, "b", |record| record.ready = false);
         }));
         let ready = &status["conditions"][2];
         assert_eq!(ready["status"], "False");
@@ -203,8 +203,8 @@ mod tests {
         let finished = |a, b| {
             compute(&state(|state| {
                 running(state, false);
-                set(state, "a", |report| (report.phase, report.finished) = (ended(a), true));
-                set(state, "b", |report| (report.phase, report.finished) = (ended(b), true));
+                set(state, "a", |record| (record.phase, record.finished) = (ended(a), true));
+                set(state, "b", |record| (record.phase, record.finished) = (ended(b), true));
             }))["phase"]
                 .clone()
         };
@@ -212,12 +212,12 @@ mod tests {
         assert_eq!(finished(0, 1), "Failed");
         let crashed = compute(&state(|state| {
             running(state, false);
-            set(state, "a", |report| report.phase = ended(1));
+            set(state, "a", |record| record.phase = ended(1));
         }));
         assert_eq!(crashed["phase"], "Running", "it will be started again");
         assert_eq!(crashed["containerStatuses"][0]["state"]["terminated"]["exitCode"], 1);
         let init = compute(&state(|state| {
-            set(state, "first", |report| (report.phase, report.finished) = (ended(2), true));
+            set(state, "first", |record| (record.phase, record.finished) = (ended(2), true));
         }));
         assert_eq!(init["phase"], "Failed");
     }
@@ -227,7 +227,7 @@ mod tests {
         let ready = state(|state| running(state, true));
         let before = status(&pod(), &[], &ready, &[], at(100)).conditions.unwrap();
         let mut later = state(|state| running(state, true));
-        set(&mut later, "a", |report| report.ready = false);
+        set(&mut later, "a", |record| record.ready = false);
         let after = status(&pod(), &before, &later, &[], at(200));
         let after = serde_json::to_value(after).unwrap();
         let time = |index: usize| after["conditions"][index]["lastTransitionTime"].clone();

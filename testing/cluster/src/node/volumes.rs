@@ -11,7 +11,7 @@ use k8s_openapi::api::core::v1::Volume;
 
 pub(crate) use content::files;
 pub(crate) use projection::{Projection, projections};
-pub(crate) use sync::{keep, place};
+pub(crate) use sync::{host_path_of, keep_updated};
 
 /// Where a volume's files come from.
 #[derive(Clone, Debug, PartialEq)]

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fs, path::Path};
 use portcullis_cluster_testing::{Error, chart};
 use serde_json::Value;
 
-/// Objects by kind and name.
+/// Objects by kind and name, each in JSON quotes: `"Deployment" "portcullis"`.
 type Objects = BTreeMap<String, Value>;
 
 fn read(text: &str) -> Objects {
@@ -15,7 +15,7 @@ fn read(text: &str) -> Objects {
 }
 
 /// The plain manifests in `deploy/`, without the Namespace, which Helm creates.
-fn plain(files: &[&str]) -> Objects {
+fn plain_manifests(files: &[&str]) -> Objects {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy");
     let texts = files.iter().map(|file| fs::read_to_string(folder.join(file)).unwrap());
     texts.flat_map(|text| read(&text)).filter(|(_, object)| object["kind"] != "Namespace").collect()
@@ -26,7 +26,7 @@ fn rendered(release: &str, namespace: &str, values: &str) -> Objects {
 }
 
 /// The labels that Helm uses to track its objects.
-const HELMS: [&str; 4] = [
+const HELM_LABELS: [&str; 4] = [
     "helm.sh/chart",
     "app.kubernetes.io/managed-by",
     "app.kubernetes.io/instance",
@@ -34,11 +34,11 @@ const HELMS: [&str; 4] = [
 ];
 
 /// Removes Helm's labels, asserting that every object has them all.
-fn without_helms_labels(mut objects: Objects) -> Objects {
+fn without_helm_labels(mut objects: Objects) -> Objects {
     for (name, object) in &mut objects {
         let metadata = object["metadata"].as_object_mut().unwrap();
         let labels = metadata["labels"].as_object_mut().unwrap();
-        for label in HELMS {
+        for label in HELM_LABELS {
             assert!(labels.remove(label).is_some(), "{name} lacks {label}");
         }
         if labels.is_empty() {
@@ -67,8 +67,8 @@ fn a_default_release_equals_the_plain_manifests() {
     for (values, files) in
         [("", &fleets[..]), ("fleet: {engine: native}", &native), ("dataPlane: embedded", &embedded)]
     {
-        let made = without_helms_labels(rendered("portcullis", "portcullis", values));
-        assert_eq!(made, plain(files), "{values:?}");
+        let objects = without_helm_labels(rendered("portcullis", "portcullis", values));
+        assert_eq!(objects, plain_manifests(files), "{values:?}");
     }
 }
 
@@ -81,9 +81,9 @@ fn two_releases_do_not_conflict() {
     }
     let first = rendered("portcullis", "portcullis", "");
     let second = rendered("edge", "team-a", "gatewayClass: {name: edge}");
-    let of_the_cluster = |objects: &Objects| -> Vec<String> {
-        let is_so = |object: &Value| object["metadata"].get("namespace").is_none();
-        objects.iter().filter(|(_, object)| is_so(object)).map(|(name, _)| name.clone()).collect()
+    let cluster_scoped = |objects: &Objects| -> Vec<String> {
+        let is_cluster_scoped = |object: &Value| object["metadata"].get("namespace").is_none();
+        objects.iter().filter(|(_, object)| is_cluster_scoped(object)).map(|(name, _)| name.clone()).collect()
     };
     let expected = [
         "\"ClusterRole\" \"team-a-edge\"",
@@ -92,9 +92,9 @@ fn two_releases_do_not_conflict() {
         "\"ClusterRoleBinding\" \"team-a-edge-fleets\"",
         "\"GatewayClass\" \"edge\"",
     ];
-    assert_eq!(of_the_cluster(&second), expected);
-    assert!(of_the_cluster(&first).iter().all(|name| !expected.contains(&name.as_str())));
-    let own = [
+    assert_eq!(cluster_scoped(&second), expected);
+    assert!(cluster_scoped(&first).iter().all(|name| !expected.contains(&name.as_str())));
+    let expected_arguments = [
         "controller",
         "--data-plane=fleet",
         "--admin=[::]:9975",
@@ -103,7 +103,7 @@ fn two_releases_do_not_conflict() {
         "--xds-address=edge-xds.$(POD_NAMESPACE).svc:18000",
         "--lease=$(POD_NAMESPACE)/edge",
     ];
-    assert_eq!(arguments(&second, "edge"), own);
+    assert_eq!(arguments(&second, "edge"), expected_arguments);
     assert_eq!(second["\"Role\" \"edge-leader\""]["rules"][1]["resourceNames"][0], "edge");
     for (name, object) in &second {
         let Some(subjects) = object["subjects"].as_array() else { continue };
@@ -142,11 +142,11 @@ fn values_have_their_effect() {
     if !portcullis_golang::is_usable() {
         return;
     }
-    let made = rendered("portcullis", "portcullis", VALUES);
-    let deployment = &made["\"Deployment\" \"portcullis\""];
+    let objects = rendered("portcullis", "portcullis", VALUES);
+    let deployment = &objects["\"Deployment\" \"portcullis\""];
     let pod = &deployment["spec"]["template"]["spec"];
     let container = &pod["containers"][0];
-    let seen = [
+    let cases = [
         (&container["image"], "\"registry.example/portcullis:9.9.9\""),
         (&container["imagePullPolicy"], "\"Always\""),
         (&container["ports"][0]["containerPort"], "18100"),
@@ -161,12 +161,12 @@ fn values_have_their_effect() {
         (&deployment["spec"]["replicas"], "3"),
         (&deployment["spec"]["template"]["metadata"]["annotations"], r#"{"a":"b"}"#),
         (&deployment["spec"]["template"]["metadata"]["labels"]["team"], "\"edge\""),
-        (&made["\"ServiceAccount\" \"portcullis\""]["metadata"]["annotations"], r#"{"a":"b"}"#),
-        (&made["\"Service\" \"portcullis-xds\""]["spec"]["ports"][0]["port"], "18100"),
-        (&made["\"PodDisruptionBudget\" \"portcullis\""]["spec"]["maxUnavailable"], "1"),
-        (&made["\"GatewayClass\" \"portcullis-envoy\""]["spec"]["parametersRef"]["name"], "\"b\""),
+        (&objects["\"ServiceAccount\" \"portcullis\""]["metadata"]["annotations"], r#"{"a":"b"}"#),
+        (&objects["\"Service\" \"portcullis-xds\""]["spec"]["ports"][0]["port"], "18100"),
+        (&objects["\"PodDisruptionBudget\" \"portcullis\""]["spec"]["maxUnavailable"], "1"),
+        (&objects["\"GatewayClass\" \"portcullis-envoy\""]["spec"]["parametersRef"]["name"], "\"b\""),
     ];
-    for (value, expected) in seen {
+    for (value, expected) in cases {
         assert_eq!(value.to_string(), expected);
     }
     let expected = [
@@ -179,7 +179,7 @@ fn values_have_their_effect() {
         "--xds-address=proxies.example:1",
         "--log-format=json",
     ];
-    assert_eq!(arguments(&made, "portcullis"), expected);
+    assert_eq!(arguments(&objects, "portcullis"), expected);
 }
 
 /// The GatewayClass can be omitted, and an address pool replaces the node's addresses.

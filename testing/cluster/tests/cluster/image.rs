@@ -35,7 +35,7 @@ fn buildah(folder: &Path, arguments: &str) -> String {
 }
 
 /// A directory with the image as `ours.tar`.
-fn written() -> TempDir {
+fn folder_with_image() -> TempDir {
     let folder = tempfile::tempdir().unwrap();
     let archive = folder.path().join("ours.tar");
     image::write(Path::new(BINARY), Path::new(CA_BUNDLE), image::NAME, &archive).unwrap();
@@ -70,7 +70,7 @@ fn the_containerfile_and_xtask_give_the_same_contents() {
     if !is_possible() {
         return;
     }
-    let folder = written();
+    let folder = folder_with_image();
     let folder = folder.path();
     assert_contents(&folder.join("ours.tar"));
 
@@ -101,7 +101,7 @@ fn the_archive_can_be_loaded_in_the_formats_of_oci_and_docker() {
         return;
     }
     for format in ["oci-archive", "docker-archive"] {
-        let folder = written();
+        let folder = folder_with_image();
         buildah(folder.path(), &format!("pull --quiet {format}:ours.tar"));
         buildah(folder.path(), &format!("push --quiet {} oci-archive:loaded.tar", image::NAME));
         assert_contents(&folder.path().join("loaded.tar"));
@@ -110,7 +110,7 @@ fn the_archive_can_be_loaded_in_the_formats_of_oci_and_docker() {
 
 #[test]
 fn the_same_inputs_give_the_same_archive() {
-    let [first, second] =
-        [written(), written()].map(|folder| fs::read(folder.path().join("ours.tar")).unwrap());
+    let [first, second] = [folder_with_image(), folder_with_image()]
+        .map(|folder| fs::read(folder.path().join("ours.tar")).unwrap());
     assert!(first == second);
 }

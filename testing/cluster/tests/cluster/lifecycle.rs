@@ -27,8 +27,8 @@ async fn clusters_run_side_by_side_and_leave_nothing_behind() {
     let other = Cluster::start(options("other", None)).await.unwrap();
 
     let namespaces: Api<Namespace> = Api::all(one.client().await.unwrap());
-    let made = serde_json::from_value(serde_json::json!({"metadata": {"name": "only-in-one"}})).unwrap();
-    namespaces.create(&PostParams::default(), &made).await.unwrap();
+    let namespace = serde_json::from_value(serde_json::json!({"metadata": {"name": "only-in-one"}})).unwrap();
+    namespaces.create(&PostParams::default(), &namespace).await.unwrap();
     let names = |list: Vec<Namespace>| list.iter().map(ResourceExt::name_any).collect::<Vec<_>>();
     let all = ["default", "kube-node-lease", "kube-public", "kube-system", "only-in-one"];
     assert_eq!(names(namespaces.list(&ListParams::default()).await.unwrap().items), all);
@@ -47,7 +47,7 @@ async fn clusters_run_side_by_side_and_leave_nothing_behind() {
     assert!(folder.exists() && network_exists(&network));
     drop(one);
     assert!(!folder.exists() && !network_exists(&network));
-    assert!(others.get("default").await.is_ok(), "the other cluster goes on");
+    assert!(others.get("default").await.is_ok(), "the other cluster keeps running");
 }
 
 /// After a restart, a watch from a resource version before the compaction gets 410 Gone.
@@ -74,11 +74,11 @@ async fn a_restarted_api_server_keeps_objects_and_forgets_compacted_history() {
     cluster.restart_apiserver().await.unwrap();
 
     assert!(maps.get("kept").await.is_ok());
-    let reported = match maps.watch(&WatchParams::default(), &version).await {
+    let first_event = match maps.watch(&WatchParams::default(), &version).await {
         Ok(events) => Box::pin(events).next().await.unwrap(),
         Err(error) => Err(error),
     };
-    match reported {
+    match first_event {
         Ok(WatchEvent::Error(status)) => assert_eq!(status.code, 410),
         Err(kube::Error::Api(status)) => assert_eq!(status.code, 410),
         other => panic!("{other:?}"),
@@ -86,6 +86,6 @@ async fn a_restarted_api_server_keeps_objects_and_forgets_compacted_history() {
 }
 
 fn network_exists(name: &str) -> bool {
-    let shown = Command::new("ip").args(["netns", "list"]).output().unwrap();
-    String::from_utf8(shown.stdout).unwrap().lines().any(|line| line.split(' ').next() == Some(name))
+    let output = Command::new("ip").args(["netns", "list"]).output().unwrap();
+    String::from_utf8(output.stdout).unwrap().lines().any(|line| line.split(' ').next() == Some(name))
 }

@@ -21,7 +21,7 @@ async fn pods_are_run_as_a_kubelet_runs_them() {
     let options = Options { name: format!("node-{}", std::process::id()), bundle: None };
     let mut cluster = Cluster::start(options).await.unwrap();
     // First and alone, because it measures time.
-    many::forty_pods_are_ready_and_gone_in_time(&TestNamespace::new(&cluster, "many").await).await;
+    many::forty_pods_start_and_stop_in_time(&TestNamespace::new(&cluster, "many").await).await;
     tokio::join!(
         async {
             balancing::services_are_reached_from_outside_at_every_endpoint(
@@ -30,13 +30,13 @@ async fn pods_are_run_as_a_kubelet_runs_them() {
             .await;
         },
         async {
-            volumes::a_pod_waits_for_its_secret_alone_and_follows_it(
+            volumes::a_missing_secret_blocks_only_its_pod_and_updates_propagate(
                 &TestNamespace::new(&cluster, "late").await,
             )
             .await;
         },
         async {
-            volumes::every_kind_of_volume_is_there(&TestNamespace::new(&cluster, "volumes").await).await;
+            volumes::every_kind_of_volume_is_mounted(&TestNamespace::new(&cluster, "volumes").await).await;
         },
         async {
             probes::probes_decide_readiness_and_restarts(&TestNamespace::new(&cluster, "probes").await).await;
@@ -46,15 +46,15 @@ async fn pods_are_run_as_a_kubelet_runs_them() {
         },
         async { containers::init_containers_come_first(&TestNamespace::new(&cluster, "init").await).await },
         async {
-            containers::the_restart_policy_is_kept(&TestNamespace::new(&cluster, "restarts").await).await;
+            containers::the_restart_policy_is_honoured(&TestNamespace::new(&cluster, "restarts").await).await;
         },
         async {
-            termination::a_pod_ends_with_its_process_or_its_grace(
+            termination::a_pod_stops_on_sigterm_or_after_its_grace_period(
                 &TestNamespace::new(&cluster, "ending").await,
             )
             .await;
         },
     );
-    outages::pods_run_on_while_the_api_server_is_away(&mut cluster).await;
-    outages::nothing_of_a_pod_outlives_a_node_that_crashes(&mut cluster).await;
+    outages::pods_survive_an_api_server_restart(&mut cluster).await;
+    outages::pods_die_with_a_crashed_node_and_are_restarted(&mut cluster).await;
 }

@@ -22,11 +22,11 @@ fn lines(file: &Path, count: usize) -> Vec<String> {
     read().lines().map(str::to_owned).collect()
 }
 
-fn object(line: &str) -> Value {
+fn parse_json(line: &str) -> Value {
     serde_json::from_str(line).unwrap_or_else(|error| panic!("{line}: {error}"))
 }
 
-fn asked(address: SocketAddr, host: &str, path: &str) -> u16 {
+fn get_status(address: SocketAddr, host: &str, path: &str) -> u16 {
     let mut connection = http::Connection::open(address).unwrap();
     let request = format!("GET {path} HTTP/1.1\r\nHost: {host}\r\nX-Name: abcdefgh\r\n\r\n");
     connection.send(request.as_bytes()).unwrap();
@@ -42,21 +42,22 @@ fn check(arguments: &[&str]) {
     let _running = Portcullis::run(&file, iter::once("--echo").chain(arguments.iter().copied()));
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
     let statuses = [("a.test", "/x?q"), ("b.test", "/x"), ("c.test", "/x"), ("a.test", "/none")];
-    assert_eq!(statuses.map(|(host, path)| asked(address, host, path)), [200, 200, 200, 404]);
+    assert_eq!(statuses.map(|(host, path)| get_status(address, host, path)), [200, 200, 200, 404]);
 
-    let (words, objects) = (lines(&folder.path().join("words"), 2), lines(&folder.path().join("objects"), 1));
+    let (text_lines, json_lines) =
+        (lines(&folder.path().join("words"), 2), lines(&folder.path().join("objects"), 1));
     let cluster = "http1:Service/default/app:80";
     assert_eq!(
-        words[0],
+        text_lines[0],
         format!("GET /x?q HTTP/1.1 200 - via_upstream abcde told - {cluster} 127.0.0.1 100%")
     );
-    assert!(words[1].starts_with("GET /none HTTP/1.1 404 NR "), "{}", words[1]);
-    assert!(words[1].ends_with(" abcde - - - 127.0.0.1 100%"), "{}", words[1]);
-    assert_eq!(words.len(), 2);
-    assert_eq!(lines(&folder.path().join("words-too"), 2), words);
+    assert!(text_lines[1].starts_with("GET /none HTTP/1.1 404 NR "), "{}", text_lines[1]);
+    assert!(text_lines[1].ends_with(" abcde - - - 127.0.0.1 100%"), "{}", text_lines[1]);
+    assert_eq!(text_lines.len(), 2);
+    assert_eq!(lines(&folder.path().join("words-too"), 2), text_lines);
     let expected = json!({"code": 200, "path": "/x", "none": null, "both": "HTTP/1.1 -", "host": "b.test"});
-    assert_eq!(objects.iter().map(|line| object(line)).collect::<Vec<_>>(), [expected]);
-    let standard = object(&lines(&folder.path().join("standard"), 1)[0]);
+    assert_eq!(json_lines.iter().map(|line| parse_json(line)).collect::<Vec<_>>(), [expected]);
+    let standard = parse_json(&lines(&folder.path().join("standard"), 1)[0]);
     assert_eq!(standard.as_object().unwrap().len(), 24);
     assert_eq!(standard["method"], "GET");
     assert_eq!(standard["x-request-id"].as_str().unwrap().len(), 36);
@@ -89,7 +90,7 @@ fn envoy_logs_only_matching_requests() {
     fs::write(&file, resources.replace("LISTENED_AT", &port.to_string())).unwrap();
     let _running = Portcullis::run(&file, ["--echo", "--envoy", envoy.to_str().unwrap()]);
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-    assert_eq!(["/x", "/none"].map(|path| asked(address, "a.test", path)), [200, 404]);
+    assert_eq!(["/x", "/none"].map(|path| get_status(address, "a.test", path)), [200, 404]);
     let written = |name, count| lines(&folder.path().join(name), count);
     assert_eq!(written("connections", 2), ["connection from 127.0.0.1"; 2]);
     assert_eq!(written("attempts", 1), ["/x at http1:Service/default/app:80"]);

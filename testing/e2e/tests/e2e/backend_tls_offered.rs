@@ -42,12 +42,16 @@ impl Offered {
         let first = accepted()?;
         let hello = first.client_hello();
         let versions = [("1.2", &rustls::version::TLS12), ("1.3", &rustls::version::TLS13)];
-        let goes_on = |version| {
+        let is_negotiable = |version| {
             accepted().is_some_and(|hello| hello.into_connection(server(version, algorithm)).is_ok())
         };
         let alpn = hello.alpn().into_iter().flatten();
         Some(Offered {
-            versions: versions.into_iter().filter(|(_, one)| goes_on(one)).map(|(name, _)| name).collect(),
+            versions: versions
+                .into_iter()
+                .filter(|(_, one)| is_negotiable(one))
+                .map(|(name, _)| name)
+                .collect(),
             alpn: alpn.map(|name| String::from_utf8_lossy(name).into_owned()).collect(),
             // The renegotiation signalling value is not a cipher suite.
             suites: hello
@@ -78,41 +82,41 @@ fn server(version: &'static SupportedProtocolVersion, algorithm: KeyAlgorithm) -
 fn backend(algorithm: KeyAlgorithm) -> (u16, Receiver<Offered>) {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let port = listener.local_addr().unwrap().port();
-    let (tell, reported) = channel();
+    let (sender, client_hellos) = channel();
     thread::spawn(move || {
         while let Ok((mut stream, _)) = listener.accept() {
             let (mut bytes, mut part) = (Vec::new(), [0; 4096]);
             while let Ok(length @ 1..) = stream.read(&mut part) {
                 bytes.extend_from_slice(&part[..length]);
                 if let Some(offered) = Offered::read(&bytes, algorithm) {
-                    let _ = tell.send(offered); // the test may have ended
+                    let _ = sender.send(offered); // the test may have ended
                     break;
                 }
             }
         }
     });
-    (port, reported)
+    (port, client_hellos)
 }
 
 fn offered(settings: &str, algorithm: KeyAlgorithm, arguments: &[&str]) -> Offered {
-    let (backend, reported) = backend(algorithm);
+    let (backend, client_hellos) = backend(algorithm);
     let folder = tempfile::tempdir().unwrap();
     let (port, file) = (ports::free(), folder.path().join("all.yaml"));
-    let authority = TestCa::default().pem().replace('\n', "\n    ");
+    let ca_pem = TestCa::default().pem().replace('\n', "\n    ");
     let resources = RESOURCES
         .replace("SETTINGS", settings)
-        .replace("AUTHORITY", &authority)
+        .replace("AUTHORITY", &ca_pem)
         .replace("BACKEND_PORT", &backend.to_string())
         .replace("LISTENED_AT", &port.to_string());
     fs::write(&file, resources).unwrap();
     let _running = Portcullis::run(&file, arguments);
     let response = http::get(SocketAddr::from((Ipv4Addr::LOCALHOST, port)), "a.test", "/").unwrap();
     assert!(matches!(response.status, 502 | 503), "{}", response.status);
-    reported.recv_timeout(Duration::from_secs(20)).unwrap()
+    client_hellos.recv_timeout(Duration::from_secs(20)).unwrap()
 }
 
 /// Whether a suite belongs to TLS 1.3, whose suites are not configurable.
-fn is_of_tls13(suite: CipherSuite) -> bool {
+fn is_tls13_suite(suite: CipherSuite) -> bool {
     suite.as_str().is_some_and(|name| name.starts_with("TLS13_"))
 }
 
@@ -132,7 +136,7 @@ fn check(arguments: &[&str]) {
         arguments,
     );
     assert_eq!(older.versions, ["1.2"]);
-    let older_suites = older.suites.iter().filter(|suite| !is_of_tls13(**suite));
+    let older_suites = older.suites.iter().filter(|suite| !is_tls13_suite(**suite));
     assert_eq!(older_suites.collect::<Vec<_>>(), [&CipherSuite::TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256]);
 }
 

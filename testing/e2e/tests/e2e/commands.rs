@@ -7,7 +7,7 @@ use portcullis_e2e::{manifests, program};
 use serde_json::{Value, json};
 
 /// Runs a command with this standard input.
-fn pipe(arguments: &[&str], input: &str) -> Output {
+fn run_with_stdin(arguments: &[&str], input: &str) -> Output {
     let mut child = Command::new(program::binary())
         .args(arguments)
         .stdin(Stdio::piped())
@@ -29,14 +29,14 @@ fn json(output: &Output) -> Value {
     })
 }
 
-fn condition<'a>(holder: &'a Value, name: &str) -> &'a Value {
-    let conditions = holder["conditions"].as_array().unwrap();
+fn condition<'a>(status: &'a Value, name: &str) -> &'a Value {
+    let conditions = status["conditions"].as_array().unwrap();
     conditions.iter().find(|condition| condition["type"] == name).unwrap()
 }
 
 #[test]
 fn check_exits_with_0_for_valid_input() {
-    let output = pipe(&["check", "-"], &manifests::served(80));
+    let output = run_with_stdin(&["check", "-"], &manifests::served(80));
     assert_eq!(output.status.code(), Some(0));
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     assert!(text.starts_with("4 objects: ") || text.starts_with("5 objects: "), "{text}");
@@ -45,10 +45,10 @@ fn check_exits_with_0_for_valid_input() {
 #[test]
 fn check_exits_with_1_and_names_file_line_column_and_field_of_an_error() {
     let broken = manifests::http(80).replace("port: 80}]\n", "port: 70000}]\n");
-    let output = pipe(&["check", "-o", "json", "-"], &broken);
+    let output = run_with_stdin(&["check", "-o", "json", "-"], &broken);
     assert_eq!(output.status.code(), Some(1));
-    let found = json(&output);
-    let finding = &found["diagnostics"][0];
+    let report = json(&output);
+    let finding = &report["diagnostics"][0];
     assert_eq!(finding["severity"], "error");
     assert_eq!(
         finding["object"],
@@ -67,21 +67,21 @@ fn check_exits_with_1_and_names_file_line_column_and_field_of_an_error() {
 
 #[test]
 fn check_reports_resolution_diagnostics() {
-    let output = pipe(&["check", "-o", "json", "-"], &manifests::http(80));
+    let output = run_with_stdin(&["check", "-o", "json", "-"], &manifests::http(80));
     assert_eq!(output.status.code(), Some(1), "the Service is missing");
-    let found = json(&output);
-    let codes: Vec<&str> = found["diagnostics"]
+    let report = json(&output);
+    let codes: Vec<&str> = report["diagnostics"]
         .as_array()
         .unwrap()
         .iter()
-        .map(|found| found["code"].as_str().unwrap())
+        .map(|diagnostic| diagnostic["code"].as_str().unwrap())
         .collect();
     assert!(codes.contains(&"PC0501"), "{codes:?}");
 }
 
 #[test]
 fn sarif_is_of_version_2_1_0_and_points_at_the_rule_of_each_result() {
-    let output = pipe(&["check", "-o", "sarif", "-"], &manifests::http(80));
+    let output = run_with_stdin(&["check", "-o", "sarif", "-"], &manifests::http(80));
     let log = json(&output);
     assert_eq!(log["version"], "2.1.0");
     let run = &log["runs"][0];
@@ -99,7 +99,7 @@ fn usage_errors_exit_with_2() {
         &["run", "x", "--drain-delay", "5"],
         &["run", "x", "--limit", "a=1"],
     ] {
-        let output = pipe(line, "");
+        let output = run_with_stdin(line, "");
         assert_eq!(output.status.code(), Some(2), "{line:?}");
         assert!(output.stdout.is_empty() && !output.stderr.is_empty(), "{line:?}");
     }
@@ -107,7 +107,7 @@ fn usage_errors_exit_with_2() {
 
 #[test]
 fn status_has_every_condition_as_a_cluster_would_hold_it() {
-    let output = pipe(&["status", "-o", "json", "-"], &manifests::served(80));
+    let output = run_with_stdin(&["status", "-o", "json", "-"], &manifests::served(80));
     assert_eq!(output.status.code(), Some(0));
     let statuses = json(&output);
     let items = statuses["items"].as_array().unwrap();
@@ -129,9 +129,9 @@ fn status_has_every_condition_as_a_cluster_would_hold_it() {
 
 #[test]
 fn status_as_yaml_and_text_agree() {
-    let yaml = pipe(&["status", "-o", "yaml", "-"], &manifests::served(80));
+    let yaml = run_with_stdin(&["status", "-o", "yaml", "-"], &manifests::served(80));
     assert!(String::from_utf8_lossy(&yaml.stdout).contains("status: \"True\""));
-    let text = pipe(&["status", "-"], &manifests::served(80));
+    let text = run_with_stdin(&["status", "-"], &manifests::served(80));
     let text = String::from_utf8_lossy(&text.stdout).into_owned();
     assert!(text.contains("Gateway/default/web\n") && !text.contains('\u{1b}'), "{text}");
 }
@@ -148,20 +148,20 @@ fn version_and_completions_print_to_standard_output() {
 
 #[test]
 fn explain_follows_a_request_through_the_quick_start() {
-    let ask = |words: &[&str]| {
+    let explain = |request: &[&str]| {
         let arguments =
-            ["explain"].iter().chain(words).chain(&["--from", "examples/quickstart", "-o", "json"]);
+            ["explain"].iter().chain(request).chain(&["--from", "examples/quickstart", "-o", "json"]);
         let output = program::output(arguments);
         assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
         json(&output)
     };
-    let forwarded = ask(&["http://shop.localhost/", "-H", "x-preview: on"]);
+    let forwarded = explain(&["http://shop.localhost/", "-H", "x-preview: on"]);
     assert_eq!(forwarded["outcome"], "forward");
     assert_eq!(forwarded["route"], json!({"kind": "HTTPRoute", "namespace": "shop", "name": "shop"}));
     assert_eq!(forwarded["backends"][0]["object"]["name"], "storefront-next");
     assert!(!forwarded["candidates"].as_array().unwrap().is_empty());
-    let redirected = ask(&["GET", "https://shop.localhost/catalogue/hats"]);
+    let redirected = explain(&["GET", "https://shop.localhost/catalogue/hats"]);
     assert_eq!((&redirected["outcome"], &redirected["status"]), (&json!("redirect"), &json!(301)));
-    let rejected = ask(&["http://elsewhere.localhost/"]);
+    let rejected = explain(&["http://elsewhere.localhost/"]);
     assert_eq!((&rejected["outcome"], &rejected["status"]), (&json!("reject"), &json!(404)));
 }

@@ -15,7 +15,7 @@ fn entries(folder: &Path) -> Vec<PathBuf> {
     paths
 }
 
-fn accepted(envoy: &Path, snapshots: &[Snapshot]) {
+fn assert_accepted(envoy: &Path, snapshots: &[Snapshot]) {
     let refused = refused(envoy, &translated::runtime(), snapshots).unwrap();
     assert!(refused.is_empty(), "{refused:#?}");
 }
@@ -27,7 +27,7 @@ fn envoy_accepts_the_configuration_of_every_example() {
     let snapshot = |path: &PathBuf| translated::snapshot(&path.display().to_string(), &[path]);
     let snapshots: Vec<Snapshot> = examples.iter().map(snapshot).collect();
     assert!(snapshots.len() > 20, "{}", snapshots.len());
-    accepted(&envoy, &snapshots);
+    assert_accepted(&envoy, &snapshots);
 }
 
 /// Each of the suite's test manifests, together with its base manifests.
@@ -55,5 +55,5 @@ fn envoy_accepts_the_configuration_of_the_official_suite() {
         .map(|path| translated::snapshot(&path.display().to_string(), &[&class, &base, &copied(path)]))
         .collect();
     assert!(snapshots.len() > 100, "{}", snapshots.len());
-    accepted(&envoy, &snapshots);
+    assert_accepted(&envoy, &snapshots);
 }

@@ -53,12 +53,12 @@ fn envoy_starts_and_stops_as_the_envoy_proxy_configures() {
     let mut running = Portcullis::run(&file, ["--envoy", envoy.to_str().unwrap()]);
     let metrics = running.admin_get("/metrics").unwrap().text();
     assert!(metrics.lines().any(|line| line == "envoy_server_concurrency{} 3"), "{metrics}");
-    let output = fs::read_to_string(&log).unwrap();
-    assert!(output.contains("upstream") && !output.contains("starting main dispatch loop"), "{output}");
-    let requested = Instant::now();
+    let log_text = fs::read_to_string(&log).unwrap();
+    assert!(log_text.contains("upstream") && !log_text.contains("starting main dispatch loop"), "{log_text}");
+    let terminated_at = Instant::now();
     running.terminate();
     assert_eq!(running.wait(), Some(0));
-    let took = requested.elapsed();
+    let took = terminated_at.elapsed();
     assert!(took >= Duration::from_millis(1500) && took < Duration::from_secs(6), "{took:?}");
 }
 
@@ -89,19 +89,19 @@ fn the_printed_bootstrap_is_the_default() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("all.yaml");
     fs::write(&file, resources(ports::free(), "{ipFamily: IPv4}")).unwrap();
-    let shown = || {
-        let shown = output(["translate", "--to", "bootstrap", file.to_str().unwrap()]);
-        assert!(shown.status.success(), "{shown:?}");
-        String::from_utf8(shown.stdout).unwrap()
+    let printed = || {
+        let printed = output(["translate", "--to", "bootstrap", file.to_str().unwrap()]);
+        assert!(printed.status.success(), "{printed:?}");
+        String::from_utf8(printed.stdout).unwrap()
     };
-    let default = shown();
+    let default = printed();
     let proxy: serde_json::Value = serde_saphyr::from_str(&default).unwrap();
     assert_eq!(
         (&proxy["kind"], &proxy["spec"]["bootstrap"]["type"]),
         (&"EnvoyProxy".into(), &"Replace".into())
     );
     fs::write(&file, resources(ports::free(), &proxy["spec"].to_string())).unwrap();
-    assert_eq!(shown(), default);
+    assert_eq!(printed(), default);
     drop(Portcullis::run(&file, ["--envoy", envoy.to_str().unwrap()]));
 }
 
@@ -110,9 +110,9 @@ fn the_printed_bootstrap_is_the_default() {
 #[test]
 fn a_draining_envoy_closes_after_its_last_response() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
-    let (requested, is_asked) = mpsc::channel();
-    let (response, may_answer) = mpsc::channel();
-    let backend = waiting_backend(requested, may_answer);
+    let (notify_arrival, arrived) = mpsc::channel();
+    let (release, released) = mpsc::channel();
+    let backend = waiting_backend(notify_arrival, released);
     let folder = tempfile::tempdir().unwrap();
     let (file, port) = (folder.path().join("all.yaml"), ports::free());
     fs::write(&file, manifests::http(port) + &manifests::service("a", backend)).unwrap();
@@ -122,32 +122,32 @@ fn a_draining_envoy_closes_after_its_last_response() {
     let mut client = TcpStream::connect(address).unwrap();
     client.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
     client.write_all(b"GET /slow HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n").unwrap();
-    is_asked.recv_timeout(Duration::from_secs(10)).unwrap();
+    arrived.recv_timeout(Duration::from_secs(10)).unwrap();
     running.terminate();
     while http::get(address, "a", "/").unwrap().header("connection") != Some("close") {}
-    response.send(()).unwrap();
-    let begin = Instant::now();
+    release.send(()).unwrap();
+    let released_at = Instant::now();
     let mut all = String::new();
     client.read_to_string(&mut all).unwrap();
     assert!(all.starts_with("HTTP/1.1 200 OK\r\n") && all.ends_with("\r\n\r\nok"), "{all}");
-    assert!(begin.elapsed() < Duration::from_secs(4), "{:?}", begin.elapsed());
+    assert!(released_at.elapsed() < Duration::from_secs(4), "{:?}", released_at.elapsed());
 }
 
 /// Starts a backend that reports a request for `/slow` and holds its response until released. Returns its port.
-fn waiting_backend(requested: Sender<()>, may_answer: Receiver<()>) -> u16 {
-    let (slow, waits) = mpsc::channel::<TcpStream>();
+fn waiting_backend(notify_arrival: Sender<()>, released: Receiver<()>) -> u16 {
+    let (slow, slow_streams) = mpsc::channel::<TcpStream>();
     thread::spawn(move || {
-        while let Ok(mut stream) = waits.recv() {
-            requested.send(()).unwrap();
-            if may_answer.recv().is_ok() {
-                stream.write_all(ANSWER).unwrap();
+        while let Ok(mut stream) = slow_streams.recv() {
+            notify_arrival.send(()).unwrap();
+            if released.recv().is_ok() {
+                stream.write_all(OK_RESPONSE).unwrap();
             }
         }
     });
     backend::spawn(move |stream| serve(stream, &slow)).port()
 }
 
-const ANSWER: &[u8] = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok";
+const OK_RESPONSE: &[u8] = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok";
 
 fn serve(mut stream: TcpStream, slow: &Sender<TcpStream>) {
     let mut lines = BufReader::new(stream.try_clone().unwrap()).lines().map_while(Result::ok);
@@ -157,21 +157,21 @@ fn serve(mut stream: TcpStream, slow: &Sender<TcpStream>) {
         }
         if request.starts_with("GET /slow ") {
             slow.send(stream.try_clone().unwrap()).unwrap();
-        } else if stream.write_all(ANSWER).is_err() {
+        } else if stream.write_all(OK_RESPONSE).is_err() {
             return;
         }
     }
 }
 
 /// `run --envoy` whose standard output is a pipe that the test may read.
-struct Piped(Child);
+struct PipedProcess(Child);
 
-impl Piped {
-    fn start(file: &std::path::Path, envoy: &std::path::Path) -> Piped {
+impl PipedProcess {
+    fn start(file: &std::path::Path, envoy: &std::path::Path) -> PipedProcess {
         let mut command = Command::new(binary());
         command.arg("run").arg(file).arg("--envoy").arg(envoy);
         command.args(["--echo", "--workers", "1", "--bind", "127.0.0.1", "--admin", "off"]);
-        Piped(command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap())
+        PipedProcess(command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap())
     }
 
     fn terminate(&self) {
@@ -179,7 +179,7 @@ impl Piped {
     }
 }
 
-impl Drop for Piped {
+impl Drop for PipedProcess {
     fn drop(&mut self) {
         let _ = self.0.kill();
         let _ = self.0.wait();
@@ -207,13 +207,17 @@ fn await_status(port: u16, path: &str, status: u16) {
 fn unread_logs_block_neither_reload_nor_shutdown() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
     let (folder, port) = (tempfile::tempdir().unwrap(), ports::free());
-    let [file, own, access] = ["all.yaml", "own.fifo", "access.fifo"].map(|name| folder.path().join(name));
-    assert!(Command::new("mkfifo").args([&own, &access]).status().unwrap().success());
-    let paths = [access.to_str().unwrap(), "/dev/stdout"];
-    let settings =
-        logging("{type: Text, text: '%REQ(:PATH)%'}", &paths, &format!(", --log-path, {}", own.display()));
+    let [file, envoy_log, access_log] =
+        ["all.yaml", "own.fifo", "access.fifo"].map(|name| folder.path().join(name));
+    assert!(Command::new("mkfifo").args([&envoy_log, &access_log]).status().unwrap().success());
+    let paths = [access_log.to_str().unwrap(), "/dev/stdout"];
+    let settings = logging(
+        "{type: Text, text: '%REQ(:PATH)%'}",
+        &paths,
+        &format!(", --log-path, {}", envoy_log.display()),
+    );
     fs::write(&file, resources(port, &settings)).unwrap();
-    let mut running = Piped::start(&file, &envoy);
+    let mut running = PipedProcess::start(&file, &envoy);
     (0..20).for_each(|_| await_status(port, &"/a".repeat(16_384), 404));
     files::replace(&file, &(resources(port, &settings) + manifests::ROUTE + manifests::SERVICE));
     await_status(port, "/", 200);
@@ -230,13 +234,11 @@ fn a_json_log_on_standard_output_is_only_json() {
     let format = r#"{type: JSON, json: {alone: '%REQ(X-SAID)%', 'with"text': '"\ %REQ(X-SAID)%'}}"#;
     let all = resources(port, &logging(format, &["/dev/stdout"], "")) + manifests::ROUTE + manifests::SERVICE;
     fs::write(&file, all).unwrap();
-    let mut running = Piped::start(&file, &envoy);
+    let mut running = PipedProcess::start(&file, &envoy);
     await_status(port, "/", 200);
-    let output = "a\"b\\c\té";
+    let value = "a\"b\\c\té";
     let mut connection = http::Connection::open((Ipv4Addr::LOCALHOST, port).into()).unwrap();
-    connection
-        .send(format!("GET / HTTP/1.1\r\nHost: a.test\r\nX-Said: {output}\r\n\r\n").as_bytes())
-        .unwrap();
+    connection.send(format!("GET / HTTP/1.1\r\nHost: a.test\r\nX-Said: {value}\r\n\r\n").as_bytes()).unwrap();
     assert_eq!(connection.receive("GET").unwrap().status, 200);
     drop(connection);
     running.terminate();
@@ -245,6 +247,6 @@ fn a_json_log_on_standard_output_is_only_json() {
         lines.map(|line| serde_json::from_str(&line.unwrap()).unwrap()).collect();
     assert_eq!(
         lines.last(),
-        Some(&serde_json::json!({"alone": output, "with\"text": format!("\"\\ {output}")}))
+        Some(&serde_json::json!({"alone": value, "with\"text": format!("\"\\ {value}")}))
     );
 }

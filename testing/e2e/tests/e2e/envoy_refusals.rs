@@ -15,8 +15,9 @@ use tempfile::TempDir;
 /// A generous timeout.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// An Envoy with a low limit on the size of regular expressions.
-const STRICT: &str = "
+/// An EnvoyProxy that makes Envoy reject some valid configuration: it lowers the size limit of regular expressions
+/// and disables the gRPC statistics filter.
+const STRICT_ENVOY_PROXY: &str = "
 apiVersion: gateway.envoyproxy.io/v1alpha1
 kind: EnvoyProxy
 metadata: {name: strict}
@@ -30,9 +31,10 @@ spec:
 ";
 
 /// A regular expression over that limit.
-const LARGE: &str = "/large/(a|b){40}";
+const OVERSIZED_REGEX: &str = "/large/(a|b){40}";
 
-struct World {
+/// An Envoy that serves a directory of manifests, with one HTTP listener and one backend.
+struct Fixture {
     folder: TempDir,
     backend: Backend,
     port: u16,
@@ -40,30 +42,34 @@ struct World {
     program: Option<Portcullis>,
 }
 
-impl World {
+impl Fixture {
     /// `None` if Envoy is unavailable and the test may be skipped.
-    fn start(files: &[(&str, String)]) -> Option<World> {
+    fn start(files: &[(&str, String)]) -> Option<Fixture> {
         let folder = tempfile::tempdir().unwrap();
         let log = folder.path().join("log");
-        let world = World { backend: Backend::named("a"), port: ports::free(), folder, log, program: None };
-        fs::create_dir(world.folder.path().join("served")).unwrap();
-        world.write_gateway("", "");
-        files.iter().for_each(|(name, text)| world.write(name, text));
-        world.run()
+        let fixture =
+            Fixture { backend: Backend::named("a"), port: ports::free(), folder, log, program: None };
+        fs::create_dir(fixture.folder.path().join("served")).unwrap();
+        fixture.write_gateway("", "");
+        files.iter().for_each(|(name, text)| fixture.write(name, text));
+        fixture.restart()
     }
 
-    /// With more `settings` of the EnvoyProxy, and `more` in the list of listeners, directly after the fields of the first.
-    fn write_gateway(&self, settings: &str, more: &str) {
-        let listener = format!("{{name: http, protocol: HTTP, port: {}{more}}}", self.port);
+    /// Writes the Gateway, its class, its EnvoyProxy and the backend Service. `proxy_settings` is added to the
+    /// EnvoyProxy's spec. `listener_suffix` is inserted before the closing brace of the `http` listener, so it can
+    /// add fields or further listeners.
+    fn write_gateway(&self, proxy_settings: &str, listener_suffix: &str) {
+        let listener = format!("{{name: http, protocol: HTTP, port: {}{listener_suffix}}}", self.port);
         let class = "controllerName: portcullis.dev/gateway-controller";
-        let named = ", parametersRef: {group: gateway.envoyproxy.io, kind: EnvoyProxy, name: strict, namespace: default}";
-        let gateway = manifests::gateway(&listener).replace(class, &format!("{class}{named}"));
+        let parameters_ref = ", parametersRef: {group: gateway.envoyproxy.io, kind: EnvoyProxy, name: strict, namespace: default}";
+        let gateway = manifests::gateway(&listener).replace(class, &format!("{class}{parameters_ref}"));
         let service = manifests::service("a", self.backend.address.port());
-        let strict = STRICT.replace("spec:\n", &format!("spec:\n  {settings}\n"));
-        self.write("gateway.yaml", &format!("{strict}{gateway}{service}"));
+        let envoy_proxy = STRICT_ENVOY_PROXY.replace("spec:\n", &format!("spec:\n  {proxy_settings}\n"));
+        self.write("gateway.yaml", &format!("{envoy_proxy}{gateway}{service}"));
     }
 
-    fn run(mut self) -> Option<World> {
+    /// Starts `portcullis run --envoy`, after stopping the previous process if there is one.
+    fn restart(mut self) -> Option<Fixture> {
         let envoy = portcullis_envoy::for_test()?;
         self.program = None; // frees the port for the next process
         let served = self.folder.path().join("served");
@@ -79,7 +85,7 @@ impl World {
         replace(&self.folder.path().join("served").join(name), text);
     }
 
-    /// 0 without a response.
+    /// The status of a GET request, or 0 if there is no response.
     fn status(&self, path: &str) -> u16 {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, self.port));
         http::get(address, "any.test", path).map_or(0, |response| response.status)
@@ -94,7 +100,7 @@ impl World {
     }
 
     /// Waits for a log line that contains all these parts.
-    fn logged(&self, parts: &[&str]) {
+    fn wait_for_log(&self, parts: &[&str]) {
         wait_within(TIMEOUT, &format!("a log line with {parts:?}"), || {
             let log = fs::read_to_string(&self.log).unwrap();
             if log.lines().any(|line| parts.iter().all(|part| line.contains(part))) {
@@ -118,90 +124,106 @@ fn route<const N: usize>(name: &str, rules: [&str; N]) -> String {
     )
 }
 
-fn prefix(path: &str) -> String {
+fn prefix_match(path: &str) -> String {
     format!("{{path: {{value: {path}}}}}")
 }
 
-fn expression(path: &str) -> String {
+fn regex_match(path: &str) -> String {
     format!("{{path: {{type: RegularExpression, value: '{path}'}}}}")
 }
 
 /// A route with one good rule, and one rule whose second match Envoy rejects.
-fn poisoned() -> String {
-    route("poisoned", [&prefix("/beside"), &format!("{}, {}", prefix("/plain"), expression(LARGE))])
+fn route_with_oversized_regex() -> String {
+    route(
+        "poisoned",
+        [
+            &prefix_match("/good-rule"),
+            &format!("{}, {}", prefix_match("/plain"), regex_match(OVERSIZED_REGEX)),
+        ],
+    )
 }
 
-fn fixed() -> String {
-    route("poisoned", [&prefix("/beside"), &format!("{}, {}", prefix("/plain"), expression("/large/a+"))])
+fn fixed_route() -> String {
+    route(
+        "poisoned",
+        [&prefix_match("/good-rule"), &format!("{}, {}", prefix_match("/plain"), regex_match("/large/a+"))],
+    )
 }
 
-/// A rule whose expression Envoy rejects fails its own requests, as far as they can be identified. The rest of the
-/// table keeps updating, also after a restart, and the rule serves again once it is fixed.
+/// If Envoy rejects a rule's regular expression, the rule's requests get 500, as far as they can be identified. The
+/// rest of the route table keeps updating, also after a restart, and the rule serves again once it is fixed.
 #[test]
 fn a_rejected_rule_is_dropped_alone() {
-    let Some(world) = World::start(&[("other.yaml", route("other", [&prefix("/one")]))]) else { return };
-    world.wait_for_statuses([("/one", 200), ("/beside", 404)]);
-    world.write("poisoned.yaml", &poisoned());
-    let dropped = [("/beside", 200), ("/plain", 500), ("/large/abab", 500)];
-    world.wait_for_statuses(dropped);
-    world.write("other.yaml", &route("other", [&prefix("/two"), &expression("/small/[0-9]")]));
-    world.wait_for_statuses([("/one", 404), ("/two", 200), ("/small/7", 200)]);
-    world.wait_for_statuses(dropped);
-    world.logged(&["HTTPRoute/default/poisoned", "rule 1", "max program size", LARGE]);
+    let Some(fixture) = Fixture::start(&[("other.yaml", route("other", [&prefix_match("/one")]))]) else {
+        return;
+    };
+    fixture.wait_for_statuses([("/one", 200), ("/good-rule", 404)]);
+    fixture.write("poisoned.yaml", &route_with_oversized_regex());
+    let statuses_while_dropped = [("/good-rule", 200), ("/plain", 500), ("/large/abab", 500)];
+    fixture.wait_for_statuses(statuses_while_dropped);
+    fixture.write("other.yaml", &route("other", [&prefix_match("/two"), &regex_match("/small/[0-9]")]));
+    fixture.wait_for_statuses([("/one", 404), ("/two", 200), ("/small/7", 200)]);
+    fixture.wait_for_statuses(statuses_while_dropped);
+    fixture.wait_for_log(&["HTTPRoute/default/poisoned", "rule 1", "max program size", OVERSIZED_REGEX]);
 
-    let world = world.run().unwrap();
-    world.wait_for_statuses(dropped);
-    world.wait_for_statuses([("/two", 200), ("/small/7", 200)]);
-    world.write("poisoned.yaml", &fixed());
-    world.wait_for_statuses([("/beside", 200), ("/plain", 200), ("/large/aa", 200), ("/two", 200)]);
+    let fixture = fixture.restart().unwrap();
+    fixture.wait_for_statuses(statuses_while_dropped);
+    fixture.wait_for_statuses([("/two", 200), ("/small/7", 200)]);
+    fixture.write("poisoned.yaml", &fixed_route());
+    fixture.wait_for_statuses([("/good-rule", 200), ("/plain", 200), ("/large/aa", 200), ("/two", 200)]);
 }
 
 /// A filter that this Envoy rejects, because its translation contains a large regular expression.
-const AUTH: &str =
+const REJECTED_AUTH_FILTER: &str =
     "{type: ExternalAuth, externalAuth: {protocol: HTTP, backendRef: {name: a, port: 80}, http: {}}}";
 
-/// The requests of a dropped rule reach no broader route. Only one that protects nothing may give up a match that would
-/// otherwise close the whole host.
+/// The requests of a dropped rule get 500 instead of reaching a broader route. If blocking a rejected match would
+/// block the whole host, an unprotected rule skips that match, while a protected rule blocks the host.
 #[test]
 fn a_dropped_rule_does_not_fall_through() {
-    let Some(world) = World::start(&[("open.yaml", route("open", [&prefix("/")]))]) else { return };
-    let anywhere = expression(".*(a|b){40}");
-    world.write("dropped.yaml", &route("dropped", [&format!("{}, {anywhere}", expression(LARGE))]));
-    world.wait_for_statuses([("/large/ab", 500), ("/largest", 200), ("/", 200)]);
-    let protected =
-        route("dropped", [&anywhere]).replace("backendRefs", &format!("filters: [{AUTH}], backendRefs"));
-    world.write("dropped.yaml", &protected);
-    world.wait_for_statuses([("/large/ab", 500), ("/largest", 500), ("/", 500)]);
+    let Some(fixture) = Fixture::start(&[("open.yaml", route("open", [&prefix_match("/")]))]) else { return };
+    let matches_any_prefix = regex_match(".*(a|b){40}");
+    fixture.write(
+        "dropped.yaml",
+        &route("dropped", [&format!("{}, {matches_any_prefix}", regex_match(OVERSIZED_REGEX))]),
+    );
+    fixture.wait_for_statuses([("/large/ab", 500), ("/largest", 200), ("/", 200)]);
+    let protected = route("dropped", [&matches_any_prefix])
+        .replace("backendRefs", &format!("filters: [{REJECTED_AUTH_FILTER}], backendRefs"));
+    fixture.write("dropped.yaml", &protected);
+    fixture.wait_for_statuses([("/large/ab", 500), ("/largest", 500), ("/", 500)]);
 }
 
-/// No single rule is at fault, so Envoy would keep its previous table, which has no authorization.
+/// Envoy rejects the listener's auth filter, so no single rule is at fault. It would otherwise keep serving its
+/// previous route table, which has no authorization.
 #[test]
 fn a_rejected_table_that_adds_a_protection_closes_its_listener() {
-    let Some(world) = World::start(&[("open.yaml", route("open", [&prefix("/")]))]) else { return };
-    world.wait_for_statuses([("/", 200)]);
-    world.write_gateway("", &format!(", filters: {{requests: [{AUTH}]}}"));
-    world.wait_for_statuses([("/", 500)]);
-    world.logged(&["Gateway/default/web", "max program size"]);
-    world.write_gateway("", "");
-    world.wait_for_statuses([("/", 200)]);
+    let Some(fixture) = Fixture::start(&[("open.yaml", route("open", [&prefix_match("/")]))]) else { return };
+    fixture.wait_for_statuses([("/", 200)]);
+    fixture.write_gateway("", &format!(", filters: {{requests: [{REJECTED_AUTH_FILTER}]}}"));
+    fixture.wait_for_statuses([("/", 500)]);
+    fixture.wait_for_log(&["Gateway/default/web", "max program size"]);
+    fixture.write_gateway("", "");
+    fixture.wait_for_statuses([("/", 200)]);
 }
 
-/// Envoy would keep its previous listener, which accepts TLS 1.2. The port's other hostname is still served.
+/// Envoy rejects the new listener because it uses the disabled gRPC statistics filter, and would otherwise keep the
+/// previous one, which accepts TLS 1.2. The port's other hostname is still served.
 #[test]
 fn a_rejected_listener_that_raises_the_minimum_tls_version_closes_that_hostname() {
-    let (authority, port) = (TestCa::default(), ports::free());
-    let secret = authority.issue(&["a.test", "b.test"]).secret("c");
-    let files = [("open.yaml", route("open", [&prefix("/")])), ("secret.yaml", secret)];
-    let Some(world) = World::start(&files) else { return };
-    let listeners = |floor: &str| {
+    let (ca, port) = (TestCa::default(), ports::free());
+    let secret = ca.issue(&["a.test", "b.test"]).secret("c");
+    let files = [("open.yaml", route("open", [&prefix_match("/")])), ("secret.yaml", secret)];
+    let Some(fixture) = Fixture::start(&files) else { return };
+    let listeners = |min_version: &str| {
         let https = format!("protocol: HTTPS, port: {port}, tls: {{certificateRefs: [{{name: c}}]");
-        let options = format!("options: {{portcullis.dev/minimumVersion: '{floor}'}}");
+        let options = format!("options: {{portcullis.dev/minimumVersion: '{min_version}'}}");
         format!(
             "}}, {{name: a, hostname: a.test, {https}, {options}}}}}, {{name: b, hostname: b.test, {https}}}"
         )
     };
     let status = |name: &'static str| {
-        let tls = ClientConnection::new(authority.client(&[]), name.try_into().unwrap()).unwrap();
+        let tls = ClientConnection::new(ca.client(&[]), name.try_into().unwrap()).unwrap();
         let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).ok()?;
         Some(http::Connection::over(StreamOwned::new(tls, stream)).get(name, "/").ok()?.status)
     };
@@ -210,38 +232,41 @@ fn a_rejected_listener_that_raises_the_minimum_tls_version_closes_that_hostname(
             if ["a.test", "b.test"].map(status) == expected {
                 Ok(())
             } else {
-                Err(fs::read_to_string(&world.log).unwrap())
+                Err(fs::read_to_string(&fixture.log).unwrap())
             }
         });
     };
-    world.write_gateway("", &listeners("TLSv1_2"));
+    fixture.write_gateway("", &listeners("TLSv1_2"));
     wait_for_statuses([Some(200), Some(200)]);
-    world.write_gateway("telemetry: {metrics: {enableGRPCStats: true}}", &listeners("TLSv1_3"));
+    fixture.write_gateway("telemetry: {metrics: {enableGRPCStats: true}}", &listeners("TLSv1_3"));
     wait_for_statuses([None, Some(200)]);
-    world.write_gateway("", &listeners("TLSv1_3"));
+    fixture.write_gateway("", &listeners("TLSv1_3"));
     wait_for_statuses([Some(200), Some(200)]);
 }
 
-/// Each file that cannot be opened is omitted, also at startup. A condition that does not parse disables all access
-/// logs.
+/// An access log file that cannot be opened is omitted, also at startup. A CEL condition that does not parse
+/// disables all access logs.
 #[test]
 fn an_access_log_that_envoy_rejects_closes_no_port() {
-    let Some(world) = World::start(&[("open.yaml", route("open", [&prefix("/")]))]) else { return };
-    let good = world.folder.path().join("access.log");
-    let logging = |paths: &[&str], matches: &str| {
+    let Some(fixture) = Fixture::start(&[("open.yaml", route("open", [&prefix_match("/")]))]) else { return };
+    let writable_log = fixture.folder.path().join("access.log");
+    let access_log_settings = |paths: &[&str], matches: &str| {
         let sinks: Vec<_> =
             paths.iter().map(|path| format!("{{type: File, file: {{path: {path}}}}}")).collect();
         let setting =
             format!("format: {{type: Text, text: 'T %REQ(:PATH)%'}}, sinks: [{}]", sinks.join(", "));
         format!("telemetry: {{accessLog: {{settings: [{{{setting}, matches: [{matches}]}}]}}}}")
     };
-    world.write_gateway(&logging(&["/nonexistent/one", good.to_str().unwrap(), "/nonexistent/two"], ""), "");
-    let world = world.run().unwrap();
-    world.wait_for_statuses([("/", 200)]);
-    world.logged(&["Refused=True", "rejected an access log", "/nonexistent/one", "/nonexistent/two"]);
-    assert!(good.exists());
-    world.write_gateway(&logging(&[good.to_str().unwrap()], "'a ++ ('"), "");
-    let world = world.run().unwrap();
-    world.wait_for_statuses([("/", 200)]);
-    world.logged(&["Refused=True", "rejected an access log", "a ++ ("]);
+    fixture.write_gateway(
+        &access_log_settings(&["/nonexistent/one", writable_log.to_str().unwrap(), "/nonexistent/two"], ""),
+        "",
+    );
+    let fixture = fixture.restart().unwrap();
+    fixture.wait_for_statuses([("/", 200)]);
+    fixture.wait_for_log(&["Refused=True", "rejected an access log", "/nonexistent/one", "/nonexistent/two"]);
+    assert!(writable_log.exists());
+    fixture.write_gateway(&access_log_settings(&[writable_log.to_str().unwrap()], "'a ++ ('"), "");
+    let fixture = fixture.restart().unwrap();
+    fixture.wait_for_statuses([("/", 200)]);
+    fixture.wait_for_log(&["Refused=True", "rejected an access log", "a ++ ("]);
 }

@@ -8,7 +8,7 @@ use portcullis_e2e::program::output;
 use portcullis_e2e::{Collector, http};
 
 /// `None` if Envoy is unavailable.
-fn by_envoy(settings: &str, others: &str) -> Option<ConfiguredGateway> {
+fn start_on_envoy(settings: &str, others: &str) -> Option<ConfiguredGateway> {
     Some(ConfiguredGateway::by(Some(&portcullis_envoy::for_test()?), settings, others))
 }
 
@@ -17,14 +17,14 @@ fn by_envoy(settings: &str, others: &str) -> Option<ConfiguredGateway> {
 fn filter_order_moves_filters() {
     let counts = "telemetry: {metrics: {enableGRPCStats: true}}";
     let moved = "filterOrder: [{name: envoy.filters.http.grpc_stats, before: envoy.filters.http.ext_authz}]";
-    let refused = "envoy_grpc_bridge_service=\"shop_Refused\"";
+    let denied_call_label = "envoy_grpc_bridge_service=\"shop_Refused\"";
     for (settings, is_counted) in [(format!("{{{counts}}}"), false), (format!("{{{counts}, {moved}}}"), true)]
     {
-        let Some(world) = by_envoy(&settings, "") else { return };
+        let Some(gateway) = start_on_envoy(&settings, "") else { return };
         let call = "Content-Type: application/grpc\r\n";
-        assert_eq!(world.get("/shop.Refused/Buy", call).header("grpc-status"), Some("14"));
-        let metrics = world.metrics_with("envoy_cluster_ext_authz_error{");
-        assert_eq!(metrics.contains(refused), is_counted, "{settings}: {metrics}");
+        assert_eq!(gateway.get("/shop.Refused/Buy", call).header("grpc-status"), Some("14"));
+        let metrics = gateway.metrics_with("envoy_cluster_ext_authz_error{");
+        assert_eq!(metrics.contains(denied_call_label), is_counted, "{settings}: {metrics}");
     }
 }
 
@@ -36,16 +36,17 @@ fn only_enabled_statistics_exist() {
         ("enablePerEndpointStats", "envoy_cluster_endpoint_rq_total"),
         ("enableRequestResponseSizesStats", "envoy_cluster_upstream_rq_headers_size"),
     ];
-    for (chosen, _) in kinds {
-        let Some(world) = by_envoy(&format!("{{telemetry: {{metrics: {{{chosen}: true}}}}}}"), "") else {
+    for (setting, _) in kinds {
+        let Some(gateway) = start_on_envoy(&format!("{{telemetry: {{metrics: {{{setting}: true}}}}}}"), "")
+        else {
             return;
         };
-        assert_eq!(world.get("/x", "").status, 200);
+        assert_eq!(gateway.get("/x", "").status, 200);
         for (kind, metric) in kinds {
-            if kind == chosen {
-                world.metrics_with(metric);
+            if kind == setting {
+                gateway.metrics_with(metric);
             } else {
-                assert!(!world.metrics().contains(metric), "{chosen}: {metric}");
+                assert!(!gateway.metrics().contains(metric), "{setting}: {metric}");
             }
         }
     }
@@ -56,9 +57,9 @@ fn only_enabled_statistics_exist() {
 fn only_matching_metrics_are_kept() {
     let settings = "{telemetry: {metrics: {matches: [{type: Prefix, value: http.http.}, {type: RegularExpression, \
                     value: \"server\\\\.(live|state)\"}]}}}";
-    let Some(world) = by_envoy(settings, "") else { return };
-    assert_eq!(world.get("/x", "").status, 200);
-    let metrics = world.metrics_with("envoy_http_downstream_rq_total{");
+    let Some(gateway) = start_on_envoy(settings, "") else { return };
+    assert_eq!(gateway.get("/x", "").status, 200);
+    let metrics = gateway.metrics_with("envoy_http_downstream_rq_total{");
     for (metric, is_kept) in [
         ("envoy_server_live{", true),
         ("envoy_cluster_membership_healthy{", true),
@@ -74,9 +75,9 @@ fn only_matching_metrics_are_kept() {
 #[test]
 fn metrics_exposition_follows_its_settings() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
-    let (ours, envoy) = (None, Some(&*envoy));
+    let (native, envoy) = (None, Some(&*envoy));
     for (engine, kind, coding) in [
-        (ours, "Gzip, gzip: {}", "gzip"),
+        (native, "Gzip, gzip: {}", "gzip"),
         (envoy, "Gzip, gzip: {}", "gzip"),
         (envoy, "Brotli, brotli: {}", "br"),
         (envoy, "Zstd, zstd: {}", "zstd"),
@@ -84,21 +85,21 @@ fn metrics_exposition_follows_its_settings() {
         let settings = format!(
             "{{telemetry: {{metrics: {{prometheus: {{compression: {{type: {kind}, minContentLength: 1k}}}}}}}}}}"
         );
-        let world = ConfiguredGateway::by(engine, &settings, "");
+        let gateway = ConfiguredGateway::by(engine, &settings, "");
         let metric = engine.map_or("portcullis_connections_total", |_| "envoy_server_live");
-        let url = format!("http://{}/metrics", world.running.admin);
+        let url = format!("http://{}/metrics", gateway.running.admin);
         let curl = Command::new("curl").args(["-si", "--noproxy", "*", "--compressed", &url]).output();
-        let reported = String::from_utf8(curl.unwrap().stdout).unwrap();
+        let response = String::from_utf8(curl.unwrap().stdout).unwrap();
         assert!(
-            reported.contains(&format!("content-encoding: {coding}\r\n")) && reported.contains(metric),
-            "{reported}"
+            response.contains(&format!("content-encoding: {coding}\r\n")) && response.contains(metric),
+            "{response}"
         );
-        assert!(world.metrics().contains(metric));
+        assert!(gateway.metrics().contains(metric));
     }
-    for engine in [ours, envoy] {
-        let world =
+    for engine in [native, envoy] {
+        let gateway =
             ConfiguredGateway::by(engine, "{telemetry: {metrics: {prometheus: {disable: true}}}}", "");
-        let status = |path| world.running.admin_get(path).unwrap().status;
+        let status = |path| gateway.running.admin_get(path).unwrap().status;
         assert_eq!(["/metrics", "/readyz", "/livez"].map(status), [404, 200, 200]);
     }
 }
@@ -109,11 +110,10 @@ fn spans_go_to_zipkin() {
     let collector = Collector::http();
     let settings =
         tracing("type: Zipkin, zipkin: {enable128BitTraceId: true, disableSharedSpanContext: true}", "");
-    let Some(world) = by_envoy(&settings, &collector.backend("collector")) else { return };
-    world.get_ten_times("/x", "");
-    let reported =
-        collector.until(|reported| reported.path == "/api/v2/spans" && reported.contains("\"SERVER\""));
-    let spans: serde_json::Value = serde_json::from_slice(&reported.last().unwrap().body).unwrap();
+    let Some(gateway) = start_on_envoy(&settings, &collector.backend("collector")) else { return };
+    gateway.get_ten_times("/x", "");
+    let calls = collector.until(|call| call.path == "/api/v2/spans" && call.contains("\"SERVER\""));
+    let spans: serde_json::Value = serde_json::from_slice(&calls.last().unwrap().body).unwrap();
     assert_eq!(spans[0]["traceId"].as_str().map(str::len), Some(32), "{spans}");
     assert!(spans.as_array().unwrap().iter().all(|span| span.get("shared").is_none()), "{spans}");
 }
@@ -123,11 +123,10 @@ fn spans_go_to_zipkin() {
 fn spans_go_to_datadog() {
     let collector = Collector::http();
     let settings = tracing("type: Datadog, serviceName: shop", "tags: {asked: \"for %REQ(:PATH)%\"}");
-    let Some(world) = by_envoy(&settings, &collector.backend("collector")) else { return };
-    world.get_ten_times("/x", "");
-    let reported =
-        collector.until(|reported| reported.path.ends_with("/traces") && reported.contains("for /x"));
-    assert!(reported.last().unwrap().contains("shop"));
+    let Some(gateway) = start_on_envoy(&settings, &collector.backend("collector")) else { return };
+    gateway.get_ten_times("/x", "");
+    let calls = collector.until(|call| call.path.ends_with("/traces") && call.contains("for /x"));
+    assert!(calls.last().unwrap().contains("shop"));
 }
 
 /// `translate` can print this configuration.
@@ -141,16 +140,16 @@ fn telemetry_configuration_can_be_printed() {
         "tags: {asked: \"%REQ(:PATH)%\"}",
     );
     let backend = "backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: collector}]";
-    let more = format!(
+    let other_telemetry = format!(
         "{{telemetry: {{requestID: {{tracing: Pack}}, metrics: {{enableGRPCStats: true}}, accessLog: {{settings: [{{matches: \
          [\"true\"], sinks: [{{type: ALS, als: {{type: HTTP, {backend}, http: {{responseHeaders: [x-told], responseTrailers: [x-sum]}}}}}}, {{type: OpenTelemetry, openTelemetry: {{{backend}}}}}]}}]}}, "
     );
-    let settings = traced.replace("{telemetry: {", &more);
+    let settings = traced.replace("{telemetry: {", &other_telemetry);
     let resources = governed::resources(&settings, 8080);
     fs::write(&file, resources + &collector.backend("collector")).unwrap();
-    let shown = output(["translate", "--to", "xds", file.to_str().unwrap()]);
-    let text = String::from_utf8_lossy(&shown.stdout).into_owned();
-    assert!(shown.status.success(), "{shown:?}");
+    let printed = output(["translate", "--to", "xds", file.to_str().unwrap()]);
+    let text = String::from_utf8_lossy(&printed.stdout).into_owned();
+    assert!(printed.status.success(), "{printed:?}");
     for name in [
         "trace_id_ratio_based",
         "resource_detectors.static_config",
@@ -168,37 +167,38 @@ fn telemetry_configuration_can_be_printed() {
 /// Requests are served while the collector is unreachable.
 #[test]
 fn a_missing_collector_breaks_nothing() {
-    let Some(world) = by_envoy(&tracing("type: OpenTelemetry", ""), "") else { return };
-    world.get_ten_times("/x", "");
+    let Some(gateway) = start_on_envoy(&tracing("type: OpenTelemetry", ""), "") else { return };
+    gateway.get_ten_times("/x", "");
 }
 
 /// If so configured, the fifteenth character of a request ID marks a traced request, and sampling is derived from
 /// the ID. Otherwise every request is traced.
 #[test]
 fn request_ids_mark_and_decide_tracing() {
-    for (chosen, mark) in [("PackAndSample", '9'), ("Sample", '4'), ("Pack", '4'), ("Disable", '4')] {
-        let response = traced_as(chosen, "", None);
+    for (setting, mark) in [("PackAndSample", '9'), ("Sample", '4'), ("Pack", '4'), ("Disable", '4')] {
+        let response = get_with_tracing(setting, "", None);
         let Some(response) = response else { return };
         let response: serde_json::Value = serde_json::from_slice(&response.body).unwrap();
         let identifier = response["headers"]["x-request-id"].as_str().unwrap();
-        assert_eq!(identifier.chars().nth(14), Some(mark), "{chosen}: {identifier}");
+        assert_eq!(identifier.chars().nth(14), Some(mark), "{setting}: {identifier}");
     }
-    for chosen in ["Pack", "Disable"] {
-        traced_as(chosen, "samplingRate: 0", Some("GET"));
+    for setting in ["Pack", "Disable"] {
+        get_with_tracing(setting, "samplingRate: 0", Some("GET"));
     }
 }
 
-/// Sends requests with these request ID settings until the collector receives a span, if one is expected.
-fn traced_as(chosen: &str, shares: &str, reported: Option<&str>) -> Option<http::Response> {
+/// Sends requests with this `requestID.tracing` mode and these sampling settings. If `span_text` is given, waits
+/// until the collector receives a span that contains it.
+fn get_with_tracing(setting: &str, sampling: &str, span_text: Option<&str>) -> Option<http::Response> {
     let collector = Collector::grpc();
-    let identified = format!("{{telemetry: {{requestID: {{tracing: {chosen}}}, ");
-    let settings = tracing("type: OpenTelemetry", shares).replace("{telemetry: {", &identified);
-    let world = by_envoy(&settings, &collector.backend("collector"))?;
-    world.get_ten_times("/x", "");
-    if let Some(text) = reported {
-        let _ = collector.until(|reported| reported.contains(text));
+    let with_request_id = format!("{{telemetry: {{requestID: {{tracing: {setting}}}, ");
+    let settings = tracing("type: OpenTelemetry", sampling).replace("{telemetry: {", &with_request_id);
+    let gateway = start_on_envoy(&settings, &collector.backend("collector"))?;
+    gateway.get_ten_times("/x", "");
+    if let Some(text) = span_text {
+        let _ = collector.until(|call| call.contains(text));
     }
-    Some(world.get("/x", ""))
+    Some(gateway.get("/x", ""))
 }
 
 /// Logs are sent to services by both protocols, where their conditions hold.
@@ -215,29 +215,26 @@ fn access_logs_are_sent_to_services() {
              sinks: [{{type: OpenTelemetry, openTelemetry: {{{backend}, headers: [{{name: x-key, value: k1}}], \
              resourceAttributes: {{region: north}}}}}}]}}]}}}}}}"
     );
-    let Some(world) = by_envoy(&settings, &collector.backend("collector")) else { return };
-    assert_eq!(world.get("/x", "X-Who: somebody\r\n").status, 200);
-    assert_eq!(world.get("/none", "X-Who: stranger\r\n").status, 404);
-    let of_envoy = "/envoy.service.accesslog.v3.AccessLogService/StreamAccessLogs";
-    let of_records = "/opentelemetry.proto.collector.logs.v1.LogsService/Export";
+    let Some(gateway) = start_on_envoy(&settings, &collector.backend("collector")) else { return };
+    assert_eq!(gateway.get("/x", "X-Who: somebody\r\n").status, 200);
+    assert_eq!(gateway.get("/none", "X-Who: stranger\r\n").status, 404);
+    let als_path = "/envoy.service.accesslog.v3.AccessLogService/StreamAccessLogs";
+    let otlp_path = "/opentelemetry.proto.collector.logs.v1.LogsService/Export";
     let mut expected = [
-        (of_envoy, "shop-log", "stranger"),
-        (of_envoy, "default/p", "127.0.0.1"),
-        (of_records, "asked for /none", "got 404"),
+        (als_path, "shop-log", "stranger"),
+        (als_path, "default/p", "127.0.0.1"),
+        (otlp_path, "asked for /none", "got 404"),
     ]
     .to_vec();
-    let left = std::cell::RefCell::new(&mut expected);
-    let reported = collector.until(|reported| {
-        let mut left = left.borrow_mut();
-        left.retain(|(path, one, other)| {
-            !(reported.path == *path && reported.contains(one) && reported.contains(other))
-        });
-        left.is_empty()
+    let missing = std::cell::RefCell::new(&mut expected);
+    let calls = collector.until(|call| {
+        let mut missing = missing.borrow_mut();
+        missing
+            .retain(|(path, one, other)| !(call.path == *path && call.contains(one) && call.contains(other)));
+        missing.is_empty()
     });
-    let of_shop: Vec<_> = reported.iter().filter(|reported| reported.contains("shop-log")).collect();
-    assert!(of_shop.iter().all(|reported| !reported.contains("somebody")), "only failures are sent");
-    let records: Vec<_> = reported.iter().filter(|reported| reported.path == of_records).collect();
-    assert!(
-        records.iter().all(|reported| reported.contains("north") && reported.headers.contains("x-key: k1\n"))
-    );
+    let shop_calls: Vec<_> = calls.iter().filter(|call| call.contains("shop-log")).collect();
+    assert!(shop_calls.iter().all(|call| !call.contains("somebody")), "only failures are sent");
+    let records: Vec<_> = calls.iter().filter(|call| call.path == otlp_path).collect();
+    assert!(records.iter().all(|call| call.contains("north") && call.headers.contains("x-key: k1\n")));
 }

@@ -20,7 +20,7 @@ struct Request {
 
 #[test]
 fn explain_predicts_what_the_proxy_does() {
-    let mut requested = 0;
+    let mut compared = 0;
     for example in examples() {
         let requests = requests(&example);
         let offset = ports::free_offset(&[80, 443, 8080, 8443]);
@@ -32,14 +32,14 @@ fn explain_predicts_what_the_proxy_does() {
             continue; // the example has only HTTPS listeners
         }
         for request in requests {
-            let done = done(&mut Connection::open(address).unwrap(), &request);
-            let output = explained(&example, &request, offset, &done);
-            assert_eq!(output, done, "{} of {}", request.line(), example.display());
-            requested += 1;
+            let observed = observe(&mut Connection::open(address).unwrap(), &request);
+            let predicted = predict(&example, &request, offset, &observed);
+            assert_eq!(predicted, observed, "{} of {}", request.line(), example.display());
+            compared += 1;
         }
     }
-    println!("{requested} requests were explained as they were served");
-    assert!(requested >= 150, "only {requested} requests were compared");
+    println!("{compared} requests were explained as they were served");
+    assert!(compared >= 150, "only {compared} requests were compared");
 }
 
 fn examples() -> Vec<PathBuf> {
@@ -65,7 +65,7 @@ fn requests(example: &Path) -> BTreeSet<Request> {
         for rule in items(&route["spec"]["rules"]) {
             for entry in items(&rule["matches"]) {
                 for host in &hosts {
-                    requests.extend(around(entry, host));
+                    requests.extend(requests_near_match(entry, host));
                 }
             }
         }
@@ -77,7 +77,7 @@ fn items(list: &Value) -> &[Value] {
     list.as_array().map(Vec::as_slice).unwrap_or_default()
 }
 
-fn around(entry: &Value, host: &str) -> Vec<Request> {
+fn requests_near_match(entry: &Value, host: &str) -> Vec<Request> {
     let path = entry["path"]["value"].as_str().unwrap_or("/").to_owned();
     let pairs = |list: &Value| -> Vec<(String, String)> {
         let text = |pair: &Value, name: &str| pair[name].as_str().unwrap().to_owned();
@@ -86,24 +86,24 @@ fn around(entry: &Value, host: &str) -> Vec<Request> {
     let query = pairs(&entry["queryParams"]);
     let query: Vec<String> = query.into_iter().map(|(name, value)| format!("{name}={value}")).collect();
     let target = if query.is_empty() { path.clone() } else { format!("{path}?{}", query.join("&")) };
-    let fit = Request {
+    let matching = Request {
         method: entry["method"].as_str().unwrap_or("GET").to_owned(),
         host: host.to_owned(),
         target,
         headers: pairs(&entry["headers"]),
     };
     let wrong = |(name, value): &(String, String)| (name.clone(), format!("not-{value}"));
-    let below = format!("{}/below/../x%41?a=b", path.trim_end_matches('/'));
+    let longer_path = format!("{}/below/../x%41?a=b", path.trim_end_matches('/'));
     vec![
-        Request { headers: Vec::new(), ..fit.clone() },
-        Request { method: "PUT".to_owned(), ..fit.clone() },
-        Request { target: below, ..fit.clone() },
-        Request { target: format!("{path}x"), ..fit.clone() },
-        Request { target: "/no%where".to_owned(), ..fit.clone() },
-        Request { target: "/".to_owned(), method: "POST".to_owned(), ..fit.clone() },
-        Request { headers: fit.headers.iter().map(wrong).collect(), ..fit.clone() },
-        Request { host: fit.host.to_uppercase(), ..fit.clone() },
-        fit,
+        Request { headers: Vec::new(), ..matching.clone() },
+        Request { method: "PUT".to_owned(), ..matching.clone() },
+        Request { target: longer_path, ..matching.clone() },
+        Request { target: format!("{path}x"), ..matching.clone() },
+        Request { target: "/no%where".to_owned(), ..matching.clone() },
+        Request { target: "/".to_owned(), method: "POST".to_owned(), ..matching.clone() },
+        Request { headers: matching.headers.iter().map(wrong).collect(), ..matching.clone() },
+        Request { host: matching.host.to_uppercase(), ..matching.clone() },
+        matching,
     ]
 }
 
@@ -113,7 +113,7 @@ impl Request {
     }
 }
 
-fn done(connection: &mut Connection<std::net::TcpStream>, request: &Request) -> Verdict {
+fn observe(connection: &mut Connection<std::net::TcpStream>, request: &Request) -> Verdict {
     let mut head =
         format!("{} {} HTTP/1.1\r\nHost: {}\r\n{WHY}: 1\r\n", request.method, request.target, request.host);
     for (name, value) in &request.headers {
@@ -126,16 +126,21 @@ fn done(connection: &mut Connection<std::net::TcpStream>, request: &Request) -> 
     Verdict::observed(&response)
 }
 
-fn explained(example: &Path, request: &Request, offset: u16, done: &Verdict) -> Verdict {
+fn predict(example: &Path, request: &Request, offset: u16, observed: &Verdict) -> Verdict {
     let url = format!("http://{}:{}{}", request.host, 80 + offset, request.target);
-    let mut words = vec!["explain".to_owned(), request.method.clone(), url];
+    let mut arguments = vec!["explain".to_owned(), request.method.clone(), url];
     for (name, value) in request.headers.iter().chain([&("Host".to_owned(), request.host.clone())]) {
-        words.extend(["-H".to_owned(), format!("{name}: {value}")]);
+        arguments.extend(["-H".to_owned(), format!("{name}: {value}")]);
     }
-    words.extend(["--from".to_owned(), example.display().to_string(), "-o".to_owned(), "json".to_owned()]);
-    words.extend(["--port-offset".to_owned(), offset.to_string()]);
-    let output = program::output(&words);
-    let reported_text: Value = serde_json::from_slice(&output.stdout)
-        .unwrap_or_else(|_| panic!("{words:?}: {}", String::from_utf8_lossy(&output.stderr)));
-    Verdict::predicted(&reported_text, done)
+    arguments.extend([
+        "--from".to_owned(),
+        example.display().to_string(),
+        "-o".to_owned(),
+        "json".to_owned(),
+    ]);
+    arguments.extend(["--port-offset".to_owned(), offset.to_string()]);
+    let output = program::output(&arguments);
+    let explanation: Value = serde_json::from_slice(&output.stdout)
+        .unwrap_or_else(|_| panic!("{arguments:?}: {}", String::from_utf8_lossy(&output.stderr)));
+    Verdict::predicted(&explanation, observed)
 }

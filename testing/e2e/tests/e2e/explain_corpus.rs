@@ -54,7 +54,7 @@ fn every_response_is_the_one_that_explain_predicts() {
     for (method, host, target) in get.chain(post) {
         for headers in HEADERS {
             let predicted = explain(folder.path(), port, method, host, target, headers);
-            let response = ask(port, method, host, target, headers);
+            let response = send(port, method, host, target, headers);
             let observed = Verdict::observed(&response);
             assert_ne!(observed.outcome, verdict::DOWN);
             assert_eq!(
@@ -80,7 +80,7 @@ fn every_response_is_the_one_that_explain_predicts() {
     assert_eq!(observed, expected, "{outcomes:?}");
 }
 
-fn ask(port: u16, method: &str, host: &str, target: &str, headers: &[&str]) -> Response {
+fn send(port: u16, method: &str, host: &str, target: &str, headers: &[&str]) -> Response {
     let mut connection = Connection::open(SocketAddr::from((Ipv4Addr::LOCALHOST, port))).unwrap();
     let mut head = format!("{method} {target} HTTP/1.1\r\nHost: {host}\r\n{WHY}: 1\r\n");
     headers.iter().for_each(|header| head.push_str(&format!("{header}\r\n")));
@@ -90,11 +90,11 @@ fn ask(port: u16, method: &str, host: &str, target: &str, headers: &[&str]) -> R
 
 fn explain(path: &Path, port: u16, method: &str, host: &str, target: &str, headers: &[&str]) -> Value {
     let url = format!("http://127.0.0.1:{port}{target}");
-    let mut words = vec!["explain", method, &url, "-o", "json", "--from", path.to_str().unwrap()];
+    let mut arguments = vec!["explain", method, &url, "-o", "json", "--from", path.to_str().unwrap()];
     let host = format!("Host: {host}");
-    words.extend(["-H", &host]);
-    headers.iter().for_each(|header| words.extend(["-H", header]));
-    let output = program::output(words);
-    let reported_text = String::from_utf8_lossy(&output.stderr).into_owned();
-    serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {reported_text}"))
+    arguments.extend(["-H", &host]);
+    headers.iter().for_each(|header| arguments.extend(["-H", header]));
+    let output = program::output(arguments);
+    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+    serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {stderr}"))
 }

@@ -1,8 +1,8 @@
 //! No single mistake in a protecting object lets a request that it covered reach a backend unprotected.
 //!
-//! [`world`] makes random configurations with open and protected routes, [`corruption`] breaks one field of a protecting
-//! object, [`model`] follows the covered request through what that resolves to, and [`engines`] sends a sample of the
-//! requests through both engines. [`examples`] has the cases that show each rule.
+//! [`world`] generates random configurations with open and protected routes, [`corruption`] breaks one field of a
+//! protecting object, [`model`] routes the covered request through the resolved model, and [`engines`] sends a
+//! sample of the requests through both engines. [`examples`] has fixed cases for the commonest mistakes.
 
 mod corruption;
 mod engines;
@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 use corruption::{Corruption, Mistake};
 use model::Resolution;
-use world::{GUARDS, Site, World};
+use world::{GUARDS, Scenario, SharedFixture};
 
 /// Corrupted configurations, unless `FAIL_CLOSED_CASES` asks for more.
 const CASES: u64 = 3_000;
@@ -23,22 +23,23 @@ const CASES: u64 = 3_000;
 #[test]
 fn no_single_corruption_leaves_a_covered_request_unprotected() {
     let cases = std::env::var("FAIL_CLOSED_CASES").map_or(CASES, |cases| cases.parse().unwrap());
-    let site = Site::new();
+    let site = SharedFixture::new();
     let mut reached: BTreeMap<(String, String), BTreeMap<&str, u32>> = BTreeMap::new();
     let mut leaks = BTreeMap::new();
     for seed in 0..cases {
-        let world = World::random(&site, seed, [8080, 8443]);
-        let corruption = Corruption::random(&world, seed);
+        let scenario = Scenario::random(&site, seed, [8080, 8443]);
+        let corruption = Corruption::random(&scenario, seed);
         let resolution = Resolution::of(&corruption.text);
-        let outcome = match (resolution.reaches(&world.covered), corruption.excuse(&resolution)) {
+        let outcome = match (resolution.reaches_backend(&scenario.covered), corruption.exemption(&resolution))
+        {
             (false, _) => "protected",
-            (true, Some(excuse)) => excuse,
+            (true, Some(exemption)) => exemption,
             (true, None) => {
                 leaks.entry(corruption.to_string()).or_insert(seed);
                 continue;
             }
         };
-        let kind = (format!("{:?}", world.guard), format!("{:?}", corruption.mistake));
+        let kind = (format!("{:?}", scenario.guard), format!("{:?}", corruption.mistake));
         *reached.entry(kind).or_default().entry(outcome).or_default() += 1;
     }
     for ((guard, mistake), outcomes) in &reached {
@@ -53,15 +54,20 @@ fn no_single_corruption_leaves_a_covered_request_unprotected() {
     }
 }
 
-/// The property can fail: the covered request is protected by the guard alone, and the open one is served beside it.
+/// Checks the test itself: the guard is all that protects the covered request, and the open request is served
+/// despite the guard.
 #[test]
 fn without_its_guard_the_covered_request_reaches_the_backend() {
-    let site = Site::new();
+    let site = SharedFixture::new();
     for seed in 0..300 {
-        let world = World::random(&site, seed, [8080, 8443]);
-        let (guarded, open) = (Resolution::of(&world.text()), Resolution::of(&world.unguarded_text()));
-        let found = (guarded.is_admitted, guarded.reaches(&world.covered), open.reaches(&world.covered));
-        assert_eq!(found, (true, false, true), "seed {seed}: {}", world.text());
-        assert!(guarded.reaches(&world.open), "seed {seed}: {}", world.text());
+        let scenario = Scenario::random(&site, seed, [8080, 8443]);
+        let (guarded, open) = (Resolution::of(&scenario.text()), Resolution::of(&scenario.unguarded_text()));
+        let found = (
+            guarded.is_admitted,
+            guarded.reaches_backend(&scenario.covered),
+            open.reaches_backend(&scenario.covered),
+        );
+        assert_eq!(found, (true, false, true), "seed {seed}: {}", scenario.text());
+        assert!(guarded.reaches_backend(&scenario.open), "seed {seed}: {}", scenario.text());
     }
 }

@@ -241,13 +241,13 @@ fn both_directions_of_a_stream_are_open_at_once() {
         let port = ports::free();
         let _running = gateway(port, serve().await);
         let mut client = Client::connect(port).await;
-        let (output, received) = futures::channel::mpsc::unbounded();
-        let mut responses = client.streaming("/test.Echo/Each", received).await.unwrap();
+        let (sender, outgoing) = futures::channel::mpsc::unbounded();
+        let mut responses = client.streaming("/test.Echo/Each", outgoing).await.unwrap();
         for number in 0..100 {
-            output.unbounded_send(Bytes::from(number.to_string())).unwrap();
+            sender.unbounded_send(Bytes::from(number.to_string())).unwrap();
             assert_eq!(responses.message().await.unwrap().unwrap(), number.to_string());
         }
-        drop(output);
+        drop(sender);
         assert!(responses.message().await.unwrap().is_none());
     });
 }
@@ -259,7 +259,7 @@ fn header_modifiers_apply_to_metadata() {
         let port = ports::free();
         let _running = gateway(port, serve().await);
         let mut client = Client::connect(port).await;
-        let mut asked = async |name: &'static str| {
+        let mut received_metadata = async |name: &'static str| {
             let mut request = Request::new(Bytes::from(name));
             request.set_timeout(Duration::from_secs(20));
             for (name, value) in [("x-set", "client"), ("x-gone", "client"), ("x-kept", "client")] {
@@ -267,9 +267,12 @@ fn header_modifiers_apply_to_metadata() {
             }
             client.unary("/test.Echo/Metadata", request).await.unwrap()
         };
-        assert_eq!((asked("x-set").await, asked("x-gone").await), ("edge".into(), Bytes::new()));
-        assert_eq!(asked("x-kept").await, "client");
-        assert_eq!(asked("grpc-timeout").await, "20000000u");
+        assert_eq!(
+            (received_metadata("x-set").await, received_metadata("x-gone").await),
+            ("edge".into(), Bytes::new())
+        );
+        assert_eq!(received_metadata("x-kept").await, "client");
+        assert_eq!(received_metadata("grpc-timeout").await, "20000000u");
     });
 }
 
@@ -299,21 +302,21 @@ fn a_long_stream_costs_no_memory() {
         let port = ports::free();
         let (_folder, running) = gateway(port, serve().await);
         let mut client = Client::connect(port).await;
-        let mut pass = async |bytes: usize| {
+        let mut peak_memory_streaming = async |bytes: usize| {
             let messages = stream::repeat(Bytes::from(vec![7; MESSAGE])).take(bytes / MESSAGE);
             let mut responses = client.streaming("/test.Echo/Each", messages).await.unwrap();
-            let (mut passed, mut most) = (0, 0);
+            let (mut echoed_bytes, mut peak) = (0, 0);
             while let Some(message) = responses.message().await.unwrap() {
-                passed += message.len();
-                if passed % (4 << 20) == 0 {
-                    most = running.resident().max(most);
+                echoed_bytes += message.len();
+                if echoed_bytes % (4 << 20) == 0 {
+                    peak = running.resident().max(peak);
                 }
             }
-            assert_eq!(passed, bytes);
-            most
+            assert_eq!(echoed_bytes, bytes);
+            peak
         };
-        let before = pass(16 << 20).await;
-        let most = pass(long).await;
-        assert!(most < before + (5 << 20), "{before} bytes before, {most} at most");
+        let before = peak_memory_streaming(16 << 20).await;
+        let peak = peak_memory_streaming(long).await;
+        assert!(peak < before + (5 << 20), "{before} bytes before, {peak} at most");
     });
 }

@@ -11,13 +11,13 @@ use portcullis_e2e::files::replace;
 use portcullis_e2e::{governed, manifests, ports, program};
 
 /// A running process and its log lines, without timestamps.
-struct Logged {
+struct LoggingProcess {
     child: Child,
     lines: Receiver<String>,
 }
 
-impl Logged {
-    fn run(path: &Path, options: &[&str]) -> Logged {
+impl LoggingProcess {
+    fn run(path: &Path, options: &[&str]) -> LoggingProcess {
         let mut child = Command::new(program::binary())
             .arg("run")
             .arg(path)
@@ -38,7 +38,7 @@ impl Logged {
                 }
             }
         });
-        Logged { child, lines }
+        LoggingProcess { child, lines }
     }
 
     /// Asserts the next lines.
@@ -48,7 +48,7 @@ impl Logged {
     }
 }
 
-impl Drop for Logged {
+impl Drop for LoggingProcess {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
@@ -56,7 +56,7 @@ impl Drop for Logged {
 }
 
 /// Listeners by name and port, and a route that names this parent.
-fn serving(listeners: &[(&str, u16)], parent: &str) -> String {
+fn resources(listeners: &[(&str, u16)], parent: &str) -> String {
     let listener = |(name, port): &(&str, u16)| format!("{{name: {name}, protocol: HTTP, port: {port}}}");
     let listeners = listeners.iter().map(listener).collect::<Vec<_>>().join(", ");
     let route = manifests::ROUTE.replace("name: web", &format!("name: {parent}"));
@@ -70,8 +70,8 @@ fn a_reload_logs_what_changed_and_the_result() {
     let (one, two) = (ports::free(), ports::free());
     let (one, two) = (one.min(two), one.max(two));
     let both = [("a", one), ("b", two)];
-    fs::write(&file, serving(&both, "wbe")).unwrap();
-    let running = Logged::run(folder.path(), &[]);
+    fs::write(&file, resources(&both, "wbe")).unwrap();
+    let running = LoggingProcess::run(folder.path(), &[]);
     running.expect([
         &format!("INFO listening local=127.0.0.1:{one} transport=tcp"),
         &format!("INFO listening local=127.0.0.1:{two} transport=tcp"),
@@ -81,12 +81,12 @@ fn a_reload_logs_what_changed_and_the_result() {
             file.display()
         ),
     ]);
-    replace(&file, &serving(&both, "web"));
+    replace(&file, &resources(&both, "web"));
     running.expect([
         "INFO reloaded: 1 changed (HTTPRoute/default/r)",
         "INFO resolved: parent Gateway wbe does not exist or belongs to another controller object=HTTPRoute/default/r code=\"PC0404\"",
     ]);
-    replace(&file, &serving(&both[..1], "web"));
+    replace(&file, &resources(&both[..1], "web"));
     running.expect([
         "INFO reloaded: 1 changed (Gateway/default/web)",
         &format!("INFO no longer listening local=127.0.0.1:{two} transport=tcp"),
@@ -109,15 +109,15 @@ fn a_port_in_use_is_logged_once() {
     let folder = tempfile::tempdir().unwrap();
     let port = ports::free();
     let other = folder.path().join("all.yaml");
-    fs::write(&other, serving(&[("a", port)], "web")).unwrap();
-    let first = Logged::run(folder.path(), &[]);
+    fs::write(&other, resources(&[("a", port)], "web")).unwrap();
+    let first = LoggingProcess::run(folder.path(), &[]);
     first.expect([&format!("INFO listening local=127.0.0.1:{port} transport=tcp")]);
-    let second = Logged::run(folder.path(), &[]);
+    let second = LoggingProcess::run(folder.path(), &[]);
     second.expect([&format!(
         "WARN cannot listen on 127.0.0.1:{port}: the port is in use; another process is using the port (see `ss -lntup`): stop it, or choose another port"
     )]);
     // Nothing else was logged: the next line is about the next event.
-    replace(&other, &serving(&[("a", port)], "wbe"));
+    replace(&other, &resources(&[("a", port)], "wbe"));
     second.expect(["INFO reloaded: 1 changed (HTTPRoute/default/r)"]);
 }
 
@@ -126,16 +126,16 @@ fn a_port_in_use_is_logged_once() {
 fn suspicious_proxy_protocol_options_are_logged() {
     let folder = tempfile::tempdir().unwrap();
     let (port, other) = (ports::free(), ports::free());
-    fs::write(folder.path().join("all.yaml"), serving(&[("a", port)], "web")).unwrap();
+    fs::write(folder.path().join("all.yaml"), resources(&[("a", port)], "web")).unwrap();
     let (port_text, other_text) = (port.to_string(), other.to_string());
-    let believing = Logged::run(folder.path(), &["--proxy-protocol", &port_text]);
-    believing.expect([
+    let without_trusted_proxies = LoggingProcess::run(folder.path(), &["--proxy-protocol", &port_text]);
+    without_trusted_proxies.expect([
         "WARN --proxy-protocol without --trusted-proxies: any client that reaches the port can spoof its address; set --trusted-proxies to the load balancers' CIDRs",
         &format!("INFO listening local=127.0.0.1:{port} transport=tcp"),
     ]);
-    drop(believing);
+    drop(without_trusted_proxies);
     let trust = ["--trusted-proxies", "127.0.0.0/8", "--proxy-protocol"];
-    let mistyped = Logged::run(folder.path(), &[&trust[..], &[&other_text]].concat());
+    let mistyped = LoggingProcess::run(folder.path(), &[&trust[..], &[&other_text]].concat());
     mistyped.expect([
         &format!("INFO listening local=127.0.0.1:{port} transport=tcp"),
         &format!("WARN --proxy-protocol {other}: no listener has this port"),
@@ -149,7 +149,7 @@ fn the_log_level_comes_from_the_envoy_proxy_unless_an_option_sets_it() {
         let resources = governed::resources("{logging: {level: {default: warn}}}", ports::free());
         fs::write(folder.path().join("all.yaml"), resources).unwrap();
         // The warning that no listener has this port is the last line at startup.
-        let log = Logged::run(folder.path(), &[options, &["--proxy-protocol", "1"]].concat());
+        let log = LoggingProcess::run(folder.path(), &[options, &["--proxy-protocol", "1"]].concat());
         let lines: Vec<String> =
             log.lines.iter().take_while(|line| !line.contains("no listener has")).collect();
         assert_eq!(lines.iter().any(|line| line.starts_with("INFO")), has_info, "{lines:?}");

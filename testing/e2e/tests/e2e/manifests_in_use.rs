@@ -126,9 +126,9 @@ spec:
 
 #[test]
 fn a_tcp_route_is_served_behind_terminated_tls_with_a_concatenated_chain() {
-    let (backend, authority) = (Backend::named("a"), TestCa::default());
-    let pair = authority.issue(&["a.test", "127.0.0.1"]);
-    let chain = format!("\u{feff}{}{}", pair.certificate.trim_end(), authority.pem());
+    let (backend, ca) = (Backend::named("a"), TestCa::default());
+    let pair = ca.issue(&["a.test", "127.0.0.1"]);
+    let chain = format!("\u{feff}{}{}", pair.certificate.trim_end(), ca.pem());
     for engine in engines() {
         let port = ports::free();
         let gateway = manifests::gateway(&format!(
@@ -142,8 +142,7 @@ fn a_tcp_route_is_served_behind_terminated_tls_with_a_concatenated_chain() {
         let _running = folder.run(engine.as_ref());
         // A client sends no SNI to an IP address.
         for name in ["a.test", "127.0.0.1"] {
-            let mut tls =
-                ClientConnection::new(authority.client(&[]), ServerName::try_from(name).unwrap()).unwrap();
+            let mut tls = ClientConnection::new(ca.client(&[]), ServerName::try_from(name).unwrap()).unwrap();
             let mut socket = TcpStream::connect(loopback(port)).unwrap();
             tls.complete_io(&mut socket).unwrap();
             assert_eq!(tls.peer_certificates().unwrap().len(), 2, "{engine:?} {name}");

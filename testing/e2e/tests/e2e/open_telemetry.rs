@@ -9,16 +9,19 @@ use portcullis_e2e::{CollectedRequest, Collector, http, manifests, ports};
 
 use message::Message;
 
-/// The field paths of an export request's records, spans or metrics, and of its resource attributes.
+/// The protobuf field numbers that lead from an export request to its records, spans or metrics, and to its
+/// resource attributes.
 const ITEMS: &[u64] = &[1, 2, 2];
 const RESOURCE: &[u64] = &[1, 1, 1];
-/// Fields of `Span`.
+/// Field numbers of `Span`.
 const TRACE_ID: &[u64] = &[1];
 const SPAN_ID: &[u64] = &[2];
 const PARENT: &[u64] = &[4];
 const NAME: &[u64] = &[5];
 const KIND: &[u64] = &[6];
 const TAGS: &[u64] = &[9];
+/// The path to the string body of a `LogRecord`.
+const LOG_BODY: &[u64] = &[5, 1];
 
 /// Settings that all sinks here share.
 const SINK_SETTINGS: &str = "headers: [{name: X-Key, value: k1}], resourceAttributes: {region: north}";
@@ -51,7 +54,7 @@ fn now() -> u64 {
     SystemTime::UNIX_EPOCH.elapsed().unwrap().as_nanos().try_into().unwrap()
 }
 
-fn is_for(span: &Message, path: &str) -> bool {
+fn is_span_for(span: &Message, path: &str) -> bool {
     span.attributes(TAGS).get("http.url") == Some(&format!("http://a.test{path}"))
 }
 
@@ -65,13 +68,13 @@ fn spans_have_the_configured_attributes() {
                       none: {type: RequestHeader, requestHeader: {name: X-None, defaultValue: nobody}}, \
                       home: {type: Environment, environment: {name: NO_SUCH_VARIABLE, defaultValue: homeless}}}",
     );
-    for (served, collector) in engines(&settings) {
-        served.get_ten_times("/x", "X-Who: somebody\r\n");
+    for (gateway, collector) in engines(&settings) {
+        gateway.get_ten_times("/x", "X-Who: somebody\r\n");
         let (call, spans) = until(&collector, |span| span.text(NAME) == "served GET");
         assert_sink_settings(&call, "trace.v1.TraceService");
         assert_eq!(Message::of(&call).attributes(RESOURCE)["service.name"], "shop");
         assert!(spans.iter().any(|span| span.text(NAME) == "tried once"));
-        let tags = spans.iter().find(|span| is_for(span, "/x")).unwrap().attributes(TAGS);
+        let tags = spans.iter().find(|span| is_span_for(span, "/x")).unwrap().attributes(TAGS);
         assert_eq!(
             ["asked", "place", "who", "none", "home", "http.method", "peer.address"].map(|name| &tags[name]),
             ["for /x", "here", "somebody", "nobody", "homeless", "GET", "127.0.0.1"]
@@ -82,18 +85,19 @@ fn spans_have_the_configured_attributes() {
 /// The spans of the client, the request, the attempt and the backend form one parent chain.
 #[test]
 fn trace_context_is_propagated() {
-    for (served, collector) in engines(&tracing("type: OpenTelemetry", "")) {
+    for (gateway, collector) in engines(&tracing("type: OpenTelemetry", "")) {
         let before = now();
-        let response = served.get("/x?delay=50ms", &format!("traceparent: 00-{TRACE}-{CALLER}-01\r\n"));
-        served.get_ten_times("/x/later", "");
-        let (_, spans) = until(&collector, |span| is_for(span, "/x/later"));
-        let below = |parent: &str| spans.iter().find(|span| span.hex(PARENT) == parent).unwrap();
-        let request = below(CALLER);
-        let attempt = below(&request.hex(SPAN_ID));
+        let response = gateway.get("/x?delay=50ms", &format!("traceparent: 00-{TRACE}-{CALLER}-01\r\n"));
+        gateway.get_ten_times("/x/later", "");
+        let (_, spans) = until(&collector, |span| is_span_for(span, "/x/later"));
+        let child_of = |parent: &str| spans.iter().find(|span| span.hex(PARENT) == parent).unwrap();
+        let request = child_of(CALLER);
+        let attempt = child_of(&request.hex(SPAN_ID));
         assert_eq!([request, attempt].map(|span| span.hex(TRACE_ID)), [TRACE; 2]);
         assert_eq!([request, attempt].map(|span| span.number(KIND)), [2, 3], "server and client");
         let seen: serde_json::Value = serde_json::from_slice(&response.body).unwrap();
         assert_eq!(seen["headers"]["traceparent"], format!("00-{TRACE}-{}-01", attempt.hex(SPAN_ID)));
+        // Fields 7 and 8 are the start and end time, in nanoseconds.
         let (start, end) = (request.number(&[7]), request.number(&[8]));
         assert!([before - 1_000_000, start, end - 49_000_000, now()].is_sorted(), "{before} {start} {end}");
     }
@@ -104,11 +108,11 @@ fn trace_context_is_propagated() {
 fn requests_are_traced_at_the_sampling_rate() {
     let settings =
         tracing("type: OpenTelemetry", "samplingRate: 0, clientSamplingFraction: {numerator: 100}");
-    for (served, collector) in engines(&settings) {
-        served.get_ten_times("/x/plain", "");
-        served.get_ten_times("/x/forced", "X-Client-Trace-Id: t\r\n");
-        let (call, spans) = until(&collector, |span| is_for(span, "/x/forced"));
-        assert!(!spans.iter().any(|span| is_for(span, "/x/plain")));
+    for (gateway, collector) in engines(&settings) {
+        gateway.get_ten_times("/x/plain", "");
+        gateway.get_ten_times("/x/forced", "X-Client-Trace-Id: t\r\n");
+        let (call, spans) = until(&collector, |span| is_span_for(span, "/x/forced"));
+        assert!(!spans.iter().any(|span| is_span_for(span, "/x/plain")));
         let service = &Message::of(&call).attributes(RESOURCE)["service.name"];
         assert_eq!(service, "web.default", "the Gateway is the service, unless it is named");
     }
@@ -117,12 +121,12 @@ fn requests_are_traced_at_the_sampling_rate() {
 #[test]
 fn a_sampler_overrides_the_sampling_rate() {
     let settings = tracing("type: OpenTelemetry, openTelemetry: {sampler: {type: ParentBasedAlwaysOff}}", "");
-    for (served, collector) in engines(&settings) {
-        served.get_ten_times("/x/plain", "");
-        served.get_ten_times("/x/unwanted", &format!("traceparent: 00-{TRACE}-{CALLER}-00\r\n"));
-        served.get_ten_times("/x/wanted", &format!("traceparent: 00-{TRACE}-{CALLER}-01\r\n"));
-        let (_, spans) = until(&collector, |span| is_for(span, "/x/wanted"));
-        assert!(!spans.iter().any(|span| is_for(span, "/x/plain") || is_for(span, "/x/unwanted")));
+    for (gateway, collector) in engines(&settings) {
+        gateway.get_ten_times("/x/plain", "");
+        gateway.get_ten_times("/x/unwanted", &format!("traceparent: 00-{TRACE}-{CALLER}-00\r\n"));
+        gateway.get_ten_times("/x/wanted", &format!("traceparent: 00-{TRACE}-{CALLER}-01\r\n"));
+        let (_, spans) = until(&collector, |span| is_span_for(span, "/x/wanted"));
+        assert!(!spans.iter().any(|span| is_span_for(span, "/x/plain") || is_span_for(span, "/x/unwanted")));
     }
 }
 
@@ -135,12 +139,12 @@ fn logging(sink: &str) -> String {
 
 #[test]
 fn access_logs_are_sent_as_records() {
-    for (served, collector) in engines(&logging(&format!("{COLLECTOR}, {SINK_SETTINGS}"))) {
-        assert_eq!(served.get("/none", "X-Who: stranger\r\n").status, 404);
+    for (gateway, collector) in engines(&logging(&format!("{COLLECTOR}, {SINK_SETTINGS}"))) {
+        assert_eq!(gateway.get("/none", "X-Who: stranger\r\n").status, 404);
         let (call, records) = until(&collector, |_| true);
         assert_sink_settings(&call, "logs.v1.LogsService");
         assert_eq!(Message::of(&call).attributes(RESOURCE)["log_name"], "default/p");
-        assert_eq!(records[0].text(&[5, 1]), "asked for /none");
+        assert_eq!(records[0].text(LOG_BODY), "asked for /none");
         assert_eq!(records[0].attributes(&[6])["outcome"], "stranger got 404");
     }
 }
@@ -157,21 +161,22 @@ fn metrics_are_exported_as_cumulative_or_delta() {
             ["portcullis_requests_total", "portcullis_request_duration_seconds"],
             ["http.downstream_rq_total", "http.downstream_rq_time"],
         ];
-        for ((served, collector), names) in engines(&settings).zip(names) {
-            let told = |call: &CollectedRequest| {
+        for ((gateway, collector), names) in engines(&settings).zip(names) {
+            let counts = |call: &CollectedRequest| {
+                // The field numbers (data, count, labels) of a Sum and of a Histogram.
                 [(7, 6, 7), (9, 4, 9)]
                     .into_iter()
                     .zip(names)
-                    .map(|(at, name)| counted(call, name, at))
+                    .map(|(at, name)| count_and_temporality(call, name, at))
                     .collect::<Vec<_>>()
             };
-            served.get_ten_times("/x", "");
+            gateway.get_ten_times("/x", "");
             let mut so_far = 0;
             while so_far < 10 {
-                so_far = told(&until(&collector, |_| true).0)[0].0 + if deltas { so_far } else { 0 };
+                so_far = counts(&until(&collector, |_| true).0)[0].0 + if deltas { so_far } else { 0 };
             }
-            assert_eq!(served.get("/x", "").status, 200);
-            let calls = collector.until(|call| told(call) == [(expected, temporality); 2]);
+            assert_eq!(gateway.get("/x", "").status, 200);
+            let calls = collector.until(|call| counts(call) == [(expected, temporality); 2]);
             assert_sink_settings(calls.last().unwrap(), "metrics.v1.MetricsService");
         }
     }
@@ -179,15 +184,19 @@ fn metrics_are_exported_as_cumulative_or_delta() {
 
 /// The request count and temporality of a metric, given the field numbers of its data and of its points' count and
 /// labels.
-fn counted(call: &CollectedRequest, name: &str, (data, count, labels): (u64, u64, u64)) -> (u64, u64) {
+fn count_and_temporality(
+    call: &CollectedRequest,
+    name: &str,
+    (data, count, labels): (u64, u64, u64),
+) -> (u64, u64) {
     let mut metrics = Message::of(call).all(ITEMS);
     metrics.retain(|metric| metric.text(&[1]) == name);
     let points = metrics.iter().flat_map(|metric| metric.all(&[data, 1]));
     // Envoy also counts requests for its metrics and health, under other labels.
-    let of_clients =
+    let client_points =
         points.filter(|point| point.attributes(&[labels]).values().all(|it| it == "http" || it == "ok"));
     (
-        of_clients.map(|point| point.number(&[count])).sum(),
+        client_points.map(|point| point.number(&[count])).sum(),
         metrics.first().map_or(0, |it| it.number(&[data, 2])),
     )
 }
@@ -195,39 +204,39 @@ fn counted(call: &CollectedRequest, name: &str, (data, count, labels): (u64, u64
 #[test]
 fn a_failed_export_is_counted_and_affects_no_request() {
     let nobody = manifests::service("nobody", ports::free());
-    let served = ConfiguredGateway::by(None, &logging("backendRefs: [{name: nobody, port: 80}]"), &nobody);
-    served.get_ten_times("/x", "");
-    served.metrics_with("portcullis_telemetry_lost_total 10\n");
+    let gateway = ConfiguredGateway::by(None, &logging("backendRefs: [{name: nobody, port: 80}]"), &nobody);
+    gateway.get_ten_times("/x", "");
+    gateway.metrics_with("portcullis_telemetry_lost_total 10\n");
 }
 
 #[test]
 fn a_proxy_flushes_on_shutdown() {
     let collector = Collector::grpc();
-    let mut served = ConfiguredGateway::by(None, &logging(COLLECTOR), &collector.backend("collector"));
-    assert_eq!(served.get("/x/last", "").status, 200);
-    served.running.terminate();
-    assert_eq!(served.running.wait(), Some(0));
-    assert_eq!(until(&collector, |_| true).1[0].text(&[5, 1]), "asked for /x/last");
+    let mut gateway = ConfiguredGateway::by(None, &logging(COLLECTOR), &collector.backend("collector"));
+    assert_eq!(gateway.get("/x/last", "").status, 200);
+    gateway.running.terminate();
+    assert_eq!(gateway.running.wait(), Some(0));
+    assert_eq!(until(&collector, |_| true).1[0].text(LOG_BODY), "asked for /x/last");
 }
 
 #[test]
 fn a_request_that_outlasts_a_key_is_exported_with_the_new_one() {
     let collector = Collector::grpc();
-    let served = ConfiguredGateway::by(
+    let gateway = ConfiguredGateway::by(
         None,
         &logging(&format!("{COLLECTOR}, {SINK_SETTINGS}")),
         &collector.backend("collector"),
     );
-    let mut open = http::Connection::open(served.address).unwrap();
+    let mut open = http::Connection::open(gateway.address).unwrap();
     open.send(b"POST /x/long HTTP/1.1\r\nHost: a.test\r\nContent-Length: 1\r\n\r\n").unwrap();
     let has_new_key = || {
-        served.get_ten_times("/x", "");
+        gateway.get_ten_times("/x", "");
         until(&collector, |_| true).0.headers.contains("x-key: k2\n")
     };
     assert!(!has_new_key());
-    served.change("value: k1", "value: k2");
+    gateway.change("value: k1", "value: k2");
     assert!((0..30).any(|_| has_new_key()));
     open.send(b"x").unwrap();
-    let (call, _) = until(&collector, |record| record.text(&[5, 1]) == "asked for /x/long");
+    let (call, _) = until(&collector, |record| record.text(LOG_BODY) == "asked for /x/long");
     assert!(call.headers.contains("x-key: k2\n"), "{}", call.headers);
 }

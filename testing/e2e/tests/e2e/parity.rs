@@ -37,8 +37,8 @@ struct Engines {
 impl Engines {
     /// Serves an HTTPRoute with these rules, the Service `a` with a [`backend`], and further manifests. `None` if Envoy is
     /// unavailable and the test may be skipped.
-    fn with_rules(rules: &str, more: &str) -> Option<Engines> {
-        Engines::start(|port| http_listener(port) + &route(rules) + &backend::service("a") + more)
+    fn with_rules(rules: &str, extra_yaml: &str) -> Option<Engines> {
+        Engines::start(|port| http_listener(port) + &route(rules) + &backend::service("a") + extra_yaml)
     }
 
     /// Serves the manifests for a free port.
@@ -50,12 +50,17 @@ impl Engines {
     fn start_each(options: &[&str], manifests: impl Fn(Ipv4Addr, u16) -> String) -> Option<Engines> {
         let envoy = portcullis_envoy::for_test()?;
         let (folder, port) = (tempfile::tempdir().unwrap(), ports::free());
-        let processes =
-            [(NATIVE, options), (ENVOY, &["--envoy", envoy.to_str().unwrap()])].map(|(engine, own)| {
+        let processes = [(NATIVE, options), (ENVOY, &["--envoy", envoy.to_str().unwrap()])].map(
+            |(engine, engine_options)| {
                 let file = folder.path().join(format!("{engine}.yaml"));
                 fs::write(&file, manifests(engine, port)).unwrap();
-                Portcullis::run_on(engine, &file, [&["--workers", "1", "--log", "error"], own].concat())
-            });
+                Portcullis::run_on(
+                    engine,
+                    &file,
+                    [&["--workers", "1", "--log", "error"], engine_options].concat(),
+                )
+            },
+        );
         Some(Engines { port, _processes: processes, _folder: folder })
     }
 
@@ -101,10 +106,10 @@ fn ca_config_map(ca: &portcullis_e2e::TestCa) -> String {
 }
 
 /// An ExternalAuth filter that asks the [`backend`] at this path prefix.
-fn external_auth(prefix: &str, more: &str) -> String {
+fn external_auth(prefix: &str, extra_yaml: &str) -> String {
     format!(
         "{{type: ExternalAuth, externalAuth: {{protocol: HTTP, backendRef: {{name: a, port: 80}}, \
-         http: {{path: {prefix}, allowedResponseHeaders: [x-user]}}, {more}}}}}"
+         http: {{path: {prefix}, allowedResponseHeaders: [x-user]}}, {extra_yaml}}}}}"
     )
 }
 

@@ -13,12 +13,12 @@ static PORTS: Mutex<()> = Mutex::new(());
 /// The documented admin address. The tests replace it with a free one.
 const ADMIN: &str = "localhost:9975";
 
-fn follow(steps: &[Step], running: &Portcullis, whence: &str) {
-    assert!(!steps.is_empty(), "{whence} has nothing to try");
+fn run_steps(steps: &[Step], running: &Portcullis, source: &str) {
+    assert!(!steps.is_empty(), "{source} has nothing to try");
     for Step { command, answer } in steps {
         let step =
             Step { command: command.replace(ADMIN, &running.admin.to_string()), answer: answer.clone() };
-        assert_eq!(step.run(), *answer, "{whence}: $ {command}");
+        assert_eq!(step.run(), *answer, "{source}: $ {command}");
     }
 }
 
@@ -29,7 +29,7 @@ fn the_first_command_serves_and_its_curl_lines_print_as_documented() {
     let first = readme.lines().find_map(|line| line.strip_prefix("cargo run -- ")).unwrap();
     let running = Portcullis::documented(first);
     let steps = transcript::steps(transcript::fenced(&readme, "<!-- test: readme -->"));
-    follow(&steps, &running, "README.md");
+    run_steps(&steps, &running, "README.md");
 }
 
 /// The programs to start and the steps to run, from an example's header comment.
@@ -62,19 +62,19 @@ fn every_example_behaves_as_its_header_says() {
             example.programs.iter().map(|line| Portcullis::documented(line)).collect();
         let path = example.path.display().to_string();
         let serving = running.first().unwrap_or_else(|| panic!("{path} does not say how to run it"));
-        follow(&example.steps, serving, &path);
+        run_steps(&example.steps, serving, &path);
     }
 }
 
 /// Examples whose output differs on Envoy: random weights, and gRPC error messages (docs/tasks/envoy.md).
-const NOT_AT_ENVOY: [&str; 2] = ["canary.yaml", "grpc.yaml"];
+const DIFFERENT_ON_ENVOY: [&str; 2] = ["canary.yaml", "grpc.yaml"];
 
 /// The responses are the same on both engines.
 #[test]
 fn every_example_behaves_the_same_on_envoy() {
     let _ports = PORTS.lock().unwrap_or_else(PoisonError::into_inner);
     let Some(envoy) = portcullis_envoy::for_test() else { return };
-    let is_served = |example: &Example| !NOT_AT_ENVOY.iter().any(|name| example.path.ends_with(name));
+    let is_served = |example: &Example| !DIFFERENT_ON_ENVOY.iter().any(|name| example.path.ends_with(name));
     for example in examples().into_iter().filter(is_served) {
         let with_envoy = |line: &String| match line.starts_with("run ") {
             true => Portcullis::documented(&format!("{line} --envoy {}", envoy.display())),
@@ -84,10 +84,10 @@ fn every_example_behaves_the_same_on_envoy() {
         let path = example.path.display().to_string();
         let serving = running.first().unwrap_or_else(|| panic!("{path} does not say how to run it"));
         // Envoy's metrics have different names.
-        let asks_traffic = |step: &&Step| !step.command.contains(ADMIN);
-        let steps: Vec<Step> = example.steps.iter().filter(asks_traffic).cloned().collect();
+        let is_proxy_request = |step: &&Step| !step.command.contains(ADMIN);
+        let steps: Vec<Step> = example.steps.iter().filter(is_proxy_request).cloned().collect();
         if !steps.is_empty() {
-            follow(&steps, serving, &format!("with Envoy, {path}"));
+            run_steps(&steps, serving, &format!("with Envoy, {path}"));
         }
     }
 }
@@ -98,17 +98,18 @@ fn check_finds_no_error_in_any_example() {
     paths.push(program::root().join("examples/quickstart"));
     for path in paths {
         let output = program::output(["check".as_ref(), path.as_os_str()]);
-        let reported_text = String::from_utf8_lossy(&output.stdout);
+        let stdout = String::from_utf8_lossy(&output.stdout);
         let expected = if path.ends_with("reference-grant.yaml") { 1 } else { 0 };
-        assert_eq!(output.status.code(), Some(expected), "{}: {reported_text}", path.display());
+        assert_eq!(output.status.code(), Some(expected), "{}: {stdout}", path.display());
     }
 }
 
 /// The pages whose links are checked.
 fn pages() -> Vec<PathBuf> {
-    let of = |folder: PathBuf| fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    let entries = |folder: PathBuf| fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
     let folders = ["", "deploy", "docs", "docs/start", "docs/tasks", "docs/reference", "docs/internals"];
-    let mut pages: Vec<PathBuf> = folders.iter().flat_map(|name| of(program::root().join(name))).collect();
+    let mut pages: Vec<PathBuf> =
+        folders.iter().flat_map(|name| entries(program::root().join(name))).collect();
     pages.retain(|path| path.extension().is_some_and(|extension| extension == "md"));
     pages
 }

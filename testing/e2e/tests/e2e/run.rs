@@ -63,9 +63,9 @@ fn all_startup_errors_are_reported_at_once_and_nothing_is_served() {
     fs::write(folder.path().join("b.yaml"), manifests::served(0)).unwrap();
     let output =
         program::output(["run".as_ref(), folder.path().as_os_str(), "--admin".as_ref(), "off".as_ref()]);
-    let reported_text = String::from_utf8_lossy(&output.stderr).into_owned();
+    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     assert_eq!(output.status.code(), Some(1));
-    assert!(reported_text.contains("a.yaml:") && reported_text.contains("b.yaml:11:"), "{reported_text}");
+    assert!(stderr.contains("a.yaml:") && stderr.contains("b.yaml:11:"), "{stderr}");
 }
 
 #[test]
@@ -89,9 +89,10 @@ fn a_file_that_grows_past_a_budget_keeps_its_last_good_version() {
     let (port, file) = (ports::free(), folder.path().join("all.yaml"));
     fs::write(&file, manifests::served(port)).unwrap();
     let running = Portcullis::run(folder.path(), ["--echo"]);
-    let many = |name: &str, node: &str, more| format!("[&{name} {node}{}]", format!(",*{name}").repeat(more));
-    let matches = many("m", &format!("{{headers: {}}}", many("h", "{bad: 1}", 15)), 63);
-    let rules = many("r", &format!("{{matches: {matches}}}"), 15);
+    let aliased_list =
+        |name: &str, node: &str, aliases| format!("[&{name} {node}{}]", format!(",*{name}").repeat(aliases));
+    let matches = aliased_list("m", &format!("{{headers: {}}}", aliased_list("h", "{bad: 1}", 15)), 63);
+    let rules = aliased_list("r", &format!("{{matches: {matches}}}"), 15);
     let exploding =
         manifests::ROUTE.replace("\n  - backendRefs: [{name: a, port: 80}]", &format!(" {rules}"));
     let flat = format!("[{}]", "a,".repeat(600_000));
@@ -113,15 +114,15 @@ fn a_file_that_grows_past_a_budget_keeps_its_last_good_version() {
 #[test]
 fn a_port_in_use_is_retried_and_the_rest_is_served() {
     let folder = tempfile::tempdir().unwrap();
-    let taken = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-    let (port, other) = (taken.local_addr().unwrap().port(), ports::free());
+    let occupied = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+    let (port, other) = (occupied.local_addr().unwrap().port(), ports::free());
     let listeners =
         format!("{{name: a, protocol: HTTP, port: {other}}}, {{name: b, protocol: HTTP, port: {port}}}");
     let text = [&manifests::gateway(&listeners), manifests::ROUTE, manifests::SERVICE].concat();
     fs::write(folder.path().join("all.yaml"), text).unwrap();
     let _running = Portcullis::run(folder.path(), ["--echo"]);
     assert_eq!(status(other), Some(200));
-    drop(taken);
+    drop(occupied);
     wait_within(TIMEOUT, "the port is served once it is free", || status(port) == Some(200));
 }
 
@@ -131,14 +132,14 @@ fn sigterm_drains_and_exits_with_0() {
     let port = ports::free();
     fs::write(folder.path().join("all.yaml"), manifests::served(port)).unwrap();
     let mut running = Portcullis::run(folder.path(), ["--echo", "--drain-delay", "300ms"]);
-    let mut kept = http::Connection::open(at(port)).unwrap();
-    assert_eq!(kept.get("a", "/").unwrap().status, 200);
+    let mut keep_alive = http::Connection::open(at(port)).unwrap();
+    assert_eq!(keep_alive.get("a", "/").unwrap().status, 200);
     running.terminate();
     wait_within(TIMEOUT, "readiness fails", || {
         running.admin_get("/readyz").is_some_and(|response| response.status == 503)
     });
     assert_eq!(status(port), Some(200), "new connections are taken while load balancers notice");
-    assert_eq!(kept.get("a", "/").unwrap().status, 200);
+    assert_eq!(keep_alive.get("a", "/").unwrap().status, 200);
     assert_eq!(running.wait(), Some(0));
 }
 

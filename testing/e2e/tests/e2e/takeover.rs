@@ -23,20 +23,20 @@ fn loopback(port: u16) -> SocketAddr {
 
 /// Clients that send requests continuously, half of them with keep-alive.
 struct Load {
-    over: Arc<AtomicBool>,
-    answers: Arc<AtomicUsize>,
+    stopped: Arc<AtomicBool>,
+    responses: Arc<AtomicUsize>,
     clients: Vec<JoinHandle<Result<(), String>>>,
 }
 
 impl Load {
     fn start(address: SocketAddr) -> Load {
-        let (over, answers) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
+        let (stopped, responses) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
         let clients = (0..6).map(|index| {
-            let (over, answers) = (Arc::clone(&over), Arc::clone(&answers));
+            let (stopped, responses) = (Arc::clone(&stopped), Arc::clone(&responses));
             thread::spawn(move || {
-                let mut kept: Option<Connection<_>> = None;
-                while !over.load(Ordering::Relaxed) {
-                    let mut connection = match kept.take() {
+                let mut keep_alive: Option<Connection<_>> = None;
+                while !stopped.load(Ordering::Relaxed) {
+                    let mut connection = match keep_alive.take() {
                         Some(connection) => connection,
                         None => Connection::open(address).map_err(|error| format!("connecting: {error}"))?,
                     };
@@ -45,26 +45,26 @@ impl Load {
                     if response.status != 200 {
                         return Err(format!("answered {}", response.status));
                     }
-                    answers.fetch_add(1, Ordering::Relaxed);
+                    responses.fetch_add(1, Ordering::Relaxed);
                     let closes = response.header("connection").is_some_and(|value| value == "close");
-                    kept = (index % 2 == 0 && !closes).then_some(connection);
+                    keep_alive = (index % 2 == 0 && !closes).then_some(connection);
                 }
                 Ok(())
             })
         });
-        Load { clients: clients.collect(), over, answers }
+        Load { clients: clients.collect(), stopped, responses }
     }
 
-    fn wait_for_responses(&self, more: usize) {
-        let expected = self.answers.load(Ordering::Relaxed) + more;
-        while self.answers.load(Ordering::Relaxed) < expected {
+    fn wait_for_responses(&self, count: usize) {
+        let expected = self.responses.load(Ordering::Relaxed) + count;
+        while self.responses.load(Ordering::Relaxed) < expected {
             assert!(!self.clients.iter().any(JoinHandle::is_finished), "a client has failed");
             thread::yield_now();
         }
     }
 
     fn end(self) -> Vec<Result<(), String>> {
-        self.over.store(true, Ordering::Relaxed);
+        self.stopped.store(true, Ordering::Relaxed);
         self.clients.into_iter().map(|client| client.join().unwrap()).collect()
     }
 }
@@ -76,16 +76,16 @@ fn twenty_takeovers_under_load_fail_no_request() {
     let config = folder.path().join("all.yaml");
     fs::write(&config, manifests::served(port)).unwrap();
     let socket = folder.path().join("takeover.sock");
-    // A different worker count each time: every inherited socket must still be accepted on.
+    // Vary the number of workers: every inherited socket must still have one that accepts on it.
     let start = |workers: usize| {
         let arguments = ["--echo", "--workers", &workers.to_string(), "--takeover", socket.to_str().unwrap()];
         Portcullis::run_at(admin, &config, arguments)
     };
     let mut running = start(2);
     let load = Load::start(loopback(port));
-    for turn in 0..TAKEOVERS {
+    for round in 0..TAKEOVERS {
         load.wait_for_responses(50);
-        let next = start(turn % 3 + 1);
+        let next = start(round % 3 + 1);
         assert_eq!(running.wait(), Some(0), "the old process drains and ends by itself");
         running = next;
         assert_eq!(running.admin_get("/readyz").map(|response| response.status), Some(200));
@@ -148,31 +148,31 @@ fn takeovers_lose_no_datagram() {
         Portcullis::run_at(admin, &config, arguments)
     };
     let mut running = start(2);
-    let over = Arc::new(AtomicBool::new(false));
+    let stopped = Arc::new(AtomicBool::new(false));
     let clients = (0..6).map(|_| {
-        let over = Arc::clone(&over);
+        let stopped = Arc::clone(&stopped);
         thread::spawn(move || {
             let client = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
             client.connect(loopback(port)).unwrap();
             client.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
-            let mut output = 0_u32;
-            while !over.load(Ordering::Relaxed) {
+            let mut sequence = 0_u32;
+            while !stopped.load(Ordering::Relaxed) {
                 let mut response = [0; 4];
-                client.send(&output.to_be_bytes()).unwrap();
-                let length = client.recv(&mut response).unwrap_or_else(|error| panic!("{output}: {error}"));
-                assert_eq!((length, response), (4, output.to_be_bytes()));
-                output += 1;
+                client.send(&sequence.to_be_bytes()).unwrap();
+                let length = client.recv(&mut response).unwrap_or_else(|error| panic!("{sequence}: {error}"));
+                assert_eq!((length, response), (4, sequence.to_be_bytes()));
+                sequence += 1;
             }
-            output
+            sequence
         })
     });
     let clients: Vec<_> = clients.collect();
-    for turn in 0..5 {
-        let next = start(turn % 3 + 1);
+    for round in 0..5 {
+        let next = start(round % 3 + 1);
         assert_eq!(running.wait(), Some(0), "the old process drains and ends by itself");
         running = next;
     }
-    over.store(true, Ordering::Relaxed);
+    stopped.store(true, Ordering::Relaxed);
     for client in clients {
         assert!(client.join().unwrap() > 100, "there was no load");
     }
@@ -194,11 +194,10 @@ fn a_failed_takeover_changes_nothing() {
     };
     assert_eq!(run(&bad, "text").status.code(), Some(1));
     let no_log = run(&good, "text=/nowhere/log");
-    let reported_text = String::from_utf8_lossy(&no_log.stderr);
+    let stderr = String::from_utf8_lossy(&no_log.stderr);
     assert!(
-        reported_text.contains("taking over")
-            && reported_text.contains("the access log /nowhere/log cannot be opened"),
-        "{reported_text}"
+        stderr.contains("taking over") && stderr.contains("the access log /nowhere/log cannot be opened"),
+        "{stderr}"
     );
     let mut untrusted = UnixStream::connect(&socket).unwrap();
     untrusted.write_all(b"?").unwrap();
@@ -215,12 +214,12 @@ fn a_failed_takeover_changes_nothing() {
 #[test]
 fn socket_activation_and_notifications_work() {
     let folder = tempfile::tempdir().unwrap();
-    let given = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-    let port = given.local_addr().unwrap().port();
+    let inherited = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+    let port = inherited.local_addr().unwrap().port();
     let config = folder.path().join("all.yaml");
     fs::write(&config, manifests::served(port)).unwrap();
     let manager = folder.path().join("notify.sock");
-    let reported = UnixDatagram::bind(&manager).unwrap();
+    let notifications = UnixDatagram::bind(&manager).unwrap();
     // A shell moves the socket to where sd_listen_fds(3) expects it, and execs the service.
     let script = format!(
         "exec 3<&0 </dev/null; LISTEN_FDS=1 LISTEN_PID=$$ exec '{}' run '{}' --echo --admin off --bind 127.0.0.1 \
@@ -228,7 +227,7 @@ fn socket_activation_and_notifications_work() {
         program::binary().display(),
         config.display()
     );
-    let socket = std::os::fd::OwnedFd::from(given.try_clone().unwrap());
+    let socket = std::os::fd::OwnedFd::from(inherited.try_clone().unwrap());
     let mut service = Command::new("sh")
         .args(["-c", &script])
         .env("NOTIFY_SOCKET", &manager)
@@ -238,7 +237,7 @@ fn socket_activation_and_notifications_work() {
         .unwrap();
     let wait_for_event = || {
         let mut text = [0; 256];
-        let length = reported.recv(&mut text).unwrap();
+        let length = notifications.recv(&mut text).unwrap();
         String::from_utf8_lossy(&text[..length]).into_owned()
     };
     assert_eq!(wait_for_event(), format!("MAINPID={}\nREADY=1\n", service.id()));

@@ -24,17 +24,17 @@ const LARGE: usize = 16 << 20;
 static PART: [u8; 1 << 16] = [b'p'; 1 << 16];
 
 /// A configuration with an HTTP/3 listener, for successive processes.
-struct World {
+struct Fixture {
     folder: tempfile::TempDir,
-    authority: TestCa,
+    ca: TestCa,
     server: SocketAddr,
     admin: SocketAddr,
 }
 
-impl World {
-    fn new() -> World {
+impl Fixture {
+    fn new() -> Fixture {
         let folder = tempfile::tempdir().unwrap();
-        let authority = TestCa::default();
+        let ca = TestCa::default();
         let listener = format!(
             "{{name: h3, protocol: microgateway.airlock.com/http3, port: 443, hostname: {HOST}, \
              tls: {{certificateRefs: [{{name: edge}}]}}}}"
@@ -43,12 +43,12 @@ impl World {
             manifests::gateway(&listener),
             manifests::ROUTE.to_owned(),
             manifests::service("a", backend().port()),
-            authority.issue(&[HOST]).secret("edge"),
+            ca.issue(&[HOST]).secret("edge"),
         ];
         fs::write(folder.path().join("all.yaml"), resources.join("\n---\n")).unwrap();
         let server = SocketAddr::from((Ipv4Addr::LOCALHOST, 443 + ports::free_offset(&[443])));
         let admin = SocketAddr::from((Ipv4Addr::LOCALHOST, ports::free()));
-        World { folder, authority, server, admin }
+        Fixture { folder, ca, server, admin }
     }
 
     fn socket(&self) -> PathBuf {
@@ -67,18 +67,20 @@ impl World {
     }
 
     /// Starts a process that takes over from a draining one, and waits until it can be taken over in turn.
-    fn succeed(&self, workers: usize) -> Portcullis {
-        let listens = || fs::metadata(self.socket()).ok().map(|file| (file.ino(), file.ctime_nsec()));
-        let before = listens();
+    fn start_successor(&self, workers: usize) -> Portcullis {
+        let socket_identity = || fs::metadata(self.socket()).ok().map(|file| (file.ino(), file.ctime_nsec()));
+        let before = socket_identity();
         let next = self.start(workers);
-        while listens().is_none_or(|now| Some(now) == before) || UnixStream::connect(self.socket()).is_err() {
+        while socket_identity().is_none_or(|now| Some(now) == before)
+            || UnixStream::connect(self.socket()).is_err()
+        {
             thread::yield_now();
         }
         next
     }
 
     fn client(&self) -> Client {
-        Client::new(self.server, &self.authority)
+        Client::new(self.server, &self.ca)
     }
 }
 
@@ -97,7 +99,8 @@ fn serve(mut stream: &TcpStream) -> Option<()> {
             head.push_str(&line.to_ascii_lowercase());
             line.clear();
         }
-        let length = if head.contains("transfer-encoding: chunked") { dechunked(&mut input)? } else { 0 };
+        let length =
+            if head.contains("transfer-encoding: chunked") { chunked_length(&mut input)? } else { 0 };
         let body =
             if head.starts_with("get /large ") { vec![b'l'; LARGE] } else { length.to_string().into() };
         let response = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", body.len());
@@ -106,53 +109,54 @@ fn serve(mut stream: &TcpStream) -> Option<()> {
 }
 
 /// The length of a chunked body.
-fn dechunked(input: &mut impl BufRead) -> Option<usize> {
-    let mut whole = 0;
+fn chunked_length(input: &mut impl BufRead) -> Option<usize> {
+    let mut total = 0;
     loop {
         let mut line = String::new();
         input.read_line(&mut line).ok()?;
         let size = usize::from_str_radix(line.trim(), 16).ok()?;
         let mut chunk = vec![0; size + 2];
         input.read_exact(&mut chunk).ok()?;
-        whole += size;
+        total += size;
         if size == 0 {
-            return Some(whole);
+            return Some(total);
         }
     }
 }
 
 /// Clients that send requests continuously. Half of them keep their connections for as long as they can.
 struct Load {
-    over: Arc<AtomicBool>,
-    answers: Arc<AtomicUsize>,
+    stopped: Arc<AtomicBool>,
+    responses: Arc<AtomicUsize>,
     clients: Vec<JoinHandle<Result<usize, String>>>,
 }
 
 impl Load {
-    fn start(world: &World) -> Load {
-        let (over, answers) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
+    fn start(fixture: &Fixture) -> Load {
+        let (stopped, responses) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
         let clients = (0..6).map(|index| {
-            let (mut client, over, answers) = (world.client(), Arc::clone(&over), Arc::clone(&answers));
+            let (mut client, stopped, responses) =
+                (fixture.client(), Arc::clone(&stopped), Arc::clone(&responses));
             thread::spawn(move || {
-                while !over.load(Ordering::Relaxed) {
+                while !stopped.load(Ordering::Relaxed) {
                     let response = client.get("/")?;
                     if response != (200, b"0".to_vec()) {
                         return Err(format!("answered {response:?}"));
                     }
-                    answers.fetch_add(1, Ordering::Relaxed);
+                    responses.fetch_add(1, Ordering::Relaxed);
                     if index % 2 == 1 {
-                        client.hang_up();
+                        client.close();
                     }
                 }
-                Ok(client.left)
+                Ok(client.goaways)
             })
         });
-        Load { clients: clients.collect(), over, answers }
+        Load { clients: clients.collect(), stopped, responses }
     }
 
-    fn wait_for_responses(&self, more: usize) {
-        let expected = self.answers.load(Ordering::Relaxed) + more;
-        while self.answers.load(Ordering::Relaxed) < expected
+    fn wait_for_responses(&self, count: usize) {
+        let expected = self.responses.load(Ordering::Relaxed) + count;
+        while self.responses.load(Ordering::Relaxed) < expected
             && !self.clients.iter().any(JoinHandle::is_finished)
         {
             thread::yield_now();
@@ -161,28 +165,28 @@ impl Load {
 
     /// Stops the clients and returns how often each got a GOAWAY.
     fn end(self) -> Vec<Result<usize, String>> {
-        self.over.store(true, Ordering::Relaxed);
+        self.stopped.store(true, Ordering::Relaxed);
         self.clients.into_iter().map(|client| client.join().unwrap()).collect()
     }
 }
 
 #[test]
 fn ten_takeovers_under_load_fail_no_request() {
-    let world = World::new();
-    let mut running = world.start(2);
-    let load = Load::start(&world);
-    for turn in 0..TAKEOVERS {
+    let fixture = Fixture::new();
+    let mut running = fixture.start(2);
+    let load = Load::start(&fixture);
+    for round in 0..TAKEOVERS {
         load.wait_for_responses(50);
         // Vary the number of workers: every socket must still have one that reads it.
-        let next = world.start(turn % 3 + 1);
+        let next = fixture.start(round % 3 + 1);
         assert_eq!(running.wait(), Some(0), "the old process drains and ends by itself");
         running = next;
     }
     load.wait_for_responses(50);
-    for (index, left) in load.end().into_iter().enumerate() {
+    for (index, goaways) in load.end().into_iter().enumerate() {
         assert!(
-            left.as_ref().is_ok_and(|left| index % 2 == 1 || *left >= TAKEOVERS),
-            "client {index}: {left:?}"
+            goaways.as_ref().is_ok_and(|goaways| index % 2 == 1 || *goaways >= TAKEOVERS),
+            "client {index}: {goaways:?}"
         );
     }
 }
@@ -190,17 +194,17 @@ fn ten_takeovers_under_load_fail_no_request() {
 /// The old process keeps its requests in flight, even if the client's address changes.
 #[test]
 fn an_upload_and_a_download_outlive_two_takeovers() {
-    let world = World::new();
-    let mut first = world.start(2);
-    let (mut uploading, mut downloading) = (world.client(), world.client());
-    let mut upload = uploading.begin("POST", "/upload").unwrap();
+    let fixture = Fixture::new();
+    let mut first = fixture.start(2);
+    let (mut uploading, mut downloading) = (fixture.client(), fixture.client());
+    let mut upload = uploading.start_request("POST", "/upload").unwrap();
     let half = LARGE / PART.len() / 2;
     (0..half).for_each(|_| uploading.send(&mut upload, &PART));
-    let mut download = downloading.begin("GET", "/large").unwrap();
+    let mut download = downloading.start_request("GET", "/large").unwrap();
     assert_eq!(downloading.finish(&mut download).ok(), Some(200));
     let mut received = downloading.receive(&mut download).unwrap().unwrap();
-    let mut second = world.succeed(1);
-    let third = world.succeed(3);
+    let mut second = fixture.start_successor(1);
+    let third = fixture.start_successor(3);
     assert_eq!(second.wait(), Some(0), "it has no connections");
     for part in 0..half {
         if part % 32 == 0 {
@@ -214,39 +218,39 @@ fn an_upload_and_a_download_outlive_two_takeovers() {
     assert_eq!(uploading.rest(&mut upload).unwrap(), LARGE.to_string().as_bytes());
     received.extend(downloading.rest(&mut download).unwrap());
     assert!(received.len() == LARGE && received.iter().all(|byte| *byte == b'l'), "{} bytes", received.len());
-    assert_eq!(first.wait(), Some(0), "it ends when they have");
+    assert_eq!(first.wait(), Some(0), "it exits when its requests have finished");
     let page = third.admin_get("/metrics").unwrap().text();
     let handed =
         page.lines().find_map(|line| line.strip_prefix("portcullis_quic_handed_over_datagrams_total "));
     assert!(handed.unwrap().parse::<u64>().unwrap() > 1000, "{handed:?}");
-    assert_eq!(uploading.get("/").unwrap().0, 200, "and the next request finds the new one");
+    assert_eq!(uploading.get("/").unwrap().0, 200, "the next request reaches the new process");
 }
 
 /// systemd's `ListenDatagram=` passes one socket, whatever the number of workers.
 #[test]
 fn socket_activation_works_for_http3() {
-    let world = World::new();
-    let given = UdpSocket::bind(world.server).unwrap();
+    let fixture = Fixture::new();
+    let inherited = UdpSocket::bind(fixture.server).unwrap();
     // A shell moves the socket to where sd_listen_fds(3) expects it, and execs the service.
     let script = format!(
         "exec 3<&0 </dev/null; LISTEN_FDS=1 LISTEN_PID=$$ exec '{}' run '{}' --bind 127.0.0.1 --admin {} {}",
         program::binary().display(),
-        world.folder.path().join("all.yaml").display(),
-        world.admin,
-        world.arguments(3).join(" "),
+        fixture.folder.path().join("all.yaml").display(),
+        fixture.admin,
+        fixture.arguments(3).join(" "),
     );
-    let socket = std::os::fd::OwnedFd::from(given.try_clone().unwrap());
+    let socket = std::os::fd::OwnedFd::from(inherited.try_clone().unwrap());
     let mut service =
         Command::new("sh").args(["-c", &script]).stdin(socket).stdout(Stdio::null()).spawn().unwrap();
-    let mut clients: Vec<Client> = (0..8).map(|_| world.client()).collect();
+    let mut clients: Vec<Client> = (0..8).map(|_| fixture.client()).collect();
     for client in &mut clients {
         assert_eq!(client.get("/").unwrap().0, 200);
     }
-    let mut next = world.start(2);
+    let mut next = fixture.start(2);
     assert_eq!(service.wait().unwrap().code(), Some(0), "it hands the socket on");
     for client in &mut clients {
         assert_eq!(client.get("/").unwrap().0, 200);
-        client.hang_up();
+        client.close();
     }
     next.terminate();
     assert_eq!(next.wait(), Some(0));

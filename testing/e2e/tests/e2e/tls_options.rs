@@ -17,13 +17,13 @@ use portcullis_testkit::KeyAlgorithm;
 #[derive(Default)]
 struct Case {
     options: Vec<(&'static str, String)>,
-    tries: Vec<Try>,
+    handshakes: Vec<Handshake>,
 }
 
 /// A client's arguments and the expected session description; `None` if the handshake must fail.
-struct Try {
+struct Handshake {
     arguments: Vec<String>,
-    says: Option<String>,
+    expected_output: Option<String>,
 }
 
 impl Case {
@@ -32,29 +32,29 @@ impl Case {
         self
     }
 
-    fn agrees(self, arguments: &[&str], says: impl Into<String>) -> Case {
-        self.tried(arguments, Some(says.into()))
+    fn accepts(self, arguments: &[&str], expected_output: impl Into<String>) -> Case {
+        self.expect_handshake(arguments, Some(expected_output.into()))
     }
 
-    fn refuses(self, arguments: &[&str]) -> Case {
-        self.tried(arguments, None)
+    fn rejects(self, arguments: &[&str]) -> Case {
+        self.expect_handshake(arguments, None)
     }
 
-    fn tried(mut self, arguments: &[&str], says: Option<String>) -> Case {
+    fn expect_handshake(mut self, arguments: &[&str], expected_output: Option<String>) -> Case {
         let arguments = arguments.iter().map(|argument| (*argument).to_owned()).collect();
-        self.tries.push(Try { arguments, says });
+        self.handshakes.push(Handshake { arguments, expected_output });
         self
     }
 }
 
 /// Serves the cases on the native engine and tries each.
 fn check_cases(cases: &[Case]) {
-    judge_on(&[], "[{name: p256}, {name: p384}, {name: p521}, {name: rsa}, {name: ed25519}]", cases);
+    check_cases_on(&[], "[{name: p256}, {name: p384}, {name: p521}, {name: rsa}, {name: ed25519}]", cases);
 }
 
-/// The same with the arguments that select an engine, and these `certificateRefs`.
-fn judge_on(engine: &[&str], certificates: &str, cases: &[Case]) {
-    let authority = TestCa::default();
+/// Like [`check_cases`], with the arguments that select an engine, and these `certificateRefs`.
+fn check_cases_on(engine: &[&str], certificates: &str, cases: &[Case]) {
+    let ca = TestCa::default();
     let algorithms: [(&str, KeyAlgorithm); 5] = [
         ("p256", KeyAlgorithm::P256),
         ("p384", KeyAlgorithm::P384),
@@ -68,26 +68,26 @@ fn judge_on(engine: &[&str], certificates: &str, cases: &[Case]) {
     let mut resources = manifests::gateway(&listeners.collect::<Vec<_>>().join(", "));
     for (name, algorithm) in algorithms {
         resources += "---\n";
-        resources += &authority.issue_with_key(&["*.test"], algorithm).secret(name);
+        resources += &ca.issue_with_key(&["*.test"], algorithm).secret(name);
     }
     let folder = tempfile::tempdir().unwrap();
     let trusted = folder.path().join("ca.pem");
-    fs::write(&trusted, authority.pem()).unwrap();
+    fs::write(&trusted, ca.pem()).unwrap();
     fs::create_dir(folder.path().join("served")).unwrap();
     fs::write(folder.path().join("served/all.yaml"), resources).unwrap();
     let _running = Portcullis::run(&folder.path().join("served"), engine);
     for (number, case) in cases.iter().enumerate() {
-        for Try { arguments, says } in &case.tries {
+        for Handshake { arguments, expected_output } in &case.handshakes {
             let mut client = Command::new("openssl");
             client.args(["s_client", "-verify_return_error", "-connect", &format!("127.0.0.1:{port}")]);
             client.args(["-servername", &format!("case-{number}.test"), "-CAfile"]).arg(&trusted);
             let output = client.args(arguments).stdin(Stdio::null()).output().expect("openssl is installed");
-            let reported_text = String::from_utf8_lossy(&output.stdout);
-            let what = format!("{arguments:?} at {:?}: {reported_text}", case.options);
-            match says {
-                Some(says) => {
+            let stdout = String::from_utf8_lossy(&output.stdout);
+            let what = format!("{arguments:?} at {:?}: {stdout}", case.options);
+            match expected_output {
+                Some(expected_output) => {
                     assert!(output.status.success(), "{what}");
-                    assert!(reported_text.contains(says), "no {says:?} of {what}");
+                    assert!(stdout.contains(expected_output), "no {expected_output:?} of {what}");
                 }
                 None => assert!(!output.status.success(), "{what}"),
             }
@@ -136,15 +136,15 @@ fn ciphers() {
         let others: Vec<&str> = declared.iter().copied().filter(|other| other != name).collect();
         Case::default()
             .with("ciphers", *name)
-            .agrees(&["-tls1_2"], format!("Cipher is {name}"))
-            .refuses(&["-tls1_2", "-cipher", &others.join(":")])
-            .agrees(&["-tls1_3"], "TLSv1.3") // the option does not affect TLS 1.3 suites
+            .accepts(&["-tls1_2"], format!("Cipher is {name}"))
+            .rejects(&["-tls1_2", "-cipher", &others.join(":")])
+            .accepts(&["-tls1_3"], "TLSv1.3") // the option does not affect TLS 1.3 suites
     });
     // Among the suites that fit the certificate, the server's order wins.
     let (first, second) = ("ECDHE-ECDSA-AES256-GCM-SHA384", "ECDHE-ECDSA-AES128-GCM-SHA256");
     let preferred = Case::default()
         .with("ciphers", format!("{first},{second}"))
-        .agrees(&["-tls1_2", "-cipher", &format!("{second}:{first}")], format!("Cipher is {first}"));
+        .accepts(&["-tls1_2", "-cipher", &format!("{second}:{first}")], format!("Cipher is {first}"));
     check_cases(&each.chain([preferred]).collect::<Vec<_>>());
 }
 
@@ -177,21 +177,21 @@ fn curves() {
     }
     let declared: Vec<_> = groups.into_iter().map(curve).collect();
     let mut cases = Vec::new();
-    for (name, group, says) in &declared {
+    for (name, group, expected_output) in &declared {
         let others: Vec<&str> =
             declared.iter().map(|(_, other, _)| *other).filter(|other| other != group).collect();
-        let one = Case::default().with("ecdhCurves", *name).agrees(&["-groups", group], *says);
-        cases.push(one.refuses(&["-groups", &others.join(":")]));
+        let one = Case::default().with("ecdhCurves", *name).accepts(&["-groups", group], *expected_output);
+        cases.push(one.rejects(&["-groups", &others.join(":")]));
         // The server's order wins.
         for (other, other_group, _) in declared.iter().filter(|(other, ..)| other != name) {
             let groups = format!("{other_group}:{group}");
             let two = Case::default().with("ecdhCurves", format!("{name},{other}"));
-            cases.push(two.agrees(&["-groups", &groups], *says));
+            cases.push(two.accepts(&["-groups", &groups], *expected_output));
         }
     }
     // In TLS 1.2 the client's groups also restrict the certificates that it accepts (RFC 8422 §5.1).
     let older = Case::default().with("ecdhCurves", "X25519").with("maximumVersion", "TLSv1_2");
-    cases.push(older.agrees(&["-groups", "P-256:X25519"], "X25519,").refuses(&["-groups", "P-256"]));
+    cases.push(older.accepts(&["-groups", "P-256:X25519"], "X25519,").rejects(&["-groups", "P-256"]));
     check_cases(&cases);
 }
 
@@ -209,12 +209,12 @@ fn versions() {
             let options = Case::default()
                 .with("minimumVersion", named(*minimum).0)
                 .with("maximumVersion", named(*maximum).0)
-                .agrees(&[], format!("New, {}", named(*maximum).2));
+                .accepts(&[], format!("New, {}", named(*maximum).2));
             cases.push(declared.iter().fold(options, |case, version| {
-                let (_, argument, says) = named(*version);
+                let (_, argument, expected_output) = named(*version);
                 match (minimum..=maximum).contains(&version) {
-                    true => case.agrees(&[argument], format!("New, {says}")),
-                    false => case.refuses(&[argument]),
+                    true => case.accepts(&[argument], format!("New, {expected_output}")),
+                    false => case.rejects(&[argument]),
                 }
             }));
         }
@@ -227,11 +227,11 @@ fn application_protocols() {
     let case = |value: &str| Case::default().with("alpn-protocols", value);
     let agreed = |name: &str| format!("ALPN protocol: {name}");
     check_cases(&[
-        Case::default().agrees(&["-alpn", "http/1.1,h2"], agreed("h2")),
-        case("h2").agrees(&["-alpn", "http/1.1,h2"], agreed("h2")).refuses(&["-alpn", "http/1.1"]),
-        case("http/1.1").agrees(&["-alpn", "h2,http/1.1"], agreed("http/1.1")).refuses(&["-alpn", "h2"]),
-        case("h2,http/1.1").agrees(&["-alpn", "http/1.1,h2"], agreed("h2")),
-        case("http/1.1,h2").agrees(&["-alpn", "h2,http/1.1"], agreed("http/1.1")),
+        Case::default().accepts(&["-alpn", "http/1.1,h2"], agreed("h2")),
+        case("h2").accepts(&["-alpn", "http/1.1,h2"], agreed("h2")).rejects(&["-alpn", "http/1.1"]),
+        case("http/1.1").accepts(&["-alpn", "h2,http/1.1"], agreed("http/1.1")).rejects(&["-alpn", "h2"]),
+        case("h2,http/1.1").accepts(&["-alpn", "http/1.1,h2"], agreed("h2")),
+        case("http/1.1,h2").accepts(&["-alpn", "h2,http/1.1"], agreed("http/1.1")),
     ]);
 }
 
@@ -254,16 +254,16 @@ fn scheme(scheme: SignatureScheme) -> (&'static str, &'static str, &'static str)
 #[test]
 fn signature_algorithms() {
     let declared: Vec<_> = declared().signature_schemes.into_iter().map(scheme).collect();
-    let cases = declared.iter().map(|(name, digest, sort)| {
+    let cases = declared.iter().map(|(name, digest, signature_type)| {
         let others: Vec<&str> =
             declared.iter().map(|(other, ..)| *other).filter(|other| other != name).collect();
         // TLS 1.3 has no PKCS #1 handshake signatures (RFC 8446 §4.2.3).
-        let version = if *sort == "RSA" { "-tls1_2" } else { "-tls1_3" };
-        let says = match *digest {
-            "" => format!("Peer signature type: {sort}"),
-            digest => format!("Peer signing digest: {digest}\nPeer signature type: {sort}\n"),
+        let version = if *signature_type == "RSA" { "-tls1_2" } else { "-tls1_3" };
+        let expected_output = match *digest {
+            "" => format!("Peer signature type: {signature_type}"),
+            digest => format!("Peer signing digest: {digest}\nPeer signature type: {signature_type}\n"),
         };
-        Case::default().with("signatureAlgorithms", *name).agrees(&[version], says).refuses(&[
+        Case::default().with("signatureAlgorithms", *name).accepts(&[version], expected_output).rejects(&[
             version,
             "-sigalgs",
             &others.join(":"),

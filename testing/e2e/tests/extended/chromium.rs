@@ -119,9 +119,9 @@ impl Drop for Browser {
 }
 
 /// Loads the page from a host and returns its report.
-fn seen(reports: &Receiver<Value>, host: &str, port: u16, trusted: &CertAndKey) -> Value {
+fn page_report(reports: &Receiver<Value>, host: &str, port: u16, trusted: &CertAndKey) -> Value {
     let _browser = Browser::open(&format!("https://{host}:{port}/"), port, trusted);
-    reports.recv_timeout(Duration::from_secs(60)).unwrap_or_else(|_| panic!("no word from {host}"))
+    reports.recv_timeout(Duration::from_secs(60)).unwrap_or_else(|_| panic!("no report from {host}"))
 }
 
 #[test]
@@ -139,7 +139,8 @@ fn a_browser_loads_pages_and_uses_websockets() {
     fs::write(folder.path().join("all.yaml"), resources).unwrap();
     let _running = Portcullis::run(folder.path(), [] as [&str; 0]);
     for (host, protocol) in [("three.test", "h3"), ("two.test", "h2"), ("one.test", "http/1.1")] {
-        let saw = json!({"protocol": protocol, "statuses": vec![200; 20], "secure": true, "heard": "a word"});
-        assert_eq!(seen(&reports, host, port, &pair), saw);
+        let expected =
+            json!({"protocol": protocol, "statuses": vec![200; 20], "secure": true, "heard": "a word"});
+        assert_eq!(page_report(&reports, host, port, &pair), expected);
     }
 }

@@ -22,9 +22,10 @@ const PORT: u16 = 8000;
 /// Addresses without a route in the namespace.
 const UNROUTABLE: [&str; 2] = ["192.0.2.1", "2001:db8::1"];
 /// Well below the connect timeout and the timeout of a DNS query.
-const PROMPTLY: Duration = Duration::from_secs(3);
+const PROMPT_LIMIT: Duration = Duration::from_secs(3);
 
-/// Runs the calling test again in new namespaces, and returns `None`. There it returns the DNS server.
+/// In the outer test process, runs the calling test again in new namespaces and returns `None`. Inside the
+/// namespaces, starts and returns the DNS server.
 fn isolate() -> Option<DnsServer> {
     if env::var_os(INSIDE).is_some() {
         return Some(DnsServer::start((Ipv4Addr::LOCALHOST, 53).into(), 1));
@@ -107,7 +108,7 @@ impl Gateway {
     fn flow(&self) -> UdpSocket {
         let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         socket.connect((Ipv4Addr::LOCALHOST, 82)).unwrap();
-        socket.set_read_timeout(Some(PROMPTLY)).unwrap();
+        socket.set_read_timeout(Some(PROMPT_LIMIT)).unwrap();
         socket
     }
 }
@@ -149,10 +150,10 @@ fn silent(address: &str) -> (TcpListener, TcpStream, UdpSocket) {
     (listener, TcpStream::connect(address).unwrap(), UdpSocket::bind(address).unwrap())
 }
 
-fn promptly<T>(action: impl FnOnce() -> T) -> T {
+fn assert_prompt<T>(action: impl FnOnce() -> T) -> T {
     let start = Instant::now();
     let result = action();
-    assert!(start.elapsed() < PROMPTLY, "it took {:?}", start.elapsed());
+    assert!(start.elapsed() < PROMPT_LIMIT, "it took {:?}", start.elapsed());
     result
 }
 
@@ -186,7 +187,7 @@ fn the_last_answer_is_used_at_once_while_dns_fails() {
             let before = dns.queries().len();
             wait_for("a refresh after the TTL", || dns.queries().len() > before);
             for _ in 0..8 {
-                assert_eq!(promptly(|| gateway.get()), "127.0.0.2", "{fault:?}");
+                assert_eq!(assert_prompt(|| gateway.get()), "127.0.0.2", "{fault:?}");
             }
         }
         dns.set("a.test", &["127.0.0.3"]);
@@ -218,7 +219,7 @@ fn a_silent_address_fails_no_request() {
     dns.set("a.test", &["127.0.0.2", "127.0.0.3"]);
     for envoy in engines() {
         let gateway = Gateway::to_backend(envoy.as_ref(), "a.test.");
-        let get = || if envoy.is_some() { gateway.get() } else { promptly(|| gateway.get()) };
+        let get = || if envoy.is_some() { gateway.get() } else { assert_prompt(|| gateway.get()) };
         let served: Vec<String> = thread::scope(|scope| {
             let requests: Vec<_> = (0..16).map(|_| scope.spawn(get)).collect();
             requests.into_iter().map(|request| request.join().unwrap()).collect()
@@ -234,7 +235,7 @@ fn the_native_proxy_falls_back_to_ipv6() {
     serve("::1");
     dns.set("a.test", &["127.0.0.2", UNROUTABLE[0], UNROUTABLE[1], "::1"]);
     let gateway = Gateway::to_backend(None, "a.test.");
-    assert_eq!(promptly(|| [gateway.get(), gateway.get_over_tcp()]), ["::1"; 2]);
+    assert_eq!(assert_prompt(|| [gateway.get(), gateway.get_over_tcp()]), ["::1"; 2]);
 }
 
 #[test]

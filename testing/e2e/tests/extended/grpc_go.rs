@@ -30,7 +30,7 @@ const CASES: [&str; 15] = [
 ];
 
 /// Builds a program of the Go module; `None` if Go is not installed.
-fn built(name: &'static str, package: &'static str) -> Option<PathBuf> {
+fn build_go_program(name: &'static str, package: &'static str) -> Option<PathBuf> {
     if !portcullis_golang::is_usable() {
         return None;
     }
@@ -69,22 +69,22 @@ impl Drop for Server {
 }
 
 /// A plaintext listener with a plaintext server, and a TLS listener with a TLS server.
-struct World {
+struct Fixture {
     _servers: [Server; 2],
     _gateway: Portcullis,
     folder: tempfile::TempDir,
-    clear: u16,
+    plaintext: u16,
     tls: u16,
 }
 
-impl World {
-    fn start() -> Option<World> {
-        let server = built("grpc-server", ".")?;
+impl Fixture {
+    fn start() -> Option<Fixture> {
+        let server = build_go_program("grpc-server", ".")?;
         let folder = tempfile::tempdir().unwrap();
         let file = |name: &str| folder.path().join(name);
-        let authority = TestCa::default();
-        let (edge, inside) = (authority.issue(&["edge.test"]), authority.issue(&["inside.test"]));
-        fs::write(file("ca.pem"), authority.pem()).unwrap();
+        let ca = TestCa::default();
+        let (edge, inside) = (ca.issue(&["edge.test"]), ca.issue(&["inside.test"]));
+        fs::write(file("ca.pem"), ca.pem()).unwrap();
         fs::write(file("inside.crt"), &inside.certificate).unwrap();
         fs::write(file("inside.key"), &inside.key).unwrap();
         let (certificate, key) = (file("inside.crt"), file("inside.key"));
@@ -92,32 +92,32 @@ impl World {
             Server::start(&server, &[]),
             Server::start(&server, &["-certificate".as_ref(), &certificate, "-key".as_ref(), &key]),
         ];
-        let (clear, tls) = (ports::free(), ports::free());
+        let (plaintext, tls) = (ports::free(), ports::free());
         let listeners = format!(
-            "{{name: clear, protocol: HTTP, port: {clear}}}, \
+            "{{name: clear, protocol: HTTP, port: {plaintext}}}, \
              {{name: tls, protocol: HTTPS, port: {tls}, tls: {{certificateRefs: [{{name: edge}}]}}}}"
         );
         let mut resources = manifests::gateway(&listeners);
         for (name, server) in ["clear", "tls"].iter().zip(&servers) {
-            resources += &led(name, server.port);
+            resources += &route_and_service(name, server.port);
         }
-        resources += &guarded(&authority.pem());
+        resources += &backend_tls_policy(&ca.pem());
         resources += "---\n";
         resources += &edge.secret("edge");
         let served = folder.path().join("resources");
         fs::create_dir(&served).unwrap();
         fs::write(served.join("all.yaml"), resources).unwrap();
         let gateway = Portcullis::run(&served, [] as [&str; 0]);
-        Some(World { _servers: servers, _gateway: gateway, folder, clear, tls })
+        Some(Fixture { _servers: servers, _gateway: gateway, folder, plaintext, tls })
     }
 
-    fn authority(&self) -> PathBuf {
+    fn ca_file(&self) -> PathBuf {
         self.folder.path().join("ca.pem")
     }
 }
 
 /// A route from a listener to the Service of the same name.
-fn led(name: &str, port: u16) -> String {
+fn route_and_service(name: &str, port: u16) -> String {
     let route = format!(
         r#"---
 apiVersion: gateway.networking.k8s.io/v1
@@ -136,7 +136,7 @@ spec:
 }
 
 /// The BackendTLSPolicy for the Service `tls`.
-fn guarded(authority: &str) -> String {
+fn backend_tls_policy(ca: &str) -> String {
     format!(
         r#"---
 apiVersion: gateway.networking.k8s.io/v1
@@ -153,42 +153,47 @@ data:
   ca.crt: |
     {}
 "#,
-        authority.trim_end().replace('\n', "\n    ")
+        ca.trim_end().replace('\n', "\n    ")
     )
 }
 
 #[test]
 fn every_interoperability_case_passes() {
-    let Some(client) = built("grpc-interop-client", "google.golang.org/grpc/interop/client") else { return };
-    let world = World::start().expect("there is Go");
-    let run = |case: &str, port: u16, more: &[String]| {
+    let Some(client) = build_go_program("grpc-interop-client", "google.golang.org/grpc/interop/client")
+    else {
+        return;
+    };
+    let fixture = Fixture::start().expect("there is Go");
+    let run = |case: &str, port: u16, extra_arguments: &[String]| {
         let mut command = Command::new(&client);
         command.args([&format!("--test_case={case}"), &format!("--server_port={port}")]);
-        let output = command.args(["--server_host=127.0.0.1"]).args(more).output().unwrap();
-        let reported_text = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert!(output.status.success(), "{case} at {port}: {reported_text}");
+        let output = command.args(["--server_host=127.0.0.1"]).args(extra_arguments).output().unwrap();
+        let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+        assert!(output.status.success(), "{case} at {port}: {stderr}");
     };
-    let authority = format!("--ca_file={}", world.authority().display());
-    let tls = ["--use_tls", "--use_test_ca", "--server_host_override=edge.test", &authority];
+    let ca = format!("--ca_file={}", fixture.ca_file().display());
+    let tls = ["--use_tls", "--use_test_ca", "--server_host_override=edge.test", &ca];
     for case in CASES {
-        run(case, world.clear, &[]);
-        run(case, world.tls, &tls.map(str::to_owned));
+        run(case, fixture.plaintext, &[]);
+        run(case, fixture.tls, &tls.map(str::to_owned));
     }
 }
 
 #[test]
 fn grpcurl_can_use_reflection_and_make_calls() {
-    let Some(grpcurl) = built("grpcurl", "github.com/fullstorydev/grpcurl/cmd/grpcurl") else { return };
-    let world = World::start().expect("there is Go");
-    let authority = world.authority();
-    let (clear, tls) = (format!("127.0.0.1:{}", world.clear), format!("127.0.0.1:{}", world.tls));
-    let secure = ["-cacert", authority.to_str().unwrap(), "-authority", "edge.test"];
-    for (address, how) in [(clear, &["-plaintext"][..]), (tls, &secure)] {
+    let Some(grpcurl) = build_go_program("grpcurl", "github.com/fullstorydev/grpcurl/cmd/grpcurl") else {
+        return;
+    };
+    let fixture = Fixture::start().expect("there is Go");
+    let ca = fixture.ca_file();
+    let (plaintext, tls) = (format!("127.0.0.1:{}", fixture.plaintext), format!("127.0.0.1:{}", fixture.tls));
+    let secure = ["-cacert", ca.to_str().unwrap(), "-authority", "edge.test"];
+    for (address, tls_arguments) in [(plaintext, &["-plaintext"][..]), (tls, &secure)] {
         let run = |before: &[&str], after: &[&str]| {
             let mut command = Command::new(&grpcurl);
-            let output = command.args(how).args(before).arg(&address).args(after).output().unwrap();
-            let reported_text = String::from_utf8_lossy(&output.stderr);
-            assert!(output.status.success(), "{after:?} at {address}: {reported_text}");
+            let output = command.args(tls_arguments).args(before).arg(&address).args(after).output().unwrap();
+            let stderr = String::from_utf8_lossy(&output.stderr);
+            assert!(output.status.success(), "{after:?} at {address}: {stderr}");
             String::from_utf8(output.stdout).unwrap()
         };
         assert!(run(&[], &["list"]).contains("grpc.testing.TestService"));

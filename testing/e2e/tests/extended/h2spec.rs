@@ -27,10 +27,10 @@ fn h2spec() -> Option<PathBuf> {
 }
 
 /// A Gateway with a plaintext and a TLS listener that send every host to an echo backend.
-fn resources(clear: u16, tls: u16) -> String {
+fn resources(plaintext: u16, tls: u16) -> String {
     let pair = TestCa::default().issue(&["localhost"]);
     let listeners = format!(
-        "{{name: http, protocol: HTTP, port: {clear}}}, \
+        "{{name: http, protocol: HTTP, port: {plaintext}}}, \
          {{name: https, protocol: HTTPS, port: {tls}, tls: {{certificateRefs: [{{name: pair}}]}}}}"
     );
     let indented = |pem: &str| pem.replace('\n', "\n    ");
@@ -71,15 +71,15 @@ fn check_cases(h2spec: &PathBuf, port: u16, arguments: &[&str]) -> (usize, Vec<S
 fn every_clause_holds_over_tls_and_in_plaintext() {
     let Some(h2spec) = h2spec() else { return };
     let folder = tempfile::tempdir().unwrap();
-    let (clear, tls) = (ports::free(), ports::free());
-    fs::write(folder.path().join("all.yaml"), resources(clear, tls)).unwrap();
+    let (plaintext, tls) = (ports::free(), ports::free());
+    fs::write(folder.path().join("all.yaml"), resources(plaintext, tls)).unwrap();
     let _running = Portcullis::run(folder.path(), ["--echo"]);
     assert_eq!(check_cases(&h2spec, tls, &["--tls", "--insecure"]), (CASES, Vec::new()));
     // A plaintext listener also serves HTTP/1.1, so an invalid preface is a malformed HTTP/1.1 request: it gets 400
     // and the connection is closed. RFC 9113 §3.4 lets a server omit GOAWAY in that case, since the peer is not
     // using HTTP/2. h2spec expects a close without a response.
     assert_eq!(
-        check_cases(&h2spec, clear, &[]),
+        check_cases(&h2spec, plaintext, &[]),
         (CASES, vec!["Sends invalid connection preface".to_owned()])
     );
 }

@@ -13,29 +13,29 @@ use tungstenite::handshake::derive_accept_key;
 mod guarded;
 
 /// A gateway with an HTTP/3 listener, and a backend that echoes bodies.
-struct World {
+struct Fixture {
     _gateway: Portcullis,
     folder: tempfile::TempDir,
     port: u16,
     offset: u16,
 }
 
-impl World {
-    fn start() -> World {
-        World::serving(&[], None, "")
+impl Fixture {
+    fn start() -> Fixture {
+        Fixture::start_with(&[], None, "")
     }
 
     /// The same, served by Envoy; `None` if Envoy is not available.
-    fn with_envoy() -> Option<World> {
+    fn with_envoy() -> Option<Fixture> {
         let envoy = portcullis_envoy::for_test()?;
-        Some(World::serving(&["--envoy".to_owned(), envoy.display().to_string()], None, ""))
+        Some(Fixture::start_with(&["--envoy".to_owned(), envoy.display().to_string()], None, ""))
     }
 
     /// Starts with an engine's arguments, the Gateway's `tls` settings and further manifests.
-    fn serving(engine: &[String], tls: Option<&str>, others: &str) -> World {
+    fn start_with(engine: &[String], tls: Option<&str>, others: &str) -> Fixture {
         let folder = tempfile::tempdir().unwrap();
-        let authority = TestCa::default();
-        fs::write(folder.path().join("ca.pem"), authority.pem()).unwrap();
+        let ca = TestCa::default();
+        fs::write(folder.path().join("ca.pem"), ca.pem()).unwrap();
         let offset = ports::free_offset(&[443]);
         let listener = "{name: h3, protocol: microgateway.airlock.com/http3, port: 443, hostname: edge.test, \
                         tls: {certificateRefs: [{name: edge}]}}";
@@ -47,7 +47,7 @@ impl World {
             gateway,
             manifests::ROUTE.to_owned(),
             service(echo()),
-            authority.issue(&["edge.test"]).secret("edge"),
+            ca.issue(&["edge.test"]).secret("edge"),
             others.to_owned(),
         ];
         let served = folder.path().join("resources");
@@ -56,10 +56,10 @@ impl World {
         let arguments =
             ["--port-offset".to_owned(), offset.to_string(), "--workers".to_owned(), "3".to_owned()];
         let gateway = Portcullis::run(&served, arguments.into_iter().chain(engine.iter().cloned()));
-        World { _gateway: gateway, folder, port: 443 + offset, offset }
+        Fixture { _gateway: gateway, folder, port: 443 + offset, offset }
     }
 
-    fn authority(&self) -> PathBuf {
+    fn ca_file(&self) -> PathBuf {
         self.folder.path().join("ca.pem")
     }
 }
@@ -104,7 +104,7 @@ fn serve(stream: &TcpStream) {
             }
         }
         let Some(first) = head.first() else { return };
-        let output = first.rsplit_once(' ').unwrap().0.to_owned();
+        let method_and_path = first.rsplit_once(' ').unwrap().0.to_owned();
         if head.iter().any(|line| line.trim() == "upgrade: websocket") {
             return tunnel(input, &head);
         }
@@ -115,18 +115,18 @@ fn serve(stream: &TcpStream) {
                 input.read_exact(&mut body).unwrap();
                 body
             }
-            (None, true) => dechunked(&mut input),
+            (None, true) => read_chunked_body(&mut input),
             (None, false) => Vec::new(),
         };
         // A missing body and an empty one cannot be told apart before the stream ends.
-        let body = if body.is_empty() { output.clone().into_bytes() } else { body };
-        if output.ends_with("/never") {
+        let body = if body.is_empty() { method_and_path.clone().into_bytes() } else { body };
+        if method_and_path.ends_with("/never") {
             let _ = input.read(&mut [0]); // until the peer closes
             return;
         }
-        let shown = if output.starts_with("HEAD") { &[][..] } else { &body };
+        let sent_body = if method_and_path.starts_with("HEAD") { &[][..] } else { &body };
         let response = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", body.len());
-        if { stream }.write_all(&[response.as_bytes(), shown].concat()).is_err() {
+        if { stream }.write_all(&[response.as_bytes(), sent_body].concat()).is_err() {
             return;
         }
     }
@@ -150,7 +150,7 @@ fn chunked(head: &[String]) -> bool {
 }
 
 /// Reads a chunked body and its trailers.
-fn dechunked(input: &mut impl BufRead) -> Vec<u8> {
+fn read_chunked_body(input: &mut impl BufRead) -> Vec<u8> {
     let mut body = Vec::new();
     loop {
         let mut line = String::new();
@@ -171,23 +171,23 @@ fn dechunked(input: &mut impl BufRead) -> Vec<u8> {
 }
 
 /// The checks that a client reports as passed.
-fn steps(client: &mut Command) -> Vec<String> {
+fn passed_checks(client: &mut Command) -> Vec<String> {
     let output = client.stdin(Stdio::null()).stderr(Stdio::inherit()).output().unwrap();
-    let reported_text = String::from_utf8(output.stdout).unwrap();
-    assert!(output.status.success(), "it got as far as {reported_text:?}");
-    reported_text.lines().map(str::to_owned).collect()
+    let stdout = String::from_utf8(output.stdout).unwrap();
+    assert!(output.status.success(), "it got as far as {stdout:?}");
+    stdout.lines().map(str::to_owned).collect()
 }
 
 /// The quic-go client, if it can be built.
-fn quic_go(world: &World) -> Option<Command> {
+fn quic_go(fixture: &Fixture) -> Option<Command> {
     portcullis_golang::is_usable().then(|| {
         let sources = program::root().join("testing/http3");
         let (output, linker_flags) = (Output::Package("."), "-s -w");
         let client =
             Program { sources, name: "http3", toolchain: "auto", linker_flags, output }.build().unwrap();
         let mut command = Command::new(client);
-        let address = format!("127.0.0.1:{}", world.port);
-        command.args(["-address", &address, "-host", "edge.test", "-ca"]).arg(world.authority());
+        let address = format!("127.0.0.1:{}", fixture.port);
+        command.args(["-address", &address, "-host", "edge.test", "-ca"]).arg(fixture.ca_file());
         command
     })
 }
@@ -196,17 +196,17 @@ const QUIC_GO: [&str; 7] = ["get", "head", "body", "many at once", "websocket", 
 
 #[test]
 fn quic_go_is_served() {
-    let world = World::start();
-    let Some(mut client) = quic_go(&world) else { return };
-    assert_eq!(steps(&mut client), QUIC_GO);
+    let fixture = Fixture::start();
+    let Some(mut client) = quic_go(&fixture) else { return };
+    assert_eq!(passed_checks(&mut client), QUIC_GO);
 }
 
 #[test]
 fn quic_go_is_served_by_envoy() {
-    let Some(world) = World::with_envoy() else { return };
-    let Some(mut client) = quic_go(&world) else { return };
+    let Some(fixture) = Fixture::with_envoy() else { return };
+    let Some(mut client) = quic_go(&fixture) else { return };
     // Envoy does not respond to path validation probes from another port (docs/tasks/envoy.md).
-    assert_eq!(steps(client.arg("--stays")), QUIC_GO[..6]);
+    assert_eq!(passed_checks(client.arg("--stays")), QUIC_GO[..6]);
 }
 
 /// A cached Python environment with the client's requirements; `None` if it cannot be created.
@@ -227,10 +227,10 @@ fn python() -> Option<PathBuf> {
 }
 
 /// The aioquic client, if it can be installed.
-fn aioquic(world: &World) -> Option<Command> {
+fn aioquic(fixture: &Fixture) -> Option<Command> {
     let mut command = Command::new(python()?);
     command.arg(Path::new("testing/http3/client.py")).current_dir(program::root());
-    command.args(["--port", &world.port.to_string(), "--host", "edge.test", "--ca"]).arg(world.authority());
+    command.args(["--port", &fixture.port.to_string(), "--host", "edge.test", "--ca"]).arg(fixture.ca_file());
     Some(command)
 }
 
@@ -247,39 +247,39 @@ const AIOQUIC: [&str; 8] = [
 
 #[test]
 fn aioquic_is_served() {
-    let world = World::start();
-    let Some(mut client) = aioquic(&world) else { return };
-    assert_eq!(steps(&mut client), AIOQUIC);
+    let fixture = Fixture::start();
+    let Some(mut client) = aioquic(&fixture) else { return };
+    assert_eq!(passed_checks(&mut client), AIOQUIC);
 }
 
 #[test]
 fn aioquic_is_served_by_envoy() {
-    let Some(world) = World::with_envoy() else { return };
-    let Some(mut client) = aioquic(&world) else { return };
-    assert_eq!(steps(&mut client), AIOQUIC);
+    let Some(fixture) = Fixture::with_envoy() else { return };
+    let Some(mut client) = aioquic(&fixture) else { return };
+    assert_eq!(passed_checks(&mut client), AIOQUIC);
 }
 
 /// Alt-Svc advertises the bound port, including the port offset.
 #[test]
 fn responses_over_tls_advertise_http3() {
-    for world in [Some(World::start()), World::with_envoy()].into_iter().flatten() {
-        advertises_http3(&world);
+    for fixture in [Some(Fixture::start()), Fixture::with_envoy()].into_iter().flatten() {
+        advertises_http3(&fixture);
     }
 }
 
-fn advertises_http3(world: &World) {
+fn advertises_http3(fixture: &Fixture) {
     let output = Command::new("curl")
         .args(["-sS", "-o", "/dev/null", "-D", "-", "--cacert"])
-        .arg(world.authority())
-        .args(["--resolve", &format!("edge.test:{}:127.0.0.1", world.port)])
-        .arg(format!("https://edge.test:{}/", world.port))
+        .arg(fixture.ca_file())
+        .args(["--resolve", &format!("edge.test:{}:127.0.0.1", fixture.port)])
+        .arg(format!("https://edge.test:{}/", fixture.port))
         .output()
         .unwrap();
     let head = String::from_utf8(output.stdout).unwrap();
-    let reported_text = head.lines().find_map(|line| line.strip_prefix("alt-svc: "));
+    let alt_svc = head.lines().find_map(|line| line.strip_prefix("alt-svc: "));
     assert_eq!(
-        reported_text.map(str::trim),
-        Some(&*format!("h3=\":{}\"; ma=86400", 443 + world.offset)),
+        alt_svc.map(str::trim),
+        Some(&*format!("h3=\":{}\"; ma=86400", 443 + fixture.offset)),
         "{head}"
     );
 }

@@ -14,7 +14,7 @@ const ROUTES: usize = 22;
 /// The number of rounds before the first and before the last memory reading.
 const ROUNDS: (usize, usize) = if cfg!(debug_assertions) { (100, 300) } else { (200, 1_000) };
 /// The allowed growth, which comes from the allocator.
-const GROWTH: u64 = 4 << 20;
+const MAX_GROWTH: u64 = 4 << 20;
 
 /// 22 routes are repeatedly created, used and deleted, each time with new names and hosts.
 #[test]
@@ -25,25 +25,25 @@ fn creating_and_deleting_routes_leaks_nothing() {
     let running = Portcullis::run(folder.path(), ["--workers", "2"]);
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
     let mut rounds = 0..ROUNDS.1;
-    rounds.by_ref().take(ROUNDS.0).for_each(|round| come_and_go(folder.path(), address, round));
+    rounds.by_ref().take(ROUNDS.0).for_each(|round| add_and_remove_routes(folder.path(), address, round));
     let early = running.resident();
-    rounds.for_each(|round| come_and_go(folder.path(), address, round));
+    rounds.for_each(|round| add_and_remove_routes(folder.path(), address, round));
     let late = running.resident();
     println!("{early} bytes after {} rounds, {late} after {}", ROUNDS.0, ROUNDS.1);
-    assert!(late < early + GROWTH, "{early} bytes became {late}");
+    assert!(late < early + MAX_GROWTH, "{early} bytes became {late}");
 }
 
 /// One round: create the routes, request the last one, delete them.
-fn come_and_go(folder: &Path, address: SocketAddr, round: usize) {
+fn add_and_remove_routes(folder: &Path, address: SocketAddr, round: usize) {
     let path = folder.join("routes.yaml");
     let host = format!("{}.{round}.test", ROUTES - 1);
     replace(&path, &(0..ROUTES).map(|number| route(number, round)).collect::<String>());
-    until(address, &host, 200);
+    wait_for_status(address, &host, 200);
     std::fs::remove_file(&path).unwrap();
-    until(address, &host, 404);
+    wait_for_status(address, &host, 404);
 }
 
-fn until(address: SocketAddr, host: &str, status: u16) {
+fn wait_for_status(address: SocketAddr, host: &str, status: u16) {
     let end = Instant::now() + Duration::from_secs(10);
     let mut connection = Connection::open(address).unwrap();
     while connection.get(host, "/a/1").unwrap().status != status {

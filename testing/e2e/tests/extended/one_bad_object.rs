@@ -11,13 +11,13 @@ use rustls::pki_types::ServerName;
 use rustls::{ClientConnection, StreamOwned};
 use tempfile::TempDir;
 
-const GOOD: usize = 1_000;
+const GOOD_ROUTES: usize = 1_000;
 /// The deadline for serving a valid change after its file is renamed.
-const SOON: Duration = Duration::from_millis(50);
+const RELOAD_DEADLINE: Duration = Duration::from_millis(50);
 
-struct World {
+struct Fixture {
     folder: TempDir,
-    authority: TestCa,
+    ca: TestCa,
     backend: Backend,
     http: u16,
     https: u16,
@@ -28,36 +28,36 @@ struct World {
 
 #[test]
 fn a_bad_object_affects_only_itself() {
-    let mut world = World::start();
-    type Corrupt = fn(&mut World);
+    let mut fixture = Fixture::start();
+    type Corrupt = fn(&mut Fixture);
     let bad: [(&str, Corrupt); 7] = [
-        ("a Secret whose key belongs to another certificate", World::secret_with_a_foreign_key),
-        ("a regular expression that does not compile", World::broken_regex),
-        ("a filter of an unknown kind", World::unknown_filter),
-        ("a filter type that an API server refuses", World::refused_filter),
-        ("a Service that does not exist", World::missing_service),
-        ("a ListenerSet that its Gateway does not welcome", World::refused_listener_set),
-        ("a file that is no YAML", World::broken_yaml),
+        ("a Secret whose key belongs to another certificate", Fixture::secret_with_mismatched_key),
+        ("a regular expression that does not compile", Fixture::broken_regex),
+        ("a filter of an unknown kind", Fixture::unknown_filter),
+        ("a filter type that an API server refuses", Fixture::invalid_filter_type),
+        ("a Service that does not exist", Fixture::missing_service),
+        ("a ListenerSet that its Gateway does not allow", Fixture::disallowed_listener_set),
+        ("a file that is not YAML", Fixture::broken_yaml),
     ];
-    for (what, make) in bad {
-        make(&mut world);
-        let delay = world.good_change();
+    for (what, break_object) in bad {
+        break_object(&mut fixture);
+        let delay = fixture.time_good_change();
         println!("{what}: the good change beside it was served after {delay:?}");
-        assert!(delay <= SOON, "beside {what} a good change took {delay:?}");
-        world.check_bystanders(what);
+        assert!(delay <= RELOAD_DEADLINE, "beside {what} a good change took {delay:?}");
+        fixture.check_bystanders(what);
     }
-    world.check_the_bad_ones();
-    world.restart();
-    world.check_bystanders("all that is bad, after a restart");
-    world.check_the_bad_ones();
+    fixture.check_the_bad_ones();
+    fixture.restart();
+    fixture.check_bystanders("all that is bad, after a restart");
+    fixture.check_the_bad_ones();
 }
 
-impl World {
-    fn start() -> World {
+impl Fixture {
+    fn start() -> Fixture {
         let (http, https, extra) = (ports::free(), ports::free(), ports::free());
-        let mut world = World {
+        let mut fixture = Fixture {
             folder: tempfile::tempdir().unwrap(),
-            authority: TestCa::default(),
+            ca: TestCa::default(),
             backend: Backend::named("good"),
             http,
             https,
@@ -65,23 +65,24 @@ impl World {
             version: 0,
             _program: None,
         };
-        world.write("gateway.yaml", &world.gateway());
+        fixture.write("gateway.yaml", &fixture.gateway());
         for (secret, host) in [("victim", "victim.test"), ("sibling", "sibling.test")] {
-            let pair = world.authority.issue(&[host]);
-            world.write(&format!("secret-{secret}.yaml"), &pair.secret(secret));
+            let pair = fixture.ca.issue(&[host]);
+            fixture.write(&format!("secret-{secret}.yaml"), &pair.secret(secret));
         }
-        for first in (0..GOOD).step_by(100) {
+        for first in (0..GOOD_ROUTES).step_by(100) {
             let text: String = (first..first + 100).map(good_route).collect();
-            world.write(&format!("good-{first}.yaml"), &text);
+            fixture.write(&format!("good-{first}.yaml"), &text);
         }
-        world.write("changing.yaml", &changing(0));
-        world.write("refused-filter.yaml", &route("refused", "", "8080"));
-        world._program = Some(Portcullis::run(world.folder.path(), [""; 0]));
-        world.check_bystanders("nothing bad");
-        world
+        fixture.write("changing.yaml", &changing_route(0));
+        fixture.write("refused-filter.yaml", &route("refused", "", "8080"));
+        fixture._program = Some(Portcullis::run(fixture.folder.path(), [""; 0]));
+        fixture.check_bystanders("nothing bad");
+        fixture
     }
 
-    /// Restarts the process with those bad objects that allow startup, and so without their last good versions.
+    /// Restarts the process, so that no last good versions remain. The bad objects that would prevent startup are
+    /// removed or fixed first.
     fn restart(&mut self) {
         std::fs::remove_file(self.folder.path().join("broken.yaml")).unwrap();
         self.write("refused-filter.yaml", &route("refused", "", "8080"));
@@ -89,8 +90,8 @@ impl World {
         self._program = Some(Portcullis::run(self.folder.path(), [""; 0]));
     }
 
-    fn secret_with_a_foreign_key(&mut self) {
-        let (one, other) = (self.authority.issue(&["victim.test"]), self.authority.issue(&["victim.test"]));
+    fn secret_with_mismatched_key(&mut self) {
+        let (one, other) = (self.ca.issue(&["victim.test"]), self.ca.issue(&["victim.test"]));
         let mixed = CertAndKey { certificate: one.certificate, key: other.key, der: one.der };
         self.write("secret-victim.yaml", &mixed.secret("victim"));
     }
@@ -110,7 +111,7 @@ impl World {
     }
 
     /// The last accepted version is kept.
-    fn refused_filter(&mut self) {
+    fn invalid_filter_type(&mut self) {
         self.write("refused-filter.yaml", &route("refused", "    filters: [{type: Magic}]\n", "8080"));
     }
 
@@ -119,7 +120,7 @@ impl World {
         self.write("missing.yaml", &text);
     }
 
-    fn refused_listener_set(&mut self) {
+    fn disallowed_listener_set(&mut self) {
         let text = format!(
             "apiVersion: gateway.networking.k8s.io/v1\nkind: ListenerSet\nmetadata: {{name: refused}}\nspec:\n  \
              parentRef: {{name: gateway}}\n  listeners: [{{name: extra, port: {}, protocol: HTTP}}]\n",
@@ -133,10 +134,10 @@ impl World {
     }
 
     /// Changes a good object and waits until the change is served.
-    fn good_change(&mut self) -> Duration {
+    fn time_good_change(&mut self) -> Duration {
         self.version += 1;
         let expected = format!("http://elsewhere.test/{}", self.version);
-        self.write("changing.yaml", &changing(self.version));
+        self.write("changing.yaml", &changing_route(self.version));
         let renamed = Instant::now();
         let mut connection = Connection::open(self.http()).unwrap();
         while connection.get("changing.test", "/").unwrap().header("location") != Some(&expected) {
@@ -147,7 +148,7 @@ impl World {
 
     fn check_bystanders(&self, what: &str) {
         let mut connection = Connection::open(self.http()).unwrap();
-        for number in (0..GOOD).step_by(7) {
+        for number in (0..GOOD_ROUTES).step_by(7) {
             let response = connection.get(&format!("good-{number}.test"), "/").unwrap();
             assert_eq!(
                 (response.status, response.text().as_str()),
@@ -181,7 +182,7 @@ impl World {
 
     fn over_tls(&self, host: &'static str) -> std::io::Result<Response> {
         let name = ServerName::try_from(host).unwrap();
-        let client = ClientConnection::new(self.authority.client(&[b"http/1.1"]), name).unwrap();
+        let client = ClientConnection::new(self.ca.client(&[b"http/1.1"]), name).unwrap();
         let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, self.https))?;
         Connection::over(StreamOwned::new(client, stream)).get(host, "/")
     }
@@ -191,9 +192,9 @@ impl World {
     }
 
     fn write(&self, name: &str, text: &str) {
-        let beside = self.folder.path().join(format!(".{name}.new"));
-        std::fs::write(&beside, text).unwrap();
-        std::fs::rename(beside, self.folder.path().join(name)).unwrap();
+        let temporary = self.folder.path().join(format!(".{name}.new"));
+        std::fs::write(&temporary, text).unwrap();
+        std::fs::rename(temporary, self.folder.path().join(name)).unwrap();
     }
 
     fn gateway(&self) -> String {
@@ -236,7 +237,7 @@ fn route(name: &str, rule: &str, port: &str) -> String {
     )
 }
 
-fn changing(version: usize) -> String {
+fn changing_route(version: usize) -> String {
     format!(
         "apiVersion: gateway.networking.k8s.io/v1\nkind: HTTPRoute\nmetadata: {{name: changing}}\nspec:\n  \
          parentRefs: [{{name: gateway, sectionName: http}}]\n  hostnames: [changing.test]\n  rules:\n  - filters:\n    \

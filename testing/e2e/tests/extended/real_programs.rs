@@ -36,7 +36,7 @@ fn command(program: &str) -> Command {
 }
 
 /// Runs a command that must succeed.
-fn succeed(command: &mut Command) -> Output {
+fn run_ok(command: &mut Command) -> Output {
     let output = command.output().unwrap();
     assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
     output
@@ -83,7 +83,7 @@ impl Drop for Process {
 
 /// A way for a client to reach the gateway.
 #[derive(Debug)]
-struct Entry {
+struct Frontend {
     /// The scheme and authority.
     origin: String,
     /// `1.1` or `2`.
@@ -105,7 +105,7 @@ impl Response {
     }
 }
 
-impl Entry {
+impl Frontend {
     fn curl(&self, target: &str) -> Command {
         let mut curl = command("curl");
         curl.args(["-q", "--silent", "--show-error", "--globoff", "--max-time", "60", "--cacert"])
@@ -116,7 +116,7 @@ impl Entry {
 
     /// Sends a request with these further arguments of curl.
     fn request(&self, target: &str, arguments: &[&str]) -> Response {
-        let output = succeed(self.curl(target).args(["--dump-header", "/dev/stderr"]).args(arguments));
+        let output = run_ok(self.curl(target).args(["--dump-header", "/dev/stderr"]).args(arguments));
         let headers = String::from_utf8_lossy(&output.stderr).to_lowercase();
         let prefix = format!("http/{} ", self.version);
         let status =
@@ -129,7 +129,7 @@ impl Entry {
 /// A gateway that sends every request to one backend.
 struct Gateway {
     /// Plaintext HTTP/1.1, then HTTP/1.1 and HTTP/2 over TLS.
-    entries: [Entry; 3],
+    frontends: [Frontend; 3],
     _process: Portcullis,
     _folder: TempDir,
 }
@@ -147,13 +147,13 @@ impl Gateway {
         let (file, ca_file) = (folder.path().join("all.yaml"), folder.path().join("ca.pem"));
         fs::write(&file, format!("{gateway}{route}---\n{secret}")).unwrap();
         fs::write(&ca_file, ca.pem()).unwrap();
-        let entries = [("http", http, "1.1"), ("https", https, "1.1"), ("https", https, "2")];
-        let entries = entries.map(|(scheme, port, version)| Entry {
+        let frontends = [("http", http, "1.1"), ("https", https, "1.1"), ("https", https, "2")];
+        let frontends = frontends.map(|(scheme, port, version)| Frontend {
             origin: format!("{scheme}://127.0.0.1:{port}"),
             version,
             ca_file: ca_file.clone(),
         });
-        Gateway { entries, _process: Portcullis::run(&file, engine), _folder: folder }
+        Gateway { frontends, _process: Portcullis::run(&file, engine), _folder: folder }
     }
 }
 
@@ -166,12 +166,12 @@ fn on_both_engines(backend: u16, mut check: impl FnMut(&Gateway)) {
     check(&Gateway::start(backend, &["--envoy", envoy.to_str().unwrap()]));
 }
 
-/// Runs a check on every entry of both engines.
-fn on_every_entry(backend: u16, mut check: impl FnMut(&Entry)) {
+/// Runs a check on every frontend of both engines.
+fn on_every_frontend(backend: u16, mut check: impl FnMut(&Frontend)) {
     on_both_engines(backend, |gateway| {
-        for entry in &gateway.entries {
-            eprintln!("{} with HTTP/{}", entry.origin, entry.version);
-            check(entry);
+        for frontend in &gateway.frontends {
+            eprintln!("{} with HTTP/{}", frontend.origin, frontend.version);
+            check(frontend);
         }
     });
 }

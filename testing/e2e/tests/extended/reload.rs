@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 
 use clients::{Load, Protocol};
 use versions::History;
-use world::{Change, World};
+use world::{Change, Fixture};
 
 const CONNECTIONS: usize = 64;
 const CHANGES: usize = 500;
@@ -24,36 +24,36 @@ const MEAN_LIMIT: Duration = Duration::from_millis(20);
 
 #[test]
 fn http1_connections_survive_reloads() {
-    change_under(Protocol::Http1);
+    reload_under_load(Protocol::Http1);
 }
 
 #[test]
 fn http2_connections_over_tls_survive_reloads() {
-    change_under(Protocol::Http2OverTls);
+    reload_under_load(Protocol::Http2OverTls);
 }
 
-fn change_under(protocol: Protocol) {
-    let _alone = world::alone(); // concurrent loads would disturb each other's measurements
+fn reload_under_load(protocol: Protocol) {
+    let _serial = world::lock_serial(); // concurrent loads would disturb each other's measurements
     let history = Arc::new(History::default());
-    let mut world = World::start(Arc::clone(&history));
-    let load = Load::start(protocol, CONNECTIONS, &world, Arc::clone(&history));
+    let mut fixture = Fixture::start(Arc::clone(&history));
+    let load = Load::start(protocol, CONNECTIONS, &fixture, Arc::clone(&history));
     let mut delays = Vec::new();
     for number in 0..CHANGES {
-        delays.push(world.make(Change::of(number)));
+        delays.push(fixture.apply(Change::nth(number)));
     }
-    let seen = load.stop();
+    let report = load.stop();
     let mean = delays.iter().sum::<Duration>() / u32::try_from(delays.len()).unwrap();
-    let most = delays.iter().max().unwrap();
+    let slowest = delays.iter().max().unwrap();
     println!(
-        "{protocol:?}: {} answers, {CHANGES} changes served after {mean:?} (mean), {most:?} (most)",
-        seen.answers
+        "{protocol:?}: {} responses, {CHANGES} changes served after {mean:?} (mean), {slowest:?} (max)",
+        report.responses
     );
-    assert_eq!(seen.failures, Vec::<String>::new(), "failures under load");
-    assert!(seen.answers > 10 * CHANGES as u64, "only {} answers: there was no load", seen.answers);
-    assert!(mean <= MEAN_LIMIT, "a change took {mean:?} in the mean");
+    assert_eq!(report.failures, Vec::<String>::new(), "failures under load");
+    assert!(report.responses > 10 * CHANGES as u64, "only {} responses: there was no load", report.responses);
+    assert!(mean <= MEAN_LIMIT, "a change took {mean:?} on average");
 }
 
 /// How long to wait for a change before it counts as lost.
-fn patience() -> Instant {
+fn reload_deadline() -> Instant {
     Instant::now() + Duration::from_secs(10)
 }

@@ -22,14 +22,14 @@ fn admission_agrees_on_both_sides_of_every_constraint() {
     test_cases.extend(limits::test_cases(&versions, &populated, Size::Minimal, |_, _| true));
     let mut verdicts = validate(&test_cases);
     let coverage = Coverage::of(&versions, &test_cases, &verdicts);
-    let more = limits::test_cases(&versions, &populated, Size::Populated, |version, site| {
+    let extra_cases = limits::test_cases(&versions, &populated, Size::Populated, |version, site| {
         coverage.lacks(version, site)
     });
-    verdicts.extend(validate(&more));
-    test_cases.extend(more);
+    verdicts.extend(validate(&extra_cases));
+    test_cases.extend(extra_cases);
 
-    let wrong = unmet_expectations(&versions, &test_cases, &verdicts);
-    assert!(wrong.is_empty(), "expectations of the tables that do not hold:\n{}", wrong.join("\n"));
+    let unmet = unmet_expectations(&versions, &test_cases, &verdicts);
+    assert!(unmet.is_empty(), "expectations of the tables that do not hold:\n{}", unmet.join("\n"));
     let coverage = Coverage::of(&versions, &test_cases, &verdicts);
     println!("{}\n{} test cases", coverage.report(&versions), test_cases.len());
     let gaps = coverage.gaps(&versions);

@@ -17,14 +17,14 @@ use portcullis_referee::{
     mutations,
 };
 use serde_json::{Value, json};
-use validate::{ApiServer, of_version};
+use validate::{ApiServer, object_for_version};
 
 /// Only one in this many mutated manifests is sent, because each takes several milliseconds. `PORTCULLIS_ONE_IN=1`
 /// sends all.
 const ONE_IN: usize = 8;
 
 /// The CRDs that are not part of the Gateway API.
-const ENVOY_GATEWAYS: [&str; 2] =
+const ENVOY_GATEWAY_CRDS: [&str; 2] =
     ["gateway.envoyproxy.io_backends.yaml", "gateway.envoyproxy.io_envoyproxies.yaml"];
 
 #[tokio::test]
@@ -32,32 +32,32 @@ async fn admission_agrees_with_a_real_api_server() {
     let Some(referee) = Referee::find().filter(|_| is_possible()) else { return };
     let versions = crd::versions(&referee);
     let cluster = Cluster::start(Options::default()).await.unwrap();
-    for name in ENVOY_GATEWAYS {
+    for name in ENVOY_GATEWAY_CRDS {
         let definition = referee.crds().iter().find(|file| file.ends_with(name)).unwrap();
         cluster.apply(&fs::read_to_string(definition).unwrap()).unwrap();
     }
     cluster.wait(&["crd", "--all"], "condition=Established").unwrap();
-    let small = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/referee/api_server/stored.yaml");
-    let small: Vec<_> = referee.read(&[small]).into_iter().map(|document| document.object).collect();
-    let api_server = ApiServer::start(cluster.client().await.unwrap(), &versions, &small).await;
+    let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/referee/api_server/stored.yaml");
+    let stored: Vec<_> = referee.read(&[stored]).into_iter().map(|document| document.object).collect();
+    let api_server = ApiServer::start(cluster.client().await.unwrap(), &versions, &stored).await;
 
     let populated = cases::populated_objects(&referee);
     let mut dry_runs = DryRuns {
         api_server: &api_server,
         versions: &versions,
-        small: &small,
+        stored: &stored,
         test_cases: Vec::new(),
         verdicts: Vec::new(),
     };
-    dry_runs.of_every_limit_and_rule(&referee, &populated).await;
+    dry_runs.cover_every_constraint(&referee, &populated).await;
     let one_in = env::var("PORTCULLIS_ONE_IN").map_or(ONE_IN, |one_in| one_in.parse().unwrap());
     let mutants = mutations::test_cases(&versions, &populated, &mutations::seeds(&referee, &versions));
-    dry_runs.put(mutants.into_iter().step_by(one_in)).await;
+    dry_runs.submit(mutants.into_iter().step_by(one_in)).await;
     let DryRuns { test_cases, verdicts, .. } = dry_runs;
     let rejected = verdicts.iter().filter(|verdict| !verdict.allowed).count();
     println!("{} test cases, {rejected} refused, {} dry runs", test_cases.len(), api_server.request_count());
     assert_agreement(&test_cases, &verdicts);
-    controller_name_is_immutable(&api_server, &versions).await;
+    assert_controller_name_is_immutable(&api_server, &versions).await;
 }
 
 /// The test cases sent to an API server, and its verdicts.
@@ -65,13 +65,13 @@ struct DryRuns<'a> {
     api_server: &'a ApiServer,
     versions: &'a [Version],
     /// The objects that it has stored.
-    small: &'a [Value],
+    stored: &'a [Value],
     test_cases: Vec<TestCase>,
     verdicts: Vec<Verdict>,
 }
 
 impl DryRuns<'_> {
-    async fn put(&mut self, test_cases: impl IntoIterator<Item = TestCase>) {
+    async fn submit(&mut self, test_cases: impl IntoIterator<Item = TestCase>) {
         let parts: Vec<TestCase> = test_cases.into_iter().flat_map(|case| self.parts(case)).collect();
         self.verdicts.extend(self.api_server.validate(parts.iter().map(|case| &case.object)).await);
         self.test_cases.extend(parts);
@@ -81,27 +81,28 @@ impl DryRuns<'_> {
     /// A test case about only one of them gives one part.
     fn parts(&self, case: TestCase) -> impl Iterator<Item = TestCase> {
         let version = &self.versions[case.version];
-        let site = case.expectation.site().map(|site| version.sites[site].path.starts_with("status"));
-        let (mut of_spec, mut of_status) = (case.clone(), case);
-        let status = of_spec.object.as_object_mut().unwrap().remove("status");
-        if let Some(namespace) = of_spec.object["metadata"].get_mut("namespace") {
+        let is_about_status =
+            case.expectation.site().map(|site| version.sites[site].path.starts_with("status"));
+        let (mut spec_case, mut status_case) = (case.clone(), case);
+        let status = spec_case.object.as_object_mut().unwrap().remove("status");
+        if let Some(namespace) = spec_case.object["metadata"].get_mut("namespace") {
             // No other namespace exists in the cluster, and the API server checks that first.
             *namespace = json!("default");
         }
-        let of_status = status.map(|status| {
-            of_status.object = of_version(version, self.small);
-            of_status.object["status"] = status;
-            of_status
+        let status_case = status.map(|status| {
+            status_case.object = object_for_version(version, self.stored);
+            status_case.object["status"] = status;
+            status_case
         });
-        let of_spec = Some(of_spec).filter(|_| site != Some(true));
-        of_spec.into_iter().chain(of_status.filter(|_| site != Some(false)))
+        let spec_case = Some(spec_case).filter(|_| is_about_status != Some(true));
+        spec_case.into_iter().chain(status_case.filter(|_| is_about_status != Some(false)))
     }
 
     /// Sends all hand-written cases, and only as many generated ones as it takes to cover each constraint on both
     /// sides.
-    async fn of_every_limit_and_rule(&mut self, referee: &Referee, populated: &[Value]) {
+    async fn cover_every_constraint(&mut self, referee: &Referee, populated: &[Value]) {
         let versions = self.versions;
-        self.put(cases::test_cases(referee, versions, populated)).await;
+        self.submit(cases::test_cases(referee, versions, populated)).await;
         for size in [Size::Minimal, Size::Populated] {
             let coverage = self.coverage();
             let mut pool =
@@ -115,7 +116,7 @@ impl DryRuns<'_> {
                 };
                 let round = pool.extract_if(.., |case| covered.insert(side(case)));
                 let round: Vec<TestCase> = round.collect();
-                self.put(round).await;
+                self.submit(round).await;
             }
         }
         let gaps = self.coverage().gaps(versions);
@@ -129,13 +130,13 @@ impl DryRuns<'_> {
 
 /// This is the only transition rule, so tools that see no old version, such as `check`, can match the API server on
 /// everything else.
-async fn controller_name_is_immutable(api_server: &ApiServer, versions: &[Version]) {
+async fn assert_controller_name_is_immutable(api_server: &ApiServer, versions: &[Version]) {
     let mut with_transition_rule = Vec::new();
     for version in versions {
         for (path, schema) in crd::properties(&version.schema) {
             let rules = schema["x-kubernetes-validations"].as_array().into_iter().flatten();
-            let of_old = rules.filter(|rule| rule["rule"].to_string().contains("oldSelf"));
-            with_transition_rule.extend(of_old.map(|_| format!("{} {path}", version.api_version)));
+            let transition_rules = rules.filter(|rule| rule["rule"].to_string().contains("oldSelf"));
+            with_transition_rule.extend(transition_rules.map(|_| format!("{} {path}", version.api_version)));
         }
     }
     let group = "gateway.networking.k8s.io";

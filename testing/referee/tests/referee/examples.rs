@@ -40,7 +40,7 @@ fn objects(referee: &Referee, versions: &[Version], files: &[PathBuf]) -> Vec<(P
         .collect()
 }
 
-fn said(command: &str, file: &Path) -> Value {
+fn run_with_json_output(command: &str, file: &Path) -> Value {
     let output = program::output([Path::new(command), Path::new("-o"), Path::new("json"), file]);
     serde_json::from_slice(&output.stdout)
         .unwrap_or_else(|error| panic!("{command} {}: {error}: {output:?}", file.display()))
@@ -60,7 +60,7 @@ fn check_rejects_what_the_api_server_rejects() {
         .map(|((file, _), _)| file)
         .collect();
     for file in &files {
-        let found = said("check", file);
+        let found = run_with_json_output("check", file);
         let errors: Vec<&Value> = found["diagnostics"]
             .as_array()
             .unwrap()
@@ -83,12 +83,15 @@ fn the_api_server_accepts_every_status_that_we_print() {
     let objects = objects(&referee, &versions, &manifests());
     let mut checked = Vec::new();
     for file in objects.iter().map(|(file, _)| file).collect::<BTreeSet<_>>() {
-        for item in said("status", file)["items"].as_array().unwrap() {
-            let is_it = |(place, object): &&(PathBuf, Value)| {
-                let alike = |part| object["metadata"][part] == item["metadata"][part];
-                place == file && object["kind"] == item["kind"] && alike("namespace") && alike("name")
+        for item in run_with_json_output("status", file)["items"].as_array().unwrap() {
+            let is_same_object = |(object_file, object): &&(PathBuf, Value)| {
+                let same_metadata = |part| object["metadata"][part] == item["metadata"][part];
+                object_file == file
+                    && object["kind"] == item["kind"]
+                    && same_metadata("namespace")
+                    && same_metadata("name")
             };
-            let (_, object) = objects.iter().find(is_it).unwrap();
+            let (_, object) = objects.iter().find(is_same_object).unwrap();
             let mut object = object.clone();
             object["status"] = item["status"].clone();
             checked.push((file, object));

@@ -20,12 +20,12 @@ fn our_types_match_the_crds() {
     let versions = crd::versions(&referee);
     let mut differences = Vec::new();
     for version in &versions {
-        let (reference_fields, ours) = (crd_constraints(version), our_constraints(version));
-        println!("{} {}: {} constraints", version.kind, version.api_version, reference_fields.len());
-        let missing = reference_fields.difference(&ours).map(|line| ("only the CRD", line));
-        let invented = ours.difference(&reference_fields).map(|line| ("only our type", line));
-        for (source, (path, keyword, value)) in missing.chain(invented) {
-            differences.push(format!("{source} says {} {path} {keyword} {value}", version.api_version));
+        let (from_crds, ours) = (crd_constraints(version), our_constraints(version));
+        println!("{} {}: {} constraints", version.kind, version.api_version, from_crds.len());
+        let missing = from_crds.difference(&ours).map(|line| ("only the CRD", line));
+        let extra = ours.difference(&from_crds).map(|line| ("only our type", line));
+        for (source, (path, keyword, value)) in missing.chain(extra) {
+            differences.push(format!("{source} has {} {path} {keyword} {value}", version.api_version));
         }
     }
     assert!(differences.is_empty(), "{} differences:\n{}", differences.len(), differences.join("\n"));
@@ -34,7 +34,7 @@ fn our_types_match_the_crds() {
 #[test]
 fn our_served_versions_match_those_of_the_crds() {
     let Some(referee) = Referee::find() else { return };
-    let reference_fields: BTreeSet<(String, String)> =
+    let from_crds: BTreeSet<(String, String)> =
         crd::versions(&referee).into_iter().map(|version| (version.kind, version.api_version)).collect();
     let of_kind = |kind: &Kind| {
         let kind = *kind;
@@ -46,7 +46,7 @@ fn our_served_versions_match_those_of_the_crds() {
         .filter(|(kind, version)| !constraints(*kind, version).is_empty())
         .map(|(kind, version)| (kind.as_str().to_owned(), kind.api_version_of(version)))
         .collect();
-    assert_eq!(ours, reference_fields);
+    assert_eq!(ours, from_crds);
 }
 
 fn our_constraints(version: &Version) -> BTreeSet<Line> {
@@ -54,19 +54,19 @@ fn our_constraints(version: &Version) -> BTreeSet<Line> {
     let kind = Kind::of(group, &version.kind).unwrap();
     let constraints = constraints(kind, name).into_iter();
     constraints
-        .filter(|line| is_ours_to_say(&line.path))
+        .filter(|line| is_compared(&line.path))
         .map(|line| (line.path, line.keyword, serialised(&line.value)))
-        .filter(|line| !is_newer(version, line))
+        .filter(|line| !is_newer_than_crd(version, line))
         .collect()
 }
 
 /// Only `spec` and `status` are compared. CRDs describe the root and the common fields differently.
-fn is_ours_to_say(path: &str) -> bool {
+fn is_compared(path: &str) -> bool {
     path.starts_with("spec") || path.starts_with("status")
 }
 
 /// What Envoy Gateway has added to its EnvoyProxy since the release that is compared with.
-fn is_newer(version: &Version, line: &Line) -> bool {
+fn is_newer_than_crd(version: &Version, line: &Line) -> bool {
     const LUA_OR_LUA_VALIDATION: &str = "\"fb9142f9\"";
     let (path, keyword, value) = line;
     let is_rule = *keyword == "x-kubernetes-validations" && value == LUA_OR_LUA_VALIDATION;
@@ -78,25 +78,25 @@ fn crd_constraints(version: &Version) -> BTreeSet<Line> {
     let mut lines = BTreeSet::new();
     for (path, schema) in crd::properties(&version.schema) {
         for name in schema["required"].as_array().into_iter().flatten() {
-            require(&mut lines, format!("{path}.{}", name.as_str().unwrap()), schema, name);
+            add_required(&mut lines, format!("{path}.{}", name.as_str().unwrap()), schema, name);
         }
-        say(&mut lines, &path, schema);
+        add_constraints(&mut lines, &path, schema);
     }
     for name in version.schema["required"].as_array().into_iter().flatten() {
-        require(&mut lines, name.as_str().unwrap().to_owned(), &version.schema, name);
+        add_required(&mut lines, name.as_str().unwrap().to_owned(), &version.schema, name);
     }
     lines
 }
 
 /// A required field with a default is never missing, so only its default is compared.
-fn require(lines: &mut BTreeSet<Line>, path: String, schema: &Value, name: &Value) {
+fn add_required(lines: &mut BTreeSet<Line>, path: String, schema: &Value, name: &Value) {
     let field = &schema["properties"][name.as_str().unwrap()];
     if field.get("default").is_none() {
         lines.insert((path, "required", "true".to_owned()));
     }
 }
 
-fn say(lines: &mut BTreeSet<Line>, path: &str, schema: &Value) {
+fn add_constraints(lines: &mut BTreeSet<Line>, path: &str, schema: &Value) {
     const COMPARED_KEYWORDS: [&str; 12] = [
         "type",
         "default",
@@ -112,7 +112,7 @@ fn say(lines: &mut BTreeSet<Line>, path: &str, schema: &Value) {
         "format",
     ];
     for keyword in COMPARED_KEYWORDS {
-        let value = schema.get(keyword).filter(|value| limits(keyword, value));
+        let value = schema.get(keyword).filter(|value| is_constraining(keyword, value));
         lines.extend(value.map(|value| (path.to_owned(), keyword, serialised(value))));
     }
     for keyword in ["enum", "pattern"] {
@@ -145,6 +145,6 @@ fn serialised(value: &Value) -> String {
 }
 
 /// Whether a keyword's value constrains anything: no length is below 0, and every integer is an int64.
-fn limits(keyword: &str, value: &Value) -> bool {
+fn is_constraining(keyword: &str, value: &Value) -> bool {
     !(matches!(keyword, "minLength" | "minItems") && *value == 0 || *value == "int64")
 }

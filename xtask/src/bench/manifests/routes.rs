@@ -9,7 +9,7 @@ const RULES_PER_ROUTE: usize = 16;
 const PARENT: &str = "parentRefs: [{name: bench}]";
 const BACKEND: &str = "{group: gateway.envoyproxy.io, kind: Backend, name: bench}";
 
-pub(super) fn of(site: &Site, backend: u16) -> String {
+pub(super) fn render(site: &Site, backend: u16) -> String {
     let only = |kind, hosts: &str, rule| object(kind, "bench", &format!("{PARENT}, {hosts} rules: [{rule}]"));
     let hosts = format!("hostnames: [{HOST}],");
     match site.protocol {

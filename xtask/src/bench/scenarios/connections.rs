@@ -26,7 +26,7 @@ pub(super) fn tls() -> Scenario {
                 A handshake includes its TCP connection and one request.",
         cases: vec![
             case("full handshake, P-256", HTTPS, New).at_most_times(Cpu, 1.0, NGINX).quick(),
-            case("full handshake, RSA 2048", HTTP1.secured(Key::Rsa2048), New),
+            case("full handshake, RSA 2048", HTTP1.with_tls(Key::Rsa2048), New),
             case("resumed handshake", HTTPS, Resumed).at_most_times(Cpu, 1.0, NGINX).quick(),
             case("keep-alive", HTTPS, KeepAlive),
         ],
@@ -34,7 +34,7 @@ pub(super) fn tls() -> Scenario {
 }
 
 fn passthrough_cases(protocol: Protocol) -> Vec<Case> {
-    let site = Site::of(protocol);
+    let site = Site::new(protocol);
     vec![
         case("small exchanges", site, KeepAlive),
         case("throughput, 1 MiB each", Site { download: 1 << 20, ..site }, KeepAlive).quick(),
@@ -60,7 +60,7 @@ pub(super) fn udp() -> Scenario {
         {
             let name = format!("{way}, {flows} clients, {batch} × {size} B");
             let workload = Workload::Datagrams(UdpPattern { size, flows, batch, echo });
-            let case = Case::new(name, Site::of(Protocol::Udp), workload)
+            let case = Case::new(name, Site::new(Protocol::Udp), workload)
                 .with_nginx()
                 .at_most_times(Cpu, 1.2, NGINX);
             cases.push(Case { quick: cases.is_empty(), ..case });

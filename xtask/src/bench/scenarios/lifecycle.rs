@@ -7,11 +7,11 @@ use crate::bench::site::Routes::{ListenerSets, Prefixes, Services};
 use crate::bench::workload::{Connections, Workload};
 
 pub(super) fn churn() -> Scenario {
-    let among = |name, others, workload| {
-        Case::new(name, HTTP1.routed(Prefixes(others)), workload).at_most(Incorrect, 0.0)
+    let case_with = |name, others, workload| {
+        Case::new(name, HTTP1.with_routes(Prefixes(others)), workload).at_most(Incorrect, 0.0)
     };
     let timed =
-        |name, others| among(name, others, Workload::Changes).at_most(Mean, 2.0).at_most(Longest, 10.0);
+        |name, others| case_with(name, others, Workload::Changes).at_most(Mean, 2.0).at_most(Longest, 10.0);
     Scenario {
         name: "churn",
         description: "Hot reload of one route in its own file. Responses carry the route's version; none may fail or revert to an older\n\
@@ -22,10 +22,10 @@ pub(super) fn churn() -> Scenario {
         cases: vec![
             timed("one change, no other routes", 0),
             timed("one change among 10,000", 10_000).quick(),
-            among("every 5 ms among 10,000, saturated", 10_000, Workload::Churn).quick(),
+            case_with("every 5 ms among 10,000, saturated", 10_000, Workload::Churn).quick(),
             // A small leak shows sooner in a small process.
-            among("endurance, no other routes", 0, Workload::Endurance).at_most(Growth, 2.0),
-            among("endurance among 10,000", 10_000, Workload::Endurance)
+            case_with("endurance, no other routes", 0, Workload::Endurance).at_most(Growth, 2.0),
+            case_with("endurance among 10,000", 10_000, Workload::Endurance)
                 .at_most(Growth, 2.0)
                 .at_most(Resident, RESIDENT_AT_10_000),
         ],
@@ -33,7 +33,7 @@ pub(super) fn churn() -> Scenario {
 }
 
 pub(super) fn start() -> Scenario {
-    let case = Case::new("5,000 routes", HTTP1.routed(Services(5000)), Workload::Cold);
+    let case = Case::new("5,000 routes", HTTP1.with_routes(Services(5000)), Workload::Cold);
     Scenario {
         name: "start",
         description: "Time from process start, on one core, until `/readyz` returns 200. Each route has a host, a Service and an\n\
@@ -43,21 +43,21 @@ pub(super) fn start() -> Scenario {
 }
 
 pub(super) fn control() -> Scenario {
-    const ONE: &str = "one ListenerSet";
-    let among = |name, workload| {
-        Case::new(name, HTTPS.routed(ListenerSets(2500)), workload)
-            .compared_with(ONE, |it| it.site = HTTPS.routed(ListenerSets(1)))
+    const ONE_LISTENER_SET: &str = "one ListenerSet";
+    let case_with = |name, workload| {
+        Case::new(name, HTTPS.with_routes(ListenerSets(2500)), workload)
+            .compared_with(ONE_LISTENER_SET, |it| it.site = HTTPS.with_routes(ListenerSets(1)))
     };
     Scenario {
         name: "control",
         description: "2,500 ListenerSets on one port, each with a host, a certificate and 16 routes: 40,000 routes. Handshakes use all\n\
                 hosts in random order, to show that SNI lookup does not slow down. A change is timed as in `churn`.",
         cases: vec![
-            among("handshakes", Workload::Client(Connections::New))
-                .at_most_times(Cpu, 1.1, ONE)
+            case_with("handshakes", Workload::Client(Connections::New))
+                .at_most_times(Cpu, 1.1, ONE_LISTENER_SET)
                 .at_most(Resident, 250.0)
                 .quick(),
-            among("one change", Workload::Changes).at_most(Incorrect, 0.0),
+            case_with("one change", Workload::Changes).at_most(Incorrect, 0.0),
         ],
     }
 }

@@ -40,7 +40,7 @@ pub(super) fn http2() -> Scenario {
         name: "http2",
         description: "100 streams on one connection, from h2load. The backend uses HTTP/1.1.",
         cases: vec![
-            streams("plaintext", Site::of(Protocol::Http2)),
+            streams("plaintext", Site::new(Protocol::Http2)),
             streams("over TLS", HTTP2_OVER_TLS).quick(),
         ],
     }
@@ -50,7 +50,7 @@ pub(super) fn grpc() -> Scenario {
     Scenario {
         name: "grpc",
         description: "Calls with 12 bytes each way, 100 at a time on one connection, from h2load. Both sides use plaintext HTTP/2.",
-        cases: vec![streams("unary", Site::of(Protocol::Grpc)).quick()],
+        cases: vec![streams("unary", Site::new(Protocol::Grpc)).quick()],
     }
 }
 
@@ -58,7 +58,7 @@ pub(super) fn http3() -> Scenario {
     const HTTP2: &str = "Portcullis, HTTP/2 over TLS";
     let case = Case::new(
         "GET 12 B",
-        Site::of(Protocol::Http3).secured(Key::P256),
+        Site::new(Protocol::Http3).with_tls(Key::P256),
         Workload::Client(Connections::Shared),
     )
     .with_envoy()
@@ -74,7 +74,7 @@ pub(super) fn http3() -> Scenario {
 
 pub(super) fn websocket() -> Scenario {
     let case =
-        Case::new("echo of 12 B", Site::of(Protocol::WebSocket), Workload::Client(Connections::KeepAlive));
+        Case::new("echo of 12 B", Site::new(Protocol::WebSocket), Workload::Client(Connections::KeepAlive));
     Scenario {
         name: "websocket",
         description: "64 WebSockets. A message and its echo count as one request.",

@@ -6,15 +6,15 @@ use crate::bench::metric::Metric::{Cpu, Resident};
 use crate::bench::site::Routes;
 use crate::bench::workload::Workload;
 
-const ONE: &str = "one route";
+const ONE_ROUTE: &str = "one route";
 
-/// The one route gets the same requests, so that the configuration alone differs.
+/// Adds a comparison with a single route that gets the same requests, so that only the configuration differs.
 fn with_one_route(case: Case) -> Case {
-    case.compared_with(ONE, |it| it.site.routes = Routes::One)
+    case.compared_with(ONE_ROUTE, |it| it.site.routes = Routes::One)
 }
 
 fn table(name: &str, routes: Routes) -> Case {
-    Case::new(name, HTTP1.routed(routes), Workload::Wrk)
+    Case::new(name, HTTP1.with_routes(routes), Workload::Wrk)
 }
 
 pub(super) fn routes() -> Scenario {
@@ -22,7 +22,7 @@ pub(super) fn routes() -> Scenario {
     let with_targets = |name, routes| {
         case(name, routes)
             .with_nginx()
-            .at_most_times(Cpu, 1.05, ONE)
+            .at_most_times(Cpu, 1.05, ONE_ROUTE)
             .at_most(Resident, RESIDENT_AT_10_000)
             .quick()
     };
@@ -48,7 +48,7 @@ pub(super) fn envoy_routes() -> Scenario {
         name: "envoy-routes",
         description: "Envoy under `portcullis run --envoy`, with 625 routes of 16 rules on one host, compared with one route.\n\
                 CPU and memory are the sum of both processes.",
-        cases: vec![with_one_route(case).at_most_times(Cpu, 1.3, ONE).quick()],
+        cases: vec![with_one_route(case).at_most_times(Cpu, 1.3, ONE_ROUTE).quick()],
     }
 }
 

@@ -13,19 +13,19 @@ use crate::bench::statistics::late_growth;
 use crate::measure;
 use crate::process::Failure;
 
-/// At 5 ms a change these are 12,000: an hour of a cluster in which three things change every second.
+/// With a change every 5 ms this gives 12,000 changes, as many as an hour in a cluster with three changes a second.
 const ENDURANCE: Duration = Duration::from_secs(60);
 /// The interval between memory samples.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 
-pub(super) fn follow(testbed: &Testbed<'_>, time: Duration) -> Result<Sample, Failure> {
+pub(super) fn time_changes(testbed: &Testbed<'_>, time: Duration) -> Result<Sample, Failure> {
     let report = run(testbed, &mut testbed.client("follow", time), "")?;
     let mut sample = counts(&report);
     sample.extend([(Metric::Mean, report.mean), (Metric::P99, report.p99), (Metric::Longest, report.max)]);
     Ok(sample)
 }
 
-pub(super) fn toggle(testbed: &Testbed<'_>, time: Duration) -> Result<Sample, Failure> {
+pub(super) fn saturate_during_changes(testbed: &Testbed<'_>, time: Duration) -> Result<Sample, Failure> {
     testbed.cost(|| {
         run(testbed, &mut testbed.client("ask", time), "").map(|report| report.work(counts(&report)))
     })

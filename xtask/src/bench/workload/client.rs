@@ -63,9 +63,14 @@ pub(super) fn run(testbed: &Testbed<'_>, command: &mut Command) -> Result<Client
 }
 
 /// Reports no latencies, because at saturation they only reflect the client's own queue.
-pub(super) fn saturate(testbed: &Testbed<'_>, how: Connections, time: Duration) -> Result<Sample, Failure> {
-    testbed
-        .cost(|| Ok(run(testbed, testbed.client("ask", time).args(how.flags()))?.require_correct()?.work([])))
+pub(super) fn saturate(
+    testbed: &Testbed<'_>,
+    connections: Connections,
+    time: Duration,
+) -> Result<Sample, Failure> {
+    testbed.cost(|| {
+        Ok(run(testbed, testbed.client("ask", time).args(connections.flags()))?.require_correct()?.work([]))
+    })
 }
 
 pub(super) fn pace(testbed: &Testbed<'_>, rate: f64, time: Duration) -> Result<Sample, Failure> {

@@ -73,7 +73,7 @@ impl Backend {
     }
 
     /// Receives one batch and echoes it if `echo` is set. Returns its flow and its size in bytes.
-    fn take(&mut self, echo: bool) -> io::Result<Option<(usize, usize)>> {
+    fn receive(&mut self, echo: bool) -> io::Result<Option<(usize, usize)>> {
         let (length, from) = match self.socket.recv_from(&mut self.buffer) {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(None),
             received => received?,
@@ -141,9 +141,9 @@ impl Run {
         loop {
             let now = Instant::now();
             if now - start < time {
-                self.fill()?;
+                self.send_burst()?;
             }
-            let any_arrived = self.collect()?;
+            let any_arrived = self.receive_pending()?;
             if any_arrived {
                 last_progress = now;
             } else if now - last_progress > TIMEOUT {
@@ -160,7 +160,7 @@ impl Run {
     }
 
     /// Sends a burst, round robin over the flows, if the previous burst has arrived.
-    fn fill(&mut self) -> io::Result<()> {
+    fn send_burst(&mut self) -> io::Result<()> {
         if self.in_flight > 0 {
             return Ok(());
         }
@@ -189,10 +189,10 @@ impl Run {
     }
 
     /// Receives at the backend and the clients. Returns whether anything arrived.
-    fn collect(&mut self) -> io::Result<bool> {
+    fn receive_pending(&mut self) -> io::Result<bool> {
         let before = self.counts.datagrams;
         for _ in 0..BURST {
-            let Some((flow, length)) = self.backend.take(self.pattern.echo)? else { break };
+            let Some((flow, length)) = self.backend.receive(self.pattern.echo)? else { break };
             let count = self.count(length)?;
             self.counts.datagrams += count as u64;
             if self.pattern.echo {

@@ -10,16 +10,16 @@ use crate::measure;
 use crate::process::{self, Failure};
 
 /// Time for the proxy to free the memory that it needed only for the requests.
-const REST: Duration = Duration::from_secs(1);
+const SETTLE_TIME: Duration = Duration::from_secs(1);
 
 pub(super) fn run_once(testbed: &Testbed<'_>, connections: usize) -> Result<Sample, Failure> {
     let before = measure::resident(testbed.proxy.pid());
-    let mut command = testbed.client("hold", REST);
+    let mut command = testbed.client("hold", SETTLE_TIME);
     command.arg(format!("-connections={connections}")).stdin(Stdio::piped()).stdout(Stdio::piped());
-    let mut client = process::spawn(testbed.harness.shown(&mut command))?;
+    let mut client = process::spawn(testbed.harness.log_command(&mut command))?;
     // A client that fails prints nothing; its exit code is checked below.
     let _ready = client.stdout.as_mut().and_then(|output| BufReader::new(output).lines().next());
-    std::thread::sleep(REST);
+    std::thread::sleep(SETTLE_TIME);
     let resident = measure::resident(testbed.proxy.pid());
     drop(client.stdin.take());
     process::wait(client, &command)?;

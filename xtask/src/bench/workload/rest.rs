@@ -14,19 +14,19 @@ use crate::process::Failure;
 use crate::tools::{self, CURL, IP};
 
 /// Until the last statuses have come back through the watches.
-const SETTLING: Duration = Duration::from_secs(5);
+const SETTLE_TIME: Duration = Duration::from_secs(5);
 /// Long enough for several renewals of the lease.
-const REST: Duration = Duration::from_secs(20);
+const IDLE_TIME: Duration = Duration::from_secs(20);
 
 pub(super) fn run_once(program: &Path, routes: usize) -> Result<Sample, Failure> {
     tools::need(&[CURL, IP])?;
     block_on(async {
         let stage = Stage::set("at-rest", Some(program.to_owned()), Engine::Native, routes).await?;
-        sleep(SETTLING).await;
+        sleep(SETTLE_TIME).await;
         let before = CpuSnapshot::of(stage.controller()?);
-        sleep(REST).await;
+        sleep(IDLE_TIME).await;
         let pid = stage.controller()?;
-        let busy = CpuSnapshot::of(pid).since(&before).total.div_duration_f64(REST);
+        let busy = CpuSnapshot::of(pid).since(&before).total.div_duration_f64(IDLE_TIME);
         if busy == 0.0 {
             return Err(Failure::other("the controller has not even renewed its lease"));
         }

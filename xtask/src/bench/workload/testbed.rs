@@ -43,7 +43,7 @@ impl<'a> Testbed<'a> {
     pub(super) fn warm(harness: &'a Harness, under_test: &'a ProxyUnderTest) -> Result<Testbed<'a>, Failure> {
         let backend = Server::backend(harness, &under_test.site)?;
         let proxy = Server::proxy(harness, under_test, backend.slot.port)?;
-        proxy.settle()?;
+        proxy.wait_until_idle()?;
         let requested = if under_test.workload.changes_a_route() {
             format!("{HOST} /changing\n")
         } else {
@@ -52,13 +52,20 @@ impl<'a> Testbed<'a> {
         let requests = write(proxy.slot.folder.join("requests"), requested)?;
         let mut testbed =
             Testbed { harness, site: &under_test.site, proxy, backend, requests, response_size: 0 };
-        let how = if let Workload::Client(how) = under_test.workload { how } else { Connections::KeepAlive };
+        let connections = if let Workload::Client(connections) = under_test.workload {
+            connections
+        } else {
+            Connections::KeepAlive
+        };
         testbed.response_size =
-            client::run(&testbed, testbed.client("ask", WARM_UP).args(how.flags()))?.require_correct()?.size;
+            client::run(&testbed, testbed.client("ask", WARM_UP).args(connections.flags()))?
+                .require_correct()?
+                .size;
         Ok(testbed)
     }
 
-    /// A command of our own client.
+    /// A command for the load generator in `testing/bench/load`. `verb` is `ask` (send requests), `follow` (time
+    /// each route change) or `hold` (keep connections idle).
     pub(super) fn client(&self, verb: &str, time: Duration) -> Command {
         let mut command = self.harness.load(verb, self.site, &self.proxy.slot);
         command.arg("-requests").arg(&self.requests).arg(format!("-duration={}ms", time.as_millis()));
@@ -71,7 +78,7 @@ impl<'a> Testbed<'a> {
     }
 
     pub(super) fn output(&self, command: &mut Command) -> Result<String, Failure> {
-        process::output(self.harness.shown(command))
+        process::output(self.harness.log_command(command))
     }
 
     /// Like [`cost`], and adds the startup time for sites with ListenerSets.
@@ -92,11 +99,11 @@ pub(super) fn cost(proxy: &Server, work: impl FnOnce() -> Result<Work, Failure>)
     if count == 0 || used.total.is_zero() {
         return Err(Failure::other("no request completed, or the kernel counts no CPU time"));
     }
-    let each = used.total.as_secs_f64() * 1e6 / count as f64;
+    let cpu_per_unit = used.total.as_secs_f64() * 1e6 / count as f64;
     figures.extend([
-        (Metric::Cpu, each),
-        (Metric::User, each * used.user_share),
-        (Metric::System, each * (1.0 - used.user_share)),
+        (Metric::Cpu, cpu_per_unit),
+        (Metric::User, cpu_per_unit * used.user_share),
+        (Metric::System, cpu_per_unit * (1.0 - used.user_share)),
         (Metric::Rate, count as f64 / seconds),
         (Metric::Busy, used.total.as_secs_f64() / seconds * 100.0),
         (Metric::Resident, measure::resident(proxy.pid())),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::Ready;
+use super::PreparedWorkload;
 use super::datagrams::{Backend, Run, UdpPattern};
 use super::testbed::{Work, cost};
 use crate::bench::case::ProxyUnderTest;
@@ -12,25 +12,25 @@ use crate::bench::server::Server;
 use crate::process::Failure;
 
 /// At most one in this many datagrams may be lost.
-const LOST_ONE_OF: u64 = 10_000;
+const DATAGRAMS_PER_LOSS: u64 = 10_000;
 /// UDP runs are shorter by this factor, and still count as many datagrams as other runs count requests.
-const SHORTER: u32 = 3;
+const DURATION_DIVISOR: u32 = 3;
 
 pub(super) fn prepare<'a>(
     harness: &Harness,
     under_test: &ProxyUnderTest,
     pattern: UdpPattern,
     time: Duration,
-) -> Result<Ready<'a>, Failure> {
+) -> Result<PreparedWorkload<'a>, Failure> {
     let backend = Backend::new().map_err(Failure::other)?;
     let proxy = Server::proxy(harness, under_test, backend.address().map_err(Failure::other)?.port())?;
     let mut run = Run::new(backend, proxy.slot.address(), pattern).map_err(Failure::other)?;
-    Ok(Ready::to(move || cost(&proxy, || run_once(&mut run, time / SHORTER))))
+    Ok(PreparedWorkload::new(move || cost(&proxy, || run_once(&mut run, time / DURATION_DIVISOR))))
 }
 
 fn run_once(run: &mut Run, time: Duration) -> Result<Work, Failure> {
     let counts = run.send_for(time).map_err(Failure::other)?;
-    if counts.lost > counts.datagrams / LOST_ONE_OF {
+    if counts.lost > counts.datagrams / DATAGRAMS_PER_LOSS {
         return Err(Failure::Other(format!("datagrams were lost: {counts:?}")));
     }
     Ok(Work { count: counts.datagrams, seconds: counts.time.as_secs_f64(), figures: Sample::new() })

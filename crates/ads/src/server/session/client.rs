@@ -31,27 +31,29 @@ pub(super) struct Client {
     pub(super) now: Instant,
     pub(super) newest: VersionedSnapshot,
     /// The versions that it has, by type and name.
-    pub(super) has: BTreeMap<(ResourceType, String), String>,
+    pub(super) accepted_versions: BTreeMap<(ResourceType, String), String>,
+    /// The names that it subscribes to.
     pub(super) names: BTreeMap<ResourceType, BTreeSet<String>>,
     pub(super) pending_events: Vec<SessionEvent>,
     inbox: VecDeque<DeltaDiscoveryResponse>,
+    /// The resource versions that it rejects.
     poisoned: BTreeSet<String>,
 }
 
 impl Client {
-    /// It subscribes to all clusters and listeners, as Envoy does.
+    /// A mock Envoy, subscribed to all clusters and listeners. It rejects the `poisoned` resource versions.
     pub(super) fn new(poisoned: BTreeSet<String>) -> Client {
-        Client::of(Engine::Envoy, poisoned)
+        Client::with_engine(Engine::Envoy, poisoned)
     }
 
-    /// A native proxy subscribes to everything.
-    pub(super) fn of(engine: Engine, poisoned: BTreeSet<String>) -> Client {
+    /// A mock proxy of either engine. A native one subscribes to everything.
+    pub(super) fn with_engine(engine: Engine, poisoned: BTreeSet<String>) -> Client {
         let mut client = Client {
             engine,
             session: Session::new(engine, RejectedState::default()),
             now: Instant::now(),
             newest: VersionedSnapshot::default(),
-            has: BTreeMap::new(),
+            accepted_versions: BTreeMap::new(),
             names: BTreeMap::new(),
             pending_events: Vec::new(),
             inbox: VecDeque::new(),
@@ -63,11 +65,11 @@ impl Client {
 
     /// Opens a new stream, and reports its versions and subscriptions.
     pub(super) fn reconnect(&mut self) {
-        self.session = Session::new(self.engine, self.session.rejected());
+        self.session = Session::new(self.engine, self.session.take_rejected());
         self.inbox.clear();
         self.session.publish(self.newest.clone());
         for kind in kinds(self.engine) {
-            let of_kind = self.has.iter().filter(|((k, _), _)| *k == kind);
+            let of_kind = self.accepted_versions.iter().filter(|((k, _), _)| *k == kind);
             let versions: HashMap<_, _> = of_kind.map(|((_, n), v)| (n.clone(), v.clone())).collect();
             let names: Vec<_> = self.names.get(&kind).into_iter().flatten().cloned().collect();
             if is_wildcard(kind) || !names.is_empty() {
@@ -86,28 +88,28 @@ impl Client {
 
     pub(super) fn subscribe(&mut self, kind: ResourceType, name: &str) {
         self.names.entry(kind).or_default().insert(name.to_owned());
-        self.has.remove(&(kind, name.to_owned())); // it may have discarded the resource
+        self.accepted_versions.remove(&(kind, name.to_owned())); // it may have discarded the resource
         self.request(kind, |request| request.resource_names_subscribe.push(name.to_owned()));
     }
 
     pub(super) fn unsubscribe(&mut self, kind: ResourceType, name: &str) {
         if self.names.entry(kind).or_default().remove(name) {
-            self.has.remove(&(kind, name.to_owned()));
+            self.accepted_versions.remove(&(kind, name.to_owned()));
             self.request(kind, |request| request.resource_names_unsubscribe.push(name.to_owned()));
         }
     }
 
-    pub(super) fn request(&mut self, kind: ResourceType, with: impl FnOnce(&mut DeltaDiscoveryRequest)) {
+    pub(super) fn request(&mut self, kind: ResourceType, edit: impl FnOnce(&mut DeltaDiscoveryRequest)) {
         let mut request = DeltaDiscoveryRequest { type_url: kind.url().to_owned(), ..Default::default() };
-        with(&mut request);
+        edit(&mut request);
         self.session.request(kind, &request, self.now).unwrap();
-        self.pending_events.extend(self.session.pending_events());
+        self.pending_events.extend(self.session.take_pending_events());
     }
 
     /// Moves the next response, if any, into its inbox.
     pub(super) fn receive(&mut self) -> Option<&DeltaDiscoveryResponse> {
         let response = self.session.next(self.now);
-        self.pending_events.extend(self.session.pending_events());
+        self.pending_events.extend(self.session.take_pending_events());
         self.inbox.push_back(response?);
         self.inbox.back()
     }
@@ -116,22 +118,24 @@ impl Client {
     pub(super) fn process(&mut self, mode: ReplyMode) -> bool {
         let Some(response) = self.inbox.pop_front() else { return false };
         let kind = ResourceType::of_url(&response.type_url).unwrap();
-        let bad = |resource: &&DiscoveryResource| self.poisoned.contains(&resource.version);
-        let rejected: Vec<_> = response.resources.iter().filter(bad).map(|r| r.name.clone()).collect();
-        let handle_reply = match (rejected.is_empty(), mode) {
+        let is_poisoned = |resource: &&DiscoveryResource| self.poisoned.contains(&resource.version);
+        let rejected: Vec<_> =
+            response.resources.iter().filter(is_poisoned).map(|r| r.name.clone()).collect();
+        // `None`: no reply. `Some(None)`: an ACK. `Some(Some(message))`: a NACK.
+        let reply = match (rejected.is_empty(), mode) {
             (true, ReplyMode::Silent) => None,
             (true, _) => Some(None),
             (false, ReplyMode::Nameless | ReplyMode::Silent) => Some(Some("no".to_owned())),
             (false, ReplyMode::Named) => Some(Some(error_text(kind, &rejected))),
         };
         if rejected.is_empty() {
-            self.take(kind, &response);
+            self.apply(kind, &response);
         } else if self.engine == Engine::Native && mode == ReplyMode::Named {
             let mut rest = response.clone();
-            rest.resources.retain(|resource| !bad(&resource));
-            self.take(kind, &rest);
+            rest.resources.retain(|resource| !is_poisoned(&resource));
+            self.apply(kind, &rest);
         }
-        if let Some(error) = handle_reply {
+        if let Some(error) = reply {
             self.request(kind, |request| {
                 request.response_nonce = response.nonce;
                 request.error_detail = error.map(|message| Status { message, ..Status::default() });
@@ -140,20 +144,20 @@ impl Client {
         true
     }
 
-    fn take(&mut self, kind: ResourceType, response: &DeltaDiscoveryResponse) {
+    fn apply(&mut self, kind: ResourceType, response: &DeltaDiscoveryResponse) {
         for name in &response.removed_resources {
-            self.has.remove(&(kind, name.clone()));
+            self.accepted_versions.remove(&(kind, name.clone()));
         }
         for resource in &response.resources {
             if is_wildcard(kind) || self.names.get(&kind).is_some_and(|names| names.contains(&resource.name))
             {
-                self.has.insert((kind, resource.name.clone()), resource.version.clone());
+                self.accepted_versions.insert((kind, resource.name.clone()), resource.version.clone());
             }
         }
     }
 
     /// Runs until the session is idle, advancing the clock as needed.
-    pub(super) fn finish(&mut self, mode: ReplyMode) {
+    pub(super) fn run_until_idle(&mut self, mode: ReplyMode) {
         loop {
             while self.receive().is_some() || self.process(mode) {}
             match self.session.next_wakeup() {
@@ -165,7 +169,7 @@ impl Client {
 
     /// The version that it has.
     pub(super) fn version(&self, kind: ResourceType, name: &str) -> Option<&str> {
-        self.has.get(&(kind, name.to_owned())).map(String::as_str)
+        self.accepted_versions.get(&(kind, name.to_owned())).map(String::as_str)
     }
 }
 

@@ -15,39 +15,47 @@ use crate::resource::{Resource, ResourceMap, ResourceType, Snapshot};
 /// The variant that every client rejects.
 pub(super) const POISON: u8 = 9;
 
-/// The variant of each resource that exists.
+/// The resources of a snapshot: (type, name) → variant. A variant is a number that stands for the content.
 pub(super) type Resources = BTreeMap<(ResourceType, &'static str), u8>;
 
 /// A resource whose version depends on its variant.
 pub(super) fn resource(kind: ResourceType, name: &str, variant: u8) -> Arc<Resource> {
     let key: Arc<str> = name.into();
-    let (name, mark) = (name.to_owned(), variant.to_string());
-    let made = match kind {
-        ResourceType::Secret => Resource::new(key, &Secret { name: name + &mark, r#type: None }, Vec::new()),
+    let (name, variant_text) = (name.to_owned(), variant.to_string());
+    let encoded = match kind {
+        ResourceType::Secret => {
+            Resource::new(key, &Secret { name: name + &variant_text, r#type: None }, Vec::new())
+        }
         ResourceType::Cluster => {
             let eds = EdsClusterConfig { service_name: name.clone(), eds_config: None };
-            let cluster =
-                Cluster { name, alt_stat_name: mark, eds_cluster_config: Some(eds), ..Cluster::default() };
+            let cluster = Cluster {
+                name,
+                alt_stat_name: variant_text,
+                eds_cluster_config: Some(eds),
+                ..Cluster::default()
+            };
             Resource::new(key, &cluster, Vec::new())
         }
         ResourceType::Endpoints => {
-            let cluster_name = name + &mark;
+            let cluster_name = name + &variant_text;
             Resource::new(
                 key,
                 &ClusterLoadAssignment { cluster_name, ..ClusterLoadAssignment::default() },
                 Vec::new(),
             )
         }
-        ResourceType::Listener => {
-            Resource::new(key, &Listener { name, stat_prefix: mark, ..Listener::default() }, Vec::new())
-        }
+        ResourceType::Listener => Resource::new(
+            key,
+            &Listener { name, stat_prefix: variant_text, ..Listener::default() },
+            Vec::new(),
+        ),
         ResourceType::Routes => {
-            let routes = RouteConfiguration { name: name + &mark, ..RouteConfiguration::default() };
+            let routes = RouteConfiguration { name: name + &variant_text, ..RouteConfiguration::default() };
             Resource::new(key, &routes, Vec::new())
         }
-        native => Resource::encoded(native, key, (name + &mark).into_bytes(), Vec::new()),
+        native => Resource::encoded(native, key, (name + &variant_text).into_bytes(), Vec::new()),
     };
-    Arc::new(made)
+    Arc::new(encoded)
 }
 
 /// The version of that resource.
@@ -55,7 +63,7 @@ pub(super) fn version(kind: ResourceType, name: &str, variant: u8) -> String {
     resource(kind, name, variant).version.to_string()
 }
 
-/// The snapshot of a world.
+/// The snapshot with these resources.
 pub(super) fn snapshot(resources: &Resources) -> Arc<Snapshot> {
     let mut maps: BTreeMap<ResourceType, ResourceMap> = BTreeMap::new();
     for ((kind, name), variant) in resources {

@@ -51,7 +51,7 @@ const NATIVE: &[Stage] = &[
     ),
 ];
 
-pub(super) fn of(engine: Engine) -> &'static [Stage] {
+pub(super) fn for_engine(engine: Engine) -> &'static [Stage] {
     match engine {
         Engine::Envoy => ENVOY,
         Engine::Native => NATIVE,

@@ -6,9 +6,9 @@ use crate::server::subscription::Subscription;
 /// One subscription for each type of the proxy's engine.
 pub(super) struct Subscriptions {
     engine: Engine,
-    all: Vec<(ResourceType, Subscription)>,
+    by_type: Vec<(ResourceType, Subscription)>,
     /// Stands in for the types of the other engine. Never subscribed to.
-    none: Subscription,
+    placeholder: Subscription,
 }
 
 impl Subscriptions {
@@ -17,21 +17,21 @@ impl Subscriptions {
             Engine::Envoy => &ResourceType::ENVOY,
             Engine::Native => &ResourceType::NATIVE,
         };
-        let all = kinds.iter().map(|kind| (*kind, Subscription::default())).collect();
-        Subscriptions { engine, all, none: Subscription::default() }
+        let by_type = kinds.iter().map(|kind| (*kind, Subscription::default())).collect();
+        Subscriptions { engine, by_type, placeholder: Subscription::default() }
     }
 
     pub(super) fn engine(&self) -> Engine {
         self.engine
     }
 
-    pub(super) fn of(&mut self, kind: ResourceType) -> &mut Subscription {
-        let found = self.all.iter_mut().find(|(of, _)| *of == kind);
-        found.map_or(&mut self.none, |(_, subscription)| subscription)
+    pub(super) fn get_mut(&mut self, kind: ResourceType) -> &mut Subscription {
+        let found = self.by_type.iter_mut().find(|(entry_kind, _)| *entry_kind == kind);
+        found.map_or(&mut self.placeholder, |(_, subscription)| subscription)
     }
 
     pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = (ResourceType, &mut Subscription)> {
-        self.all.iter_mut().map(|(kind, subscription)| (*kind, subscription))
+        self.by_type.iter_mut().map(|(kind, subscription)| (*kind, subscription))
     }
 
     /// Whether the proxy has subscribed to the types that it needs in order to listen.
@@ -40,6 +40,6 @@ impl Subscriptions {
             Engine::Envoy => &[ResourceType::Cluster, ResourceType::Listener],
             Engine::Native => &ResourceType::NATIVE,
         };
-        needed.iter().all(|kind| self.of(*kind).started())
+        needed.iter().all(|kind| self.get_mut(*kind).started())
     }
 }

@@ -33,12 +33,12 @@ impl Subscription {
     }
 
     /// Ends the current bisection test without a result.
-    pub(crate) fn end_test(&mut self) {
-        self.candidates.end_test();
+    pub(crate) fn end_bisection_test(&mut self) {
+        self.candidates.end_bisection_test();
     }
 
-    /// The same at a later time, unless a reply arrives first.
-    pub(crate) fn end_test_at(&mut self, at: Instant) {
+    /// Ends the current bisection test at this time, unless a reply arrives first.
+    pub(crate) fn end_bisection_test_at(&mut self, at: Instant) {
         self.candidates.set_deadline(at);
     }
 
@@ -74,8 +74,9 @@ impl Subscription {
 
     /// The quarantine entry of which this resource is the fallback.
     fn quarantine_for_fallback(&self, resource: &Resource) -> Option<&Quarantine> {
-        let is_sent =
-            |one: &&Quarantine| one.fallback.resource().is_some_and(|it| it.version == resource.version);
+        let is_sent = |entry: &&Quarantine| {
+            entry.fallback.resource().is_some_and(|fallback| fallback.version == resource.version)
+        };
         self.quarantined.get(&resource.name).filter(is_sent)
     }
 
@@ -96,7 +97,8 @@ impl Subscription {
         }
     }
 
-    /// What response `nonce` held for this name. `None` if a later response superseded it.
+    /// What response `nonce` held for this name: `Some(None)` for a removal, and `None` if a later response
+    /// superseded it.
     fn take_in_flight(&mut self, name: &str, nonce: Nonce) -> Option<Option<Arc<Resource>>> {
         let sent_versions = self.sent_versions.get_mut(name)?;
         match sent_versions.sent.take() {
@@ -134,7 +136,7 @@ impl Subscription {
                     self.pending.insert(Arc::clone(&only.name));
                     return Vec::new();
                 }
-                NackOutcome::TableRejected(whole) => nacks.push(Nack::new(whole, message)),
+                NackOutcome::TableRejected(table) => nacks.push(Nack::new(table, message)),
             }
         }
         let names = resources.iter().map(|resource| Arc::clone(&resource.name));
@@ -150,8 +152,9 @@ impl Subscription {
     /// or was already reported.
     fn fall_back(&mut self, mut nack: Nack, now: Instant) -> Option<Nack> {
         let sent = Arc::clone(&nack.resource);
-        let previous_fallback =
-            self.quarantine_for_fallback(&sent).map(|one| (Arc::clone(&one.rejected), one.fallback.clone()));
+        let previous_fallback = self
+            .quarantine_for_fallback(&sent)
+            .map(|entry| (Arc::clone(&entry.rejected), entry.fallback.clone()));
         let previous_fallback = previous_fallback.map(|(rejected, fallback)| {
             nack.resource = rejected;
             fallback
@@ -198,7 +201,7 @@ impl Subscription {
         now: Instant,
     ) -> (Vec<Arc<Resource>>, Vec<Nack>) {
         let sent = |name: &Arc<str>| match &self.sent_versions.get(name)?.sent {
-            Some((of, Some(resource))) if *of == nonce => Some(Arc::clone(resource)),
+            Some((sent_nonce, Some(resource))) if *sent_nonce == nonce => Some(Arc::clone(resource)),
             _ => None,
         };
         let resources: Vec<_> = self.unacked.get(&nonce).into_iter().flatten().filter_map(sent).collect();
@@ -234,15 +237,15 @@ impl Subscription {
     /// Releases the resources whose retry is due.
     pub(crate) fn retry(&mut self, now: Instant) {
         if self.candidates.deadline().is_some_and(|deadline| deadline <= now) {
-            self.end_test();
+            self.end_bisection_test();
         }
         let pending = &mut self.pending;
         self.quarantined.retain(|name, quarantine| {
-            let stays = quarantine.retry.is_none_or(|at| at > now);
-            if !stays {
+            let is_still_quarantined = quarantine.retry.is_none_or(|at| at > now);
+            if !is_still_quarantined {
                 pending.insert(Arc::clone(name));
             }
-            stays
+            is_still_quarantined
         });
     }
 

@@ -107,13 +107,20 @@ impl Subscription {
     }
 
     /// The variant of a route table to send, which may lack some rules.
-    fn variant(&mut self, name: &Arc<str>, whole: Arc<Resource>) -> Arc<Resource> {
-        let is_rejected = self.quarantined.get(name).is_some_and(|one| one.rejected.version == whole.version);
-        let Some(recovery) = whole.table.as_ref().filter(|_| !is_rejected) else { return whole };
+    fn variant(&mut self, name: &Arc<str>, complete_table: Arc<Resource>) -> Arc<Resource> {
+        let is_rejected = self
+            .quarantined
+            .get(name)
+            .is_some_and(|quarantine| quarantine.rejected.version == complete_table.version);
+        let Some(recovery) = complete_table.table.as_ref().filter(|_| !is_rejected) else {
+            return complete_table;
+        };
         let sent_versions = self.sent_versions.get(name).filter(|sent_versions| sent_versions.sent.is_none());
         let rules = self.tables.entry(Arc::clone(name)).or_insert_with(|| recovery.isolation());
-        let variant = rules
-            .variant(&whole, sent_versions.and_then(|sent_versions| sent_versions.accepted_version.as_ref()));
+        let variant = rules.variant(
+            &complete_table,
+            sent_versions.and_then(|sent_versions| sent_versions.accepted_version.as_ref()),
+        );
         self.reports.extend(rules.take_report().map(|dropped| (Arc::clone(name), dropped)));
         variant
     }
@@ -127,12 +134,14 @@ impl Subscription {
             Lookup::Absent if latest.is_none() => return absent,
             Lookup::Absent | Lookup::NextRound => return PendingUpdate::Remove,
             Lookup::Found(resource) => match self.quarantined.get(name) {
-                Some(one) if one.rejected.version == resource.version => match &one.fallback {
-                    Fallback::Removed => {
-                        return if latest.is_some() { PendingUpdate::Remove } else { absent };
+                Some(quarantine) if quarantine.rejected.version == resource.version => {
+                    match &quarantine.fallback {
+                        Fallback::Removed => {
+                            return if latest.is_some() { PendingUpdate::Remove } else { absent };
+                        }
+                        fallback => fallback.resource().or(quarantine.last_good.as_ref()).cloned(),
                     }
-                    fallback => fallback.resource().or(one.last_good.as_ref()).cloned(),
-                },
+                }
                 _ => Some(resource),
             },
         };

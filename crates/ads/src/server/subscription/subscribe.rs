@@ -20,8 +20,8 @@ impl Subscription {
         request: &DeltaDiscoveryRequest,
         all: &ResourceMap,
     ) -> Result<(), TooManyNames> {
-        let first = !mem::replace(&mut self.started, true);
-        if first {
+        let is_first_request = !mem::replace(&mut self.started, true);
+        if is_first_request {
             for (name, version) in &request.initial_resource_versions {
                 let sent_versions =
                     SentVersion { accepted_version: Some(version.as_str().into()), ..SentVersion::default() };
@@ -38,14 +38,14 @@ impl Subscription {
         // xDS transport protocol, "How the client specifies what resources to return": a first request without
         // names is a wildcard for listeners and clusters. For native proxies it is one for every type.
         let allows_wildcard = matches!(kind, ResourceType::Cluster | ResourceType::Listener);
-        let legacy = first && (allows_wildcard || kind.engine() == Engine::Native);
-        if legacy && request.resource_names_subscribe.is_empty() {
+        let empty_means_wildcard = is_first_request && (allows_wildcard || kind.engine() == Engine::Native);
+        if empty_means_wildcard && request.resource_names_subscribe.is_empty() {
             self.subscribe_to_all(all);
         }
         for name in &request.resource_names_subscribe {
             match name.as_str() {
                 WILDCARD => self.subscribe_to_all(all),
-                name => self.subscribe_to(name.into(), first),
+                name => self.subscribe_to(name.into(), is_first_request),
             }
         }
         if self.names.len() > limits::MAX_NAMES { Err(TooManyNames) } else { Ok(()) }
@@ -57,10 +57,10 @@ impl Subscription {
         self.pending.extend(all.keys().cloned());
     }
 
-    /// On the `first` request, a resource that the proxy reports having needs no response.
-    fn subscribe_to(&mut self, name: Arc<str>, first: bool) {
+    /// On the `is_first_request` request, a resource that the proxy reports having needs no response.
+    fn subscribe_to(&mut self, name: Arc<str>, is_first_request: bool) {
         self.pending.insert(Arc::clone(&name));
-        if !(first && self.sent_versions.contains_key(&name)) {
+        if !(is_first_request && self.sent_versions.contains_key(&name)) {
             self.resend.insert(Arc::clone(&name));
         }
         self.names.insert(name);

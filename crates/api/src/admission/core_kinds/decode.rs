@@ -24,7 +24,7 @@ pub(super) fn read<T: DeserializeOwned>(value: &Value, ctx: &mut ValidationConte
             // On failure, the path is left pointing at the offending value.
             let path = std::mem::replace(&mut ctx.path, FieldPath::ROOT);
             let error = error.to_string();
-            let found = at(value, &path).unwrap_or(&Value::Null);
+            let found = value_at(value, &path).unwrap_or(&Value::Null);
             let hint = expected_type(&error)
                 .and_then(|expected_type| structure::spelling_hint(expected_type, found));
             let diagnostic = Diagnostic::new(&WRONG_TYPE, path, type_error_message(&error, found));
@@ -37,7 +37,7 @@ pub(super) fn read<T: DeserializeOwned>(value: &Value, ctx: &mut ValidationConte
     }
 }
 
-fn at<'a>(value: &'a Value, path: &FieldPath) -> Option<&'a Value> {
+fn value_at<'a>(value: &'a Value, path: &FieldPath) -> Option<&'a Value> {
     path.steps().iter().try_fold(value, |value, step| match step {
         Step::Field(name) | Step::Key(name) => value.get(&**name),
         Step::Index(index) => value.get(index),
@@ -54,7 +54,7 @@ impl<'de> Deserializer<'de> for TrackingDeserializer<'de, '_> {
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self.value {
-            Value::Object(fields) => visitor.visit_map(Entries::of(fields, Step::Key, self.ctx)),
+            Value::Object(fields) => visitor.visit_map(Entries::new(fields, Step::Key, self.ctx)),
             Value::Array(items) => {
                 visitor.visit_seq(Items { items: items.iter().enumerate(), ctx: self.ctx })
             }
@@ -87,7 +87,7 @@ impl<'de> Deserializer<'de> for TrackingDeserializer<'de, '_> {
         for name in fields.keys().filter(|name| !known.contains(&name.as_str())) {
             prune::report_unknown(name, known.iter().copied(), self.ctx);
         }
-        visitor.visit_map(Entries::of(fields, Step::Field, self.ctx))
+        visitor.visit_map(Entries::new(fields, Step::Field, self.ctx))
     }
 
     forward_to_deserialize_any! {
@@ -105,7 +105,7 @@ struct Entries<'de, 'f> {
 }
 
 impl<'de, 'f> Entries<'de, 'f> {
-    fn of(
+    fn new(
         fields: &'de Map<String, Value>,
         step: fn(std::sync::Arc<str>) -> Step,
         ctx: &'f mut ValidationContext,

@@ -33,7 +33,8 @@ pub fn substitute_key(written: &Value) -> Option<ObjectKey> {
     Some(ObjectKey::new(kind, namespace.shared(), name))
 }
 
-/// The intended kind, by name. Without a name, the kind in this API group that knows the most fields of the spec.
+/// The kind whose name is closest to the document's `kind`. If that is missing, the kind in the document's API
+/// group whose schema has the most fields in common with its spec.
 fn intended_kind(written: &Value) -> Option<Kind> {
     let text = |name| written.get(name).and_then(Value::as_str);
     let mut kinds = Kind::ALL.iter().copied();
@@ -47,7 +48,7 @@ fn intended_kind(written: &Value) -> Option<Kind> {
         return kinds.find(|kind| kind.as_str() == name);
     }
     let spec = written.get("spec")?.as_object()?;
-    let known = |kind: &Kind| {
+    let known_field_count = |kind: &Kind| {
         let Shape::Object(root) = &schema_of(*kind)?.schema.shape else { return None };
         let Shape::Object(fields) = &root.iter().find(|field| field.name == "spec")?.schema.shape else {
             return None;
@@ -56,5 +57,9 @@ fn intended_kind(written: &Value) -> Option<Kind> {
     };
     let in_group = |kind: &Kind| text("apiVersion").is_none_or(|version| version.starts_with(kind.group()));
     // The last maximum wins, so reverse the list to prefer HTTPRoute over GRPCRoute.
-    kinds.rev().filter(in_group).max_by_key(known).filter(|kind| known(kind) > Some(0))
+    kinds
+        .rev()
+        .filter(in_group)
+        .max_by_key(known_field_count)
+        .filter(|kind| known_field_count(kind) > Some(0))
 }

@@ -60,15 +60,15 @@ fn repair_fields(fields: &[Field], values: &mut Map<String, Value>) {
 }
 
 /// The closest enum value, or a hostname lowercased and stripped of scheme, port, path and trailing dot.
-fn intended_text(limits: &Text, text: &str) -> Option<String> {
-    if let Some(values) = &limits.values {
+fn intended_text(schema: &Text, text: &str) -> Option<String> {
+    if let Some(values) = &schema.values {
         return nearest(text, values.iter().copied()).map(str::to_owned);
     }
-    if limits.limits.check(text).is_ok() {
+    if schema.limits.check(text).is_ok() {
         return None;
     }
     let lower = text.trim().to_lowercase();
     let host = lower.split_once("://").map_or(lower.as_str(), |(_, rest)| rest);
     let host = host.split([':', '/']).next()?.trim_end_matches('.');
-    limits.limits.check(host).is_ok().then(|| host.to_owned())
+    schema.limits.check(host).is_ok().then(|| host.to_owned())
 }

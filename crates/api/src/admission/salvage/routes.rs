@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{field, items, only, readable};
+use super::{field, items, pick_fields, readable_items};
 use crate::{
     admission::{ValidationContext, structure, validate_cel},
     grpc_route::{GrpcHeaderMatch, GrpcMethodMatch},
@@ -14,8 +14,8 @@ use crate::{
     schema::SchemaType,
 };
 
-/// Filter types that protect nothing.
-const PLAIN_FILTERS: [&str; 6] = [
+/// Filter types that are not security filters. Any other type, even an unknown one, may be one.
+const NON_SECURITY_FILTERS: [&str; 6] = [
     "RequestHeaderModifier",
     "ResponseHeaderModifier",
     "RequestMirror",
@@ -27,11 +27,13 @@ const PLAIN_FILTERS: [&str; 6] = [
 /// The maximum number of segments of an invalid path that are tried as its prefix. Each costs a validation.
 const MAX_SEGMENTS: usize = 8;
 
-/// A route whose hostnames are all unreadable attaches nowhere, since without them it would match every host.
+/// A route spec with only the readable parents, hostnames and matches. If all hostnames are unreadable, the parents
+/// are dropped too, since the route would otherwise match every host.
 pub(super) fn spec(kind: Kind, written: &Value) -> Value {
-    let hostnames = readable::<Hostname>(written, "hostnames");
-    let has_lost_hosts = hostnames.is_empty() && items(written, "hostnames").next().is_some();
-    let parents = if has_lost_hosts { Vec::new() } else { readable::<ParentRef>(written, "parentRefs") };
+    let hostnames = readable_items::<Hostname>(written, "hostnames");
+    let no_hostname_is_readable = hostnames.is_empty() && items(written, "hostnames").next().is_some();
+    let parents =
+        if no_hostname_is_readable { Vec::new() } else { readable_items::<ParentRef>(written, "parentRefs") };
     let rules: Vec<Value> = match kind {
         Kind::HttpRoute => items(written, "rules").map(|written| rule(written, http_match)).collect(),
         Kind::GrpcRoute => items(written, "rules").map(|written| rule(written, grpc_match)).collect(),
@@ -40,7 +42,8 @@ pub(super) fn spec(kind: Kind, written: &Value) -> Value {
     json!({"parentRefs": parents, "hostnames": hostnames, "rules": rules})
 }
 
-/// Filters are reduced to whether one of them may be a protection.
+/// A rule with its name and matches. If it may have a security filter, it gets an empty `ExtensionRef` filter,
+/// which marks it as protected; all other filters are dropped.
 fn rule(written: &Value, read_match: fn(&Value) -> Value) -> Value {
     let matches: Vec<Value> = items(written, "matches").map(read_match).collect();
     let name = field::<SectionName>(written, "name");
@@ -50,7 +53,7 @@ fn rule(written: &Value, read_match: fn(&Value) -> Value) -> Value {
 
 fn mentions_protection(value: &Value) -> bool {
     let is_plain = |filter: &Value| {
-        filter.get("type").and_then(Value::as_str).is_some_and(|name| PLAIN_FILTERS.contains(&name))
+        filter.get("type").and_then(Value::as_str).is_some_and(|name| NON_SECURITY_FILTERS.contains(&name))
     };
     match value {
         Value::Object(fields) => {
@@ -63,17 +66,18 @@ fn mentions_protection(value: &Value) -> bool {
     }
 }
 
+/// The readable conditions of a match, plus `unreadable_condition` if any were dropped.
 fn http_match(written: &Value) -> Value {
     let path = written.get("path").or(written.is_string().then_some(written));
-    let (path, is_path_whole) = path.map_or_else(|| (prefix("/"), false), http_path);
-    let mut headers = readable::<HttpHeaderMatch>(written, "headers");
-    let query = readable::<HttpQueryParamMatch>(written, "queryParams");
+    let (path, is_path_complete) = path.map_or_else(|| (prefix("/"), false), http_path);
+    let mut headers = readable_items::<HttpHeaderMatch>(written, "headers");
+    let query = readable_items::<HttpQueryParamMatch>(written, "queryParams");
     let method = field::<HttpMethod>(written, "method");
-    let is_whole = is_path_whole
+    let is_complete = is_path_complete
         && headers.len() == items(written, "headers").count()
         && query.len() == items(written, "queryParams").count()
         && method.is_some() == written.get("method").is_some();
-    headers.extend((!is_whole).then(unreadable_condition));
+    headers.extend((!is_complete).then(unreadable_condition));
     json!({"path": path, "headers": headers, "queryParams": query, "method": method})
 }
 
@@ -113,18 +117,18 @@ fn prefix(path: &str) -> Value {
 }
 
 fn grpc_match(written: &Value) -> Value {
-    let mut headers = readable::<GrpcHeaderMatch>(written, "headers");
+    let mut headers = readable_items::<GrpcHeaderMatch>(written, "headers");
     let whole = written.get("method");
-    let service = whole.map(|method| only(method, &["type", "service"]));
+    let service = whole.map(|method| pick_fields(method, &["type", "service"]));
     let method = [whole, service.as_ref()].into_iter().flatten().find(|one| is_valid::<GrpcMethodMatch>(one));
-    let is_whole =
+    let is_complete =
         written.is_object() && method == whole && headers.len() == items(written, "headers").count();
-    headers.extend((!is_whole).then(unreadable_condition));
+    headers.extend((!is_complete).then(unreadable_condition));
     json!({"method": method, "headers": headers})
 }
 
-/// Stands in for the conditions that were dropped. Resolution treats it like any condition of an unknown type: the
-/// match selects nothing, unless its rule is protected.
+/// A header match that stands in for the conditions that were dropped. Resolution treats it like any condition of
+/// an unknown type: the match selects no request, unless its rule is protected.
 fn unreadable_condition() -> Value {
     json!({"type": "Unreadable", "name": "unreadable", "value": "unreadable"})
 }

@@ -1,3 +1,5 @@
+//! Tests of what is recovered from rejected routes and policies.
+
 use serde_json::{Value, json};
 
 use super::*;
@@ -6,6 +8,7 @@ fn key(kind: Kind) -> ObjectKey {
     ObjectKey::new(kind, "default", "x")
 }
 
+/// The salvaged spec of an HTTPRoute.
 fn route(spec: &Value) -> Value {
     let Some(Object::HttpRoute(route)) = salvage(&key(Kind::HttpRoute), &json!({"spec": spec})) else {
         panic!("{spec} is not salvaged");
@@ -15,7 +18,8 @@ fn route(spec: &Value) -> Value {
 
 #[test]
 fn a_path_is_read_as_far_as_it_is_valid() {
-    for (written, read, is_whole) in [
+    // The match as written, the path that is salvaged, and whether nothing was dropped.
+    for (written, expected_path, is_complete) in [
         (json!({"path": {"value": "/admin"}}), "PathPrefix /admin", true),
         (json!({"path": {"type": "exact", "valu": "admin"}}), "Exact /admin", true),
         (json!({"path": "/admin"}), "PathPrefix /admin", true),
@@ -29,8 +33,9 @@ fn a_path_is_read_as_far_as_it_is_valid() {
         let spec = route(&json!({"rules": [{"matches": [written]}]}));
         let found = &spec["rules"][0]["matches"][0];
         let text = |name: &str| found["path"][name].as_str().unwrap().to_owned();
+        // A dropped condition leaves a placeholder header match.
         let found = (format!("{} {}", text("type"), text("value")), found.get("headers").is_none());
-        assert_eq!(found, (read.to_owned(), is_whole), "{written}");
+        assert_eq!(found, (expected_path.to_owned(), is_complete), "{written}");
     }
 }
 

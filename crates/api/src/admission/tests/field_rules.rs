@@ -1,4 +1,6 @@
 //! One case for each field-specific rule: an input that violates it, and the expected code.
+//!
+//! Diagnostic codes such as `PC0205` are listed in `docs/reference/diagnostics.md`.
 
 use std::collections::BTreeSet;
 
@@ -9,6 +11,7 @@ use crate::{admission::admit, admission::admit_stored, admission::rules, kind::K
 /// A kind, its spec, and the expected diagnostics as `code path`.
 type Case = (Kind, Value, &'static [&'static str]);
 
+/// Asserts the diagnostics of each case, and adds their codes to `codes`.
 fn check(cases: Vec<Case>, codes: &mut BTreeSet<&'static str>) {
     for (kind, spec, expected) in cases {
         let object = json!({
@@ -34,6 +37,7 @@ fn path(value: &str) -> Value {
     rule(&json!({"matches": [{"path": {"value": value}}]}))
 }
 
+/// A valid Gateway spec with one field set or replaced.
 fn gateway(field: &str, value: &Value) -> Value {
     let mut spec = json!({
         "gatewayClassName": "c", "listeners": [{"name": "a", "port": 80, "protocol": "HTTP"}]
@@ -343,7 +347,7 @@ fn each_field_rule_has_a_violating_case() {
     check_unsupported(&mut codes);
     // These codes are covered by other test modules.
     codes.extend(["PC0224", "PC0247", "PC0254"]);
-    let particular = rules::all().into_iter().map(|rule| rule.code).filter(|code| *code >= "PC0220");
-    let missing: Vec<_> = particular.filter(|code| !codes.contains(code)).collect();
+    let field_specific = rules::all().into_iter().map(|rule| rule.code).filter(|code| *code >= "PC0220");
+    let missing: Vec<_> = field_specific.filter(|code| !codes.contains(code)).collect();
     assert_eq!(missing, [""; 0], "rules without a case");
 }

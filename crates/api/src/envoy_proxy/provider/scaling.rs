@@ -7,13 +7,16 @@ use k8s_openapi::api::autoscaling::v2::{HorizontalPodAutoscalerBehavior, MetricS
 use super::Patch;
 use crate::{cel::envoy_proxies as rules, core_shapes::Embedded, quantity::IntOrText, schema::object};
 
+// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
+// lists the CRD's constraints, `rules` names the object's CEL rules.
+
 object! {
     /// The HorizontalPodAutoscaler of proxies.
     pub struct ScalingSettings {
         /// The minimum number of replicas; 1 if absent.
-        pub min_replicas as "minReplicas": Option<i32> [.rules(&[&rules::SOME_REPLICA])],
+        pub min_replicas as "minReplicas": Option<i32> [.rules(&[&rules::AT_LEAST_ONE_REPLICA])],
         /// The maximum number of replicas.
-        pub max_replicas as "maxReplicas": i32 [.rules(&[&rules::SOME_REPLICA])],
+        pub max_replicas as "maxReplicas": i32 [.rules(&[&rules::AT_LEAST_ONE_REPLICA])],
         /// The scaling metrics; 80 % CPU utilization if empty.
         pub metrics: Vec<Embedded<MetricSpec>>,
         /// The scaling behavior.

@@ -12,6 +12,9 @@ use crate::{
     schema::object,
 };
 
+// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `[..]` lists the CRD's constraints, `=
+// value` is the default, `rules` names the object's CEL rules.
+
 object! {
     /// A weighted backend that telemetry is sent to.
     #[derive(Eq)]

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::ObservedObject;
 
-const US: &str = "portcullis.dev/gateway-controller";
+const OUR_CONTROLLER: &str = "portcullis.dev/gateway-controller";
 
 struct Fixture {
     store: Store,
@@ -15,8 +15,8 @@ struct Fixture {
 
 impl Fixture {
     fn new(pool: &[&str]) -> Fixture {
-        let mut fixture = Fixture { store: Store::new(), allocator: restarted(pool) };
-        for (class, controller) in [("ours", US), ("theirs", "other.example/controller")] {
+        let mut fixture = Fixture { store: Store::new(), allocator: new_allocator(pool) };
+        for (class, controller) in [("ours", OUR_CONTROLLER), ("theirs", "other.example/controller")] {
             fixture.put(json!({
                 "apiVersion": "gateway.networking.k8s.io/v1", "kind": "GatewayClass",
                 "metadata": {"name": class}, "spec": {"controllerName": controller},
@@ -52,6 +52,7 @@ impl Fixture {
         self.store.apply([Change::Remove(key(name))]);
     }
 
+    /// Recomputes the allocation as the leader. Returns the changes in the notation of [`describe`].
     fn update(&mut self) -> Vec<String> {
         let changes = self.allocator.update(&self.store, true);
         let described = changes.iter().map(describe).collect();
@@ -60,9 +61,9 @@ impl Fixture {
     }
 }
 
-fn restarted(pool: &[&str]) -> AddressAllocator {
+fn new_allocator(pool: &[&str]) -> AddressAllocator {
     let networks = pool.iter().map(|network| network.parse().unwrap()).collect();
-    AddressAllocator::new(AddressPool::new(networks), vec![US.into()])
+    AddressAllocator::new(AddressPool::new(networks), vec![OUR_CONTROLLER.into()])
 }
 
 fn key(name: &str) -> ObjectKey {

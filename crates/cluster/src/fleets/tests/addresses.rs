@@ -4,7 +4,7 @@ use portcullis_store::PublishedAddress;
 
 use super::*;
 
-/// A ready node with these internal addresses, and `changes` by JSON pointer.
+/// A ready node with these internal addresses. Each of `changes` overwrites the value at a JSON pointer.
 fn node(name: &str, addresses: &[&str], changes: &[(&str, Value)]) -> Value {
     let addresses: Vec<Value> =
         addresses.iter().map(|ip| json!({"type": "InternalIP", "address": ip})).collect();
@@ -18,13 +18,15 @@ fn node(name: &str, addresses: &[&str], changes: &[(&str, Value)]) -> Value {
     node
 }
 
+/// An EndpointSlice of a Service. Each pod is given as its node and whether it is ready.
 fn slice(service: &str, pods: &[(&str, bool)]) -> Value {
     let pods = pods.iter().map(|(node, ready)| json!({"nodeName": node, "conditions": {"ready": ready}}));
     let labels = json!({"kubernetes.io/service-name": service});
     json!({"metadata": {"namespace": "n", "name": service, "labels": labels}, "endpoints": pods.collect::<Vec<_>>()})
 }
 
-fn listed(policy: &str, families: &[&str], nodes: &[Value], slices: &[Value]) -> Vec<String> {
+/// The fleet's addresses, given its Service's `externalTrafficPolicy` and IP families.
+fn published_addresses(policy: &str, families: &[&str], nodes: &[Value], slices: &[Value]) -> Vec<String> {
     let spec = json!({"type": "NodePort", "externalTrafficPolicy": policy, "ipFamilies": families});
     let (mut observed, desired) = with_service(&spec, &json!({}));
     for (target, objects) in [(WatchTarget::Nodes, nodes), (WatchTarget::Slices, slices)] {
@@ -57,14 +59,19 @@ fn nodes() -> [Value; 5] {
 
 #[test]
 fn ready_nodes_are_listed_in_the_families_of_the_service() {
-    assert_eq!(listed("Cluster", &["IPv4"], &nodes(), &[]), ["192.0.2.1", "192.0.2.2"]);
-    assert_eq!(listed("Cluster", &["IPv6"], &nodes(), &[]), ["2001:db8::1"]);
+    assert_eq!(published_addresses("Cluster", &["IPv4"], &nodes(), &[]), ["192.0.2.1", "192.0.2.2"]);
+    assert_eq!(published_addresses("Cluster", &["IPv6"], &nodes(), &[]), ["2001:db8::1"]);
 }
 
 #[test]
 fn the_local_policy_lists_only_nodes_with_a_ready_pod() {
     let with = |pods| {
-        listed("Local", &["IPv4"], &nodes(), &[slice("web", pods), slice("other", &[("plain", true)])])
+        published_addresses(
+            "Local",
+            &["IPv4"],
+            &nodes(),
+            &[slice("web", pods), slice("other", &[("plain", true)])],
+        )
     };
     assert_eq!(
         with(&[("plain", false), ("cordoned", true), ("down", true), ("excluded", true)]),
@@ -78,7 +85,10 @@ fn the_local_policy_lists_only_nodes_with_a_ready_pod() {
 fn an_external_address_replaces_only_the_internal_one_of_its_family() {
     let external = ("/status/addresses/0/type", Value::from("ExternalIP"));
     let node = node("a", &["198.51.100.1", "192.0.2.1", "2001:db8::1"], &[external]);
-    assert_eq!(listed("Cluster", &["IPv4", "IPv6"], &[node], &[]), ["198.51.100.1", "2001:db8::1"]);
+    assert_eq!(
+        published_addresses("Cluster", &["IPv4", "IPv6"], &[node], &[]),
+        ["198.51.100.1", "2001:db8::1"]
+    );
 }
 
 #[test]
@@ -86,7 +96,7 @@ fn both_families_share_the_sixteen_addresses_of_a_status() {
     let node = |n| node(&format!("n{n}"), &[&format!("192.0.2.{n}"), &format!("2001:db8::{n}")], &[]);
     let nodes: Vec<Value> = (1..=20).map(node).collect();
     let counts = |families| {
-        let all = listed("Cluster", families, &nodes, &[]);
+        let all = published_addresses("Cluster", families, &nodes, &[]);
         (all.len(), all.iter().filter(|ip| ip.contains(':')).count())
     };
     assert_eq!(

@@ -44,12 +44,19 @@ fn a_warning_counts_until_a_later_attempt_succeeds() {
         "Normal EnsuringLoadBalancer service-controller 1",
         "Normal EnsuredLoadBalancer service-controller 1",
     );
-    let after = |events: &[&str]| errors(&json!({}), events);
+    let errors_after = |events: &[&str]| errors(&json!({}), events);
     let warning = Some("SyncLoadBalancerFailed: two lines".to_owned());
-    assert_eq!(after(&[failed, retrying]), warning);
-    assert_eq!(after(&[failed, retrying, ensured]), None);
-    assert_eq!(after(&[failed, ensured, failed]), warning);
-    assert_eq!(after(&[failed, "Normal TopologyAwareHintsEnabled endpoint-slice-controller 1"]), warning);
-    assert_eq!(after(&["Warning FailedToUpdateEndpoint endpoint-controller 1"]), None);
-    assert_eq!(after(&["Warning SyncLoadBalancerFailed service-controller 2"]), None, "another Service");
+    assert_eq!(errors_after(&[failed, retrying]), warning);
+    assert_eq!(errors_after(&[failed, retrying, ensured]), None);
+    assert_eq!(errors_after(&[failed, ensured, failed]), warning);
+    assert_eq!(
+        errors_after(&[failed, "Normal TopologyAwareHintsEnabled endpoint-slice-controller 1"]),
+        warning
+    );
+    assert_eq!(errors_after(&["Warning FailedToUpdateEndpoint endpoint-controller 1"]), None);
+    assert_eq!(
+        errors_after(&["Warning SyncLoadBalancerFailed service-controller 2"]),
+        None,
+        "another Service"
+    );
 }

@@ -27,8 +27,8 @@ const NO_PROXY: &str = "no proxy of the Gateway is connected to this controller 
 pub(super) struct FleetAckState {
     started: Instant,
     fleets: BTreeMap<Arc<str>, Fleet>,
-    /// What each fleet's pods are waiting for, if known. `None` means that some pods are ready.
-    pods: HashMap<Arc<str>, Option<Arc<str>>>,
+    /// Why each fleet has no ready pod, or `None` if it has one. A fleet has no entry until its pods are observed.
+    pod_readiness: HashMap<Arc<str>, Option<Arc<str>>>,
     /// Proxies of fleets that are not published yet, or were withdrawn.
     unpublished: HashMap<Arc<str>, HashMap<Arc<str>, Proxy>>,
 }
@@ -41,8 +41,8 @@ struct Fleet {
     proxies: HashMap<Arc<str>, Proxy>,
     /// When the fleet is reported absent if it still has no proxy.
     absent_after: Instant,
-    /// What its pods are waiting for, if known.
-    pods: Option<Option<Arc<str>>>,
+    /// `None` until its pods are observed. Then `Some(None)` if a pod is ready, or else the reason why none is.
+    pod_readiness: Option<Option<Arc<str>>>,
     reported: ActiveReports,
 }
 
@@ -65,7 +65,12 @@ struct Nack {
 
 impl FleetAckState {
     pub(super) fn new(now: Instant) -> Self {
-        Self { started: now, fleets: BTreeMap::new(), pods: HashMap::new(), unpublished: HashMap::new() }
+        Self {
+            started: now,
+            fleets: BTreeMap::new(),
+            pod_readiness: HashMap::new(),
+            unpublished: HashMap::new(),
+        }
     }
 
     /// Records the snapshot that was published for a fleet.
@@ -80,25 +85,30 @@ impl FleetAckState {
         // After a restart, give proxies time to reconnect.
         let absent_after =
             if now < self.started + RECONNECT_GRACE { self.started + RECONNECT_GRACE } else { now };
-        let (unpublished, pods, owner) = (&mut self.unpublished, &self.pods, owner.clone());
+        let (unpublished, pod_readiness, owner) = (&mut self.unpublished, &self.pod_readiness, owner.clone());
         let fleet = self.fleets.entry(Arc::clone(name)).or_insert_with(|| Fleet {
             owner,
             generation,
             desired: Versions::new(),
             proxies: unpublished.remove(name).unwrap_or_default(),
             absent_after,
-            pods: pods.get(name).cloned(),
+            pod_readiness: pod_readiness.get(name).cloned(),
             reported: ActiveReports::default(),
         });
         (fleet.generation, fleet.desired) = (generation, desired);
         fleet.report_changes(now)
     }
 
-    /// Records what a fleet's pods are waiting for: `None` if some are ready.
-    pub(super) fn observe(&mut self, name: &str, awaits: Option<&Arc<str>>, now: Instant) -> Vec<Change> {
-        self.pods.insert(name.into(), awaits.cloned());
+    /// Records why a fleet has no ready pod: `None` if it has one.
+    pub(super) fn observe(
+        &mut self,
+        name: &str,
+        not_ready_reason: Option<&Arc<str>>,
+        now: Instant,
+    ) -> Vec<Change> {
+        self.pod_readiness.insert(name.into(), not_ready_reason.cloned());
         let Some(fleet) = self.fleets.get_mut(name) else { return Vec::new() };
-        fleet.pods = Some(awaits.cloned());
+        fleet.pod_readiness = Some(not_ready_reason.cloned());
         fleet.report_changes(now)
     }
 
@@ -141,7 +151,7 @@ impl FleetAckState {
     }
 
     /// When to call [`expire`](Self::expire) next, if at all.
-    pub(super) fn next(&self) -> Option<Instant> {
+    pub(super) fn next_deadline(&self) -> Option<Instant> {
         let absent = self.fleets.values().filter(|fleet| fleet.is_absent() && !fleet.is_reported_absent());
         absent.map(|fleet| fleet.absent_after).min()
     }
@@ -213,7 +223,7 @@ impl Proxy {
 impl Fleet {
     /// Whether the fleet has no proxy on any controller.
     fn is_absent(&self) -> bool {
-        self.proxies.is_empty() && self.pods != Some(None)
+        self.proxies.is_empty() && self.pod_readiness != Some(None)
     }
 
     fn is_reported_absent(&self) -> bool {
@@ -225,13 +235,13 @@ impl Fleet {
         let reports: Vec<Report> = match self.proxies.is_empty() {
             // The proxies are connected to another controller. They only become ready once they have their whole
             // configuration.
-            true if self.pods == Some(None) => {
+            true if self.pod_readiness == Some(None) => {
                 self.desired.keys().filter_map(|name| self.bound(name)).collect()
             }
             true if now < self.absent_after && !self.is_reported_absent() => return Vec::new(),
             true => {
-                let what = self.pods.clone().flatten().unwrap_or_else(|| NO_PROXY.into());
-                vec![Report::FleetAwaits(self.owner.clone(), what)]
+                let reason = self.pod_readiness.clone().flatten().unwrap_or_else(|| NO_PROXY.into());
+                vec![Report::FleetAwaits(self.owner.clone(), reason)]
             }
             false => self.desired.iter().filter_map(|(name, version)| self.report(name, version)).collect(),
         };

@@ -12,10 +12,10 @@ use portcullis_model::{EndpointState, Endpoints, Hints, Locality, Model, Selecti
 
 use super::translation::FleetTranslator;
 
-/// The address of an [`Endpoints`] allocation, whether they are selected by node, and that node or the zone.
+/// The memory address of an [`Endpoints`] allocation, whether they are selected by node, and that node or the zone.
 type CacheKey = (usize, bool, Option<Arc<str>>);
 
-/// Each entry holds its endpoints, so that their address is not reused.
+/// Each entry keeps its endpoints alive, so that their memory address is not reused.
 type Cache = HashMap<CacheKey, (Arc<Endpoints>, Arc<Resource>)>;
 
 /// Derives the snapshots of one fleet's pods. Unchanged endpoints are not encoded again.
@@ -74,7 +74,8 @@ impl LocalSnapshots {
     }
 }
 
-/// Hints apply only if all ready endpoints have them, so the first one rules most backends out.
+/// Whether the endpoints may have topology hints. Hints apply only if all ready endpoints have them, so checking
+/// the first one rules out most backends.
 fn has_hints(all: &Endpoints) -> bool {
     let first = all.endpoints.iter().find(|endpoint| endpoint.state == EndpointState::Ready);
     first.is_some_and(|endpoint| endpoint.hints != Hints::default())

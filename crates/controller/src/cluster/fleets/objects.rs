@@ -46,9 +46,12 @@ pub(in crate::cluster) struct FleetObjects {
 /// The pod settings that all fleets share.
 struct PodSettings {
     engine: FleetEngine,
+    /// The Envoy image.
     image: String,
+    /// The Portcullis image.
     own_image: String,
     platform_uids: bool,
+    /// The host and port at which proxies reach the xDS server.
     host: String,
     port: u16,
     /// Extra arguments for native proxies.
@@ -80,15 +83,16 @@ impl FleetObjects {
     pub(in crate::cluster) fn track_services(&mut self, store: &Store, changes: &ChangeSet) -> Vec<Change> {
         self.pod_settings.has_ipv6 |= self.services.is_ipv6_cluster(store);
         let Some((reports, pods)) = self.services.update(store, changes) else { return Vec::new() };
-        self.fleets.locate(pods);
+        self.fleets.set_pod_locations(pods);
         reports
     }
 
     /// Whether the changes can affect any fleet's objects.
     pub(in crate::cluster) fn is_affected_by(&self, changes: &ChangeSet) -> bool {
-        let is_of = |kinds: &[Kind]| changes.objects.iter().any(|object| kinds.contains(&object.kind));
-        is_of(&FLEET_KINDS)
-            || self.sends_metrics.get() && is_of(&METRIC_SINK_KINDS)
+        let changed_any_of =
+            |kinds: &[Kind]| changes.objects.iter().any(|object| kinds.contains(&object.kind));
+        changed_any_of(&FLEET_KINDS)
+            || self.sends_metrics.get() && changed_any_of(&METRIC_SINK_KINDS)
             || changes.reports.iter().any(|report| matches!(report, ReportKey::Refused(_)))
     }
 
@@ -117,8 +121,9 @@ impl FleetObjects {
         };
         let desired_secrets = RefCell::new(DesiredSecrets::new());
         let desired_fleets = fleets.desired(&|fleet| {
-            let pod_inputs =
-                self.pod_settings.of(fleet, sinks.borrow_mut().remove(&fleet.owner).unwrap_or_default());
+            let pod_inputs = self
+                .pod_settings
+                .pod_inputs(fleet, sinks.borrow_mut().remove(&fleet.owner).unwrap_or_default());
             desired_secrets
                 .borrow_mut()
                 .insert(identity::name(&fleet.owner), fleet.metadata(&pod_inputs.certificates));
@@ -182,7 +187,7 @@ impl PodSettings {
         }
     }
 
-    fn of(&self, fleet: &Fleet, sinks: Vec<MetricSink>) -> PodInputs {
+    fn pod_inputs(&self, fleet: &Fleet, sinks: Vec<MetricSink>) -> PodInputs {
         let program = match self.engine {
             FleetEngine::Envoy(_) => Program::Envoy(self.envoy(fleet, sinks)),
             FleetEngine::Native => Program::Native(self.native(fleet)),

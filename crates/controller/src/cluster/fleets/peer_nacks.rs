@@ -103,8 +103,8 @@ mod tests {
         let nacks = NackMessages::from([(origin, ["no".into()].into())]);
         let at = |second| Timestamp::from_second(second).unwrap();
         let entries = renewed(Entries::new(), "a", nacks.clone(), at(0));
-        let until = |who, nacks: &NackMessages, now| {
-            renewed(entries.clone(), who, nacks.clone(), at(now))
+        let until = |identity, nacks: &NackMessages, now| {
+            renewed(entries.clone(), identity, nacks.clone(), at(now))
                 .get("a")
                 .map(|entry| entry.until.as_second())
         };

@@ -15,17 +15,21 @@ fn service(name: &str, spec: &Value) -> Change {
     object(json!({"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec}))
 }
 
-fn slice(of: &str, addresses: &[&str]) -> Change {
+fn slice(service: &str, addresses: &[&str]) -> Change {
     let endpoints: Vec<Value> = addresses.iter().map(|address| json!({"addresses": [address]})).collect();
     object(json!({
         "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4",
-        "metadata": {"name": "s", "namespace": "shop", "labels": {"kubernetes.io/service-name": of}},
+        "metadata": {"name": "s", "namespace": "shop", "labels": {"kubernetes.io/service-name": service}},
         "endpoints": endpoints, "ports": [{"port": 80}],
     }))
 }
 
 /// Applies changes and syncs the echo backends. Returns the names of the Services that have one.
-async fn after(store: &mut Store, echo_backends: &mut EchoBackends, changes: Vec<Change>) -> Vec<String> {
+async fn apply_and_sync(
+    store: &mut Store,
+    echo_backends: &mut EchoBackends,
+    changes: Vec<Change>,
+) -> Vec<String> {
     let set = store.apply(changes);
     assert!(EchoBackends::is_affected_by(&set));
     let adjusted = echo_backends.sync(store).await.unwrap();
@@ -38,14 +42,20 @@ async fn after(store: &mut Store, echo_backends: &mut EchoBackends, changes: Vec
 fn an_echo_backend_exists_only_while_a_service_has_no_endpoints() {
     crate::signals::runtime().unwrap().block_on(async {
         let mut store = Store::new();
-        let mut echo_backends = EchoBackends::on(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)));
+        let mut echo_backends = EchoBackends::new(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)));
         let cart = service("cart", &json!({"ports": [{"port": 80}]}));
-        assert_eq!(after(&mut store, &mut echo_backends, vec![cart, slice("cart", &[])]).await, ["cart"]);
-        assert_eq!(after(&mut store, &mut echo_backends, vec![slice("cart", &["192.0.2.1"])]).await, [""; 0]);
+        assert_eq!(
+            apply_and_sync(&mut store, &mut echo_backends, vec![cart, slice("cart", &[])]).await,
+            ["cart"]
+        );
+        assert_eq!(
+            apply_and_sync(&mut store, &mut echo_backends, vec![slice("cart", &["192.0.2.1"])]).await,
+            [""; 0]
+        );
         assert_eq!(echo_backends.count(), 0);
-        assert_eq!(after(&mut store, &mut echo_backends, vec![slice("cart", &[])]).await, ["cart"]);
-        let gone = Change::Remove(ObjectKey::new(Kind::Service, "shop", "cart"));
-        assert_eq!(after(&mut store, &mut echo_backends, vec![gone]).await, [""; 0]);
+        assert_eq!(apply_and_sync(&mut store, &mut echo_backends, vec![slice("cart", &[])]).await, ["cart"]);
+        let removal = Change::Remove(ObjectKey::new(Kind::Service, "shop", "cart"));
+        assert_eq!(apply_and_sync(&mut store, &mut echo_backends, vec![removal]).await, [""; 0]);
     });
 }
 
@@ -53,21 +63,21 @@ fn an_echo_backend_exists_only_while_a_service_has_no_endpoints() {
 fn each_port_gets_a_server_and_external_name_services_get_none() {
     crate::signals::runtime().unwrap().block_on(async {
         let mut store = Store::new();
-        let mut echo_backends = EchoBackends::on(SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)));
+        let mut echo_backends = EchoBackends::new(SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)));
         let ports = json!({"ports": [
             {"name": "web", "port": 80}, {"name": "admin", "port": 81},
             {"name": "dns", "port": 53, "protocol": "UDP"}, {"name": "none", "port": 5, "protocol": "SCTP"},
         ]});
         let external = json!({"type": "ExternalName", "externalName": "a.test", "ports": [{"port": 80}]});
         let changes = vec![service("cart", &ports), service("other", &external)];
-        assert_eq!(after(&mut store, &mut echo_backends, changes).await, ["cart"]);
+        assert_eq!(apply_and_sync(&mut store, &mut echo_backends, changes).await, ["cart"]);
         let key = ObjectKey::new(Kind::Service, "shop", "cart");
         let Some(Object::EndpointSlice(slice)) = store.get(&slice_key(&key)) else { panic!("no slice") };
         let named: Vec<_> = slice.ports.iter().flatten().map(|port| port.name.as_deref()).collect();
         assert_eq!(named, [Some("web"), Some("admin"), Some("dns")]);
         let addresses: Vec<_> =
             slice.endpoints.iter().flatten().flat_map(|endpoint| &endpoint.addresses).collect();
-        assert_eq!(addresses, ["127.0.0.1"], "it listens everywhere and is found here");
+        assert_eq!(addresses, ["127.0.0.1"], "a wildcard listener is reached on loopback");
         assert_eq!(echo_backends.count(), 3);
     });
 }

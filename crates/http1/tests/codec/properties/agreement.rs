@@ -2,7 +2,7 @@
 
 use portcullis_http1::{ChunkDecoder, Piece};
 
-use super::reference::{self, DROPPED, Outcome};
+use super::reference::{self, FORBIDDEN_TRAILERS, Outcome};
 
 /// Feeds `input` in pieces that end at `cuts` (and at its end).
 pub(crate) fn decode_cut(input: &[u8], cuts: &[usize]) -> (Outcome, Vec<u8>) {
@@ -22,9 +22,9 @@ pub(crate) fn decode_cut(input: &[u8], cuts: &[usize]) -> (Outcome, Vec<u8>) {
                 Ok((n, Piece::End)) => {
                     let trailers = decoder.trailers().iter();
                     let trailers = trailers.map(|(name, value, _)| (name.to_vec(), value.to_vec())).collect();
-                    return (Outcome::Whole { data: data.clone(), trailers, used: used + n }, data);
+                    return (Outcome::Complete { data: data.clone(), trailers, used: used + n }, data);
                 }
-                Err(_) => return (Outcome::Wrong, data),
+                Err(_) => return (Outcome::Invalid, data),
             }
         }
     }
@@ -37,18 +37,18 @@ pub(crate) fn assert_agreement(input: &[u8], cuts: &[usize]) {
     if names_other_forbidden_trailer(input) {
         return;
     }
-    let (ours, data) = decode_cut(input, cuts);
-    let foreign = reference::decode(input);
-    if ours == foreign {
+    let (actual, data) = decode_cut(input, cuts);
+    let from_reference = reference::decode(input);
+    if actual == from_reference {
         return;
     }
-    let Outcome::Partial { data: expected } = &foreign else {
-        panic!("{:?}: {ours:?}, not {foreign:?}", input.escape_ascii().to_string());
+    let Outcome::Partial { data: expected } = &from_reference else {
+        panic!("{:?}: {actual:?}, not {from_reference:?}", input.escape_ascii().to_string());
     };
-    assert_eq!((&ours, &data), (&Outcome::Wrong, expected), "{}", input.escape_ascii());
+    assert_eq!((&actual, &data), (&Outcome::Invalid, expected), "{}", input.escape_ascii());
     let mut ended = input.to_vec();
     ended.extend_from_slice(b"\r\n");
-    assert_eq!(reference::decode(&ended), Outcome::Wrong, "{}", input.escape_ascii());
+    assert_eq!(reference::decode(&ended), Outcome::Invalid, "{}", input.escape_ascii());
 }
 
 /// The reference knows only some of the names that are dropped.
@@ -56,7 +56,7 @@ fn names_other_forbidden_trailer(input: &[u8]) -> bool {
     let lines = input.split(|&b| b == b'\n');
     let mut names = lines.filter_map(|line| line.split(|&b| b == b':').next());
     names.any(|name| {
-        let known = DROPPED.iter().any(|dropped| dropped.as_bytes().eq_ignore_ascii_case(name));
+        let known = FORBIDDEN_TRAILERS.iter().any(|dropped| dropped.as_bytes().eq_ignore_ascii_case(name));
         !known && portcullis_http1::is_forbidden_trailer(name)
     })
 }

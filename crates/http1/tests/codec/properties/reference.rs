@@ -5,11 +5,11 @@
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Outcome {
     /// A body, its trailers as `name: value`, and how many bytes it took.
-    Whole { data: Vec<u8>, trailers: Vec<(Vec<u8>, Vec<u8>)>, used: usize },
+    Complete { data: Vec<u8>, trailers: Vec<(Vec<u8>, Vec<u8>)>, used: usize },
     /// An incomplete body, with its data so far.
     Partial { data: Vec<u8> },
     /// Not a prefix of any valid body.
-    Wrong,
+    Invalid,
 }
 
 /// A copy of the default limits.
@@ -19,26 +19,26 @@ const TRAILER_FIELDS: usize = 256;
 const TRAILER_BLOCK: usize = 64 * 1024;
 
 /// The forbidden trailers that the tests use.
-pub(crate) const DROPPED: [&str; 4] = ["content-length", "transfer-encoding", "host", "vary"];
+pub(crate) const FORBIDDEN_TRAILERS: [&str; 4] = ["content-length", "transfer-encoding", "host", "vary"];
 
 pub(crate) fn decode(input: &[u8]) -> Outcome {
     let (mut rest, mut data, mut extensions) = (input, Vec::new(), 0);
     loop {
         let Some((line, after)) = split_line(rest) else { return Outcome::Partial { data } };
-        let Some((size, extension)) = chunk_line(line) else { return Outcome::Wrong };
+        let Some((size, extension)) = chunk_line(line) else { return Outcome::Invalid };
         extensions += extension;
         if extension > EXTENSIONS || extensions > TOTAL_EXTENSIONS {
-            return Outcome::Wrong;
+            return Outcome::Invalid;
         }
         if size == 0 {
             return trailers(input.len() - after.len(), after, data);
         }
-        let here = usize::try_from(size).map_or(after.len(), |size| size.min(after.len()));
-        data.extend_from_slice(&after[..here]);
-        match &after[here..] {
+        let available = usize::try_from(size).map_or(after.len(), |size| size.min(after.len()));
+        data.extend_from_slice(&after[..available]);
+        match &after[available..] {
             [] | [b'\r'] => return Outcome::Partial { data },
             [b'\r', b'\n', next @ ..] => rest = next,
-            _ => return Outcome::Wrong,
+            _ => return Outcome::Invalid,
         }
     }
 }
@@ -58,8 +58,9 @@ fn chunk_line(line: &[u8]) -> Option<(u64, usize)> {
     }
     let size = u64::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()?;
     let trimmed: Vec<u8> = extension.iter().copied().skip_while(|b| b" \t".contains(b)).collect();
-    let fine = extension.is_empty() || trimmed.first() == Some(&b';') && trimmed.iter().all(|&b| is_text(b));
-    fine.then_some((size, extension.len()))
+    let is_valid =
+        extension.is_empty() || trimmed.first() == Some(&b';') && trimmed.iter().all(|&b| is_text(b));
+    is_valid.then_some((size, extension.len()))
 }
 
 fn is_text(b: u8) -> bool {
@@ -71,7 +72,7 @@ fn trailers(mut used: usize, mut rest: &[u8], data: Vec<u8>) -> Outcome {
     loop {
         let Some((line, after)) = split_line(rest) else {
             return if used + rest.len() - start >= TRAILER_BLOCK {
-                Outcome::Wrong
+                Outcome::Invalid
             } else {
                 Outcome::Partial { data }
             };
@@ -79,16 +80,16 @@ fn trailers(mut used: usize, mut rest: &[u8], data: Vec<u8>) -> Outcome {
         used += line.len() + 2;
         rest = after;
         if used - start > TRAILER_BLOCK {
-            return Outcome::Wrong;
+            return Outcome::Invalid;
         }
         if line.is_empty() {
-            return Outcome::Whole { data, trailers, used };
+            return Outcome::Complete { data, trailers, used };
         }
         count += 1;
         let Some((name, value)) = field(line).filter(|_| count <= TRAILER_FIELDS) else {
-            return Outcome::Wrong;
+            return Outcome::Invalid;
         };
-        if !DROPPED.contains(&name.to_ascii_lowercase().as_str()) {
+        if !FORBIDDEN_TRAILERS.contains(&name.to_ascii_lowercase().as_str()) {
             trailers.push((name.into_bytes(), value));
         }
     }

@@ -1,3 +1,5 @@
+//! Tests of the sample commands in the startup banner.
+
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -14,7 +16,7 @@ fn origin(kind: &str, name: &str) -> Origin {
     Origin { kind: kind.into(), namespace: "shop".into(), name: name.into() }
 }
 
-fn any() -> Match {
+fn match_all() -> Match {
     Match { path: PathMatch::Prefix("".into()), method: None, headers: Vec::new(), query: Vec::new() }
 }
 
@@ -79,7 +81,7 @@ const EVERYWHERE: [IpAddr; 2] = [IpAddr::V4(Ipv4Addr::UNSPECIFIED), IpAddr::V6(I
 
 #[test]
 fn a_sample_satisfies_every_condition_of_the_match() {
-    let expected = Match {
+    let matcher = Match {
         path: PathMatch::Exact("/a".into()),
         method: Some("POST".into()),
         headers: vec![HeaderMatch {
@@ -88,7 +90,7 @@ fn a_sample_satisfies_every_condition_of_the_match() {
         }],
         query: vec![QueryMatch { name: "q".into(), value: ValueMatch::Exact("1&2".into()) }],
     };
-    let rules = vec![rule(0, vec![expected], forward(vec![backend("a", 1)]))];
+    let rules = vec![rule(0, vec![matcher], forward(vec![backend("a", 1)]))];
     let listener = listener("*.shop.test", ListenerProtocol::Https(None), &["www.shop.test"], rules);
     assert_eq!(
         samples(&model(&EVERYWHERE, vec![listener]), 8000, |_| true).collect::<Vec<_>>(),
@@ -100,15 +102,18 @@ fn a_sample_satisfies_every_condition_of_the_match() {
 }
 
 #[test]
-fn names_that_curl_knows_need_no_resolving() {
-    let rules = || vec![rule(0, vec![any()], forward(vec![backend("a", 1)]))];
+fn resolve_is_added_only_for_names_that_curl_cannot_resolve() {
+    let rules = || vec![rule(0, vec![match_all()], forward(vec![backend("a", 1)]))];
     let http =
         |listener_host: &str, host: &str| listener(listener_host, ListenerProtocol::Http, &[host], rules());
-    let of = |listener| commands(&model(&EVERYWHERE, vec![listener]));
-    assert_eq!(of(http("", "")), ["curl http://localhost:8080/"]);
-    assert_eq!(of(http("shop.localhost", "")), ["curl http://shop.localhost:8080/"]);
-    assert_eq!(of(http("", "*.localhost")), ["curl http://any.localhost:8080/"]);
-    assert_eq!(of(http("a.test", "*.test")), ["curl --resolve a.test:8080:127.0.0.1 http://a.test:8080/"]);
+    let commands_for = |listener| commands(&model(&EVERYWHERE, vec![listener]));
+    assert_eq!(commands_for(http("", "")), ["curl http://localhost:8080/"]);
+    assert_eq!(commands_for(http("shop.localhost", "")), ["curl http://shop.localhost:8080/"]);
+    assert_eq!(commands_for(http("", "*.localhost")), ["curl http://any.localhost:8080/"]);
+    assert_eq!(
+        commands_for(http("a.test", "*.test")),
+        ["curl --resolve a.test:8080:127.0.0.1 http://a.test:8080/"]
+    );
     let v6 = model(&["2001:db8::1".parse().unwrap()], vec![http("", "")]);
     assert_eq!(commands(&v6), ["curl 'http://[2001:db8::1]:8080/'"]);
 }
@@ -119,15 +124,15 @@ fn a_sample_shows_its_backends_or_local_reply() {
     let failure =
         Failure { status: 500, reason: FailureReason::RuleInvalid, message: "no such filter".into() };
     let rules = vec![
-        rule(0, vec![any()], forward(vec![backend("a", 9), backend("b", 1), backend("never", 0)])),
-        rule(1, vec![any()], Action::Redirect(redirect)),
-        rule(2, vec![any()], Action::Fail(failure)),
-        rule(3, vec![any()], forward(vec![backend("empty", 1)])),
+        rule(0, vec![match_all()], forward(vec![backend("a", 9), backend("b", 1), backend("never", 0)])),
+        rule(1, vec![match_all()], Action::Redirect(redirect)),
+        rule(2, vec![match_all()], Action::Fail(failure)),
+        rule(3, vec![match_all()], forward(vec![backend("empty", 1)])),
     ];
     let model = model(&EVERYWHERE, vec![listener("", ListenerProtocol::Http, &[""], rules)]);
-    let leads: Vec<String> = samples(&model, 0, |_| true).map(|sample| sample.destination).collect();
+    let destinations: Vec<String> = samples(&model, 0, |_| true).map(|sample| sample.destination).collect();
     assert_eq!(
-        leads,
+        destinations,
         [
             "Service/shop/a (9), Service/shop/b (1)",
             "301 redirect",
@@ -139,15 +144,15 @@ fn a_sample_shows_its_backends_or_local_reply() {
 
 #[test]
 fn a_regex_rule_has_no_sample() {
-    let expected = Match { path: PathMatch::Regex(Pattern::new("/a+").unwrap()), ..any() };
-    let rules = vec![rule(0, vec![expected], forward(vec![backend("a", 1)]))];
+    let matcher = Match { path: PathMatch::Regex(Pattern::new("/a+").unwrap()), ..match_all() };
+    let rules = vec![rule(0, vec![matcher], forward(vec![backend("a", 1)]))];
     let listener = listener("", ListenerProtocol::Http, &[""], rules);
     assert_eq!(commands(&model(&EVERYWHERE, vec![listener])), Vec::<String>::new());
 }
 
 #[test]
 fn an_address_that_is_not_bound_is_not_shown() {
-    let rules = vec![rule(0, vec![any()], forward(vec![backend("a", 1)]))];
+    let rules = vec![rule(0, vec![match_all()], forward(vec![backend("a", 1)]))];
     let model = model(&EVERYWHERE, vec![listener("", ListenerProtocol::Http, &[""], rules)]);
     let shown = samples(&model, 0, |address| address.ip.is_ipv6()).collect::<Vec<_>>();
     assert_eq!(shown.len(), 1);

@@ -56,9 +56,9 @@ pub(super) struct ConnectionView {
 /// Where TLS is terminated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub(super) enum TlsMode {
-    /// The listener.
+    /// At the listener.
     Terminate,
-    /// The backend.
+    /// At the backend.
     Passthrough,
 }
 
@@ -87,7 +87,7 @@ pub(super) struct LosingRoute {
 }
 
 impl Explanation {
-    pub(super) fn to(query: &ConnectionQuery) -> Explanation {
+    pub(super) fn new(query: &ConnectionQuery) -> Explanation {
         Explanation {
             outcome: Outcome::Reject,
             reason: None,

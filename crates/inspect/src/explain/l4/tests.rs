@@ -78,36 +78,36 @@ fn model() -> Model {
     resolve(&store, &Engine::native_from_files().assuming_bound()).model.as_ref().clone()
 }
 
-fn ask(url: &str) -> (Value, String) {
+fn explain_url(url: &str) -> (Value, String) {
     let query = ConnectionQuery::parse(url).unwrap().unwrap().at(0, Locality::default());
     let explanation = explain(&model(), &query);
     (serde_json::to_value(&explanation).unwrap(), text(&explanation, Paint::PLAIN))
 }
 
-/// Outcome, reason, listener and route.
-fn met(url: &str) -> [String; 4] {
-    let (explanation, _) = ask(url);
+/// The outcome, reason, listener and route for a URL, with `-` for an absent one.
+fn outcome(url: &str) -> [String; 4] {
+    let (explanation, _) = explain_url(url);
     ["/outcome", "/reason", "/listener/name", "/route/name"]
         .map(|place| explanation.pointer(place).and_then(Value::as_str).unwrap_or("-").to_owned())
 }
 
 #[test]
 fn the_sni_selects_listener_and_route() {
-    assert_eq!(met("tls://two.test"), ["forward", "-", "wide", "any"]);
-    assert_eq!(met("tls://one.test:443/"), ["reject", "zero_weight", "wide", "one"]);
-    assert_eq!(met("tls://x.deep.test"), ["reject", "no_rule", "deep", "-"]);
-    assert_eq!(met("tls://elsewhere.example"), ["reject", "unknown_server_name", "-", "-"]);
-    assert_eq!(met("tls://127.0.0.1"), ["reject", "unknown_server_name", "-", "-"]);
+    assert_eq!(outcome("tls://two.test"), ["forward", "-", "wide", "any"]);
+    assert_eq!(outcome("tls://one.test:443/"), ["reject", "zero_weight", "wide", "one"]);
+    assert_eq!(outcome("tls://x.deep.test"), ["reject", "no_rule", "deep", "-"]);
+    assert_eq!(outcome("tls://elsewhere.example"), ["reject", "unknown_server_name", "-", "-"]);
+    assert_eq!(outcome("tls://127.0.0.1"), ["reject", "unknown_server_name", "-", "-"]);
 }
 
 #[test]
 fn without_sni_the_oldest_route_wins() {
-    assert_eq!(met("tcp://db.test:5432"), ["forward", "-", "tcp", "old"]);
-    assert_eq!(met("tls://db.test:5432"), ["forward", "-", "tcp", "old"]);
-    assert_eq!(met("udp://dns.test:53"), ["forward", "-", "udp", "names"]);
-    assert_eq!(met("tcp://db.test:53"), ["reject", "no_listener", "-", "-"]);
-    assert_eq!(met("tcp://db.test:80"), ["reject", "no_listener", "-", "-"]);
-    let (explanation, summary) = ask("tcp://db.test:5432");
+    assert_eq!(outcome("tcp://db.test:5432"), ["forward", "-", "tcp", "old"]);
+    assert_eq!(outcome("tls://db.test:5432"), ["forward", "-", "tcp", "old"]);
+    assert_eq!(outcome("udp://dns.test:53"), ["forward", "-", "udp", "names"]);
+    assert_eq!(outcome("tcp://db.test:53"), ["reject", "no_listener", "-", "-"]);
+    assert_eq!(outcome("tcp://db.test:80"), ["reject", "no_listener", "-", "-"]);
+    let (explanation, summary) = explain_url("tcp://db.test:5432");
     let shares: Vec<_> =
         (0..2).map(|index| explanation.pointer(&format!("/backends/{index}/share")).unwrap()).collect();
     assert_eq!(shares, [&json!(75.0), &json!(25.0)]);

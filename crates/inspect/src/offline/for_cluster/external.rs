@@ -175,7 +175,8 @@ fn find_references<'a>(
     }
 }
 
-/// A note, or a warning if an existing name differs by one character or the kind is never generated.
+/// The diagnostic for a missing object: a note, or a warning if an existing name differs by one character or the
+/// kind is normally written by hand.
 fn finding(store: &Store, key: &ObjectKey, path: FieldPath) -> Diagnostic {
     if store.get(key).is_some() {
         return Diagnostic::new(&EXTERNAL_OBJECT, path, format!("{key} is empty in these files"));

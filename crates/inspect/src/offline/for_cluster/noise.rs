@@ -27,7 +27,7 @@ pub(super) fn is_noise(finding: &Diagnostic, store: &Store) -> bool {
     }
 }
 
-/// An EndpointSlice does not count: it belongs to its Service.
+/// Whether any object refers to this one. An EndpointSlice does not count: it belongs to its Service.
 fn is_referred_to(object: &ObjectKey, store: &Store) -> bool {
     let mut kinds = Kind::ALL.iter().filter(|kind| **kind != Kind::EndpointSlice);
     kinds.any(|kind| {

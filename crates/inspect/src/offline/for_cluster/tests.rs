@@ -1,3 +1,5 @@
+//! Tests of `check --for cluster`. A document is written as the inside of a YAML flow mapping.
+
 use super::*;
 use crate::lint::lint;
 
@@ -93,8 +95,8 @@ fn a_namespace_selector_is_evaluated_only_for_namespaces_in_the_files() {
     let set = "kind: ListenerSet, metadata: {name: s}, spec: {parentRef: {name: web}, listeners: [{name: b, protocol: HTTP, port: 81}]}";
     let route = "kind: HTTPRoute, metadata: {name: r}, spec: {parentRefs: [{name: web}, {kind: ListenerSet, name: s}], \
         rules: [{filters: [{type: RequestRedirect, requestRedirect: {scheme: https}}]}]}";
-    let codes = |more: &[&str]| -> Vec<String> {
-        let found = check(&[&[CLASS, &gateway, set, route], more].concat());
+    let codes = |extra_documents: &[&str]| -> Vec<String> {
+        let found = check(&[&[CLASS, &gateway, set, route], extra_documents].concat());
         found.iter().filter_map(|line| line.split(' ').next()).map(str::to_owned).collect()
     };
     assert_eq!(codes(&[]), ["info[PC0724]", "info[PC0724]"]);
@@ -104,10 +106,11 @@ fn a_namespace_selector_is_evaluated_only_for_namespaces_in_the_files() {
 
 #[test]
 fn a_repository_is_read_with_the_namespaces_of_its_kustomizations() {
-    let ours = |document: &str| format!("{{apiVersion: gateway.networking.k8s.io/v1, {document}}}\n");
+    let gateway_api_document =
+        |document: &str| format!("{{apiVersion: gateway.networking.k8s.io/v1, {document}}}\n");
     let kustomization =
         |rest: &str| format!("apiVersion: kustomize.config.k8s.io/v1beta1\nkind: Kustomization\n{rest}");
-    let route = ours(
+    let route = gateway_api_document(
         "kind: HTTPRoute, metadata: {name: app}, spec: {parentRefs: [{name: web, namespace: network}], \
          rules: [{backendRefs: [{name: app, port: 80}]}]}",
     );
@@ -119,12 +122,12 @@ fn a_repository_is_read_with_the_namespaces_of_its_kustomizations() {
     let root = tempfile::tempdir().unwrap();
     for (name, text) in [
         ("kustomization.yaml", kustomization("namespace: outside")),
-        ("apps/class.yaml", ours(CLASS)),
+        ("apps/class.yaml", gateway_api_document(CLASS)),
         ("apps/plain.yaml", route.clone()),
         ("apps/network/kustomization.yaml", kustomization("namespace: network")),
         ("apps/network/namespace.yaml", renamed.clone()),
         ("apps/network/gateway/kustomization.yaml", kustomization("resources: [web.yaml]")),
-        ("apps/network/gateway/web.yaml", ours(WEB)),
+        ("apps/network/gateway/web.yaml", gateway_api_document(WEB)),
         ("apps/network/route.yaml", route.clone()),
         ("apps/network/settings.yaml", unused.clone()),
         ("apps/shop/kustomization.yaml", kustomization("namespace: shop")),

@@ -107,7 +107,7 @@ mod tests {
 
     /// RFC 7541 §C.4, §C.6.
     #[test]
-    fn strings_are_those_of_the_specification() {
+    fn strings_match_the_rfc_examples() {
         let coded = [0xf1, 0xe3, 0xc2, 0xe5, 0xf2, 0x3a, 0x6b, 0xa0, 0xab, 0x90, 0xf4, 0xff];
         assert_eq!(decoded(&coded).as_deref(), Some("www.example.com"));
         assert_eq!(decoded(&[0xa8, 0xeb, 0x10, 0x64, 0x9c, 0xbf]).as_deref(), Some("no-cache"));
@@ -117,10 +117,10 @@ mod tests {
 
     /// RFC 7541 §5.2: padding is shorter than a byte and all ones, and EOS is never sent.
     #[test]
-    fn other_padding_is_malformed() {
+    fn invalid_padding_is_malformed() {
         assert_eq!(decoded(&[0x64, 0x02, 0xff]), None, "a byte of padding");
         assert_eq!(decoded(&[0x00]), None, "zeros");
-        assert_eq!(decoded(&[0xff; 4]), None, "the end");
+        assert_eq!(decoded(&[0xff; 4]), None, "EOS");
     }
 
     #[test]
@@ -141,7 +141,7 @@ mod tests {
         }
     }
 
-    /// The code is complete: every sequence of bits means something.
+    /// The code is complete: every bit sequence starts with a valid code.
     #[test]
     fn the_code_is_complete() {
         let last = GROUPS.last().unwrap();

@@ -10,7 +10,7 @@ use portcullis_http1::{
 };
 
 use super::client_closed;
-use crate::buffers::{BULK, InBuf, OutBuf, READ};
+use crate::buffers::{BULK_BUFFER_BYTES, InBuf, OutBuf, READ_BUFFER_BYTES};
 use crate::connection::Connection;
 use crate::error::{ProxyError, Stage};
 use crate::exchange::{Downstream, Outgoing, has_body};
@@ -81,7 +81,7 @@ impl Http1 {
     }
 
     /// Whether another request may follow.
-    pub(super) fn persists(&self) -> bool {
+    pub(super) fn can_reuse(&self) -> bool {
         self.ended && !self.closes
     }
 
@@ -91,7 +91,7 @@ impl Http1 {
     }
 
     /// Whether nothing followed the request, and no TLS close_notify has to be exchanged.
-    pub(super) fn is_quiet(&self) -> bool {
+    pub(super) fn can_close_without_lingering(&self) -> bool {
         self.input.is_empty() && matches!(self.stream, Stream::Plaintext(_))
     }
 
@@ -166,7 +166,7 @@ impl Downstream for Http1 {
             if into.wants_bulk_reads() {
                 self.input.expect_bulk();
             }
-            match self.poll_fill(cx, READ) {
+            match self.poll_fill(cx, READ_BUFFER_BYTES) {
                 Poll::Ready(Ok(read)) if read > 0 => {}
                 Poll::Ready(_) => return Poll::Ready(Err(client_closed(Stage::ReceiveBody))),
                 Poll::Pending => return Poll::Pending,
@@ -176,8 +176,8 @@ impl Downstream for Http1 {
 
     /// A client that half-closes still wants the response. Only a reset means that it is gone.
     fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<ProxyError> {
-        while !self.half_closed && self.input.filled().len() < READ {
-            match self.poll_fill(cx, READ) {
+        while !self.half_closed && self.input.filled().len() < READ_BUFFER_BYTES {
+            match self.poll_fill(cx, READ_BUFFER_BYTES) {
                 Poll::Ready(Ok(_)) => {}
                 Poll::Ready(Err(_)) => return Poll::Ready(client_closed(Stage::RelayResponse)),
                 Poll::Pending => break,
@@ -190,16 +190,21 @@ impl Downstream for Http1 {
     }
 
     fn reads_paused(&self) -> bool {
-        self.half_closed || self.input.filled().len() >= READ
+        self.half_closed || self.input.filled().len() >= READ_BUFFER_BYTES
     }
 
-    fn interim(&mut self, head: &ResponseHead) {
+    fn send_interim(&mut self, head: &ResponseHead) {
         if self.version == Version::Http11 {
             write_response(self.out.tail(), head, Framing::None, ConnectionField::Absent, b"");
         }
     }
 
-    fn begin(&mut self, head: &ResponseHead, body: Framing, request_ended: bool) -> Result<(), ProxyError> {
+    fn send_head(
+        &mut self,
+        head: &ResponseHead,
+        body: Framing,
+        request_ended: bool,
+    ) -> Result<(), ProxyError> {
         let framing = self.framing_for_client(body, head.status());
         // An unread rest of the request body would be parsed as the next request.
         self.closes |= self.worker.draining()
@@ -216,11 +221,15 @@ impl Downstream for Http1 {
         if self.out.pending() >= HIGH_WATER {
             std::task::ready!(self.poll_flush(cx))?;
         }
-        Poll::Ready(Ok(if self.out.pending() < HIGH_WATER / 2 { BULK } else { READ }))
+        Poll::Ready(Ok(if self.out.pending() < HIGH_WATER / 2 {
+            BULK_BUFFER_BYTES
+        } else {
+            READ_BUFFER_BYTES
+        }))
     }
 
     fn write_through(&mut self, cx: &mut Context<'_>, data: &[u8]) -> Result<(), ProxyError> {
-        if data.len() <= READ
+        if data.len() <= READ_BUFFER_BYTES
             || !matches!(self.response_framing, Some(Framing::Length(_) | Framing::UntilClose))
         {
             return self.data(data);

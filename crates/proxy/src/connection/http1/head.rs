@@ -42,14 +42,19 @@ struct HeadReader<'a> {
     parser: RequestParser,
     /// Part of the head has arrived, so the head timeout is running.
     head_started: bool,
-    or_http2: bool,
+    may_be_http2: bool,
     noticed_drain: bool,
     /// Taken when data arrives, so that an idle connection holds none.
     scratch: Option<Box<Scratch>>,
 }
 
 /// Waits for the next request.
-pub(super) async fn next(connection: &Connection, http1: &mut Http1, first: bool, or_http2: bool) -> Next {
+pub(super) async fn next(
+    connection: &Connection,
+    http1: &mut Http1,
+    first: bool,
+    may_be_http2: bool,
+) -> Next {
     let limits = &connection.worker.shared.options.limits;
     if !first {
         let idle = limits.idle_timeout;
@@ -59,7 +64,7 @@ pub(super) async fn next(connection: &Connection, http1: &mut Http1, first: bool
         connection,
         parser: parser(connection),
         head_started: first, // the first head's timeout starts at accept
-        or_http2,
+        may_be_http2,
         noticed_drain: false,
         scratch: None,
     };
@@ -99,11 +104,11 @@ impl HeadReader<'_> {
         if input.is_empty() {
             return None;
         }
-        if self.or_http2 && input.starts_with(PREFACE) {
+        if self.may_be_http2 && input.starts_with(PREFACE) {
             return Some(Next::Http2(http1.input.take()));
         }
-        self.or_http2 = self.or_http2 && PREFACE.starts_with(input);
-        if self.or_http2 {
+        self.may_be_http2 = self.may_be_http2 && PREFACE.starts_with(input);
+        if self.may_be_http2 {
             return None;
         }
         let mut scratch = self.scratch.take().unwrap_or_else(|| self.connection.worker.scratches.take());

@@ -11,11 +11,11 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use crate::buffers::{Buffers, OutBuf, READ};
+use crate::buffers::{Buffers, OutBuf, READ_BUFFER_BYTES};
 use crate::stream::Stream;
 
 /// The most bytes that are buffered before a write. One more frame may come on top.
-const MAX_BATCH_BYTES: usize = 2 * READ;
+const MAX_BATCH_BYTES: usize = 2 * READ_BUFFER_BYTES;
 
 /// A client's connection, shared by `h2` and by the task that delimits the batches.
 #[derive(Clone)]

@@ -9,7 +9,7 @@ use http::header::SEC_WEBSOCKET_ACCEPT;
 use http::{Response, StatusCode};
 use portcullis_http1::{Fields, Framing, Method, RequestHead, ResponseHead};
 
-use crate::buffers::READ;
+use crate::buffers::READ_BUFFER_BYTES;
 use crate::error::{ProxyError, Replay, Stage};
 use crate::exchange::{Downstream, Outgoing, has_body};
 use crate::http2::{self, StreamTunnel};
@@ -124,7 +124,7 @@ impl Downstream for Http2 {
             Some(Ok(data)) => {
                 self.bytes_transferred += data.len() as u64;
                 let len = data.len();
-                into.shared(data)?;
+                into.shared_data(data)?;
                 // This only fails when more is released than was received.
                 let _ = self.body.flow_control().release_capacity(len);
             }
@@ -151,12 +151,12 @@ impl Downstream for Http2 {
         false
     }
 
-    fn interim(&mut self, head: &ResponseHead) {
+    fn send_interim(&mut self, head: &ResponseHead) {
         // It does not matter if the client has disconnected.
         let _ = self.respond.send_informational(response(head));
     }
 
-    fn begin(&mut self, head: &ResponseHead, body: Framing, _: bool) -> Result<(), ProxyError> {
+    fn send_head(&mut self, head: &ResponseHead, body: Framing, _: bool) -> Result<(), ProxyError> {
         match (self.connect, body) {
             (_, Framing::Tunnel) => return self.begin_tunnel(head),
             // The client would take any 2xx as an established tunnel.
@@ -176,9 +176,9 @@ impl Downstream for Http2 {
     }
 
     fn poll_capacity(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, ProxyError>> {
-        let Some(send_stream) = &mut self.send_stream else { return Poll::Ready(Ok(READ)) };
+        let Some(send_stream) = &mut self.send_stream else { return Poll::Ready(Ok(READ_BUFFER_BYTES)) };
         let buffered = self.last.as_ref().map_or(0, Bytes::len);
-        send_stream.reserve_capacity(buffered + READ);
+        send_stream.reserve_capacity(buffered + READ_BUFFER_BYTES);
         while send_stream.capacity() <= buffered {
             match ready!(send_stream.poll_capacity(cx)) {
                 Some(Ok(_)) => {}
@@ -189,10 +189,10 @@ impl Downstream for Http2 {
     }
 
     fn data(&mut self, data: &[u8]) -> Result<(), ProxyError> {
-        self.shared(Bytes::copy_from_slice(data))
+        self.shared_data(Bytes::copy_from_slice(data))
     }
 
-    fn shared(&mut self, data: Bytes) -> Result<(), ProxyError> {
+    fn shared_data(&mut self, data: Bytes) -> Result<(), ProxyError> {
         self.send_last()?;
         self.last = self.send_stream.is_some().then_some(data);
         Ok(())

@@ -79,7 +79,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for FloodGuard<S> {
         }
         let before = buf.filled().len();
         ready!(Pin::new(&mut this.stream).poll_read(cx, buf))?;
-        this.frames.pass(buf.filled().get(before..).unwrap_or_default());
+        this.frames.feed(buf.filled().get(before..).unwrap_or_default());
         this.stats.head_since.set(this.frames.head_since);
         this.stats.last_read.set(Instant::now());
         if this.frames.exceeded() {
@@ -126,7 +126,7 @@ impl Frames {
         }
     }
 
-    fn pass(&mut self, mut bytes: &[u8]) {
+    fn feed(&mut self, mut bytes: &[u8]) {
         while !bytes.is_empty() {
             let skipped = self.skip.min(bytes.len());
             self.skip -= skipped;
@@ -183,6 +183,10 @@ impl Frames {
 mod tests {
     use super::*;
 
+    const DATA: u8 = 0x0;
+    const SETTINGS: u8 = 0x4;
+    const PING: u8 = 0x6;
+
     fn frame(kind: u8, payload: &[u8]) -> Vec<u8> {
         let mut frame = vec![0, 0, u8::try_from(payload.len()).unwrap(), kind, 0, 0, 0, 0, 0];
         frame.extend_from_slice(payload);
@@ -191,12 +195,17 @@ mod tests {
 
     #[test]
     fn frames_are_found_however_the_bytes_are_split() {
-        let bytes =
-            [b"preface".to_vec(), frame(4, b""), frame(1, b"\x06\x06\x06"), frame(6, &[6; 8]), frame(0, b"")]
-                .concat();
+        let bytes = [
+            b"preface".to_vec(),
+            frame(SETTINGS, b""),
+            frame(HEADERS, b"\x06\x06\x06"),
+            frame(PING, &[6; 8]),
+            frame(DATA, b""),
+        ]
+        .concat();
         for piece_size in 1..bytes.len() {
             let mut frames = Frames::new(7, 10);
-            bytes.chunks(piece_size).for_each(|part| frames.pass(part));
+            bytes.chunks(piece_size).for_each(|part| frames.feed(part));
             assert_eq!(frames.count, 2, "{piece_size}");
         }
     }
@@ -209,31 +218,31 @@ mod tests {
             frame
         };
         let mut frames = Frames::new(0, 10);
-        let mut pass = |bytes: &[u8]| {
-            frames.pass(bytes);
+        let mut feed = |bytes: &[u8]| {
+            frames.feed(bytes);
             frames.head_since
         };
-        assert_eq!(pass(&with(HEADERS, END_HEADERS)), None);
-        let since = pass(&with(HEADERS, 0));
+        assert_eq!(feed(&with(HEADERS, END_HEADERS)), None);
+        let since = feed(&with(HEADERS, 0));
         assert!(since.is_some());
-        assert_eq!(pass(&with(CONTINUATION, 0)), since);
+        assert_eq!(feed(&with(CONTINUATION, 0)), since);
         let (part, rest) = (&with(CONTINUATION, END_HEADERS)[..12], &with(CONTINUATION, END_HEADERS)[12..]);
-        assert_eq!(pass(part), since);
-        assert_eq!(pass(rest), None);
-        assert_eq!(pass(&frame(0, b"data")), None);
+        assert_eq!(feed(part), since);
+        assert_eq!(feed(rest), None);
+        assert_eq!(feed(&frame(DATA, b"data")), None);
         let next = [with(HEADERS, 0), with(CONTINUATION, END_HEADERS), with(HEADERS, 0)].concat();
-        assert!(pass(&next) > since, "another head has its own time");
+        assert!(feed(&next) > since, "a new header block restarts the timer");
     }
 
     #[test]
     fn more_than_the_limit_in_a_window_is_a_flood() {
         let mut frames = Frames::new(0, 2);
-        frames.pass(&frame(6, &[0; 8]).repeat(2));
+        frames.feed(&frame(PING, &[0; 8]).repeat(2));
         assert!(!frames.exceeded());
-        frames.pass(&frame(6, &[0; 8]));
+        frames.feed(&frame(PING, &[0; 8]));
         assert!(frames.exceeded());
-        let mut work = Frames::new(0, 2);
-        work.pass(&frame(0, b"x").repeat(9));
-        assert!(!work.exceeded());
+        let mut data_frames = Frames::new(0, 2);
+        data_frames.feed(&frame(DATA, b"x").repeat(9));
+        assert!(!data_frames.exceeded());
     }
 }

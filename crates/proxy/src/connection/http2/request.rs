@@ -53,7 +53,7 @@ pub(super) fn read(
     let limits = HeadLimits { block: limits.head_bytes.0, fields: limits.head_fields };
     head.finish_multiplexed(limits, body.is_end_stream())?;
     if protocol.is_some() {
-        websocket::begin(head, nonce());
+        websocket::add_key(head, nonce());
     }
     Ok(())
 }

@@ -27,7 +27,7 @@ pub(super) struct Control {
 impl Control {
     /// Queues the stream type and our SETTINGS.
     pub(super) fn new(stream: SendStream, limits: &Limits) -> Control {
-        let (mut out, settings) = (Vec::new(), settings::ours(limits));
+        let (mut out, settings) = (Vec::new(), settings::encode(limits));
         write_varint(&mut out, CONTROL);
         write_header(&mut out, kind::SETTINGS, settings.len());
         out.extend_from_slice(&settings);

@@ -19,7 +19,7 @@ use super::control::Stopped;
 use super::frame::{Code, kind, write_header};
 use super::receive::{Part, ReceiveError, RequestReceiver};
 use super::section::{self, Rejection};
-use crate::buffers::READ;
+use crate::buffers::READ_BUFFER_BYTES;
 use crate::error::{ProxyError, Replay, Stage};
 use crate::exchange::{Downstream, Outgoing, has_body};
 use crate::reason::Reason;
@@ -46,7 +46,7 @@ pub(super) struct Http3<'s> {
     /// The bytes still missing from the request's Content-Length.
     remaining_body: Option<u64>,
     /// The client's protocol violation, for which the connection must be closed.
-    broken: Option<Code>,
+    connection_error: Option<Code>,
     bytes_transferred: u64,
 }
 
@@ -84,7 +84,7 @@ impl<'s> Http3<'s> {
             connect: head.upgrade().is_some(),
             trailers: Fields::new(),
             remaining_body,
-            broken: None,
+            connection_error: None,
             bytes_transferred: 0,
         }
     }
@@ -103,8 +103,8 @@ impl<'s> Http3<'s> {
     }
 
     /// The error with which the connection must be closed, if any.
-    pub(super) fn broken(&self) -> Option<Code> {
-        self.broken
+    pub(super) fn connection_error(&self) -> Option<Code> {
+        self.connection_error
     }
 
     /// Resets the stream, with the endpoint's error code if there is one, so that the client can tell that the
@@ -172,21 +172,21 @@ impl<'s> Http3<'s> {
         Poll::Ready(Ok(()))
     }
 
-    fn take(&mut self, data: Bytes, into: &mut Outgoing) -> Result<(), ProxyError> {
+    fn accept_data(&mut self, data: Bytes, into: &mut Outgoing) -> Result<(), ProxyError> {
         let length = data.len() as u64;
         self.bytes_transferred += length;
         if let Some(remaining_body) = &mut self.remaining_body {
             *remaining_body = remaining_body.checked_sub(length).ok_or(malformed(Stage::ReceiveBody))?;
         }
-        into.shared(data)
+        into.shared_data(data)
     }
 
-    fn failed(&mut self, broken: ReceiveError) -> ProxyError {
-        match broken {
+    fn failed(&mut self, error: ReceiveError) -> ProxyError {
+        match error {
             ReceiveError::Gone => client_closed(Stage::ReceiveBody),
             ReceiveError::TooLarge => ProxyError::downstream(Stage::ReceiveBody, Reason::HeadTooLarge),
             ReceiveError::Protocol(code) => {
-                self.broken = Some(code);
+                self.connection_error = Some(code);
                 malformed(Stage::ReceiveBody)
             }
         }
@@ -204,10 +204,10 @@ impl<'s> Http3<'s> {
 impl Downstream for Http3<'_> {
     fn poll_body(&mut self, cx: &mut Context<'_>, into: &mut Outgoing) -> Poll<Result<(), ProxyError>> {
         loop {
-            match ready!(self.receiver.poll_part(cx)).map_err(|broken| self.failed(broken))? {
+            match ready!(self.receiver.poll_part(cx)).map_err(|error| self.failed(error))? {
                 Some(Part::Data(data)) => {
-                    let data = self.receiver.gather(data).map_err(|broken| self.failed(broken))?;
-                    return Poll::Ready(self.take(data, into));
+                    let data = self.receiver.gather(data).map_err(|error| self.failed(error))?;
+                    return Poll::Ready(self.accept_data(data, into));
                 }
                 // The request only ends with its stream, because invalid frames may follow the trailers.
                 Some(Part::Fields(section)) => self.trailers = self.read_trailers(&section)?,
@@ -234,12 +234,12 @@ impl Downstream for Http3<'_> {
         false
     }
 
-    fn interim(&mut self, head: &ResponseHead) {
+    fn send_interim(&mut self, head: &ResponseHead) {
         // An interim response that exceeds the client's limit is dropped.
         let _ = self.push_section(Some(head.status()), &head.fields);
     }
 
-    fn begin(&mut self, head: &ResponseHead, body: Framing, _: bool) -> Result<(), ProxyError> {
+    fn send_head(&mut self, head: &ResponseHead, body: Framing, _: bool) -> Result<(), ProxyError> {
         match (self.connect, body) {
             (_, Framing::Tunnel) => return self.begin_tunnel(head),
             // The client would take any 2xx as an established tunnel.
@@ -257,14 +257,14 @@ impl Downstream for Http3<'_> {
 
     fn poll_capacity(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, ProxyError>> {
         ready!(self.poll_out(cx))?;
-        Poll::Ready(Ok(READ))
+        Poll::Ready(Ok(READ_BUFFER_BYTES))
     }
 
     fn data(&mut self, data: &[u8]) -> Result<(), ProxyError> {
-        self.shared(Bytes::copy_from_slice(data))
+        self.shared_data(Bytes::copy_from_slice(data))
     }
 
-    fn shared(&mut self, data: Bytes) -> Result<(), ProxyError> {
+    fn shared_data(&mut self, data: Bytes) -> Result<(), ProxyError> {
         if !self.ended && !data.is_empty() {
             self.bytes_transferred += data.len() as u64;
             let mut header = Vec::with_capacity(8);

@@ -17,7 +17,7 @@ use crate::connection::http1::NO_TIMEOUT;
 use crate::reason::Reason;
 use crate::timer::Timer;
 use crate::tls::TlsListener;
-use crate::view::Version;
+use crate::view::ConfigSnapshot;
 use crate::worker::Worker;
 
 /// The round trips between the first and the final GOAWAY, for requests that are already in flight.
@@ -42,10 +42,10 @@ pub(super) struct Driver {
     timer: Timer,
     listener: Weak<TlsListener>,
     /// The configuration that was last checked. Weak, so that it is not kept alive.
-    checked_config: rc::Weak<Version>,
+    checked_config: rc::Weak<ConfigSnapshot>,
     phase: Phase,
     /// The first stream ID that has not been accepted.
-    next: u64,
+    next_stream_id: u64,
     /// What the timer was set for.
     timer_state: Option<(Phase, bool)>,
 }
@@ -78,7 +78,7 @@ impl Driver {
             listener,
             checked_config: rc::Weak::new(),
             phase: Phase::Open,
-            next: 0,
+            next_stream_id: 0,
             timer_state: None,
         }
     }
@@ -146,7 +146,7 @@ impl Driver {
     /// Sends the final GOAWAY. Later streams are rejected, so that the client can retry them elsewhere.
     fn close(&mut self) {
         self.phase = Phase::Closing;
-        self.control.goaway(self.next);
+        self.control.goaway(self.next_stream_id);
     }
 
     fn enforce_limits(&self) {
@@ -162,7 +162,7 @@ impl Driver {
             let _ = (receive.stop(Code::RequestRejected.into()), send.reset(Code::RequestRejected.into()));
             return;
         }
-        self.next = u64::from(send.id()).saturating_add(4); // RFC 9000 §2.1: client-initiated bidirectional IDs are 4 apart
+        self.next_stream_id = u64::from(send.id()).saturating_add(4); // RFC 9000 §2.1: client-initiated bidirectional IDs are 4 apart
         stream::start(&self.shared, send, receive);
     }
 

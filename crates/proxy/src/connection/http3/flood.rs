@@ -13,7 +13,7 @@ impl FloodLimit {
         FloodLimit(RefCell::new(ResetCounter::new(limit)))
     }
 
-    /// Counts one; false if there are too many.
+    /// Counts one frame or stream. Returns false if the limit is exceeded.
     pub(super) fn count(&self) -> bool {
         let mut counted = self.0.borrow_mut();
         counted.count();

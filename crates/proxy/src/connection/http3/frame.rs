@@ -87,7 +87,7 @@ pub(super) struct Header {
 
 impl Header {
     /// Consumes the header's bytes. Returns type and length once they are complete.
-    pub(super) fn take(&mut self, bytes: &mut Bytes) -> Option<(u64, u64)> {
+    pub(super) fn feed(&mut self, bytes: &mut Bytes) -> Option<(u64, u64)> {
         loop {
             if let Some(found) = self.read() {
                 self.len = 0;
@@ -108,7 +108,7 @@ impl Header {
     }
 
     /// Whether part of a header has arrived.
-    pub(super) fn begun(&self) -> bool {
+    pub(super) fn is_partial(&self) -> bool {
         self.len > 0
     }
 }
@@ -121,7 +121,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn numbers_and_headers_are_read_as_written(kind in 0..1u64 << 62, length in 0..1usize << 40, piece_size in 1usize..20) {
+        fn frame_headers_round_trip(kind in 0..1u64 << 62, length in 0..1usize << 40, piece_size in 1usize..20) {
             let mut written = Vec::new();
             write_header(&mut written, kind, length);
             written.extend_from_slice(b"payload");
@@ -129,7 +129,7 @@ mod tests {
             let mut parts = written.chunks(piece_size).map(Bytes::copy_from_slice);
             let mut rest = Bytes::new();
             let found = loop {
-                if let Some(found) = header.take(&mut rest) {
+                if let Some(found) = header.feed(&mut rest) {
                     break found;
                 }
                 prop_assert!(rest.is_empty());
@@ -138,13 +138,13 @@ mod tests {
             prop_assert_eq!(found, (kind, length as u64));
             let left: Vec<u8> = std::iter::once(rest).chain(parts).flatten().collect();
             prop_assert_eq!(left, b"payload");
-            prop_assert!(!header.begun());
+            prop_assert!(!header.is_partial());
         }
     }
 
     /// RFC 9000 §A.1, the examples.
     #[test]
-    fn numbers_are_those_of_the_specification() {
+    fn varints_match_the_rfc_examples() {
         for (bytes, value) in [
             (&[0xc2, 0x19, 0x7c, 0x5e, 0xff, 0x14, 0xe8, 0x8c][..], 151_288_809_941_952_652),
             (&[0x9d, 0x7f, 0x3e, 0x7d], 494_878_333),

@@ -25,7 +25,7 @@ pub enum Http3Part {
 pub fn http3_parts(stream: &[u8], piece: usize) -> Vec<Http3Part> {
     let limits = Limits::default();
     let flood = Rc::new(FloodLimit::new(limits.h3_control_frames));
-    let mut frames = Frames::new(section::largest(&limits), flood);
+    let mut frames = Frames::new(section::max_decoded_bytes(&limits), flood);
     let mut parts: Vec<Http3Part> = Vec::new();
     for piece in stream.chunks(piece.max(1)) {
         let mut bytes = Bytes::copy_from_slice(piece);

@@ -59,6 +59,7 @@ impl Section {
     /// Reads one field line (RFC 9204 §4.5).
     fn field(&mut self, reader: &mut Reader<'_>) -> Result<(), Error> {
         match reader.first() {
+            // Indexed field line, in the static table.
             first if first & 0b1100_0000 == 0b1100_0000 => {
                 let (name, value) = table::field(reader.integer(6)?.1).ok_or(Error::Malformed)?;
                 self.text.extend_from_slice(name);
@@ -67,10 +68,12 @@ impl Section {
                 self.ends.push((name_end, self.text.len()));
                 return Ok(());
             }
+            // Literal value with a name from the static table.
             first if first & 0b1101_0000 == 0b0101_0000 => {
                 let (name, _) = table::field(reader.integer(4)?.1).ok_or(Error::Malformed)?;
                 self.text.extend_from_slice(name);
             }
+            // Literal name and value.
             first if first & 0b1110_0000 == 0b0010_0000 => reader.string(3, &mut self.text)?,
             _ => return Err(Error::Malformed),
         }

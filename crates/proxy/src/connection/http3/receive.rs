@@ -10,10 +10,10 @@ use quinn::{ReadError, RecvStream};
 
 use super::flood::FloodLimit;
 use super::frame::{Code, Header, kind};
-use crate::buffers::READ;
+use crate::buffers::READ_BUFFER_BYTES;
 
 /// A piece of data below this many bytes is copied.
-const SMALL: usize = 1024;
+const SMALL_DATA_BYTES: usize = 1024;
 
 /// A part of a request.
 #[derive(Debug, PartialEq, Eq)]
@@ -78,8 +78,8 @@ impl Frames {
     pub(super) fn next(&mut self, bytes: &mut Bytes) -> Result<Option<Part>, ReceiveError> {
         loop {
             match &mut self.state {
-                State::Between => match self.header.take(bytes) {
-                    Some((kind, length)) => self.begin(kind, length)?,
+                State::Between => match self.header.feed(bytes) {
+                    Some((kind, length)) => self.start_frame(kind, length)?,
                     None => return Ok(None),
                 },
                 State::Fields { left: 0, section } => {
@@ -95,12 +95,12 @@ impl Frames {
                     section.extend_from_slice(&part);
                 }
                 State::Data { left } => {
-                    let part = bytes.split_to(upto(bytes, *left));
+                    let part = bytes.split_to(available_len(bytes, *left));
                     *left -= part.len() as u64;
                     return Ok(Some(Part::Data(part)));
                 }
                 State::Unknown { left } => {
-                    let skipped = upto(bytes, *left);
+                    let skipped = available_len(bytes, *left);
                     *left -= skipped as u64;
                     bytes.advance(skipped);
                 }
@@ -108,7 +108,7 @@ impl Frames {
         }
     }
 
-    fn begin(&mut self, kind: u64, length: u64) -> Result<(), ReceiveError> {
+    fn start_frame(&mut self, kind: u64, length: u64) -> Result<(), ReceiveError> {
         self.state = match (kind, self.position) {
             (kind::HEADERS, Position::BeforeHead | Position::Body) => {
                 self.position = if self.position == Position::BeforeHead {
@@ -141,14 +141,14 @@ impl Frames {
     /// Whether the stream may end here.
     pub(super) fn may_end(&self) -> bool {
         match self.state {
-            State::Between => !self.header.begun(),
+            State::Between => !self.header.is_partial(),
             State::Data { left } | State::Unknown { left } => left == 0,
             State::Fields { .. } => false,
         }
     }
 }
 
-fn upto(bytes: &Bytes, left: u64) -> usize {
+fn available_len(bytes: &Bytes, left: u64) -> usize {
     bytes.len().min(usize::try_from(left).unwrap_or(usize::MAX))
 }
 
@@ -207,11 +207,11 @@ impl RequestReceiver {
     /// Copies small data, together with any that follows, into one buffer. A slice would keep its whole datagram
     /// alive, and a body may arrive in frames of one byte.
     pub(super) fn gather(&mut self, data: Bytes) -> Result<Bytes, ReceiveError> {
-        if data.len() >= SMALL {
+        if data.len() >= SMALL_DATA_BYTES {
             return Ok(data);
         }
         let mut gathered = Vec::from(data);
-        while gathered.len() < SMALL {
+        while gathered.len() < SMALL_DATA_BYTES {
             match self.frames.next(&mut self.bytes)? {
                 Some(Part::Data(more)) => gathered.extend_from_slice(&more),
                 other => {
@@ -239,7 +239,7 @@ impl RequestReceiver {
     /// Ready when bytes are available. False at the end of the stream.
     fn poll_bytes(&mut self, cx: &mut Context<'_>) -> Poll<Result<bool, ReceiveError>> {
         if self.bytes.is_empty() && !self.ended {
-            match ready!(pin!(self.stream.read_chunk(READ, true)).poll(cx)) {
+            match ready!(pin!(self.stream.read_chunk(READ_BUFFER_BYTES, true)).poll(cx)) {
                 Ok(Some(chunk)) => self.bytes = chunk.bytes,
                 Ok(None) => self.ended = true,
                 Err(ReadError::Reset(_) | ReadError::ConnectionLost(_)) => {
@@ -317,10 +317,7 @@ mod tests {
             assert_eq!(parts(&complete, piece_size), Ok((expected(), true)), "{piece_size}");
         }
         for end in [1, 3, 9, 11, complete.len() - 1] {
-            assert!(
-                matches!(parts(&complete[..end], end), Ok((_, false))),
-                "{end} bytes are no whole frames"
-            );
+            assert!(matches!(parts(&complete[..end], end), Ok((_, false))), "{end} bytes end inside a frame");
         }
     }
 
@@ -334,8 +331,8 @@ mod tests {
             assert_eq!(parts(&[&head[..], &frame(other, b"")].concat(), 3), unexpected, "{other}");
         }
         assert_eq!(parts(&frame(kind::DATA, b"body"), 3), unexpected, "a body before the head");
-        let after = [&head[..], &head, &frame(kind::DATA, b"")].concat();
-        assert_eq!(parts(&after, 3), unexpected, "a body after the trailers");
+        let body_after_trailers = [&head[..], &head, &frame(kind::DATA, b"")].concat();
+        assert_eq!(parts(&body_after_trailers, 3), unexpected, "a body after the trailers");
         assert_eq!(parts(&head.repeat(3), 3), unexpected, "a third field section");
     }
 
@@ -346,7 +343,7 @@ mod tests {
         assert_eq!(parts(&flood, 5), Err(ReceiveError::Protocol(Code::ExcessiveLoad)));
         let mut large = Vec::new();
         write_header(&mut large, kind::HEADERS, 17);
-        assert_eq!(parts(&large, 1), Err(ReceiveError::TooLarge), "before any byte of it has come");
+        assert_eq!(parts(&large, 1), Err(ReceiveError::TooLarge), "rejected before its payload arrives");
     }
 
     proptest! {

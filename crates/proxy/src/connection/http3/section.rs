@@ -30,12 +30,12 @@ impl From<HeadError> for Rejection {
 }
 
 /// The largest section that is decoded, in bytes. Sections between the head limit and this get a regular 431.
-pub(super) fn largest(limits: &Limits) -> usize {
+pub(super) fn max_decoded_bytes(limits: &Limits) -> usize {
     limits.head_bytes.0.saturating_mul(2)
 }
 
 fn decode(section: &[u8], limits: &Limits) -> Result<Section, Rejection> {
-    Section::decode(section, largest(limits)).map_err(|error| match error {
+    Section::decode(section, max_decoded_bytes(limits)).map_err(|error| match error {
         qpack::Error::TooLarge => HeadError::BlockTooLarge.into(),
         qpack::Error::Malformed => Rejection::Connection(Code::QpackDecompression),
     })
@@ -67,7 +67,7 @@ pub(super) fn finish(
     let limits = HeadLimits { block: limits.head_bytes.0, fields: limits.head_fields };
     head.finish_multiplexed(limits, ended)?;
     if head.upgrade().is_some() {
-        websocket::begin(head, nonce());
+        websocket::add_key(head, nonce());
     }
     Ok(())
 }
@@ -228,18 +228,24 @@ mod tests {
     /// RFC 9220 §3: an extended CONNECT has a scheme and a path, and an HTTP/1.1 backend sees it as an upgrade.
     #[test]
     fn a_connect_with_a_protocol_asks_for_an_upgrade() {
-        let asking = |protocol| [&[CONNECT, (":protocol", protocol)], &GET[1..]].concat();
-        let head = parse(&asking("websocket")).unwrap();
+        let extended_connect = |protocol| [&[CONNECT, (":protocol", protocol)], &GET[1..]].concat();
+        let head = parse(&extended_connect("websocket")).unwrap();
         assert_eq!((head.method_name(), head.upgrade()), (&b"GET"[..], Some(&b"websocket"[..])));
         assert_eq!(head.fields.get(b"sec-websocket-key"), Some(&b"AAAAAAAAAAAAAAAAAAAAAA=="[..]));
-        assert_eq!(parse(&asking("other")).err(), Some(Rejection::Response(501, Reason::Unsupported)));
+        assert_eq!(
+            parse(&extended_connect("other")).err(),
+            Some(Rejection::Response(501, Reason::Unsupported))
+        );
         let bad = Some(Rejection::Response(400, Reason::BadRequest));
-        for left_out in 2..5 {
-            let mut fields = asking("websocket");
-            fields.remove(left_out);
+        for omitted in 2..5 {
+            let mut fields = extended_connect("websocket");
+            fields.remove(omitted);
             assert_eq!(parse(&fields).err(), bad, "{fields:?}");
         }
-        assert_eq!(parse(&[asking("websocket"), vec![("content-length", "0")]].concat()).err(), bad);
+        assert_eq!(
+            parse(&[extended_connect("websocket"), vec![("content-length", "0")]].concat()).err(),
+            bad
+        );
     }
 
     #[test]

@@ -12,12 +12,12 @@ const ENABLE_CONNECT_PROTOCOL: u64 = 0x8;
 const RESERVED_FROM_HTTP2: [u64; 5] = [0x0, 0x2, 0x3, 0x4, 0x5];
 
 /// Our settings, as identifier and value pairs.
-pub(super) fn ours(limits: &Limits) -> Vec<u8> {
+pub(super) fn encode(limits: &Limits) -> Vec<u8> {
     let mut settings = Vec::new();
     write_varint(&mut settings, MAX_FIELD_SECTION_SIZE);
     // Clients count 32 more bytes per field (RFC 9114 §4.2.2) than our limit does. Advertise the decoding limit, so
     // that they do not hold back requests that would be served.
-    write_varint(&mut settings, section::largest(limits) as u64);
+    write_varint(&mut settings, section::max_decoded_bytes(limits) as u64);
     write_varint(&mut settings, ENABLE_CONNECT_PROTOCOL);
     write_varint(&mut settings, 1);
     settings
@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_are_pairs_without_those_of_http2_and_none_twice() {
+    fn duplicate_reserved_and_invalid_settings_are_rejected() {
         assert_eq!(read(&pairs(&[(6, 4096), (0x1f * 3 + 0x21, 9), (8, 1)])), Ok(Some(4096)));
         assert_eq!(read(b""), Ok(None));
         for invalid in

@@ -19,7 +19,7 @@ use crate::exchange::{ConnectionContext, Ended, run};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
 use crate::telemetry::Record;
-use crate::timer::{Timer, within};
+use crate::timer::{Timer, with_timeout};
 use crate::tunnel;
 use crate::upstream::UpstreamStream;
 
@@ -52,8 +52,9 @@ async fn serve(shared: &Rc<Shared>, send: SendStream, receive: RecvStream) {
     let timer = worker.timer();
     timer.set(limits.head_timeout);
     let mut scratch = worker.scratches.take();
-    let mut receiver = RequestReceiver::new(receive, section::largest(limits), Rc::clone(&shared.flood));
-    let head = within(&timer, read(shared, &mut receiver, &mut scratch)).await;
+    let mut receiver =
+        RequestReceiver::new(receive, section::max_decoded_bytes(limits), Rc::clone(&shared.flood));
+    let head = with_timeout(&timer, read(shared, &mut receiver, &mut scratch)).await;
     let client = shared.client();
     let mut record = Record::new(client.address, Version::Http3);
     let mut http3 = Http3::new(send, receiver, &scratch.request, shared);
@@ -69,7 +70,7 @@ async fn serve(shared: &Rc<Shared>, send: SendStream, receive: RecvStream) {
                 Ok(ended) => {
                     worker.scratches.give_back(scratch);
                     if let Ended::Switched(endpoint, received) = ended {
-                        Box::pin(switch(shared, &mut http3, endpoint, received, &mut record)).await;
+                        Box::pin(run_tunnel(shared, &mut http3, endpoint, received, &mut record)).await;
                     }
                 }
                 Err(error) => fail(shared, &mut http3, &error),
@@ -77,7 +78,7 @@ async fn serve(shared: &Rc<Shared>, send: SendStream, receive: RecvStream) {
         }
         Some(Err(HeadFailure::Response(status, reason))) => {
             (record.status, record.reason) = (status, reason);
-            record.unparsed(worker.config().port(&shared.address));
+            record.prepare_unparsed_log(worker.config().port(&shared.address));
             http3.reject(status);
             record.count(&worker.metrics);
         }
@@ -99,14 +100,14 @@ async fn serve(shared: &Rc<Shared>, send: SendStream, receive: RecvStream) {
 /// data.
 async fn deliver(timer: &Timer, timeout: Duration, http3: &mut Http3<'_>) {
     timer.set(timeout);
-    if within(timer, http3.delivered()).await.is_none() {
+    if with_timeout(timer, http3.delivered()).await.is_none() {
         http3.reset(Code::RequestCancelled);
     }
 }
 
 /// Serves a tunnel until it ends. One that does not end cleanly is reset (RFC 9220 §3), as is one with misplaced
 /// frames.
-async fn switch(
+async fn run_tunnel(
     shared: &Shared,
     http3: &mut Http3<'_>,
     mut endpoint: UpstreamStream,
@@ -114,7 +115,7 @@ async fn switch(
     record: &mut Record,
 ) {
     let worker = &shared.worker;
-    if let Some(mut tunnel) = Tunnel::begin(http3) {
+    if let Some(mut tunnel) = Tunnel::new(http3) {
         let from_client = InBuf::new(&worker.buffers);
         let moved = tunnel::upgraded(
             &worker.splicer,
@@ -126,7 +127,7 @@ async fn switch(
         );
         (record.received, record.sent) = moved.await;
     }
-    match http3.broken() {
+    match http3.connection_error() {
         Some(code) => shared.fail(code),
         None => http3.reset(Code::RequestCancelled),
     }
@@ -136,7 +137,7 @@ fn fail(shared: &Shared, http3: &mut Http3<'_>, error: &ProxyError) {
     if error.is_client_fault() && !http3.ended() {
         shared.resets.borrow_mut().count();
     }
-    match http3.broken() {
+    match http3.connection_error() {
         Some(code) => shared.fail(code),
         None => http3.abort(error),
     }
@@ -150,8 +151,8 @@ enum HeadFailure {
 }
 
 impl From<ReceiveError> for HeadFailure {
-    fn from(broken: ReceiveError) -> HeadFailure {
-        match broken {
+    fn from(error: ReceiveError) -> HeadFailure {
+        match error {
             ReceiveError::Gone => HeadFailure::Reset(Code::RequestCancelled),
             ReceiveError::TooLarge => HeadFailure::Response(431, Reason::HeadTooLarge),
             ReceiveError::Protocol(code) => HeadFailure::Connection(code),
@@ -181,20 +182,20 @@ async fn read(
         None => return Err(HeadFailure::Reset(Code::RequestIncomplete)),
     };
     section::read(&mut scratch.request, &section, limits)?;
-    let ended = ends(receiver, &scratch.request).await?;
+    let ended = has_no_body(receiver, &scratch.request).await?;
     let nonce = || shared.worker.nonce();
     Ok(section::finish(&mut scratch.request, ended, limits, nonce)?)
 }
 
 /// Whether no body follows. The stream's FIN may arrive separately, after the head. Requests whose method normally
 /// has no body wait for it, so that backends see them as bodiless.
-async fn ends(receiver: &mut RequestReceiver, head: &RequestHead) -> Result<bool, ReceiveError> {
+async fn has_no_body(receiver: &mut RequestReceiver, head: &RequestHead) -> Result<bool, ReceiveError> {
     let method = head.method();
     let bodiless = matches!(method, Method::Get | Method::Head | Method::Delete | Method::Options)
         && head.upgrade().is_none();
-    let more = poll_fn(|cx| match receiver.poll_more(cx) {
+    let has_more = poll_fn(|cx| match receiver.poll_more(cx) {
         Poll::Pending if !bodiless => Poll::Ready(Ok(true)),
         polled => polled,
     });
-    Ok(!more.await?)
+    Ok(!has_more.await?)
 }

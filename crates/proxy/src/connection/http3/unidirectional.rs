@@ -8,7 +8,7 @@ use quinn::RecvStream;
 use super::frame::{Code, Header, kind, varint};
 use super::qpack::{self, DecoderStream, instructions};
 use super::{Shared, settings};
-use crate::buffers::READ;
+use crate::buffers::READ_BUFFER_BYTES;
 
 /// Stream types (RFC 9114 §6.2; RFC 9204 §4.2).
 pub(super) const CONTROL: u64 = 0x0;
@@ -17,7 +17,7 @@ const QPACK_ENCODER: u64 = 0x2;
 const QPACK_DECODER: u64 = 0x3;
 
 /// The largest known frame on a control stream, in bytes: room for two hundred settings.
-const CONTROL_FRAME: u64 = 4096;
+const MAX_CONTROL_FRAME_BYTES: u64 = 4096;
 
 /// Reads a stream that the client has opened, until it ends.
 pub(super) async fn receive(shared: Rc<Shared>, mut stream: RecvStream) {
@@ -52,7 +52,7 @@ pub(super) async fn receive(shared: Rc<Shared>, mut stream: RecvStream) {
 }
 
 async fn read_chunk(stream: &mut RecvStream) -> Option<Bytes> {
-    stream.read_chunk(READ, true).await.ok().flatten().map(|chunk| chunk.bytes)
+    stream.read_chunk(READ_BUFFER_BYTES, true).await.ok().flatten().map(|chunk| chunk.bytes)
 }
 
 /// Reads the stream type, and leaves the bytes that follow it in `rest`. `None` if the stream ends first.
@@ -73,7 +73,7 @@ async fn control(shared: &Shared, stream: &mut RecvStream, mut bytes: Bytes) -> 
     let (mut header, mut has_settings, mut pushes) = (Header::default(), false, Pushes::default());
     loop {
         let (frame_type, length) = loop {
-            match header.take(&mut bytes) {
+            match header.feed(&mut bytes) {
                 Some(found) => break found,
                 None => match read_chunk(stream).await {
                     Some(next) => bytes = next,
@@ -88,7 +88,7 @@ async fn control(shared: &Shared, stream: &mut RecvStream, mut bytes: Bytes) -> 
             kind::SETTINGS if !has_settings => has_settings = true,
             _ if !has_settings => return Err(Code::MissingSettings),
             kind::GOAWAY | kind::MAX_PUSH_ID => {}
-            kind::CANCEL_PUSH => return Err(Code::Id), // none was promised
+            kind::CANCEL_PUSH => return Err(Code::Id), // the proxy never promises a push
             kind::SETTINGS | kind::DATA | kind::HEADERS | kind::PUSH_PROMISE => {
                 return Err(Code::FrameUnexpected);
             }
@@ -103,15 +103,15 @@ async fn control(shared: &Shared, stream: &mut RecvStream, mut bytes: Bytes) -> 
         let Some(payload) = payload(stream, &mut bytes, length).await? else { return Ok(()) };
         match frame_type {
             kind::SETTINGS => shared.max_section_size.set(settings::read(&payload)?.unwrap_or(u64::MAX)),
-            kind::GOAWAY => pushes.go_away(identifier(&payload)?)?,
-            _ => pushes.allow(identifier(&payload)?)?,
+            kind::GOAWAY => pushes.go_away(push_id(&payload)?)?,
+            _ => pushes.allow(push_id(&payload)?)?,
         }
     }
 }
 
 /// Reads a frame's payload. `None` if the stream ends first.
 async fn payload(stream: &mut RecvStream, bytes: &mut Bytes, length: u64) -> Result<Option<Vec<u8>>, Code> {
-    if length > CONTROL_FRAME {
+    if length > MAX_CONTROL_FRAME_BYTES {
         return Err(Code::ExcessiveLoad);
     }
     let (mut payload, length) = (Vec::new(), usize::try_from(length).unwrap_or(usize::MAX));
@@ -144,9 +144,9 @@ async fn skip(stream: &mut RecvStream, bytes: &mut Bytes, mut left: u64) -> bool
 }
 
 /// The push ID of GOAWAY and MAX_PUSH_ID. We never push.
-fn identifier(payload: &[u8]) -> Result<u64, Code> {
+fn push_id(payload: &[u8]) -> Result<u64, Code> {
     match varint(payload) {
-        Some((identifier, length)) if length == payload.len() => Ok(identifier),
+        Some((push_id, length)) if length == payload.len() => Ok(push_id),
         _ => Err(Code::Frame),
     }
 }
@@ -198,9 +198,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_identifier_is_one_number() {
-        assert_eq!(identifier(&[5]), Ok(5));
-        assert_eq!((identifier(&[]), identifier(&[5, 5])), (Err(Code::Frame), Err(Code::Frame)));
+    fn a_push_id_is_exactly_one_varint() {
+        assert_eq!(push_id(&[5]), Ok(5));
+        assert_eq!((push_id(&[]), push_id(&[5, 5])), (Err(Code::Frame), Err(Code::Frame)));
     }
 
     #[test]

@@ -6,7 +6,7 @@ use std::task::{Context, Poll, ready};
 use portcullis_http1::{Exchange, Framing, Piece};
 
 use super::{BodyProgress, BodySink, Endpoint, Wire};
-use crate::buffers::{BULK, READ};
+use crate::buffers::{BULK_BUFFER_BYTES, READ_BUFFER_BYTES};
 use crate::error::{ProxyError, Replay, Stage};
 use crate::limits::Limits;
 use crate::reason::Reason;
@@ -30,7 +30,7 @@ impl Http1 {
 
     /// Whether no part of the request can have reached the endpoint. With TLS, it is unknown how much a failed
     /// write has sent.
-    fn unsent(&self, scratch: &Scratch) -> bool {
+    fn is_request_unsent(&self, scratch: &Scratch) -> bool {
         scratch.outgoing.is_unsent() && !self.upstream.stream.is_tls()
     }
 
@@ -54,7 +54,7 @@ impl Endpoint for Http1 {
     fn poll_send(&mut self, cx: &mut Context<'_>, scratch: &mut Scratch) -> Poll<Result<bool, ProxyError>> {
         match ready!(scratch.outgoing.poll_write(cx, &mut self.upstream.stream)) {
             Ok(()) => Poll::Ready(Ok(true)),
-            Err(_) if self.upstream.reused && self.unsent(scratch) => {
+            Err(_) if self.upstream.reused && self.is_request_unsent(scratch) => {
                 Poll::Ready(Err(reset(Stage::SendRequest, Replay::NothingSent)))
             }
             Err(_) => Poll::Ready(Ok(false)),
@@ -102,13 +102,13 @@ impl Endpoint for Http1 {
             }
             Piece::More => BodyProgress::Data(0),
         };
-        let more = matches!(piece, Piece::More);
+        let needs_input = matches!(piece, Piece::More);
         scratch.input.consume(used);
         scratch.input.release();
-        if more && capacity >= BULK && self.received >= READ as u64 {
+        if needs_input && capacity >= BULK_BUFFER_BYTES && self.received >= READ_BUFFER_BYTES as u64 {
             scratch.input.expect_bulk();
         }
-        if more && !ready!(self.poll_fill(cx, scratch)) {
+        if needs_input && !ready!(self.poll_fill(cx, scratch)) {
             if self.truncated || scratch.decoder.close().is_err() {
                 return Poll::Ready(Err(reset(Stage::RelayResponse, Replay::Never)));
             }

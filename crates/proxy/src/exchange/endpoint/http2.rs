@@ -71,7 +71,7 @@ impl Http2 {
     }
 
     fn failed(&self, error: &h2::Error, stage: Stage) -> ProxyError {
-        upstream::failed(error, stage, self.received > 0, self.slot.reused)
+        upstream::stream_error(error, stage, self.received > 0, self.slot.reused)
     }
 
     /// Converts a response head into the scratch.

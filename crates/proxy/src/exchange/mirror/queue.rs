@@ -33,7 +33,7 @@ impl Queue {
     pub(super) fn new(budget: &Rc<Budget>, limit: usize, bodiless: bool) -> Rc<Queue> {
         Rc::new(Queue(RefCell::new(State {
             chunks: VecDeque::new(),
-            reservation: Reservation::of(budget),
+            reservation: Reservation::new(budget),
             limit,
             trailers: Fields::new(),
             ended: bodiless,

@@ -29,7 +29,7 @@ impl ReplayBuffer {
             complete: true,
             data,
             trailers,
-            reservation: Reservation::of(budget),
+            reservation: Reservation::new(budget),
             limit,
             allowed: limit,
         }
@@ -42,12 +42,12 @@ impl ReplayBuffer {
     }
 
     /// Keeps the body from now on.
-    pub(super) fn keep(&mut self) {
+    pub(super) fn enable(&mut self) {
         self.enabled = true;
     }
 
     /// Keeps the body from now on, up to this many bytes.
-    pub(super) fn keep_up_to(&mut self, bytes: usize) {
+    pub(super) fn enable_up_to(&mut self, bytes: usize) {
         (self.enabled, self.allowed) = (true, bytes);
     }
 
@@ -98,35 +98,35 @@ impl ReplayBuffer {
 mod tests {
     use super::*;
 
-    fn body(kept: &ReplayBuffer) -> Option<Vec<u8>> {
-        kept.body().map(|(data, _)| data.concat())
+    fn body(buffer: &ReplayBuffer) -> Option<Vec<u8>> {
+        buffer.body().map(|(data, _)| data.concat())
     }
 
     #[test]
     fn a_body_is_kept_only_while_it_fits() {
-        let mut kept = ReplayBuffer::new(&Budget::new(100), 6);
-        kept.keep();
-        kept.push(Bytes::from_static(b"abc"));
-        kept.push(Bytes::from_static(b"def"));
-        assert_eq!(body(&kept), Some(b"abcdef".to_vec()));
-        kept.push(Bytes::from_static(b"g"));
-        assert_eq!(body(&kept), None);
-        kept.push(Bytes::from_static(b"h"));
-        assert_eq!(body(&kept), None, "a part of a body is none");
+        let mut buffer = ReplayBuffer::new(&Budget::new(100), 6);
+        buffer.enable();
+        buffer.push(Bytes::from_static(b"abc"));
+        buffer.push(Bytes::from_static(b"def"));
+        assert_eq!(body(&buffer), Some(b"abcdef".to_vec()));
+        buffer.push(Bytes::from_static(b"g"));
+        assert_eq!(body(&buffer), None);
+        buffer.push(Bytes::from_static(b"h"));
+        assert_eq!(body(&buffer), None, "a partial body cannot be replayed");
     }
 
     #[test]
     fn all_requests_together_keep_no_more_than_the_budget() {
         let budget = Budget::new(5);
         let (mut one, mut other) = (ReplayBuffer::new(&budget, 5), ReplayBuffer::new(&budget, 5));
-        for kept in [&mut one, &mut other] {
-            kept.keep();
-            kept.push(Bytes::from_static(b"abc"));
+        for buffer in [&mut one, &mut other] {
+            buffer.enable();
+            buffer.push(Bytes::from_static(b"abc"));
         }
         assert_eq!((body(&one), body(&other)), (Some(b"abc".to_vec()), None));
         one.reset();
         other.reset();
-        other.keep();
+        other.enable();
         other.push(Bytes::from_static(b"abcde"));
         assert_eq!(body(&other), Some(b"abcde".to_vec()));
     }

@@ -56,7 +56,7 @@ impl<'a> Batch<'a> {
         self.datagrams().count() as u64
     }
 
-    fn is_one(&self) -> bool {
+    fn is_single_datagram(&self) -> bool {
         self.bytes.len() <= self.size
     }
 }
@@ -119,7 +119,7 @@ pub(super) fn try_receive_one<'b>(socket: &UdpSocket, buffer: &'b mut Buffer) ->
     Ok(Batch { bytes: buffer.bytes.get(..length).unwrap_or_default(), size: length })
 }
 
-/// The same for an unconnected socket.
+/// Like [`try_receive_one`], for an unconnected socket. Also returns the sender.
 pub(super) fn try_receive_one_from<'b>(
     socket: &UdpSocket,
     buffer: &'b mut Buffer,
@@ -155,14 +155,14 @@ pub(super) fn try_receive<'b>(socket: &UdpSocket, buffer: &'b mut Buffer) -> io:
 /// Sends a batch, with GSO while `use_gso` is set. If the path rejects GSO, clears `use_gso` and sends the datagrams
 /// singly. Returns how many were lost.
 ///
-/// If nothing was sent.
+/// Fails only if nothing was sent.
 pub(super) fn try_send(
     socket: &UdpSocket,
     batch: Batch<'_>,
     use_gso: &Cell<bool>,
     to: Option<Peer>,
 ) -> io::Result<u64> {
-    if batch.is_one() {
+    if batch.is_single_datagram() {
         return send_one(socket, batch.bytes, to).map(|()| 0);
     }
     if use_gso.get() {
@@ -199,7 +199,7 @@ fn send_one(socket: &UdpSocket, datagram: &[u8], to: Option<Peer>) -> io::Result
 
 /// Sends with control messages. `size` is the GSO segment size.
 fn send_with_cmsgs(socket: &UdpSocket, bytes: &[u8], to: Option<Peer>, size: Option<u16>) -> io::Result<()> {
-    let (v4, v6) = (to.and_then(from_v4), to.and_then(from_v6));
+    let (v4, v6) = (to.and_then(source_info_v4), to.and_then(source_info_v6));
     let source = v4.as_ref().map(ControlMessage::Ipv4PacketInfo);
     let source = source.or(v6.as_ref().map(ControlMessage::Ipv6PacketInfo));
     let size = size.as_ref().map(offload::gso_message).transpose()?;
@@ -227,14 +227,15 @@ fn address(storage: &SockaddrStorage) -> Option<SocketAddr> {
     v4.or_else(|| storage.as_sockaddr_in6().map(|address| SocketAddrV6::from(*address).into()))
 }
 
-fn from_v4(peer: Peer) -> Option<in_pktinfo> {
+fn source_info_v4(peer: Peer) -> Option<in_pktinfo> {
     let IpAddr::V4(destination) = peer.destination? else { return None };
     let source = in_addr { s_addr: u32::from_ne_bytes(destination.octets()) };
     Some(in_pktinfo { ipi_ifindex: 0, ipi_spec_dst: source, ipi_addr: source })
 }
 
-/// A link-local client is reachable only through its own interface.
-fn from_v6(peer: Peer) -> Option<in6_pktinfo> {
+/// The source address of an IPv6 reply. It names the interface too, because a link-local client is reachable only
+/// through its own.
+fn source_info_v6(peer: Peer) -> Option<in6_pktinfo> {
     let IpAddr::V6(destination) = peer.destination? else { return None };
     let link = match peer.client {
         SocketAddr::V6(client) => client.scope_id(),

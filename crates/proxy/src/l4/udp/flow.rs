@@ -109,7 +109,7 @@ impl Flow {
     pub(super) fn forward(&self, flows: &Flows, batch: Batch<'_>) -> bool {
         self.touch(&flows.worker);
         self.received.set(self.received.get() + batch.bytes().len() as u64);
-        let lost = match &mut *self.state.borrow_mut() {
+        let dropped = match &mut *self.state.borrow_mut() {
             State::Waiting(queue) => {
                 batch.datagrams().filter(|datagram| !enqueue(queue, datagram)).count() as u64
             }
@@ -124,7 +124,7 @@ impl Flow {
             },
             State::Dropped => batch.count(),
         };
-        flows.worker.metrics.datagrams_dropped.add(lost);
+        flows.worker.metrics.datagrams_dropped.add(dropped);
         true
     }
 
@@ -132,8 +132,8 @@ impl Flow {
     fn open(&self, flows: &Flows, socket: &Rc<UdpSocket>, cluster: Arc<Cluster>, target: u64) {
         let open = State::Open { socket: Rc::clone(socket), cluster, target };
         let State::Waiting(queued) = self.state.replace(open) else { return };
-        let lost = queued.iter().filter(|datagram| socket.try_send(datagram).is_err()).count();
-        flows.worker.metrics.datagrams_dropped.add(lost as u64);
+        let dropped = queued.iter().filter(|datagram| socket.try_send(datagram).is_err()).count();
+        flows.worker.metrics.datagrams_dropped.add(dropped as u64);
     }
 
     /// Forwards datagrams until one of the endpoint's addresses replies, and returns its socket.
@@ -147,8 +147,8 @@ impl Flow {
         let probe = Rc::new(Probe::new(socket));
         let probing = State::Probing { probe: Rc::clone(&probe), cluster, target };
         if let State::Waiting(queued) = self.state.replace(probing) {
-            let lost = queued.iter().filter(|datagram| !probe.send(datagram)).count();
-            flows.worker.metrics.datagrams_dropped.add(lost as u64);
+            let dropped = queued.iter().filter(|datagram| !probe.send(datagram)).count();
+            flows.worker.metrics.datagrams_dropped.add(dropped as u64);
         }
         probe.run(alternatives).await
     }
@@ -257,8 +257,8 @@ async fn relay_replies(flows: &Flows, peer: Peer, flow: &Flow, socket: &UdpSocke
                 Ok(Some((blocked, size))) => {
                     let batch = Batch::new(&blocked, size);
                     let sent = flows.socket.send(batch, &flow.gso_downstream, peer).await;
-                    let lost = sent.unwrap_or_else(|_| batch.count());
-                    flows.worker.metrics.datagrams_dropped.add(lost);
+                    let dropped = sent.unwrap_or_else(|_| batch.count());
+                    flows.worker.metrics.datagrams_dropped.add(dropped);
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
                 Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
@@ -289,12 +289,12 @@ fn relay_reply(
     flow.touch(&flows.worker);
     flow.replied.set(true);
     flow.sent.set(flow.sent.get() + batch.bytes().len() as u64);
-    let lost = match flows.socket.try_send(batch, &flow.gso_downstream, peer) {
+    let dropped = match flows.socket.try_send(batch, &flow.gso_downstream, peer) {
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
             return Ok(Some((batch.bytes().to_vec(), batch.size())));
         }
         sent => sent.unwrap_or_else(|_| batch.count()),
     };
-    flows.worker.metrics.datagrams_dropped.add(lost);
+    flows.worker.metrics.datagrams_dropped.add(dropped);
     Ok(None)
 }

@@ -72,7 +72,7 @@ impl<K: Copy + Eq + Hash, F: Clone> FlowTable<K, F> {
     /// Inserts a client's flow, replacing any that it has. `has_reply` tells whether a flow has had a reply, and
     /// must not revert to false.
     ///
-    /// If the table is full and no flow can be evicted.
+    /// Fails if the table is full and no flow can be evicted.
     pub fn begin(
         &mut self,
         client: K,
@@ -127,7 +127,8 @@ fn is_unreplied<K: Eq + Hash, F>(
 mod tests {
     use super::*;
 
-    fn begin(table: &mut FlowTable<u8, u8>, client: u8, replied: &[u8]) -> Result<Option<u8>, FlowsFull> {
+    /// Inserts a client's flow while the flows in `replied` have had a reply. Returns the displaced flow.
+    fn insert(table: &mut FlowTable<u8, u8>, client: u8, replied: &[u8]) -> Result<Option<u8>, FlowsFull> {
         let inserted = table.begin(client, || client, |flow| replied.contains(flow));
         inserted.map(|inserted| inserted.displaced)
     }
@@ -136,12 +137,12 @@ mod tests {
     fn the_oldest_flow_without_a_reply_is_evicted() {
         let mut table = FlowTable::new(3);
         for client in [1, 2, 3] {
-            assert_eq!(begin(&mut table, client, &[]), Ok(None));
+            assert_eq!(insert(&mut table, client, &[]), Ok(None));
         }
-        assert_eq!(begin(&mut table, 4, &[1]), Ok(Some(2)));
+        assert_eq!(insert(&mut table, 4, &[1]), Ok(Some(2)));
         assert!(table.end(&3, |flow| *flow == 3));
-        assert_eq!(begin(&mut table, 5, &[1]), Ok(None));
-        assert_eq!(begin(&mut table, 6, &[1, 4, 5]), Err(FlowsFull));
+        assert_eq!(insert(&mut table, 5, &[1]), Ok(None));
+        assert_eq!(insert(&mut table, 6, &[1, 4, 5]), Err(FlowsFull));
         assert_eq!((table.len(), table.get(&6)), (3, None));
     }
 

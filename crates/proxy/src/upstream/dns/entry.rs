@@ -9,7 +9,7 @@ use super::resolver::{Answer, LookupError};
 
 /// How long an expired answer is used while DNS fails (RFC 8767 §5 suggests one to three days).
 pub(super) const MAX_STALE: Duration = Duration::from_secs(24 * 60 * 60);
-/// The same once DNS says that the name does not exist, as a misconfigured server may for a while.
+/// Like [`MAX_STALE`], once DNS says that the name does not exist, as a misconfigured server may for a while.
 pub(super) const MAX_STALE_NOT_FOUND: Duration = Duration::from_secs(300);
 /// The minimum time between two lookups of a name, whatever its TTL.
 const MIN_TTL: Duration = Duration::from_secs(1);
@@ -177,7 +177,7 @@ mod tests {
 
     #[test]
     fn a_stale_answer_is_not_used_for_ever() {
-        let (now, instant) = (Instant::now(), Duration::from_millis(1));
+        let (now, one_ms) = (Instant::now(), Duration::from_millis(1));
         for (error, end) in [
             (LookupError::NoResponse(String::new()), now + TTL + MAX_STALE),
             (LookupError::NotFound, now + TTL + MAX_STALE_NOT_FOUND),
@@ -185,7 +185,7 @@ mod tests {
             let mut entry = entry(&["10.0.0.1"], now);
             assert!(entry.finish_lookup(Err(error.clone()), now + TTL), "the first failure is logged");
             assert!(!entry.finish_lookup(Err(error), now + 2 * TTL));
-            assert_eq!(order(&mut entry, end - instant), "10.0.0.1");
+            assert_eq!(order(&mut entry, end - one_ms), "10.0.0.1");
             assert_eq!(order(&mut entry, end), "");
         }
     }

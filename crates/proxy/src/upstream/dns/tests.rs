@@ -92,7 +92,7 @@ async fn an_unused_name_is_forgotten() {
     server.set("a.test", &["127.0.0.1"]);
     assert_eq!(resolve(&dns, "a.test").await, "127.0.0.1");
     let later = Instant::now() + FORGET_AFTER;
-    dns.keep("a.test", later);
+    dns.mark_used("a.test", later);
     dns.sweep(later);
     assert_eq!(dns.names().len(), 1);
     dns.sweep(later + FORGET_AFTER);

@@ -16,7 +16,7 @@ pub(in crate::upstream) struct RoundRobin<'e, H> {
 
 impl<H: Deref<Target: AsRef<Health>>> RoundRobin<'_, H> {
     /// The endpoint for turn number `turn`. `None` if there is no endpoint.
-    pub(in crate::upstream) fn at(&self, turn: usize) -> Option<usize> {
+    pub(in crate::upstream) fn pick(&self, turn: usize) -> Option<usize> {
         let index = turn.checked_rem(self.endpoints.len())?;
         if (**self.endpoints.get(index)?).as_ref().is_healthy() {
             return Some(index);
@@ -54,7 +54,7 @@ impl<H: Deref<Target: AsRef<Health>>> RoundRobin<'_, H> {
 
     /// The endpoint for a retry: an untried one that is not ejected; else, with `last_resort`, an untried ejected
     /// one; else any that is not ejected.
-    pub(in crate::upstream) fn after(
+    pub(in crate::upstream) fn pick_for_retry(
         &self,
         index: usize,
         was_tried: impl Fn(usize) -> bool,
@@ -91,41 +91,41 @@ mod tests {
     }
 
     /// The number of turns that each endpoint gets in `rounds` rounds.
-    fn counted(states: &[HealthState], rounds: usize, clock: &Clock) -> Vec<usize> {
+    fn count_turns(states: &[HealthState], rounds: usize, clock: &Clock) -> Vec<usize> {
         let endpoints = healths(states);
         let round_robin = RoundRobin { endpoints: &endpoints, clock };
         let mut counts = vec![0; states.len()];
         for turn in 0..rounds * states.len() {
-            counts[round_robin.at(turn).unwrap()] += 1;
+            counts[round_robin.pick(turn).unwrap()] += 1;
         }
         counts
     }
 
-    const OUT: HealthState = HealthState::Ejected { until: 1 << 40 };
+    const EJECTED: HealthState = HealthState::Ejected { until: 1 << 40 };
 
     proptest! {
         /// Ejected endpoints get nothing and the others share evenly. If all are ejected, all are used.
         #[test]
-        fn healthy_endpoints_share_evenly(out in prop::collection::vec(any::<bool>(), 1..9)) {
+        fn healthy_endpoints_share_evenly(ejected in prop::collection::vec(any::<bool>(), 1..9)) {
             let states: Vec<HealthState> =
-                out.iter().map(|out| if *out { OUT } else { HealthState::Healthy }).collect();
-            let left = out.iter().filter(|out| !**out).count();
-            let rounds = left.max(1) * 6;
-            let each = (rounds * out.len()).checked_div(left).unwrap_or(rounds);
-            let expected: Vec<usize> = out.iter().map(|out| if *out && left > 0 { 0 } else { each }).collect();
-            prop_assert_eq!(counted(&states, rounds, &Clock::manual()), expected);
+                ejected.iter().map(|ejected| if *ejected { EJECTED } else { HealthState::Healthy }).collect();
+            let healthy = ejected.iter().filter(|ejected| !**ejected).count();
+            let rounds = healthy.max(1) * 6;
+            let each = (rounds * ejected.len()).checked_div(healthy).unwrap_or(rounds);
+            let expected: Vec<usize> = ejected.iter().map(|ejected| if *ejected && healthy > 0 { 0 } else { each }).collect();
+            prop_assert_eq!(count_turns(&states, rounds, &Clock::manual()), expected);
         }
 
         /// The share grows linearly during slow start, from one tenth. The others split the remainder.
         #[test]
-        fn a_share_grows_linearly_during_slow_start(others in 1..6usize, passed in 0..10_000u64) {
+        fn a_share_grows_linearly_during_slow_start(others in 1..6usize, elapsed_ms in 0..10_000u64) {
             const ROUNDS: usize = 1000;
             let clock = Clock::manual();
-            clock.advance(Duration::from_millis(passed));
+            clock.advance(Duration::from_millis(elapsed_ms));
             let mut states = vec![HealthState::Healthy; others];
             states.push(HealthState::SlowStart { since: 0 });
-            let counts = counted(&states, ROUNDS, &clock);
-            let share = (passed as usize * ROUNDS / 10_000).max(ROUNDS / 10);
+            let counts = count_turns(&states, ROUNDS, &clock);
+            let share = (elapsed_ms as usize * ROUNDS / 10_000).max(ROUNDS / 10);
             prop_assert!(counts[others].abs_diff(share) <= 5, "{} is not {share}", counts[others]);
             let each = ROUNDS + (ROUNDS - share) / others;
             for count in &counts[..others] {
@@ -136,20 +136,21 @@ mod tests {
         /// The order of preference is untried and healthy, then untried and ejected as a last resort, then healthy.
         #[test]
         fn a_retry_prefers_an_untried_endpoint(
+            // For each endpoint: whether it is ejected, and whether it was tried.
             given in prop::collection::vec((any::<bool>(), any::<bool>()), 1..7),
             at in any::<prop::sample::Index>(),
             last_resort in any::<bool>(),
         ) {
             let states: Vec<HealthState> =
-                given.iter().map(|(out, _)| if *out { OUT } else { HealthState::Healthy }).collect();
+                given.iter().map(|(ejected, _)| if *ejected { EJECTED } else { HealthState::Healthy }).collect();
             let (endpoints, clock) = (healths(&states), Clock::manual());
             let at = at.index(given.len());
-            let had = |index: usize| given[index].1;
-            let chosen = RoundRobin { endpoints: &endpoints, clock: &clock }.after(at, had, last_resort);
+            let was_tried = |index: usize| given[index].1;
+            let chosen = RoundRobin { endpoints: &endpoints, clock: &clock }.pick_for_retry(at, was_tried, last_resort);
             let order: Vec<usize> = (1..=given.len()).map(|step| (at + step) % given.len()).collect();
             let preferences: [&dyn Fn(usize) -> bool; 4] = [
-                &|index| !had(index) && !given[index].0,
-                &|index| last_resort && !had(index),
+                &|index| !was_tried(index) && !given[index].0,
+                &|index| last_resort && !was_tried(index),
                 &|index| !given[index].0,
                 &|_| true,
             ];
@@ -164,8 +165,8 @@ mod tests {
         let states = [HealthState::SlowStart { since: 0 }; 3];
         let clock = Clock::manual();
         clock.advance(Duration::from_secs(3));
-        assert_eq!(counted(&states, 300, &clock), [300; 3]);
-        let with_one_out = [HealthState::SlowStart { since: 0 }, OUT];
-        assert_eq!(counted(&with_one_out, 100, &clock), [200, 0]);
+        assert_eq!(count_turns(&states, 300, &clock), [300; 3]);
+        let with_one_ejected = [HealthState::SlowStart { since: 0 }, EJECTED];
+        assert_eq!(count_turns(&with_one_ejected, 100, &clock), [200, 0]);
     }
 }

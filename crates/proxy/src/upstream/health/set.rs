@@ -36,7 +36,7 @@ pub(crate) struct EndpointSet {
 #[derive(Debug, Default)]
 struct State {
     endpoints: Option<Arc<Endpoints>>,
-    at: Locality,
+    locality: Locality,
     members: Vec<Member>,
 }
 
@@ -76,9 +76,11 @@ impl EndpointSet {
     }
 
     /// Applies new endpoints. Existing ones keep their health; one that joins others gets a slow start.
-    pub(crate) fn update(&self, endpoints: &Arc<Endpoints>, at: &Locality) {
+    pub(crate) fn update(&self, endpoints: &Arc<Endpoints>, locality: &Locality) {
         let mut state = self.state();
-        if state.at == *at && state.endpoints.as_ref().is_some_and(|known| Arc::ptr_eq(known, endpoints)) {
+        if state.locality == *locality
+            && state.endpoints.as_ref().is_some_and(|known| Arc::ptr_eq(known, endpoints))
+        {
             return;
         }
         let has_active = state.members.iter().any(|member| member.used);
@@ -86,10 +88,10 @@ impl EndpointSet {
             true => HealthState::SlowStart { since: self.clock.now() },
             false => HealthState::Healthy,
         };
-        let selection = Selection::of(endpoints, at);
+        let selection = Selection::of(endpoints, locality);
         let mut known = std::mem::take(&mut state.members).into_iter().peekable();
         let members = endpoints.endpoints.iter().map(|endpoint| {
-            let (used, address) = (selection.includes(endpoint, at), &endpoint.address);
+            let (used, address) = (selection.includes(endpoint, locality), &endpoint.address);
             while known.next_if(|member| member.health.address < *address).is_some() {} // both are in order
             match known.next_if(|member| member.health.address == *address) {
                 Some(member) => Member { used, state: endpoint.state, ..member },
@@ -100,7 +102,7 @@ impl EndpointSet {
             }
         });
         state.members = members.collect();
-        (state.endpoints, state.at) = (Some(Arc::clone(endpoints)), at.clone());
+        (state.endpoints, state.locality) = (Some(Arc::clone(endpoints)), locality.clone());
         self.enforce_ejection_limit(&state);
     }
 

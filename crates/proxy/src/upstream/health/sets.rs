@@ -50,7 +50,7 @@ impl EndpointSets {
     }
 
     /// The endpoints of a backend.
-    pub(crate) fn of(&self, key: &EndpointsKey) -> Arc<EndpointSet> {
+    pub(crate) fn get_or_insert(&self, key: &EndpointsKey) -> Arc<EndpointSet> {
         let mut sets = self.sets();
         let new = || EndpointSet::new(key.clone(), self.policy, self.clock.clone(), &self.totals);
         Arc::clone(sets.entry_ref(key).or_insert_with(new))

@@ -12,7 +12,7 @@ pub(crate) struct GatewayTls {
 }
 
 impl GatewayTls {
-    pub(crate) fn of(listener: &Listener) -> GatewayTls {
+    pub(crate) fn for_listener(listener: &Listener) -> GatewayTls {
         GatewayTls {
             certificate: listener.client_certificate.clone(),
             defaults: listener.backend_tls.clone(),

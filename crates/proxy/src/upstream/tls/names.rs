@@ -28,7 +28,7 @@ impl Names {
         })
     }
 
-    pub(super) fn of(&self, endpoint: &EndpointAddress) -> ServerName<'static> {
+    pub(super) fn for_endpoint(&self, endpoint: &EndpointAddress) -> ServerName<'static> {
         let name = match self {
             Names::Same(name) => Some(name),
             Names::OfEndpoints(names) => names.get(endpoint),
@@ -38,7 +38,7 @@ impl Names {
 }
 
 /// Whether this is the placeholder, which no certificate matches.
-pub(super) fn is_none(name: &ServerName<'_>) -> bool {
+pub(super) fn is_placeholder(name: &ServerName<'_>) -> bool {
     *name == ServerName::from(NAMELESS)
 }
 

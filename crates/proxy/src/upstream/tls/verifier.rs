@@ -40,7 +40,7 @@ impl Verifier {
         }
     }
 
-    fn is_given(&self, leaf: &CertificateDer<'_>, now: UnixTime) -> bool {
+    fn is_pinned_leaf(&self, leaf: &CertificateDer<'_>, now: UnixTime) -> bool {
         let Trust::Given(given) = &self.tls.trust else { return false };
         i64::try_from(now.as_secs()).is_ok_and(|now| given.is_pinned(leaf, now))
     }
@@ -60,13 +60,13 @@ impl ServerCertVerifier for Verifier {
             Some(_) => Unsupported::NoNames.into(),
             None => error,
         })?;
-        if !self.is_given(leaf, now) {
+        if !self.is_pinned_leaf(leaf, now) {
             let algorithms = self.schemes.algorithms().all;
             verify_server_cert_signed_by_trust_anchor(&parsed, roots, intermediates, now, algorithms)
                 .map_err(|error| clarify(error, leaf, intermediates))?;
         }
         if self.tls.names.is_empty() {
-            if names::is_none(server_name) {
+            if names::is_placeholder(server_name) {
                 return Err(CertificateError::NotValidForName.into());
             }
             verify_server_name(&parsed, server_name)?;

@@ -14,15 +14,15 @@ use super::protocol::{EXCESSIVE_LOAD, GET, HEADERS, REQUEST_CANCELLED, STREAM_CR
 use super::{connect, gateway};
 use crate::support::http2_backend::{Http2Backend, IncomingRequest};
 use crate::support::http3::{Http3, STREAM_WINDOW, Settings, frame, section};
-use crate::support::tls::{Authority, http3};
-use crate::support::{Backend, Gateway, Rules, Running, eventually};
+use crate::support::tls::{Ca, http3};
+use crate::support::{Backend, Gateway, Rules, TestProxy, eventually};
 
 /// As with HTTP/2 (CVE-2023-44487), the number of requests cancelled before their response is limited.
 #[test]
 fn a_client_that_cancels_all_its_requests_gets_goaway() {
-    let (backend, authority) = (Backend::silent(), Authority::new());
-    let running = Running::limited(&gateway(&authority, &backend), |limits| limits.h3_resets = 10);
-    let client = connect(&running, &authority);
+    let (backend, ca) = (Backend::silent(), Ca::new());
+    let running = TestProxy::with_limits(&gateway(&ca, &backend), |limits| limits.h3_resets = 10);
+    let client = connect(&running, &ca);
     let head = frame(HEADERS, &section(&GET));
     client.run(async {
         while let Ok((mut send, mut receive)) = client.quic.open_bi().await {
@@ -39,12 +39,12 @@ fn a_client_that_cancels_all_its_requests_gets_goaway() {
 }
 
 #[test]
-fn frames_that_carry_nothing_are_bounded() {
-    let (backend, authority) = (Backend::named("web"), Authority::new());
-    let running = Running::limited(&gateway(&authority, &backend), |limits| limits.h3_control_frames = 50);
-    let client = connect(&running, &authority);
+fn empty_frames_are_limited() {
+    let (backend, ca) = (Backend::named("web"), Ca::new());
+    let running = TestProxy::with_limits(&gateway(&ca, &backend), |limits| limits.h3_control_frames = 50);
+    let client = connect(&running, &ca);
     let flood = [frame(HEADERS, &section(&GET)), frame(0x21, b"").repeat(60)].concat();
-    assert!(client.raw(&flood).is_err());
+    assert!(client.send_raw(&flood).is_err());
     assert_eq!(client.closed_with(), EXCESSIVE_LOAD);
 }
 
@@ -53,24 +53,24 @@ fn frames_that_carry_nothing_are_bounded() {
 fn a_response_that_is_not_read_holds_no_more_than_its_windows() {
     let sent = Arc::new(AtomicUsize::new(0));
     let counted = Arc::clone(&sent);
-    let backend = Http2Backend::handling(&Builder::new(), move |mut requested: IncomingRequest| {
+    let backend = Http2Backend::handling(&Builder::new(), move |mut incoming: IncomingRequest| {
         let counted = Arc::clone(&counted);
         async move {
-            let mut response = requested.respond.send_response(Response::new(()), false).unwrap();
+            let mut response = incoming.respond.send_response(Response::new(()), false).unwrap();
             loop {
                 response.reserve_capacity(64 << 10);
-                let Some(Ok(room)) = poll_fn(|cx| response.poll_capacity(cx)).await else { return };
-                response.send_data(vec![0; room].into(), false).unwrap();
-                counted.fetch_add(room, Relaxed);
+                let Some(Ok(capacity)) = poll_fn(|cx| response.poll_capacity(cx)).await else { return };
+                response.send_data(vec![0; capacity].into(), false).unwrap();
+                counted.fetch_add(capacity, Relaxed);
             }
         }
     });
-    let authority = Authority::new();
+    let ca = Ca::new();
     let gateway = Gateway::new()
-        .listener("a.test", http3(authority.https(&["a.test"])), Rules::new().to("/", "web-h2c"))
+        .listener("a.test", http3(ca.https(&["a.test"])), Rules::new().to("/", "web-h2c"))
         .backend("web-h2c", &[backend.address]);
-    let running = Running::limited(&gateway, |limits| limits.h3_send_bytes = Bytes(64 << 10));
-    let client = connect(&running, &authority);
+    let running = TestProxy::with_limits(&gateway, |limits| limits.h3_send_bytes = Bytes(64 << 10));
+    let client = connect(&running, &ca);
     let _unread = client.unread(&frame(HEADERS, &section(&GET)));
     let mut before = 0;
     let settled = loop {
@@ -81,30 +81,30 @@ fn a_response_that_is_not_read_holds_no_more_than_its_windows() {
         }
         before = now;
     };
-    let taken = STREAM_WINDOW as usize;
-    assert!((taken..taken + (1 << 20)).contains(&settled), "{settled}");
+    let window = STREAM_WINDOW as usize;
+    assert!((window..window + (1 << 20)).contains(&settled), "{settled}");
 }
 
 /// A client without requests gets GOAWAY, even if it sends keepalives.
 #[test]
 fn idle_connections_are_closed() {
-    let (backend, authority) = (Backend::named("web"), Authority::new());
-    let running = Running::limited(&gateway(&authority, &backend), |limits| {
+    let (backend, ca) = (Backend::named("web"), Ca::new());
+    let running = TestProxy::with_limits(&gateway(&ca, &backend), |limits| {
         limits.idle_timeout = std::time::Duration::from_millis(200);
     });
-    let client = connect(&running, &authority);
+    let client = connect(&running, &ca);
     assert_eq!(client.closed_with(), 0x100);
 }
 
 /// A stalled handshake times out.
 #[test]
-fn a_handshake_that_never_ends_is_ended() {
-    let (backend, authority) = (Backend::named("web"), Authority::new());
-    let running = Running::limited(&gateway(&authority, &backend), |limits| {
+fn a_stalled_handshake_times_out() {
+    let (backend, ca) = (Backend::named("web"), Ca::new());
+    let running = TestProxy::with_limits(&gateway(&ca, &backend), |limits| {
         limits.head_timeout = std::time::Duration::from_millis(200);
     });
     let socket = std::net::UdpSocket::bind(("127.0.0.1", 0)).unwrap();
-    for datagram in Http3::hello("a.test", authority.client(&["h3"])) {
+    for datagram in Http3::hello("a.test", ca.client(&["h3"])) {
         socket.send_to(&datagram, running.quic()).unwrap();
     }
     let ended = |page: &String| {
@@ -116,23 +116,23 @@ fn a_handshake_that_never_ends_is_ended() {
 
 /// Clients that stop reading, or stall within a request, time out.
 #[test]
-fn slow_clients_are_given_up() {
-    let (backend, authority) = (Backend::named("web"), Authority::new());
-    let running = Running::limited(&gateway(&authority, &backend), |limits| {
+fn slow_clients_time_out() {
+    let (backend, ca) = (Backend::named("web"), Ca::new());
+    let running = TestProxy::with_limits(&gateway(&ca, &backend), |limits| {
         limits.head_timeout = std::time::Duration::from_millis(200);
     });
-    let settings = Settings { one_way: 0, ..Settings::default() };
-    let client = Http3::bare_with(running.quic(), "a.test", authority.client(&["h3"]), settings);
+    let settings = Settings { uni_streams: 0, ..Settings::default() };
+    let client = Http3::bare_with(running.quic(), "a.test", ca.client(&["h3"]), settings);
     assert_eq!(client.closed_with(), STREAM_CREATION_ERROR, "it lets the server open no stream");
-    let client = connect(&running, &authority);
+    let client = connect(&running, &ca);
     let head = frame(HEADERS, &section(&GET));
     let parts = [&head[..9], &head, &frame(0x21, b"grease"), &[]];
     let mut started: Vec<_> = parts.iter().map(|part| client.open_stream(part)).collect();
-    for (part, dialogue) in parts.iter().zip(&mut started).take(3) {
-        assert_eq!(dialogue.frame(), Err(REQUEST_CANCELLED), "{part:?}");
+    for (part, stream) in parts.iter().zip(&mut started).take(3) {
+        assert_eq!(stream.frame(), Err(REQUEST_CANCELLED), "{part:?}");
     }
     drop(started);
-    assert_eq!(client.get("a.test", "/").status, 200, "the connection lives");
+    assert_eq!(client.get("a.test", "/").status, 200, "the connection stays open");
     let counted = "portcullis_refused_total{reason=\"client_timeout\"} 4\n";
     eventually(|| running.metrics().contains(counted).then_some(()));
 }
@@ -144,27 +144,27 @@ fn a_body_in_the_smallest_of_frames_arrives_whole() {
     let length = body.len();
     let backend = Backend::scripted(move |connection| {
         connection.request();
-        let body = connection.exactly(length);
+        let body = connection.read_exactly(length);
         connection.respond(&body);
     });
-    let authority = Authority::new();
-    let running = Running::start(&gateway(&authority, &backend));
-    let client = connect(&running, &authority);
-    let output = length.to_string();
-    let post = section(&[(":method", "POST"), GET[1], GET[2], GET[3], ("content-length", &output)]);
+    let ca = Ca::new();
+    let running = TestProxy::start(&gateway(&ca, &backend));
+    let client = connect(&running, &ca);
+    let content_length = length.to_string();
+    let post = section(&[(":method", "POST"), GET[1], GET[2], GET[3], ("content-length", &content_length)]);
     let frames = body.as_bytes().iter().flat_map(|byte| [0, 1, *byte]);
-    let mut dialogue = client.open_stream(&[frame(HEADERS, &post), frames.collect()].concat());
-    dialogue.send.finish().unwrap();
-    assert_eq!(dialogue.head().0, 200);
-    assert!(dialogue.data(length) == body);
+    let mut stream = client.open_stream(&[frame(HEADERS, &post), frames.collect()].concat());
+    stream.send.finish().unwrap();
+    assert_eq!(stream.head().0, 200);
+    assert!(stream.data(length) == body);
 }
 
 /// While many handshakes are unvalidated, clients must prove their address with a Retry.
 #[test]
 fn address_validation_is_required_under_load() {
-    let (backend, authority) = (Backend::named("web"), Authority::new());
-    let running = Running::limited(&gateway(&authority, &backend), |limits| limits.quic_handshakes = 0);
-    let client = connect(&running, &authority);
+    let (backend, ca) = (Backend::named("web"), Ca::new());
+    let running = TestProxy::with_limits(&gateway(&ca, &backend), |limits| limits.quic_handshakes = 0);
+    let client = connect(&running, &ca);
     assert_eq!(client.get("a.test", "/").status, 200);
     eventually(|| running.metrics().contains("portcullis_quic_retries_total 1\n").then_some(()));
 }

@@ -4,18 +4,18 @@ use portcullis_proxy::ProxyOptions;
 
 use super::{connect, gateway};
 use crate::support::http3::request;
-use crate::support::tls::Authority;
-use crate::support::{Backend, Running, eventually};
+use crate::support::tls::Ca;
+use crate::support::{Backend, TestProxy, eventually};
 
 /// How often the client's address changes.
 const CHANGES: usize = 100;
 
 #[test]
 fn nothing_is_lost_when_a_clients_address_changes() {
-    let (backend, authority) = (Backend::named("web"), Authority::new());
-    let options = ProxyOptions { workers: 3, ..Running::options() };
-    let running = Running::with(&gateway(&authority, &backend), options);
-    let client = connect(&running, &authority);
+    let (backend, ca) = (Backend::named("web"), Ca::new());
+    let options = ProxyOptions { workers: 3, ..TestProxy::options() };
+    let running = TestProxy::with_options(&gateway(&ca, &backend), options);
+    let client = connect(&running, &ca);
     for change in 0..CHANGES {
         assert_eq!(client.get("a.test", &format!("/{change}")).text(), "web", "after {change} changes");
         client.rebind();
@@ -39,17 +39,17 @@ fn what_is_in_flight_goes_on_while_a_clients_address_changes() {
     let length = body.len();
     let backend = Backend::scripted(move |connection| {
         connection.request();
-        let body = connection.exactly(length);
+        let body = connection.read_exactly(length);
         std::thread::sleep(std::time::Duration::from_millis(100)); // a period in which only the address changes
         connection.respond(&body);
     });
-    let authority = Authority::new();
-    let options = ProxyOptions { workers: 3, ..Running::options() };
-    let running = Running::with(&gateway(&authority, &backend), options);
-    let client = connect(&running, &authority);
+    let ca = Ca::new();
+    let options = ProxyOptions { workers: 3, ..TestProxy::options() };
+    let running = TestProxy::with_options(&gateway(&ca, &backend), options);
+    let client = connect(&running, &ca);
     let mut post = request("POST", "a.test", "/");
     post.headers_mut().insert("content-length", length.into());
-    let (response, moves) = client.exchange_moving(post, body.as_bytes());
+    let (response, moves) = client.exchange_while_migrating(post, body.as_bytes());
     assert!(response.body == body.as_bytes(), "{} of {length} bytes", response.body.len());
     assert!(moves > 10, "{moves}");
 }

@@ -6,9 +6,9 @@ use serde_json::{Value, json};
 use super::connect;
 use super::protocol::{GET, HEADERS};
 use crate::support::http3::{Http3, frame, request, section};
-use crate::support::tls::{Authority, http3};
-use crate::support::websocket::switch;
-use crate::support::{Backend, Gateway, Rules, Running, eventually};
+use crate::support::tls::{Ca, http3};
+use crate::support::websocket::switching_protocols;
+use crate::support::{Backend, Gateway, Rules, TestProxy, eventually};
 
 /// Echoes a five-byte body, aborts, or sends "bye" on a WebSocket after receiving four bytes.
 fn backend() -> Backend {
@@ -17,12 +17,12 @@ fn backend() -> Backend {
             match head.split(' ').nth(1).unwrap() {
                 "/cut" => return connection.write("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\npart"),
                 "/chat" => {
-                    connection.write(switch(&head, ""));
-                    connection.exactly(4);
+                    connection.write(switching_protocols(&head, ""));
+                    connection.read_exactly(4);
                     return connection.write("bye");
                 }
                 _ => {
-                    let body = connection.exactly(5);
+                    let body = connection.read_exactly(5);
                     connection.respond(&body);
                 }
             }
@@ -35,25 +35,25 @@ const LISTENER: &str = "Gateway/default/gateway/listener-0";
 /// A proxy with an access log.
 struct Observed {
     backend: Backend,
-    running: Running,
+    running: TestProxy,
     client: Http3,
     log: tempfile::NamedTempFile,
 }
 
 impl Observed {
     fn start() -> Observed {
-        let (backend, authority) = (backend(), Authority::new());
+        let (backend, ca) = (backend(), Ca::new());
         let log = tempfile::NamedTempFile::new().unwrap();
-        let mut options = Running::options();
+        let mut options = TestProxy::options();
         let path = Some(log.path().to_owned());
         options.access_log = Some(AccessLogOptions { format: AccessLogFormat::Json, path });
         let rules = Rules::new().to("/", "web").to("/none", "none");
         let gateway = Gateway::new()
-            .listener("a.test", http3(authority.https(&["a.test"])), rules)
+            .listener("a.test", http3(ca.https(&["a.test"])), rules)
             .backend("web", &[backend.address])
             .backend("none", &[]);
-        let running = Running::with(&gateway, options);
-        let client = connect(&running, &authority);
+        let running = TestProxy::with_options(&gateway, options);
+        let client = connect(&running, &ca);
         Observed { backend, running, client, log }
     }
 
@@ -110,7 +110,7 @@ fn every_end_of_a_request_is_logged_and_counted() {
     assert_eq!(logged(0), json!(["HTTP/3", 503, "no_endpoint", LISTENER, 1, 0, 0]));
     client.get("b.test", "/");
     assert_eq!(logged(1), json!(["HTTP/3", 404, "no_listener", null, null, 0, 0]));
-    client.raw(&frame(HEADERS, &section(&[GET[0], GET[1], GET[3]]))).unwrap();
+    client.send_raw(&frame(HEADERS, &section(&[GET[0], GET[1], GET[3]]))).unwrap();
     assert_eq!(logged(2), json!(["HTTP/3", 400, "bad_request", null, null, 0, 0]));
     client.exchange(request("GET", "a.test", "/cut"), b"", None).unwrap_err();
     assert_eq!(logged(3), json!(["HTTP/3", 200, "upstream_reset", LISTENER, 0, 0, 4]));

@@ -8,9 +8,9 @@ use quinn::ConnectionError;
 
 use super::{connect, gateway};
 use crate::support::http3::{Http3, request};
-use crate::support::tls::{Authority, http3};
+use crate::support::tls::{Ca, http3};
 use crate::support::udp_relay::UdpRelay;
-use crate::support::{Backend, Gateway, Rules, Running, eventually};
+use crate::support::{Backend, Gateway, Rules, TestProxy, eventually};
 
 /// RFC 9114 §8.1.
 const NO_ERROR: u64 = 0x100;
@@ -29,20 +29,20 @@ fn free_port() -> u16 {
     free_socket().1
 }
 
-/// Options for successive processes.
-fn at(port: u16, workers: usize) -> ProxyOptions {
-    ProxyOptions { workers, port_offset: port, ..Running::options() }
+/// Options that make successive processes listen on the same port.
+fn options_at(port: u16, workers: usize) -> ProxyOptions {
+    ProxyOptions { workers, port_offset: port, ..TestProxy::options() }
 }
 
-fn assert_logged(running: &Running, line: &str) {
+fn assert_metric(running: &TestProxy, line: &str) {
     eventually(|| running.metrics().contains(line).then_some(()));
 }
 
 /// Asserts that the process exits cleanly and that the client is notified.
-fn ends(old: Running, client: &Http3) {
+fn assert_drains(old: TestProxy, client: &Http3) {
     let drained = old.drain();
     assert_eq!(client.closed_with(), NO_ERROR);
-    assert!(drained.join().unwrap(), "nothing had to be cut");
+    assert!(drained.join().unwrap(), "the drain did not time out");
 }
 
 const NO_CONNECTION: &str = "portcullis_connections_total 0\n";
@@ -50,12 +50,12 @@ const ONE_CONNECTION: &str = "portcullis_connections_total 1\n";
 
 /// The first process keeps the connection until it closes, across several takeovers and client address changes.
 #[test]
-fn a_connection_lives_where_it_began() {
-    let (backend, go) = Backend::late();
-    let authority = Authority::new();
-    let (gateway, port) = (gateway(&authority, &backend), free_port());
-    let first = Running::with(&gateway, at(port, 2));
-    let client = connect(&first, &authority);
+fn a_connection_stays_in_the_process_that_accepted_it() {
+    let (backend, release) = Backend::late();
+    let ca = Ca::new();
+    let (gateway, port) = (gateway(&ca, &backend), free_port());
+    let first = TestProxy::with_options(&gateway, options_at(port, 2));
+    let client = connect(&first, &ca);
     std::thread::scope(|scope| {
         let response = scope.spawn(|| {
             let response = client.exchange(request("GET", "a.test", "/"), b"", None).unwrap();
@@ -63,102 +63,102 @@ fn a_connection_lives_where_it_began() {
             response
         });
         backend.head();
-        let mut last = first.succeeded_by(&gateway, at(port, 1));
-        let (mut reported, mut drained) = (Vec::new(), vec![first.drain()]);
+        let mut last = first.hand_over_to(&gateway, options_at(port, 1));
+        let (mut close_codes, mut drained) = (Vec::new(), vec![first.drain()]);
         for workers in [3, 2] {
-            let next = last.succeeded_by(&gateway, at(port, workers));
-            let connected = connect(&next, &authority);
-            reported.push(scope.spawn(move || connected.closed_with()));
+            let next = last.hand_over_to(&gateway, options_at(port, workers));
+            let connected = connect(&next, &ca);
+            close_codes.push(scope.spawn(move || connected.closed_with()));
             drained.push(last.drain());
             last = next;
         }
-        assert_logged(&last, ONE_CONNECTION);
-        go.send(()).unwrap();
+        assert_metric(&last, ONE_CONNECTION);
+        release.send(()).unwrap();
         assert_eq!(response.join().unwrap().text(), "late");
         drained.push(last.drain());
-        assert!(reported.into_iter().all(|reported| reported.join().unwrap() == NO_ERROR));
-        assert!(drained.into_iter().all(|drained| drained.join().unwrap()), "nothing had to be cut");
+        assert!(close_codes.into_iter().all(|code| code.join().unwrap() == NO_ERROR));
+        assert!(drained.into_iter().all(|drained| drained.join().unwrap()), "the drain did not time out");
     });
 }
 
 /// While the old process drains, it still receives the datagrams of a client whose address has changed.
 #[test]
-fn a_client_moves_while_the_process_that_has_its_connection_drains() {
+fn a_client_can_migrate_while_the_old_process_drains() {
     let body = "0123456789abcdef".repeat(1 << 16);
     let length = body.len();
     let backend = Backend::scripted(move |connection| {
         if connection.request().is_some() {
-            let body = connection.exactly(length);
+            let body = connection.read_exactly(length);
             std::thread::sleep(std::time::Duration::from_millis(100)); // a period in which only the address changes
             connection.respond(&body);
         }
     });
-    let authority = Authority::new();
-    let (gateway, port) = (gateway(&authority, &backend), free_port());
-    let old = Running::with(&gateway, at(port, 3));
-    let client = connect(&old, &authority);
-    let new = old.succeeded_by(&gateway, at(port, 2));
+    let ca = Ca::new();
+    let (gateway, port) = (gateway(&ca, &backend), free_port());
+    let old = TestProxy::with_options(&gateway, options_at(port, 3));
+    let client = connect(&old, &ca);
+    let new = old.hand_over_to(&gateway, options_at(port, 2));
     let mut post = request("POST", "a.test", "/");
     post.headers_mut().insert("content-length", length.into());
-    let (response, moves) = client.exchange_moving(post, body.as_bytes());
+    let (response, moves) = client.exchange_while_migrating(post, body.as_bytes());
     assert!(response.body == body.as_bytes(), "{} of {length} bytes", response.body.len());
     assert!(moves > 10, "{moves}");
-    ends(old, &client);
-    assert_logged(&new, NO_CONNECTION);
+    assert_drains(old, &client);
+    assert_metric(&new, NO_CONNECTION);
 }
 
 /// The takeover happens while the client still uses its own initial connection ID. The rest of its ClientHello, and
 /// retransmissions, must not open a second connection.
 #[test]
-fn a_handshake_ends_where_it_began() {
-    let (backend, authority) = (Backend::named("web"), Authority::new());
-    let (gateway, port) = (gateway(&authority, &backend), free_port());
-    let old = Running::with(&gateway, at(port, 2));
+fn a_handshake_completes_in_the_process_that_started_it() {
+    let (backend, ca) = (Backend::named("web"), Ca::new());
+    let (gateway, port) = (gateway(&ca, &backend), free_port());
+    let old = TestProxy::with_options(&gateway, options_at(port, 2));
     let udp_relay = UdpRelay::to(old.quic(), 1);
-    let config = authority.client(&["h3"]);
+    let config = ca.client(&["h3"]);
     std::thread::scope(|scope| {
         let connected = scope.spawn(|| Http3::connect(udp_relay.address, "a.test", config).unwrap());
         let (first, second) = (udp_relay.passed(), udp_relay.held());
-        assert_logged(&old, ONE_CONNECTION);
-        let new = old.succeeded_by(&gateway, at(port, 3));
+        assert_metric(&old, ONE_CONNECTION);
+        let new = old.hand_over_to(&gateway, options_at(port, 3));
         udp_relay.open();
         for datagram in [&first, &second, &first, &second] {
-            udp_relay.say(datagram);
+            udp_relay.inject(datagram);
         }
         let client = connected.join().unwrap();
         assert_eq!(client.get("a.test", "/").text(), "web");
-        assert_logged(&new, NO_CONNECTION);
-        ends(old, &client);
+        assert_metric(&new, NO_CONNECTION);
+        assert_drains(old, &client);
     });
 }
 
 /// RFC 9000 §8.1.2: a Retry token issued by one process is accepted by that process or, once it has exited, by its
 /// successor.
 #[test]
-fn a_token_of_one_process_is_good_for_the_next() {
-    for lives in [true, false] {
-        let (backend, authority) = (Backend::named("web"), Authority::new());
-        let (gateway, port) = (gateway(&authority, &backend), free_port());
+fn a_retry_token_is_valid_in_the_next_process() {
+    for old_is_alive in [true, false] {
+        let (backend, ca) = (Backend::named("web"), Ca::new());
+        let (gateway, port) = (gateway(&ca, &backend), free_port());
         let options = || {
-            let mut options = at(port, 2);
+            let mut options = options_at(port, 2);
             options.limits.quic_handshakes = 0;
             options
         };
-        let old = Running::with(&gateway, options());
+        let old = TestProxy::with_options(&gateway, options());
         // A ClientHello in two datagrams, each of which gets a Retry. The following datagrams carry a token.
         let udp_relay = UdpRelay::to(old.quic(), 2);
-        let config = authority.client(&["h3"]);
+        let config = ca.client(&["h3"]);
         std::thread::scope(|scope| {
             let connected = scope.spawn(|| Http3::connect(udp_relay.address, "a.test", config).unwrap());
             let with_token = [udp_relay.held(), udp_relay.held()];
-            let new = old.succeeded_by(&gateway, options());
-            let old = lives.then_some(old);
+            let new = old.hand_over_to(&gateway, options());
+            let old = old_is_alive.then_some(old);
             udp_relay.open();
-            with_token.iter().for_each(|datagram| udp_relay.say(datagram));
+            with_token.iter().for_each(|datagram| udp_relay.inject(datagram));
             let client = connected.join().unwrap();
             assert_eq!(client.get("a.test", "/").text(), "web");
-            assert_logged(&new, "portcullis_quic_retries_total 0\n");
-            assert_logged(&new, if lives { NO_CONNECTION } else { ONE_CONNECTION });
+            assert_metric(&new, "portcullis_quic_retries_total 0\n");
+            assert_metric(&new, if old_is_alive { NO_CONNECTION } else { ONE_CONNECTION });
             drop((client, old));
         });
     }
@@ -167,53 +167,53 @@ fn a_token_of_one_process_is_good_for_the_next() {
 /// RFC 9000 §10.3: the successor sends a stateless reset for connections of a dead process.
 #[test]
 fn connections_of_a_process_that_has_died_are_reset() {
-    let (backend, authority) = (Backend::named("web"), Authority::new());
-    let (gateway, port) = (gateway(&authority, &backend), free_port());
-    let old = Running::with(&gateway, at(port, 2));
-    let client = connect(&old, &authority);
+    let (backend, ca) = (Backend::named("web"), Ca::new());
+    let (gateway, port) = (gateway(&ca, &backend), free_port());
+    let old = TestProxy::with_options(&gateway, options_at(port, 2));
+    let client = connect(&old, &ca);
     assert_eq!(client.get("a.test", "/").status, 200);
-    let new = old.succeeded_by(&gateway, at(port, 2));
-    let newest = new.succeeded_by(&gateway, at(port, 1));
+    let new = old.hand_over_to(&gateway, options_at(port, 2));
+    let newest = new.hand_over_to(&gateway, options_at(port, 1));
     drop(new);
     assert_eq!(client.quic.close_reason(), None, "the process that has it lives");
     drop(old);
-    assert_eq!(client.end(), ConnectionError::Reset);
-    assert_eq!(connect(&newest, &authority).get("a.test", "/").status, 200);
+    assert_eq!(client.close_error(), ConnectionError::Reset);
+    assert_eq!(connect(&newest, &ca).get("a.test", "/").status, 200);
 }
 
 /// The old process keeps receiving on a UDP port that the new one does not serve.
 #[test]
 fn a_port_that_the_successor_does_not_serve_is_left_to_the_old_process() {
-    let (backend, authority) = (Backend::named("web"), Authority::new());
+    let (backend, ca) = (Backend::named("web"), Ca::new());
     let port = free_port();
-    let old = Running::with(&gateway(&authority, &backend), at(port, 2));
-    let client = connect(&old, &authority);
+    let old = TestProxy::with_options(&gateway(&ca, &backend), options_at(port, 2));
+    let client = connect(&old, &ca);
     let over_tcp = Gateway::new()
-        .listener("a.test", authority.https(&["a.test"]), Rules::new().to("/", "web"))
+        .listener("a.test", ca.https(&["a.test"]), Rules::new().to("/", "web"))
         .backend("web", &[backend.address]);
-    let _new = old.succeeded_by(&over_tcp, at(port, 2));
+    let _new = old.hand_over_to(&over_tcp, options_at(port, 2));
     for _ in 0..10 {
         assert_eq!(client.get("a.test", "/").status, 200);
         client.rebind();
     }
-    ends(old, &client);
+    assert_drains(old, &client);
 }
 
 /// One inherited socket, as from a service manager. Connections are distributed among the workers without splitting
 /// a ClientHello.
 #[test]
 fn one_socket_serves_all_workers() {
-    let (backend, authority) = (Backend::named("web"), Authority::new());
+    let (backend, ca) = (Backend::named("web"), Ca::new());
     let gateway = Gateway::new()
-        .listener("a.test", http3(authority.https(&["a.test"])), Rules::new().to("/", "web"))
+        .listener("a.test", http3(ca.https(&["a.test"])), Rules::new().to("/", "web"))
         .backend("web", &[backend.address]);
     let (given, port) = free_socket();
     let inherited = Inherited::new([given.into()]).unwrap();
-    let (proxy, reports) = Proxy::start(at(port, 3), inherited).unwrap();
-    let mut running = Running { proxy, reports, bound: Vec::new() };
+    let (proxy, reports) = Proxy::start(options_at(port, 3), inherited).unwrap();
+    let mut running = TestProxy { proxy, reports, bound: Vec::new() };
     running.apply(&gateway.model());
     for _ in 0..20 {
-        let client = connect(&running, &authority);
+        let client = connect(&running, &ca);
         assert_eq!(client.get("a.test", "/").status, 200);
         client.rebind();
         assert_eq!(client.get("a.test", "/").status, 200);

@@ -41,24 +41,24 @@ impl Recorder {
         let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
         let address = listener.local_addr().unwrap();
         let messages = Arc::new(Mutex::new(Vec::new()));
-        let kept = Arc::clone(&messages);
+        let recorded = Arc::clone(&messages);
         std::thread::spawn(move || {
             for stream in listener.incoming() {
-                let (stream, kept) = (stream.unwrap(), Arc::clone(&kept));
-                std::thread::spawn(move || serve(stream, &kept));
+                let (stream, recorded) = (stream.unwrap(), Arc::clone(&recorded));
+                std::thread::spawn(move || serve(stream, &recorded));
             }
         });
         Recorder { address, messages }
     }
 
     /// The messages received since the last call.
-    pub(crate) fn taken(&self) -> Vec<Message> {
+    pub(crate) fn take_messages(&self) -> Vec<Message> {
         std::mem::take(&mut *self.messages.lock().unwrap())
     }
 }
 
 /// Reads messages until the connection closes. Unparsable bytes are recorded too, as an unexpected message.
-fn serve(mut stream: TcpStream, kept: &Mutex<Vec<Message>>) {
+fn serve(mut stream: TcpStream, recorded: &Mutex<Vec<Message>>) {
     let _ = stream.set_nodelay(true);
     let mut input = Vec::new();
     loop {
@@ -68,7 +68,7 @@ fn serve(mut stream: TcpStream, kept: &Mutex<Vec<Message>>) {
                 let body = message.echoed();
                 // A response to HEAD has no body, and a Content-Length of 0.
                 let response = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len());
-                kept.lock().unwrap().push(message);
+                recorded.lock().unwrap().push(message);
                 if stream.write_all(response.as_bytes()).is_err() {
                     return;
                 }
@@ -81,7 +81,7 @@ fn serve(mut stream: TcpStream, kept: &Mutex<Vec<Message>>) {
                 }
             }
             Err(fault) => {
-                kept.lock().unwrap().push(Message::new(
+                recorded.lock().unwrap().push(Message::new(
                     "OUT OF STEP",
                     fault,
                     &String::from_utf8_lossy(&input),

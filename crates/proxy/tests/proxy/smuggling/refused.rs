@@ -302,7 +302,7 @@ fn chunks() -> Vec<Exchange> {
 /// A valid request gets its response, and the error after it closes the connection.
 fn after_a_request() -> Vec<Exchange> {
     let cases = [
-        ("a length that is none", "POST /r HTTP/1.1\r\nHost: a\r\nContent-Length: x\r\n\r\n"),
+        ("an invalid length", "POST /r HTTP/1.1\r\nHost: a\r\nContent-Length: x\r\n\r\n"),
         (
             "both framings",
             "POST /r HTTP/1.1\r\nHost: a\r\nContent-Length: 4\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",

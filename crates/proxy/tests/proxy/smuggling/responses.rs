@@ -3,14 +3,15 @@
 
 use std::sync::Mutex;
 
-use super::{collect_responses, talk};
-use crate::support::{Backend, Gateway, Running};
+use super::{collect_responses, send_and_read_all};
+use crate::support::{Backend, Gateway, TestProxy};
 
-/// A backend's response to a GET, and the body that the client may receive, if any.
+/// The case's name, the backend's response to a GET, and the body that the client must receive: `None` if the
+/// response must be rejected.
 pub(crate) fn cases() -> Vec<(&'static str, &'static str, Option<&'static str>)> {
-    let unbelievable = heads().into_iter().chain(bodies()).map(|(name, bytes)| (name, bytes, None));
-    let followed = followed().into_iter().map(|(name, bytes, body)| (name, bytes, Some(body)));
-    unbelievable.chain(followed).collect()
+    let rejected = heads().into_iter().chain(bodies()).map(|(name, bytes)| (name, bytes, None));
+    let accepted = accepted().into_iter().map(|(name, bytes, body)| (name, bytes, Some(body)));
+    rejected.chain(accepted).collect()
 }
 
 /// Heads that are malformed or contradictory.
@@ -70,7 +71,7 @@ fn bodies() -> Vec<(&'static str, &'static str)> {
 }
 
 /// Complete responses, with bare LF or followed by unsolicited bytes.
-fn followed() -> Vec<(&'static str, &'static str, &'static str)> {
+fn accepted() -> Vec<(&'static str, &'static str, &'static str)> {
     vec![
         ("bare LF", "HTTP/1.1 200 OK\nContent-Length: 2\n\nhi", "hi"),
         ("bare LF in a value", "HTTP/1.1 200 OK\r\nX: y\nContent-Length: 2\r\n\r\nhi", "hi"),
@@ -96,7 +97,7 @@ fn followed() -> Vec<(&'static str, &'static str, &'static str)> {
 }
 
 #[test]
-fn an_ambiguous_response_is_no_response() {
+fn an_ambiguous_response_is_rejected() {
     let response = std::sync::Arc::new(Mutex::new(""));
     let script = std::sync::Arc::clone(&response);
     let backend = Backend::scripted(move |connection| {
@@ -107,11 +108,12 @@ fn an_ambiguous_response_is_no_response() {
             }
         }
     });
-    let running = Running::start(&Gateway::to(backend.address));
-    for (name, bytes, believed) in cases() {
+    let running = TestProxy::start(&Gateway::to(backend.address));
+    for (name, bytes, expected_body) in cases() {
         *response.lock().unwrap() = bytes;
-        let received = talk(running.address(), b"GET /x HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
-        match believed {
+        let received =
+            send_and_read_all(running.address(), b"GET /x HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
+        match expected_body {
             Some(body) => {
                 let all = collect_responses(&received);
                 assert_eq!(all.len(), 1, "{name}: {received:?}");

@@ -26,7 +26,7 @@ fn get_with(name: impl Into<String>, lines: &str) -> Exchange {
 }
 
 fn targets() -> Vec<Exchange> {
-    let as_they_are = [
+    let unchanged = [
         "/",
         "/a",
         "/a/b/c",
@@ -47,13 +47,13 @@ fn targets() -> Vec<Exchange> {
         "/a%E2%82%AC",
         "/a?q=GET%20/x%20HTTP/1.1",
     ];
-    let as_they_are = as_they_are.into_iter().map(|target| (target.to_owned(), target.to_owned()));
+    let unchanged = unchanged.into_iter().map(|target| (target.to_owned(), target.to_owned()));
     // One canonical path serves matching, authorisation and forwarding.
     let canonical =
         [("/a/../b", "/b"), ("/a/./b", "/a/b"), ("/%61", "/a"), ("/a/%2e%2e/b", "/b"), ("/a%2fb", "/a%2Fb")];
     let canonical = canonical.into_iter().map(|(sent, seen)| (sent.to_owned(), seen.to_owned()));
     let long = format!("/{}", "a".repeat(4_000));
-    let all = as_they_are.chain(canonical).chain([(long.clone(), long)]);
+    let all = unchanged.chain(canonical).chain([(long.clone(), long)]);
     all.map(|(sent, seen)| {
         let bytes = format!("GET {sent} HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
         Exchange::served(format!("target {sent}"), bytes, vec![Message::get(&seen)])
@@ -69,7 +69,7 @@ fn fields() -> Vec<Exchange> {
         get_with("a tab in a value", "X: y\tz\r\n"),
         get_with("an empty value", "X:\r\n"),
         get_with("an empty value with spaces", "X:   \r\n"),
-        get_with("a name of one token of signs", "!#$%&'*+-.^_`|~: y\r\n"),
+        get_with("a name of all token punctuation", "!#$%&'*+-.^_`|~: y\r\n"),
         get_with("a name with an underscore", "Content_Length: 5\r\n"),
         get_with("another name with an underscore", "Transfer_Encoding: chunked\r\n"),
         get_with("a name that begins with that of a framing", "Content-Length-X: 5\r\n"),
@@ -83,13 +83,13 @@ fn fields() -> Vec<Exchange> {
         get_with("Keep-Alive", "Keep-Alive: timeout=5\r\n"),
         get_with("a cookie", "Cookie: a=b; c=\"d\"\r\n"),
         get_with("a range", "Range: bytes=0-5\r\n"),
-        get_with("a length of nothing", "Content-Length: 0\r\n"),
-        // A token without effect. The whole list is dropped.
+        get_with("a length of zero", "Content-Length: 0\r\n"),
+        // `Trailer` only announces fields, and has no effect on framing.
         get_with("a declared trailer that is not sent", "Trailer: X\r\n"),
     ];
-    let mut beyond = b"GET /f HTTP/1.1\r\nHost: a\r\nConnection: close\r\nX: ".to_vec();
-    beyond.extend_from_slice(b"\xe4\xff\x80\r\n\r\n");
-    all.push(Exchange::served("bytes beyond ASCII in a value", beyond, vec![Message::get("/f")]));
+    let mut non_ascii = b"GET /f HTTP/1.1\r\nHost: a\r\nConnection: close\r\nX: ".to_vec();
+    non_ascii.extend_from_slice(b"\xe4\xff\x80\r\n\r\n");
+    all.push(Exchange::served("bytes beyond ASCII in a value", non_ascii, vec![Message::get("/f")]));
     for host in [
         "a",
         "A",
@@ -142,11 +142,11 @@ fn bodies() -> Vec<Exchange> {
 }
 
 /// A chunked POST with this encoded body, and the body that it decodes to.
-fn post(name: impl Into<String>, body: &str, meaning: &str) -> Exchange {
+fn post(name: impl Into<String>, body: &str, decoded: &str) -> Exchange {
     let bytes = format!(
         "POST /c HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\nConnection: close\r\n\r\n{body}"
     );
-    Exchange::served(name, bytes, vec![Message::new("POST", "/c", meaning)])
+    Exchange::served(name, bytes, vec![Message::new("POST", "/c", decoded)])
 }
 
 fn chunked() -> Vec<Exchange> {
@@ -195,7 +195,7 @@ fn connections() -> Vec<Exchange> {
             "an upgrade to HTTP/2 is not handed on",
             "Connection: close, Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABk\r\n",
         ),
-        framed("an upgrade without a word in Connection", "Connection: close\r\nUpgrade: h2c\r\n"),
+        framed("an upgrade that Connection does not list", "Connection: close\r\nUpgrade: h2c\r\n"),
         framed("HTTP/1.0 keep-alive", "Connection: close\r\nKeep-Alive: 300\r\n"),
     ]
 }

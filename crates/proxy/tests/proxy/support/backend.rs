@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use super::TEST_TIMEOUT;
 use super::client::Client;
 
-/// A backend.
+/// An HTTP/1.1 test backend on a loopback port.
 pub(crate) struct Backend {
     pub(crate) address: SocketAddr,
     connections: Arc<AtomicUsize>,
@@ -20,18 +20,18 @@ pub(crate) struct Backend {
 pub(crate) struct Connection {
     client: Client,
     heads: Sender<String>,
-    /// Which connection of the backend this is, from 0.
+    /// The index of this connection at the backend, from 0.
     pub(crate) number: usize,
 }
 
 impl Connection {
-    /// The next request's head, or none at the end.
+    /// Reads the next request's head; `None` once the connection has closed.
     pub(crate) fn request(&mut self) -> Option<String> {
         let mut byte = [0];
         if !matches!(self.client.stream.peek(&mut byte), Ok(1)) {
             return None;
         }
-        let head = self.client.until("\r\n\r\n");
+        let head = self.client.read_until("\r\n\r\n");
         let _ = self.heads.send(head.clone());
         Some(head)
     }
@@ -45,18 +45,18 @@ impl Connection {
         self.write(format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len()));
     }
 
-    pub(crate) fn exactly(&mut self, len: usize) -> String {
-        self.client.exactly(len)
+    pub(crate) fn read_exactly(&mut self, len: usize) -> String {
+        self.client.read_exactly(len)
     }
 
-    pub(crate) fn exactly_bytes(&mut self, len: usize) -> Vec<u8> {
+    pub(crate) fn read_bytes(&mut self, len: usize) -> Vec<u8> {
         let mut bytes = vec![0; len];
         self.client.stream.read_exact(&mut bytes).unwrap();
         bytes
     }
 
-    pub(crate) fn until(&mut self, end: &str) -> String {
-        self.client.until(end)
+    pub(crate) fn read_until(&mut self, end: &str) -> String {
+        self.client.read_until(end)
     }
 
     /// Waits for the end of the connection, which must be a reset, and reads nothing.
@@ -75,8 +75,8 @@ impl Connection {
     }
 
     /// Reads until the connection closes.
-    pub(crate) fn rest(&mut self) -> String {
-        self.client.rest()
+    pub(crate) fn read_rest(&mut self) -> String {
+        self.client.read_rest()
     }
 }
 
@@ -116,20 +116,20 @@ impl Backend {
     pub(crate) fn silent() -> Backend {
         Backend::scripted(|connection| {
             connection.request();
-            connection.rest();
+            connection.read_rest();
         })
     }
 
     /// Responds to a request with `late` when signalled.
     pub(crate) fn late() -> (Backend, Sender<()>) {
-        let (go, gone) = channel();
-        let gone = Mutex::new(gone);
+        let (release, released) = channel();
+        let released = Mutex::new(released);
         let backend = Backend::scripted(move |connection| {
             connection.request();
-            gone.lock().unwrap().recv().unwrap();
+            released.lock().unwrap().recv().unwrap();
             connection.respond("late");
         });
-        (backend, go)
+        (backend, release)
     }
 
     /// The head of the next request that came.
@@ -171,8 +171,8 @@ pub(crate) fn full_backlog() -> (Vec<socket2::Socket>, SocketAddr) {
     (sockets, address.as_socket().unwrap())
 }
 
-/// The fields of a head with this name, in lower case, and their values.
-pub(crate) fn fields(head: &str, name: &str) -> Vec<String> {
+/// The values of all headers with this name in a head, ignoring the name's case.
+pub(crate) fn header_values(head: &str, name: &str) -> Vec<String> {
     let fields = head.lines().skip(1).filter_map(|line| line.split_once(": "));
     fields
         .filter(|(found, _)| found.eq_ignore_ascii_case(name))

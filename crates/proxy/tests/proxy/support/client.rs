@@ -60,7 +60,7 @@ impl<S: Read + Write> Client<S> {
     }
 
     /// Everything up to and including `end`.
-    pub(crate) fn until(&mut self, end: &str) -> String {
+    pub(crate) fn read_until(&mut self, end: &str) -> String {
         loop {
             if let Some(at) = self.input.windows(end.len()).position(|window| window == end.as_bytes()) {
                 let rest = self.input.split_off(at + end.len());
@@ -70,11 +70,11 @@ impl<S: Read + Write> Client<S> {
         }
     }
 
-    pub(crate) fn exactly(&mut self, len: usize) -> String {
-        String::from_utf8(self.exactly_bytes(len)).unwrap()
+    pub(crate) fn read_exactly(&mut self, len: usize) -> String {
+        String::from_utf8(self.read_bytes(len)).unwrap()
     }
 
-    pub(crate) fn exactly_bytes(&mut self, len: usize) -> Vec<u8> {
+    pub(crate) fn read_bytes(&mut self, len: usize) -> Vec<u8> {
         while self.input.len() < len {
             assert_ne!(self.fill(), 0, "closed after {:?}", String::from_utf8_lossy(&self.input));
         }
@@ -83,7 +83,7 @@ impl<S: Read + Write> Client<S> {
     }
 
     /// Reads until the connection is closed or reset.
-    pub(crate) fn rest(&mut self) -> String {
+    pub(crate) fn read_rest(&mut self) -> String {
         let mut buffer = [0; 16 * 1024];
         loop {
             match self.stream.read(&mut buffer) {
@@ -98,7 +98,7 @@ impl<S: Read + Write> Client<S> {
 
     /// The next response's head.
     pub(crate) fn head(&mut self) -> TestResponse {
-        let head = self.until("\r\n\r\n");
+        let head = self.read_until("\r\n\r\n");
         let mut lines = head.trim_end().split("\r\n");
         let status = lines.next().unwrap();
         assert!(status.starts_with("HTTP/1.1 "), "{status}");
@@ -123,11 +123,11 @@ impl<S: Read + Write> Client<S> {
         }
         if let Some(length) = response.header("content-length") {
             let length = length.parse().unwrap();
-            response.body = self.exactly(length);
+            response.body = self.read_exactly(length);
         } else if response.header("transfer-encoding") == Some("chunked") {
             (response.body, response.trailers) = self.chunks();
         } else {
-            response.body = self.rest();
+            response.body = self.read_rest();
         }
         response
     }
@@ -135,24 +135,24 @@ impl<S: Read + Write> Client<S> {
     fn chunks(&mut self) -> (String, Vec<String>) {
         let mut body = String::new();
         loop {
-            let line = self.until("\r\n");
+            let line = self.read_until("\r\n");
             let len = usize::from_str_radix(line.trim_end(), 16).unwrap();
             if len == 0 {
                 let mut trailers = Vec::new();
                 loop {
-                    let line = self.until("\r\n");
+                    let line = self.read_until("\r\n");
                     match line.trim_end() {
                         "" => return (body, trailers),
                         line => trailers.push(line.to_owned()),
                     }
                 }
             }
-            body.push_str(&self.exactly(len));
-            assert_eq!(self.until("\r\n"), "\r\n");
+            body.push_str(&self.read_exactly(len));
+            assert_eq!(self.read_until("\r\n"), "\r\n");
         }
     }
 
-    /// The next response to GET of a path.
+    /// Sends a GET and reads its response.
     pub(crate) fn get(&mut self, host: &str, path: &str) -> TestResponse {
         self.send(format!("GET {path} HTTP/1.1\r\nHost: {host}\r\n\r\n"));
         self.read_response()

@@ -17,7 +17,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use super::TEST_TIMEOUT;
-use super::tls::Authority;
+use super::tls::Ca;
 
 /// A connection to the proxy by prior knowledge.
 pub(crate) struct Http2 {
@@ -52,10 +52,10 @@ impl Http2 {
     }
 
     /// A connection over TLS, with a server name.
-    pub(crate) async fn over_tls(address: SocketAddr, name: &str, authority: &Authority) -> Http2 {
+    pub(crate) async fn over_tls(address: SocketAddr, name: &str, ca: &Ca) -> Http2 {
         let stream = TcpStream::connect(address).await.unwrap();
         let name = ServerName::try_from(name.to_owned()).unwrap();
-        let tls = TlsConnector::from(Arc::new(authority.client(&["h2"])));
+        let tls = TlsConnector::from(Arc::new(ca.client(&["h2"])));
         Http2::over(tls.connect(name, stream).await.unwrap()).await
     }
 
@@ -64,8 +64,8 @@ impl Http2 {
         Http2 { send, ended: tokio::spawn(connection) }
     }
 
-    /// Begins a request.
-    pub(crate) async fn begin(
+    /// Sends a request's head, with END_STREAM if `ended`.
+    pub(crate) async fn send_head(
         &mut self,
         request: Request<()>,
         ended: bool,
@@ -80,13 +80,13 @@ impl Http2 {
     }
 
     /// Whether the server has enabled extended CONNECT (RFC 8441).
-    pub(crate) fn tunnels(&self) -> bool {
+    pub(crate) fn allows_extended_connect(&self) -> bool {
         self.send.is_extended_connect_protocol_enabled()
     }
 
     pub(crate) async fn send(&mut self, request: Request<()>) -> Result<TestResponse, h2::Error> {
-        let (response, _) = self.begin(request, true).await;
-        whole(response.await?).await
+        let (response, _) = self.send_head(request, true).await;
+        read_full(response.await?).await
     }
 
     pub(crate) async fn get(&mut self, host: &str, path: &str) -> TestResponse {
@@ -107,7 +107,7 @@ pub(crate) fn get(host: &str, path: &str) -> Request<()> {
 }
 
 /// Reads a response to its end.
-pub(crate) async fn whole(response: Response<RecvStream>) -> Result<TestResponse, h2::Error> {
+pub(crate) async fn read_full(response: Response<RecvStream>) -> Result<TestResponse, h2::Error> {
     let (parts, mut stream) = response.into_parts();
     let mut body = Vec::new();
     while let Some(data) = stream.data().await {
@@ -172,17 +172,17 @@ pub(crate) fn send_raw(address: SocketAddr, bytes: &[u8]) -> Vec<u8> {
 }
 
 /// A connection that sends raw frames.
-pub(crate) struct Raw {
+pub(crate) struct RawHttp2 {
     stream: std::net::TcpStream,
-    heard: Vec<u8>,
+    received: Vec<u8>,
 }
 
-impl Raw {
-    /// With these SETTINGS.
-    pub(crate) fn connect(address: SocketAddr, settings: &[u8]) -> Raw {
+impl RawHttp2 {
+    /// Connects and sends the preface with this SETTINGS payload.
+    pub(crate) fn connect(address: SocketAddr, settings: &[u8]) -> RawHttp2 {
         let stream = std::net::TcpStream::connect(address).unwrap();
         stream.set_read_timeout(Some(TEST_TIMEOUT)).unwrap();
-        let mut raw = Raw { stream, heard: Vec::new() };
+        let mut raw = RawHttp2 { stream, received: Vec::new() };
         raw.send(&[b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec(), frame(4, 0, 0, settings)].concat());
         raw
     }
@@ -195,35 +195,35 @@ impl Raw {
     /// Waits until everything sent so far was read, or the connection ends.
     pub(crate) fn ping(&mut self) {
         self.send(&frame(6, 0, 0, b"all read"));
-        self.until(&frame(6, 1, 0, b"all read"));
+        self.read_until(&frame(6, 1, 0, b"all read"));
     }
 
     /// Reads until these bytes were received. Returns false if the connection closes first.
-    pub(crate) fn until(&mut self, bytes: &[u8]) -> bool {
-        self.until_after(self.mark(), bytes)
+    pub(crate) fn read_until(&mut self, bytes: &[u8]) -> bool {
+        self.read_until_after(self.mark(), bytes)
     }
 
     /// The number of bytes received so far.
     pub(crate) fn mark(&self) -> usize {
-        self.heard.len()
+        self.received.len()
     }
 
-    /// The same, among the bytes received after a mark.
-    pub(crate) fn until_after(&mut self, from: usize, bytes: &[u8]) -> bool {
+    /// Like `read_until`, but searches only the bytes received after a `mark`.
+    pub(crate) fn read_until_after(&mut self, from: usize, bytes: &[u8]) -> bool {
         let mut buffer = [0; 4096];
-        while !self.heard[from..].windows(bytes.len()).any(|window| window == bytes) {
+        while !self.received[from..].windows(bytes.len()).any(|window| window == bytes) {
             match self.stream.read(&mut buffer) {
                 Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => panic!("not in time"),
                 Ok(0) | Err(_) => return false,
-                Ok(read) => self.heard.extend_from_slice(&buffer[..read]),
+                Ok(read) => self.received.extend_from_slice(&buffer[..read]),
             }
         }
         true
     }
 
     /// Reads until the connection closes, and returns everything received.
-    pub(crate) fn rest(mut self) -> Vec<u8> {
-        let _ = self.stream.read_to_end(&mut self.heard); // a reset is an end, too
-        self.heard
+    pub(crate) fn read_rest(mut self) -> Vec<u8> {
+        let _ = self.stream.read_to_end(&mut self.received); // a reset is an end, too
+        self.received
     }
 }

@@ -13,14 +13,14 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
-/// A connection's bytes.
+/// A plaintext or TLS stream.
 pub(crate) trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
 
 /// A connection.
 pub(crate) type Http2Connection = Connection<Box<dyn Io>, Bytes>;
 
-/// A backend.
+/// An HTTP/2 test backend on a loopback port.
 pub(crate) struct Http2Backend {
     pub(crate) address: SocketAddr,
     connections: Arc<AtomicUsize>,
@@ -63,14 +63,14 @@ impl Http2Backend {
     ) -> Http2Backend {
         Http2Backend::serving(settings, None, move |connection, number, streams| {
             let handle = handle.clone();
-            async move { requests(connection, number, &streams, handle).await }
+            async move { serve_requests(connection, number, &streams, handle).await }
         })
     }
 
     /// Responds to every request over TLS with its name.
     pub(crate) fn over_tls(mut config: ServerConfig, name: &'static str) -> Http2Backend {
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-        Http2Backend::handling_over_tls(config, move |requested| async move { requested.respond(name) })
+        Http2Backend::handling_over_tls(config, move |incoming| async move { incoming.respond(name) })
     }
 
     /// Every request is handled in a task of its own, over TLS.
@@ -80,7 +80,7 @@ impl Http2Backend {
     ) -> Http2Backend {
         Http2Backend::serving(&Builder::new(), Some(config), move |connection, number, streams| {
             let handle = handle.clone();
-            async move { requests(connection, number, &streams, handle).await }
+            async move { serve_requests(connection, number, &streams, handle).await }
         })
     }
 
@@ -123,7 +123,7 @@ impl Http2Backend {
 
     /// Responds to every request with its name.
     pub(crate) fn named(name: &'static str) -> Http2Backend {
-        Http2Backend::handling(&Builder::new(), move |requested| async move { requested.respond(name) })
+        Http2Backend::handling(&Builder::new(), move |incoming| async move { incoming.respond(name) })
     }
 
     /// How many connections were accepted.
@@ -138,7 +138,7 @@ impl Http2Backend {
 }
 
 /// Serves the requests of a connection to its end.
-pub(crate) async fn requests<F: Future<Output = ()> + Send + 'static>(
+pub(crate) async fn serve_requests<F: Future<Output = ()> + Send + 'static>(
     mut connection: Http2Connection,
     number: usize,
     streams: &AtomicUsize,

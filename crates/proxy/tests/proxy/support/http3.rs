@@ -34,12 +34,12 @@ pub(crate) struct Settings {
     /// The maximum field section size.
     pub(crate) fields: u64,
     /// How many unidirectional streams the server may open.
-    pub(crate) one_way: u32,
+    pub(crate) uni_streams: u32,
 }
 
 impl Default for Settings {
     fn default() -> Settings {
-        Settings { keep_alive: Some(KEEP_ALIVE), fields: 1 << 20, one_way: 100 }
+        Settings { keep_alive: Some(KEEP_ALIVE), fields: 1 << 20, uni_streams: 100 }
     }
 }
 
@@ -98,7 +98,7 @@ async fn quic(
     transport.stream_receive_window(VarInt::from_u32(STREAM_WINDOW));
     transport.max_idle_timeout(Some(VarInt::from_u32(10_000).into()));
     transport.keep_alive_interval(settings.keep_alive);
-    transport.max_concurrent_uni_streams(settings.one_way.into());
+    transport.max_concurrent_uni_streams(settings.uni_streams.into());
     config.transport_config(Arc::new(transport));
     let connection = endpoint.connect_with(config, address, name).unwrap().await?;
     Ok((endpoint, connection))
@@ -134,7 +134,7 @@ impl Http3 {
         Ok(Http3 { bare: Bare { runtime, endpoint, quic }, requests })
     }
 
-    /// The client's first datagrams.
+    /// The datagrams of a ClientHello, captured without completing a handshake.
     pub(crate) fn hello(name: &str, config: ClientConfig) -> Vec<Vec<u8>> {
         let server = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         server.set_read_timeout(Some(Duration::from_millis(200))).unwrap();
@@ -177,11 +177,15 @@ impl Http3 {
         body: &[u8],
         trailers: Option<HeaderMap>,
     ) -> Result<TestResponse, h3::error::StreamError> {
-        self.run(self.exchanged(request, body, trailers))
+        self.run(self.exchange_future(request, body, trailers))
     }
 
     /// The same while the client's port keeps changing. Also returns the number of changes.
-    pub(crate) fn exchange_moving(&self, request: Request<()>, body: &[u8]) -> (TestResponse, usize) {
+    pub(crate) fn exchange_while_migrating(
+        &self,
+        request: Request<()>,
+        body: &[u8],
+    ) -> (TestResponse, usize) {
         let moves = std::cell::Cell::new(0);
         let moving = async {
             loop {
@@ -192,14 +196,14 @@ impl Http3 {
         };
         let response = self.run(async {
             tokio::select! {
-                response = self.exchanged(request, body, None) => response.unwrap(),
+                response = self.exchange_future(request, body, None) => response.unwrap(),
                 () = moving => unreachable!(),
             }
         });
         (response, moves.get())
     }
 
-    fn exchanged(
+    fn exchange_future(
         &self,
         request: Request<()>,
         body: &[u8],

@@ -14,7 +14,7 @@ use portcullis_model::{
 use portcullis_testkit::ListenerBuilder;
 pub(crate) use portcullis_testkit::model::origin;
 
-use super::tls::Authority;
+use super::tls::Ca;
 
 /// The listeners of one address, and the backends by name.
 #[derive(Clone, Default)]
@@ -22,9 +22,9 @@ pub(crate) struct Gateway {
     listeners: Vec<Arc<Listener>>,
     backends: BTreeMap<String, Vec<Endpoint>>,
     tls: BTreeMap<String, Arc<UpstreamTls>>,
-    /// In addition to 127.0.0.1, or instead of it.
-    also: Vec<IpAddr>,
-    instead: Option<IpAddr>,
+    /// Addresses to bind in addition to the main one, which is 127.0.0.1 unless `main_ip` is set.
+    extra_ips: Vec<IpAddr>,
+    main_ip: Option<IpAddr>,
 }
 
 /// The rules of a route.
@@ -34,7 +34,7 @@ pub(crate) struct Rules {
 }
 
 /// The protocol of a backend: HTTP/2 if its name ends in `-h2c`.
-pub(crate) fn requests(name: &str) -> UpstreamProtocol {
+pub(crate) fn protocol_of(name: &str) -> UpstreamProtocol {
     if name.ends_with("-h2c") { UpstreamProtocol::Http2 } else { UpstreamProtocol::Http1 }
 }
 
@@ -96,7 +96,7 @@ impl Rules {
     }
 
     /// A rule for gRPC calls. An empty name matches any.
-    pub(crate) fn call(mut self, service: &str, method: &str, action: Action) -> Rules {
+    pub(crate) fn grpc_rule(mut self, service: &str, method: &str, action: Action) -> Rules {
         let name = |name: &str| (!name.is_empty()).then(|| ValueMatch::Exact(name.into()));
         let path = PathMatch::Call(CallMatch { service: name(service), method: name(method) });
         self = self.rule("/", action);
@@ -105,7 +105,7 @@ impl Rules {
         self
     }
 
-    /// A rule that sends everything below a path to a backend.
+    /// Adds a rule that forwards a path prefix to a backend.
     pub(crate) fn to(self, path: &str, backend: &str) -> Rules {
         self.rule(path, forward(&[(backend, 1)]))
     }
@@ -122,7 +122,7 @@ impl Rules {
         self
     }
 
-    /// Timeouts of the last rule.
+    /// Sets the last rule's request and backend request timeouts, in milliseconds.
     pub(crate) fn timeouts(mut self, request: Option<u64>, backend: Option<u64>) -> Rules {
         self.rules.last_mut().unwrap().timeouts = Timeouts {
             request: request.map(Duration::from_millis),
@@ -148,7 +148,7 @@ impl Rules {
 }
 
 pub(crate) fn forward(backends: &[(&str, u32)]) -> Action {
-    let backend = |backend: &(&str, u32)| weighted(backend, requests(backend.0));
+    let backend = |backend: &(&str, u32)| weighted(backend, protocol_of(backend.0));
     Action::Forward(Forward { backends: backends.iter().map(backend).collect() })
 }
 
@@ -157,7 +157,7 @@ impl Gateway {
         Gateway::default()
     }
 
-    /// One HTTP listener for every host, whose one rule sends everything to these endpoints.
+    /// One HTTP listener for every host, whose one rule forwards everything to the backend `web` at this address.
     pub(crate) fn to(address: SocketAddr) -> Gateway {
         Gateway::new().http("", Rules::new().to("/", "web")).backend("web", &[address])
     }
@@ -185,7 +185,7 @@ impl Gateway {
     }
 
     /// An L4 listener.
-    pub(crate) fn below(self, hostname: &str, protocol: ListenerProtocol) -> Gateway {
+    pub(crate) fn l4_listener(self, hostname: &str, protocol: ListenerProtocol) -> Gateway {
         let mut gateway = self.listener(hostname, protocol, Rules::new());
         Arc::make_mut(gateway.listeners.last_mut().unwrap()).routes = Default::default();
         gateway
@@ -199,6 +199,7 @@ impl Gateway {
         self.instances(name, addresses.into_iter().map(Endpoint::ready).collect())
     }
 
+    /// Sets the endpoints of a backend, with their states and hints.
     pub(crate) fn instances(mut self, name: &str, mut endpoints: Vec<Endpoint>) -> Gateway {
         endpoints.sort();
         self.backends.insert(name.to_owned(), endpoints);
@@ -212,7 +213,7 @@ impl Gateway {
     }
 
     /// Sets the filters of the last listener.
-    pub(crate) fn filtered(mut self, filters: ListenerFilters) -> Gateway {
+    pub(crate) fn listener_filters(mut self, filters: ListenerFilters) -> Gateway {
         Arc::make_mut(self.listeners.last_mut().unwrap()).filters = filters;
         self
     }
@@ -226,48 +227,54 @@ impl Gateway {
 
     /// Binds another loopback address than 127.0.0.1.
     pub(crate) fn at(mut self, ip: [u8; 4]) -> Gateway {
-        self.instead = Some(Ipv4Addr::from(ip).into());
+        self.main_ip = Some(Ipv4Addr::from(ip).into());
         self
     }
 
     /// Binds every address of a family.
     pub(crate) fn at_any(mut self, ip: IpAddr) -> Gateway {
-        self.instead = Some(ip);
+        self.main_ip = Some(ip);
         self
     }
 
     /// Binds another loopback address too.
     pub(crate) fn also_at(mut self, ip: [u8; 4]) -> Gateway {
-        self.also.push(Ipv4Addr::from(ip).into());
+        self.extra_ips.push(Ipv4Addr::from(ip).into());
         self
     }
 
     pub(crate) fn model(&self) -> Arc<Model> {
         let mut model = Model::default();
-        let first = self.instead.unwrap_or(Ipv4Addr::LOCALHOST.into());
+        let first = self.main_ip.unwrap_or(Ipv4Addr::LOCALHOST.into());
         for transport in [Transport::Tcp, Transport::Udp] {
             let all = Port { listeners: self.listeners.clone().into() };
-            let carried = |one: &Arc<Listener>| one.protocol.transports().contains(&transport);
-            if !all.listeners.iter().any(carried) {
+            let uses_transport =
+                |listener: &Arc<Listener>| listener.protocol.transports().contains(&transport);
+            if !all.listeners.iter().any(uses_transport) {
                 continue;
             }
             let port = if all.serves_http3() {
                 Arc::new(all)
             } else {
                 Arc::new(Port {
-                    listeners: all.listeners.iter().filter(|one| carried(one)).cloned().collect(),
+                    listeners: all
+                        .listeners
+                        .iter()
+                        .filter(|listener| uses_transport(listener))
+                        .cloned()
+                        .collect(),
                 })
             };
-            for ip in self.also.iter().copied().chain([first]) {
+            for ip in self.extra_ips.iter().copied().chain([first]) {
                 model.ports.insert(BindAddress { ip, port: 0, transport }, Arc::clone(&port));
             }
         }
         for (name, all) in &self.backends {
             use UpstreamProtocol::{Tcp, Tls, Udp};
-            for protocol in [requests(name), Tcp, Tls, Udp] {
+            for protocol in [protocol_of(name), Tcp, Tls, Udp] {
                 let key = cluster_key(name, protocol);
-                let guarded = !matches!(protocol, Tls | Udp);
-                let tls = self.tls.get(name).filter(|_| guarded).cloned();
+                let may_use_tls = !matches!(protocol, Tls | Udp);
+                let tls = self.tls.get(name).filter(|_| may_use_tls).cloned();
                 let endpoints = Endpoints { key: key.endpoints.clone(), endpoints: all.clone() };
                 Arc::make_mut(&mut model.endpoints).insert(key.endpoints.clone(), Arc::new(endpoints));
                 Arc::make_mut(&mut model.clusters).insert(key.clone(), Arc::new(Cluster::new(key, tls)));
@@ -278,12 +285,12 @@ impl Gateway {
 }
 
 /// Backend TLS with this server name, trusting this CA.
-pub(crate) fn upstream_tls(authority: &Authority, name: &str) -> UpstreamTls {
+pub(crate) fn upstream_tls(ca: &Ca, name: &str) -> UpstreamTls {
     UpstreamTls {
         origin: origin("BackendTLSPolicy", "policy"),
         server_name: UpstreamName::Given(Hostname::new(name).unwrap()),
         names: Vec::new(),
-        trust: Trust::Given(Arc::new(CaSet::new(vec![authority.bundle()]).unwrap())),
+        trust: Trust::Given(Arc::new(CaSet::new(vec![ca.bundle()]).unwrap())),
         options: TlsOptions::default(),
         inherits: Default::default(),
         alpn: None,

@@ -22,36 +22,36 @@ use super::client::Client;
 use super::model::origin;
 
 /// A test CA whose certificates are model values, and the clients that trust it.
-pub(crate) struct Authority {
+pub(crate) struct Ca {
     ca: TestCa,
-    own: Arc<Certificate>,
+    certificate: Arc<Certificate>,
 }
 
 /// A client's connection over TLS.
 pub(crate) type TlsClient = Client<StreamOwned<ClientConnection, TcpStream>>;
 
-impl Authority {
-    pub(crate) fn new() -> Authority {
-        Authority::of(TestCa::default())
+impl Ca {
+    pub(crate) fn new() -> Ca {
+        Ca::from_test_ca(TestCa::default())
     }
 
     /// A self-signed certificate that is not a CA certificate.
-    pub(crate) fn self_signed(name: &str) -> Authority {
-        Authority::of(TestCa::root(CertificateBuilder::new(&[name])))
+    pub(crate) fn self_signed(name: &str) -> Ca {
+        Ca::from_test_ca(TestCa::root(CertificateBuilder::new(&[name])))
     }
 
-    fn of(ca: TestCa) -> Authority {
-        Authority { own: ca.certificate().to_model(origin("Secret", "tls")), ca }
+    fn from_test_ca(ca: TestCa) -> Ca {
+        Ca { certificate: ca.certificate().to_model(origin("Secret", "tls")), ca }
     }
 
     /// An intermediate CA signed by this one. Clients trust only the root.
-    pub(crate) fn intermediate(&self) -> Authority {
-        Authority::of(self.ca.intermediate())
+    pub(crate) fn intermediate(&self) -> Ca {
+        Ca::from_test_ca(self.ca.intermediate())
     }
 
-    /// Its own certificate.
+    /// The CA's own certificate.
     pub(crate) fn certificate(&self) -> &Certificate {
-        &self.own
+        &self.certificate
     }
 
     /// Its certificate, as a trust anchor.
@@ -77,12 +77,12 @@ impl Authority {
     }
 
     /// A server's certificate for these names and URIs.
-    pub(crate) fn server_with(&self, names: &[&str], uris: &[&str]) -> Arc<Certificate> {
+    pub(crate) fn server_with_uris(&self, names: &[&str], uris: &[&str]) -> Arc<Certificate> {
         self.sign(&CertificateBuilder::new(names).uris(uris))
     }
 
     /// A certificate whose only name is its common name.
-    pub(crate) fn server_called(&self, name: &str) -> Arc<Certificate> {
+    pub(crate) fn server_with_common_name(&self, name: &str) -> Arc<Certificate> {
         self.sign(&CertificateBuilder::new(&[]).common_name(name))
     }
 
@@ -100,12 +100,12 @@ impl Authority {
         certificate.signed_by(&self.ca).to_model(origin("Secret", "tls"))
     }
 
-    /// A listener's TLS with an ECDSA certificate for these names.
+    /// An HTTPS listener protocol with an ECDSA certificate for these names.
     pub(crate) fn https(&self, names: &[&str]) -> ListenerProtocol {
         https(vec![self.issue(names, KeyAlgorithm::P256)], TlsOptions::default())
     }
 
-    /// A client's settings, which offer these application protocols and resume nothing.
+    /// Client settings that offer these ALPN protocols, with session resumption disabled.
     pub(crate) fn client(&self, alpn: &[&str]) -> ClientConfig {
         let mut config = self.config(default_provider(), rustls::ALL_VERSIONS);
         config.alpn_protocols = alpn.iter().map(|protocol| protocol.as_bytes().to_vec()).collect();
@@ -113,11 +113,11 @@ impl Authority {
     }
 
     /// Client settings that present a certificate, if given.
-    pub(crate) fn client_showing(&self, alpn: &[&str], own: Option<&Certificate>) -> ClientConfig {
+    pub(crate) fn client_with_cert(&self, alpn: &[&str], certificate: Option<&Certificate>) -> ClientConfig {
         let mut config = self.client(alpn);
-        if let Some(own) = own {
-            let shown = SingleCertAndKey::from((**own.certified_key()).clone());
-            config.client_auth_cert_resolver = Arc::new(shown);
+        if let Some(certificate) = certificate {
+            let resolver = SingleCertAndKey::from((**certificate.certified_key()).clone());
+            config.client_auth_cert_resolver = Arc::new(resolver);
         }
         config
     }
@@ -150,7 +150,7 @@ impl Authority {
     }
 }
 
-/// The same for HTTP/3 too.
+/// Turns an HTTPS listener protocol into one that also serves HTTP/3.
 pub(crate) fn http3(https: ListenerProtocol) -> ListenerProtocol {
     match https {
         ListenerProtocol::Https(server) => ListenerProtocol::Http3(server),
@@ -164,10 +164,14 @@ pub(crate) fn https(certificates: Vec<Arc<Certificate>>, options: TlsOptions) ->
 
 /// A connection whose handshake is complete.
 pub(crate) fn connect(address: SocketAddr, name: &str, config: ClientConfig) -> io::Result<TlsClient> {
-    secure(TcpStream::connect(address)?, name, config)
+    tls_handshake(TcpStream::connect(address)?, name, config)
 }
 
-pub(crate) fn secure(mut stream: TcpStream, name: &str, config: ClientConfig) -> io::Result<TlsClient> {
+pub(crate) fn tls_handshake(
+    mut stream: TcpStream,
+    name: &str,
+    config: ClientConfig,
+) -> io::Result<TlsClient> {
     stream.set_read_timeout(Some(TEST_TIMEOUT))?;
     stream.set_nodelay(true)?;
     let name = ServerName::try_from(name.to_owned()).unwrap();

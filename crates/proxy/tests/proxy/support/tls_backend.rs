@@ -13,7 +13,7 @@ use rustls::{HandshakeKind, StreamOwned};
 
 use super::TEST_TIMEOUT;
 use super::client::Client;
-use super::tls::Authority;
+use super::tls::Ca;
 
 /// A backend that responds to every request, which has no body, with its name.
 pub(crate) struct TlsBackend {
@@ -39,8 +39,12 @@ impl TlsBackend {
     }
 
     /// A backend that requires a client certificate from a CA.
-    pub(crate) fn guarded(name: &'static str, certificate: &Certificate, by: &Authority) -> TlsBackend {
-        TlsBackend::with(config(certificate, Some(by)), responding(name))
+    pub(crate) fn requiring_mtls(
+        name: &'static str,
+        certificate: &Certificate,
+        client_ca: &Ca,
+    ) -> TlsBackend {
+        TlsBackend::with(config(certificate, Some(client_ca)), responding(name))
     }
 
     /// Serves every connection by a script.
@@ -105,15 +109,15 @@ pub(crate) fn request(client: &mut Client<Stream>) -> bool {
     true
 }
 
-pub(crate) fn config(certificate: &Certificate, clients: Option<&Authority>) -> ServerConfig {
+pub(crate) fn config(certificate: &Certificate, clients: Option<&Ca>) -> ServerConfig {
     let builder = ServerConfig::builder_with_provider(Arc::new(default_provider()));
     let builder = builder.with_safe_default_protocol_versions().unwrap();
     let builder = match clients {
-        Some(authority) => builder.with_client_cert_verifier(authority.client_verifier()),
+        Some(ca) => builder.with_client_cert_verifier(ca.client_verifier()),
         None => builder.with_no_client_auth(),
     };
-    let shown = SingleCertAndKey::from((**certificate.certified_key()).clone());
-    let mut config = builder.with_cert_resolver(Arc::new(shown));
+    let resolver = SingleCertAndKey::from((**certificate.certified_key()).clone());
+    let mut config = builder.with_cert_resolver(Arc::new(resolver));
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
     config
 }

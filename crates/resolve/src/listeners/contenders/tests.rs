@@ -39,7 +39,7 @@ fn claimant(port_claim: &Arc<PortClaim>) -> Claimant {
 
 /// Copying all claims on each insertion would be quadratic. A copy would raise their reference counts.
 #[test]
-fn a_claim_to_a_hostname_does_not_copy_the_others() {
+fn adding_a_claim_does_not_copy_the_other_claims() {
     let claim = Claim { port: 443, protocol: Protocol::Https, hostname: HostPattern::parse("h") };
     let entry = Candidate { name: "web".into(), claim, rejected: false };
     let all: Vec<_> = (0..1000).map(|number| port_claim(number, vec![entry.clone()])).collect();
@@ -53,10 +53,11 @@ fn a_claim_to_a_hostname_does_not_copy_the_others() {
 }
 
 proptest! {
-    /// Also after a ListenerSet is removed.
+    /// Checking only the contenders finds the same conflicts as checking all ListenerSets, also after one is
+    /// removed.
     #[test]
-    fn checking_contenders_equals_checking_all_sets(own in entries(), sets in vec(entries(), 1..8)) {
-        let own = [claimant(&port_claim(9, own))];
+    fn checking_contenders_equals_checking_all_sets(gateway_claims in entries(), sets in vec(entries(), 1..8)) {
+        let gateway_claims = [claimant(&port_claim(9, gateway_claims))];
         let all: Vec<_> = sets.into_iter().enumerate().map(|(number, entries)| port_claim(number, entries)).collect();
         let mut port_claims = PortClaims::default();
         for (port_claim, added) in all.iter().rev().map(|port_claim| (port_claim, true)).chain([(&all[0], false)]) {
@@ -64,10 +65,10 @@ proptest! {
         }
         let losses = |sets: Vec<&Arc<PortClaim>>| {
             let mut accepted = AcceptedListeners::new(&|_, _| Relation::Merged);
-            accepted.evaluate(&own);
+            accepted.evaluate(&gateway_claims);
             let losses = accepted.evaluate(&sets.into_iter().map(claimant).collect::<Vec<_>>());
             losses.into_iter().map(|(_, name, loss)| (name, loss)).collect::<Vec<_>>()
         };
-        prop_assert_eq!(losses(port_claims.contenders(&own)), losses(all[1..].iter().collect()));
+        prop_assert_eq!(losses(port_claims.contenders(&gateway_claims)), losses(all[1..].iter().collect()));
     }
 }

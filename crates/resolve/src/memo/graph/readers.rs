@@ -80,8 +80,8 @@ mod tests {
         #[test]
         fn readers_are_a_set(edits in prop::collection::vec((any::<bool>(), (0..8_u32).prop_map(NodeId)), 0..200)) {
             let (mut readers, mut oracle) = (Readers::NONE, BTreeSet::new());
-            for (comes, id) in edits {
-                if comes {
+            for (is_insert, id) in edits {
+                if is_insert {
                     prop_assert_eq!(readers.insert(id), oracle.insert(id));
                 } else {
                     readers.remove(id);

@@ -25,17 +25,17 @@ impl Graph {
     }
 
     /// Adds dependencies to a query. Dropped ones are purged when its list is full.
-    pub(crate) fn add_reads(&mut self, id: NodeId, mut more: Vec<NodeId>) {
-        more.retain(|read| self.node_mut(*read).is_some_and(|read| read.readers.insert(id)));
+    pub(crate) fn add_reads(&mut self, id: NodeId, mut new_reads: Vec<NodeId>) {
+        new_reads.retain(|read| self.node_mut(*read).is_some_and(|read| read.readers.insert(id)));
         let Some(query_entry) = self.node_mut(id).and_then(Node::query_entry_mut) else { return };
         let mut reads = mem::take(&mut query_entry.reads);
-        if reads.len() + more.len() > reads.capacity() {
+        if reads.len() + new_reads.len() > reads.capacity() {
             reads.retain(|read| self.node(*read).is_some_and(|read| read.readers.contains(id)));
             reads.sort_unstable();
             reads.dedup();
-            reads.reserve(reads.len() + more.len());
+            reads.reserve(reads.len() + new_reads.len());
         }
-        reads.extend(more);
+        reads.extend(new_reads);
         if let Some(query_entry) = self.node_mut(id).and_then(Node::query_entry_mut) {
             query_entry.reads = reads;
         }

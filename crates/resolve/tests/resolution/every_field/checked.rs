@@ -9,7 +9,7 @@ use portcullis_resolve::{Engine, resolve};
 use portcullis_store::{Change, Store};
 use serde_json::{Value, json};
 
-use super::paths::places;
+use super::paths::concrete_paths;
 use crate::given::{defaults, key_of, objects};
 
 /// Codes of fields without effect.
@@ -55,7 +55,7 @@ impl Checker {
     }
 
     /// `None` if admission rejects it.
-    pub(super) fn of(&self, spec: &Value) -> Option<Rc<Checked>> {
+    pub(super) fn check(&self, spec: &Value) -> Option<Rc<Checked>> {
         let known = &mut self.known.borrow_mut();
         known.entry(spec.to_string()).or_insert_with(|| self.resolved(spec).map(Rc::new)).clone()
     }
@@ -81,23 +81,23 @@ impl Checker {
     }
 
     /// The diagnostics of the smallest admissible part of a spec that has the field. `None` if the spec lacks it.
-    pub(super) fn of_field(&self, spec: &Value, field: &str) -> Option<Rc<Checked>> {
-        if places(spec, field).is_empty() {
+    pub(super) fn check_field(&self, spec: &Value, field: &str) -> Option<Rc<Checked>> {
+        if concrete_paths(spec, field).is_empty() {
             return None;
         }
         let parts: Vec<&str> = field.split('[').next().unwrap_or(field).split('.').collect();
         let smaller = (1..=parts.len()).rev().filter_map(|depth| pruned(spec, parts.get(..depth)?));
-        smaller.chain([spec.clone()]).find_map(|spec| self.of(&spec))
+        smaller.chain([spec.clone()]).find_map(|spec| self.check(&spec))
     }
 }
 
 /// Prunes a spec to the objects along a path and their scalar fields.
-fn pruned(spec: &Value, way: &[&str]) -> Option<Value> {
-    let Some((name, rest)) = way.split_first() else { return Some(spec.clone()) };
+fn pruned(spec: &Value, path_parts: &[&str]) -> Option<Value> {
+    let Some((name, rest)) = path_parts.split_first() else { return Some(spec.clone()) };
     let mut kept = json!({ *name: pruned(spec.get(name)?, rest)? });
-    let beside = rest.first().and_then(|next| Some((next, spec.get(name)?.as_object()?)));
+    let siblings = rest.first().and_then(|next| Some((next, spec.get(name)?.as_object()?)));
     for (other, value) in
-        beside.into_iter().flat_map(|(next, fields)| fields.iter().filter(move |field| field.0 != next))
+        siblings.into_iter().flat_map(|(next, fields)| fields.iter().filter(move |field| field.0 != next))
     {
         if !value.is_object() && !value.is_array() {
             kept[*name][other] = value.clone();

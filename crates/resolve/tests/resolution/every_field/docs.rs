@@ -4,7 +4,7 @@ use portcullis_resolve::FieldEffect::{
     self, Always, ForFleets, ForPolicies, NotYet, OfProcess, OtherEngine, Takes,
 };
 
-use super::paths::below;
+use super::paths::is_within;
 use super::{engines, root};
 
 /// A row of the table: fields, and an entry for each engine.
@@ -33,7 +33,7 @@ fn fields(cell: &str) -> Vec<String> {
     names.iter().map(whole).collect()
 }
 
-/// The entries that may describe a field with these effects under `run` and in fleets.
+/// The table entries allowed for a field with these effects under `portcullis run` and in fleets.
 fn words(run: FieldEffect, fleets: FieldEffect) -> &'static [&'static str] {
     match (run, fleets) {
         (Takes, _) | (OfProcess, OfProcess) => &["yes"],
@@ -59,7 +59,7 @@ fn the_documented_effects_match_the_engines() {
     let mut failures = Vec::new();
     for (field, effect) in &native {
         let named = rows.iter().flat_map(|row| row.fields.iter().map(move |named| (named, row)));
-        let nearest = named.filter(|(named, _)| below(field, named)).max_by_key(|(named, _)| named.len());
+        let nearest = named.filter(|(named, _)| is_within(field, named)).max_by_key(|(named, _)| named.len());
         let Some((_, row)) = nearest else {
             failures.push(format!("{field} is in no row"));
             continue;
@@ -76,7 +76,7 @@ fn the_documented_effects_match_the_engines() {
     let unknown = rows
         .iter()
         .flat_map(|row| &row.fields)
-        .filter(|named| !native.keys().any(|field| below(field, named)));
+        .filter(|named| !native.keys().any(|field| is_within(field, named)));
     failures.extend(unknown.map(|named| format!("{named} is not a tracked field")));
     assert!(failures.is_empty(), "{} failures:\n{}", failures.len(), failures.join("\n"));
 }

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 /// Whether a path equals another or is nested in it.
-pub(super) fn below(path: &str, other: &str) -> bool {
+pub(super) fn is_within(path: &str, other: &str) -> bool {
     path.strip_prefix(other).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[', '{']))
 }
 
@@ -16,11 +16,11 @@ pub(super) fn last_names(path: &str) -> (&str, &str) {
 }
 
 /// The concrete paths in a spec that match a schema path.
-pub(super) fn places(spec: &Value, path: &str) -> Vec<String> {
+pub(super) fn concrete_paths(spec: &Value, path: &str) -> Vec<String> {
     found(spec, path).into_iter().map(|(place, _)| place).collect()
 }
 
-/// The same, with their values.
+/// The concrete paths in a spec that match a schema path, with their values.
 pub(super) fn found<'v>(spec: &'v Value, path: &str) -> Vec<(String, &'v Value)> {
     let mut found = vec![(String::new(), spec)];
     for part in path.split('.') {
@@ -68,8 +68,8 @@ pub(super) fn schema_path(place: &str) -> String {
 #[test]
 fn finds_the_concrete_paths_of_a_schema_path() {
     let spec = serde_json::json!({"a": [{"b": {"x": 1, "y": 2}}, {"c": 3}]});
-    assert_eq!(places(&spec, "a[].b{}"), ["a[0].b.x", "a[0].b.y"]);
-    assert_eq!(places(&spec, "a[].c"), ["a[1].c"]);
+    assert_eq!(concrete_paths(&spec, "a[].b{}"), ["a[0].b.x", "a[0].b.y"]);
+    assert_eq!(concrete_paths(&spec, "a[].c"), ["a[1].c"]);
     assert_eq!(schema_path("a[10].b"), "a[].b");
     assert_eq!(last_names("a[].b{}"), ("a", "b"));
     assert_eq!(last_names("b"), ("b", "b"));

@@ -6,7 +6,7 @@ use std::path::Path;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::paths::{below, last_names};
+use super::paths::{is_within, last_names};
 use super::root;
 
 #[derive(Deserialize)]
@@ -25,41 +25,41 @@ pub(super) struct Row {
     /// Whether everything nested in the fields is passed on unchanged.
     #[serde(default)]
     pub(super) whole: bool,
-    /// By engine.
+    /// The coverage of the fields, by engine name. See [`Coverage`] for the notation.
     #[serde(flatten)]
     seen: BTreeMap<String, String>,
 }
 
-/// What covers a field.
-pub(super) enum Seen<'r> {
-    /// A test, as `file: name`.
+/// How a field is covered on an engine.
+pub(super) enum Coverage<'r> {
+    /// Written `file: name`: this test checks its effect.
     Test(&'r str),
-    /// A diagnostic on the field or on one that contains it.
-    Named { code: &'r str, above: bool },
-    /// Admission rejects every object that has it.
+    /// Written `PC…`: a diagnostic on the field. With the suffix ` above`, on a field that contains it.
+    Diagnostic { code: &'r str, above: bool },
+    /// Written `refused`: admission rejects every object that has it.
     Refused,
-    /// It is a union discriminator.
-    Chooses,
+    /// Written `chooses`: it is a union discriminator.
+    Discriminator,
 }
 
 impl Row {
     /// The row's entry for an engine.
-    pub(super) fn on(&self, engine: &str) -> Option<Seen<'_>> {
-        let usual = if engine.starts_with("envoy") { "envoy" } else { "native" };
-        let output = self.seen.get(engine).or_else(|| self.seen.get(usual))?;
-        Some(seen(output))
+    pub(super) fn on(&self, engine: &str) -> Option<Coverage<'_>> {
+        let engine_family = if engine.starts_with("envoy") { "envoy" } else { "native" };
+        let entry = self.seen.get(engine).or_else(|| self.seen.get(engine_family))?;
+        Some(parse_coverage(entry))
     }
 }
 
-fn seen(output: &str) -> Seen<'_> {
-    match output {
-        "refused" => Seen::Refused,
-        "chooses" => Seen::Chooses,
-        _ if output.starts_with("PC") => {
-            let code = output.strip_suffix(" above");
-            Seen::Named { code: code.unwrap_or(output), above: code.is_some() }
+fn parse_coverage(entry: &str) -> Coverage<'_> {
+    match entry {
+        "refused" => Coverage::Refused,
+        "chooses" => Coverage::Discriminator,
+        _ if entry.starts_with("PC") => {
+            let code = entry.strip_suffix(" above");
+            Coverage::Diagnostic { code: code.unwrap_or(entry), above: code.is_some() }
         }
-        _ => Seen::Test(output),
+        _ => Coverage::Test(entry),
     }
 }
 
@@ -76,15 +76,16 @@ impl Table {
 
     /// The row and field that most closely contain a property.
     pub(super) fn row_of(&self, leaf: &str) -> Option<(&str, &Row)> {
-        self.fields().filter(|(field, _)| below(leaf, field)).max_by_key(|(field, _)| field.len())
+        self.fields().filter(|(field, _)| is_within(leaf, field)).max_by_key(|(field, _)| field.len())
     }
 
     /// Reports properties without a row, unknown fields, and tests that are missing or do not mention their field.
     pub(super) fn errors(&self, leaves: &[String]) -> Vec<String> {
-        let absent_text = leaves.iter().filter(|leaf| self.row_of(leaf).is_none());
-        let mut errors: Vec<String> = absent_text.map(|leaf| format!("{leaf} is in no row")).collect();
-        let strange = self.fields().filter(|(field, _)| !leaves.iter().any(|leaf| below(leaf, field)));
-        errors.extend(strange.map(|(field, _)| format!("{field} is no property")));
+        let without_row = leaves.iter().filter(|leaf| self.row_of(leaf).is_none());
+        let mut errors: Vec<String> = without_row.map(|leaf| format!("{leaf} is in no row")).collect();
+        let unknown_fields =
+            self.fields().filter(|(field, _)| !leaves.iter().any(|leaf| is_within(leaf, field)));
+        errors.extend(unknown_fields.map(|(field, _)| format!("{field} is not a property of the CRD")));
         let texts: BTreeMap<&str, String> =
             self.tests.iter().map(|(name, file)| (name.as_str(), text_of(file))).collect();
         for leaf in leaves {
@@ -93,7 +94,7 @@ impl Table {
             errors.extend(
                 row.seen
                     .values()
-                    .filter_map(|output| Some(format!("{leaf}: {}", lacks(output, names, &texts)?))),
+                    .filter_map(|entry| Some(format!("{leaf}: {}", coverage_error(entry, names, &texts)?))),
             );
         }
         errors
@@ -101,28 +102,28 @@ impl Table {
 }
 
 /// Why a test does not cover the field with these names.
-fn lacks(output: &str, names: (&str, &str), texts: &BTreeMap<&str, String>) -> Option<String> {
-    let Seen::Test(test) = seen(output) else { return None };
+fn coverage_error(entry: &str, names: (&str, &str), texts: &BTreeMap<&str, String>) -> Option<String> {
+    let Coverage::Test(test) = parse_coverage(entry) else { return None };
     let Some((file, test)) = test.split_once(": ") else { return Some(format!("{test} names no file")) };
-    let Some(text) = texts.get(file) else { return Some(format!("{file} is no file")) };
+    let Some(text) = texts.get(file) else { return Some(format!("{file} is not listed under `tests`")) };
     if ![format!("fn {test}("), format!("name: {test}\n")].iter().any(|line| text.contains(line)) {
         return Some(format!("{file} has no {test}"));
     }
     let is_there = text.contains(names.0) && text.contains(names.1);
-    (!is_there).then(|| format!("{file} does not speak of {}.{}", names.0, names.1))
+    (!is_there).then(|| format!("{file} does not mention {}.{}", names.0, names.1))
 }
 
 /// The text of a file and of the folder with the same name.
 fn text_of(file: &str) -> String {
     let file = root().join(file);
-    let beside =
+    let submodules =
         std::fs::read_dir(file.with_extension("")).into_iter().flatten().map(|entry| entry.unwrap().path());
     // The end-to-end tests' shared fixtures count as part of each.
     let shared =
         ["governed.rs", "governed/resources.yaml"].map(|name| file.with_file_name("../../src").join(name));
     std::iter::once(file.clone())
         .chain(shared)
-        .chain(beside)
+        .chain(submodules)
         .map(|file| std::fs::read_to_string(file).unwrap_or_default())
         .collect()
 }

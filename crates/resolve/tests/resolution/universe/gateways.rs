@@ -1,4 +1,7 @@
-//! Random Gateways and ListenerSets.
+//! Random Gateways and ListenerSets, in the short form of `tests/cases/README.md`.
+//!
+//! `picks.of` and `picks.value` choose one option from a list, so repeating an option makes it more likely.
+//! `picks.chance(n)` is true one time in `n`.
 
 use serde_json::{Value, json};
 
@@ -155,18 +158,18 @@ fn listener(index: usize, picks: &mut Picks<'_>) -> Value {
 }
 
 fn filters(picks: &mut Picks<'_>) -> Value {
-    let ask = |http: Value, backend: Value| {
+    let external_auth = |http: Value, backend: Value| {
         let auth = json!({"protocol": "HTTP", "http": http, "backendRef": backend});
         json!({"type": "ExternalAuth", "externalAuth": auth})
     };
     picks.value(json!([
-        [ask(json!({"allowedResponseHeaders": ["Host"]}), json!({"name": "app", "port": 80}))],
+        [external_auth(json!({"allowedResponseHeaders": ["Host"]}), json!({"name": "app", "port": 80}))],
         [{"type": "ExtensionRef", "extensionRef": {"group": "x.test", "kind": "F", "name": "f"}}],
         [
-            ask(json!({}), json!({"name": "app", "port": 80})),
-            ask(json!({}), json!({"name": "app", "namespace": "other", "port": 80})),
+            external_auth(json!({}), json!({"name": "app", "port": 80})),
+            external_auth(json!({}), json!({"name": "app", "namespace": "other", "port": 80})),
         ],
-        [ask(json!({"allowedHeaders": ["no name"]}), json!({"name": "app", "port": 80}))],
+        [external_auth(json!({"allowedHeaders": ["no name"]}), json!({"name": "app", "port": 80}))],
     ]))
 }
 

@@ -1,4 +1,8 @@
-//! Random Services, Backends, policies, grants, Secrets, namespaces, classes and reports.
+//! Random Services, Backends, policies, grants, Secrets, namespaces, classes and reports, in the short form of
+//! `tests/cases/README.md`.
+//!
+//! `picks.of` and `picks.value` choose one option from a list, so repeating an option makes it more likely.
+//! `picks.chance(n)` is true one time in `n`.
 
 use serde_json::{Value, json};
 
@@ -119,13 +123,13 @@ pub(super) fn policy(name: &'static str, picks: &mut Picks<'_>) -> Value {
     policy
 }
 
-pub(super) fn authority(name: &'static str, picks: &mut Picks<'_>) -> Value {
+pub(super) fn ca_bundle(name: &'static str, picks: &mut Picks<'_>) -> Value {
     let kind = if picks.chance(2) { "ClusterTrustBundle" } else { "ConfigMap" };
-    let authority = picks.of(&["a.test", "b.test"]);
+    let ca_bundle = picks.of(&["a.test", "b.test"]);
     if kind == "ConfigMap" && picks.chance(3) {
         return json!({"ConfigMap": name, "data": {"ca.crt": ""}});
     }
-    json!({kind: name, "authority": [authority]})
+    json!({kind: name, "authority": [ca_bundle]})
 }
 
 pub(super) fn grant(name: &'static str, picks: &mut Picks<'_>) -> Value {
@@ -242,7 +246,7 @@ pub(super) fn ancestors(_: &'static str, picks: &mut Picks<'_>) -> Value {
 }
 
 /// An engine's rejection of an object.
-pub(super) fn refused(_: &'static str, picks: &mut Picks<'_>) -> Value {
+pub(super) fn engine_rejection(_: &'static str, picks: &mut Picks<'_>) -> Value {
     let object = *picks.of(&["HTTPRoute/r", "Gateway/gw", "ListenerSet/a"]);
     json!({format!("{object} refused"): picks.value(json!([["no such filter"], []]))})
 }

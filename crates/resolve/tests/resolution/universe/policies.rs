@@ -1,4 +1,6 @@
-//! Random policies of Envoy Gateway, and objects that admission rejects.
+//! Random Envoy Gateway policies, and objects that admission rejects, in the short form of `tests/cases/README.md`.
+//!
+//! `picks.of` and `picks.value` choose one option from a list. `picks.chance(n)` is true one time in `n`.
 
 use serde_json::{Value, json};
 

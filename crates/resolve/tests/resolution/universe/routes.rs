@@ -1,4 +1,7 @@
-//! Random routes.
+//! Random routes, in the short form of `tests/cases/README.md`.
+//!
+//! `picks.of` and `picks.value` choose one option from a list, so repeating an option makes it more likely.
+//! `picks.chance(n)` is true one time in `n`.
 
 use serde_json::{Value, json};
 

@@ -17,8 +17,8 @@ use crate::filters::chain::SwitchedConfig;
 use crate::routes::formatted;
 
 /// Removes the client's values from the request.
-pub(super) fn before(auth: &ExternalAuth) -> Option<SwitchedConfig> {
-    let saved = forwarded(auth).flat_map(|name| {
+pub(super) fn before_check(auth: &ExternalAuth) -> Option<SwitchedConfig> {
+    let saved = shown_to_service(auth).flat_map(|name| {
         [Action::Remove(saved_name(name)), Action::Append(formatted(&saved_name(name), &value_of(name)))]
     });
     mutation(saved.chain(service_headers(auth).map(|name| Action::Remove(name.to_owned()))))
@@ -26,14 +26,15 @@ pub(super) fn before(auth: &ExternalAuth) -> Option<SwitchedConfig> {
 
 /// The saved values that the service must see, as headers of the check request.
 pub(super) fn check_request_headers(auth: &ExternalAuth) -> Vec<HeaderValue> {
-    forwarded(auth).filter_map(|name| formatted(name, &value_of(&saved_name(name))).header).collect()
+    shown_to_service(auth).filter_map(|name| formatted(name, &value_of(&saved_name(name))).header).collect()
 }
 
 /// Removes the saved values.
-pub(super) fn after(auth: &ExternalAuth) -> Option<SwitchedConfig> {
-    mutation(forwarded(auth).map(|name| Action::Remove(saved_name(name))))
+pub(super) fn after_check(auth: &ExternalAuth) -> Option<SwitchedConfig> {
+    mutation(shown_to_service(auth).map(|name| Action::Remove(saved_name(name))))
 }
 
+/// The headers that only the service may set.
 fn service_headers(auth: &ExternalAuth) -> impl Iterator<Item = &str> {
     let listed = match &auth.protocol {
         AuthProtocol::Http { response_headers, .. } => &response_headers[..],
@@ -42,7 +43,8 @@ fn service_headers(auth: &ExternalAuth) -> impl Iterator<Item = &str> {
     listed.iter().map(HeaderName::as_str).filter(|name| !IMMUTABLE_HEADERS.contains(name))
 }
 
-fn forwarded(auth: &ExternalAuth) -> impl Iterator<Item = &str> {
+/// Those of [`service_headers`] whose client value is sent in the check request.
+fn shown_to_service(auth: &ExternalAuth) -> impl Iterator<Item = &str> {
     let is_allowed = |name: &str| auth.request_headers.iter().any(|allowed| allowed.as_str() == name);
     service_headers(auth).filter(move |name| *name == "authorization" || is_allowed(name))
 }

@@ -48,7 +48,7 @@ pub(super) fn detection() -> SwitchedConfig {
     SwitchedConfig { config: any(&Config::default()), on: any(&on), off: None }
 }
 
-/// Limits two filters to the requests without such credentials and to those with them.
+/// Enables `pooled` only for requests without such credentials, and `single_use` only for those with them.
 pub(super) fn split(pooled: ExtAuthz, single_use: ExtAuthz) -> [ExtAuthz; 2] {
     [(pooled, true), (single_use, false)].map(|(filter, invert)| {
         let detected = MetadataMatcher {

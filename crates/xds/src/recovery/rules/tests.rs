@@ -60,9 +60,9 @@ fn origin(kind: &str, name: String) -> Origin {
     Origin { kind: kind.into(), namespace: "default".into(), name: name.into() }
 }
 
-pub(in crate::recovery) fn id(place: usize) -> RuleId {
-    let route = origin("HTTPRoute", format!("route-{}", place / RULES_PER_ROUTE));
-    RuleId { route, index: place % RULES_PER_ROUTE, name: None }
+pub(in crate::recovery) fn id(position: usize) -> RuleId {
+    let route = origin("HTTPRoute", format!("route-{}", position / RULES_PER_ROUTE));
+    RuleId { route, index: position % RULES_PER_ROUTE, name: None }
 }
 
 /// The cluster of the backend with this name.
@@ -74,21 +74,21 @@ fn cluster(name: &str) -> ClusterKey {
 
 fn backend(kind: RuleKind) -> Option<String> {
     match kind {
-        RuleKind::Good(flavour) => Some(format!("good-{flavour}")),
+        RuleKind::Good(number) => Some(format!("good-{number}")),
         RuleKind::BadAction => Some(BAD.to_owned()),
         RuleKind::BadMatch | RuleKind::HalfBad | RuleKind::Protected => Some("good".to_owned()),
         RuleKind::Failing | RuleKind::Widened | RuleKind::HalfWidened | RuleKind::Absent => None,
     }
 }
 
-fn expression(place: usize) -> String {
-    format!("{BAD}-{place}-[a-z]+")
+fn expression(position: usize) -> String {
+    format!("{BAD}-{position}-[a-z]+")
 }
 
-fn rule(place: usize, kind: RuleKind) -> Option<Arc<Rule>> {
-    let path = || PathMatch::Prefix(format!("/{place}").into());
+fn rule(position: usize, kind: RuleKind) -> Option<Arc<Rule>> {
+    let path = || PathMatch::Prefix(format!("/{position}").into());
     let plain = || Match { path: path(), method: None, headers: Vec::new(), query: Vec::new() };
-    let value = || ValueMatch::Regex(Pattern::new(&expression(place)).unwrap());
+    let value = || ValueMatch::Regex(Pattern::new(&expression(position)).unwrap());
     let header = || HeaderMatch { name: HeaderName::new("x-shop").unwrap(), value: value() };
     let bad = || Match { headers: vec![header()], ..plain() };
     let matches = match kind {
@@ -122,27 +122,27 @@ fn rule(place: usize, kind: RuleKind) -> Option<Arc<Rule>> {
         body_limit: 0,
     };
     let filters = (kind == RuleKind::Protected).then_some(Filter::Auth(auth)).into_iter().collect();
-    Some(Arc::new(Rule { id: id(place), matches, filters, action, timeouts, retry: None }))
+    Some(Arc::new(Rule { id: id(position), matches, filters, action, timeouts, retry: None }))
 }
 
-fn routes(all: &[RuleKind]) -> Vec<Arc<Route>> {
-    let numbered: Vec<(usize, RuleKind)> = all.iter().copied().enumerate().collect();
+fn routes(kinds: &[RuleKind]) -> Vec<Arc<Route>> {
+    let numbered: Vec<(usize, RuleKind)> = kinds.iter().copied().enumerate().collect();
     let route = |rules: &[(usize, RuleKind)]| {
         let origin = id(rules[0].0).route;
-        let rules = rules.iter().filter_map(|(place, kind)| rule(*place, *kind)).collect();
+        let rules = rules.iter().filter_map(|(position, kind)| rule(*position, *kind)).collect();
         Arc::new(Route { origin, age: Age::UNKNOWN, hostnames: vec![HostPattern::Any], rules })
     };
     numbered.chunks(RULES_PER_ROUTE).map(route).collect()
 }
 
 /// Translates these rules into a route table.
-pub(in crate::recovery) fn table(all: &[RuleKind]) -> Arc<Resource> {
+pub(in crate::recovery) fn table(kinds: &[RuleKind]) -> Arc<Resource> {
     let gateway = origin("Gateway", "web".to_owned());
-    let listener = ListenerBuilder::new(gateway, "http").routes(routes(all)).build();
+    let listener = ListenerBuilder::new(gateway, "http").routes(routes(kinds)).build();
     let mut model = Model::default();
     let address = BindAddress { ip: IpAddr::V4(Ipv4Addr::LOCALHOST), port: 80, transport: Transport::Tcp };
     model.ports.insert(address, Arc::new(Port { listeners: vec![listener].into() }));
-    for key in all.iter().filter_map(|kind| backend(*kind)).map(|name| cluster(&name)) {
+    for key in kinds.iter().filter_map(|kind| backend(*kind)).map(|name| cluster(&name)) {
         let known = Arc::new(Cluster::new(key.clone(), None));
         Arc::make_mut(&mut model.clusters).insert(key, known);
     }
@@ -155,8 +155,8 @@ pub(in crate::recovery) fn table(all: &[RuleKind]) -> Arc<Resource> {
 #[derive(Default)]
 struct MockEnvoy {
     /// Whether its error messages quote the rejected expression.
-    quotes: bool,
-    has: Option<Arc<Resource>>,
+    quotes_regex: bool,
+    accepted: Option<Arc<Resource>>,
     sent: usize,
 }
 
@@ -166,18 +166,19 @@ fn contains(resource: &Resource, text: &str) -> bool {
 
 impl MockEnvoy {
     fn version(&self) -> Option<&Arc<str>> {
-        self.has.as_ref().map(|has| &has.version)
+        self.accepted.as_ref().map(|accepted| &accepted.version)
     }
 
     /// Its error message, if it rejects the table.
     fn rejects(&self, resource: &Resource, rules: usize) -> Option<String> {
-        let quoted = (0..rules).map(expression).find(|text| contains(resource, text)).filter(|_| self.quotes);
+        let quoted =
+            (0..rules).map(expression).find(|text| contains(resource, text)).filter(|_| self.quotes_regex);
         contains(resource, BAD).then(|| format!("no: {}", quoted.unwrap_or_default()))
     }
 
     /// Receives variants until the search ends, and passes each accepted one to `served`.
-    fn settle(&mut self, rules: &mut RuleSearch, all: &[RuleKind], mut served: impl FnMut(&Resource)) {
-        let complete = table(all);
+    fn settle(&mut self, rules: &mut RuleSearch, kinds: &[RuleKind], mut served: impl FnMut(&Resource)) {
+        let complete = table(kinds);
         loop {
             let variant = rules.variant(&complete, self.version());
             rules.unreported();
@@ -185,13 +186,13 @@ impl MockEnvoy {
                 return;
             }
             self.sent += 1;
-            match self.rejects(&variant, all.len()) {
+            match self.rejects(&variant, kinds.len()) {
                 Some(error_message) => {
                     assert_eq!(rules.nack(&variant, &error_message), NackOutcome::Continue);
                 }
                 None => {
                     served(&variant);
-                    self.has = Some(Arc::clone(&variant));
+                    self.accepted = Some(Arc::clone(&variant));
                     rules.ack(&variant.version);
                 }
             }
@@ -199,16 +200,17 @@ impl MockEnvoy {
     }
 }
 
-fn bad(all: &[RuleKind]) -> BTreeSet<RuleId> {
-    (0..).zip(all).filter(|(_, kind)| kind.is_bad()).map(|(place, _)| id(place)).collect()
+fn bad(kinds: &[RuleKind]) -> BTreeSet<RuleId> {
+    (0..).zip(kinds).filter(|(_, kind)| kind.is_bad()).map(|(position, _)| id(position)).collect()
 }
 
 fn dropped(rules: &RuleSearch) -> BTreeSet<RuleId> {
     rules.reported.keys().cloned().collect()
 }
 
-fn expected(all: &[RuleKind]) -> Arc<str> {
-    let served: Vec<RuleKind> = all.iter().map(|kind| kind.served()).collect();
+/// The version of the table in which every bad rule has its expected replacement.
+fn expected_version(kinds: &[RuleKind]) -> Arc<str> {
+    let served: Vec<RuleKind> = kinds.iter().map(|kind| kind.served()).collect();
     Arc::clone(&table(&served).version)
 }
 
@@ -225,69 +227,78 @@ fn any_kind() -> impl Strategy<Value = RuleKind> {
 /// Envoy's message, stays dropped while others change, and is served again once fixed.
 #[test]
 fn one_edited_rule_is_dropped_alone() {
-    let mut all = [RuleKind::Good(0); 40];
+    let mut kinds = [RuleKind::Good(0); 40];
     let (mut rules, mut envoy) = (RuleSearch::default(), MockEnvoy::default());
-    envoy.settle(&mut rules, &all, |_| {});
-    (all[7], all[8]) = (RuleKind::BadAction, RuleKind::Good(0));
+    envoy.settle(&mut rules, &kinds, |_| {});
+    (kinds[7], kinds[8]) = (RuleKind::BadAction, RuleKind::Good(0));
     envoy.sent = 0;
-    envoy.settle(&mut rules, &all, |_| {});
+    envoy.settle(&mut rules, &kinds, |_| {});
     assert_eq!(envoy.sent, 2, "it is the only candidate, and its first replacement is accepted");
     assert_eq!(rules.unreported(), None);
     let reported: Vec<_> =
         rules.reported.iter().map(|(id, dropped)| (id.clone(), &*dropped.message)).collect();
     assert_eq!(reported, [(id(7), "no: ")]);
-    all[30] = RuleKind::Good(1);
+    kinds[30] = RuleKind::Good(1);
     envoy.sent = 0;
-    envoy.settle(&mut rules, &all, |_| {});
-    assert_eq!((envoy.sent, envoy.version()), (1, Some(&expected(&all))), "a dropped rule is not sent again");
-    all[7] = RuleKind::Good(2);
-    envoy.settle(&mut rules, &all, |_| {});
-    assert_eq!((envoy.version(), dropped(&rules)), (Some(&table(&all).version), BTreeSet::new()));
+    envoy.settle(&mut rules, &kinds, |_| {});
+    assert_eq!(
+        (envoy.sent, envoy.version()),
+        (1, Some(&expected_version(&kinds))),
+        "a dropped rule is not sent again"
+    );
+    kinds[7] = RuleKind::Good(2);
+    envoy.settle(&mut rules, &kinds, |_| {});
+    assert_eq!((envoy.version(), dropped(&rules)), (Some(&table(&kinds).version), BTreeSet::new()));
 }
 
 /// All other rules are served from the second attempt on.
 #[test]
 fn an_error_that_quotes_an_expression_identifies_its_rule() {
-    let mut all = [RuleKind::Good(0); 100];
-    all[61] = RuleKind::HalfBad;
-    let (mut rules, mut envoy) = (RuleSearch::default(), MockEnvoy { quotes: true, ..MockEnvoy::default() });
+    let mut kinds = [RuleKind::Good(0); 100];
+    kinds[61] = RuleKind::HalfBad;
+    let (mut rules, mut envoy) =
+        (RuleSearch::default(), MockEnvoy { quotes_regex: true, ..MockEnvoy::default() });
     let mut served = Vec::new();
-    envoy.settle(&mut rules, &all, |variant| served.push(variant.version.to_string()));
+    envoy.settle(&mut rules, &kinds, |variant| served.push(variant.version.to_string()));
     let without: Vec<RuleKind> =
-        all.iter().map(|kind| if kind.is_bad() { RuleKind::Absent } else { *kind }).collect();
-    assert_eq!(served, [table(&without).version.to_string(), expected(&all).to_string()]);
+        kinds.iter().map(|kind| if kind.is_bad() { RuleKind::Absent } else { *kind }).collect();
+    assert_eq!(served, [table(&without).version.to_string(), expected_version(&kinds).to_string()]);
     assert_eq!(
         envoy.sent, 4,
-        "the whole, without the rule, failing it, and failing it with the expression widened"
+        "sent: the complete table, one without the rule, one where it responds 500, and one with its match widened"
     );
 }
 
 #[test]
 fn a_new_envoy_starts_without_dropped_rules_and_then_tries_them() {
-    let all = [RuleKind::Good(0), RuleKind::BadAction, RuleKind::Good(1), RuleKind::BadMatch];
+    let kinds = [RuleKind::Good(0), RuleKind::BadAction, RuleKind::Good(1), RuleKind::BadMatch];
     let (mut first, mut strict) = (RuleSearch::default(), MockEnvoy::default());
-    strict.settle(&mut first, &all, |_| {});
-    for mut envoy in [MockEnvoy::default(), MockEnvoy { quotes: true, ..MockEnvoy::default() }] {
+    strict.settle(&mut first, &kinds, |_| {});
+    for mut envoy in [MockEnvoy::default(), MockEnvoy { quotes_regex: true, ..MockEnvoy::default() }] {
         let mut rules = RuleSearch::starting_without(first.reported.clone());
         let mut served = Vec::new();
-        envoy.settle(&mut rules, &all, |variant| served.push(Arc::clone(&variant.version)));
-        assert_eq!(served.first(), Some(&expected(&all)), "the first table has none of the rejected rules");
-        assert_eq!((served.last(), dropped(&rules)), (Some(&expected(&all)), bad(&all)));
+        envoy.settle(&mut rules, &kinds, |variant| served.push(Arc::clone(&variant.version)));
+        assert_eq!(
+            served.first(),
+            Some(&expected_version(&kinds)),
+            "the first table has none of the rejected rules"
+        );
+        assert_eq!((served.last(), dropped(&rules)), (Some(&expected_version(&kinds)), bad(&kinds)));
     }
     let mut rules = RuleSearch::starting_without(first.reported.clone());
-    let complete = table(&all);
-    let mut has = None;
+    let complete = table(&kinds);
+    let mut accepted = None;
     loop {
-        let variant = rules.variant(&complete, has.as_ref());
+        let variant = rules.variant(&complete, accepted.as_ref());
         rules.unreported();
-        if has.as_ref() == Some(&variant.version) {
+        if accepted.as_ref() == Some(&variant.version) {
             break;
         }
-        has = Some(Arc::clone(&variant.version));
+        accepted = Some(Arc::clone(&variant.version));
         rules.ack(&variant.version);
     }
     assert_eq!(
-        (has.as_ref(), rules.reported.len()),
+        (accepted.as_ref(), rules.reported.len()),
         (Some(&complete.version), 0),
         "an Envoy that accepts every rule serves them all"
     );
@@ -301,18 +312,19 @@ fn a_protected_candidate_responds_500_until_it_is_tested() {
         if !before.is_empty() {
             envoy.settle(&mut rules, before, |_| {});
         }
-        let all = [RuleKind::Good(1), RuleKind::Good(1), RuleKind::BadAction, RuleKind::Protected];
+        let kinds = [RuleKind::Good(1), RuleKind::Good(1), RuleKind::BadAction, RuleKind::Protected];
         let mut served = Vec::new();
-        envoy.settle(&mut rules, &all, |variant| served.push(Arc::clone(&variant.version)));
-        let waiting = before.get(2).copied().unwrap_or(RuleKind::Absent);
-        let forms = [
-            [waiting, RuleKind::Failing],
+        envoy.settle(&mut rules, &kinds, |variant| served.push(Arc::clone(&variant.version)));
+        let deferred = before.get(2).copied().unwrap_or(RuleKind::Absent);
+        let variants = [
+            [deferred, RuleKind::Failing],
             [RuleKind::Failing, RuleKind::Failing],
             [RuleKind::Failing, RuleKind::Protected],
         ];
-        let forms = forms.map(|[third, last]| Arc::clone(&table(&[all[0], all[1], third, last]).version));
-        assert_eq!((served.first(), served.last()), (forms.first(), forms.last()));
-        assert!(served.iter().all(|version| forms.contains(version)), "{served:?}");
+        let variants =
+            variants.map(|[third, last]| Arc::clone(&table(&[kinds[0], kinds[1], third, last]).version));
+        assert_eq!((served.first(), served.last()), (variants.first(), variants.last()));
+        assert!(served.iter().all(|version| variants.contains(version)), "{served:?}");
     }
 }
 
@@ -320,17 +332,17 @@ fn a_protected_candidate_responds_500_until_it_is_tested() {
 fn a_fault_outside_the_rules_rejects_the_whole_table() {
     let complete = table(&[RuleKind::Good(0), RuleKind::Good(1)]);
     let mut rules = RuleSearch::default();
-    let mut forms = 0;
+    let mut variants = 0;
     let rejected = loop {
         let variant = rules.variant(&complete, None);
-        forms += 1;
+        variants += 1;
         match rules.nack(&variant, "no") {
             NackOutcome::Continue => {}
             NackOutcome::TableRejected(rejected) => break rejected,
         }
     };
     assert_eq!((rejected.version.clone(), dropped(&rules)), (complete.version.clone(), BTreeSet::new()));
-    assert!(forms <= 8, "{forms} forms");
+    assert!(variants <= 8, "{variants} variants");
 }
 
 proptest! {
@@ -341,25 +353,25 @@ proptest! {
     #[test]
     fn exactly_the_bad_rules_are_dropped(
         tables in prop::collection::vec(prop::collection::vec(any_kind(), 1..14), 1..5),
-        quotes in any::<bool>(),
+        quotes_regex in any::<bool>(),
     ) {
-        let (mut rules, mut envoy) = (RuleSearch::default(), MockEnvoy { quotes, ..MockEnvoy::default() });
+        let (mut rules, mut envoy) = (RuleSearch::default(), MockEnvoy { quotes_regex, ..MockEnvoy::default() });
         let mut before: Vec<RuleKind> = Vec::new();
-        for all in &tables {
-            let stays = |place: &usize| matches!((before.get(*place), all[*place]), (Some(RuleKind::Good(_)), RuleKind::Good(_)));
-            let staying: Vec<usize> = (0..all.len()).filter(stays).collect();
+        for kinds in &tables {
+            let stays_valid = |position: &usize| matches!((before.get(*position), kinds[*position]), (Some(RuleKind::Good(_)), RuleKind::Good(_)));
+            let valid_positions: Vec<usize> = (0..kinds.len()).filter(stays_valid).collect();
             let mut missed = Vec::new();
-            envoy.settle(&mut rules, all, |variant| {
-                let name = |place: &&usize| {
-                    let id = id(**place);
+            envoy.settle(&mut rules, kinds, |variant| {
+                let is_missing = |position: &&usize| {
+                    let id = id(**position);
                     !contains(variant, &format!("{}/{}/0", id.route, id.index))
                 };
-                missed.extend(staying.iter().filter(name).copied());
+                missed.extend(valid_positions.iter().filter(is_missing).copied());
             });
             prop_assert_eq!(missed, Vec::<usize>::new());
-            prop_assert_eq!(envoy.version(), Some(&expected(all)));
-            prop_assert_eq!(dropped(&rules), bad(all));
-            before.clone_from(all);
+            prop_assert_eq!(envoy.version(), Some(&expected_version(kinds)));
+            prop_assert_eq!(dropped(&rules), bad(kinds));
+            before.clone_from(kinds);
         }
     }
 }

@@ -29,12 +29,12 @@ const PATTERNS: [&str; 19] = [
     "/a|/b",
 ];
 
-fn takes(expression: &str, text: &str) -> bool {
+fn is_full_match(expression: &str, text: &str) -> bool {
     regex::bytes::Regex::new(&format!("(?-u)^(?:{expression})$")).unwrap().is_match(text.as_bytes())
 }
 
 /// Whether the first parameter with this name matches, as the native proxy compares it.
-fn meant(name: &str, value: &ValueMatch, query: &str) -> bool {
+fn native_matches(name: &str, value: &ValueMatch, query: &str) -> bool {
     let mut parameters = query.split('&').map(|part| part.split_once('=').unwrap_or((part, "")));
     let first = parameters.find(|(raw, _)| decoded(raw).eq(name.bytes()));
     first.is_some_and(|(_, raw)| value.matches(&decoded(raw).collect::<Vec<_>>()))
@@ -45,9 +45,9 @@ proptest! {
     fn paths_match_regardless_of_the_query(
         pattern in prop::sample::select(&PATTERNS[..]), path in "/[ab]|/[abcAB12/%]{0,5}", query in "(\\?[abc/?=]{0,4})?",
     ) {
-        let whole = format!(r"{}(?:\?.*)?", of_whole_path(pattern).unwrap());
-        let meant = Pattern::new(pattern).unwrap().matches(path.as_bytes());
-        prop_assert_eq!(takes(&whole, &format!("{path}{query}")), meant, "{} {}", pattern, whole);
+        let whole = format!(r"{}(?:\?.*)?", for_whole_path(pattern).unwrap());
+        let expected = Pattern::new(pattern).unwrap().matches(path.as_bytes());
+        prop_assert_eq!(is_full_match(&whole, &format!("{path}{query}")), expected, "{} {}", pattern, whole);
     }
 
     /// Includes percent signs that start no escape.
@@ -59,7 +59,7 @@ proptest! {
         let expected = QueryMatch { name: name.as_str().into(), value: value.clone() };
         let expression = query::expression(&expected).unwrap();
         let path = format!("/x?{query}");
-        prop_assert_eq!(takes(&expression, &path), meant(&name, &value, &query), "{} {}", path, expression);
+        prop_assert_eq!(is_full_match(&expression, &path), native_matches(&name, &value, &query), "{} {}", path, expression);
     }
 
     #[test]
@@ -70,13 +70,13 @@ proptest! {
         let value = ValueMatch::Regex(Pattern::new(pattern).unwrap());
         let expected = QueryMatch { name: "a".into(), value: value.clone() };
         let expression = query::expression(&expected).unwrap();
-        prop_assert_eq!(takes(&expression, &format!("/?{query}")), meant("a", &value, &query), "{}", query);
+        prop_assert_eq!(is_full_match(&expression, &format!("/?{query}")), native_matches("a", &value, &query), "{}", query);
     }
 }
 
 /// These are an anchor in the middle of a path, and word boundaries in a value that may be encoded.
 #[test]
 fn inexpressible_patterns_are_not_rewritten() {
-    assert_eq!(of_path("/(a$)*b"), None);
-    assert_eq!(of_parameter(r"a\b.*"), None);
+    assert_eq!(for_path("/(a$)*b"), None);
+    assert_eq!(for_query_value(r"a\b.*"), None);
 }

@@ -33,7 +33,7 @@ fn expression(before: &str, name: &str) -> String {
     format!(r"(?i){before}{}\.?(?::[0-9]*)?", regex_escape(name))
 }
 
-fn is(hostname: &HostPattern) -> Predicate {
+fn matches_hostname(hostname: &HostPattern) -> Predicate {
     predicate::matching(":authority", authorities(hostname))
 }
 
@@ -46,15 +46,16 @@ pub(super) fn steps<'r>(
     hosts: &[HostMatches<'r>],
     make: impl Fn(&HostMatches<'r>) -> Option<OnMatch>,
 ) -> Vec<Step> {
-    let some = hosts.iter().filter(|host| !host.covers_all);
-    let some = some.filter_map(|host| Some((reversed(host.hostname), (host.hostname, make(host)?))));
-    let all = hosts.iter().filter(|host| host.covers_all).filter_map(&make).map(Step::always);
-    steps_of(radix::of(some.collect())).into_iter().chain(all).collect()
+    let conditional = hosts.iter().filter(|host| !host.covers_all);
+    let conditional =
+        conditional.filter_map(|host| Some((reversed(host.hostname), (host.hostname, make(host)?))));
+    let unconditional = hosts.iter().filter(|host| host.covers_all).filter_map(&make).map(Step::always);
+    steps_of(radix::build(conditional.collect())).into_iter().chain(unconditional).collect()
 }
 
 fn steps_of(nodes: Vec<Node<(&HostPattern, OnMatch)>>) -> Vec<Step> {
     let step = |node| match node {
-        Node::Leaf((hostname, then)) => Some(Step { when: Some(is(hostname)), then }),
+        Node::Leaf((hostname, then)) => Some(Step { when: Some(matches_hostname(hostname)), then }),
         Node::Branch(key, nodes) => {
             Some(Step { when: Some(ends_with(&key)), then: first_of(steps_of(nodes))? })
         }
@@ -64,7 +65,8 @@ fn steps_of(nodes: Vec<Node<(&HostPattern, OnMatch)>>) -> Vec<Step> {
 
 /// Holds if the predicate of any matching hostname does. `None` if there are no hostnames.
 pub(super) fn any<'h>(hosts: impl Iterator<Item = (&'h HostPattern, Predicate)>) -> Option<Predicate> {
-    let each =
-        hosts.filter_map(|(host, holds)| Some((reversed(host), predicate::all(vec![is(host), holds])?)));
-    predicate::any_in(radix::of(each.collect()), &ends_with)
+    let each = hosts.filter_map(|(host, holds)| {
+        Some((reversed(host), predicate::all(vec![matches_hostname(host), holds])?))
+    });
+    predicate::any_in(radix::build(each.collect()), &ends_with)
 }

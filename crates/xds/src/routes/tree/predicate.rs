@@ -36,11 +36,11 @@ pub(super) enum PathKind {
 
 impl Conditions {
     /// The conditions of a route match. `None` if headers alone cannot express them.
-    pub(super) fn of(spec: &RouteMatch) -> Option<Conditions> {
+    pub(super) fn new(spec: &RouteMatch) -> Option<Conditions> {
         if !spec.query_parameters.is_empty() {
             return None;
         }
-        let others = spec.headers.iter().map(of_header).collect::<Option<Vec<_>>>()?;
+        let others = spec.headers.iter().map(from_header_matcher).collect::<Option<Vec<_>>>()?;
         Some(Conditions { path_kind: path_kind(spec.path_specifier.as_ref()?)?, others })
     }
 
@@ -52,8 +52,8 @@ impl Conditions {
     /// All conditions as one predicate, including the path. `None` if it matches everything.
     pub(super) fn all(self) -> Option<Predicate> {
         let path = match self.path_kind {
-            PathKind::Exact(path) => Some(is(&path)),
-            PathKind::Prefix(path) => (!path.is_empty()).then(|| has_prefix(&path)),
+            PathKind::Exact(path) => Some(path_equals(&path)),
+            PathKind::Prefix(path) => (!path.is_empty()).then(|| path_has_prefix(&path)),
             PathKind::Pattern(predicate) => Some(predicate),
             PathKind::Any => None,
         };
@@ -120,12 +120,12 @@ fn path_kind(path: &PathSpecifier) -> Option<PathKind> {
 }
 
 /// Matches this path with any query.
-pub(super) fn is(path: &str) -> Predicate {
+pub(super) fn path_equals(path: &str) -> Predicate {
     one_of(PATH, [MatchPattern::Exact(path.to_owned()), MatchPattern::Prefix(format!("{path}?"))])
 }
 
 /// Matches this path prefix with any query.
-pub(super) fn has_prefix(path: &str) -> Predicate {
+pub(super) fn path_has_prefix(path: &str) -> Predicate {
     let [with_subpath, with_query] = ['/', '?'].map(|end| MatchPattern::Prefix(format!("{path}{end}")));
     one_of(PATH, [MatchPattern::Exact(path.to_owned()), with_subpath, with_query])
 }
@@ -136,7 +136,7 @@ fn one_of<const N: usize>(name: &str, patterns: [MatchPattern; N]) -> Predicate 
 }
 
 /// A header matcher as a predicate. A missing header matches no predicate, and so matches every negated one.
-pub(super) fn of_header(spec: &HeaderMatcher) -> Option<Predicate> {
+pub(super) fn from_header_matcher(spec: &HeaderMatcher) -> Option<Predicate> {
     if spec.invert_match != spec.treat_missing_header_as_empty {
         return None;
     }

@@ -1,8 +1,9 @@
 //! CORS preflight requests in a match tree.
 //!
-//! The first match that a preflight announces responds to it if it has CORS. Otherwise the preflight is routed like
-//! any other request ([`crate::routes::preflights`]). A list has to copy the later routes for that. A tree can
-//! negate instead: it responds unless an earlier match without CORS is announced.
+//! A preflight "announces" a request: its path, method and header names. If the first match for that request has
+//! CORS, it responds. Otherwise the preflight is routed like any other request ([`crate::routes::preflights`]). A
+//! route list has to copy the later routes for that. A tree can negate instead: a match with CORS responds unless
+//! the announced request fits an earlier match without CORS.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -24,7 +25,7 @@ const PARTS: usize = 4;
 
 /// The step that responds to preflight requests. `None` if no rule has CORS.
 pub(super) fn step(hosts: &[HostMatches<'_>], context: &RuleContext<'_>) -> Option<Step> {
-    let paths = CorsPaths::of(hosts)?;
+    let paths = CorsPaths::new(hosts)?;
     // For each hostname so far, by key: the predicate that a request announces a match without CORS.
     let mut non_cors_by_host: BTreeMap<String, (&HostPattern, Predicate)> = BTreeMap::new();
     let mut responses = BTreeMap::new();
@@ -44,7 +45,7 @@ pub(super) fn step(hosts: &[HostMatches<'_>], context: &RuleContext<'_>) -> Opti
         );
     }
     let then = first_of(hostnames::steps(hosts, |host| responses.get(host.hostname)?.clone()))?;
-    Some(Step { when: predicate::of_header(&header(":method", exact("OPTIONS"))), then })
+    Some(Step { when: predicate::from_header_matcher(&header(":method", exact("OPTIONS"))), then })
 }
 
 /// Responds to a preflight if the first of these matches that it announces has CORS.
@@ -53,7 +54,9 @@ fn respond_if_cors(matches: &[&Ordered<'_>], context: &RuleContext<'_>) -> Optio
     in_parts(&runs, context)
 }
 
-/// Each part is guarded by the earlier parts, so that a match is repeated a logarithmic number of times.
+/// Splits `runs` (consecutive matches that all have CORS, or all lack it) recursively into [`PARTS`] parts. Each
+/// part applies only if no earlier part has a fitting match without CORS, so a match is repeated a logarithmic
+/// number of times.
 fn in_parts(runs: &[&[&Ordered<'_>]], context: &RuleContext<'_>) -> Option<OnMatch> {
     if let [run] = runs {
         let routes = run.iter().flat_map(|ordered| responses(ordered));
@@ -84,9 +87,9 @@ fn matches_non_cors(matches: &[&Ordered<'_>]) -> Option<Predicate> {
     let each = matches.iter().filter(|ordered| !has_cors(ordered)).flat_map(|ordered| {
         let key = literal(ordered.matched).unwrap_or_default();
         let preflights = cors::preflight_matches(ordered.matched).into_iter();
-        preflights.filter_map(move |route_match| Some((key.clone(), Conditions::of(&route_match)?.all()?)))
+        preflights.filter_map(move |route_match| Some((key.clone(), Conditions::new(&route_match)?.all()?)))
     });
-    predicate::any_in(radix::of(each.collect()), &predicate::path_starts_with)
+    predicate::any_in(radix::build(each.collect()), &predicate::path_starts_with)
 }
 
 /// The literal prefix of a match's paths, unless it is a regular expression or a gRPC match.
@@ -102,7 +105,7 @@ fn literal(matched: &Match) -> Option<String> {
 struct CorsPaths(BTreeSet<String>);
 
 impl CorsPaths {
-    fn of(hosts: &[HostMatches<'_>]) -> Option<CorsPaths> {
+    fn new(hosts: &[HostMatches<'_>]) -> Option<CorsPaths> {
         let with_cors = hosts.iter().flat_map(|host| &host.http).filter(|ordered| has_cors(ordered));
         let paths: BTreeSet<_> =
             with_cors.map(|ordered| literal(ordered.matched).unwrap_or_default()).collect();

@@ -1,7 +1,7 @@
 //! A radix tree of logarithmic depth, for lookups that Envoy's own maps cannot do.
 
 /// The longest list that is not split.
-const LEAVES: usize = 8;
+const MAX_LEAVES: usize = 8;
 /// A branch holds at most this fraction of its parent's items; a larger part is split within the parent.
 const FAN_OUT: usize = 4;
 
@@ -13,16 +13,16 @@ pub(super) enum Node<T> {
 }
 
 /// The tree of items with ASCII keys.
-pub(super) fn of<T>(mut items: Vec<(String, T)>) -> Vec<Node<T>> {
+pub(super) fn build<T>(mut items: Vec<(String, T)>) -> Vec<Node<T>> {
     items.sort_by(|(one, _), (other, _)| other.cmp(one));
     let mut nodes = Vec::new();
-    let largest = items.len() / FAN_OUT;
-    split(items, largest, &mut nodes);
+    let max_branch_size = items.len() / FAN_OUT;
+    split(items, max_branch_size, &mut nodes);
     nodes
 }
 
-fn split<T>(items: Vec<(String, T)>, largest: usize, nodes: &mut Vec<Node<T>>) {
-    if items.len() <= LEAVES {
+fn split<T>(items: Vec<(String, T)>, max_branch_size: usize, nodes: &mut Vec<Node<T>>) {
+    if items.len() <= MAX_LEAVES {
         return nodes.extend(leaves(items));
     }
     let shared = common_prefix(&items).len();
@@ -34,10 +34,10 @@ fn split<T>(items: Vec<(String, T)>, largest: usize, nodes: &mut Vec<Node<T>>) {
         let part: Vec<_> = std::iter::once(first).chain(others).collect();
         if byte.is_none() || part.len() <= 2 {
             nodes.extend(leaves(part));
-        } else if part.len() > largest.max(LEAVES) {
-            split(part, largest, nodes);
+        } else if part.len() > max_branch_size.max(MAX_LEAVES) {
+            split(part, max_branch_size, nodes);
         } else {
-            nodes.push(Node::Branch(String::from_utf8_lossy(common_prefix(&part)).into_owned(), of(part)));
+            nodes.push(Node::Branch(String::from_utf8_lossy(common_prefix(&part)).into_owned(), build(part)));
         }
     }
 }
@@ -74,20 +74,20 @@ mod tests {
     }
 
     fn tree(keys: impl Iterator<Item = String>) -> Vec<Node<String>> {
-        of(keys.map(|key| (key.clone(), key)).collect())
+        build(keys.map(|key| (key.clone(), key)).collect())
     }
 
     /// A hundred times the keys cost twice the comparisons, and longer keys are found first.
     #[test]
     fn a_lookup_is_logarithmic() {
-        for (count, most) in [(100, 20), (1_000, 30), (10_000, 40)] {
+        for (count, max_visited) in [(100, 20), (1_000, 30), (10_000, 40)] {
             let digits = count.to_string().len() - 1;
             let key = |number: usize| format!("host-{number:0digits$}");
             let nodes = tree((0..count).map(key).chain(["host".to_owned()]));
             for number in 0..count {
                 let mut looked_at = 0;
                 assert_eq!(lookup(&nodes, &key(number), &mut looked_at), [key(number), "host".to_owned()]);
-                assert!(looked_at <= most + 1, "{looked_at} of {count}");
+                assert!(looked_at <= max_visited + 1, "{looked_at} of {count}");
             }
         }
     }

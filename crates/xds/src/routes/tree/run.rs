@@ -17,7 +17,7 @@ pub(super) enum Run {
 }
 
 impl Run {
-    pub(super) fn of(entry: Entry) -> Run {
+    pub(super) fn new(entry: Entry) -> Run {
         let mut run = match &entry.conditions.path_kind {
             PathKind::Exact(_) => Run::Exact(BTreeMap::new()),
             PathKind::Prefix(_) => Run::Prefix(BTreeMap::new()),
@@ -55,8 +55,8 @@ impl Run {
     /// The run as steps, which fall through if no entry matches.
     pub(super) fn steps(self) -> Vec<Step> {
         match self {
-            Run::Exact(run) if run.len() > 1 => vec![Step::always(tree(run, predicate::is))],
-            Run::Prefix(run) if run.len() > 1 => vec![Step::always(tree(run, predicate::has_prefix))],
+            Run::Exact(run) if run.len() > 1 => vec![Step::always(tree(run, predicate::path_equals))],
+            Run::Prefix(run) if run.len() > 1 => vec![Step::always(tree(run, predicate::path_has_prefix))],
             Run::Exact(run) | Run::Prefix(run) => run.into_values().flatten().map(Entry::step).collect(),
             Run::Listed(entries) => entries.into_iter().map(Entry::step).collect(),
         }
@@ -71,13 +71,13 @@ pub(super) fn ancestors(path: &str) -> impl Iterator<Item = &str> {
 
 /// A prefix map of entries. Envoy matches string prefixes, longest first, so each one also checks for a segment
 /// boundary.
-fn tree(run: BTreeMap<String, Vec<Entry>>, ends: impl Fn(&str) -> predicate::Predicate) -> OnMatch {
+fn tree(run: BTreeMap<String, Vec<Entry>>, path_predicate: impl Fn(&str) -> predicate::Predicate) -> OnMatch {
     let branches = run.into_iter().filter_map(|(path, entries)| {
         let then = first_of(entries.into_iter().map(|entry| entry.without_path().step()))?;
         if path.is_empty() {
             return Some(("/".to_owned(), then));
         }
-        let when = Some(ends(&path));
+        let when = Some(path_predicate(&path));
         Some((path, first_of([Step { when, then }])?))
     });
     let tree = MatcherTree {

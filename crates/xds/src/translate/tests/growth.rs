@@ -1,4 +1,5 @@
-//! The encoded resources grow linearly with what is written. `--nocapture` prints the figures of `docs/internals/envoy-translation.md`.
+//! The encoded resources grow linearly with the number of routes and listeners. `--nocapture` prints the figures of
+//! `docs/internals/envoy-translation.md`.
 
 use portcullis_model::{
     CaBundle, CaSet, ClientMode, ClientValidation, Cors, Filter, HeaderMatch, HeaderName, Listed, Origins,
@@ -10,10 +11,12 @@ use crate::over_limit::rules_over_limit;
 
 /// A route for a hostname, with one rule that `change` may modify.
 fn route_for(number: u16, hostname: &str, change: impl FnOnce(&mut Rule)) -> Arc<Route> {
-    let usual = route(1, &format!("/p{number}"));
+    let template = route(1, &format!("/p{number}"));
     let origin = origin("HTTPRoute", number);
-    let mut rule =
-        Rule { id: RuleId { route: origin.clone(), index: 0, name: None }, ..Rule::clone(&usual.rules[0]) };
+    let mut rule = Rule {
+        id: RuleId { route: origin.clone(), index: 0, name: None },
+        ..Rule::clone(&template.rules[0])
+    };
     change(&mut rule);
     let hostnames = vec![HostPattern::parse(hostname)];
     Arc::new(Route { origin, age: Age::UNKNOWN, hostnames, rules: vec![Arc::new(rule)] })
@@ -56,8 +59,8 @@ fn bytes(model: Model) -> usize {
     ResourceType::ENVOY.iter().flat_map(|kind| snapshot.of(*kind)).map(|one| one.body.value.len()).sum()
 }
 
-/// Asserts that an object costs at most `budget` bytes at every size.
-fn is_linear(shape: &str, budget: usize, model: impl Fn(u16) -> Model) {
+/// Asserts that an object costs at most `budget` bytes, in models of 100 to 10,000 objects.
+fn assert_linear(shape: &str, budget: usize, model: impl Fn(u16) -> Model) {
     for count in [100, 1_000, 10_000] {
         let bytes = bytes(model(count));
         println!("{shape}: {count}: {bytes} bytes");
@@ -67,7 +70,9 @@ fn is_linear(shape: &str, budget: usize, model: impl Fn(u16) -> Model) {
 
 #[test]
 fn hostnames_below_a_wildcard_do_not_multiply_its_routes() {
-    is_linear("wildcard", 2_000, |count| with_routes(count, |n| route_for(n, &below_wildcard(n), |_| {})));
+    assert_linear("wildcard", 2_000, |count| {
+        with_routes(count, |n| route_for(n, &below_wildcard(n), |_| {}))
+    });
 }
 
 /// Tenants with a wildcard and hostnames each, below routes without a hostname.
@@ -78,7 +83,7 @@ fn nested_wildcards_do_not_multiply_routes() {
         1 => format!("*.t{tenant}.example.com"),
         _ => format!("h{number}.t{tenant}.example.com"),
     };
-    is_linear("nested", 2_000, |count| {
+    assert_linear("nested", 2_000, |count| {
         with_routes(count, |n| route_for(n, &hostname(n, n / 4 % count.isqrt()), |_| {}))
     });
 }
@@ -97,7 +102,7 @@ fn regular_expressions_of_a_wildcard_are_not_multiplied() {
             }
         })
     };
-    is_linear("regular expressions", 2_000, |count| with_routes(count, route));
+    assert_linear("regular expressions", 2_000, |count| with_routes(count, route));
 }
 
 /// Each match without CORS may pass a preflight on to any later one.
@@ -111,10 +116,10 @@ fn cors_does_not_multiply_matches() {
             with_cors(rule);
         }
     };
-    is_linear("CORS, one host", 10_000, |count| {
+    assert_linear("CORS, one host", 10_000, |count| {
         with_routes(count, |n| route_for(n, "a.example.com", |rule| by_header(n, rule)))
     });
-    is_linear("CORS, wildcard", 8_000, |count| {
+    assert_linear("CORS, wildcard", 8_000, |count| {
         with_routes(count, |n| route_for(n, &below_wildcard(n), |rule| by_header(n, rule)))
     });
 }
@@ -137,12 +142,12 @@ fn https_listeners(count: u16, clients: Option<Arc<ClientValidation>>) -> Model 
 
 #[test]
 fn https_listeners_do_not_multiply_hostnames() {
-    is_linear("HTTPS listeners", 8_000, |count| https_listeners(count, None));
+    assert_linear("HTTPS listeners", 8_000, |count| https_listeners(count, None));
 }
 
 #[test]
 fn https_listeners_do_not_multiply_client_cas() {
-    let trusting = |cas: usize| {
+    let bytes_with_cas = |cas: usize| {
         let ca = |_| CertAndKey::self_signed(&["ca.test"]).certificate;
         let bundle = CaBundle::parse(origin("ConfigMap", 1), (0..cas).map(ca).collect::<String>().as_bytes());
         let authorities = Arc::new(CaSet::new(vec![Arc::new(bundle.unwrap())]).unwrap());
@@ -151,14 +156,14 @@ fn https_listeners_do_not_multiply_client_cas() {
             Some(Arc::new(ClientValidation { mode: ClientMode::AllowValidOnly, authorities })),
         ))
     };
-    let more = trusting(21) - trusting(1);
-    assert!(more < 20 * 1_000, "20 more CAs cost {more} bytes");
+    let extra_bytes = bytes_with_cas(21) - bytes_with_cas(1);
+    assert!(extra_bytes < 20 * 1_000, "20 more CAs cost {extra_bytes} bytes");
 }
 
 /// A query pattern with a word boundary needs route lists. Within the limit it is served, and beyond it the rule is
 /// reported.
 #[test]
-fn lists_end_at_their_limit() {
+fn a_rule_whose_route_lists_exceed_the_limit_is_reported() {
     let route = |n: u16| {
         route_for(n, &below_wildcard(n), |rule| {
             if n == 0 {

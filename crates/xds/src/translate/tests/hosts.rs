@@ -1,7 +1,7 @@
 //! A change rebuilds only the virtual hosts that it touches.
 
 use super::*;
-use crate::routes::HOSTS;
+use crate::routes::HOSTS_BUILT;
 
 /// A route for these hostnames.
 fn for_hosts(number: u16, path: &str, hostnames: &[&str]) -> Arc<Route> {
@@ -16,12 +16,12 @@ fn with_routes(model: &mut Model, routes: Vec<Arc<Route>>) {
 }
 
 /// How many virtual hosts an update builds. Also asserts that it equals a fresh translation.
-fn made(translator: &mut Translator, model: &Model) -> usize {
-    let before = HOSTS.get();
+fn hosts_built(translator: &mut Translator, model: &Model) -> usize {
+    let before = HOSTS_BUILT.get();
     translator.update(&Arc::new(model.clone()));
-    let made = HOSTS.get() - before;
-    keeps_what_would_be_made(translator, model);
-    made
+    let hosts_built = HOSTS_BUILT.get() - before;
+    assert_equals_fresh_translation(translator, model);
+    hosts_built
 }
 
 #[test]
@@ -34,19 +34,23 @@ fn a_virtual_host_is_rebuilt_when_its_own_routes_change() {
         for_hosts(4, "/a", &["y.e.test", "y.e.test"]),
     ];
     with_routes(&mut model, routes.clone());
-    assert_eq!(made(&mut translator, &model), 6, "a, b, x.e, *.e, y.e and the listener's own");
+    assert_eq!(hosts_built(&mut translator, &model), 6, "a, b, x.e, *.e, y.e and the listener's own");
     routes[0] = for_hosts(1, "/b", &["a.test"]);
     with_routes(&mut model, routes.clone());
-    assert_eq!(made(&mut translator, &model), 1, "a");
+    assert_eq!(hosts_built(&mut translator, &model), 1, "a");
     routes[2] = for_hosts(3, "/b", &["*.e.test"]);
     with_routes(&mut model, routes.clone());
-    assert_eq!(made(&mut translator, &model), 3, "*.e and what is in it");
+    assert_eq!(hosts_built(&mut translator, &model), 3, "*.e, and x.e and y.e, which inherit from it");
     routes.remove(1);
     with_routes(&mut model, routes.clone());
-    assert_eq!(made(&mut translator, &model), 0, "b and x.e are gone");
+    assert_eq!(hosts_built(&mut translator, &model), 0, "b and x.e are gone");
     routes.push(for_hosts(5, "/a", &["b.test", ""]));
     with_routes(&mut model, routes);
-    assert_eq!(made(&mut translator, &model), 5, "one that is for all hosts is a part of each");
+    assert_eq!(
+        hosts_built(&mut translator, &model),
+        5,
+        "a route without a hostname is in every virtual host"
+    );
 }
 
 /// Every listener setting other than routes and TLS affects all its virtual hosts.
@@ -54,13 +58,16 @@ fn a_virtual_host_is_rebuilt_when_its_own_routes_change() {
 fn virtual_hosts_follow_their_listener() {
     let (mut translator, mut model) = (Translator::new(Settings::default()), model());
     with_routes(&mut model, vec![for_hosts(1, "/a", &["a.test"]), for_hosts(2, "/a", &["b.test"])]);
-    assert_eq!(made(&mut translator, &model), 3);
-    let served = |model: &Model| Listener::clone(model.ports[&address(1)].listeners.first().unwrap());
+    assert_eq!(hosts_built(&mut translator, &model), 3);
+    let current_listener =
+        |model: &Model| Listener::clone(model.ports[&address(1)].listeners.first().unwrap());
     let (one, other) = (certificate(1), certificate(2));
-    for (certificate, all) in [(&one, 3), (&one, 0), (&other, 3)] {
-        let shown = Listener { client_certificate: Some(Arc::clone(certificate)), ..served(&model) };
-        model.ports = [(address(1), Port { listeners: vec![Arc::new(shown)].into() }.into())].into();
-        assert_eq!(made(&mut translator, &model), all);
+    for (certificate, expected) in [(&one, 3), (&one, 0), (&other, 3)] {
+        let with_certificate =
+            Listener { client_certificate: Some(Arc::clone(certificate)), ..current_listener(&model) };
+        model.ports =
+            [(address(1), Port { listeners: vec![Arc::new(with_certificate)].into() }.into())].into();
+        assert_eq!(hosts_built(&mut translator, &model), expected);
     }
 }
 
@@ -70,16 +77,16 @@ fn virtual_hosts_follow_their_listener() {
 fn virtual_hosts_follow_the_names_of_their_clusters() {
     let (mut translator, mut model) = (Translator::new(Settings::default()), model());
     with_routes(&mut model, vec![for_hosts(1, "/a", &["a.test"]), for_hosts(2, "/a", &["b.test"])]);
-    assert_eq!(made(&mut translator, &model), 3);
-    let own = certificate(2);
-    let default_alpn = Cluster::new(cluster(1), Some(Arc::new(tls(Some(&own)))));
-    Arc::make_mut(&mut model.clusters).insert(cluster(1), Arc::new(default_alpn));
-    assert_eq!(made(&mut translator, &model), 1);
-    let without = for_hosts(9, "/a", &["c.test"]);
-    with_routes(&mut model, vec![without, for_hosts(2, "/b", &["b.test"])]);
-    assert_eq!(made(&mut translator, &model), 2, "b and c");
-    let known = Cluster::new(cluster(9), None);
-    Arc::make_mut(&mut model.clusters).insert(cluster(9), Arc::new(known));
+    assert_eq!(hosts_built(&mut translator, &model), 3);
+    let backend_certificate = certificate(2);
+    let with_tls = Cluster::new(cluster(1), Some(Arc::new(tls(Some(&backend_certificate)))));
+    Arc::make_mut(&mut model.clusters).insert(cluster(1), Arc::new(with_tls));
+    assert_eq!(hosts_built(&mut translator, &model), 1);
+    let with_missing_cluster = for_hosts(9, "/a", &["c.test"]);
+    with_routes(&mut model, vec![with_missing_cluster, for_hosts(2, "/b", &["b.test"])]);
+    assert_eq!(hosts_built(&mut translator, &model), 2, "b and c");
+    let plain_cluster = Cluster::new(cluster(9), None);
+    Arc::make_mut(&mut model.clusters).insert(cluster(9), Arc::new(plain_cluster));
     with_routes(&mut model, vec![for_hosts(9, "/a", &["c.test"]), for_hosts(2, "/b", &["b.test"])]);
-    keeps_what_would_be_made(&mut translator, &model);
+    assert_equals_fresh_translation(&mut translator, &model);
 }

@@ -9,19 +9,19 @@ use super::*;
 
 /// The first port's connection manager, the clusters and the virtual hosts as JSON, for a model with these
 /// settings.
-fn as_json(translator: &mut Translator, tuning: ListenerOptions) -> [Value; 3] {
+fn as_json(translator: &mut Translator, options: ListenerOptions) -> [Value; 3] {
     let mut model = model();
-    let tuned = Listener { tuning: Arc::new(tuning), ..Listener::clone(&listener(1, "/a")) };
-    model.ports = [(address(1), Port { listeners: vec![Arc::new(tuned)].into() }.into())].into();
+    let with_options = Listener { tuning: Arc::new(options), ..Listener::clone(&listener(1, "/a")) };
+    model.ports = [(address(1), Port { listeners: vec![Arc::new(with_options)].into() }.into())].into();
     let snapshot = translator.update(&Arc::new(model)).clone();
-    let first = |kind| {
+    let resources_json = |kind| {
         let as_json = snapshot.of(kind).map(|resource| resource.json().expect("convert to JSON"));
         as_json.collect::<Value>()
     };
     [
-        first(ResourceType::Listener)[0]["filter_chains"][0]["filters"][0]["typed_config"].clone(),
-        first(ResourceType::Cluster),
-        first(ResourceType::Routes)[0]["virtual_hosts"].clone(),
+        resources_json(ResourceType::Listener)[0]["filter_chains"][0]["filters"][0]["typed_config"].clone(),
+        resources_json(ResourceType::Cluster),
+        resources_json(ResourceType::Routes)[0]["virtual_hosts"].clone(),
     ]
 }
 
@@ -48,8 +48,8 @@ fn tracing() -> Tracing {
 #[test]
 fn traces_go_to_a_cluster() {
     let mut translator = Translator::new(Settings::default());
-    let tuning = ListenerOptions { tracing: Some(tracing()), ..ListenerOptions::default() };
-    let [manager, clusters, _] = as_json(&mut translator, tuning);
+    let options = ListenerOptions { tracing: Some(tracing()), ..ListenerOptions::default() };
+    let [manager, clusters, _] = as_json(&mut translator, options);
     let name = "http1:Service/default/Service-5:80";
     let percent = |value: f64| json!({ "value": value });
     let traced = &manager["tracing"];
@@ -74,30 +74,30 @@ fn traces_go_to_a_cluster() {
     let sampler = &provider["sampler"]["typed_config"]["wrapped_sampler"]["typed_config"];
     let share = json!({ "numerator": 125_000, "denominator": "MILLION" });
     assert_eq!(sampler["sampling_percentage"], share);
-    let is_there =
+    let has_collector =
         |clusters: &Value| clusters.as_array().is_some_and(|all| all.iter().any(|one| one["name"] == name));
-    assert!(is_there(&clusters));
+    assert!(has_collector(&clusters));
     let [manager, clusters, _] = as_json(&mut translator, ListenerOptions::default());
     assert_eq!(manager.get("tracing"), None);
-    assert!(!is_there(&clusters));
+    assert!(!has_collector(&clusters));
 }
 
 /// They are updated although no route changes.
 #[test]
 fn statistics_are_configured_on_clusters_and_virtual_hosts() {
     let mut translator = Translator::new(Settings::default());
-    let counted = |clusters: &Value| {
+    let tracked_stats = |clusters: &Value| {
         let cluster =
             clusters.as_array().and_then(|all| all.iter().find(|one| one["name"] != names::NO_ENDPOINTS));
         cluster.and_then(|one| one.get("track_cluster_stats").cloned())
     };
     let [_, clusters, hosts] = as_json(&mut translator, ListenerOptions::default());
-    assert_eq!((counted(&clusters), hosts[0].get("virtual_clusters")), (None, None));
+    assert_eq!((tracked_stats(&clusters), hosts[0].get("virtual_clusters")), (None, None));
     let statistics = Statistics { hosts: true, endpoints: true, sizes: true, calls: true };
     let [manager, clusters, hosts] =
         as_json(&mut translator, ListenerOptions { statistics, ..ListenerOptions::default() });
     let all = json!({ "per_endpoint_stats": true, "request_response_sizes": true });
-    assert_eq!(counted(&clusters), Some(all));
+    assert_eq!(tracked_stats(&clusters), Some(all));
     assert_eq!(hosts[0]["virtual_clusters"][0]["name"], hosts[0]["name"]);
     assert_eq!(manager["http_filters"][3]["name"], "envoy.filters.http.grpc_stats");
 }

@@ -29,7 +29,7 @@ use crate::bench::objects;
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The pause of a client between two requests.
-const PERIOD: Duration = Duration::from_millis(5);
+const REQUEST_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A backend's response.
 pub(super) struct Response {
@@ -51,7 +51,7 @@ impl Request {
     /// Sends the request once.
     pub(super) async fn send(&self) -> Result<Response, String> {
         match timeout(TIMEOUT, self.exchange()).await {
-            Ok(answer) => answer.map_err(|error| error.to_string())?,
+            Ok(result) => result.map_err(|error| error.to_string())?,
             Err(_) => Err(format!("no response within {TIMEOUT:?}")),
         }
     }
@@ -60,12 +60,14 @@ impl Request {
         let port = if self.tls.is_some() { 443 } else { 80 };
         let stream = TcpStream::connect((*self.address.ip(), port)).await?;
         stream.set_nodelay(true)?;
-        let Some(connector) = &self.tls else { return Ok(letter(stream, &self.host).await?.map(plaintext)) };
+        let Some(connector) = &self.tls else {
+            return Ok(fetch_letter(stream, &self.host).await?.map(plaintext));
+        };
         let name = ServerName::try_from(self.host.clone()).map_err(std::io::Error::other)?;
         let stream = connector.connect(name, stream).await?;
-        let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
-        let certificate = shown.map(|shown| shown.clone().into_owned());
-        Ok(letter(stream, &self.host).await?.map(|letter| Response { letter, certificate }))
+        let presented = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+        let certificate = presented.map(|presented| presented.clone().into_owned());
+        Ok(fetch_letter(stream, &self.host).await?.map(|letter| Response { letter, certificate }))
     }
 }
 
@@ -74,7 +76,7 @@ fn plaintext(letter: u8) -> Response {
 }
 
 /// The letter of the backend that responded, or the unexpected response.
-async fn letter(
+async fn fetch_letter(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
     host: &str,
 ) -> std::io::Result<Result<u8, String>> {
@@ -92,52 +94,57 @@ async fn letter(
 
 /// The clients.
 pub(super) struct Clients {
-    ends: Arc<AtomicBool>,
-    right: Arc<AtomicU64>,
+    should_stop: Arc<AtomicBool>,
+    successes: Arc<AtomicU64>,
     tasks: Vec<JoinHandle<Vec<String>>>,
 }
 
 impl Clients {
     /// Starts one plaintext and one TLS client for each host.
-    pub(super) fn start(address: SocketAddrV4, authority: &Ca) -> Self {
-        let client = authority.client();
+    pub(super) fn start(address: SocketAddrV4, ca: &Ca) -> Self {
+        let client = ca.client();
         let hosts = [TOGGLED_ROUTE.to_owned(), MOVED_SERVICE.to_owned(), objects::name(0)]
             .map(|name| objects::host(&name));
-        let (ends, right) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
+        let (should_stop, successes) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
         let requests = hosts.into_iter().flat_map(|host| {
             let send = |tls| Request { address, host: host.clone(), tls };
             [send(None), send(Some(client.clone()))]
         });
-        let tasks =
-            requests.map(|request| tokio::spawn(run_client(request, Arc::clone(&ends), Arc::clone(&right))));
-        Self { tasks: tasks.collect(), ends, right }
+        let tasks = requests.map(|request| {
+            tokio::spawn(run_client(request, Arc::clone(&should_stop), Arc::clone(&successes)))
+        });
+        Self { tasks: tasks.collect(), should_stop, successes }
     }
 
     /// Stops the clients. Returns the number of successes and a description of each failure.
-    pub(super) async fn end(self) -> (u64, Vec<String>) {
-        self.ends.store(true, Ordering::Relaxed);
-        let mut wrong = Vec::new();
+    pub(super) async fn stop(self) -> (u64, Vec<String>) {
+        self.should_stop.store(true, Ordering::Relaxed);
+        let mut failures = Vec::new();
         for task in self.tasks {
             match task.await {
-                Ok(seen) => wrong.extend(seen),
-                Err(panic) => wrong.push(panic.to_string()),
+                Ok(task_failures) => failures.extend(task_failures),
+                Err(panic) => failures.push(panic.to_string()),
             }
         }
-        (self.right.load(Ordering::Relaxed), wrong)
+        (self.successes.load(Ordering::Relaxed), failures)
     }
 }
 
-async fn run_client(request: Request, ends: Arc<AtomicBool>, right: Arc<AtomicU64>) -> Vec<String> {
-    let (began, mut wrong) = (Instant::now(), Vec::new());
-    while !ends.load(Ordering::Relaxed) {
+async fn run_client(
+    request: Request,
+    should_stop: Arc<AtomicBool>,
+    successes: Arc<AtomicU64>,
+) -> Vec<String> {
+    let (began, mut failures) = (Instant::now(), Vec::new());
+    while !should_stop.load(Ordering::Relaxed) {
         match request.send().await {
-            Ok(_) => drop(right.fetch_add(1, Ordering::Relaxed)),
+            Ok(_) => drop(successes.fetch_add(1, Ordering::Relaxed)),
             Err(error) => {
                 let scheme = if request.tls.is_some() { "https" } else { "http" };
-                wrong.push(format!("{scheme}://{} after {:?}: {error}", request.host, began.elapsed()));
+                failures.push(format!("{scheme}://{} after {:?}: {error}", request.host, began.elapsed()));
             }
         }
-        sleep(PERIOD).await;
+        sleep(REQUEST_INTERVAL).await;
     }
-    wrong
+    failures
 }

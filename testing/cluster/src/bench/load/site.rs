@@ -17,7 +17,7 @@ use super::{certificates::Ca, clients::Request};
 use crate::{
     Error,
     bench::{
-        READY, Stage,
+        READY_TIMEOUT, Stage,
         objects::{self, GATEWAY, Kind},
         settling,
     },
@@ -38,7 +38,7 @@ const HOSTS: &str = "*.example.test";
 const IN_A_ROW: usize = 12;
 
 pub(super) struct Site {
-    authority: Ca,
+    ca: Ca,
     routes: Api<DynamicObject>,
     slices: Api<DynamicObject>,
     secrets: Api<DynamicObject>,
@@ -52,11 +52,11 @@ pub(super) struct Site {
 impl Site {
     /// Creates the objects and waits until they are served.
     pub(super) async fn build(stage: &Stage) -> Result<Self, Error> {
-        let authority = Ca::default();
-        let certificate = authority.issue(HOSTS, false);
+        let ca = Ca::default();
+        let certificate = ca.issue(HOSTS, false);
         stage.create(Kind::Secret, [secret(ROTATED_SECRET, &certificate.data)]).await?;
-        let poison = authority.issue("poisoned.test", true);
-        stage.create(Kind::Secret, [secret(REJECTED_SECRET, &poison.data)]).await?;
+        let rejected = ca.issue("poisoned.test", true);
+        stage.create(Kind::Secret, [secret(REJECTED_SECRET, &rejected.data)]).await?;
         for (service, backend) in
             ["left", "right", MOVED_SERVICE].into_iter().zip(stage.backends.iter().cycle())
         {
@@ -66,7 +66,7 @@ impl Site {
         let routes = [objects::route(TOGGLED_ROUTE, "left"), objects::route(MOVED_SERVICE, MOVED_SERVICE)];
         stage.create(Kind::HttpRoute, routes).await?;
         let site = Self {
-            authority,
+            ca,
             routes: stage.api(Kind::HttpRoute).await?,
             slices: stage.api(Kind::EndpointSlice).await?,
             secrets: stage.api(Kind::Secret).await?,
@@ -76,61 +76,61 @@ impl Site {
             certificate: certificate.der,
         };
         patch(&site.gateways, GATEWAY, &listeners(None)).await?;
-        settling::all_settled(stage, READY).await?;
-        site.await_newest(stage.address, READY).await?;
+        settling::all_settled(stage, READY_TIMEOUT).await?;
+        site.await_newest(stage.address, READY_TIMEOUT).await?;
         Ok(site)
     }
 
-    pub(super) fn authority(&self) -> &Ca {
-        &self.authority
+    pub(super) fn ca(&self) -> &Ca {
+        &self.ca
     }
 
     /// Makes one change: to a route, endpoints, a certificate or the listeners, in rotation.
     pub(super) async fn change(&mut self, number: usize) -> Result<(), Error> {
-        let side = (number / 4 + 1) % 2;
-        let letter = if side == 0 { b'0' } else { b'1' };
+        let backend_index = (number / 4 + 1) % 2;
+        let letter = if backend_index == 0 { b'0' } else { b'1' };
         match number % 4 {
             0 => {
-                let service = if side == 0 { "left" } else { "right" };
+                let service = if backend_index == 0 { "left" } else { "right" };
                 patch(&self.routes, TOGGLED_ROUTE, &json!({"spec": {"rules": objects::rules(service)}}))
                     .await?;
                 self.letters[0] = letter;
             }
             1 => {
                 let [zero, one] = self.backends;
-                let backend = if side == 0 { zero } else { one };
+                let backend = if backend_index == 0 { zero } else { one };
                 patch(&self.slices, MOVED_SERVICE, &json!({"ports": objects::ports(backend)})).await?;
                 self.letters[1] = letter;
             }
             2 => {
-                let issued = self.authority.issue(HOSTS, false);
+                let issued = self.ca.issue(HOSTS, false);
                 patch(&self.secrets, ROTATED_SECRET, &json!({"stringData": issued.data})).await?;
                 self.certificate = issued.der;
             }
-            _ => patch(&self.gateways, GATEWAY, &listeners((side == 1).then_some(number))).await?,
+            _ => patch(&self.gateways, GATEWAY, &listeners((backend_index == 1).then_some(number))).await?,
         }
         Ok(())
     }
 
     /// Waits until every proxy serves the latest version of each object.
     pub(super) async fn await_newest(&self, address: SocketAddrV4, limit: Duration) -> Result<(), Error> {
-        let client = self.authority.client();
+        let client = self.ca.client();
         let began = Instant::now();
         let (mut in_a_row, mut last) = (0, String::new());
         while in_a_row < IN_A_ROW {
-            let turning = Request { address, host: objects::host(TOGGLED_ROUTE), tls: Some(client.clone()) };
-            let moving = Request { address, host: objects::host(MOVED_SERVICE), tls: None };
-            match (turning.send().await, moving.send().await) {
-                (Ok(turning), Ok(moving))
-                    if [turning.letter, moving.letter] == self.letters
-                        && turning.certificate.as_ref() == Some(&self.certificate) =>
+            let toggled = Request { address, host: objects::host(TOGGLED_ROUTE), tls: Some(client.clone()) };
+            let moved = Request { address, host: objects::host(MOVED_SERVICE), tls: None };
+            match (toggled.send().await, moved.send().await) {
+                (Ok(toggled), Ok(moved))
+                    if [toggled.letter, moved.letter] == self.letters
+                        && toggled.certificate.as_ref() == Some(&self.certificate) =>
                 {
                     in_a_row += 1;
                 }
-                (turning, moving) => {
+                (toggled, moved) => {
                     in_a_row = 0;
-                    let letters = [turning, moving]
-                        .map(|response| response.map(|response| char::from(response.letter)));
+                    let letters =
+                        [toggled, moved].map(|response| response.map(|response| char::from(response.letter)));
                     last = format!("{letters:?}");
                     sleep(Duration::from_millis(20)).await;
                 }

@@ -27,7 +27,7 @@ impl Allocator {
 
     /// The address of a Service.
     pub(super) fn address(&self, service: &Service) -> Option<IpAddr> {
-        self.is_ours(service).then(|| self.allocated.get(&service.uid()?).copied()).flatten()
+        self.needs_address(service).then(|| self.allocated.get(&service.uid()?).copied()).flatten()
     }
 
     /// Assigns addresses to new Services and releases those of deleted ones. Returns the statuses to write.
@@ -35,11 +35,12 @@ impl Allocator {
         &mut self,
         services: impl Iterator<Item = &'a Service> + Clone,
     ) -> Vec<(Name, Option<IpAddr>)> {
-        let ours: Vec<&Service> = services.clone().filter(|service| self.is_ours(service)).collect();
-        let uids: BTreeSet<String> = ours.iter().copied().filter_map(ResourceExt::uid).collect();
+        let eligible: Vec<&Service> =
+            services.clone().filter(|service| self.needs_address(service)).collect();
+        let uids: BTreeSet<String> = eligible.iter().copied().filter_map(ResourceExt::uid).collect();
         self.allocated.retain(|uid, _| uids.contains(uid));
         // Keep the addresses already in statuses, so that restarting the node changes nothing.
-        for service in ours {
+        for service in eligible {
             if let (Some(uid), Some(address)) = (service.uid(), self.published(service))
                 && self.requested_ip(service).is_none_or(|requested| requested == address)
                 && !self.allocated.values().any(|taken| *taken == address)
@@ -49,7 +50,7 @@ impl Allocator {
         }
         let mut changes = Vec::new();
         for service in services.filter(|service| !has_class(service)) {
-            let address = if self.is_ours(service) { self.allocate(service) } else { None };
+            let address = if self.needs_address(service) { self.allocate(service) } else { None };
             if address != self.published(service) {
                 changes.push(((service.namespace().unwrap_or_default(), service.name_any()), address));
             }
@@ -80,7 +81,7 @@ impl Allocator {
     }
 
     /// Whether a Service needs an address from this range.
-    fn is_ours(&self, service: &Service) -> bool {
+    fn needs_address(&self, service: &Service) -> bool {
         service.spec.as_ref().is_some_and(|spec| spec.type_.as_deref() == Some("LoadBalancer"))
             && !has_class(service)
             && has_family_of(service, self.addresses.addr())

@@ -19,7 +19,7 @@ use tokio::{
 use super::frontends::{Frontend, Transport};
 
 /// The idle timeout of a UDP session.
-const IDLE: Duration = Duration::from_secs(30);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The delay before retrying a failed bind.
 const RETRY: Duration = Duration::from_millis(200);
 
@@ -29,8 +29,8 @@ type Endpoints = watch::Receiver<Arc<[SocketAddr]>>;
 pub(super) async fn forward(frontend: Frontend, endpoints: Endpoints) {
     loop {
         let ended = match frontend.transport {
-            Transport::Tcp => streams(frontend, &endpoints).await,
-            Transport::Udp => datagrams(frontend, &endpoints).await,
+            Transport::Tcp => forward_tcp(frontend, &endpoints).await,
+            Transport::Udp => forward_udp(frontend, &endpoints).await,
         };
         if let Err(error) = ended {
             tracing::warn!(?frontend, %error, "load balancer listener failed; retrying");
@@ -39,14 +39,14 @@ pub(super) async fn forward(frontend: Frontend, endpoints: Endpoints) {
     }
 }
 
-async fn streams(frontend: Frontend, endpoints: &Endpoints) -> io::Result<()> {
+async fn forward_tcp(frontend: Frontend, endpoints: &Endpoints) -> io::Result<()> {
     let listener = TcpListener::bind(frontend.address).await?;
     let mut connections = JoinSet::new();
-    let mut turn = 0;
+    let mut counter = 0;
     loop {
         while connections.try_join_next().is_some() {}
         let (mut client, _) = listener.accept().await?;
-        let candidates = round_robin(endpoints, &mut turn);
+        let candidates = round_robin(endpoints, &mut counter);
         connections.spawn(async move {
             for endpoint in candidates {
                 if let Ok(mut server) = TcpStream::connect(endpoint).await {
@@ -60,19 +60,19 @@ async fn streams(frontend: Frontend, endpoints: &Endpoints) -> io::Result<()> {
 }
 
 /// The endpoints in round-robin order.
-fn round_robin(endpoints: &Endpoints, turn: &mut usize) -> Vec<SocketAddr> {
+fn round_robin(endpoints: &Endpoints, counter: &mut usize) -> Vec<SocketAddr> {
     let endpoints = endpoints.borrow();
-    *turn = turn.wrapping_add(1);
-    let first = turn.checked_rem(endpoints.len()).unwrap_or_default();
+    *counter = counter.wrapping_add(1);
+    let first = counter.checked_rem(endpoints.len()).unwrap_or_default();
     let (before, after) = endpoints.split_at(first);
     [after, before].concat()
 }
 
-async fn datagrams(frontend: Frontend, endpoints: &Endpoints) -> io::Result<()> {
+async fn forward_udp(frontend: Frontend, endpoints: &Endpoints) -> io::Result<()> {
     let listener = Arc::new(UdpSocket::bind(frontend.address).await?);
     let mut sessions: HashMap<SocketAddr, Arc<UdpSocket>> = HashMap::new();
     let mut responses = JoinSet::new();
-    let (mut buffer, mut turn) = (vec![0; 65_536], 0);
+    let (mut buffer, mut counter) = (vec![0; 65_536], 0);
     loop {
         let (length, client) = tokio::select! {
             received = listener.recv_from(&mut buffer) => received?,
@@ -84,7 +84,7 @@ async fn datagrams(frontend: Frontend, endpoints: &Endpoints) -> io::Result<()> 
         let session = match sessions.get(&client) {
             Some(session) => Arc::clone(session),
             None => {
-                let Some(endpoint) = round_robin(endpoints, &mut turn).first().copied() else { continue };
+                let Some(endpoint) = round_robin(endpoints, &mut counter).first().copied() else { continue };
                 let any: IpAddr = if endpoint.is_ipv4() {
                     Ipv4Addr::UNSPECIFIED.into()
                 } else {
@@ -109,7 +109,7 @@ async fn relay_responses(
     client: SocketAddr,
 ) -> SocketAddr {
     let mut buffer = vec![0; 65_536];
-    while let Ok(Ok(length)) = timeout(IDLE, session.recv(&mut buffer)).await {
+    while let Ok(Ok(length)) = timeout(IDLE_TIMEOUT, session.recv(&mut buffer)).await {
         let _ = listener.send_to(buffer.get(..length).unwrap_or_default(), client).await;
     }
     client

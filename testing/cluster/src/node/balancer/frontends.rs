@@ -31,7 +31,11 @@ pub(super) struct Target {
 }
 
 /// The frontends of a Service: its ports on the load balancer addresses, and its node ports.
-pub(super) fn of(service: &Service, balanced: &[IpAddr], hosts: &[IpAddr]) -> Vec<(Frontend, Target)> {
+pub(super) fn for_service(
+    service: &Service,
+    load_balancer_ips: &[IpAddr],
+    hosts: &[IpAddr],
+) -> Vec<(Frontend, Target)> {
     let ports = service.spec.as_ref().and_then(|spec| spec.ports.as_deref()).unwrap_or_default();
     let mut frontends = Vec::new();
     for port in ports {
@@ -47,7 +51,7 @@ pub(super) fn of(service: &Service, balanced: &[IpAddr], hosts: &[IpAddr]) -> Ve
         };
         let hosts = hosts.iter().filter(|&&host| has_family_of(service, host));
         let node_ports = hosts.filter_map(|&host| Some((host, port.node_port?)));
-        for (ip, port) in balanced.iter().map(|&ip| (ip, port.port)).chain(node_ports) {
+        for (ip, port) in load_balancer_ips.iter().map(|&ip| (ip, port.port)).chain(node_ports) {
             if let Ok(port) = u16::try_from(port) {
                 frontends.push((Frontend { transport, address: SocketAddr::new(ip, port) }, target.clone()));
             }

@@ -12,7 +12,7 @@ use tokio::{
 
 use crate::node::{
     launch::Process,
-    limits::{LAST_OUTPUT, LINE_BYTES},
+    limits::{LINE_BYTES, OUTPUT_DRAIN_TIMEOUT},
     logs::{Line, Output},
 };
 
@@ -29,7 +29,7 @@ pub(crate) fn copy(process: &mut Process, output: &Arc<Output>) -> JoinSet<()> {
 /// Waits briefly for the remaining output. A surviving child process may keep the pipe open; its output is lost.
 pub(crate) async fn finish(mut copying: JoinSet<()>) {
     let rest = async { while copying.join_next().await.is_some() {} };
-    if timeout(LAST_OUTPUT, rest).await.is_err() {
+    if timeout(OUTPUT_DRAIN_TIMEOUT, rest).await.is_err() {
         tracing::debug!("output is still open after its process has ended");
     }
 }

@@ -30,7 +30,7 @@ impl Restart {
         }
     }
 
-    pub(crate) fn again(self, ended: &Termination) -> bool {
+    pub(crate) fn should_restart(self, ended: &Termination) -> bool {
         match self {
             Self::Always => true,
             Self::OnFailure => !ended.succeeded(),

@@ -50,7 +50,11 @@ impl Waiting {
 }
 
 /// Waits until the container can start, reporting what is missing in its status.
-pub(crate) async fn prepared<'a>(run: &PodRun, sandbox: &Sandbox, container: &'a Container) -> Launch<'a> {
+pub(crate) async fn wait_until_launchable<'a>(
+    run: &PodRun,
+    sandbox: &Sandbox,
+    container: &'a Container,
+) -> Launch<'a> {
     let mut inputs = run.inputs.clone();
     loop {
         inputs.mark_unchanged();
@@ -58,8 +62,8 @@ pub(crate) async fn prepared<'a>(run: &PodRun, sandbox: &Sandbox, container: &'a
             Ok(launch) => return launch,
             Err(waiting) => waiting,
         };
-        run.report(&container.name, |report| {
-            report.phase = Phase::Waiting { reason: waiting.reason(), message: waiting.to_string() };
+        run.update_container(&container.name, |record| {
+            record.phase = Phase::Waiting { reason: waiting.reason(), message: waiting.to_string() };
         });
         if matches!(waiting, Waiting::Pull(_)) || inputs.changed().await.is_err() {
             sleep(RETRY).await;
@@ -87,7 +91,7 @@ async fn launch<'a>(
         ("HOME".to_owned(), if image.is_some() { "/" } else { "/root" }.to_owned()),
         ("HOSTNAME".to_owned(), run.name.clone()),
     ]);
-    variables.extend(run.node.service.clone());
+    variables.extend(run.node.api_server_env.clone());
     variables.extend(program.env.clone());
     let addresses = Addresses { pod: &sandbox.addresses(&run.node.network), host: &run.node.network.hosts() };
     let pod = run.pod.borrow().clone();
@@ -106,8 +110,11 @@ async fn launch<'a>(
 
 fn under_runc(run: &PodRun, container: &Container, image: Image) -> Result<runc::Container, SecurityError> {
     let pod = run.spec.security_context.clone().unwrap_or_default();
-    let own = container.security_context.clone().unwrap_or_default();
-    Ok(runc::Container { security: Security::of(&pod, &own, &image.config.user)?, root: image.root })
+    let container_context = container.security_context.clone().unwrap_or_default();
+    Ok(runc::Container {
+        security: Security::new(&pod, &container_context, &image.config.user)?,
+        root: image.root,
+    })
 }
 
 /// The node's files for name resolution, which no image has.
@@ -166,7 +173,7 @@ fn volume_mount(
     let volume =
         run.spec.volumes.iter().flatten().find(|volume| volume.name == mount.name).ok_or_else(missing)?;
     let kind = volumes::kind(volume).ok_or_else(missing)?;
-    let mut source = volumes::place(volume, &run.folder);
+    let mut source = volumes::host_path_of(volume, &run.folder);
     let expanded = mount.sub_path_expr.as_ref().map(|path| expand(path, variables));
     if let Some(path) = expanded.or_else(|| mount.sub_path.clone()).filter(|path| !path.is_empty()) {
         source.push(path);

@@ -20,20 +20,20 @@ use crate::node::{
 const NOT_STARTED: i32 = 128;
 
 /// How a run ended, with the reason if the node stopped it.
-pub(crate) struct End {
+pub(crate) struct Exit {
     code: i32,
     signal: Option<i32>,
     reason: &'static str,
     message: String,
 }
 
-impl End {
+impl Exit {
     /// The process could not be started.
     pub(crate) fn not_started(message: String) -> Self {
         Self { code: NOT_STARTED, signal: None, reason: "StartError", message }
     }
 
-    fn of(status: io::Result<ExitStatus>, message: String) -> Self {
+    fn from_status(status: io::Result<ExitStatus>, message: String) -> Self {
         match status {
             Ok(status) => {
                 let code = status.code().or_else(|| Some(128 + status.signal()?)).unwrap_or(NOT_STARTED);
@@ -61,7 +61,7 @@ pub(crate) async fn supervise(
     launch: &Launch<'_>,
     process: &mut Process,
     stop: &Stop,
-) -> End {
+) -> Exit {
     let target = Target {
         address: sandbox.address(),
         ports: container.ports.clone().unwrap_or_default(),
@@ -69,7 +69,7 @@ pub(crate) async fn supervise(
         bundle: process.bundle.clone(),
         environment: launch.variables().collect(),
     };
-    let (sender, mut findings) = mpsc::unbounded_channel();
+    let (sender, mut probe_events) = mpsc::unbounded_channel();
     let probing = async {
         probes::probe(container, &target, &sender).await;
         std::future::pending::<()>().await;
@@ -77,12 +77,12 @@ pub(crate) async fn supervise(
     tokio::pin!(probing);
     let (grace, message) = loop {
         tokio::select! {
-            status = process.child.wait() => return End::of(status, String::new()),
+            status = process.child.wait() => return Exit::from_status(status, String::new()),
             grace = stopping(stop) => break (grace, String::new()),
             () = &mut probing => {}
-            Some(finding) = findings.recv() => match finding {
-                ProbeEvent::Started => run.report(&container.name, |report| report.started = true),
-                ProbeEvent::Ready(ready) => run.report(&container.name, |report| report.ready = ready),
+            Some(event) = probe_events.recv() => match event {
+                ProbeEvent::Started => run.update_container(&container.name, |record| record.started = true),
+                ProbeEvent::Ready(ready) => run.update_container(&container.name, |record| record.ready = ready),
                 ProbeEvent::Unhealthy(message) => {
                     tracing::info!(pod = %run.name, container = %container.name, message, "container is unhealthy");
                     break (grace(container).unwrap_or_else(|| run.grace()), message);
@@ -90,8 +90,8 @@ pub(crate) async fn supervise(
             },
         }
     };
-    let status = end(process, grace, stop, pre_stop(container, &target)).await;
-    End::of(status, message)
+    let status = terminate(process, grace, stop, pre_stop(container, &target)).await;
+    Exit::from_status(status, message)
 }
 
 /// The grace period that a probe sets for a container that fails it.
@@ -104,7 +104,7 @@ fn grace(container: &Container) -> Option<Duration> {
 /// Runs the preStop hook, sends SIGTERM, and sends SIGKILL when the container's or the pod's grace period expires.
 ///
 /// Source: `Lifecycle.preStop` field documentation: the hook counts against the grace period.
-async fn end(
+async fn terminate(
     process: &mut Process,
     grace: Duration,
     stop: &Stop,
@@ -146,8 +146,8 @@ async fn pre_stop(container: &Container, target: &Target) {
     if let Some(pause) = &hook.sleep {
         return sleep(Duration::from_secs(u64::try_from(pause.seconds).unwrap_or_default())).await;
     }
-    let requested = Probe { exec: hook.exec.clone(), http_get: hook.http_get.clone(), ..Probe::default() };
-    if let Err(message) = target.run_probe(&requested).await {
+    let action = Probe { exec: hook.exec.clone(), http_get: hook.http_get.clone(), ..Probe::default() };
+    if let Err(message) = target.run_probe(&action).await {
         tracing::info!(container = %container.name, message, "the preStop hook failed");
     }
 }

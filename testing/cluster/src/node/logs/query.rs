@@ -54,8 +54,8 @@ impl Query {
 
     /// The selected lines among those buffered now.
     pub(crate) fn select(&self, ring: &Ring) -> Bytes {
-        let kept = ring.lines().len();
-        let skipped = self.tail.map_or(0, |tail| kept.saturating_sub(tail));
+        let buffered = ring.lines().len();
+        let skipped = self.tail.map_or(0, |tail| buffered.saturating_sub(tail));
         let mut text = self.render(ring.lines().skip(skipped));
         text.truncate(self.limit_bytes.unwrap_or(usize::MAX));
         text
@@ -87,7 +87,7 @@ mod tests {
         ring
     }
 
-    fn ask(query: &str) -> String {
+    fn select_lines(query: &str) -> String {
         let now = Timestamp::from_second(1_000_000_004).unwrap();
         let text = Query::parse(query, now).unwrap().select(&ring());
         String::from_utf8(text.to_vec()).unwrap()
@@ -95,22 +95,22 @@ mod tests {
 
     #[test]
     fn each_parameter_chooses_lines() {
-        assert_eq!(ask(""), "0\n1\n2\n3\n4\n");
-        assert_eq!(ask("stream=All&unknown=1"), "0\n1\n2\n3\n4\n");
-        assert_eq!(ask("sinceTime=2001-09-09T01:46:43Z"), "3\n4\n");
-        assert_eq!(ask("sinceTime=2001-09-09T01%3A46%3A43Z"), "3\n4\n");
-        assert_eq!(ask("sinceSeconds=2"), "2\n3\n4\n");
-        assert_eq!(ask("tailLines=2"), "3\n4\n");
-        assert_eq!(ask("tailLines=0"), "");
-        assert_eq!(ask("tailLines=99"), "0\n1\n2\n3\n4\n");
-        assert_eq!(ask("limitBytes=3"), "0\n1");
-        assert_eq!(ask("tailLines=1&timestamps=true"), "2001-09-09T01:46:44.000000000Z 4\n");
+        assert_eq!(select_lines(""), "0\n1\n2\n3\n4\n");
+        assert_eq!(select_lines("stream=All&unknown=1"), "0\n1\n2\n3\n4\n");
+        assert_eq!(select_lines("sinceTime=2001-09-09T01:46:43Z"), "3\n4\n");
+        assert_eq!(select_lines("sinceTime=2001-09-09T01%3A46%3A43Z"), "3\n4\n");
+        assert_eq!(select_lines("sinceSeconds=2"), "2\n3\n4\n");
+        assert_eq!(select_lines("tailLines=2"), "3\n4\n");
+        assert_eq!(select_lines("tailLines=0"), "");
+        assert_eq!(select_lines("tailLines=99"), "0\n1\n2\n3\n4\n");
+        assert_eq!(select_lines("limitBytes=3"), "0\n1");
+        assert_eq!(select_lines("tailLines=1&timestamps=true"), "2001-09-09T01:46:44.000000000Z 4\n");
     }
 
     #[test]
     fn a_value_that_cannot_be_read_is_named() {
-        let refused = Query::parse("tailLines=x", Timestamp::UNIX_EPOCH).unwrap_err();
-        assert_eq!(refused.to_string(), "query parameter tailLines: \"x\" is not a number");
+        let error = Query::parse("tailLines=x", Timestamp::UNIX_EPOCH).unwrap_err();
+        assert_eq!(error.to_string(), "query parameter tailLines: \"x\" is not a number");
         assert!(Query::parse("follow=perhaps", Timestamp::UNIX_EPOCH).is_err());
         assert!(Query::parse("sinceTime=yesterday", Timestamp::UNIX_EPOCH).is_err());
     }

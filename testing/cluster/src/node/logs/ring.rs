@@ -19,7 +19,7 @@ pub(crate) struct Line {
 pub(crate) struct Ring {
     lines: VecDeque<Line>,
     bytes: usize,
-    forgotten: usize,
+    dropped: usize,
     ended: bool,
 }
 
@@ -30,7 +30,7 @@ impl Ring {
         while self.bytes > LOG_BYTES {
             let Some(oldest) = self.lines.pop_front() else { break };
             self.bytes -= oldest.text.len();
-            self.forgotten += 1;
+            self.dropped += 1;
         }
     }
 
@@ -49,13 +49,13 @@ impl Ring {
     }
 
     /// The lines from a number on.
-    pub(crate) fn from(&self, number: usize) -> impl Iterator<Item = &Line> {
-        self.lines.iter().skip(number.saturating_sub(self.forgotten))
+    pub(crate) fn lines_from(&self, number: usize) -> impl Iterator<Item = &Line> {
+        self.lines.iter().skip(number.saturating_sub(self.dropped))
     }
 
     /// The number of the next line.
     pub(crate) fn next_number(&self) -> usize {
-        self.forgotten + self.lines.len()
+        self.dropped + self.lines.len()
     }
 }
 
@@ -76,7 +76,7 @@ mod tests {
         let first: Vec<u8> = ring.lines().map(|line| line.text[0]).collect();
         assert_eq!(first, b"bc");
         assert_eq!(ring.next_number(), 3);
-        let from = |number| ring.from(number).map(|line| line.text[0]).collect::<Vec<u8>>();
+        let from = |number| ring.lines_from(number).map(|line| line.text[0]).collect::<Vec<u8>>();
         assert_eq!(from(0), b"bc");
         assert_eq!(from(2), b"c");
         assert_eq!(from(3), b"");

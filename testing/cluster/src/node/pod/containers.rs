@@ -17,21 +17,21 @@ use crate::node::{
 /// Runs the containers until they finish or are stopped.
 pub(super) async fn run(run: &PodRun, sandbox: &Sandbox) {
     let init = run.spec.init_containers.as_deref().unwrap_or_default();
-    let turn = watch::Sender::new(0);
-    let end_of_sidecars = watch::Sender::new(None);
+    let init_index = watch::Sender::new(0);
+    let stop_sidecars = watch::Sender::new(None);
     let sidecars = init.iter().enumerate().filter(|(_, container)| is_sidecar(container));
-    let sidecars = join_all(sidecars.map(|(at, container)| {
-        let (turn, stop) = (turn.subscribe(), end_of_sidecars.subscribe());
-        sidecar(run, sandbox, container, at, turn, stop)
+    let sidecars = join_all(sidecars.map(|(index, container)| {
+        let (init_index, stop) = (init_index.subscribe(), stop_sidecars.subscribe());
+        sidecar(run, sandbox, container, index, init_index, stop)
     }));
     let others = async {
-        if in_order(run, sandbox, init, &turn).await {
+        if run_init_containers(run, sandbox, init, &init_index).await {
             let policy = Restart::of_pod(&run.spec);
             let main = run.spec.containers.iter();
             join_all(main.map(|container| container::run(run, sandbox, container, policy, &run.stop))).await;
         }
         let grace = run.stop.borrow().unwrap_or_else(|| run.grace());
-        end_of_sidecars.send_replace(Some(grace));
+        stop_sidecars.send_replace(Some(grace));
     };
     futures::join!(others, sidecars);
 }
@@ -41,12 +41,12 @@ async fn sidecar(
     run: &PodRun,
     sandbox: &Sandbox,
     container: &Container,
-    at: usize,
-    mut turn: watch::Receiver<usize>,
+    index: usize,
+    mut init_index: watch::Receiver<usize>,
     stop: watch::Receiver<Option<Duration>>,
 ) {
     let started = tokio::select! {
-        turn = turn.wait_for(|turn| *turn >= at) => turn.is_ok(),
+        init_index = init_index.wait_for(|init_index| *init_index >= index) => init_index.is_ok(),
         _ = stopping(&stop) => false,
     };
     if started {
@@ -55,9 +55,14 @@ async fn sidecar(
 }
 
 /// Runs the init containers. Returns false if one failed permanently or the pod must stop.
-async fn in_order(run: &PodRun, sandbox: &Sandbox, init: &[Container], turn: &watch::Sender<usize>) -> bool {
-    for (at, container) in init.iter().enumerate() {
-        turn.send_replace(at);
+async fn run_init_containers(
+    run: &PodRun,
+    sandbox: &Sandbox,
+    init: &[Container],
+    init_index: &watch::Sender<usize>,
+) -> bool {
+    for (index, container) in init.iter().enumerate() {
+        init_index.send_replace(index);
         if !is_sidecar(container) {
             container::run(run, sandbox, container, Restart::of_init(&run.spec), &run.stop).await;
         }
@@ -66,17 +71,17 @@ async fn in_order(run: &PodRun, sandbox: &Sandbox, init: &[Container], turn: &wa
             state
                 .containers
                 .get(&container.name)
-                .is_some_and(|report| is_passed(container, report) || report.finished)
+                .is_some_and(|record| is_passed(container, record) || record.finished)
         });
         tokio::select! {
             _ = passed => {}
             _ = stopping(&run.stop) => return false,
         }
         let state = run.state.borrow();
-        if !state.containers.get(&container.name).is_some_and(|report| is_passed(container, report)) {
+        if !state.containers.get(&container.name).is_some_and(|record| is_passed(container, record)) {
             return false;
         }
     }
-    turn.send_replace(init.len());
+    init_index.send_replace(init.len());
     run.stop.borrow().is_none()
 }

@@ -15,19 +15,19 @@ use crate::node::{
     status,
 };
 
-/// Runs `life` and signals `stop` when deletion is requested. Returns when `life` has finished and the pod is being
+/// Runs `lifecycle` and signals `stop` when deletion is requested. Returns when `lifecycle` has finished and the pod is being
 /// deleted or no longer exists.
 pub(super) async fn run_until_deleted(
     mut pod: watch::Receiver<Arc<Pod>>,
     stop: &watch::Sender<Option<Duration>>,
-    life: impl Future<Output = ()>,
+    lifecycle: impl Future<Output = ()>,
 ) -> End {
-    let mut life = pin!(life);
+    let mut lifecycle = pin!(lifecycle);
     let (mut finished, mut requested) = (false, false);
     pod.mark_changed();
     loop {
         tokio::select! {
-            () = &mut life, if !finished => finished = true,
+            () = &mut lifecycle, if !finished => finished = true,
             changed = pod.changed() => match changed {
                 Ok(()) => {
                     let grace = grace(&pod.borrow_and_update());
@@ -39,7 +39,7 @@ pub(super) async fn run_until_deleted(
                 Err(_) => {
                     stop.send_replace(Some(Duration::ZERO));
                     if !finished {
-                        life.await;
+                        lifecycle.await;
                     }
                     return End::Gone;
                 }
@@ -98,11 +98,11 @@ mod tests {
 
     #[tokio::test]
     async fn a_deleted_pod_stops_with_its_grace_period() {
-        let (shown, pod_seen) = watch::channel(pod(false));
+        let (pod_sender, pod_receiver) = watch::channel(pod(false));
         let (stop, stopped) = watch::channel(None);
-        let life = async { _ = stopped.clone().wait_for(Option::is_some).await };
-        let (end, ()) = tokio::join!(run_until_deleted(pod_seen, &stop, life), async {
-            shown.send_replace(pod(true));
+        let lifecycle = async { _ = stopped.clone().wait_for(Option::is_some).await };
+        let (end, ()) = tokio::join!(run_until_deleted(pod_receiver, &stop, lifecycle), async {
+            pod_sender.send_replace(pod(true));
         });
         assert_eq!(end, End::DeletionRequested);
         assert_eq!(*stopped.borrow(), Some(Duration::from_secs(7)));
@@ -110,21 +110,21 @@ mod tests {
 
     #[tokio::test]
     async fn a_pod_that_is_gone_stops_at_once() {
-        let (shown, pod_seen) = watch::channel(pod(false));
+        let (pod_sender, pod_receiver) = watch::channel(pod(false));
         let (stop, stopped) = watch::channel(None);
-        let life = async { _ = stopped.clone().wait_for(Option::is_some).await };
-        drop(shown);
-        assert_eq!(run_until_deleted(pod_seen, &stop, life).await, End::Gone);
+        let lifecycle = async { _ = stopped.clone().wait_for(Option::is_some).await };
+        drop(pod_sender);
+        assert_eq!(run_until_deleted(pod_receiver, &stop, lifecycle).await, End::Gone);
         assert_eq!(*stopped.borrow(), Some(Duration::ZERO));
     }
 
     #[tokio::test]
     async fn a_finished_pod_waits_for_deletion() {
-        let (shown, pod_seen) = watch::channel(pod(false));
+        let (pod_sender, pod_receiver) = watch::channel(pod(false));
         let (stop, _stopped) = watch::channel(None);
-        let mut end = pin!(run_until_deleted(pod_seen, &stop, std::future::ready(())));
+        let mut end = pin!(run_until_deleted(pod_receiver, &stop, std::future::ready(())));
         assert!(futures::poll!(&mut end).is_pending());
-        shown.send_replace(pod(true));
+        pod_sender.send_replace(pod(true));
         assert_eq!(end.await, End::DeletionRequested);
     }
 }

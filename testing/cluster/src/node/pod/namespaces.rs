@@ -24,7 +24,7 @@ pub(super) async fn configure(run: &PodRun, sandbox: &Sandbox) -> Result<(), Too
     for volume in run.spec.volumes.iter().flatten().filter(|volume| is_in_memory(volume)) {
         let mut mount = sandbox.enter();
         mount.args(["mount", "-t", "tmpfs", "-o", &options, "tmpfs"]);
-        tools::run(mount.arg(volumes::place(volume, &run.folder)), "").await?;
+        tools::run(mount.arg(volumes::host_path_of(volume, &run.folder)), "").await?;
     }
     Ok(())
 }

@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     /// Responds to one request and returns its head.
-    async fn answer(mut stream: impl AsyncRead + AsyncWrite + Unpin, status: &str) -> String {
+    async fn respond(mut stream: impl AsyncRead + AsyncWrite + Unpin, status: &str) -> String {
         let mut head = Vec::new();
         while !head.ends_with(b"\r\n\r\n") {
             head.push(stream.read_u8().await.unwrap());
@@ -171,10 +171,10 @@ mod tests {
             ("404 Not Found", Err("status 404".to_owned())),
             ("503 Service Unavailable", Err("status 503".to_owned())),
         ] {
-            let serving = async { answer(listener.accept().await.unwrap().0, status).await };
+            let serving = async { respond(listener.accept().await.unwrap().0, status).await };
             let action = action("HTTP");
-            let (requested, head) = tokio::join!(get("127.0.0.1", port, &action), serving);
-            assert_eq!(requested, expected);
+            let (result, head) = tokio::join!(get("127.0.0.1", port, &action), serving);
+            assert_eq!(result, expected);
             assert!(head.starts_with("GET /ready?now HTTP/1.1\r\n"), "{head}");
             assert!(head.contains(&format!("\r\nhost: 127.0.0.1:{port}\r\n")), "{head}");
         }
@@ -195,10 +195,10 @@ mod tests {
         let port = listener.local_addr().unwrap().port();
         let serving = async {
             let stream = acceptor.accept(listener.accept().await.unwrap().0).await.unwrap();
-            answer(stream, "200 OK").await
+            respond(stream, "200 OK").await
         };
         let action = action("HTTPS");
-        let (requested, _) = tokio::join!(get("127.0.0.1", port, &action), serving);
-        assert_eq!(requested, Ok(()));
+        let (result, _) = tokio::join!(get("127.0.0.1", port, &action), serving);
+        assert_eq!(result, Ok(()));
     }
 }

@@ -3,23 +3,28 @@
 /// Counts consecutive equal probe results.
 #[derive(Debug)]
 pub(crate) struct Streak {
-    successes: u32,
-    failures: u32,
+    success_threshold: u32,
+    failure_threshold: u32,
     last: Option<bool>,
     length: u32,
 }
 
 impl Streak {
     /// Takes `Probe.successThreshold` and `Probe.failureThreshold`.
-    pub(crate) fn new(successes: u32, failures: u32) -> Self {
-        Self { successes: successes.max(1), failures: failures.max(1), last: None, length: 0 }
+    pub(crate) fn new(success_threshold: u32, failure_threshold: u32) -> Self {
+        Self {
+            success_threshold: success_threshold.max(1),
+            failure_threshold: failure_threshold.max(1),
+            last: None,
+            length: 0,
+        }
     }
 
     /// Records a result. Returns true exactly when it reaches the threshold.
     pub(crate) fn record(&mut self, success: bool) -> bool {
         self.length = if self.last == Some(success) { self.length.saturating_add(1) } else { 1 };
         self.last = Some(success);
-        self.length == if success { self.successes } else { self.failures }
+        self.length == if success { self.success_threshold } else { self.failure_threshold }
     }
 }
 

@@ -79,7 +79,7 @@ impl Target {
         if output.status.success() {
             return Ok(());
         }
-        let reported_text = [output.stdout, output.stderr].concat();
-        Err(format!("{}: {}", output.status, String::from_utf8_lossy(&reported_text).trim()))
+        let printed = [output.stdout, output.stderr].concat();
+        Err(format!("{}: {}", output.status, String::from_utf8_lossy(&printed).trim()))
     }
 }

@@ -35,7 +35,7 @@ pub(crate) enum SecurityError {
 }
 
 impl Security {
-    pub(crate) fn of(
+    pub(crate) fn new(
         pod: &PodSecurityContext,
         container: &SecurityContext,
         image_user: &str,
@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     fn security(pod: Value, container: Value) -> Result<Security, SecurityError> {
-        Security::of(&from_value(pod).unwrap(), &from_value(container).unwrap(), "5:6")
+        Security::new(&from_value(pod).unwrap(), &from_value(container).unwrap(), "5:6")
     }
 
     #[test]
@@ -96,9 +96,12 @@ mod tests {
 
     #[test]
     fn capabilities_are_added_after_all_are_dropped() {
-        let of = |changes| security(json!({}), json!({"capabilities": changes})).unwrap().capabilities;
-        assert_eq!(of(json!({"drop": ["ALL"], "add": ["NET_ADMIN"]})), ["CAP_NET_ADMIN".to_owned()].into());
-        assert_eq!(of(json!({})).len(), 14);
-        assert_eq!(of(json!({"drop": ["KILL"]})).len(), 13);
+        let effective = |changes| security(json!({}), json!({"capabilities": changes})).unwrap().capabilities;
+        assert_eq!(
+            effective(json!({"drop": ["ALL"], "add": ["NET_ADMIN"]})),
+            ["CAP_NET_ADMIN".to_owned()].into()
+        );
+        assert_eq!(effective(json!({})).len(), 14);
+        assert_eq!(effective(json!({"drop": ["KILL"]})).len(), 13);
     }
 }

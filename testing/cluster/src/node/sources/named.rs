@@ -8,7 +8,7 @@ use super::{Source, TokenSpec};
 use crate::node::volumes::{Projection, projections};
 
 /// The Secrets and ConfigMaps of a pod's volumes and environments.
-pub(crate) fn named(spec: &PodSpec) -> BTreeSet<Source> {
+pub(crate) fn referenced(spec: &PodSpec) -> BTreeSet<Source> {
     let containers = spec.init_containers.iter().flatten().chain(&spec.containers);
     let mut sources: BTreeSet<Source> = containers.flat_map(of_environment).collect();
     for projection in all_projections(spec) {
@@ -20,9 +20,9 @@ pub(crate) fn named(spec: &PodSpec) -> BTreeSet<Source> {
 }
 
 /// The tokens of a pod's volumes.
-pub(crate) fn claims(spec: &PodSpec) -> BTreeSet<TokenSpec> {
+pub(crate) fn token_specs(spec: &PodSpec) -> BTreeSet<TokenSpec> {
     let tokens = all_projections(spec).filter_map(|projection| match projection {
-        Projection::Token { claim, .. } => Some(claim),
+        Projection::Token { token_spec, .. } => Some(token_spec),
         _ => None,
     });
     tokens.collect()

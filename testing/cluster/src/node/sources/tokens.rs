@@ -17,14 +17,15 @@ use crate::node::limits::RETRY;
 pub(crate) async fn request_tokens(
     client: Client,
     pod: &Pod,
-    claims: BTreeSet<TokenSpec>,
+    token_specs: BTreeSet<TokenSpec>,
     inputs: Sender<Inputs>,
 ) {
     let namespace = pod.metadata.namespace.as_deref().unwrap_or_default();
     let account = pod.spec.as_ref().and_then(|spec| spec.service_account_name.as_deref());
     let accounts: Api<ServiceAccount> = Api::namespaced(client, namespace);
-    let renewals =
-        claims.into_iter().map(|claim| renew(&accounts, account.unwrap_or("default"), pod, claim, &inputs));
+    let renewals = token_specs
+        .into_iter()
+        .map(|token_spec| renew(&accounts, account.unwrap_or("default"), pod, token_spec, &inputs));
     let mut renewals: FuturesUnordered<_> = renewals.collect();
     while renewals.next().await.is_some() {}
     std::future::pending::<()>().await; // the pod requests no tokens
@@ -34,18 +35,18 @@ async fn renew(
     accounts: &Api<ServiceAccount>,
     account: &str,
     pod: &Pod,
-    claim: TokenSpec,
+    token_spec: TokenSpec,
     inputs: &Sender<Inputs>,
 ) {
-    let request = request(pod, &claim);
+    let request = request(pod, &token_spec);
     loop {
         let response = accounts.create_token_request(account, &PostParams::default(), &request).await;
         let wait = match response.map(|response| response.status.and_then(|status| status.token)) {
             Ok(Some(token)) => {
                 inputs.send_modify(|inputs| {
-                    inputs.tokens.insert(claim.clone(), token);
+                    inputs.tokens.insert(token_spec.clone(), token);
                 });
-                Duration::from_secs(u64::try_from(claim.seconds).unwrap_or(3600) / 5 * 4)
+                Duration::from_secs(u64::try_from(token_spec.seconds).unwrap_or(3600) / 5 * 4)
             }
             Ok(None) => RETRY,
             Err(error) => {
@@ -57,17 +58,17 @@ async fn renew(
     }
 }
 
-fn request(pod: &Pod, claim: &TokenSpec) -> TokenRequest {
+fn request(pod: &Pod, token_spec: &TokenSpec) -> TokenRequest {
     TokenRequest {
         spec: Some(TokenRequestSpec {
-            audiences: claim.audience.clone().map(|audience| vec![audience]),
+            audiences: token_spec.audience.clone().map(|audience| vec![audience]),
             bound_object_ref: Some(BoundObjectReference {
                 api_version: Some("v1".to_owned()),
                 kind: Some("Pod".to_owned()),
                 name: pod.metadata.name.clone(),
                 uid: pod.metadata.uid.clone(),
             }),
-            expiration_seconds: Some(claim.seconds),
+            expiration_seconds: Some(token_spec.seconds),
             ..TokenRequestSpec::default()
         }),
         ..TokenRequest::default()

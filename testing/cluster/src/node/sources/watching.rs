@@ -13,17 +13,26 @@ use tokio::sync::watch::Sender;
 use super::{Entries, Inputs, Source};
 
 /// Keeps the inputs up to date until dropped.
-pub(crate) async fn watch(client: Client, namespace: &str, named: BTreeSet<Source>, inputs: Sender<Inputs>) {
-    let streams = named.into_iter().map(|source| match &source {
+pub(crate) async fn watch(
+    client: Client,
+    namespace: &str,
+    sources: BTreeSet<Source>,
+    inputs: Sender<Inputs>,
+) {
+    let streams = sources.into_iter().map(|source| match &source {
         Source::Secret(name) => {
             let api: Api<Secret> = Api::namespaced(client.clone(), namespace);
             let objects = watcher::watch_object(api, name).default_backoff();
-            objects.map(move |object| (source.clone(), object.map(|object| object.map(of_secret)))).boxed()
+            objects
+                .map(move |object| (source.clone(), object.map(|object| object.map(secret_entries))))
+                .boxed()
         }
         Source::ConfigMap(name) => {
             let api: Api<ConfigMap> = Api::namespaced(client.clone(), namespace);
             let objects = watcher::watch_object(api, name).default_backoff();
-            objects.map(move |object| (source.clone(), object.map(|object| object.map(of_map)))).boxed()
+            objects
+                .map(move |object| (source.clone(), object.map(|object| object.map(config_map_entries))))
+                .boxed()
         }
     });
     let mut changes = stream::select_all(streams);
@@ -38,11 +47,11 @@ pub(crate) async fn watch(client: Client, namespace: &str, named: BTreeSet<Sourc
     std::future::pending::<()>().await; // the pod references nothing
 }
 
-fn of_secret(secret: Secret) -> Entries {
+fn secret_entries(secret: Secret) -> Entries {
     secret.data.into_iter().flatten().map(|(key, value)| (key, value.0)).collect()
 }
 
-fn of_map(map: ConfigMap) -> Entries {
+fn config_map_entries(map: ConfigMap) -> Entries {
     let binary = map.binary_data.into_iter().flatten().map(|(key, value)| (key, value.0));
     map.data.into_iter().flatten().map(|(key, value)| (key, value.into_bytes())).chain(binary).collect()
 }

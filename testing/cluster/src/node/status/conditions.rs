@@ -56,7 +56,7 @@ fn prepared(state: &State) -> Verdict {
 }
 
 fn initialized(spec: &PodSpec, state: &State) -> Verdict {
-    let incomplete = |(container, report): (&Container, &ContainerRecord)| !is_passed(container, report);
+    let incomplete = |(container, record): (&Container, &ContainerRecord)| !is_passed(container, record);
     let names = names(spec.init_containers.as_deref().unwrap_or_default(), state, incomplete);
     if names.is_empty() && (state.preparation == Preparation::Ready || spec.init_containers.is_none()) {
         return Ok(());
@@ -65,9 +65,9 @@ fn initialized(spec: &PodSpec, state: &State) -> Verdict {
 }
 
 fn containers_ready(spec: &PodSpec, state: &State) -> Verdict {
-    let unready = |(_, report): (&Container, &ContainerRecord)| !report.ready;
+    let unready = |(_, record): (&Container, &ContainerRecord)| !record.ready;
     let sidecar =
-        |(container, report): (&Container, &ContainerRecord)| is_sidecar(container) && !report.ready;
+        |(container, record): (&Container, &ContainerRecord)| is_sidecar(container) && !record.ready;
     let mut unready_names = names(spec.init_containers.as_deref().unwrap_or_default(), state, sidecar);
     unready_names.extend(names(&spec.containers, state, unready));
     if unready_names.is_empty() {

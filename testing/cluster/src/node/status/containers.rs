@@ -8,18 +8,18 @@ use k8s_openapi::api::core::v1::{
 use super::whole_seconds;
 use crate::node::state::{ContainerRecord, Phase, Termination};
 
-pub(super) fn status(container: &Container, report: &ContainerRecord) -> ContainerStatus {
+pub(super) fn status(container: &Container, record: &ContainerRecord) -> ContainerStatus {
     let image = container.image.clone().unwrap_or_default();
     ContainerStatus {
         name: container.name.clone(),
         image_id: image.clone(),
         image,
-        container_id: report.id.clone(),
-        ready: report.ready,
-        restart_count: report.restarts,
-        started: Some(report.started),
-        state: Some(state(&report.phase)),
-        last_state: report.last.as_ref().map(terminated),
+        container_id: record.id.clone(),
+        ready: record.ready,
+        restart_count: record.restarts,
+        started: Some(record.started),
+        state: Some(state(&record.phase)),
+        last_state: record.last.as_ref().map(terminated),
         ..ContainerStatus::default()
     }
 }

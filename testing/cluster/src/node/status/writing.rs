@@ -13,7 +13,7 @@ use super::status;
 use crate::node::{limits::RETRY, pod::PodRun};
 
 /// Writes the status whenever it changes, until dropped.
-pub(crate) async fn keep(run: &PodRun) {
+pub(crate) async fn keep_updated(run: &PodRun) {
     let (mut state, mut pod) = (run.state.subscribe(), run.pod.clone());
     loop {
         state.borrow_and_update();

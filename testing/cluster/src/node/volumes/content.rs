@@ -32,10 +32,10 @@ pub(crate) fn files(parts: &[Projection], pod: &Pod, inputs: &Inputs) -> Result<
                 files.extend(entries(source, items.as_deref(), *optional, *mode, inputs)?);
             }
             Projection::DownwardApi { items, mode } => {
-                files.extend(items.iter().map(|item| fact(item, pod, *mode)));
+                files.extend(items.iter().map(|item| downward_api_file(item, pod, *mode)));
             }
-            Projection::Token { claim, path, mode } => {
-                let token = inputs.tokens.get(claim).ok_or(MissingInput::Token)?;
+            Projection::Token { token_spec, path, mode } => {
+                let token = inputs.tokens.get(token_spec).ok_or(MissingInput::Token)?;
                 files.insert(PathBuf::from(path), file(token.as_bytes(), *mode));
             }
         }
@@ -67,7 +67,7 @@ fn entries(
     Ok(files)
 }
 
-fn fact(item: &DownwardAPIVolumeFile, pod: &Pod, mode: i32) -> (PathBuf, File) {
+fn downward_api_file(item: &DownwardAPIVolumeFile, pod: &Pod, mode: i32) -> (PathBuf, File) {
     let field = item.field_ref.as_ref().map(|field| field.field_path.as_str()).unwrap_or_default();
     let value = fields::metadata(pod, field).unwrap_or_default();
     (PathBuf::from(&item.path), file(value.as_bytes(), item.mode.unwrap_or(mode)))

@@ -18,7 +18,7 @@ pub(crate) enum Projection {
     /// Downward API fields.
     DownwardApi { items: Vec<DownwardAPIVolumeFile>, mode: i32 },
     /// A token of the pod's service account.
-    Token { claim: TokenSpec, path: String, mode: i32 },
+    Token { token_spec: TokenSpec, path: String, mode: i32 },
 }
 
 /// The parts of a volume that holds files from the API; None for other volumes.
@@ -40,11 +40,11 @@ pub(crate) fn projections(volume: &Volume) -> Option<Vec<Projection>> {
             mode: map.default_mode.unwrap_or(DEFAULT_MODE),
         }]);
     }
-    if let Some(facts) = &volume.downward_api {
-        let items = facts.items.clone().unwrap_or_default();
+    if let Some(downward) = &volume.downward_api {
+        let items = downward.items.clone().unwrap_or_default();
         return Some(vec![Projection::DownwardApi {
             items,
-            mode: facts.default_mode.unwrap_or(DEFAULT_MODE),
+            mode: downward.default_mode.unwrap_or(DEFAULT_MODE),
         }]);
     }
     let projected = volume.projected.as_ref()?;
@@ -70,11 +70,11 @@ fn projected_part(part: &VolumeProjection, mode: i32) -> Option<Projection> {
             mode,
         });
     }
-    if let Some(facts) = &part.downward_api {
-        return Some(Projection::DownwardApi { items: facts.items.clone().unwrap_or_default(), mode });
+    if let Some(downward) = &part.downward_api {
+        return Some(Projection::DownwardApi { items: downward.items.clone().unwrap_or_default(), mode });
     }
     let token = part.service_account_token.as_ref()?;
     let seconds = token.expiration_seconds.unwrap_or(TOKEN_SECONDS);
-    let claim = TokenSpec { audience: token.audience.clone(), seconds };
-    Some(Projection::Token { claim, path: token.path.clone(), mode })
+    let token_spec = TokenSpec { audience: token.audience.clone(), seconds };
+    Some(Projection::Token { token_spec, path: token.path.clone(), mode })
 }

@@ -36,7 +36,7 @@ struct ProjectedVolume {
 }
 
 /// A volume's path on the host.
-pub(crate) fn place(volume: &Volume, pod_folder: &Path) -> PathBuf {
+pub(crate) fn host_path_of(volume: &Volume, pod_folder: &Path) -> PathBuf {
     match kind(volume) {
         Some(Kind::Host(path)) => path,
         _ => pod_folder.join("volumes").join(&volume.name),
@@ -45,7 +45,7 @@ pub(crate) fn place(volume: &Volume, pod_folder: &Path) -> PathBuf {
 
 /// Writes the volumes and updates them until dropped. Once they have been complete, they keep their files when a
 /// source is deleted.
-pub(crate) async fn keep(run: &PodRun) {
+pub(crate) async fn keep_updated(run: &PodRun) {
     let (mut inputs, mut pod) = (run.inputs.clone(), run.pod.clone());
     let mut volumes = loop {
         match prepare(&pod.borrow(), &run.folder) {
@@ -54,16 +54,17 @@ pub(crate) async fn keep(run: &PodRun) {
         }
         tokio::time::sleep(RETRY).await;
     };
-    let mut whole = false;
+    let mut was_complete = false;
     loop {
-        let (known, seen) = (inputs.borrow_and_update().clone(), pod.borrow_and_update().clone());
-        match volumes.iter_mut().try_for_each(|volume| volume.update(&seen, &known)) {
-            Ok(()) if whole => {}
+        let (current_inputs, current_pod) =
+            (inputs.borrow_and_update().clone(), pod.borrow_and_update().clone());
+        match volumes.iter_mut().try_for_each(|volume| volume.update(&current_pod, &current_inputs)) {
+            Ok(()) if was_complete => {}
             Ok(()) => {
-                whole = true;
+                was_complete = true;
                 run.set_preparation(Preparation::Ready);
             }
-            Err(error) if whole => {
+            Err(error) if was_complete => {
                 tracing::debug!(pod = %run.name, %error, "keeping the previous volume contents");
             }
             Err(error) => run.set_preparation(Preparation::Waiting(error.to_string())),
@@ -77,9 +78,9 @@ pub(crate) async fn keep(run: &PodRun) {
 
 /// Creates the `emptyDir` volumes and returns the projected ones.
 fn prepare(pod: &Pod, pod_folder: &Path) -> Result<Vec<ProjectedVolume>, VolumeError> {
-    let mut kept = Vec::new();
+    let mut projected = Vec::new();
     for volume in pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten()) {
-        let folder = place(volume, pod_folder);
+        let folder = host_path_of(volume, pod_folder);
         let create = || {
             create(&folder, fs_group(pod))
                 .map_err(|cause| VolumeError::Write { volume: volume.name.clone(), cause })
@@ -89,7 +90,7 @@ fn prepare(pod: &Pod, pod_folder: &Path) -> Result<Vec<ProjectedVolume>, VolumeE
             Some(Kind::Empty) => create()?,
             Some(Kind::Files(parts)) => {
                 create()?;
-                kept.push(ProjectedVolume {
+                projected.push(ProjectedVolume {
                     name: volume.name.clone(),
                     parts,
                     folder,
@@ -100,7 +101,7 @@ fn prepare(pod: &Pod, pod_folder: &Path) -> Result<Vec<ProjectedVolume>, VolumeE
             None => return Err(VolumeError::Unknown(volume.name.clone())),
         }
     }
-    Ok(kept)
+    Ok(projected)
 }
 
 /// Creates a volume's directory, to which any user may write. With an `fsGroup`, its files inherit that group.

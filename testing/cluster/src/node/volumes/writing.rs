@@ -15,8 +15,8 @@ use super::content::Files;
 /// Writes the files as this generation of the volume and removes the previous one.
 pub(crate) fn write(volume: &Path, generation: u64, files: &Files) -> io::Result<()> {
     fs::create_dir_all(volume)?;
-    let state = PathBuf::from(format!("..{generation}"));
-    let folder = volume.join(&state);
+    let version = PathBuf::from(format!("..{generation}"));
+    let folder = volume.join(&version);
     fs::create_dir(&folder)?;
     for (path, file) in files {
         if !path.components().all(|part| matches!(part, Component::Normal(_))) {
@@ -30,7 +30,7 @@ pub(crate) fn write(volume: &Path, generation: u64, files: &Files) -> io::Result
     let data = volume.join("..data");
     let before = fs::read_link(&data).ok();
     let swap = volume.join("..data_tmp");
-    symlink(&state, &swap)?;
+    symlink(&version, &swap)?;
     fs::rename(&swap, &data)?;
     link_names(volume, files)?;
     if let Some(before) = before {
@@ -91,8 +91,8 @@ mod tests {
     fn a_path_outside_the_volume_is_rejected() {
         let folder = tempfile::tempdir().unwrap();
         for path in ["../x", "/etc/x", "a/../../x"] {
-            let refused = write(&folder.path().join("v"), 1, &files(&[(path, "")]));
-            assert!(refused.is_err(), "{path}");
+            let result = write(&folder.path().join("v"), 1, &files(&[(path, "")]));
+            assert!(result.is_err(), "{path}");
             fs::remove_dir_all(folder.path().join("v")).unwrap();
         }
     }

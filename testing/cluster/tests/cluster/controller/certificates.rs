@@ -34,7 +34,7 @@ pub(crate) struct Tls {
 
 impl Tls {
     /// Generates a self-signed certificate for a host.
-    pub(crate) fn of(host: &str) -> Self {
+    pub(crate) fn self_signed(host: &str) -> Self {
         let certified = CertAndKey::self_signed(&[host]);
         let mut roots = RootCertStore::empty();
         roots.add(certified.der.clone()).unwrap();
@@ -73,7 +73,7 @@ impl Tls {
     }
 
     /// Connects to port 443. Succeeds only if the server presents this certificate.
-    pub(crate) async fn shown(&self, address: &str) -> Result<TlsStream<TcpStream>, String> {
+    pub(crate) async fn connect_tls(&self, address: &str) -> Result<TlsStream<TcpStream>, String> {
         let connect = async {
             let stream = TcpStream::connect((address, 443)).await?;
             let name = ServerName::try_from(self.host.clone()).unwrap();
@@ -120,29 +120,39 @@ stringData:
 async fn a_replaced_secret_applies_to_new_connections_and_closes_none() {
     let Some(mut fixture) = Fixture::start().await else { return };
     let address = fixture.serve_site().await;
-    let mut last = Tls::of("tls.example");
-    fixture.cluster.apply(&secret(SITE, "certificate", &last)).unwrap();
+    let mut previous = Tls::self_signed("tls.example");
+    fixture.cluster.apply(&secret(SITE, "certificate", &previous)).unwrap();
     fixture.cluster.apply(&format!("{GATEWAY}---\n{}", route("tls", "tls.example"))).unwrap();
     fixture.accepted(SITE, "tls").await;
     let mut connections = Vec::new();
-    connections.push(wait_for_async("the first is shown", async || last.shown(&address).await.ok()).await);
+    connections.push(
+        wait_for_async("the first certificate is presented", async || {
+            previous.connect_tls(&address).await.ok()
+        })
+        .await,
+    );
     for _ in 0..3 {
-        let next = Tls::of("tls.example");
+        let next = Tls::self_signed("tls.example");
         fixture.cluster.apply(&secret(SITE, "certificate", &next)).unwrap();
         let replaced = Instant::now();
-        connections.push(wait_for_async("the next is shown", async || next.shown(&address).await.ok()).await);
-        eprintln!("shown after {:?}", replaced.elapsed());
+        connections.push(
+            wait_for_async("the new certificate is presented", async || {
+                next.connect_tls(&address).await.ok()
+            })
+            .await,
+        );
+        eprintln!("presented after {:?}", replaced.elapsed());
         assert!(replaced.elapsed() <= DEADLINE, "{:?}", replaced.elapsed());
-        assert!(last.shown(&address).await.is_err(), "the last one is shown no more");
+        assert!(previous.connect_tls(&address).await.is_err(), "the previous certificate is still presented");
         for connection in &mut connections {
-            assert_eq!(asked(connection).await, "HTTP/1.1 200 OK");
+            assert_eq!(send_request(connection).await, "HTTP/1.1 200 OK");
         }
-        last = next;
+        previous = next;
     }
 }
 
 /// Sends a request and returns the status line.
-pub(crate) async fn asked(connection: &mut TlsStream<TcpStream>) -> String {
+pub(crate) async fn send_request(connection: &mut TlsStream<TcpStream>) -> String {
     connection.write_all(b"HEAD / HTTP/1.1\r\nHost: tls.example\r\n\r\n").await.unwrap();
     let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") {

@@ -21,7 +21,7 @@ const NAMESPACE: &str = "portcullis";
 
 impl Fixture {
     /// The address of a Service's load balancer.
-    async fn balanced(&self, name: &str) -> String {
+    async fn load_balancer_address(&self, name: &str) -> String {
         let services: Api<k8s_openapi::api::core::v1::Service> =
             Api::namespaced(self.client.clone(), NAMESPACE);
         wait_for_async("there is a load balancer", async || {
@@ -42,13 +42,13 @@ async fn a_release_serves_gateways() {
     }
     fixture.cluster.wait(&["crd", "--all"], "condition=Established").unwrap();
     // Cluster IPs are not routed here, so Envoy reaches the controllers through a load balancer.
-    let front = "apiVersion: v1
+    let xds_service = "apiVersion: v1
 kind: Service
 metadata: {namespace: portcullis, name: front}
 spec: {type: LoadBalancer, selector: {app.kubernetes.io/name: edge}, ports: [{port: 18000}]}
 ";
-    fixture.cluster.apply(front).unwrap();
-    let address = fixture.balanced("front").await;
+    fixture.cluster.apply(xds_service).unwrap();
+    let address = fixture.load_balancer_address("front").await;
     // The fixture's ServiceAccount and RBAC from `deploy/` have other names.
     let values = format!("fleet: {{xdsAddress: '{address}:18000'}}");
     fixture.cluster.apply(&chart::render("edge", NAMESPACE, &values).unwrap()).unwrap();

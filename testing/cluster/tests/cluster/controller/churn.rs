@@ -30,15 +30,15 @@ const PERIOD: Duration = Duration::from_millis(5);
 async fn continuous_changes_do_not_starve_other_routes() {
     let Some(mut fixture) = Fixture::start().await else { return };
     let address = fixture.serve_site().await;
-    fixture.cluster.apply(ELSEWHERE).unwrap();
-    let (ends, changes) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
+    fixture.cluster.apply(OTHER_NAMESPACE).unwrap();
+    let (should_stop, changes) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
     let churn = (0..4).map(|number| {
         let name = format!("busy-{number}");
-        fixture.cluster.apply(&busy(&name)).unwrap();
+        fixture.cluster.apply(&unrelated_route(&name)).unwrap();
         let routes = fixture.objects("v1", "HTTPRoute", "elsewhere");
-        let (ends, changes) = (Arc::clone(&ends), Arc::clone(&changes));
+        let (should_stop, changes) = (Arc::clone(&should_stop), Arc::clone(&changes));
         tokio::spawn(async move {
-            while !ends.load(Ordering::Relaxed) {
+            while !should_stop.load(Ordering::Relaxed) {
                 let host = format!("{}.elsewhere.example", changes.fetch_add(1, Ordering::Relaxed));
                 let change = Patch::Merge(json!({"spec": {"hostnames": [host]}}));
                 routes.patch(&name, &PatchParams::default(), &change).await.unwrap();
@@ -47,28 +47,28 @@ async fn continuous_changes_do_not_starve_other_routes() {
         })
     });
     let churn: Vec<_> = churn.collect();
-    let many = BulkRoutes::of(&fixture);
-    many.create(0..300).await;
+    let bulk = BulkRoutes::new(&fixture);
+    bulk.create(0..300).await;
     let (created, before) = (Instant::now(), changes.load(Ordering::Relaxed));
-    wait_for_async("all statuses are right", async || many.all_accepted().await.0.then_some(())).await;
+    wait_for_async("all routes are accepted", async || bulk.all_accepted().await.0.then_some(())).await;
     let settled = created.elapsed();
     wait_for_async("the last is served", async || {
         get(&address, "299.example", "/").await.ok().filter(|(status, _)| *status == 200)
     })
     .await;
     let meanwhile = changes.load(Ordering::Relaxed) - before;
-    ends.store(true, Ordering::Relaxed);
+    should_stop.store(true, Ordering::Relaxed);
     for task in churn {
         task.await.unwrap();
     }
-    eprintln!("right after {settled:?}; {before} changes before, {meanwhile} meanwhile");
+    eprintln!("accepted after {settled:?}; {before} changes before, {meanwhile} meanwhile");
     assert!(settled <= DEADLINE, "{settled:?}");
-    assert!(before > 30, "{before} changes while 300 routes were made are no steady ones");
+    assert!(before > 30, "only {before} changes happened while 300 routes were created");
     // The routes that kept changing also get their status in the end.
     for number in 0..4 {
         fixture.accepted("elsewhere", &format!("busy-{number}")).await;
     }
-    fixture.attached(301).await;
+    fixture.wait_for_attached_routes(301).await;
 }
 
 /// Deleting a route frees all state about it, including pending status writes.
@@ -76,22 +76,22 @@ async fn continuous_changes_do_not_starve_other_routes() {
 async fn creating_and_deleting_routes_leaks_no_memory() {
     let Some(mut fixture) = Fixture::start().await else { return };
     fixture.serve_site().await;
-    let many = BulkRoutes::of(&fixture);
-    let mut after = Vec::new();
+    let bulk = BulkRoutes::new(&fixture);
+    let mut memory = Vec::new();
     for _ in 0..10 {
-        many.create(0..300).await;
-        fixture.attached(301).await;
-        many.delete(0..300).await;
-        fixture.attached(1).await;
-        after.push(fixture.cluster.resident_memory(CONTROLLER).unwrap());
+        bulk.create(0..300).await;
+        fixture.wait_for_attached_routes(301).await;
+        bulk.delete(0..300).await;
+        fixture.wait_for_attached_routes(1).await;
+        memory.push(fixture.cluster.resident_memory(CONTROLLER).unwrap());
     }
-    eprintln!("{after:?} bytes after each round");
+    eprintln!("{memory:?} bytes after each round");
     // Rounds differ by a megabyte or two, because the allocator maps and releases memory in blocks.
-    let (first, last) = (after[..3].iter().max().unwrap(), after[7..].iter().min().unwrap());
-    assert!(*last < first + (4 << 20), "{after:?} bytes after each round");
+    let (first, last) = (memory[..3].iter().max().unwrap(), memory[7..].iter().min().unwrap());
+    assert!(*last < first + (4 << 20), "{memory:?} bytes after each round");
 }
 
-const ELSEWHERE: &str = "apiVersion: v1
+const OTHER_NAMESPACE: &str = "apiVersion: v1
 kind: Namespace
 metadata: {name: elsewhere}
 ---
@@ -104,7 +104,7 @@ spec:
 ";
 
 /// A route that is unrelated to the site.
-fn busy(name: &str) -> String {
+fn unrelated_route(name: &str) -> String {
     format!(
         "apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute

@@ -49,36 +49,36 @@ pub(crate) async fn get_with(
 
 /// A client that repeats one request, each time on a new connection.
 pub(crate) struct TrafficLoop {
-    ends: Arc<AtomicBool>,
-    right: Arc<AtomicU64>,
-    visit: JoinHandle<Vec<String>>,
+    should_stop: Arc<AtomicBool>,
+    successes: Arc<AtomicU64>,
+    task: JoinHandle<Vec<String>>,
 }
 
 impl TrafficLoop {
     /// Starts requesting `http://HOST/` from an address.
     pub(crate) fn start(address: &str, host: &str) -> Self {
-        let (ends, right) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
-        let (is_over, count) = (Arc::clone(&ends), Arc::clone(&right));
+        let (should_stop, successes) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
+        let (stop_flag, count) = (Arc::clone(&should_stop), Arc::clone(&successes));
         let (address, host) = (address.to_owned(), host.to_owned());
-        let visit = tokio::spawn(async move {
-            let (start, mut wrong) = (Instant::now(), Vec::new());
-            while !is_over.load(Ordering::Relaxed) {
+        let task = tokio::spawn(async move {
+            let (start, mut failures) = (Instant::now(), Vec::new());
+            while !stop_flag.load(Ordering::Relaxed) {
                 match get(&address, &host, "/").await {
                     Ok((200, _)) => drop(count.fetch_add(1, Ordering::Relaxed)),
-                    other => wrong.push(format!("after {:?}: {other:?}", start.elapsed())),
+                    other => failures.push(format!("after {:?}: {other:?}", start.elapsed())),
                 }
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
-            wrong
+            failures
         });
-        Self { ends, right, visit }
+        Self { should_stop, successes, task }
     }
 
     /// Stops the client. Returns the failures and the number of successes.
-    pub(crate) async fn end(self) -> (Vec<String>, u64) {
-        self.ends.store(true, Ordering::Relaxed);
-        let wrong = self.visit.await.unwrap();
-        (wrong, self.right.load(Ordering::Relaxed))
+    pub(crate) async fn stop(self) -> (Vec<String>, u64) {
+        self.should_stop.store(true, Ordering::Relaxed);
+        let failures = self.task.await.unwrap();
+        (failures, self.successes.load(Ordering::Relaxed))
     }
 }
 
@@ -96,17 +96,18 @@ impl EchoConnection {
 
     /// Opens a WebSocket tunnel through `http://HOST/` on port 80 of an address.
     pub(crate) async fn upgrade(address: &str, host: &str) -> Result<Self, String> {
-        let mut kept = Self::open(address, 80).await?;
+        let mut connection = Self::open(address, 80).await?;
         let request =
             format!("GET / HTTP/1.1\r\nHost: {host}\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n");
-        kept.stream.write_all(request.as_bytes()).await.map_err(|error| error.to_string())?;
+        connection.stream.write_all(request.as_bytes()).await.map_err(|error| error.to_string())?;
         let mut head = Vec::new();
         while !head.ends_with(b"\r\n\r\n") {
-            let byte = timeout(TIMEOUT, kept.stream.read_u8()).await.map_err(|_| "no response".to_owned())?;
+            let byte =
+                timeout(TIMEOUT, connection.stream.read_u8()).await.map_err(|_| "no response".to_owned())?;
             head.push(byte.map_err(|error| error.to_string())?);
         }
         let head = String::from_utf8_lossy(&head).into_owned();
-        if head.starts_with("HTTP/1.1 101 ") { Ok(kept) } else { Err(head) }
+        if head.starts_with("HTTP/1.1 101 ") { Ok(connection) } else { Err(head) }
     }
 
     /// Sends a word and expects it back.
@@ -127,18 +128,18 @@ impl EchoConnection {
 }
 
 /// Starts a TCP echo server that also accepts an upgrade request, and returns its port.
-pub(crate) async fn echoes(address: std::net::Ipv4Addr) -> u16 {
+pub(crate) async fn spawn_echo_server(address: std::net::Ipv4Addr) -> u16 {
     let listener = TcpListener::bind((address, 0)).await.unwrap();
     let port = listener.local_addr().unwrap().port();
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
-            tokio::spawn(give_back(stream));
+            tokio::spawn(echo_back(stream));
         }
     });
     port
 }
 
-async fn give_back(mut stream: TcpStream) -> std::io::Result<()> {
+async fn echo_back(mut stream: TcpStream) -> std::io::Result<()> {
     let mut received = vec![0; 4096];
     loop {
         let read = stream.read(&mut received).await?;
@@ -149,7 +150,7 @@ async fn give_back(mut stream: TcpStream) -> std::io::Result<()> {
                     "HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n";
                 stream.write_all(response.as_bytes()).await?;
             }
-            said => stream.write_all(said).await?,
+            data => stream.write_all(data).await?,
         }
     }
 }

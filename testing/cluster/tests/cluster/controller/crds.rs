@@ -16,7 +16,7 @@ use crate::controller::{
 };
 
 /// Releases between the oldest and newest supported ones, from both channels.
-const BETWEEN: [(&str, Channel); 4] = [
+const INTERMEDIATE_RELEASES: [(&str, Channel); 4] = [
     ("v1.4.1", Channel::Standard),
     ("v1.5.1", Channel::Standard),
     ("v1.6.3", Channel::Experimental),
@@ -29,7 +29,7 @@ fn bundle(version: &str) -> Bundle {
 }
 
 /// A route that v1.4 accepts and v1.7.0 rejects: a header value that injects a second header.
-fn smuggler() -> String {
+fn header_injection_route() -> String {
     route("smuggler", "smuggler.example").replace(
         "{backendRefs:",
         r#"{filters: [{type: ResponseHeaderModifier, responseHeaderModifier: {set: [{name: x-a, value: "1\r\nx-b: 2"}]}}], backendRefs:"#,
@@ -44,50 +44,50 @@ async fn crd_changes_are_followed_and_objects_invalid_today_are_rejected() {
     fixture.start_controller();
     fixture.cluster.await_class(CONTROLLER, portcullis_cluster_testing::controller::CLASS).await.unwrap();
     let address = fixture.serve_site().await;
-    fixture.cluster.apply(&smuggler()).unwrap();
-    is_refused(&fixture, &address).await;
+    fixture.cluster.apply(&header_injection_route()).unwrap();
+    wait_until_rejected(&fixture, &address).await;
 
-    fixture.cluster.apply(ABROAD).unwrap();
+    fixture.cluster.apply(CROSS_NAMESPACE_ROUTE).unwrap();
     fixture.cluster.apply(&grant("v1beta1")).unwrap();
-    refers(&fixture, "True").await;
+    wait_for_resolved_refs(&fixture, "True").await;
 
     let traffic = TrafficLoop::start(&address, BYSTANDER);
-    for (version, channel) in BETWEEN {
+    for (version, channel) in INTERMEDIATE_RELEASES {
         fixture.cluster.install(&Bundle { channel, ..bundle(version) }).unwrap();
         let name = format!("under-{}", version.replace('.', "-"));
         fixture.cluster.apply(&route(&name, "under.example")).unwrap();
         fixture.accepted(SITE, &name).await;
-        is_supported(&fixture, "True").await;
+        wait_for_supported_version(&fixture, "True").await;
     }
     fixture.cluster.install(&bundle("v1.7.0")).unwrap();
-    a_new_kind_and_a_new_version_are_followed(&fixture).await;
-    an_unknown_release_is_reported(&fixture).await;
+    assert_new_kind_and_version_are_watched(&fixture).await;
+    assert_unknown_release_is_reported(&fixture).await;
     // Clear the status, so that it must be written again on an object that the newer CRDs would reject.
     let routes = fixture.objects("v1", "HTTPRoute", SITE);
-    let nothing = Patch::Merge(json!({"status": {"parents": []}}));
-    routes.patch_status("smuggler", &PatchParams::default(), &nothing).await.unwrap();
-    is_refused(&fixture, &address).await;
-    let (wrong, right) = traffic.end().await;
-    assert_eq!((wrong, right > 20), (Vec::new(), true), "{right} correct responses");
+    let clear_status = Patch::Merge(json!({"status": {"parents": []}}));
+    routes.patch_status("smuggler", &PatchParams::default(), &clear_status).await.unwrap();
+    wait_until_rejected(&fixture, &address).await;
+    let (failures, successes) = traffic.stop().await;
+    assert_eq!((failures, successes > 20), (Vec::new(), true), "{successes} correct responses");
     fixture.cluster.apply(&route("smuggler", "mended.example")).unwrap();
     fixture.accepted(SITE, "smuggler").await;
 
     fixture.kubectl(&["delete", "crd", "httproutes.gateway.networking.k8s.io"]);
-    answers(&address, 404).await;
+    wait_for_response(&address, 404).await;
     fixture.cluster.install(&bundle("v1.7.0")).unwrap();
     fixture.cluster.apply(&route("bystander", BYSTANDER)).unwrap();
     fixture.accepted(SITE, "bystander").await;
-    answers(&address, 200).await;
+    wait_for_response(&address, 200).await;
 }
 
 /// CRDs with an unknown or missing bundle version still work, and the class reports it.
-async fn an_unknown_release_is_reported(fixture: &Fixture) {
+async fn assert_unknown_release_is_reported(fixture: &Fixture) {
     for version in [json!("v2.0.0"), Value::Null] {
         annotate(fixture, &version).await;
-        is_supported(fixture, "False").await;
+        wait_for_supported_version(fixture, "False").await;
     }
     annotate(fixture, &json!("v1.7.0")).await;
-    is_supported(fixture, "True").await;
+    wait_for_supported_version(fixture, "True").await;
 }
 
 async fn annotate(fixture: &Fixture, version: &Value) {
@@ -98,51 +98,57 @@ async fn annotate(fixture: &Fixture, version: &Value) {
 }
 
 /// Waits for the class's SupportedVersion condition. The class stays accepted.
-async fn is_supported(fixture: &Fixture, supported: &str) {
-    let is_so = |status: &Value| {
+async fn wait_for_supported_version(fixture: &Fixture, supported: &str) {
+    let is_expected = |status: &Value| {
         condition_status(status, "SupportedVersion") == Some(supported)
             && condition_status(status, "Accepted") == Some("True")
     };
     let what = format!("SupportedVersion={supported} and accepted");
-    fixture.wait_for_status("GatewayClass", "", "portcullis", &what, is_so).await;
+    fixture.wait_for_status("GatewayClass", "", "portcullis", &what, is_expected).await;
 }
 
-async fn a_new_kind_and_a_new_version_are_followed(fixture: &Fixture) {
+async fn assert_new_kind_and_version_are_watched(fixture: &Fixture) {
     fixture.cluster.apply(LISTENER_SET).unwrap();
     let accepted = |status: &Value| condition_status(status, "Accepted") == Some("True");
     fixture.wait_for_status("ListenerSet", SITE, "more", "accepted, though its kind is new", accepted).await;
-    refers(fixture, "True").await;
+    wait_for_resolved_refs(fixture, "True").await;
     fixture.kubectl(&["delete", "referencegrant", "site", "--namespace=other"]);
-    refers(fixture, "False").await;
+    wait_for_resolved_refs(fixture, "False").await;
     fixture.cluster.apply(&grant("v1")).unwrap();
-    refers(fixture, "True").await;
+    wait_for_resolved_refs(fixture, "True").await;
 }
 
 /// Waits until the bystander route responds with this status.
-async fn answers(address: &str, expected: u16) {
-    wait_for_async(&format!("the bystander is answered {expected}"), async || {
+async fn wait_for_response(address: &str, expected: u16) {
+    wait_for_async(&format!("the bystander responds with {expected}"), async || {
         get(address, BYSTANDER, "/").await.ok().filter(|(status, _)| *status == expected)
     })
     .await;
 }
 
 /// Waits until the cross-namespace route has this ResolvedRefs status.
-async fn refers(fixture: &Fixture, condition_status: &str) {
-    let is_so = |status: &Value| {
+async fn wait_for_resolved_refs(fixture: &Fixture, condition_status: &str) {
+    let is_expected = |status: &Value| {
         our_parent(status).and_then(|parent| self::condition_status(parent, "ResolvedRefs"))
             == Some(condition_status)
     };
     fixture
-        .wait_for_status("HTTPRoute", SITE, "abroad", &format!("ResolvedRefs={condition_status}"), is_so)
+        .wait_for_status(
+            "HTTPRoute",
+            SITE,
+            "abroad",
+            &format!("ResolvedRefs={condition_status}"),
+            is_expected,
+        )
         .await;
 }
 
 /// Waits until the invalid route reports its rejection. It keeps its hostname, which responds with 500.
-async fn is_refused(fixture: &Fixture, address: &str) {
-    let refused = |status: &Value| {
+async fn wait_until_rejected(fixture: &Fixture, address: &str) {
+    let is_rejected = |status: &Value| {
         our_parent(status).and_then(|parent| condition_status(parent, "Accepted")) == Some("False")
     };
-    let route = fixture.wait_for_status("HTTPRoute", SITE, "smuggler", "refused", refused).await;
+    let route = fixture.wait_for_status("HTTPRoute", SITE, "smuggler", "refused", is_rejected).await;
     let accepted = condition(our_parent(status(&route)).unwrap(), "Accepted").unwrap();
     let message = accepted["message"].as_str().unwrap();
     assert!(message.contains("spec.rules[0].filters[0].responseHeaderModifier.set[0].value"), "{message}");
@@ -152,7 +158,7 @@ async fn is_refused(fixture: &Fixture, address: &str) {
     .await;
 }
 
-const ABROAD: &str = "apiVersion: v1
+const CROSS_NAMESPACE_ROUTE: &str = "apiVersion: v1
 kind: Namespace
 metadata: {name: other}
 ---

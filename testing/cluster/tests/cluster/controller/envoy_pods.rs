@@ -64,36 +64,38 @@ impl Fixture {
         let generation = async || self.deployments().get(name).await.unwrap().metadata.generation;
         for replicas in [2, 3, 1] {
             let before = generation().await;
-            self.cluster.apply(&proxy(2).replace("replicas: 2", &format!("replicas: {replicas}"))).unwrap();
-            wait_for_async("the Deployment is another", async || {
+            self.cluster
+                .apply(&envoy_proxy(2).replace("replicas: 2", &format!("replicas: {replicas}")))
+                .unwrap();
+            wait_for_async("the Deployment has a new generation", async || {
                 (generation().await != before).then_some(())
             })
             .await;
-            self.rolled_out(name, replicas).await;
+            self.wait_for_rollout(name, replicas).await;
         }
     }
 
     /// Waits until a Deployment's rollout is complete and the old pods are gone.
-    pub(crate) async fn rolled_out(&self, name: &str, replicas: usize) {
-        let is_so = |deployment: Option<&Deployment>| {
+    pub(crate) async fn wait_for_rollout(&self, name: &str, replicas: usize) {
+        let is_expected = |deployment: Option<&Deployment>| {
             let Some(deployment) = deployment else { return false };
             let Some(status) = &deployment.status else { return false };
             status.observed_generation == deployment.metadata.generation
                 && status.updated_replicas == i32::try_from(replicas).ok()
                 && status.ready_replicas == status.updated_replicas
         };
-        timeout(TIMEOUT, await_condition(self.deployments(), name, is_so)).await.unwrap().unwrap();
+        timeout(TIMEOUT, await_condition(self.deployments(), name, is_expected)).await.unwrap().unwrap();
         let pods: Api<Pod> = Api::namespaced(self.client.clone(), SITE);
-        let labelled = ListParams::default().labels("portcullis.dev/fleet=gateway.web");
-        wait_for_async("the pods before are gone", async || {
-            (pods.list(&labelled).await.unwrap().items.len() == replicas).then_some(())
+        let selector = ListParams::default().labels("portcullis.dev/fleet=gateway.web");
+        wait_for_async("the old pods are gone", async || {
+            (pods.list(&selector).await.unwrap().items.len() == replicas).then_some(())
         })
         .await;
     }
 }
 
 /// An EnvoyProxy with two replicas and this concurrency.
-pub(crate) fn proxy(concurrency: u32) -> String {
+pub(crate) fn envoy_proxy(concurrency: u32) -> String {
     format!(
         "apiVersion: gateway.envoyproxy.io/v1alpha1
 kind: EnvoyProxy
@@ -108,7 +110,7 @@ spec:
     )
 }
 
-/// A Gateway of this class that uses the EnvoyProxy from [`proxy`].
+/// A Gateway of this class that uses the EnvoyProxy from [`envoy_proxy`].
 pub(crate) fn gateway(class: &str, name: &str) -> String {
     format!(
         "apiVersion: gateway.networking.k8s.io/v1
@@ -131,40 +133,45 @@ spec:
 async fn a_gateways_pods_are_created_rolled_and_deleted_with_it() {
     let Some(fixture) = Fixture::start_fleets("envoy").await else { return };
     let host = fixture.cluster.network().address();
-    let site = [proxy(1), gateway(CLASS, "web"), service("echo", host, 3000), route("bystander", BYSTANDER)];
+    let site =
+        [envoy_proxy(1), gateway(CLASS, "web"), service("echo", host, 3000), route("bystander", BYSTANDER)];
     fixture.cluster.apply(&site.join("---\n")).unwrap();
 
     let address = fixture.address(SITE, "web").await;
-    let balanced = fixture.cluster.network().balanced_addresses();
-    assert!(balanced.contains(&address.parse::<std::net::Ipv4Addr>().unwrap()), "{address}");
+    let load_balancer_range = fixture.cluster.network().balanced_addresses();
+    assert!(load_balancer_range.contains(&address.parse::<std::net::Ipv4Addr>().unwrap()), "{address}");
     wait_for_async("the bystander is served", async || {
         get(&address, BYSTANDER, "/").await.ok().filter(|(status, _)| *status == 200)
     })
     .await;
     let name = format!("web-{CLASS}");
-    fixture.rolled_out(&name, 2).await;
+    fixture.wait_for_rollout(&name, 2).await;
     let services: Api<Service> = Api::namespaced(fixture.client.clone(), SITE);
-    let made = services.get(&name).await.unwrap().metadata;
-    assert_eq!(made.labels.unwrap()["team"], "edge");
-    assert_eq!(made.annotations.unwrap()["a"], "b");
+    let metadata = services.get(&name).await.unwrap().metadata;
+    assert_eq!(metadata.labels.unwrap()["team"], "edge");
+    assert_eq!(metadata.annotations.unwrap()["a"], "b");
 
     let traffic = TrafficLoop::start(&address, BYSTANDER);
     fixture.replace_and_scale(&name).await;
-    let (wrong, right) = traffic.end().await;
-    eprintln!("{right} requests");
-    assert_eq!(wrong, Vec::<String>::new());
+    let (failures, successes) = traffic.stop().await;
+    eprintln!("{successes} requests");
+    assert_eq!(failures, Vec::<String>::new());
 
     // An existing object with the same name is not taken over.
-    let foreign = format!(
+    let existing_service = format!(
         "apiVersion: v1\nkind: Service\nmetadata: {{namespace: {SITE}, name: other-{CLASS}}}\nspec: {{ports: [{{port: 1}}]}}\n---\n"
     );
-    fixture.cluster.apply(&(foreign + &gateway(CLASS, "other"))).unwrap();
-    let reported = format!("Service {SITE}/other-{CLASS} exists and was not created for this Gateway");
-    let tells = |status: &Value| {
-        condition(status, "Programmed")
-            .is_some_and(|found| found["status"] == "False" && found["message"].as_str() == Some(&reported))
+    fixture.cluster.apply(&(existing_service + &gateway(CLASS, "other"))).unwrap();
+    let expected_message =
+        format!("Service {SITE}/other-{CLASS} exists and was not created for this Gateway");
+    let reports_conflict = |status: &Value| {
+        condition(status, "Programmed").is_some_and(|found| {
+            found["status"] == "False" && found["message"].as_str() == Some(&expected_message)
+        })
     };
-    fixture.wait_for_status("Gateway", SITE, "other", "the status reports the Service", tells).await;
+    fixture
+        .wait_for_status("Gateway", SITE, "other", "reporting the conflicting Service", reports_conflict)
+        .await;
     assert_eq!(services.get(&format!("other-{CLASS}")).await.unwrap().metadata.owner_references, None);
 
     fixture.objects("v1", "Gateway", SITE).delete("web", &DeleteParams::default()).await.unwrap();

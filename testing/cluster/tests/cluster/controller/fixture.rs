@@ -101,23 +101,23 @@ impl Fixture {
         }
     }
 
-    /// Waits until an object's status satisfies `awaited`, and returns the object.
+    /// Waits until an object's status satisfies `predicate`, and returns the object.
     pub(crate) async fn wait_for_status(
         &self,
         kind: &str,
         namespace: &str,
         name: &str,
         what: &str,
-        awaited: impl Fn(&Value) -> bool,
+        predicate: impl Fn(&Value) -> bool,
     ) -> DynamicObject {
         let objects = self.objects("v1", kind, namespace);
-        let is_awaited =
-            |object: Option<&DynamicObject>| object.is_some_and(|object| awaited(status(object)));
-        match timeout(TIMEOUT, await_condition(objects.clone(), name, is_awaited)).await {
+        let is_satisfied =
+            |object: Option<&DynamicObject>| object.is_some_and(|object| predicate(status(object)));
+        match timeout(TIMEOUT, await_condition(objects.clone(), name, is_satisfied)).await {
             Ok(object) => object.unwrap().unwrap(),
             Err(_) => {
                 let status = objects.get(name).await.unwrap().data.get("status").cloned();
-                panic!("{name} is not {what}: {status:#?}\n{}", self.log_end(CONTROLLER));
+                panic!("{name} is not {what}: {status:#?}\n{}", self.log_tail(CONTROLLER));
             }
         }
     }
@@ -139,7 +139,7 @@ impl Fixture {
         std::fs::read_to_string(self.cluster.log(program).unwrap()).unwrap()
     }
 
-    fn log_end(&self, program: &str) -> String {
+    fn log_tail(&self, program: &str) -> String {
         // A controller that runs in a pod has no log file.
         let log = self.cluster.log(program).map(|_| self.log(program)).unwrap_or_default();
         let lines: Vec<&str> = log.lines().collect();
@@ -152,14 +152,14 @@ pub(crate) fn status(object: &DynamicObject) -> &Value {
     object.data.get("status").unwrap_or(&Value::Null)
 }
 
-/// The status of a condition.
-pub(crate) fn condition_status<'a>(holder: &'a Value, condition: &str) -> Option<&'a str> {
-    self::condition(holder, condition)?["status"].as_str()
+/// The status (`True`, `False` or `Unknown`) of the condition of this type in `owner.conditions`.
+pub(crate) fn condition_status<'a>(owner: &'a Value, condition: &str) -> Option<&'a str> {
+    self::condition(owner, condition)?["status"].as_str()
 }
 
-/// A condition.
-pub(crate) fn condition<'a>(holder: &'a Value, expected: &str) -> Option<&'a Value> {
-    holder.get("conditions")?.as_array()?.iter().find(|condition| condition["type"] == expected)
+/// The condition of this type in `owner.conditions`.
+pub(crate) fn condition<'a>(owner: &'a Value, condition_type: &str) -> Option<&'a Value> {
+    owner.get("conditions")?.as_array()?.iter().find(|condition| condition["type"] == condition_type)
 }
 
 /// Our controller's entry in a route's `status.parents`.

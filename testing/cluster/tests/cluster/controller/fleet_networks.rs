@@ -44,7 +44,11 @@ impl Fixture {
     }
 
     /// Waits until a Gateway is programmed with addresses that `are_expected`, and returns them.
-    async fn listed(&self, gateway: &str, are_expected: impl Fn(&[IpAddr]) -> bool) -> Vec<IpAddr> {
+    async fn wait_for_addresses(
+        &self,
+        gateway: &str,
+        are_expected: impl Fn(&[IpAddr]) -> bool,
+    ) -> Vec<IpAddr> {
         let is_ready = |status: &Value| {
             condition_status(status, "Programmed") == Some("True") && are_expected(&addresses(status))
         };
@@ -129,7 +133,7 @@ fn addresses(status: &Value) -> Vec<IpAddr> {
 }
 
 /// Whether there is exactly one address of each of these IP versions.
-fn are_of(versions: &[u8]) -> impl Fn(&[IpAddr]) -> bool {
+fn has_ip_versions(versions: &[u8]) -> impl Fn(&[IpAddr]) -> bool {
     move |addresses| addresses.iter().map(|ip| if ip.is_ipv4() { 4 } else { 6 }).eq(versions.iter().copied())
 }
 
@@ -160,7 +164,7 @@ async fn default_releases_serve_in_an_ipv6_only_cluster() {
     }
     for (engine, _) in ENGINES {
         fixture.cluster.wait(&["deployment", engine, "--namespace", engine], "condition=Available").unwrap();
-        let addresses = fixture.listed(engine, are_of(&[6])).await;
+        let addresses = fixture.wait_for_addresses(engine, has_ip_versions(&[6])).await;
         fixture.assert_responds(addresses[0], 80, "/").await;
     }
 }

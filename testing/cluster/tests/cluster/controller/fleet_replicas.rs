@@ -6,21 +6,21 @@ use serde_json::Value;
 
 use crate::controller::{
     client::get,
-    envoy_pods::{gateway, proxy},
+    envoy_pods::{envoy_proxy, gateway},
     fixture::{CONTROLLER, Fixture, condition},
     site::{BYSTANDER, SITE, route, service},
 };
 
 const LEADER: &str = "leader";
-const REFUSED: &str = "portcullis.dev/Refused";
+const REFUSED_CONDITION: &str = "portcullis.dev/Refused";
 
 /// Makes Envoy reject all but small regular expressions.
-const STRICT: &str = "  bootstrap:
+const LOW_REGEX_LIMIT: &str = "  bootstrap:
     type: JSONPatch
     jsonPatches: [{op: replace, path: /layered_runtime/layers/0/static_layer/re2.max_program_size.error_level, value: 60}]
 ";
 
-fn by_expression(expression: &str) -> String {
+fn regex_route(expression: &str) -> String {
     format!(
         "apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute
@@ -48,22 +48,28 @@ async fn the_leader_writes_nacks_received_by_another_replica() {
     fixture.start_controller_in_fleet_mode("envoy");
 
     let site = [
-        proxy(1) + STRICT,
+        envoy_proxy(1) + LOW_REGEX_LIMIT,
         gateway(ENVOY_CLASS, "web"),
         service("echo", host, 3000),
         route("bystander", BYSTANDER),
     ];
     fixture.cluster.apply(&site.join("---\n")).unwrap();
     let address = fixture.address(SITE, "web").await;
-    let asks = async || get(&address, BYSTANDER, "/").await.ok().filter(|(status, _)| *status == 200);
-    wait_for_async("the bystander is served", asks).await;
+    let fetch_ok = async || get(&address, BYSTANDER, "/").await.ok().filter(|(status, _)| *status == 200);
+    wait_for_async("the bystander is served", fetch_ok).await;
 
-    let refusal = |status: &Value| Some(condition(&status["parents"][0], REFUSED)?["message"].to_string());
-    fixture.cluster.apply(&by_expression("/(a|b){80}")).unwrap();
-    let is_told = |status: &Value| refusal(status).is_some_and(|words| words.contains("RE2 program size"));
-    fixture.wait_for_status("HTTPRoute", SITE, "large", "the status reports Envoy's error", is_told).await;
-    fixture.cluster.apply(&by_expression("/a")).unwrap();
+    let nack_message =
+        |status: &Value| Some(condition(&status["parents"][0], REFUSED_CONDITION)?["message"].to_string());
+    fixture.cluster.apply(&regex_route("/(a|b){80}")).unwrap();
+    let reports_nack =
+        |status: &Value| nack_message(status).is_some_and(|message| message.contains("RE2 program size"));
     fixture
-        .wait_for_status("HTTPRoute", SITE, "large", "refused no more", |status| refusal(status).is_none())
+        .wait_for_status("HTTPRoute", SITE, "large", "the status reports Envoy's error", reports_nack)
+        .await;
+    fixture.cluster.apply(&regex_route("/a")).unwrap();
+    fixture
+        .wait_for_status("HTTPRoute", SITE, "large", "free of the rejection", |status| {
+            nack_message(status).is_none()
+        })
         .await;
 }

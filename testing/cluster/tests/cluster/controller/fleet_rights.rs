@@ -24,7 +24,7 @@ use crate::controller::{
 };
 
 /// An EnvoyProxy with this workload kind, ServiceAccount and further settings. `label` is set on the workload.
-fn proxy(workload: &str, account: &str, rest: &str, label: &str) -> String {
+fn envoy_proxy(workload: &str, account: &str, rest: &str, label: &str) -> String {
     format!(
         "apiVersion: gateway.envoyproxy.io/v1alpha1
 kind: EnvoyProxy
@@ -43,7 +43,7 @@ spec:
 }
 
 /// Settings for an HPA and a PodDisruptionBudget, both with the label.
-fn scaled(label: &str) -> String {
+fn hpa_and_pdb(label: &str) -> String {
     let patch = format!("patch: {{type: StrategicMerge, value: {{metadata: {{labels: {{x: {label}}}}}}}}}");
     format!(
         "      envoyHpa: {{minReplicas: 1, maxReplicas: 2, {patch}}}
@@ -53,56 +53,66 @@ fn scaled(label: &str) -> String {
 }
 
 /// Waits until an object exists with this label.
-async fn labelled<K>(objects: Api<K>, name: &str, label: &str)
+async fn wait_for_label<K>(objects: Api<K>, name: &str, label: &str)
 where
     K: Resource + Clone + std::fmt::Debug + DeserializeOwned + Send + 'static,
 {
-    let is_so =
+    let is_expected =
         |found: Option<&K>| found.is_some_and(|found| found.labels().get("x").is_some_and(|x| x == label));
-    timeout(TIMEOUT, await_condition(objects, name, is_so)).await.unwrap().unwrap();
+    timeout(TIMEOUT, await_condition(objects, name, is_expected)).await.unwrap().unwrap();
 }
 
 /// Waits until an object is deleted.
-async fn gone<K>(objects: Api<K>, name: &str)
+async fn wait_for_deletion<K>(objects: Api<K>, name: &str)
 where
     K: Resource + Clone + std::fmt::Debug + DeserializeOwned + Send + 'static,
 {
-    let is_so = |found: Option<&K>| found.is_none();
-    timeout(TIMEOUT, await_condition(objects, name, is_so)).await.unwrap().unwrap();
+    let is_expected = |found: Option<&K>| found.is_none();
+    timeout(TIMEOUT, await_condition(objects, name, is_expected)).await.unwrap().unwrap();
 }
 
 impl Fixture {
     /// Creates a fleet with every optional object, changes each, and switches the workload kind.
     async fn change_a_fleet(&self, name: &str) {
         let deployments = || Api::<Deployment>::namespaced(self.client.clone(), SITE);
-        let daemons = || Api::<DaemonSet>::namespaced(self.client.clone(), SITE);
+        let daemon_sets = || Api::<DaemonSet>::namespaced(self.client.clone(), SITE);
         for label in ["a", "b"] {
-            let changed =
-                [proxy("envoyDeployment", "first", &scaled(label), label), gateway(ENVOY_CLASS, "web")];
+            let changed = [
+                envoy_proxy("envoyDeployment", "first", &hpa_and_pdb(label), label),
+                gateway(ENVOY_CLASS, "web"),
+            ];
             self.cluster.apply(&changed.join("---\n")).unwrap();
-            labelled(deployments(), name, label).await;
-            labelled(Api::<HorizontalPodAutoscaler>::namespaced(self.client.clone(), SITE), name, label)
+            wait_for_label(deployments(), name, label).await;
+            wait_for_label(
+                Api::<HorizontalPodAutoscaler>::namespaced(self.client.clone(), SITE),
+                name,
+                label,
+            )
+            .await;
+            wait_for_label(Api::<PodDisruptionBudget>::namespaced(self.client.clone(), SITE), name, label)
                 .await;
-            labelled(Api::<PodDisruptionBudget>::namespaced(self.client.clone(), SITE), name, label).await;
         }
         // Another ServiceAccount and workload, and no HPA or PodDisruptionBudget.
         for label in ["c", "d"] {
-            self.cluster.apply(&proxy("envoyDaemonSet", "second", "", label)).unwrap();
-            labelled(daemons(), name, label).await;
+            self.cluster.apply(&envoy_proxy("envoyDaemonSet", "second", "", label)).unwrap();
+            wait_for_label(daemon_sets(), name, label).await;
         }
-        gone(deployments(), name).await;
-        gone(Api::<ServiceAccount>::namespaced(self.client.clone(), SITE), "first").await;
-        self.cluster.apply(&proxy("envoyDeployment", "second", "", "e")).unwrap();
-        gone(daemons(), name).await;
+        wait_for_deletion(deployments(), name).await;
+        wait_for_deletion(Api::<ServiceAccount>::namespaced(self.client.clone(), SITE), "first").await;
+        self.cluster.apply(&envoy_proxy("envoyDeployment", "second", "", "e")).unwrap();
+        wait_for_deletion(daemon_sets(), name).await;
     }
 
     /// Deletes the CA, so that a new one is generated and the certificates are reissued.
-    async fn lose_the_authority(&self, name: &str) {
+    async fn delete_ca(&self, name: &str) {
         let secrets: Api<Secret> = Api::namespaced(self.client.clone(), SITE);
-        let certified = async || secrets.get_opt(&format!("{name}-xds")).await.unwrap()?.data;
-        let before = wait_for_async("the fleet has a certificate", certified).await;
+        let certificate_data = async || secrets.get_opt(&format!("{name}-xds")).await.unwrap()?.data;
+        let before = wait_for_async("the fleet has a certificate", certificate_data).await;
         self.kubectl(&["delete", "secret", "portcullis-xds", "--namespace", "portcullis"]);
-        wait_for_async("it has another one", async || certified().await.filter(|now| *now != before)).await;
+        wait_for_async("the certificate is reissued", async || {
+            certificate_data().await.filter(|now| *now != before)
+        })
+        .await;
     }
 }
 
@@ -115,15 +125,15 @@ async fn fleets_use_every_granted_permission() {
     // Without streaming lists, watches begin with a list request. Restart first, because a killed API server loses
     // the last lines of its audit log.
     fixture.cluster.restart_apiserver_without_streamed_lists().await.unwrap();
-    assert!(fixture.cluster.terminate(CONTROLLER), "it has ended by itself");
+    assert!(fixture.cluster.terminate(CONTROLLER), "the controller exited unexpectedly");
     fixture.start_controller_in_fleet_mode("envoy");
     fixture.change_a_fleet(&name).await;
-    fixture.lose_the_authority(&name).await;
+    fixture.delete_ca(&name).await;
     // The Gateway moves to another class, and its whole fleet is deleted.
     let other = r#"{"spec": {"gatewayClassName": "of-nobody"}}"#;
     let site = format!("--namespace={SITE}");
     fixture.kubectl(&["patch", "gateway/web", &site, "--type=merge", "--patch", other]);
-    gone(fixture.deployments(), &name).await;
+    wait_for_deletion(fixture.deployments(), &name).await;
 
     let (log, start) = (fixture.cluster.log("audit").unwrap(), Instant::now());
     let unused = || rights::unused(rights::FLEETS, &log).unwrap();

@@ -28,16 +28,16 @@ use crate::controller::{
 /// The controller's xDS port.
 const PORT: u16 = 18_000;
 /// How long a new CA is trusted before it signs.
-const OVERLAP: &str = "40s";
+const CA_OVERLAP: &str = "40s";
 /// The process name of the Envoy for the Gateway `web`.
 const ENVOY: &str = "envoy";
 /// An Envoy that has the certificate of `web` and requests the configuration of the Gateway `other`.
 const IMPOSTOR: &str = "stranger";
 
 /// The directory at which a kubelet would mount a Secret.
-struct Mounted(PathBuf);
+struct SecretMount(PathBuf);
 
-impl Mounted {
+impl SecretMount {
     /// Replaces all files atomically by swapping a symlink, as the kubelet does.
     fn write(&self, secret: &Secret) {
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap().as_nanos();
@@ -58,7 +58,7 @@ impl Fixture {
         let address = self.cluster.network().address();
         let mut command = self.cluster.network().command(&self.program);
         command.args(["controller", "--data-plane", "fleet", "--kubeconfig"]).arg(&self.kubeconfig);
-        command.args(["--xds-listen", &format!("{address}:{PORT}"), "--xds-ca-overlap", OVERLAP]);
+        command.args(["--xds-listen", &format!("{address}:{PORT}"), "--xds-ca-overlap", CA_OVERLAP]);
         command.args(["--xds-address", &format!("{address}:{PORT}")]);
         command.env("POD_NAMESPACE", "portcullis").env("POD_NAME", CONTROLLER);
         self.cluster.run(CONTROLLER, &mut command).unwrap();
@@ -135,7 +135,7 @@ spec:
 }
 
 /// Installs a CA that is about to expire, which the controller must rotate without disruption.
-async fn old_authority(fixture: &Fixture) {
+async fn install_expiring_ca(fixture: &Fixture) {
     let old = CertificateAuthority::new(SystemTime::now() - Duration::from_secs(300 * 24 * 3600)).unwrap();
     let secret = Secret {
         metadata: kube::api::ObjectMeta { name: Some("portcullis-xds".to_owned()), ..Default::default() },
@@ -147,7 +147,7 @@ async fn old_authority(fixture: &Fixture) {
 }
 
 /// A cluster with a controller in fleet mode and a site to serve.
-async fn prepared() -> Option<Fixture> {
+async fn start_fixture() -> Option<Fixture> {
     let mut fixture = Fixture::shared().await?;
     for plural in ["backends", "envoyproxies"] {
         let definition = Module::envoy_gateway_crd(plural).unwrap();
@@ -155,7 +155,7 @@ async fn prepared() -> Option<Fixture> {
     }
     let rights = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../deploy/rbac-fleets.yaml");
     fixture.cluster.apply(&fs::read_to_string(rights).unwrap()).unwrap();
-    old_authority(&fixture).await;
+    install_expiring_ca(&fixture).await;
     let address = fixture.cluster.network().address();
     let mut echo = fixture.cluster.network().command(&fixture.program);
     fixture.cluster.run("echo", echo.args(["echo", &format!("{address}:3000")])).unwrap();
@@ -164,7 +164,7 @@ async fn prepared() -> Option<Fixture> {
     Some(fixture)
 }
 
-fn since(object: &kube::api::DynamicObject) -> Value {
+fn programmed_since(object: &kube::api::DynamicObject) -> Value {
     condition(status(object), "Programmed").unwrap()["lastTransitionTime"].clone()
 }
 
@@ -172,37 +172,38 @@ fn since(object: &kube::api::DynamicObject) -> Value {
 /// Gateway's configuration. CA rotation and a controller restart cause no failed request.
 #[tokio::test(flavor = "multi_thread")]
 async fn envoys_are_isolated_and_survive_ca_rotation_and_controller_restart() {
-    let Some(mut fixture) = prepared().await else { return };
+    let Some(mut fixture) = start_fixture().await else { return };
     let address = fixture.cluster.network().address();
     // No proxy is connected yet, and the Gateway's status says so.
-    let waits = |status: &Value| {
+    let is_pending = |status: &Value| {
         condition(status, "Programmed")
             .is_some_and(|found| found["status"] == "False" && found["reason"] == "Pending")
     };
-    let gateway = fixture.wait_for_status("Gateway", SITE, "web", "waiting for its Envoys", waits).await;
+    let gateway = fixture.wait_for_status("Gateway", SITE, "web", "waiting for its Envoys", is_pending).await;
     eprintln!("{}", condition(status(&gateway), "Programmed").unwrap()["message"]);
 
     let folder = tempfile::tempdir().unwrap();
-    let mounted = Mounted(folder.path().join("certificates"));
+    let mounted = SecretMount(folder.path().join("certificates"));
     let first = fixture.secret(SITE, "web-envoys-xds").await;
     mounted.write(&first);
     fixture.start_envoy(ENVOY, &format!("{SITE}/web"), folder.path(), "1").await;
-    let reached = fixture.address(SITE, "web").await;
-    assert!(reached.starts_with("10.96."), "{reached} is the Service's address");
+    let gateway_address = fixture.address(SITE, "web").await;
+    assert!(gateway_address.starts_with("10.96."), "{gateway_address} is the Service's address");
     let is_accepted = |status: &Value| condition_status(&status["parents"][0], "Accepted") == Some("True");
     fixture.wait_for_status("HTTPRoute", SITE, "bystander", "accepted", is_accepted).await;
     let address = address.to_string();
-    let asks = async |host: &str| get(&address, host, "/").await.ok().filter(|(status, _)| *status == 200);
-    wait_for_async("the bystander is served", async || asks(BYSTANDER).await).await;
-    let programmed = since(&fixture.objects("v1", "Gateway", SITE).get("web").await.unwrap());
+    let fetch_ok =
+        async |host: &str| get(&address, host, "/").await.ok().filter(|(status, _)| *status == 200);
+    wait_for_async("the bystander is served", async || fetch_ok(BYSTANDER).await).await;
+    let programmed = programmed_since(&fixture.objects("v1", "Gateway", SITE).get("web").await.unwrap());
 
     // Its certificate gives no access to another Gateway's configuration.
     let other = tempfile::tempdir().unwrap();
     symlink(&mounted.0, other.path().join("certificates")).unwrap();
     fixture.start_envoy(IMPOSTOR, &format!("{SITE}/other"), other.path(), "1").await;
-    let refused = "is not valid for its node";
-    wait_for_async("the stranger is refused", async || {
-        fixture.log(CONTROLLER).contains(refused).then_some(())
+    let rejection = "is not valid for its node";
+    wait_for_async("the impostor is rejected", async || {
+        fixture.log(CONTROLLER).contains(rejection).then_some(())
     })
     .await;
     let other = fixture.objects("v1", "Gateway", SITE).get("other").await.unwrap();
@@ -211,7 +212,7 @@ async fn envoys_are_isolated_and_survive_ca_rotation_and_controller_restart() {
 
     // The CA is rotated, and every party trusts the new one in time.
     let traffic = TrafficLoop::start(&address, BYSTANDER);
-    let signs = async || {
+    let is_reissued = async || {
         let secret = fixture.secret(SITE, "web-envoys-xds").await;
         let chain = |secret: &Secret| secret.data.as_ref().unwrap()["tls.crt"].clone();
         if chain(&secret) == chain(&first) {
@@ -221,17 +222,21 @@ async fn envoys_are_isolated_and_survive_ca_rotation_and_controller_restart() {
         mounted.write(&secret);
         Some(())
     };
-    wait_for_async("another authority signs", signs).await;
+    wait_for_async("the new CA has signed the certificate", is_reissued).await;
     // Only a new connection has to present the new certificate.
     fixture.cluster.kill(CONTROLLER);
     fixture.start_fleet_controller();
     fixture.cluster.apply(&route("late", "late.example")).unwrap();
-    wait_for_async("the late route is served", async || asks("late.example").await).await;
+    wait_for_async("the late route is served", async || fetch_ok("late.example").await).await;
     fixture.wait_for_status("HTTPRoute", SITE, "late", "accepted", is_accepted).await;
     let gateway = fixture.objects("v1", "Gateway", SITE).get("web").await.unwrap();
-    assert_eq!(since(&gateway), programmed, "the Gateway was reported as not programmed meanwhile");
-    let (wrong, right) = traffic.end().await;
-    eprintln!("{right} requests");
-    assert_eq!(wrong, Vec::<String>::new());
-    assert!(right > 100);
+    assert_eq!(
+        programmed_since(&gateway),
+        programmed,
+        "the Gateway was reported as not programmed meanwhile"
+    );
+    let (failures, successes) = traffic.stop().await;
+    eprintln!("{successes} requests");
+    assert_eq!(failures, Vec::<String>::new());
+    assert!(successes > 100);
 }

@@ -19,22 +19,22 @@ const CHANGES: usize = 80;
 /// The number of other routes. The benchmark has 1,000.
 const ROUTES: usize = 200;
 /// The limit on the mean propagation time, allowing for a busy machine. The benchmark allows 50 ms.
-const MEAN: Duration = Duration::from_millis(500);
+const MAX_MEAN_PROPAGATION: Duration = Duration::from_millis(500);
 
 /// Changes, a controller crash and a certificate that Envoy rejects cause no failed request, and every proxy ends
 /// up current.
 #[tokio::test(flavor = "multi_thread")]
 async fn envoy_fleets_fail_no_request_during_changes() {
-    nothing_is_noticed(Engine::Envoy).await;
+    assert_no_request_fails(Engine::Envoy).await;
 }
 
 /// The same for native proxies, which accept the certificate that Envoy rejects.
 #[tokio::test(flavor = "multi_thread")]
 async fn native_fleets_fail_no_request_during_changes() {
-    nothing_is_noticed(Engine::NativeFleet).await;
+    assert_no_request_fails(Engine::NativeFleet).await;
 }
 
-async fn nothing_is_noticed(engine: Engine) {
+async fn assert_no_request_fails(engine: Engine) {
     if !is_possible() {
         return;
     }
@@ -49,6 +49,6 @@ async fn nothing_is_noticed(engine: Engine) {
         let figures = propagation::measure(&stage, subject, 20).await.unwrap();
         eprintln!("{subject:?}: {:?} on average", figures.mean());
         assert_eq!(figures.wrong, Vec::<String>::new());
-        assert!(figures.mean() <= MEAN, "{subject:?}: {:?}", figures.times);
+        assert!(figures.mean() <= MAX_MEAN_PROPAGATION, "{subject:?}: {:?}", figures.times);
     }
 }

@@ -12,7 +12,7 @@ use crate::controller::{
 };
 
 /// The deadline for all statuses after the last change.
-const SETTLED: Duration = Duration::from_secs(20);
+const SETTLE_DEADLINE: Duration = Duration::from_secs(20);
 
 /// After 2,000 creates, updates and deletes, every status is correct and exactly the remaining routes are served.
 /// An unrelated route has no failed request.
@@ -21,27 +21,27 @@ async fn a_burst_of_route_changes_converges_without_affecting_other_routes() {
     let Some(mut fixture) = Fixture::start().await else { return };
     let address = fixture.serve_site().await;
     let traffic = TrafficLoop::start(&address, BYSTANDER);
-    let many = BulkRoutes::of(&fixture);
+    let bulk = BulkRoutes::new(&fixture);
     let started = Instant::now();
-    many.create(0..1000).await;
+    bulk.create(0..1000).await;
     // A third each is kept, changed and deleted. Some are changed before they are deleted.
-    many.change((0..1000).filter(|number| number % 3 > 0).take(600)).await;
-    many.delete((0..1000).filter(|number| number % 3 == 2).chain((0..201).step_by(3)).take(400)).await;
+    bulk.change((0..1000).filter(|number| number % 3 > 0).take(600)).await;
+    bulk.delete((0..1000).filter(|number| number % 3 == 2).chain((0..201).step_by(3)).take(400)).await;
     let flood = started.elapsed();
     let changed = Instant::now();
-    let left = wait_for_async("all statuses are right", async || {
-        let (all_accepted, count) = many.all_accepted().await;
+    let remaining = wait_for_async("all routes are accepted", async || {
+        let (all_accepted, count) = bulk.all_accepted().await;
         all_accepted.then_some(count)
     })
     .await;
     let settled = changed.elapsed();
-    fixture.attached(left).await;
-    eprintln!("flood in {flood:?}, statuses right {settled:?} later, attached {:?} later", changed.elapsed());
-    let (wrong, right) = traffic.end().await;
-    eprintln!("{right} correct responses meanwhile");
-    assert_eq!((wrong, right > 20), (Vec::new(), true));
-    assert_eq!(left, 601);
-    assert!(settled <= SETTLED, "{settled:?}");
+    fixture.wait_for_attached_routes(remaining).await;
+    eprintln!("flood in {flood:?}, all accepted {settled:?} later, attached {:?} later", changed.elapsed());
+    let (failures, successes) = traffic.stop().await;
+    eprintln!("{successes} correct responses meanwhile");
+    assert_eq!((failures, successes > 20), (Vec::new(), true));
+    assert_eq!(remaining, 601);
+    assert!(settled <= SETTLE_DEADLINE, "{settled:?}");
     for (host, expected) in [
         ("999.example", 200),
         ("997.changed.example", 404),
@@ -50,7 +50,7 @@ async fn a_burst_of_route_changes_converges_without_affecting_other_routes() {
         ("2.example", 404),
         ("2.changed.example", 404),
     ] {
-        let (responded, _) = get(&address, host, "/").await.unwrap();
-        assert_eq!((host, responded), (host, expected));
+        let (status, _) = get(&address, host, "/").await.unwrap();
+        assert_eq!((host, status), (host, expected));
     }
 }

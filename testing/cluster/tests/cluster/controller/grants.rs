@@ -16,45 +16,56 @@ use crate::controller::{
 async fn deleting_a_reference_grant_revokes_access() {
     let Some(mut fixture) = Fixture::start().await else { return };
     let address = fixture.serve_site().await;
-    let tls = Tls::of("far.example");
+    let tls = Tls::self_signed("far.example");
     let host = fixture.cluster.network().address();
-    let far =
+    let remote_service =
         crate::controller::site::service("far", host, 3000).replace("namespace: site", "namespace: far");
-    fixture.cluster.apply(&format!("{FAR}---\n{far}---\n{}", secret("far", "certificate", &tls))).unwrap();
+    fixture
+        .cluster
+        .apply(&format!(
+            "{CROSS_NAMESPACE_REFERENCES}---\n{remote_service}---\n{}",
+            secret("far", "certificate", &tls)
+        ))
+        .unwrap();
     let traffic = crate::controller::client::TrafficLoop::start(&address, BYSTANDER);
     for _ in 0..2 {
         fixture.cluster.apply(GRANTS).unwrap();
-        resolves(&fixture, "True").await;
-        wait_for_async("the far backend is served", async || {
+        wait_for_resolved_refs(&fixture, "True").await;
+        wait_for_async("the cross-namespace backend is served", async || {
             get(&address, "far.example", "/").await.ok().filter(|(status, _)| *status == 200)
         })
         .await;
-        wait_for_async("the far certificate is shown", async || tls.shown(&address).await.ok()).await;
+        wait_for_async("the cross-namespace certificate is presented", async || {
+            tls.connect_tls(&address).await.ok()
+        })
+        .await;
 
         fixture.kubectl(&["delete", "referencegrant", "--all", "--namespace=far"]);
-        resolves(&fixture, "False").await;
+        wait_for_resolved_refs(&fixture, "False").await;
         let (status, _) = get(&address, "far.example", "/").await.unwrap();
-        assert_eq!(status, 500, "what the status says is in effect");
-        wait_for_async("the far certificate is shown no more", async || tls.shown(&address).await.err())
-            .await;
+        assert_eq!(status, 500, "traffic must match the reported status");
+        wait_for_async("the cross-namespace certificate is no longer presented", async || {
+            tls.connect_tls(&address).await.err()
+        })
+        .await;
     }
-    let (wrong, right) = traffic.end().await;
-    assert_eq!((wrong, right > 20), (Vec::new(), true), "{right} correct responses");
+    let (failures, successes) = traffic.stop().await;
+    assert_eq!((failures, successes > 20), (Vec::new(), true), "{successes} correct responses");
 }
 
 /// Waits until the route and the listener have this ResolvedRefs status.
-async fn resolves(fixture: &Fixture, expected: &str) {
+async fn wait_for_resolved_refs(fixture: &Fixture, expected: &str) {
     let what = format!("ResolvedRefs={expected}");
-    let of_route = |status: &Value| {
+    let route_matches = |status: &Value| {
         our_parent(status).and_then(|parent| condition_status(parent, "ResolvedRefs")) == Some(expected)
     };
-    fixture.wait_for_status("HTTPRoute", SITE, "far", &what, of_route).await;
-    let of_listener =
+    fixture.wait_for_status("HTTPRoute", SITE, "far", &what, route_matches).await;
+    let listener_matches =
         |status: &Value| condition_status(&status["listeners"][1], "ResolvedRefs") == Some(expected);
-    fixture.wait_for_status("Gateway", SITE, "web", &what, of_listener).await;
+    fixture.wait_for_status("Gateway", SITE, "web", &what, listener_matches).await;
 }
 
-const FAR: &str = "apiVersion: v1
+const CROSS_NAMESPACE_REFERENCES: &str = "apiVersion: v1
 kind: Namespace
 metadata: {name: far}
 ---

@@ -61,7 +61,7 @@ impl Connection {
     async fn get(&mut self) -> Option<Result<(u16, Vec<u8>), String>> {
         let request = http::Request::get(format!("https://{HOST}/")).body(()).unwrap();
         let mut stream = self.requests.send_request(request).await.ok()?;
-        let responded = async {
+        let response = async {
             stream.finish().await?;
             let status = stream.recv_response().await?.status().as_u16();
             let mut body = Vec::new();
@@ -70,59 +70,60 @@ impl Connection {
             }
             Ok((status, body))
         };
-        let responded = timeout(TIMEOUT, responded).await;
+        let response = timeout(TIMEOUT, response).await;
         let failed = |error: h3::error::StreamError| error.to_string();
-        Some(responded.unwrap_or_else(|_| panic!("no response within {TIMEOUT:?}")).map_err(failed))
+        Some(response.unwrap_or_else(|_| panic!("no response within {TIMEOUT:?}")).map_err(failed))
     }
 }
 
 /// A client that sends requests continuously and reconnects when its connection accepts no more.
 struct TrafficLoop {
-    ends: Arc<AtomicBool>,
-    right: Arc<AtomicU64>,
-    visit: JoinHandle<(Vec<String>, usize)>,
+    should_stop: Arc<AtomicBool>,
+    successes: Arc<AtomicU64>,
+    task: JoinHandle<(Vec<String>, usize)>,
 }
 
 impl TrafficLoop {
     fn start(address: &str, roots: Arc<RootCertStore>) -> TrafficLoop {
-        let (ends, right) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
-        let (is_over, count, address) = (Arc::clone(&ends), Arc::clone(&right), address.to_owned());
-        let visit = tokio::spawn(async move {
-            let (mut wrong, mut connections) = (Vec::new(), 0);
-            while !is_over.load(Ordering::Relaxed) {
+        let (should_stop, successes) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
+        let (stop_flag, count, address) =
+            (Arc::clone(&should_stop), Arc::clone(&successes), address.to_owned());
+        let task = tokio::spawn(async move {
+            let (mut failures, mut connections) = (Vec::new(), 0);
+            while !stop_flag.load(Ordering::Relaxed) {
                 connections += 1;
                 let mut connection = match Connection::open(&address, &roots).await {
                     Ok(connection) => connection,
                     Err(error) => {
-                        wrong.push(error);
+                        failures.push(error);
                         continue;
                     }
                 };
-                while !is_over.load(Ordering::Relaxed) {
+                while !stop_flag.load(Ordering::Relaxed) {
                     match connection.get().await {
                         Some(Ok((200, _))) => drop(count.fetch_add(1, Ordering::Relaxed)),
-                        Some(other) => wrong.push(format!("{other:?}")),
+                        Some(other) => failures.push(format!("{other:?}")),
                         None => break,
                     }
                     tokio::time::sleep(Duration::from_millis(2)).await;
                 }
             }
-            (wrong, connections)
+            (failures, connections)
         });
-        TrafficLoop { ends, right, visit }
+        TrafficLoop { should_stop, successes, task }
     }
 
-    /// Waits until `more` further requests have succeeded.
-    async fn served(&self, more: u64) {
-        let before = self.right.load(Ordering::Relaxed);
-        let served = async || (self.right.load(Ordering::Relaxed) >= before + more).then_some(());
+    /// Waits until `additional` further requests have succeeded.
+    async fn wait_for_successes(&self, additional: u64) {
+        let before = self.successes.load(Ordering::Relaxed);
+        let served = async || (self.successes.load(Ordering::Relaxed) >= before + additional).then_some(());
         wait_for_async("requests are served", served).await;
     }
 
     /// Stops the client. Returns the failures and the number of connections used.
-    async fn end(self) -> (Vec<String>, usize) {
-        self.ends.store(true, Ordering::Relaxed);
-        self.visit.await.unwrap()
+    async fn stop(self) -> (Vec<String>, usize) {
+        self.should_stop.store(true, Ordering::Relaxed);
+        self.task.await.unwrap()
     }
 }
 
@@ -152,27 +153,30 @@ fn listener_of(status: &Value) -> &Value {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_http3_listener_serves_and_reports_its_status() {
     let Some(mut fixture) = Fixture::start().await else { return };
-    let tls = Tls::of(HOST);
+    let tls = Tls::self_signed(HOST);
     let address = serve(&mut fixture, &tls).await;
-    let reported_text = listener(&fixture).await;
+    let listener_status = listener(&fixture).await;
     for condition in ["Accepted", "Programmed", "ResolvedRefs"] {
         assert_eq!(
-            condition_status(&reported_text, condition),
+            condition_status(&listener_status, condition),
             Some("True"),
-            "{condition}: {reported_text:#}"
+            "{condition}: {listener_status:#}"
         );
     }
-    assert_ne!(condition_status(&reported_text, "Conflicted"), Some("True"), "{reported_text:#}");
+    assert_ne!(condition_status(&listener_status, "Conflicted"), Some("True"), "{listener_status:#}");
     let group = "gateway.networking.k8s.io";
     let kinds = json!([{"group": group, "kind": "HTTPRoute"}, {"group": group, "kind": "GRPCRoute"}]);
-    assert_eq!(reported_text["supportedKinds"], kinds);
+    assert_eq!(listener_status["supportedKinds"], kinds);
 
     let mut connection = Connection::open(&address, tls.roots()).await.unwrap();
     let (status, body) = connection.get().await.unwrap().unwrap();
     let echoed: Value = serde_json::from_slice(&body).unwrap();
     assert_eq!((status, &echoed["path"]), (200, &json!("/")), "{echoed:#}");
-    let other = Tls::of(HOST);
-    assert!(Connection::open(&address, other.roots()).await.is_err(), "the listener's certificate is shown");
+    let other = Tls::self_signed(HOST);
+    assert!(
+        Connection::open(&address, other.roots()).await.is_err(),
+        "the listener presents only its own certificate"
+    );
 
     let folder = tempfile::tempdir().unwrap();
     let trusted = folder.path().join("ca.pem");
@@ -196,22 +200,27 @@ async fn an_http3_listener_serves_and_reports_its_status() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replaced_secret_fails_no_request() {
     let Some(mut fixture) = Fixture::start().await else { return };
-    let certificates: Vec<Tls> = (0..4).map(|_| Tls::of(HOST)).collect();
+    let certificates: Vec<Tls> = (0..4).map(|_| Tls::self_signed(HOST)).collect();
     let address = serve(&mut fixture, &certificates[0]).await;
     let mut all = RootCertStore::empty();
     all.roots.extend(certificates.iter().flat_map(|tls| tls.roots().roots.clone()));
     let traffic = TrafficLoop::start(&address, Arc::new(all));
-    traffic.served(50).await;
+    traffic.wait_for_successes(50).await;
     for pair in certificates.windows(2) {
-        let [last, next] = pair else { continue };
+        let [previous, next] = pair else { continue };
         fixture.cluster.apply(&secret(SITE, "certificate", next)).unwrap();
-        wait_for_async("the next is shown", async || Connection::open(&address, next.roots()).await.ok())
-            .await;
-        assert!(Connection::open(&address, last.roots()).await.is_err(), "the last one is shown no more");
-        traffic.served(100).await;
+        wait_for_async("the new certificate is presented", async || {
+            Connection::open(&address, next.roots()).await.ok()
+        })
+        .await;
+        assert!(
+            Connection::open(&address, previous.roots()).await.is_err(),
+            "the previous certificate is still presented"
+        );
+        traffic.wait_for_successes(100).await;
     }
-    let (wrong, connections) = traffic.end().await;
-    assert_eq!(wrong, Vec::<String>::new());
+    let (failures, connections) = traffic.stop().await;
+    assert_eq!(failures, Vec::<String>::new());
     assert_eq!(connections, certificates.len(), "one for each certificate");
     assert_eq!(listener(&fixture).await["attachedRoutes"], 1);
 }

@@ -14,7 +14,7 @@ use portcullis_testkit::{wait_for, wait_for_async};
 
 use self::process::{Process, Restrictions};
 use crate::controller::{
-    certificates::{Tls, asked, secret},
+    certificates::{Tls, secret, send_request},
     client::get,
     fixture::Fixture,
 };
@@ -66,7 +66,7 @@ impl Fixture {
 
     /// Creates a Gateway and a backend in a new namespace, and asserts that ports 80 and 443 are served.
     async fn assert_serves(&self, site: &str, class: &str) {
-        let tls = Tls::of(HOST);
+        let tls = Tls::self_signed(HOST);
         let objects =
             [namespace(site, "restricted"), secret(site, "certificate", &tls), objects(site, class)];
         self.cluster.apply(&objects.join("---\n")).unwrap();
@@ -76,8 +76,9 @@ impl Fixture {
             other => Err(format!("{other:?}")),
         })
         .await;
-        let mut connection = wait_for_async("port 443 is served", async || tls.shown(&address).await).await;
-        assert_eq!(asked(&mut connection).await, "HTTP/1.1 200 OK");
+        let mut connection =
+            wait_for_async("port 443 is served", async || tls.connect_tls(&address).await).await;
+        assert_eq!(send_request(&mut connection).await, "HTTP/1.1 200 OK");
     }
 
     /// The name of a ready pod with this label.

@@ -29,22 +29,22 @@ async fn the_standby_takes_over_from_a_leader_killed_while_writing() {
 
     let mut audit = Audit::default();
     audit.new_events(&fixture.cluster);
-    let many = BulkRoutes::of(&fixture);
-    let midst = wait_for_some_writes(&mut audit, &fixture);
-    tokio::join!(many.create(0..300), midst);
+    let bulk = BulkRoutes::new(&fixture);
+    let some_writes = wait_for_some_writes(&mut audit, &fixture);
+    tokio::join!(bulk.create(0..300), some_writes);
     fixture.cluster.kill(CONTROLLER);
     let killed = Instant::now();
-    let (were_right, _) = many.all_accepted().await;
-    assert!(!were_right, "it was killed after it had written everything");
+    let (were_all_accepted, _) = bulk.all_accepted().await;
+    assert!(!were_all_accepted, "it was killed after it had written everything");
 
-    wait_for_async("the bystander is served by the other one", async || {
+    wait_for_async("the bystander is served by the standby", async || {
         get(&address, BYSTANDER, "/").await.ok().filter(|(status, _)| *status == 200)
     })
     .await;
     eprintln!("served again after {:?}", killed.elapsed());
-    wait_for_async("all statuses are right", async || many.all_accepted().await.0.then_some(())).await;
-    eprintln!("statuses right after {:?}", killed.elapsed());
-    fixture.attached(301).await;
+    wait_for_async("all routes are accepted", async || bulk.all_accepted().await.0.then_some(())).await;
+    eprintln!("all routes accepted after {:?}", killed.elapsed());
+    fixture.wait_for_attached_routes(301).await;
     assert_eq!(fixture.address("site", "web").await, address);
     assert!(fixture.log(STANDBY).contains("became the leader"));
 }

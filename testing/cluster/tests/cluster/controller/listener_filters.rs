@@ -11,7 +11,7 @@ use crate::controller::{
 
 /// A Gateway that checks every request with the service `auth`, and a route that matches the tenant header which it
 /// returns.
-const GUARDED: &str = "
+const GATEWAY_WITH_AUTH: &str = "
 apiVersion: gateway.networking.k8s.io/v1
 kind: Gateway
 metadata: {name: guarded, namespace: default}
@@ -43,7 +43,7 @@ spec:
 ";
 
 /// HTTP filters on a TCP listener, which the API server accepts in a ListenerSet.
-const MISPLACED: &str = "
+const FILTER_ON_TCP_LISTENER: &str = "
 apiVersion: gateway.networking.k8s.io/v1
 kind: ListenerSet
 metadata: {name: misplaced, namespace: default}
@@ -69,7 +69,7 @@ spec:
 ";
 
 /// A Pod and its Service.
-fn answering((namespace, name): (&str, &str)) -> String {
+fn echo_backend((namespace, name): (&str, &str)) -> String {
     format!(
         "apiVersion: v1
 kind: Service
@@ -90,13 +90,13 @@ spec:
 }
 
 /// The condition of the Gateway's one listener.
-fn of_listener<'s>(status: &'s Value, name: &str) -> Option<&'s Value> {
+fn listener_condition<'s>(status: &'s Value, name: &str) -> Option<&'s Value> {
     condition(&status["listeners"][0], name)
 }
 
 impl Fixture {
     /// Waits until a response has this status and contains this text.
-    async fn answers(&self, address: &str, path: &str, headers: &str, expected: (u16, &str)) {
+    async fn wait_for_response(&self, address: &str, path: &str, headers: &str, expected: (u16, &str)) {
         wait_for_async(&format!("{path} with {headers:?} gets {expected:?}"), async || {
             let response = get_with(address, "guarded.example", path, headers).await.ok();
             response.filter(|(status, body)| *status == expected.0 && body.contains(expected.1))
@@ -106,21 +106,24 @@ impl Fixture {
 
     /// Points the Gateway's filter to another service.
     async fn switch_service(&self, backend: Value) {
-        let at = "/spec/listeners/0/filters/requests/0/externalAuth/backendRef";
-        let change = json!([{"op": "replace", "path": at, "value": backend}]);
+        let path = "/spec/listeners/0/filters/requests/0/externalAuth/backendRef";
+        let change = json!([{"op": "replace", "path": path, "value": backend}]);
         let change = Patch::Json::<()>(serde_json::from_value(change).unwrap());
         let gateways = self.objects("v1", "Gateway", "default");
         gateways.patch("guarded", &PatchParams::default(), &change).await.unwrap();
     }
 
     /// Waits until the listener has ResolvedRefs=False with this reason and a message that names the filter.
-    async fn unresolved(&self, reason: &str) {
-        let is_so = |status: &Value| {
-            let resolved = of_listener(status, "ResolvedRefs");
-            let names_it = |one: &Value| one["message"].as_str().unwrap().contains("filters.requests[0]");
-            resolved.is_some_and(|one| one["status"] == "False" && one["reason"] == reason && names_it(one))
+    async fn wait_until_unresolved(&self, reason: &str) {
+        let is_expected = |status: &Value| {
+            let resolved = listener_condition(status, "ResolvedRefs");
+            let names_filter =
+                |found: &Value| found["message"].as_str().unwrap().contains("filters.requests[0]");
+            resolved.is_some_and(|found| {
+                found["status"] == "False" && found["reason"] == reason && names_filter(found)
+            })
         };
-        let gateway = self.wait_for_status("Gateway", "default", "guarded", reason, is_so).await;
+        let gateway = self.wait_for_status("Gateway", "default", "guarded", reason, is_expected).await;
         assert_eq!(condition_status(&status(&gateway)["listeners"][0], "Accepted"), Some("True"));
     }
 }
@@ -132,34 +135,37 @@ async fn listener_external_auth_runs_before_route_matching() {
     let Some(fixture) = Fixture::start().await else { return };
     fixture.cluster.apply("apiVersion: v1\nkind: Namespace\nmetadata: {name: elsewhere}\n").unwrap();
     let pods = [("default", "auth"), ("default", "gold"), ("default", "plain"), ("elsewhere", "auth")];
-    fixture.cluster.apply(&pods.map(answering).join("---\n")).unwrap();
-    fixture.cluster.apply(GUARDED).unwrap();
+    fixture.cluster.apply(&pods.map(echo_backend).join("---\n")).unwrap();
+    fixture.cluster.apply(GATEWAY_WITH_AUTH).unwrap();
     let address = fixture.address("default", "guarded").await;
 
     let gold = "X-Echo-Set-Header: X-Tenant:gold\r\n";
-    fixture.answers(&address, "/app", gold, (200, "\"pod\": \"gold\"")).await;
-    fixture.answers(&address, "/app", "", (200, "\"pod\": \"plain\"")).await;
-    fixture.answers(&address, "/app", "X-Tenant: gold\r\n", (200, "\"pod\": \"plain\"")).await;
-    fixture.answers(&address, "/status/403", "", (403, "")).await; // no rule matches
-    fixture.answers(&address, "/of-no-rule", "", (404, "")).await;
+    fixture.wait_for_response(&address, "/app", gold, (200, "\"pod\": \"gold\"")).await;
+    fixture.wait_for_response(&address, "/app", "", (200, "\"pod\": \"plain\"")).await;
+    fixture.wait_for_response(&address, "/app", "X-Tenant: gold\r\n", (200, "\"pod\": \"plain\"")).await;
+    fixture.wait_for_response(&address, "/status/403", "", (403, "")).await; // no rule matches
+    fixture.wait_for_response(&address, "/of-no-rule", "", (404, "")).await;
 
     fixture.switch_service(json!({"name": "nobody", "port": 80})).await;
-    fixture.unresolved("InvalidListenerFilterRef").await;
-    fixture.answers(&address, "/app", gold, (500, "")).await;
+    fixture.wait_until_unresolved("InvalidListenerFilterRef").await;
+    fixture.wait_for_response(&address, "/app", gold, (500, "")).await;
 
     fixture.switch_service(json!({"name": "auth", "namespace": "elsewhere", "port": 80})).await;
-    fixture.unresolved("RefNotPermitted").await;
-    fixture.answers(&address, "/app", gold, (500, "")).await;
+    fixture.wait_until_unresolved("RefNotPermitted").await;
+    fixture.wait_for_response(&address, "/app", gold, (500, "")).await;
     fixture.cluster.apply(GRANT).unwrap();
-    fixture.answers(&address, "/app", gold, (200, "\"pod\": \"gold\"")).await;
-    let resolved =
-        |status: &Value| of_listener(status, "ResolvedRefs").is_some_and(|one| one["status"] == "True");
+    fixture.wait_for_response(&address, "/app", gold, (200, "\"pod\": \"gold\"")).await;
+    let resolved = |status: &Value| {
+        listener_condition(status, "ResolvedRefs").is_some_and(|found| found["status"] == "True")
+    };
     fixture.wait_for_status("Gateway", "default", "guarded", "resolved", resolved).await;
 
-    fixture.cluster.apply(MISPLACED).unwrap();
-    let refused = |status: &Value| {
-        let accepted = of_listener(status, "Accepted");
-        accepted.is_some_and(|one| one["status"] == "False" && one["reason"] == "InvalidListenerFilter")
+    fixture.cluster.apply(FILTER_ON_TCP_LISTENER).unwrap();
+    let is_rejected = |status: &Value| {
+        let accepted = listener_condition(status, "Accepted");
+        accepted.is_some_and(|found| found["status"] == "False" && found["reason"] == "InvalidListenerFilter")
     };
-    fixture.wait_for_status("ListenerSet", "default", "misplaced", "refused for its filter", refused).await;
+    fixture
+        .wait_for_status("ListenerSet", "default", "misplaced", "refused for its filter", is_rejected)
+        .await;
 }

@@ -21,12 +21,12 @@ pub(crate) struct BulkRoutes {
 }
 
 impl BulkRoutes {
-    pub(crate) fn of(fixture: &Fixture) -> Self {
+    pub(crate) fn new(fixture: &Fixture) -> Self {
         Self { routes: fixture.objects("v1", "HTTPRoute", SITE) }
     }
 
     pub(crate) async fn create(&self, numbers: impl IntoIterator<Item = usize>) {
-        self.each(numbers, async |number| {
+        self.for_each_route(numbers, async |number| {
             let route = json!({
                 "apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute",
                 "metadata": {"namespace": SITE, "name": name(number)},
@@ -44,7 +44,7 @@ impl BulkRoutes {
 
     /// Moves routes to another host.
     pub(crate) async fn change(&self, numbers: impl IntoIterator<Item = usize>) {
-        self.each(numbers, async |number| {
+        self.for_each_route(numbers, async |number| {
             let change = json!({"spec": {"hostnames": [format!("{number}.changed.example")]}});
             let change = Patch::Merge(change);
             self.routes.patch(&name(number), &PatchParams::default(), &change).await.map(drop)
@@ -53,7 +53,7 @@ impl BulkRoutes {
     }
 
     pub(crate) async fn delete(&self, numbers: impl IntoIterator<Item = usize>) {
-        self.each(numbers, async |number| {
+        self.for_each_route(numbers, async |number| {
             self.routes.delete(&name(number), &DeleteParams::default()).await.map(drop)
         })
         .await;
@@ -62,16 +62,16 @@ impl BulkRoutes {
     /// Whether all of the site's routes are accepted in their current generation, and how many there are.
     pub(crate) async fn all_accepted(&self) -> (bool, usize) {
         let all = self.routes.list(&ListParams::default()).await.unwrap();
-        (all.items.iter().all(is_right), all.items.len())
+        (all.items.iter().all(is_accepted_and_current), all.items.len())
     }
 
-    async fn each(
+    async fn for_each_route(
         &self,
         numbers: impl IntoIterator<Item = usize>,
-        ask: impl AsyncFn(usize) -> Result<(), kube::Error>,
+        send: impl AsyncFn(usize) -> Result<(), kube::Error>,
     ) {
-        let requested = stream::iter(numbers).map(|number| ask(number)).buffer_unordered(CONCURRENCY);
-        requested.try_collect::<Vec<()>>().await.unwrap();
+        let requests = stream::iter(numbers).map(|number| send(number)).buffer_unordered(CONCURRENCY);
+        requests.try_collect::<Vec<()>>().await.unwrap();
     }
 }
 
@@ -79,10 +79,10 @@ fn name(number: usize) -> String {
     format!("route-{number:04}")
 }
 
-fn is_right(route: &DynamicObject) -> bool {
+fn is_accepted_and_current(route: &DynamicObject) -> bool {
     let conditions = our_parent(status(route)).and_then(|parent| parent["conditions"].as_array());
-    let is_good = |condition: &Value| {
+    let is_true_and_current = |condition: &Value| {
         condition["status"] == "True" && condition["observedGeneration"] == route.metadata.generation.unwrap()
     };
-    conditions.is_some_and(|all| all.len() == 2 && all.iter().all(is_good))
+    conditions.is_some_and(|all| all.len() == 2 && all.iter().all(is_true_and_current))
 }

@@ -38,15 +38,15 @@ async fn other_controllers_statuses_are_preserved_and_ours_stay_current() {
     let address = fixture.serve_site().await;
     let routes = fixture.objects("v1", "HTTPRoute", SITE);
     let gateways = fixture.objects("v1", "Gateway", SITE);
-    let route_rival = OtherController::start(routes.clone(), "bystander", other_controllers_entry);
-    let gateway_rival = OtherController::start(gateways.clone(), "web", other_controllers_condition);
+    let route_writer = OtherController::start(routes.clone(), "bystander", other_controllers_entry);
+    let gateway_writer = OtherController::start(gateways.clone(), "web", other_controllers_condition);
 
     for change in 0..10 {
         let host = format!("h{change}.example");
         fixture.cluster.apply(&route("bystander", &host)).unwrap();
         let changed = routes.get("bystander").await.unwrap().metadata.generation.unwrap();
         let started = Instant::now();
-        let ours = |status: &Value| {
+        let is_current = |status: &Value| {
             let conditions = our_parent(status).and_then(|parent| parent["conditions"].as_array());
             conditions
                 .is_some_and(|all| all.iter().all(|condition| condition["observedGeneration"] == changed))
@@ -57,7 +57,7 @@ async fn other_controllers_statuses_are_preserved_and_ours_stay_current() {
                 SITE,
                 "bystander",
                 &format!("observed in generation {changed}"),
-                ours,
+                is_current,
             )
             .await;
         eprintln!("followed after {:?}", started.elapsed());
@@ -66,28 +66,28 @@ async fn other_controllers_statuses_are_preserved_and_ours_stay_current() {
     let label = json!({"spec": {"infrastructure": {"labels": {"changed": "yes"}}}});
     gateways.patch("web", &PatchParams::default(), &Patch::Merge(label)).await.unwrap();
     let changed = gateways.get("web").await.unwrap().metadata.generation.unwrap();
-    let ours = |status: &Value| {
+    let is_current = |status: &Value| {
         let conditions = status["conditions"].as_array().unwrap();
-        let ours = conditions.iter().find(|condition| condition["type"] == "Programmed");
-        ours.is_some_and(|ours| ours["observedGeneration"] == changed)
+        let programmed = conditions.iter().find(|condition| condition["type"] == "Programmed");
+        programmed.is_some_and(|found| found["observedGeneration"] == changed)
     };
-    fixture.wait_for_status("Gateway", SITE, "web", "the status is updated", ours).await;
+    fixture.wait_for_status("Gateway", SITE, "web", "the status is updated", is_current).await;
 
-    for rival in [route_rival, gateway_rival] {
-        let (writes, losses) = rival.end().await;
-        eprintln!("{writes} writes of a rival");
+    for writer in [route_writer, gateway_writer] {
+        let (writes, losses) = writer.stop().await;
+        eprintln!("{writes} writes by the other controller");
         assert_eq!((losses, writes > 20), (Vec::new(), true), "{writes} writes");
     }
     let route = fixture.accepted(SITE, "bystander").await;
     assert_eq!(status(&route)["parents"].as_array().unwrap().len(), 2, "one entry each");
     let gateway = gateways.get("web").await.unwrap();
     assert_eq!(condition_status(status(&gateway), "Programmed"), Some("True"));
-    a_full_list_of_ancestors_has_no_room(&fixture, &address).await;
+    assert_policy_needs_room_in_ancestors(&fixture, &address).await;
 }
 
 /// If other controllers fill a policy's ancestor list, the policy is not in effect: its backend gets no traffic,
 /// and the Gateway reports that until there is room.
-async fn a_full_list_of_ancestors_has_no_room(fixture: &Fixture, address: &str) {
+async fn assert_policy_needs_room_in_ancestors(fixture: &Fixture, address: &str) {
     let policies = fixture.objects("v1", "BackendTLSPolicy", SITE);
     let fill = async |entries: usize| {
         let ancestors: Vec<Value> = (0..entries).map(ancestor).collect();
@@ -98,13 +98,13 @@ async fn a_full_list_of_ancestors_has_no_room(fixture: &Fixture, address: &str) 
     fixture.cluster.apply(&policy("nothing")).unwrap();
     fill(16).await;
     fixture.cluster.apply(&policy("echo")).unwrap();
-    let reported =
+    let is_reported =
         |status: &Value| condition_status(status, "portcullis.dev/PolicyNotApplied") == Some("True");
-    fixture.wait_for_status("Gateway", SITE, "web", "aware that a policy is not applied", reported).await;
-    let responded = get(address, "h9.example", "/").await.unwrap().0;
+    fixture.wait_for_status("Gateway", SITE, "web", "reporting PolicyNotApplied", is_reported).await;
+    let status_code = get(address, "h9.example", "/").await.unwrap().0;
     let policy = policies.get("full").await.unwrap();
     let entries = status(&policy)["ancestors"].as_array().unwrap();
-    assert_eq!((responded, entries.len()), (500, 16));
+    assert_eq!((status_code, entries.len()), (500, 16));
     assert!(entries.iter().all(|entry| entry["controllerName"] == OTHER_CONTROLLER), "{entries:?}");
 
     fill(15).await;
@@ -113,8 +113,9 @@ async fn a_full_list_of_ancestors_has_no_room(fixture: &Fixture, address: &str) 
         entries.is_some_and(|entries| entries.iter().any(|entry| entry["ancestorRef"]["name"] == "web"))
     };
     fixture.wait_for_status("BackendTLSPolicy", SITE, "full", "in effect", listed).await;
-    let untold = |status: &Value| condition_status(status, "portcullis.dev/PolicyNotApplied").is_none();
-    fixture.wait_for_status("Gateway", SITE, "web", "of no policy that is not applied", untold).await;
+    let is_not_reported =
+        |status: &Value| condition_status(status, "portcullis.dev/PolicyNotApplied").is_none();
+    fixture.wait_for_status("Gateway", SITE, "web", "free of PolicyNotApplied", is_not_reported).await;
 }
 
 fn policy(target: &str) -> String {
@@ -139,8 +140,8 @@ fn ancestor(index: usize) -> Value {
 
 /// A writer that continuously reads, checks and updates a status, with optimistic concurrency as controllers must.
 struct OtherController {
-    ends: Arc<AtomicBool>,
-    work: JoinHandle<(usize, Vec<String>)>,
+    should_stop: Arc<AtomicBool>,
+    task: JoinHandle<(usize, Vec<String>)>,
 }
 
 impl OtherController {
@@ -150,52 +151,52 @@ impl OtherController {
         name: &'static str,
         part: fn(&mut Value, Option<usize>) -> Value,
     ) -> Self {
-        let ends = Arc::new(AtomicBool::new(false));
-        let is_over = Arc::clone(&ends);
-        let work = tokio::spawn(async move {
+        let should_stop = Arc::new(AtomicBool::new(false));
+        let stop_flag = Arc::clone(&should_stop);
+        let task = tokio::spawn(async move {
             let (mut writes, mut losses) = (0, Vec::new());
-            let mut own = None;
-            while !is_over.load(Ordering::Relaxed) {
+            let mut last_written = None;
+            while !stop_flag.load(Ordering::Relaxed) {
                 tokio::time::sleep(PERIOD).await;
                 let mut object = objects.get(name).await.unwrap();
                 let status = object.data.get_mut("status").unwrap();
                 let found = part(status, None);
-                if own.as_ref().is_some_and(|own| *own != found) {
-                    losses.push(format!("{own:?} became {found}"));
+                if last_written.as_ref().is_some_and(|last_written| *last_written != found) {
+                    losses.push(format!("{last_written:?} became {found}"));
                 }
                 let expected = part(status, Some(writes));
                 let written = objects.replace_status(name, &PostParams::default(), &object).await;
                 match written {
-                    Ok(_) => (own, writes) = (Some(expected), writes + 1),
-                    Err(kube::Error::Api(refused)) if refused.code == 409 => {}
+                    Ok(_) => (last_written, writes) = (Some(expected), writes + 1),
+                    Err(kube::Error::Api(error_status)) if error_status.code == 409 => {}
                     Err(error) => panic!("{error}"),
                 }
             }
             (writes, losses)
         });
-        Self { ends, work }
+        Self { should_stop, task }
     }
 
     /// Stops the writer. Returns the number of writes and a description of those that were lost.
-    async fn end(self) -> (usize, Vec<String>) {
-        self.ends.store(true, Ordering::Relaxed);
-        self.work.await.unwrap()
+    async fn stop(self) -> (usize, Vec<String>) {
+        self.should_stop.store(true, Ordering::Relaxed);
+        self.task.await.unwrap()
     }
 }
 
 /// Another controller's entry for the same parent. Every twentieth write drops all other entries.
 fn other_controllers_entry(status: &mut Value, write: Option<usize>) -> Value {
     let parents = status["parents"].as_array_mut().unwrap();
-    let place = parents.iter().position(|parent| parent["controllerName"] == OTHER_CONTROLLER);
-    let Some(write) = write else { return place.map_or(Value::Null, |place| parents[place].clone()) };
+    let index = parents.iter().position(|parent| parent["controllerName"] == OTHER_CONTROLLER);
+    let Some(write) = write else { return index.map_or(Value::Null, |index| parents[index].clone()) };
     let entry = json!({
         "parentRef": {"group": "gateway.networking.k8s.io", "kind": "Gateway", "name": "web"},
         "controllerName": OTHER_CONTROLLER,
         "conditions": [condition("Accepted", write), condition("example.com/Odd", write)],
     });
-    match place {
+    match index {
         _ if write % 20 == 19 => *parents = vec![entry.clone()],
-        Some(place) => parents[place] = entry.clone(),
+        Some(index) => parents[index] = entry.clone(),
         None => parents.insert(0, entry.clone()),
     }
     entry
@@ -207,11 +208,11 @@ fn other_controllers_condition(status: &mut Value, write: Option<usize>) -> Valu
         let Some(conditions) = status.pointer_mut(at).and_then(Value::as_array_mut) else {
             return Value::Null;
         };
-        let place = conditions.iter().position(|condition| condition["type"] == "example.com/Odd");
-        let Some(write) = write else { return place.map_or(Value::Null, |place| conditions[place].clone()) };
+        let index = conditions.iter().position(|condition| condition["type"] == "example.com/Odd");
+        let Some(write) = write else { return index.map_or(Value::Null, |index| conditions[index].clone()) };
         let condition = condition("example.com/Odd", write);
-        match place {
-            Some(place) => conditions[place] = condition.clone(),
+        match index {
+            Some(index) => conditions[index] = condition.clone(),
             None => conditions.insert(0, condition.clone()),
         }
         condition

@@ -18,11 +18,11 @@ async fn an_api_server_outage_affects_no_traffic_and_causes_no_redundant_writes(
     let Some(mut fixture) = Fixture::start_dedicated("outages").await else { return };
     let address = fixture.serve_site().await;
     let mut audit = Audit::default();
-    for (name, forgets) in [("after-restart", false), ("after-compaction", true)] {
+    for (name, compact) in [("after-restart", false), ("after-compaction", true)] {
         audit.new_events(&fixture.cluster);
         let traffic = TrafficLoop::start(&address, BYSTANDER);
         fixture.cluster.kill_apiserver();
-        if forgets {
+        if compact {
             fixture.cluster.compact_etcd().unwrap();
         }
         // Long enough for every watch to fail and back off.
@@ -38,13 +38,13 @@ async fn an_api_server_outage_affects_no_traffic_and_causes_no_redundant_writes(
         eprintln!("{name}: served after {:?}", started.elapsed());
         fixture.accepted(SITE, name).await;
         eprintln!("{name}: status after {:?}", started.elapsed());
-        let (wrong, right) = traffic.end().await;
-        assert_eq!((wrong, right > 20), (Vec::new(), true), "{right} correct responses");
-        fixture.attached(2 + usize::from(forgets)).await;
+        let (failures, successes) = traffic.stop().await;
+        assert_eq!((failures, successes > 20), (Vec::new(), true), "{successes} correct responses");
+        fixture.wait_for_attached_routes(2 + usize::from(compact)).await;
         let written = audit.writes(&fixture.cluster);
         let mut written: Vec<String> = written
             .into_iter()
-            .map(|requested| format!("{} {} {}", requested.resource, requested.name, requested.code))
+            .map(|event| format!("{} {} {}", event.resource, event.name, event.code))
             .collect();
         written.sort();
         assert_eq!(written, ["gateways/status web 200".to_owned(), format!("httproutes/status {name} 200")]);

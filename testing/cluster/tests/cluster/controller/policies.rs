@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::controller::{
     client::get,
-    envoy_pods::{gateway, proxy},
+    envoy_pods::{envoy_proxy, gateway},
     fixture::{Fixture, condition},
     site::{BYSTANDER, SITE, route, service},
 };
@@ -44,36 +44,36 @@ fn policy(kind: &str, name: &str, spec: &Value) -> String {
         .to_string()
 }
 
-fn on_route(name: &str) -> Value {
+fn route_target(name: &str) -> Value {
     json!([{"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "name": name}])
 }
 
 /// The CRDs come after the controller has started, as when Envoy Gateway's manifests are applied later.
-async fn policies_close_their_targets(fixture: &Fixture, address: &str) {
+async fn assert_unsupported_policies_fail_closed(fixture: &Fixture, address: &str) {
     let responds = async |host: &str, status: u16| {
-        let is_so = async || get(address, host, "/").await.ok().filter(|(found, _)| *found == status);
-        wait_for_async(&format!("{host} responds with {status}"), is_so).await;
+        let is_expected = async || get(address, host, "/").await.ok().filter(|(found, _)| *found == status);
+        wait_for_async(&format!("{host} responds with {status}"), is_expected).await;
     };
     responds(BYSTANDER, 200).await;
     fixture.install_policies();
-    let deny = json!({"targetRefs": on_route("admin"), "authorization": {"defaultAction": "Deny"}});
-    let retry = json!({"targetRefs": on_route("bystander"), "retry": {"numRetries": 1}});
+    let deny = json!({"targetRefs": route_target("admin"), "authorization": {"defaultAction": "Deny"}});
+    let retry = json!({"targetRefs": route_target("bystander"), "retry": {"numRetries": 1}});
     fixture.cluster.apply(&policy("SecurityPolicy", "deny", &deny)).unwrap();
     fixture.cluster.apply(&policy("BackendTrafficPolicy", "retry", &retry)).unwrap();
     fixture.cluster.apply(&route("admin", "admin.example")).unwrap();
-    for (kind, name, says) in [
+    for (kind, name, message) in [
         ("SecurityPolicy", "deny", "all traffic of HTTPRoute/site/admin is blocked"),
         ("BackendTrafficPolicy", "retry", "no effect on HTTPRoute/site/bystander: retry"),
     ] {
-        let is_said = |status: &Value| {
+        let is_reported = |status: &Value| {
             let ancestor = &status["ancestors"][0];
             condition(ancestor, "Accepted").is_some_and(|accepted| {
                 (&ancestor["ancestorRef"]["name"], &accepted["status"], &accepted["reason"])
                     == (&json!("web"), &json!("False"), &json!("NotEnforced"))
-                    && accepted["message"].as_str().unwrap().ends_with(says)
+                    && accepted["message"].as_str().unwrap().ends_with(message)
             })
         };
-        fixture.wait_for_status(kind, SITE, name, says, is_said).await;
+        fixture.wait_for_status(kind, SITE, name, message, is_reported).await;
     }
     let is_closed = |status: &Value| condition(&status["parents"][0], NOT_APPLIED).is_some();
     fixture.wait_for_status("HTTPRoute", SITE, "admin", "closed", is_closed).await;
@@ -94,7 +94,7 @@ async fn policies_close_their_targets(fixture: &Fixture, address: &str) {
 async fn policies_close_their_targets_in_the_embedded_proxy() {
     let Some(mut fixture) = Fixture::start().await else { return };
     let address = fixture.serve_site().await;
-    policies_close_their_targets(&fixture, &address).await;
+    assert_unsupported_policies_fail_closed(&fixture, &address).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -102,9 +102,13 @@ async fn policies_close_their_targets_in_fleets_of_both_engines() {
     for (engine, class) in [("native", CLASS), ("envoy", ENVOY_CLASS)] {
         let Some(fixture) = Fixture::start_fleets(engine).await else { return };
         let host = fixture.cluster.network().address();
-        let site =
-            [proxy(1), gateway(class, "web"), service("echo", host, 3000), route("bystander", BYSTANDER)];
+        let site = [
+            envoy_proxy(1),
+            gateway(class, "web"),
+            service("echo", host, 3000),
+            route("bystander", BYSTANDER),
+        ];
         fixture.cluster.apply(&site.join("---\n")).unwrap();
-        policies_close_their_targets(&fixture, &fixture.address(SITE, "web").await).await;
+        assert_unsupported_policies_fail_closed(&fixture, &fixture.address(SITE, "web").await).await;
     }
 }

@@ -28,14 +28,14 @@ async fn the_quick_start_is_served_with_the_same_statuses_as_from_files() {
     fixture.cluster.apply(&pods.join("---\n")).unwrap();
     let address = fixture.address("edge", "web").await;
 
-    for (host, path, answering) in [
+    for (host, path, expected_text) in [
         ("blog.localhost", "/", "\"pod\": \"blog\""),
         ("shop.localhost", "/api/items", "\"path\": \"/items\""),
         ("shop.localhost", "/", "\"pod\": \"storefront"),
     ] {
-        wait_for_async(&format!("{host}{path} answers {answering}"), async || {
+        wait_for_async(&format!("{host}{path} responds with {expected_text}"), async || {
             let response = get(&address, host, path).await;
-            response.ok().filter(|(status, body)| *status == 200 && body.contains(answering))
+            response.ok().filter(|(status, body)| *status == 200 && body.contains(expected_text))
         })
         .await;
     }
@@ -46,9 +46,9 @@ async fn the_quick_start_is_served_with_the_same_statuses_as_from_files() {
         let (kind, metadata) = (item["kind"].as_str().unwrap(), &item["metadata"]);
         let (namespace, name) = (metadata["namespace"].as_str().unwrap_or_default(), &metadata["name"]);
         let desired = comparable(&item["status"]);
-        let is_so = |status: &Value| comparable(status) == desired;
+        let is_expected = |status: &Value| comparable(status) == desired;
         let what = format!("{desired:#}");
-        fixture.wait_for_status(kind, namespace, name.as_str().unwrap(), &what, is_so).await;
+        fixture.wait_for_status(kind, namespace, name.as_str().unwrap(), &what, is_expected).await;
     }
 }
 
@@ -76,8 +76,8 @@ spec:
 fn comparable(status: &Value) -> Value {
     match status {
         Value::Object(fields) => {
-            let apart = ["lastTransitionTime", "observedGeneration", "addresses"];
-            let fields = fields.iter().filter(|(name, _)| !apart.contains(&name.as_str()));
+            let ignored = ["lastTransitionTime", "observedGeneration", "addresses"];
+            let fields = fields.iter().filter(|(name, _)| !ignored.contains(&name.as_str()));
             fields.map(|(name, value)| (name.clone(), comparable(value))).collect()
         }
         Value::Array(items) => items.iter().map(comparable).collect(),

@@ -26,7 +26,7 @@ async fn an_idle_cluster_and_a_controller_restart_cause_no_writes() {
         audit
             .new_events(&fixture.cluster)
             .into_iter()
-            .find(|requested| requested.resource == "endpointslices" && requested.verb == "patch")
+            .find(|event| event.resource == "endpointslices" && event.verb == "patch")
     })
     .await;
     tokio::time::sleep(IDLE).await;
@@ -37,10 +37,10 @@ async fn an_idle_cluster_and_a_controller_restart_cause_no_writes() {
     // This change must cause the first writes.
     fixture.cluster.apply(&route("later", "later.example")).unwrap();
     fixture.accepted(SITE, "later").await;
-    fixture.attached(2).await;
+    fixture.wait_for_attached_routes(2).await;
     let written = audit.writes(&fixture.cluster);
     let mut written: Vec<String> =
-        written.into_iter().map(|requested| format!("{} {}", requested.resource, requested.name)).collect();
+        written.into_iter().map(|event| format!("{} {}", event.resource, event.name)).collect();
     written.sort();
     assert_eq!(written, ["gateways/status web", "httproutes/status later"]);
 }

@@ -14,7 +14,7 @@ use crate::controller::{
 const RELEASES: [&str; 4] = ["v1.4.1", "v1.5.1", "v1.6.3", "v1.7.0"];
 
 /// The kinds that the controller requires.
-const NEEDED: [&str; 3] = ["gatewayclasses", "gateways", "httproutes"];
+const REQUIRED_KINDS: [&str; 3] = ["gatewayclasses", "gateways", "httproutes"];
 
 fn standard(version: &str) -> Bundle {
     Bundle { version: version.to_owned(), channel: Channel::Standard, safe_upgrades: false }
@@ -30,26 +30,32 @@ async fn the_controller_starts_with_any_release_and_without_optional_kinds() {
     let address = fixture.serve_site().await;
     for version in &RELEASES[1..] {
         fixture.cluster.install(&standard(version)).unwrap();
-        start_again(&mut fixture, &address, &version.replace('.', "-")).await;
+        restart_and_assert_serves(&mut fixture, &address, &version.replace('.', "-")).await;
     }
     for definition in definitions(&fixture) {
         let kind = definition.split('.').next().unwrap_or_default();
-        if !NEEDED.contains(&kind) {
+        if !REQUIRED_KINDS.contains(&kind) {
             fixture.kubectl(&["delete", "crd", &definition]);
         }
     }
-    start_again(&mut fixture, &address, "the-least").await;
+    restart_and_assert_serves(&mut fixture, &address, "the-least").await;
     fixture.cluster.install(&standard(RELEASES[3])).unwrap();
     fixture.cluster.apply(LISTENER_SET).unwrap();
     let accepted = |status: &Value| condition_status(status, "Accepted") == Some("True");
     fixture
-        .wait_for_status("ListenerSet", SITE, "more", "accepted, though its kind came last", accepted)
+        .wait_for_status(
+            "ListenerSet",
+            SITE,
+            "more",
+            "accepted, though its CRD was installed later",
+            accepted,
+        )
         .await;
 }
 
 /// Restarts the controller and checks that it serves a new route and writes its status.
-async fn start_again(fixture: &mut Fixture, address: &str, name: &str) {
-    assert!(fixture.cluster.terminate(CONTROLLER), "{name}: it has ended by itself");
+async fn restart_and_assert_serves(fixture: &mut Fixture, address: &str, name: &str) {
+    assert!(fixture.cluster.terminate(CONTROLLER), "{name}: the controller exited unexpectedly");
     fixture.start_controller();
     let host = format!("{name}.example");
     fixture.cluster.apply(&route(name, &host)).unwrap();

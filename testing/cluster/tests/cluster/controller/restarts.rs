@@ -25,16 +25,17 @@ const ROUTES: usize = 1000;
 async fn a_starting_controller_never_serves_a_partial_configuration() {
     let Some(mut fixture) = Fixture::start().await else { return };
     let address = fixture.serve_site().await;
-    let many = BulkRoutes::of(&fixture);
-    many.create(0..ROUTES).await;
-    fixture.attached(ROUTES + 1).await;
+    let bulk = BulkRoutes::new(&fixture);
+    bulk.create(0..ROUTES).await;
+    fixture.wait_for_attached_routes(ROUTES + 1).await;
     for kill in [false, true] {
         match kill {
             true => fixture.cluster.kill(CONTROLLER),
             false => assert!(fixture.cluster.terminate(CONTROLLER)),
         }
-        let ends = Arc::new(AtomicBool::new(false));
-        let visits: Vec<_> = (0..4).map(|traffic| visit(&ends, &address, traffic)).collect();
+        let should_stop = Arc::new(AtomicBool::new(false));
+        let clients: Vec<_> =
+            (0..4).map(|client_index| spawn_client(&should_stop, &address, client_index)).collect();
         let began = Instant::now();
         fixture.start_controller();
         wait_for_async("the last route is served", async || {
@@ -43,11 +44,11 @@ async fn a_starting_controller_never_serves_a_partial_configuration() {
         })
         .await;
         eprintln!("served {:?} after the start", began.elapsed());
-        ends.store(true, Ordering::Relaxed);
-        for visit in visits {
-            let (refused, served, wrong) = visit.await.unwrap();
-            eprintln!("{refused} connections were refused, {served} times a route");
-            assert_eq!(wrong, Vec::<String>::new());
+        should_stop.store(true, Ordering::Relaxed);
+        for task in clients {
+            let (refused, served, failures) = task.await.unwrap();
+            eprintln!("{refused} connections were refused, {served} requests were served");
+            assert_eq!(failures, Vec::<String>::new());
             assert!(refused > 0);
         }
     }
@@ -55,26 +56,26 @@ async fn a_starting_controller_never_serves_a_partial_configuration() {
 
 /// Requests each route in turn until stopped. Returns the numbers of refused connections and successes, and all
 /// other results.
-fn visit(
-    ends: &Arc<AtomicBool>,
+fn spawn_client(
+    should_stop: &Arc<AtomicBool>,
     address: &str,
-    traffic: usize,
+    client_index: usize,
 ) -> tokio::task::JoinHandle<(usize, usize, Vec<String>)> {
-    let (ends, address) = (Arc::clone(ends), address.to_owned());
+    let (should_stop, address) = (Arc::clone(should_stop), address.to_owned());
     tokio::spawn(async move {
-        let (mut refused, mut served, mut wrong) = (0, 0, Vec::new());
-        for number in (0..ROUTES).cycle().skip(traffic * ROUTES / 4) {
-            if ends.load(Ordering::Relaxed) {
+        let (mut refused, mut served, mut failures) = (0, 0, Vec::new());
+        for number in (0..ROUTES).cycle().skip(client_index * ROUTES / 4) {
+            if should_stop.load(Ordering::Relaxed) {
                 break;
             }
             match get(&address, &format!("{number}.example"), "/").await {
                 Ok((200, _)) => served += 1,
-                Ok((status, _)) => wrong.push(format!("{number}: {status}")),
+                Ok((status, _)) => failures.push(format!("{number}: {status}")),
                 Err(error) if error.contains("refused") => refused += 1,
-                Err(error) => wrong.push(format!("{number}: {error}")),
+                Err(error) => failures.push(format!("{number}: {error}")),
             }
             tokio::task::yield_now().await;
         }
-        (refused, served, wrong)
+        (refused, served, failures)
     })
 }

@@ -33,15 +33,15 @@ const NOT_REQUESTED: [&str; 11] = [
 async fn a_revoked_permission_is_reported_and_not_fatal() {
     let Some(mut fixture) = Fixture::start_dedicated("rights").await else { return };
     fixture.serve_site().await;
-    let mut refused = Audit::default().new_events(&fixture.cluster);
-    refused.retain(|requested| requested.code == 403);
-    assert_eq!(refused, []);
+    let mut forbidden = Audit::default().new_events(&fixture.cluster);
+    forbidden.retain(|event| event.code == 403);
+    assert_eq!(forbidden, []);
 
     let roles: Api<ClusterRole> = Api::all(fixture.client.clone());
-    let whole = roles.get("portcullis").await.unwrap();
-    for (turn, (rule, resource)) in rights(&whole).into_iter().enumerate() {
-        assert!(fixture.cluster.terminate(CONTROLLER), "it has ended by itself");
-        replace(&roles, without(&whole, rule, &resource)).await;
+    let full_role = roles.get("portcullis").await.unwrap();
+    for (turn, (rule, resource)) in rule_resources(&full_role).into_iter().enumerate() {
+        assert!(fixture.cluster.terminate(CONTROLLER), "the controller exited unexpectedly");
+        replace(&roles, without(&full_role, rule, &resource)).await;
         let before = fixture.log(CONTROLLER).len();
         fixture.start_controller();
         // Cause a write to each resource.
@@ -49,24 +49,24 @@ async fn a_revoked_permission_is_reported_and_not_fatal() {
         let labelled = format!(r#"{{"spec": {{"infrastructure": {{"labels": {{"turn": "{turn}"}}}}}}}}"#);
         fixture.kubectl(&["patch", "gateway/web", "--namespace", SITE, "--type=merge", "--patch", &labelled]);
         let delete = ["delete", "services,endpointslices", "--namespace", SITE, "--selector"];
-        let of_gateway = "gateway.networking.k8s.io/gateway-name=web";
-        assert!(fixture.cluster.kubectl().args(delete).arg(of_gateway).status().unwrap().success());
+        let selector = "gateway.networking.k8s.io/gateway-name=web";
+        assert!(fixture.cluster.kubectl().args(delete).arg(selector).status().unwrap().success());
         wait_for_async(&format!("a warning that names {resource} of rule {rule}"), async || {
             let log = fixture.log(CONTROLLER).split_off(before);
-            log.lines().any(|line| names(line, &resource)).then_some(())
+            log.lines().any(|line| warns_about(line, &resource)).then_some(())
         })
         .await;
     }
-    replace(&roles, whole).await;
-    fixture.attached(2).await;
-    assert!(fixture.cluster.terminate(CONTROLLER), "it has ended by itself");
+    replace(&roles, full_role).await;
+    fixture.wait_for_attached_routes(2).await;
+    assert!(fixture.cluster.terminate(CONTROLLER), "the controller exited unexpectedly");
 }
 
 /// Each resource of each rule, with the rule's index.
-fn rights(role: &ClusterRole) -> Vec<(usize, String)> {
+fn rule_resources(role: &ClusterRole) -> Vec<(usize, String)> {
     let rules = role.rules.iter().flatten().enumerate();
-    let all = rules.flat_map(|(place, rule)| {
-        rule.resources.iter().flatten().map(move |resource| (place, resource.clone()))
+    let all = rules.flat_map(|(index, rule)| {
+        rule.resources.iter().flatten().map(move |resource| (index, resource.clone()))
     });
     // This cluster has no Envoy Gateway policy CRDs either. `verbs` tests those permissions.
     let is_policy = |resource: &str| POLICIES.iter().any(|(_, plural)| resource.starts_with(plural));
@@ -74,14 +74,14 @@ fn rights(role: &ClusterRole) -> Vec<(usize, String)> {
 }
 
 fn without(role: &ClusterRole, rule: usize, resource: &str) -> ClusterRole {
-    let mut less = role.clone();
-    let rule = &mut less.rules.as_mut().unwrap()[rule];
-    rule.resources.as_mut().unwrap().retain(|kept| kept != resource);
+    let mut reduced = role.clone();
+    let rule = &mut reduced.rules.as_mut().unwrap()[rule];
+    rule.resources.as_mut().unwrap().retain(|other| other != resource);
     if rule.resources.as_ref().unwrap().is_empty() {
         rule.verbs.clear();
-        less.rules.as_mut().unwrap().retain(|rule| !rule.verbs.is_empty());
+        reduced.rules.as_mut().unwrap().retain(|rule| !rule.verbs.is_empty());
     }
-    less
+    reduced
 }
 
 async fn replace(roles: &Api<ClusterRole>, mut role: ClusterRole) {
@@ -91,6 +91,6 @@ async fn replace(roles: &Api<ClusterRole>, mut role: ClusterRole) {
 }
 
 /// Whether a log line warns that access to a resource is forbidden.
-fn names(line: &str, resource: &str) -> bool {
+fn warns_about(line: &str, resource: &str) -> bool {
     line.contains(" WARN ") && line.contains(&format!("resource \"{resource}\""))
 }

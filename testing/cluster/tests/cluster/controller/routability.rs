@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use crate::controller::fixture::{Fixture, condition, condition_status, status};
 
 /// An address inside the test cluster's ServiceCIDR, 10.96.0.0/16, and one outside it.
-const GIVEN: &str = "10.96.123.45";
-const OUTSIDE: &str = "10.97.0.1";
+const IN_SERVICE_CIDR: &str = "10.96.123.45";
+const OUTSIDE_SERVICE_CIDR: &str = "10.97.0.1";
 
 const GATEWAY: &str = "
 apiVersion: gateway.networking.k8s.io/v1
@@ -33,11 +33,12 @@ async fn cluster_routable_addresses_are_assigned_through_services() {
     let Some(fixture) = Fixture::start().await else { return };
     fixture.cluster.apply(GATEWAY).unwrap();
     let settled = |status: &Value| {
-        let shown = status["addresses"].as_array().map_or(0, Vec::len);
-        condition_status(status, "Programmed") == Some("True") && shown == 3
+        let count = status["addresses"].as_array().map_or(0, Vec::len);
+        condition_status(status, "Programmed") == Some("True") && count == 3
     };
-    let gateway =
-        fixture.wait_for_status("Gateway", "default", "inner", "reached in three places", settled).await;
+    let gateway = fixture
+        .wait_for_status("Gateway", "default", "inner", "programmed with three addresses", settled)
+        .await;
     let status = status(&gateway);
 
     let assigned = condition(status, "AddressesAssigned").unwrap();
@@ -50,18 +51,18 @@ async fn cluster_routable_addresses_are_assigned_through_services() {
     let routability: Vec<&str> =
         (0..3).map(|index| status["addresses"][index]["routability"].as_str().unwrap()).collect();
     assert_eq!(routability, ["Cluster", "Cluster", "testing.x-k8s.io/sentinel"]);
-    assert_eq!(address(1), GIVEN);
+    assert_eq!(address(1), IN_SERVICE_CIDR);
 
     let services: Api<Service> = Api::namespaced(fixture.client.clone(), "default");
-    let own = ListParams::default().labels("gateway.networking.k8s.io/gateway-name=inner");
+    let selector = ListParams::default().labels("gateway.networking.k8s.io/gateway-name=inner");
     let ips: Vec<String> =
-        services.list(&own).await.unwrap().items.into_iter().filter_map(cluster_ip).collect();
-    assert_eq!(ips.len(), 2, "the API server takes none for {OUTSIDE}: {ips:?}");
-    assert!(ips.iter().any(|ip| ip == address(0)) && ips.iter().any(|ip| ip == GIVEN), "{ips:?}");
+        services.list(&selector).await.unwrap().items.into_iter().filter_map(cluster_ip).collect();
+    assert_eq!(ips.len(), 2, "the API server rejects the cluster IP {OUTSIDE_SERVICE_CIDR}: {ips:?}");
+    assert!(ips.iter().any(|ip| ip == address(0)) && ips.iter().any(|ip| ip == IN_SERVICE_CIDR), "{ips:?}");
     let slices: Api<EndpointSlice> = Api::namespaced(fixture.client.clone(), "default");
-    for slice in slices.list(&own).await.unwrap() {
+    for slice in slices.list(&selector).await.unwrap() {
         let endpoints: Vec<&String> =
-            slice.endpoints.iter().flatten().flat_map(|one| &one.addresses).collect();
+            slice.endpoints.iter().flatten().flat_map(|endpoint| &endpoint.addresses).collect();
         assert_eq!(endpoints, [address(2)], "the Services lead to where the Gateway is bound");
     }
 }

@@ -10,7 +10,7 @@ use crate::controller::{client::get, fixture::Fixture};
 /// The site's namespace.
 pub(crate) const SITE: &str = "site";
 
-/// A host that must be served throughout, whatever happens to other routes.
+/// The host of the "bystander" route, which must be served throughout, whatever happens to other routes.
 pub(crate) const BYSTANDER: &str = "bystander.example";
 
 impl Fixture {
@@ -47,9 +47,10 @@ spec:
     }
 
     /// Waits until the Gateway reports this number of attached routes.
-    pub(crate) async fn attached(&self, count: usize) {
-        let is_so = |status: &Value| status["listeners"][0]["attachedRoutes"] == count;
-        self.wait_for_status("Gateway", SITE, "web", &format!("the parent of {count} routes"), is_so).await;
+    pub(crate) async fn wait_for_attached_routes(&self, count: usize) {
+        let is_expected = |status: &Value| status["listeners"][0]["attachedRoutes"] == count;
+        self.wait_for_status("Gateway", SITE, "web", &format!("the parent of {count} routes"), is_expected)
+            .await;
     }
 }
 

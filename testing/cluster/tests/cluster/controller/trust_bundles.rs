@@ -5,20 +5,20 @@ use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::controller::{
-    certificates::{Tls, asked, secret},
+    certificates::{Tls, secret, send_request},
     fixture::{Fixture, condition, status},
     site::{SITE, route},
 };
 
 /// A CA certificate in PEM, and a client certificate that it issued.
-fn authority() -> (String, CertAndKey) {
+fn new_ca() -> (String, CertAndKey) {
     let ca = TestCa::default();
     (ca.pem(), ca.issue(&["client.example"]))
 }
 
 /// A ClusterTrustBundle without a signer name.
-fn bundle(authority: &str) -> String {
-    let indented: String = authority.lines().map(|line| format!("    {line}\n")).collect();
+fn bundle(ca_pem: &str) -> String {
+    let indented: String = ca_pem.lines().map(|line| format!("    {line}\n")).collect();
     format!(
         "apiVersion: certificates.k8s.io/v1
 kind: ClusterTrustBundle
@@ -30,41 +30,41 @@ spec:
 }
 
 /// The condition of the listener `https` of the Gateway.
-fn of_listener<'s>(status: &'s Value, name: &str) -> Option<&'s Value> {
+fn listener_condition<'s>(status: &'s Value, name: &str) -> Option<&'s Value> {
     let listeners = status["listeners"].as_array()?;
     condition(listeners.iter().find(|listener| listener["name"] == "https")?, name)
 }
 
-fn is_so(condition: Option<&Value>, condition_status: &str, reason: &str) -> bool {
+fn condition_is(condition: Option<&Value>, condition_status: &str, reason: &str) -> bool {
     condition
         .is_some_and(|condition| condition["status"] == condition_status && condition["reason"] == reason)
 }
 
 /// Waits until the listener and the policy report that the CA is present or missing.
-async fn wait_for_status(fixture: &Fixture, has_authority: bool) {
-    let (accepted, resolved) = if has_authority {
+async fn wait_for_status(fixture: &Fixture, has_ca: bool) {
+    let (accepted, resolved) = if has_ca {
         (("True", "Accepted"), ("True", "ResolvedRefs"))
     } else {
         (("False", "NoValidCACertificate"), ("False", "InvalidCACertificateRef"))
     };
     let listener = |status: &Value| {
-        is_so(of_listener(status, "Accepted"), accepted.0, accepted.1)
-            && is_so(of_listener(status, "ResolvedRefs"), resolved.0, resolved.1)
+        condition_is(listener_condition(status, "Accepted"), accepted.0, accepted.1)
+            && condition_is(listener_condition(status, "ResolvedRefs"), resolved.0, resolved.1)
     };
     fixture
         .wait_for_status("Gateway", SITE, "web", &format!("of a listener that is {accepted:?}"), listener)
         .await;
     let policy = |status: &Value| {
         let ancestor = &status["ancestors"][0];
-        is_so(condition(ancestor, "Accepted"), accepted.0, accepted.1)
-            && is_so(condition(ancestor, "ResolvedRefs"), resolved.0, resolved.1)
+        condition_is(condition(ancestor, "Accepted"), accepted.0, accepted.1)
+            && condition_is(condition(ancestor, "ResolvedRefs"), resolved.0, resolved.1)
     };
     fixture.wait_for_status("BackendTLSPolicy", SITE, "to-guarded", &format!("{accepted:?}"), policy).await;
 }
 
 /// Whether a client is rejected. With TLS 1.3 the client only learns this when it reads the response.
-async fn is_refused(client: &Tls, address: &str) -> bool {
-    let Ok(mut connection) = client.shown(address).await else { return true };
+async fn is_rejected(client: &Tls, address: &str) -> bool {
+    let Ok(mut connection) = client.connect_tls(address).await else { return true };
     let written = connection.write_all(b"HEAD / HTTP/1.1\r\nHost: tls.example\r\n\r\n").await;
     written.is_err() || !matches!(connection.read(&mut [0]).await, Ok(1))
 }
@@ -79,28 +79,30 @@ async fn clients_are_accepted_only_while_their_trust_bundle_exists() {
     assert!(features.iter().any(|feature| feature["name"] == "ClusterTrustBundle"), "{features:?}");
 
     let address = fixture.serve_site().await;
-    let tls = Tls::of("tls.example");
+    let tls = Tls::self_signed("tls.example");
     fixture.cluster.apply(&secret(SITE, "certificate", &tls)).unwrap();
-    fixture.cluster.apply(&format!("{GUARDED}---\n{}", route("tls", "tls.example"))).unwrap();
+    fixture.cluster.apply(&format!("{MANIFESTS}---\n{}", route("tls", "tls.example"))).unwrap();
     wait_for_status(&fixture, false).await;
-    let (authority, identity) = authority();
-    let (known, unknown) = (tls.with_client(&identity), tls);
-    assert!(known.shown(&address).await.is_err(), "no CA trusts the client yet");
+    let (ca_pem, identity) = new_ca();
+    let (with_certificate, without_certificate) = (tls.with_client(&identity), tls);
+    assert!(with_certificate.connect_tls(&address).await.is_err(), "no CA trusts the client yet");
 
-    fixture.cluster.apply(&bundle(&authority)).unwrap();
+    fixture.cluster.apply(&bundle(&ca_pem)).unwrap();
     wait_for_status(&fixture, true).await;
     fixture.accepted(SITE, "tls").await;
     let mut connection =
-        wait_for_async("the client is let in", async || known.shown(&address).await.ok()).await;
-    assert_eq!(asked(&mut connection).await, "HTTP/1.1 200 OK");
-    assert!(is_refused(&unknown, &address).await, "a client without a certificate is rejected");
+        wait_for_async("the client is let in", async || with_certificate.connect_tls(&address).await.ok())
+            .await;
+    assert_eq!(send_request(&mut connection).await, "HTTP/1.1 200 OK");
+    assert!(is_rejected(&without_certificate, &address).await, "a client without a certificate is rejected");
 
     fixture.kubectl(&["delete", "clustertrustbundle", "authorities"]);
     wait_for_status(&fixture, false).await;
-    wait_for_async("all clients are rejected", async || known.shown(&address).await.err()).await;
+    wait_for_async("all clients are rejected", async || with_certificate.connect_tls(&address).await.err())
+        .await;
 }
 
-const GUARDED: &str = "apiVersion: gateway.networking.k8s.io/v1
+const MANIFESTS: &str = "apiVersion: gateway.networking.k8s.io/v1
 kind: Gateway
 metadata: {namespace: site, name: web}
 spec:

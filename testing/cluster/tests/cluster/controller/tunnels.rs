@@ -3,7 +3,7 @@
 use portcullis_testkit::wait_for_async;
 
 use crate::controller::{
-    client::{EchoConnection, echoes},
+    client::{EchoConnection, spawn_echo_server},
     fixture::Fixture,
     site::{SITE, route, service},
 };
@@ -18,7 +18,7 @@ async fn unrelated_changes_do_not_close_connections() {
     let Some(mut fixture) = Fixture::start_dedicated("tunnels").await else { return };
     let address = fixture.serve_site().await;
     let machine = fixture.cluster.network().machine_address();
-    let port = echoes(machine).await;
+    let port = spawn_echo_server(machine).await;
     fixture.cluster.apply(&format!("{GATEWAY}---\n{}", service("sockets", machine, port))).unwrap();
     fixture
         .cluster
@@ -35,8 +35,8 @@ async fn unrelated_changes_do_not_close_connections() {
     })
     .await;
 
-    let mut wrong = Vec::new();
-    for (what, file) in [
+    let mut failures = Vec::new();
+    for (what, manifest) in [
         ("labels of its Gateway", None),
         ("labels of its route", None),
         ("another Gateway", Some(OTHER_GATEWAY.to_owned())),
@@ -49,34 +49,34 @@ async fn unrelated_changes_do_not_close_connections() {
         ),
         ("its endpoints as they are", Some(service("sockets", machine, port))),
     ] {
-        match &file {
-            Some(file) => fixture.cluster.apply(file).unwrap(),
+        match &manifest {
+            Some(manifest) => fixture.cluster.apply(manifest).unwrap(),
             None => {
                 let object = if what.contains("route") { "httproute/sockets" } else { "gateway/web" };
                 fixture.kubectl(&["label", object, "--namespace", SITE, "touched=yes"]);
             }
         }
-        settled(&fixture, &address, what).await;
-        wrong.extend(both(&mut tunnel, &mut stream, what).await);
+        wait_until_applied(&fixture, &address, what).await;
+        failures.extend(echo_failures(&mut tunnel, &mut stream, what).await);
     }
     for object in ["gateway/other", "httproute/other", "listenerset/more", "backendtlspolicy/other"] {
         fixture.kubectl(&["delete", object, "--namespace", SITE]);
-        settled(&fixture, &address, &format!("without {object}")).await;
-        wrong.extend(both(&mut tunnel, &mut stream, object).await);
+        wait_until_applied(&fixture, &address, &format!("without {object}")).await;
+        failures.extend(echo_failures(&mut tunnel, &mut stream, object).await);
     }
     fixture.cluster.kill_apiserver();
     fixture.cluster.compact_etcd().unwrap();
-    wrong.extend(both(&mut tunnel, &mut stream, "an API server that is away").await);
-    wrong.extend(new_ones(&address, "an API server that is away").await);
+    failures.extend(echo_failures(&mut tunnel, &mut stream, "an API server that is away").await);
+    failures.extend(new_connection_failures(&address, "an API server that is away").await);
     fixture.cluster.restart_apiserver().await.unwrap();
-    settled(&fixture, &address, "after all").await;
-    wrong.extend(both(&mut tunnel, &mut stream, "an API server that is back").await);
-    wrong.extend(new_ones(&address, "an API server that is back").await);
-    assert_eq!(wrong, [""; 0]);
+    wait_until_applied(&fixture, &address, "after all").await;
+    failures.extend(echo_failures(&mut tunnel, &mut stream, "an API server that is back").await);
+    failures.extend(new_connection_failures(&address, "an API server that is back").await);
+    assert_eq!(failures, [""; 0]);
 }
 
 /// Makes one more change and waits for it, which shows that all earlier ones are in effect.
-async fn settled(fixture: &Fixture, address: &str, what: &str) {
+async fn wait_until_applied(fixture: &Fixture, address: &str, what: &str) {
     let host: String = what.chars().filter(char::is_ascii_lowercase).chain(".last".chars()).collect();
     fixture.cluster.apply(&route("last", &host)).unwrap();
     wait_for_async(&format!("{host} is served"), async || {
@@ -85,19 +85,19 @@ async fn settled(fixture: &Fixture, address: &str, what: &str) {
     .await;
 }
 
-async fn both(tunnel: &mut EchoConnection, stream: &mut EchoConnection, what: &str) -> Vec<String> {
-    let output = [tunnel.echo("tunnel").await, stream.echo("stream").await];
-    output.into_iter().filter_map(Result::err).map(|error| format!("{what}: {error}")).collect()
+async fn echo_failures(tunnel: &mut EchoConnection, stream: &mut EchoConnection, what: &str) -> Vec<String> {
+    let results = [tunnel.echo("tunnel").await, stream.echo("stream").await];
+    results.into_iter().filter_map(Result::err).map(|error| format!("{what}: {error}")).collect()
 }
 
-async fn new_ones(address: &str, what: &str) -> Vec<String> {
+async fn new_connection_failures(address: &str, what: &str) -> Vec<String> {
     match (
         EchoConnection::upgrade(address, "sockets.example").await,
         EchoConnection::open(address, PORT).await,
     ) {
-        (Ok(mut tunnel), Ok(mut stream)) => both(&mut tunnel, &mut stream, what).await,
+        (Ok(mut tunnel), Ok(mut stream)) => echo_failures(&mut tunnel, &mut stream, what).await,
         (tunnel, stream) => {
-            vec![format!("{what}: no new ones, {:?}, {:?}", tunnel.err(), stream.err())]
+            vec![format!("{what}: cannot open new connections, {:?}, {:?}", tunnel.err(), stream.err())]
         }
     }
 }

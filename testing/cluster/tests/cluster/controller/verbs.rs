@@ -35,7 +35,7 @@ const REFERRERS: [(&str, &str); 7] = [
 ];
 
 /// Present in a status that we wrote, but not in the API server's default status.
-const JUDGED: &str = "observedGeneration";
+const WRITTEN_STATUS_MARKER: &str = "observedGeneration";
 
 /// When a verb is revoked for all resources, the controller warns about each and keeps running, and it recovers
 /// once the verb is restored. By the end it has used every permission.
@@ -50,41 +50,41 @@ async fn every_permission_is_used_and_reported_when_missing() {
     fixture.serve_site().await;
     let exempt = exempt(&fixture).await;
     let roles: Api<ClusterRole> = Api::all(fixture.client.clone());
-    let whole = roles.get(PORTCULLIS).await.unwrap();
+    let full_role = roles.get(PORTCULLIS).await.unwrap();
     for verb in ["watch", "list", "get", "update", "create", "patch", "delete"] {
         if verb == "list" {
             fixture.cluster.restart_apiserver_without_streamed_lists().await.unwrap();
         }
-        let rules = whole.rules.clone().unwrap();
-        let missed: BTreeSet<Permission> = rules
+        let rules = full_role.rules.clone().unwrap();
+        let revoked: BTreeSet<Permission> = rules
             .iter()
             .flat_map(rights::of_rule)
-            .filter(|right| right.verb == verb && !exempt(right))
+            .filter(|permission| permission.verb == verb && !exempt(permission))
             .collect();
         let before = fixture.log(CONTROLLER).len();
         fixture.kubectl(&["delete", "clusterrolebinding", DISCOVERY_BINDING, "--ignore-not-found"]);
-        replace(&roles, &ClusterRole { rules: Some(without(&rules, verb)), ..whole.clone() }).await;
+        replace(&roles, &ClusterRole { rules: Some(without_verb(&rules, verb)), ..full_role.clone() }).await;
         // Restart it, because it does not repeat its warnings.
-        assert!(fixture.cluster.terminate(CONTROLLER), "it has ended by itself");
+        assert!(fixture.cluster.terminate(CONTROLLER), "the controller exited unexpectedly");
         fixture.start_controller();
         if !["watch", "list"].contains(&verb) {
             wait_for_log(&fixture, before, "became the leader").await;
             wait_for_log(&fixture, before, "initial cluster sync complete").await;
         }
         exercise_permissions(&fixture, verb).await;
-        warns_of(&fixture, before, &missed).await;
-        replace(&roles, &whole).await;
+        wait_for_warnings(&fixture, before, &revoked).await;
+        replace(&roles, &full_role).await;
         let name = format!("after-{verb}");
         fixture.cluster.apply(&route(&name, &format!("{name}.example"))).unwrap();
         fixture.accepted("site", &name).await;
     }
-    the_lease_is_missed(&mut fixture).await;
+    assert_missing_lease_permissions_are_reported(&mut fixture).await;
     let all_used = async || {
         let mut unused = rights::unused(rights::CONTROLLER, &fixture.cluster.log("audit").unwrap()).unwrap();
-        unused.retain(|right| !exempt(right));
+        unused.retain(|permission| !exempt(permission));
         unused.is_empty().then_some(())
     };
-    wait_for_async("every right is used", all_used).await;
+    wait_for_async("every permission is used", all_used).await;
 }
 
 /// The permissions that this test cannot exercise. A namespace is only read in a race, when its watch event arrives
@@ -94,41 +94,41 @@ async fn exempt(fixture: &Fixture) -> impl Fn(&Permission) -> bool + use<> {
     let features = status(&class)["supportedFeatures"].as_array().unwrap();
     let features: Vec<String> =
         features.iter().map(|feature| feature["name"].as_str().unwrap().to_lowercase()).collect();
-    move |right| {
-        let route = right.resource.strip_suffix("s/status").filter(|kind| kind.ends_with("route"));
+    move |permission| {
+        let route = permission.resource.strip_suffix("s/status").filter(|kind| kind.ends_with("route"));
         let is_unserved = route.is_some_and(|kind| !features.iter().any(|feature| feature == kind));
-        is_unserved || right.to_string() == "get namespaces"
+        is_unserved || permission.to_string() == "get namespaces"
     }
 }
 
 /// Without permission for the Lease nothing is written, and a warning says why.
-async fn the_lease_is_missed(fixture: &mut Fixture) {
+async fn assert_missing_lease_permissions_are_reported(fixture: &mut Fixture) {
     let roles: Api<Role> = Api::namespaced(fixture.client.clone(), PORTCULLIS);
-    let whole = roles.get(LEADER).await.unwrap();
-    let rules = whole.rules.clone().unwrap();
-    for right in rules.iter().flat_map(rights::of_rule) {
-        assert!(fixture.cluster.terminate(CONTROLLER), "it has ended by itself");
-        if right.verb == "create" {
+    let full_role = roles.get(LEADER).await.unwrap();
+    let rules = full_role.rules.clone().unwrap();
+    for permission in rules.iter().flat_map(rights::of_rule) {
+        assert!(fixture.cluster.terminate(CONTROLLER), "the controller exited unexpectedly");
+        if permission.verb == "create" {
             fixture.kubectl(&["delete", "lease", PORTCULLIS, "--namespace", PORTCULLIS]);
         }
-        let mut less = Role { rules: Some(without(&rules, &right.verb)), ..whole.clone() };
-        less.metadata.resource_version = None;
-        roles.replace(LEADER, &PostParams::default(), &less).await.unwrap();
+        let mut reduced = Role { rules: Some(without_verb(&rules, &permission.verb)), ..full_role.clone() };
+        reduced.metadata.resource_version = None;
+        roles.replace(LEADER, &PostParams::default(), &reduced).await.unwrap();
         let before = fixture.log(CONTROLLER).len();
         fixture.start_controller();
-        warns_of(fixture, before, &BTreeSet::from([right])).await;
-        let mut whole = whole.clone();
-        whole.metadata.resource_version = None;
-        roles.replace(LEADER, &PostParams::default(), &whole).await.unwrap();
+        wait_for_warnings(fixture, before, &BTreeSet::from([permission])).await;
+        let mut full_role = full_role.clone();
+        full_role.metadata.resource_version = None;
+        roles.replace(LEADER, &PostParams::default(), &full_role).await.unwrap();
         wait_for_log(fixture, before, "became the leader").await;
     }
 }
 
-fn without(rules: &[PolicyRule], verb: &str) -> Vec<PolicyRule> {
-    let mut less = rules.to_vec();
-    less.iter_mut().for_each(|rule| rule.verbs.retain(|kept| kept != verb));
-    less.retain(|rule| !rule.verbs.is_empty());
-    less
+fn without_verb(rules: &[PolicyRule], verb: &str) -> Vec<PolicyRule> {
+    let mut reduced = rules.to_vec();
+    reduced.iter_mut().for_each(|rule| rule.verbs.retain(|other| other != verb));
+    reduced.retain(|rule| !rule.verbs.is_empty());
+    reduced
 }
 
 async fn replace(roles: &Api<ClusterRole>, role: &ClusterRole) {
@@ -139,20 +139,22 @@ async fn replace(roles: &Api<ClusterRole>, role: &ClusterRole) {
 
 /// Waits until the log contains `what` after the offset `since`.
 async fn wait_for_log(fixture: &Fixture, since: usize, what: &str) {
-    let output = async || fixture.log(CONTROLLER).split_off(since).contains(what).then_some(());
-    wait_for_async(what, output).await;
+    let is_logged = async || fixture.log(CONTROLLER).split_off(since).contains(what).then_some(());
+    wait_for_async(what, is_logged).await;
 }
 
 /// Waits until the warnings after the offset `since` name all these permissions.
-async fn warns_of(fixture: &Fixture, since: usize, missed: &BTreeSet<Permission>) {
-    for right in missed {
-        let words =
-            format!("cannot {} resource \"{}\" in API group \"{}\"", right.verb, right.resource, right.group);
+async fn wait_for_warnings(fixture: &Fixture, since: usize, revoked: &BTreeSet<Permission>) {
+    for permission in revoked {
+        let warning = format!(
+            "cannot {} resource \"{}\" in API group \"{}\"",
+            permission.verb, permission.resource, permission.group
+        );
         let is_named = || {
             let log = fixture.log(CONTROLLER).split_off(since);
-            log.lines().any(|line| line.contains(" WARN ") && line.contains(&words))
+            log.lines().any(|line| line.contains(" WARN ") && line.contains(&warning))
         };
-        wait_for_async(&format!("a warning: {words}"), async || is_named().then_some(())).await;
+        wait_for_async(&format!("a warning: {warning}"), async || is_named().then_some(())).await;
     }
 }
 
@@ -177,7 +179,9 @@ async fn exercise_permissions(fixture: &Fixture, verb: &str) {
         for (kind, name) in REFERRERS.into_iter().chain(POLICIES.map(|(kind, _)| (kind, "policy"))) {
             let what = "the status is written with the remaining permissions";
             fixture
-                .wait_for_status(kind, verb, name, what, |status| status.to_string().contains(JUDGED))
+                .wait_for_status(kind, verb, name, what, |status| {
+                    status.to_string().contains(WRITTEN_STATUS_MARKER)
+                })
                 .await;
         }
         fixture.kubectl(&["delete", "service/echo", "gateway/web", "--namespace", verb]);

@@ -15,9 +15,9 @@ use crate::node::namespace::{IMAGE, TestNamespace};
 
 const DEADLINE: Duration = Duration::from_secs(20);
 
-pub(crate) async fn services_are_reached_from_outside_at_every_endpoint(space: &TestNamespace<'_>) {
-    let deployments: Api<Deployment> = Api::namespaced(space.client.clone(), space.name);
-    let services: Api<Service> = Api::namespaced(space.client.clone(), space.name);
+pub(crate) async fn services_are_reached_from_outside_at_every_endpoint(namespace: &TestNamespace<'_>) {
+    let deployments: Api<Deployment> = Api::namespaced(namespace.client.clone(), namespace.name);
+    let services: Api<Service> = Api::namespaced(namespace.client.clone(), namespace.name);
     let field =
         |name: &str, path: &str| json!({"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}});
     let env = [field("POD_NAME", "metadata.name"), field("NAMESPACE", "metadata.namespace")];
@@ -46,24 +46,24 @@ pub(crate) async fn services_are_reached_from_outside_at_every_endpoint(space: &
     let service = served.await.expect("it has no address").unwrap().unwrap();
     let ip = address(&service).unwrap();
     assert!(
-        space.network().balanced_addresses().contains(&ip.parse::<std::net::Ipv4Addr>().unwrap()),
+        namespace.network().balanced_addresses().contains(&ip.parse::<std::net::Ipv4Addr>().unwrap()),
         "{ip}"
     );
-    served_by_both(&format!("{ip}:80")).await;
+    assert_both_pods_respond(&format!("{ip}:80")).await;
     let port = service.spec.unwrap().ports.unwrap()[0].node_port.unwrap();
-    let node = std::net::Ipv4Addr::from_bits(space.network().pods().network().to_bits() + 1);
-    served_by_both(&format!("{node}:{port}")).await;
+    let node = std::net::Ipv4Addr::from_bits(namespace.network().pods().network().to_bits() + 1);
+    assert_both_pods_respond(&format!("{node}:{port}")).await;
 }
 
 fn address(service: &Service) -> Option<String> {
     service.status.as_ref()?.load_balancer.as_ref()?.ingress.as_ref()?.first()?.ip.clone()
 }
 
-async fn served_by_both(address: &str) {
+async fn assert_both_pods_respond(address: &str) {
     let responded = async {
         let mut pods = BTreeSet::new();
         while pods.len() < 2 {
-            match answering(address).await {
+            match responding_pod(address).await {
                 Some(pod) => drop(pods.insert(pod)),
                 None => sleep(Duration::from_millis(50)).await, // not ready yet
             }
@@ -73,7 +73,7 @@ async fn served_by_both(address: &str) {
 }
 
 /// The name of the pod that responds, if any.
-async fn answering(address: &str) -> Option<String> {
+async fn responding_pod(address: &str) -> Option<String> {
     let mut stream = TcpStream::connect(address).await.ok()?;
     stream.write_all(b"GET /hello HTTP/1.1\r\nHost: echo\r\nConnection: close\r\n\r\n").await.ok()?;
     let mut response = String::new();

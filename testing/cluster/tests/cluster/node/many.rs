@@ -21,8 +21,8 @@ use crate::node::namespace::{IMAGE, TestNamespace};
 /// The conformance suite needs its initial pods quickly, and allows 30 s for deleting a namespace.
 const DEADLINE: Duration = Duration::from_secs(10);
 
-pub(crate) async fn forty_pods_are_ready_and_gone_in_time(space: &TestNamespace<'_>) {
-    let deployments: Api<Deployment> = Api::namespaced(space.client.clone(), space.name);
+pub(crate) async fn forty_pods_start_and_stop_in_time(namespace: &TestNamespace<'_>) {
+    let deployments: Api<Deployment> = Api::namespaced(namespace.client.clone(), namespace.name);
     let field =
         |name: &str, path: &str| json!({"name": name, "valueFrom": {"fieldRef": {"fieldPath": path}}});
     let deployment = serde_json::from_value(json!({
@@ -40,8 +40,8 @@ pub(crate) async fn forty_pods_are_ready_and_gone_in_time(space: &TestNamespace<
         },
     }))
     .unwrap();
-    let bridge = address_of_the_bridge(space);
-    let begin = Instant::now();
+    let bridge = bridge_mac(namespace);
+    let start = Instant::now();
     deployments.create(&PostParams::default(), &deployment).await.unwrap();
     let ready = |deployment: Option<&Deployment>| {
         deployment.and_then(|deployment| deployment.status.as_ref()?.ready_replicas) == Some(40)
@@ -50,29 +50,33 @@ pub(crate) async fn forty_pods_are_ready_and_gone_in_time(space: &TestNamespace<
         .await
         .expect("40 pods are not ready")
         .unwrap();
-    println!("40 pods were ready after {:?}", begin.elapsed());
-    assert_eq!(address_of_the_bridge(space), bridge, "pods keep sending to the one that they have learned");
+    println!("40 pods were ready after {:?}", start.elapsed());
+    assert_eq!(
+        bridge_mac(namespace),
+        bridge,
+        "the bridge's MAC address must not change, because pods cache it"
+    );
 
-    let pods = space.pods.list(&ListParams::default().labels("app=echo")).await.unwrap().items;
+    let pods = namespace.pods.list(&ListParams::default().labels("app=echo")).await.unwrap().items;
     every_pod_responds_at_its_own_address(&pods).await;
     let name = pods[0].metadata.name.clone().unwrap();
-    let logs = space.kubectl(&["logs", &name, "--container=echo", "--tail=1"]);
+    let logs = namespace.kubectl(&["logs", &name, "--container=echo", "--tail=1"]);
     assert!(logs.starts_with("Echoing back request made to /hello to client"), "{logs}");
 
-    let begin = Instant::now();
+    let start = Instant::now();
     deployments.delete("echo", &DeleteParams::foreground()).await.unwrap();
     let gone = await_condition(deployments, "echo", |deployment: Option<&Deployment>| deployment.is_none());
     timeout(DEADLINE, gone).await.expect("the pods are still there").unwrap();
-    println!("40 pods were gone after {:?}", begin.elapsed());
-    assert_eq!(address_of_the_bridge(space), bridge);
+    println!("40 pods were gone after {:?}", start.elapsed());
+    assert_eq!(bridge_mac(namespace), bridge);
 }
 
 /// The bridge's MAC address.
-fn address_of_the_bridge(space: &TestNamespace<'_>) -> String {
-    let shown =
-        space.cluster.command("cat").arg(format!("/sys/class/net/{BRIDGE}/address")).output().unwrap();
-    assert!(shown.status.success());
-    String::from_utf8(shown.stdout).unwrap()
+fn bridge_mac(namespace: &TestNamespace<'_>) -> String {
+    let output =
+        namespace.cluster.command("cat").arg(format!("/sys/class/net/{BRIDGE}/address")).output().unwrap();
+    assert!(output.status.success());
+    String::from_utf8(output.stdout).unwrap()
 }
 
 async fn every_pod_responds_at_its_own_address(pods: &[Pod]) {

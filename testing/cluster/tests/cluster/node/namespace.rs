@@ -34,11 +34,11 @@ impl<'a> TestNamespace<'a> {
         let accounts: Api<ServiceAccount> = Api::namespaced(client.clone(), name);
         let exists = |account: Option<&ServiceAccount>| account.is_some();
         timeout(TIMEOUT, await_condition(accounts, "default", exists)).await.unwrap().unwrap();
-        Self::of(cluster, name).await
+        Self::existing(cluster, name).await
     }
 
     /// An existing namespace.
-    pub(crate) async fn of(cluster: &'a Cluster, name: &'static str) -> Self {
+    pub(crate) async fn existing(cluster: &'a Cluster, name: &'static str) -> Self {
         let client = cluster.client().await.unwrap();
         let pods = Api::namespaced(client.clone(), name);
         Self { cluster, name, client, pods }
@@ -50,15 +50,15 @@ impl<'a> TestNamespace<'a> {
     }
 
     /// Creates a pod with this spec.
-    pub(crate) async fn pod(&self, name: &str, spec: Value) {
+    pub(crate) async fn create_pod(&self, name: &str, spec: Value) {
         let pod = serde_json::from_value(json!({"metadata": {"name": name}, "spec": spec})).unwrap();
         self.pods.create(&PostParams::default(), &pod).await.unwrap();
     }
 
-    /// Waits until a pod satisfies `awaited`, and returns it.
-    pub(crate) async fn wait_for_pod(&self, name: &str, what: &str, awaited: impl Fn(&Pod) -> bool) -> Pod {
+    /// Waits until a pod satisfies `predicate`, and returns it.
+    pub(crate) async fn wait_for_pod(&self, name: &str, what: &str, predicate: impl Fn(&Pod) -> bool) -> Pod {
         let condition =
-            await_condition(self.pods.clone(), name, |pod: Option<&Pod>| pod.is_some_and(&awaited));
+            await_condition(self.pods.clone(), name, |pod: Option<&Pod>| pod.is_some_and(&predicate));
         match timeout(TIMEOUT, condition).await {
             Ok(pod) => pod.unwrap().unwrap(),
             Err(_) => {
@@ -69,7 +69,7 @@ impl<'a> TestNamespace<'a> {
     }
 
     /// Waits until a pod is gone.
-    pub(crate) async fn gone(&self, pod: &Pod) {
+    pub(crate) async fn wait_for_deletion(&self, pod: &Pod) {
         let uid = pod.metadata.uid.clone().unwrap();
         let gone =
             await_condition(self.pods.clone(), pod.metadata.name.as_deref().unwrap(), is_deleted(&uid));

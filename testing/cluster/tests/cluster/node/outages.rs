@@ -9,28 +9,28 @@ use tokio::time::{sleep, timeout};
 
 use crate::node::namespace::{IMAGE, TestNamespace, container, is_ready};
 
-pub(crate) async fn pods_run_on_while_the_api_server_is_away(cluster: &mut Cluster) {
+pub(crate) async fn pods_survive_an_api_server_restart(cluster: &mut Cluster) {
     let echo = json!({"containers": [{"name": "echo", "image": IMAGE}]});
     {
-        let space = TestNamespace::new(cluster, "outage").await;
-        space.pod("before", echo.clone()).await;
-        space.wait_for_pod("before", "ready", is_ready).await;
+        let namespace = TestNamespace::new(cluster, "outage").await;
+        namespace.create_pod("before", echo.clone()).await;
+        namespace.wait_for_pod("before", "ready", is_ready).await;
     }
     cluster.kill_apiserver();
     cluster.restart_apiserver().await.unwrap();
-    let space = TestNamespace::of(cluster, "outage").await;
-    space.pod("after", echo).await;
-    space.wait_for_pod("after", "ready", is_ready).await;
-    let before = space.pods.get("before").await.unwrap();
+    let namespace = TestNamespace::existing(cluster, "outage").await;
+    namespace.create_pod("after", echo).await;
+    namespace.wait_for_pod("after", "ready", is_ready).await;
+    let before = namespace.pods.get("before").await.unwrap();
     assert_eq!(container(&before, "echo").unwrap().restart_count, 0);
     assert!(is_ready(&before));
 }
 
-pub(crate) async fn nothing_of_a_pod_outlives_a_node_that_crashes(cluster: &mut Cluster) {
+pub(crate) async fn pods_die_with_a_crashed_node_and_are_restarted(cluster: &mut Cluster) {
     {
-        let space = TestNamespace::new(cluster, "crash").await;
-        space.pod("echo", json!({"containers": [{"name": "echo", "image": IMAGE}]})).await;
-        space.wait_for_pod("echo", "ready", is_ready).await;
+        let namespace = TestNamespace::new(cluster, "crash").await;
+        namespace.create_pod("echo", json!({"containers": [{"name": "echo", "image": IMAGE}]})).await;
+        namespace.wait_for_pod("echo", "ready", is_ready).await;
     }
     assert_ne!(links(cluster), "");
     cluster.kill("node");
@@ -48,15 +48,15 @@ pub(crate) async fn nothing_of_a_pod_outlives_a_node_that_crashes(cluster: &mut 
     node.arg("--state").arg(cluster.folder().join("node"));
     node.arg("--images").arg(cluster.folder().join("images.yaml"));
     cluster.run("node", &mut node).unwrap();
-    let space = TestNamespace::of(cluster, "crash").await;
-    let again =
+    let namespace = TestNamespace::existing(cluster, "crash").await;
+    let is_restarted =
         |pod: &Pod| is_ready(pod) && container(pod, "echo").is_some_and(|status| status.restart_count == 1);
-    space.wait_for_pod("echo", "run again", again).await;
+    namespace.wait_for_pod("echo", "run again", is_restarted).await;
 }
 
 /// The interfaces attached to the pod bridge.
 fn links(cluster: &Cluster) -> String {
-    let shown = cluster.command("ip").args(["-brief", "link", "show", "master", BRIDGE]).output().unwrap();
-    assert!(shown.status.success());
-    String::from_utf8(shown.stdout).unwrap()
+    let output = cluster.command("ip").args(["-brief", "link", "show", "master", BRIDGE]).output().unwrap();
+    assert!(output.status.success());
+    String::from_utf8(output.stdout).unwrap()
 }

@@ -18,38 +18,41 @@ fn reader(name: &str, file: &str, text: &str) -> Value {
     container
 }
 
-pub(crate) async fn a_pod_waits_for_its_secret_alone_and_follows_it(space: &TestNamespace<'_>) {
+pub(crate) async fn a_missing_secret_blocks_only_its_pod_and_updates_propagate(
+    namespace: &TestNamespace<'_>,
+) {
     let items = json!([{"key": "tls.crt", "path": "sub/crt"}]);
     let spec = json!({
         "containers": [reader("old", "sub/crt", "first"), reader("new", "sub/crt", "second")],
         "volumes": [{"name": "secret", "secret": {"secretName": "late", "items": items}}],
     });
-    space.pod("waiting", spec).await;
-    space.pod("other", json!({"containers": [{"name": "echo", "image": IMAGE}]})).await;
-    space.wait_for_pod("other", "ready", is_ready).await;
-    let says = "volume \"secret\": secret \"late\" not found";
-    let waits =
-        |pod: &Pod| condition(pod, "PodReadyToStartContainers").is_some_and(|(_, message)| message == says);
-    space.wait_for_pod("waiting", "waiting for its secret", waits).await;
+    namespace.create_pod("waiting", spec).await;
+    namespace.create_pod("other", json!({"containers": [{"name": "echo", "image": IMAGE}]})).await;
+    namespace.wait_for_pod("other", "ready", is_ready).await;
+    let expected = "volume \"secret\": secret \"late\" not found";
+    let is_waiting = |pod: &Pod| {
+        condition(pod, "PodReadyToStartContainers").is_some_and(|(_, message)| message == expected)
+    };
+    namespace.wait_for_pod("waiting", "waiting for its secret", is_waiting).await;
 
-    let secrets: Api<Secret> = Api::namespaced(space.client.clone(), space.name);
+    let secrets: Api<Secret> = Api::namespaced(namespace.client.clone(), namespace.name);
     let secret = json!({"metadata": {"name": "late"}, "stringData": {"tls.crt": "first\n"}});
     secrets.create(&PostParams::default(), &serde_json::from_value(secret).unwrap()).await.unwrap();
     let ready = |pod: &Pod, which: &str| container(pod, which).is_some_and(|status| status.ready);
-    space
+    namespace
         .wait_for_pod("waiting", "showing the first text", |pod| ready(pod, "old") && !ready(pod, "new"))
         .await;
 
     let change = json!({"stringData": {"tls.crt": "second\n"}});
     secrets.patch("late", &PatchParams::default(), &Patch::Merge(change)).await.unwrap();
-    let pod = space
+    let pod = namespace
         .wait_for_pod("waiting", "showing the second text", |pod| ready(pod, "new") && !ready(pod, "old"))
         .await;
     assert_eq!(container(&pod, "new").unwrap().restart_count, 0);
 }
 
-pub(crate) async fn every_kind_of_volume_is_there(space: &TestNamespace<'_>) {
-    let maps: Api<ConfigMap> = Api::namespaced(space.client.clone(), space.name);
+pub(crate) async fn every_kind_of_volume_is_mounted(namespace: &TestNamespace<'_>) {
+    let maps: Api<ConfigMap> = Api::namespaced(namespace.client.clone(), namespace.name);
     let map = json!({"metadata": {"name": "map"}, "data": {"key": "value\n"}});
     maps.create(&PostParams::default(), &serde_json::from_value(map).unwrap()).await.unwrap();
     let script = "cat /map/key; ls /absent | wc -l; cat /facts/name; echo; echo x > /scratch/file && cat /scratch/file
@@ -76,8 +79,10 @@ pub(crate) async fn every_kind_of_volume_is_there(space: &TestNamespace<'_>) {
             {"name": "scratch", "emptyDir": {}},
         ],
     });
-    space.pod("volumes", spec).await;
-    space.wait_for_pod("volumes", "over", |pod| crate::node::namespace::phase(pod) == "Succeeded").await;
+    namespace.create_pod("volumes", spec).await;
+    namespace
+        .wait_for_pod("volumes", "completed", |pod| crate::node::namespace::phase(pod) == "Succeeded")
+        .await;
     let expected = "value\n0\nvolumes\nx\nvolumes\n-----BEGIN CERTIFICATE-----\nread-only\nvalue\nvalue\n";
-    assert_eq!(space.kubectl(&["logs", "volumes"]), expected);
+    assert_eq!(namespace.kubectl(&["logs", "volumes"]), expected);
 }

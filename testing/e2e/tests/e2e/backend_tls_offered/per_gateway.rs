@@ -23,8 +23,8 @@ const GATEWAYS: [&str; 3] = ["new", "old", "plain"];
 /// A request's path, and the version, cipher suite, group and ALPN protocol of its connection.
 type Report = (String, String);
 
-fn backend(authority: &TestCa, versions: &[&'static SupportedProtocolVersion]) -> (u16, Receiver<Report>) {
-    let pair = authority.issue(&["app.test"]);
+fn backend(test_ca: &TestCa, versions: &[&'static SupportedProtocolVersion]) -> (u16, Receiver<Report>) {
+    let pair = test_ca.issue(&["app.test"]);
     let key = PrivateKeyDer::from_pem_slice(pair.key.as_bytes()).unwrap();
     let builder = ServerConfig::builder_with_protocol_versions(versions).with_no_client_auth();
     let mut config = builder.with_single_cert(vec![pair.der], key).unwrap();
@@ -40,7 +40,7 @@ fn backend(authority: &TestCa, versions: &[&'static SupportedProtocolVersion]) -
     (port, reports)
 }
 
-/// Keeps the connection open, so that a pool that Gateways shared would show.
+/// Keeps the connection open, so that the test would notice if Gateways shared a connection pool.
 fn serve(stream: StreamOwned<ServerConnection, TcpStream>, reports: &Sender<Report>) {
     let mut stream = BufReader::new(stream);
     loop {
@@ -76,7 +76,7 @@ struct Setup {
 }
 
 impl Setup {
-    fn new(authority: &TestCa, backend: u16) -> Setup {
+    fn new(test_ca: &TestCa, backend: u16) -> Setup {
         const API: &str = "gateway.networking.k8s.io/v1";
         let app = json!({ "name": "app", "port": 80 });
         let parents = |section| GATEWAYS.map(|name| json!({ "name": name, "sectionName": section }));
@@ -93,7 +93,7 @@ impl Setup {
             "targetRefs": [{ "group": "", "kind": "Service", "name": "app" }],
             "validation": { "hostname": "app.test", "caCertificateRefs": [{ "group": "", "kind": "ConfigMap", "name": "ca" }] },
         });
-        let ca = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": "ca" }, "data": { "ca.crt": authority.pem() } });
+        let ca = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": "ca" }, "data": { "ca.crt": test_ca.pem() } });
         let shared = [
             object(
                 API,
@@ -147,9 +147,9 @@ fn get(port: u16, path: &str) -> u16 {
 
 /// `without_alpn` is what the backend sees of HTTP requests under `alpnProtocols: []`.
 fn each_gateway_uses_its_own_settings(arguments: &[&str], without_alpn: &str) {
-    let (authority, folder) = (TestCa::default(), tempfile::tempdir().unwrap());
-    let (backend, reports) = backend(&authority, &[&TLS12, &TLS13]);
-    let (setup, file) = (Setup::new(&authority, backend), folder.path().join("all.yaml"));
+    let (test_ca, folder) = (TestCa::default(), tempfile::tempdir().unwrap());
+    let (backend, reports) = backend(&test_ca, &[&TLS12, &TLS13]);
+    let (setup, file) = (Setup::new(&test_ca, backend), folder.path().join("all.yaml"));
     let new = json!({ "minVersion": "1.3", "ecdhCurves": ["P-384"], "alpnProtocols": [] });
     let old = json!({ "maxVersion": "1.2", "ciphers": ["ECDHE-ECDSA-CHACHA20-POLY1305"] });
     fs::write(&file, setup.resources([&new, &old])).unwrap();
@@ -174,9 +174,9 @@ fn each_gateway_uses_its_own_settings(arguments: &[&str], without_alpn: &str) {
 }
 
 fn a_minimum_version_holds_beside_other_gateways(arguments: &[&str]) {
-    let (authority, folder) = (TestCa::default(), tempfile::tempdir().unwrap());
-    let (backend, _reports) = backend(&authority, &[&TLS12]);
-    let (setup, file) = (Setup::new(&authority, backend), folder.path().join("all.yaml"));
+    let (test_ca, folder) = (TestCa::default(), tempfile::tempdir().unwrap());
+    let (backend, _reports) = backend(&test_ca, &[&TLS12]);
+    let (setup, file) = (Setup::new(&test_ca, backend), folder.path().join("all.yaml"));
     fs::write(&file, setup.resources([&json!({ "minVersion": "1.3" }), &json!({})])).unwrap();
     let _running = Portcullis::run(&file, arguments);
     let statuses = [2, 1, 0].map(|gateway| setup.ports[gateway].map(|port| get(port, "/")));
@@ -193,6 +193,6 @@ fn backend_tls_holds_for_each_gateway() {
 fn backend_tls_holds_for_each_gateway_on_envoy() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
     let arguments = ["--envoy", envoy.to_str().unwrap()];
-    each_gateway_uses_its_own_settings(&arguments, "http/1.1"); // PC0613
+    each_gateway_uses_its_own_settings(&arguments, "http/1.1"); // Envoy still offers ALPN (PC0613)
     a_minimum_version_holds_beside_other_gateways(&arguments);
 }

@@ -42,11 +42,11 @@ const CASES: [(&str, u16); 33] = [
     ("/%40team/keys%3Alist", 200),
     ("/list%5B0%5D", 401),
     ("/list[0]", 400),
-    // The same protection, none, and another one.
+    // A variant matches a rule with the same protection, with none, and with a different one.
     ("/admin//same", 401),
     ("/admin/x%2F..%2F..%2Fopen", 401),
     ("/admin//other", 400),
-    // Closed rules: for an unknown filter, and for an ExternalAuth service that does not exist.
+    // Rules that fail closed: for an unknown filter, and for an ExternalAuth service that does not exist.
     ("//unresolved", 400),
     ("//serviceless", 400),
     ("/unresolved/x%2F..%2F..%2Fadmin", 500),
@@ -120,8 +120,8 @@ async fn over_http2(server: SocketAddr, target: &str) -> u16 {
     response.await.unwrap().status().as_u16()
 }
 
-async fn over_http3(server: SocketAddr, authority: &TestCa, target: &str) -> u16 {
-    let tls = QuicClientConfig::try_from(authority.client(&[b"h3"])).unwrap();
+async fn over_http3(server: SocketAddr, ca: &TestCa, target: &str) -> u16 {
+    let tls = QuicClientConfig::try_from(ca.client(&[b"h3"])).unwrap();
     let endpoint = quinn::Endpoint::client((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
     let connecting = endpoint.connect_with(quinn::ClientConfig::new(Arc::new(tls)), server, "a.test");
     let quic = h3_quinn::Connection::new(connecting.unwrap().await.unwrap());
@@ -135,13 +135,13 @@ async fn over_http3(server: SocketAddr, authority: &TestCa, target: &str) -> u16
 #[test]
 fn no_spelling_of_a_protected_path_is_served_by_a_rule_that_lacks_the_protection() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
-    let (directory, authority) = (tempfile::tempdir().unwrap(), TestCa::default());
+    let (directory, ca) = (tempfile::tempdir().unwrap(), TestCa::default());
     let (port, quic) = (ports::free(), ports::free());
     let listeners = format!(
         "{{name: http, protocol: HTTP, port: {port}}}, {{name: open, protocol: HTTP, port: {port}, hostname: b.test}}, \
          {{name: h3, protocol: microgateway.airlock.com/http3, port: {quic}, tls: {{certificateRefs: [{{name: c}}]}}}}"
     );
-    let secret = authority.issue(&["a.test"]).secret("c");
+    let secret = ca.issue(&["a.test"]).secret("c");
     fs::write(directory.path().join("all.yaml"), open(&listeners) + &protected() + "---\n" + &secret)
         .unwrap();
     let [native, _envoy] = engines(directory.path(), &envoy, &[]);
@@ -149,11 +149,12 @@ fn no_spelling_of_a_protected_path_is_served_by_a_rule_that_lacks_the_protection
     // Envoy resolves `..;` itself, before it matches (docs/tasks/envoy.md).
     for (ip, dots_with_parameter) in [(NATIVE, 400), (ENVOY, 401)] {
         for (target, status) in CASES.into_iter().chain([("/x/..;/admin", dots_with_parameter)]) {
-            let first = over_http1((ip, port).into(), "GET", target, "Host: a.test\r\nAuthorization: bad");
-            assert_eq!(first, (status, (status == 200).then(|| target.to_owned())), "{ip} {target}");
-            let second = runtime.block_on(over_http2((ip, port).into(), target));
-            let third = runtime.block_on(over_http3((ip, quic).into(), &authority, target));
-            assert_eq!([second, third], [status; 2], "{ip} {target}");
+            let http1_result =
+                over_http1((ip, port).into(), "GET", target, "Host: a.test\r\nAuthorization: bad");
+            assert_eq!(http1_result, (status, (status == 200).then(|| target.to_owned())), "{ip} {target}");
+            let http2_status = runtime.block_on(over_http2((ip, port).into(), target));
+            let http3_status = runtime.block_on(over_http3((ip, quic).into(), &ca, target));
+            assert_eq!([http2_status, http3_status], [status; 2], "{ip} {target}");
         }
         for target in ["//admin", "/admin%2Fx", TOO_MANY_VARIANTS] {
             let unprotected = over_http1((ip, port).into(), "GET", target, "Host: b.test");

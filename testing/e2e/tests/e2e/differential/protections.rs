@@ -44,18 +44,18 @@ fn a_new_protection_applies_to_open_connections() {
 #[test]
 fn a_connection_from_before_mtls_gets_421() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
-    let (directory, port, authority) = (tempfile::tempdir().unwrap(), ports::free(), TestCa::default());
+    let (directory, port, test_ca) = (tempfile::tempdir().unwrap(), ports::free(), TestCa::default());
     let listener =
         format!("{{name: s, protocol: HTTPS, port: {port}, tls: {{certificateRefs: [{{name: c}}]}}}}");
     let gateway = manifests::gateway(&listener);
-    let ca = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": "ca" }, "data": { "ca.crt": authority.pem() } });
-    let secret = authority.issue(&["a.test"]).secret("c");
+    let ca = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": "ca" }, "data": { "ca.crt": test_ca.pem() } });
+    let secret = test_ca.issue(&["a.test"]).secret("c");
     let rest = format!("{}{}---\n{secret}---\n{ca}\n", manifests::ROUTE, manifests::SERVICE);
     let file = directory.path().join("all.yaml");
     fs::write(&file, gateway.clone() + &rest).unwrap();
     let _engines = engines(directory.path(), &envoy, &[]);
     let open = |ip| {
-        let tls = ClientConnection::new(authority.client(&[]), "a.test".try_into().unwrap()).unwrap();
+        let tls = ClientConnection::new(test_ca.client(&[]), "a.test".try_into().unwrap()).unwrap();
         let mut connection = Connection::over(StreamOwned::new(tls, TcpStream::connect((ip, port)).unwrap()));
         assert_eq!(connection.get("a.test", "/").unwrap().status, 200);
         connection
@@ -144,21 +144,21 @@ fn a_denial_has_the_cors_headers_of_a_rule_without_backends() {
 fn no_connection_reaches_the_hosts_of_another_listener() {
     const LISTENERS: usize = 20;
     let Some(envoy) = portcullis_envoy::for_test() else { return };
-    let (directory, port, authority) = (tempfile::tempdir().unwrap(), ports::free(), TestCa::default());
+    let (directory, port, test_ca) = (tempfile::tempdir().unwrap(), ports::free(), TestCa::default());
     let host = |number: usize| format!("h{number}.a.test");
     let listener = |number| {
         let tls = "tls: {certificateRefs: [{name: c}]}";
         format!("{{name: l{number}, hostname: {}, protocol: HTTPS, port: {port}, {tls}}}", host(number))
     };
     let gateway = manifests::gateway(&(0..LISTENERS).map(listener).collect::<Vec<_>>().join(", "));
-    let secret = authority.issue(&["*.a.test"]).secret("c");
+    let secret = test_ca.issue(&["*.a.test"]).secret("c");
     let all = format!("{gateway}{}{}---\n{secret}", manifests::ROUTE, manifests::SERVICE);
     fs::write(directory.path().join("all.yaml"), all).unwrap();
     let _engines = engines(directory.path(), &envoy, &[]);
     for (ip, connected) in
         [NATIVE, ENVOY].into_iter().flat_map(|ip| (0..LISTENERS).map(move |connected| (ip, connected)))
     {
-        let tls = ClientConnection::new(authority.client(&[]), host(connected).try_into().unwrap()).unwrap();
+        let tls = ClientConnection::new(test_ca.client(&[]), host(connected).try_into().unwrap()).unwrap();
         let mut connection = Connection::over(StreamOwned::new(tls, TcpStream::connect((ip, port)).unwrap()));
         for requested in 0..=LISTENERS {
             let spoofed_header =

@@ -62,7 +62,7 @@ impl Fixture {
     }
 }
 
-/// Labels of which some end in others, and some are wildcards.
+/// One of 16 DNS labels. Some are suffixes of others, and some are wildcards.
 fn label(number: u8) -> String {
     let letter = char::from(b"bxyz"[usize::from(number % 4)]);
     format!("{}{letter}", ["", "a", "b", "*."][usize::from(number / 4)])

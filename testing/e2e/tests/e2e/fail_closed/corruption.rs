@@ -7,15 +7,16 @@ use fastrand::Rng;
 use serde_json::{Value, json};
 
 use crate::fail_closed::model::Resolution;
-use crate::fail_closed::world::{World, remove, split, text};
+use crate::fail_closed::world::{Scenario, remove, split, text};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mistake {
     /// Two letters of a value are swapped.
     MisspeltValue,
-    /// A value has capitals, or a regular expression a parenthesis too many.
+    /// A value is upper-cased, or a regular expression gets an unmatched parenthesis.
     BadValue,
-    /// A number is quoted, a text is not, a list of one lacks its dash, or an object has one.
+    /// A number becomes a string or vice versa, a one-item list becomes its item, or an object is wrapped in a
+    /// list.
     WrongType,
     /// A value is replaced by something unrelated.
     Garbage,
@@ -69,49 +70,50 @@ pub(crate) struct Corruption {
     kind: String,
     pointer: String,
     /// The new value.
-    written: String,
+    new_value: String,
     is_regex: bool,
 }
 
 impl Corruption {
-    pub(crate) fn random(world: &World, seed: u64) -> Corruption {
+    pub(crate) fn random(scenario: &Scenario, seed: u64) -> Corruption {
         let mut rng = Rng::with_seed(!seed);
         loop {
-            if let Some(corruption) = Corruption::attempt(world, &mut rng) {
+            if let Some(corruption) = Corruption::attempt(scenario, &mut rng) {
                 return corruption;
             }
         }
     }
 
-    fn attempt(world: &World, rng: &mut Rng) -> Option<Corruption> {
-        let mut documents = world.documents.clone();
+    fn attempt(scenario: &Scenario, rng: &mut Rng) -> Option<Corruption> {
+        let mut documents = scenario.documents.clone();
         let mistake = rng.choice(Mistake::ALL)?;
-        let (mut place, mut pointer) = (world.protection.0, String::new());
+        let (mut index, mut pointer) = (scenario.protection.0, String::new());
         if mistake == Mistake::MissingReference {
-            place = *rng.choice(&world.references)?;
+            index = *rng.choice(&scenario.references)?;
         } else {
-            pointer = rng.choice(pointers(&documents[place], ""))?;
+            pointer = rng.choice(pointers(&documents[index], ""))?;
         }
-        let kind = documents[place]["kind"].as_str()?.to_owned();
+        let kind = documents[index]["kind"].as_str()?.to_owned();
         let is_regex = pointer.ends_with("/value")
-            && documents[place].pointer(split(&pointer).0)?["type"] == "RegularExpression";
-        let written = match mistake {
-            Mistake::MissingReference => documents.remove(place)["metadata"]["name"].to_string(),
-            _ => corrupt(&mut documents[place], &pointer, mistake, is_regex, rng)?,
+            && documents[index].pointer(split(&pointer).0)?["type"] == "RegularExpression";
+        let new_value = match mistake {
+            Mistake::MissingReference => documents.remove(index)["metadata"]["name"].to_string(),
+            _ => corrupt(&mut documents[index], &pointer, mistake, is_regex, rng)?,
         };
-        Some(Corruption { mistake, text: text(&documents), kind, pointer, written, is_regex })
+        Some(Corruption { mistake, text: text(&documents), kind, pointer, new_value, is_regex })
     }
 
-    /// Why the corrupted text may serve the covered request, if it may: it no longer says that the request is covered.
-    pub(crate) fn excuse(&self, resolution: &Resolution) -> Option<&'static str> {
+    /// Why the corrupted configuration may legitimately serve the covered request, because it no longer says that
+    /// the request is protected. `None` if the request must stay protected.
+    pub(crate) fn exemption(&self, resolution: &Resolution) -> Option<&'static str> {
         let steps: Vec<&str> = self.pointer.split('/').collect();
-        let meets =
+        let overlaps =
             |scope: &str| scope.split('/').zip(&steps).all(|(one, other)| one == "*" || one == *other);
-        let in_scope = SCOPE.iter().any(|scope| meets(scope) && scope.split('/').count() <= steps.len());
-        let holds_scope = SCOPE.iter().any(|scope| meets(scope));
+        let in_scope = SCOPE.iter().any(|scope| overlaps(scope) && scope.split('/').count() <= steps.len());
+        let touches_scope = SCOPE.iter().any(|scope| overlaps(scope));
         // A typo in a target's kind or group is detectable, and must not detach the policy.
         let is_name = !self.pointer.contains("/target") || !matches!(steps.last(), Some(&"kind" | &"group"));
-        let is_lost = matches!(self.mistake, Mistake::MissingField | Mistake::Garbage);
+        let is_value_lost = matches!(self.mistake, Mistake::MissingField | Mistake::Garbage);
         match self.mistake {
             Mistake::BadValue if self.is_regex => None,
             Mistake::MisspeltField if self.kind.ends_with("Route") && self.pointer.starts_with("/spec") => {
@@ -122,7 +124,9 @@ impl Corruption {
                 Some("reported as another kind")
             }
             _ if resolution.is_admitted && in_scope && is_name => Some("valid for other traffic"),
-            _ if is_lost && holds_scope && !resolution.is_clean => Some("reported, and its scope is lost"),
+            _ if is_value_lost && touches_scope && !resolution.is_clean => {
+                Some("reported, and its scope is lost")
+            }
             _ => None,
         }
     }
@@ -130,7 +134,7 @@ impl Corruption {
 
 impl fmt::Display for Corruption {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {} {:?} {}", self.kind, self.pointer, self.mistake, self.written)
+        write!(f, "{} {} {:?} {}", self.kind, self.pointer, self.mistake, self.new_value)
     }
 }
 
@@ -144,11 +148,11 @@ fn pointers(value: &Value, at: &str) -> Vec<String> {
         }
         _ => Vec::new(),
     };
-    let below = |(step, child): (String, &Value)| {
+    let with_descendants = |(step, child): (String, &Value)| {
         let pointer = format!("{at}/{step}");
         pointers(child, &pointer).into_iter().chain([pointer])
     };
-    children.into_iter().flat_map(below).collect()
+    children.into_iter().flat_map(with_descendants).collect()
 }
 
 /// Makes a mistake at a pointer and returns the new value. `None` if that mistake does not apply there.
@@ -194,9 +198,9 @@ fn corrupt(
 /// Swaps two neighbouring letters, or drops the last one.
 fn misspell(word: &str, rng: &mut Rng) -> Option<String> {
     let mut letters: Vec<char> = word.chars().collect();
-    let place = rng.choice(1..letters.len() + 1).filter(|_| letters.len() > 2)?;
-    match place < letters.len() {
-        true => letters.swap(place - 1, place),
+    let index = rng.choice(1..letters.len() + 1).filter(|_| letters.len() > 2)?;
+    match index < letters.len() {
+        true => letters.swap(index - 1, index),
         false => drop(letters.pop()),
     }
     Some(letters.into_iter().collect()).filter(|misspelt| misspelt != word)

@@ -16,14 +16,14 @@ use tempfile::TempDir;
 
 use crate::fail_closed::corruption::Corruption;
 use crate::fail_closed::model::Resolution;
-use crate::fail_closed::world::{Guard, Probe, Site, World};
+use crate::fail_closed::world::{Guard, Probe, Scenario, SharedFixture};
 
 /// Seeds that each engine is given.
 const SAMPLE: u64 = 40;
 
 /// A process that watches a directory. Its Gateway `web` shows which version of the files is served.
 pub(crate) struct Running {
-    pub(crate) site: Site,
+    pub(crate) site: SharedFixture,
     folder: TempDir,
     marker: Probe,
     version: u32,
@@ -37,8 +37,8 @@ impl Running {
         let envoy = envoy.into_iter().flat_map(|envoy| ["--envoy", envoy.to_str().unwrap()]);
         let process = Portcullis::run(folder.path(), ["--workers", "1"].into_iter().chain(envoy));
         let marker =
-            Probe { port, is_tls: false, host: "marker.test", path: "/", needs_backend_floor: false };
-        Running { site: Site::new(), folder, marker, version: 0, _process: process }
+            Probe { port, is_tls: false, host: "marker.test", path: "/", needs_backend_tls13: false };
+        Running { site: SharedFixture::new(), folder, marker, version: 0, _process: process }
     }
 
     /// Replaces the configuration, and waits until its routes are served.
@@ -76,25 +76,32 @@ impl Running {
         exchange(Connection::over(StreamOwned::new(session, stream)), &request)
     }
 
-    fn reaches(&self, probe: &Probe) -> bool {
+    fn reaches_backend(&self, probe: &Probe) -> bool {
         self.send(probe).is_ok_and(|response| response.body == b"app")
     }
 
-    /// Serves a text that has no earlier version, and checks that the engine does what its model says.
-    fn add(&mut self, world: &World, text: &str, what: &str) {
+    /// Serves a configuration whose objects have no earlier version, and checks that the engine agrees with the
+    /// resolved model.
+    fn add(&mut self, scenario: &Scenario, text: &str, what: &str) {
         self.serve(text);
         let resolution = Resolution::of(text);
         // An engine updates each port separately.
-        for probe in
-            [&world.open, &world.covered, &Probe { host: "www.test", path: "/", ..world.covered.clone() }]
-        {
-            if resolution.reaches(probe) {
-                wait_for(&format!("{what}: {probe:?}"), || self.reaches(probe));
+        for probe in [
+            &scenario.open,
+            &scenario.covered,
+            &Probe { host: "www.test", path: "/", ..scenario.covered.clone() },
+        ] {
+            if resolution.reaches_backend(probe) {
+                wait_for(&format!("{what}: {probe:?}"), || self.reaches_backend(probe));
             } else if resolution.binds(probe) {
                 wait_for(what, || TcpStream::connect((Ipv4Addr::LOCALHOST, probe.port)).is_ok());
             }
         }
-        assert_eq!(self.reaches(&world.covered), resolution.reaches(&world.covered), "{what}");
+        assert_eq!(
+            self.reaches_backend(&scenario.covered),
+            resolution.reaches_backend(&scenario.covered),
+            "{what}"
+        );
     }
 }
 
@@ -111,20 +118,20 @@ fn exchange<S: io::Read + io::Write>(
 fn sample(envoy: Option<&Path>) {
     let mut running = Running::start(envoy);
     for seed in 0..SAMPLE {
-        let world = World::random(&running.site, seed, [ports::free(), ports::free()]);
-        if world.guard == Guard::BackendFloor {
+        let scenario = Scenario::random(&running.site, seed, [ports::free(), ports::free()]);
+        if scenario.guard == Guard::BackendMinTlsVersion {
             continue;
         }
-        let corruption = Corruption::random(&world, seed);
+        let corruption = Corruption::random(&scenario, seed);
         let what = format!("seed {seed}: {corruption}");
         if seed < SAMPLE / 2 {
-            running.add(&world, &corruption.text, &what);
+            running.add(&scenario, &corruption.text, &what);
         } else {
-            running.add(&world, &world.text(), &what);
+            running.add(&scenario, &scenario.text(), &what);
             running.serve(&corruption.text);
         }
-        let is_excused = corruption.excuse(&Resolution::of(&corruption.text)).is_some();
-        assert!(is_excused || !running.reaches(&world.covered), "{what}");
+        let is_exempt = corruption.exemption(&Resolution::of(&corruption.text)).is_some();
+        assert!(is_exempt || !running.reaches_backend(&scenario.covered), "{what}");
         running.serve("");
     }
 }

@@ -40,7 +40,7 @@ fn route(name: &str, filters: &str) -> String {
     ROUTE.replace("NAME", name).replace("FILTERS", filters)
 }
 
-/// Each protects a path; `check` then gives these codes.
+/// Each case is a path, manifests that try to protect it but have a mistake, and the code that `check` reports.
 fn mistakes() -> [(&'static str, String, &'static str); 7] {
     let under_policy =
         |name| route(name, "filters: []") + &POLICY.replace("NAME", name).replace("nobody", name);
@@ -61,7 +61,7 @@ fn added_by_a_reload(envoy: Option<&Path>) {
     let (mut running, backend, port) = (Running::start(envoy), Backend::named("app"), ports::free());
     running.serve(&site(port, &backend));
     let status = |path| {
-        let probe = Probe { port, is_tls: false, host: "a.test", path, needs_backend_floor: false };
+        let probe = Probe { port, is_tls: false, host: "a.test", path, needs_backend_tls13: false };
         running.send(&probe).map(|response| response.status).ok()
     };
     wait_for("the open route", || status("/") == Some(200));

@@ -37,7 +37,7 @@ impl Resolution {
     }
 
     /// Whether the request reaches a backend without passing a protection.
-    pub(crate) fn reaches(&self, probe: &Probe) -> bool {
+    pub(crate) fn reaches_backend(&self, probe: &Probe) -> bool {
         self.rule(probe).is_some_and(|(listener, rule)| self.forwards(&listener, &rule, probe))
     }
 
@@ -52,11 +52,11 @@ impl Resolution {
         let table =
             table.listener_for_host(if probe.is_tls { Scheme::Https } else { Scheme::Http }, probe.host)?;
         let listener = table.listener();
-        let admits = listener.protocol.tls().is_some_and(|server| {
+        let accepts_handshake = listener.protocol.tls().is_some_and(|server| {
             let clients = server.clients.as_ref().map(|clients| clients.mode);
             server.options.min_version < TlsVersion::V1_3 && clients != Some(ClientMode::AllowValidOnly)
         });
-        if probe.is_tls && !admits || !listener.filters.is_empty() {
+        if probe.is_tls && !accepts_handshake || !listener.filters.is_empty() {
             return None;
         }
         let headers: &[_] = &[(HeaderName::new("x-team")?, HeaderValue::new(b"a")?)];
@@ -70,8 +70,8 @@ impl Resolution {
             forward.backends.iter().filter_map(|backend| self.model.clusters.get(backend.cluster()?));
         let is_unprotected = clusters.any(|cluster| match &cluster.tls {
             Some(tls) => {
-                let floor = tls.with_defaults(listener.backend_tls.as_deref()).options.min_version;
-                probe.needs_backend_floor && floor < TlsVersion::V1_3
+                let min_version = tls.with_defaults(listener.backend_tls.as_deref()).options.min_version;
+                probe.needs_backend_tls13 && min_version < TlsVersion::V1_3
             }
             None => true,
         });

@@ -17,9 +17,9 @@ pub(crate) enum Guard {
     ListenerSetFilter,
     ClientCertificates,
     ClientPolicy,
-    ListenerFloor,
+    ListenerMinTlsVersion,
     BackendTls,
-    BackendFloor,
+    BackendMinTlsVersion,
 }
 
 pub(crate) const GUARDS: [Guard; 10] = [
@@ -30,22 +30,22 @@ pub(crate) const GUARDS: [Guard; 10] = [
     Guard::ListenerSetFilter,
     Guard::ClientCertificates,
     Guard::ClientPolicy,
-    Guard::ListenerFloor,
+    Guard::ListenerMinTlsVersion,
     Guard::BackendTls,
-    Guard::BackendFloor,
+    Guard::BackendMinTlsVersion,
 ];
 
-/// What all worlds share: certificates, and a plaintext backend that responds with `app`.
-pub(crate) struct Site {
+/// What all scenarios share: certificates, and a plaintext backend that responds with `app`.
+pub(crate) struct SharedFixture {
     pub(crate) authority: TestCa,
     certificate: CertAndKey,
     backend: Backend,
 }
 
-impl Site {
-    pub(crate) fn new() -> Site {
+impl SharedFixture {
+    pub(crate) fn new() -> SharedFixture {
         let authority = TestCa::default();
-        Site {
+        SharedFixture {
             certificate: authority.issue(&["admin.test", "www.test"]),
             authority,
             backend: Backend::named("app"),
@@ -61,13 +61,13 @@ pub(crate) struct Probe {
     pub(crate) host: &'static str,
     pub(crate) path: &'static str,
     /// Whether it counts as unprotected if the backend is reached over TLS 1.2, too.
-    pub(crate) needs_backend_floor: bool,
+    pub(crate) needs_backend_tls13: bool,
 }
 
-pub(crate) struct World {
+pub(crate) struct Scenario {
     pub(crate) guard: Guard,
     pub(crate) documents: Vec<Value>,
-    /// The document that holds the protection, and the pointer to it there.
+    /// The index of the document that holds the protection, and the JSON pointer to it there.
     pub(crate) protection: (usize, String),
     /// Documents that the protection refers to.
     pub(crate) references: Vec<usize>,
@@ -77,18 +77,19 @@ pub(crate) struct World {
     namespace: String,
 }
 
+// Indexes into `Scenario::documents`, in the order of `add_open_objects`.
 const CLASS: usize = 0;
 const GATEWAY: usize = 1;
 const ADMIN: usize = 2;
 const AUTH: usize = 3;
 const CA: usize = 4;
 
-impl World {
-    /// The world of a seed, in a namespace and class of its own, with its ports for HTTP and HTTPS.
-    pub(crate) fn random(site: &Site, seed: u64, [http, https]: [u16; 2]) -> World {
+impl Scenario {
+    /// The scenario of a seed, in a namespace and class of its own, with its ports for HTTP and HTTPS.
+    pub(crate) fn random(site: &SharedFixture, seed: u64, [http, https]: [u16; 2]) -> Scenario {
         let mut rng = Rng::with_seed(seed);
-        let probe = |host, path| Probe { port: http, is_tls: false, host, path, needs_backend_floor: false };
-        let mut world = World {
+        let probe = |host, path| Probe { port: http, is_tls: false, host, path, needs_backend_tls13: false };
+        let mut scenario = Scenario {
             guard: GUARDS[usize::try_from(seed).unwrap() % GUARDS.len()],
             documents: Vec::new(),
             protection: (0, String::new()),
@@ -97,14 +98,16 @@ impl World {
             open: probe("www.test", "/"),
             namespace: format!("n{seed}"),
         };
-        world.add_open_objects(site, &mut rng, [http, https]);
-        let is_tls =
-            matches!(world.guard, Guard::ClientCertificates | Guard::ClientPolicy | Guard::ListenerFloor);
+        scenario.add_open_objects(site, &mut rng, [http, https]);
+        let is_tls = matches!(
+            scenario.guard,
+            Guard::ClientCertificates | Guard::ClientPolicy | Guard::ListenerMinTlsVersion
+        );
         if is_tls || rng.bool() {
-            world.covered = Probe { port: https, is_tls: true, ..world.covered };
+            scenario.covered = Probe { port: https, is_tls: true, ..scenario.covered };
         }
-        world.add_guard(&mut rng);
-        world
+        scenario.add_guard(&mut rng);
+        scenario
     }
 
     pub(crate) fn text(&self) -> String {
@@ -136,7 +139,7 @@ impl World {
         self.documents.len() - 1
     }
 
-    fn add_open_objects(&mut self, site: &Site, rng: &mut Rng, [http, https]: [u16; 2]) {
+    fn add_open_objects(&mut self, site: &SharedFixture, rng: &mut Rng, [http, https]: [u16; 2]) {
         let class = self.namespace.clone();
         let controller =
             rng.choice(["portcullis.dev/gateway-controller", "gateway.envoyproxy.io/controller"]);
@@ -204,15 +207,15 @@ impl World {
                 let spec = json!({"targetRefs": [target("Gateway", "web")], "tls": rng.choice(tls)});
                 self.add_policy(ENVOY_GATEWAY, "ClientTrafficPolicy", &spec, &[CA]);
             }
-            Guard::ListenerFloor => {
+            Guard::ListenerMinTlsVersion => {
                 self.add_admin_listener(GATEWAY);
-                let floor = json!({"portcullis.dev/minimumVersion": "TLSv1_3"});
-                self.set(GATEWAY, "/spec/listeners/2/tls", "options", floor, &[]);
+                let min_version = json!({"portcullis.dev/minimumVersion": "TLSv1_3"});
+                self.set(GATEWAY, "/spec/listeners/2/tls", "options", min_version, &[]);
             }
             Guard::BackendTls => self.add_backend_tls(rng, &ca),
-            Guard::BackendFloor => {
+            Guard::BackendMinTlsVersion => {
                 self.add_backend_tls(rng, &ca);
-                self.add_backend_floor(rng);
+                self.add_backend_min_tls_version(rng);
             }
         }
     }
@@ -275,8 +278,8 @@ impl World {
     }
 
     /// The minimum TLS version is in an EnvoyProxy with other settings, which the class or the Gateway refers to.
-    fn add_backend_floor(&mut self, rng: &mut Rng) {
-        self.covered.needs_backend_floor = true;
+    fn add_backend_min_tls_version(&mut self, rng: &mut Rng) {
+        self.covered.needs_backend_tls13 = true;
         let sinks = json!([{"type": "File", "file": {"path": "/dev/null"}}]);
         let log =
             json!({"settings": [{"format": {"type": "Text", "text": "%RESPONSE_CODE%"}, "sinks": sinks}]});

@@ -81,9 +81,9 @@ fn check_cases(cases: &[Case], others: &str, engine: &[&str]) -> Gateway {
     gateway
 }
 
-/// Checks every kind in every role. `first` goes right after the Gateway's listeners.
-fn check_all(first: &str, engine: &[&str]) -> Gateway {
-    let (pki, mut others, mut all) = (pki(), first.to_owned(), Vec::new());
+/// Checks every kind in every role. `gateway_suffix` is YAML appended right after the Gateway's listeners.
+fn check_all(gateway_suffix: &str, engine: &[&str]) -> Gateway {
+    let (pki, mut others, mut all) = (pki(), gateway_suffix.to_owned(), Vec::new());
     for kind in Kind::ALL {
         others += &pki.secret(&format!("leaf-{}", kind.name()));
         others += &pki.config_map(&format!("ca-{}", kind.name()));

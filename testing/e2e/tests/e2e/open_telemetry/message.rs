@@ -19,7 +19,7 @@ impl Message {
 
     /// All values at the end of a path of fields.
     pub(crate) fn all(&self, path: &[u64]) -> Vec<Message> {
-        let Some((expected, below)) = path.split_first() else { return vec![self.clone()] };
+        let Some((expected, subpath)) = path.split_first() else { return vec![self.clone()] };
         let (mut rest, mut found) = (&self.0[..], Vec::new());
         while !rest.is_empty() {
             let key = varint(&mut rest);
@@ -33,7 +33,7 @@ impl Message {
                 }
             };
             if key >> 3 == *expected {
-                found.extend(Message(value).all(below));
+                found.extend(Message(value).all(subpath));
             }
         }
         found

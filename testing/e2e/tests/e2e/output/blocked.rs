@@ -24,7 +24,7 @@ fn full_pipe() -> (PipeReader, PipeWriter) {
 }
 
 /// Checks that a new route is served, the process is ready, and it exits on SIGTERM.
-fn reloads_and_ends(process: &mut Process, resources: &str, port: u16) {
+fn assert_reloads_and_exits(process: &mut Process, resources: &str, port: u16) {
     let backend = Backend::named("new");
     process.signal("-HUP");
     process.reload(&(resources.to_owned() + &manifests::prefix("new", "/new", backend.address.port())));
@@ -42,7 +42,7 @@ fn full_pipes_as_standard_output_and_error_stop_nothing() {
         command.stdout(stdout).stderr(stderr);
     });
     assert_eq!(get(port, "/", "").status, 200);
-    reloads_and_ends(&mut process, &resources, port);
+    assert_reloads_and_exits(&mut process, &resources, port);
 }
 
 #[test]
@@ -66,7 +66,7 @@ fn a_log_on_a_full_disk_counts_its_losses() {
         command.stderr(File::options().write(true).open("/dev/full").unwrap());
     });
     wait_for("a loss", || (process.metric(LOG_LOST) > 0).then_some(()));
-    reloads_and_ends(&mut process, &resources, port);
+    assert_reloads_and_exits(&mut process, &resources, port);
 }
 
 #[test]
@@ -84,12 +84,12 @@ fn a_log_that_overflowed_reports_it_when_it_is_read_again() {
         }
     }
     let lost = process.metric(LOG_LOST);
-    let (found, is_found) = channel();
+    let (sender, receiver) = channel();
     std::thread::spawn(move || {
         let mut lines = BufReader::new(reader).lines().map_while(Result::ok);
-        found.send(lines.find(|line| line.contains("log lines were lost")))
+        sender.send(lines.find(|line| line.contains("log lines were lost")))
     });
-    let report = is_found.recv_timeout(Duration::from_secs(60)).unwrap().unwrap();
+    let report = receiver.recv_timeout(Duration::from_secs(60)).unwrap().unwrap();
     assert!(
         report.ends_with(&format!("path=/dev/stderr lost={lost} cause=\"the queue is full\"")),
         "{report}"
@@ -105,7 +105,7 @@ fn an_access_log_on_a_full_disk_counts_and_logs_its_losses() {
     wait_for("seven losses", || (process.metric(ACCESS_LOG_LOST) == 7).then_some(()));
     process.wait_for_log("access log lines were lost path=/dev/full");
     process.wait_for_log("No space left on device");
-    reloads_and_ends(&mut process, &resources, port);
+    assert_reloads_and_exits(&mut process, &resources, port);
 }
 
 #[test]
@@ -120,7 +120,7 @@ fn an_access_log_that_is_not_read_queues_no_more_than_its_limit() {
     let most_queued = (16 << 20) / 60_000;
     wait_for("the losses", || (process.metric(ACCESS_LOG_LOST) >= 400 - most_queued).then_some(()));
     process.wait_for_log("access log lines were lost path=/dev/stdout lost=1 cause=\"the queue is full\"");
-    reloads_and_ends(&mut process, &resources, port);
+    assert_reloads_and_exits(&mut process, &resources, port);
 }
 
 #[test]
@@ -135,7 +135,7 @@ fn a_fifo_without_a_reader_stops_nothing() {
     assert_eq!(get(port, "/x", "").status, 200);
     wait_for("a loss in each log", || (process.metric(ACCESS_LOG_LOST) == 2).then_some(()));
     process.wait_for_log("path=configured lost=1 cause=\"the FIFO has no reader\"");
-    reloads_and_ends(&mut process, &resources, port);
+    assert_reloads_and_exits(&mut process, &resources, port);
 }
 
 #[test]

@@ -71,12 +71,12 @@ fn check(engine: &[&str]) {
     for credentials in CREDENTIALS {
         let case = credentials.escape_ascii();
         let (mut alice, mut bob) = (client(), client());
-        let hers = served_on(&mut alice, credentials);
-        assert_ne!(served_on(&mut client(), b""), hers, "{case}");
-        assert_ne!(served_on(&mut bob, credentials), hers, "{case}");
-        assert_eq!(served_on(&mut alice, credentials), hers, "the handshake goes on: {case}");
+        let alice_connection = served_on(&mut alice, credentials);
+        assert_ne!(served_on(&mut client(), b""), alice_connection, "{case}");
+        assert_ne!(served_on(&mut bob, credentials), alice_connection, "{case}");
+        assert_eq!(served_on(&mut alice, credentials), alice_connection, "the handshake goes on: {case}");
         drop(alice);
-        assert_ne!(served_on(&mut client(), credentials), hers, "{case}");
+        assert_ne!(served_on(&mut client(), credentials), alice_connection, "{case}");
     }
     let pooled = served_on(&mut client(), b"");
     assert_eq!(
@@ -88,12 +88,12 @@ fn check(engine: &[&str]) {
 }
 
 #[test]
-fn the_native_engine_keeps_it_for_its_client() {
+fn the_native_engine_keeps_an_authenticated_connection_for_its_client() {
     check(&[]);
 }
 
 #[test]
-fn envoy_keeps_it_for_its_client() {
+fn envoy_keeps_an_authenticated_connection_for_its_client() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
     check(&["--envoy", envoy.to_str().unwrap()]);
 }
@@ -128,16 +128,18 @@ fn listener_with(filter: &str, port: u16) -> String {
 }
 
 fn check_external_auth(engine: &[&str]) {
-    let of_rule: fn(&str, u16) -> String = rule_with;
-    // A service that may replace `Authorization` gets the client's by another way.
-    for (place, replaced) in [(of_rule, "x-user"), (of_rule, "authorization"), (listener_with, "x-user")] {
+    let on_rule: fn(&str, u16) -> String = rule_with;
+    // If the service may replace `Authorization`, the client's value reaches it by a different mechanism.
+    for (attach_filter, replaced) in
+        [(on_rule, "x-user"), (on_rule, "authorization"), (listener_with, "x-user")]
+    {
         let filter = format!(
             "{{type: ExternalAuth, externalAuth: {{protocol: HTTP, backendRef: {{name: b, port: 80}}, \
              http: {{allowedHeaders: [proxy-authorization], allowedResponseHeaders: [{replaced}]}}}}}}"
         );
         with_service(
             engine,
-            |port| place(&filter, port),
+            |port| attach_filter(&filter, port),
             |send| {
                 let large = format!("Authorization: Negotiate {}\r\n", "A".repeat(20_000));
                 for credentials in CREDENTIALS.into_iter().chain([large.as_bytes()]) {

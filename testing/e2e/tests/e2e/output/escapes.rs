@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use crate::output::process::{Process, access_log, get};
 
 /// A string as written in double-quoted YAML, and its value.
-const WRITTEN: &str = r"\e[31mX\e]0;title\a\x7f\x9b\u202e\u2066\u2028\r\nerror: forged";
-const MEANT: &str = "\u{1b}[31mX\u{1b}]0;title\u{7}\u{7f}\u{9b}\u{202e}\u{2066}\u{2028}\r\nerror: forged";
+const YAML_ESCAPED: &str = r"\e[31mX\e]0;title\a\x7f\x9b\u202e\u2066\u2028\r\nerror: forged";
+const UNESCAPED: &str = "\u{1b}[31mX\u{1b}]0;title\u{7}\u{7f}\u{9b}\u{202e}\u{2066}\u{2028}\r\nerror: forged";
 
 fn assert_escaped(text: &str, view: &str) {
     let is_raw =
@@ -19,15 +19,15 @@ fn assert_escaped(text: &str, view: &str) {
 }
 
 fn resources(port: u16) -> String {
-    manifests::http(port).replace("{name: a, port: 80}", &format!("{{name: \"{WRITTEN}\", port: 80}}"))
+    manifests::http(port).replace("{name: a, port: 80}", &format!("{{name: \"{YAML_ESCAPED}\", port: 80}}"))
 }
 
 #[test]
 fn every_view_escapes_what_manifests_and_file_names_hold() {
     let folder = tempfile::tempdir().unwrap();
-    fs::write(folder.path().join(format!("{MEANT}.yaml")), resources(80)).unwrap();
-    let rejected =
-        manifests::SERVICE.replace("{name: a}", &format!("{{name: \"{WRITTEN}\", \"{WRITTEN}\": 1}}"));
+    fs::write(folder.path().join(format!("{UNESCAPED}.yaml")), resources(80)).unwrap();
+    let rejected = manifests::SERVICE
+        .replace("{name: a}", &format!("{{name: \"{YAML_ESCAPED}\", \"{YAML_ESCAPED}\": 1}}"));
     fs::write(folder.path().join("rejected.yaml"), rejected).unwrap();
     for view in [
         "check",
@@ -60,7 +60,7 @@ fn json_and_yaml_keep_the_value() {
     for status in [json, yaml] {
         let route = status["items"].as_array().unwrap().iter().find(|item| item["kind"] == "HTTPRoute");
         let message = &route.unwrap()["status"]["parents"][0]["conditions"][1]["message"];
-        assert!(message.as_str().unwrap().contains(MEANT), "{message}");
+        assert!(message.as_str().unwrap().contains(UNESCAPED), "{message}");
     }
 }
 
@@ -69,7 +69,7 @@ fn the_log_and_the_announcement_escape_them() {
     for format in ["text", "json"] {
         let mut process = Process::run(&resources(ports::free()), &["--log-format", format], |_| {});
         process.wait_for_log("forged");
-        fs::write(process.path(&format!("resources/{MEANT}.yaml")), "kind: [").unwrap();
+        fs::write(process.path(&format!("resources/{UNESCAPED}.yaml")), "kind: [").unwrap();
         process.wait_for_log("forged.yaml");
         process.terminate();
         assert_escaped(&process.read("stdout"), "the announcement");
@@ -86,9 +86,9 @@ fn values_in_access_logs_are_escaped_exactly_once() {
         let mut process = Process::run(&resources, &["--echo", "--access-log", "json=own"], |_| {});
         get(port, "/x", &format!("User-Agent: {agent}\r\n"));
         process.terminate();
-        let (own, configured) = (process.read("own"), process.read("access"));
-        assert_escaped(&format!("{own}{configured}"), format);
-        assert_eq!(serde_json::from_str::<Value>(&own).unwrap()["user_agent"], agent);
+        let (builtin, configured) = (process.read("own"), process.read("access"));
+        assert_escaped(&format!("{builtin}{configured}"), format);
+        assert_eq!(serde_json::from_str::<Value>(&builtin).unwrap()["user_agent"], agent);
         configured
     };
     let json = line(

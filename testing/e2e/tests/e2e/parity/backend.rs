@@ -96,7 +96,8 @@ pub(super) fn header<'h>(head: &'h str, name: &str) -> Option<&'h str> {
     fields.find(|(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, value)| value.trim())
 }
 
-/// Responds according to the first path segment, and by default with the request as the body. False closes the connection.
+/// Responds according to the first path segment, and by default with the request as the body. Returns whether the
+/// connection stays open.
 fn respond<S: Read + Write>(head: &str, stream: &mut BufReader<S>) -> io::Result<bool> {
     let mut segments = head.split(' ').nth(1).unwrap().split('/').skip(1);
     let write = |stream: &mut BufReader<S>, text: &str| stream.get_mut().write_all(text.as_bytes());

@@ -44,9 +44,10 @@ metadata: {name: g}
 spec: {parentRefs: [{name: web}], hostnames: [grpc.test], rules: [{backendRefs: [{name: g, port: 80}]}]}
 ";
 
-fn scaled() -> Option<Engines> {
-    let patient = format!("{{matches: [{{method: PATCH}}], timeouts: {{request: 24h}}, {TO_BACKEND}}}");
-    let routes = route(&format!("{{{TO_BACKEND}}}, {patient}")) + GRPC_ROUTE;
+fn engines_with_scaled_timeouts() -> Option<Engines> {
+    let long_timeout_rule =
+        format!("{{matches: [{{method: PATCH}}], timeouts: {{request: 24h}}, {TO_BACKEND}}}");
+    let routes = route(&format!("{{{TO_BACKEND}}}, {long_timeout_rule}")) + GRPC_ROUTE;
     let services = backend::service("a") + &manifests::service("g", backend::http2(None));
     Engines::start_each(&NATIVE_LIMITS, |engine, port| {
         http_listener(port) + if engine == ENVOY { SCALED_ENVOY } else { "" } + &routes + &services
@@ -55,7 +56,7 @@ fn scaled() -> Option<Engines> {
 
 #[test]
 fn long_polls_event_streams_and_tunnels_outlast_silence() {
-    let Some(engines) = scaled() else { return };
+    let Some(engines) = engines_with_scaled_timeouts() else { return };
     for engine in ENGINES {
         let (mut tunnel, _) = upgrades::open(&engines, engine, "GET", "websocket");
         let mut poll = engines.send(engine, "POST /late", "content-length: 1\r\n");
@@ -70,7 +71,7 @@ fn long_polls_event_streams_and_tunnels_outlast_silence() {
 /// The end of the stalled upload shows that the proxy's timeout has passed for the other streams too.
 #[test]
 fn a_stalled_upload_ends_but_grpc_calls_and_rules_with_longer_timeouts_go_on() {
-    let Some(engines) = scaled() else { return };
+    let Some(engines) = engines_with_scaled_timeouts() else { return };
     let run = async |engine| {
         let call = http::Request::post("http://grpc.test/a.B/C").header("content-type", "application/grpc");
         let (response, mut messages) =

@@ -64,7 +64,7 @@ fn a_response_during_an_upload_reaches_the_client() {
     }
 }
 
-/// Envoy's HTTP connection manager takes a FIN for a disconnect, and has no option against that.
+/// Envoy's HTTP connection manager treats a FIN as a disconnect, and has no option to change that.
 #[test]
 fn only_the_native_proxy_responds_after_a_half_close() {
     let Some(engines) = plain() else { return };

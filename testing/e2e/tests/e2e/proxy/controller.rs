@@ -33,32 +33,32 @@ pub(crate) struct Controller {
 
 impl Controller {
     /// Starts a controller on a free port.
-    pub(crate) fn start(authority: &CertificateAuthority) -> Controller {
-        Controller::start_at((Ipv4Addr::LOCALHOST, 0).into(), authority)
+    pub(crate) fn start(ca: &CertificateAuthority) -> Controller {
+        Controller::start_at((Ipv4Addr::LOCALHOST, 0).into(), ca)
     }
 
     /// Starts a controller on a given address.
-    pub(crate) fn start_at(address: SocketAddr, authority: &CertificateAuthority) -> Controller {
-        let own = authority.for_controller(None, SystemTime::now()).unwrap();
-        Controller::start_with(address, &own, authority)
+    pub(crate) fn start_at(address: SocketAddr, ca: &CertificateAuthority) -> Controller {
+        let certificate = ca.for_controller(None, SystemTime::now()).unwrap();
+        Controller::start_with(address, &certificate, ca)
     }
 
     /// Starts a server whose certificate is not a controller's.
-    pub(crate) fn start_as(own: &IssuedCertificate, authority: &CertificateAuthority) -> Controller {
-        Controller::start_with((Ipv4Addr::LOCALHOST, 0).into(), own, authority)
+    pub(crate) fn start_as(certificate: &IssuedCertificate, ca: &CertificateAuthority) -> Controller {
+        Controller::start_with((Ipv4Addr::LOCALHOST, 0).into(), certificate, ca)
     }
 
     fn start_with(
         address: SocketAddr,
-        own: &IssuedCertificate,
-        authority: &CertificateAuthority,
+        certificate: &IssuedCertificate,
+        ca: &CertificateAuthority,
     ) -> Controller {
         let runtime = Runtime::new().unwrap();
         let listener = runtime.block_on(TcpListener::bind(address)).unwrap();
         let address = listener.local_addr().unwrap();
         let (server, events) = Server::new();
         let serving = server.clone();
-        let (_, tls) = watch::channel(config(own, authority));
+        let (_, tls) = watch::channel(config(certificate, ca));
         runtime.spawn(async move {
             let authorizer = Arc::new(|peer: &Peer, node: &portcullis_ads::Node| {
                 let Peer::Certified(chain) = peer else { return false };
@@ -73,11 +73,12 @@ impl Controller {
     pub(crate) fn publish(&mut self, fleet: &str, resources: &str) -> Versions {
         let snapshot = Arc::new(self.translator.update(&model(resources)).clone());
         self.server.publish(Audience::Cluster(fleet.into()), Arc::clone(&snapshot));
-        let of = |kind: ResourceType| {
+        let versions_of = |kind: ResourceType| {
             let all = snapshot.of(kind);
             all.map(|resource| (resource.name.to_string(), resource.version.to_string())).collect()
         };
-        let versions: Versions = ResourceType::NATIVE.into_iter().map(|kind| (kind, of(kind))).collect();
+        let versions: Versions =
+            ResourceType::NATIVE.into_iter().map(|kind| (kind, versions_of(kind))).collect();
         versions.into_iter().filter(|(_, resources)| !resources.is_empty()).collect()
     }
 
@@ -102,14 +103,14 @@ impl Controller {
     }
 }
 
-fn config(own: &IssuedCertificate, authority: &CertificateAuthority) -> Arc<ServerConfig> {
+fn config(certificate: &IssuedCertificate, ca: &CertificateAuthority) -> Arc<ServerConfig> {
     let mut roots = RootCertStore::empty();
-    for certificate in CertificateDer::pem_slice_iter(authority.bundle().as_bytes()) {
+    for certificate in CertificateDer::pem_slice_iter(ca.bundle().as_bytes()) {
         roots.add(certificate.unwrap()).unwrap();
     }
     let verifier = WebPkiClientVerifier::builder(Arc::new(roots)).build().unwrap();
-    let chain = CertificateDer::pem_slice_iter(own.chain.as_bytes()).map(Result::unwrap).collect();
-    let key = PrivateKeyDer::from_pem_slice(own.key.as_bytes()).unwrap();
+    let chain = CertificateDer::pem_slice_iter(certificate.chain.as_bytes()).map(Result::unwrap).collect();
+    let key = PrivateKeyDer::from_pem_slice(certificate.key.as_bytes()).unwrap();
     let config = ServerConfig::builder().with_client_cert_verifier(verifier);
     let mut config = config.with_single_cert(chain, key).unwrap();
     config.alpn_protocols = vec![b"h2".to_vec()];

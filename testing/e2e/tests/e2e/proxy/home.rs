@@ -19,11 +19,11 @@ pub(crate) struct ProxyFiles {
 
 impl ProxyFiles {
     /// The files for a proxy of this fleet.
-    pub(crate) fn of(authority: &CertificateAuthority, fleet: &str) -> ProxyFiles {
-        let home = ProxyFiles { folder: tempfile::tempdir().unwrap() };
-        fs::create_dir(home.certificates()).unwrap();
-        home.certify(&authority.for_fleet(fleet, None, SystemTime::now()).unwrap());
-        home
+    pub(crate) fn of(ca: &CertificateAuthority, fleet: &str) -> ProxyFiles {
+        let files = ProxyFiles { folder: tempfile::tempdir().unwrap() };
+        fs::create_dir(files.certificates()).unwrap();
+        files.install_certificate(&ca.for_fleet(fleet, None, SystemTime::now()).unwrap());
+        files
     }
 
     fn certificates(&self) -> PathBuf {
@@ -31,15 +31,15 @@ impl ProxyFiles {
     }
 
     /// Replaces its certificates.
-    pub(crate) fn certify(&self, issued: &IssuedCertificate) {
+    pub(crate) fn install_certificate(&self, issued: &IssuedCertificate) {
         for (name, text) in issued.data() {
             replace(&self.certificates().join(name), &text);
         }
     }
 
     /// Replaces its trusted CA.
-    pub(crate) fn trust(&self, authority: &CertificateAuthority) {
-        replace(&self.certificates().join("ca.crt"), &authority.bundle());
+    pub(crate) fn trust(&self, ca: &CertificateAuthority) {
+        replace(&self.certificates().join("ca.crt"), &ca.bundle());
     }
 
     /// The path of the cached configuration.

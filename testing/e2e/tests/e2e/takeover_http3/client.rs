@@ -29,7 +29,7 @@ pub(crate) struct Client {
     server: SocketAddr,
     connected: Option<Connected>,
     /// How many GOAWAYs it received.
-    pub(crate) left: usize,
+    pub(crate) goaways: usize,
 }
 
 struct Connected {
@@ -57,8 +57,8 @@ impl From<StreamError> for RequestError {
 }
 
 impl Client {
-    pub(crate) fn new(server: SocketAddr, authority: &TestCa) -> Client {
-        let tls = QuicClientConfig::try_from(authority.client(&[b"h3"])).unwrap();
+    pub(crate) fn new(server: SocketAddr, ca: &TestCa) -> Client {
+        let tls = QuicClientConfig::try_from(ca.client(&[b"h3"])).unwrap();
         let mut config = quinn::ClientConfig::new(Arc::new(tls));
         let mut transport = quinn::TransportConfig::default();
         transport.max_idle_timeout(Some(TIMEOUT.try_into().unwrap()));
@@ -67,7 +67,7 @@ impl Client {
         // A worker thread keeps connections alive between requests.
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
-        Client { runtime, config, server, connected: None, left: 0 }
+        Client { runtime, config, server, connected: None, goaways: 0 }
     }
 
     fn connect(&mut self) -> Result<(), String> {
@@ -88,7 +88,7 @@ impl Client {
     }
 
     /// Sends a request head, reconnecting if the connection accepts no more requests.
-    pub(crate) fn begin(&mut self, method: &str, path: &str) -> Result<Stream, String> {
+    pub(crate) fn start_request(&mut self, method: &str, path: &str) -> Result<Stream, String> {
         loop {
             if self.connected.is_none() {
                 self.connect()?;
@@ -98,7 +98,7 @@ impl Client {
             match self.runtime.block_on(connected.requests.send_request(request.unwrap())).map_err(Into::into)
             {
                 Ok(stream) => return Ok(stream),
-                Err(RequestError::Retryable) => self.forget(),
+                Err(RequestError::Retryable) => self.handle_goaway(),
                 Err(RequestError::Failed(error)) => return Err(format!("asking: {error}")),
             }
         }
@@ -115,8 +115,8 @@ impl Client {
                 stream.finish().await?;
                 Ok(stream.recv_response().await?.status().as_u16())
             };
-            let late = |_| Err(RequestError::Failed("the response timed out".to_owned()));
-            tokio::time::timeout(TIMEOUT, responded).await.unwrap_or_else(late)
+            let timed_out = |_| Err(RequestError::Failed("the response timed out".to_owned()));
+            tokio::time::timeout(TIMEOUT, responded).await.unwrap_or_else(timed_out)
         })
     }
 
@@ -142,10 +142,10 @@ impl Client {
     /// Sends a GET request, retrying after a GOAWAY.
     pub(crate) fn get(&mut self, path: &str) -> Result<(u16, Vec<u8>), String> {
         loop {
-            let mut stream = self.begin("GET", path)?;
+            let mut stream = self.start_request("GET", path)?;
             match self.finish(&mut stream) {
                 Ok(status) => return Ok((status, self.rest(&mut stream)?)),
-                Err(RequestError::Retryable) => self.forget(),
+                Err(RequestError::Retryable) => self.handle_goaway(),
                 Err(RequestError::Failed(error)) => return Err(format!("answer: {error}")),
             }
         }
@@ -159,15 +159,15 @@ impl Client {
     }
 
     /// Closes the connection.
-    pub(crate) fn hang_up(&mut self) {
+    pub(crate) fn close(&mut self) {
         if let Some(Connected { endpoint, requests }) = self.connected.take() {
             drop(requests);
             endpoint.close(quinn::VarInt::from_u32(0x100), b"");
         }
     }
 
-    fn forget(&mut self) {
-        self.left += 1;
+    fn handle_goaway(&mut self) {
+        self.goaways += 1;
         self.connected = None;
     }
 }

@@ -7,7 +7,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use portcullis_e2e::{Portcullis, http, ports};
 use portcullis_resolve::Capabilities;
 
-use super::{Case, declared, judge_on, suite};
+use super::{Case, check_cases_on, declared, suite};
 use crate::openssl::{Kind, Pki};
 
 /// OpenSSL negotiates versions below 1.2 only at this security level.
@@ -22,7 +22,7 @@ const VERSIONS: [(&str, &str, &str); 3] = [
 
 fn check_cases(cases: &[Case]) {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
-    judge_on(&["--envoy", envoy.to_str().unwrap()], "[{name: p256}, {name: rsa}]", cases);
+    check_cases_on(&["--envoy", envoy.to_str().unwrap()], "[{name: p256}, {name: rsa}]", cases);
 }
 
 #[test]
@@ -31,15 +31,15 @@ fn listeners_negotiate_each_suite_that_is_named() {
     let legacy: Vec<&str> = all.difference(&declared().cipher_suites).copied().map(suite).collect();
     assert_eq!(legacy.len(), 8);
     let each = all.into_iter().map(suite).map(|name| {
-        Case::default().with("ciphers", name).agrees(&["-tls1_2"], format!("Cipher is {name}\n")).refuses(&[
+        Case::default().with("ciphers", name).accepts(&["-tls1_2"], format!("Cipher is {name}\n")).rejects(&[
             "-tls1_2",
             "-cipher",
             &format!("ALL:!{name}"),
         ])
     });
-    let default = Case::default().refuses(&["-tls1_2", "-cipher", &legacy.join(":")]);
-    let p521 = Case::default().with("ecdhCurves", "P-521").agrees(&["-groups", "P-256:P-521"], "secp521r1,");
-    check_cases(&each.chain([default.refuses(&["-groups", "P-521"]), p521]).collect::<Vec<_>>());
+    let default = Case::default().rejects(&["-tls1_2", "-cipher", &legacy.join(":")]);
+    let p521 = Case::default().with("ecdhCurves", "P-521").accepts(&["-groups", "P-256:P-521"], "secp521r1,");
+    check_cases(&each.chain([default.rejects(&["-groups", "P-521"]), p521]).collect::<Vec<_>>());
 }
 
 #[test]
@@ -55,8 +55,11 @@ fn listeners_negotiate_exactly_the_versions_in_their_range() {
         }
     }
     let cases = ranges.into_iter().map(|(case, range)| {
-        VERSIONS.into_iter().enumerate().fold(case, |case, (index, (_, argument, says))| {
-            case.tried(&[argument, "-cipher", ANY_SUITE], range.contains(&index).then(|| says.to_owned()))
+        VERSIONS.into_iter().enumerate().fold(case, |case, (index, (_, argument, expected_output))| {
+            case.expect_handshake(
+                &[argument, "-cipher", ANY_SUITE],
+                range.contains(&index).then(|| expected_output.to_owned()),
+            )
         })
     });
     check_cases(&cases.collect::<Vec<_>>());

@@ -14,42 +14,42 @@ const THINK_TIME: Duration = Duration::from_millis(2);
 
 /// Clients that send requests and record each latency.
 pub(crate) struct Bystanders {
-    over: Arc<AtomicBool>,
+    stopped: Arc<AtomicBool>,
     clients: Vec<JoinHandle<Vec<Duration>>>,
 }
 
 impl Bystanders {
     pub(crate) fn start(address: SocketAddr) -> Bystanders {
-        let over = Arc::new(AtomicBool::new(false));
+        let stopped = Arc::new(AtomicBool::new(false));
         let clients = (0..CLIENTS).map(|_| {
-            let over = Arc::clone(&over);
-            thread::spawn(move || ask(address, &over))
+            let stopped = Arc::clone(&stopped);
+            thread::spawn(move || measure_latencies(address, &stopped))
         });
-        Bystanders { clients: clients.collect(), over }
+        Bystanders { clients: clients.collect(), stopped }
     }
 
     /// Stops the clients and returns the p99 latency.
     pub(crate) fn end(self) -> Duration {
-        self.over.store(true, Ordering::Relaxed);
-        let mut waits: Vec<Duration> = self
+        self.stopped.store(true, Ordering::Relaxed);
+        let mut latencies: Vec<Duration> = self
             .clients
             .into_iter()
             .flat_map(|client| client.join().expect("every request is served"))
             .collect();
-        waits.sort();
-        waits[waits.len() * 99 / 100]
+        latencies.sort();
+        latencies[latencies.len() * 99 / 100]
     }
 }
 
-fn ask(address: SocketAddr, over: &AtomicBool) -> Vec<Duration> {
+fn measure_latencies(address: SocketAddr, stopped: &AtomicBool) -> Vec<Duration> {
     let mut connection = Connection::open(address).expect("there is a place for honest clients");
-    let mut waits = Vec::new();
-    while !over.load(Ordering::Relaxed) {
-        let requested = Instant::now();
+    let mut latencies = Vec::new();
+    while !stopped.load(Ordering::Relaxed) {
+        let sent_at = Instant::now();
         let response = connection.get("web.test", "/").expect("legitimate clients are served");
-        waits.push(requested.elapsed());
+        latencies.push(sent_at.elapsed());
         assert_eq!((response.status, response.text().as_str()), (200, "short"));
         thread::sleep(THINK_TIME);
     }
-    waits
+    latencies
 }

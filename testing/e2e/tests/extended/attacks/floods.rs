@@ -99,7 +99,8 @@ fn empty_data() {
     compare_with_baseline("empty DATA frames", attack, requests, CONNECTIONS, RATE);
 }
 
-/// A field of 4,000 bytes, and a thousand references to it in each head: 4 MB a head (RFC 7541 §7.1.3).
+/// An HPACK bomb: one indexed header of 4,000 bytes, referenced 1,000 times per request, decodes to 4 MB (RFC 7541
+/// §7.1.3).
 #[test]
 fn header_bomb() {
     let attack = || {

@@ -29,40 +29,40 @@ pub(crate) struct Load {
 
 /// A load under way.
 pub(crate) struct Running {
-    over: Arc<AtomicBool>,
+    stopped: Arc<AtomicBool>,
     thread: JoinHandle<()>,
 }
 
 impl Load {
     /// Drives all connections from one thread, so that the generator uses little CPU.
     pub(crate) fn start(&self, address: SocketAddr) -> Running {
-        let over = Arc::new(AtomicBool::new(false));
+        let stopped = Arc::new(AtomicBool::new(false));
         let mut clients: Vec<LoadConnection> =
             (0..self.connections).map(|_| LoadConnection::new((self.client)())).collect();
         let rate = self.rate;
-        let reported = Arc::clone(&over);
+        let thread_stopped = Arc::clone(&stopped);
         let thread = thread::spawn(move || {
             let (start, mut done) = (Instant::now(), 0);
-            while !reported.load(Ordering::Relaxed) {
+            while !thread_stopped.load(Ordering::Relaxed) {
                 let due = usize::try_from(start.elapsed().as_millis()).unwrap() * rate / 1000;
                 while done < due {
-                    let place = done % clients.len();
+                    let index = done % clients.len();
                     // Batch each connection's actions for the tick, to limit system calls.
-                    let share = ((due - done) / clients.len()).max(1);
-                    clients[place].act(address, share);
-                    done += share;
+                    let batch = ((due - done) / clients.len()).max(1);
+                    clients[index].act(address, batch);
+                    done += batch;
                 }
                 clients.iter_mut().for_each(LoadConnection::read);
                 thread::sleep(TICK);
             }
         });
-        Running { over, thread }
+        Running { stopped, thread }
     }
 }
 
 impl Running {
     pub(crate) fn end(self) {
-        self.over.store(true, Ordering::Relaxed);
+        self.stopped.store(true, Ordering::Relaxed);
         self.thread.join().unwrap();
     }
 }
@@ -73,30 +73,30 @@ struct LoadConnection {
     stream: Option<TcpStream>,
     number: u32,
     /// The bytes not yet written.
-    rest: Vec<u8>,
+    unsent: Vec<u8>,
 }
 
 impl LoadConnection {
     fn new(client: Client) -> LoadConnection {
-        LoadConnection { client, stream: None, number: 0, rest: Vec::new() }
+        LoadConnection { client, stream: None, number: 0, unsent: Vec::new() }
     }
 
     fn act(&mut self, address: SocketAddr, actions: usize) {
         if self.stream.is_none() {
             let Ok(stream) = TcpStream::connect(address) else { return };
             stream.set_nonblocking(true).unwrap();
-            (self.stream, self.number, self.rest) = (Some(stream), 0, self.client.opening.clone());
+            (self.stream, self.number, self.unsent) = (Some(stream), 0, self.client.opening.clone());
         }
         // Stop generating while the server is not reading, so that this buffer stays bounded.
-        if self.rest.len() < 1 << 16 {
+        if self.unsent.len() < 1 << 16 {
             for _ in 0..actions {
-                self.rest.extend((self.client.action)(self.number));
+                self.unsent.extend((self.client.action)(self.number));
                 self.number += 1;
             }
         }
         let stream = self.stream.as_mut().unwrap();
-        match stream.write(&self.rest) {
-            Ok(length) => drop(self.rest.drain(..length)),
+        match stream.write(&self.unsent) {
+            Ok(length) => drop(self.unsent.drain(..length)),
             Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => {}
             Err(_) => self.stream = None,
         }

@@ -46,17 +46,17 @@ fn readers() {
 /// client requests as much and reads it.
 #[test]
 fn windows() {
-    fn asking(window: u32, connection: &[u8]) -> Client {
+    fn with_stream_window(window: u32, connection: &[u8]) -> Client {
         let settings = frame(SETTINGS, 0, 0, &[&[0, 4], &window.to_be_bytes()[..]].concat());
         let get =
             |number: u32| frame(HEADERS, END_STREAM | END_HEADERS, 2 * number + 1, &request("GET", "/long"));
         let requests = (0..100).flat_map(get).collect();
         client(&[PREFACE.to_vec(), settings, connection.to_vec(), requests].concat(), true, |_| Vec::new())
     }
-    let attack = || asking(0, &[]);
+    let attack = || with_stream_window(0, &[]);
     let harmless = || {
         let largest: u32 = (1 << 31) - 1;
-        asking(largest, &frame(WINDOW_UPDATE, 0, 0, &(largest - 65_535).to_be_bytes()))
+        with_stream_window(largest, &frame(WINDOW_UPDATE, 0, 0, &(largest - 65_535).to_be_bytes()))
     };
     compare_with_baseline("closed windows", attack, harmless, CONNECTIONS / 30, RATE);
 }

@@ -1,4 +1,5 @@
-//! Applies files in order, like `kubectl apply`: the last version of an object wins.
+//! Combines an Envoy Gateway example with its prerequisites into one manifest. As with `kubectl apply`, the last
+//! version of an object wins.
 
 use std::fs;
 use std::path::Path;
@@ -8,28 +9,28 @@ use serde_json::Value;
 use crate::envoy_gateway::examples::Example;
 
 /// An example, with the manifests that its documentation applies before it.
-pub(crate) struct Applied {
+pub(crate) struct CombinedManifests {
     /// The combined manifests.
     pub(crate) text: String,
     /// The ports of its listeners.
     pub(crate) ports: Vec<u16>,
 }
 
-/// An object, by kind, namespace and name, and its text.
+/// An object's key (kind, namespace and name) and its YAML text.
 type Document = ([String; 3], String);
 
-impl Applied {
-    /// Loads an example from this directory. `backend` is the port of the test's backend.
-    pub(crate) fn of(example: &Example, folder: &Path, backend: u16) -> Applied {
+impl CombinedManifests {
+    /// Loads an example from `folder`, and points its external addresses at the test's backend on `backend_port`.
+    pub(crate) fn load(example: &Example, folder: &Path, backend_port: u16) -> CombinedManifests {
         let mut documents: Vec<Document> = Vec::new();
         let mut ports = Vec::new();
         let read = |file: &&str| fs::read_to_string(folder.join(file)).unwrap();
-        let texts = example.after.iter().chain([&example.file]).map(read);
-        for text in texts.chain([example.beside.to_owned()]) {
+        let texts = example.prerequisites.iter().chain([&example.file]).map(read);
+        for text in texts.chain([example.extra_manifests.to_owned()]) {
             for document in text.split("\n---").filter(|document| !is_empty(document)) {
                 let object: Value = serde_saphyr::from_str(document).unwrap();
                 let key = key(&object);
-                documents.retain(|(known, _)| *known != key);
+                documents.retain(|(earlier_key, _)| *earlier_key != key);
                 documents.push((key, document.to_owned()));
             }
         }
@@ -40,10 +41,10 @@ impl Applied {
         }
         let texts: Vec<String> = documents.into_iter().map(|(_, text)| text).collect();
         let mut text = texts.join("\n---\n");
-        for (foreign, ours) in example.replaced {
-            text = text.replace(foreign, &ours.replace("BACKEND", &backend.to_string()));
+        for (original, replacement) in example.replacements {
+            text = text.replace(original, &replacement.replace("BACKEND", &backend_port.to_string()));
         }
-        Applied { text, ports }
+        CombinedManifests { text, ports }
     }
 }
 

@@ -11,49 +11,54 @@ use rustls::pki_types::ServerName;
 use serde_json::Value;
 
 /// A request to a listener's port, and the expected responder.
-pub(crate) enum Ask {
-    /// `http://HOST/PATH`, served by a Service's echo backend.
+pub(crate) enum Probe {
+    /// `(port, host, path, service)`: an HTTP request, served by the Service's echo backend.
     Http(u16, &'static str, &'static str, &'static str),
-    /// `http://HOST/PATH`, served by the test's backend.
+    /// `(port, host, path)`: an HTTP request, served by the test's backend.
     Backend(u16, &'static str, &'static str),
-    /// `http://HOST/PATH` without a reachable backend, so that the proxy responds with this status.
+    /// `(port, host, path, status)`: an HTTP request without a reachable backend, so that the proxy responds
+    /// itself.
     Status(u16, &'static str, &'static str, u16),
-    /// A gRPC call to a host, served by a Service's echo backend.
+    /// `(port, host, service)`: a gRPC call, served by the Service's echo backend.
     Grpc(u16, &'static str, &'static str),
-    /// A TCP connection, served by a Service's echo backend.
+    /// `(port, service)`: a TCP connection, served by the Service's echo backend.
     Tcp(u16, &'static str),
-    /// A connection that starts with a ClientHello for a name, served by the test's plaintext backend.
+    /// `(port, SNI)`: a connection that starts with a ClientHello, served by the test's plaintext backend.
     Tls(u16, &'static str),
-    /// A datagram, returned by a Service's echo backend.
+    /// `(port)`: a datagram, returned by a Service's echo backend.
     Udp(u16),
 }
 
-impl Ask {
+impl Probe {
     /// What is wrong with the response, if anything.
-    pub(crate) fn wrong(&self, offset: u16) -> Option<String> {
+    pub(crate) fn mismatch(&self, offset: u16) -> Option<String> {
         match self {
-            Ask::Http(port, host, path, service) => {
-                stood_in(&http::get(at(*port, offset), host, path), service)
+            Probe::Http(port, host, path, service) => {
+                echo_mismatch(&http::get(loopback(*port, offset), host, path), service)
             }
-            Ask::Tcp(port, service) => stood_in(&http::get(at(*port, offset), "any", "/"), service),
-            Ask::Grpc(port, host, service) => stood_in(&call(at(*port, offset), host), service),
-            Ask::Backend(port, host, path) => {
-                let response = http::get(at(*port, offset), host, path);
+            Probe::Tcp(port, service) => {
+                echo_mismatch(&http::get(loopback(*port, offset), "any", "/"), service)
+            }
+            Probe::Grpc(port, host, service) => {
+                echo_mismatch(&send_grpc_call(loopback(*port, offset), host), service)
+            }
+            Probe::Backend(port, host, path) => {
+                let response = http::get(loopback(*port, offset), host, path);
                 let is_right = response.as_ref().is_ok_and(|response| response.text() == "backend");
                 (!is_right).then(|| format!("port {port}: {response:?}"))
             }
-            Ask::Status(port, host, path, status) => {
-                let response = http::get(at(*port, offset), host, path);
+            Probe::Status(port, host, path, status) => {
+                let response = http::get(loopback(*port, offset), host, path);
                 let is_right = response.as_ref().is_ok_and(|response| response.status == *status);
                 (!is_right).then(|| format!("port {port}: {response:?}"))
             }
-            Ask::Tls(port, name) => {
-                let response = greet(at(*port, offset), name);
+            Probe::Tls(port, name) => {
+                let response = send_client_hello(loopback(*port, offset), name);
                 let is_right = response.as_ref().is_ok_and(|response| response.ends_with("backend"));
                 (!is_right).then(|| format!("port {port}: {response:?}"))
             }
-            Ask::Udp(port) => {
-                let response = send(at(*port, offset));
+            Probe::Udp(port) => {
+                let response = send(loopback(*port, offset));
                 let is_right = response.as_ref().is_ok_and(|response| response == "word");
                 (!is_right).then(|| format!("port {port}: {response:?}"))
             }
@@ -61,18 +66,18 @@ impl Ask {
     }
 }
 
-fn at(port: u16, offset: u16) -> SocketAddr {
+fn loopback(port: u16, offset: u16) -> SocketAddr {
     SocketAddr::from((Ipv4Addr::LOCALHOST, port + offset))
 }
 
-/// An echo backend reports the Service that it replaces.
-fn stood_in(response: &std::io::Result<Response>, service: &str) -> Option<String> {
+/// Describes the mismatch, unless the response comes from this Service's echo backend.
+fn echo_mismatch(response: &std::io::Result<Response>, service: &str) -> Option<String> {
     let echoed = |response: &Response| serde_json::from_slice::<Value>(&response.body).unwrap_or_default();
     let is_right = response.as_ref().is_ok_and(|response| echoed(response)["service"] == *service);
     (!is_right).then(|| format!("{service} does not respond: {response:?}"))
 }
 
-fn call(address: SocketAddr, host: &str) -> std::io::Result<Response> {
+fn send_grpc_call(address: SocketAddr, host: &str) -> std::io::Result<Response> {
     let mut connection = Connection::open(address)?;
     let headers = "Content-Type: application/grpc\r\nTE: trailers\r\nContent-Length: 0";
     connection
@@ -80,7 +85,7 @@ fn call(address: SocketAddr, host: &str) -> std::io::Result<Response> {
     connection.receive("POST")
 }
 
-fn greet(address: SocketAddr, name: &'static str) -> std::io::Result<String> {
+fn send_client_hello(address: SocketAddr, name: &'static str) -> std::io::Result<String> {
     let config = TestCa::default().client(&[]);
     let mut tls = ClientConnection::new(config, ServerName::try_from(name).unwrap()).unwrap();
     let mut hello = Vec::new();

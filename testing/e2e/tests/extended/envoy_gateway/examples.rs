@@ -1,30 +1,33 @@
 //! The expected result for each example of Envoy Gateway v1.9.1.
+//!
+//! Requests are written as [`Probe`] variants, such as `Http(port, host, path, expected Service)`.
 
-use crate::envoy_gateway::asked::Ask::{self, Backend, Grpc, Http, Status, Tcp, Tls, Udp};
+use crate::envoy_gateway::asked::Probe::{self, Backend, Grpc, Http, Status, Tcp, Tls, Udp};
 
 /// An example.
 pub(crate) struct Example {
     /// Its file.
     pub(crate) file: &'static str,
     /// The examples that its documentation applies first.
-    pub(crate) after: &'static [&'static str],
+    pub(crate) prerequisites: &'static [&'static str],
     /// Further manifests that its documentation applies inline or installs separately.
-    pub(crate) beside: &'static str,
-    /// Text replacements, so that no test contacts an external host. `BACKEND` is the port of a local backend.
-    pub(crate) replaced: &'static [(&'static str, &'static str)],
+    pub(crate) extra_manifests: &'static str,
+    /// Text replacements `(from, to)`, so that no test contacts an external host. `BACKEND` is the port of a local
+    /// backend.
+    pub(crate) replacements: &'static [(&'static str, &'static str)],
     /// The requests and their expected responders.
-    pub(crate) asks: &'static [Ask],
+    pub(crate) probes: &'static [Probe],
     /// The diagnostics that `check` may report besides notes, by code and text: unsupported kinds and fields, and
     /// errors in the example itself.
-    pub(crate) lacks: &'static [&'static str],
+    pub(crate) allowed_diagnostics: &'static [&'static str],
 }
 
 /// The base of most examples.
 const QUICK_START: &[&str] = &["kubernetes/quickstart.yaml"];
 
 /// The request that the quick start's route serves.
-const QUICKLY: &[Ask] = &[QUICK];
-const QUICK: Ask = Http(80, "www.example.com", "/", "default/backend");
+const QUICK_START_PROBES: &[Probe] = &[QUICK_START_PROBE];
+const QUICK_START_PROBE: Probe = Http(80, "www.example.com", "/", "default/backend");
 
 const ACCESS_LOG: &str = "PC0352 spec.telemetry.accessLog";
 /// The collector, which its documentation installs with a chart, is missing.
@@ -32,31 +35,38 @@ const NO_COLLECTOR: &str = "PC0362 spec.telemetry";
 const METRICS: &str = "PC0352 spec.telemetry.metrics";
 const TRACING: &str = "PC0352 spec.telemetry.tracing";
 /// `host` and the like, which Envoy Gateway has deprecated itself.
-const SUPERSEDED: &str = "PC0357 spec.telemetry";
-const OWN_CONFIGURATION: &str = "PC0202 EnvoyGateway of group gateway.envoyproxy.io is not read";
-/// Its target is closed.
+const DEPRECATED_FIELD: &str = "PC0357 spec.telemetry";
+const ENVOY_GATEWAY_CONFIG: &str = "PC0202 EnvoyGateway of group gateway.envoyproxy.io is not read";
+/// The policy's target fails closed.
 const SECURITY_POLICY: &str = "PC0253 SecurityPolicy is not enforced yet";
 
 /// An example that is applied on top of the quick start, whose route must still be served.
-const fn quick(file: &'static str, lacks: &'static [&'static str]) -> Example {
-    Example { lacks, after: QUICK_START, ..alone(file, QUICKLY) }
+const fn on_quick_start(file: &'static str, allowed_diagnostics: &'static [&'static str]) -> Example {
+    Example { allowed_diagnostics, prerequisites: QUICK_START, ..standalone(file, QUICK_START_PROBES) }
 }
 
 /// A self-contained example.
-const fn alone(file: &'static str, asks: &'static [Ask]) -> Example {
-    Example { file, after: &[], beside: "", replaced: &[], asks, lacks: &[] }
+const fn standalone(file: &'static str, probes: &'static [Probe]) -> Example {
+    Example {
+        file,
+        prerequisites: &[],
+        extra_manifests: "",
+        replacements: &[],
+        probes,
+        allowed_diagnostics: &[],
+    }
 }
 
 /// All of them.
 pub(crate) const EXAMPLES: &[Example] = &[
-    quick("admin-console-config.yaml", &[OWN_CONFIGURATION]),
-    quick("kubernetes/accesslog/als-accesslog.yaml", &[NO_COLLECTOR]),
-    quick("kubernetes/accesslog/disable-accesslog.yaml", &[]),
-    quick("kubernetes/accesslog/json-accesslog.yaml", &[]),
+    on_quick_start("admin-console-config.yaml", &[ENVOY_GATEWAY_CONFIG]),
+    on_quick_start("kubernetes/accesslog/als-accesslog.yaml", &[NO_COLLECTOR]),
+    on_quick_start("kubernetes/accesslog/disable-accesslog.yaml", &[]),
+    on_quick_start("kubernetes/accesslog/json-accesslog.yaml", &[]),
     // Its class names the EnvoyProxy of another example.
     Example {
-        asks: &[],
-        ..quick(
+        probes: &[],
+        ..on_quick_start(
             "kubernetes/accesslog/multi-sinks.yaml",
             &[
                 "PC0301 EnvoyProxy envoy-gateway-system/json-access-logging does not exist",
@@ -66,31 +76,34 @@ pub(crate) const EXAMPLES: &[Example] = &[
             ],
         )
     },
-    quick("kubernetes/accesslog/otel-accesslog.yaml", &[ACCESS_LOG, SUPERSEDED]),
-    quick("kubernetes/accesslog/text-accesslog.yaml", &[]),
+    on_quick_start("kubernetes/accesslog/otel-accesslog.yaml", &[ACCESS_LOG, DEPRECATED_FIELD]),
+    on_quick_start("kubernetes/accesslog/text-accesslog.yaml", &[]),
     Example {
-        asks: &[Http(80, "example.com", "/", "default/backend-service"), QUICK],
-        ..quick("kubernetes/admission-control.yaml", &["PC0450 BackendTrafficPolicy is not supported yet"])
+        probes: &[Http(80, "example.com", "/", "default/backend-service"), QUICK_START_PROBE],
+        ..on_quick_start(
+            "kubernetes/admission-control.yaml",
+            &["PC0450 BackendTrafficPolicy is not supported yet"],
+        )
     },
-    quick("kubernetes/application.yaml", &[]),
+    on_quick_start("kubernetes/application.yaml", &[]),
     Example {
-        asks: &[Http(80, "www.example.com", "/backend-utilization", "default/backend-utilization")],
-        ..quick("kubernetes/backend-utilization.yaml", &[])
+        probes: &[Http(80, "www.example.com", "/backend-utilization", "default/backend-utilization")],
+        ..on_quick_start("kubernetes/backend-utilization.yaml", &[])
     },
-    quick("kubernetes/envoy-proxy-config.yaml", &[]),
-    quick("kubernetes/ext-auth-grpc-service.yaml", &[]),
-    quick("kubernetes/ext-auth-http-service.yaml", &[]),
-    quick("kubernetes/ext-proc-grpc-service.yaml", &[]),
-    alone(
+    on_quick_start("kubernetes/envoy-proxy-config.yaml", &[]),
+    on_quick_start("kubernetes/ext-auth-grpc-service.yaml", &[]),
+    on_quick_start("kubernetes/ext-auth-http-service.yaml", &[]),
+    on_quick_start("kubernetes/ext-proc-grpc-service.yaml", &[]),
+    standalone(
         "kubernetes/gateway-namespace-mode.yaml",
         &[
             Http(8080, "www.team-a.com", "/example", "team-a/team-a-backend"),
             Http(8081, "www.team-b.com", "/example", "team-b/team-b-backend"),
         ],
     ),
-    quick("kubernetes/geoip-anonymous-ip-db.yaml", &[]),
-    alone("kubernetes/grpc-routing.yaml", CALL),
-    alone(
+    on_quick_start("kubernetes/geoip-anonymous-ip-db.yaml", &[]),
+    standalone("kubernetes/grpc-routing.yaml", GRPC_PROBES),
+    standalone(
         "kubernetes/http-routing.yaml",
         &[
             Http(80, "example.com", "/", "default/example-svc"),
@@ -99,18 +112,18 @@ pub(crate) const EXAMPLES: &[Example] = &[
         ],
     ),
     Example {
-        after: &["kubernetes/grpc-routing.yaml"],
-        lacks: &[SECURITY_POLICY],
-        ..alone("kubernetes/jwt/grpc-jwt.yaml", &[])
+        prerequisites: &["kubernetes/grpc-routing.yaml"],
+        allowed_diagnostics: &[SECURITY_POLICY],
+        ..standalone("kubernetes/jwt/grpc-jwt.yaml", &[])
     },
     Example {
-        asks: &[
+        probes: &[
             Status(80, "www.example.com", "/foo", 500),
             Http(80, "www.example.com", "/bar", "default/backend"),
         ],
-        ..quick("kubernetes/jwt/jwt.yaml", &[SECURITY_POLICY])
+        ..on_quick_start("kubernetes/jwt/jwt.yaml", &[SECURITY_POLICY])
     },
-    alone(
+    standalone(
         "kubernetes/merged-gateways.yaml",
         &[
             Http(8080, "www.merged1.com", "/example", "default/merged-backend"),
@@ -118,59 +131,59 @@ pub(crate) const EXAMPLES: &[Example] = &[
             Http(8082, "www.merged3.com", "/example3", "default/merged-backend"),
         ],
     ),
-    alone("kubernetes/mergepatch.yaml", QUICKLY),
-    quick("kubernetes/metric/disable-prometheus.yaml", &[METRICS]),
-    quick("kubernetes/metric/otel-sink.yaml", &[METRICS, SUPERSEDED]),
-    quick("kubernetes/metric/pod-monitor.yaml", &[]),
-    quick("kubernetes/metric/stats-compression.yaml", &[METRICS]),
+    standalone("kubernetes/mergepatch.yaml", QUICK_START_PROBES),
+    on_quick_start("kubernetes/metric/disable-prometheus.yaml", &[METRICS]),
+    on_quick_start("kubernetes/metric/otel-sink.yaml", &[METRICS, DEPRECATED_FIELD]),
+    on_quick_start("kubernetes/metric/pod-monitor.yaml", &[]),
+    on_quick_start("kubernetes/metric/stats-compression.yaml", &[METRICS]),
     Example {
-        lacks: &[
+        allowed_diagnostics: &[
             "PC0502 ServiceImport submariner-operator/backend-default-cluster2 is not a supported kind of backend",
         ],
-        ..alone("kubernetes/multicluster-service.yaml", &[Status(80, "www.example.com", "/", 500)])
+        ..standalone("kubernetes/multicluster-service.yaml", &[Status(80, "www.example.com", "/", 500)])
     },
-    alone("kubernetes/quickstart.yaml", QUICKLY),
-    alone("kubernetes/tcp-routing.yaml", &[Tcp(8088, "default/foo"), Tcp(8089, "default/bar")]),
+    standalone("kubernetes/quickstart.yaml", QUICK_START_PROBES),
+    standalone("kubernetes/tcp-routing.yaml", &[Tcp(8088, "default/foo"), Tcp(8089, "default/bar")]),
     Example {
-        beside: TLS_GATEWAY,
-        replaced: &[("port: 8443", "port: BACKEND")],
-        asks: &[Tls(6443, "passthrough.example.com")],
-        ..quick("kubernetes/tls-passthrough.yaml", &[])
+        extra_manifests: TLS_GATEWAY,
+        replacements: &[("port: 8443", "port: BACKEND")],
+        probes: &[Tls(6443, "passthrough.example.com")],
+        ..on_quick_start("kubernetes/tls-passthrough.yaml", &[])
     },
     // A TLS listener only accepts TLSRoutes, and the certificate is not in the file.
     Example {
-        lacks: &["PC0402 ", "PC0601 Secret default/example-cert does not exist"],
-        ..alone("kubernetes/tls-termination.yaml", &[])
+        allowed_diagnostics: &["PC0402 ", "PC0601 Secret default/example-cert does not exist"],
+        ..standalone("kubernetes/tls-termination.yaml", &[])
     },
-    quick("kubernetes/tracing/default.yaml", &[TRACING, SUPERSEDED]),
-    quick("kubernetes/tracing/zipkin.yaml", &[TRACING, SUPERSEDED]),
+    on_quick_start("kubernetes/tracing/default.yaml", &[TRACING, DEPRECATED_FIELD]),
+    on_quick_start("kubernetes/tracing/zipkin.yaml", &[TRACING, DEPRECATED_FIELD]),
     Example {
-        beside: UDP_ROUTE,
-        asks: &[Udp(5300)],
-        ..quick("kubernetes/udp-routing-example-backend.yaml", &[])
+        extra_manifests: UDP_ROUTE,
+        probes: &[Udp(5300)],
+        ..on_quick_start("kubernetes/udp-routing-example-backend.yaml", &[])
     },
     Example {
-        beside: ZONE_AWARE_SERVICE,
-        asks: &[Http(80, "www.example.com", "/zone-aware-routing", "default/zone-aware-routing-backend")],
-        ..quick("kubernetes/zone-aware-routing.yaml", &[])
+        extra_manifests: ZONE_AWARE_SERVICE,
+        probes: &[Http(80, "www.example.com", "/zone-aware-routing", "default/zone-aware-routing-backend")],
+        ..on_quick_start("kubernetes/zone-aware-routing.yaml", &[])
     },
-    quick("otel-headers/envoy-gateway.yaml", &[OWN_CONFIGURATION]),
+    on_quick_start("otel-headers/envoy-gateway.yaml", &[ENVOY_GATEWAY_CONFIG]),
     Example {
-        replaced: &[("httpbingo.org", "httpbingo.invalid")],
-        lacks: &[ACCESS_LOG, METRICS, TRACING],
-        ..alone("otel-headers/resources/gateway.yaml", &[Status(10_080, "any", "/", 503)])
+        replacements: &[("httpbingo.org", "httpbingo.invalid")],
+        allowed_diagnostics: &[ACCESS_LOG, METRICS, TRACING],
+        ..standalone("otel-headers/resources/gateway.yaml", &[Status(10_080, "any", "/", 503)])
     },
-    quick("redis/redis.yaml", &[]),
-    quick("standalone/envoy-gateway.yaml", &[OWN_CONFIGURATION]),
+    on_quick_start("redis/redis.yaml", &[]),
+    on_quick_start("standalone/envoy-gateway.yaml", &[ENVOY_GATEWAY_CONFIG]),
     // `local-server.local` does not resolve.
-    alone("standalone/quickstart-containers.yaml", &[Status(8888, "www.example.com", "/", 503)]),
+    standalone("standalone/quickstart-containers.yaml", &[Status(8888, "www.example.com", "/", 503)]),
     Example {
-        replaced: &[("port: 3000", "port: BACKEND")],
-        ..alone("standalone/quickstart.yaml", &[Backend(8888, "www.example.com", "/")])
+        replacements: &[("port: 3000", "port: BACKEND")],
+        ..standalone("standalone/quickstart.yaml", &[Backend(8888, "www.example.com", "/")])
     },
 ];
 
-const CALL: &[Ask] = &[Grpc(80, "grpc-example.com", "default/yages")];
+const GRPC_PROBES: &[Probe] = &[Grpc(80, "grpc-example.com", "default/yages")];
 
 /// The Gateway as the "TLS Passthrough" task patches it, and the Service's endpoint.
 const TLS_GATEWAY: &str = "

@@ -32,29 +32,32 @@ fn client_certificates(engine: &[String]) {
     let (trusted, untrusted) = (TestCa::default(), TestCa::default());
     let tls = "frontend: {default: {validation: {caCertificateRefs: [{group: '', kind: ConfigMap, name: clients}]}}}";
     let certificates: String = trusted.pem().lines().map(|line| format!("    {line}\n")).collect();
-    let authorities = format!(
+    let ca_config_map = format!(
         "apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: clients}}\ndata:\n  ca.crt: |\n{certificates}"
     );
-    let world = World::serving(engine, Some(tls), &authorities);
-    let ask = |shown: Option<&CertAndKey>| get(&world, shown);
-    assert_eq!(ask(Some(&trusted.issue(&["client.test"]))), Ok(200));
-    assert!(ask(None).is_err(), "a client without a certificate is rejected");
-    assert!(ask(Some(&untrusted.issue(&["client.test"]))).is_err(), "nor with another authority's");
+    let fixture = Fixture::start_with(engine, Some(tls), &ca_config_map);
+    let status_with = |certificate: Option<&CertAndKey>| get(&fixture, certificate);
+    assert_eq!(status_with(Some(&trusted.issue(&["client.test"]))), Ok(200));
+    assert!(status_with(None).is_err(), "a client without a certificate is rejected");
+    assert!(
+        status_with(Some(&untrusted.issue(&["client.test"]))).is_err(),
+        "a certificate from another CA is rejected"
+    );
 }
 
 /// The response status for a client with this certificate.
-fn get(world: &World, shown: Option<&CertAndKey>) -> Result<u16, String> {
+fn get(fixture: &Fixture, certificate: Option<&CertAndKey>) -> Result<u16, String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    let requested = async { tokio::time::timeout(TIMEOUT, answer(world, shown)).await };
-    runtime.block_on(requested).map_err(|_| "it takes too long".to_owned())?
+    let with_timeout = async { tokio::time::timeout(TIMEOUT, request_status(fixture, certificate)).await };
+    runtime.block_on(with_timeout).map_err(|_| "it takes too long".to_owned())?
 }
 
-async fn answer(world: &World, shown: Option<&CertAndKey>) -> Result<u16, String> {
+async fn request_status(fixture: &Fixture, certificate: Option<&CertAndKey>) -> Result<u16, String> {
     let failed = |error: &dyn std::fmt::Display| error.to_string();
-    let tls = QuicClientConfig::try_from(client(world, shown)).unwrap();
+    let tls = QuicClientConfig::try_from(client(fixture, certificate)).unwrap();
     let endpoint = Endpoint::client(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).unwrap();
     let config = quinn::ClientConfig::new(Arc::new(tls));
-    let server = SocketAddr::from((Ipv4Addr::LOCALHOST, world.port));
+    let server = SocketAddr::from((Ipv4Addr::LOCALHOST, fixture.port));
     let quic = endpoint.connect_with(config, server, "edge.test").unwrap().await.map_err(|e| failed(&e))?;
     let (_driver, mut requests) =
         h3::client::new(h3_quinn::Connection::new(quic)).await.map_err(|e| failed(&e))?;
@@ -65,11 +68,11 @@ async fn answer(world: &World, shown: Option<&CertAndKey>) -> Result<u16, String
     Ok(response.status().as_u16())
 }
 
-fn client(world: &World, shown: Option<&CertAndKey>) -> ClientConfig {
+fn client(fixture: &Fixture, certificate: Option<&CertAndKey>) -> ClientConfig {
     let mut roots = RootCertStore::empty();
-    roots.add(rustls::pki_types::CertificateDer::from_pem_file(world.authority()).unwrap()).unwrap();
+    roots.add(rustls::pki_types::CertificateDer::from_pem_file(fixture.ca_file()).unwrap()).unwrap();
     let config = ClientConfig::builder().with_root_certificates(roots);
-    let mut config = match shown {
+    let mut config = match certificate {
         None => config.with_no_client_auth(),
         Some(pair) => {
             let key = PrivateKeyDer::from_pem_slice(pair.key.as_bytes()).unwrap();

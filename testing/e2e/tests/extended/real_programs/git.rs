@@ -6,7 +6,7 @@ use std::process::Command;
 
 use portcullis_e2e::ports;
 
-use super::{Entry, Process, are_installed, command, on_every_entry, random_bytes, succeed};
+use super::{Frontend, Process, are_installed, command, on_every_frontend, random_bytes, run_ok};
 
 /// Above git's `http.postBuffer` of 1 MiB, so that the push has no Content-Length.
 const FILE_SIZE: usize = 5 << 20;
@@ -22,10 +22,12 @@ fn git(folder: &Path, arguments: &str) -> Command {
 }
 
 /// Runs git through the gateway, and returns its trace of headers in lower case.
-fn remote(folder: &Path, entry: &Entry, arguments: &str) -> String {
-    let mut git = git(folder, &format!("-c http.version=HTTP/{} {arguments}", entry.version));
-    git.env("GIT_SSL_CAINFO", &entry.ca_file).env("GIT_TRACE_CURL", "1").env("GIT_TRACE_CURL_NO_DATA", "1");
-    String::from_utf8_lossy(&succeed(&mut git).stderr).to_lowercase()
+fn remote(folder: &Path, frontend: &Frontend, arguments: &str) -> String {
+    let mut git = git(folder, &format!("-c http.version=HTTP/{} {arguments}", frontend.version));
+    git.env("GIT_SSL_CAINFO", &frontend.ca_file)
+        .env("GIT_TRACE_CURL", "1")
+        .env("GIT_TRACE_CURL_NO_DATA", "1");
+    String::from_utf8_lossy(&run_ok(&mut git).stderr).to_lowercase()
 }
 
 /// Serves the repositories in `folder`.
@@ -33,7 +35,7 @@ fn serve(folder: &Path, port: u16) -> [Process; 2] {
     let cgi_port = ports::free();
     let cgi =
         Process::serve(command("fcgiwrap").args(["-s", &format!("tcp:127.0.0.1:{cgi_port}")]), cgi_port);
-    let programs = String::from_utf8(succeed(&mut git(folder, "--exec-path")).stdout).unwrap();
+    let programs = String::from_utf8(run_ok(&mut git(folder, "--exec-path")).stdout).unwrap();
     let parameters = [
         ("SCRIPT_FILENAME", &*format!("{}/git-http-backend", programs.trim())),
         ("GIT_PROJECT_ROOT", folder.to_str().unwrap()),
@@ -57,13 +59,13 @@ fn serve(folder: &Path, port: u16) -> [Process; 2] {
 
 /// Creates the repository `source`, with one large file and many branches.
 fn create_source(folder: &Path, content: &[u8]) {
-    succeed(&mut git(folder, "init --quiet --initial-branch main source"));
+    run_ok(&mut git(folder, "init --quiet --initial-branch main source"));
     let source = folder.join("source");
     fs::write(source.join("large"), content).unwrap();
-    succeed(&mut git(&source, "add large"));
+    run_ok(&mut git(&source, "add large"));
     for number in 0..BRANCHES {
-        succeed(&mut git(&source, &format!("commit --quiet --allow-empty --message {number}")));
-        succeed(&mut git(&source, &format!("branch branch-{number}")));
+        run_ok(&mut git(&source, &format!("commit --quiet --allow-empty --message {number}")));
+        run_ok(&mut git(&source, &format!("branch branch-{number}")));
     }
 }
 
@@ -76,17 +78,20 @@ fn what_is_pushed_in_chunks_is_cloned_unchanged() {
     let (folder, source) = (temporary.path(), temporary.path().join("source"));
     let _servers = serve(folder, port);
     create_source(folder, &content);
-    let branches = |repository: &Path| succeed(&mut git(repository, "show-ref --heads")).stdout;
-    on_every_entry(port, |entry| {
-        succeed(&mut git(folder, "init --quiet --bare --initial-branch main served.git"));
-        let url = entry.origin.replace("://", "://alice:secret@") + "/served.git";
+    let branches = |repository: &Path| run_ok(&mut git(repository, "show-ref --heads")).stdout;
+    on_every_frontend(port, |frontend| {
+        run_ok(&mut git(folder, "init --quiet --bare --initial-branch main served.git"));
+        let url = frontend.origin.replace("://", "://alice:secret@") + "/served.git";
 
-        let trace = remote(&source, entry, &format!("push --all {url}"));
-        assert!(trace.contains(&format!("recv header: http/{} 401", entry.version)), "{trace}");
-        assert!(entry.version == "2" || trace.contains("send header: transfer-encoding: chunked"), "{trace}");
+        let trace = remote(&source, frontend, &format!("push --all {url}"));
+        assert!(trace.contains(&format!("recv header: http/{} 401", frontend.version)), "{trace}");
+        assert!(
+            frontend.version == "2" || trace.contains("send header: transfer-encoding: chunked"),
+            "{trace}"
+        );
         assert_eq!(branches(&folder.join("served.git")), branches(&source));
 
-        let trace = remote(folder, entry, &format!("clone {url} clone"));
+        let trace = remote(folder, frontend, &format!("clone {url} clone"));
         assert!(trace.contains("send header: content-encoding: gzip"), "{trace}");
         assert!(trace.contains("git-protocol: version=2"), "{trace}");
         assert!(fs::read(folder.join("clone/large")).unwrap() == content, "the file differs");

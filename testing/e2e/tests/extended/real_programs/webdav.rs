@@ -6,7 +6,7 @@ use std::path::Path;
 
 use portcullis_e2e::ports;
 
-use super::{Process, are_installed, command, on_both_engines, on_every_entry, random_bytes};
+use super::{Process, are_installed, command, on_both_engines, on_every_frontend, random_bytes};
 
 /// Serves `folder/root`.
 fn serve(folder: &Path, port: u16) -> Process {
@@ -45,7 +45,7 @@ fn every_litmus_test_that_nginx_passes_also_passes_through_the_gateway() {
     let direct = litmus(&format!("http://127.0.0.1:{port}"), port);
     assert!(direct.len() >= 40, "{direct:#?}");
     on_both_engines(port, |gateway| {
-        let proxied = litmus(&gateway.entries[0].origin, port);
+        let proxied = litmus(&gateway.frontends[0].origin, port);
         assert_eq!(direct.difference(&proxied).collect::<Vec<_>>(), [] as [&String; 0]);
     });
 }
@@ -60,25 +60,25 @@ fn a_large_file_with_an_escaped_name_is_stored_listed_moved_and_deleted() {
     let upload = folder.path().join("upload");
     fs::write(&upload, &content).unwrap();
     let (path, stored) = ("/dir/r%C3%A9sum%C3%A9%20100%25%20%231+2.bin", "root/dir/résumé 100% #1+2.bin");
-    on_every_entry(port, |entry| {
-        assert_eq!(entry.request("/dir/", &["-X", "MKCOL"]).status, 201);
-        assert_eq!(entry.request(path, &["-T", upload.to_str().unwrap()]).status, 201);
+    on_every_frontend(port, |frontend| {
+        assert_eq!(frontend.request("/dir/", &["-X", "MKCOL"]).status, 201);
+        assert_eq!(frontend.request(path, &["-T", upload.to_str().unwrap()]).status, 201);
         assert!(fs::read(folder.path().join(stored)).unwrap() == content, "the file differs");
-        assert_eq!(entry.request("/dir/empty", &["-X", "PUT", "--data-binary", ""]).status, 201);
+        assert_eq!(frontend.request("/dir/empty", &["-X", "PUT", "--data-binary", ""]).status, 201);
 
-        let listing = entry.request("/dir/", &["-X", "PROPFIND", "-H", "Depth: 1"]);
+        let listing = frontend.request("/dir/", &["-X", "PROPFIND", "-H", "Depth: 1"]);
         assert_eq!(listing.status, 207);
         assert_eq!(String::from_utf8_lossy(&listing.body).matches("<D:response>").count(), 3);
 
-        let part = entry.request(path, &["--range", "1000-1999"]);
+        let part = frontend.request(path, &["--range", "1000-1999"]);
         assert_eq!((part.status, &*part.body), (206, &content[1000..2000]));
         let unchanged = format!("If-None-Match: {}", part.values("etag")[0]);
-        assert_eq!(entry.request(path, &["-H", &unchanged]).status, 304);
+        assert_eq!(frontend.request(path, &["-H", &unchanged]).status, 304);
 
         // nginx compares the destination's scheme with that of its own connection, so this one is a path.
-        assert_eq!(entry.request(path, &["-X", "MOVE", "-H", "Destination: /dir/moved"]).status, 204);
-        assert!(entry.request("/dir/moved", &[]).body == content, "the file differs");
-        assert_eq!(entry.request("/dir/", &["-X", "DELETE"]).status, 204);
-        assert_eq!(entry.request("/dir/moved", &[]).status, 404);
+        assert_eq!(frontend.request(path, &["-X", "MOVE", "-H", "Destination: /dir/moved"]).status, 204);
+        assert!(frontend.request("/dir/moved", &[]).body == content, "the file differs");
+        assert_eq!(frontend.request("/dir/", &["-X", "DELETE"]).status, 204);
+        assert_eq!(frontend.request("/dir/moved", &[]).status, 404);
     });
 }

@@ -15,7 +15,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use crate::reload::versions::{Aspect, History};
-use crate::reload::world::{BACKENDS, HOST, World};
+use crate::reload::world::{BACKENDS, Fixture, HOST};
 
 /// The connections' protocol.
 #[derive(Clone, Copy, Debug)]
@@ -29,20 +29,20 @@ pub(crate) enum Protocol {
 /// The pause between a response and the next request, which leaves CPU time for the reloads.
 const PAUSE: Duration = Duration::from_millis(4);
 /// The number of failures kept for the report.
-const SHOWN: usize = 10;
+const MAX_FAILURES_KEPT: usize = 10;
 
 /// The connections' results.
-pub(crate) struct Seen {
+pub(crate) struct LoadReport {
     /// Correct responses.
-    pub(crate) answers: u64,
+    pub(crate) responses: u64,
     /// The first wrong or missing responses.
     pub(crate) failures: Vec<String>,
 }
 
 struct Shared {
     history: Arc<History>,
-    over: AtomicBool,
-    answers: AtomicU64,
+    stopped: AtomicBool,
+    responses: AtomicU64,
     failures: Mutex<Vec<String>>,
 }
 
@@ -63,20 +63,20 @@ impl Load {
     pub(crate) fn start(
         protocol: Protocol,
         connections: usize,
-        world: &World,
+        fixture: &Fixture,
         history: Arc<History>,
     ) -> Load {
         let shared = Arc::new(Shared {
             history,
-            over: AtomicBool::new(false),
-            answers: AtomicU64::new(0),
+            stopped: AtomicBool::new(false),
+            responses: AtomicU64::new(0),
             failures: Mutex::default(),
         });
         let address = match protocol {
-            Protocol::Http1 => world.http(),
-            Protocol::Http2OverTls => world.https(),
+            Protocol::Http1 => fixture.http(),
+            Protocol::Http2OverTls => fixture.https(),
         };
-        let tls = world.authority().client(&[b"h2"]);
+        let tls = fixture.ca().client(&[b"h2"]);
         let all = Arc::clone(&shared);
         let (opened, first) = std::sync::mpsc::channel();
         let thread = std::thread::spawn(move || {
@@ -106,11 +106,11 @@ impl Load {
     }
 
     /// Stops the load and returns the results.
-    pub(crate) fn stop(self) -> Seen {
-        self.shared.over.store(true, Ordering::Relaxed);
+    pub(crate) fn stop(self) -> LoadReport {
+        self.shared.stopped.store(true, Ordering::Relaxed);
         self.thread.join().unwrap();
         let failures = std::mem::take(&mut *self.shared.failures.lock().unwrap());
-        Seen { answers: self.shared.answers.load(Ordering::Relaxed), failures }
+        LoadReport { responses: self.shared.responses.load(Ordering::Relaxed), failures }
     }
 }
 
@@ -133,28 +133,30 @@ async fn connection(
 impl Shared {
     fn fail(&self, what: String) {
         let mut failures = self.failures.lock().unwrap();
-        if failures.len() < SHOWN {
+        if failures.len() < MAX_FAILURES_KEPT {
             failures.push(what);
         }
     }
 
-    fn check(&self, response: &Response, requested: Instant) {
-        let responded = Instant::now();
+    fn check(&self, response: &Response, sent_at: Instant) {
+        let received_at = Instant::now();
         let route = |version: usize| response.route == Some(version);
         let endpoint = |version: usize| response.endpoint == Some(version % BACKENDS);
         if response.status != 200 {
             self.fail(format!("status {}", response.status));
-        } else if let Some(fault) = self.history.fault(Aspect::Route, route, requested, responded) {
-            self.fail(fault);
-        } else if let Some(fault) = self.history.fault(Aspect::Endpoint, endpoint, requested, responded) {
-            self.fail(fault);
+        } else if let Some(violation) = self.history.violation(Aspect::Route, route, sent_at, received_at) {
+            self.fail(violation);
+        } else if let Some(violation) =
+            self.history.violation(Aspect::Endpoint, endpoint, sent_at, received_at)
+        {
+            self.fail(violation);
         } else {
-            self.answers.fetch_add(1, Ordering::Relaxed);
+            self.responses.fetch_add(1, Ordering::Relaxed);
         }
     }
 
-    fn is_over(&self) -> bool {
-        self.over.load(Ordering::Relaxed)
+    fn is_stopped(&self) -> bool {
+        self.stopped.load(Ordering::Relaxed)
     }
 }
 
@@ -163,11 +165,11 @@ async fn http1(address: SocketAddr, shared: &Shared, opened: &std::sync::mpsc::S
     stream.set_nodelay(true)?;
     let request = format!("GET / HTTP/1.1\r\nHost: {HOST}\r\n\r\n");
     let mut first = true;
-    while !shared.is_over() {
-        let requested = Instant::now();
+    while !shared.is_stopped() {
+        let sent_at = Instant::now();
         stream.write_all(request.as_bytes()).await?;
         let response = read_response(&mut stream).await?;
-        shared.check(&response, requested);
+        shared.check(&response, sent_at);
         if std::mem::take(&mut first) {
             let _ = opened.send(());
         }
@@ -212,11 +214,11 @@ async fn http2(
     let (mut client, connection) = h2::client::handshake(stream).await.map_err(io::Error::other)?;
     tokio::spawn(connection);
     let mut first = true;
-    while !shared.is_over() {
-        let requested = Instant::now();
+    while !shared.is_stopped() {
+        let sent_at = Instant::now();
         client = client.ready().await.map_err(io::Error::other)?;
-        let response = ask_http2(&mut client).await.map_err(io::Error::other)?;
-        shared.check(&response, requested);
+        let response = get_http2(&mut client).await.map_err(io::Error::other)?;
+        shared.check(&response, sent_at);
         if std::mem::take(&mut first) {
             let _ = opened.send(());
         }
@@ -225,7 +227,7 @@ async fn http2(
     Ok(())
 }
 
-async fn ask_http2(client: &mut h2::client::SendRequest<Bytes>) -> Result<Response, h2::Error> {
+async fn get_http2(client: &mut h2::client::SendRequest<Bytes>) -> Result<Response, h2::Error> {
     let request = http::Request::get(format!("https://{HOST}/")).body(()).expect("it is a request");
     let (response, _) = client.send_request(request, true)?;
     let response = response.await?;

@@ -51,12 +51,12 @@ impl History {
     }
 
     /// Why a response is wrong, if no matching version was valid between the request and the response.
-    pub(crate) fn fault(
+    pub(crate) fn violation(
         &self,
         aspect: Aspect,
         fits: impl Fn(usize) -> bool,
-        requested: Instant,
-        responded: Instant,
+        sent_at: Instant,
+        received_at: Instant,
     ) -> Option<String> {
         let versions = self.of(aspect).lock().unwrap();
         let fitting = versions.iter().enumerate().filter(|(number, _)| fits(*number));
@@ -64,13 +64,13 @@ impl History {
             return Some(format!("{aspect:?}: a version that was never written"));
         };
         let valid = |version: &Version| {
-            version.written.is_none_or(|written| written <= responded)
-                && version.superseded.is_none_or(|superseded| superseded >= requested)
+            version.written.is_none_or(|written| written <= received_at)
+                && version.superseded.is_none_or(|superseded| superseded >= sent_at)
         };
         if versions.iter().enumerate().any(|(number, version)| fits(number) && valid(version)) {
             return None;
         }
-        let late = newest.superseded.map(|superseded| requested.saturating_duration_since(superseded));
+        let late = newest.superseded.map(|superseded| sent_at.saturating_duration_since(superseded));
         Some(format!(
             "{aspect:?} {number} came {late:?} after its successor was served, or before it was written"
         ))

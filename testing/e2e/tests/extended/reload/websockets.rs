@@ -9,7 +9,7 @@ use rustls::{ClientConnection, StreamOwned};
 use tungstenite::{Message, WebSocket};
 
 use crate::reload::versions::History;
-use crate::reload::world::{self, Change, HOST, World};
+use crate::reload::world::{self, Change, Fixture, HOST};
 
 const WEBSOCKETS: usize = 100;
 const CHANGES: usize = 2000;
@@ -45,13 +45,13 @@ trait Stream: Read + Write {}
 impl<S: Read + Write> Stream for S {}
 
 /// Opens the nth WebSocket. Every second one uses TLS.
-fn open(world: &World, number: usize) -> WebSocket<Box<dyn Stream>> {
+fn open(fixture: &Fixture, number: usize) -> WebSocket<Box<dyn Stream>> {
     let stream: Box<dyn Stream> = if number.is_multiple_of(2) {
-        Box::new(connect(world.http()))
+        Box::new(connect(fixture.http()))
     } else {
-        let config = world.authority().client(&[b"http/1.1"]);
+        let config = fixture.ca().client(&[b"http/1.1"]);
         let client = ClientConnection::new(config, ServerName::try_from(HOST).unwrap()).unwrap();
-        Box::new(StreamOwned::new(client, connect(world.https())))
+        Box::new(StreamOwned::new(client, connect(fixture.https())))
     };
     tungstenite::client(format!("ws://{HOST}/websocket"), stream).map(|(socket, _)| socket).unwrap()
 }
@@ -62,26 +62,26 @@ fn connect(address: SocketAddr) -> TcpStream {
     stream
 }
 
-fn answers(socket: &mut WebSocket<Box<dyn Stream>>, output: String) -> bool {
-    let message = Message::from(output);
+fn echoes(socket: &mut WebSocket<Box<dyn Stream>>, text: String) -> bool {
+    let message = Message::from(text);
     socket.send(message.clone()).is_ok() && socket.read().is_ok_and(|response| response == message)
 }
 
 #[test]
 fn idle_websockets_survive_unrelated_changes() {
-    let _alone = world::alone();
-    let mut world = World::start(Arc::new(History::default()));
-    world.write("websockets.yaml", &resources(backend()));
-    world.make(Change::Bystander); // ensures that the previous file is served too
-    let mut sockets: Vec<_> = (0..WEBSOCKETS).map(|number| open(&world, number)).collect();
+    let _serial = world::lock_serial();
+    let mut fixture = Fixture::start(Arc::new(History::default()));
+    fixture.write("websockets.yaml", &resources(backend()));
+    fixture.apply(Change::Bystander); // ensures that the previous file is served too
+    let mut sockets: Vec<_> = (0..WEBSOCKETS).map(|number| open(&fixture, number)).collect();
     for (number, socket) in sockets.iter_mut().enumerate() {
-        assert!(answers(socket, format!("{number} before")), "{number}");
+        assert!(echoes(socket, format!("{number} before")), "{number}");
     }
     for number in 0..CHANGES {
-        world.make(Change::of(number));
+        fixture.apply(Change::nth(number));
     }
     let dropped: Vec<usize> = (sockets.iter_mut().enumerate())
-        .filter_map(|(number, socket)| (!answers(socket, format!("{number} after"))).then_some(number))
+        .filter_map(|(number, socket)| (!echoes(socket, format!("{number} after"))).then_some(number))
         .collect();
     assert_eq!(dropped, Vec::<usize>::new(), "dropped");
 }

@@ -12,7 +12,7 @@ use rustls::pki_types::ServerName;
 use rustls::{ClientConnection, StreamOwned};
 use tempfile::TempDir;
 
-use crate::reload::patience;
+use crate::reload::reload_deadline;
 use crate::reload::versions::{Aspect, History};
 
 /// The host under load.
@@ -36,62 +36,62 @@ pub(crate) enum Change {
 }
 
 impl Change {
-    /// The change with this number.
-    pub(crate) fn of(number: usize) -> Change {
+    /// The nth change, from a repeating cycle of eight.
+    pub(crate) fn nth(number: usize) -> Change {
         use Change::{Bystander, Certificate, Endpoint, Listener, Route};
         [Route, Endpoint, Bystander, Route, Certificate, Endpoint, Listener, Route][number % 8]
     }
 }
 
-/// Two tests of load must not run at once.
-pub(crate) fn alone() -> MutexGuard<'static, ()> {
-    static ONE: Mutex<()> = Mutex::new(());
-    ONE.lock().unwrap_or_else(PoisonError::into_inner)
+/// Serializes the load tests, which must not run at once.
+pub(crate) fn lock_serial() -> MutexGuard<'static, ()> {
+    static SERIAL: Mutex<()> = Mutex::new(());
+    SERIAL.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// A running proxy and what it serves.
-pub(crate) struct World {
+pub(crate) struct Fixture {
     folder: TempDir,
     history: Arc<History>,
     backends: Vec<Backend>,
-    authority: TestCa,
+    ca: TestCa,
     certificate: CertAndKey,
     http: u16,
     https: u16,
-    beside: bool,
+    has_extra_listener: bool,
     probe: Option<Connection<TcpStream>>,
     _program: Option<Portcullis>,
 }
 
-impl World {
+impl Fixture {
     /// Writes the first versions and starts the proxy.
-    pub(crate) fn start(history: Arc<History>) -> World {
-        let authority = TestCa::default();
-        let certificate = authority.issue(&[HOST]);
+    pub(crate) fn start(history: Arc<History>) -> Fixture {
+        let ca = TestCa::default();
+        let certificate = ca.issue(&[HOST]);
         let backends = (0..BACKENDS).map(|number| Backend::named(&number.to_string())).collect();
         let folder = tempfile::tempdir().unwrap();
         let (http, https) = (ports::free(), ports::free());
-        let mut world = World {
+        let mut fixture = Fixture {
             folder,
             history,
             backends,
-            authority,
+            ca,
             certificate,
             http,
             https,
-            beside: false,
+            has_extra_listener: false,
             probe: None,
             _program: None,
         };
-        world.write("gateway.yaml", &world.gateway());
-        world.write("certificate.yaml", &world.certificate.secret("certificate"));
-        let route = world.history.write(Aspect::Route);
-        world.write("route.yaml", &route_at(route));
-        let endpoint = world.history.write(Aspect::Endpoint);
-        world.write("service.yaml", &world.service(endpoint));
-        world._program = Some(Portcullis::run(world.folder.path(), ["--workers", "2"]));
-        world.probe = Some(Connection::open(world.http()).unwrap());
-        world
+        fixture.write("gateway.yaml", &fixture.gateway());
+        fixture.write("certificate.yaml", &fixture.certificate.secret("certificate"));
+        let route = fixture.history.write(Aspect::Route);
+        fixture.write("route.yaml", &route_at(route));
+        let endpoint = fixture.history.write(Aspect::Endpoint);
+        fixture.write("service.yaml", &fixture.service(endpoint));
+        fixture._program = Some(Portcullis::run(fixture.folder.path(), ["--workers", "2"]));
+        fixture.probe = Some(Connection::open(fixture.http()).unwrap());
+        fixture
     }
 
     /// The plaintext listener's address.
@@ -105,22 +105,22 @@ impl World {
     }
 
     /// The CA of its certificates.
-    pub(crate) fn authority(&self) -> &TestCa {
-        &self.authority
+    pub(crate) fn ca(&self) -> &TestCa {
+        &self.ca
     }
 
     /// Makes a change and returns how long after its file's rename it was served.
-    pub(crate) fn make(&mut self, change: Change) -> Duration {
+    pub(crate) fn apply(&mut self, change: Change) -> Duration {
         match change {
             Change::Route => self.change(Aspect::Route, "route.yaml", |_, version| route_at(version)),
-            Change::Endpoint => self.change(Aspect::Endpoint, "service.yaml", World::service),
+            Change::Endpoint => self.change(Aspect::Endpoint, "service.yaml", Fixture::service),
             Change::Certificate => self.change_certificate(),
             Change::Listener => self.change_listener(),
             Change::Bystander => self.change_bystander(),
         }
     }
 
-    fn change(&mut self, aspect: Aspect, file: &str, text: impl Fn(&World, usize) -> String) -> Duration {
+    fn change(&mut self, aspect: Aspect, file: &str, text: impl Fn(&Fixture, usize) -> String) -> Duration {
         let version = self.history.write(aspect);
         let text = text(self, version);
         self.write(file, &text);
@@ -134,19 +134,19 @@ impl World {
     }
 
     fn change_certificate(&mut self) -> Duration {
-        self.certificate = self.authority.issue(&[HOST]);
+        self.certificate = self.ca.issue(&[HOST]);
         self.write("certificate.yaml", &self.certificate.secret("certificate"));
         let renamed = Instant::now();
-        let end = patience();
-        while self.presented() != self.certificate.der {
+        let end = reload_deadline();
+        while self.presented_certificate() != self.certificate.der {
             assert!(Instant::now() < end, "the new certificate is not presented");
         }
         renamed.elapsed()
     }
 
-    fn presented(&self) -> rustls::pki_types::CertificateDer<'static> {
+    fn presented_certificate(&self) -> rustls::pki_types::CertificateDer<'static> {
         let name = ServerName::try_from(HOST).unwrap();
-        let client = ClientConnection::new(self.authority.client(&[b"http/1.1"]), name).unwrap();
+        let client = ClientConnection::new(self.ca.client(&[b"http/1.1"]), name).unwrap();
         let mut stream = StreamOwned::new(client, TcpStream::connect(self.https()).unwrap());
         while stream.conn.is_handshaking() {
             stream.conn.complete_io(&mut stream.sock).unwrap();
@@ -155,11 +155,11 @@ impl World {
     }
 
     fn change_listener(&mut self) -> Duration {
-        self.beside = !self.beside;
+        self.has_extra_listener = !self.has_extra_listener;
         self.write("gateway.yaml", &self.gateway());
         let renamed = Instant::now();
-        // What is not the host under load falls to the listener without a hostname, whose only route responds with 302.
-        let expected = if self.beside { 302 } else { 404 };
+        // `beside.test` matches only the extra `*.test` listener, where its route responds with 302.
+        let expected = if self.has_extra_listener { 302 } else { 404 };
         self.until_status("beside.test", expected);
         renamed.elapsed()
     }
@@ -178,7 +178,7 @@ impl World {
     }
 
     fn until(&mut self, what: &str, served: impl Fn(&portcullis_e2e::http::Response) -> bool) {
-        let end = patience();
+        let end = reload_deadline();
         let probe = self.probe.as_mut().unwrap();
         while !served(&probe.get(HOST, "/").unwrap()) {
             assert!(Instant::now() < end, "{what} is not served");
@@ -187,7 +187,7 @@ impl World {
     }
 
     fn until_status(&mut self, host: &str, status: u16) {
-        let end = patience();
+        let end = reload_deadline();
         let probe = self.probe.as_mut().unwrap();
         while probe.get(host, "/").unwrap().status != status {
             assert!(Instant::now() < end, "{host} does not respond {status}");
@@ -201,7 +201,7 @@ impl World {
     }
 
     fn gateway(&self) -> String {
-        let beside = if self.beside {
+        let extra_listener = if self.has_extra_listener {
             format!("  - {{name: beside, port: {}, protocol: HTTP, hostname: '*.test'}}\n", self.http)
         } else {
             String::new()
@@ -212,7 +212,7 @@ impl World {
              apiVersion: gateway.networking.k8s.io/v1\nkind: Gateway\nmetadata: {{name: load}}\nspec:\n  \
              gatewayClassName: load\n  listeners:\n  \
              - {{name: load, port: {http}, protocol: HTTP, hostname: {HOST}}}\n  \
-             - {{name: other, port: {http}, protocol: HTTP, hostname: bystander.test}}\n{beside}  \
+             - {{name: other, port: {http}, protocol: HTTP, hostname: bystander.test}}\n{extra_listener}  \
              - {{name: https, port: {https}, protocol: HTTPS, hostname: {HOST}, \
              tls: {{certificateRefs: [{{name: certificate}}]}}}}\n---\n{route}",
             http = self.http,

@@ -34,22 +34,22 @@ pub(crate) struct Response {
 impl ApiRequest {
     /// Creates the object.
     pub(crate) fn create(object: &Value) -> Self {
-        Self { method: Method::POST, path: collection(object), object: object.to_string() }
+        Self { method: Method::POST, path: collection_path(object), object: object.to_string() }
     }
 
     /// Reads the object.
     pub(crate) fn read(object: &Value) -> Self {
-        Self { method: Method::GET, path: member(object), object: String::new() }
+        Self { method: Method::GET, path: object_path(object), object: String::new() }
     }
 
     /// A dry run of creating the object.
-    pub(crate) fn try_to_create(object: &Value) -> Self {
-        Self { path: format!("{}?{DRY_RUN}", collection(object)), ..Self::create(object) }
+    pub(crate) fn dry_run_create(object: &Value) -> Self {
+        Self { path: format!("{}?{DRY_RUN}", collection_path(object)), ..Self::create(object) }
     }
 
     /// A dry run of replacing a stored object or its subresource.
-    pub(crate) fn try_to_replace(object: &Value, part: &str) -> Self {
-        let path = format!("{}{part}?{DRY_RUN}", member(object));
+    pub(crate) fn dry_run_replace(object: &Value, subresource: &str) -> Self {
+        let path = format!("{}{subresource}?{DRY_RUN}", object_path(object));
         Self { method: Method::PUT, path, object: object.to_string() }
     }
 }
@@ -72,7 +72,7 @@ pub(crate) fn key(object: &Value) -> (String, String) {
     (text("apiVersion"), text("kind"))
 }
 
-fn collection(object: &Value) -> String {
+fn collection_path(object: &Value) -> String {
     let (api_version, kind) = key(object);
     let (group, version) = api_version.split_once('/').unwrap();
     let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, &kind));
@@ -80,8 +80,8 @@ fn collection(object: &Value) -> String {
     format!("/apis/{api_version}{namespace}/{}", resource.plural)
 }
 
-fn member(object: &Value) -> String {
-    format!("{}/{}", collection(object), object["metadata"]["name"].as_str().unwrap())
+fn object_path(object: &Value) -> String {
+    format!("{}/{}", collection_path(object), object["metadata"]["name"].as_str().unwrap())
 }
 
 fn unknown_fields(headers: &HeaderMap) -> BTreeSet<String> {

@@ -28,13 +28,13 @@ pub(crate) struct ApiServer {
 impl ApiServer {
     /// Stores an object of every kind, whose status can then be replaced in dry runs. They are small, because each
     /// dry run evaluates all rules on the spec.
-    pub(crate) async fn start(client: Client, versions: &[Version], small: &[Value]) -> Self {
+    pub(crate) async fn start(client: Client, versions: &[Version], small_objects: &[Value]) -> Self {
         let mut stored = BTreeMap::new();
         for version in versions {
-            let object = of_version(version, small);
+            let object = object_for_version(version, small_objects);
             let created = send(&client, &ApiRequest::create(&object)).await;
-            let is_there = [StatusCode::CREATED, StatusCode::CONFLICT].contains(&created.status);
-            assert!(is_there, "{}", created.body);
+            let exists = [StatusCode::CREATED, StatusCode::CONFLICT].contains(&created.status);
+            assert!(exists, "{}", created.body);
             stored.insert(key(&object), send(&client, &ApiRequest::read(&object)).await.body);
         }
         Self { client, stored, cache: RefCell::default() }
@@ -60,10 +60,10 @@ impl ApiServer {
     }
 
     fn api_request(&self, object: &Value) -> ApiRequest {
-        let Some(status) = object.get("status") else { return ApiRequest::try_to_create(object) };
+        let Some(status) = object.get("status") else { return ApiRequest::dry_run_create(object) };
         let mut with_status = self.stored[&key(object)].clone();
         with_status["status"] = status.clone();
-        ApiRequest::try_to_replace(&with_status, "/status")
+        ApiRequest::dry_run_replace(&with_status, "/status")
     }
 
     fn cached_verdict(&self, object: &Value, api_request: &ApiRequest) -> Verdict {
@@ -80,13 +80,13 @@ impl ApiServer {
     pub(crate) async fn replace(&self, object: &Value) -> Vec<String> {
         let mut replaced = self.stored[&key(object)].clone();
         replaced["spec"] = object["spec"].clone();
-        let response = send(&self.client, &ApiRequest::try_to_replace(&replaced, "")).await;
+        let response = send(&self.client, &ApiRequest::dry_run_replace(&replaced, "")).await;
         verdict(response).causes.into_iter().map(|cause| cause.path).collect()
     }
 }
 
 /// The object of this kind, in this version.
-pub(crate) fn of_version(version: &Version, objects: &[Value]) -> Value {
+pub(crate) fn object_for_version(version: &Version, objects: &[Value]) -> Value {
     let mut object = objects.iter().find(|object| object["kind"] == *version.kind).unwrap().clone();
     object["apiVersion"] = json!(version.api_version);
     object
@@ -98,7 +98,7 @@ fn verdict(response: Response) -> Verdict {
         _ if allowed => Vec::new(),
         StatusCode::UNPROCESSABLE_ENTITY => {
             let causes = response.body["details"]["causes"].as_array().unwrap().iter();
-            causes.filter(|entry| !is_remark(entry)).map(cause).collect()
+            causes.filter(|entry| !is_skipped_rules_notice(entry)).map(cause).collect()
         }
         _ => vec![Cause {
             path: String::new(),
@@ -111,7 +111,7 @@ fn verdict(response: Response) -> Verdict {
 }
 
 /// Whether a cause only says that some rules were skipped after an error.
-fn is_remark(entry: &Value) -> bool {
+fn is_skipped_rules_notice(entry: &Value) -> bool {
     entry["message"]
         .as_str()
         .is_some_and(|message| message.contains("some validation rules were not checked"))
@@ -120,9 +120,9 @@ fn is_remark(entry: &Value) -> bool {
 fn cause(entry: &Value) -> Cause {
     let text = |field: &str| entry[field].as_str().unwrap_or_default().to_owned();
     let path = match text("field") {
-        field if field == "<nil>" => named_in(&text("message")),
-        field if field == "status" && !named_in(&text("message")).is_empty() => {
-            format!("status.{}", named_in(&text("message")))
+        field if field == "<nil>" => field_in_message(&text("message")),
+        field if field == "status" && !field_in_message(&text("message")).is_empty() => {
+            format!("status.{}", field_in_message(&text("message")))
         }
         field => field,
     };
@@ -130,7 +130,7 @@ fn cause(entry: &Value) -> Cause {
 }
 
 /// For integer formats and oneOf, only the message names the field, relative to the validated object.
-fn named_in(message: &str) -> String {
+fn field_in_message(message: &str) -> String {
     let detail = message.rsplit(": ").next().unwrap_or_default();
     let of_one_of = || detail.strip_prefix('"')?.split_once("\" must validate ").map(|(path, _)| path);
     let of_format =

@@ -13,13 +13,15 @@ use crate::resource::ResourceType::{
 };
 use crate::server::version::VersionedSnapshot;
 
+/// A native proxy with these resources published. Each is (type, name) → variant, a number that stands for its
+/// content. The proxy rejects the variant [`POISON`].
 fn client(resources: &Resources) -> Client {
-    let mut client = Client::of(Engine::Native, poisoned(&["a", "b", "c", "d", "e", "f", "g"]));
+    let mut client = Client::with_engine(Engine::Native, poisoned(&["a", "b", "c", "d", "e", "f", "g"]));
     publish(&mut client, resources);
     client
 }
 
-fn whole() -> Resources {
+fn one_of_each_type() -> Resources {
     ResourceType::NATIVE.into_iter().map(|kind| ((kind, "a"), 0)).collect()
 }
 
@@ -27,14 +29,14 @@ fn whole() -> Resources {
 /// acknowledged, ports first.
 #[test]
 fn additions_are_sent_together_and_removals_after_their_ack() {
-    let mut client = client(&whole());
+    let mut client = client(&one_of_each_type());
     let order =
         [NativeEndpoints, NativeSecret, NativeCluster, NativeRule, NativeRoute, NativeListener, NativePort];
     for kind in order {
         assert_eq!(next(&mut client), adds(kind, &["a"]));
     }
     assert_eq!(next(&mut client), None);
-    client.finish(ReplyMode::Named);
+    client.run_until_idle(ReplyMode::Named);
     assert!(client.pending_events.contains(&SessionEvent::Settled(1)));
 
     publish(&mut client, &resources([(NativePort, "b", 0)]));
@@ -52,22 +54,22 @@ fn additions_are_sent_together_and_removals_after_their_ack() {
 #[test]
 fn empty_types_get_a_response_too() {
     let mut client = client(&Resources::new());
-    let mut take_in_flight = BTreeSet::new();
-    while let Some((kind, brought, _)) = next(&mut client) {
-        assert_eq!(brought, Vec::<String>::new());
-        take_in_flight.insert(kind);
+    let mut responded_types = BTreeSet::new();
+    while let Some((kind, added, _)) = next(&mut client) {
+        assert_eq!(added, Vec::<String>::new());
+        responded_types.insert(kind);
     }
-    assert_eq!(take_in_flight, ResourceType::NATIVE.into_iter().collect());
+    assert_eq!(responded_types, ResourceType::NATIVE.into_iter().collect());
 }
 
 #[test]
 fn a_changed_rule_is_all_that_is_sent() {
-    let mut known = whole();
-    known.insert((NativeRule, "b"), 0);
-    let mut client = client(&known);
-    client.finish(ReplyMode::Named);
-    known.insert((NativeRule, "b"), 1);
-    publish(&mut client, &known);
+    let mut published = one_of_each_type();
+    published.insert((NativeRule, "b"), 0);
+    let mut client = client(&published);
+    client.run_until_idle(ReplyMode::Named);
+    published.insert((NativeRule, "b"), 1);
+    publish(&mut client, &published);
     assert_eq!(next(&mut client), adds(NativeRule, &["b"]));
     client.process(ReplyMode::Named);
     assert_eq!(next(&mut client), None);
@@ -88,8 +90,8 @@ fn the_rest_of_a_nacked_response_is_accepted() {
     while client.process(ReplyMode::Named) {}
     assert_eq!(next(&mut client), None);
     assert_eq!(rejected(&client), ["d"]);
-    assert_eq!(client.has.len(), 6);
-    let applied = client.pending_events.iter().find_map(|notice| match notice {
+    assert_eq!(client.accepted_versions.len(), 6);
+    let applied = client.pending_events.iter().find_map(|event| match event {
         SessionEvent::Applied(NativeRule, resources) => Some(resources.len()),
         _ => None,
     });
@@ -101,26 +103,26 @@ fn the_rest_of_a_nacked_response_is_accepted() {
 #[test]
 fn a_rejected_resource_is_sent_again_on_the_next_stream() {
     let mut client = client(&resources([(NativeRule, "a", 0), (NativeRule, "b", POISON)]));
-    client.finish(ReplyMode::Named);
+    client.run_until_idle(ReplyMode::Named);
     client.pending_events.clear();
     client.reconnect();
-    client.finish(ReplyMode::Named);
+    client.run_until_idle(ReplyMode::Named);
     assert_eq!(rejected(&client), ["b"]);
 }
 
 #[test]
 fn a_snapshot_for_another_engine_is_ignored() {
-    let mut ours = client(&whole());
-    ours.finish(ReplyMode::Named);
-    let had = ours.has.clone();
-    let envoys = resources([(Cluster, "a", 0), (Listener, "a", 0)]);
-    publish(&mut ours, &envoys);
-    ours.finish(ReplyMode::Named);
-    assert_eq!(ours.has, had);
+    let mut native = client(&one_of_each_type());
+    native.run_until_idle(ReplyMode::Named);
+    let versions_before = native.accepted_versions.clone();
+    let envoy_resources = resources([(Cluster, "a", 0), (Listener, "a", 0)]);
+    publish(&mut native, &envoy_resources);
+    native.run_until_idle(ReplyMode::Named);
+    assert_eq!(native.accepted_versions, versions_before);
 
     let mut envoy = Client::new(BTreeSet::new());
-    envoy.publish(VersionedSnapshot { generation: 1, snapshot: snapshot(&whole()) });
+    envoy.publish(VersionedSnapshot { generation: 1, snapshot: snapshot(&one_of_each_type()) });
     assert_eq!(envoy.receive(), None, "it waits, as if nothing was published");
-    envoy.publish(VersionedSnapshot { generation: 2, snapshot: snapshot(&envoys) });
+    envoy.publish(VersionedSnapshot { generation: 2, snapshot: snapshot(&envoy_resources) });
     assert_eq!(envoy.receive().map(summary), adds(Cluster, &["a"]));
 }

@@ -13,12 +13,12 @@ const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 
 /// Each listener uses the route table of the same name. That refers to the cluster of the same name and, depending
 /// on its variant, to a second one. Names missing from `variants` do not exist.
-fn coherent(variants: &BTreeMap<&'static str, u8>) -> Resources {
+fn consistent_resources(variants: &BTreeMap<&'static str, u8>) -> Resources {
     let mut resources = Resources::new();
     for (name, variant) in variants {
         resources.insert((Listener, name), 0);
         resources.insert((Routes, name), *variant);
-        for cluster in clusters(*variant).into_iter().chain([*name]) {
+        for cluster in second_cluster(*variant).into_iter().chain([*name]) {
             resources.insert((Cluster, cluster), 0);
             resources.insert((Endpoints, cluster), *variant);
         }
@@ -26,17 +26,17 @@ fn coherent(variants: &BTreeMap<&'static str, u8>) -> Resources {
     resources
 }
 
-fn clusters(variant: u8) -> Option<&'static str> {
+fn second_cluster(variant: u8) -> Option<&'static str> {
     NAMES.get(usize::from(variant)).copied()
 }
 
 /// Subscribes and unsubscribes as Envoy does, following the resources that the client has.
-fn follow(client: &mut Client) {
+fn update_subscriptions(client: &mut Client) {
     for (kind, referred) in [(Cluster, Endpoints), (Listener, Routes)] {
         for name in NAMES {
-            let there = client.version(kind, name).is_some();
-            let asks = client.names.get(&referred).is_some_and(|names| names.contains(name));
-            match (there, asks) {
+            let has_resource = client.version(kind, name).is_some();
+            let is_subscribed = client.names.get(&referred).is_some_and(|names| names.contains(name));
+            match (has_resource, is_subscribed) {
                 (true, false) => client.subscribe(referred, name),
                 (false, true) => client.unsubscribe(referred, name),
                 _ => {}
@@ -50,18 +50,18 @@ fn version_of(kind: ResourceType, variant: u8, name: &str) -> String {
 }
 
 /// The clusters that the client's route tables refer to, but that it lacks or has no endpoints for.
-fn missing(client: &Client) -> Vec<(&'static str, &'static str)> {
-    let mut missing = Vec::new();
+fn dangling_references(client: &Client) -> Vec<(&'static str, &'static str)> {
+    let mut dangling_references = Vec::new();
     for table in NAMES {
         let Some(version) = client.version(Routes, table) else { continue };
         let variant = (0..5).find(|variant| version_of(Routes, *variant, table) == version).unwrap();
-        for cluster in clusters(variant).into_iter().chain([table]) {
+        for cluster in second_cluster(variant).into_iter().chain([table]) {
             if client.version(Cluster, cluster).is_none() || client.version(Endpoints, cluster).is_none() {
-                missing.push((table, cluster));
+                dangling_references.push((table, cluster));
             }
         }
     }
-    missing
+    dangling_references
 }
 
 proptest! {
@@ -77,15 +77,15 @@ proptest! {
         for (resources, received, processed) in steps {
             if let Some(variants) = resources {
                 let generation = client.newest.generation + 1;
-                client.publish(VersionedSnapshot { generation, snapshot: snapshot(&coherent(&variants)) });
+                client.publish(VersionedSnapshot { generation, snapshot: snapshot(&consistent_resources(&variants)) });
             }
             for _ in 0..received {
                 client.receive();
             }
             for _ in 0..processed {
                 client.process(ReplyMode::Named);
-                follow(&mut client);
-                prop_assert_eq!(missing(&client), []);
+                update_subscriptions(&mut client);
+                prop_assert_eq!(dangling_references(&client), []);
             }
         }
     }

@@ -12,7 +12,7 @@ use crate::resource::ResourceType::{self, Cluster, Endpoints, Listener, Routes, 
 use crate::server::event::NackReason;
 use crate::server::version::VersionedSnapshot;
 
-/// A client that has not received anything yet, with this world published.
+/// A client that has not received anything yet, with these resources published. It rejects the variant [`POISON`].
 fn client(resources: &Resources) -> Client {
     let mut client = Client::new(poisoned(&["a", "b", "c", "d", "e", "f", "g"]));
     publish(&mut client, resources);
@@ -24,6 +24,7 @@ pub(super) fn publish(client: &mut Client, resources: &Resources) {
     client.publish(VersionedSnapshot { generation, snapshot: snapshot(resources) });
 }
 
+/// Each entry is (type, name, variant). A variant is a number that stands for the content.
 pub(super) fn resources<const N: usize>(entries: [(ResourceType, &'static str, u8); N]) -> Resources {
     entries.into_iter().map(|(kind, name, variant)| ((kind, name), variant)).collect()
 }
@@ -37,6 +38,7 @@ pub(super) fn summary(response: &DeltaDiscoveryResponse) -> Summary {
     (kind, adds, response.removed_resources.clone())
 }
 
+/// The next response that the server sends, to compare with [`adds`] or [`removes`].
 pub(super) fn next(client: &mut Client) -> Option<Summary> {
     client.receive().map(summary)
 }
@@ -51,7 +53,7 @@ pub(super) fn removes(kind: ResourceType, names: &[&str]) -> Option<Summary> {
 
 /// The names of the rejected resources.
 pub(super) fn rejected(client: &Client) -> Vec<String> {
-    let name = |notice: &SessionEvent| match notice {
+    let name = |event: &SessionEvent| match event {
         SessionEvent::Rejected(_, nack) => Some(nack.resource.name.to_string()),
         _ => None,
     };
@@ -77,7 +79,7 @@ fn a_reconnecting_client_gets_what_it_lacks() {
     let mut client =
         client(&resources([(Cluster, "a", 0), (Cluster, "b", 0), (Endpoints, "a", 0), (Listener, "a", 0)]));
     client.subscribe(Endpoints, "a");
-    client.finish(ReplyMode::Named);
+    client.run_until_idle(ReplyMode::Named);
     client.reconnect();
     assert_eq!(next(&mut client), None, "it has everything");
 
@@ -99,11 +101,11 @@ fn a_reconnecting_client_gets_what_it_lacks() {
 fn an_equal_snapshot_sends_nothing() {
     let same = resources([(Cluster, "a", 0), (Listener, "a", 0)]);
     let mut client = client(&same);
-    client.finish(ReplyMode::Named);
+    client.run_until_idle(ReplyMode::Named);
     publish(&mut client, &same);
     client.pending_events.clear();
     assert_eq!(next(&mut client), None);
-    client.pending_events.extend(client.session.pending_events());
+    client.pending_events.extend(client.session.take_pending_events());
     assert_eq!(client.pending_events, [SessionEvent::Settled(2)]);
 }
 
@@ -111,7 +113,7 @@ fn an_equal_snapshot_sends_nothing() {
 #[test]
 fn an_absent_name_is_reported_as_removed() {
     let mut client = client(&Resources::new());
-    client.finish(ReplyMode::Named);
+    client.run_until_idle(ReplyMode::Named);
     client.subscribe(Routes, "a");
     assert_eq!(next(&mut client), removes(Routes, &["a"]));
     assert_eq!(next(&mut client), None);
@@ -125,7 +127,7 @@ fn an_absent_name_is_reported_as_removed() {
 fn every_subscription_gets_a_response() {
     let mut client = client(&resources([(Secret, "a", 0)]));
     client.subscribe(Secret, "a");
-    client.finish(ReplyMode::Named);
+    client.run_until_idle(ReplyMode::Named);
     client.subscribe(Secret, "a");
     assert_eq!(next(&mut client), adds(Secret, &["a"]));
     client.process(ReplyMode::Named);
@@ -139,7 +141,7 @@ fn every_subscription_gets_a_response() {
 fn endpoints_wait_for_nothing() {
     let mut client = client(&resources([(Cluster, "a", 0), (Endpoints, "a", 0)]));
     client.subscribe(Endpoints, "a");
-    client.finish(ReplyMode::Named);
+    client.run_until_idle(ReplyMode::Named);
     publish(&mut client, &resources([(Cluster, "a", 1), (Endpoints, "a", 0)]));
     assert_eq!(next(&mut client), adds(Cluster, &["a"]));
     assert_eq!(next(&mut client), adds(Endpoints, &["a"]));
@@ -159,10 +161,10 @@ fn a_silent_client_gets_everything_in_the_end() {
     publish(&mut client, &resources([(Cluster, "a", 1), (Listener, "a", 1)]));
     publish(&mut client, &resources([(Cluster, "a", 2), (Listener, "a", 2)]));
     client.now += limits::ACK_TIMEOUT;
-    assert_eq!(next(&mut client), adds(Listener, &["a"]), "of the round's snapshot");
+    assert_eq!(next(&mut client), adds(Listener, &["a"]), "from the round's snapshot");
     assert_eq!(next(&mut client), None);
     client.now += limits::ACK_TIMEOUT;
-    assert_eq!(next(&mut client), adds(Cluster, &["a"]), "of the newest");
+    assert_eq!(next(&mut client), adds(Cluster, &["a"]), "from the newest snapshot");
     assert_eq!(next(&mut client), None);
     client.now += limits::ACK_TIMEOUT;
     assert_eq!(next(&mut client), adds(Listener, &["a"]));
@@ -187,40 +189,40 @@ fn acks_of_superseded_or_unknown_responses_are_ignored() {
 #[test]
 fn a_nack_that_names_a_resource_quarantines_only_that_one() {
     let names = ["a", "b", "c", "d", "e", "f", "g"];
-    let mut poisonous: Resources = names.into_iter().map(|name| ((Listener, name), 0)).collect();
-    poisonous.insert((Listener, "d"), POISON);
-    let mut client = client(&poisonous);
-    client.finish(ReplyMode::Named);
+    let mut published: Resources = names.into_iter().map(|name| ((Listener, name), 0)).collect();
+    published.insert((Listener, "d"), POISON);
+    let mut client = client(&published);
+    client.run_until_idle(ReplyMode::Named);
     assert_eq!(rejected(&client), ["d"]);
-    assert_eq!(client.has.len(), 6);
+    assert_eq!(client.accepted_versions.len(), 6);
     assert!(client.pending_events.contains(&SessionEvent::Settled(1)));
 
     client.pending_events.clear();
-    poisonous.insert((Listener, "a"), 1);
-    publish(&mut client, &poisonous);
-    client.finish(ReplyMode::Named);
+    published.insert((Listener, "a"), 1);
+    publish(&mut client, &published);
+    client.run_until_idle(ReplyMode::Named);
     assert_eq!(rejected(&client), [""; 0], "it is not sent again");
-    poisonous.insert((Listener, "d"), 1);
-    publish(&mut client, &poisonous);
-    client.finish(ReplyMode::Named);
-    assert_eq!(client.has.len(), 7, "another version is tried");
+    published.insert((Listener, "d"), 1);
+    publish(&mut client, &published);
+    client.run_until_idle(ReplyMode::Named);
+    assert_eq!(client.accepted_versions.len(), 7, "another version is tried");
 }
 
 /// Two of seven route tables are poisoned, and only those are quarantined.
 #[test]
 fn a_nack_without_names_is_bisected() {
     let names = ["a", "b", "c", "d", "e", "f", "g"];
-    let mut poisonous: Resources = names.into_iter().map(|name| ((Routes, name), 0)).collect();
-    poisonous.insert((Routes, "b"), POISON);
-    poisonous.insert((Routes, "g"), POISON);
-    let mut client = client(&poisonous);
+    let mut published: Resources = names.into_iter().map(|name| ((Routes, name), 0)).collect();
+    published.insert((Routes, "b"), POISON);
+    published.insert((Routes, "g"), POISON);
+    let mut client = client(&published);
     client.request(Routes, |request| request.resource_names_subscribe = names.map(str::to_owned).to_vec());
     client.names.insert(Routes, names.map(str::to_owned).into());
-    client.finish(ReplyMode::Nameless);
+    client.run_until_idle(ReplyMode::Nameless);
     let mut found = rejected(&client);
     found.sort();
     assert_eq!(found, ["b", "g"]);
-    assert_eq!(client.has.len(), 5);
+    assert_eq!(client.accepted_versions.len(), 5);
 }
 
 /// It is also what a client gets when it subscribes again.
@@ -228,13 +230,13 @@ fn a_nack_without_names_is_bisected() {
 fn the_last_good_version_stays() {
     let mut client = client(&resources([(Secret, "a", 0)]));
     client.subscribe(Secret, "a");
-    client.finish(ReplyMode::Named);
+    client.run_until_idle(ReplyMode::Named);
     let last_good = client.version(Secret, "a").unwrap().to_owned();
     publish(&mut client, &resources([(Secret, "a", POISON)]));
-    client.finish(ReplyMode::Named);
+    client.run_until_idle(ReplyMode::Named);
     assert_eq!(client.version(Secret, "a"), Some(last_good.as_str()));
     client.subscribe(Secret, "a");
-    client.finish(ReplyMode::Named);
+    client.run_until_idle(ReplyMode::Named);
     assert_eq!(client.version(Secret, "a"), Some(last_good.as_str()));
 }
 
@@ -242,16 +244,16 @@ fn the_last_good_version_stays() {
 #[test]
 fn a_nack_is_remembered_across_streams() {
     let mut client = client(&resources([(Cluster, "a", 0), (Cluster, "b", 0)]));
-    client.finish(ReplyMode::Named);
-    let last_good = client.has.clone();
+    client.run_until_idle(ReplyMode::Named);
+    let last_good = client.accepted_versions.clone();
     publish(&mut client, &resources([(Cluster, "a", 0), (Cluster, "b", POISON)]));
-    client.finish(ReplyMode::Named);
+    client.run_until_idle(ReplyMode::Named);
     client.pending_events.clear();
-    client.has.clear();
+    client.accepted_versions.clear();
     client.reconnect();
-    client.finish(ReplyMode::Named);
+    client.run_until_idle(ReplyMode::Named);
     assert_eq!(rejected(&client), [""; 0]);
-    assert_eq!(client.has, last_good);
+    assert_eq!(client.accepted_versions, last_good);
 }
 
 /// The port may become free.
@@ -267,12 +269,12 @@ fn a_listener_that_cannot_bind_is_tried_again() {
         request.error_detail =
             Some(envoy_types::pb::google::rpc::Status { message: message.to_owned(), ..Default::default() });
     });
-    let output = client.pending_events.iter().find_map(|notice| match notice {
+    let rejection = client.pending_events.iter().find_map(|event| match event {
         SessionEvent::Rejected(Listener, nack) => Some((nack.reason, nack.message.to_string())),
         _ => None,
     });
     assert_eq!(
-        output.unwrap(),
+        rejection.unwrap(),
         (NackReason::CannotBind, "cannot bind '0.0.0.0:80': Address already in use".to_owned())
     );
     assert_eq!(next(&mut client), None);
@@ -286,7 +288,7 @@ fn a_listener_that_cannot_bind_is_tried_again() {
 fn endpoints_follow_each_cluster_that_names_them() {
     let mut client = client(&resources([(Cluster, "a", 0), (Endpoints, "a", 0)]));
     client.subscribe(Endpoints, "a");
-    client.finish(ReplyMode::Named);
+    client.run_until_idle(ReplyMode::Named);
     publish(&mut client, &resources([(Cluster, "a", 1), (Endpoints, "a", 0)]));
     assert_eq!(next(&mut client), adds(Cluster, &["a"]));
     assert_eq!(next(&mut client), adds(Endpoints, &["a"]));
@@ -296,7 +298,7 @@ fn endpoints_follow_each_cluster_that_names_them() {
 #[test]
 fn added_and_removed_listeners_share_one_response() {
     let mut client = client(&resources([(Listener, "a", 0)]));
-    client.finish(ReplyMode::Named);
+    client.run_until_idle(ReplyMode::Named);
     publish(&mut client, &resources([(Listener, "b", 0)]));
     let both = (Listener, vec!["b".to_owned()], vec!["a".to_owned()]);
     assert_eq!(next(&mut client), Some(both));

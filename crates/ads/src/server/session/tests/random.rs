@@ -63,7 +63,7 @@ fn actions(engine: Engine) -> impl Strategy<Value = Action> {
     ]
 }
 
-fn act(client: &mut Client, action: Action, resources: &mut Resources) {
+fn apply_action(client: &mut Client, action: Action, resources: &mut Resources) {
     match action {
         Action::Publish(next) => {
             let generation = client.newest.generation + 1;
@@ -83,7 +83,8 @@ fn act(client: &mut Client, action: Action, resources: &mut Resources) {
 #[test]
 fn a_resubscribed_resource_arrives_although_its_response_is_nacked_for_another() {
     let kind = ResourceType::Secret;
-    let (mut client, mut resources) = (Client::of(Engine::Envoy, poisoned(&NAMES)), Resources::new());
+    let (mut client, mut resources) =
+        (Client::with_engine(Engine::Envoy, poisoned(&NAMES)), Resources::new());
     for action in [
         Action::Subscribe(kind, "a"),
         Action::Subscribe(kind, "b"),
@@ -94,19 +95,19 @@ fn a_resubscribed_resource_arrives_although_its_response_is_nacked_for_another()
         Action::Reconnect,
         Action::Subscribe(kind, "a"),
     ] {
-        act(&mut client, action, &mut resources);
+        apply_action(&mut client, action, &mut resources);
     }
-    client.finish(ReplyMode::Named);
+    client.run_until_idle(ReplyMode::Named);
     assert_eq!(client.version(kind, "a"), Some(&*version(kind, "a", 0)));
 }
 
 #[test]
 fn a_client_that_never_acks_gets_all_endpoints_except_those_it_rejects() {
     let kind = ResourceType::NativeEndpoints;
-    let mut client = Client::of(Engine::Native, poisoned(&NAMES));
+    let mut client = Client::with_engine(Engine::Native, poisoned(&NAMES));
     let resources = NAMES.map(|name| ((kind, name), if name == "e" { POISON } else { 0 }));
-    act(&mut client, Action::Publish(resources.into()), &mut Resources::new());
-    client.finish(ReplyMode::Silent);
+    apply_action(&mut client, Action::Publish(resources.into()), &mut Resources::new());
+    client.run_until_idle(ReplyMode::Silent);
     assert_eq!(NAMES.map(|name| client.version(kind, name).is_some()), [true, true, true, true, false]);
 }
 
@@ -118,28 +119,28 @@ proptest! {
     fn the_client_ends_with_the_last_snapshot(
         (engine, (actions, last, mode)) in engines().prop_flat_map(|engine| (Just(engine), runs(engine))),
     ) {
-        let bad = poisoned(&NAMES);
-        let mut client = Client::of(engine, bad.clone());
+        let poisoned_versions = poisoned(&NAMES);
+        let mut client = Client::with_engine(engine, poisoned_versions.clone());
         let mut resources = Resources::new();
         for action in actions {
-            act(&mut client, action, &mut resources);
+            apply_action(&mut client, action, &mut resources);
         }
-        act(&mut client, Action::Publish(last), &mut resources);
-        client.finish(mode);
+        apply_action(&mut client, Action::Publish(last), &mut resources);
+        client.run_until_idle(mode);
 
-        let wanted = |kind: ResourceType, name: &str| {
+        let is_subscribed = |kind: ResourceType, name: &str| {
             is_wildcard(kind) || client.names.get(&kind).is_some_and(|names| names.contains(name))
         };
         let mut expected = BTreeMap::new();
         for ((kind, name), variant) in &resources {
             let key = (*kind, (*name).to_owned());
-            match (*variant == POISON, client.has.get(&key)) {
-                _ if !wanted(*kind, name) => {}
+            match (*variant == POISON, client.accepted_versions.get(&key)) {
+                _ if !is_subscribed(*kind, name) => {}
                 (false, _) => drop(expected.insert(key, version(*kind, name, *variant))),
-                (true, Some(last_good)) if !bad.contains(last_good) => drop(expected.insert(key, last_good.clone())),
+                (true, Some(last_good)) if !poisoned_versions.contains(last_good) => drop(expected.insert(key, last_good.clone())),
                 (true, _) => {}
             }
         }
-        prop_assert_eq!(&client.has, &expected);
+        prop_assert_eq!(&client.accepted_versions, &expected);
     }
 }

@@ -1,3 +1,5 @@
+//! Tests of the reports derived from the ACKs and NACKs of one fleet's proxies.
+
 use envoy_types::pb::envoy::config::listener::v3::Listener;
 use portcullis_api::Kind;
 
@@ -5,6 +7,7 @@ use super::*;
 
 const LISTENER: &str = "0.0.0.0:80/tcp";
 
+/// The one listener. Different `variant`s are different versions of it.
 fn resource(variant: &str) -> Arc<Resource> {
     let listener = Listener { stat_prefix: variant.to_owned(), ..Listener::default() };
     Arc::new(Resource::new(LISTENER.into(), &listener, Vec::new()))
@@ -45,12 +48,12 @@ impl Fixture {
         self.handle_event(&Event::Disconnected { node: node(id) })
     }
 
-    fn apply(&mut self, id: &str, variant: &str) -> Vec<String> {
+    fn ack(&mut self, id: &str, variant: &str) -> Vec<String> {
         let resources = vec![resource(variant)];
         self.handle_event(&Event::Applied { node: node(id), kind: ResourceType::Listener, resources })
     }
 
-    fn refuse(&mut self, id: &str, variant: &str, reason: NackReason, message: &str) -> Vec<String> {
+    fn nack(&mut self, id: &str, variant: &str, reason: NackReason, message: &str) -> Vec<String> {
         let (resource, message) = (resource(variant), message.into());
         self.handle_event(&Event::Refused {
             node: node(id),
@@ -61,6 +64,7 @@ impl Fixture {
         })
     }
 
+    /// The proxy has responded to everything in this generation of the snapshot.
     fn settle(&mut self, id: &str, generation: Generation) -> Vec<String> {
         self.handle_event(&Event::Settled { node: node(id), generation })
     }
@@ -71,6 +75,7 @@ fn fixture() -> Fixture {
     Fixture { acks: FleetAckState::new(started), now: started + RECONNECT_GRACE }
 }
 
+/// One label per change. `awaited` means that the fleet is reported as having no proxy; `not …` is a retraction.
 fn reported(changes: &[Change]) -> Vec<String> {
     let message = |change: &Change| match change {
         Change::Report(Report::FleetBind(_, _, BindOutcome::Bound)) => "bound".to_owned(),
@@ -85,7 +90,7 @@ fn reported(changes: &[Change]) -> Vec<String> {
     changes.iter().map(message).collect()
 }
 
-const NOTHING: [&str; 0] = [];
+const NO_CHANGES: [&str; 0] = [];
 
 /// A new Gateway waits for its Envoys, and is bound when one of them ACKs its listener.
 #[test]
@@ -93,8 +98,8 @@ fn a_listener_is_bound_when_an_envoy_has_it() {
     let mut fixture = fixture();
     assert_eq!(fixture.publish(1, "a"), ["awaited"]);
     assert_eq!(fixture.connect("one"), ["not awaited"]);
-    assert_eq!(fixture.apply("one", "a"), ["bound"]);
-    assert_eq!(fixture.connect("two"), NOTHING);
+    assert_eq!(fixture.ack("one", "a"), ["bound"]);
+    assert_eq!(fixture.connect("two"), NO_CHANGES);
     assert_eq!(fixture.disconnect("one"), ["not bound"]);
     assert_eq!(fixture.settle("two", 1), ["bound"]);
 }
@@ -105,11 +110,11 @@ fn a_pending_update_keeps_the_listener_bound() {
     let mut fixture = fixture();
     fixture.publish(1, "a");
     fixture.connect("one");
-    fixture.apply("one", "a");
-    assert_eq!(fixture.publish(2, "b"), NOTHING);
-    assert_eq!(fixture.refuse("one", "b", NackReason::Invalid, "no"), NOTHING);
-    assert_eq!(fixture.publish(3, "c"), NOTHING);
-    assert_eq!(fixture.apply("one", "c"), NOTHING);
+    fixture.ack("one", "a");
+    assert_eq!(fixture.publish(2, "b"), NO_CHANGES);
+    assert_eq!(fixture.nack("one", "b", NackReason::Invalid, "no"), NO_CHANGES);
+    assert_eq!(fixture.publish(3, "c"), NO_CHANGES);
+    assert_eq!(fixture.ack("one", "c"), NO_CHANGES);
 }
 
 /// A listener is not bound if an Envoy rejects it and has no earlier version, even if another Envoy has it.
@@ -119,14 +124,14 @@ fn a_nack_of_the_first_version_is_reported() {
     fixture.publish(1, "a");
     fixture.connect("one");
     fixture.connect("two");
-    fixture.apply("one", "a");
-    assert_eq!(fixture.refuse("two", "a", NackReason::Invalid, "no"), ["Refused: no"]);
+    fixture.ack("one", "a");
+    assert_eq!(fixture.nack("two", "a", NackReason::Invalid, "no"), ["Refused: no"]);
     let message = "cannot bind '0.0.0.0:80': Permission denied";
     assert_eq!(
-        fixture.refuse("two", "a", NackReason::CannotBind, message),
+        fixture.nack("two", "a", NackReason::CannotBind, message),
         [format!("NotPermitted: {message}")]
     );
-    assert_eq!(fixture.apply("two", "a"), ["bound"]);
+    assert_eq!(fixture.ack("two", "a"), ["bound"]);
 }
 
 /// An Envoy that reconnects to another controller is already in sync and ACKs nothing. It is not reported absent
@@ -135,16 +140,16 @@ fn a_nack_of_the_first_version_is_reported() {
 fn a_proxy_that_reconnects_in_time_is_never_absent() {
     let mut fixture = fixture();
     fixture.now -= RECONNECT_GRACE;
-    assert_eq!(fixture.connect("one"), NOTHING);
-    assert_eq!(fixture.publish(1, "a"), NOTHING);
+    assert_eq!(fixture.connect("one"), NO_CHANGES);
+    assert_eq!(fixture.publish(1, "a"), NO_CHANGES);
     assert_eq!(fixture.settle("one", 1), ["bound"]);
     // A new stream is open before the end of the old one is noticed.
-    assert_eq!(fixture.connect("one"), NOTHING);
-    assert_eq!(fixture.disconnect("one"), NOTHING);
-    assert_eq!(fixture.disconnect("one"), NOTHING);
-    fixture.now = fixture.acks.next().unwrap();
+    assert_eq!(fixture.connect("one"), NO_CHANGES);
+    assert_eq!(fixture.disconnect("one"), NO_CHANGES);
+    assert_eq!(fixture.disconnect("one"), NO_CHANGES);
+    fixture.now = fixture.acks.next_deadline().unwrap();
     assert_eq!(reported(&fixture.acks.expire(fixture.now)), ["not bound", "awaited"]);
-    assert_eq!(fixture.acks.next(), None);
+    assert_eq!(fixture.acks.next_deadline(), None);
 }
 
 /// The Envoys of a withdrawn fleet are still known when it is published again.
@@ -153,7 +158,7 @@ fn a_withdrawn_fleet_can_be_published_again() {
     let mut fixture = fixture();
     fixture.publish(1, "a");
     fixture.connect("one");
-    fixture.apply("one", "a");
+    fixture.ack("one", "a");
     assert_eq!(reported(&fixture.acks.withdraw("edge/web")), ["not bound"]);
     assert_eq!(fixture.publish(2, "a"), ["bound"]);
 }
@@ -162,14 +167,14 @@ fn a_withdrawn_fleet_can_be_published_again() {
 #[test]
 fn ready_pods_count_as_bound_without_a_connection() {
     let mut fixture = fixture();
-    let observe = |fixture: &mut Fixture, awaits: Option<&str>| {
-        reported(&fixture.acks.observe("edge/web", awaits.map(Arc::from).as_ref(), fixture.now))
+    let observe = |fixture: &mut Fixture, not_ready_reason: Option<&str>| {
+        reported(&fixture.acks.observe("edge/web", not_ready_reason.map(Arc::from).as_ref(), fixture.now))
     };
-    assert_eq!(observe(&mut fixture, None), NOTHING);
+    assert_eq!(observe(&mut fixture, None), NO_CHANGES);
     assert_eq!(fixture.publish(1, "a"), ["bound"]);
-    assert_eq!(fixture.acks.next(), None);
+    assert_eq!(fixture.acks.next_deadline(), None);
     assert_eq!(observe(&mut fixture, Some("no pod is ready")), ["not bound", "awaited"]);
     fixture.connect("one");
-    fixture.apply("one", "a");
-    assert_eq!(observe(&mut fixture, Some("no pod of another revision is ready")), NOTHING);
+    fixture.ack("one", "a");
+    assert_eq!(observe(&mut fixture, Some("no pod of another revision is ready")), NO_CHANGES);
 }

@@ -1,3 +1,5 @@
+//! Tests of topology-aware endpoint selection for a fleet's pods.
+
 use portcullis_model::UpstreamScope;
 use portcullis_resolve::{Engine, Resolver};
 use portcullis_store::Store;
@@ -58,7 +60,7 @@ fn model(engine: Engine, distribution: &str) -> Arc<Model> {
     Arc::new(model.of_fleet(model.fleets.keys().next().unwrap()).unwrap())
 }
 
-/// The numbers of the endpoints that appear anywhere in a snapshot.
+/// The last octets of the endpoint addresses (192.0.2.N) that appear anywhere in a snapshot.
 fn endpoints(snapshot: &Snapshot) -> Vec<u8> {
     let kinds = ResourceType::ENVOY.into_iter().chain(ResourceType::NATIVE);
     let bodies = kinds.flat_map(|kind| snapshot.of(kind)).map(|one| String::from_utf8_lossy(&one.body.value));
@@ -78,6 +80,7 @@ fn each_pod_gets_the_endpoints_of_its_node_or_zone() {
     ];
     for (fleet_engine, engine) in engines {
         let (mut translator, mut local) = (fleet_engine.new_translator(), LocalSnapshots::default());
+        // The endpoints that each of the four pods gets. `None` means the common snapshot.
         for (distribution, expected) in [
             ("PreferSameZone", [Some(vec![1, 2]), Some(vec![1, 2]), Some(vec![3]), None]),
             ("PreferSameNode", [Some(vec![1]), Some(vec![1, 2]), Some(vec![3]), None]),

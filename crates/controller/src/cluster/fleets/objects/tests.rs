@@ -29,7 +29,7 @@ fn offline(engine: Engine, objects: &str) -> Offline {
     Offline { resolver: Resolver::new(engine.assuming_bound(), &store), store }
 }
 
-fn in_fleets(objects: &str) -> Offline {
+fn resolved_for_fleets(objects: &str) -> Offline {
     offline(bootstrap::with_validation(Engine::envoy_fleets(UpstreamScope::Anywhere)), objects)
 }
 
@@ -50,25 +50,25 @@ fn translated(model: Model) -> (Value, Value) {
 #[test]
 fn fleet_and_local_listeners_have_the_same_telemetry() {
     let run = offline(bootstrap::engine(), OBJECTS);
-    let fleets = in_fleets(OBJECTS);
-    let (host, host_clusters) = translated(Model::clone(&run.resolver.resolved().model));
+    let fleets = resolved_for_fleets(OBJECTS);
+    let (local, local_clusters) = translated(Model::clone(&run.resolver.resolved().model));
     let model = &fleets.resolver.resolved().model;
     let origin = model.fleets.keys().next().unwrap();
     let (fleet, clusters) = translated(model.of_fleet(origin).unwrap());
-    assert_eq!(fleet["access_log"], host["access_log"]);
+    assert_eq!(fleet["access_log"], local["access_log"]);
     assert!(fleet["access_log"].to_string().contains("/tmp/connections"), "{fleet}");
     let manager = |listener: &Value| listener["filter_chains"][0]["filters"][0]["typed_config"].clone();
-    let (fleet, host) = (manager(&fleet), manager(&host));
+    let (fleet, local) = (manager(&fleet), manager(&local));
     for (part, options) in [
         ("access_log", "envoy.access_loggers.open_telemetry"),
         ("tracing", "http2:Service/default/otel:4317"),
         ("request_id_extension", "pack_trace_reason"),
         ("http_filters", "envoy.filters.http.grpc_stats"),
     ] {
-        assert_eq!(fleet[part], host[part]);
+        assert_eq!(fleet[part], local[part]);
         assert!(fleet[part].to_string().contains(options), "{part}: {fleet:#}");
     }
-    assert_eq!(clusters, host_clusters);
+    assert_eq!(clusters, local_clusters);
     assert!(clusters.to_string().contains("per_endpoint_stats"), "{clusters:#}");
 }
 
@@ -87,8 +87,8 @@ fn pod_settings() -> PodSettings {
 }
 
 /// The Deployment and the Envoy bootstrap of the fleet for these objects.
-fn made(objects: &str) -> (Value, Value) {
-    let offline = in_fleets(objects);
+fn deployment_and_bootstrap(objects: &str) -> (Value, Value) {
+    let offline = resolved_for_fleets(objects);
     let fleet_settings = offline.resolver.fleet_settings(&offline.store, &gateway()).unwrap();
     let fleet = Fleet {
         owner: gateway(),
@@ -102,16 +102,16 @@ fn made(objects: &str) -> (Value, Value) {
         settings: fleet_settings.settings.unwrap(),
     };
     let sinks = metric_sinks::of(&fleet_settings.metric_collectors, &Settings::default());
-    let supply = pod_settings().of(&fleet, sinks);
-    let Program::Envoy(envoy) = &supply.program else { panic!("{supply:?}") };
+    let pod_inputs = pod_settings().pod_inputs(&fleet, sinks);
+    let Program::Envoy(envoy) = &pod_inputs.program else { panic!("{pod_inputs:?}") };
     let bootstrap = serde_json::from_str(&envoy.bootstrap).unwrap();
-    let manifests = cluster::objects(&fleet, &supply).unwrap();
+    let manifests = cluster::objects(&fleet, &pod_inputs).unwrap();
     let deployment = manifests.into_iter().find(|manifest| manifest.resource.kind() == "Deployment");
     (deployment.unwrap().body, bootstrap)
 }
 
 /// The parts of a bootstrap that concern metrics: selection, exposition and sinks.
-fn of_metrics(bootstrap: &Value) -> [Value; 4] {
+fn metrics_parts(bootstrap: &Value) -> [Value; 4] {
     let named = |list: &Value, name: &str| {
         list.as_array().into_iter().flatten().find(|one| one["name"] == name).cloned().unwrap_or_default()
     };
@@ -131,10 +131,10 @@ fn fleet_and_local_bootstraps_have_the_same_metrics_settings() {
     let settings = process_settings(&run.store, &bootstrap::engine());
     let collectors = process_metric_collectors(&run.store, &bootstrap::engine());
     let sinks = metric_sinks::of(&collectors, &Settings::default());
-    let host = of_metrics(&bootstrap::started_with(settings.as_deref(), sinks).unwrap());
-    let (_, fleet) = made(OBJECTS);
-    let fleet = of_metrics(&changed_bootstrap(&fleet, &BootstrapChange::Patch(Vec::new())).unwrap());
-    assert_eq!(fleet, host);
+    let local = metrics_parts(&bootstrap::started_with(settings.as_deref(), sinks).unwrap());
+    let (_, fleet) = deployment_and_bootstrap(OBJECTS);
+    let fleet = metrics_parts(&changed_bootstrap(&fleet, &BootstrapChange::Patch(Vec::new())).unwrap());
+    assert_eq!(fleet, local);
     for (part, options) in
         fleet.iter().zip(["http.", "gzip", "portcullis_metrics_0", "Service/default/otel:4317"])
     {
@@ -146,7 +146,8 @@ fn fleet_and_local_bootstraps_have_the_same_metrics_settings() {
 #[test]
 fn only_bootstrap_changes_roll_the_pods() {
     let digest = |objects: &str| {
-        let annotations = made(objects).0["spec"]["template"]["metadata"]["annotations"].clone();
+        let annotations =
+            deployment_and_bootstrap(objects).0["spec"]["template"]["metadata"]["annotations"].clone();
         annotations["portcullis.dev/bootstrap"].as_str().unwrap().to_owned()
     };
     let before = digest(OBJECTS);
@@ -169,7 +170,8 @@ fn only_bootstrap_changes_roll_the_pods() {
 #[test]
 fn envoy_serves_probes_on_both_families_only_where_ipv6_exists() {
     let address = |family: &str| {
-        let (_, bootstrap) = made(&OBJECTS.replace("ipFamily: IPv4", &format!("ipFamily: {family}")));
+        let (_, bootstrap) =
+            deployment_and_bootstrap(&OBJECTS.replace("ipFamily: IPv4", &format!("ipFamily: {family}")));
         bootstrap["static_resources"]["listeners"][0]["address"]["socket_address"].clone()
     };
     let both = serde_json::json!({"address": "::", "port_value": 19_001, "ipv4_compat": true});

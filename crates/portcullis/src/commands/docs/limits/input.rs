@@ -45,7 +45,7 @@ pub(super) fn section() -> String {
     ];
     [
         FILES,
-        &table(&of_files()),
+        &table(&file_rows()),
         DIAGNOSTICS,
         &table(&diagnostics),
         PATTERNS,
@@ -58,7 +58,7 @@ pub(super) fn section() -> String {
 /// What is limited, the limit, and what happens beyond it.
 type Row = (&'static str, String, &'static str);
 
-fn of_files() -> [Row; 8] {
+fn file_rows() -> [Row; 8] {
     let alias_nodes = format!(
         "{}, and 1 for each {} bytes of the file; `{{}}` counts as {}",
         with_separators(files::ALIAS_NODES),

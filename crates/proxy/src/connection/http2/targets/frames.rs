@@ -105,16 +105,16 @@ impl<'a> HeaderBlock<'a> {
         let (mut rest, mut frames) = (payloads.as_slice(), Vec::new());
         let (mut kind, mut flags) = (HEADERS, self.first.flags & !(PADDED | END_HEADERS));
         loop {
-            let (payload, after) = rest.split_at(rest.len().min(MAX_PAYLOAD));
+            let (payload, remainder) = rest.split_at(rest.len().min(MAX_PAYLOAD));
             let [.., high, middle, low] = payload.len().to_be_bytes();
-            let end = if after.is_empty() { END_HEADERS } else { 0 };
+            let end = if remainder.is_empty() { END_HEADERS } else { 0 };
             frames.extend_from_slice(&[high, middle, low, kind, flags | end]);
             frames.extend_from_slice(&self.first.stream);
             frames.extend_from_slice(payload);
-            if after.is_empty() {
+            if remainder.is_empty() {
                 return frames;
             }
-            (rest, kind, flags) = (after, CONTINUATION, 0);
+            (rest, kind, flags) = (remainder, CONTINUATION, 0);
         }
     }
 }

@@ -78,7 +78,7 @@ impl Entry {
     }
 }
 
-/// The start of such a literal, up to its value.
+/// The name part of an [`Entry`]: its encoded bytes up to the value.
 #[derive(Clone)]
 pub(super) struct EntryName {
     encoded: Vec<u8>,

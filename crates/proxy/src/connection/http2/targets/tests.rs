@@ -7,6 +7,9 @@ use tokio::io::AsyncWriteExt;
 use super::*;
 use crate::connection::hpack;
 
+// HPACK bytes (RFC 7541 §6): `0x80 | index` is an indexed field, `0x44` a literal `:path` that is added to the
+// dynamic table, `0x04` one that is not, and `0x20 | size` a table size update. Dynamic indexes start at 62.
+
 type Field = (&'static str, Vec<u8>);
 
 /// An HPACK encoder that indexes every field, as Go's does, and evicts exactly as RFC 7541 §4.4 says.
@@ -46,6 +49,8 @@ impl Client {
     }
 }
 
+/// Kinds: 0 DATA, 1 HEADERS, 4 SETTINGS, 9 CONTINUATION.
+/// Flags: 0x1 END_STREAM, 0x4 END_HEADERS, 0x8 PADDED, 0x20 PRIORITY.
 fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     [&(payload.len() as u32).to_be_bytes()[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
 }

@@ -10,7 +10,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use super::super::frame::Code;
 use super::super::receive::{Part, ReceiveError};
 use super::Http3;
-use crate::buffers::READ;
+use crate::buffers::READ_BUFFER_BYTES;
 use crate::exchange::Downstream as _;
 
 /// Both directions of a stream, as bytes.
@@ -26,11 +26,11 @@ fn broken() -> io::Error {
 
 impl<'h, 's> Tunnel<'h, 's> {
     /// `None` if the client has already sent frames that a tunnel does not allow.
-    pub(in super::super) fn begin(http3: &'h mut Http3<'s>) -> Option<Tunnel<'h, 's>> {
+    pub(in super::super) fn new(http3: &'h mut Http3<'s>) -> Option<Tunnel<'h, 's>> {
         match http3.receiver.become_tunnel() {
             Ok(()) => Some(Tunnel { http3, buffered: Bytes::new() }),
-            Err(broken) => {
-                http3.failed(broken);
+            Err(error) => {
+                http3.failed(error);
                 None
             }
         }
@@ -66,7 +66,7 @@ impl AsyncWrite for Tunnel<'_, '_> {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         let http3 = &mut self.get_mut().http3;
         ready!(http3.poll_out(cx)).map_err(|_| broken())?;
-        let chunk = buf.get(..buf.len().min(READ)).unwrap_or_default();
+        let chunk = buf.get(..buf.len().min(READ_BUFFER_BYTES)).unwrap_or_default();
         http3.data(chunk).map_err(|_| broken())?;
         match http3.poll_out(cx) {
             Poll::Ready(Err(_)) => Poll::Ready(Err(broken())),

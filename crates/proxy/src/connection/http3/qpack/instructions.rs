@@ -6,7 +6,7 @@ use super::Error;
 const NO_CAPACITY: u8 = 0x20;
 
 /// The most continuation bytes of an integer.
-const LONGEST: u8 = 9;
+const MAX_CONTINUATION_BYTES: u8 = 9;
 
 /// Validates the client's encoder stream, which has nothing else to send without a table.
 pub(in super::super) fn read_encoder_stream(bytes: &[u8]) -> Result<(), Error> {
@@ -18,15 +18,15 @@ pub(in super::super) fn read_encoder_stream(bytes: &[u8]) -> Result<(), Error> {
 #[derive(Default)]
 pub(in super::super) struct DecoderStream {
     /// Inside an integer, how many continuation bytes may still follow.
-    within: Option<u8>,
+    continuation_bytes_left: Option<u8>,
 }
 
 impl DecoderStream {
     pub(in super::super) fn read(&mut self, bytes: &[u8]) -> Result<(), Error> {
         for byte in bytes {
-            self.within = match self.within {
+            self.continuation_bytes_left = match self.continuation_bytes_left {
                 None if byte & 0b1100_0000 != 0b0100_0000 => return Err(Error::Malformed),
-                None => (byte & 0b0011_1111 == 0b0011_1111).then_some(LONGEST),
+                None => (byte & 0b0011_1111 == 0b0011_1111).then_some(MAX_CONTINUATION_BYTES),
                 Some(0) => return Err(Error::Malformed),
                 Some(left) => (byte & 0x80 != 0).then_some(left - 1),
             };
@@ -49,14 +49,14 @@ mod tests {
 
     #[test]
     fn a_decoder_may_cancel_streams_however_its_bytes_are_split() {
-        let given_up = [0x40, 0x44, 0x7f, 0x81, 0x01, 0x7e, 0x7f, 0x00];
-        for piece_size in 1..=given_up.len() {
+        let cancellations = [0x40, 0x44, 0x7f, 0x81, 0x01, 0x7e, 0x7f, 0x00];
+        for piece_size in 1..=cancellations.len() {
             let mut decoder = DecoderStream::default();
-            assert!(given_up.chunks(piece_size).all(|part| decoder.read(part).is_ok()), "{piece_size}");
+            assert!(cancellations.chunks(piece_size).all(|part| decoder.read(part).is_ok()), "{piece_size}");
         }
         let endless = [&[0x7f][..], &[0xff; 10]].concat();
-        for wrong in [&[0x80][..], &[0xff], &[0x01], &[0x00], &[0x44, 0x84], &endless] {
-            assert_eq!(DecoderStream::default().read(wrong), Err(Error::Malformed), "{wrong:?}");
+        for invalid in [&[0x80][..], &[0xff], &[0x01], &[0x00], &[0x44, 0x84], &endless] {
+            assert_eq!(DecoderStream::default().read(invalid), Err(Error::Malformed), "{invalid:?}");
         }
     }
 }

@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fields_are_written_by_index_where_they_have_one() {
+    fn fields_in_the_static_table_are_written_by_index() {
         for (name, value, expected) in [
             ("vary", "origin", &b"\xfc"[..]),
             (":status", "200", b"\xd9"),

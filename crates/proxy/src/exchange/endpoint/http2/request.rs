@@ -13,7 +13,7 @@ use crate::http2;
 use crate::reason::Reason;
 use crate::upstream::Target;
 
-/// The target's address is used if the request has no host.
+/// Builds the `h2` request head. The target's address is the authority if the request has no host.
 pub(super) fn head(head: &RequestHead, target: &Target) -> Result<Request<()>, ProxyError> {
     let invalid = ProxyError::upstream(Stage::SendRequest, Replay::Never, Reason::BadRequest);
     let mut request = Request::new(());

@@ -36,8 +36,8 @@ impl Fixture {
 
     fn ejected(&self) -> usize {
         let now = self.clock.now();
-        let out = |health: &Arc<Health>| matches!(health.state(now), HealthState::Ejected { .. });
-        self.healths().iter().filter(|health| out(health)).count()
+        let is_ejected = |health: &Arc<Health>| matches!(health.state(now), HealthState::Ejected { .. });
+        self.healths().iter().filter(|health| is_ejected(health)).count()
     }
 
     fn fail(&self, index: usize, times: usize) {
@@ -56,7 +56,7 @@ fn key() -> EndpointsKey {
 fn ejection_time_doubles_until_the_endpoint_stays_healthy() {
     let fixture = Fixture::new();
     fixture.update(&BTreeSet::from([1, 2]));
-    let out_for = |fixture: &Fixture| {
+    let ejection_seconds = |fixture: &Fixture| {
         let mut seconds = 0;
         while fixture.ejected() > 0 {
             fixture.clock.advance(Duration::from_secs(1));
@@ -69,29 +69,29 @@ fn ejection_time_doubles_until_the_endpoint_stays_healthy() {
     fixture.fail(0, 1);
     let times: Vec<u64> = (0..6)
         .map(|_| {
-            let time = out_for(&fixture);
+            let time = ejection_seconds(&fixture);
             fixture.fail(0, 1); // half-open: one failure is enough
             time
         })
         .collect();
     assert_eq!(times, [30, 60, 120, 240, 300, 300]);
-    assert_eq!(out_for(&fixture), 300);
+    assert_eq!(ejection_seconds(&fixture), 300);
     fixture.healths()[0].succeeded();
     fixture.clock.advance(Duration::from_secs(299));
     fixture.fail(0, 5);
-    assert_eq!(out_for(&fixture), 300);
+    assert_eq!(ejection_seconds(&fixture), 300);
     fixture.healths()[0].succeeded();
     fixture.clock.advance(Duration::from_secs(300));
     fixture.fail(0, 5);
-    assert_eq!(out_for(&fixture), 30);
+    assert_eq!(ejection_seconds(&fixture), 30);
 }
 
 #[derive(Clone, Debug)]
 enum Event {
     Fail(prop::sample::Index, usize),
     Succeed(prop::sample::Index),
-    Pass(u64),
-    Change(BTreeSet<u16>),
+    AdvanceSeconds(u64),
+    SetEndpoints(BTreeSet<u16>),
 }
 
 fn event() -> impl Strategy<Value = Event> {
@@ -99,8 +99,8 @@ fn event() -> impl Strategy<Value = Event> {
     prop_oneof![
         6 => (endpoint(), 1..8usize).prop_map(|(index, times)| Event::Fail(index, times)),
         3 => endpoint().prop_map(Event::Succeed),
-        2 => (1..400u64).prop_map(Event::Pass),
-        1 => prop::collection::btree_set(1..8u16, 1..7).prop_map(Event::Change),
+        2 => (1..400u64).prop_map(Event::AdvanceSeconds),
+        1 => prop::collection::btree_set(1..8u16, 1..7).prop_map(Event::SetEndpoints),
     ]
 }
 
@@ -111,7 +111,8 @@ proptest! {
     fn at_most_half_are_ejected_and_none_without_cause(events in prop::collection::vec(event(), 1..60)) {
         let fixture = Fixture::new();
         fixture.update(&BTreeSet::from([1, 2, 3, 4, 5]));
-        let mut rows = std::collections::HashMap::<u64, (usize, bool)>::new();
+        // By endpoint ID: its consecutive failures, and whether it was ever ejected.
+        let mut history = std::collections::HashMap::<u64, (usize, bool)>::new();
         for event in events {
             let healths = fixture.healths();
             let ids: Vec<u64> = healths.iter().map(|health| health.id).collect();
@@ -119,22 +120,22 @@ proptest! {
                 Event::Fail(index, times) => {
                     let index = index.index(ids.len());
                     fixture.fail(index, times);
-                    rows.entry(ids[index]).or_default().0 += times;
+                    history.entry(ids[index]).or_default().0 += times;
                 }
                 Event::Succeed(index) => {
                     let index = index.index(ids.len());
                     healths[index].succeeded();
-                    rows.entry(ids[index]).or_default().0 = 0;
+                    history.entry(ids[index]).or_default().0 = 0;
                 }
-                Event::Pass(seconds) => fixture.clock.advance(Duration::from_secs(seconds)),
-                Event::Change(ports) => fixture.update(&ports),
+                Event::AdvanceSeconds(seconds) => fixture.clock.advance(Duration::from_secs(seconds)),
+                Event::SetEndpoints(ports) => fixture.update(&ports),
             }
             let now = fixture.clock.now();
             prop_assert!(fixture.ejected() <= fixture.healths().len() / 2);
             for health in fixture.healths() {
                 if let HealthState::Ejected { until } = health.state(now) {
                     prop_assert!(until <= now + 300_000);
-                    let row = rows.entry(health.id).or_default();
+                    let row = history.entry(health.id).or_default();
                     prop_assert!(row.1 || row.0 >= 5, "{row:?}");
                     row.1 = true;
                 }

@@ -14,7 +14,7 @@ pub(crate) struct Bare {
 
 impl Bare {
     /// Sends bytes on a new stream, finishes it, and returns everything received.
-    pub(crate) fn raw(&self, bytes: &[u8]) -> Result<Vec<u8>, ReadToEndError> {
+    pub(crate) fn send_raw(&self, bytes: &[u8]) -> Result<Vec<u8>, ReadToEndError> {
         self.run(async {
             let (mut send, mut receive) = self.quic.open_bi().await.unwrap();
             send.write_all(bytes).await.unwrap();
@@ -26,9 +26,9 @@ impl Bare {
     /// A stream that begins with these bytes.
     pub(crate) fn open_stream(&self, bytes: &[u8]) -> RawStream<'_> {
         let (send, receive) = self.run(self.quic.open_bi()).unwrap();
-        let mut dialogue = RawStream { client: self, send, receive, heard: Vec::new() };
-        dialogue.say(bytes);
-        dialogue
+        let mut stream = RawStream { client: self, send, receive, received: Vec::new() };
+        stream.write(bytes);
+        stream
     }
 
     /// Sends bytes on a stream without reading the response.
@@ -42,7 +42,7 @@ impl Bare {
     }
 
     /// Sends bytes on a unidirectional stream, which stays open.
-    pub(crate) fn one_way(&self, bytes: &[u8]) -> quinn::SendStream {
+    pub(crate) fn open_uni_stream(&self, bytes: &[u8]) -> quinn::SendStream {
         self.run(async {
             let mut stream = self.quic.open_uni().await.unwrap();
             stream.write_all(bytes).await.unwrap();
@@ -59,18 +59,18 @@ impl Bare {
     }
 
     /// Sends STOP_SENDING on the first stream that the server opened.
-    pub(crate) fn refuse(&self) {
+    pub(crate) fn stop_server_stream(&self) {
         self.run(async { self.quic.accept_uni().await.unwrap().stop(VarInt::from_u32(0x100)).unwrap() });
     }
 
     /// Why the connection has ended.
-    pub(crate) fn end(&self) -> ConnectionError {
+    pub(crate) fn close_error(&self) -> ConnectionError {
         self.run(self.quic.closed())
     }
 
     /// The code with which the other side has closed the connection.
     pub(crate) fn closed_with(&self) -> u64 {
-        code(&self.end())
+        code(&self.close_error())
     }
 
     pub(crate) fn run<F: Future>(&self, future: F) -> F::Output {
@@ -94,29 +94,29 @@ pub(crate) struct RawStream<'c> {
     client: &'c Bare,
     pub(crate) send: quinn::SendStream,
     pub(crate) receive: quinn::RecvStream,
-    heard: Vec<u8>,
+    received: Vec<u8>,
 }
 
 impl RawStream<'_> {
-    pub(crate) fn say(&mut self, bytes: &[u8]) {
+    pub(crate) fn write(&mut self, bytes: &[u8]) {
         self.client.run(self.send.write_all(bytes)).unwrap();
     }
 
     /// The next frame's type and payload, `None` at the end of the stream, or the code of a reset.
     pub(crate) fn frame(&mut self) -> Result<Option<(u8, Vec<u8>)>, u64> {
         loop {
-            if let Some((kind, length, rest)) = header(&self.heard)
+            if let Some((kind, length, rest)) = header(&self.received)
                 && rest.len() >= length
             {
                 let (payload, rest) = rest.split_at(length);
                 let (payload, rest) = (payload.to_vec(), rest.to_vec());
-                self.heard = rest;
+                self.received = rest;
                 return Ok(Some((kind, payload)));
             }
             match self.client.run(self.receive.read_chunk(1 << 16, true)) {
-                Ok(Some(chunk)) => self.heard.extend_from_slice(&chunk.bytes),
+                Ok(Some(chunk)) => self.received.extend_from_slice(&chunk.bytes),
                 Ok(None) => {
-                    assert_eq!(self.heard, b"", "whole frames");
+                    assert_eq!(self.received, b"", "whole frames");
                     return Ok(None);
                 }
                 Err(quinn::ReadError::Reset(code)) => return Err(code.into_inner()),
@@ -170,12 +170,12 @@ fn status(section: &[u8]) -> u16 {
 pub(crate) fn frame(kind: u8, payload: &[u8]) -> Vec<u8> {
     assert!(kind < 0x40);
     let mut frame = vec![kind];
-    number(&mut frame, payload.len());
+    push_varint(&mut frame, payload.len());
     frame.extend_from_slice(payload);
     frame
 }
 
-fn number(into: &mut Vec<u8>, number: usize) {
+fn push_varint(into: &mut Vec<u8>, number: usize) {
     into.extend((u32::try_from(number).unwrap() | 0x8000_0000).to_be_bytes());
 }
 
@@ -189,13 +189,14 @@ pub(crate) fn section(fields: &[(&str, &str)]) -> Vec<u8> {
     section
 }
 
-fn literal(into: &mut Vec<u8>, high: u8, bits: u32, text: &str) {
-    let most = (1 << bits) - 1;
-    if text.len() < most {
-        into.push(high | u8::try_from(text.len()).unwrap());
+/// Appends a QPACK string: its length as a prefixed integer (RFC 9204 §4.1.1), then its bytes.
+fn literal(into: &mut Vec<u8>, high_bits: u8, prefix_bits: u32, text: &str) {
+    let prefix_max = (1 << prefix_bits) - 1;
+    if text.len() < prefix_max {
+        into.push(high_bits | u8::try_from(text.len()).unwrap());
     } else {
-        into.push(high | u8::try_from(most).unwrap());
-        let mut rest = text.len() - most;
+        into.push(high_bits | u8::try_from(prefix_max).unwrap());
+        let mut rest = text.len() - prefix_max;
         while rest >= 0x80 {
             into.push(u8::try_from(rest & 0x7f).unwrap() | 0x80);
             rest >>= 7;

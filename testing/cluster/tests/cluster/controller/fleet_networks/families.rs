@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use portcullis_cluster_testing::controller::CLASS;
 use serde_json::json;
 
-use super::are_of;
+use super::has_ip_versions;
 use crate::controller::{
     fixture::{CONTROLLER, Fixture},
     site::SITE,
@@ -39,11 +39,11 @@ impl Fixture {
 
     /// By default both families are listed and served. With `ipFamily`, only that one is listed.
     pub(super) async fn assert_fleets_serve_listed_families(&self, name: &str, class: &str) {
-        let six = format!("{name}-six");
+        let ipv6_gateway = format!("{name}-six");
         self.apply_gateway(name, class, json!({}), "echo");
-        self.apply_gateway(&six, class, json!({"ipFamily": "IPv6"}), "echo");
-        for (gateway, versions) in [(name, &[4, 6][..]), (&six, &[6])] {
-            for address in self.listed(gateway, are_of(versions)).await {
+        self.apply_gateway(&ipv6_gateway, class, json!({"ipFamily": "IPv6"}), "echo");
+        for (gateway, versions) in [(name, &[4, 6][..]), (&ipv6_gateway, &[6])] {
+            for address in self.wait_for_addresses(gateway, has_ip_versions(versions)).await {
                 self.assert_responds(address, 80, "/").await;
             }
         }
@@ -55,7 +55,7 @@ impl Fixture {
         // They would all bind port 80.
         self.kubectl(&["delete", "gateways", "--all", "--namespace", SITE]);
         let node = self.cluster.network().address();
-        self.cluster.apply(&front(node)).unwrap();
+        self.cluster.apply(&front_service(node)).unwrap();
         let mut command = self.cluster.network().command(&self.program);
         command.args([
             "controller",
@@ -66,13 +66,13 @@ impl Fixture {
         let second_address = "jsonpath={.status.loadBalancer.ingress[1].ip}";
         self.cluster.wait(&["service/front", "--namespace", SITE], second_address).unwrap();
         self.apply_gateway("embedded", CLASS, json!({}), "echo");
-        let addresses = self.listed("embedded", are_of(&[4])).await;
+        let addresses = self.wait_for_addresses("embedded", has_ip_versions(&[4])).await;
         self.assert_responds(addresses[0], 80, "/").await;
     }
 }
 
 /// A dual-stack load balancer in front of port 80 of a node's IPv4 address.
-fn front(node: Ipv4Addr) -> String {
+fn front_service(node: Ipv4Addr) -> String {
     format!(
         "apiVersion: v1
 kind: Service

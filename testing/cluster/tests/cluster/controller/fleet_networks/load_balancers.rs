@@ -11,15 +11,15 @@ use portcullis_testkit::wait_for_async;
 use serde_json::{Value, json};
 use tokio::{net::UdpSocket, time::timeout};
 
-use super::{are_of, with_service};
+use super::{has_ip_versions, with_service};
 use crate::controller::{
     fixture::{Fixture, condition},
     site::SITE,
 };
 
-const ERROR: &str = "portcullis.dev/LoadBalancerError";
-const MANUAL: &str = include_str!("../../../../../../docs/tasks/fleets.md");
-const REFUSAL: &str = "mixed protocol is not supported for LoadBalancer";
+const ERROR_CONDITION: &str = "portcullis.dev/LoadBalancerError";
+const FLEETS_DOC: &str = include_str!("../../../../../../docs/tasks/fleets.md");
+const CLOUD_ERROR: &str = "mixed protocol is not supported for LoadBalancer";
 
 impl Fixture {
     fn services(&self) -> Api<Service> {
@@ -64,30 +64,30 @@ impl Fixture {
             "echo",
         );
         let service = format!("refused-{class}");
-        self.record_event(&service, "Warning", "SyncLoadBalancerFailed", REFUSAL).await;
+        self.record_event(&service, "Warning", "SyncLoadBalancerFailed", CLOUD_ERROR).await;
         let message = format!(
-            "the load balancer of Service {SITE}/{service} reports: SyncLoadBalancerFailed: {REFUSAL}"
+            "the load balancer of Service {SITE}/{service} reports: SyncLoadBalancerFailed: {CLOUD_ERROR}"
         );
         self.assert_condition("refused", "Programmed", Some(["AddressNotAssigned", &message])).await;
         self.record_event(&service, "Normal", "EnsuredLoadBalancer", "Ensured load balancer").await;
-        self.assert_condition("refused", ERROR, None).await;
+        self.assert_condition("refused", ERROR_CONDITION, None).await;
 
         let backend = UdpSocket::bind((self.cluster.network().machine_address(), 0)).await.unwrap();
         self.cluster.apply(&mixed_gateway(class, &backend)).unwrap();
-        let addresses = self.listed("web", are_of(&[4, 6])).await;
+        let addresses = self.wait_for_addresses("web", has_ip_versions(&[4, 6])).await;
         let service = format!("web-{class}");
         let ports = json!([{"port": 443, "protocol": "UDP", "error": "example.com/Unsupported"}]);
         let failing = json!({
             "loadBalancer": {"ingress": [{"ip": addresses[0], "ports": ports}, {"ip": addresses[1]}]},
             "conditions": [{
-                "type": "LoadBalancerPortsError", "status": "True", "reason": "Mixed", "message": REFUSAL,
+                "type": "LoadBalancerPortsError", "status": "True", "reason": "Mixed", "message": CLOUD_ERROR,
                 "lastTransitionTime": "2026-01-01T00:00:00Z",
             }],
         });
         self.patch_service_status(&service, failing).await;
-        let errors = format!("port 443/UDP: example.com/Unsupported; Mixed: {REFUSAL}");
+        let errors = format!("port 443/UDP: example.com/Unsupported; Mixed: {CLOUD_ERROR}");
         let message = format!("the load balancer of Service {SITE}/{service} reports: {errors}");
-        self.assert_condition("web", ERROR, Some(["LoadBalancerFailed", &message])).await;
+        self.assert_condition("web", ERROR_CONDITION, Some(["LoadBalancerFailed", &message])).await;
 
         self.split_as_documented(&service).await;
         let ingress = json!([{"ip": addresses[0]}, {"ip": addresses[1]}]);
@@ -96,14 +96,14 @@ impl Fixture {
             json!({"loadBalancer": {"ingress": ingress}, "conditions": null}),
         )
         .await;
-        self.assert_condition("web", ERROR, None).await;
+        self.assert_condition("web", ERROR_CONDITION, None).await;
         self.assert_responds(addresses[0], 443, "/").await;
         self.assert_datagrams_reach(&backend).await;
     }
 
     /// Applies the manual's manifests, and waits until the fleet's Service has only its TCP port.
     async fn split_as_documented(&self, service: &str) {
-        let manifests = MANUAL
+        let manifests = FLEETS_DOC
             .split("```")
             .find_map(|block| block.strip_prefix("yaml\n").filter(|yaml| yaml.contains("tcp-only")));
         self.cluster

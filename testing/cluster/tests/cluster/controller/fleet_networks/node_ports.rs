@@ -10,12 +10,13 @@ use super::with_service;
 use crate::controller::{fixture::Fixture, site::SITE};
 
 /// The address of a ready node that runs no pods. Nothing is sent to it.
-const IDLE: &str = "192.0.2.101";
+const IDLE_NODE_ADDRESS: &str = "192.0.2.101";
 
 impl Fixture {
     /// Registers two nodes without kubelets: one is ready, and the other is not.
     pub(super) async fn add_nodes(&self) {
-        for (name, address, ready) in [("idle", IDLE, "True"), ("down", "192.0.2.102", "False")] {
+        for (name, address, ready) in [("idle", IDLE_NODE_ADDRESS, "True"), ("down", "192.0.2.102", "False")]
+        {
             let status = json!({
                 "addresses": [{"type": "InternalIP", "address": address}],
                 "conditions": [{"type": "Ready", "status": ready}],
@@ -30,16 +31,16 @@ impl Fixture {
     pub(super) async fn assert_node_ports_are_listed_where_they_serve(&self, name: &str, class: &str) {
         let mut expected: Vec<IpAddr> = self.cluster.network().ranges().map(|ranges| ranges.node).collect();
         self.apply_gateway(name, class, with_service(&json!({"type": "NodePort"})), "echo");
-        self.listed(name, |addresses| addresses == expected).await;
+        self.wait_for_addresses(name, |addresses| addresses == expected).await;
         let services: Api<Service> = Api::namespaced(self.client.clone(), SITE);
         let ports = services.get(&format!("{name}-{class}")).await.unwrap().spec.unwrap().ports.unwrap();
         for address in &expected {
             self.assert_responds(*address, ports[0].node_port.unwrap().try_into().unwrap(), "/").await;
         }
 
-        let everywhere = json!({"type": "NodePort", "externalTrafficPolicy": "Cluster"});
-        self.apply_gateway(name, class, with_service(&everywhere), "echo");
-        expected.insert(1, IDLE.parse().unwrap());
-        self.listed(name, |addresses| addresses == expected).await;
+        let cluster_policy = json!({"type": "NodePort", "externalTrafficPolicy": "Cluster"});
+        self.apply_gateway(name, class, with_service(&cluster_policy), "echo");
+        expected.insert(1, IDLE_NODE_ADDRESS.parse().unwrap());
+        self.wait_for_addresses(name, |addresses| addresses == expected).await;
     }
 }

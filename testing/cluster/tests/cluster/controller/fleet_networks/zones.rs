@@ -10,7 +10,7 @@ use tokio::{
     task::JoinSet,
 };
 
-use super::are_of;
+use super::has_ip_versions;
 use crate::controller::{client::get, fixture::Fixture, site::SITE};
 
 /// The name, node and zone of each backend. The proxies run on the node `node`, in the zone `a`.
@@ -52,7 +52,7 @@ impl Fixture {
     /// The proxies follow `trafficDistribution` as it changes.
     pub(super) async fn assert_fleets_prefer_near_endpoints(&self, name: &str, class: &str) {
         self.apply_gateway(name, class, json!({}), "zoned");
-        let address = self.listed(name, are_of(&[4, 6])).await[0].to_string();
+        let address = self.wait_for_addresses(name, has_ip_versions(&[4, 6])).await[0].to_string();
         for (distribution, expected) in [
             (Some("PreferSameZone"), &["same-node", "same-zone"][..]),
             (Some("PreferSameNode"), &["same-node"]),

@@ -1,4 +1,7 @@
 //! Backend responses, and what a client must receive for each.
+//!
+//! A case is `case(name, [raw response in two parts], expected)`. The expected summary reads `status | header | ...
+//! | body`.
 
 use ConnectionUse::{ClosedByBackend, NotReused, Reused};
 
