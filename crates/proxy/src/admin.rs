@@ -29,15 +29,6 @@ const MAX_HEAD_BYTES: usize = 8 * 1024;
 /// The most header fields in a request.
 const MAX_HEADERS: usize = 64;
 
-/// How up to date a controller's view of its cluster is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ClusterSync {
-    /// The value of the metric `portcullis_cluster_staleness_seconds`.
-    pub staleness: Duration,
-    /// Whether `/readyz` fails, unless it is asked with `?exclude=cluster`.
-    pub is_disconnected: bool,
-}
-
 /// The bound admin address.
 pub(crate) struct AdminSocket {
     listener: std::net::TcpListener,

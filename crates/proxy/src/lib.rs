@@ -48,7 +48,6 @@ mod upstream;
 mod view;
 mod worker;
 
-pub use admin::ClusterSync;
 pub use clock::Clock;
 pub use connection::http2::http2_with_encoded_targets;
 pub use connection::http3::{Http3Part, http3_head, http3_parts, http3_trailers};
@@ -66,4 +65,5 @@ pub use portcullis_telemetry::{AccessLogFormat, AccessLogOptions, Destination, L
 pub use proxy::{Proxy, ProxyHandle, Report, StartError};
 pub use quic::{DrainingRelays, HandoverError, HandoverState, Identity};
 pub use reason::Reason;
+pub use shared::ClusterSync;
 pub use telemetry::endpoints::{EndpointsReport, ReportedBackend, ReportedEndpoint};

@@ -17,7 +17,7 @@ use crate::inherited::Inherited;
 use crate::listen::bind::BindFailure;
 use crate::options::{Drain, ProxyOptions};
 use crate::quic::{DrainingRelays, HandoverState};
-use crate::shared::{Phase, Shared};
+use crate::shared::{ClusterSync, Phase, Shared};
 
 /// How often a draining proxy checks for open connections.
 const DRAIN_POLL: Duration = Duration::from_millis(20);
@@ -113,7 +113,7 @@ impl ProxyHandle {
     }
 
     /// Makes `/readyz` and `/metrics` report on a controller's watches. Only the first call has an effect.
-    pub fn report_cluster_sync(&self, read: impl Fn() -> admin::ClusterSync + Send + Sync + 'static) {
+    pub fn report_cluster_sync(&self, read: impl Fn() -> ClusterSync + Send + Sync + 'static) {
         self.shared.cluster_sync.get_or_init(|| Box::new(read));
     }
 

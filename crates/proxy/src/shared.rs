@@ -2,17 +2,26 @@
 
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use portcullis_telemetry::{BuiltinLog, ConfiguredLogs, WorkerMetrics, XdsMetrics};
 use tokio::sync::watch;
 
-use crate::admin::ClusterSync;
 use crate::listen::balance::WorkerBalancer;
 use crate::listen::exhaustion::FdExhaustion;
 use crate::options::ProxyOptions;
 use crate::tables::Config;
 use crate::upstream::{Dns, EndpointSets};
+
+/// How up to date a controller's view of its cluster is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ClusterSync {
+    /// The value of the metric `portcullis_cluster_staleness_seconds`.
+    pub staleness: Duration,
+    /// Whether `/readyz` fails, unless it is asked with `?exclude=cluster`.
+    pub is_disconnected: bool,
+}
 
 /// The state that all threads of a proxy share.
 pub(crate) struct Shared {

@@ -224,10 +224,11 @@ mod tests {
 
     /// Like the proxy, it rejects what clients must encode and accepts what many leave unencoded.
     #[test]
-    fn a_target_is_printable_ascii() {
+    fn a_target_has_no_spaces_or_malformed_escapes() {
         assert_eq!(parse_url("a.example/\"x\"?|").canonical_path().unwrap(), "/\"x\"");
         assert_eq!(parse_url("a.example/%C3%BC").canonical_path().unwrap(), "/%C3%BC");
-        for url in ["a.example/ü", "a.example/?a b", "a.example/%zz"] {
+        assert_eq!(parse_url("a.example/ü").canonical_path().unwrap(), "/%C3%BC");
+        for url in ["a.example/a\tb", "a.example/?a b", "a.example/%zz"] {
             assert!(parse_url(url).canonical_path().is_err(), "{url}");
         }
     }
