@@ -37,6 +37,8 @@ fn an_update_equals_a_rebuild() {
         // As on Envoy: these add warnings and change nothing else.
         engine.capabilities.omits_alpn = false;
         engine.capabilities.selects_ed25519 = false;
+        // As on Envoy: L4 routes cannot use FQDN slices in a cluster.
+        engine.capabilities.checks_l4_addresses = false;
         let mut reached = reached.borrow_mut();
         agreement::check_edits(&engine, &edits, |store, resolved| reached.record(store, resolved))
             .map_err(TestCaseError::fail)

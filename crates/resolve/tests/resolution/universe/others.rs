@@ -44,13 +44,18 @@ pub(super) fn slice(name: &'static str, picks: &mut Picks<'_>) -> Value {
         {}, {"ready": true}, {"ready": false, "serving": true, "terminating": true}, {"ready": false},
     ]));
     let hints = picks.value(json!([{}, {"forZones": [{"name": "a"}]}, {"forNodes": [{"name": "n"}]}]));
-    let endpoint = json!({"addresses": ["10.1.0.7"], "conditions": conditions, "hints": hints, "zone": "a"});
+    let mut endpoint =
+        json!({"addresses": ["10.1.0.7"], "conditions": conditions, "hints": hints, "zone": "a"});
     let mut port = json!({"name": picks.of(&["web", ""]), "port": picks.of(&[8080, 9090])});
     if picks.chance(4) {
         port["appProtocol"] = json!("kubernetes.io/h2c");
     }
+    let address_type = if picks.chance(2) { "FQDN" } else { "IPv4" };
+    if address_type == "FQDN" {
+        endpoint["addresses"] = json!(["app.test"]);
+    }
     json!({
-        "EndpointSlice": name, "addressType": "IPv4", "labels": {"kubernetes.io/service-name": "app"},
+        "EndpointSlice": name, "addressType": address_type, "labels": {"kubernetes.io/service-name": "app"},
         "ports": [port], "endpoints": [endpoint],
     })
 }
@@ -259,6 +264,10 @@ pub(super) fn fleet(_: &'static str, picks: &mut Picks<'_>) -> Value {
         json!({format!("{fleet} reached"): picks.value(json!([["192.0.2.1"], ["10.0.0.2"], []]))});
     for port in [80, 443] {
         report[format!("{fleet} 0.0.0.0:{port}")] = json!(outcome);
+    }
+    report[format!("{fleet} load balancer")] = json!(picks.of(&["mixed protocols", "no quota"]));
+    if picks.chance(2) {
+        report[format!("{fleet} binds")] = picks.value(json!([["0.0.0.0"], ["::"], ["0.0.0.0", "::"]]));
     }
     report
 }
