@@ -291,6 +291,10 @@ async fn stream(shared: &Shared, request: Request<RecvStream>, respond: SendResp
                 if let Ended::Switched(endpoint, received) = ended {
                     drop(config);
                     Box::pin(run_tunnel(worker, http2, endpoint, received, &mut record)).await;
+                } else if record.status >= 400 && http2.is_uploading() {
+                    drop(config);
+                    record.log(worker);
+                    return Box::pin(linger::discard_upload(http2.into_body(), &timer)).await;
                 }
             }
             Err(error) => {

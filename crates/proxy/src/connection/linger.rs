@@ -39,6 +39,19 @@ pub(super) async fn close(mut stream: Stream, connection: &Connection) {
     with_timeout(&connection.timer, drained).await;
 }
 
+/// Lets an HTTP/2 client end its upload after an error response. Dropping the body resets the stream with NO_ERROR
+/// (RFC 9113 §8.1), and curl 7.88 discards a response that arrives together with that reset.
+pub(super) async fn discard_upload(mut body: h2::RecvStream, timer: &Timer) {
+    timer.set(LINGER);
+    let discarded = async {
+        while let Some(Ok(data)) = body.data().await {
+            // This only fails when more is released than was received.
+            let _ = body.flow_control().release_capacity(data.len());
+        }
+    };
+    with_timeout(timer, discarded).await;
+}
+
 /// Waits for an HTTP/2 client to close. It sends window updates as it reads, so closing first would cause a reset
 /// and lose what the kernel still buffers for it, possibly megabytes. The wait lasts while the client is active, up
 /// to the body timeout.

@@ -55,6 +55,16 @@ impl Http2 {
         Some(StreamTunnel::new(self.body, self.send_stream?, Bytes::new()))
     }
 
+    /// Whether the client has not finished sending the request body.
+    pub(super) fn is_uploading(&self) -> bool {
+        !self.body.is_end_stream()
+    }
+
+    /// The unread part of the request body.
+    pub(super) fn into_body(self) -> RecvStream {
+        self.body
+    }
+
     /// RFC 8441 §5: a tunnel starts with 200, without the upgrade headers of HTTP/1.1.
     fn begin_tunnel(&mut self, head: &ResponseHead) -> Result<(), ProxyError> {
         let mut response = response(head);

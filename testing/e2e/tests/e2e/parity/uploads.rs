@@ -2,6 +2,7 @@
 
 use std::io::Write;
 use std::net::Shutdown;
+use std::process::Command;
 use std::thread;
 
 use portcullis_e2e::http::Connection;
@@ -78,4 +79,16 @@ fn only_the_native_proxy_responds_after_a_half_close() {
             "{engine}"
         );
     }
+}
+
+/// curl 7.88 discards a response that arrives together with RST_STREAM, which Envoy sends at once.
+#[test]
+fn curl_shows_an_error_response_during_an_http2_upload_natively() {
+    let Some(engines) = plain() else { return };
+    let file = tempfile::NamedTempFile::new().unwrap();
+    file.as_file().set_len(LARGE as u64).unwrap();
+    let mut curl = Command::new("curl");
+    curl.args(["--silent", "--noproxy", "*", "--http2-prior-knowledge", "--write-out", " %{http_code}"]);
+    curl.arg("--upload-file").arg(file.path()).arg(format!("http://{NATIVE}:{}/reject/drain", engines.port));
+    assert_eq!(String::from_utf8_lossy(&curl.output().unwrap().stdout), "big 413");
 }
