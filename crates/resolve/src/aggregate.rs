@@ -16,7 +16,8 @@ use crate::view::View;
 /// One object's contribution to an aggregate.
 type Contribution<T> = <<T as Aggregate>::Part as Query>::Value;
 
-/// Combines the contributions of many objects into one value. [`AggregateOf`] is the query that computes it.
+/// Combines the contributions of many objects into one value. [`AggregateOf`] is the memoised query that computes
+/// it.
 pub(crate) trait Aggregate: Clone + Eq + Hash + Debug + Send + Sync + 'static {
     /// The query for one object's contribution.
     type Part: Query;
@@ -101,9 +102,10 @@ impl<T: Aggregate> Query for AggregateOf<T> {
     ) -> Option<Aggregated<T>> {
         let mut aggregated =
             Aggregated { combined: old.combined.clone(), contributions: old.contributions.clone() };
-        let edited = changed.only::<T::Part>()?.into_iter().map(|part| (T::object(part), true));
+        let edited_objects = changed.only::<T::Part>()?.into_iter().map(|part| (T::object(part), true));
         let is_child = |object| self.0.parents().iter().any(|parent| view.is_child(object, parent));
-        let mut changed_objects: BTreeMap<&ObjectKey, bool> = edited.collect();
+        let mut changed_objects: BTreeMap<&ObjectKey, bool> = edited_objects.collect();
+        // `moved` lists objects that may have joined or left a parent.
         changed_objects.extend(changed.moved.iter().map(|object| (object, is_child(object))));
         for (object, contributes) in changed_objects {
             let part = T::part(object.clone());

@@ -29,12 +29,12 @@ pub(crate) struct AttachPoints {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Parent {
+pub(crate) struct ParentListeners {
     /// Shared by all of its routes, to save memory.
     key: ObjectKey,
     /// The controller named in the route's status entry.
     pub(crate) controller: ControllerName,
-    points: Vec<AttachPoint>,
+    attach_points: Vec<AttachPoint>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,23 +47,23 @@ struct AttachPoint {
 }
 
 impl Query for AttachPoints {
-    type Value = Option<Parent>;
+    type Value = Option<ParentListeners>;
 
-    fn compute(&self, view: &View<'_>) -> Option<Parent> {
+    fn compute(&self, view: &View<'_>) -> Option<ParentListeners> {
         if view.rejection(&self.parent).is_some() {
             return None;
         }
         let gateway = view.get(&ManagedGateway { key: parent_of(view, &self.parent)? });
         let controller = gateway.as_ref().as_ref()?.class.controller.clone();
         let listeners = view.get(&DeclaredListeners { owner: self.parent.clone() });
-        let points = listeners.iter().map(|listener| AttachPoint {
+        let attach_points = listeners.iter().map(|listener| AttachPoint {
             name: listener.name.shared(),
             port: listener.port,
             hostname: listener.hostname.clone(),
             kinds: listener.kinds.clone(),
             namespaces: listener.namespaces.clone(),
         });
-        Some(Parent { key: self.parent.clone(), controller, points: points.collect() })
+        Some(ParentListeners { key: self.parent.clone(), controller, attach_points: attach_points.collect() })
     }
 }
 
@@ -93,7 +93,8 @@ impl Query for Attachments {
         for (index, reference) in route.parent_refs.iter().enumerate() {
             let Some(parent) = parent_key(reference, &self.route) else { continue };
             if let Some(found) = view.get(&AttachPoints { parent }).as_ref() {
-                let listeners = matching_listeners(view, &found.points, reference, &self.route, &hostnames);
+                let listeners =
+                    matching_listeners(view, &found.attach_points, reference, &self.route, &hostnames);
                 attachments.push(Attachment {
                     index,
                     parent: found.key.clone(),
@@ -120,16 +121,16 @@ pub(crate) fn parent_key(reference: &ParentRef, route: &ObjectKey) -> Option<Obj
 /// Source: `RouteConditionReason` documentation, `ParentReference` field documentation.
 fn matching_listeners(
     view: &View<'_>,
-    points: &[AttachPoint],
+    attach_points: &[AttachPoint],
     reference: &ParentRef,
     route: &ObjectKey,
     hostnames: &[HostPattern],
 ) -> Result<Vec<Arc<str>>, &'static Cause> {
-    let section = |point: &&AttachPoint| {
+    let matches_section = |point: &&AttachPoint| {
         reference.section_name.as_ref().is_none_or(|name| name.as_str() == &*point.name)
             && reference.port.is_none_or(|port| port.get() == point.port)
     };
-    let named: Vec<&AttachPoint> = points.iter().filter(section).collect();
+    let named: Vec<&AttachPoint> = attach_points.iter().filter(matches_section).collect();
     if named.is_empty() {
         return Err(&ROUTE_NO_MATCHING_PARENT);
     }

@@ -17,7 +17,7 @@ use portcullis_model::{
 };
 
 use crate::backend_tls::BackendTls;
-use crate::causes::{BACKEND_KIND, Cause, REF_NOT_PERMITTED};
+use crate::causes::{Cause, REF_NOT_PERMITTED, UNSUPPORTED_BACKEND_KIND};
 use crate::grants::{Referrer, permits};
 use crate::memo::Query;
 use crate::origin::{namespace_or, origin};
@@ -40,6 +40,7 @@ impl UnresolvedBackend {
         UnresolvedBackend { cause, reason: FailureReason::BackendInvalid, message: message.into() }
     }
 
+    /// The backend requires TLS, but its TLS settings cannot be used.
     fn unusable_tls(cause: &'static Cause, message: &str) -> UnresolvedBackend {
         UnresolvedBackend { cause, reason: FailureReason::BackendGuarded, message: message.into() }
     }
@@ -56,7 +57,7 @@ pub(crate) fn resolve(
     resolve_as(view, route, reference, RouteProtocol::of(route.kind))
 }
 
-/// Like [`resolve`], for a referrer whose kind does not determine the protocol.
+/// Like [`resolve`], for a referrer whose kind does not determine the protocol, such as an EnvoyProxy.
 pub(crate) fn resolve_as(
     view: &View<'_>,
     route: &ObjectKey,
@@ -65,7 +66,7 @@ pub(crate) fn resolve_as(
 ) -> (Origin, Result<ClusterKey, UnresolvedBackend>) {
     let namespace = namespace_or(reference.namespace.as_ref(), &route.namespace);
     let (group, kind, name) = (reference.group.as_str(), reference.kind.as_str(), reference.name.as_str());
-    let named = Origin {
+    let backend_origin = Origin {
         kind: reference.kind.shared(),
         namespace: Arc::clone(&namespace),
         name: reference.name.shared(),
@@ -73,16 +74,16 @@ pub(crate) fn resolve_as(
     if !permits(view, &Referrer::of(route), group, kind, &namespace, name) {
         let message =
             format!("the reference to {kind} {namespace}/{name} is not permitted by a ReferenceGrant");
-        return (named, Err(UnresolvedBackend::new(&REF_NOT_PERMITTED, message)));
+        return (backend_origin, Err(UnresolvedBackend::new(&REF_NOT_PERMITTED, message)));
     }
-    let known = Kind::of(group, kind).filter(|kind| matches!(kind, Kind::Service | Kind::Backend));
-    let Some(known) = known else {
+    let backend_kind = Kind::of(group, kind).filter(|kind| matches!(kind, Kind::Service | Kind::Backend));
+    let Some(backend_kind) = backend_kind else {
         let message = format!("{kind} {namespace}/{name} {}", unknown_kind(group, kind));
-        return (named, Err(UnresolvedBackend::new(&BACKEND_KIND, message)));
+        return (backend_origin, Err(UnresolvedBackend::new(&UNSUPPORTED_BACKEND_KIND, message)));
     };
-    let object = ObjectKey::new(known, namespace, reference.name.shared());
+    let object = ObjectKey::new(backend_kind, namespace, reference.name.shared());
     let port = reference.port.map(PortNumber::get);
-    (named, (*view.get(&Resolution { object, port, route_protocol })).clone())
+    (backend_origin, (*view.get(&BackendClusterKey { object, port, route_protocol })).clone())
 }
 
 /// Explains why a group and kind are not a backend, with a fix if they look like a supported kind.
@@ -106,13 +107,13 @@ fn unknown_kind(group: &str, kind: &str) -> String {
 
 /// Query: the cluster of a backend's port for a route protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Resolution {
+struct BackendClusterKey {
     object: ObjectKey,
     port: Option<u16>,
     route_protocol: RouteProtocol,
 }
 
-impl Query for Resolution {
+impl Query for BackendClusterKey {
     type Value = Result<ClusterKey, UnresolvedBackend>;
 
     fn compute(&self, view: &View<'_>) -> Result<ClusterKey, UnresolvedBackend> {

@@ -10,13 +10,13 @@ use crate::origin::origin;
 use crate::view::View;
 
 /// The key that holds CA certificates in a ConfigMap or Secret.
-const ENTRY: &str = "ca.crt";
+const CA_KEY: &str = "ca.crt";
 
 /// The kind with this group and name, if it can hold CA certificates and the cluster serves it.
 pub(crate) fn kind_of(view: &View<'_>, group: &str, kind: &str) -> Option<Kind> {
     let known = Kind::of(group, kind)?;
-    let holds = matches!(known, Kind::ConfigMap | Kind::Secret | Kind::ClusterTrustBundle);
-    (holds && view.is_served(known)).then_some(known)
+    let can_hold_cas = matches!(known, Kind::ConfigMap | Kind::Secret | Kind::ClusterTrustBundle);
+    (can_hold_cas && view.is_served(known)).then_some(known)
 }
 
 /// Query: the CA certificates in an object, or why they cannot be loaded.
@@ -38,17 +38,17 @@ impl Query for CaBundleOf {
 
 fn pem(view: &View<'_>, object: &ObjectKey) -> Result<Vec<u8>, String> {
     let missing = || format!("{object} does not exist");
-    let no_entry = || format!("{object} has no {ENTRY}");
+    let no_entry = || format!("{object} has no {CA_KEY}");
     match object.kind {
         Kind::ConfigMap => {
             let map = view.config_map(object).ok_or_else(missing)?;
-            let text = map.data.as_ref().and_then(|data| data.get(ENTRY)).map(|text| text.clone().into());
-            let bytes = map.binary_data.as_ref().and_then(|data| data.get(ENTRY));
+            let text = map.data.as_ref().and_then(|data| data.get(CA_KEY)).map(|text| text.clone().into());
+            let bytes = map.binary_data.as_ref().and_then(|data| data.get(CA_KEY));
             text.or_else(|| bytes.map(|bytes| bytes.0.clone())).ok_or_else(no_entry)
         }
         Kind::Secret => {
             let secret = view.secret(object).ok_or_else(missing)?;
-            secret.get(ENTRY).map(<[u8]>::to_vec).ok_or_else(no_entry)
+            secret.get(CA_KEY).map(<[u8]>::to_vec).ok_or_else(no_entry)
         }
         Kind::ClusterTrustBundle => {
             let bundle = view.cluster_trust_bundle(object).ok_or_else(missing)?;

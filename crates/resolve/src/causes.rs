@@ -2,7 +2,8 @@
 //! from it.
 //!
 //! An entry of `causes!` reads `NAME = "code" Severity "ConditionReason", "summary", "hint";` and defines the
-//! static [`Cause`] `NAME`. An empty reason means that the cause appears in no condition.
+//! static [`Cause`] `NAME`. An empty reason means that the cause appears in no condition. Names that begin
+//! with `FIELD_` are about a field of an EnvoyProxy, and those with `SLICE_` about an EndpointSlice.
 
 use portcullis_api::{Rule, Severity};
 
@@ -35,7 +36,7 @@ causes! {
         "a security-relevant policy is not enforced yet, so the traffic of its targets is blocked",
         "use an ExternalAuth filter, the Gateway's spec.tls.frontend or the listener option portcullis.dev/minimumVersion instead, and remove the setting from the policy";
     // Gateway classes and Gateways.
-    CLASS_PARAMETERS = "PC0301" Error "InvalidParameters",
+    INVALID_CLASS_PARAMETERS = "PC0301" Error "InvalidParameters",
         "the class's parametersRef cannot be used",
         "remove parametersRef, or refer to a valid EnvoyProxy";
     CLASS_PARAMETERS_IGNORED = "PC0302" Warning "",
@@ -47,7 +48,7 @@ causes! {
     GATEWAY_CLASS_INVALID = "PC0304" Warning "Pending",
         "the Gateway's class has invalid parameters, so the Gateway keeps its last good settings or serves nothing",
         "see the GatewayClass's conditions";
-    GATEWAY_PARAMETERS = "PC0305" Error "InvalidParameters",
+    INVALID_GATEWAY_PARAMETERS = "PC0305" Error "InvalidParameters",
         "the Gateway's infrastructure.parametersRef cannot be used",
         "remove parametersRef, or refer to a valid EnvoyProxy";
     GATEWAY_PARAMETERS_IGNORED = "PC0306" Warning "",
@@ -77,17 +78,17 @@ causes! {
     GATEWAY_LISTENERS_NOT_RESOLVED = "PC0314" Error "ListenersNotResolved",
         "some listeners of the Gateway have unresolved references",
         "see the conditions of the listeners named in the message";
-    CLIENT_CERTIFICATE_REF = "PC0315" Error "InvalidClientCertificateRef",
+    INVALID_CLIENT_CERTIFICATE_REF = "PC0315" Error "InvalidClientCertificateRef",
         "the Gateway's client certificate for backends cannot be used",
         "refer to a Secret with a certificate in tls.crt and the matching key in tls.key";
     DEFAULT_GATEWAY_NO_EFFECT = "PC0316" Info "",
         "default Gateways are not supported yet",
         "name the Gateway in the parentRefs of its routes";
     // Listeners.
-    LISTENER_PROTOCOL = "PC0320" Error "UnsupportedProtocol",
+    UNSUPPORTED_LISTENER_PROTOCOL = "PC0320" Error "UnsupportedProtocol",
         "the listener's protocol is not supported",
         "use HTTP, HTTPS, TLS, TCP, UDP or microgateway.airlock.com/http3";
-    LISTENER_VALUE = "PC0321" Error "UnsupportedValue",
+    UNSUPPORTED_LISTENER_VALUE = "PC0321" Error "UnsupportedValue",
         "the listener has an unsupported value",
         "correct or remove the TLS options or filters named in the message";
     LISTENER_NO_CLIENT_CA = "PC0322" Error "NoValidCACertificate",
@@ -99,13 +100,13 @@ causes! {
     LISTENER_PROTOCOL_CONFLICT = "PC0325" Error "ProtocolConflict",
         "another listener uses the same port with an incompatible protocol",
         "give the listener its own port";
-    LISTENER_PORT_SHARED = "PC0326" Error "PortUnavailable",
+    PORT_TAKEN_BY_OLDER_GATEWAY = "PC0326" Error "PortUnavailable",
         "an older Gateway at the same address serves this port and hostname",
         "give the Gateway its own address, or the listener its own port or hostname; for manifests that are meant for a cluster, use check --for cluster";
     LISTENER_PORT_IN_USE = "PC0327" Error "PortUnavailable",
         "the listener's port cannot be bound",
         "stop the process that uses the port, or choose another port";
-    LISTENER_ROUTE_KINDS = "PC0328" Error "InvalidRouteKinds",
+    INVALID_ROUTE_KINDS = "PC0328" Error "InvalidRouteKinds",
         "the listener allows a route kind that it does not support",
         "list only kinds that are compatible with the listener's protocol";
     LISTENER_OVERLAPPING_HOSTNAMES = "PC0330" Info "OverlappingHostnames",
@@ -114,94 +115,94 @@ causes! {
     LISTENER_OVERLAPPING_CERTIFICATES = "PC0331" Info "OverlappingCertificates",
         "the listener's certificate shares names with another listener's on the same port",
         "no action needed: clients that reuse a connection for another hostname get 421 and reconnect";
-    LISTENER_OPTION_FOREIGN = "PC0332" Info "",
+    TLS_OPTION_OF_OTHER_CONTROLLER = "PC0332" Info "",
         "a TLS option of another implementation is ignored",
         "no action needed: it is meant for another controller";
-    LISTENER_OPTION_DROPPED = "PC0333" Warning "",
+    TLS_OPTION_IGNORED = "PC0333" Warning "",
         "a TLS option has values that the engine does not support",
         "remove the values named in the message; the others are in effect";
     HOSTNAME_IS_ADDRESS = "PC0334" Error "",
         "a hostname is an IP address and matches nothing",
         "omit the hostname to accept requests sent to the IP address";
-    NAMESPACE_SELECTOR = "PC0335" Warning "",
+    INVALID_NAMESPACE_SELECTOR = "PC0335" Warning "",
         "a namespace selector selects nothing",
         "give the selector valid matchLabels or matchExpressions";
-    PASSTHROUGH_CERTIFICATES = "PC0336" Warning "",
+    PASSTHROUGH_IGNORES_TLS_SETTINGS = "PC0336" Warning "",
         "certificates and TLS options have no effect in Passthrough mode",
         "remove certificateRefs and options, or use mode Terminate";
     LISTENER_FILTER_INVALID = "PC0337" Error "InvalidListenerFilter",
         "a filter of the listener is invalid",
         "correct the filter named in the message; until then no request is served";
-    LISTENER_FILTER_REF = "PC0338" Error "InvalidListenerFilterRef",
+    INVALID_LISTENER_FILTER_REF = "PC0338" Error "InvalidListenerFilterRef",
         "a filter of the listener has an unresolved reference, so all requests get a 500 response",
         "correct the reference named in the message";
-    LISTENER_FILTER_HOST = "PC0339" Warning "",
+    LISTENER_FILTER_CANNOT_SET_HOST = "PC0339" Warning "",
         "a listener filter cannot change the Host header",
         "remove host from allowedResponseHeaders";
     // ListenerSets.
-    SET_NOT_ALLOWED = "PC0340" Error "NotAllowed",
+    LISTENER_SET_NOT_ALLOWED = "PC0340" Error "NotAllowed",
         "the Gateway does not allow ListenerSets from this namespace",
         "allow the namespace in the Gateway's allowedListeners";
-    SET_PARENT_NOT_ACCEPTED = "PC0341" Error "ParentNotAccepted",
+    LISTENER_SET_PARENT_NOT_ACCEPTED = "PC0341" Error "ParentNotAccepted",
         "the Gateway is not accepted",
         "see the Gateway's conditions";
-    SET_PARENT_NOT_PROGRAMMED = "PC0342" Error "ParentNotProgrammed",
+    LISTENER_SET_PARENT_NOT_PROGRAMMED = "PC0342" Error "ParentNotProgrammed",
         "the Gateway is not programmed",
         "see the Gateway's conditions";
-    SET_LISTENERS_NOT_VALID = "PC0343" Error "ListenersNotValid",
+    LISTENER_SET_LISTENERS_NOT_VALID = "PC0343" Error "ListenersNotValid",
         "some listeners of the ListenerSet cannot be served",
         "see the conditions of the listeners named in the message";
-    SET_PARENT_UNKNOWN = "PC0344" Warning "",
+    LISTENER_SET_PARENT_UNKNOWN = "PC0344" Warning "",
         "the ListenerSet's parent does not exist or belongs to another controller",
         "correct spec.parentRef";
     // GatewayClasses and Gateways, continued.
     BUNDLE_VERSION_UNKNOWN = "PC0345" Warning "UnsupportedVersion",
         "the cluster's Gateway API CRDs have an unsupported version",
         "install the CRDs of a release from v1.4 to v1.7; with other releases, only the known fields are used";
-    GATEWAY_POLICY_UNAPPLIED = "PC0346" Error "NoRoomInStatus",
+    POLICY_ANCESTORS_FULL = "PC0346" Error "NoRoomInStatus",
         "a policy's status.ancestors is full, so the policy is not in effect for this Gateway and its backends get no traffic from it",
         "remove other controllers' stale entries from the policy's status.ancestors, or split the policy";
     // EnvoyProxies.
-    PROXY_FIELD_OF_OTHER_ENGINE = "PC0350" Error "InvalidParameters",
+    FIELD_NEEDS_OTHER_ENGINE = "PC0350" Error "InvalidParameters",
         "a field of the EnvoyProxy is not supported by this engine",
         "remove the field, or set the GatewayClass's controllerName to the engine that supports it";
-    PROXY_FIELD_IGNORED = "PC0351" Warning "",
+    FIELD_IGNORED_BY_ENGINE = "PC0351" Warning "",
         "a field of the EnvoyProxy has no effect on this engine",
         "no action needed: the manifest was written for another controller";
-    PROXY_FIELD_NOT_YET = "PC0352" Warning "",
+    FIELD_NOT_SUPPORTED_YET = "PC0352" Warning "",
         "a field of the EnvoyProxy has no effect yet",
         "remove the field, or leave it until it is supported";
-    PROXY_FIELD_FOR_POLICIES = "PC0353" Info "",
+    FIELD_NEEDS_UNSUPPORTED_POLICY = "PC0353" Info "",
         "a field of the EnvoyProxy has no effect, because only policies that are not supported yet use it",
         "no action needed";
-    PROXY_FIELD_FOR_FLEETS = "PC0354" Info "",
+    FIELD_NEEDS_DEDICATED_PROXY = "PC0354" Info "",
         "a field of the EnvoyProxy applies to a whole proxy, and has no effect where Gateways share one",
         "use the command-line options of portcullis to configure its process";
-    PROXY_FIELD_ALWAYS = "PC0355" Info "",
+    FIELD_ALWAYS_IN_EFFECT = "PC0355" Info "",
         "a field of the EnvoyProxy requests what this engine always does",
         "no action needed";
-    PROXY_UNUSED = "PC0356" Warning "",
+    ENVOY_PROXY_UNUSED = "PC0356" Warning "",
         "no GatewayClass or Gateway of this controller refers to the EnvoyProxy",
         "refer to it in a GatewayClass's parametersRef, or in a Gateway's infrastructure.parametersRef";
-    PROXY_DEPRECATED = "PC0357" Warning "DeprecatedField",
+    FIELD_DEPRECATED = "PC0357" Warning "DeprecatedField",
         "a field of the EnvoyProxy is deprecated",
         "use the field named in the message";
-    PROXY_VALUE = "PC0358" Error "InvalidParameters",
+    INVALID_ENVOY_PROXY_VALUE = "PC0358" Error "InvalidParameters",
         "the EnvoyProxy has an invalid value",
         "correct the value named in the message";
-    PROXY_FIELD_OF_CLASS = "PC0359" Warning "",
+    FIELD_NEEDS_GATEWAY_CLASS = "PC0359" Warning "",
         "a field of the EnvoyProxy takes effect only if a GatewayClass refers to it",
         "refer to the EnvoyProxy in the GatewayClass's parametersRef";
     ENGINE_REJECTED = "PC0360" Error "RefusedByEngine",
         "the proxy rejected the configuration generated from this object, and keeps the previous version if there is one",
         "the message is the proxy's own error; the configuration is sent again when the object changes";
-    PROXY_OPERATOR = "PC0361" Warning "",
+    UNSUPPORTED_FORMAT_OPERATOR = "PC0361" Warning "",
         "an access log or span format has an operator that this engine does not support and logs as missing",
         "remove the operator, or use the Envoy engine";
-    PROXY_BACKEND = "PC0362" Warning "",
+    TELEMETRY_BACKEND_UNUSABLE = "PC0362" Warning "",
         "a telemetry backend of the EnvoyProxy cannot be used, so nothing is sent to it",
         "create the backend, correct the reference, or permit it with a ReferenceGrant";
-    PROXY_FORMAT = "PC0363" Warning "",
+    UNSUPPORTED_TELEMETRY_FORMAT = "PC0363" Warning "",
         "the EnvoyProxy uses a telemetry format that this engine does not support",
         "use OpenTelemetry for traces and Gzip for metrics, or use the Envoy engine";
     LOAD_BALANCER_FAILED = "PC0370" Warning "LoadBalancerFailed",
@@ -226,13 +227,13 @@ causes! {
     ROUTE_PARTLY_SERVED = "PC0406" Info "",
         "some listeners that the route is attached to are not served",
         "fix the problems reported for these listeners";
-    RULE_VALUE = "PC0410" Error "UnsupportedValue",
+    UNSUPPORTED_RULE_VALUE = "PC0410" Error "UnsupportedValue",
         "the rule has an unsupported value",
         "correct the value named in the message";
-    RULE_FILTERS = "PC0411" Error "IncompatibleFilters",
+    INCOMPATIBLE_RULE_FILTERS = "PC0411" Error "IncompatibleFilters",
         "the rule has incompatible filters",
         "remove one of the filters named in the message";
-    RULE_EXTENSION = "PC0412" Error "InvalidKind",
+    UNSUPPORTED_EXTENSION_REF = "PC0412" Error "InvalidKind",
         "a filter of the rule refers to an unsupported kind",
         "remove the filter, or refer to a kind that this controller supports";
     RULE_SESSION_NO_EFFECT = "PC0414" Info "",
@@ -259,7 +260,7 @@ causes! {
     RULE_FILTER_UNUSED_BY_REDIRECT = "PC0421" Info "",
         "a redirecting rule sends no request to a backend, so request header modifiers and mirrors have no effect",
         "remove RequestHeaderModifier and RequestMirror from the rule";
-    RULE_PATTERN_BUDGET = "PC0422" Error "UnsupportedValue",
+    PATTERN_BUDGET_EXCEEDED = "PC0422" Error "UnsupportedValue",
         "the regular expressions of the namespace need too much memory, so the rule responds with 500",
         "write + or * in place of large counted repetitions such as {1,1000}, here or in other routes of the namespace";
     // Envoy Gateway's policies.
@@ -273,16 +274,16 @@ causes! {
     BACKEND_NOT_FOUND = "PC0501" Error "BackendNotFound",
         "the backend does not exist",
         "create the Service, or correct the backendRef's name, namespace and port";
-    BACKEND_KIND = "PC0502" Error "InvalidKind",
+    UNSUPPORTED_BACKEND_KIND = "PC0502" Error "InvalidKind",
         "the backend's kind is not supported",
         "refer to a Service or a Backend of gateway.envoyproxy.io";
     REF_NOT_PERMITTED = "PC0503" Error "RefNotPermitted",
         "no ReferenceGrant permits the reference into another namespace",
         "create a ReferenceGrant in the referenced namespace";
-    BACKEND_PROTOCOL = "PC0504" Error "UnsupportedProtocol",
+    UNSUPPORTED_BACKEND_PROTOCOL = "PC0504" Error "UnsupportedProtocol",
         "the backend's protocol is not compatible with the route",
         "use a port without appProtocol, or with http, kubernetes.io/h2c or, for HTTPRoutes, kubernetes.io/ws";
-    BACKEND_VALUE = "PC0505" Error "UnsupportedValue",
+    UNSUPPORTED_BACKEND_TYPE = "PC0505" Error "UnsupportedValue",
         "the backend's type is not supported",
         "use a Service that has its own endpoints";
     BACKEND_TLS_UNUSABLE = "PC0506" Error "",
@@ -300,22 +301,22 @@ causes! {
     POLICY_INVALID = "PC0510" Error "Invalid",
         "the policy cannot be enforced, so its targets get no traffic",
         "correct or remove the value named in the message";
-    BACKEND_OUT_OF_SCOPE = "PC0511" Error "UnsupportedValue",
+    BACKEND_ADDRESS_BLOCKED = "PC0511" Error "UnsupportedValue",
         "in a cluster, backends on loopback or link-local addresses or Unix sockets are blocked",
         "refer to a Service, or allow the network with --allow-backend";
     POLICY_CONFLICTED = "PC0512" Error "Conflicted",
         "another policy takes precedence for the target, because it is older or first by name",
         "remove one of the policies, or limit one to a port with sectionName";
-    POLICY_TARGET = "PC0513" Error "TargetNotFound",
+    POLICY_TARGET_NOT_FOUND = "PC0513" Error "TargetNotFound",
         "the policy's target or its named port does not exist; a backend that the policy was meant for gets no traffic",
         "refer to a Service in the policy's namespace, or to one of its ports by name";
     POLICY_NO_CA = "PC0514" Error "NoValidCACertificate",
         "no CA certificate of the policy can be used, so its targets get no traffic",
         "see the ResolvedRefs condition";
-    POLICY_CA_REF = "PC0515" Error "InvalidCACertificateRef",
+    INVALID_BACKEND_CA_REF = "PC0515" Error "InvalidCACertificateRef",
         "a CA certificate for a backend cannot be used",
         "refer to a ConfigMap with PEM certificates in ca.crt, in the namespace of the referring object";
-    POLICY_CA_KIND = "PC0516" Error "InvalidKind",
+    UNSUPPORTED_BACKEND_CA_KIND = "PC0516" Error "InvalidKind",
         "a CA certificate reference has an unsupported kind",
         "refer to a ConfigMap, a Secret or a ClusterTrustBundle";
     SLICE_APP_PROTOCOL_NO_EFFECT = "PC0517" Info "",
@@ -333,14 +334,14 @@ causes! {
     BACKEND_WSS_NO_EFFECT = "PC0521" Info "",
         "the appProtocol wss does not turn on TLS: connections to this Backend are plaintext",
         "for TLS, set spec.tls of the Backend or attach a BackendTLSPolicy";
-    SLICE_PORT_NAME = "PC0522" Warning "",
+    SLICE_PORT_UNMATCHED = "PC0522" Warning "",
         "a port of the EndpointSlice matches no port of its Service by name and protocol, so it is not used",
         "give each port of the EndpointSlice the name and protocol of the Service's port";
     SLICE_FQDN_BLOCKED = "PC0523" Error "UnsupportedValue",
         "a TCP, TLS or UDP route cannot use an EndpointSlice of type FQDN, because there Envoy cannot block names that resolve to loopback or link-local addresses",
         "use a Backend or the native engine, or allow every address with --allow-backend 0.0.0.0/0 and ::/0";
     // TLS.
-    CERTIFICATE_REF = "PC0601" Error "InvalidCertificateRef",
+    INVALID_CERTIFICATE_REF = "PC0601" Error "InvalidCertificateRef",
         "a certificate of the listener cannot be used",
         "refer to a Secret with a certificate in tls.crt and the matching key in tls.key";
     CERTIFICATE_NOT_PERMITTED = "PC0602" Error "RefNotPermitted",
@@ -352,10 +353,10 @@ causes! {
     CLIENT_CA_NOT_PERMITTED = "PC0604" Error "RefNotPermitted",
         "no ReferenceGrant permits the Gateway's reference to a client CA certificate in another namespace",
         "create a ReferenceGrant from Gateways in the referenced namespace";
-    CLIENT_CA_KIND = "PC0605" Error "InvalidCACertificateKind",
+    UNSUPPORTED_CLIENT_CA_KIND = "PC0605" Error "InvalidCACertificateKind",
         "a client CA certificate reference has an unsupported kind",
         "refer to a ConfigMap, a Secret or a ClusterTrustBundle";
-    CLIENT_CA_REF = "PC0606" Error "InvalidCACertificateRef",
+    INVALID_CLIENT_CA_REF = "PC0606" Error "InvalidCACertificateRef",
         "a client CA certificate cannot be used",
         "refer to a ConfigMap with PEM certificates in ca.crt";
     CLIENT_VALIDATION_INSECURE = "PC0607" Warning "",
@@ -364,10 +365,10 @@ causes! {
     CERTIFICATE_KEY_EXCLUDED = "PC0608" Warning "",
         "the listener's TLS options exclude the certificate's key, so handshakes with it fail",
         "allow a signature algorithm and, for TLS 1.2, a cipher that matches the key, or use another certificate";
-    CERTIFICATE_ED25519 = "PC0609" Warning "",
+    ED25519_CERTIFICATE_UNUSABLE = "PC0609" Warning "",
         "the engine cannot use an Ed25519 certificate over HTTP/3 or beside an RSA certificate",
         "use an ECDSA certificate instead";
-    BACKEND_ALPN_ALWAYS = "PC0613" Warning "",
+    ALPN_CANNOT_BE_DISABLED = "PC0613" Warning "",
         "Envoy cannot omit ALPN towards HTTP backends: it offers only the protocol that it uses, http/1.1 or h2",
         "use the native engine for a backend that rejects ALPN";
 }

@@ -7,8 +7,8 @@ use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{Certificate, KeyType, TlsOptions, TlsServer};
 
 use crate::causes::{
-    CERTIFICATE_ED25519, CERTIFICATE_KEY_EXCLUDED, CERTIFICATE_MISSING, CERTIFICATE_NOT_PERMITTED,
-    CERTIFICATE_REF, Cause,
+    CERTIFICATE_KEY_EXCLUDED, CERTIFICATE_MISSING, CERTIFICATE_NOT_PERMITTED, Cause,
+    ED25519_CERTIFICATE_UNUSABLE, INVALID_CERTIFICATE_REF,
 };
 use crate::client_validation::{ClientValidationOf, RequiredValidation};
 use crate::finding::Finding;
@@ -43,11 +43,11 @@ impl Query for ListenerTls {
         let Some(listener) = listeners.get(self.index) else { return TlsOutcome::default() };
         let Some(tls) = &listener.tls else { return TlsOutcome::default() };
         let path = listener.path.fields("tls.certificateRefs");
-        let from = Referrer::of(&self.owner);
+        let referrer = Referrer::of(&self.owner);
         let mut unresolved = Vec::new();
         let (mut certificates, mut warnings) = (Vec::new(), Vec::new());
         for (index, reference) in tls.certificates.iter().enumerate() {
-            match certificate(view, &from, reference) {
+            match certificate(view, &referrer, reference) {
                 Ok(certificate) => {
                     warnings.extend(excluded_key(&certificate, &tls.options, path.index(index)));
                     certificates.push(certificate);
@@ -114,7 +114,7 @@ fn unusable_ed25519(
             "Secret {}/{} has an Ed25519 key, which the engine {problem}",
             secret.namespace, secret.name
         );
-        Some(Finding::new(&CERTIFICATE_ED25519, path.clone(), message))
+        Some(Finding::new(&ED25519_CERTIFICATE_UNUSABLE, path.clone(), message))
     })
 }
 
@@ -140,28 +140,28 @@ fn redact_for(owner: &ObjectKey, listener: &DeclaredListener, finding: Finding) 
 /// Loads the referenced certificate, or explains why it cannot be used.
 pub(crate) fn certificate(
     view: &View<'_>,
-    from: &Referrer,
+    referrer: &Referrer,
     reference: &SecretObjectRef,
 ) -> Result<Arc<Certificate>, (&'static Cause, String)> {
-    let namespace = namespace_or(reference.namespace.as_ref(), &from.namespace);
+    let namespace = namespace_or(reference.namespace.as_ref(), &referrer.namespace);
     let name = reference.name.as_str();
     let (group, kind) = (reference.group.as_str(), reference.kind.as_str());
-    if !permits(view, from, group, kind, &namespace, name) {
+    if !permits(view, referrer, group, kind, &namespace, name) {
         let message =
             format!("the reference to {kind} {namespace}/{name} is not permitted by a ReferenceGrant");
         return Err((&CERTIFICATE_NOT_PERMITTED, message));
     }
     if Kind::of(group, kind) != Some(Kind::Secret) {
-        return Err((&CERTIFICATE_REF, format!("{kind} {namespace}/{name} is not a Secret")));
+        return Err((&INVALID_CERTIFICATE_REF, format!("{kind} {namespace}/{name} is not a Secret")));
     }
     let key = ObjectKey::new(Kind::Secret, namespace, reference.name.shared());
     (*view.get(&SecretCertificate { key: key.clone() }))
         .clone()
-        .map_err(|why| (&CERTIFICATE_REF, format!("Secret {}/{} {why}", key.namespace, key.name)))
+        .map_err(|why| (&INVALID_CERTIFICATE_REF, format!("Secret {}/{} {why}", key.namespace, key.name)))
 }
 
 /// The Secret key that holds a DER OCSP response to staple. The name is our own, since Kubernetes defines none.
-const STAPLE: &str = "tls.ocsp-staple";
+const OCSP_STAPLE_KEY: &str = "tls.ocsp-staple";
 
 /// Query: the certificate in a Secret, or why it cannot be loaded.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -177,7 +177,7 @@ impl Query for SecretCertificate {
         let part = |name: &str| secret.get(name).ok_or_else(|| format!("has no {name}"));
         let (chain, key) = (part("tls.crt")?, part("tls.key")?);
         let certificate = Certificate::parse(origin(&self.key), chain, key);
-        let stapled = certificate.map(|certificate| match secret.get(STAPLE) {
+        let stapled = certificate.map(|certificate| match secret.get(OCSP_STAPLE_KEY) {
             Some(response) => certificate.with_staple(response),
             None => certificate,
         });

@@ -8,7 +8,7 @@ use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{CaBundle, CaSet, ClientMode, ClientValidation};
 
 use crate::ca_bundles::{self, CaBundleOf};
-use crate::causes::{CLIENT_CA_KIND, CLIENT_CA_NOT_PERMITTED, CLIENT_CA_REF, Cause};
+use crate::causes::{CLIENT_CA_NOT_PERMITTED, Cause, INVALID_CLIENT_CA_REF, UNSUPPORTED_CLIENT_CA_KIND};
 use crate::finding::Finding;
 use crate::grants::{Referrer, permits};
 use crate::memo::Query;
@@ -40,11 +40,11 @@ impl Query for ClientValidationOf {
         let gateway = view.gateway(&self.gateway)?;
         let (configured, path) = configured(gateway.spec.tls.as_ref()?.frontend.as_ref()?, self.port)?;
         let path = path.field("caCertificateRefs");
-        let from = Referrer::of(&self.gateway);
+        let referrer = Referrer::of(&self.gateway);
         let mut unresolved = Vec::new();
         let mut bundles = Vec::new();
         for (index, reference) in configured.ca_certificate_refs.iter().enumerate() {
-            match bundle(view, &from, reference) {
+            match bundle(view, &referrer, reference) {
                 Ok(bundle) => bundles.push(bundle),
                 Err((cause, message)) => unresolved.push(Finding::new(cause, path.index(index), message)),
             }
@@ -86,21 +86,24 @@ pub(crate) fn is_insecure(frontend: &FrontendTls) -> bool {
 /// Cluster-scoped objects need no grant.
 fn bundle(
     view: &View<'_>,
-    from: &Referrer,
+    referrer: &Referrer,
     reference: &ObjectRef,
 ) -> Result<Arc<CaBundle>, (&'static Cause, String)> {
     let (group, kind, name) = (reference.group.as_str(), reference.kind.as_str(), reference.name.as_str());
-    let namespace = namespace_or(reference.namespace.as_ref(), &from.namespace);
+    let namespace = namespace_or(reference.namespace.as_ref(), &referrer.namespace);
     let known = ca_bundles::kind_of(view, group, kind);
     let is_namespaced = known.is_none_or(Kind::is_namespaced);
-    if is_namespaced && !permits(view, from, group, kind, &namespace, name) {
+    if is_namespaced && !permits(view, referrer, group, kind, &namespace, name) {
         let message =
             format!("the reference to {kind} {namespace}/{name} is not permitted by a ReferenceGrant");
         return Err((&CLIENT_CA_NOT_PERMITTED, message));
     }
     let Some(known) = known else {
-        return Err((&CLIENT_CA_KIND, format!("{kind} {name} is not a kind that can hold CA certificates")));
+        return Err((
+            &UNSUPPORTED_CLIENT_CA_KIND,
+            format!("{kind} {name} is not a kind that can hold CA certificates"),
+        ));
     };
     let object = ObjectKey::new(known, namespace, reference.name.shared());
-    (*view.get(&CaBundleOf { object })).clone().map_err(|why| (&CLIENT_CA_REF, why))
+    (*view.get(&CaBundleOf { object })).clone().map_err(|why| (&INVALID_CLIENT_CA_REF, why))
 }

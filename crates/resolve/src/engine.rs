@@ -17,7 +17,7 @@ pub const NATIVE_CONTROLLER: &str = "portcullis.dev/gateway-controller";
 /// The `controllerName` of GatewayClasses that Envoy serves.
 pub const ENVOY_CONTROLLER: &str = "portcullis.dev/envoy-gateway-controller";
 
-/// The engine that will serve the model.
+/// The data plane (native or Envoy) that will serve the model.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Engine {
     /// The features that it supports.
@@ -38,8 +38,8 @@ pub struct Engine {
 pub enum Placement {
     /// On this machine, whose addresses Gateways share.
     Machine,
-    /// In a fleet per Gateway, or per set of merged Gateways. A fleet has its own network namespace, so it binds
-    /// its listeners' ports regardless of other Gateways, and is exposed by Services.
+    /// In a fleet (a group of proxy pods) per Gateway, or per set of merged Gateways. A fleet has its own network
+    /// namespace, so it binds its listeners' ports regardless of other Gateways, and is exposed by Services.
     Fleets,
 }
 
@@ -276,7 +276,7 @@ impl Engine {
         }
     }
 
-    /// Whether it is Envoy.
+    /// Whether it is Envoy, the only engine that has all of Envoy's log operators.
     #[must_use]
     pub fn is_envoy(&self) -> bool {
         self.capabilities.envoy_log_operators

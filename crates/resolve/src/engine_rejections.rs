@@ -16,7 +16,7 @@ pub(crate) fn findings(view: &View<'_>, object: &ObjectKey) -> Vec<Finding> {
     message.map(|message| Finding::new(&ENGINE_REJECTED, path.clone(), one_line(message))).collect()
 }
 
-/// Adds the condition, which is written only while True.
+/// Adds the `portcullis.dev/Refused` condition, which is written only while True.
 pub(crate) fn add_condition(conditions: &mut Conditions, findings: &[Finding]) {
     if !findings.is_empty() {
         conditions.set_true(condition::REFUSED, ENGINE_REJECTED.reason, messages(findings));

@@ -18,7 +18,7 @@ use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_model::{FailureReason, Filter, FilterKind, PathRewrite, Redirect};
 
 use crate::backends::UnresolvedBackend;
-use crate::causes::{Cause, RULE_EXTENSION, RULE_FILTERS, RULE_VALUE};
+use crate::causes::{Cause, INCOMPATIBLE_RULE_FILTERS, UNSUPPORTED_EXTENSION_REF, UNSUPPORTED_RULE_VALUE};
 use crate::engine::Capabilities;
 use crate::finding::Finding;
 use crate::view::View;
@@ -66,7 +66,7 @@ pub(crate) enum FilterError {
 impl FilterError {
     /// An invalid or unsupported value.
     fn value(message: String) -> FilterError {
-        FilterError::Invalid(&RULE_VALUE, message)
+        FilterError::Invalid(&UNSUPPORTED_RULE_VALUE, message)
     }
 }
 
@@ -194,7 +194,7 @@ impl Filters {
                 self.invalid.push(Finding::new(cause, path, message));
             }
             Err(FilterError::Unresolved(message)) => {
-                self.unresolved.push(Finding::new(&RULE_EXTENSION, path, message));
+                self.unresolved.push(Finding::new(&UNSUPPORTED_EXTENSION_REF, path, message));
             }
             Err(FilterError::RequiredBackend(UnresolvedBackend { cause, reason, message })) => {
                 self.unavailable.push((Finding::new(cause, backend_ref(), message), reason));
@@ -209,11 +209,11 @@ impl Filters {
         let rewrites = self.filters.iter().any(|filter| matches!(filter, Filter::Rewrite(_)));
         if rewrites && self.redirect.is_some() {
             let message = "URLRewrite and RequestRedirect cannot be combined";
-            self.invalid.push(Finding::new(&RULE_FILTERS, path.clone(), message));
+            self.invalid.push(Finding::new(&INCOMPATIBLE_RULE_FILTERS, path.clone(), message));
         }
         if self.filters.iter().filter_map(Filter::host).count() > 1 {
             let message = "URLRewrite and RequestHeaderModifier both set Host";
-            self.invalid.push(Finding::new(&RULE_FILTERS, path.clone(), message));
+            self.invalid.push(Finding::new(&INCOMPATIBLE_RULE_FILTERS, path.clone(), message));
         }
     }
 

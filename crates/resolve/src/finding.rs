@@ -1,4 +1,7 @@
 //! Findings about an object, and the conditions and diagnostics that they become.
+//!
+//! A [`Cause`] is one kind of problem: `reason` is its condition reason, empty if it affects no condition, and
+//! `rule` is its diagnostic (code, summary and hint).
 
 use std::borrow::Cow;
 use std::sync::Arc;

@@ -107,9 +107,10 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let mut conditions = Conditions::for_generation(class.metadata.generation.unwrap_or(1));
     findings
         .extend(envoy_proxy::class_parameters(view, &class, is_for_other_controller(view, &class)).finding);
+    // A finding whose cause has no condition reason is only a warning.
     let errors = findings.iter().filter(|finding| !finding.cause.reason.is_empty());
     conditions.set_true_unless(condition::ACCEPTED, "Accepted", "the GatewayClass is accepted", errors);
-    findings.extend(bundle::unknown(view));
+    findings.extend(bundle::check_version(view));
     let unknown = findings.iter().filter(|finding| finding.cause == &BUNDLE_VERSION_UNKNOWN);
     let message = "the Gateway API's version is supported";
     conditions.set_true_unless(condition::SUPPORTED_VERSION, "SupportedVersion", message, unknown);

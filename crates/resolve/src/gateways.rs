@@ -11,7 +11,7 @@ use portcullis_api::gateway::Gateway;
 use portcullis_api::{FieldPath, ObjectKey};
 
 use crate::age::CreationOrder;
-use crate::causes::GATEWAY_PARAMETERS;
+use crate::causes::INVALID_GATEWAY_PARAMETERS;
 use crate::envoy_proxy::{self, ProxyConfigOf};
 use crate::finding::Finding;
 use crate::gateway_classes::{Class, ManagedClass};
@@ -68,16 +68,17 @@ fn parameters(view: &View<'_>, key: &ObjectKey, gateway: &Gateway, class: &Manag
             "GatewayClass {} merges its Gateways, so they cannot have their own parameters",
             class.name
         );
-        return Some(Finding::new(&GATEWAY_PARAMETERS, path, message));
+        return Some(Finding::new(&INVALID_GATEWAY_PARAMETERS, path, message));
     }
     own_parameters.finding.or_else(|| {
         let effective = view.get(&ProxyConfigOf { gateway: key.clone() });
         let message = effective.as_ref().as_ref().err()?;
-        Some(Finding::new(&GATEWAY_PARAMETERS, path, message.as_str()))
+        Some(Finding::new(&INVALID_GATEWAY_PARAMETERS, path, message.as_str()))
     })
 }
 
 impl GatewayInfo {
+    /// A finding whose cause has no condition reason is only a warning.
     pub(crate) fn has_invalid_parameters(&self) -> bool {
         self.parameters.as_ref().is_some_and(|finding| !finding.cause.reason.is_empty())
     }

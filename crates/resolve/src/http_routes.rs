@@ -14,7 +14,7 @@ use crate::finding::Finding;
 use crate::origin::origin;
 use crate::routes::{Blocked, CommonRouteSpec, ResolvedRoute, ServedRoute, summarize_rule_errors};
 use crate::view::View;
-use rules::{ResolvedRule, RuleOf};
+use rules::{ResolvedRule, RuleRef};
 
 /// Resolves an HTTPRoute. `None` if it does not exist.
 pub(crate) fn read(view: &View<'_>, key: &ObjectKey, blocked: Option<&Blocked>) -> Option<ResolvedRoute> {
@@ -32,7 +32,7 @@ pub(crate) fn resolve(
 ) -> Option<ResolvedRoute> {
     let common = CommonRouteSpec::read(view, key)?;
     let rules: Vec<ResolvedRule> =
-        (0..rules).map(|index| RuleOf { route: key, index, blocked }.read(view)).collect();
+        (0..rules).map(|index| RuleRef { route: key, index, blocked }.read(view)).collect();
     let mut findings: Vec<Finding> = Vec::new();
     let mut model_rules = Vec::with_capacity(rules.len());
     for rule in &rules {

@@ -72,6 +72,7 @@ impl Reader<'_> {
                 Ok(cluster) => self.failure.clone().map_or(Target::Cluster(cluster), Target::Fail),
                 Err(UnresolvedBackend { cause, reason, message }) => {
                     let finding = Finding::new(cause, self.path.index(index), message.clone());
+                    // Only a cause with a condition reason affects ResolvedRefs.
                     if !cause.reason.is_empty() {
                         unresolved.push(finding.clone());
                     }

@@ -2,7 +2,7 @@
 //!
 //! A listener goes through these steps: [`declared`] (parsing and validation on its own), [`conflicts`] by the rule
 //! in [`claim`] (which listeners keep a shared port), [`certificates`](crate::certificates), [`filters`], the
-//! engine's reports ([`state`]), [`overlap`], and finally [`status`], [`served`] and [`ports`].
+//! engine's reports ([`state`]), [`overlaps`] in TLS names, and finally [`status`], [`served`] and [`ports`].
 
 mod blocked_backends;
 mod claim;
@@ -12,7 +12,7 @@ mod decisions;
 mod declared;
 mod filters;
 mod kinds;
-mod overlap;
+mod name_counts;
 mod overlaps;
 mod ports;
 mod served;

@@ -283,7 +283,7 @@ mod tests {
     use super::*;
     use crate::engine::Engine;
 
-    static SUMMED: AtomicUsize = AtomicUsize::new(0);
+    static SUM_RUNS: AtomicUsize = AtomicUsize::new(0);
 
     /// The generation of a Namespace's object.
     #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -305,16 +305,16 @@ mod tests {
         type Value = i64;
 
         fn compute(&self, view: &View<'_>) -> i64 {
-            SUMMED.fetch_add(1, Ordering::Relaxed);
+            SUM_RUNS.fetch_add(1, Ordering::Relaxed);
             view.all(Kind::Namespace).into_iter().map(|key| *view.get(&Generation(key))).sum()
         }
     }
 
     /// The second object's generation, while the first one's is 1.
     #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-    struct Guarded(ObjectKey, ObjectKey);
+    struct ConditionalRead(ObjectKey, ObjectKey);
 
-    impl Query for Guarded {
+    impl Query for ConditionalRead {
         type Value = Option<i64>;
 
         fn compute(&self, view: &View<'_>) -> Option<i64> {
@@ -356,7 +356,7 @@ mod tests {
         memo.pin(&Sum);
         let changes = store.apply([put("a", 1, ""), put("b", 2, "")]);
         assert_eq!(*run_query(&memo, &store, &Sum, &changes).0, 3);
-        let summed = SUMMED.load(Ordering::Relaxed);
+        let sum_runs = SUM_RUNS.load(Ordering::Relaxed);
 
         let changes = store.apply([put("b", 2, "another")]);
         assert_eq!(
@@ -364,7 +364,7 @@ mod tests {
             (Arc::new(3), 1),
             "only the changed object was read again"
         );
-        assert_eq!(SUMMED.load(Ordering::Relaxed), summed, "an equal result stops the propagation");
+        assert_eq!(SUM_RUNS.load(Ordering::Relaxed), sum_runs, "an equal result stops the propagation");
 
         let changes = store.apply([put("b", 5, "")]);
         assert_eq!(*run_query(&memo, &store, &Sum, &changes).0, 6);
@@ -383,11 +383,11 @@ mod tests {
     #[test]
     fn dropped_dependencies_are_not_recomputed() {
         let (memo, mut store) = (Memo::default(), Store::new());
-        let guarded = Guarded(namespace("a"), namespace("b"));
-        memo.pin(&guarded);
+        let conditional_read = ConditionalRead(namespace("a"), namespace("b"));
+        memo.pin(&conditional_read);
         let changes = store.apply([put("a", 1, ""), put("b", 2, "")]);
-        assert_eq!(run_query(&memo, &store, &guarded, &changes), (Arc::new(Some(2)), 2));
+        assert_eq!(run_query(&memo, &store, &conditional_read, &changes), (Arc::new(Some(2)), 2));
         let changes = store.apply([put("a", 2, ""), put("b", 3, "")]);
-        assert_eq!(run_query(&memo, &store, &guarded, &changes), (Arc::new(None), 1));
+        assert_eq!(run_query(&memo, &store, &conditional_read, &changes), (Arc::new(None), 1));
     }
 }

@@ -14,7 +14,7 @@ use portcullis_model::{Age, Pattern, PatternError};
 use portcullis_store::each_regular_expression;
 
 use crate::age::age;
-use crate::causes::{Cause, RULE_PATTERN_BUDGET, RULE_VALUE};
+use crate::causes::{Cause, PATTERN_BUDGET_EXCEEDED, UNSUPPORTED_RULE_VALUE};
 use crate::finding::Finding;
 use crate::memo::Query;
 use crate::view::View;
@@ -52,10 +52,10 @@ impl<'a> PatternCompiler<'a> {
             let budget = PATTERN_BUDGET_BYTES >> 20;
             let message =
                 format!("regular expression {text:?} exceeds the namespace's share of {budget} MiB");
-            (&RULE_PATTERN_BUDGET, message)
+            (&PATTERN_BUDGET_EXCEEDED, message)
         } else {
             match Pattern::new(text) {
-                Err(error) if error.is_too_large() => (&RULE_VALUE, describe(&error)),
+                Err(error) if error.is_too_large() => (&UNSUPPORTED_RULE_VALUE, describe(&error)),
                 compiled => return compiled.map_err(|error| describe(&error)),
             }
         };

@@ -135,6 +135,7 @@ impl Resolver {
     pub fn update(&mut self, store: &Store, changes: &ChangeSet) -> Changed {
         let mut stale = self.memo.invalidate(&View::new(store, &self.engine, &self.memo), changes);
         let mut changed = Changed::default();
+        // `Refused` reports an admission error.
         let rejected_keys = changes.reports.iter().filter_map(|report| match report {
             ReportKey::Refused(key) => Some(key),
             _ => None,

@@ -15,7 +15,7 @@ use portcullis_model::{Alpn, CipherSuite, Named, TlsOptions, TlsVersion};
 
 use crate::engine::Capabilities;
 use crate::listeners::Protocol;
-use names::{Known, version};
+use names::{OptionValue, version};
 
 /// The option prefixes that we recognise. They are equivalent.
 const PREFIXES: [&str; 2] = ["portcullis.dev/", "microgateway.airlock.com/"];
@@ -129,7 +129,7 @@ fn items(value: &str) -> Vec<&str> {
 }
 
 /// Whether `ciphers` lists a suite that exists below TLS 1.2. None of the defaults does.
-fn names_cbc_suite(known_options: &KnownOptions<'_>) -> bool {
+fn lists_cbc_suite(known_options: &KnownOptions<'_>) -> bool {
     let listed = known_options.get(names::CIPHERS).map(|(_, value)| items(value)).unwrap_or_default();
     listed.into_iter().filter_map(CipherSuite::parse).any(CipherSuite::is_cbc)
 }
@@ -176,13 +176,13 @@ impl Parser<'_> {
         }
     }
 
-    /// Parses a comma-separated list in order, dropping values that the engine does not support.
-    fn list<T: Known>(
+    /// Parses a comma-separated list in order, dropping values for which `is_supported` is false.
+    fn list<T: OptionValue>(
         &mut self,
         known_options: &KnownOptions<'_>,
         option: &str,
         default: Vec<T>,
-        served: impl Fn(&T) -> bool,
+        is_supported: impl Fn(&T) -> bool,
     ) -> Vec<T> {
         let Some((key, value)) = known_options.get(option).copied() else {
             return default;
@@ -206,7 +206,7 @@ impl Parser<'_> {
         }
         let dropped = &mut self.dropped;
         values.retain(|value| {
-            let kept = served(value);
+            let kept = is_supported(value);
             if !kept {
                 dropped.push(Dropped { key: Arc::clone(key), value: value.as_str().into() });
             }
@@ -225,7 +225,7 @@ impl Parser<'_> {
         let mut min = self.version(known_options, names::MINIMUM).unwrap_or(max.min(TlsVersion::V1_2));
         let is_supported = |version| self.engine.tls_versions.contains(&version);
         let (supports_min, supports_max) = (is_supported(min), is_supported(max));
-        let lacks_suite = |version| version < TlsVersion::V1_2 && !names_cbc_suite(known_options);
+        let lacks_suite = |version| version < TlsVersion::V1_2 && !lists_cbc_suite(known_options);
         if let Some((key, value)) = known_options.get(names::MINIMUM) {
             if min > max {
                 self.error(key, format!("{value:?} is above the maximum version"));

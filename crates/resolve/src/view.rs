@@ -32,7 +32,7 @@ use crate::memo::{Memo, Query};
 pub(crate) enum Input {
     /// An object, or its absence.
     Object(ObjectKey),
-    /// The members of a bucket.
+    /// The members of a bucket: one entry of a store index, such as all objects of a kind in a namespace.
     Bucket(Bucket),
     /// The children of an object, for a query that is told which were added or removed
     /// ([`Changes`](crate::memo::Changes)).
@@ -225,7 +225,7 @@ impl<'a> View<'a> {
         outcome.cloned().or_else(|| self.engine.assume_bound.then_some(BindOutcome::Bound))
     }
 
-    /// What a fleet's Gateways are waiting for, if anything.
+    /// Why a fleet (the proxy pods of a Gateway) is not running yet, if it is not.
     pub(crate) fn fleet_pending_reason(&self, fleet: &ObjectKey) -> Option<&'a Arc<str>> {
         self.memo.record_input(Input::Report(ReportKey::FleetAwaits(fleet.clone())));
         self.store.fleet_pending_reason(fleet)

@@ -18,7 +18,7 @@ use envoy_types::pb::google::protobuf::Any;
 use portcullis_model::{AccessLog, Listener, ListenerProtocol, LogSubject, Port};
 
 use crate::names;
-use crate::routes::Upstreams;
+use crate::routes::UpstreamRecorder;
 use crate::values::any;
 
 /// Where in Envoy a log is attached.
@@ -63,7 +63,7 @@ impl LogPoint {
 pub(crate) fn for_listeners(
     listeners: &[&Arc<Listener>],
     point: LogPoint,
-    upstreams: &Upstreams<'_>,
+    upstreams: &UpstreamRecorder<'_>,
 ) -> Vec<EnvoyLog> {
     let logs = listeners.iter().flat_map(|listener| &*listener.access_logs).filter(|log| point.includes(log));
     let distinct: BTreeSet<&AccessLog> = logs.collect();
@@ -79,7 +79,7 @@ pub(crate) fn for_listeners(
 
 /// The listener-level logs of a port. For [`LogSubject::Everything`], these cover only connections that match no
 /// filter chain, because the rest are logged as requests.
-pub(crate) fn for_connections(port: &Port, upstreams: &Upstreams<'_>) -> Vec<EnvoyLog> {
+pub(crate) fn for_connections(port: &Port, upstreams: &UpstreamRecorder<'_>) -> Vec<EnvoyLog> {
     let mut logs: BTreeMap<&AccessLog, &Arc<Listener>> = BTreeMap::new();
     for listener in &port.listeners {
         for log in &*listener.access_logs {
@@ -102,7 +102,7 @@ struct LoggerContext<'m> {
     entry_kind: EntryKind,
     /// A listener that has the log.
     listener: &'m Listener,
-    upstreams: &'m Upstreams<'m>,
+    upstreams: &'m UpstreamRecorder<'m>,
 }
 
 fn loggers(log: &AccessLog, filter: Option<FilterSpecifier>, context: &LoggerContext<'_>) -> Vec<EnvoyLog> {

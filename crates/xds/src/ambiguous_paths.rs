@@ -160,7 +160,7 @@ impl CheckedListeners {
     }
 
     /// An encoded virtual host of the listener at this index, with the gate disabled unless that listener needs it.
-    pub(crate) fn host(&self, listener: usize, encoded: Bytes) -> Bytes {
+    pub(crate) fn disable_gate_if_unused(&self, listener: usize, encoded: Bytes) -> Bytes {
         if !self.gated || self.filters.get(listener) == Some(&Some(GATE_FILTER)) {
             return encoded;
         }

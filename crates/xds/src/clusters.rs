@@ -65,7 +65,7 @@ pub(crate) fn resource(
     let policy = &used.cluster.policy;
     // Envoy rejects a timeout of zero.
     let connect_timeout = policy.connect_timeout.unwrap_or(CONNECT_TIMEOUT).max(Duration::from_millis(1));
-    let mut cluster = base(name, connect_timeout);
+    let mut cluster = base_cluster(name, connect_timeout);
     cluster.lb_policy = load_balancing::policy(&policy.load_balancer).into();
     match backend_endpoints.filter(|backend_endpoints| endpoints::has_dns_names(backend_endpoints)) {
         Some(backend_endpoints) => {
@@ -85,7 +85,8 @@ pub(crate) fn resource(
     if used.variant != ClusterVariant::Plain || used.tls_defaults.is_some() {
         // Logs and metrics report all variants under one name.
         cluster.alt_stat_name =
-            names::cluster(&used.cluster, used.client.as_deref(), None, ClusterVariant::Plain).to_string();
+            names::cluster(&used.cluster, used.client_certificate.as_deref(), None, ClusterVariant::Plain)
+                .to_string();
     }
     let upstream_tls = used.cluster.tls.as_ref().map(|tls| tls.with_defaults(used.tls_defaults.as_deref()));
     // Envoy cannot omit ALPN. With a fixed protocol it offers that one alone.
@@ -99,8 +100,13 @@ pub(crate) fn resource(
         cluster.typed_extension_protocol_options = HashMap::from([(HTTP_OPTIONS.to_owned(), any(&options))]);
     }
     if let Some(upstream_tls) = &upstream_tls {
-        let system = &settings.system_authorities;
-        let context = tls::upstream(upstream_tls, used.client.as_deref(), alpn_protocols(protocol), system);
+        let system_ca_bundle = &settings.system_authorities;
+        let context = tls::upstream(
+            upstream_tls,
+            used.client_certificate.as_deref(),
+            alpn_protocols(protocol),
+            system_ca_bundle,
+        );
         cluster.transport_socket = Some(transport_socket("envoy.transport_sockets.tls", &context));
     }
     cluster.track_cluster_stats = track_cluster_stats(used.statistics);
@@ -111,6 +117,7 @@ pub(crate) fn resource(
 }
 
 /// A backend as a static bootstrap cluster with this name. Its endpoints come from EDS, unless they are DNS names.
+/// The JSON is not redacted: it is for Envoy, not for display.
 ///
 /// # Errors
 /// When it cannot be converted to JSON, which a test rules out.
@@ -120,10 +127,11 @@ pub fn static_cluster(
     dns_endpoints: Option<&Endpoints>,
     settings: &Settings,
 ) -> Result<Value, JsonError> {
-    let client = cluster.tls.as_ref().and_then(|tls| tls.identity.clone());
+    // `identity` is the client certificate that the backend's own TLS settings name.
+    let client_certificate = cluster.tls.as_ref().and_then(|tls| tls.identity.clone());
     let used = UsedCluster {
         cluster: Arc::clone(cluster),
-        client,
+        client_certificate,
         tls_defaults: None,
         statistics: Statistics::default(),
         variant: ClusterVariant::Plain,
@@ -143,7 +151,7 @@ fn track_cluster_stats(statistics: Statistics) -> Option<TrackClusterStats> {
 
 /// The cluster without endpoints.
 pub(crate) fn no_endpoints() -> Arc<Resource> {
-    let mut cluster = base(names::NO_ENDPOINTS, CONNECT_TIMEOUT);
+    let mut cluster = base_cluster(names::NO_ENDPOINTS, CONNECT_TIMEOUT);
     cluster.cluster_discovery_type = Some(inline_discovery_type(false));
     Arc::new(encode(names::NO_ENDPOINTS.into(), &cluster, Vec::new()))
 }
@@ -163,7 +171,7 @@ fn inline_discovery_type(has_dns_names: bool) -> ClusterDiscoveryType {
     })
 }
 
-fn base(name: &str, connect_timeout: Duration) -> EnvoyCluster {
+fn base_cluster(name: &str, connect_timeout: Duration) -> EnvoyCluster {
     let limit = Some(number(MAX_CONCURRENT));
     let thresholds = Thresholds {
         max_connections: limit,
@@ -186,8 +194,11 @@ fn base(name: &str, connect_timeout: Duration) -> EnvoyCluster {
 
 fn origins(used: &UsedCluster) -> Vec<Origin> {
     let policy = used.cluster.tls.as_ref().map(|tls| tls.origin.clone());
-    let client = used.client.as_ref().map(|client| client.origin().clone());
-    std::iter::once(used.cluster.key.endpoints.origin.clone()).chain(policy).chain(client).collect()
+    let client_certificate = used.client_certificate.as_ref().map(|certificate| certificate.origin().clone());
+    std::iter::once(used.cluster.key.endpoints.origin.clone())
+        .chain(policy)
+        .chain(client_certificate)
+        .collect()
 }
 
 fn http_options(

@@ -57,8 +57,8 @@ trait Translate {
 }
 
 /// The filters of a rule and then those of one of its backends, in the order in which the router applies them.
-fn router_filters<'f>(rule: &'f Rule, backend: &'f [Filter]) -> impl Iterator<Item = &'f Filter> {
-    rule.filters.iter().chain(backend)
+fn router_filters<'f>(rule: &'f Rule, backend_filters: &'f [Filter]) -> impl Iterator<Item = &'f Filter> {
+    rule.filters.iter().chain(backend_filters)
 }
 
 /// What filters set on a route's action. Envoy cannot vary these between the weighted clusters of one route.
@@ -72,12 +72,12 @@ impl RouterSettings {
     /// The settings for requests that match `path` and go to a backend with these filters.
     pub(crate) fn new(
         rule: &Rule,
-        backend: &[Filter],
+        backend_filters: &[Filter],
         path: &PathMatch,
         context: &RuleContext<'_>,
     ) -> RouterSettings {
         let mut router = RouterSettings::default();
-        for filter in router_filters(rule, backend) {
+        for filter in router_filters(rule, backend_filters) {
             translator(filter).configure_router(&mut router, path, context);
         }
         router
@@ -95,9 +95,9 @@ pub(crate) struct HeaderSettings {
 
 impl HeaderSettings {
     /// The changes for requests that go to a backend with these filters.
-    pub(crate) fn new(rule: &Rule, backend: &[Filter]) -> HeaderSettings {
+    pub(crate) fn new(rule: &Rule, backend_filters: &[Filter]) -> HeaderSettings {
         let mut headers = HeaderSettings::default();
-        for filter in router_filters(rule, backend) {
+        for filter in router_filters(rule, backend_filters) {
             translator(filter).modify_headers(&mut headers);
             headers.host = filter.host().map(str::to_owned).or(headers.host);
         }
@@ -112,6 +112,6 @@ pub(crate) fn expand_routes(rule: &Rule, routes: Vec<Route>) -> Vec<Route> {
 }
 
 /// Whether a backend with these filters needs a route of its own, because they change the [`RouterSettings`].
-pub(crate) fn needs_own_route(backend: &[Filter]) -> bool {
-    backend.iter().any(|filter| matches!(filter, Filter::Rewrite(rewrite) if rewrite.path.is_some()))
+pub(crate) fn needs_own_route(backend_filters: &[Filter]) -> bool {
+    backend_filters.iter().any(|filter| matches!(filter, Filter::Rewrite(rewrite) if rewrite.path.is_some()))
 }

@@ -28,7 +28,7 @@ use prost::{Message, Name};
 
 use crate::access_log;
 use crate::names;
-use crate::routes::Upstreams;
+use crate::routes::UpstreamRecorder;
 use crate::settings::Settings;
 use crate::values::{any, boolean, duration, encode, tcp};
 
@@ -39,7 +39,7 @@ pub(crate) fn resource(
     address: &BindAddress,
     port: &Port,
     settings: &Settings,
-    upstreams: &Upstreams<'_>,
+    upstreams: &UpstreamRecorder<'_>,
 ) -> Option<Arc<Resource>> {
     for listener in &port.listeners {
         let listener_options = &listener.tuning;
@@ -70,7 +70,7 @@ fn tcp_listener(
     socket_address: SocketAddr,
     port: &Port,
     settings: &Settings,
-    upstreams: &Upstreams<'_>,
+    upstreams: &UpstreamRecorder<'_>,
 ) -> EnvoyListener {
     let chains = chains::for_port(address, port, settings, upstreams);
     let needs_tls_inspector = chains.iter().any(is_for_tls);

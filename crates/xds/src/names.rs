@@ -53,13 +53,13 @@ pub(crate) fn host_prefix(id: &ListenerId) -> String {
 /// The name of a cluster variant, for listeners with this client certificate and these TLS defaults.
 pub(crate) fn cluster(
     cluster: &Cluster,
-    client: Option<&Certificate>,
+    client_certificate: Option<&Certificate>,
     tls_defaults: Option<&BackendTlsDefaults>,
     variant: ClusterVariant,
 ) -> Arc<str> {
     let mut name = cluster.key.to_string();
-    if let Some(client) = client.filter(|_| cluster.tls.is_some()) {
-        let _ = write!(name, "?client={}", client.origin());
+    if let Some(client_certificate) = client_certificate.filter(|_| cluster.tls.is_some()) {
+        let _ = write!(name, "?client={}", client_certificate.origin());
     }
     if let Some(defaults) = tls_defaults {
         let _ = write!(name, "?tls={}", digest(defaults));
@@ -82,7 +82,7 @@ pub(crate) fn digest(part: &impl Serialize) -> String {
 }
 
 /// The weighted cluster for all backends of a route.
-pub(crate) fn shared(route: &Origin) -> Arc<str> {
+pub(crate) fn weighted_udp_cluster(route: &Origin) -> Arc<str> {
     format!("shared:{route}").into()
 }
 

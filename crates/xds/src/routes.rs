@@ -36,22 +36,22 @@ use crate::{clusters, names};
 #[cfg(test)]
 pub(crate) use cache::HOSTS_BUILT;
 pub(crate) use cache::VirtualHostCache;
-pub(crate) use hosts::{Hostnames, domain, patterns};
-pub(crate) use matching::{is_grpc_call, pattern_expression as path_pattern};
+pub(crate) use hosts::{Hostnames, domain, routable_hostnames};
+pub(crate) use matching::{is_grpc_call, path_regex_with_query};
 pub(crate) use misdirected::LISTENER_HEADER;
 pub(crate) use retry::default_policy as default_retries;
-pub(crate) use rule::formatted;
+pub(crate) use rule::header_with_operators;
 pub(crate) use source::{Replacements, TableSource, WidenedRules};
 pub(crate) use split::fraction;
 pub(crate) use table::{Scheme, rules_over_limit};
-pub(crate) use widened::{failing, widened};
+pub(crate) use widened::{as_failing_rule, widened};
 
 /// A cluster with the settings of the Gateway that uses it.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct UsedCluster {
     pub(crate) cluster: Arc<Cluster>,
     /// The client certificate presented to it.
-    pub(crate) client: Option<Arc<Certificate>>,
+    pub(crate) client_certificate: Option<Arc<Certificate>>,
     /// The Gateway's defaults, if the cluster uses TLS.
     pub(crate) tls_defaults: Option<Arc<BackendTlsDefaults>>,
     /// The optional statistics.
@@ -81,7 +81,8 @@ pub(crate) fn refresh_clusters(used: &mut UsedClusters, backends: &Backends<'_>)
     used.iter_mut().all(|(_, used)| {
         let by_address = |cluster: &Cluster| hashes_source_address(&cluster.policy.load_balancer);
         let is_compatible = |current: &&Arc<Cluster>| {
-            has_same_identity(&used.cluster, current) && by_address(&used.cluster) == by_address(current)
+            has_same_client_certificate(&used.cluster, current)
+                && by_address(&used.cluster) == by_address(current)
         };
         let current = backends.cluster(&used.cluster).filter(is_compatible).cloned();
         current.map(|current| used.cluster = current).is_some()
@@ -89,7 +90,7 @@ pub(crate) fn refresh_clusters(used: &mut UsedClusters, backends: &Backends<'_>)
 }
 
 /// Sorts by name and removes duplicates.
-pub(crate) fn distinct(mut used: UsedClusters) -> UsedClusters {
+pub(crate) fn sort_and_dedup(mut used: UsedClusters) -> UsedClusters {
     used.sort_by(|(one, _), (other, _)| one.cmp(other));
     used.dedup_by(|(one, _), (other, _)| one == other);
     used
@@ -97,15 +98,15 @@ pub(crate) fn distinct(mut used: UsedClusters) -> UsedClusters {
 
 /// Whether a cluster gets the same client certificate as before: none without TLS, else the backend's own, else the
 /// listener's, which has not changed.
-fn has_same_identity(previous: &Cluster, current: &Cluster) -> bool {
+fn has_same_client_certificate(previous: &Cluster, current: &Cluster) -> bool {
     match (&previous.tls, &current.tls) {
-        (Some(previous), Some(current)) => same(&previous.identity, &current.identity),
+        (Some(previous), Some(current)) => is_same_arc(&previous.identity, &current.identity),
         (previous, current) => previous.is_none() && current.is_none(),
     }
 }
 
 /// Whether both are the same allocation, or both `None`.
-pub(crate) fn same<T>(one: &Option<Arc<T>>, other: &Option<Arc<T>>) -> bool {
+pub(crate) fn is_same_arc<T>(one: &Option<Arc<T>>, other: &Option<Arc<T>>) -> bool {
     match (one, other) {
         (Some(one), Some(other)) => Arc::ptr_eq(one, other),
         (one, other) => one.is_none() && other.is_none(),
@@ -113,7 +114,7 @@ pub(crate) fn same<T>(one: &Option<Arc<T>>, other: &Option<Arc<T>>) -> bool {
 }
 
 /// Records the clusters that a resource uses while it is built.
-pub(crate) struct Upstreams<'m> {
+pub(crate) struct UpstreamRecorder<'m> {
     backends: &'m Backends<'m>,
     locality: &'m Locality,
     statistics: Statistics,
@@ -125,14 +126,14 @@ pub(crate) struct Upstreams<'m> {
     has_missing: Cell<bool>,
 }
 
-impl<'m> Upstreams<'m> {
+impl<'m> UpstreamRecorder<'m> {
     /// For a model's backends, and proxies in this locality with these statistics.
     pub(crate) fn new(
         backends: &'m Backends<'m>,
         locality: &'m Locality,
         statistics: Statistics,
-    ) -> Upstreams<'m> {
-        Upstreams {
+    ) -> UpstreamRecorder<'m> {
+        UpstreamRecorder {
             backends,
             locality,
             statistics,
@@ -144,8 +145,8 @@ impl<'m> Upstreams<'m> {
     }
 
     /// A copy with nothing recorded.
-    fn empty_copy(&self) -> Upstreams<'m> {
-        Upstreams::new(self.backends, self.locality, self.statistics)
+    fn empty_copy(&self) -> UpstreamRecorder<'m> {
+        UpstreamRecorder::new(self.backends, self.locality, self.statistics)
     }
 
     /// Records the used and generated clusters of a part that was built separately.
@@ -161,7 +162,7 @@ impl<'m> Upstreams<'m> {
 
     /// Generates one weighted cluster for all backends of a UDP route, and returns its name.
     pub(crate) fn weighted_udp_cluster(&self, route: &Origin, backends: &[&WeightedBackend]) -> String {
-        let name = names::shared(route);
+        let name = names::weighted_udp_cluster(route);
         let cluster = clusters::shared::resource(
             Arc::clone(&name),
             route,
@@ -175,30 +176,35 @@ impl<'m> Upstreams<'m> {
 
     /// Records a cluster as used, and returns its name with the client certificate and TLS defaults of a listener.
     pub(crate) fn use_cluster(&self, key: &ClusterKey, listener: &Listener) -> String {
-        self.variant(key, listener, ClusterVariant::Plain)
+        self.use_cluster_variant(key, listener, ClusterVariant::Plain)
     }
 
     /// Whether any of these backends is balanced by a hash of the client's address.
-    pub(crate) fn hash_source_address(&self, backends: &[WeightedBackend]) -> bool {
+    pub(crate) fn any_hashes_source_address(&self, backends: &[WeightedBackend]) -> bool {
         let keys = backends.iter().filter(|backend| backend.weight > 0).filter_map(WeightedBackend::cluster);
         let mut clusters = keys.filter_map(|key| self.backends.model.clusters.get(key));
         clusters.any(|cluster| hashes_source_address(&cluster.policy.load_balancer))
     }
 
-    fn variant(&self, key: &ClusterKey, listener: &Listener, variant: ClusterVariant) -> String {
+    fn use_cluster_variant(&self, key: &ClusterKey, listener: &Listener, variant: ClusterVariant) -> String {
         let Some(cluster) = self.backends.model.clusters.get(key) else {
             self.has_missing.set(true);
             return names::MISSING_CLUSTER.to_owned();
         };
         let backend_certificate = cluster.tls.as_ref().and_then(|tls| tls.identity.as_ref());
-        let client = backend_certificate.or(listener.client_certificate.as_ref());
+        let client_certificate = backend_certificate.or(listener.client_certificate.as_ref());
         let tls_defaults = listener.backend_tls.clone().filter(|_| cluster.tls.is_some());
-        let name = names::cluster(cluster, client.map(|client| &**client), tls_defaults.as_deref(), variant);
-        let presented = client.filter(|_| cluster.tls.is_some()).cloned();
+        let name = names::cluster(
+            cluster,
+            client_certificate.map(|certificate| &**certificate),
+            tls_defaults.as_deref(),
+            variant,
+        );
+        let presented = client_certificate.filter(|_| cluster.tls.is_some()).cloned();
         let statistics = self.statistics;
         let used = UsedCluster {
             cluster: Arc::clone(cluster),
-            client: presented,
+            client_certificate: presented,
             tls_defaults,
             statistics,
             variant,
@@ -208,7 +214,7 @@ impl<'m> Upstreams<'m> {
     }
 
     /// The name of the Secret for this client validation. `make` is called once for all listeners.
-    pub(crate) fn validation(
+    pub(crate) fn validation_secret(
         &self,
         clients: &Arc<ClientValidation>,
         make: impl FnOnce() -> Arc<Resource>,
@@ -224,7 +230,7 @@ impl<'m> Upstreams<'m> {
         secret.name.to_string()
     }
 
-    /// The Secrets recorded by [`Upstreams::validation`].
+    /// The Secrets recorded by [`UpstreamRecorder::validation_secret`].
     pub(crate) fn validations(&self) -> Vec<Arc<Resource>> {
         self.validations.borrow().iter().map(|(_, secret)| Arc::clone(secret)).collect()
     }
@@ -235,20 +241,20 @@ impl<'m> Upstreams<'m> {
     }
 
     /// The used clusters, and the weighted UDP clusters that were generated.
-    pub(crate) fn used(self) -> (UsedClusters, Vec<Arc<Resource>>) {
-        (distinct(self.used.into_inner()), self.udp_clusters.into_inner())
+    pub(crate) fn into_used(self) -> (UsedClusters, Vec<Arc<Resource>>) {
+        (sort_and_dedup(self.used.into_inner()), self.udp_clusters.into_inner())
     }
 }
 
 /// The context in which a rule is translated.
 pub(crate) struct RuleContext<'m> {
     /// The hostname of the virtual host.
-    pub(crate) pattern: &'m HostPattern,
+    pub(crate) hostname: &'m HostPattern,
     pub(crate) port_offset: u16,
     /// Whether requests arrive over TLS.
     pub(crate) tls: bool,
     pub(crate) listener: &'m Listener,
-    pub(crate) upstreams: &'m Upstreams<'m>,
+    pub(crate) upstreams: &'m UpstreamRecorder<'m>,
 }
 
 impl RuleContext<'_> {
@@ -258,12 +264,12 @@ impl RuleContext<'_> {
 
     /// The name of the cluster variant whose connections are not reused.
     pub(crate) fn single_use_cluster(&self, key: &ClusterKey) -> String {
-        self.upstreams.variant(key, self.listener, ClusterVariant::SingleUse)
+        self.upstreams.use_cluster_variant(key, self.listener, ClusterVariant::SingleUse)
     }
 
     /// The name of the cluster variant for mirrored requests.
     pub(crate) fn mirror_cluster(&self, key: &ClusterKey) -> String {
-        self.upstreams.variant(key, self.listener, ClusterVariant::Mirror)
+        self.upstreams.use_cluster_variant(key, self.listener, ClusterVariant::Mirror)
     }
 
     /// Whether a cluster is reached over TLS.
@@ -272,8 +278,8 @@ impl RuleContext<'_> {
     }
 
     /// The name of the cluster variant for a rule's requests.
-    fn backend(&self, key: &ClusterKey, rule: &Rule) -> String {
+    fn backend_cluster(&self, key: &ClusterKey, rule: &Rule) -> String {
         let variant = if retry::is_default(rule) { ClusterVariant::Retries } else { ClusterVariant::Plain };
-        self.upstreams.variant(key, self.listener, variant)
+        self.upstreams.use_cluster_variant(key, self.listener, variant)
     }
 }

@@ -6,13 +6,13 @@ use envoy_types::pb::envoy::config::core::v3::grpc_service::{EnvoyGrpc, TargetSp
 use envoy_types::pb::envoy::config::core::v3::{GrpcService, HeaderValue};
 use portcullis_model::{ClusterKey, HeaderName, Listener};
 
-use crate::routes::Upstreams;
+use crate::routes::UpstreamRecorder;
 
 /// A collector's cluster name for a listener, and its authority.
 pub(crate) fn collector(
     key: &ClusterKey,
     listener: &Listener,
-    upstreams: &Upstreams<'_>,
+    upstreams: &UpstreamRecorder<'_>,
 ) -> (String, String) {
     let cluster = upstreams.use_cluster(key, listener);
     let origin = &key.endpoints.origin;
@@ -24,7 +24,7 @@ pub(crate) fn grpc(
     key: &ClusterKey,
     headers: &[(HeaderName, Arc<str>)],
     listener: &Listener,
-    upstreams: &Upstreams<'_>,
+    upstreams: &UpstreamRecorder<'_>,
 ) -> GrpcService {
     let (cluster_name, authority) = collector(key, listener, upstreams);
     let header = |(name, value): &(HeaderName, Arc<str>)| HeaderValue {

@@ -16,7 +16,7 @@ use portcullis_model::{
     TlsVersion, Trust, UpstreamName, UpstreamTls,
 };
 
-use crate::routes::Upstreams;
+use crate::routes::UpstreamRecorder;
 use crate::secrets;
 use crate::values::{ads_config_source, boolean, exact, file, matcher, text};
 
@@ -24,7 +24,7 @@ use crate::values::{ads_config_source, boolean, exact, file, matcher, text};
 pub(crate) fn downstream(
     server: &TlsServer,
     alpn: Vec<String>,
-    upstreams: &Upstreams<'_>,
+    upstreams: &UpstreamRecorder<'_>,
 ) -> DownstreamTlsContext {
     let validated = server.clients.as_ref();
     let common = CommonTlsContext {
@@ -36,7 +36,8 @@ pub(crate) fn downstream(
             .collect(),
         alpn_protocols: alpn,
         validation_context_type: validated.map(|clients| {
-            let name = upstreams.validation(clients, || secrets::validation(client_validation(clients)));
+            let name =
+                upstreams.validation_secret(clients, || secrets::validation(client_validation(clients)));
             ValidationContextType::ValidationContextSdsSecretConfig(SdsSecretConfig {
                 name,
                 sds_config: Some(ads_config_source()),
@@ -63,23 +64,22 @@ fn client_validation(clients: &ClientValidation) -> CertificateValidationContext
         ClientMode::AllowInsecureFallback => TrustChainVerification::AcceptUntrusted,
     };
     CertificateValidationContext {
-        trusted_ca: Some(text(authorities(&clients.authorities))),
+        trusted_ca: Some(text(ca_bundle_pem(&clients.authorities))),
         trust_chain_verification: verification.into(),
         ..CertificateValidationContext::default()
     }
 }
 
-fn authorities(set: &CaSet) -> String {
+fn ca_bundle_pem(set: &CaSet) -> String {
     set.all().map(|der| secrets::pem("CERTIFICATE", der)).collect()
 }
 
-/// The TLS context for a backend, presenting `client`. `default_alpn` is the default ALPN list, and `system` the path of
-/// the system CA bundle.
+/// The TLS context for a backend. `default_alpn` applies if its TLS settings have no ALPN list.
 pub(crate) fn upstream(
     tls: &UpstreamTls,
-    client: Option<&Certificate>,
+    client_certificate: Option<&Certificate>,
     default_alpn: Vec<String>,
-    system: &Path,
+    system_ca_bundle: &Path,
 ) -> UpstreamTlsContext {
     // Per-endpoint names are not supported (`Capabilities::endpoint_names`). The empty name matches no certificate.
     let sni = match &tls.server_name {
@@ -94,14 +94,14 @@ pub(crate) fn upstream(
         CertificateValidationContext { match_typed_subject_alt_names: expected, ..Default::default() };
     match &tls.trust {
         // Envoy rejects `system_root_certs`, so it needs the path.
-        Trust::System => validation.trusted_ca = Some(file(system)),
-        Trust::Given(set) => validation.trusted_ca = Some(text(authorities(set))),
+        Trust::System => validation.trusted_ca = Some(file(system_ca_bundle)),
+        Trust::Given(set) => validation.trusted_ca = Some(text(ca_bundle_pem(set))),
         Trust::Unchecked => {}
     }
     let checked = (tls.trust != Trust::Unchecked).then_some(validation);
     let common = CommonTlsContext {
         tls_params: Some(parameters(&tls.options)),
-        tls_certificate_sds_secret_configs: client.map(secrets::reference).into_iter().collect(),
+        tls_certificate_sds_secret_configs: client_certificate.map(secrets::reference).into_iter().collect(),
         alpn_protocols: tls.alpn.as_deref().map_or(default_alpn, names),
         validation_context_type: checked.map(ValidationContextType::ValidationContext),
         ..CommonTlsContext::default()

@@ -12,7 +12,9 @@ use portcullis_ads::{Resource, ResourceType, Snapshot};
 use portcullis_model::{BindAddress, Certificate, Endpoints, HostPattern, Model, Origin, Port, Transport};
 
 use crate::backends::Backends;
-use crate::routes::{self, Scheme, TableSource, Upstreams, UsedCluster, UsedClusters, VirtualHostCache};
+use crate::routes::{
+    self, Scheme, TableSource, UpstreamRecorder, UsedCluster, UsedClusters, VirtualHostCache,
+};
 use crate::settings::Settings;
 use crate::{clusters, endpoints, listeners, names, secrets};
 use cached::{Cached, Input};
@@ -56,7 +58,7 @@ impl Translator {
         let backends = Backends::new(model);
         let (listeners, tables) = self.listeners_and_tables(&backends, old_cache.listeners, old_cache.tables);
         let cached = || listeners.values().chain(tables.values());
-        let used = routes::distinct(cached().flat_map(|cached| &cached.used).cloned().collect());
+        let used = routes::sort_and_dedup(cached().flat_map(|cached| &cached.used).cloned().collect());
         let udp_clusters: Vec<_> = cached().flat_map(|cached| cached.udp_clusters.clone()).collect();
         let secrets = certificates(model, &used, old_cache.secrets);
         let clusters = self.clusters(&backends, used, old_cache.clusters);
@@ -98,7 +100,7 @@ impl Translator {
         for (address, port) in &backends.model.ports {
             let input =
                 Input { listeners: port.listeners.iter().cloned().collect(), port_hostnames: Arc::default() };
-            let make = |_: &Input, upstreams: &Upstreams<'_>, _: &mut VirtualHostCache| {
+            let make = |_: &Input, upstreams: &UpstreamRecorder<'_>, _: &mut VirtualHostCache| {
                 listeners::resource(address, port, settings, upstreams)
             };
             let cached = Cached::update(listeners.remove(address), input, backends, locality, make);
@@ -107,7 +109,7 @@ impl Translator {
                 continue; // HTTP/3 uses the tables of the TCP port
             }
             for (name, input, tls) in tables_of(address, port) {
-                let make = |input: &Input, upstreams: &Upstreams<'_>, hosts: &mut VirtualHostCache| {
+                let make = |input: &Input, upstreams: &UpstreamRecorder<'_>, hosts: &mut VirtualHostCache| {
                     Some(table(
                         &name,
                         input,
@@ -153,7 +155,8 @@ impl Translator {
             &used.cluster.key.endpoints,
             previous.and_then(|previous| previous.endpoints.as_ref()),
         );
-        let with_same_endpoints = previous.filter(|previous| routes::same(&previous.endpoints, &endpoints));
+        let with_same_endpoints =
+            previous.filter(|previous| routes::is_same_arc(&previous.endpoints, &endpoints));
         let assign = || {
             let eds_endpoints =
                 endpoints.as_ref().filter(|endpoints| !endpoints::has_dns_names(endpoints))?;
@@ -175,7 +178,7 @@ fn table(
     name: &Arc<str>,
     input: &Input,
     scheme: Scheme,
-    upstreams: &Upstreams<'_>,
+    upstreams: &UpstreamRecorder<'_>,
     hosts: &mut VirtualHostCache,
 ) -> Arc<Resource> {
     let (listeners, port_hostnames) = (input.listeners.clone(), Arc::clone(&input.port_hostnames));
@@ -194,14 +197,14 @@ fn certificates(
     let listeners = model.ports.values().flat_map(|port| &port.listeners);
     let server_certificates =
         listeners.filter_map(|listener| listener.protocol.tls()).flat_map(|tls| &tls.certificates);
-    let client_certificates = used.iter().filter_map(|(_, used)| used.client.as_ref());
+    let client_certificates = used.iter().filter_map(|(_, used)| used.client_certificate.as_ref());
     let all: BTreeMap<&Origin, &Arc<Certificate>> = server_certificates
         .chain(client_certificates)
         .map(|certificate| (certificate.origin(), certificate))
         .collect();
     let cached = |(origin, certificate): (&Origin, &Arc<Certificate>)| {
-        let same = |(previous, _): &(Arc<Certificate>, _)| Arc::ptr_eq(previous, certificate);
-        let cached = previous.remove(origin).filter(same);
+        let is_same_arc = |(previous, _): &(Arc<Certificate>, _)| Arc::ptr_eq(previous, certificate);
+        let cached = previous.remove(origin).filter(is_same_arc);
         let cached = cached.unwrap_or_else(|| (Arc::clone(certificate), secrets::resource(certificate)));
         (origin.clone(), cached)
     };

@@ -37,13 +37,13 @@ pub(crate) fn any<M: Message + Name>(message: &M) -> Any {
 #[cfg(test)]
 thread_local! {
     /// How many resources this thread has encoded.
-    pub(crate) static ENCODED: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
+    pub(crate) static RESOURCES_ENCODED: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
 }
 
 /// Encodes a resource.
 pub(crate) fn encode<M: Message + Name>(name: Arc<str>, message: &M, origins: Vec<Origin>) -> Resource {
     #[cfg(test)]
-    ENCODED.with(|count| count.set(count.get() + 1));
+    RESOURCES_ENCODED.with(|count| count.set(count.get() + 1));
     Resource::new(name, message, origins)
 }
 

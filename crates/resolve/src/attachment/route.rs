@@ -40,8 +40,8 @@ impl AttachedRoute {
         self.resolved_route.as_ref().as_ref().is_some_and(ResolvedRoute::is_accepted)
     }
 
-    /// The route, if it is attached to any listener. An invalid route keeps its matches, so that its requests do
-    /// not fall through to a broader route.
+    /// The route, if it is attached to any listener. An invalid route is served too, unless it has no rule left: it
+    /// keeps its matches, so that its requests do not fall through to a broader route.
     pub(crate) fn served(&self) -> Option<&ServedRoute> {
         let resolved_route = self.resolved_route.as_ref().as_ref()?;
         if let ServedRoute::Http(route) | ServedRoute::Grpc(route) = &resolved_route.route

@@ -31,7 +31,8 @@ impl Query for BackendTls {
         }
         let target = Target::new(backend.clone(), self.port.clone().filter(|port| !port.is_empty()));
         let Some(policy) = effective_policy(view, Kind::BackendTlsPolicy, target) else {
-            // It may have been meant for any port, so ports without a policy get no traffic.
+            // A policy whose targetRef is wrong may have been meant for any port, so ports without a policy get no
+            // traffic.
             let policy = mistargeted_policy(view, Kind::BackendTlsPolicy, backend)?;
             return Some(Err(format!("a target of {policy} names {backend} incorrectly").into()));
         };

@@ -15,8 +15,8 @@ use portcullis_model::{Alpn, Certificate, Hostname, InheritedTls, Trust, Upstrea
 use super::policy::{PolicyTlsOf, load_ca_refs};
 use crate::backends::address;
 use crate::causes::{
-    BACKEND_ALPN_ALWAYS, BACKEND_TLS_INVALID, BACKEND_TLS_NO_EFFECT, BACKEND_TLS_UNCHECKED,
-    LISTENER_OPTION_DROPPED,
+    ALPN_CANNOT_BE_DISABLED, BACKEND_TLS_INVALID, BACKEND_TLS_NO_EFFECT, BACKEND_TLS_UNCHECKED,
+    TLS_OPTION_IGNORED,
 };
 use crate::certificates::certificate;
 use crate::finding::Finding;
@@ -49,13 +49,14 @@ impl Query for InlineTlsOf {
         let tls =
             backend.spec.tls.as_ref().filter(|_| backend.spec.backend_type == BackendType::Endpoints)?;
         let path = FieldPath::of("spec").field("tls");
-        let mut reader = Reader { view, key: &self.backend, path, failed: false, findings: Vec::new() };
+        let mut reader =
+            InlineTlsReader { view, key: &self.backend, path, failed: false, findings: Vec::new() };
         let tls = reader.read(&backend, tls);
         Some(InlineTls { tls: tls.filter(|_| !reader.failed), findings: reader.findings })
     }
 }
 
-struct Reader<'a> {
+struct InlineTlsReader<'a> {
     view: &'a View<'a>,
     key: &'a ObjectKey,
     path: FieldPath,
@@ -64,19 +65,19 @@ struct Reader<'a> {
     findings: Vec<Finding>,
 }
 
-impl Reader<'_> {
+impl InlineTlsReader<'_> {
     fn read(&mut self, backend: &Backend, tls: &BackendTls) -> Option<Arc<UpstreamTls>> {
         let policy = effective_policy(self.view, Kind::BackendTlsPolicy, Target::new(self.key.clone(), None));
         let alpn = self.alpn(tls);
         let identity = self.identity(tls);
         if !tls.fingerprints.is_empty() {
-            self.note("fingerprints", "TLS fingerprints are not supported".to_owned());
+            self.note_no_effect("fingerprints", "TLS fingerprints are not supported".to_owned());
         }
         let verification = match &policy {
             Some(policy) => {
                 if tls.insecure_skip_verify {
                     let message = format!("certificates are verified, because {policy} requires it");
-                    self.note("insecureSkipVerify", message);
+                    self.note_no_effect("insecureSkipVerify", message);
                 }
                 let resolved = self.view.get(&PolicyTlsOf { policy: policy.clone() });
                 resolved.tls.as_deref().cloned()
@@ -86,6 +87,7 @@ impl Reader<'_> {
         let policy = policy.and_then(|policy| self.view.backend_tls_policy(&policy));
         let merged_options = of_backend::merged(tls, policy.as_ref().map(|policy| &policy.spec.options));
         let options = self.options(&merged_options);
+        // Options that are not set here are inherited from the EnvoyProxy's `backendTLS`.
         let inherits = of_backend::inherited(&merged_options);
         Some(Arc::new(UpstreamTls { options: options?, inherits, alpn, identity, ..verification? }))
     }
@@ -96,7 +98,7 @@ impl Reader<'_> {
         self.findings.push(Finding::new(&BACKEND_TLS_INVALID, path, message.into()));
     }
 
-    fn note(&mut self, field: &str, message: String) {
+    fn note_no_effect(&mut self, field: &str, message: String) {
         self.findings.push(Finding::new(&BACKEND_TLS_NO_EFFECT, self.path.field(field), message));
     }
 
@@ -148,8 +150,8 @@ impl Reader<'_> {
         if let Some(sni) = &tls.sni {
             return Hostname::new(sni.as_str()).map(UpstreamName::Given);
         }
-        let automatic = tls.auto_sni_from_endpoint_hostname == Some(true);
-        if !automatic && !tls.insecure_skip_verify {
+        let auto_sni = tls.auto_sni_from_endpoint_hostname == Some(true);
+        if !auto_sni && !tls.insecure_skip_verify {
             self.fail("sni", "there is no name to verify: the request's Host is not used as SNI");
             return None;
         }
@@ -161,7 +163,7 @@ impl Reader<'_> {
             let Some(address) = address(endpoint) else { continue };
             match endpoint_hostname.and_then(Hostname::new) {
                 Some(name) => drop(names.insert(address, name)),
-                None if automatic => {
+                None if auto_sni => {
                     self.fail(
                         "autoSNIFromEndpointHostname",
                         format!("the endpoint {address} has no hostname"),
@@ -170,31 +172,34 @@ impl Reader<'_> {
                 None => {} // no SNI is sent to this endpoint
             }
         }
+        // `endpoint_names`: the engine can send a different SNI to each endpoint.
         if self.view.engine().capabilities.endpoint_names {
             return Some(UpstreamName::OfEndpoints(names));
         }
-        if automatic && names.values().collect::<BTreeSet<_>>().len() > 1 {
+        if auto_sni && names.values().collect::<BTreeSet<_>>().len() > 1 {
             let message = "the engine sends the same SNI to all endpoints, but they have different hostnames";
             self.fail("autoSNIFromEndpointHostname", message);
         }
-        let shared_name = names.into_values().next().filter(|_| automatic);
+        let shared_name = names.into_values().next().filter(|_| auto_sni);
         Some(shared_name.map_or_else(|| UpstreamName::OfEndpoints(BTreeMap::new()), UpstreamName::Given))
     }
 
     fn alpn(&mut self, tls: &BackendTls) -> Option<Vec<Alpn>> {
         let listed = tls.alpn_protocols.as_ref()?;
-        let (supported, others) = of_backend::protocols(listed);
-        if !others.is_empty() && supported.is_empty() {
+        let (supported, unsupported) = of_backend::protocols(listed);
+        if !unsupported.is_empty() && supported.is_empty() {
             self.fail(
                 "alpnProtocols",
-                format!("none of these protocols is supported: {}", others.join(", ")),
+                format!("none of these protocols is supported: {}", unsupported.join(", ")),
             );
-        } else if !others.is_empty() {
-            let message = format!("ignored, because the engine does not support it: {}", others.join(", "));
+        } else if !unsupported.is_empty() {
+            let message =
+                format!("ignored, because the engine does not support it: {}", unsupported.join(", "));
             let path = self.path.field("alpnProtocols");
-            self.findings.push(Finding::new(&LISTENER_OPTION_DROPPED, path, message));
+            self.findings.push(Finding::new(&TLS_OPTION_IGNORED, path, message));
         } else if supported.is_empty() && !self.view.engine().capabilities.omits_alpn {
-            self.findings.push(Finding::from_cause(&BACKEND_ALPN_ALWAYS, self.path.field("alpnProtocols")));
+            self.findings
+                .push(Finding::from_cause(&ALPN_CANNOT_BE_DISABLED, self.path.field("alpnProtocols")));
         }
         Some(supported)
     }
@@ -222,11 +227,7 @@ impl Reader<'_> {
                     let Some(field) = of_backend::field_of(&dropped.key) else { continue };
                     let message =
                         format!("ignored, because the engine does not support it: {}", dropped.value);
-                    self.findings.push(Finding::new(
-                        &LISTENER_OPTION_DROPPED,
-                        self.path.field(field),
-                        message,
-                    ));
+                    self.findings.push(Finding::new(&TLS_OPTION_IGNORED, self.path.field(field), message));
                 }
                 Some(options.options)
             }

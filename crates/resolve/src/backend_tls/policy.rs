@@ -13,8 +13,8 @@ use portcullis_model::{
 
 use crate::ca_bundles::{self, CaBundleOf};
 use crate::causes::{
-    Cause, LISTENER_OPTION_DROPPED, LISTENER_OPTION_FOREIGN, POLICY_CA_KIND, POLICY_CA_REF, POLICY_INVALID,
-    POLICY_NO_CA,
+    Cause, INVALID_BACKEND_CA_REF, POLICY_INVALID, POLICY_NO_CA, TLS_OPTION_IGNORED,
+    TLS_OPTION_OF_OTHER_CONTROLLER, UNSUPPORTED_BACKEND_CA_KIND,
 };
 use crate::finding::Finding;
 use crate::memo::Query;
@@ -45,7 +45,7 @@ impl Query for PolicyTlsOf {
 
     fn compute(&self, view: &View<'_>) -> PolicyTls {
         let Some(policy) = view.backend_tls_policy(&self.policy) else { return PolicyTls::default() };
-        let mut reader = Reader { view, policy: &self.policy, resolved: PolicyTls::default() };
+        let mut reader = PolicyReader { view, policy: &self.policy, resolved: PolicyTls::default() };
         let tls = reader.read(&policy.spec);
         let mut resolved = reader.resolved;
         resolved.tls = tls.filter(|_| resolved.errors.is_empty()).map(Arc::new);
@@ -53,13 +53,13 @@ impl Query for PolicyTlsOf {
     }
 }
 
-struct Reader<'a> {
+struct PolicyReader<'a> {
     view: &'a View<'a>,
     policy: &'a ObjectKey,
     resolved: PolicyTls,
 }
 
-impl Reader<'_> {
+impl PolicyReader<'_> {
     fn read(&mut self, spec: &BackendTlsPolicySpec) -> Option<UpstreamTls> {
         let path = FieldPath::of("spec").field("validation");
         let validation = &spec.validation;
@@ -129,11 +129,11 @@ impl Reader<'_> {
                 for key in &options.other_vendor_keys {
                     let message =
                         format!("the option {key} belongs to another implementation and is ignored");
-                    notes.push(Finding::new(&LISTENER_OPTION_FOREIGN, path.key(key), message));
+                    notes.push(Finding::new(&TLS_OPTION_OF_OTHER_CONTROLLER, path.key(key), message));
                 }
                 for dropped in &options.dropped {
                     let message = format!("ignored, because the engine does not support it: {dropped}");
-                    notes.push(Finding::new(&LISTENER_OPTION_DROPPED, path.clone(), message));
+                    notes.push(Finding::new(&TLS_OPTION_IGNORED, path.clone(), message));
                 }
                 Some(options.options)
             }
@@ -158,23 +158,23 @@ pub(super) fn load_ca_refs(
     let mut bundles = Vec::new();
     let mut unresolved = Vec::new();
     for (index, reference) in references.iter().enumerate() {
-        match bundle(view, owner, reference) {
-            Ok(bundle) => bundles.push(bundle),
+        match ca_bundle(view, owner, reference) {
+            Ok(ca_bundle) => bundles.push(ca_bundle),
             Err((cause, message)) => unresolved.push(Finding::new(cause, path.index(index), message)),
         }
     }
     (CaSet::new(bundles).map(|set| Trust::Given(Arc::new(set))), unresolved)
 }
 
-fn bundle(
+fn ca_bundle(
     view: &View<'_>,
     owner: &ObjectKey,
     reference: &LocalObjectRef,
 ) -> Result<Arc<CaBundle>, (&'static Cause, String)> {
     let (kind, name) = (reference.kind.as_str(), reference.name.shared());
     let known = ca_bundles::kind_of(view, reference.group.as_str(), kind).ok_or_else(|| {
-        (&POLICY_CA_KIND, format!("{kind} {name} is not a kind that can hold CA certificates"))
+        (&UNSUPPORTED_BACKEND_CA_KIND, format!("{kind} {name} is not a kind that can hold CA certificates"))
     })?;
     let object = ObjectKey::new(known, &owner.namespace, name);
-    (*view.get(&CaBundleOf { object })).clone().map_err(|why| (&POLICY_CA_REF, why))
+    (*view.get(&CaBundleOf { object })).clone().map_err(|why| (&INVALID_BACKEND_CA_REF, why))
 }

@@ -6,7 +6,7 @@ use portcullis_api::status::Condition;
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 
 use super::policy::{PolicyTls, PolicyTlsOf};
-use crate::causes::{Cause, POLICY_CONFLICTED, POLICY_INVALID, POLICY_TARGET};
+use crate::causes::{Cause, POLICY_CONFLICTED, POLICY_INVALID, POLICY_TARGET_NOT_FOUND};
 use crate::finding::{Conditions, Finding, condition, messages};
 use crate::outcome::{Outcome, Status};
 use crate::policies::{Target, enforced_status, winner};
@@ -42,9 +42,9 @@ fn target_errors(view: &View<'_>, policy: &ObjectKey, references: &[PolicyTarget
     let path = FieldPath::of("spec").field("targetRefs");
     let errors = references.iter().enumerate().filter_map(|(index, reference)| {
         let error = match Target::exact(policy, reference) {
-            Some(target) => missing(view, &target).or_else(|| conflict(view, policy, &target)),
+            Some(target) => check_target_exists(view, &target).or_else(|| conflict(view, policy, &target)),
             None => Some((
-                &POLICY_TARGET,
+                &POLICY_TARGET_NOT_FOUND,
                 format!("{} {} is not a Service or Backend", reference.kind, reference.name),
             )),
         };
@@ -56,10 +56,10 @@ fn target_errors(view: &View<'_>, policy: &ObjectKey, references: &[PolicyTarget
 type TargetError = (&'static Cause, String);
 
 /// Checks that the target exists and, if it is a Service, has a matching TCP port.
-fn missing(view: &View<'_>, target: &Target) -> Option<TargetError> {
+fn check_target_exists(view: &View<'_>, target: &Target) -> Option<TargetError> {
     let backend = &target.object;
     if view.object(backend).is_none() {
-        return Some((&POLICY_TARGET, format!("{backend} does not exist")));
+        return Some((&POLICY_TARGET_NOT_FOUND, format!("{backend} does not exist")));
     }
     if backend.kind != Kind::Service {
         return None;
@@ -71,7 +71,7 @@ fn missing(view: &View<'_>, target: &Target) -> Option<TargetError> {
     let mut ports = ports.iter().filter(named).peekable();
     if ports.peek().is_none() {
         let port = target.section.as_deref().unwrap_or_default();
-        return Some((&POLICY_TARGET, format!("{backend} has no port named {port:?}")));
+        return Some((&POLICY_TARGET_NOT_FOUND, format!("{backend} has no port named {port:?}")));
     }
     let is_tcp = |port: &ServicePort| port.protocol.as_deref().is_none_or(|protocol| protocol == "TCP");
     (!ports.any(is_tcp))

@@ -36,7 +36,7 @@ impl Query for EndpointsOf {
             "Backend" => backend_endpoints(view, &object(Kind::Backend)),
             _ => Vec::new(),
         };
-        endpoints.retain(|endpoint| in_scope(view, &endpoint.address));
+        endpoints.retain(|endpoint| is_address_allowed(view, &endpoint.address));
         // Ready sorts before draining, so that an address in both states is ready.
         endpoints.sort();
         endpoints.dedup_by(|later, earlier| later.address == earlier.address);
@@ -46,7 +46,7 @@ impl Query for EndpointsOf {
 }
 
 /// Whether backends are allowed at this address. DNS names are checked later, after resolution.
-pub(super) fn in_scope(view: &View<'_>, address: &EndpointAddress) -> bool {
+pub(super) fn is_address_allowed(view: &View<'_>, address: &EndpointAddress) -> bool {
     let scope = &view.engine().upstreams;
     match address {
         EndpointAddress::Socket(address) => scope.admits(address.ip()),
@@ -65,6 +65,7 @@ fn service_endpoints(view: &View<'_>, key: &ObjectKey, port: u16, transport: Tra
     {
         return cluster_endpoints;
     }
+    // A slice is attached to its Service by the label `kubernetes.io/service-name`.
     let slices = view.attached(Kind::EndpointSlice, key);
     let slices = slices.iter().filter_map(|slice| view.endpoint_slice(slice));
     slices.flat_map(|slice| slice_endpoints(&slice, &service, port, transport)).collect()

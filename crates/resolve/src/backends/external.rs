@@ -4,12 +4,13 @@ use portcullis_api::backend::{AppProtocol, Backend, BackendType};
 use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_model::{EndpointAddress, UpstreamProtocol};
 
-use super::endpoints::{address, in_scope};
+use super::endpoints::{address, is_address_allowed};
 use super::{RouteProtocol, UnresolvedBackend, protocols};
 use crate::backend_tls::{BackendTls, InlineTlsOf};
 use crate::causes::{
-    BACKEND_ENDPOINT_IGNORED, BACKEND_FALLBACK_NO_EFFECT, BACKEND_LOOPBACK, BACKEND_NOT_FOUND,
-    BACKEND_OUT_OF_SCOPE, BACKEND_PROTOCOL, BACKEND_TLS_UNUSABLE, BACKEND_VALUE, BACKEND_WSS_NO_EFFECT,
+    BACKEND_ADDRESS_BLOCKED, BACKEND_ENDPOINT_IGNORED, BACKEND_FALLBACK_NO_EFFECT, BACKEND_LOOPBACK,
+    BACKEND_NOT_FOUND, BACKEND_TLS_UNUSABLE, BACKEND_WSS_NO_EFFECT, UNSUPPORTED_BACKEND_PROTOCOL,
+    UNSUPPORTED_BACKEND_TYPE,
 };
 use crate::finding::Finding;
 use crate::outcome::Outcome;
@@ -27,7 +28,7 @@ pub(super) fn resolve(
     };
     if backend.spec.backend_type != BackendType::Endpoints {
         let message = format!("{name} is of type {}, which is not supported", backend.spec.backend_type);
-        return Err(UnresolvedBackend::new(&BACKEND_VALUE, message));
+        return Err(UnresolvedBackend::new(&UNSUPPORTED_BACKEND_TYPE, message));
     }
     let tls = view.get(&BackendTls { backend: key.clone(), port: None });
     if route_protocol.allows_backend_tls()
@@ -36,11 +37,11 @@ pub(super) fn resolve(
         return Err(UnresolvedBackend::unusable_tls(&BACKEND_TLS_UNUSABLE, why));
     }
     let mut addresses = backend.spec.endpoints.iter().filter_map(address).peekable();
-    if addresses.peek().is_some() && addresses.all(|address| !in_scope(view, &address)) {
+    if addresses.peek().is_some() && addresses.all(|address| !is_address_allowed(view, &address)) {
         let message = format!("{name} has only blocked addresses");
-        return Err(UnresolvedBackend::new(&BACKEND_OUT_OF_SCOPE, message));
+        return Err(UnresolvedBackend::new(&BACKEND_ADDRESS_BLOCKED, message));
     }
-    protocols::of_backend(&backend.spec.app_protocols, route_protocol, tls.is_some()).map_err(|protocol| {
+    protocols::for_backend(&backend.spec.app_protocols, route_protocol, tls.is_some()).map_err(|protocol| {
         let lacks_tls = *protocol == AppProtocol::Wss && route_protocol == RouteProtocol::Http;
         let remedy = if lacks_tls {
             " without TLS: set spec.tls of the Backend, or attach a BackendTLSPolicy"
@@ -48,7 +49,7 @@ pub(super) fn resolve(
             ""
         };
         let message = format!("{name} has appProtocol {protocol}, which this route cannot use{remedy}");
-        UnresolvedBackend::new(&BACKEND_PROTOCOL, message)
+        UnresolvedBackend::new(&UNSUPPORTED_BACKEND_PROTOCOL, message)
     })
 }
 
@@ -76,9 +77,9 @@ fn endpoint_findings(view: &View<'_>, backend: &Backend, path: &FieldPath) -> Ve
     let mut findings = Vec::new();
     for (index, endpoint) in backend.spec.endpoints.iter().enumerate() {
         match address(endpoint) {
-            Some(address) if !in_scope(view, &address) => {
+            Some(address) if !is_address_allowed(view, &address) => {
                 let message = format!("backends are not allowed {}", describe_address(&address));
-                findings.push(Finding::new(&BACKEND_OUT_OF_SCOPE, path.index(index), message));
+                findings.push(Finding::new(&BACKEND_ADDRESS_BLOCKED, path.index(index), message));
             }
             Some(EndpointAddress::Socket(socket)) if socket.ip().is_loopback() => {
                 let message = format!("{socket} is a loopback address");

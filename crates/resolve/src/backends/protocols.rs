@@ -65,15 +65,15 @@ impl RouteProtocol {
 /// `https` does not turn on TLS: only a policy does, and without one the port is unusable.
 ///
 /// Source: KEP-3726 (`kubernetes.io/…`), IANA service names; `grpc` is what service meshes call it.
-pub(super) fn of_service(
-    app: &str,
+pub(super) fn for_service_port(
+    app_protocol: &str,
     route_protocol: RouteProtocol,
     over_tls: bool,
 ) -> Option<UpstreamProtocol> {
     if !route_protocol.is_http() {
         return Some(route_protocol.default_upstream());
     }
-    match app.to_ascii_lowercase().as_str() {
+    match app_protocol.to_ascii_lowercase().as_str() {
         "" | "http" => Some(route_protocol.default_upstream()),
         "h2c" | "kubernetes.io/h2c" | "grpc" => Some(UpstreamProtocol::Http2),
         "https" if over_tls => Some(route_protocol.default_upstream()),
@@ -85,7 +85,7 @@ pub(super) fn of_service(
 
 /// The upstream protocol for a Backend's `appProtocols`: the last one that the route can use. If there is none, the
 /// error is the first in the list.
-pub(super) fn of_backend(
+pub(super) fn for_backend(
     list: &[AppProtocol],
     route_protocol: RouteProtocol,
     over_tls: bool,
@@ -93,7 +93,7 @@ pub(super) fn of_backend(
     let Some(first) = list.first().filter(|_| route_protocol.is_http()) else {
         return Ok(route_protocol.default_upstream());
     };
-    let usable = list.iter().rev().find_map(|app| match app {
+    let usable = list.iter().rev().find_map(|app_protocol| match app_protocol {
         AppProtocol::H2c => Some(UpstreamProtocol::Http2),
         AppProtocol::Ws => route_protocol.websocket(),
         AppProtocol::Wss if over_tls => route_protocol.websocket(),

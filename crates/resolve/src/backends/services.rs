@@ -10,7 +10,8 @@ use super::endpoints::HasFqdnSlice;
 use super::protocols::{self, RouteProtocol};
 use crate::backend_tls::BackendTls;
 use crate::causes::{
-    BACKEND_NOT_FOUND, BACKEND_PROTOCOL, BACKEND_TLS_UNUSABLE, BACKEND_VALUE, SLICE_FQDN_BLOCKED,
+    BACKEND_NOT_FOUND, BACKEND_TLS_UNUSABLE, SLICE_FQDN_BLOCKED, UNSUPPORTED_BACKEND_PROTOCOL,
+    UNSUPPORTED_BACKEND_TYPE,
 };
 use crate::view::View;
 
@@ -27,7 +28,7 @@ pub(super) fn resolve(
     };
     if is_external_name(&service) {
         let message = format!("{name} is of type ExternalName, which is not supported");
-        return Err(UnresolvedBackend::new(&BACKEND_VALUE, message));
+        return Err(UnresolvedBackend::new(&UNSUPPORTED_BACKEND_TYPE, message));
     }
     let Some(number) = port else {
         return Err(UnresolvedBackend::new(
@@ -46,7 +47,7 @@ pub(super) fn resolve(
     if !uses_transport(port.protocol.as_deref(), transport) {
         let protocol = port.protocol.as_deref().unwrap_or(TCP);
         return Err(UnresolvedBackend::new(
-            &BACKEND_PROTOCOL,
+            &UNSUPPORTED_BACKEND_PROTOCOL,
             format!("port {number} of {name} is {protocol}"),
         ));
     }
@@ -58,10 +59,11 @@ pub(super) fn resolve(
     }
     let port_name = port.name.as_deref().unwrap_or_default();
     let tls = view.get(&BackendTls { backend: key.clone(), port: Some(port_name.into()) });
-    let app = port.app_protocol.as_deref().unwrap_or_default();
-    let Some(protocol) = protocols::of_service(app, route_protocol, tls.is_some()) else {
-        let message = format!("port {number} of {name} has appProtocol {app}, which this route cannot use");
-        return Err(UnresolvedBackend::new(&BACKEND_PROTOCOL, message));
+    let app_protocol = port.app_protocol.as_deref().unwrap_or_default();
+    let Some(protocol) = protocols::for_service_port(app_protocol, route_protocol, tls.is_some()) else {
+        let message =
+            format!("port {number} of {name} has appProtocol {app_protocol}, which this route cannot use");
+        return Err(UnresolvedBackend::new(&UNSUPPORTED_BACKEND_PROTOCOL, message));
     };
     match tls.as_ref() {
         Some(Err(why)) if route_protocol.allows_backend_tls() => {

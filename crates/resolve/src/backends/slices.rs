@@ -10,7 +10,7 @@ use portcullis_model::UpstreamScope;
 use portcullis_store::SERVICE_NAME;
 
 use super::services::TCP;
-use crate::causes::{BACKEND_OUT_OF_SCOPE, SLICE_APP_PROTOCOL_NO_EFFECT, SLICE_PORT_NAME};
+use crate::causes::{BACKEND_ADDRESS_BLOCKED, SLICE_APP_PROTOCOL_NO_EFFECT, SLICE_PORT_UNMATCHED};
 use crate::engine::Source;
 use crate::finding::Finding;
 use crate::outcome::Outcome;
@@ -19,9 +19,9 @@ use crate::view::View;
 /// Reports endpoints at blocked addresses, and fields that have no effect.
 pub(crate) fn slice_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let Some(slice) = view.endpoint_slice(key) else { return Outcome::default() };
-    let mut findings = out_of_scope(&view.engine().upstreams, &slice);
+    let mut findings = blocked_address_findings(&view.engine().upstreams, &slice);
     if slice.ports.iter().flatten().any(|port| port.app_protocol.is_some()) {
-        findings.extend(app_protocols(view, key, &slice));
+        findings.extend(app_protocol_findings(view, key, &slice));
     }
     // In a cluster a controller writes the slices, so they differ from their Service only briefly, during an
     // update.
@@ -31,7 +31,7 @@ pub(crate) fn slice_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     Outcome::new(key, None, &findings)
 }
 
-fn out_of_scope(scope: &UpstreamScope, slice: &EndpointSlice) -> Vec<Finding> {
+fn blocked_address_findings(scope: &UpstreamScope, slice: &EndpointSlice) -> Vec<Finding> {
     let mut findings = Vec::new();
     if *scope == UpstreamScope::Anywhere {
         return findings;
@@ -42,7 +42,7 @@ fn out_of_scope(scope: &UpstreamScope, slice: &EndpointSlice) -> Vec<Finding> {
             let path = FieldPath::of("endpoints").index(index);
             let message =
                 format!("backends are not allowed at {address}: it is a loopback or link-local address");
-            Finding::new(&BACKEND_OUT_OF_SCOPE, path, message)
+            Finding::new(&BACKEND_ADDRESS_BLOCKED, path, message)
         }));
     }
     findings
@@ -50,12 +50,12 @@ fn out_of_scope(scope: &UpstreamScope, slice: &EndpointSlice) -> Vec<Finding> {
 
 /// Reports ports whose `appProtocol` differs from the Service's. The Service's value wins: routes refer to the
 /// Service, and a route's protocol must not depend on which endpoints exist.
-fn app_protocols(view: &View<'_>, key: &ObjectKey, slice: &EndpointSlice) -> Vec<Finding> {
+fn app_protocol_findings(view: &View<'_>, key: &ObjectKey, slice: &EndpointSlice) -> Vec<Finding> {
     let Some(service) = service_of(view, key, slice) else { return Vec::new() };
     let ports = slice.ports.iter().flatten().enumerate();
     let differing = ports.filter_map(|(index, port)| {
         let slice_protocol = port.app_protocol.as_deref()?;
-        let service_protocol = port_of(&service, port)?.app_protocol.as_deref().unwrap_or_default();
+        let service_protocol = matching_service_port(&service, port)?.app_protocol.as_deref().unwrap_or_default();
         if slice_protocol.eq_ignore_ascii_case(service_protocol) {
             return None;
         }
@@ -76,15 +76,18 @@ fn service_of(view: &View<'_>, key: &ObjectKey, slice: &EndpointSlice) -> Option
 /// Reports the first slice port that matches no Service port, if some Service port is also unmatched.
 fn unmatched_port(service: &Service, slice: &EndpointSlice) -> Option<Finding> {
     let ports = || slice.ports.iter().flatten();
-    let (index, port) = ports().enumerate().find(|(_, port)| port_of(service, port).is_none())?;
-    let matched: Vec<&ServicePort> = ports().filter_map(|port| port_of(service, port)).collect();
-    let unmatched = service.spec.as_ref()?.ports.iter().flatten().find(|one| !matched.contains(one))?;
+    let (index, port) =
+        ports().enumerate().find(|(_, port)| matching_service_port(service, port).is_none())?;
+    let matched: Vec<&ServicePort> =
+        ports().filter_map(|port| matching_service_port(service, port)).collect();
+    let unmatched =
+        service.spec.as_ref()?.ports.iter().flatten().find(|service_port| !matched.contains(service_port))?;
     let message = format!(
         "ports are matched by name and protocol, and these differ: {} here, {} at the Service",
         describe(port.name.as_deref(), port.protocol.as_deref()),
         describe(unmatched.name.as_deref(), unmatched.protocol.as_deref()),
     );
-    Some(Finding::new(&SLICE_PORT_NAME, FieldPath::of("ports").index(index), message))
+    Some(Finding::new(&SLICE_PORT_UNMATCHED, FieldPath::of("ports").index(index), message))
 }
 
 fn describe(name: Option<&str>, protocol: Option<&str>) -> String {
@@ -96,11 +99,12 @@ fn describe(name: Option<&str>, protocol: Option<&str>) -> String {
 }
 
 /// The Service port with the same name and protocol as a slice's port.
-fn port_of<'s>(service: &'s Service, port: &EndpointPort) -> Option<&'s ServicePort> {
+fn matching_service_port<'s>(service: &'s Service, port: &EndpointPort) -> Option<&'s ServicePort> {
     let mut ports = service.spec.as_ref()?.ports.iter().flatten();
     let name = port.name.as_deref().unwrap_or_default();
     let transport = port.protocol.as_deref().unwrap_or(TCP);
-    ports.find(|one| {
-        one.name.as_deref().unwrap_or_default() == name && one.protocol.as_deref().unwrap_or(TCP) == transport
+    ports.find(|service_port| {
+        service_port.name.as_deref().unwrap_or_default() == name
+            && service_port.protocol.as_deref().unwrap_or(TCP) == transport
     })
 }

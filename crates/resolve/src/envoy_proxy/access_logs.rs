@@ -12,7 +12,7 @@ use portcullis_model::{AccessLog, FormatError, FormatString, LogFormat, LogSubje
 
 use super::log_services;
 use super::settings::ProxyConfig;
-use crate::causes::{PROXY_FIELD_NOT_YET, PROXY_OPERATOR, PROXY_VALUE};
+use crate::causes::{FIELD_NOT_SUPPORTED_YET, INVALID_ENVOY_PROXY_VALUE, UNSUPPORTED_FORMAT_OPERATOR};
 use crate::engine::Capabilities;
 use crate::finding::Finding;
 use crate::view::View;
@@ -106,11 +106,11 @@ fn setting_findings(
     match subject(setting.log_type.as_ref()) {
         None => {
             let message = format!("{path} must be Listener, Route or Upstream");
-            findings.push(Finding::new(&PROXY_VALUE, path, message));
+            findings.push(Finding::new(&INVALID_ENVOY_PROXY_VALUE, path, message));
         }
         Some(subject) if !engine.log_subjects.contains(&subject) => {
             let message = format!("{path}: this engine does not log {subject}, so nothing is written");
-            findings.push(Finding::new(&PROXY_FIELD_NOT_YET, path, message));
+            findings.push(Finding::new(&FIELD_NOT_SUPPORTED_YET, path, message));
         }
         Some(_) => {}
     }
@@ -132,14 +132,18 @@ pub(super) fn format_string_findings<'f>(
     let mut findings = Vec::new();
     for (path, text) in texts {
         match FormatString::new(text) {
-            Err(error) => findings.push(Finding::new(&PROXY_VALUE, path.clone(), format!("{path}: {error}"))),
+            Err(error) => findings.push(Finding::new(
+                &INVALID_ENVOY_PROXY_VALUE,
+                path.clone(),
+                format!("{path}: {error}"),
+            )),
             Ok(_) if engine.envoy_log_operators => {}
             Ok(format) => {
                 let unsupported = unsupported(&format);
                 findings.extend(unsupported.into_iter().map(|name| {
                     let message =
                         format!("{path}: %{name}% is not supported by this engine, which logs it as missing");
-                    Finding::new(&PROXY_OPERATOR, path.clone(), message)
+                    Finding::new(&UNSUPPORTED_FORMAT_OPERATOR, path.clone(), message)
                 }));
             }
         }

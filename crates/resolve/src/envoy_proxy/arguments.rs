@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use portcullis_api::FieldPath;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 
-use crate::causes::PROXY_VALUE;
+use crate::causes::INVALID_ENVOY_PROXY_VALUE;
 use crate::finding::Finding;
 
 /// Reserved options, as short and long name: those that we pass to Envoy, and those with which it would not serve.
@@ -55,7 +55,7 @@ const ALLOWED_OPTIONS: &[(&str, Value)] = &[
     ("disable-extensions", Value::Text),
     ("drain-strategy", Value::OneOf(&["gradual", "immediate"])),
     ("enable-core-dump", Value::None),
-    (FINE_GRAIN, Value::None),
+    (FINE_GRAIN_LOGGING, Value::None),
     ("enable-mutex-tracing", Value::None),
     ("file-flush-interval-msec", Value::Number),
     ("file-flush-min-size-kb", Value::Number),
@@ -72,13 +72,13 @@ const ALLOWED_OPTIONS: &[(&str, Value)] = &[
 ];
 
 /// The option that cannot be combined with per-component log levels.
-const FINE_GRAIN: &str = "enable-fine-grain-logging";
+const FINE_GRAIN_LOGGING: &str = "enable-fine-grain-logging";
 
 /// Reports reserved arguments, and those with which Envoy would not start.
 pub(super) fn findings(spec: &EnvoyProxySpec) -> Vec<Finding> {
     let finding = |index: usize, problem: String| {
         let path = FieldPath::of("spec").field("extraArgs").index(index);
-        Finding::new(&PROXY_VALUE, path, format!("spec.extraArgs[{index}]: {problem}"))
+        Finding::new(&INVALID_ENVOY_PROXY_VALUE, path, format!("spec.extraArgs[{index}]: {problem}"))
     };
     let arguments: Vec<&str> = spec.extra_args.iter().map(|argument| &**argument).collect();
     let reserved_arguments =
@@ -89,9 +89,9 @@ pub(super) fn findings(spec: &EnvoyProxySpec) -> Vec<Finding> {
     if !reserved_arguments.is_empty() {
         return reserved_arguments;
     }
-    let has_components =
+    let has_component_levels =
         spec.logging.iter().flat_map(|logging| logging.level.keys()).any(|name| &**name != "default");
-    first_error(&arguments, has_components)
+    first_error(&arguments, has_component_levels)
         .map(|(index, problem)| finding(index, problem))
         .into_iter()
         .collect()
@@ -100,11 +100,12 @@ pub(super) fn findings(spec: &EnvoyProxySpec) -> Vec<Finding> {
 /// Reports a thread count with which a fleet's pods would not start.
 pub(super) fn concurrency(spec: &EnvoyProxySpec) -> Option<Finding> {
     let path = FieldPath::of("spec").field("concurrency");
-    (spec.concurrency? < 0).then(|| Finding::new(&PROXY_VALUE, path, "spec.concurrency must not be negative"))
+    (spec.concurrency? < 0)
+        .then(|| Finding::new(&INVALID_ENVOY_PROXY_VALUE, path, "spec.concurrency must not be negative"))
 }
 
 /// The index of the first argument that Envoy would reject, and why.
-fn first_error(arguments: &[&str], has_components: bool) -> Option<(usize, String)> {
+fn first_error(arguments: &[&str], has_component_levels: bool) -> Option<(usize, String)> {
     let mut seen = BTreeSet::new();
     let mut rest = arguments.iter().copied().enumerate();
     // Envoy skips empty arguments, and all after `--`.
@@ -126,7 +127,7 @@ fn first_error(arguments: &[&str], has_components: bool) -> Option<(usize, Strin
         };
         let error = if !seen.insert(name) && !matches!(expected, Value::Tag) {
             Some("is given twice".to_owned())
-        } else if *name == FINE_GRAIN && has_components {
+        } else if *name == FINE_GRAIN_LOGGING && has_component_levels {
             Some("cannot be combined with component levels in spec.logging.level".to_owned())
         } else {
             expected.error(value)

@@ -6,7 +6,7 @@ use portcullis_api::FieldPath;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_api::envoy_proxy::bootstrap::Bootstrap;
 
-use crate::causes::PROXY_VALUE;
+use crate::causes::INVALID_ENVOY_PROXY_VALUE;
 use crate::finding::Finding;
 
 /// Checks that Envoy can start with a modified bootstrap. A program has only one, so all values compare equal.
@@ -31,7 +31,7 @@ impl Eq for BootstrapValidator {}
 pub(super) fn findings(spec: &EnvoyProxySpec, validator: Option<BootstrapValidator>) -> Option<Finding> {
     let error = validator?.0(spec.bootstrap.as_ref()?).err()?;
     Some(Finding::new(
-        &PROXY_VALUE,
+        &INVALID_ENVOY_PROXY_VALUE,
         FieldPath::of("spec").field("bootstrap"),
         format!("spec.bootstrap: {error}"),
     ))

@@ -9,7 +9,7 @@ use portcullis_model::{ClusterKey, HeaderName, HeaderValue};
 
 use super::effect::FieldEffect;
 use crate::backends::{self, RouteProtocol};
-use crate::causes::{PROXY_BACKEND, PROXY_FIELD_NOT_YET, PROXY_VALUE};
+use crate::causes::{FIELD_NOT_SUPPORTED_YET, INVALID_ENVOY_PROXY_VALUE, TELEMETRY_BACKEND_UNUSABLE};
 use crate::finding::Finding;
 use crate::view::View;
 
@@ -67,7 +67,7 @@ pub(super) fn header_findings(spec: &EnvoyProxySpec) -> Vec<Finding> {
     let invalid = |Collector { path, headers, .. }| {
         let name = &headers.iter().find(|header| !can_be_sent(header))?.name;
         let message = format!("{path}: the header {name} is reserved, or its value has control characters");
-        Some(Finding::new(&PROXY_VALUE, path, message))
+        Some(Finding::new(&INVALID_ENVOY_PROXY_VALUE, path, message))
     };
     collectors(spec).into_iter().filter_map(invalid).collect()
 }
@@ -83,16 +83,16 @@ fn collector_findings(view: &View<'_>, proxy: &ObjectKey, collector: &Collector<
             let message = format!(
                 "{path} has no effect: the next backend is used only if a reference does not resolve"
             );
-            found.push(Finding::new(&PROXY_FIELD_NOT_YET, path, message));
+            found.push(Finding::new(&FIELD_NOT_SUPPORTED_YET, path, message));
         }
         match resolved {
             Err(error) => {
                 let message = format!("{path}: {}", error.message);
-                found.push(Finding::new(&PROXY_BACKEND, path, message));
+                found.push(Finding::new(&TELEMETRY_BACKEND_UNUSABLE, path, message));
             }
             Ok(_) if chosen || backend.weight == 0 => {
                 let message = format!("{path} has no effect: everything is sent to the first usable backend");
-                found.push(Finding::new(&PROXY_FIELD_NOT_YET, path, message));
+                found.push(Finding::new(&FIELD_NOT_SUPPORTED_YET, path, message));
             }
             Ok(_) => chosen = true,
         }

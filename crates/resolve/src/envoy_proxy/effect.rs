@@ -16,7 +16,7 @@ pub enum FieldEffect {
     NotYet,
     /// Only policies use it, and those are not supported yet.
     ForPolicies,
-    /// It applies only to fleets, whose proxies are dedicated to one Gateway.
+    /// It applies only to fleets: groups of proxy pods that are dedicated to one Gateway.
     ForFleets,
     /// It is process-wide, and takes effect only if all Gateways have the same settings.
     OfProcess,
@@ -76,7 +76,7 @@ pub(crate) fn native() -> BTreeMap<&'static str, FieldEffect> {
     FIELDS.iter().map(|path| (*path, effect(path))).collect()
 }
 
-/// The effects on Envoy. Whatever resolution implements itself is the same as on the native engine.
+/// The effects on Envoy. Fields that the controller implements have the same effect as on the native engine.
 pub(crate) fn envoy() -> BTreeMap<&'static str, FieldEffect> {
     let mut effects = native();
     for (path, effect) in &mut effects {
@@ -112,6 +112,7 @@ pub(crate) fn adjust_for_fleets(
 
 /// Adjusts the effects for a single process that serves all Gateways from files.
 pub(crate) fn adjust_for_single_process(effects: &mut BTreeMap<&'static str, FieldEffect>) {
+    // `extraArgs` tells the two tables apart: `NotYet` in `envoy()`, `OtherEngine` in `native()`.
     let is_envoy = effects.get("extraArgs") == Some(&FieldEffect::NotYet);
     for (path, effect) in effects {
         *effect = match (*path, *effect) {

@@ -140,7 +140,7 @@ mod tests {
     #[test]
     fn every_property_is_covered() {
         /// Union discriminators, which have no effect by themselves.
-        const CHOICES: [&str; 2] = ["provider.type", "telemetry.accessLog.settings[].sinks[].type"];
+        const DISCRIMINATORS: [&str; 2] = ["provider.type", "telemetry.accessLog.settings[].sinks[].type"];
         let properties = constraints(Kind::EnvoyProxy, "v1alpha1").into_iter().map(|line| line.path);
         for property in properties.filter_map(|path| path.strip_prefix("spec.").map(str::to_owned)) {
             let is_below = |path: &str, other: &str| {
@@ -149,7 +149,7 @@ mod tests {
             };
             let is_listed =
                 FIELDS.iter().any(|field| is_below(&property, field) || is_below(field, &property));
-            assert!(is_listed || CHOICES.contains(&property.as_str()), "{property}");
+            assert!(is_listed || DISCRIMINATORS.contains(&property.as_str()), "{property}");
         }
     }
 

@@ -7,7 +7,7 @@ use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_api::envoy_proxy::filter_order::{FilterName, FilterPosition};
 use portcullis_model::{FilterMove, FilterPlace};
 
-use crate::causes::PROXY_VALUE;
+use crate::causes::INVALID_ENVOY_PROXY_VALUE;
 use crate::finding::Finding;
 
 /// The moves, in the order in which they are applied.
@@ -30,7 +30,7 @@ pub(super) fn finding(spec: &EnvoyProxySpec) -> Option<Finding> {
     let path = FieldPath::of("spec").field("filterOrder");
     let names: Vec<&str> = cycle.iter().map(|name| name.as_str()).collect();
     let message = format!("{path}: the order has a cycle: {}", names.join(", "));
-    Some(Finding::new(&PROXY_VALUE, path, message))
+    Some(Finding::new(&INVALID_ENVOY_PROXY_VALUE, path, message))
 }
 
 /// A cycle: each filter must precede the next, and the last is the same as the first.

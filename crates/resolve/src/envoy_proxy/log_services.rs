@@ -12,22 +12,22 @@ use portcullis_model::{FormatString, HeaderName, LogFormat, LogService, LogServi
 use super::effect::FieldEffect;
 use super::{collectors, tracing};
 use crate::backends::RouteProtocol;
-use crate::causes::PROXY_VALUE;
+use crate::causes::INVALID_ENVOY_PROXY_VALUE;
 use crate::finding::Finding;
 use crate::view::View;
 
 /// The field for sinks that use Envoy's access log service protocol.
-const ALS: &str = "telemetry.accessLog.settings[].sinks[].als";
+const ALS_FIELD: &str = "telemetry.accessLog.settings[].sinks[].als";
 
 /// The usable service sinks of an access log.
 pub(super) fn resolve(view: &View<'_>, proxy: &ObjectKey, setting: &AccessLogSetting) -> Vec<LogService> {
-    let has_als = view.engine().capabilities.envoy_proxy.get(ALS) == Some(&FieldEffect::Takes);
+    let has_als = view.engine().capabilities.envoy_proxy.get(ALS_FIELD) == Some(&FieldEffect::Takes);
     let sinks = setting.sinks.iter();
     let services = sinks.flat_map(|sink| {
         let als = sink.als.as_ref().filter(|_| has_als).and_then(|sink| als(view, proxy, sink));
         let format = setting.format.as_ref();
-        let other = sink.open_telemetry.as_ref().and_then(|sink| open_telemetry(view, proxy, sink, format));
-        als.into_iter().chain(other)
+        let otel = sink.open_telemetry.as_ref().and_then(|sink| open_telemetry(view, proxy, sink, format));
+        als.into_iter().chain(otel)
     });
     services.collect()
 }
@@ -42,7 +42,7 @@ pub(super) fn findings(setting: &AccessLogSetting, base_path: &FieldPath) -> Vec
         let all = request_headers.iter().chain(response_headers).chain(response_trailers);
         all.filter(|name| HeaderName::new(name).is_none()).map(move |name| {
             let message = format!("{path}: {name:?} is not a valid header name");
-            Finding::new(&PROXY_VALUE, path.clone(), message)
+            Finding::new(&INVALID_ENVOY_PROXY_VALUE, path.clone(), message)
         })
     });
     invalid.collect()
@@ -77,7 +77,7 @@ fn open_telemetry(
 ) -> Option<LogService> {
     let resource =
         if sink.resource_attributes.is_empty() { &sink.resources } else { &sink.resource_attributes };
-    let (body, attributes) = line(format)?;
+    let (body, attributes) = body_and_attributes(format)?;
     let kind = LogServiceKind::OpenTelemetry {
         headers: tracing::headers(&sink.headers),
         resource: resource.clone(),
@@ -89,12 +89,12 @@ fn open_telemetry(
 }
 
 /// A record's body, and its attributes.
-type Line = (Option<FormatString>, BTreeMap<Arc<str>, FormatString>);
+type BodyAndAttributes = (Option<FormatString>, BTreeMap<Arc<str>, FormatString>);
 
 /// The text format gives a record's body and the JSON format its attributes. A format without a type gives both.
 ///
 /// Source: `ProxyAccessLogFormat.type` field documentation.
-fn line(format: Option<&Format>) -> Option<Line> {
+fn body_and_attributes(format: Option<&Format>) -> Option<BodyAndAttributes> {
     let Some(format) = format else {
         let LogFormat::Json(fields) = LogFormat::standard() else { return None };
         return Some((None, fields));

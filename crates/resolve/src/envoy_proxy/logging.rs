@@ -7,7 +7,7 @@ use portcullis_api::FieldPath;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 
 use super::effect::FieldEffect;
-use crate::causes::{PROXY_FIELD_NOT_YET, PROXY_VALUE};
+use crate::causes::{FIELD_NOT_SUPPORTED_YET, INVALID_ENVOY_PROXY_VALUE};
 use crate::finding::Finding;
 
 /// The key of the level for components without their own.
@@ -27,6 +27,7 @@ const ENVOY_COMPONENTS: &str = "\
 pub(super) fn findings(spec: &EnvoyProxySpec, effects: &BTreeMap<&'static str, FieldEffect>) -> Vec<Finding> {
     let has_levels =
         matches!(effects.get("logging.level"), Some(FieldEffect::Takes | FieldEffect::OfProcess));
+    // Only Envoy has a bootstrap.
     let is_envoy = effects.get("bootstrap") != Some(&FieldEffect::OtherEngine);
     let levels = spec.logging.iter().flat_map(|logging| logging.level.keys());
     let unknown = levels.filter(|component| has_levels && &***component != DEFAULT);
@@ -38,11 +39,11 @@ pub(super) fn findings(spec: &EnvoyProxySpec, effects: &BTreeMap<&'static str, F
         if is_envoy {
             let known = ENVOY_COMPONENTS.replace(' ', ", ");
             let message = format!("{path}: Envoy has no such log component; it has {DEFAULT}, {known}");
-            return Finding::new(&PROXY_VALUE, path, message);
+            return Finding::new(&INVALID_ENVOY_PROXY_VALUE, path, message);
         }
         let message =
             format!("{path} has no effect: this engine uses the {DEFAULT} level for all components");
-        Finding::new(&PROXY_FIELD_NOT_YET, path, message)
+        Finding::new(&FIELD_NOT_SUPPORTED_YET, path, message)
     };
     unknown.map(finding).collect()
 }

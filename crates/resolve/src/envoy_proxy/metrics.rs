@@ -6,7 +6,7 @@ use portcullis_api::envoy_proxy::telemetry::metrics::{CompressionType, Metrics, 
 use portcullis_api::quantity::ByteQuantity;
 use portcullis_model::{Exposition, Pattern};
 
-use crate::causes::{PROXY_FORMAT, PROXY_VALUE};
+use crate::causes::{INVALID_ENVOY_PROXY_VALUE, UNSUPPORTED_TELEMETRY_FORMAT};
 use crate::engine::Capabilities;
 use crate::finding::Finding;
 
@@ -15,7 +15,7 @@ use crate::finding::Finding;
 /// Source: `Compression.minContentLength` field documentation.
 const MIN_COMPRESSED_BYTES: u64 = 30;
 
-/// The settings of the Prometheus endpoint. Envoy gets them from its bootstrap.
+/// The settings of the Prometheus endpoint: disabled or compressed. Envoy gets them from its bootstrap.
 pub(super) fn exposition(spec: &EnvoyProxySpec) -> Option<Exposition> {
     let prometheus = spec.telemetry.as_ref()?.metrics.as_ref()?.prometheus.as_ref()?;
     if prometheus.disable == Some(true) {
@@ -24,7 +24,7 @@ pub(super) fn exposition(spec: &EnvoyProxySpec) -> Option<Exposition> {
     let gzip = prometheus
         .compression
         .as_ref()
-        .filter(|compression_config| compression_config.compression_type == CompressionType::Gzip)?;
+        .filter(|compression| compression.compression_type == CompressionType::Gzip)?;
     let min_length = gzip.min_content_length.as_ref().and_then(ByteQuantity::bytes);
     Some(Exposition::Gzip(min_length.unwrap_or(MIN_COMPRESSED_BYTES)))
 }
@@ -34,29 +34,30 @@ pub(super) fn findings(spec: &EnvoyProxySpec, engine: &Capabilities) -> Vec<Find
     let metrics = spec.telemetry.as_ref().and_then(|telemetry| telemetry.metrics.as_ref());
     let Some(metrics) = metrics else { return Vec::new() };
     let path = FieldPath::of("spec").fields("telemetry.metrics");
-    let patterns = metrics.matches.iter().enumerate().filter_map(|(index, matcher)| {
+    let matcher_findings = metrics.matches.iter().enumerate().filter_map(|(index, matcher)| {
         let is_pattern = matcher.match_type == Some(StringMatchType::RegularExpression);
         let is_exact = matches!(matcher.match_type, None | Some(StringMatchType::Exact));
+        // Only Envoy has `every_telemetry_format`, and it rejects an empty value unless the match is exact.
         let error = match matcher.value.is_empty() && !is_exact && engine.every_telemetry_format {
             true => "must not be empty".to_owned(),
             false => is_pattern.then(|| Pattern::validate(&matcher.value).err()).flatten()?.to_string(),
         };
         let path = path.field("matches").index(index).field("value");
         let message = format!("{path}: {error}");
-        Some(Finding::new(&PROXY_VALUE, path, message))
+        Some(Finding::new(&INVALID_ENVOY_PROXY_VALUE, path, message))
     });
     let unsupported = unsupported_compression(metrics, &path).filter(|_| !engine.every_telemetry_format);
-    patterns.chain(compression(metrics, &path)).chain(unsupported).collect()
+    matcher_findings.chain(invalid_min_length(metrics, &path)).chain(unsupported).collect()
 }
 
 fn unsupported_compression(metrics: &Metrics, path: &FieldPath) -> Option<Finding> {
     let kind = &metrics.prometheus.as_ref()?.compression.as_ref()?.compression_type;
     let path = path.fields("prometheus.compression.type");
     let message = format!("{path}: this engine supports only Gzip, so metrics are not compressed");
-    (*kind != CompressionType::Gzip).then(|| Finding::new(&PROXY_FORMAT, path, message))
+    (*kind != CompressionType::Gzip).then(|| Finding::new(&UNSUPPORTED_TELEMETRY_FORMAT, path, message))
 }
 
-fn compression(metrics: &Metrics, path: &FieldPath) -> Option<Finding> {
+fn invalid_min_length(metrics: &Metrics, path: &FieldPath) -> Option<Finding> {
     let min_length = metrics.prometheus.as_ref()?.compression.as_ref()?.min_content_length.as_ref()?;
     let too_large = |bytes| u32::try_from(bytes).is_err();
     if min_length.bytes().is_some_and(|bytes| bytes >= MIN_COMPRESSED_BYTES && !too_large(bytes)) {
@@ -64,5 +65,5 @@ fn compression(metrics: &Metrics, path: &FieldPath) -> Option<Finding> {
     }
     let path = path.fields("prometheus.compression.minContentLength");
     let message = format!("{path} must be from {MIN_COMPRESSED_BYTES} to {} bytes", u32::MAX);
-    Some(Finding::new(&PROXY_VALUE, path, message))
+    Some(Finding::new(&INVALID_ENVOY_PROXY_VALUE, path, message))
 }

@@ -24,7 +24,7 @@ pub(super) fn resolve(view: &View<'_>, gateway: &ObjectKey, config: &ProxyConfig
         _ => false,
     };
     let (spec, mut listener_options) = (&config.spec, ListenerOptions::default());
-    // Each field checked here represents the group of fields that have the same effect.
+    // Each field checked here stands for all the fields in its block, because they have the same `FieldEffect`.
     if takes_effect("filterOrder") {
         listener_options.filter_order = filter_order::resolve(spec);
     }
@@ -51,7 +51,8 @@ fn statistics(spec: &EnvoyProxySpec) -> Statistics {
     }
 }
 
-/// Source: `RequestIDSettings.tracing` field documentation.
+/// Whether the trace decision is packed into the request ID, and whether the ID is used for sampling. Source:
+/// `RequestIDSettings.tracing` field documentation.
 fn request_id(spec: &EnvoyProxySpec) -> Option<RequestIdUse> {
     let configured = spec.telemetry.as_ref()?.request_id.as_ref()?;
     let (packs, samples) = match configured.tracing.as_ref()? {

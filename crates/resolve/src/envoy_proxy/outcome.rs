@@ -12,9 +12,9 @@ use super::effect::FieldEffect;
 use super::process::ProcessConfig;
 use super::{access_logs, bootstrap, collectors, fields, logging, options, upstream_tls};
 use crate::causes::{
-    Cause, PROXY_DEPRECATED, PROXY_FIELD_ALWAYS, PROXY_FIELD_FOR_FLEETS, PROXY_FIELD_FOR_POLICIES,
-    PROXY_FIELD_IGNORED, PROXY_FIELD_NOT_YET, PROXY_FIELD_OF_CLASS, PROXY_FIELD_OF_OTHER_ENGINE,
-    PROXY_UNUSED, PROXY_VALUE,
+    Cause, ENVOY_PROXY_UNUSED, FIELD_ALWAYS_IN_EFFECT, FIELD_DEPRECATED, FIELD_IGNORED_BY_ENGINE,
+    FIELD_NEEDS_DEDICATED_PROXY, FIELD_NEEDS_GATEWAY_CLASS, FIELD_NEEDS_OTHER_ENGINE,
+    FIELD_NEEDS_UNSUPPORTED_POLICY, FIELD_NOT_SUPPORTED_YET, INVALID_ENVOY_PROXY_VALUE,
 };
 use crate::engine::Placement;
 use crate::finding::{Conditions, Finding, condition, messages};
@@ -80,10 +80,12 @@ impl Query for ProxyValidationOf {
         findings.extend(options::findings(&proxy.spec, &view.engine().capabilities));
         findings.extend(fields::deprecated(&proxy.spec).into_iter().map(|(path, replacement)| {
             let message = format!("{path} is deprecated in favour of {replacement}");
-            Finding::new(&PROXY_DEPRECATED, path, message)
+            Finding::new(&FIELD_DEPRECATED, path, message)
         }));
-        let (errors, notes) =
-            findings.into_iter().partition(|finding| finding.cause.reason == PROXY_VALUE.reason);
+        // The findings with the condition reason `InvalidParameters` are the errors.
+        let (errors, notes) = findings
+            .into_iter()
+            .partition(|finding| finding.cause.reason == INVALID_ENVOY_PROXY_VALUE.reason);
         ProxyValidation::Admitted { errors, notes }
     }
 }
@@ -93,17 +95,17 @@ fn field_finding(effect: FieldEffect, for_other_controller: bool, path: FieldPat
     let (cause, what): (&'static Cause, _) = match effect {
         FieldEffect::Takes | FieldEffect::OfProcess => return None,
         FieldEffect::OtherEngine if for_other_controller => {
-            (&PROXY_FIELD_IGNORED, "has no effect on this engine")
+            (&FIELD_IGNORED_BY_ENGINE, "has no effect on this engine")
         }
-        FieldEffect::OtherEngine => (&PROXY_FIELD_OF_OTHER_ENGINE, "is not supported by this engine"),
-        FieldEffect::NotYet => (&PROXY_FIELD_NOT_YET, "has no effect yet"),
+        FieldEffect::OtherEngine => (&FIELD_NEEDS_OTHER_ENGINE, "is not supported by this engine"),
+        FieldEffect::NotYet => (&FIELD_NOT_SUPPORTED_YET, "has no effect yet"),
         FieldEffect::ForPolicies => {
-            (&PROXY_FIELD_FOR_POLICIES, "has no effect: the policies that use it are not supported yet")
+            (&FIELD_NEEDS_UNSUPPORTED_POLICY, "has no effect: the policies that use it are not supported yet")
         }
         FieldEffect::ForFleets => {
-            (&PROXY_FIELD_FOR_FLEETS, "has no effect: this proxy serves all Gateways in one process")
+            (&FIELD_NEEDS_DEDICATED_PROXY, "has no effect: this proxy serves all Gateways in one process")
         }
-        FieldEffect::Always => (&PROXY_FIELD_ALWAYS, "makes no difference: this engine always does it"),
+        FieldEffect::Always => (&FIELD_ALWAYS_IN_EFFECT, "makes no difference: this engine always does it"),
     };
     let message = format!("{path} {what}");
     Some(Finding::new(cause, path, message))
@@ -116,7 +118,7 @@ fn container_ports(spec: &EnvoyProxySpec) -> Option<Finding> {
     (settings.use_listener_port_as_container_port == Some(false)).then(|| {
         let message =
             format!("spec.{FIELD}: false has no effect: containers always listen on the ports of listeners");
-        Finding::new(&PROXY_FIELD_ALWAYS, FieldPath::of("spec").fields(FIELD), message)
+        Finding::new(&FIELD_ALWAYS_IN_EFFECT, FieldPath::of("spec").fields(FIELD), message)
     })
 }
 
@@ -126,14 +128,18 @@ fn invalid_values(key: &ObjectKey, spec: &EnvoyProxySpec) -> Vec<Finding> {
     let path = FieldPath::of("spec");
     if let Some(RoutingType::Other(value)) = &spec.routing_type {
         let message = format!("spec.routingType must be Service or Endpoint, not {value:?}");
-        findings.push(Finding::new(&PROXY_VALUE, path.field("routingType"), message));
+        findings.push(Finding::new(&INVALID_ENVOY_PROXY_VALUE, path.field("routingType"), message));
     }
     let certificate = spec.backend_tls.as_ref().and_then(|tls| tls.client_certificate_ref.as_ref());
     if let Some(namespace) = certificate.and_then(|certificate| certificate.namespace.as_ref())
         && namespace.as_str() != &*key.namespace
     {
         let message = "spec.backendTLS.clientCertificateRef must be in the EnvoyProxy's own namespace";
-        findings.push(Finding::new(&PROXY_VALUE, path.fields("backendTLS.clientCertificateRef"), message));
+        findings.push(Finding::new(
+            &INVALID_ENVOY_PROXY_VALUE,
+            path.fields("backendTLS.clientCertificateRef"),
+            message,
+        ));
     }
     findings
 }
@@ -162,7 +168,7 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         findings.extend(collectors::findings(view, key, &proxy.spec));
     }
     if users.is_empty() {
-        findings.push(Finding::from_cause(&PROXY_UNUSED, FieldPath::ROOT));
+        findings.push(Finding::from_cause(&ENVOY_PROXY_UNUSED, FieldPath::ROOT));
     }
     ancestors.extend(stale_ancestors(view, key, &users));
     let status = (!ancestors.is_empty()).then_some(Status::EnvoyProxy(EnvoyProxyStatus { ancestors }));
@@ -174,16 +180,16 @@ fn class_only_fields(spec: &EnvoyProxySpec, user: &ObjectKey) -> Option<Finding>
     let without_effect = user.kind == Kind::Gateway && spec.merge_gateways == Some(true);
     without_effect.then(|| {
         let message = format!("spec.mergeGateways has no effect on {user}: set it on the GatewayClass");
-        Finding::new(&PROXY_FIELD_OF_CLASS, FieldPath::of("spec").field("mergeGateways"), message)
+        Finding::new(&FIELD_NEEDS_GATEWAY_CLASS, FieldPath::of("spec").field("mergeGateways"), message)
     })
 }
 
 /// Reports process-wide fields if the EnvoyProxy does not apply to all Gateways of the process.
 fn process_wide_fields(view: &View<'_>, key: &ObjectKey, spec: &EnvoyProxySpec) -> Vec<Finding> {
     let effects = &view.engine().capabilities.envoy_proxy;
-    let mut set = fields::configured(spec);
-    set.retain(|(field, _)| effects.get(field) == Some(&FieldEffect::OfProcess));
-    if set.is_empty() {
+    let mut process_wide = fields::configured(spec);
+    process_wide.retain(|(field, _)| effects.get(field) == Some(&FieldEffect::OfProcess));
+    if process_wide.is_empty() {
         return Vec::new();
     }
     let process_config = view.get(&ProcessConfig);
@@ -194,19 +200,19 @@ fn process_wide_fields(view: &View<'_>, key: &ObjectKey, spec: &EnvoyProxySpec) 
         let message = format!(
             "{path} has no effect: it is process-wide, and the Gateways of this process have different settings"
         );
-        Finding::new(&PROXY_FIELD_FOR_FLEETS, path, message)
+        Finding::new(&FIELD_NEEDS_DEDICATED_PROXY, path, message)
     };
-    set.into_iter().map(finding).collect()
+    process_wide.into_iter().map(finding).collect()
 }
 
 fn conditions(generation: i64, errors: &[Finding], notes: &[Finding]) -> Vec<Condition> {
     let mut conditions = Conditions::for_generation(generation);
     conditions.set_true_unless(condition::ACCEPTED, "Accepted", "the EnvoyProxy is in use", errors);
     let deprecated: Vec<&Finding> =
-        notes.iter().filter(|finding| finding.cause == &PROXY_DEPRECATED).collect();
+        notes.iter().filter(|finding| finding.cause == &FIELD_DEPRECATED).collect();
     if !deprecated.is_empty() {
         let message = messages(deprecated.iter().copied());
-        conditions.set_true(condition::WARNING, PROXY_DEPRECATED.reason, message);
+        conditions.set_true(condition::WARNING, FIELD_DEPRECATED.reason, message);
     }
     conditions.finish()
 }
@@ -225,25 +231,25 @@ pub(crate) fn rejected_status(
 }
 
 /// A managed GatewayClass or Gateway that refers to an EnvoyProxy.
-struct User {
+struct ProxyUser {
     key: ObjectKey,
     reference: Option<ParentRef>,
     for_other_controller: bool,
 }
 
 /// The managed GatewayClasses and Gateways that refer to an EnvoyProxy.
-fn users(view: &View<'_>, proxy: &ObjectKey) -> Vec<User> {
+fn users(view: &View<'_>, proxy: &ObjectKey) -> Vec<ProxyUser> {
     let classes = view.referring(Kind::GatewayClass, proxy).into_iter().filter_map(|key| {
         let class = view.gateway_class(&key)?;
         let for_other_controller = for_other_controller_if_managed(view, &class)?;
-        Some(User { reference: ancestor_reference(&key), key, for_other_controller })
+        Some(ProxyUser { reference: ancestor_reference(&key), key, for_other_controller })
     });
-    let mut users: Vec<User> = classes.collect();
+    let mut users: Vec<ProxyUser> = classes.collect();
     users.extend(view.referring(Kind::Gateway, proxy).into_iter().filter_map(|key| {
         let gateway = view.gateway(&key).filter(|gateway| has_parameters_ref(gateway))?;
         let class = view.get(&Class { name: gateway.spec.gateway_class_name.shared() });
         let for_other_controller = class.as_ref().as_ref()?.for_other_controller;
-        Some(User { reference: ancestor_reference(&key), key, for_other_controller })
+        Some(ProxyUser { reference: ancestor_reference(&key), key, for_other_controller })
     }));
     users
 }
@@ -261,7 +267,7 @@ fn has_parameters_ref(gateway: &Gateway) -> bool {
 /// Entries for objects that no longer use the EnvoyProxy. They have no conditions, which tells the status writer to
 /// remove them. Entries have no controllerName, so one whose object exists but is not managed by us is assumed to
 /// be another controller's and is left alone.
-fn stale_ancestors(view: &View<'_>, proxy: &ObjectKey, users: &[User]) -> Vec<EnvoyProxyAncestor> {
+fn stale_ancestors(view: &View<'_>, proxy: &ObjectKey, users: &[ProxyUser]) -> Vec<EnvoyProxyAncestor> {
     let entries = view.ancestors(proxy).iter().filter_map(|entry| entry.ancestor.clone());
     let mut stale: Vec<ObjectKey> = entries
         .map(|ancestor| match ancestor.kind {

@@ -9,7 +9,8 @@ use portcullis_store::PARAMETERS_NAMESPACE;
 
 use super::outcome::{ProxyValidation, ProxyValidationOf};
 use crate::causes::{
-    CLASS_PARAMETERS, CLASS_PARAMETERS_IGNORED, Cause, GATEWAY_PARAMETERS, GATEWAY_PARAMETERS_IGNORED,
+    CLASS_PARAMETERS_IGNORED, Cause, GATEWAY_PARAMETERS_IGNORED, INVALID_CLASS_PARAMETERS,
+    INVALID_GATEWAY_PARAMETERS,
 };
 use crate::finding::{Finding, messages};
 use crate::view::View;
@@ -39,7 +40,9 @@ struct Reference<'a> {
     path: FieldPath,
     /// Whether the class was written for another controller.
     for_other_controller: bool,
+    /// The cause to report if the reference cannot be used.
     invalid: &'static Cause,
+    /// The cause to report if it names another controller's kind of parameters.
     ignored: &'static Cause,
 }
 
@@ -61,7 +64,7 @@ pub(crate) fn class_parameters(
             name: parameters.name.as_str(),
             path: FieldPath::of("spec").field("parametersRef"),
             for_other_controller,
-            invalid: &CLASS_PARAMETERS,
+            invalid: &INVALID_CLASS_PARAMETERS,
             ignored: &CLASS_PARAMETERS_IGNORED,
         },
     )
@@ -88,7 +91,7 @@ pub(crate) fn gateway_parameters(
             name: parameters.name.as_str(),
             path: FieldPath::of("spec").fields("infrastructure.parametersRef"),
             for_other_controller,
-            invalid: &GATEWAY_PARAMETERS,
+            invalid: &INVALID_GATEWAY_PARAMETERS,
             ignored: &GATEWAY_PARAMETERS_IGNORED,
         },
     )

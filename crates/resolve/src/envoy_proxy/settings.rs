@@ -59,6 +59,7 @@ impl Query for ProxyConfigOf {
             if class.has_invalid_parameters { last_good() } else { read(class.parameters.as_ref()) };
         let gateway_config =
             gateway_parameters(view, &self.gateway, &gateway, class.for_other_controller).proxy;
+        // With `mergeGateways` on the class, a Gateway's own EnvoyProxy is not used.
         let gateway_config = read(gateway_config.as_ref().filter(|_| !class.merges));
         match (class_config, gateway_config) {
             (Some(class), Some(gateway_config)) => match class.spec.merged_with(&gateway_config.spec) {
@@ -131,13 +132,13 @@ impl Settings {
 
     /// The wildcard addresses that a fleet's proxies bind: those of `ipFamily`, else those of the fleet's Service,
     /// which has the families of the cluster, else IPv4.
-    pub(crate) fn wildcards(&self, of_service: Option<&[IpAddr]>) -> Vec<IpAddr> {
+    pub(crate) fn wildcards(&self, service_wildcards: Option<&[IpAddr]>) -> Vec<IpAddr> {
         let (ipv4, ipv6) = (IpAddr::V4(Ipv4Addr::UNSPECIFIED), IpAddr::V6(Ipv6Addr::UNSPECIFIED));
         match &self.ip_family {
             Some(IpFamily::DualStack) => vec![ipv4, ipv6],
             Some(IpFamily::Ipv6) => vec![ipv6],
             Some(IpFamily::Ipv4) => vec![ipv4],
-            Some(IpFamily::Other(_)) | None => of_service.unwrap_or(&[ipv4]).to_vec(),
+            Some(IpFamily::Other(_)) | None => service_wildcards.unwrap_or(&[ipv4]).to_vec(),
         }
     }
 

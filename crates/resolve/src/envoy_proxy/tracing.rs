@@ -17,7 +17,7 @@ use portcullis_model::{
 use super::access_logs;
 use super::collectors::{self, tracing_protocol};
 use super::settings::ProxyConfig;
-use crate::causes::{PROXY_FIELD_NOT_YET, PROXY_FORMAT, PROXY_VALUE};
+use crate::causes::{FIELD_NOT_SUPPORTED_YET, INVALID_ENVOY_PROXY_VALUE, UNSUPPORTED_TELEMETRY_FORMAT};
 use crate::engine::Capabilities;
 use crate::finding::Finding;
 use crate::view::View;
@@ -106,6 +106,7 @@ pub(super) fn headers(configured: &[SinkHeader]) -> Vec<(HeaderName, Arc<str>)> 
 }
 
 fn sampler(configured: &api::Sampler) -> Option<Sampler> {
+    // `ByTraceId` is OpenTelemetry's TraceIdRatioBased sampler, and `ByParent` its ParentBased one.
     let ratio = || {
         Sampler::ByTraceId(
             sampling_fraction_of(configured.sampling_percentage.as_ref()).unwrap_or(SamplingFraction::ALL),
@@ -126,7 +127,8 @@ fn sampler(configured: &api::Sampler) -> Option<Sampler> {
 
 /// `tags` override `customTags` of the same name.
 fn tags(configured: &api::Tracing) -> BTreeMap<Arc<str>, Tag> {
-    let custom = configured.custom_tags.iter().filter_map(|(name, tag)| Some((name.clone(), custom(tag)?)));
+    let custom =
+        configured.custom_tags.iter().filter_map(|(name, tag)| Some((name.clone(), custom_tag(tag)?)));
     let formatted = configured
         .tags
         .iter()
@@ -134,19 +136,19 @@ fn tags(configured: &api::Tracing) -> BTreeMap<Arc<str>, Tag> {
     custom.chain(formatted).collect()
 }
 
-fn custom(tag: &CustomTag) -> Option<Tag> {
-    let default = |named: &NamedTag| named.default_value.clone().unwrap_or_default();
+fn custom_tag(tag: &CustomTag) -> Option<Tag> {
+    let default = |source: &NamedTag| source.default_value.clone().unwrap_or_default();
     Some(match &tag.tag_type {
         CustomTagType::Literal => {
             Tag::Literal(tag.literal.as_ref().map(|one| one.value.clone()).filter(|value| !value.is_empty())?)
         }
         CustomTagType::Environment => {
-            let named = tag.environment.as_ref().filter(|named| !named.name.is_empty())?;
-            Tag::Environment(named.name.clone(), default(named))
+            let source = tag.environment.as_ref().filter(|source| !source.name.is_empty())?;
+            Tag::Environment(source.name.clone(), default(source))
         }
         CustomTagType::RequestHeader => {
-            let named = tag.request_header.as_ref()?;
-            Tag::Header(HeaderName::new(&named.name)?, default(named))
+            let source = tag.request_header.as_ref()?;
+            Tag::Header(HeaderName::new(&source.name)?, default(source))
         }
         CustomTagType::Other(_) => return None,
     })
@@ -156,29 +158,29 @@ fn custom(tag: &CustomTag) -> Option<Tag> {
 pub(super) fn findings(spec: &EnvoyProxySpec, engine: &Capabilities) -> Vec<Finding> {
     let Some(configured) = configured(spec) else { return Vec::new() };
     let path = FieldPath::of("spec").fields("telemetry.tracing");
-    let mut findings = formats(configured, &path, engine);
-    let invalid = configured.custom_tags.iter().filter(|(_, tag)| custom(tag).is_none());
+    let mut findings = format_findings(configured, &path, engine);
+    let invalid = configured.custom_tags.iter().filter(|(_, tag)| custom_tag(tag).is_none());
     findings.extend(invalid.map(|(name, _)| {
         let path = path.field("customTags").field(name);
         let message = format!("{path} has a missing or invalid source");
-        Finding::new(&PROXY_VALUE, path, message)
+        Finding::new(&INVALID_ENVOY_PROXY_VALUE, path, message)
     }));
     let provider = path.field("provider");
     if !is_supported(configured, engine) {
         let path = provider.field("type");
         let message = format!("{path}: this engine supports only OpenTelemetry, so nothing is traced");
-        findings.push(Finding::new(&PROXY_FORMAT, path, message));
+        findings.push(Finding::new(&UNSUPPORTED_TELEMETRY_FORMAT, path, message));
     } else if configured.provider.service_name.is_some()
         && configured.provider.provider_type == TracingProviderType::Zipkin
     {
         let path = provider.field("serviceName");
         let message = format!("{path} has no effect: Envoy reports its cluster name to Zipkin");
-        findings.push(Finding::new(&PROXY_FIELD_NOT_YET, path, message));
+        findings.push(Finding::new(&FIELD_NOT_SUPPORTED_YET, path, message));
     }
     findings
 }
 
-fn formats(configured: &api::Tracing, path: &FieldPath, engine: &Capabilities) -> Vec<Finding> {
+fn format_findings(configured: &api::Tracing, path: &FieldPath, engine: &Capabilities) -> Vec<Finding> {
     let tags = configured.tags.iter().map(|(name, format)| (path.field("tags").field(name), format));
     let names = configured.span_name.iter().flat_map(|names| {
         let path = path.field("spanName");

@@ -6,18 +6,22 @@ use portcullis_api::http_filter::{HeaderModifier as ApiHeaderModifier, HttpHeade
 use portcullis_model::{Filter, HeaderModifier, HeaderName, HeaderValue};
 
 use super::{Context, FilterDefinition, FilterError, Scope, Step};
-use crate::causes::{RULE_FILTERS, RULE_HEADER_NO_EFFECT};
+use crate::causes::{INCOMPATIBLE_RULE_FILTERS, RULE_HEADER_NO_EFFECT};
 
 pub(super) const REQUEST_FILTER: FilterDefinition<ApiHeaderModifier> = FilterDefinition {
     field: "requestHeaderModifier",
     scopes: &[Scope::Rule, Scope::Backend],
-    resolve: |ctx, source| Ok(Step::Filter(Filter::RequestHeaders(end_to_end(ctx, of_request(source)?)))),
+    resolve: |ctx, source| {
+        Ok(Step::Filter(Filter::RequestHeaders(without_hop_by_hop(ctx, request_modifier(source)?))))
+    },
 };
 
 pub(super) const RESPONSE_FILTER: FilterDefinition<ApiHeaderModifier> = FilterDefinition {
     field: "responseHeaderModifier",
     scopes: &[Scope::Rule, Scope::Backend],
-    resolve: |ctx, source| Ok(Step::Filter(Filter::ResponseHeaders(end_to_end(ctx, modifier(source)?)))),
+    resolve: |ctx, source| {
+        Ok(Step::Filter(Filter::ResponseHeaders(without_hop_by_hop(ctx, modifier(source)?))))
+    },
 };
 
 /// Source: HTTPHeaderFilter: if a name has several entries, the first wins.
@@ -30,10 +34,10 @@ fn modifier(source: &ApiHeaderModifier) -> Result<HeaderModifier, FilterError> {
     let names =
         |list: &[(HeaderName, HeaderValue)]| list.iter().map(|(name, _)| name.clone()).collect::<Vec<_>>();
     let (set, add) = (names(&modifier.set), names(&modifier.add));
-    let twice = set.iter().find(|name| add.contains(name) || modifier.remove.contains(name));
-    match twice.or_else(|| add.iter().find(|name| modifier.remove.contains(name))) {
+    let repeated = set.iter().find(|name| add.contains(name) || modifier.remove.contains(name));
+    match repeated.or_else(|| add.iter().find(|name| modifier.remove.contains(name))) {
         Some(name) => Err(FilterError::Invalid(
-            &RULE_FILTERS,
+            &INCOMPATIBLE_RULE_FILTERS,
             format!("header {} appears in more than one of set, add and remove", name.as_str()),
         )),
         None => Ok(modifier),
@@ -42,7 +46,7 @@ fn modifier(source: &ApiHeaderModifier) -> Result<HeaderModifier, FilterError> {
 
 /// A request header modifier. `Host` can be set, as with URLRewrite.hostname, but not added or removed: a request
 /// has exactly one (RFC 9112 §3.2), which is `:authority` in HTTP/2.
-fn of_request(source: &ApiHeaderModifier) -> Result<HeaderModifier, FilterError> {
+fn request_modifier(source: &ApiHeaderModifier) -> Result<HeaderModifier, FilterError> {
     let modifier = modifier(source)?;
     if modifier.add.iter().any(|(name, _)| is_host(name)) || modifier.remove.iter().any(is_host) {
         return Err(FilterError::value("header Host can be set, but not added or removed".to_owned()));
@@ -56,7 +60,7 @@ fn of_request(source: &ApiHeaderModifier) -> Result<HeaderModifier, FilterError>
 }
 
 /// Removes hop-by-hop and framing headers, which no filter can change, with a warning for each.
-fn end_to_end(ctx: &mut Context<'_>, mut modifier: HeaderModifier) -> HeaderModifier {
+fn without_hop_by_hop(ctx: &mut Context<'_>, mut modifier: HeaderModifier) -> HeaderModifier {
     let set = modifier.set.extract_if(.., |(name, _)| name.is_hop_by_hop_or_framing()).map(|(name, _)| name);
     let add = modifier.add.extract_if(.., |(name, _)| name.is_hop_by_hop_or_framing()).map(|(name, _)| name);
     let remove = modifier.remove.extract_if(.., |name| name.is_hop_by_hop_or_framing());

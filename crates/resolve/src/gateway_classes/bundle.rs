@@ -15,7 +15,7 @@ const KNOWN_MINORS: RangeInclusive<u32> = 4..=7;
 /// Reports CRDs whose bundle version is missing or unsupported.
 ///
 /// Source: `GatewayClassConditionStatusSupportedVersion` field documentation.
-pub(super) fn unknown(view: &View<'_>) -> Option<Finding> {
+pub(super) fn check_version(view: &View<'_>) -> Option<Finding> {
     let versions = view.bundle_versions()?;
     if versions.is_empty() {
         return Some(finding("the CRDs' version is unknown, because they cannot be read".to_owned()));

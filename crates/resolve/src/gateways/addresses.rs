@@ -1,4 +1,7 @@
 //! The addresses of a Gateway: those requested, those assigned, and whether they are bound.
+//!
+//! A fleet is the set of proxy pods that serves a Gateway. A *published* address is that of a load balancer or
+//! Service in front of the proxy.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -30,14 +33,14 @@ pub(crate) struct AddressPlan {
     pub(crate) requested: Vec<IpAddr>,
     /// Requested addresses that were assigned to another Gateway. They are not bound.
     pub(crate) conflicting: Vec<IpAddr>,
-    /// Requested addresses that no Service of the Gateway's fleet has, or that are `unserved`.
+    /// Requested addresses that no Service of the Gateway's fleet has, or that are in `of_unbound_family`.
     pub(crate) missing: Vec<IpAddr>,
     /// Published addresses of an IP family that the Gateway does not bind. They are not listed.
-    pub(crate) unserved: Vec<IpAddr>,
+    pub(crate) of_unbound_family: Vec<IpAddr>,
     /// Where clients reach the Gateway, in order and without duplicates.
     pub(crate) reachable: Vec<ReachableAddress>,
     /// Whether any entry requests a routability. The status then shows it for every address.
-    pub(crate) routable: bool,
+    pub(crate) requests_routability: bool,
     /// Whether it is still unknown if some entry can be satisfied.
     pub(crate) is_pending: bool,
     /// Entries with an unsupported type or value. They make the Gateway invalid.
@@ -64,14 +67,14 @@ pub(crate) enum AddressLocation {
 
 /// The conformance suite's routability. An implementation that claims routability must satisfy it, and no other
 /// value with its prefix (GEP-5093).
-const SENTINEL: &str = "testing.x-k8s.io/sentinel";
+const CONFORMANCE_ROUTABILITY: &str = "testing.x-k8s.io/sentinel";
 
 /// The routability of an entry, if it is supported. Empty means unspecified.
 fn routability(address: &GatewayAddress) -> Option<&'static str> {
     match address.routability.as_deref().unwrap_or_default() {
         "" => Some(""),
         CLUSTER_ROUTABILITY => Some(CLUSTER_ROUTABILITY),
-        SENTINEL => Some(SENTINEL),
+        CONFORMANCE_ROUTABILITY => Some(CONFORMANCE_ROUTABILITY),
         _ => None,
     }
 }
@@ -98,7 +101,8 @@ impl Query for Addresses {
                 (defaults, view.published().map(<[PublishedAddress]>::to_vec))
             }
         };
-        let unserved = published.as_mut().map(|all| remove_unserved(all, &defaults)).unwrap_or_default();
+        let of_unbound_family =
+            published.as_mut().map(|all| remove_unbound_families(all, &defaults)).unwrap_or_default();
         let sources = AddressSources {
             defaults,
             in_fleet: fleet.is_some(),
@@ -108,10 +112,11 @@ impl Query for Addresses {
             requested_ips: gateway.spec.addresses.iter().filter_map(GatewayAddress::ip).collect(),
             has_cluster: view.engine().source != Source::Files,
         };
-        let routable = gateway.spec.addresses.iter().any(|address| address.routability.is_some());
+        let requests_routability = gateway.spec.addresses.iter().any(|address| address.routability.is_some());
         // The fleet's addresses are unknown until it has a Service.
         let is_pending = fleet.as_ref().as_ref().is_some_and(|fleet| view.fleet_addresses(fleet).is_none());
-        let mut plan = AddressPlan { unserved, routable, is_pending, ..AddressPlan::default() };
+        let mut plan =
+            AddressPlan { of_unbound_family, requests_routability, is_pending, ..AddressPlan::default() };
         for (index, address) in gateway.spec.addresses.iter().enumerate() {
             plan.add(&sources, address, &FieldPath::of("spec").field("addresses").index(index));
         }
@@ -135,16 +140,16 @@ fn has_family(bound: &[IpAddr], ip: IpAddr) -> bool {
 
 /// Removes and returns the addresses of IP families that are not bound. Kubernetes does not translate between
 /// families, so DNS records for them would lead nowhere.
-fn remove_unserved(published: &mut Vec<PublishedAddress>, bound: &[IpAddr]) -> Vec<IpAddr> {
-    let mut unserved = Vec::new();
+fn remove_unbound_families(published: &mut Vec<PublishedAddress>, bound: &[IpAddr]) -> Vec<IpAddr> {
+    let mut of_unbound_family = Vec::new();
     published.retain(|address| match address {
         PublishedAddress::Ip(ip) if !has_family(bound, *ip) => {
-            unserved.push(*ip);
+            of_unbound_family.push(*ip);
             false
         }
         _ => true,
     });
-    unserved
+    of_unbound_family
 }
 
 /// The addresses available to a Gateway.
@@ -225,7 +230,7 @@ impl AddressPlan {
             None | Some("") => self.add_defaults(sources, routability),
             Some(value) => match value.parse() {
                 Ok(address) if sources.conflicting.contains(&address) => self.conflicting.push(address),
-                Ok(address) if sources.in_fleet || self.unserved.contains(&address) => {
+                Ok(address) if sources.in_fleet || self.of_unbound_family.contains(&address) => {
                     self.missing.push(address);
                 }
                 // The entry requests no routability, so the status shows the actual one.
@@ -301,11 +306,11 @@ pub(crate) struct BindStateOf {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum BindState {
     /// It is bound on every address that this machine has.
-    Yes,
+    Bound,
     /// The engine has not reported on every address yet.
-    Pending,
+    AwaitingConfirmation,
     /// No proxy is running that could bind it.
-    Waiting(Arc<str>),
+    AwaitingProxy(Arc<str>),
     /// The engine rejected the port's configuration.
     Rejected(String),
     /// On at least one address the port is in use or not permitted.
@@ -323,7 +328,7 @@ impl Query for BindStateOf {
         if let Some(pending_message) =
             fleet.as_ref().as_ref().and_then(|fleet| view.fleet_pending_reason(fleet))
         {
-            return BindState::Waiting(Arc::clone(pending_message));
+            return BindState::AwaitingProxy(Arc::clone(pending_message));
         }
         let (mut errors, mut engine_errors, mut pending, mut bound) = (Vec::new(), None, false, false);
         for ip in &plan.bind {
@@ -344,8 +349,8 @@ impl Query for BindStateOf {
         }
         match (errors.is_empty(), pending, bound) {
             (false, _, _) => BindState::Unavailable(errors.join("; ")),
-            (true, true, _) => BindState::Pending,
-            (true, false, true) => BindState::Yes,
+            (true, true, _) => BindState::AwaitingConfirmation,
+            (true, false, true) => BindState::Bound,
             (true, false, false) => BindState::NoAddress,
         }
     }

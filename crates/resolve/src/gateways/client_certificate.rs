@@ -6,7 +6,7 @@ use portcullis_api::references::SecretObjectRef;
 use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_model::Certificate;
 
-use crate::causes::{CERTIFICATE_NOT_PERMITTED, CLIENT_CERTIFICATE_REF};
+use crate::causes::{CERTIFICATE_NOT_PERMITTED, INVALID_CLIENT_CERTIFICATE_REF};
 use crate::certificates::certificate;
 use crate::envoy_proxy::SettingsOf;
 use crate::finding::Finding;
@@ -49,7 +49,7 @@ fn read(
 ) -> Result<Arc<Certificate>, Finding> {
     certificate(view, &Referrer::of(referrer), reference).map_err(|(cause, message)| {
         let permitted = cause != &CERTIFICATE_NOT_PERMITTED;
-        let cause = if permitted { &CLIENT_CERTIFICATE_REF } else { cause };
+        let cause = if permitted { &INVALID_CLIENT_CERTIFICATE_REF } else { cause };
         Finding::new(cause, path, message)
     })
 }

@@ -1,4 +1,4 @@
-//! Which fleet serves a Gateway.
+//! Which fleet, or set of proxy pods, serves a Gateway.
 
 use portcullis_api::{Kind, ObjectKey};
 

@@ -1,4 +1,4 @@
-//! The effective EnvoyProxy of a Gateway's fleet.
+//! The effective EnvoyProxy of a Gateway's fleet: the proxy pods that serve it.
 
 use std::sync::Arc;
 

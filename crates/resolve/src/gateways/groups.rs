@@ -24,7 +24,7 @@ pub(crate) struct Member {
     /// Its addresses, including those of the Gateways that it is merged with.
     pub(crate) addresses: Vec<IpAddr>,
     /// The class that merges its Gateways, if it does.
-    merged: Option<Arc<str>>,
+    merging_class: Option<Arc<str>>,
     /// The fleet that serves it, if the engine runs in fleets.
     pub(crate) fleet: Option<ObjectKey>,
 }
@@ -35,7 +35,7 @@ pub(crate) enum Relation {
     /// They share nothing.
     Unrelated,
     /// They receive traffic on the same address.
-    Shared,
+    SharedAddress,
     /// They are merged into one set of listeners (EnvoyProxy `mergeGateways`).
     Merged,
 }
@@ -66,12 +66,12 @@ impl Group {
         let (Some(one), Some(other)) = (self.members.get(one), self.members.get(other)) else {
             return Relation::Unrelated;
         };
-        if one.merged.is_some() && one.merged == other.merged {
+        if one.merging_class.is_some() && one.merging_class == other.merging_class {
             return Relation::Merged;
         }
         let share = one.addresses.iter().any(|address| other.covers(*address))
             || other.addresses.iter().any(|address| one.covers(*address));
-        if share { Relation::Shared } else { Relation::Unrelated }
+        if share { Relation::SharedAddress } else { Relation::Unrelated }
     }
 }
 
@@ -92,7 +92,7 @@ impl Query for GroupOf {
                 members: vec![Member {
                     gateway: self.gateway.clone(),
                     addresses,
-                    merged: None,
+                    merging_class: None,
                     fleet: (*view.get(&FleetOf { gateway: self.gateway.clone() })).clone(),
                 }],
             })
@@ -115,9 +115,9 @@ impl Query for Groups {
                 && is_eligible(view, &gateway)
             {
                 let addresses = view.get(&Addresses { gateway: gateway.clone() }).bind.clone();
-                let merged = info.class.merges.then(|| Arc::clone(&info.class.name));
+                let merging_class = info.class.merges.then(|| Arc::clone(&info.class.name));
                 let fleet = (*view.get(&FleetOf { gateway: gateway.clone() })).clone();
-                let member = Member { gateway, addresses, merged, fleet };
+                let member = Member { gateway, addresses, merging_class, fleet };
                 gateways.push((info.creation_order.clone(), member));
             }
         }
@@ -139,12 +139,12 @@ impl Query for Groups {
 fn pool_addresses(members: &mut [Member]) {
     let mut pools: BTreeMap<Arc<str>, Vec<IpAddr>> = BTreeMap::new();
     for member in members.iter() {
-        let Some(class) = &member.merged else { continue };
+        let Some(class) = &member.merging_class else { continue };
         let pool = pools.entry(Arc::clone(class)).or_default();
         pool.extend(member.addresses.iter().filter(|address| !pool.contains(address)).collect::<Vec<_>>());
     }
     for member in members {
-        if let Some(pool) = member.merged.as_ref().and_then(|class| pools.get(class)) {
+        if let Some(pool) = member.merging_class.as_ref().and_then(|class| pools.get(class)) {
             member.addresses.clone_from(pool);
         }
     }

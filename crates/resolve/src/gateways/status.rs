@@ -1,4 +1,7 @@
 //! The status and diagnostics of a Gateway.
+//!
+//! A [`Cause`] is one kind of problem: `reason` is its condition reason, and `rule` is its diagnostic
+//! (code, summary and hint). A fleet is the set of proxy pods that serves a Gateway.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -14,8 +17,8 @@ use crate::aggregate::AggregateOf;
 use crate::causes::{
     ADDRESS_NOT_ASSIGNED, ADDRESS_NOT_USABLE, ADDRESSES_NOT_ASSIGNED, ADDRESSES_PARTLY_ASSIGNED,
     CLASS_MISSING, CLIENT_VALIDATION_INSECURE, Cause, DEFAULT_GATEWAY_NO_EFFECT, GATEWAY_CLASS_INVALID,
-    GATEWAY_INVALID, GATEWAY_LISTENERS_NOT_RESOLVED, GATEWAY_LISTENERS_NOT_VALID, GATEWAY_POLICY_UNAPPLIED,
-    LOAD_BALANCER_FAILED, NAMESPACE_SELECTOR,
+    GATEWAY_INVALID, GATEWAY_LISTENERS_NOT_RESOLVED, GATEWAY_LISTENERS_NOT_VALID, INVALID_NAMESPACE_SELECTOR,
+    LOAD_BALANCER_FAILED, POLICY_ANCESTORS_FULL,
 };
 use crate::client_validation::is_insecure;
 use crate::engine_rejections;
@@ -37,9 +40,10 @@ pub(crate) struct GatewayProgrammed {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ProgrammedState {
     Yes,
-    Pending,
+    /// The engine has not reported its addresses or bound ports yet.
+    AwaitingConfirmation,
     /// No proxy is running yet that could serve it.
-    Waiting(Arc<str>),
+    AwaitingProxy(Arc<str>),
     No(&'static Cause, Arc<str>),
 }
 
@@ -55,19 +59,19 @@ impl Query for GatewayProgrammed {
         if !is_eligible(view, &self.gateway) || !states.iter().any(ListenerState::is_accepted) {
             return ProgrammedState::No(&GATEWAY_INVALID, GATEWAY_INVALID.rule.summary.into());
         }
-        if let Some(message) = unusable(view, &self.gateway) {
+        if let Some(message) = unusable_addresses_message(view, &self.gateway) {
             return ProgrammedState::No(&ADDRESS_NOT_USABLE, message.into());
         }
         let pending_reason = states.iter().find_map(|state| match &state.programmed {
-            Programmed::Waiting(pending_message) => Some(Arc::clone(pending_message)),
+            Programmed::AwaitingProxy(pending_message) => Some(Arc::clone(pending_message)),
             _ => None,
         });
         if let Some(pending_message) = pending_reason {
-            ProgrammedState::Waiting(pending_message)
+            ProgrammedState::AwaitingProxy(pending_message)
         } else if states.iter().any(|state| state.programmed == Programmed::Yes) {
             ProgrammedState::Yes
-        } else if states.iter().any(|state| state.programmed == Programmed::Pending) {
-            ProgrammedState::Pending
+        } else if states.iter().any(|state| state.programmed == Programmed::AwaitingConfirmation) {
+            ProgrammedState::AwaitingConfirmation
         } else {
             ProgrammedState::No(&GATEWAY_INVALID, GATEWAY_INVALID.rule.summary.into())
         }
@@ -90,39 +94,43 @@ impl GatewayProgrammed {
         // Whatever blocks the creation of its fleet also blocks its address.
         let pending_reason = fleet.as_ref().as_ref().and_then(|fleet| view.fleet_pending_reason(fleet));
         Some(match pending_reason {
-            Some(pending_message) => ProgrammedState::Waiting(Arc::clone(pending_message)),
-            None if plan.is_pending => ProgrammedState::Pending,
-            None if plan.unserved.is_empty() => {
+            Some(pending_message) => ProgrammedState::AwaitingProxy(Arc::clone(pending_message)),
+            None if plan.is_pending => ProgrammedState::AwaitingConfirmation,
+            None if plan.of_unbound_family.is_empty() => {
                 ProgrammedState::No(&ADDRESS_NOT_ASSIGNED, ADDRESS_NOT_ASSIGNED.rule.summary.into())
             }
-            None => ProgrammedState::No(&ADDRESS_NOT_ASSIGNED, listed(UNSERVED, &plan.unserved).into()),
+            None => ProgrammedState::No(
+                &ADDRESS_NOT_ASSIGNED,
+                describe_addresses(UNBOUND_FAMILY_MESSAGE, &plan.of_unbound_family).into(),
+            ),
         })
     }
 }
 
-/// Describes [`AddressPlan::unserved`].
-const UNSERVED: &str = "addresses of an IP family that the listeners do not serve";
+/// Describes [`AddressPlan::of_unbound_family`].
+const UNBOUND_FAMILY_MESSAGE: &str = "addresses of an IP family that the listeners do not serve";
 
-fn listed(description: &str, addresses: &[IpAddr]) -> String {
+fn describe_addresses(description: &str, addresses: &[IpAddr]) -> String {
     let list: Vec<String> = addresses.iter().map(ToString::to_string).collect();
     format!("{description}: {}", list.join(", "))
 }
 
 /// Describes the requested addresses that cannot be used, if any.
-fn unusable(view: &View<'_>, gateway: &ObjectKey) -> Option<String> {
+fn unusable_addresses_message(view: &View<'_>, gateway: &ObjectKey) -> Option<String> {
     let plan = view.get(&Addresses { gateway: gateway.clone() });
     let not_local: Vec<IpAddr> =
         plan.requested.iter().copied().filter(|ip| is_not_local(view, gateway, *ip)).collect();
     let (unserved, missing): (Vec<IpAddr>, Vec<IpAddr>) =
-        plan.missing.iter().partition(|ip| plan.unserved.contains(ip));
+        plan.missing.iter().partition(|ip| plan.of_unbound_family.contains(ip));
     let reasons = [
         ("addresses that this machine does not have", &not_local),
         ("addresses assigned to other Gateways", &plan.conflicting),
         ("addresses that no Service of the Gateway has", &missing),
-        (UNSERVED, &unserved),
+        (UNBOUND_FAMILY_MESSAGE, &unserved),
     ];
     let reasons = reasons.iter().filter(|(_, addresses)| !addresses.is_empty());
-    let messages: Vec<String> = reasons.map(|(reason, addresses)| listed(reason, addresses)).collect();
+    let messages: Vec<String> =
+        reasons.map(|(reason, addresses)| describe_addresses(reason, addresses)).collect();
     (!messages.is_empty()).then(|| messages.join("; "))
 }
 
@@ -155,15 +163,15 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         conditions: Conditions::for_generation(gateway.metadata.generation.unwrap_or(1)),
         findings: Vec::new(),
     };
-    builder.accepted(info);
-    builder.programmed(info);
-    builder.resolved();
-    builder.addresses_assigned();
-    builder.insecure(&gateway);
-    builder.unapplied();
-    builder.engine_rejections();
-    builder.load_balancer();
-    builder.notes(&gateway);
+    builder.set_accepted(info);
+    builder.set_programmed(info);
+    builder.set_resolved_refs();
+    builder.set_addresses_assigned();
+    builder.set_insecure_frontend(&gateway);
+    builder.set_policy_not_applied();
+    builder.set_engine_rejections();
+    builder.set_load_balancer_error();
+    builder.add_notes(&gateway);
     let StatusBuilder { conditions, mut findings, .. } = builder;
     findings.extend(listeners::findings(view, key));
     let status = GatewayStatus {
@@ -197,7 +205,7 @@ fn addresses(view: &View<'_>, gateway: &ObjectKey) -> Vec<GatewayStatusAddress> 
                 (AddressType::Hostname, Arc::clone(name))
             }
         };
-        let routability = plan.routable.then(|| reachable.routability.into());
+        let routability = plan.requests_routability.then(|| reachable.routability.into());
         Some(GatewayStatusAddress { address_type, value, routability })
     });
     shown.collect()
@@ -217,7 +225,7 @@ impl StatusBuilder<'_> {
     }
 
     /// Reasons in order of precedence: InvalidParameters, UnsupportedAddress, ListenersNotValid.
-    fn accepted(&mut self, info: &GatewayInfo) {
+    fn set_accepted(&mut self, info: &GatewayInfo) {
         let plan = self.view.get(&Addresses { gateway: self.key.clone() });
         if info.class.has_invalid_parameters {
             self.findings.push(Finding::from_cause(
@@ -243,7 +251,7 @@ impl StatusBuilder<'_> {
             self.conditions.set_false(condition::ACCEPTED, first.cause.reason, messages(&plan.unsupported));
             return;
         }
-        let (passing, failing) = self.split(ListenerState::is_accepted);
+        let (passing, failing) = self.partition_listeners(ListenerState::is_accepted);
         if failing.is_empty() {
             self.conditions.set_true(condition::ACCEPTED, "Accepted", "the Gateway is accepted");
             return;
@@ -259,7 +267,7 @@ impl StatusBuilder<'_> {
     }
 
     /// The names of the Gateway's own listeners that pass a test, and of those that do not.
-    fn split(&self, test: impl Fn(&ListenerState) -> bool) -> (Vec<String>, Vec<String>) {
+    fn partition_listeners(&self, test: impl Fn(&ListenerState) -> bool) -> (Vec<String>, Vec<String>) {
         let declared = self.view.get(&DeclaredListeners { owner: self.key.clone() });
         let states = self.view.get(&ListenerStates { owner: self.key.clone() });
         let (mut passing, mut failing) = (Vec::new(), Vec::new());
@@ -269,7 +277,7 @@ impl StatusBuilder<'_> {
         (passing, failing)
     }
 
-    fn programmed(&mut self, info: &GatewayInfo) {
+    fn set_programmed(&mut self, info: &GatewayInfo) {
         if info.class.has_invalid_parameters {
             self.conditions.set_pending(condition::PROGRAMMED, GATEWAY_CLASS_INVALID.rule.summary);
             return;
@@ -278,11 +286,11 @@ impl StatusBuilder<'_> {
             ProgrammedState::Yes => {
                 self.conditions.set_true(condition::PROGRAMMED, "Programmed", "the Gateway is served");
             }
-            ProgrammedState::Pending => {
+            ProgrammedState::AwaitingConfirmation => {
                 self.conditions
                     .set_pending(condition::PROGRAMMED, "the engine has not confirmed the Gateway yet");
             }
-            ProgrammedState::Waiting(pending_message) => {
+            ProgrammedState::AwaitingProxy(pending_message) => {
                 self.conditions.set_false(condition::PROGRAMMED, "Pending", Arc::clone(pending_message));
             }
             ProgrammedState::No(cause, message) => {
@@ -293,14 +301,14 @@ impl StatusBuilder<'_> {
     }
 
     /// ResolvedRefs is always written and does not affect Accepted or Programmed.
-    fn resolved(&mut self) {
+    fn set_resolved_refs(&mut self) {
         let mut unresolved = Vec::new();
         let certificate = self.view.get(&ClientCertificate { gateway: self.key.clone() });
         if let Some(Err(finding)) = certificate.as_ref() {
             unresolved.push(finding.clone());
         }
         let declared = self.view.get(&DeclaredListeners { owner: self.key.clone() });
-        let (_, failing) = self.split(ListenerState::is_resolved);
+        let (_, failing) = self.partition_listeners(ListenerState::is_resolved);
         let invalid_kinds = declared.iter().filter(|listener| !listener.invalid_kinds.is_empty());
         let mut names: Vec<String> = failing;
         for listener in invalid_kinds.map(|listener| listener.name.to_string()) {
@@ -319,9 +327,9 @@ impl StatusBuilder<'_> {
     }
 
     /// Written only if an address requests a routability and all addresses are known. Source: GEP-5093.
-    fn addresses_assigned(&mut self) {
+    fn set_addresses_assigned(&mut self) {
         let plan = self.view.get(&Addresses { gateway: self.key.clone() });
-        if !plan.routable || plan.is_pending {
+        if !plan.requests_routability || plan.is_pending {
             return;
         }
         let Some(first) = plan.unassigned.first() else {
@@ -338,7 +346,7 @@ impl StatusBuilder<'_> {
     }
 
     /// Written only while True. Source: `GatewayConditionInsecureFrontendValidationMode`.
-    fn insecure(&mut self, gateway: &Gateway) {
+    fn set_insecure_frontend(&mut self, gateway: &Gateway) {
         let frontend = gateway.spec.tls.as_ref().and_then(|tls| tls.frontend.as_ref());
         if frontend.is_some_and(is_insecure) {
             let cause = &CLIENT_VALIDATION_INSECURE;
@@ -352,9 +360,9 @@ impl StatusBuilder<'_> {
     }
 
     /// Written only while True. Source: `PolicyStatus.ancestors` field documentation.
-    fn unapplied(&mut self) {
+    fn set_policy_not_applied(&mut self) {
         let policies = self.view.get(&UnappliedPolicies { gateway: self.key.clone() });
-        let cause = &GATEWAY_POLICY_UNAPPLIED;
+        let cause = &POLICY_ANCESTORS_FULL;
         let to_finding = |policy: &ObjectKey| {
             let message =
                 format!("{policy} is not in effect for this Gateway, because its status.ancestors is full");
@@ -367,7 +375,7 @@ impl StatusBuilder<'_> {
         self.findings.extend(findings);
     }
 
-    fn engine_rejections(&mut self) {
+    fn set_engine_rejections(&mut self) {
         let engine_errors = engine_rejections::findings(self.view, self.key);
         engine_rejections::add_condition(&mut self.conditions, &engine_errors);
         self.findings.extend(engine_errors);
@@ -375,7 +383,7 @@ impl StatusBuilder<'_> {
 
     /// Written only while True. A load balancer that refuses a change keeps serving its earlier ports, so this
     /// does not affect Programmed.
-    fn load_balancer(&mut self) {
+    fn set_load_balancer_error(&mut self) {
         let fleet = self.view.get(&FleetOf { gateway: self.key.clone() });
         if let Some(message) = fleet.as_ref().as_ref().and_then(|fleet| self.view.load_balancer_error(fleet))
         {
@@ -385,7 +393,7 @@ impl StatusBuilder<'_> {
         }
     }
 
-    fn notes(&mut self, gateway: &Gateway) {
+    fn add_notes(&mut self, gateway: &Gateway) {
         let spec = FieldPath::of("spec");
         if gateway.spec.default_scope.is_some() {
             self.findings.push(Finding::from_cause(&DEFAULT_GATEWAY_NO_EFFECT, spec.field("defaultScope")));
@@ -394,7 +402,7 @@ impl StatusBuilder<'_> {
         let error = namespaces.and_then(|allowed| selector_error(&allowed.from, allowed.selector.as_ref()));
         if let Some(error) = error {
             let path = spec.fields("allowedListeners.namespaces.selector");
-            self.findings.push(Finding::new(&NAMESPACE_SELECTOR, path, error));
+            self.findings.push(Finding::new(&INVALID_NAMESPACE_SELECTOR, path, error));
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Matches of a rule.
+//! The matches of a GRPCRoute rule. A [`CallMatch`] matches the gRPC service and method, which make up the path.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use portcullis_api::FieldPath;
 use portcullis_api::grpc_route::{GrpcMethodMatch, GrpcRouteMatch};
 use portcullis_model::{CallMatch, Match, PathMatch, ValueMatch};
 
-use crate::causes::RULE_VALUE;
+use crate::causes::UNSUPPORTED_RULE_VALUE;
 use crate::finding::Finding;
 use crate::http_routes::matches::{Header, read_headers, value};
 use crate::pattern_budget::PatternCompiler;
@@ -18,10 +18,11 @@ pub(crate) fn read(
     patterns: &PatternCompiler<'_>,
 ) -> Result<Match, Vec<Finding>> {
     let mut errors = Vec::new();
-    let mut report = |path: FieldPath, error: String| errors.push(Finding::new(&RULE_VALUE, path, error));
+    let mut report =
+        |path: FieldPath, error: String| errors.push(Finding::new(&UNSUPPORTED_RULE_VALUE, path, error));
     let call = source.method.as_ref().map_or_else(
         || Some(CallMatch::default()),
-        |method| read_call(method, patterns).map_err(|error| report(path.field("method"), error)).ok(),
+        |method| read_method(method, patterns).map_err(|error| report(path.field("method"), error)).ok(),
     );
     let headers = source.headers.iter().map(|header| Header {
         match_type: &header.match_type,
@@ -38,7 +39,7 @@ pub(crate) fn read(
 }
 
 /// Source: GRPCMethodMatch: an empty name is the same as none.
-fn read_call(source: &GrpcMethodMatch, patterns: &PatternCompiler<'_>) -> Result<CallMatch, String> {
+fn read_method(source: &GrpcMethodMatch, patterns: &PatternCompiler<'_>) -> Result<CallMatch, String> {
     let read = |name: &Option<Arc<str>>| -> Result<Option<ValueMatch>, String> {
         let name = name.as_deref().filter(|name| !name.is_empty());
         name.map(|name| value(&source.match_type, name, patterns)).transpose()

@@ -1,4 +1,4 @@
-//! Matches of a rule.
+//! The matches of an HTTPRoute rule. GRPCRoutes share the header and value matches.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use portcullis_api::http_route::{
 };
 use portcullis_model::{HeaderMatch, HeaderName, Match, PathMatch, QueryMatch, ValueMatch};
 
-use crate::causes::RULE_VALUE;
+use crate::causes::UNSUPPORTED_RULE_VALUE;
 use crate::finding::Finding;
 use crate::pattern_budget::PatternCompiler;
 
@@ -19,7 +19,8 @@ pub(super) fn read(
     patterns: &PatternCompiler<'_>,
 ) -> Result<Match, Vec<Finding>> {
     let mut errors = Vec::new();
-    let mut report = |path: FieldPath, error: String| errors.push(Finding::new(&RULE_VALUE, path, error));
+    let mut report =
+        |path: FieldPath, error: String| errors.push(Finding::new(&UNSUPPORTED_RULE_VALUE, path, error));
     let path_match =
         read_path(&source.path, patterns).map_err(|error| report(path.field("path"), error)).ok();
     let headers = source.headers.iter().map(|header| Header {

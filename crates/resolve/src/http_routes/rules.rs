@@ -1,4 +1,7 @@
 //! Resolves the rules of HTTPRoutes and GRPCRoutes, which differ only in their matches.
+//!
+//! The `RULE_*` constants are [causes](crate::Cause) of findings. Their `rule` field is the diagnostic (code,
+//! summary and hint), not a route rule.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +20,8 @@ use super::matches;
 use super::widening::Widen;
 use crate::backends::{self, UnresolvedBackend};
 use crate::causes::{
-    RULE_FILTER_UNUSED_BY_REDIRECT, RULE_NO_BACKENDS, RULE_SESSION_NO_EFFECT, RULE_VALUE, RULE_ZERO_WEIGHT,
+    RULE_FILTER_UNUSED_BY_REDIRECT, RULE_NO_BACKENDS, RULE_SESSION_NO_EFFECT, RULE_ZERO_WEIGHT,
+    UNSUPPORTED_RULE_VALUE,
 };
 use crate::filters::{Filters, Scope, may_protect, replaces_prefix};
 use crate::finding::{Finding, messages};
@@ -27,8 +31,8 @@ use crate::pattern_budget::PatternCompiler;
 use crate::routes::Blocked;
 use crate::view::View;
 
-/// A rule of an HTTPRoute or GRPCRoute.
-pub(crate) struct RuleOf<'a> {
+/// Identifies one rule of an HTTPRoute or GRPCRoute.
+pub(crate) struct RuleRef<'a> {
     pub(crate) route: &'a ObjectKey,
     pub(crate) index: usize,
     pub(crate) blocked: Option<&'a Blocked>,
@@ -48,7 +52,7 @@ pub(crate) struct ResolvedRule {
     pub(crate) notes: Vec<Finding>,
 }
 
-impl RuleOf<'_> {
+impl RuleRef<'_> {
     pub(crate) fn read(&self, view: &View<'_>) -> ResolvedRule {
         let path = FieldPath::of("spec").field("rules").index(self.index);
         let mut resolved_rule = ResolvedRule::default();
@@ -58,8 +62,13 @@ impl RuleOf<'_> {
             let Some(rule) = route.spec.rules.get(self.index) else { return resolved_rule };
             let as_http = grpc_routes::as_http(rule);
             resolved_rule.is_protected = self.is_protected(&as_http);
-            let matches =
-                resolved_rule.read_matches(&rule.matches, &path, patterns, any_call, grpc_routes::read_match);
+            let matches = resolved_rule.read_matches(
+                &rule.matches,
+                &path,
+                patterns,
+                any_grpc_method,
+                grpc_routes::read_match,
+            );
             return self.resolve_with_matches(view, &as_http, matches, resolved_rule);
         }
         let Some(route) = view.http_route(self.route) else { return resolved_rule };
@@ -70,9 +79,9 @@ impl RuleOf<'_> {
     }
 
     fn is_protected(&self, rule: &HttpRouteRule) -> bool {
-        let of_backends = rule.backend_refs.iter().flat_map(|backend| &backend.filters);
+        let backend_filters = rule.backend_refs.iter().flat_map(|backend| &backend.filters);
         let mut policies = self.blocked.iter().flat_map(|blocked| &blocked.policies);
-        rule.filters.iter().chain(of_backends).any(may_protect)
+        rule.filters.iter().chain(backend_filters).any(may_protect)
             || policies.any(|block| block.covers(rule.name.as_ref()))
     }
 
@@ -90,12 +99,12 @@ impl RuleOf<'_> {
         resolved_rule.invalid.extend_from_slice(&filters.invalid);
         let reader = BackendReader { view, route: self.route, path: path.field("backendRefs") };
         let backends = reader.read(&rule.backend_refs, &mut resolved_rule);
-        resolved_rule.note(rule, &filters, &path);
+        resolved_rule.add_notes(rule, &filters, &path);
         let prefix =
             filters.replaces_prefix() || backends.iter().any(|backend| replaces_prefix(&backend.filters));
         if prefix && !matches.iter().all(|one| matches!(one.path, PathMatch::Prefix(_))) {
             let message = "ReplacePrefixMatch requires matches of type PathPrefix";
-            resolved_rule.invalid.push(Finding::new(&RULE_VALUE, path.clone(), message));
+            resolved_rule.invalid.push(Finding::new(&UNSUPPORTED_RULE_VALUE, path.clone(), message));
         }
         let action = match self.blocked.and_then(|blocked| blocked.failure(rule.name.as_ref())) {
             Some(failure) => {
@@ -134,11 +143,11 @@ impl ResolvedRule {
         source: &[M],
         path: &FieldPath,
         patterns: PatternCompiler<'_>,
-        any: impl FnOnce() -> Match,
+        match_all: impl FnOnce() -> Match,
         read: impl Fn(&M, &FieldPath, &PatternCompiler<'_>) -> Result<Match, Vec<Finding>>,
     ) -> Vec<Match> {
         if source.is_empty() {
-            return vec![any()];
+            return vec![match_all()];
         }
         let mut matches = Vec::with_capacity(source.len());
         for (index, source) in source.iter().enumerate() {
@@ -163,7 +172,7 @@ impl ResolvedRule {
         list.push(finding);
     }
 
-    fn note(&mut self, rule: &HttpRouteRule, filters: &Filters, path: &FieldPath) {
+    fn add_notes(&mut self, rule: &HttpRouteRule, filters: &Filters, path: &FieldPath) {
         if rule.session_persistence.is_some() {
             self.notes.push(Finding::from_cause(&RULE_SESSION_NO_EFFECT, path.field("sessionPersistence")));
         }
@@ -206,14 +215,14 @@ impl ResolvedRule {
 }
 
 fn any_request() -> Match {
-    of_path(PathMatch::Prefix("".into()))
+    path_only_match(PathMatch::Prefix("".into()))
 }
 
-fn any_call() -> Match {
-    of_path(PathMatch::Call(CallMatch::default()))
+fn any_grpc_method() -> Match {
+    path_only_match(PathMatch::Call(CallMatch::default()))
 }
 
-fn of_path(path: PathMatch) -> Match {
+fn path_only_match(path: PathMatch) -> Match {
     Match { path, method: None, headers: Vec::new(), query: Vec::new() }
 }
 

@@ -1,4 +1,7 @@
 //! The status and diagnostics of a ListenerSet.
+//!
+//! A [`Cause`] is one kind of problem: `reason` is its condition reason, and `rule` is its diagnostic (code,
+//! summary and hint).
 
 use portcullis_api::listener_set::ListenerSetStatus;
 use portcullis_api::status::Condition;
@@ -6,8 +9,8 @@ use portcullis_api::{FieldPath, ObjectKey};
 
 use super::{SetAttachment, SetAttachmentOf};
 use crate::causes::{
-    Cause, SET_LISTENERS_NOT_VALID, SET_NOT_ALLOWED, SET_PARENT_NOT_ACCEPTED, SET_PARENT_NOT_PROGRAMMED,
-    SET_PARENT_UNKNOWN,
+    Cause, LISTENER_SET_LISTENERS_NOT_VALID, LISTENER_SET_NOT_ALLOWED, LISTENER_SET_PARENT_NOT_ACCEPTED,
+    LISTENER_SET_PARENT_NOT_PROGRAMMED, LISTENER_SET_PARENT_UNKNOWN,
 };
 use crate::engine_rejections;
 use crate::finding::{Conditions, Finding, condition};
@@ -47,11 +50,11 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     };
     let conditions = match &*view.get(&SetAttachmentOf { set: key.clone() }) {
         SetAttachment::NoParent => {
-            let finding = Finding::from_cause(&SET_PARENT_UNKNOWN, parent);
+            let finding = Finding::from_cause(&LISTENER_SET_PARENT_UNKNOWN, parent);
             return Outcome::new(key, None, &[finding]);
         }
-        SetAttachment::NotAllowed(_) => reject(&SET_NOT_ALLOWED),
-        SetAttachment::ParentNotAccepted(_) => reject(&SET_PARENT_NOT_ACCEPTED),
+        SetAttachment::NotAllowed(_) => reject(&LISTENER_SET_NOT_ALLOWED),
+        SetAttachment::ParentNotAccepted(_) => reject(&LISTENER_SET_PARENT_NOT_ACCEPTED),
         SetAttachment::Attached(gateway) => attached(view, key, gateway, generation, &mut findings),
     };
     findings.extend(listeners::findings(view, key));
@@ -81,24 +84,24 @@ fn attached(
     let path = FieldPath::of("spec").field("listeners");
     let message = format!("listeners that cannot be served: {}", invalid_names.join(", "));
     if !invalid_names.is_empty() {
-        findings.push(Finding::new(&SET_LISTENERS_NOT_VALID, path, message.as_str()));
+        findings.push(Finding::new(&LISTENER_SET_LISTENERS_NOT_VALID, path, message.as_str()));
     }
     if invalid_names.len() == states.len() {
-        conditions.set_false(condition::ACCEPTED, SET_LISTENERS_NOT_VALID.reason, message.as_str());
-        conditions.set_false(condition::PROGRAMMED, SET_LISTENERS_NOT_VALID.reason, message);
+        conditions.set_false(condition::ACCEPTED, LISTENER_SET_LISTENERS_NOT_VALID.reason, message.as_str());
+        conditions.set_false(condition::PROGRAMMED, LISTENER_SET_LISTENERS_NOT_VALID.reason, message);
         return conditions.finish();
     }
     match invalid_names.is_empty() {
         true => conditions.set_true(condition::ACCEPTED, "Accepted", "the ListenerSet is accepted"),
-        false => conditions.set_true(condition::ACCEPTED, SET_LISTENERS_NOT_VALID.reason, message),
+        false => conditions.set_true(condition::ACCEPTED, LISTENER_SET_LISTENERS_NOT_VALID.reason, message),
     }
     let served = states.iter().any(|state| state.programmed == Programmed::Yes);
     match (&*view.get(&GatewayProgrammed { gateway: gateway.clone() }), served) {
-        (ProgrammedState::Waiting(pending_message), _) => {
+        (ProgrammedState::AwaitingProxy(pending_message), _) => {
             conditions.set_false(condition::PROGRAMMED, "Pending", pending_message.clone());
         }
         (ProgrammedState::No(..), _) => {
-            let cause = &SET_PARENT_NOT_PROGRAMMED;
+            let cause = &LISTENER_SET_PARENT_NOT_PROGRAMMED;
             findings.push(Finding::from_cause(cause, FieldPath::of("spec").field("parentRef")));
             conditions.set_false(condition::PROGRAMMED, cause.reason, cause.rule.summary);
         }

@@ -1,4 +1,5 @@
-//! Blocks the backends whose BackendTLSPolicy is not in effect for a Gateway.
+//! Blocks the backends whose BackendTLSPolicy is not in effect for a Gateway, because the policy's
+//! `status.ancestors` is full.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,7 +11,7 @@ use portcullis_model::{
 };
 
 use crate::backends::ClusterOf;
-use crate::causes::GATEWAY_POLICY_UNAPPLIED;
+use crate::causes::POLICY_ANCESTORS_FULL;
 use crate::origin::origin;
 use crate::view::View;
 
@@ -84,6 +85,6 @@ fn failure() -> Failure {
     Failure {
         status: 500,
         reason: FailureReason::BackendGuarded,
-        message: GATEWAY_POLICY_UNAPPLIED.rule.summary.into(),
+        message: POLICY_ANCESTORS_FULL.rule.summary.into(),
     }
 }

@@ -31,13 +31,13 @@ pub(crate) struct Candidate {
     pub(crate) rejected: bool,
 }
 
-/// Which listener won the conflict.
+/// Why a listener lost its port or hostname.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Loss {
-    /// A listener of the same Gateway, of a merged Gateway, or of one of their ListenerSets.
+    /// It conflicts with a listener of the same Gateway, of a merged Gateway, or of one of their ListenerSets.
     Conflict(Conflict),
-    /// A listener of another Gateway on the same address. If there are several, the oldest Gateway.
-    Shared(GatewayIndex),
+    /// An older Gateway on the same address has a conflicting listener. If several do, this is the oldest.
+    PortTakenByOlderGateway(GatewayIndex),
 }
 
 /// The listeners that lost, each as its claimant's index, its name and the reason.
@@ -74,14 +74,16 @@ impl<'a> AcceptedListeners<'a> {
 
     /// The conflict between a claim and the accepted listeners. Conflicts within its own Gateway take precedence.
     fn loss(&self, claim: &Claim, gateway: GatewayIndex) -> Option<Loss> {
-        let (mut own_conflict, mut shared) = (None, None::<GatewayIndex>);
+        let (mut own_conflict, mut older_gateway) = (None, None::<GatewayIndex>);
         let mut check_against = |other: Claim, holder: GatewayIndex| {
             if let Some(found) = conflict(claim, &other) {
                 let relation =
                     if holder == gateway { Relation::Merged } else { (self.relation)(gateway, holder) };
                 match relation {
                     Relation::Merged => own_conflict = own_conflict.max(Some(found)),
-                    Relation::Shared => shared = Some(shared.map_or(holder, |other| other.min(holder))),
+                    Relation::SharedAddress => {
+                        older_gateway = Some(older_gateway.map_or(holder, |other| other.min(holder)))
+                    }
                     Relation::Unrelated => {}
                 }
             }
@@ -96,7 +98,7 @@ impl<'a> AcceptedListeners<'a> {
                 check_against(other_host.clone(), *holder);
             }
         }
-        own_conflict.map(Loss::Conflict).or(shared.map(Loss::Shared))
+        own_conflict.map(Loss::Conflict).or(older_gateway.map(Loss::PortTakenByOlderGateway))
     }
 
     /// Evaluates objects in order of precedence. An earlier object's listener wins; within one object, all
@@ -151,11 +153,14 @@ mod tests {
                     .filter(|(_, gateway)| relation(claimant.gateway, *gateway) == Relation::Merged)
                     .map(|(found, _)| *found)
                     .max();
-                let shared = conflicts
+                let older_gateway = conflicts
                     .iter()
                     .map(|(_, gateway)| *gateway)
-                    .filter(|gateway| relation(claimant.gateway, *gateway) == Relation::Shared);
-                match own_conflict.map(Loss::Conflict).or(shared.min().map(Loss::Shared)) {
+                    .filter(|gateway| relation(claimant.gateway, *gateway) == Relation::SharedAddress);
+                match own_conflict
+                    .map(Loss::Conflict)
+                    .or(older_gateway.min().map(Loss::PortTakenByOlderGateway))
+                {
                     Some(loss) => losses.push((claimant_index, Arc::clone(&entry.name), loss)),
                     None if !entry.rejected => remaining.push(entry),
                     None => {}
@@ -210,7 +215,7 @@ mod tests {
             let relation = |one: usize, other: usize| match (one.min(other), one.max(other)) {
                 (one, other) if one == other => Relation::Merged,
                 (1, 3) => Relation::Merged,
-                (0, 1 | 3) => Relation::Shared,
+                (0, 1 | 3) => Relation::SharedAddress,
                 _ => Relation::Unrelated,
             };
             prop_assert_eq!(AcceptedListeners::new(&relation).evaluate(&claimants), oracle(&claimants, &relation));

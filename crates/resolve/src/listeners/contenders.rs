@@ -106,7 +106,13 @@ impl PortClaims {
         found
     }
 
-    fn count(&mut self, port_claim: &Arc<PortClaim>, Candidate { claim, name, .. }: &Candidate, added: bool) {
+    /// Adds one listener of a claim to the indexes, or removes it.
+    fn add_or_remove(
+        &mut self,
+        port_claim: &Arc<PortClaim>,
+        Candidate { claim, name, .. }: &Candidate,
+        added: bool,
+    ) {
         *self.protocols.entry(claim.protocol).or_default() += if added { 1 } else { -1 };
         self.protocols.retain(|_, count| *count > 0);
         self.by_host.update(claim.hostname.clone(), |port_claims| {
@@ -158,7 +164,7 @@ impl Aggregate for AllPortClaims {
                 .flat_map(|port_claim| std::iter::repeat(port_claim).zip(&port_claim.entries))
             {
                 let on_port = combined.entry(entry.claim.port).or_default();
-                on_port.count(port_claim, entry, added);
+                on_port.add_or_remove(port_claim, entry, added);
                 if on_port.protocols.is_empty() {
                     combined.remove(&entry.claim.port);
                 }

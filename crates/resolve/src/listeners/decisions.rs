@@ -100,7 +100,8 @@ impl Query for Losses {
         let group = view.get(&GroupOf { gateway: self.group_key.clone() });
         let group: &Group = &group;
         if group.key() != Some(&self.group_key) {
-            // Barrier queries are refreshed even after their group has merged into another.
+            // A [`Barrier`] query is refreshed eagerly, even after its group has merged into another and its key is
+            // stale.
             return LossesByListener::default();
         }
         let relation = |one: usize, other: usize| group.relation(one, other);

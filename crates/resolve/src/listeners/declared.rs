@@ -11,8 +11,9 @@ use super::claim::{Claim, Protocol};
 use super::conflicts::Candidate;
 use super::{filters, kinds};
 use crate::causes::{
-    HOSTNAME_IS_ADDRESS, LISTENER_NO_CLIENT_CA, LISTENER_OPTION_DROPPED, LISTENER_OPTION_FOREIGN,
-    LISTENER_PROTOCOL, LISTENER_VALUE, NAMESPACE_SELECTOR, PASSTHROUGH_CERTIFICATES,
+    HOSTNAME_IS_ADDRESS, INVALID_NAMESPACE_SELECTOR, LISTENER_NO_CLIENT_CA, PASSTHROUGH_IGNORES_TLS_SETTINGS,
+    TLS_OPTION_IGNORED, TLS_OPTION_OF_OTHER_CONTROLLER, UNSUPPORTED_LISTENER_PROTOCOL,
+    UNSUPPORTED_LISTENER_VALUE,
 };
 use crate::client_validation::ClientValidationOf;
 use crate::finding::Finding;
@@ -110,9 +111,11 @@ impl Query for DeclaredListeners {
             let mut declared = reader.read(listener, list.index(index));
             // A rejected ListenerSet keeps its hostnames. Otherwise a broader listener would serve them
             // unprotected.
-            declared
-                .fail_closed
-                .extend(rejected.as_deref().map(|why| Finding::new(&LISTENER_VALUE, list.index(index), why)));
+            declared.fail_closed.extend(
+                rejected
+                    .as_deref()
+                    .map(|why| Finding::new(&UNSUPPORTED_LISTENER_VALUE, list.index(index), why)),
+            );
             declared
         };
         listeners.iter().enumerate().map(read).collect()
@@ -129,7 +132,7 @@ impl Reader<'_> {
     fn read(&self, listener: &Listener, path: FieldPath) -> DeclaredListener {
         let protocol = Protocol::known(listener.protocol.as_str());
         let capabilities = &self.view.engine().capabilities;
-        let served = protocol.filter(|protocol| capabilities.protocols.contains(protocol));
+        let supported_protocol = protocol.filter(|protocol| capabilities.protocols.contains(protocol));
         let namespaces = &listener.allowed_routes.namespaces;
         let mut declared = DeclaredListener {
             name: listener.name.clone(),
@@ -153,7 +156,7 @@ impl Reader<'_> {
         let path = declared.path.clone();
         if let Some(error) = selector_error(&namespaces.from, namespaces.selector.as_ref()) {
             let path = path.fields("allowedRoutes.namespaces.selector");
-            declared.notes.push(Finding::new(&NAMESPACE_SELECTOR, path, error));
+            declared.notes.push(Finding::new(&INVALID_NAMESPACE_SELECTOR, path, error));
         }
         if let Some(host) = listener.hostname.as_ref().filter(|host| host.is_ip_address()) {
             let message = format!("the hostname {host} is an IP address and matches nothing");
@@ -162,22 +165,22 @@ impl Reader<'_> {
         if let Some(tls) = listener.tls.as_ref().filter(|tls| tls.mode == TlsMode::Passthrough)
             && (!tls.certificate_refs.is_empty() || !tls.options.is_empty())
         {
-            declared.notes.push(Finding::from_cause(&PASSTHROUGH_CERTIFICATES, path.field("tls")));
+            declared.notes.push(Finding::from_cause(&PASSTHROUGH_IGNORES_TLS_SETTINGS, path.field("tls")));
         }
-        match served {
-            Some(protocol) => self.read_served(listener, protocol, &mut declared),
+        match supported_protocol {
+            Some(protocol) => self.read_supported(listener, protocol, &mut declared),
             None => {
                 let message = format!("protocol {} is not supported", listener.protocol);
                 let hint = suggestion(&listener.protocol)
                     .map(|suggestion| format!("did you mean {suggestion}?").into());
-                let finding = Finding::new(&LISTENER_PROTOCOL, path.field("protocol"), message);
+                let finding = Finding::new(&UNSUPPORTED_LISTENER_PROTOCOL, path.field("protocol"), message);
                 declared.errors.push(Finding { hint, ..finding });
             }
         }
         declared
     }
 
-    fn read_served(&self, listener: &Listener, protocol: Protocol, declared: &mut DeclaredListener) {
+    fn read_supported(&self, listener: &Listener, protocol: Protocol, declared: &mut DeclaredListener) {
         let path = declared.path.clone();
         let kinds = path.fields("allowedRoutes.kinds");
         (declared.kinds, declared.invalid_kinds) = kinds::supported(
@@ -223,7 +226,7 @@ impl Reader<'_> {
         if tls.is_some_and(|tls| tls.mode == TlsMode::Passthrough) {
             if protocol == Protocol::Http3 {
                 let message = "HTTP/3 cannot be passed through";
-                declared.errors.push(Finding::new(&LISTENER_VALUE, path.field("mode"), message));
+                declared.errors.push(Finding::new(&UNSUPPORTED_LISTENER_VALUE, path.field("mode"), message));
             }
             return;
         }
@@ -233,11 +236,15 @@ impl Reader<'_> {
                 for key in &options.other_vendor_keys {
                     let message =
                         format!("tls.options {key} belongs to another implementation and is ignored");
-                    declared.notes.push(Finding::new(&LISTENER_OPTION_FOREIGN, path.key(key), message));
+                    declared.notes.push(Finding::new(
+                        &TLS_OPTION_OF_OTHER_CONTROLLER,
+                        path.key(key),
+                        message,
+                    ));
                 }
                 for dropped in &options.dropped {
                     let message = format!("ignored, because the engine does not support it: {dropped}");
-                    declared.notes.push(Finding::new(&LISTENER_OPTION_DROPPED, path.clone(), message));
+                    declared.notes.push(Finding::new(&TLS_OPTION_IGNORED, path.clone(), message));
                 }
                 declared.tls = Some(Termination { certificates, options: options.options });
             }
@@ -247,7 +254,11 @@ impl Reader<'_> {
                 let findings = if has_min_version { &mut declared.fail_closed } else { &mut declared.errors };
                 for error in &errors {
                     let path = path.field("options").key(&error.key);
-                    findings.push(Finding::new(&LISTENER_VALUE, path, format!("tls.options {error}")));
+                    findings.push(Finding::new(
+                        &UNSUPPORTED_LISTENER_VALUE,
+                        path,
+                        format!("tls.options {error}"),
+                    ));
                 }
             }
         }

@@ -14,7 +14,8 @@ use super::decisions::Decisions;
 use super::declared::DeclaredListeners;
 use crate::backends::{ClusterOf, UnresolvedBackend};
 use crate::causes::{
-    LISTENER_FILTER_HOST, LISTENER_FILTER_INVALID, LISTENER_FILTER_REF, LISTENER_VALUE, REF_NOT_PERMITTED,
+    INVALID_LISTENER_FILTER_REF, LISTENER_FILTER_CANNOT_SET_HOST, LISTENER_FILTER_INVALID, REF_NOT_PERMITTED,
+    UNSUPPORTED_LISTENER_VALUE,
 };
 use crate::engine::Capabilities;
 use crate::envoy_proxy::SettingsOf;
@@ -47,7 +48,7 @@ pub(super) fn errors(filters: &[ListenerFilter], engine: &Capabilities, path: &F
             ListenerFilterType::ExternalAuth => match &filter.external_auth {
                 Some(ExternalAuth { protocol: ExternalAuthProtocol::Other(other), .. }) => {
                     let message = at_index(index, &format!("ExternalAuth protocol {other} is not supported"));
-                    Some(Finding::new(&LISTENER_VALUE, path.clone(), message))
+                    Some(Finding::new(&UNSUPPORTED_LISTENER_VALUE, path.clone(), message))
                 }
                 Some(source) => {
                     let supported = filters::check_supported(engine, FilterKind::Auth, &filter.filter_type);
@@ -61,7 +62,7 @@ pub(super) fn errors(filters: &[ListenerFilter], engine: &Capabilities, path: &F
             }
             ListenerFilterType::Other(other) => {
                 let message = at_index(index, &format!("filter {other} is not supported"));
-                Some(Finding::new(&LISTENER_VALUE, path.clone(), message))
+                Some(Finding::new(&UNSUPPORTED_LISTENER_VALUE, path.clone(), message))
             }
         }
     });
@@ -132,10 +133,11 @@ impl Reader<'_> {
             (Some(source), _) => self.external_auth(source, index, path)?,
             (None, Some(extension)) => {
                 let what = extension_ref::unsupported(extension).to_string();
-                Finding::new(&LISTENER_FILTER_REF, path.field("extensionRef"), at_index(index, &what))
+                Finding::new(&INVALID_LISTENER_FILTER_REF, path.field("extensionRef"), at_index(index, &what))
             }
             (None, None) => return None,
         };
+        // Only a cause with a condition reason affects ResolvedRefs.
         let list = match finding.cause.reason.is_empty() {
             true => &mut self.outcome.notes,
             false => &mut self.outcome.unresolved,
@@ -144,13 +146,14 @@ impl Reader<'_> {
         Some(finding)
     }
 
-    /// Returns why the authorization service cannot be used. In conditions, all causes share one reason, except a
-    /// missing ReferenceGrant, which keeps its own, and unusable backend TLS, which has none.
+    /// Returns why the authorization service cannot be used. The condition reason is `InvalidListenerFilterRef`,
+    /// with two exceptions: a missing ReferenceGrant gives `RefNotPermitted`, and unusable backend TLS affects no
+    /// condition.
     fn external_auth(&mut self, source: &ExternalAuth, index: usize, path: &FieldPath) -> Option<Finding> {
         let changes_host = source.http.iter().flat_map(|http| &http.allowed_response_headers);
         if changes_host.into_iter().any(|name| name.eq_ignore_ascii_case("host")) {
             let path = path.fields("externalAuth.http.allowedResponseHeaders");
-            self.outcome.notes.push(Finding::from_cause(&LISTENER_FILTER_HOST, path));
+            self.outcome.notes.push(Finding::from_cause(&LISTENER_FILTER_CANNOT_SET_HOST, path));
         }
         match external_auth::resolve(self.view, self.owner, source) {
             Ok(auth) => {
@@ -167,7 +170,7 @@ impl Reader<'_> {
                     return Some(Finding::new(cause, path, message));
                 }
                 let hint = Some(cause.rule.hint.into());
-                Some(Finding { hint, ..Finding::new(&LISTENER_FILTER_REF, path, message) })
+                Some(Finding { hint, ..Finding::new(&INVALID_LISTENER_FILTER_REF, path, message) })
             }
         }
     }

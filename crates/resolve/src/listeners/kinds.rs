@@ -4,7 +4,7 @@ use portcullis_api::listener::RouteGroupKind;
 use portcullis_api::{FieldPath, Kind};
 
 use super::claim::Protocol;
-use crate::causes::LISTENER_ROUTE_KINDS;
+use crate::causes::INVALID_ROUTE_KINDS;
 use crate::engine::Capabilities;
 use crate::finding::Finding;
 
@@ -46,7 +46,7 @@ pub(super) fn supported(
             Some(kind) => supported.push(kind),
             None => {
                 let message = format!("routes of kind {} cannot attach to this listener", entry.kind);
-                findings.push(Finding::new(&LISTENER_ROUTE_KINDS, path.index(index), message));
+                findings.push(Finding::new(&INVALID_ROUTE_KINDS, path.index(index), message));
             }
         }
     }

@@ -9,7 +9,7 @@ use portcullis_model::HostPattern;
 
 use super::decisions::Decisions;
 use super::declared::{DeclaredListener, DeclaredListeners, parent_of};
-use super::overlap::{NameCounts, Overlap, OverlappingNames};
+use super::name_counts::{NameCounts, Overlap, OverlappingNames};
 use crate::aggregate::{Aggregate, AggregateOf};
 use crate::certificates::ListenerTls;
 use crate::gateways::GroupOf;

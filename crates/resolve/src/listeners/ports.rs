@@ -1,4 +1,7 @@
 //! The accepted listeners of Gateways and their ListenerSets, by port and in order of precedence.
+//!
+//! An [`Aggregate`] combines one query result (its `Part`) per object. When one object changes, only its part is
+//! replaced.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +18,7 @@ use crate::view::View;
 
 /// Query: the listeners that a Gateway or ListenerSet adds to the model.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct ServedBy {
+pub(super) struct ServedListenersOf {
     owner: ObjectKey,
 }
 
@@ -24,7 +27,7 @@ type Position = (Arc<Rank>, usize);
 
 type PositionedListeners = Vec<(Position, Arc<Listener>)>;
 
-impl Query for ServedBy {
+impl Query for ServedListenersOf {
     type Value = PositionedListeners;
 
     fn compute(&self, view: &View<'_>) -> PositionedListeners {
@@ -47,6 +50,7 @@ pub(super) struct MergedPort {
 }
 
 impl MergedPort {
+    /// Inserts or replaces the listener at a position, or removes it if `None`.
     fn set(&mut self, position: &Position, listener: Option<&Arc<Listener>>) {
         let slot = self.positions.search(|other| other.cmp(position));
         if slot.is_ok() != listener.is_some() {
@@ -63,7 +67,7 @@ pub(super) struct PortsOf {
 }
 
 impl Aggregate for PortsOf {
-    type Part = ServedBy;
+    type Part = ServedListenersOf;
     type Combined = BTreeMap<(u16, Transport), MergedPort>;
 
     const WITH_PARENTS: bool = true;
@@ -72,11 +76,11 @@ impl Aggregate for PortsOf {
         &self.gateways
     }
 
-    fn part(owner: ObjectKey) -> ServedBy {
-        ServedBy { owner }
+    fn part(owner: ObjectKey) -> ServedListenersOf {
+        ServedListenersOf { owner }
     }
 
-    fn object(part: &ServedBy) -> &ObjectKey {
+    fn object(part: &ServedListenersOf) -> &ObjectKey {
         &part.owner
     }
 

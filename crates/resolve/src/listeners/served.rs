@@ -109,6 +109,7 @@ impl Query for ServedListener {
             backend_tls: settings.backend_tls.clone(),
             route_order: settings.route_order,
             access_logs: Arc::clone(&settings.access_logs),
+            // `tuning` is the model's name for the listener options from the EnvoyProxy.
             tuning: Arc::clone(&settings.listener_options),
             routes: blocked_backends.block_http(attached.http.clone()),
             grpc_routes: blocked_backends.block_http(attached.grpc.clone()),

@@ -29,7 +29,7 @@ pub(crate) struct ListenerState {
     pub(crate) tls: Arc<TlsOutcome>,
     pub(crate) filters: Arc<FilterOutcome>,
     /// The unenforced security policies that block its traffic.
-    pub(crate) blocks: Vec<PolicyBlock>,
+    pub(crate) blocking_policies: Vec<PolicyBlock>,
     pub(crate) programmed: Programmed,
 }
 
@@ -38,9 +38,9 @@ pub(crate) struct ListenerState {
 pub(crate) enum Programmed {
     Yes,
     /// The engine has not confirmed it yet.
-    Pending,
-    /// No proxy is running that could serve it. Holds what is being waited for.
-    Waiting(Arc<str>),
+    AwaitingConfirmation,
+    /// No proxy is running that could serve it. Holds the status message that says why.
+    AwaitingProxy(Arc<str>),
     /// Its port cannot be bound; the engine tries again.
     PortUnavailable(String),
     /// The engine rejected its configuration.
@@ -68,30 +68,38 @@ impl ListenerState {
         self.decision == Decision::Accepted
             && matches!(
                 self.programmed,
-                Programmed::Yes | Programmed::Pending | Programmed::Waiting(_) | Programmed::NoAddress
+                Programmed::Yes
+                    | Programmed::AwaitingConfirmation
+                    | Programmed::AwaitingProxy(_)
+                    | Programmed::NoAddress
             )
     }
 }
 
 /// Whether all of the listener's transports are bound.
-fn bound(view: &View<'_>, gateway: &ObjectKey, listener: &DeclaredListener) -> Programmed {
-    let mut found = Programmed::Yes;
+fn bind_state(view: &View<'_>, gateway: &ObjectKey, listener: &DeclaredListener) -> Programmed {
+    let mut programmed = Programmed::Yes;
     for transport in listener.transports() {
         let (gateway, port, transport) = (gateway.clone(), listener.port, *transport);
         match &*view.get(&BindStateOf { gateway, port, transport }) {
-            BindState::Yes => {}
+            BindState::Bound => {}
             BindState::Rejected(why) => return Programmed::Rejected(why.clone()),
             BindState::Unavailable(why) => return Programmed::PortUnavailable(why.clone()),
-            BindState::Pending => found = Programmed::Pending,
-            BindState::Waiting(pending_message) => return Programmed::Waiting(Arc::clone(pending_message)),
+            BindState::AwaitingConfirmation => programmed = Programmed::AwaitingConfirmation,
+            BindState::AwaitingProxy(pending_message) => {
+                return Programmed::AwaitingProxy(Arc::clone(pending_message));
+            }
             BindState::NoAddress => return Programmed::NoAddress,
         }
     }
-    found
+    programmed
 }
 
 fn port_holder(view: &View<'_>, owner: &ObjectKey, decision: Decision) -> Option<ObjectKey> {
-    let (Kind::Gateway, Decision::Lost(Loss::Shared(holder))) = (owner.kind, decision) else { return None };
+    let (Kind::Gateway, Decision::Lost(Loss::PortTakenByOlderGateway(holder))) = (owner.kind, decision)
+    else {
+        return None;
+    };
     view.get(&GroupOf { gateway: owner.clone() }).members.get(holder).map(|member| member.gateway.clone())
 }
 
@@ -106,16 +114,18 @@ impl Query for ListenerStates {
         let mut states = Vec::with_capacity(listeners.len());
         for (index, (listener, decision)) in listeners.iter().zip(decisions.iter()).enumerate() {
             let tls = view.get(&ListenerTls { owner: self.owner.clone(), index });
-            let blocks = policies::blocks_on_listener(view, &self.owner, listener);
+            let blocking_policies = policies::blocks_on_listener(view, &self.owner, listener);
             let programmed = match (decision, eligible) {
                 (Decision::Accepted, None) => Programmed::No("the Gateway is not accepted"),
                 (Decision::Accepted, Some(_)) if listener.tls.is_some() && tls.server.is_none() => {
                     Programmed::No("there is no usable certificate")
                 }
-                (Decision::Accepted, Some(_)) if blocks.iter().any(PolicyBlock::fails_handshakes) => {
+                (Decision::Accepted, Some(_))
+                    if blocking_policies.iter().any(PolicyBlock::fails_handshakes) =>
+                {
                     Programmed::No("a ClientTrafficPolicy cannot be enforced, so every handshake fails")
                 }
-                (Decision::Accepted, Some(gateway)) => bound(view, gateway, listener),
+                (Decision::Accepted, Some(gateway)) => bind_state(view, gateway, listener),
                 (Decision::Lost(_) | Decision::Rejected | Decision::FailClosed, _) => {
                     Programmed::No("the listener is not accepted")
                 }
@@ -123,7 +133,14 @@ impl Query for ListenerStates {
             };
             let filters = view.get(&FiltersOf { owner: self.owner.clone(), index });
             let port_holder = port_holder(view, &self.owner, *decision);
-            states.push(ListenerState { decision: *decision, port_holder, tls, filters, blocks, programmed });
+            states.push(ListenerState {
+                decision: *decision,
+                port_holder,
+                tls,
+                filters,
+                blocking_policies,
+                programmed,
+            });
         }
         states
     }

@@ -1,4 +1,7 @@
 //! The status and diagnostics of listeners.
+//!
+//! A [`Cause`] is one kind of problem: `reason` is its condition reason, and `rule` is its diagnostic (code,
+//! summary and hint), not a route rule.
 
 use std::sync::Arc;
 
@@ -11,13 +14,13 @@ use super::claim::Conflict;
 use super::conflicts::Loss;
 use super::decisions::Decision;
 use super::declared::{DeclaredListener, DeclaredListeners};
-use super::overlap::Overlap;
+use super::name_counts::Overlap;
 use super::overlaps::overlap;
 use super::state::{ListenerState, ListenerStates, Programmed};
 use crate::attachment::RouteCount;
 use crate::causes::{
-    Cause, LISTENER_HOSTNAME_CONFLICT, LISTENER_OPTION_DROPPED, LISTENER_OVERLAPPING_CERTIFICATES,
-    LISTENER_OVERLAPPING_HOSTNAMES, LISTENER_PORT_IN_USE, LISTENER_PORT_SHARED, LISTENER_PROTOCOL_CONFLICT,
+    Cause, LISTENER_HOSTNAME_CONFLICT, LISTENER_OVERLAPPING_CERTIFICATES, LISTENER_OVERLAPPING_HOSTNAMES,
+    LISTENER_PORT_IN_USE, LISTENER_PROTOCOL_CONFLICT, PORT_TAKEN_BY_OLDER_GATEWAY, TLS_OPTION_IGNORED,
 };
 use crate::finding::{Conditions, Finding, condition, messages};
 use crate::policies;
@@ -52,7 +55,7 @@ fn conditions(
     generation: i64,
 ) -> Vec<Condition> {
     let mut conditions = Conditions::for_generation(generation);
-    let acceptance = Acceptance::of(listener, state);
+    let acceptance = Acceptance::new(listener, state);
     match &acceptance {
         Acceptance::Accepted(message) => {
             conditions.set_true(condition::ACCEPTED, "Accepted", message.clone());
@@ -68,10 +71,10 @@ fn conditions(
         (Programmed::Yes, _) => {
             conditions.set_true(condition::PROGRAMMED, "Programmed", "the listener is served");
         }
-        (Programmed::Pending, _) => {
+        (Programmed::AwaitingConfirmation, _) => {
             conditions.set_pending(condition::PROGRAMMED, "the engine has not confirmed the listener yet");
         }
-        (Programmed::Waiting(pending_message), _) => {
+        (Programmed::AwaitingProxy(pending_message), _) => {
             conditions.set_false(condition::PROGRAMMED, "Pending", Arc::clone(pending_message));
         }
         (_, Acceptance::Rejected(cause, message)) if shows_on_programmed(cause) => {
@@ -97,7 +100,7 @@ fn conditions(
     {
         conditions.set_true(condition::CONFLICTED, cause.reason, message.clone());
     }
-    policies::report_blocks(&mut conditions, &state.blocks);
+    policies::report_blocks(&mut conditions, &state.blocking_policies);
     if let Some(cause) = overlap.map(overlap_cause) {
         conditions.set_true(condition::OVERLAPPING_TLS, cause.reason, cause.rule.summary);
     }
@@ -112,7 +115,7 @@ enum Acceptance {
 }
 
 impl Acceptance {
-    fn of(listener: &DeclaredListener, state: &ListenerState) -> Acceptance {
+    fn new(listener: &DeclaredListener, state: &ListenerState) -> Acceptance {
         match (state.decision, &state.programmed) {
             (Decision::Accepted, Programmed::PortUnavailable(why)) => {
                 Acceptance::Rejected(&LISTENER_PORT_IN_USE, why.clone())
@@ -135,7 +138,7 @@ impl Acceptance {
 /// The message also lists TLS option values that were ignored.
 fn accepted_message(listener: &DeclaredListener) -> String {
     let dropped: Vec<&Finding> =
-        listener.notes.iter().filter(|note| note.cause == &LISTENER_OPTION_DROPPED).collect();
+        listener.notes.iter().filter(|note| note.cause == &TLS_OPTION_IGNORED).collect();
     if dropped.is_empty() { "the listener is accepted".to_owned() } else { messages(dropped) }
 }
 
@@ -143,7 +146,7 @@ fn loss_cause(loss: Loss) -> &'static Cause {
     match loss {
         Loss::Conflict(Conflict::Hostname) => &LISTENER_HOSTNAME_CONFLICT,
         Loss::Conflict(Conflict::Protocol) => &LISTENER_PROTOCOL_CONFLICT,
-        Loss::Shared(_) => &LISTENER_PORT_SHARED,
+        Loss::PortTakenByOlderGateway(_) => &PORT_TAKEN_BY_OLDER_GATEWAY,
     }
 }
 
@@ -168,7 +171,7 @@ fn is_conflict(cause: &Cause) -> bool {
 
 /// Whether Programmed repeats this cause's reason, as it does for a port in use.
 fn shows_on_programmed(cause: &Cause) -> bool {
-    is_conflict(cause) || cause == &LISTENER_PORT_SHARED
+    is_conflict(cause) || cause == &PORT_TAKEN_BY_OLDER_GATEWAY
 }
 
 /// The references that do not resolve, the most severe first.

@@ -14,8 +14,9 @@ fn put(kind: Kind, name: &str, spec: &Value) -> Change {
     Change::Put(admit(object).object.unwrap())
 }
 
-/// The number of queries that `query` runs for Gateway `name`. Gateways `a` and `b` form a group whose key is `a`.
-fn runs<Q: Query>(name: &str, query: impl Fn(ObjectKey) -> Q) -> u64 {
+/// The number of queries that `query` runs for Gateway `name`. Gateways `a` and `b` share an address, so they form
+/// a group, whose key is `a`. Using `b` as the group key simulates a stale one.
+fn count_runs<Q: Query>(name: &str, query: impl Fn(ObjectKey) -> Q) -> u64 {
     let class = json!({"controllerName": "portcullis.dev/gateway-controller"});
     let spec =
         json!({"gatewayClassName": "c", "listeners": [{"name": "web", "port": 80, "protocol": "HTTP"}]});
@@ -38,6 +39,6 @@ fn runs<Q: Query>(name: &str, query: impl Fn(ObjectKey) -> Q) -> u64 {
 fn barriers_with_a_stale_group_key_do_not_read_the_group() {
     let losses = |group_key| Losses { group_key, port: 80, for_listener_sets: true };
     let overlaps = |group_key| Overlaps { group_key, port: 80 };
-    assert!(runs("a", losses) > 1 && runs("a", overlaps) > 1);
-    assert_eq!((runs("b", losses), runs("b", overlaps)), (1, 1));
+    assert!(count_runs("a", losses) > 1 && count_runs("a", overlaps) > 1);
+    assert_eq!((count_runs("b", losses), count_runs("b", overlaps)), (1, 1));
 }

@@ -21,7 +21,7 @@ pub(crate) struct Unserved {
     pub(crate) listener: Arc<str>,
     /// The reason. It mentions no object, because the route's owner may not be allowed to see it.
     pub(crate) why: &'static str,
-    /// Whether the engine reported it, and so has already logged it.
+    /// Whether the engine reported the failure, and so has already logged it.
     pub(crate) is_reported: bool,
 }
 
@@ -37,7 +37,9 @@ impl Query for UnservedListeners {
         let states = view.get(&ListenerStates { owner: self.owner.clone() });
         let unserved = listeners.iter().zip(states.iter()).filter_map(|(listener, state)| {
             let (why, is_reported) = match state.programmed {
-                Programmed::Yes | Programmed::Pending | Programmed::Waiting(_) => return None,
+                Programmed::Yes | Programmed::AwaitingConfirmation | Programmed::AwaitingProxy(_) => {
+                    return None;
+                }
                 Programmed::PortUnavailable(_) => ("the port cannot be bound", true),
                 Programmed::Rejected(_) => ("the proxy rejected the listener", true),
                 Programmed::NoAddress => ("the Gateway has no address that can be bound", true),

@@ -20,7 +20,7 @@ pub(super) enum Protection {
 }
 
 impl Protection {
-    /// The protection of a valid policy, if it has any.
+    /// The traffic that a valid policy protects. `None` if it has no security setting.
     pub(super) fn of(kind: Kind, spec: &PolicySpec) -> Option<Protection> {
         match kind {
             Kind::SecurityPolicy | Kind::EnvoyExtensionPolicy => Some(Protection::Everything),

@@ -47,7 +47,7 @@ impl Target {
     }
 }
 
-/// One version of a policy of any kind.
+/// One version of a policy of any kind: the admitted one, or a newer one that was rejected (see [`versions`]).
 #[derive(Default)]
 pub(super) struct PolicyVersion<'a> {
     named: Vec<Target>,

@@ -25,12 +25,12 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let targets = all_targets(view, key);
     let (mut ancestors, mut managed, mut findings) = (BTreeSet::new(), Vec::new(), Vec::new());
     for target in &targets {
-        let of_target = ancestors_of(view, target);
-        if !of_target.is_empty() {
+        let target_ancestors = ancestors_of(view, target);
+        if !target_ancestors.is_empty() {
             managed.push(target);
         }
-        ancestors.extend(of_target);
-        findings.extend(missing(view, target));
+        ancestors.extend(target_ancestors);
+        findings.extend(missing_target(view, target));
     }
     let from_files = view.engine().source == Source::Files;
     let Some(newest) =
@@ -58,7 +58,7 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
 
 /// Explains what happens to the policy's targets.
 fn effect(kind: Kind, newest: &PolicySpec, protection: Option<Protection>, targets: &[&Target]) -> Finding {
-    let names = listed(targets);
+    let names = describe_targets(targets);
     let (field, consequence) = match protection {
         None => {
             let fields: Vec<&str> = newest.settings.keys().map(String::as_str).collect();
@@ -82,7 +82,7 @@ fn effect(kind: Kind, newest: &PolicySpec, protection: Option<Protection>, targe
     Finding::new(&POLICY_NOT_ENFORCED, FieldPath::ROOT.fields(field), message)
 }
 
-fn listed(targets: &[&Target]) -> String {
+fn describe_targets(targets: &[&Target]) -> String {
     let name = |Target { object, section }: &&Target| match section {
         Some(section) => format!("{object} section {section}"),
         None => object.to_string(),
@@ -96,7 +96,7 @@ fn listed(targets: &[&Target]) -> String {
     names.join(", ")
 }
 
-fn missing(view: &View<'_>, Target { object: key, section }: &Target) -> Option<Finding> {
+fn missing_target(view: &View<'_>, Target { object: key, section }: &Target) -> Option<Finding> {
     let message = match (view.object(key), section) {
         (None, _) => format!("the target {key} does not exist"),
         (Some(object), Some(section)) if !has_section(object, section) => {

@@ -7,6 +7,7 @@ use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use portcullis_model::{Cluster, ClusterKey, Endpoints, EndpointsKey, Model, SharedMap};
 
+/// The clusters and endpoint sets in use, each with its reference count.
 #[derive(Default)]
 pub(super) struct Backends {
     clusters: BTreeMap<ClusterKey, (Arc<Cluster>, usize)>,

@@ -1,4 +1,7 @@
 //! The status and diagnostics of a route.
+//!
+//! A [`Cause`](crate::Cause) is one kind of problem: `reason` is its condition reason, and `rule` is its diagnostic
+//! (code, summary and hint), not a route rule.
 
 use portcullis_api::status::{Condition, RouteParentStatus, RouteStatus};
 use portcullis_api::{FieldPath, ObjectKey};

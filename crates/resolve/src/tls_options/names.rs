@@ -26,7 +26,7 @@ pub(super) fn version(name: &str) -> Option<TlsVersion> {
 }
 
 /// A type of option value that may have valid names which neither engine supports.
-pub(super) trait Known: Named {
+pub(super) trait OptionValue: Named {
     /// Valid names that neither engine supports.
     const UNSUPPORTED: &'static [&'static str] = &[];
 
@@ -35,12 +35,12 @@ pub(super) trait Known: Named {
     }
 }
 
-impl Known for Alpn {}
+impl OptionValue for Alpn {}
 
-impl Known for CipherSuite {}
+impl OptionValue for CipherSuite {}
 
-impl Known for Curve {}
+impl OptionValue for Curve {}
 
-impl Known for SignatureScheme {
+impl OptionValue for SignatureScheme {
     const UNSUPPORTED: &'static [&'static str] = &["ecdsa_sha1", "rsa_pkcs1_sha1"];
 }

@@ -58,7 +58,7 @@ pub(crate) fn merged(tls: &BackendTls, policy: Option<&RawOptions>) -> RawOption
         signatures: &tls.signature_algorithms,
     };
     for (option, value) in configured(&settings) {
-        if !sets(&options, option) {
+        if !has_option(&options, option) {
             options.insert(key(option).into(), value);
         }
     }
@@ -66,7 +66,7 @@ pub(crate) fn merged(tls: &BackendTls, policy: Option<&RawOptions>) -> RawOption
 }
 
 /// The options of an EnvoyProxy.
-pub(crate) fn of_proxy(tls: &UpstreamTls) -> RawOptions {
+pub(crate) fn from_envoy_proxy(tls: &UpstreamTls) -> RawOptions {
     let settings = Settings {
         versions: [tls.min_version.as_ref(), tls.max_version.as_ref()],
         ciphers: &tls.ciphers,
@@ -80,14 +80,14 @@ pub(crate) fn of_proxy(tls: &UpstreamTls) -> RawOptions {
 /// both.
 pub(crate) fn inherited(options: &RawOptions) -> InheritedTls {
     InheritedTls {
-        versions: !sets(options, MINIMUM) && !sets(options, MAXIMUM),
-        cipher_suites: !sets(options, CIPHERS),
-        curves: !sets(options, CURVES),
-        signature_schemes: !sets(options, SIGNATURES),
+        versions: !has_option(options, MINIMUM) && !has_option(options, MAXIMUM),
+        cipher_suites: !has_option(options, CIPHERS),
+        curves: !has_option(options, CURVES),
+        signature_schemes: !has_option(options, SIGNATURES),
     }
 }
 
-fn sets(options: &RawOptions, option: &str) -> bool {
+fn has_option(options: &RawOptions, option: &str) -> bool {
     PREFIXES.iter().any(|prefix| options.contains_key(format!("{prefix}{option}").as_str()))
 }
 
@@ -104,7 +104,7 @@ fn key(option: &str) -> String {
 fn configured(settings: &Settings<'_>) -> Vec<(&'static str, Arc<str>)> {
     let list = |list: &[Arc<str>]| (!list.is_empty()).then(|| list.join(","));
     let [min, max] = settings.versions.map(|given| given.and_then(version));
-    let suites: Vec<Arc<str>> = settings.ciphers.iter().map(|name| openssl(name).into()).collect();
+    let suites: Vec<Arc<str>> = settings.ciphers.iter().map(|name| openssl_name(name).into()).collect();
     let all = [
         (MINIMUM, min),
         (MAXIMUM, max),
@@ -119,8 +119,8 @@ fn version(version: &TlsVersion) -> Option<String> {
     (*version != TlsVersion::Auto).then(|| format!("TLSv{}", version.as_str().replace('.', "_")))
 }
 
-fn openssl(name: &str) -> &str {
-    SUITES.iter().find(|(iana, _)| *iana == name).map_or(name, |(_, openssl)| openssl)
+fn openssl_name(name: &str) -> &str {
+    SUITES.iter().find(|(iana, _)| *iana == name).map_or(name, |(_, openssl_name)| openssl_name)
 }
 
 /// Splits a list of ALPN protocols into supported and unsupported ones.

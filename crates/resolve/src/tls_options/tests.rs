@@ -112,9 +112,10 @@ fn invalid_options() {
     ] {
         assert_eq!(read(protocol, &[(key, value)]).unwrap_err(), [format!("{key}: {why}")]);
     }
-    let least = [("portcullis.dev/maximumVersion", "TLSv1_3")];
-    assert!(read(Protocol::Http3, &least).is_ok(), "what HTTP/3 needs is enough");
-    let both = [("portcullis.dev/minimumVersion", "TLSv1_3"), ("portcullis.dev/maximumVersion", "TLSv1_2")];
-    let errors = read(Protocol::Https, &both).unwrap_err();
+    let tls_1_3 = [("portcullis.dev/maximumVersion", "TLSv1_3")];
+    assert!(read(Protocol::Http3, &tls_1_3).is_ok(), "HTTP/3 accepts a maximum of TLS 1.3");
+    let min_above_max =
+        [("portcullis.dev/minimumVersion", "TLSv1_3"), ("portcullis.dev/maximumVersion", "TLSv1_2")];
+    let errors = read(Protocol::Https, &min_above_max).unwrap_err();
     assert_eq!(errors, [r#"portcullis.dev/minimumVersion: "TLSv1_3" is above the maximum version"#]);
 }

@@ -12,7 +12,7 @@ use envoy_types::pb::opentelemetry::proto::common::v1::{AnyValue, KeyValue, KeyV
 use portcullis_model::{HeaderName, Listener, LogService, LogServiceKind};
 
 use super::EntryKind;
-use crate::routes::Upstreams;
+use crate::routes::UpstreamRecorder;
 use crate::telemetry::grpc;
 use crate::values::any;
 
@@ -21,7 +21,7 @@ pub(super) fn logger(
     service: &LogService,
     entry_kind: EntryKind,
     listener: &Listener,
-    upstreams: &Upstreams<'_>,
+    upstreams: &UpstreamRecorder<'_>,
 ) -> Option<(&'static str, Any)> {
     let common = || CommonGrpcAccessLogConfig {
         log_name: service.name.to_string(),

@@ -12,7 +12,7 @@ use envoy_types::pb::envoy::config::endpoint::v3::{ClusterLoadAssignment, Locali
 use portcullis_ads::Resource;
 use portcullis_model::{Endpoints, Locality, Model, Origin, Target, WeightedBackend};
 
-use super::{CONNECT_TIMEOUT, base, inline_discovery_type};
+use super::{CONNECT_TIMEOUT, base_cluster, inline_discovery_type};
 use crate::endpoints;
 use crate::values::{encode, number};
 
@@ -39,7 +39,7 @@ pub(crate) fn resource(
         }
     });
     let has_dns_names = |endpoints: &Arc<Endpoints>| endpoints::has_dns_names(endpoints);
-    let mut cluster = base(&name, CONNECT_TIMEOUT);
+    let mut cluster = base_cluster(&name, CONNECT_TIMEOUT);
     cluster.cluster_discovery_type = Some(inline_discovery_type(
         backends.iter().filter_map(|backend| endpoints_of(backend)).any(has_dns_names),
     ));

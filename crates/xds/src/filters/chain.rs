@@ -88,7 +88,7 @@ pub(crate) fn for_virtual_host<'r>(
     if rules.clone().any(Rule::is_protected) {
         chain.extend(ambiguous_paths::in_chain(context.listener));
     }
-    let rule_filters: BTreeMap<_, _> = rules.flat_map(|rule| ordered(rule, context)).collect();
+    let rule_filters: BTreeMap<_, _> = rules.flat_map(|rule| filters_in_order(rule, context)).collect();
     for filter in rule_filters.into_values() {
         if filter.scope == Scope::VirtualHost {
             chain.push(filter.extension());
@@ -100,7 +100,7 @@ pub(crate) fn for_virtual_host<'r>(
 
 /// The configuration of a rule's routes: it enables the rule's filters, and adds those of [`Scope::Route`].
 pub(crate) fn for_rule(rule: &Rule, context: &RuleContext<'_>) -> PerFilterConfig {
-    let filters: Vec<EnvoyFilter> = ordered(rule, context).into_values().collect();
+    let filters: Vec<EnvoyFilter> = filters_in_order(rule, context).into_values().collect();
     // A route's chain runs after the virtual host's, and a filter that is in both runs only in the route's. Filters
     // are not repeated if a listener filter may still change the route, because that could reorder another rule's filters.
     let is_route_final = context.listener.filters.is_empty();
@@ -116,10 +116,10 @@ pub(crate) fn disabled() -> PerFilterConfig {
 }
 
 /// The Envoy filters of a rule, keyed by their position in the model's chain and their name. A rule that fails has none.
-fn ordered(rule: &Rule, context: &RuleContext<'_>) -> BTreeMap<(usize, String), EnvoyFilter> {
-    let mut ordered = BTreeMap::new();
+fn filters_in_order(rule: &Rule, context: &RuleContext<'_>) -> BTreeMap<(usize, String), EnvoyFilter> {
+    let mut filters_in_order = BTreeMap::new();
     if rule.filters.is_empty() || matches!(rule.action, Action::Fail(_)) {
-        return ordered;
+        return filters_in_order;
     }
     let listener_options = &context.listener.tuning;
     let order = FilterOrder::new(&listener_options.filter_order);
@@ -127,10 +127,10 @@ fn ordered(rule: &Rule, context: &RuleContext<'_>) -> BTreeMap<(usize, String), 
         for (index, filter) in same_kind.iter().enumerate() {
             let position = order.position(filter.kind());
             let filters = translator(filter).http_filters(index, rule, context).into_iter();
-            ordered.extend(filters.map(|filter| ((position, filter.name.clone()), filter)));
+            filters_in_order.extend(filters.map(|filter| ((position, filter.name.clone()), filter)));
         }
     }
-    ordered
+    filters_in_order
 }
 
 fn with_chain(mut configs: PerFilterConfig, filters: Vec<TypedExtensionConfig>) -> PerFilterConfig {

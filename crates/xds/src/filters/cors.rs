@@ -16,8 +16,8 @@ use portcullis_model::{Cors, HeaderName, Listed, Match, OriginPattern, Origins};
 
 use super::Translate;
 use super::external_auth::denials;
-use crate::routes::formatted;
-use crate::routes::matching::{header, narrowed, regex_escape, route_match};
+use crate::routes::header_with_operators;
+use crate::routes::matching::{header, regex_escape, route_match, with_header_match};
 use crate::routes::proto::{Action, Route};
 use crate::values::{exact, matcher, regex};
 
@@ -29,22 +29,22 @@ const GATEWAY_HEADERS: [&str; 3] =
     ["access-control-allow-origin", "access-control-allow-credentials", "access-control-expose-headers"];
 
 impl Translate for &Cors {
-    fn expand_routes(&self, plain: Vec<Route>) -> Vec<Route> {
-        routes(self, plain)
+    fn expand_routes(&self, rule_routes: Vec<Route>) -> Vec<Route> {
+        routes(self, rule_routes)
     }
 }
 
 /// The routes that respond to preflight requests for a match.
-pub(crate) fn preflights(cors: &Cors, matched: &Match, name: &str) -> Vec<Route> {
+pub(crate) fn preflights(cors: &Cors, conditions: &Match, name: &str) -> Vec<Route> {
     let allowed_origin = allowed_origin(cors);
-    let responses = preflight_matches(matched).into_iter().map(|matched| Route {
+    let responses = preflight_matches(conditions).into_iter().map(|conditions| Route {
         name: name.to_owned(),
-        r#match: Some(matched),
+        r#match: Some(conditions),
         action: Some(Action::DirectResponse(DirectResponseAction { status: 204, ..Default::default() })),
         ..Route::default()
     });
     let route_pairs = responses.flat_map(|denied| {
-        let mut allowed_route = add_allow_headers(cors, narrowed(denied.clone(), &allowed_origin));
+        let mut allowed_route = add_allow_headers(cors, with_header_match(denied.clone(), &allowed_origin));
         add_preflight_headers(cors, &mut allowed_route);
         [allowed_route, add_vary(cors, denied)]
     });
@@ -52,13 +52,12 @@ pub(crate) fn preflights(cors: &Cors, matched: &Match, name: &str) -> Vec<Route>
 }
 
 /// A rule's own routes, first for allowed origins and then for all others.
-fn routes(cors: &Cors, plain: Vec<Route>) -> Vec<Route> {
+fn routes(cors: &Cors, rule_routes: Vec<Route>) -> Vec<Route> {
     let allowed_origin = allowed_origin(cors);
-    let allowed_route = plain
-        .clone()
-        .into_iter()
-        .map(|route| add_allow_headers(cors, narrowed(strip_backend_headers(route), &allowed_origin)));
-    let others = plain.into_iter().map(|route| add_vary(cors, strip_backend_headers(route)));
+    let allowed_route = rule_routes.clone().into_iter().map(|route| {
+        add_allow_headers(cors, with_header_match(strip_backend_headers(route), &allowed_origin))
+    });
+    let others = rule_routes.into_iter().map(|route| add_vary(cors, strip_backend_headers(route)));
     allowed_route.chain(others).map(apply_to_denials).collect()
 }
 
@@ -74,22 +73,22 @@ fn apply_to_denials(mut route: Route) -> Route {
 
 /// Matches the preflights for a match. Its required headers may be listed in `Access-Control-Request-Headers`, or
 /// be present.
-pub(crate) fn preflight_matches(matched: &Match) -> Vec<RouteMatch> {
-    let preflight_match = preflight(&Match { headers: Vec::new(), ..matched.clone() }, &matched.method);
-    let names = matched.headers.iter().map(|header_match| lists_request_header(&header_match.name));
+pub(crate) fn preflight_matches(conditions: &Match) -> Vec<RouteMatch> {
+    let preflight_match = preflight(&Match { headers: Vec::new(), ..conditions.clone() }, &conditions.method);
+    let names = conditions.headers.iter().map(|header_match| lists_request_header(&header_match.name));
     let preflight_matches = RouteMatch {
         headers: preflight_match.headers.iter().cloned().chain(names).collect(),
         ..preflight_match
     };
-    if matched.headers.is_empty() {
+    if conditions.headers.is_empty() {
         vec![preflight_matches]
     } else {
-        vec![preflight_matches, preflight(matched, &matched.method)]
+        vec![preflight_matches, preflight(conditions, &conditions.method)]
     }
 }
 
-fn preflight(matched: &Match, method: &Option<Arc<str>>) -> RouteMatch {
-    let mut preflight = route_match(&Match { method: None, ..matched.clone() });
+fn preflight(conditions: &Match, method: &Option<Arc<str>>) -> RouteMatch {
+    let mut preflight = route_match(&Match { method: None, ..conditions.clone() });
     let requested = match method {
         Some(method) => header(REQUEST_METHOD, exact(method)),
         None => is_present(REQUEST_METHOD),
@@ -139,7 +138,7 @@ fn strip_backend_headers(mut route: Route) -> Route {
 /// Adds `Vary: Origin`, so that caches do not serve one origin's response to another.
 fn add_vary(cors: &Cors, mut route: Route) -> Route {
     if cors.origins != Origins::Any || cors.credentials {
-        let mut vary = formatted("vary", "Origin");
+        let mut vary = header_with_operators("vary", "Origin");
         vary.append_action = 0; // APPEND_IF_EXISTS_OR_ADD
         route.response_headers_to_add.push(vary);
     }
@@ -151,9 +150,9 @@ fn add_allow_headers(cors: &Cors, route: Route) -> Route {
     let mut route = add_vary(cors, route);
     let any = cors.origins == Origins::Any && !cors.credentials;
     let add = &mut route.response_headers_to_add;
-    add.push(formatted("access-control-allow-origin", if any { "*" } else { "%REQ(origin)%" }));
+    add.push(header_with_operators("access-control-allow-origin", if any { "*" } else { "%REQ(origin)%" }));
     if cors.credentials {
-        add.push(formatted("access-control-allow-credentials", "true"));
+        add.push(header_with_operators("access-control-allow-credentials", "true"));
     }
     let exposed = match &cors.exposed_headers {
         Listed::All if cors.credentials => String::new(),
@@ -161,7 +160,7 @@ fn add_allow_headers(cors: &Cors, route: Route) -> Route {
         Listed::Only(names) => joined(names, HeaderName::as_str),
     };
     if !exposed.is_empty() {
-        add.push(formatted("access-control-expose-headers", &exposed));
+        add.push(header_with_operators("access-control-expose-headers", &exposed));
     }
     route.response_headers_to_remove.retain(|name| {
         !route
@@ -187,10 +186,10 @@ fn add_preflight_headers(cors: &Cors, route: &mut Route) {
         [("access-control-allow-methods", methods), ("access-control-allow-headers", headers)]
     {
         if !value.is_empty() {
-            add.push(formatted(name, &value));
+            add.push(header_with_operators(name, &value));
         }
     }
-    add.push(formatted("access-control-max-age", &cors.max_age.to_string()));
+    add.push(header_with_operators("access-control-max-age", &cors.max_age.to_string()));
 }
 
 fn joined<T>(list: &[T], text: impl Fn(&T) -> &str) -> String {

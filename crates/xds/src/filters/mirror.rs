@@ -14,7 +14,7 @@ use portcullis_model::{Mirror, PathMatch, UpstreamProtocol};
 
 use super::{RouterSettings, Translate};
 use crate::listeners::connection_auth;
-use crate::routes::{RuleContext, formatted, fraction};
+use crate::routes::{RuleContext, fraction, header_with_operators};
 use crate::values::any;
 
 const MILLION: u64 = 1_000_000;
@@ -70,7 +70,10 @@ pub(crate) fn upstream_filters() -> Vec<HttpFilter> {
 
 /// Makes one header equal to another, or removes it if the other is absent.
 fn copy(from: &str, to: &str) -> [Mutation; 2] {
-    [remove(to), Mutation { action: Some(Action::Append(formatted(to, &format!("%REQ({from})%")))) }]
+    [
+        remove(to),
+        Mutation { action: Some(Action::Append(header_with_operators(to, &format!("%REQ({from})%")))) },
+    ]
 }
 
 fn remove(name: &str) -> Mutation {

@@ -10,21 +10,21 @@ use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use portcullis_model::{HostPattern, Hostname, Match, Redirect};
 
 use super::rewrite;
-use crate::routes::matching::{header, narrowed};
+use crate::routes::matching::{header, with_header_match};
 use crate::routes::proto::{Action, Route};
-use crate::routes::{RuleContext, formatted};
+use crate::routes::{RuleContext, header_with_operators};
 use crate::values::{matcher, regex};
 
 /// The redirect routes for a match, in order. `None` if the port offset overflows the port range.
 pub(crate) fn routes(
     redirect: &Redirect,
     base: Route,
-    matched: &Match,
+    conditions: &Match,
     context: &RuleContext<'_>,
 ) -> Option<Vec<Route>> {
     let request_scheme = if context.tls { "https" } else { "http" };
     let target = redirect.target(request_scheme, context.listener.port, context.port_offset).ok()?;
-    let host = host(redirect.hostname.as_ref(), context.pattern, target.port.is_some());
+    let host = host(redirect.hostname.as_ref(), context.hostname, target.port.is_some());
     let action = RedirectAction {
         scheme_rewrite_specifier: redirect
             .scheme
@@ -34,7 +34,7 @@ pub(crate) fn routes(
         path_rewrite_specifier: redirect
             .path
             .as_ref()
-            .and_then(|path| rewrite::redirect(path, &matched.path)),
+            .and_then(|path| rewrite::redirect(path, &conditions.path)),
         response_code: code(redirect.status).into(),
         ..RedirectAction::default()
     };
@@ -45,7 +45,7 @@ pub(crate) fn routes(
         Host::FromRequest => vec![redirecting(base, action)],
         // Envoy would keep the request's port. So the scheme's default port is set, and then removed from the response.
         Host::FromRequestWithPort => {
-            let mut with_port = narrowed(base.clone(), &authority_has_port());
+            let mut with_port = with_header_match(base.clone(), &authority_has_port());
             with_port.response_headers_to_add.push(location_without_default_port());
             let explicit =
                 RedirectAction { port_redirect: target.well_known_port().into(), ..action.clone() };
@@ -78,7 +78,7 @@ fn location_without_default_port() -> HeaderValueOption {
         r"'^(?:(http://[^/]*):80|(https://[^/]*):443)(/.*)$', '\\1\\2\\3'))%"
     );
     let append_action = HeaderAppendAction::OverwriteIfExists.into();
-    HeaderValueOption { append_action, ..formatted("location", LOCATION) }
+    HeaderValueOption { append_action, ..header_with_operators("location", LOCATION) }
 }
 
 fn authority_has_port() -> HeaderMatcher {

@@ -6,7 +6,7 @@ use portcullis_model::{PathMatch, PathRewrite, RewriteUrl};
 
 use super::{RouterSettings, Translate};
 use crate::routes::RuleContext;
-use crate::routes::matching::{prefix, regex_escape};
+use crate::routes::matching::{normalized_prefix, regex_escape};
 use crate::values::regex;
 
 impl Translate for &RewriteUrl {
@@ -21,22 +21,24 @@ impl Translate for &RewriteUrl {
 /// The rewrite of the path sent to the backend. `None` if it has no effect.
 ///
 /// Source: HTTPPathModifier field documentation.
-fn rewrite(change: &PathRewrite, matched: &PathMatch) -> Option<RegexMatchAndSubstitute> {
-    match (change, matched) {
+fn rewrite(change: &PathRewrite, path_match: &PathMatch) -> Option<RegexMatchAndSubstitute> {
+    match (change, path_match) {
         (PathRewrite::Full(path), _) => Some(substitute("^/.*$".to_owned(), path.as_str().to_owned())),
         (PathRewrite::Prefix(replacement), PathMatch::Prefix(path)) => {
-            let (prefix, replacement) = (prefix(path), replacement.as_str());
+            let (normalized_prefix, replacement) = (normalized_prefix(path), replacement.as_str());
             let trimmed = replacement.strip_suffix('/').unwrap_or(replacement);
-            Some(match (prefix.is_empty(), trimmed.len() == replacement.len()) {
+            Some(match (normalized_prefix.is_empty(), trimmed.len() == replacement.len()) {
                 // The capture is never empty, because a path starts with a slash.
                 (true, _) => substitute(r"^(/.*)$".to_owned(), format!(r"{trimmed}\1")),
-                (false, true) => {
-                    substitute(format!(r"^{}(.*)$", regex_escape(&prefix)), format!(r"{trimmed}\1"))
-                }
+                (false, true) => substitute(
+                    format!(r"^{}(.*)$", regex_escape(&normalized_prefix)),
+                    format!(r"{trimmed}\1"),
+                ),
                 // The replacement's trailing slash replaces the one that may follow the prefix.
-                (false, false) => {
-                    substitute(format!(r"^{}/?(.*)$", regex_escape(&prefix)), format!(r"{replacement}\1"))
-                }
+                (false, false) => substitute(
+                    format!(r"^{}/?(.*)$", regex_escape(&normalized_prefix)),
+                    format!(r"{replacement}\1"),
+                ),
             })
         }
         (PathRewrite::Prefix(_), _) => None,
@@ -44,10 +46,10 @@ fn rewrite(change: &PathRewrite, matched: &PathMatch) -> Option<RegexMatchAndSub
 }
 
 /// The path of a redirect.
-pub(super) fn redirect(change: &PathRewrite, matched: &PathMatch) -> Option<PathRewriteSpecifier> {
+pub(super) fn redirect(change: &PathRewrite, path_match: &PathMatch) -> Option<PathRewriteSpecifier> {
     match change {
         PathRewrite::Full(path) => Some(PathRewriteSpecifier::PathRedirect(path.as_str().to_owned())),
-        PathRewrite::Prefix(_) => rewrite(change, matched).map(PathRewriteSpecifier::RegexRewrite),
+        PathRewrite::Prefix(_) => rewrite(change, path_match).map(PathRewriteSpecifier::RegexRewrite),
     }
 }
 

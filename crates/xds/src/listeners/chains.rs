@@ -8,7 +8,7 @@ use portcullis_model::{BindAddress, HostPattern, L4Routes, Listener, ListenerPro
 use super::http::{self, Downstream};
 use super::{l4, plaintext};
 use crate::names;
-use crate::routes::{Hostnames, Upstreams, domain, patterns};
+use crate::routes::{Hostnames, UpstreamRecorder, domain, routable_hostnames};
 use crate::settings::Settings;
 use crate::tls;
 use crate::values::transport_socket;
@@ -23,9 +23,9 @@ pub(super) fn for_port(
     address: &BindAddress,
     port: &Port,
     settings: &Settings,
-    upstreams: &Upstreams<'_>,
+    upstreams: &UpstreamRecorder<'_>,
 ) -> Vec<FilterChain> {
-    let context = PortContext { address, settings, upstreams, names: server_names(port) };
+    let context = PortContext { address, settings, upstreams, server_names: server_names(port) };
     let plaintext = plaintext(port);
     let plaintext = (!plaintext.is_empty()).then(|| context.plaintext(&plaintext));
     let others = port.listeners.iter().flat_map(|listener| context.chains(listener));
@@ -46,15 +46,15 @@ fn server_names(port: &Port) -> Hostnames<'_> {
 struct PortContext<'m> {
     address: &'m BindAddress,
     settings: &'m Settings,
-    upstreams: &'m Upstreams<'m>,
-    names: Hostnames<'m>,
+    upstreams: &'m UpstreamRecorder<'m>,
+    server_names: Hostnames<'m>,
 }
 
 impl PortContext<'_> {
     /// The chain for plaintext HTTP. It needs no match if the port has no TLS listeners.
     fn plaintext(&self, listeners: &[&Arc<Listener>]) -> FilterChain {
         let table = names::plaintext_routes(self.address);
-        let transport_protocol = if self.names.is_empty() { "" } else { PLAINTEXT }.to_owned();
+        let transport_protocol = if self.server_names.is_empty() { "" } else { PLAINTEXT }.to_owned();
         FilterChain {
             name: table.to_string(),
             filter_chain_match: Some(FilterChainMatch { transport_protocol, ..FilterChainMatch::default() }),
@@ -87,7 +87,7 @@ impl PortContext<'_> {
                 let route = l4::select_route(&table, &HostPattern::Any);
                 vec![FilterChain {
                     name: names::listener_id(&listener.id),
-                    filters: l4::connections(listener, route, self.upstreams),
+                    filters: l4::network_filters(listener, route, self.upstreams),
                     ..FilterChain::default()
                 }]
             }
@@ -124,10 +124,10 @@ impl PortContext<'_> {
         let table = l4::table(routes);
         let chain = |pattern: &HostPattern| {
             let name = format!("{}/{}", names::listener_id(&listener.id), domain(pattern)?);
-            let filters = l4::connections(listener, l4::select_route(&table, pattern), self.upstreams);
+            let filters = l4::network_filters(listener, l4::select_route(&table, pattern), self.upstreams);
             Some(finish(FilterChain { filters, ..sni_chain(name, pattern) }))
         };
-        patterns(listener, hostnames, &self.names).into_iter().filter_map(chain).collect()
+        routable_hostnames(listener, hostnames, &self.server_names).into_iter().filter_map(chain).collect()
     }
 }
 
@@ -150,7 +150,7 @@ fn sni_chain(name: String, pattern: &HostPattern) -> FilterChain {
 }
 
 /// Adds TLS termination to a chain.
-fn with_tls(chain: FilterChain, server: &TlsServer, upstreams: &Upstreams<'_>) -> FilterChain {
+fn with_tls(chain: FilterChain, server: &TlsServer, upstreams: &UpstreamRecorder<'_>) -> FilterChain {
     let context = tls::downstream(server, tls::alpn(&server.options), upstreams);
     FilterChain { transport_socket: Some(transport_socket("envoy.transport_sockets.tls", &context)), ..chain }
 }

@@ -8,7 +8,7 @@ use envoy_types::pb::envoy::extensions::filters::network::http_connection_manage
 use portcullis_model::ClientMode;
 
 use crate::header_matcher::{action, when_header};
-use crate::routes::formatted;
+use crate::routes::header_with_operators;
 use crate::values::{any, boolean};
 
 const HEADER: &str = "x-forwarded-client-cert";
@@ -19,7 +19,7 @@ pub(super) fn early_mutations(mode: Option<ClientMode>) -> Vec<Action> {
     if mode != Some(ClientMode::AllowInsecureFallback) {
         return Vec::new();
     }
-    let is_verified = formatted(HEADER, "%CEL(connection.peer_certificate_valid)%");
+    let is_verified = header_with_operators(HEADER, "%CEL(connection.peer_certificate_valid)%");
     vec![Action::Remove(HEADER.to_owned()), Action::Append(is_verified)]
 }
 

@@ -32,7 +32,7 @@ use envoy_types::pb::xds::r#type::matcher::v3::regex_matcher::{EngineType, Googl
 use envoy_types::pb::xds::r#type::matcher::v3::string_matcher::MatchPattern;
 use envoy_types::pb::xds::r#type::matcher::v3::{Matcher, RegexMatcher, StringMatcher};
 
-use crate::routes::formatted;
+use crate::routes::header_with_operators;
 use crate::values::{any, text};
 
 const NAME: &str = "portcullis.connection_auth";
@@ -41,16 +41,16 @@ const NAME: &str = "portcullis.connection_auth";
 const REDACTED: &str = "portcullis.redacted_credentials";
 
 /// The headers that may hold such credentials.
-pub(crate) const HEADERS: [&str; 2] = ["authorization", "proxy-authorization"];
+pub(crate) const CREDENTIAL_HEADERS: [&str; 2] = ["authorization", "proxy-authorization"];
 
 /// Matches their values up to the scheme, and captures it. Envoy joins repeated headers with commas. `\C` is any byte, so a
 /// value need not be UTF-8.
-pub(crate) const SCHEME: &str = r"(?:\C*,)?[ \t]*((?i:ntlm|negotiate))";
+pub(crate) const AUTH_SCHEME_REGEX: &str = r"(?:\C*,)?[ \t]*((?i:ntlm|negotiate))";
 
 /// The filter. It has to follow all filters that may set credentials.
 pub(super) fn filter() -> HttpFilter {
     let config = Config {
-        on_request_headers: vec![pool_key(), state(REDACTED, "envoy.string", "redacted")],
+        on_request_headers: vec![pool_key(), filter_state_value(REDACTED, "envoy.string", "redacted")],
         ..Config::default()
     };
     let conditional = ExtensionWithMatcher {
@@ -73,22 +73,22 @@ pub(crate) fn redactions() -> Vec<HeaderMutation> {
     let redaction = |header| {
         let overwrite = HeaderValueOption {
             append_action: HeaderAppendAction::OverwriteIfExists.into(),
-            ..formatted(header, &format!("%FILTER_STATE({REDACTED}:PLAIN)%"))
+            ..header_with_operators(header, &format!("%FILTER_STATE({REDACTED}:PLAIN)%"))
         };
         HeaderMutation { action: Some(header_mutation::Action::Append(overwrite)) }
     };
-    HEADERS.map(redaction).into()
+    CREDENTIAL_HEADERS.map(redaction).into()
 }
 
 fn pool_key() -> FilterStateValue {
     FilterStateValue {
         shared_with_upstream: SharedWithUpstream::Once.into(),
-        ..state("portcullis.client_connection", "envoy.hashable_string", "%CONNECTION_ID%")
+        ..filter_state_value("portcullis.client_connection", "envoy.hashable_string", "%CONNECTION_ID%")
     }
 }
 
 /// Sets a filter state object from a format string. An empty `factory` means the one registered for the key.
-pub(super) fn state(key: &str, factory: &str, format: &str) -> FilterStateValue {
+pub(super) fn filter_state_value(key: &str, factory: &str, format: &str) -> FilterStateValue {
     let format = Format::TextFormatSource(text(format.to_owned()));
     FilterStateValue {
         key: Some(Key::ObjectKey(key.to_owned())),
@@ -102,7 +102,7 @@ pub(super) fn state(key: &str, factory: &str, format: &str) -> FilterStateValue 
 }
 
 fn skip_without_credentials() -> Matcher {
-    let predicate = HEADERS.map(has_credentials).into();
+    let predicate = CREDENTIAL_HEADERS.map(has_credentials).into();
     let either = Predicate { match_type: Some(MatchType::OrMatcher(PredicateList { predicate })) };
     let skip = MatcherExtension { name: "skip".to_owned(), typed_config: Some(any(&SkipFilter {})) };
     let neither = FieldMatcher {
@@ -116,7 +116,7 @@ fn skip_without_credentials() -> Matcher {
 fn has_credentials(header: &str) -> Predicate {
     let input = HttpRequestHeaderMatchInput { header_name: header.to_owned() };
     let regex = RegexMatcher {
-        regex: format!(r"{SCHEME}\C*"),
+        regex: format!(r"{AUTH_SCHEME_REGEX}\C*"),
         engine_type: Some(EngineType::GoogleRe2(GoogleRe2 {})),
     };
     let value = StringMatcher { match_pattern: Some(MatchPattern::SafeRegex(regex)), ignore_case: false };

@@ -29,7 +29,7 @@ use portcullis_model::{Alpn, ClientMode, Listener, RequestIdUse, TlsServer};
 use super::{client_certificate, http_filters, local_replies, quic, tracing, upgrades};
 use crate::access_log::{self, LogPoint};
 use crate::names;
-use crate::routes::{LISTENER_HEADER, Upstreams, formatted};
+use crate::routes::{LISTENER_HEADER, UpstreamRecorder, header_with_operators};
 use crate::settings::{MAX_HEADER_FIELDS, Settings};
 use crate::values::{ads_config_source, any, boolean, duration, number};
 
@@ -83,7 +83,7 @@ pub(super) fn manager(
     table: &str,
     downstream: &Downstream<'_>,
     listeners: &[&Arc<Listener>],
-    upstreams: &Upstreams<'_>,
+    upstreams: &UpstreamRecorder<'_>,
     settings: &Settings,
 ) -> Filter {
     let alt_svc_filter = match downstream {
@@ -114,7 +114,7 @@ pub(super) fn manager(
 pub(super) fn misdirected(
     listener: &Arc<Listener>,
     settings: &Settings,
-    upstreams: &Upstreams<'_>,
+    upstreams: &UpstreamRecorder<'_>,
 ) -> Filter {
     let listeners = &[listener];
     network_filter(&HttpConnectionManager {
@@ -137,7 +137,7 @@ fn network_filter(manager: &HttpConnectionManager) -> Filter {
 
 /// The filter that sets Alt-Svc (RFC 7838 §3) on every response, overriding the backend's.
 fn alt_svc(port: u16) -> HttpFilter {
-    let header = formatted("alt-svc", &format!("h3=\":{port}\"; ma={ALT_SVC_MAX_AGE}"));
+    let header = header_with_operators("alt-svc", &format!("h3=\":{port}\"; ma={ALT_SVC_MAX_AGE}"));
     let mutation = Mutation { action: Some(Action::Append(header)) };
     let mutations = Mutations { response_mutations: vec![mutation], ..Mutations::default() };
     let filter = ResponseMutation { mutations: Some(mutations), ..ResponseMutation::default() };
@@ -172,7 +172,7 @@ fn request_settings(settings: &Settings) -> HttpConnectionManager {
         http_protocol_options: Some(Http1ProtocolOptions {
             enable_trailers: true,
             allow_custom_methods: true,
-            ignore_http_11_upgrade: upgrades::ignored(),
+            ignore_http_11_upgrade: upgrades::ignored_protocols(),
             accept_http_10: true,
             default_host_for_http_10: NO_HOST.to_owned(),
             ..Http1ProtocolOptions::default()
@@ -204,7 +204,7 @@ fn keepalive(settings: &Settings) -> KeepaliveSettings {
 /// Set only for HTTP/3, because Envoy logs a warning about extended CONNECT for each listener that has it.
 fn http3(settings: &Settings) -> Http3ProtocolOptions {
     Http3ProtocolOptions {
-        quic_protocol_options: Some(quic::limits(settings)),
+        quic_protocol_options: Some(quic::protocol_options(settings)),
         allow_extended_connect: true,
         // As in HTTP/2, a target or header value may have non-ASCII bytes.
         disallow_obs_text: Some(boolean(false)),
@@ -248,7 +248,7 @@ fn early_mutations(listener: Option<&str>, mode: Option<ClientMode>) -> TypedExt
         ("x-forwarded-host", "%REQ(:authority)%"),
     ];
     let set = set.into_iter().chain(listener.map(|listener| (LISTENER_HEADER, listener)));
-    let set = set.map(|(name, value)| Action::Append(formatted(name, value)));
+    let set = set.map(|(name, value)| Action::Append(header_with_operators(name, value)));
     let removed = ["forwarded", "x-forwarded-port"].map(|name| Action::Remove(name.to_owned()));
     let actions = set
         .chain(removed)
@@ -261,6 +261,7 @@ fn early_mutations(listener: Option<&str>, mode: Option<ClientMode>) -> TypedExt
 
 /// How request IDs interact with tracing, unless that is the default.
 fn request_id(listeners: &[&Arc<Listener>]) -> Option<RequestIdExtension> {
+    // `tuning` holds the listener's options, such as telemetry settings.
     let options = listeners.first().map(|listener| listener.tuning.request_id).unwrap_or_default();
     let config = UuidRequestIdConfig {
         pack_trace_reason: Some(boolean(options.packs)),

@@ -14,7 +14,7 @@ use super::{authority, upgrades};
 use crate::access_log::{self, LogPoint};
 use crate::ambiguous_paths;
 use crate::filters::chain;
-use crate::routes::Upstreams;
+use crate::routes::UpstreamRecorder;
 use crate::values::{any, boolean};
 
 /// Envoy's names for the filter kinds that `filterOrder` can move here.
@@ -29,7 +29,7 @@ type KindAndFilter = (&'static str, HttpFilter);
 pub(super) fn for_listeners(
     listeners: &[&Arc<Listener>],
     alt_svc: Option<HttpFilter>,
-    upstreams: &Upstreams<'_>,
+    upstreams: &UpstreamRecorder<'_>,
 ) -> Vec<HttpFilter> {
     let mutations = alt_svc.into_iter().map(|filter| (HEADER_MUTATION, filter));
     let authorization = [(EXT_AUTHZ, ambiguous_paths::gate()), (EXT_AUTHZ, chain::placeholder())];
@@ -80,7 +80,7 @@ fn grpc_stats() -> HttpFilter {
 }
 
 /// The router, which is always the last filter.
-pub(super) fn router(listeners: &[&Arc<Listener>], upstreams: &Upstreams<'_>) -> HttpFilter {
+pub(super) fn router(listeners: &[&Arc<Listener>], upstreams: &UpstreamRecorder<'_>) -> HttpFilter {
     let upstream_log = access_log::for_listeners(listeners, LogPoint::Attempts, upstreams);
     let router = Router { suppress_envoy_headers: true, upstream_log, ..Router::default() };
     HttpFilter {

@@ -15,7 +15,7 @@ use portcullis_routing::L4Table;
 
 use crate::access_log::{self, LogPoint};
 use crate::names;
-use crate::routes::Upstreams;
+use crate::routes::UpstreamRecorder;
 use crate::values::{any, number};
 
 /// If an endpoint cannot be reached, one other is tried.
@@ -34,10 +34,10 @@ pub(super) fn select_route<'t>(table: &'t L4Table<()>, pattern: &HostPattern) ->
 }
 
 /// The network filters that forward connections. Empty, which closes connections, if there is no route or backend.
-pub(super) fn connections(
+pub(super) fn network_filters(
     listener: &Arc<Listener>,
     route: Option<&Arc<L4Route>>,
-    upstreams: &Upstreams<'_>,
+    upstreams: &UpstreamRecorder<'_>,
 ) -> Vec<Filter> {
     let Some(route) = route else { return Vec::new() };
     let weighted_backends = route.backends.iter().filter(|backend| backend.weight > 0);
@@ -55,7 +55,7 @@ pub(super) fn connections(
     let by_address = HashPolicy { policy_specifier: Some(PolicySpecifier::SourceIp(SourceIp {})) };
     let proxy = TcpProxy {
         hash_policy: upstreams
-            .hash_source_address(&route.backends)
+            .any_hashes_source_address(&route.backends)
             .then_some(by_address)
             .into_iter()
             .collect(),

@@ -12,8 +12,8 @@ use envoy_types::pb::envoy::extensions::transport_sockets::quic::v3::QuicDownstr
 use portcullis_model::{BindAddress, HostPattern, Listener, ListenerProtocol, Port, TlsServer, Transport};
 
 use super::http::{self, Downstream};
-use super::udp::socket;
-use crate::routes::{Upstreams, domain};
+use super::udp::socket_config;
+use crate::routes::{UpstreamRecorder, domain};
 use crate::settings::Settings;
 use crate::values::{boolean, duration, number, transport_socket, udp};
 use crate::{access_log, names, tls};
@@ -31,7 +31,7 @@ pub(super) fn listener(
     socket_address: SocketAddr,
     port: &Port,
     settings: &Settings,
-    upstreams: &Upstreams<'_>,
+    upstreams: &UpstreamRecorder<'_>,
 ) -> Option<EnvoyListener> {
     let quic_listeners: Vec<(&Arc<Listener>, Option<&TlsServer>)> =
         port.listeners.iter().filter_map(|listener| with_quic_tls(listener)).collect();
@@ -48,12 +48,12 @@ pub(super) fn listener(
         enable_reuse_port: Some(boolean(true)),
         udp_listener_config: Some(UdpListenerConfig {
             quic_options: Some(QuicProtocolOptions {
-                quic_protocol_options: Some(limits(settings)),
+                quic_protocol_options: Some(protocol_options(settings)),
                 idle_timeout: Some(duration(settings.idle_timeout)),
                 crypto_handshake_timeout: Some(duration(settings.head_timeout)),
                 ..QuicProtocolOptions::default()
             }),
-            downstream_socket_config: Some(socket()),
+            downstream_socket_config: Some(socket_config()),
             ..UdpListenerConfig::default()
         }),
         filter_chains: quic_listeners.iter().map(chain).collect(),
@@ -72,7 +72,7 @@ fn with_quic_tls(listener: &Arc<Listener>) -> Option<(&Arc<Listener>, Option<&Tl
     }
 }
 
-pub(super) fn limits(settings: &Settings) -> v3::QuicProtocolOptions {
+pub(super) fn protocol_options(settings: &Settings) -> v3::QuicProtocolOptions {
     v3::QuicProtocolOptions {
         max_concurrent_streams: Some(number(settings.streams)),
         // Envoy pings as a server only if both are set, and the first is shorter.
@@ -90,7 +90,7 @@ fn http3_chain(
     listener: &Arc<Listener>,
     server: &TlsServer,
     settings: &Settings,
-    upstreams: &Upstreams<'_>,
+    upstreams: &UpstreamRecorder<'_>,
 ) -> FilterChain {
     let tcp_address = BindAddress { transport: Transport::Tcp, ..*address };
     let table = names::tls_routes(&tcp_address, listener);
@@ -104,7 +104,7 @@ fn with_tls(
     listener: &Listener,
     manager: Filter,
     server: &TlsServer,
-    upstreams: &Upstreams<'_>,
+    upstreams: &UpstreamRecorder<'_>,
 ) -> FilterChain {
     let transport = QuicDownstreamTransport {
         downstream_tls_context: Some(tls::downstream(server, vec![ALPN.to_owned()], upstreams)),

@@ -6,7 +6,7 @@ use portcullis_ads::Resource;
 use portcullis_model::{BindAddress, Cluster, Listener, Model, Port};
 
 use crate::backends::Backends;
-use crate::routes::Upstreams;
+use crate::routes::UpstreamRecorder;
 use crate::settings::Settings;
 
 /// The input of one address's Listener.
@@ -21,7 +21,10 @@ pub(crate) struct ListenerSource {
 
 impl ListenerSource {
     /// Rebuilds the resource with the listeners that `change` replaces. `None` if it replaces none.
-    pub(crate) fn changed(&self, change: impl Fn(&Listener) -> Option<Listener>) -> Option<Arc<Resource>> {
+    pub(crate) fn rebuild_with(
+        &self,
+        change: impl Fn(&Listener) -> Option<Listener>,
+    ) -> Option<Arc<Resource>> {
         let each = |listener: &Arc<Listener>| change(listener).map_or_else(|| Arc::clone(listener), Arc::new);
         let port = Port { listeners: self.port.listeners.iter().map(each).collect() };
         if port.listeners.iter().zip(&self.port.listeners).all(|(now, before)| Arc::ptr_eq(now, before)) {
@@ -30,8 +33,10 @@ impl ListenerSource {
         let clusters = self.clusters.iter().map(|cluster| (cluster.key.clone(), Arc::clone(cluster)));
         let model = Model { clusters: Arc::new(clusters.collect()), ..Model::default() };
         let backends = Backends::new(&model);
+        // `tuning` holds the listener's options, such as telemetry settings.
         let statistics = port.listeners.first().map(|listener| listener.tuning.statistics);
-        let upstreams = Upstreams::new(&backends, &self.settings.locality, statistics.unwrap_or_default());
+        let upstreams =
+            UpstreamRecorder::new(&backends, &self.settings.locality, statistics.unwrap_or_default());
         super::resource(&self.address, &port, &self.settings, &upstreams)
     }
 }

@@ -18,7 +18,7 @@ use envoy_types::pb::google::protobuf::Any;
 use portcullis_model::{Listener, Sampler, SamplingFraction, Tag, Tracer, Tracing};
 use prost::{Message, Name};
 
-use crate::routes::Upstreams;
+use crate::routes::UpstreamRecorder;
 use crate::telemetry::{collector, grpc};
 use crate::values::{any, boolean, encoded_as};
 
@@ -26,7 +26,10 @@ use crate::values::{any, boolean, encoded_as};
 const ZIPKIN_PATH: &str = "/api/v2/spans";
 
 /// The tracing settings of listeners that share a connection manager. They are the same for all of them.
-pub(super) fn for_listeners(listeners: &[&Arc<Listener>], upstreams: &Upstreams<'_>) -> Option<EnvoyTracing> {
+pub(super) fn for_listeners(
+    listeners: &[&Arc<Listener>],
+    upstreams: &UpstreamRecorder<'_>,
+) -> Option<EnvoyTracing> {
     let listener = listeners.first()?;
     let listener_options = &listener.tuning;
     let tracing = listener_options.tracing.as_ref()?;
@@ -64,7 +67,7 @@ fn custom_tag(name: &Arc<str>, tag: &Tag) -> CustomTag {
     CustomTag { tag: name.to_string(), r#type: Some(source) }
 }
 
-fn provider(tracing: &Tracing, listener: &Listener, upstreams: &Upstreams<'_>) -> Http {
+fn provider(tracing: &Tracing, listener: &Listener, upstreams: &UpstreamRecorder<'_>) -> Http {
     let (name, config) = match &tracing.tracer {
         Tracer::OpenTelemetry { headers, attributes, sampler } => {
             let config = OpenTelemetryConfig {

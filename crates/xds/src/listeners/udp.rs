@@ -18,7 +18,7 @@ use portcullis_model::{HostPattern, L4Route, Listener, ListenerProtocol, Port, T
 use super::{filter, l4};
 use crate::access_log::{self, LogPoint};
 use crate::names;
-use crate::routes::Upstreams;
+use crate::routes::UpstreamRecorder;
 use crate::settings::Settings;
 use crate::values::{any, boolean, duration, udp};
 
@@ -31,13 +31,13 @@ pub(super) fn listener(
     socket_address: SocketAddr,
     port: &Port,
     settings: &Settings,
-    upstreams: &Upstreams<'_>,
+    upstreams: &UpstreamRecorder<'_>,
 ) -> EnvoyListener {
     let target = port.listeners.iter().find_map(|listener| match &listener.protocol {
         ListenerProtocol::Udp(routes) => {
             let table = l4::table(routes);
             let route = l4::select_route(&table, &HostPattern::Any)?;
-            Some((cluster(listener, route, upstreams), upstreams.hash_source_address(&route.backends)))
+            Some((cluster(listener, route, upstreams), upstreams.any_hashes_source_address(&route.backends)))
         }
         _ => None,
     });
@@ -52,7 +52,7 @@ pub(super) fn listener(
             upstreams,
         ),
         idle_timeout: Some(duration(settings.udp_idle_timeout)),
-        upstream_socket_config: Some(socket()),
+        upstream_socket_config: Some(socket_config()),
         route_specifier: Some(RouteSpecifier::Matcher(always(cluster))),
         ..UdpProxyConfig::default()
     };
@@ -61,7 +61,7 @@ pub(super) fn listener(
         address: Some(udp(socket_address)),
         enable_reuse_port: Some(boolean(true)),
         udp_listener_config: Some(UdpListenerConfig {
-            downstream_socket_config: Some(socket()),
+            downstream_socket_config: Some(socket_config()),
             ..UdpListenerConfig::default()
         }),
         listener_filters: vec![filter("envoy.filters.udp_listener.udp_proxy", &proxy)],
@@ -70,7 +70,7 @@ pub(super) fn listener(
 }
 
 /// The cluster of a route: that of its only backend, or a weighted one for several.
-fn cluster(listener: &Listener, route: &L4Route, upstreams: &Upstreams<'_>) -> String {
+fn cluster(listener: &Listener, route: &L4Route, upstreams: &UpstreamRecorder<'_>) -> String {
     let weighted_backends: Vec<_> = route.backends.iter().filter(|backend| backend.weight > 0).collect();
     match &*weighted_backends {
         [] => names::MISSING_CLUSTER.to_owned(),
@@ -82,7 +82,7 @@ fn cluster(listener: &Listener, route: &L4Route, upstreams: &Upstreams<'_>) -> S
     }
 }
 
-pub(super) fn socket() -> UdpSocketConfig {
+pub(super) fn socket_config() -> UdpSocketConfig {
     UdpSocketConfig {
         max_rx_datagram_size: Some(UInt64Value { value: MAX_DATAGRAM_BYTES }),
         prefer_gro: Some(boolean(true)),

@@ -1,7 +1,7 @@
 //! Protocol upgrades (RFC 9110 §7.8), to any protocol.
 //!
 //! Envoy responds 403 to an upgrade that it is not configured for, and has no wildcard. So every upgrade passes the connection
-//! manager, and all filters, as a WebSocket upgrade. [`OFFERED_HEADER`] holds the client's value until [`filter`] restores it.
+//! manager, and all filters, as a WebSocket upgrade. [`ORIGINAL_UPGRADE_HEADER`] holds the client's value until [`filter`] restores it.
 
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::{
     HeaderMutation as Mutation, header_mutation::Action,
@@ -26,14 +26,14 @@ use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use envoy_types::pb::envoy::r#type::matcher::v3::{FilterStateMatcher, StringMatcher, filter_state_matcher};
 use envoy_types::pb::google::protobuf::Any;
 
-use super::connection_auth::state;
+use super::connection_auth::filter_state_value;
 use crate::header_matcher::{action, when_header};
-use crate::routes::formatted;
+use crate::routes::header_with_operators;
 use crate::routes::matching::header;
 use crate::values::{any, exact, matcher, regex};
 
 /// The client's `Upgrade` header. Rules match on it in place of `Upgrade`, and the route table removes it.
-pub(crate) const OFFERED_HEADER: &str = "x-portcullis-upgrade";
+pub(crate) const ORIGINAL_UPGRADE_HEADER: &str = "x-portcullis-upgrade";
 
 /// The name of [`filter`]. The filters inside it read their per-route configuration under this name too.
 const NAME: &str = "portcullis.upgrade";
@@ -57,7 +57,7 @@ pub(super) fn config() -> UpgradeConfig {
 
 /// The protocols that the HTTP/1 codec removes from `Upgrade`. The first three carry further HTTP requests, which would bypass
 /// every rule. For `connect-udp`, Envoy would replace the host with one from the path.
-pub(super) fn ignored() -> Vec<StringMatcher> {
+pub(super) fn ignored_protocols() -> Vec<StringMatcher> {
     let prefix =
         |start: &str| StringMatcher { ignore_case: true, ..matcher(MatchPattern::Prefix(start.to_owned())) };
     ["h2", "http/", "tls/", "connect-udp"].map(prefix).into()
@@ -66,12 +66,12 @@ pub(super) fn ignored() -> Vec<StringMatcher> {
 /// The early header mutations that save the client's value and replace it with `websocket`.
 pub(super) fn early_mutations() -> [Action; 4] {
     // Envoy removes Transfer-Encoding before filters run, but keeps the Connection header of upgrades, and only of those.
-    let coding = formatted("connection", "%REQ(transfer-encoding)%");
+    let coding = header_with_operators("connection", "%REQ(transfer-encoding)%");
     let append_action = HeaderAppendAction::AppendIfExistsOrAdd.into();
     [
         Action::Append(HeaderValueOption { append_action, ..coding }),
-        Action::Remove(OFFERED_HEADER.to_owned()),
-        Action::Append(formatted(OFFERED_HEADER, "%REQ(upgrade)%")),
+        Action::Remove(ORIGINAL_UPGRADE_HEADER.to_owned()),
+        Action::Append(header_with_operators(ORIGINAL_UPGRADE_HEADER, "%REQ(upgrade)%")),
         replace_upgrade(WEBSOCKET),
     ]
 }
@@ -79,7 +79,7 @@ pub(super) fn early_mutations() -> [Action; 4] {
 /// The filter that prepares an upgrade for the backend. It has to follow all filters that authorize requests.
 pub(super) fn filter() -> HttpFilter {
     // Only HTTP/1.1 has upgrades, and most HTTP/2 servers lack extended CONNECT.
-    let states = vec![alpn("http/1.1"), state(CLIENT_VERSION, "envoy.string", "%PROTOCOL%")];
+    let states = vec![alpn("http/1.1"), filter_state_value(CLIENT_VERSION, "envoy.string", "%PROTOCOL%")];
     let filters = [set_filter_state(states), any(&deny_unsupported()), any(&backend_headers())];
     let named = |config| TypedExtensionConfig { name: "step".to_owned(), typed_config: Some(config) };
     let filter_chain = Some(FilterChainConfiguration { typed_config: filters.map(named).into() });
@@ -100,8 +100,8 @@ pub(crate) fn for_http2_backend() -> (String, Any) {
 
 /// Restores the client's protocol, and adds the key of a WebSocket.
 fn backend_headers() -> HeaderMutation {
-    let key = Action::Append(formatted("sec-websocket-key", WEBSOCKET_KEY));
-    let actions = [replace_upgrade(&format!("%REQ({OFFERED_HEADER})%")), key];
+    let key = Action::Append(header_with_operators("sec-websocket-key", WEBSOCKET_KEY));
+    let actions = [replace_upgrade(&format!("%REQ({ORIGINAL_UPGRADE_HEADER})%")), key];
     let request_mutations = actions.map(|action| Mutation { action: Some(action) }).into();
     let mutations = Mutations { request_mutations, ..Mutations::default() };
     HeaderMutation { mutations: Some(mutations), ..HeaderMutation::default() }
@@ -110,7 +110,7 @@ fn backend_headers() -> HeaderMutation {
 /// Responds 403 to an upgrade other than WebSocket in two cases:
 ///
 /// - It has a body. Envoy holds that back until the backend's 101, while the backend waits for it.
-/// - It is an extended CONNECT, which [`ignored`] does not cover: `:protocol: h2c` would become `Upgrade: h2c`.
+/// - It is an extended CONNECT, which [`ignored_protocols`] does not cover: `:protocol: h2c` would become `Upgrade: h2c`.
 fn deny_unsupported() -> RbacFilter {
     let header_matches = |name, pattern| {
         let value = matcher(MatchPattern::SafeRegex(regex(pattern)));
@@ -122,7 +122,7 @@ fn deny_unsupported() -> RbacFilter {
     };
     let is_http11 = Principal { identifier: Some(principal::Identifier::FilterState(version)) };
     let other_version = Principal { identifier: Some(principal::Identifier::NotId(Box::new(is_http11))) };
-    let websocket = header(OFFERED_HEADER, StringMatcher { ignore_case: true, ..exact(WEBSOCKET) });
+    let websocket = header(ORIGINAL_UPGRADE_HEADER, StringMatcher { ignore_case: true, ..exact(WEBSOCKET) });
     let is_websocket = Permission { rule: Some(permission::Rule::Header(websocket)) };
     let policy = Policy {
         permissions: vec![Permission { rule: Some(permission::Rule::NotRule(Box::new(is_websocket))) }],
@@ -139,12 +139,12 @@ fn deny_unsupported() -> RbacFilter {
 }
 
 fn alpn(protocol: &str) -> FilterStateValue {
-    state("envoy.network.application_protocols", "", protocol)
+    filter_state_value("envoy.network.application_protocols", "", protocol)
 }
 
 fn replace_upgrade(value: &str) -> Action {
     let append_action = HeaderAppendAction::OverwriteIfExists.into();
-    Action::Append(HeaderValueOption { append_action, ..formatted("upgrade", value) })
+    Action::Append(HeaderValueOption { append_action, ..header_with_operators("upgrade", value) })
 }
 
 fn set_filter_state(on_request_headers: Vec<FilterStateValue>) -> Any {

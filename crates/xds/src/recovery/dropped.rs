@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use portcullis_model::{CallMatch, Match, PathMatch, Rule, ValueMatch};
 
-use crate::routes::{failing, path_pattern, widened};
+use crate::routes::{as_failing_rule, path_regex_with_query, widened};
 
 /// A rejected rule. It stays dropped until it changes.
 #[derive(Clone, Debug, PartialEq)]
@@ -40,7 +40,7 @@ impl RejectedRule {
     }
 
     /// The replacement to try if the current one is rejected too.
-    pub(crate) fn next(&self) -> Option<Replacement> {
+    pub(crate) fn next_replacement(&self) -> Option<Replacement> {
         match self.replacement {
             Replacement::Failing => Some(Replacement::Widened),
             Replacement::Widened if !self.rule.is_protected() => Some(Replacement::Nothing),
@@ -50,7 +50,7 @@ impl RejectedRule {
 
     /// The replacement rule. The table widens its matches later, after ordering them.
     pub(crate) fn replacement_rule(&self) -> Option<Arc<Rule>> {
-        let mut rule = failing(&self.rule, Arc::clone(&self.message));
+        let mut rule = as_failing_rule(&self.rule, Arc::clone(&self.message));
         match self.replacement {
             // For an unprotected rule, skip a match that would make the whole host respond 500 once widened.
             Replacement::Widened if !self.rule.is_protected() => {
@@ -63,32 +63,32 @@ impl RejectedRule {
     }
 }
 
-/// Whether widening removes all conditions of a match.
-fn widens_to_all(matched: &Match) -> bool {
-    let wide = widened(matched);
+/// Whether widening removes all conditions of a match. `PathMatch::Call` matches a gRPC service and method.
+fn widens_to_all(conditions: &Match) -> bool {
+    let wide = widened(conditions);
     let matches_all_paths = match &wide.path {
         PathMatch::Prefix(path) => matches!(&**path, "" | "/"),
         PathMatch::Call(call) => *call == CallMatch::default(),
         PathMatch::Exact(_) | PathMatch::Regex(_) => false,
     };
-    matches_all_paths && wide.headers.is_empty() && wide != *matched
+    matches_all_paths && wide.headers.is_empty() && wide != *conditions
 }
 
 /// The regular expressions of a match, both as written and as rewritten for match trees.
-fn expressions(matched: &Match) -> impl Iterator<Item = String> {
-    let (path, grpc_names) = match &matched.path {
+fn expressions(conditions: &Match) -> impl Iterator<Item = String> {
+    let (path, grpc_names) = match &conditions.path {
         PathMatch::Regex(pattern) => (Some(pattern), [None, None]),
         PathMatch::Call(call) => (None, [call.service.as_ref(), call.method.as_ref()]),
         PathMatch::Exact(_) | PathMatch::Prefix(_) => (None, [None, None]),
     };
-    let headers = matched.headers.iter().map(|header| &header.value);
-    let query = matched.query.iter().map(|query| &query.value);
+    let headers = conditions.headers.iter().map(|header| &header.value);
+    let query = conditions.query.iter().map(|query| &query.value);
     let in_values =
         grpc_names.into_iter().flatten().chain(headers).chain(query).filter_map(|value| match value {
             ValueMatch::Regex(pattern) => Some(pattern),
             ValueMatch::Exact(_) => None,
         });
-    let rewritten = path.and_then(|path| path_pattern(path.as_str()));
+    let rewritten = path.and_then(|path| path_regex_with_query(path.as_str()));
     let original = path.into_iter().chain(in_values).map(|pattern| pattern.as_str().to_owned());
     original.chain(rewritten)
 }

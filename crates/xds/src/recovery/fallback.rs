@@ -38,7 +38,7 @@ impl ListenerRecovery for ListenerSource {
             (!listener.access_logs.is_empty())
                 .then(|| Listener { access_logs: Arc::default(), ..listener.clone() })
         };
-        self.changed(without_file).or_else(|| self.changed(without_any))
+        self.rebuild_with(without_file).or_else(|| self.rebuild_with(without_any))
     }
 
     fn fallback(&self, accepted: Option<&Resource>) -> Fallback {
@@ -52,7 +52,7 @@ impl ListenerRecovery for ListenerSource {
         let desired = self.port.listeners.iter();
         let desired: HashMap<_, _> =
             desired.map(|one| ((&one.hostname, one.protocol.as_str()), &one.protocol)).collect();
-        let closed = last_good.changed(|listener| {
+        let closed = last_good.rebuild_with(|listener| {
             let desired = desired.get(&(&listener.hostname, listener.protocol.as_str()))?;
             let is_weaker = rejects_more_connections(desired, &listener.protocol);
             is_weaker
@@ -90,8 +90,8 @@ fn without_connections(protocol: &ListenerProtocol) -> ListenerProtocol {
     }
 }
 
-/// Envoy's current route table, with the port's current hostnames, and with 500 for every listener that the
-/// rejected table protects more. `None` if that is no change.
+/// The table that Envoy last accepted, with the port's current hostnames, and with 500 for every listener on which
+/// the rejected table adds protection (ExternalAuth, or a rule that fails closed). `None` if that is no change.
 pub(crate) fn table(rejected: &TableSource, last_good: Option<&TableSource>) -> Option<TableSource> {
     let previous_listeners = last_good
         .iter()
@@ -104,7 +104,7 @@ pub(crate) fn table(rejected: &TableSource, last_good: Option<&TableSource>) -> 
         let earlier = previous_listeners.get(&listener.hostname).copied();
         if listener_protects_more(listener, earlier.map(|earlier| &**earlier)) {
             differs = true;
-            listeners.push(Arc::new(closed(listener)));
+            listeners.push(Arc::new(failing_listener(listener)));
         } else {
             listeners.extend(earlier.cloned());
         }
@@ -118,7 +118,7 @@ pub(crate) fn table(rejected: &TableSource, last_good: Option<&TableSource>) -> 
     })
 }
 
-fn closed(listener: &Listener) -> Listener {
+fn failing_listener(listener: &Listener) -> Listener {
     let failure = Failure { status: 500, reason: FailureReason::FilterUnresolved, message: Arc::default() };
     let (routes, grpc_routes) = Default::default();
     Listener { filters: ListenerFilters::Fail(failure), routes, grpc_routes, ..listener.clone() }
@@ -139,7 +139,8 @@ fn listener_protects_more(listener: &Listener, earlier: Option<&Listener>) -> bo
     })
 }
 
-/// Whether a rule is protected, and its earlier version lets requests through that it would not.
+/// Whether a rule is protected (it has ExternalAuth or fails closed), and its earlier version lets requests through
+/// that it would not.
 pub(crate) fn protects_more(rule: &Rule, earlier: Option<&Rule>) -> bool {
     let fails = |rule: &Rule| matches!(rule.action, Action::Fail(_));
     let is_as_strict = |earlier: &Rule| {

@@ -19,7 +19,7 @@ use portcullis_model::{Origin, Rule, RuleId};
 use super::bisection::Bisection;
 use super::dropped::{RejectedRule, Replacement, is_equivalent, quotes_regex_of};
 use super::fallback;
-use crate::routes::{Replacements, TableSource, VirtualHostCache, WidenedRules, failing};
+use crate::routes::{Replacements, TableSource, VirtualHostCache, WidenedRules, as_failing_rule};
 
 /// The rules of a table that Envoy rejected.
 pub(crate) type DroppedRules = BTreeMap<RuleId, RejectedRule>;
@@ -38,7 +38,7 @@ pub(crate) struct RuleSearch {
     untried: Vec<RuleId>,
     search: Option<Bisection<RuleId>>,
     /// The rule last found faulty, while its replacements are being tried.
-    replaced: Option<RuleId>,
+    being_replaced: Option<RuleId>,
     /// The error message of the last NACK.
     error_message: Arc<str>,
     /// The dropped rules as last reported.
@@ -47,7 +47,8 @@ pub(crate) struct RuleSearch {
     hosts: VirtualHostCache,
 }
 
-/// A table with some rules replaced.
+/// A table with some rules replaced. The `widened` rules also lose their regular expressions, so they match more
+/// requests.
 #[derive(Clone)]
 struct Variant {
     source: Arc<TableSource>,
@@ -74,7 +75,7 @@ impl RuleSearch {
         self.dropped
             .retain(|id, dropped| rules.get(id).is_some_and(|rule| is_equivalent(rule, &dropped.rule)));
         self.untried.retain(|id| self.dropped.contains_key(id));
-        (self.search, self.replaced, self.sent) = (None, None, None);
+        (self.search, self.being_replaced, self.sent) = (None, None, None);
         self.complete = Some(Arc::clone(complete));
     }
 
@@ -121,10 +122,10 @@ impl RuleSearch {
             {
                 widened.insert(id.clone());
             }
-            let closed = newly_protected.map(|rule| Arc::new(failing(rule, Arc::default())));
+            let closed = newly_protected.map(|rule| Arc::new(as_failing_rule(rule, Arc::default())));
             replacements.insert(id.clone(), closed.or_else(|| accepted_rules.get(id).cloned()));
         };
-        match self.replaced {
+        match self.being_replaced {
             Some(_) => search.undecided().for_each(&mut defer),
             None => search.not_under_test().for_each(&mut defer),
         }
@@ -134,7 +135,7 @@ impl RuleSearch {
     /// Moves on to a rule's next replacement. False if none is left, so the rule was not the cause.
     fn try_next_replacement(&mut self, id: &RuleId) -> bool {
         let Some(dropped) = self.dropped.get_mut(id) else { return false };
-        match dropped.next() {
+        match dropped.next_replacement() {
             Some(next) => dropped.replacement = next,
             None => drop(self.dropped.remove(id)),
         }
@@ -170,7 +171,7 @@ impl RuleSearch {
             return;
         };
         self.dropped.insert(id.clone(), RejectedRule::new(&rule, &self.error_message));
-        self.replaced = Some(id);
+        self.being_replaced = Some(id);
     }
 
     /// The rules that Envoy does not have yet, at any position in their route.
@@ -191,7 +192,7 @@ impl RuleSearch {
 
     /// The dropped rules, once the search is over and Envoy serves the result. `None` if already reported.
     pub(crate) fn unreported(&mut self) -> Option<DroppedRules> {
-        let undecided = self.search.is_some() || self.replaced.is_some() || !self.untried.is_empty();
+        let undecided = self.search.is_some() || self.being_replaced.is_some() || !self.untried.is_empty();
         let version =
             |variant: &Option<Variant>| variant.as_ref().map(|variant| Arc::clone(&variant.resource.version));
         if undecided || version(&self.sent) != version(&self.accepted) || self.reported == self.dropped {
@@ -222,7 +223,7 @@ impl RuleIsolation for RuleSearch {
             return false;
         };
         self.accepted = Some(sent.clone());
-        match (self.replaced.take(), &mut self.search) {
+        match (self.being_replaced.take(), &mut self.search) {
             (None, Some(search)) => {
                 let faulty = search.record_result(false);
                 self.drop_rule(faulty);
@@ -248,7 +249,7 @@ impl RuleIsolation for RuleSearch {
             return NackOutcome::Continue; // the NACK is for an earlier variant
         }
         let (complete, source) = (Arc::clone(complete), Arc::clone(&sent.source));
-        let can_continue = match self.replaced.clone() {
+        let can_continue = match self.being_replaced.clone() {
             Some(id) => self.try_next_replacement(&id),
             None => self.record_failure(&source, message),
         };
@@ -256,7 +257,7 @@ impl RuleIsolation for RuleSearch {
         if can_continue {
             return NackOutcome::Continue;
         }
-        (self.search, self.replaced) = (None, None);
+        (self.search, self.being_replaced) = (None, None);
         NackOutcome::TableRejected(complete)
     }
 

@@ -19,7 +19,7 @@ use tonic::transport::Endpoint;
 
 use super::rules::tests::{BAD, RuleKind, id, table};
 
-const POISONED: [RuleKind; 3] = [RuleKind::Good(0), RuleKind::BadMatch, RuleKind::Good(1)];
+const WITH_BAD_RULE: [RuleKind; 3] = [RuleKind::Good(0), RuleKind::BadMatch, RuleKind::Good(1)];
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 struct TestServer {
@@ -121,22 +121,22 @@ impl MockEnvoy {
 
 /// The version of the table in which the bad rule has its replacement.
 fn expected_version() -> String {
-    table(&POISONED.map(RuleKind::served)).version.to_string()
+    table(&WITH_BAD_RULE.map(RuleKind::expected_replacement)).version.to_string()
 }
 
 /// The next stream gets the report again, but no table.
 #[tokio::test]
 async fn a_dropped_rule_is_reported_until_it_is_fixed() {
-    let poisoned = table(&POISONED);
-    let mut server = TestServer::start(&poisoned);
-    let mut envoy = server.connect("a", "1.40.0", &poisoned.name, None).await;
+    let bad_table = table(&WITH_BAD_RULE);
+    let mut server = TestServer::start(&bad_table);
+    let mut envoy = server.connect("a", "1.40.0", &bad_table.name, None).await;
     let dropped = server.dropped_rules(&mut envoy).await;
     assert_eq!(dropped, [DroppedRule { rule: id(1), message: "it is bad".into() }]);
     assert_eq!(envoy.accepted, Some(expected_version()));
 
     drop(envoy);
     while !matches!(server.events.recv().await.unwrap(), Event::Disconnected { .. }) {}
-    let mut envoy = server.connect("a", "1.40.0", &poisoned.name, Some(expected_version())).await;
+    let mut envoy = server.connect("a", "1.40.0", &bad_table.name, Some(expected_version())).await;
     assert_eq!(server.dropped_rules(&mut envoy).await, dropped);
 
     let fixed = table(&[RuleKind::Good(0), RuleKind::Good(2), RuleKind::Good(1)]);
@@ -148,12 +148,12 @@ async fn a_dropped_rule_is_reported_until_it_is_fixed() {
 /// An Envoy of another version starts with the complete table instead.
 #[tokio::test]
 async fn a_new_envoy_starts_with_the_table_that_its_fleet_serves() {
-    let poisoned = table(&POISONED);
-    let mut server = TestServer::start(&poisoned);
-    let mut first = server.connect("a", "1.40.0", &poisoned.name, None).await;
+    let bad_table = table(&WITH_BAD_RULE);
+    let mut server = TestServer::start(&bad_table);
+    let mut first = server.connect("a", "1.40.0", &bad_table.name, None).await;
     let dropped = server.dropped_rules(&mut first).await;
-    for (version, initial) in [("1.40.0", expected_version()), ("1.41.0", poisoned.version.to_string())] {
-        let mut joining = server.connect("b", version, &poisoned.name, None).await;
+    for (version, initial) in [("1.40.0", expected_version()), ("1.41.0", bad_table.version.to_string())] {
+        let mut joining = server.connect("b", version, &bad_table.name, None).await;
         assert_eq!(server.dropped_rules(&mut joining).await, dropped);
         assert_eq!((joining.received.first(), joining.accepted), (Some(&initial), Some(expected_version())));
     }

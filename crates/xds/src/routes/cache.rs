@@ -7,7 +7,7 @@ use portcullis_model::{HostPattern, Listener, ListenerId, ListenerProtocol, Rout
 use prost::bytes::Bytes;
 
 use super::layout::HostGroup;
-use super::{Upstreams, UsedClusters, refresh_clusters};
+use super::{UpstreamRecorder, UsedClusters, refresh_clusters};
 
 #[cfg(test)]
 thread_local! {
@@ -70,8 +70,8 @@ impl CacheUpdate<'_> {
         &mut self,
         pattern: &HostPattern,
         group: &HostGroup<'_>,
-        upstreams: &Upstreams<'_>,
-        make: impl FnOnce(&Upstreams<'_>) -> Bytes,
+        upstreams: &UpstreamRecorder<'_>,
+        make: impl FnOnce(&UpstreamRecorder<'_>) -> Bytes,
     ) -> Bytes {
         let cached = self.previous.remove(pattern).filter(|cached| cached.is_built_from(group));
         if let Some(mut cached) = cached
@@ -87,7 +87,7 @@ impl CacheUpdate<'_> {
         let host_upstreams = upstreams.empty_copy();
         let encoded = make(&host_upstreams);
         let has_missing = host_upstreams.has_missing();
-        let (used, udp_clusters) = host_upstreams.used();
+        let (used, udp_clusters) = host_upstreams.into_used();
         // Not cached if a missing cluster may appear later, or if a generated cluster holds endpoints.
         if !has_missing && udp_clusters.is_empty() {
             let entry = CachedHost {

@@ -31,12 +31,13 @@ pub(super) fn with_trailing_dot(domain: String) -> Vec<String> {
 
 /// The hostnames that a listener may route differently, sorted: its own and those of its routes, except those that
 /// belong to a more specific listener in `port_hostnames`.
-pub(crate) fn patterns<'m>(
+pub(crate) fn routable_hostnames<'m>(
     listener: &'m Listener,
     hostnames: impl Iterator<Item = &'m HostPattern>,
     port_hostnames: &Hostnames<'_>,
 ) -> BTreeSet<&'m HostPattern> {
     let listener_hostname = &listener.hostname;
+    // `meet` is the intersection of two hostname patterns.
     let mut patterns: BTreeSet<_> =
         hostnames.filter_map(|hostname| hostname.meet(listener_hostname)).collect();
     patterns.insert(listener_hostname);

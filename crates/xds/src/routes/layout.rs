@@ -117,9 +117,12 @@ impl Host<'_> {
         if rules().all(|rule| rule.cors().is_none()) {
             return self.inherited_matches();
         }
-        let has_conditions = |matched: &&Match| {
-            let is_regex = matches!(matched.path, PathMatch::Regex(_));
-            is_regex || matched.method.is_some() || !matched.headers.is_empty() || !matched.query.is_empty()
+        let has_conditions = |conditions: &&Match| {
+            let is_regex = matches!(conditions.path, PathMatch::Regex(_));
+            is_regex
+                || conditions.method.is_some()
+                || !conditions.headers.is_empty()
+                || !conditions.query.is_empty()
         };
         let without_cors = rules().filter(|rule| rule.cors().is_none()).flat_map(|rule| &rule.matches);
         self.inherited_matches()

@@ -1,4 +1,4 @@
-//! Route matches.
+//! Route matches. `PathMatch::Call` and `CallMatch` are the service and method match of a GRPCRoute.
 
 use std::borrow::Cow;
 
@@ -20,7 +20,7 @@ pub(crate) fn route_match(spec: &Match) -> RouteMatch {
     let method = spec.method.as_ref().map(|method| header(":method", exact(method)));
     let headers = spec.headers.iter().map(|spec| match spec.name.as_str() {
         "host" => header(":authority", value_match(&spec.value)),
-        "upgrade" => header(upgrades::OFFERED_HEADER, value_match(&spec.value)),
+        "upgrade" => header(upgrades::ORIGINAL_UPGRADE_HEADER, value_match(&spec.value)),
         name => header(name, value_match(&spec.value)),
     });
     // Query parameters use a regular expression if possible, and otherwise Envoy's own matcher.
@@ -75,7 +75,7 @@ pub(crate) fn header(name: &str, value: StringMatcher) -> HeaderMatcher {
 }
 
 /// Restricts a route to requests that also match a header.
-pub(crate) fn narrowed(mut route: Route, by: &HeaderMatcher) -> Route {
+pub(crate) fn with_header_match(mut route: Route, by: &HeaderMatcher) -> Route {
     if let Some(matched) = &mut route.r#match {
         matched.headers.push(by.clone());
     }
@@ -83,21 +83,21 @@ pub(crate) fn narrowed(mut route: Route, by: &HeaderMatcher) -> Route {
 }
 
 /// A path, normalized as Envoy normalizes request paths.
-pub(crate) fn canonical(path: &str) -> Cow<'_, str> {
+pub(crate) fn normalized_path(path: &str) -> Cow<'_, str> {
     canonical_path(path).unwrap_or(Cow::Borrowed(path))
 }
 
 /// A prefix without its trailing slash. The root is empty.
-pub(crate) fn prefix(path: &str) -> String {
-    let path = canonical(path);
+pub(crate) fn normalized_prefix(path: &str) -> String {
+    let path = normalized_path(path);
     path.strip_suffix('/').unwrap_or(&path).to_owned()
 }
 
 fn path(spec: &PathMatch) -> PathSpecifier {
     match spec {
-        PathMatch::Exact(path) => PathSpecifier::Path(canonical(path).into_owned()),
+        PathMatch::Exact(path) => PathSpecifier::Path(normalized_path(path).into_owned()),
         PathMatch::Regex(spec) => PathSpecifier::SafeRegex(pattern(spec)),
-        PathMatch::Prefix(path) => match prefix(path) {
+        PathMatch::Prefix(path) => match normalized_prefix(path) {
             root if root.is_empty() => PathSpecifier::Prefix("/".to_owned()),
             path => PathSpecifier::PathSeparatedPrefix(path),
         },
@@ -106,7 +106,7 @@ fn path(spec: &PathMatch) -> PathSpecifier {
 }
 
 /// A path pattern as a regular expression for `:path`, including the query. `None` if it cannot be expressed.
-pub(crate) fn pattern_expression(pattern: &str) -> Option<String> {
+pub(crate) fn path_regex_with_query(pattern: &str) -> Option<String> {
     Some(with_query(&expression::for_whole_path(pattern)?))
 }
 
@@ -114,12 +114,12 @@ fn with_query(path: &str) -> String {
     format!(r"{path}(?:\?.*)?")
 }
 
-/// Like [`pattern_expression`], for any path match.
-pub(crate) fn path_expression(spec: &PathMatch) -> Option<String> {
+/// Like [`path_regex_with_query`], for any path match.
+pub(crate) fn path_match_regex(spec: &PathMatch) -> Option<String> {
     match path(spec) {
         PathSpecifier::Path(path) => Some(with_query(&regex_escape(&path))),
         PathSpecifier::PathSeparatedPrefix(path) => Some(format!("{}(?:[/?].*)?", regex_escape(&path))),
-        PathSpecifier::SafeRegex(pattern) => pattern_expression(&pattern.regex),
+        PathSpecifier::SafeRegex(pattern) => path_regex_with_query(&pattern.regex),
         PathSpecifier::Prefix(_) => Some("/.*".to_owned()),
         _ => None,
     }

@@ -3,7 +3,7 @@
 use envoy_types::pb::envoy::config::route::v3::HeaderMatcher;
 use portcullis_model::Listener;
 
-use super::matching::{header, narrowed};
+use super::matching::{header, with_header_match};
 use super::{proto, rule};
 use crate::filters::chain;
 use crate::names;
@@ -20,6 +20,6 @@ pub(super) fn route_for_other_listeners(listener: &Listener) -> proto::Route {
         HeaderMatcher { invert_match: true, treat_missing_header_as_empty: true, ..is_this_listener };
     proto::Route {
         typed_per_filter_config: chain::disabled(),
-        ..narrowed(rule::catch_all(421), &is_other_listener)
+        ..with_header_match(rule::catch_all(421), &is_other_listener)
     }
 }

@@ -8,9 +8,9 @@
 use envoy_types::pb::envoy::config::route::v3::RouteMatch;
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use portcullis_model::{Action, Cors, Match, PathMatch, Rule};
-use portcullis_routing::Ordered;
+use portcullis_routing::Ordered as RankedMatch;
 
-use super::matching::{canonical, header, path_expression, prefix};
+use super::matching::{header, normalized_path, normalized_prefix, path_match_regex};
 use super::proto::Route;
 use super::{RuleContext, rule};
 use crate::filters::cors;
@@ -19,9 +19,9 @@ use crate::values::{matcher, regex};
 const OPTIONS: &str = "OPTIONS";
 
 /// The routes for preflight requests.
-pub(super) fn routes(ordered: &[Ordered<'_>], context: &RuleContext<'_>) -> Vec<Route> {
-    let each = relevant_matches(ordered).into_iter().flat_map(|index| {
-        let (earlier, rest) = ordered.split_at(index);
+pub(super) fn routes(ranked: &[RankedMatch<'_>], context: &RuleContext<'_>) -> Vec<Route> {
+    let each = relevant_matches(ranked).into_iter().flat_map(|index| {
+        let (earlier, rest) = ranked.split_at(index);
         let Some((requested, later)) = rest.split_first() else { return Vec::new() };
         match responding_cors(requested.rule) {
             Some(cors) => {
@@ -35,10 +35,10 @@ pub(super) fn routes(ordered: &[Ordered<'_>], context: &RuleContext<'_>) -> Vec<
 }
 
 /// The indexes of the matches that affect preflights: those with CORS, and those without it whose paths overlap a
-/// later match in this result.
-fn relevant_matches(ordered: &[Ordered<'_>]) -> Vec<usize> {
+/// later relevant match. `ranked` is in precedence order, and each entry's `matched` holds its conditions.
+fn relevant_matches(ranked: &[RankedMatch<'_>]) -> Vec<usize> {
     let mut relevant_matches: Vec<(usize, &Match)> = Vec::new();
-    for (index, requested) in ordered.iter().enumerate().rev() {
+    for (index, requested) in ranked.iter().enumerate().rev() {
         let is_relevant = responding_cors(requested.rule).is_some()
             || relevant_matches.iter().any(|(_, later)| overlaps(&requested.matched.path, &later.path));
         if is_relevant {
@@ -55,17 +55,17 @@ pub(super) fn responding_cors(rule: &Rule) -> Option<&Cors> {
 
 /// The routes for preflights that announce a match without CORS. They are routed like ordinary OPTIONS requests.
 fn routes_without_cors(
-    earlier: &[Ordered<'_>],
-    requested: &Ordered<'_>,
-    later: &[Ordered<'_>],
+    earlier: &[RankedMatch<'_>],
+    requested: &RankedMatch<'_>,
+    later: &[RankedMatch<'_>],
     context: &RuleContext<'_>,
 ) -> Vec<Route> {
     let requested_match = requested.matched;
-    let overlap = |other: &&Ordered<'_>| overlaps(&requested_match.path, &other.matched.path);
+    let overlap = |other: &&RankedMatch<'_>| overlaps(&requested_match.path, &other.matched.path);
     // Earlier matches were already tried, except those for OPTIONS alone.
     let earlier = earlier.iter().filter(|other| other.matched.method.as_deref() == Some(OPTIONS));
     let accepts_options =
-        |other: &&Ordered<'_>| other.matched.method.as_deref().is_none_or(|method| method == OPTIONS);
+        |other: &&RankedMatch<'_>| other.matched.method.as_deref().is_none_or(|method| method == OPTIONS);
     let rest = std::iter::once(requested).chain(later).filter(accepts_options);
     let candidates = earlier.chain(rest).filter(overlap);
     let mut routes = Vec::new();
@@ -103,7 +103,7 @@ fn restrict_to_preflight(
     matched.headers.extend(preflight_match.headers.iter().cloned());
     matched.query_parameters.extend(preflight_match.query_parameters.iter().cloned());
     if !source_match.is_some_and(|source_match| covers(&requested_match.path, &source_match.path)) {
-        let path = MatchPattern::SafeRegex(regex(path_expression(&requested_match.path)?));
+        let path = MatchPattern::SafeRegex(regex(path_match_regex(&requested_match.path)?));
         matched.headers.push(header(":path", matcher(path)));
     }
     Some(route)
@@ -132,9 +132,13 @@ fn covers(broad: &PathMatch, narrow: &PathMatch) -> bool {
         path.strip_prefix(above).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     };
     match (broad, narrow) {
-        (PathMatch::Prefix(broad), _) if prefix(broad).is_empty() => true,
-        (PathMatch::Prefix(broad), PathMatch::Prefix(narrow)) => is_below(&prefix(narrow), &prefix(broad)),
-        (PathMatch::Prefix(broad), PathMatch::Exact(narrow)) => is_below(&canonical(narrow), &prefix(broad)),
+        (PathMatch::Prefix(broad), _) if normalized_prefix(broad).is_empty() => true,
+        (PathMatch::Prefix(broad), PathMatch::Prefix(narrow)) => {
+            is_below(&normalized_prefix(narrow), &normalized_prefix(broad))
+        }
+        (PathMatch::Prefix(broad), PathMatch::Exact(narrow)) => {
+            is_below(&normalized_path(narrow), &normalized_prefix(broad))
+        }
         (one, other) => one == other,
     }
 }

@@ -14,7 +14,7 @@ use envoy_types::pb::envoy::extensions::retry::host::previous_hosts::v3::Previou
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use portcullis_model::{Retry, Rule, Timeouts};
 
-use super::matching::{header, narrowed};
+use super::matching::{header, with_header_match};
 use super::proto::{Action, Route};
 use crate::values::{any, duration, matcher, number, regex};
 
@@ -61,7 +61,7 @@ pub(super) fn with_idempotent_retries(rule: &Rule, routes: Vec<Route>) -> Vec<Ro
     let retrying = routes.clone().into_iter().filter_map(|mut route| {
         let Some(Action::Route(action)) = &mut route.action else { return None };
         action.retry_policy.as_mut()?.retry_on.push_str(",reset");
-        Some(narrowed(route, &is_idempotent))
+        Some(with_header_match(route, &is_idempotent))
     });
     retrying.chain(routes).collect()
 }

@@ -1,5 +1,8 @@
 //! Translates one match of a rule into Envoy routes: usually one, plus one for each kind of request that is handled
 //! differently.
+//!
+//! A `RankedMatch` is one entry of a rule's `matches`, taken from a list in precedence order. It holds the `rule`,
+//! and in `matched` the conditions on path, method, headers and query.
 
 use envoy_types::pb::envoy::config::core::v3::HeaderValueOption;
 use envoy_types::pb::envoy::config::route::v3::route_action::{
@@ -11,7 +14,7 @@ use envoy_types::pb::envoy::config::route::v3::{
 };
 use envoy_types::pb::google::protobuf::Any;
 use portcullis_model::{Filter, Forward, PathMatch, Rule, Target, UpstreamProtocol, WeightedBackend};
-use portcullis_routing::Ordered;
+use portcullis_routing::Ordered as RankedMatch;
 
 use super::matching::{self, route_match};
 use super::proto::{Action, Route};
@@ -22,14 +25,14 @@ use crate::values::{duration, number};
 use crate::{ambiguous_paths, names};
 
 /// The routes of a match, to be tried in this order.
-pub(super) fn routes(ordered: &Ordered<'_>, context: &RuleContext<'_>) -> Vec<Route> {
-    let rule = &**ordered.rule;
-    let matched = route_match(ordered.matched);
+pub(super) fn routes(ranked: &RankedMatch<'_>, context: &RuleContext<'_>) -> Vec<Route> {
+    let rule = &**ranked.rule;
+    let envoy_match = route_match(ranked.matched);
     let typed_per_filter_config = chain::for_rule(rule, context);
     let metadata = ambiguous_paths::rule_metadata(rule, context.listener);
     let base = Route {
-        name: name(ordered),
-        r#match: Some(matched),
+        name: name(ranked),
+        r#match: Some(envoy_match),
         metadata,
         typed_per_filter_config,
         ..Route::default()
@@ -37,22 +40,22 @@ pub(super) fn routes(ordered: &Ordered<'_>, context: &RuleContext<'_>) -> Vec<Ro
     let routes = match &rule.action {
         portcullis_model::Action::Fail(failure) => vec![direct_response(base, failure.status)],
         portcullis_model::Action::Redirect(target) => {
-            match redirect::routes(target, base.clone(), ordered.matched, context) {
-                Some(routes) => routes.into_iter().map(|route| with_headers(route, rule)).collect(),
+            match redirect::routes(target, base.clone(), ranked.matched, context) {
+                Some(routes) => routes.into_iter().map(|route| with_response_headers(route, rule)).collect(),
                 None => vec![direct_response(base, 500)],
             }
         }
         portcullis_model::Action::Forward(forward) => {
-            retry::with_idempotent_retries(rule, forwarding(base, rule, forward, ordered, context))
+            retry::with_idempotent_retries(rule, forwarding_routes(base, rule, forward, ranked, context))
         }
     };
     filters::expand_routes(rule, routes)
 }
 
 /// The name of a match's routes.
-pub(super) fn name(ordered: &Ordered<'_>) -> String {
-    let id = &ordered.rule.id;
-    format!("{}/{}/{}", id.route, id.index, ordered.match_index)
+pub(super) fn name(ranked: &RankedMatch<'_>) -> String {
+    let id = &ranked.rule.id;
+    format!("{}/{}/{}", id.route, id.index, ranked.match_index)
 }
 
 /// A route that responds to every request with this status.
@@ -76,51 +79,51 @@ fn direct_response(route: Route, status: u16) -> Route {
 }
 
 /// Applies the rule's response header changes to a route without a backend.
-fn with_headers(mut route: Route, rule: &Rule) -> Route {
+fn with_response_headers(mut route: Route, rule: &Rule) -> Route {
     let response = HeaderSettings::new(rule, &[]).response;
     route.response_headers_to_add.extend(response.to_add());
     route.response_headers_to_remove = response.to_remove();
     route
 }
 
-fn forwarding(
+fn forwarding_routes(
     base: Route,
     rule: &Rule,
     forward: &Forward,
-    ordered: &Ordered<'_>,
+    ranked: &RankedMatch<'_>,
     context: &RuleContext<'_>,
 ) -> Vec<Route> {
     let weighted_backends: Vec<&WeightedBackend> =
         forward.backends.iter().filter(|backend| backend.weight > 0).collect();
     match &*weighted_backends {
         [] => vec![direct_response(base, 503)],
-        [only] => vec![single(base, rule, only, ordered, context)],
+        [only] => vec![single_backend_route(base, rule, only, ranked, context)],
         several if several.iter().any(|backend| filters::needs_own_route(&backend.filters)) => {
             // Envoy can rewrite the path per route, but not per weighted cluster.
-            split::by_share(several, |backend, fraction| {
-                let mut route = single(base.clone(), rule, backend, ordered, context);
+            split::routes_by_weight(several, |backend, fraction| {
+                let mut route = single_backend_route(base.clone(), rule, backend, ranked, context);
                 route.r#match =
-                    route.r#match.map(|matched| RouteMatch { runtime_fraction: fraction, ..matched });
+                    route.r#match.map(|envoy_match| RouteMatch { runtime_fraction: fraction, ..envoy_match });
                 route
             })
         }
-        several => vec![weighted(base, rule, several, ordered, context)],
+        several => vec![weighted_route(base, rule, several, ranked, context)],
     }
 }
 
 /// A route to a single backend.
-fn single(
+fn single_backend_route(
     mut base: Route,
     rule: &Rule,
     backend: &WeightedBackend,
-    ordered: &Ordered<'_>,
+    ranked: &RankedMatch<'_>,
     context: &RuleContext<'_>,
 ) -> Route {
     let HeaderSettings { request, response, host } = HeaderSettings::new(rule, &backend.filters);
-    let mut action = action(rule, ordered, &backend.filters, context);
+    let mut action = action(rule, ranked, &backend.filters, context);
     action.cluster_specifier = Some(ClusterSpecifier::Cluster(cluster(&backend.target, rule, context)));
     action.host_rewrite_specifier = host.map(HostRewriteSpecifier::HostRewriteLiteral);
-    base.typed_per_filter_config.extend(upgrade_config(backend, ordered, context));
+    base.typed_per_filter_config.extend(upgrade_config(backend, ranked, context));
     Route {
         action: Some(Action::Route(action)),
         request_headers_to_add: request.to_add(),
@@ -132,11 +135,11 @@ fn single(
 }
 
 /// A route to weighted backends, each with the rule's and its own header changes.
-fn weighted(
+fn weighted_route(
     base: Route,
     rule: &Rule,
     backends: &[&WeightedBackend],
-    ordered: &Ordered<'_>,
+    ranked: &RankedMatch<'_>,
     context: &RuleContext<'_>,
 ) -> Route {
     let clusters = backends.iter().map(|backend| {
@@ -149,23 +152,28 @@ fn weighted(
             response_headers_to_add: response.to_add(),
             response_headers_to_remove: response.to_remove(),
             host_rewrite_specifier: host.map(cluster_weight::HostRewriteSpecifier::HostRewriteLiteral),
-            typed_per_filter_config: upgrade_config(backend, ordered, context).into_iter().collect(),
+            typed_per_filter_config: upgrade_config(backend, ranked, context).into_iter().collect(),
             ..ClusterWeight::default()
         }
     });
     let clusters = WeightedCluster { clusters: clusters.collect(), ..WeightedCluster::default() };
-    let mut action = action(rule, ordered, &[], context);
+    let mut action = action(rule, ranked, &[], context);
     action.cluster_specifier = Some(ClusterSpecifier::WeightedClusters(clusters));
     Route { action: Some(Action::Route(action)), ..base }
 }
 
 /// The parts of the action that do not name a cluster.
-fn action(rule: &Rule, ordered: &Ordered<'_>, backend: &[Filter], context: &RuleContext<'_>) -> RouteAction {
-    let router = RouterSettings::new(rule, backend, &ordered.matched.path, context);
+fn action(
+    rule: &Rule,
+    ranked: &RankedMatch<'_>,
+    backend_filters: &[Filter],
+    context: &RuleContext<'_>,
+) -> RouteAction {
+    let router = RouterSettings::new(rule, backend_filters, &ranked.matched.path, context);
     RouteAction {
         cluster_not_found_response_code: ClusterNotFoundResponseCode::InternalServerError.into(),
         timeout: Some(duration(timeouts::response(rule))),
-        idle_timeout: timeouts::idle(rule, &ordered.matched.path).map(duration),
+        idle_timeout: timeouts::idle(rule, &ranked.matched.path).map(duration),
         retry_policy: retry::route_policy(rule),
         request_mirror_policies: router.mirrors,
         regex_rewrite: router.path_rewrite,
@@ -176,25 +184,25 @@ fn action(rule: &Rule, ordered: &Ordered<'_>, backend: &[Filter], context: &Rule
 /// The per-route configuration that upgrades to this backend need, if any.
 fn upgrade_config(
     backend: &WeightedBackend,
-    ordered: &Ordered<'_>,
+    ranked: &RankedMatch<'_>,
     context: &RuleContext<'_>,
 ) -> Option<(String, Any)> {
-    let may_upgrade = !matches!(ordered.matched.path, PathMatch::Call(_));
-    let key = backend.cluster().filter(|key| may_upgrade && key.protocol == UpstreamProtocol::Http2)?;
+    let is_grpc = matches!(ranked.matched.path, PathMatch::Call(_));
+    let key = backend.cluster().filter(|key| !is_grpc && key.protocol == UpstreamProtocol::Http2)?;
     context.uses_tls(key).then(upgrades::for_http2_backend)
 }
 
 /// The name of a backend's cluster.
 fn cluster(target: &Target, rule: &Rule, context: &RuleContext<'_>) -> String {
     match target {
-        Target::Cluster(key) => context.backend(key, rule),
+        Target::Cluster(key) => context.backend_cluster(key, rule),
         Target::Fail(failure) if failure.status == 503 => names::NO_ENDPOINTS.to_owned(),
         Target::Fail(_) => names::MISSING_CLUSTER.to_owned(),
     }
 }
 
 /// A header to set, whose value may contain Envoy's command operators.
-pub(crate) fn formatted(name: &str, value: &str) -> HeaderValueOption {
+pub(crate) fn header_with_operators(name: &str, value: &str) -> HeaderValueOption {
     use envoy_types::pb::envoy::config::core::v3::HeaderValue;
     use envoy_types::pb::envoy::config::core::v3::header_value_option::HeaderAppendAction;
     HeaderValueOption {

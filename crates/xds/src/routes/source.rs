@@ -7,7 +7,7 @@ use portcullis_ads::Resource;
 use portcullis_model::{Cluster, HostPattern, Listener, Locality, Model, Origin, Route, Rule, RuleId};
 
 use super::table::Table;
-use super::{Scheme, Upstreams, VirtualHostCache};
+use super::{Scheme, UpstreamRecorder, VirtualHostCache};
 use crate::backends::Backends;
 use crate::values::encode;
 
@@ -39,7 +39,7 @@ impl TableSource {
     pub(crate) fn table(
         &self,
         name: &Arc<str>,
-        upstreams: &Upstreams<'_>,
+        upstreams: &UpstreamRecorder<'_>,
         hosts: &mut VirtualHostCache,
     ) -> Resource {
         self.build_table(name, &self.listeners, &WidenedRules::new(), upstreams, hosts)
@@ -60,9 +60,10 @@ impl TableSource {
         let clusters = clusters.map(|cluster| (cluster.key.clone(), Arc::clone(cluster))).collect();
         let model = Model { clusters: Arc::new(clusters), ..Model::default() };
         let locality = Locality::default();
+        // `tuning` holds the listener's options, such as telemetry settings.
         let statistics = self.listeners.first().map(|listener| listener.tuning.statistics);
         let backends = Backends::new(&model);
-        let upstreams = Upstreams::new(&backends, &locality, statistics.unwrap_or_default());
+        let upstreams = UpstreamRecorder::new(&backends, &locality, statistics.unwrap_or_default());
         self.build_table(name, &listeners, widened, &upstreams, hosts)
     }
 
@@ -71,7 +72,7 @@ impl TableSource {
         name: &Arc<str>,
         listeners: &[Arc<Listener>],
         widened: &WidenedRules,
-        upstreams: &Upstreams<'_>,
+        upstreams: &UpstreamRecorder<'_>,
         hosts: &mut VirtualHostCache,
     ) -> Resource {
         let table = Table { listeners, tls_hostnames: &self.port_hostnames, scheme: self.scheme, widened };

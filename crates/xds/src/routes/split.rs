@@ -11,7 +11,7 @@ const MILLION: u64 = 1_000_000;
 
 /// A route for each backend. Envoy draws one random number per request and compares it with each route's threshold,
 /// so thresholds are cumulative and the last route has none. Weights are exact to one millionth.
-pub(super) fn by_share(
+pub(super) fn routes_by_weight(
     backends: &[&WeightedBackend],
     mut route: impl FnMut(&WeightedBackend, Option<RuntimeFractionalPercent>) -> Route,
 ) -> Vec<Route> {

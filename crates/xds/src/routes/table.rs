@@ -11,8 +11,8 @@ use super::index::Index;
 use super::layout::{HostGroup, Layout};
 use super::proto::{RouteTable, VirtualHost};
 use super::{
-    RuleContext, Upstreams, VirtualHostCache, WidenedRules, domain, misdirected, patterns, rule, tree,
-    virtual_host,
+    RuleContext, UpstreamRecorder, VirtualHostCache, WidenedRules, domain, misdirected, routable_hostnames,
+    rule, tree, virtual_host,
 };
 use crate::ambiguous_paths::CheckedListeners;
 use crate::listeners::upgrades;
@@ -20,7 +20,7 @@ use crate::values::boolean;
 
 /// Headers that the connection manager adds and that backends must not get.
 const INTERNAL_HEADERS: [&str; 3] =
-    ["x-envoy-internal", "x-envoy-external-address", upgrades::OFFERED_HEADER];
+    ["x-envoy-internal", "x-envoy-external-address", upgrades::ORIGINAL_UPGRADE_HEADER];
 
 /// How requests arrive.
 #[derive(Clone, Copy, Debug)]
@@ -45,17 +45,18 @@ impl Table<'_> {
     pub(super) fn build(
         &self,
         name: &str,
-        upstreams: &Upstreams<'_>,
+        upstreams: &UpstreamRecorder<'_>,
         cache: &mut VirtualHostCache,
     ) -> RouteTable {
         cache.retain_listeners(self.listeners);
         let table_hostnames: Hostnames<'_> =
             self.listeners.iter().map(|listener| &listener.hostname).collect();
-        let all: Hostnames<'_> = table_hostnames.iter().copied().chain(self.tls_hostnames).collect();
-        let checked = &CheckedListeners::new(&self.listeners.iter().collect::<Vec<_>>());
+        let port_hostnames: Hostnames<'_> =
+            table_hostnames.iter().copied().chain(self.tls_hostnames).collect();
+        let path_checks = &CheckedListeners::new(&self.listeners.iter().collect::<Vec<_>>());
         let hosts = self.listeners.iter().enumerate().flat_map(|(index, listener)| {
-            let hosts = self.hosts(listener, &all, upstreams, cache);
-            hosts.into_iter().map(move |host| checked.host(index, host))
+            let hosts = self.hosts(listener, &port_hostnames, upstreams, cache);
+            hosts.into_iter().map(move |host| path_checks.disable_gate_if_unused(index, host))
         });
         let in_other_tables =
             self.tls_hostnames.iter().filter(|hostname| !table_hostnames.contains(hostname));
@@ -67,7 +68,7 @@ impl Table<'_> {
             request_headers_to_remove: removed.map(str::to_owned).collect(),
             validate_clusters: Some(boolean(false)),
             ignore_port_in_host_matching: true,
-            typed_per_filter_config: checked.scripts(),
+            typed_per_filter_config: path_checks.scripts(),
         }
     }
 
@@ -76,7 +77,7 @@ impl Table<'_> {
         &self,
         listener: &Listener,
         port_hostnames: &Hostnames<'_>,
-        upstreams: &Upstreams<'_>,
+        upstreams: &UpstreamRecorder<'_>,
         cache: &mut VirtualHostCache,
     ) -> Vec<Bytes> {
         let index = Index::new(listener);
@@ -85,7 +86,7 @@ impl Table<'_> {
             let pattern = *group.hostnames.first()?;
             Some(update.host(pattern, group, upstreams, |upstreams| {
                 let Scheme { tls, port_offset } = self.scheme;
-                let context = RuleContext { pattern, port_offset, tls, listener, upstreams };
+                let context = RuleContext { hostname: pattern, port_offset, tls, listener, upstreams };
                 encoded(&virtual_host::build(group, &context, self.widened))
             }))
         };
@@ -94,7 +95,7 @@ impl Table<'_> {
 }
 
 fn layout<'i>(listener: &'i Listener, index: &'i Index<'i>, port_hostnames: &Hostnames<'_>) -> Layout<'i> {
-    let hostnames = patterns(listener, index.hostnames(), port_hostnames).into_iter();
+    let hostnames = routable_hostnames(listener, index.hostnames(), port_hostnames).into_iter();
     Layout::new(hostnames.filter(|hostname| domain(hostname).is_some()), index)
 }
 

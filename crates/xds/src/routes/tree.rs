@@ -14,7 +14,7 @@ use envoy_types::pb::envoy::config::route::v3::RouteMatch;
 use envoy_types::pb::envoy::r#type::matcher::v3::HttpRequestHeaderMatchInput;
 use envoy_types::pb::xds::core::v3::TypedExtensionConfig;
 use portcullis_model::{HostPattern, Match, PathMatch, ValueMatch};
-use portcullis_routing::Ordered;
+use portcullis_routing::Ordered as RankedMatch;
 
 use super::proto::{FieldMatcher, Matcher, MatcherList, MatcherType, OnMatch, OnMatchKind, Route, RouteList};
 use super::{RuleContext, matching, rule};
@@ -22,19 +22,19 @@ use crate::values::any;
 use predicate::{Conditions, Predicate};
 use run::Run;
 
-pub(super) use hostnames::{authorities, reversed};
+pub(super) use hostnames::{authority_regex, reversed};
 
-/// The ordered matches of the routes with one hostname.
+/// The matches of the routes with one hostname, in precedence order.
 pub(super) struct HostMatches<'r> {
     pub(super) hostname: &'r HostPattern,
     /// Whether the hostname covers every request of the virtual host.
     pub(super) covers_all: bool,
-    pub(super) grpc: Vec<Ordered<'r>>,
-    pub(super) http: Vec<Ordered<'r>>,
+    pub(super) grpc: Vec<RankedMatch<'r>>,
+    pub(super) http: Vec<RankedMatch<'r>>,
 }
 
 /// Whether a tree can express a match. It sees path and query as one header, for which some regular expressions
-/// with assertions cannot be rewritten.
+/// with assertions cannot be rewritten. `PathMatch::Call` matches a gRPC service and method.
 pub(super) fn can_express(matched: &Match) -> bool {
     let has_assertion = |value: &ValueMatch| match value {
         ValueMatch::Regex(pattern) => pattern.as_str().contains(['^', '$', '\\']),
@@ -49,9 +49,9 @@ pub(super) fn can_express(matched: &Match) -> bool {
         || Conditions::new(&matching::route_match(matched)).is_some()
 }
 
-/// The tree of a virtual host whose matches it [`can_express`]. It tries `first`, CORS preflights, GRPCRoutes,
-/// HTTPRoutes and `last`. `hosts` are sorted most specific first. `is_shared` means that the virtual host has
-/// several hostnames.
+/// The tree of a virtual host whose matches it [`can_express`]. It tries `first` (the 421 route of a TLS listener),
+/// CORS preflights, GRPCRoutes, HTTPRoutes and `last` (the 404 route). `hosts` are sorted most specific first.
+/// `is_shared` means that the virtual host has several hostnames.
 pub(super) fn build(
     first: Option<Route>,
     hosts: &[HostMatches<'_>],
@@ -59,10 +59,10 @@ pub(super) fn build(
     is_shared: bool,
     context: &RuleContext<'_>,
 ) -> Option<Matcher> {
-    let routes = |host: &HostMatches<'_>, matches: &[Ordered<'_>]| {
+    let routes = |host: &HostMatches<'_>, matches: &[RankedMatch<'_>]| {
         let context =
-            RuleContext { pattern: if is_shared { host.hostname } else { context.pattern }, ..*context };
-        by_path(&matches.iter().flat_map(|ordered| rule::routes(ordered, &context)).collect::<Vec<_>>())
+            RuleContext { hostname: if is_shared { host.hostname } else { context.hostname }, ..*context };
+        path_matcher(&matches.iter().flat_map(|ranked| rule::routes(ranked, &context)).collect::<Vec<_>>())
     };
     let grpc = hostnames::steps(hosts, |host| routes(host, &host.grpc));
     let grpc = first_of(grpc)
@@ -109,7 +109,7 @@ fn first_of(steps: impl IntoIterator<Item = Step>) -> Option<OnMatch> {
 }
 
 /// A list of routes as a matcher that finds them by path.
-fn by_path(routes: &[Route]) -> Option<OnMatch> {
+fn path_matcher(routes: &[Route]) -> Option<OnMatch> {
     let mut runs: Vec<Run> = Vec::new();
     for entry in entries(routes) {
         match runs.last_mut().filter(|run| run.can_append(&entry)) {
@@ -128,7 +128,7 @@ struct Entry {
 
 impl Entry {
     fn step(self) -> Step {
-        Step { when: self.conditions.all(), then: self.action.into() }
+        Step { when: self.conditions.into_predicate(), then: self.action.into() }
     }
 }
 

@@ -6,7 +6,7 @@ use envoy_types::pb::envoy::config::route::v3::header_matcher::HeaderMatchSpecif
 use envoy_types::pb::envoy::config::route::v3::{HeaderMatcher, VirtualCluster};
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use portcullis_model::{HostPattern, ListenerFilters, Route as ModelRoute};
-use portcullis_routing::{Ordered, in_order};
+use portcullis_routing::{Ordered as RankedMatch, in_order};
 
 use super::hosts::with_trailing_dot;
 use super::layout::HostGroup;
@@ -25,45 +25,47 @@ pub(super) fn build(group: &HostGroup<'_>, context: &RuleContext<'_>, widened: &
     let listener = context.listener;
     let rules = group.routes.iter().flat_map(|host| host.routes()).flat_map(|route| &route.rules);
     let needs_list = !group.is_list && group.routes.iter().any(|host| host.needs_list);
-    let replaced = WidenedMatches::new(rules, |rule, matched| {
+    let widened_matches = WidenedMatches::new(rules, |rule, matched| {
         widened.contains(&rule.id) || (needs_list && !tree::can_express(matched))
     });
     let hosts: Vec<HostMatches<'_>> = (group.routes.iter())
         .map(|host| HostMatches {
             hostname: host.hostname,
+            // `meet` is the intersection of two hostname patterns.
             covers_all: group.hostnames.iter().all(|one| host.hostname.meet(one) == Some(one)),
-            grpc: ordered(&host.grpc, context, &replaced),
-            http: ordered(&host.http, context, &replaced),
+            grpc: rank_matches(&host.grpc, context, &widened_matches),
+            http: rank_matches(&host.http, context, &widened_matches),
         })
         .collect();
     let grpc = hosts.iter().flat_map(|host| &host.grpc);
-    let all: Vec<Ordered<'_>> = grpc.chain(hosts.iter().flat_map(|host| &host.http)).copied().collect();
-    let typed_per_filter_config = chain::for_virtual_host(all.iter().map(|ordered| &**ordered.rule), context);
+    let all: Vec<RankedMatch<'_>> = grpc.chain(hosts.iter().flat_map(|host| &host.http)).copied().collect();
+    let typed_per_filter_config = chain::for_virtual_host(all.iter().map(|ranked| &**ranked.rule), context);
     let (routes, matcher) = routing(group, &hosts, &all, context);
     let prefix = names::host_prefix(&listener.id);
     let domains = || group.hostnames.iter().filter_map(|hostname| domain(hostname));
     let shared = if group.hostnames.len() > 1 { "+" } else { "" };
     let name = format!("{prefix}{}{shared}", domains().next().unwrap_or_default());
+    // `tuning` holds the listener's options; `hosts` enables per-hostname statistics.
     let virtual_clusters =
         if listener.tuning.statistics.hosts { hostname_virtual_clusters(group, &prefix) } else { Vec::new() };
     let domains = domains().flat_map(with_trailing_dot).collect();
     VirtualHost { name, domains, routes, virtual_clusters, typed_per_filter_config, matcher }
 }
 
-fn ordered<'r>(
+fn rank_matches<'r>(
     routes: &[&'r Arc<ModelRoute>],
     context: &RuleContext<'_>,
-    replaced: &'r WidenedMatches<'r>,
-) -> Vec<Ordered<'r>> {
-    let ordered = in_order(context.listener.route_order, routes.iter().copied());
-    ordered.into_iter().map(|ordered| replaced.apply(ordered)).collect()
+    widened_matches: &'r WidenedMatches<'r>,
+) -> Vec<RankedMatch<'r>> {
+    let ranked = in_order(context.listener.route_order, routes.iter().copied());
+    ranked.into_iter().map(|ranked| widened_matches.apply(ranked)).collect()
 }
 
 /// The list of routes, or the tree.
 fn routing(
     group: &HostGroup<'_>,
     hosts: &[HostMatches<'_>],
-    all: &[Ordered<'_>],
+    all: &[RankedMatch<'_>],
     context: &RuleContext<'_>,
 ) -> (Vec<Route>, Option<Matcher>) {
     let listener = context.listener;
@@ -83,12 +85,12 @@ fn routing(
 }
 
 /// The routes for these matches, in their order.
-fn list(ordered: &[Ordered<'_>], context: &RuleContext<'_>) -> Vec<Route> {
-    let cors = ordered.iter().any(|ordered| ordered.rule.cors().is_some());
-    let preflight_routes = if cors { preflights::routes(ordered, context) } else { Vec::new() };
+fn list(ranked: &[RankedMatch<'_>], context: &RuleContext<'_>) -> Vec<Route> {
+    let cors = ranked.iter().any(|ranked| ranked.rule.cors().is_some());
+    let preflight_routes = if cors { preflights::routes(ranked, context) } else { Vec::new() };
     preflight_routes
         .into_iter()
-        .chain(ordered.iter().flat_map(|ordered| rule::routes(ordered, context)))
+        .chain(ranked.iter().flat_map(|ranked| rule::routes(ranked, context)))
         .collect()
 }
 
@@ -102,7 +104,9 @@ fn hostname_virtual_clusters(group: &HostGroup<'_>, prefix: &str) -> Vec<Virtual
                 header_match_specifier: Some(HeaderMatchSpecifier::PresentMatch(true)),
                 ..HeaderMatcher::default()
             },
-            _ => header(":authority", matcher(MatchPattern::SafeRegex(regex(tree::authorities(hostname))))),
+            _ => {
+                header(":authority", matcher(MatchPattern::SafeRegex(regex(tree::authority_regex(hostname)))))
+            }
         };
         Some(VirtualCluster { name: format!("{prefix}{}", domain(hostname)?), headers: vec![requests] })
     };

@@ -8,7 +8,7 @@ use portcullis_model::{
     Action, CallMatch, Failure, FailureReason, HeaderMatch, Match, PathMatch, Pattern, Rule, RuleId,
     ValueMatch,
 };
-use portcullis_routing::Ordered;
+use portcullis_routing::Ordered as RankedMatch;
 
 use super::expression::literal_prefix;
 use super::matching::regex_escape;
@@ -16,7 +16,8 @@ use super::matching::regex_escape;
 /// Bytes of a path's literal prefix that are kept: few enough for any limit on the size of regular expressions.
 const PREFIX_BYTES: usize = 32;
 
-/// A match that covers all requests of another, without its regular expressions or query parameters.
+/// A match that covers all requests of another, without its regular expressions or query parameters. Of a gRPC
+/// match (`PathMatch::Call`), only exact service and method names are kept.
 pub(crate) fn widened(matched: &Match) -> Match {
     let exact = |name: &Option<ValueMatch>| name.clone().filter(|name| matches!(name, ValueMatch::Exact(_)));
     let path = match &matched.path {
@@ -44,13 +45,13 @@ fn starting_with(prefix: &str) -> PathMatch {
 }
 
 /// A rule with the same matches that responds 500.
-pub(crate) fn failing(rule: &Rule, message: Arc<str>) -> Rule {
+pub(crate) fn as_failing_rule(rule: &Rule, message: Arc<str>) -> Rule {
     let failure = Failure { status: 500, reason: FailureReason::RuleInvalid, message };
     Rule { filters: Vec::new(), action: Action::Fail(failure), ..rule.clone() }
 }
 
-/// The replacements for some matches of a virtual host. Matches are replaced after they are ordered, so each keeps
-/// its precedence.
+/// The replacements for some matches of a virtual host: for each affected rule, its version that responds 500 and,
+/// by match index, the widened matches. Matches are replaced after they are ordered, so each keeps its precedence.
 pub(super) struct WidenedMatches<'r>(HashMap<&'r RuleId, (Arc<Rule>, Vec<Option<Match>>)>);
 
 impl<'r> WidenedMatches<'r> {
@@ -62,17 +63,17 @@ impl<'r> WidenedMatches<'r> {
         let affected = rules.filter(|rule| rule.matches.iter().any(|matched| is_widened(rule, matched)));
         let replaced = |rule: &'r Arc<Rule>| {
             let each = rule.matches.iter().map(|matched| is_widened(rule, matched).then(|| widened(matched)));
-            (&rule.id, (Arc::new(failing(rule, Arc::default())), each.collect()))
+            (&rule.id, (Arc::new(as_failing_rule(rule, Arc::default())), each.collect()))
         };
         WidenedMatches(affected.map(replaced).collect())
     }
 
     /// A match, or its replacement.
-    pub(super) fn apply<'a>(&'a self, ordered: Ordered<'a>) -> Ordered<'a> {
-        let Some((rule, matches)) = self.0.get(&ordered.rule.id) else { return ordered };
-        match matches.get(ordered.match_index) {
-            Some(Some(matched)) => Ordered { rule, matched, ..ordered },
-            _ => ordered,
+    pub(super) fn apply<'a>(&'a self, ranked: RankedMatch<'a>) -> RankedMatch<'a> {
+        let Some((rule, matches)) = self.0.get(&ranked.rule.id) else { return ranked };
+        match matches.get(ranked.match_index) {
+            Some(Some(matched)) => RankedMatch { rule, matched, ..ranked },
+            _ => ranked,
         }
     }
 }

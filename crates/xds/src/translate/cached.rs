@@ -6,7 +6,9 @@ use portcullis_ads::Resource;
 use portcullis_model::{HostPattern, Listener, Locality};
 
 use crate::backends::Backends;
-use crate::routes::{Upstreams, UsedCluster, UsedClusters, VirtualHostCache, refresh_clusters, same};
+use crate::routes::{
+    UpstreamRecorder, UsedCluster, UsedClusters, VirtualHostCache, is_same_arc, refresh_clusters,
+};
 
 /// A cached listener or route table.
 #[derive(Debug)]
@@ -38,7 +40,7 @@ impl Cached {
         input: Input,
         backends: &Backends<'_>,
         locality: &Locality,
-        make: impl FnOnce(&Input, &Upstreams<'_>, &mut VirtualHostCache) -> Option<Arc<Resource>>,
+        make: impl FnOnce(&Input, &UpstreamRecorder<'_>, &mut VirtualHostCache) -> Option<Arc<Resource>>,
     ) -> Option<Cached> {
         let mut hosts = VirtualHostCache::default();
         if let Some(mut previous) = previous {
@@ -50,20 +52,21 @@ impl Cached {
             }
             hosts = previous.hosts;
         }
+        // `tuning` holds the listener's options, such as telemetry settings.
         let statistics = input.listeners.first().map(|listener| listener.tuning.statistics);
-        let upstreams = Upstreams::new(backends, locality, statistics.unwrap_or_default());
+        let upstreams = UpstreamRecorder::new(backends, locality, statistics.unwrap_or_default());
         let resource = make(&input, &upstreams, &mut hosts)?;
         let validations = upstreams.validations();
-        let (used, udp_clusters) = upstreams.used();
+        let (used, udp_clusters) = upstreams.into_used();
         Some(Cached { input, resource, used, udp_clusters, validations, hosts })
     }
 }
 
 impl Input {
     fn is_same(&self, other: &Input) -> bool {
-        let same = |(one, other): (&Arc<Listener>, &Arc<Listener>)| Arc::ptr_eq(one, other);
+        let is_same_arc = |(one, other): (&Arc<Listener>, &Arc<Listener>)| Arc::ptr_eq(one, other);
         self.listeners.len() == other.listeners.len()
-            && self.listeners.iter().zip(&other.listeners).all(same)
+            && self.listeners.iter().zip(&other.listeners).all(is_same_arc)
             && self.port_hostnames == other.port_hostnames
     }
 }
@@ -72,7 +75,7 @@ impl UsedCluster {
     /// Whether it is the same cluster with the same client certificate, TLS defaults and statistics.
     pub(super) fn is_same(&self, other: &UsedCluster) -> bool {
         Arc::ptr_eq(&self.cluster, &other.cluster)
-            && same(&self.client, &other.client)
+            && is_same_arc(&self.client_certificate, &other.client_certificate)
             && self.tls_defaults == other.tls_defaults
             && self.statistics == other.statistics
     }

@@ -8,7 +8,7 @@ use portcullis_model::{Endpoints, Locality, Model};
 use super::Translator;
 use super::cached::{Cached, Input};
 use crate::backends::Backends;
-use crate::routes::{Upstreams, VirtualHostCache};
+use crate::routes::{UpstreamRecorder, VirtualHostCache};
 use crate::settings::Settings;
 use crate::{clusters, endpoints, listeners};
 
@@ -42,7 +42,7 @@ impl Translator {
             let backends = backends.get_or_insert_with(|| Backends::new(model));
             let input =
                 Input { listeners: port.listeners.iter().cloned().collect(), port_hostnames: Arc::default() };
-            let make = |_: &Input, upstreams: &Upstreams<'_>, _: &mut VirtualHostCache| {
+            let make = |_: &Input, upstreams: &UpstreamRecorder<'_>, _: &mut VirtualHostCache| {
                 listeners::resource(address, port, &settings, upstreams)
             };
             let listener = Cached::update(None, input, backends, locality, make);

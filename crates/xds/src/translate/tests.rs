@@ -14,7 +14,7 @@ use portcullis_model::{
 use portcullis_testkit::{CertAndKey, ListenerBuilder};
 
 use super::*;
-use crate::values::ENCODED;
+use crate::values::RESOURCES_ENCODED;
 
 const PORTS: u16 = 5;
 
@@ -83,10 +83,10 @@ fn model() -> Model {
 }
 
 /// How many resources an update encodes.
-fn encoded(translator: &mut Translator, model: &Model) -> usize {
-    let before = ENCODED.get();
+fn count_encoded(translator: &mut Translator, model: &Model) -> usize {
+    let before = RESOURCES_ENCODED.get();
     translator.update(&Arc::new(model.clone()));
-    ENCODED.get() - before
+    RESOURCES_ENCODED.get() - before
 }
 
 #[test]
@@ -95,14 +95,14 @@ fn unchanged_resources_are_not_encoded_again() {
     let mut model = model();
     let ports = usize::from(PORTS);
     // Per port a listener, route table, cluster and endpoints, plus the cluster without endpoints.
-    assert_eq!(encoded(&mut translator, &model), 4 * ports + 1);
-    assert_eq!(encoded(&mut translator, &model), 0);
+    assert_eq!(count_encoded(&mut translator, &model), 4 * ports + 1);
+    assert_eq!(count_encoded(&mut translator, &model), 0);
     Arc::make_mut(&mut model.endpoints).insert(backend(2), endpoints(2, 8081));
-    assert_eq!(encoded(&mut translator, &model), 1, "the endpoints");
+    assert_eq!(count_encoded(&mut translator, &model), 1, "the endpoints");
     model.ports.insert(address(3), Port { listeners: vec![listener(3, "/b")].into() }.into());
-    assert_eq!(encoded(&mut translator, &model), 2, "the listener, and the table of its routes");
+    assert_eq!(count_encoded(&mut translator, &model), 2, "the listener, and the table of its routes");
     Arc::make_mut(&mut model.clusters).insert(cluster(4), Arc::new(Cluster::new(cluster(4), None)));
-    assert_eq!(encoded(&mut translator, &model), 1, "the cluster");
+    assert_eq!(count_encoded(&mut translator, &model), 1, "the cluster");
 }
 
 /// Asserts that an incremental update equals a fresh translation.

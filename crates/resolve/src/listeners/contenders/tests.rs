@@ -43,12 +43,12 @@ fn adding_a_claim_does_not_copy_the_other_claims() {
     let claim = Claim { port: 443, protocol: Protocol::Https, hostname: HostPattern::parse("h") };
     let entry = Candidate { name: "web".into(), claim, rejected: false };
     let all: Vec<_> = (0..1000).map(|number| port_claim(number, vec![entry.clone()])).collect();
-    let holders = || all.iter().map(Arc::strong_count).sum::<usize>();
+    let total_ref_count = || all.iter().map(Arc::strong_count).sum::<usize>();
     let mut port_claims = PortClaims::default();
-    all.iter().for_each(|port_claim| port_claims.count(port_claim, &entry, true));
-    let (before, mut next) = (holders(), port_claims.clone());
-    next.count(&port_claim(1000, vec![entry.clone()]), &entry, true);
-    assert_eq!(holders(), before);
+    all.iter().for_each(|port_claim| port_claims.add_or_remove(port_claim, &entry, true));
+    let (before, mut next) = (total_ref_count(), port_claims.clone());
+    next.add_or_remove(&port_claim(1000, vec![entry.clone()]), &entry, true);
+    assert_eq!(total_ref_count(), before);
     assert_eq!((port_claims.contenders(&[]).len(), next.contenders(&[]).len()), (1000, 1001));
 }
 
@@ -61,7 +61,7 @@ proptest! {
         let all: Vec<_> = sets.into_iter().enumerate().map(|(number, entries)| port_claim(number, entries)).collect();
         let mut port_claims = PortClaims::default();
         for (port_claim, added) in all.iter().rev().map(|port_claim| (port_claim, true)).chain([(&all[0], false)]) {
-            port_claim.entries.iter().for_each(|entry| port_claims.count(port_claim, entry, added));
+            port_claim.entries.iter().for_each(|entry| port_claims.add_or_remove(port_claim, entry, added));
         }
         let losses = |sets: Vec<&Arc<PortClaim>>| {
             let mut accepted = AcceptedListeners::new(&|_, _| Relation::Merged);

@@ -1,4 +1,5 @@
-//! Invalidation: a change makes its readers dirty and their transitive readers maybe dirty.
+//! Invalidation: a change makes its readers dirty and their transitive readers maybe dirty. Propagation pauses at a
+//! [`Barrier`] query until its result is known to have changed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;

@@ -83,7 +83,7 @@ impl Node {
     }
 }
 
-/// Half of the hash of an input or query, so that it fits in one word with the node's flags.
+/// 32 bits of the hash of an input or query, so that it fits in one word with the node's flags.
 #[derive(Clone, Copy)]
 pub(super) struct Digest(u32);
 

@@ -11,28 +11,28 @@ const INLINE_CAPACITY: usize = 3;
 /// A set of nodes.
 pub(super) enum Readers {
     /// A length and an inline array.
-    Few(u8, [NodeId; INLINE_CAPACITY]),
-    Many(Box<HashSet<NodeId, FixedState>>),
+    Inline(u8, [NodeId; INLINE_CAPACITY]),
+    Heap(Box<HashSet<NodeId, FixedState>>),
 }
 
 impl Readers {
-    pub(super) const NONE: Readers = Readers::Few(0, [NodeId(0); INLINE_CAPACITY]);
+    pub(super) const NONE: Readers = Readers::Inline(0, [NodeId(0); INLINE_CAPACITY]);
 
     pub(super) fn is_empty(&self) -> bool {
-        matches!(self, Readers::Few(0, _))
+        matches!(self, Readers::Inline(0, _))
     }
 
     pub(super) fn contains(&self, id: NodeId) -> bool {
         match self {
-            Readers::Few(len, few) => few.iter().take((*len).into()).any(|reader| *reader == id),
-            Readers::Many(many) => many.contains(&id),
+            Readers::Inline(len, array) => array.iter().take((*len).into()).any(|reader| *reader == id),
+            Readers::Heap(set) => set.contains(&id),
         }
     }
 
     pub(super) fn to_vec(&self) -> Vec<NodeId> {
         match self {
-            Readers::Few(len, few) => few.iter().take((*len).into()).copied().collect(),
-            Readers::Many(many) => many.iter().copied().collect(),
+            Readers::Inline(len, array) => array.iter().take((*len).into()).copied().collect(),
+            Readers::Heap(set) => set.iter().copied().collect(),
         }
     }
 
@@ -42,25 +42,25 @@ impl Readers {
             return false;
         }
         match self {
-            Readers::Few(len, few) => match few.get_mut(usize::from(*len)) {
+            Readers::Inline(len, array) => match array.get_mut(usize::from(*len)) {
                 Some(free) => (*free, *len) = (id, *len + 1),
-                None => *self = Readers::Many(Box::new(few.iter().copied().chain([id]).collect())),
+                None => *self = Readers::Heap(Box::new(array.iter().copied().chain([id]).collect())),
             },
-            Readers::Many(many) => drop(many.insert(id)),
+            Readers::Heap(set) => drop(set.insert(id)),
         }
         true
     }
 
     pub(super) fn remove(&mut self, id: NodeId) {
         match self {
-            Readers::Few(len, few) => {
-                if let Some(place) = few.iter().take((*len).into()).position(|reader| *reader == id) {
+            Readers::Inline(len, array) => {
+                if let Some(place) = array.iter().take((*len).into()).position(|reader| *reader == id) {
                     *len -= 1;
-                    few.swap(place, (*len).into());
+                    array.swap(place, (*len).into());
                 }
             }
-            Readers::Many(many) => {
-                if many.remove(&id) && many.is_empty() {
+            Readers::Heap(set) => {
+                if set.remove(&id) && set.is_empty() {
                     *self = Readers::NONE;
                 }
             }

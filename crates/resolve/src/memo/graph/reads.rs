@@ -1,4 +1,4 @@
-//! Maintains the dependency edges.
+//! Maintains the dependency edges. Each is stored twice: in a query's `reads` and in its dependency's `readers`.
 
 use std::mem;
 

@@ -16,7 +16,7 @@ use envoy_types::pb::envoy::r#type::v3::HttpStatus;
 use portcullis_model::{AuthProtocol, ExternalAuth, HeaderName};
 
 use super::{Owner, claims};
-use crate::listeners::upgrades::OFFERED_HEADER;
+use crate::listeners::upgrades::ORIGINAL_UPGRADE_HEADER;
 use crate::routes::LISTENER_HEADER;
 use crate::values::{boolean, duration, exact, matcher, regex};
 
@@ -36,7 +36,7 @@ pub(super) const IMMUTABLE_HEADERS: [&str; 10] = [
     "te",
     "transfer-encoding",
     "upgrade",
-    OFFERED_HEADER,
+    ORIGINAL_UPGRADE_HEADER,
 ];
 /// Headers that describe the service's own response. They reach the backend only if listed explicitly.
 const RESPONSE_METADATA: [&str; 8] = [
@@ -68,7 +68,7 @@ pub(super) fn config(auth: &ExternalAuth, cluster: String, owner: Owner) -> ExtA
         allowed_headers: (allowed_headers.len() > 0)
             .then(|| ListStringMatcher { patterns: allowed_headers.collect() }),
         disallowed_headers: Some(ListStringMatcher {
-            patterns: [LISTENER_HEADER, OFFERED_HEADER].map(exact).into(),
+            patterns: [LISTENER_HEADER, ORIGINAL_UPGRADE_HEADER].map(exact).into(),
         }),
         // Otherwise client input that a service echoes could contain a line break, and inject a header or request.
         validate_mutations: true,

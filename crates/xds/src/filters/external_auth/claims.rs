@@ -14,19 +14,24 @@ use portcullis_model::{AuthProtocol, ExternalAuth, HeaderName};
 
 use super::check::IMMUTABLE_HEADERS;
 use crate::filters::chain::SwitchedConfig;
-use crate::routes::formatted;
+use crate::routes::header_with_operators;
 
 /// Removes the client's values from the request.
 pub(super) fn before_check(auth: &ExternalAuth) -> Option<SwitchedConfig> {
     let saved = shown_to_service(auth).flat_map(|name| {
-        [Action::Remove(saved_name(name)), Action::Append(formatted(&saved_name(name), &value_of(name)))]
+        [
+            Action::Remove(saved_name(name)),
+            Action::Append(header_with_operators(&saved_name(name), &value_of(name))),
+        ]
     });
     mutation(saved.chain(service_headers(auth).map(|name| Action::Remove(name.to_owned()))))
 }
 
 /// The saved values that the service must see, as headers of the check request.
 pub(super) fn check_request_headers(auth: &ExternalAuth) -> Vec<HeaderValue> {
-    shown_to_service(auth).filter_map(|name| formatted(name, &value_of(&saved_name(name))).header).collect()
+    shown_to_service(auth)
+        .filter_map(|name| header_with_operators(name, &value_of(&saved_name(name))).header)
+        .collect()
 }
 
 /// Removes the saved values.

@@ -14,7 +14,7 @@ use envoy_types::pb::envoy::r#type::matcher::v3::{MetadataMatcher, RegexMatchAnd
 use portcullis_model::{AuthProtocol, ExternalAuth, UpstreamProtocol};
 
 use crate::filters::chain::SwitchedConfig;
-use crate::listeners::connection_auth::{HEADERS, SCHEME};
+use crate::listeners::connection_auth::{AUTH_SCHEME_REGEX, CREDENTIAL_HEADERS};
 use crate::values::{any, regex};
 
 const NAMESPACE: &str = "portcullis.connection_auth";
@@ -30,7 +30,7 @@ pub(super) fn is_needed(auth: &ExternalAuth) -> bool {
 pub(super) fn detection() -> SwitchedConfig {
     // Every value matches as a whole. Other schemes leave an empty string, for which Envoy sets no metadata.
     let scheme = RegexMatchAndSubstitute {
-        pattern: Some(regex(format!(r"^(?:{SCHEME})?\C*"))),
+        pattern: Some(regex(format!(r"^(?:{AUTH_SCHEME_REGEX})?\C*"))),
         substitution: r"\1".to_owned(),
     };
     let metadata_entry = KeyValuePair {
@@ -44,7 +44,7 @@ pub(super) fn detection() -> SwitchedConfig {
         on_header_present: Some(metadata_entry.clone()),
         ..Rule::default()
     };
-    let on = Config { request_rules: HEADERS.map(rule).into(), ..Config::default() };
+    let on = Config { request_rules: CREDENTIAL_HEADERS.map(rule).into(), ..Config::default() };
     SwitchedConfig { config: any(&Config::default()), on: any(&on), off: None }
 }
 

@@ -31,7 +31,9 @@ pub(in crate::recovery) enum RuleKind {
     BadMatch,
     /// Its second match is rejected.
     HalfBad,
-    /// This and the next three are the expected replacements.
+    /// This and the next three are the expected replacements: the rule responds 500 with its matches unchanged,
+    /// with its only match widened (stripped of its regular expression), or with its second match widened; or it is
+    /// left out.
     Failing,
     Widened,
     HalfWidened,
@@ -46,7 +48,7 @@ impl RuleKind {
     }
 
     /// The expected replacement.
-    pub(in crate::recovery) fn served(self) -> RuleKind {
+    pub(in crate::recovery) fn expected_replacement(self) -> RuleKind {
         match self {
             RuleKind::BadAction => RuleKind::Failing,
             RuleKind::HalfBad => RuleKind::HalfWidened,
@@ -170,47 +172,49 @@ impl MockEnvoy {
     }
 
     /// Its error message, if it rejects the table.
-    fn rejects(&self, resource: &Resource, rules: usize) -> Option<String> {
-        let quoted =
-            (0..rules).map(expression).find(|text| contains(resource, text)).filter(|_| self.quotes_regex);
+    fn rejects(&self, resource: &Resource, rule_count: usize) -> Option<String> {
+        let quoted = (0..rule_count)
+            .map(expression)
+            .find(|text| contains(resource, text))
+            .filter(|_| self.quotes_regex);
         contains(resource, BAD).then(|| format!("no: {}", quoted.unwrap_or_default()))
     }
 
     /// Receives variants until the search ends, and passes each accepted one to `served`.
-    fn settle(&mut self, rules: &mut RuleSearch, kinds: &[RuleKind], mut served: impl FnMut(&Resource)) {
+    fn run_search(&mut self, search: &mut RuleSearch, kinds: &[RuleKind], mut served: impl FnMut(&Resource)) {
         let complete = table(kinds);
         loop {
-            let variant = rules.variant(&complete, self.version());
-            rules.unreported();
+            let variant = search.variant(&complete, self.version());
+            search.unreported();
             if self.version() == Some(&variant.version) {
                 return;
             }
             self.sent += 1;
             match self.rejects(&variant, kinds.len()) {
                 Some(error_message) => {
-                    assert_eq!(rules.nack(&variant, &error_message), NackOutcome::Continue);
+                    assert_eq!(search.nack(&variant, &error_message), NackOutcome::Continue);
                 }
                 None => {
                     served(&variant);
                     self.accepted = Some(Arc::clone(&variant));
-                    rules.ack(&variant.version);
+                    search.ack(&variant.version);
                 }
             }
         }
     }
 }
 
-fn bad(kinds: &[RuleKind]) -> BTreeSet<RuleId> {
+fn bad_rule_ids(kinds: &[RuleKind]) -> BTreeSet<RuleId> {
     (0..).zip(kinds).filter(|(_, kind)| kind.is_bad()).map(|(position, _)| id(position)).collect()
 }
 
-fn dropped(rules: &RuleSearch) -> BTreeSet<RuleId> {
-    rules.reported.keys().cloned().collect()
+fn dropped_rule_ids(search: &RuleSearch) -> BTreeSet<RuleId> {
+    search.reported.keys().cloned().collect()
 }
 
 /// The version of the table in which every bad rule has its expected replacement.
 fn expected_version(kinds: &[RuleKind]) -> Arc<str> {
-    let served: Vec<RuleKind> = kinds.iter().map(|kind| kind.served()).collect();
+    let served: Vec<RuleKind> = kinds.iter().map(|kind| kind.expected_replacement()).collect();
     Arc::clone(&table(&served).version)
 }
 
@@ -228,27 +232,27 @@ fn any_kind() -> impl Strategy<Value = RuleKind> {
 #[test]
 fn one_edited_rule_is_dropped_alone() {
     let mut kinds = [RuleKind::Good(0); 40];
-    let (mut rules, mut envoy) = (RuleSearch::default(), MockEnvoy::default());
-    envoy.settle(&mut rules, &kinds, |_| {});
+    let (mut search, mut envoy) = (RuleSearch::default(), MockEnvoy::default());
+    envoy.run_search(&mut search, &kinds, |_| {});
     (kinds[7], kinds[8]) = (RuleKind::BadAction, RuleKind::Good(0));
     envoy.sent = 0;
-    envoy.settle(&mut rules, &kinds, |_| {});
+    envoy.run_search(&mut search, &kinds, |_| {});
     assert_eq!(envoy.sent, 2, "it is the only candidate, and its first replacement is accepted");
-    assert_eq!(rules.unreported(), None);
+    assert_eq!(search.unreported(), None);
     let reported: Vec<_> =
-        rules.reported.iter().map(|(id, dropped)| (id.clone(), &*dropped.message)).collect();
+        search.reported.iter().map(|(id, dropped)| (id.clone(), &*dropped.message)).collect();
     assert_eq!(reported, [(id(7), "no: ")]);
     kinds[30] = RuleKind::Good(1);
     envoy.sent = 0;
-    envoy.settle(&mut rules, &kinds, |_| {});
+    envoy.run_search(&mut search, &kinds, |_| {});
     assert_eq!(
         (envoy.sent, envoy.version()),
         (1, Some(&expected_version(&kinds))),
         "a dropped rule is not sent again"
     );
     kinds[7] = RuleKind::Good(2);
-    envoy.settle(&mut rules, &kinds, |_| {});
-    assert_eq!((envoy.version(), dropped(&rules)), (Some(&table(&kinds).version), BTreeSet::new()));
+    envoy.run_search(&mut search, &kinds, |_| {});
+    assert_eq!((envoy.version(), dropped_rule_ids(&search)), (Some(&table(&kinds).version), BTreeSet::new()));
 }
 
 /// All other rules are served from the second attempt on.
@@ -256,10 +260,10 @@ fn one_edited_rule_is_dropped_alone() {
 fn an_error_that_quotes_an_expression_identifies_its_rule() {
     let mut kinds = [RuleKind::Good(0); 100];
     kinds[61] = RuleKind::HalfBad;
-    let (mut rules, mut envoy) =
+    let (mut search, mut envoy) =
         (RuleSearch::default(), MockEnvoy { quotes_regex: true, ..MockEnvoy::default() });
     let mut served = Vec::new();
-    envoy.settle(&mut rules, &kinds, |variant| served.push(variant.version.to_string()));
+    envoy.run_search(&mut search, &kinds, |variant| served.push(variant.version.to_string()));
     let without: Vec<RuleKind> =
         kinds.iter().map(|kind| if kind.is_bad() { RuleKind::Absent } else { *kind }).collect();
     assert_eq!(served, [table(&without).version.to_string(), expected_version(&kinds).to_string()]);
@@ -273,32 +277,35 @@ fn an_error_that_quotes_an_expression_identifies_its_rule() {
 fn a_new_envoy_starts_without_dropped_rules_and_then_tries_them() {
     let kinds = [RuleKind::Good(0), RuleKind::BadAction, RuleKind::Good(1), RuleKind::BadMatch];
     let (mut first, mut strict) = (RuleSearch::default(), MockEnvoy::default());
-    strict.settle(&mut first, &kinds, |_| {});
+    strict.run_search(&mut first, &kinds, |_| {});
     for mut envoy in [MockEnvoy::default(), MockEnvoy { quotes_regex: true, ..MockEnvoy::default() }] {
-        let mut rules = RuleSearch::starting_without(first.reported.clone());
+        let mut search = RuleSearch::starting_without(first.reported.clone());
         let mut served = Vec::new();
-        envoy.settle(&mut rules, &kinds, |variant| served.push(Arc::clone(&variant.version)));
+        envoy.run_search(&mut search, &kinds, |variant| served.push(Arc::clone(&variant.version)));
         assert_eq!(
             served.first(),
             Some(&expected_version(&kinds)),
             "the first table has none of the rejected rules"
         );
-        assert_eq!((served.last(), dropped(&rules)), (Some(&expected_version(&kinds)), bad(&kinds)));
+        assert_eq!(
+            (served.last(), dropped_rule_ids(&search)),
+            (Some(&expected_version(&kinds)), bad_rule_ids(&kinds))
+        );
     }
-    let mut rules = RuleSearch::starting_without(first.reported.clone());
+    let mut search = RuleSearch::starting_without(first.reported.clone());
     let complete = table(&kinds);
     let mut accepted = None;
     loop {
-        let variant = rules.variant(&complete, accepted.as_ref());
-        rules.unreported();
+        let variant = search.variant(&complete, accepted.as_ref());
+        search.unreported();
         if accepted.as_ref() == Some(&variant.version) {
             break;
         }
         accepted = Some(Arc::clone(&variant.version));
-        rules.ack(&variant.version);
+        search.ack(&variant.version);
     }
     assert_eq!(
-        (accepted.as_ref(), rules.reported.len()),
+        (accepted.as_ref(), search.reported.len()),
         (Some(&complete.version), 0),
         "an Envoy that accepts every rule serves them all"
     );
@@ -308,13 +315,13 @@ fn a_new_envoy_starts_without_dropped_rules_and_then_tries_them() {
 #[test]
 fn a_protected_candidate_responds_500_until_it_is_tested() {
     for before in [&[RuleKind::Good(0); 4][..], &[]] {
-        let (mut rules, mut envoy) = (RuleSearch::default(), MockEnvoy::default());
+        let (mut search, mut envoy) = (RuleSearch::default(), MockEnvoy::default());
         if !before.is_empty() {
-            envoy.settle(&mut rules, before, |_| {});
+            envoy.run_search(&mut search, before, |_| {});
         }
         let kinds = [RuleKind::Good(1), RuleKind::Good(1), RuleKind::BadAction, RuleKind::Protected];
         let mut served = Vec::new();
-        envoy.settle(&mut rules, &kinds, |variant| served.push(Arc::clone(&variant.version)));
+        envoy.run_search(&mut search, &kinds, |variant| served.push(Arc::clone(&variant.version)));
         let deferred = before.get(2).copied().unwrap_or(RuleKind::Absent);
         let variants = [
             [deferred, RuleKind::Failing],
@@ -331,17 +338,20 @@ fn a_protected_candidate_responds_500_until_it_is_tested() {
 #[test]
 fn a_fault_outside_the_rules_rejects_the_whole_table() {
     let complete = table(&[RuleKind::Good(0), RuleKind::Good(1)]);
-    let mut rules = RuleSearch::default();
+    let mut search = RuleSearch::default();
     let mut variants = 0;
     let rejected = loop {
-        let variant = rules.variant(&complete, None);
+        let variant = search.variant(&complete, None);
         variants += 1;
-        match rules.nack(&variant, "no") {
+        match search.nack(&variant, "no") {
             NackOutcome::Continue => {}
             NackOutcome::TableRejected(rejected) => break rejected,
         }
     };
-    assert_eq!((rejected.version.clone(), dropped(&rules)), (complete.version.clone(), BTreeSet::new()));
+    assert_eq!(
+        (rejected.version.clone(), dropped_rule_ids(&search)),
+        (complete.version.clone(), BTreeSet::new())
+    );
     assert!(variants <= 8, "{variants} variants");
 }
 
@@ -355,13 +365,13 @@ proptest! {
         tables in prop::collection::vec(prop::collection::vec(any_kind(), 1..14), 1..5),
         quotes_regex in any::<bool>(),
     ) {
-        let (mut rules, mut envoy) = (RuleSearch::default(), MockEnvoy { quotes_regex, ..MockEnvoy::default() });
+        let (mut search, mut envoy) = (RuleSearch::default(), MockEnvoy { quotes_regex, ..MockEnvoy::default() });
         let mut before: Vec<RuleKind> = Vec::new();
         for kinds in &tables {
             let stays_valid = |position: &usize| matches!((before.get(*position), kinds[*position]), (Some(RuleKind::Good(_)), RuleKind::Good(_)));
             let valid_positions: Vec<usize> = (0..kinds.len()).filter(stays_valid).collect();
             let mut missed = Vec::new();
-            envoy.settle(&mut rules, kinds, |variant| {
+            envoy.run_search(&mut search, kinds, |variant| {
                 let is_missing = |position: &&usize| {
                     let id = id(**position);
                     !contains(variant, &format!("{}/{}/0", id.route, id.index))
@@ -370,7 +380,7 @@ proptest! {
             });
             prop_assert_eq!(missed, Vec::<usize>::new());
             prop_assert_eq!(envoy.version(), Some(&expected_version(kinds)));
-            prop_assert_eq!(dropped(&rules), bad(kinds));
+            prop_assert_eq!(dropped_rule_ids(&search), bad_rule_ids(kinds));
             before.clone_from(kinds);
         }
     }

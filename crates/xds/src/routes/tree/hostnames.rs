@@ -21,7 +21,7 @@ pub(in crate::routes) fn reversed(hostname: &HostPattern) -> String {
 }
 
 /// A regular expression for the `:authority` values that match a hostname.
-pub(in crate::routes) fn authorities(hostname: &HostPattern) -> String {
+pub(in crate::routes) fn authority_regex(hostname: &HostPattern) -> String {
     match hostname {
         HostPattern::Any => ".*".to_owned(),
         HostPattern::Suffix(name) => expression(r"[^:]+\.", name.as_str()),
@@ -34,7 +34,7 @@ fn expression(before: &str, name: &str) -> String {
 }
 
 fn matches_hostname(hostname: &HostPattern) -> Predicate {
-    predicate::matching(":authority", authorities(hostname))
+    predicate::matching(":authority", authority_regex(hostname))
 }
 
 fn ends_with(reversed: &str) -> Predicate {

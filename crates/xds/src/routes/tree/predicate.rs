@@ -13,7 +13,7 @@ use envoy_types::pb::xds::r#type::matcher::v3::{RegexMatcher, StringMatcher};
 
 use super::header;
 use super::radix::Node;
-use crate::routes::matching::pattern_expression;
+use crate::routes::matching::path_regex_with_query;
 
 pub(super) use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::Predicate;
 
@@ -50,7 +50,7 @@ impl Conditions {
     }
 
     /// All conditions as one predicate, including the path. `None` if it matches everything.
-    pub(super) fn all(self) -> Option<Predicate> {
+    pub(super) fn into_predicate(self) -> Option<Predicate> {
         let path = match self.path_kind {
             PathKind::Exact(path) => Some(path_equals(&path)),
             PathKind::Prefix(path) => (!path.is_empty()).then(|| path_has_prefix(&path)),
@@ -112,7 +112,7 @@ fn path_kind(path: &PathSpecifier) -> Option<PathKind> {
         PathSpecifier::Prefix(all) if all == "/" => Some(PathKind::Prefix(String::new())),
         PathSpecifier::Prefix(all) if all.is_empty() => Some(PathKind::Any),
         PathSpecifier::SafeRegex(pattern) => {
-            let pattern = MatchPattern::SafeRegex(regex(pattern_expression(&pattern.regex)?));
+            let pattern = MatchPattern::SafeRegex(regex(path_regex_with_query(&pattern.regex)?));
             Some(PathKind::Pattern(single(PATH, pattern, false)))
         }
         _ => None,

@@ -9,12 +9,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use portcullis_model::{HostPattern, Match, PathMatch};
-use portcullis_routing::Ordered;
+use portcullis_routing::Ordered as RankedMatch;
 
 use super::predicate::{self, Conditions, Predicate};
-use super::{HostMatches, Step, by_path, first_of, hostnames, radix};
+use super::{HostMatches, Step, first_of, hostnames, path_matcher, radix};
 use crate::filters::cors;
-use crate::routes::matching::{canonical, header, prefix};
+use crate::routes::matching::{header, normalized_path, normalized_prefix};
 use crate::routes::preflights::responding_cors;
 use crate::routes::proto::{OnMatch, Route};
 use crate::routes::{RuleContext, rule};
@@ -30,7 +30,7 @@ pub(super) fn step(hosts: &[HostMatches<'_>], context: &RuleContext<'_>) -> Opti
     let mut non_cors_by_host: BTreeMap<String, (&HostPattern, Predicate)> = BTreeMap::new();
     let mut responses = BTreeMap::new();
     for host in hosts {
-        let relevant: Vec<&Ordered<'_>> =
+        let relevant: Vec<&RankedMatch<'_>> =
             host.http.iter().filter(|one| paths.overlaps(one.matched)).collect();
         let key = hostnames::reversed(host.hostname);
         if let Some(then) = respond_if_cors(&relevant, context) {
@@ -49,23 +49,23 @@ pub(super) fn step(hosts: &[HostMatches<'_>], context: &RuleContext<'_>) -> Opti
 }
 
 /// Responds to a preflight if the first of these matches that it announces has CORS.
-fn respond_if_cors(matches: &[&Ordered<'_>], context: &RuleContext<'_>) -> Option<OnMatch> {
+fn respond_if_cors(matches: &[&RankedMatch<'_>], context: &RuleContext<'_>) -> Option<OnMatch> {
     let runs: Vec<_> = matches.chunk_by(|one, next| has_cors(one) == has_cors(next)).collect();
-    in_parts(&runs, context)
+    respond_in_parts(&runs, context)
 }
 
 /// Splits `runs` (consecutive matches that all have CORS, or all lack it) recursively into [`PARTS`] parts. Each
 /// part applies only if no earlier part has a fitting match without CORS, so a match is repeated a logarithmic
 /// number of times.
-fn in_parts(runs: &[&[&Ordered<'_>]], context: &RuleContext<'_>) -> Option<OnMatch> {
+fn respond_in_parts(runs: &[&[&RankedMatch<'_>]], context: &RuleContext<'_>) -> Option<OnMatch> {
     if let [run] = runs {
-        let routes = run.iter().flat_map(|ordered| responses(ordered));
-        return by_path(&routes.map(|route| rule::exempt(route, context)).collect::<Vec<_>>());
+        let routes = run.iter().flat_map(|ranked| responses(ranked));
+        return path_matcher(&routes.map(|route| rule::exempt(route, context)).collect::<Vec<_>>());
     }
     let (mut steps, mut earlier) = (Vec::new(), Vec::new());
     for part in runs.chunks(runs.len().div_ceil(PARTS).max(1)) {
         steps.extend(
-            in_parts(part, context)
+            respond_in_parts(part, context)
                 .map(|then| Step { when: matches_non_cors(&earlier).map(predicate::not), then }),
         );
         earlier.extend(part.iter().copied().flatten());
@@ -73,30 +73,32 @@ fn in_parts(runs: &[&[&Ordered<'_>]], context: &RuleContext<'_>) -> Option<OnMat
     first_of(steps)
 }
 
-fn has_cors(ordered: &Ordered<'_>) -> bool {
-    responding_cors(ordered.rule).is_some()
+fn has_cors(ranked: &RankedMatch<'_>) -> bool {
+    responding_cors(ranked.rule).is_some()
 }
 
-fn responses(ordered: &Ordered<'_>) -> Vec<Route> {
-    let routes = |cors| cors::preflights(cors, ordered.matched, &rule::name(ordered));
-    responding_cors(ordered.rule).map(routes).unwrap_or_default()
+fn responses(ranked: &RankedMatch<'_>) -> Vec<Route> {
+    let routes = |cors| cors::preflights(cors, ranked.matched, &rule::name(ranked));
+    responding_cors(ranked.rule).map(routes).unwrap_or_default()
 }
 
 /// The predicate that a request announces one of these matches without CORS. `None` if all have CORS.
-fn matches_non_cors(matches: &[&Ordered<'_>]) -> Option<Predicate> {
-    let each = matches.iter().filter(|ordered| !has_cors(ordered)).flat_map(|ordered| {
-        let key = literal(ordered.matched).unwrap_or_default();
-        let preflights = cors::preflight_matches(ordered.matched).into_iter();
-        preflights.filter_map(move |route_match| Some((key.clone(), Conditions::new(&route_match)?.all()?)))
+fn matches_non_cors(matches: &[&RankedMatch<'_>]) -> Option<Predicate> {
+    let each = matches.iter().filter(|ranked| !has_cors(ranked)).flat_map(|ranked| {
+        let key = literal_path_prefix(ranked.matched).unwrap_or_default();
+        let preflights = cors::preflight_matches(ranked.matched).into_iter();
+        preflights.filter_map(move |route_match| {
+            Some((key.clone(), Conditions::new(&route_match)?.into_predicate()?))
+        })
     });
     predicate::any_in(radix::build(each.collect()), &predicate::path_starts_with)
 }
 
 /// The literal prefix of a match's paths, unless it is a regular expression or a gRPC match.
-fn literal(matched: &Match) -> Option<String> {
+fn literal_path_prefix(matched: &Match) -> Option<String> {
     match &matched.path {
-        PathMatch::Exact(path) => Some(canonical(path).into_owned()),
-        PathMatch::Prefix(path) => Some(prefix(path)),
+        PathMatch::Exact(path) => Some(normalized_path(path).into_owned()),
+        PathMatch::Prefix(path) => Some(normalized_prefix(path)),
         PathMatch::Regex(_) | PathMatch::Call(_) => None,
     }
 }
@@ -106,14 +108,14 @@ struct CorsPaths(BTreeSet<String>);
 
 impl CorsPaths {
     fn new(hosts: &[HostMatches<'_>]) -> Option<CorsPaths> {
-        let with_cors = hosts.iter().flat_map(|host| &host.http).filter(|ordered| has_cors(ordered));
+        let with_cors = hosts.iter().flat_map(|host| &host.http).filter(|ranked| has_cors(ranked));
         let paths: BTreeSet<_> =
-            with_cors.map(|ordered| literal(ordered.matched).unwrap_or_default()).collect();
+            with_cors.map(|ranked| literal_path_prefix(ranked.matched).unwrap_or_default()).collect();
         (!paths.is_empty()).then_some(CorsPaths(paths))
     }
 
     fn overlaps(&self, matched: &Match) -> bool {
-        let Some(path) = literal(matched) else { return true };
+        let Some(path) = literal_path_prefix(matched) else { return true };
         let below = format!("{path}/");
         self.0.contains(&path)
             || super::run::ancestors(&path).any(|ancestor| self.0.contains(ancestor))

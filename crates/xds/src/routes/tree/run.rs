@@ -13,7 +13,7 @@ pub(super) enum Run {
     /// Path prefixes. The longest match wins.
     Prefix(BTreeMap<String, Vec<Entry>>),
     /// Regular expressions and catch-all entries, tried in order.
-    Listed(Vec<Entry>),
+    Linear(Vec<Entry>),
 }
 
 impl Run {
@@ -21,7 +21,7 @@ impl Run {
         let mut run = match &entry.conditions.path_kind {
             PathKind::Exact(_) => Run::Exact(BTreeMap::new()),
             PathKind::Prefix(_) => Run::Prefix(BTreeMap::new()),
-            PathKind::Pattern(_) | PathKind::Any => return Run::Listed(vec![entry]),
+            PathKind::Pattern(_) | PathKind::Any => return Run::Linear(vec![entry]),
         };
         run.push(entry);
         run
@@ -30,7 +30,7 @@ impl Run {
     /// Whether the next entry can join the run without overtaking an earlier one.
     pub(super) fn can_append(&self, entry: &Entry) -> bool {
         match (self, &entry.conditions.path_kind) {
-            (Run::Exact(_), PathKind::Exact(_)) | (Run::Listed(_), PathKind::Pattern(_) | PathKind::Any) => {
+            (Run::Exact(_), PathKind::Exact(_)) | (Run::Linear(_), PathKind::Pattern(_) | PathKind::Any) => {
                 true
             }
             (Run::Prefix(run), PathKind::Prefix(path)) => {
@@ -46,7 +46,7 @@ impl Run {
             (Run::Exact(run), PathKind::Exact(path)) | (Run::Prefix(run), PathKind::Prefix(path)) => {
                 run.entry(path.clone()).or_default()
             }
-            (Run::Listed(run), _) => run,
+            (Run::Linear(run), _) => run,
             (Run::Exact(_) | Run::Prefix(_), _) => return,
         };
         entries.push(entry);
@@ -58,7 +58,7 @@ impl Run {
             Run::Exact(run) if run.len() > 1 => vec![Step::always(tree(run, predicate::path_equals))],
             Run::Prefix(run) if run.len() > 1 => vec![Step::always(tree(run, predicate::path_has_prefix))],
             Run::Exact(run) | Run::Prefix(run) => run.into_values().flatten().map(Entry::step).collect(),
-            Run::Listed(entries) => entries.into_iter().map(Entry::step).collect(),
+            Run::Linear(entries) => entries.into_iter().map(Entry::step).collect(),
         }
     }
 }

@@ -6,6 +6,7 @@ use portcullis_model::{
     Pattern, QueryMatch, TlsServer, ValueMatch,
 };
 
+// The fixtures (`model`, `route`, `listener`, `address`) take a number that selects the Gateway, port and Service.
 use super::*;
 use crate::over_limit::rules_over_limit;
 

@@ -1,10 +1,13 @@
 //! A change rebuilds only the virtual hosts that it touches.
+//!
+//! The fixtures are in the parent module. Their number selects the Gateway, port, route and Service. Assertion
+//! messages list the rebuilt hosts, without `.test`.
 
 use super::*;
 use crate::routes::HOSTS_BUILT;
 
 /// A route for these hostnames.
-fn for_hosts(number: u16, path: &str, hostnames: &[&str]) -> Arc<Route> {
+fn route_for_hosts(number: u16, path: &str, hostnames: &[&str]) -> Arc<Route> {
     let hostnames = hostnames.iter().map(|hostname| HostPattern::parse(hostname)).collect();
     Arc::new(Route { hostnames, ..Route::clone(&route(number, path)) })
 }
@@ -28,23 +31,23 @@ fn hosts_built(translator: &mut Translator, model: &Model) -> usize {
 fn a_virtual_host_is_rebuilt_when_its_own_routes_change() {
     let (mut translator, mut model) = (Translator::new(Settings::default()), model());
     let mut routes = vec![
-        for_hosts(1, "/a", &["a.test"]),
-        for_hosts(2, "/a", &["b.test", "x.e.test"]),
-        for_hosts(3, "/a", &["*.e.test"]),
-        for_hosts(4, "/a", &["y.e.test", "y.e.test"]),
+        route_for_hosts(1, "/a", &["a.test"]),
+        route_for_hosts(2, "/a", &["b.test", "x.e.test"]),
+        route_for_hosts(3, "/a", &["*.e.test"]),
+        route_for_hosts(4, "/a", &["y.e.test", "y.e.test"]),
     ];
     with_routes(&mut model, routes.clone());
     assert_eq!(hosts_built(&mut translator, &model), 6, "a, b, x.e, *.e, y.e and the listener's own");
-    routes[0] = for_hosts(1, "/b", &["a.test"]);
+    routes[0] = route_for_hosts(1, "/b", &["a.test"]);
     with_routes(&mut model, routes.clone());
     assert_eq!(hosts_built(&mut translator, &model), 1, "a");
-    routes[2] = for_hosts(3, "/b", &["*.e.test"]);
+    routes[2] = route_for_hosts(3, "/b", &["*.e.test"]);
     with_routes(&mut model, routes.clone());
     assert_eq!(hosts_built(&mut translator, &model), 3, "*.e, and x.e and y.e, which inherit from it");
     routes.remove(1);
     with_routes(&mut model, routes.clone());
     assert_eq!(hosts_built(&mut translator, &model), 0, "b and x.e are gone");
-    routes.push(for_hosts(5, "/a", &["b.test", ""]));
+    routes.push(route_for_hosts(5, "/a", &["b.test", ""]));
     with_routes(&mut model, routes);
     assert_eq!(
         hosts_built(&mut translator, &model),
@@ -57,7 +60,10 @@ fn a_virtual_host_is_rebuilt_when_its_own_routes_change() {
 #[test]
 fn virtual_hosts_follow_their_listener() {
     let (mut translator, mut model) = (Translator::new(Settings::default()), model());
-    with_routes(&mut model, vec![for_hosts(1, "/a", &["a.test"]), for_hosts(2, "/a", &["b.test"])]);
+    with_routes(
+        &mut model,
+        vec![route_for_hosts(1, "/a", &["a.test"]), route_for_hosts(2, "/a", &["b.test"])],
+    );
     assert_eq!(hosts_built(&mut translator, &model), 3);
     let current_listener =
         |model: &Model| Listener::clone(model.ports[&address(1)].listeners.first().unwrap());
@@ -76,17 +82,23 @@ fn virtual_hosts_follow_their_listener() {
 #[test]
 fn virtual_hosts_follow_the_names_of_their_clusters() {
     let (mut translator, mut model) = (Translator::new(Settings::default()), model());
-    with_routes(&mut model, vec![for_hosts(1, "/a", &["a.test"]), for_hosts(2, "/a", &["b.test"])]);
+    with_routes(
+        &mut model,
+        vec![route_for_hosts(1, "/a", &["a.test"]), route_for_hosts(2, "/a", &["b.test"])],
+    );
     assert_eq!(hosts_built(&mut translator, &model), 3);
     let backend_certificate = certificate(2);
     let with_tls = Cluster::new(cluster(1), Some(Arc::new(tls(Some(&backend_certificate)))));
     Arc::make_mut(&mut model.clusters).insert(cluster(1), Arc::new(with_tls));
     assert_eq!(hosts_built(&mut translator, &model), 1);
-    let with_missing_cluster = for_hosts(9, "/a", &["c.test"]);
-    with_routes(&mut model, vec![with_missing_cluster, for_hosts(2, "/b", &["b.test"])]);
+    let with_missing_cluster = route_for_hosts(9, "/a", &["c.test"]);
+    with_routes(&mut model, vec![with_missing_cluster, route_for_hosts(2, "/b", &["b.test"])]);
     assert_eq!(hosts_built(&mut translator, &model), 2, "b and c");
     let plain_cluster = Cluster::new(cluster(9), None);
     Arc::make_mut(&mut model.clusters).insert(cluster(9), Arc::new(plain_cluster));
-    with_routes(&mut model, vec![for_hosts(9, "/a", &["c.test"]), for_hosts(2, "/b", &["b.test"])]);
+    with_routes(
+        &mut model,
+        vec![route_for_hosts(9, "/a", &["c.test"]), route_for_hosts(2, "/b", &["b.test"])],
+    );
     assert_equals_fresh_translation(&mut translator, &model);
 }

@@ -82,7 +82,7 @@ fn traces_go_to_a_cluster() {
     assert!(!has_collector(&clusters));
 }
 
-/// They are updated although no route changes.
+/// The clusters and virtual hosts are updated although no route changes.
 #[test]
 fn statistics_are_configured_on_clusters_and_virtual_hosts() {
     let mut translator = Translator::new(Settings::default());

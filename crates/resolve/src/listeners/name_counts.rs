@@ -1,4 +1,5 @@
-//! TLS listeners of a port whose names overlap, so that a client may reuse a connection for the wrong one.
+//! Counts the names of a port's TLS listeners to find those that overlap, so that a client may reuse a connection
+//! for the wrong listener. [`HostPattern::covering`] yields a name and every wildcard that matches it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,7 +30,7 @@ impl OverlappingNames {
 /// Reference counts of listeners' names. Updating one listener costs its number of names times their labels.
 #[derive(Clone, Default)]
 pub(super) struct NameCounts {
-    owners: SharedMap<HostPattern, ListenerCounts>,
+    listeners: SharedMap<HostPattern, ListenerCounts>,
     pub(super) overlapping: OverlappingNames,
 }
 
@@ -48,13 +49,13 @@ impl ListenerCounts {
 
 impl NameCounts {
     pub(super) fn is_empty(&self) -> bool {
-        self.owners.is_empty()
+        self.listeners.is_empty()
     }
 
     /// Counts the names of listeners that are added (1) or removed (-1).
-    pub(super) fn count<'n>(&mut self, owners: impl IntoIterator<Item = (&'n [HostPattern], isize)>) {
+    pub(super) fn count<'n>(&mut self, listeners: impl IntoIterator<Item = (&'n [HostPattern], isize)>) {
         let mut changes: BTreeMap<HostPattern, ListenerCounts> = BTreeMap::new();
-        for (names, delta) in owners {
+        for (names, delta) in listeners {
             let exact_names: BTreeSet<&HostPattern> = names.iter().collect();
             for name in names.iter().flat_map(HostPattern::covering).collect::<BTreeSet<_>>() {
                 let exact = if exact_names.contains(&name) { delta } else { 0 };
@@ -63,7 +64,7 @@ impl NameCounts {
             }
         }
         for (name, change) in changes.into_iter().filter(|(_, change)| *change != ListenerCounts::default()) {
-            self.owners.update(name.clone(), |old| {
+            self.listeners.update(name.clone(), |old| {
                 let old = old.copied().unwrap_or_default();
                 let new =
                     ListenerCounts { exact: old.exact + change.exact, covered: old.covered + change.covered };
@@ -81,12 +82,12 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn oracle(owners: &[Vec<HostPattern>]) -> Vec<bool> {
+    fn oracle(listeners: &[Vec<HostPattern>]) -> Vec<bool> {
         let overlaps_any =
             |a: &[HostPattern], b: &[HostPattern]| a.iter().any(|a| b.iter().any(|b| a.intersects(b)));
-        let others = |index: usize| owners.iter().enumerate().filter(move |(other, _)| *other != index);
-        (0..owners.len())
-            .map(|index| others(index).any(|(_, names)| overlaps_any(&owners[index], names)))
+        let others = |index: usize| listeners.iter().enumerate().filter(move |(other, _)| *other != index);
+        (0..listeners.len())
+            .map(|index| others(index).any(|(_, names)| overlaps_any(&listeners[index], names)))
             .collect()
     }
 
@@ -109,13 +110,13 @@ mod tests {
     proptest! {
         /// OverlappingTLSConfig is on exactly those listeners that share a host with another.
         #[test]
-        fn agrees_with_comparing_all_pairs(owners in prop::collection::vec(names(), 0..6), removed in names()) {
+        fn agrees_with_comparing_all_pairs(listeners in prop::collection::vec(names(), 0..6), removed in names()) {
             let mut counts = NameCounts::default();
             counts.count([(&removed[..], 1)]);
-            owners.iter().for_each(|names| counts.count([(&names[..], 1)]));
+            listeners.iter().for_each(|names| counts.count([(&names[..], 1)]));
             counts.count([(&removed[..], -1)]);
-            let overlapping: Vec<bool> = owners.iter().map(|names| counts.overlapping.overlaps_any(names)).collect();
-            prop_assert_eq!(overlapping, oracle(&owners));
+            let overlapping: Vec<bool> = listeners.iter().map(|names| counts.overlapping.overlaps_any(names)).collect();
+            prop_assert_eq!(overlapping, oracle(&listeners));
         }
     }
 }
