@@ -48,7 +48,7 @@ pub(super) fn findings(spec: &EnvoyProxySpec, engine: &Capabilities) -> Vec<Find
     let path = base_path.field("alpnProtocols");
     match (unsupported.is_empty(), supported.is_empty()) {
         (true, true) if !engine.omits_alpn => {
-            findings.push(Finding::from_cause(&ALPN_CANNOT_BE_DISABLED, path))
+            findings.push(Finding::from_cause(&ALPN_CANNOT_BE_DISABLED, path));
         }
         (true, _) => {}
         (false, true) => findings.push(invalid(

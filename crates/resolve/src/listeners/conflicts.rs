@@ -82,7 +82,7 @@ impl<'a> AcceptedListeners<'a> {
                 match relation {
                     Relation::Merged => own_conflict = own_conflict.max(Some(found)),
                     Relation::SharedAddress => {
-                        older_gateway = Some(older_gateway.map_or(holder, |other| other.min(holder)))
+                        older_gateway = Some(older_gateway.map_or(holder, |other| other.min(holder)));
                     }
                     Relation::Unrelated => {}
                 }
