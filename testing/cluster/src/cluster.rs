@@ -138,7 +138,15 @@ impl Cluster {
     pub fn wait(&self, objects: &[&str], condition: &str) -> Result<(), Error> {
         let mut command = self.kubectl();
         command.args(["wait", "--timeout=60s", &format!("--for={condition}")]).args(objects);
-        programs::output(&mut command).map(drop)
+        let deadline = std::time::Instant::now() + std::time::Duration::from_secs(60);
+        loop {
+            match programs::output(&mut command) {
+                // kubectl fails instead of waiting while a new CRD's conditions are still null.
+                Err(Error::Exit { said: stderr, .. })
+                    if stderr.contains("accessor error") && std::time::Instant::now() < deadline => {}
+                result => return result.map(drop),
+            }
+        }
     }
 
     /// The cluster's network.
