@@ -33,7 +33,7 @@ rows:
   native: PC0350 above
   envoy: "process: bootstrap_merges_and_patches_are_applied"
 - fields: [concurrency]
-  native: "options: settings_say_what_no_option_says"
+  native: "options: options_override_the_envoy_proxy"
   controller: PC0354
   native fleets: "fleets: the minimum drain time is capped by the timeout"
   envoy: "process: envoy_starts_and_stops_as_the_envoy_proxy_configures"
@@ -134,7 +134,7 @@ rows:
   native: &routing "cases: with routingType Service requests go to the cluster IP, if there is one and all Gateways agree"
   envoy: *routing
 - fields: [shutdown.drainTimeout, shutdown.healthCheckFailureDelay, shutdown.minDrainDuration]
-  native: "options: settings_say_what_no_option_says"
+  native: "options: options_override_the_envoy_proxy"
   controller: PC0354
   native fleets: "fleets: the minimum drain time is capped by the timeout"
   envoy: "process: envoy_starts_and_stops_as_the_envoy_proxy_configures"
