@@ -300,6 +300,7 @@ impl<'a> NameMatcher<'a> {
         self.known.is_none_or(|known| present.contains(known))
     }
 
+    #[inline]
     fn matches(self, entry: &Entry, text: &[u8]) -> bool {
         match (self.known, entry.known) {
             (None, None) => entry.name.slice(text).eq_ignore_ascii_case(self.name),
