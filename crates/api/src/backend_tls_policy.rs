@@ -8,13 +8,13 @@ use crate::{
     patterns::{URI, WELL_KNOWN_CA},
     references::{LocalObjectRef, PolicyTargetRef},
     resource::resource,
-    schema::{Required, object, open_enum},
+    schema::{RequiredField, object, open_enum},
     status::PolicyStatus,
     text::{TextLimits, text},
 };
 
 // `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= Required` makes a field mandatory even if its type could be empty, `rules` names
+// lists the CRD's constraints, `= RequiredField` makes a field mandatory even if its type could be empty, `rules` names
 // the object's CEL rules. An `open_enum!` with `limits` accepts any string within them. In `resource!`, the name
 // after the colon is the `Kind`.
 
@@ -33,7 +33,7 @@ object! {
         /// The backends.
         pub target_refs as "targetRefs": Vec<PolicyTargetRef> [
             .items(1, 16).rules(references::TARGETS)
-        ] = Required,
+        ] = RequiredField,
         /// How their certificates are validated.
         pub validation: BackendTlsValidation,
         /// Implementation-specific options.

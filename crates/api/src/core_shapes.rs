@@ -13,6 +13,7 @@ use std::{fmt, marker::PhantomData};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+pub use crate::deprecated::core_shapes::*;
 use crate::{
     patterns::QUANTITY,
     schema::{Integer, List, ReadError, Schema, SchemaType, Shape, Unique},
@@ -22,7 +23,7 @@ use crate::{
 /// A value of the Kubernetes type `T`, as written.
 ///
 /// It stays JSON, since patches and merges work on that, and is decoded into a `T` on demand.
-pub struct Embedded<T> {
+pub struct EmbeddedValue<T> {
     written: Value,
     marker: PhantomData<fn() -> T>,
 }
@@ -32,14 +33,14 @@ pub(crate) trait CoreShape {
     fn schema() -> Schema;
 }
 
-impl<T> Embedded<T> {
+impl<T> EmbeddedValue<T> {
     /// The value as written, with defaults applied.
     pub const fn as_json(&self) -> &Value {
         &self.written
     }
 }
 
-impl<T: DeserializeOwned> Embedded<T> {
+impl<T: DeserializeOwned> EmbeddedValue<T> {
     /// Decodes the value.
     ///
     /// # Errors
@@ -49,7 +50,7 @@ impl<T: DeserializeOwned> Embedded<T> {
     }
 }
 
-impl<T: CoreShape> SchemaType for Embedded<T> {
+impl<T: CoreShape> SchemaType for EmbeddedValue<T> {
     fn schema() -> Schema {
         T::schema()
     }
@@ -66,19 +67,19 @@ impl<T: CoreShape> SchemaType for Embedded<T> {
     }
 }
 
-impl<T> Clone for Embedded<T> {
+impl<T> Clone for EmbeddedValue<T> {
     fn clone(&self) -> Self {
         Self { written: self.written.clone(), marker: PhantomData }
     }
 }
 
-impl<T> PartialEq for Embedded<T> {
+impl<T> PartialEq for EmbeddedValue<T> {
     fn eq(&self, other: &Self) -> bool {
         self.written == other.written
     }
 }
 
-impl<T> fmt::Debug for Embedded<T> {
+impl<T> fmt::Debug for EmbeddedValue<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.written.fmt(f)
     }
@@ -104,7 +105,7 @@ macro_rules! shapes {
             )
         })+
     };
-    (@required) => { $crate::schema::Required };
+    (@required) => { $crate::schema::RequiredField };
 }
 use shapes;
 
@@ -221,7 +222,7 @@ mod tests {
 
     fn assert_schema_matches_type<T: CoreShape + DeserializeOwned + Serialize>() {
         let written = full_value(&T::schema());
-        let embedded = Embedded::<T>::read(written.clone()).expect("it is an object");
+        let embedded = EmbeddedValue::<T>::read(written.clone()).expect("it is an object");
         let typed = embedded.typed().expect("it fits the type");
         assert_eq!(serde_json::to_value(typed).ok(), Some(written));
     }

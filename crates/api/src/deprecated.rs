@@ -20,6 +20,18 @@ pub mod unread {
     pub use crate::unsupported::check_targets;
 }
 
+pub(crate) mod core_shapes {
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `EmbeddedValue`")]
+    pub type Embedded<T> = crate::core_shapes::EmbeddedValue<T>;
+}
+
+pub(crate) mod load_balancer {
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `HashedField`")]
+    pub type Named = crate::cluster_settings::load_balancer::HashedField;
+}
+
 pub(crate) mod diagnostic {
     #[doc(hidden)]
     #[deprecated(note = "renamed to `CappedDiagnostics`")]

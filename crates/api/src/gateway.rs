@@ -13,13 +13,13 @@ use crate::{
     port::PortNumber,
     references::{LocalObjectRef, ObjectRef, SecretObjectRef},
     resource::resource,
-    schema::{Required, object, open_enum},
+    schema::{RequiredField, object, open_enum},
     status::{Condition, MAX_CONDITIONS, pending_conditions},
     text::{TextLimits, text},
 };
 
 // `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= value` is the default, `= Required` makes a field mandatory even if its type
+// lists the CRD's constraints, `= value` is the default, `= RequiredField` makes a field mandatory even if its type
 // could be empty, `rules` names the object's CEL rules. An `open_enum!` with `limits` accepts any string within
 // them. In `resource!`, the name after the colon is the `Kind`.
 
@@ -43,7 +43,7 @@ object! {
             .unique_by(&["name"])
             .rules(listeners::GATEWAY_LISTENERS)
             .item_rules(&[&listeners::FILTERS_NEED_HTTP])
-        ] = Required,
+        ] = RequiredField,
         /// The requested addresses.
         pub addresses: Vec<GatewayAddress> [
             .max_items(16).addresses().rules(gateways::ADDRESSES)
@@ -217,7 +217,7 @@ object! {
         /// The CA certificates to verify clients with.
         pub ca_certificate_refs as "caCertificateRefs": Vec<ObjectRef> [
             .items(1, 16).rules(&[&references::TRUST_BUNDLES])
-        ] = Required,
+        ] = RequiredField,
         /// What happens to a client without a valid certificate.
         pub mode: ClientValidationMode = json!("AllowValidOnly"),
     }

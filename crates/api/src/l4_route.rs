@@ -7,12 +7,12 @@ use crate::{
     references::{BackendRef, ParentRef},
     resource::resource,
     route::{MAX_BACKENDS, MAX_PARENTS},
-    schema::{Required, object},
+    schema::{RequiredField, object},
     status::RouteStatus,
 };
 
 // `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= Required` makes a field mandatory even if its type could be empty. In
+// lists the CRD's constraints, `= RequiredField` makes a field mandatory even if its type could be empty. In
 // `resource!`, the name after the colon is the `Kind`.
 
 resource! {
@@ -42,7 +42,7 @@ object! {
         /// Whether it also attaches to default Gateways.
         pub use_default_gateways as "useDefaultGateways": Option<DefaultScope>,
         /// Its rule. Only v1alpha2 has several.
-        pub rules: Vec<L4RouteRule> [.items(1, 1)] = Required,
+        pub rules: Vec<L4RouteRule> [.items(1, 1)] = RequiredField,
     }
 }
 
@@ -53,6 +53,6 @@ object! {
         /// Its name, unique within the route.
         pub name: Option<SectionName>,
         /// The backends.
-        pub backend_refs as "backendRefs": Vec<BackendRef> [.items(1, MAX_BACKENDS)] = Required,
+        pub backend_refs as "backendRefs": Vec<BackendRef> [.items(1, MAX_BACKENDS)] = RequiredField,
     }
 }

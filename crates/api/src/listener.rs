@@ -13,7 +13,7 @@ use crate::{
     patterns::PROTOCOL,
     port::PortNumber,
     references::{LocalObjectRef, SecretObjectRef},
-    schema::{Required, object, open_enum},
+    schema::{RequiredField, object, open_enum},
     status::{Condition, MAX_CONDITIONS},
     text::TextLimits,
 };
@@ -22,7 +22,7 @@ use crate::{
 pub const MAX_LISTENERS: usize = 64;
 
 // `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= value` is the default, `= Required` makes a field mandatory even if its type
+// lists the CRD's constraints, `= value` is the default, `= RequiredField` makes a field mandatory even if its type
 // could be empty, `rules` names the object's CEL rules. An `open_enum!` with `limits` accepts any string within
 // them.
 
@@ -180,6 +180,6 @@ object! {
         /// How many routes are attached.
         pub attached_routes as "attachedRoutes": i32,
         /// Its conditions.
-        pub conditions: Vec<Condition> [.max_items(MAX_CONDITIONS).unique_by(&["type"])] = Required,
+        pub conditions: Vec<Condition> [.max_items(MAX_CONDITIONS).unique_by(&["type"])] = RequiredField,
     }
 }

@@ -7,12 +7,12 @@ use crate::{
     listener::{Listener, ListenerStatus, MAX_LISTENERS},
     references::ParentGatewayRef,
     resource::resource,
-    schema::{Required, object},
+    schema::{RequiredField, object},
     status::{Condition, MAX_CONDITIONS, pending_conditions},
 };
 
 // `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= value` is the default, `= Required` makes a field mandatory even if its type
+// lists the CRD's constraints, `= value` is the default, `= RequiredField` makes a field mandatory even if its type
 // could be empty. In `resource!`, the name after the colon is the `Kind`.
 
 resource! {
@@ -34,7 +34,7 @@ object! {
             .items(1, MAX_LISTENERS)
             .unique_by(&["name"])
             .rules(listeners::SET_LISTENERS)
-        ] = Required,
+        ] = RequiredField,
     }
 }
 

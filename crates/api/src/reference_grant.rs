@@ -3,11 +3,11 @@
 use crate::{
     names::{Group, KindName, Namespace, ObjectName},
     resource::resource,
-    schema::{Required, object},
+    schema::{RequiredField, object},
 };
 
 // `object!` defines a struct and its CRD schema (see `schema/object.rs`): `[..]` lists the CRD's constraints, `=
-// Required` makes a field mandatory even if its type could be empty. In `resource!`, the name after the colon is
+// RequiredField` makes a field mandatory even if its type could be empty. In `resource!`, the name after the colon is
 // the `Kind`.
 
 resource! {
@@ -22,9 +22,9 @@ object! {
     #[derive(Eq)]
     pub struct ReferenceGrantSpec {
         /// The referring objects.
-        pub from: Vec<ReferenceGrantFrom> [.items(1, 16)] = Required,
+        pub from: Vec<ReferenceGrantFrom> [.items(1, 16)] = RequiredField,
         /// The objects that they may refer to.
-        pub to: Vec<ReferenceGrantTo> [.items(1, 16)] = Required,
+        pub to: Vec<ReferenceGrantTo> [.items(1, 16)] = RequiredField,
     }
 }
 

@@ -130,10 +130,10 @@ pub(crate) enum IfAbsent {
 
 /// Marks a field as required ([`IfAbsent::Rejected`]) although its type would allow it to be absent.
 #[derive(Debug)]
-pub(crate) struct Required;
+pub(crate) struct RequiredField;
 
-impl From<Required> for IfAbsent {
-    fn from(Required: Required) -> Self {
+impl From<RequiredField> for IfAbsent {
+    fn from(RequiredField: RequiredField) -> Self {
         Self::Rejected
     }
 }

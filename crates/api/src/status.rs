@@ -8,7 +8,7 @@ pub use crate::deprecated::status::*;
 use crate::{
     patterns::{CONDITION_REASON, CONDITION_TYPE, CONTROLLER_NAME},
     references::ParentRef,
-    schema::{Required, object, open_enum},
+    schema::{RequiredField, object, open_enum},
     text::text,
 };
 
@@ -16,7 +16,7 @@ use crate::{
 pub const MAX_CONDITIONS: usize = 8;
 
 // `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= Required` makes a field mandatory even if its type could be empty.
+// lists the CRD's constraints, `= RequiredField` makes a field mandatory even if its type could be empty.
 
 text! {
     /// The type of a condition, such as `Accepted`.
@@ -57,7 +57,7 @@ object! {
         pub observed_generation as "observedGeneration": Option<i64> [.min(0)],
         /// When `status` last changed. The API requires it; resolution leaves it empty and the status writer fills
         /// it in.
-        pub last_transition_time as "lastTransitionTime": Option<Timestamp> = Required,
+        pub last_transition_time as "lastTransitionTime": Option<Timestamp> = RequiredField,
         /// Why, in one word.
         pub reason: ConditionReason,
         /// Why, in a sentence.
@@ -91,7 +91,7 @@ object! {
     #[derive(Eq, Default)]
     pub struct RouteStatus {
         /// The entries of all controllers.
-        pub parents: Vec<RouteParentStatus> [.max_items(32)] = Required,
+        pub parents: Vec<RouteParentStatus> [.max_items(32)] = RequiredField,
     }
 }
 
@@ -104,7 +104,7 @@ object! {
         /// The controller that wrote this entry.
         pub controller_name as "controllerName": ControllerName,
         /// Its conditions.
-        pub conditions: Vec<Condition> [.items(1, MAX_CONDITIONS).unique_by(&["type"])] = Required,
+        pub conditions: Vec<Condition> [.items(1, MAX_CONDITIONS).unique_by(&["type"])] = RequiredField,
     }
 }
 
@@ -113,7 +113,7 @@ object! {
     #[derive(Eq, Default)]
     pub struct PolicyStatus {
         /// The entries of all controllers.
-        pub ancestors: Vec<PolicyAncestorStatus> [.max_items(MAX_ANCESTORS)] = Required,
+        pub ancestors: Vec<PolicyAncestorStatus> [.max_items(MAX_ANCESTORS)] = RequiredField,
     }
 }
 
@@ -129,7 +129,7 @@ object! {
         /// The controller that wrote this entry.
         pub controller_name as "controllerName": ControllerName,
         /// Its conditions.
-        pub conditions: Vec<Condition> [.items(1, MAX_CONDITIONS).unique_by(&["type"])] = Required,
+        pub conditions: Vec<Condition> [.items(1, MAX_CONDITIONS).unique_by(&["type"])] = RequiredField,
     }
 }
 

@@ -8,7 +8,7 @@ use crate::{
     references::ParentRef,
     resource::resource,
     route::MAX_PARENTS,
-    schema::{Required, object},
+    schema::{RequiredField, object},
     status::RouteStatus,
 };
 
@@ -16,7 +16,7 @@ use crate::{
 pub const MAX_SERVER_NAMES: usize = 1024;
 
 // `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= Required` makes a field mandatory even if its type could be empty. In
+// lists the CRD's constraints, `= RequiredField` makes a field mandatory even if its type could be empty. In
 // `resource!`, the name after the colon is the `Kind`.
 
 resource! {
@@ -40,8 +40,8 @@ object! {
         /// The server names it serves. Only v1alpha2 may leave them out.
         pub hostnames: Vec<Hostname> [
             .items(1, MAX_SERVER_NAMES).rules(routes::TLS_HOSTNAMES)
-        ] = Required,
+        ] = RequiredField,
         /// Its rule. Only v1alpha2 has several.
-        pub rules: Vec<L4RouteRule> [.items(1, 1)] = Required,
+        pub rules: Vec<L4RouteRule> [.items(1, 1)] = RequiredField,
     }
 }

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use crate::connection;
 use crate::listen::{Accepted, OpenPort, balance};
 use crate::reason::Reason;
-use crate::shared::Shared;
+use crate::shared::ProxyState;
 use crate::worker::Worker;
 
 /// Accepts on one socket until `closing` is set.
@@ -86,7 +86,7 @@ async fn after_error(worker: &Rc<Worker>, error: &io::Error) {
 
 /// Logs once when accepting has recovered.
 async fn log_recovery(worker: Rc<Worker>) {
-    let Shared { exhaustion, options, .. } = &*worker.shared;
+    let ProxyState { exhaustion, options, .. } = &*worker.shared;
     loop {
         match exhaustion.take_if_ended(Instant::now(), options.limits.accept_pause) {
             Err(later) => tokio::time::sleep_until(later.into()).await,

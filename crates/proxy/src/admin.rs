@@ -19,7 +19,7 @@ use tokio::sync::oneshot;
 use crate::inherited::Inherited;
 use crate::listen::dual_stack::{bind_dual_stack, with_ipv4_fallback};
 use crate::proxy::StartError;
-use crate::shared::{Phase, Shared};
+use crate::shared::{Phase, ProxyState};
 use crate::telemetry::{endpoints, metrics};
 
 /// How long a connection may last. It carries one request.
@@ -61,7 +61,7 @@ pub(crate) fn bind(address: SocketAddr, inherited: &mut Inherited) -> Result<Adm
 }
 
 /// Serves until `closing` completes.
-pub(crate) async fn serve(socket: AdminSocket, shared: Arc<Shared>, closing: oneshot::Receiver<()>) {
+pub(crate) async fn serve(socket: AdminSocket, shared: Arc<ProxyState>, closing: oneshot::Receiver<()>) {
     let listener = match TcpListener::from_std(socket.listener) {
         Ok(listener) => listener,
         Err(error) => return tracing::error!(%error, "cannot serve the admin endpoint"),
@@ -79,7 +79,7 @@ pub(crate) async fn serve(socket: AdminSocket, shared: Arc<Shared>, closing: one
     portcullis_http_server::serve(listener, config, AdminHandler(shared), closing).await;
 }
 
-struct AdminHandler(Arc<Shared>);
+struct AdminHandler(Arc<ProxyState>);
 
 impl Handler for AdminHandler {
     async fn handle(&self, request: Request) -> Response {
@@ -117,14 +117,14 @@ fn accepts_gzip(headers: &HeaderMap) -> bool {
 const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// `exclude` skips a check, as it does for the API server's own `/readyz`.
-fn fails_cluster_check(head: &Parts, shared: &Shared) -> bool {
+fn fails_cluster_check(head: &Parts, shared: &ProxyState) -> bool {
     let is_excluded =
         head.uri.query().is_some_and(|query| query.split('&').any(|one| one == "exclude=cluster"));
     !is_excluded && shared.cluster_sync.get().is_some_and(|read| read().is_disconnected)
 }
 
 /// The status, content type and body of the response.
-fn route(head: &Parts, shared: &Shared) -> (u16, &'static str, String) {
+fn route(head: &Parts, shared: &ProxyState) -> (u16, &'static str, String) {
     if !matches!(head.method, Method::GET | Method::HEAD) {
         return (405, TEXT, "only GET and HEAD\n".into());
     }

@@ -21,7 +21,7 @@ use crate::quic::{
     DrainingRelays, EndpointSetup, HandoverState, Identity, Keys, PortState, PreparedPort, Sockets,
 };
 use crate::runtime::{Command, WorkerHandle};
-use crate::shared::{Phase, Shared};
+use crate::shared::{Phase, ProxyState};
 use crate::tables::{Builder, Config, ServedPort};
 
 /// The initial and the maximum interval between retries of failed binds.
@@ -29,7 +29,7 @@ const RETRY: (Duration, Duration) = (Duration::from_millis(250), Duration::from_
 
 /// The state that changes with the configuration.
 pub(crate) struct Control {
-    shared: Arc<Shared>,
+    shared: Arc<ProxyState>,
     state: Mutex<State>,
 }
 
@@ -76,7 +76,7 @@ struct Quic {
 
 impl Control {
     pub(crate) fn start(
-        shared: &Arc<Shared>,
+        shared: &Arc<ProxyState>,
         mut inherited: Inherited,
         reporter: Sender<Report>,
     ) -> io::Result<Control> {

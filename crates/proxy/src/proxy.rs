@@ -17,7 +17,7 @@ use crate::inherited::Inherited;
 use crate::listen::bind::BindFailure;
 use crate::options::{Drain, ProxyOptions};
 use crate::quic::{DrainingRelays, HandoverState};
-use crate::shared::{ClusterSync, Phase, Shared};
+use crate::shared::{ClusterSync, Phase, ProxyState};
 
 /// How often a draining proxy checks for open connections.
 const DRAIN_POLL: Duration = Duration::from_millis(20);
@@ -27,7 +27,7 @@ pub struct Proxy;
 
 /// A running proxy. Dropping this stops it immediately; call [`ProxyHandle::drain`] first for a graceful shutdown.
 pub struct ProxyHandle {
-    shared: Arc<Shared>,
+    shared: Arc<ProxyState>,
     control: Arc<Control>,
     admin: Option<SocketAddr>,
     /// A duplicate of the admin socket, for a handover.
@@ -85,7 +85,7 @@ impl Proxy {
         options.admin = local;
         let logs = ConfiguredLogs::new(options.limits.access_log_bytes.0);
         let access_log = options.access_log.as_ref().map(|log| BuiltinLog::open(log, &logs)).transpose()?;
-        let shared = Arc::new(Shared::new(options, access_log, logs));
+        let shared = Arc::new(ProxyState::new(options, access_log, logs));
         let (reporter, reports): (Sender<Report>, _) = channel();
         let control = Arc::new(Control::start(&shared, inherited, reporter)?);
         let admin_socket = Mutex::new(admin.as_ref().map(admin::AdminSocket::try_clone).transpose()?);

@@ -15,7 +15,7 @@ use tokio::sync::{mpsc, watch};
 
 use crate::l4::udp;
 use crate::listen::{Accepted, OpenPort};
-use crate::shared::Shared;
+use crate::shared::ProxyState;
 use crate::telemetry::export;
 use crate::upstream::Cluster;
 use crate::worker::Worker;
@@ -50,7 +50,7 @@ pub(crate) struct WorkerHandle {
 }
 
 impl WorkerHandle {
-    pub(crate) fn start(index: usize, shared: &Arc<Shared>) -> io::Result<WorkerHandle> {
+    pub(crate) fn start(index: usize, shared: &Arc<ProxyState>) -> io::Result<WorkerHandle> {
         let runtime = || {
             tokio::runtime::Builder::new_current_thread().enable_all().build_local(LocalOptions::default())
         };
@@ -91,7 +91,7 @@ impl Drop for WorkerHandle {
     }
 }
 
-async fn run(index: usize, shared: Arc<Shared>, commands: mpsc::UnboundedReceiver<Command>) {
+async fn run(index: usize, shared: Arc<ProxyState>, commands: mpsc::UnboundedReceiver<Command>) {
     let worker = Rc::new(Worker::new(index, shared));
     tokio::task::spawn_local(Rc::clone(&worker.wheel).run());
     tokio::task::spawn_local(sweep(Rc::clone(&worker)));

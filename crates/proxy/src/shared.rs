@@ -24,7 +24,7 @@ pub struct ClusterSync {
 }
 
 /// The state that all threads of a proxy share.
-pub(crate) struct Shared {
+pub(crate) struct ProxyState {
     pub(crate) options: ProxyOptions,
     pub(crate) metrics: Vec<Arc<WorkerMetrics>>,
     pub(crate) access_log: Option<BuiltinLog>,
@@ -61,9 +61,13 @@ pub(crate) enum Phase {
     Draining,
 }
 
-impl Shared {
-    pub(crate) fn new(options: ProxyOptions, access_log: Option<BuiltinLog>, logs: ConfiguredLogs) -> Shared {
-        Shared {
+impl ProxyState {
+    pub(crate) fn new(
+        options: ProxyOptions,
+        access_log: Option<BuiltinLog>,
+        logs: ConfiguredLogs,
+    ) -> ProxyState {
+        ProxyState {
             endpoints: Arc::new(EndpointSets::new(&options.limits, &options.clock)),
             metrics: (0..options.workers).map(|_| Arc::default()).collect(),
             balance: WorkerBalancer::new(options.workers),
@@ -115,7 +119,7 @@ impl Shared {
         self.handed_over.send_replace(true);
     }
 
-    /// Watches for [`Shared::mark_handed_over`].
+    /// Watches for [`ProxyState::mark_handed_over`].
     pub(crate) fn handed_over(&self) -> watch::Receiver<bool> {
         self.handed_over.subscribe()
     }

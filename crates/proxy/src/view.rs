@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use portcullis_model::BindAddress;
 
-use crate::shared::Shared;
+use crate::shared::ProxyState;
 use crate::tables::{Config, ServedPort, Sinks};
 
 /// A worker's current configuration. Only running requests keep an older one alive.
@@ -22,7 +22,7 @@ pub(crate) struct ConfigSnapshot {
 
 impl View {
     /// The newest configuration.
-    pub(crate) fn current(&self, shared: &Shared) -> Rc<ConfigSnapshot> {
+    pub(crate) fn current(&self, shared: &ProxyState) -> Rc<ConfigSnapshot> {
         let generation = shared.generation();
         if self.0.borrow().generation != generation {
             self.renew(shared, generation);
@@ -34,7 +34,7 @@ impl View {
     /// name.
     #[cold]
     #[inline(never)]
-    fn renew(&self, shared: &Shared, generation: u64) {
+    fn renew(&self, shared: &ProxyState, generation: u64) {
         // The generation was read first, so a newer configuration stored meanwhile is picked up by the next call.
         self.0.replace(Rc::new(ConfigSnapshot { generation, config: shared.config() }));
     }

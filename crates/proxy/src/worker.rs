@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 use crate::budget::{Budget, ConcurrencyLimit};
 use crate::buffers::Buffers;
 use crate::scratch::Scratches;
-use crate::shared::{Phase, Shared};
+use crate::shared::{Phase, ProxyState};
 use crate::tables::ExportChannel;
 use crate::timer::{Timer, Wheel};
 use crate::tls::ClientAuth;
@@ -23,7 +23,7 @@ use crate::view::{ConfigSnapshot, View};
 /// The state that a worker's tasks share.
 pub(crate) struct Worker {
     pub(crate) index: usize,
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) shared: Arc<ProxyState>,
     pub(crate) metrics: Arc<WorkerMetrics>,
     pub(crate) buffers: Rc<Buffers>,
     pub(crate) scratches: Scratches,
@@ -52,7 +52,7 @@ impl Drop for OpenConnection {
 }
 
 impl Worker {
-    pub(crate) fn new(index: usize, shared: Arc<Shared>) -> Worker {
+    pub(crate) fn new(index: usize, shared: Arc<ProxyState>) -> Worker {
         let metrics = shared.metrics.get(index).cloned().unwrap_or_default();
         let policy = AddressPolicy { admin: shared.options.admin, scope: shared.options.upstreams.clone() };
         let buffers = Rc::default();

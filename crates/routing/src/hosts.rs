@@ -9,19 +9,19 @@ use crate::keyed::{Keyed, KeyedMap};
 
 /// Values by host pattern, found by a hash probe for the host and one for each of its suffixes.
 pub(crate) struct HostMap<V> {
-    exact: KeyedMap<Named<V>>,
-    suffixes: KeyedMap<Named<V>>,
+    exact: KeyedMap<HostEntry<V>>,
+    suffixes: KeyedMap<HostEntry<V>>,
     /// The depths of the suffixes, in labels.
     labels: Depths,
     any: Option<V>,
 }
 
-struct Named<V> {
+struct HostEntry<V> {
     name: Key,
     value: V,
 }
 
-impl<V> Keyed for Named<V> {
+impl<V> Keyed for HostEntry<V> {
     type Key = [u8];
 
     fn key(&self) -> &[u8] {
@@ -29,9 +29,9 @@ impl<V> Keyed for Named<V> {
     }
 }
 
-impl<V: Clone> Clone for Named<V> {
+impl<V: Clone> Clone for HostEntry<V> {
     fn clone(&self) -> Self {
-        Named { name: self.name.clone(), value: self.value.clone() }
+        HostEntry { name: self.name.clone(), value: self.value.clone() }
     }
 }
 
@@ -86,7 +86,10 @@ impl<V: Clone> HostMap<V> {
         self.any.as_ref().and_then(find)
     }
 
-    fn suffixes_of<'t, 'h>(&'t self, host: &'h str) -> impl Iterator<Item = &'t Named<V>> + use<'t, 'h, V> {
+    fn suffixes_of<'t, 'h>(
+        &'t self,
+        host: &'h str,
+    ) -> impl Iterator<Item = &'t HostEntry<V>> + use<'t, 'h, V> {
         let dots = host.bytes().filter(|byte| *byte == b'.').count();
         let ends = host.match_indices('.').enumerate();
         ends.filter_map(move |(index, (at, _))| {
@@ -119,7 +122,7 @@ impl<V: Clone> HostMap<V> {
                 (&mut self.suffixes, name)
             }
         };
-        let create = || Named { name: name.as_str().as_bytes().into(), value: make() };
+        let create = || HostEntry { name: name.as_str().as_bytes().into(), value: make() };
         map.get_or_insert_with(name.as_str(), create).map(|named| &mut named.value)
     }
 

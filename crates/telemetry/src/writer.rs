@@ -25,13 +25,13 @@ static PROCESS_LOG_LOST: LazyLock<Arc<AtomicU64>> = LazyLock::new(Arc::default);
 /// Writes log lines on a thread of its own. Lines that find the queue full, or cannot be written, are dropped, counted
 /// and reported in the process's log.
 pub struct LogWriter {
-    shared: Arc<Shared>,
+    shared: Arc<WriterState>,
     queue: Sender<Message>,
     /// In bytes.
     capacity: usize,
 }
 
-struct Shared {
+struct WriterState {
     output: Output,
     losses: Losses,
     /// The cost of the lines that are queued or being written, in bytes.
@@ -72,8 +72,12 @@ impl LogWriter {
     }
 
     fn start(output: Output, losses: Losses, capacity: usize) -> io::Result<LogWriter> {
-        let shared =
-            Arc::new(Shared { output, losses, queued: AtomicUsize::new(0), closed: AtomicBool::new(false) });
+        let shared = Arc::new(WriterState {
+            output,
+            losses,
+            queued: AtomicUsize::new(0),
+            closed: AtomicBool::new(false),
+        });
         let (queue, messages) = channel();
         let thread = Arc::clone(&shared);
         std::thread::Builder::new()
@@ -132,7 +136,7 @@ struct Batch {
     cost: usize,
 }
 
-impl Shared {
+impl WriterState {
     /// Writes what is queued, until the writer is dropped.
     fn write_queued(&self, messages: &Receiver<Message>) {
         let mut batch = Batch::default();

@@ -15,7 +15,7 @@ use portcullis_model::{
 use super::body::{ClusterBody, ListenerDefaults, Reference, Secret, SecretBody};
 use super::cbor;
 use crate::names;
-use cached::Cached;
+use cached::CachedResource;
 use frontends::Frontends;
 
 /// Translates successive models. Unchanged resources are not encoded again, and keep their allocation.
@@ -28,8 +28,8 @@ pub struct NativeTranslator {
     frontends: Frontends,
     /// The TLS defaults that `clusters` were encoded with.
     tls_defaults: ListenerDefaults,
-    clusters: BTreeMap<ClusterKey, Cached<Cluster, ClusterBody>>,
-    endpoints: BTreeMap<EndpointsKey, Cached<Endpoints, Arc<Endpoints>>>,
+    clusters: BTreeMap<ClusterKey, CachedResource<Cluster, ClusterBody>>,
+    endpoints: BTreeMap<EndpointsKey, CachedResource<Endpoints, Arc<Endpoints>>>,
     secrets: BTreeMap<Reference, (Secret, Arc<Resource>)>,
 }
 
@@ -75,7 +75,7 @@ impl NativeTranslator {
         for key in self.frontends.clusters() {
             let Some(cluster) = model.clusters.get(key) else { continue };
             let previous = self.clusters.remove(key);
-            let cached = Cached::update(
+            let cached = CachedResource::update(
                 previous,
                 cluster,
                 || ClusterBody::from_model(cluster, &self.tls_defaults),
@@ -87,11 +87,11 @@ impl NativeTranslator {
                 continue;
             };
             let previous = self.endpoints.remove(key);
-            let cached = Cached::update(previous, current, || Arc::clone(current), encode_endpoints);
+            let cached = CachedResource::update(previous, current, || Arc::clone(current), encode_endpoints);
             endpoints.insert(key.clone(), cached);
         }
-        self.snapshot.renew(ResourceType::NativeCluster, clusters.values().map(Cached::resource));
-        self.snapshot.renew(ResourceType::NativeEndpoints, endpoints.values().map(Cached::resource));
+        self.snapshot.renew(ResourceType::NativeCluster, clusters.values().map(CachedResource::resource));
+        self.snapshot.renew(ResourceType::NativeEndpoints, endpoints.values().map(CachedResource::resource));
         (self.clusters, self.endpoints) = (clusters, endpoints);
     }
 

@@ -17,7 +17,7 @@ use crate::routes::{
 };
 use crate::settings::Settings;
 use crate::{clusters, endpoints, listeners, names, secrets};
-use cached::{Cached, Input};
+use cached::{CachedResource, Input};
 
 /// Translates successive models. Unchanged resources are not encoded again, and keep their allocation.
 #[derive(Debug)]
@@ -30,8 +30,8 @@ pub struct Translator {
 /// The previous resources and their inputs.
 #[derive(Debug, Default)]
 struct Cache {
-    listeners: BTreeMap<BindAddress, Cached>,
-    tables: BTreeMap<Arc<str>, Cached>,
+    listeners: BTreeMap<BindAddress, CachedResource>,
+    tables: BTreeMap<Arc<str>, CachedResource>,
     secrets: BTreeMap<Origin, (Arc<Certificate>, Arc<Resource>)>,
     clusters: Vec<CachedCluster>,
 }
@@ -92,9 +92,9 @@ impl Translator {
     fn listeners_and_tables(
         &self,
         backends: &Backends<'_>,
-        mut listeners: BTreeMap<BindAddress, Cached>,
-        mut tables: BTreeMap<Arc<str>, Cached>,
-    ) -> (BTreeMap<BindAddress, Cached>, BTreeMap<Arc<str>, Cached>) {
+        mut listeners: BTreeMap<BindAddress, CachedResource>,
+        mut tables: BTreeMap<Arc<str>, CachedResource>,
+    ) -> (BTreeMap<BindAddress, CachedResource>, BTreeMap<Arc<str>, CachedResource>) {
         let (settings, locality) = (&self.settings, &self.settings.locality);
         let (mut new_listeners, mut new_tables) = (BTreeMap::new(), BTreeMap::new());
         for (address, port) in &backends.model.ports {
@@ -103,7 +103,7 @@ impl Translator {
             let make = |_: &Input, upstreams: &UpstreamRecorder<'_>, _: &mut VirtualHostCache| {
                 listeners::resource(address, port, settings, upstreams)
             };
-            let cached = Cached::update(listeners.remove(address), input, backends, locality, make);
+            let cached = CachedResource::update(listeners.remove(address), input, backends, locality, make);
             new_listeners.extend(cached.map(|cached| (*address, cached)));
             if address.transport == Transport::Udp {
                 continue; // HTTP/3 uses the tables of the TCP port
@@ -118,7 +118,7 @@ impl Translator {
                         hosts,
                     ))
                 };
-                let cached = Cached::update(tables.remove(&name), input, backends, locality, make);
+                let cached = CachedResource::update(tables.remove(&name), input, backends, locality, make);
                 new_tables.extend(cached.map(|cached| (name, cached)));
             }
         }

@@ -12,9 +12,9 @@
 )]
 
 pub mod collector;
+pub mod configured_gateway;
 mod deprecated;
 pub mod files;
-pub mod governed;
 pub mod http;
 pub mod manifests;
 pub mod program;

@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use serde_json::{Value, json};
 
+pub use crate::deprecated::load_balancer::*;
 use crate::{
     cel::cluster_settings as rules,
     duration::Duration,
@@ -14,7 +15,7 @@ use crate::{
 };
 
 // `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= value` is the default, `= Required` makes a field mandatory even if its type
+// lists the CRD's constraints, `= value` is the default, `= RequiredField` makes a field mandatory even if its type
 // could be empty, `rules` names the object's CEL rules.
 
 object! {
@@ -102,13 +103,13 @@ object! {
         /// The part of the request that is hashed.
         pub hash_type as "type": HashType,
         /// A header.
-        pub header: Option<Named>,
+        pub header: Option<HashedField>,
         /// Headers.
-        pub headers: Vec<Named>,
+        pub headers: Vec<HashedField>,
         /// A cookie.
         pub cookie: Option<HashCookie>,
         /// Query parameters.
-        pub query_params as "queryParams": Vec<Named>,
+        pub query_params as "queryParams": Vec<HashedField>,
         /// The size of the Maglev table, which must be prime.
         pub table_size as "tableSize": Option<u32> [.range(2, 5_000_011).without_format()] = json!(65_537),
     }
@@ -132,9 +133,9 @@ open_enum! {
 }
 
 object! {
-    /// A header or query parameter.
+    /// A header or query parameter to hash.
     #[derive(Eq)]
-    pub struct Named {
+    pub struct HashedField {
         /// Its name.
         pub name: Arc<str>,
     }
@@ -175,7 +176,7 @@ object! {
     #[derive(Eq)]
     pub struct EndpointOverride {
         /// Where the endpoint is read from.
-        pub extract_from as "extractFrom": Vec<OverrideSource> [.items(1, 10)] = crate::schema::Required,
+        pub extract_from as "extractFrom": Vec<OverrideSource> [.items(1, 10)] = crate::schema::RequiredField,
     }
 }
 

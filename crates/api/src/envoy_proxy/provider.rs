@@ -14,7 +14,7 @@ use crate::{
 };
 
 // `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `=
-// Required` makes a field mandatory even if its type could be empty, `rules` names the object's CEL rules.
+// RequiredField` makes a field mandatory even if its type could be empty, `rules` names the object's CEL rules.
 
 object! {
     /// Where proxies run.
@@ -74,6 +74,6 @@ object! {
         /// `StrategicMerge` (the default) or `JSONMerge`. The CRD accepts any string.
         pub patch_type as "type": Option<Arc<str>>,
         /// The patch.
-        pub value: Value = crate::schema::Required,
+        pub value: Value = crate::schema::RequiredField,
     }
 }

@@ -9,7 +9,8 @@
 /// - `Type`: an `Option`, list or map may be absent; any other type is required.
 /// - `[.limit(..)]`: further constraints, as method calls on [`Field`](super::Field).
 /// - `= json!(..)`: the default for an absent field.
-/// - `= Required`: the field must be present although its type is optional; see [`Required`](super::Required).
+/// - `= RequiredField`: the field must be present although its type is optional; see
+///   [`RequiredField`](super::RequiredField).
 ///
 /// A field with `=` is encoded even if it is an empty list. CEL rules for the whole object follow the struct, after
 /// the keyword `rules`.

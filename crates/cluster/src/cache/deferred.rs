@@ -228,7 +228,7 @@ impl WatchCache {
     }
 
     /// Discards a deferred change because the object was deleted or replaced.
-    pub(super) fn drop_deferred(&mut self, key: &ObjectKey) -> Option<Superseded> {
+    pub(super) fn drop_deferred(&mut self, key: &ObjectKey) -> Option<SupersededChange> {
         let DeferredObject { change, dependencies, deadline, is_initial } = self.deferred.remove(key)?;
         for dependency in dependencies {
             self.remove_waiter(&dependency, key);
@@ -236,12 +236,12 @@ impl WatchCache {
         if let DeferredChange::Version(received) = change {
             self.drop_references(Some(&received.targets));
         }
-        Some(Superseded { deadline, is_initial })
+        Some(SupersededChange { deadline, is_initial })
     }
 }
 
 /// What a deferred change passes on to the one that replaces it.
-pub(super) struct Superseded {
+pub(super) struct SupersededChange {
     deadline: Option<Instant>,
     is_initial: bool,
 }

@@ -30,7 +30,7 @@ pub(super) struct ClientCertificate {
 pub(super) struct Credentials {
     source: Source,
     /// Locked during a refresh, so that concurrent requests share one.
-    cached: Mutex<Cached>,
+    cached: Mutex<CachedCredential>,
 }
 
 enum Source {
@@ -40,7 +40,7 @@ enum Source {
     Exec(Box<ExecConfig>),
 }
 
-struct Cached {
+struct CachedCredential {
     result: Result<Arc<Credential>, String>,
     fetched: Instant,
     is_rejected: bool,
@@ -58,7 +58,7 @@ impl Credentials {
         let result = Ok(Arc::new(source.fetch().await?));
         Ok(Credentials {
             source,
-            cached: Mutex::new(Cached { result, fetched: Instant::now(), is_rejected: false }),
+            cached: Mutex::new(CachedCredential { result, fetched: Instant::now(), is_rejected: false }),
         })
     }
 
@@ -86,7 +86,7 @@ impl Credentials {
     }
 }
 
-impl Cached {
+impl CachedCredential {
     fn is_due(&self) -> bool {
         let is_expiring = |expiry: Timestamp| Timestamp::now() + CREDENTIAL_EXPIRY_MARGIN >= expiry;
         let is_good =

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::conditions::status_json;
 use crate::reconciler::Reconciler;
-use deferred::Deferred;
+use deferred::DeferredStatuses;
 
 /// How long a status that is about to change is deferred. The proxy reports within milliseconds, and a restarted
 /// controller should not rewrite statuses that are already correct.
@@ -28,7 +28,7 @@ pub(super) struct Statuses {
     /// The objects observed since the last update of desired statuses.
     observed: BTreeSet<ObjectKey>,
     /// The objects for which the proxy has not reported yet.
-    deferred: Deferred,
+    deferred: DeferredStatuses,
     /// The end of the period in which proxies may still be reconnecting.
     reconnect_deadline: Instant,
 }
@@ -44,7 +44,7 @@ impl Statuses {
     ) -> Self {
         let writer = StatusWriter::start(client, controllers, leading);
         let reconnect_deadline = Instant::now() + reconnect_grace;
-        Self { writer, observed: BTreeSet::new(), deferred: Deferred::default(), reconnect_deadline }
+        Self { writer, observed: BTreeSet::new(), deferred: DeferredStatuses::default(), reconnect_deadline }
     }
 
     /// Records the statuses that the API server holds.

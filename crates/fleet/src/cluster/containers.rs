@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use portcullis_api::core_shapes::Embedded;
+use portcullis_api::core_shapes::EmbeddedValue;
 use portcullis_api::merge::Merge;
 use serde_json::{Value, json};
 
@@ -94,7 +94,7 @@ pub(super) fn merge_list(
 }
 
 /// The values as raw JSON.
-pub(super) fn to_json<T>(values: Option<&[Embedded<T>]>) -> Vec<Value> {
+pub(super) fn to_json<T>(values: Option<&[EmbeddedValue<T>]>) -> Vec<Value> {
     values.into_iter().flatten().map(|value| value.as_json().clone()).collect()
 }
 
@@ -143,7 +143,7 @@ fn resources(fleet: &Fleet, program: &Program) -> Value {
 
 fn security_context(fleet: &Fleet) -> Value {
     let settings = fleet.container_settings().and_then(|settings| settings.security_context.as_ref());
-    pods::with_overrides(pods::restricted_security_context(), settings.map(Embedded::as_json))
+    pods::with_overrides(pods::restricted_security_context(), settings.map(EmbeddedValue::as_json))
 }
 
 fn mounts(program: &Program) -> Vec<Value> {

@@ -1,6 +1,6 @@
 //! A fleet's pod template, with least privilege.
 
-use portcullis_api::core_shapes::Embedded;
+use portcullis_api::core_shapes::EmbeddedValue;
 use serde_json::{Map, Value, json};
 
 use super::arguments::DrainConfig;
@@ -61,7 +61,7 @@ fn spec(fleet: &Fleet, inputs: &PodInputs, builder: &mut ManifestBuilder) -> Map
     let Value::Object(mut spec) = defaults else { return Map::new() };
     let mut set = |field: &str, value: Value| drop(spec.insert(field.to_owned(), value));
     let security = settings.and_then(|settings| settings.security_context.as_ref());
-    set("securityContext", with_overrides(pod_security(inputs), security.map(Embedded::as_json)));
+    set("securityContext", with_overrides(pod_security(inputs), security.map(EmbeddedValue::as_json)));
     let init_containers = containers::init(fleet, inputs, builder);
     if !init_containers.is_empty() {
         set("initContainers", init_containers.into());

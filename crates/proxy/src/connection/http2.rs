@@ -43,7 +43,7 @@ use crate::worker::Worker;
 const SEND_BUFFER: usize = 64 * 1024;
 
 /// What the streams of a connection share.
-struct Shared {
+struct SharedConnectionState {
     worker: Rc<Worker>,
     client: Client,
     address: BindAddress,
@@ -55,7 +55,7 @@ struct Shared {
 struct Driver {
     h2: h2::server::Connection<EncodeTargets<FloodGuard<Prefixed<Batched>>>, Bytes>,
     stats: Rc<FrameStats>,
-    shared: Rc<Shared>,
+    shared: Rc<SharedConnectionState>,
     timer: Timer,
     keepalive: Option<Keepalive>,
     /// A graceful GOAWAY was sent.
@@ -108,7 +108,7 @@ async fn open(connection: Connection, stream: Prefixed<Batched>) -> Option<Box<D
     let mut h2 = opened.inspect_err(|reason| worker.metrics.refused(*reason)).ok()?;
     let keepalive = Keepalive::new(h2.ping_pong(), limits.h2_ping, limits.h2_ping_timeout, timer.new_timer());
     let resets = RefCell::new(ResetCounter::new(worker.shared.options.limits.h2_resets));
-    let shared = Shared { worker, client, address, streams: Cell::new(0), resets };
+    let shared = SharedConnectionState { worker, client, address, streams: Cell::new(0), resets };
     let shared = Rc::new(shared);
     Some(Box::new(Driver {
         h2,
@@ -256,7 +256,7 @@ impl Driver {
 }
 
 /// A stream, counted while it is open.
-struct OpenStream(Rc<Shared>);
+struct OpenStream(Rc<SharedConnectionState>);
 
 impl Drop for OpenStream {
     fn drop(&mut self) {
@@ -265,7 +265,7 @@ impl Drop for OpenStream {
 }
 
 /// Serves one stream.
-async fn stream(shared: &Shared, request: Request<RecvStream>, respond: SendResponse<Bytes>) {
+async fn stream(shared: &SharedConnectionState, request: Request<RecvStream>, respond: SendResponse<Bytes>) {
     let worker = &shared.worker;
     let timer = worker.timer();
     let mut scratch = worker.scratches.take();

@@ -43,7 +43,7 @@ use crate::tls::ClientAuth;
 use crate::worker::Worker;
 
 /// What the streams of a connection share.
-struct Shared {
+struct SharedConnectionState {
     worker: Rc<Worker>,
     quic: Connection,
     address: BindAddress,
@@ -60,7 +60,7 @@ struct Shared {
     opened: Cell<u8>,
 }
 
-impl Shared {
+impl SharedConnectionState {
     /// Closes the connection for a protocol violation by the client.
     fn fail(&self, code: Code) {
         if self.quic.close_reason().is_none() {
@@ -135,7 +135,7 @@ async fn run(
     client.scheme = Scheme::Https;
     client.tls_listener = Some(selection.listener);
     client.client_auth = client_auth.clone();
-    let shared = Rc::new(Shared {
+    let shared = Rc::new(SharedConnectionState {
         worker: Rc::clone(worker),
         quic,
         address,

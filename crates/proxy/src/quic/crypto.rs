@@ -20,7 +20,7 @@ use rustls::quic::Suite;
 use rustls::server::{Acceptor, ResolvesServerCertUsingSni, ServerConfig};
 
 use crate::reason::Reason;
-use crate::shared::Shared;
+use crate::shared::ProxyState;
 use crate::tls::{Selection, choose};
 
 /// The largest ClientHello, in bytes: one TLS record (RFC 8446 §5.1). With post-quantum key shares and a ticket it
@@ -38,7 +38,7 @@ fn initial_suite() -> Result<Suite, rustls::Error> {
 
 /// Starts the handshakes of a port.
 pub(super) struct Crypto {
-    shared: Arc<Shared>,
+    shared: Arc<ProxyState>,
     metrics: Arc<WorkerMetrics>,
     address: BindAddress,
     suite: Suite,
@@ -48,7 +48,7 @@ pub(super) struct Crypto {
 
 impl Crypto {
     pub(super) fn new(
-        shared: &Arc<Shared>,
+        shared: &Arc<ProxyState>,
         metrics: &Arc<WorkerMetrics>,
         address: BindAddress,
     ) -> Result<Crypto, rustls::Error> {

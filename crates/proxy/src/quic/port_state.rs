@@ -27,9 +27,9 @@ pub(super) struct Forwarded {
 
 /// The shared state of a QUIC port.
 #[derive(Clone)]
-pub(crate) struct PortState(Arc<Shared>);
+pub(crate) struct PortState(Arc<SharedPortState>);
 
-struct Shared {
+struct SharedPortState {
     workers: Box<[WorkerState]>,
     handed_over: AtomicBool,
 }
@@ -108,7 +108,7 @@ impl PortState {
     /// With `awaits_handover`, the workers receive nothing until [`PortState::start_receiving`].
     pub(crate) fn new(workers: usize, awaits_handover: bool) -> PortState {
         let workers = (0..workers).map(|_| WorkerState::new(awaits_handover)).collect();
-        PortState(Arc::new(Shared { workers, handed_over: AtomicBool::new(false) }))
+        PortState(Arc::new(SharedPortState { workers, handed_over: AtomicBool::new(false) }))
     }
 
     fn worker_state(&self, worker: u16) -> Option<&WorkerState> {

@@ -3,7 +3,7 @@
 use portcullis_model::{EndpointState, EndpointsKey, Transport};
 use serde::{Deserialize, Serialize};
 
-use crate::shared::Shared;
+use crate::shared::ProxyState;
 use crate::upstream::EndpointStatus;
 
 /// The JSON body of `/endpoints`: every backend that a rule uses.
@@ -50,7 +50,7 @@ pub struct ReportedEndpoint {
 }
 
 /// The report of a proxy.
-pub(crate) fn report(shared: &Shared) -> EndpointsReport {
+pub(crate) fn report(shared: &ProxyState) -> EndpointsReport {
     let statuses = shared.endpoints.statuses();
     EndpointsReport { backends: statuses.iter().map(|(key, endpoints)| backend(key, endpoints)).collect() }
 }

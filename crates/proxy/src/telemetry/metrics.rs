@@ -2,15 +2,15 @@
 
 use portcullis_telemetry::{MetricFamily, MetricSources, encode_prometheus};
 
-use crate::shared::Shared;
+use crate::shared::ProxyState;
 
 /// The body of `/metrics`.
-pub(crate) fn render(shared: &Shared) -> String {
+pub(crate) fn render(shared: &ProxyState) -> String {
     encode_prometheus(collect(shared))
 }
 
 /// The current value of every metric, summed over the workers.
-pub(crate) fn collect(shared: &Shared) -> Vec<MetricFamily> {
+pub(crate) fn collect(shared: &ProxyState) -> Vec<MetricFamily> {
     let config = shared.config();
     let listeners = config.ports.values().flat_map(|served| served.table.listeners());
     let certificates =

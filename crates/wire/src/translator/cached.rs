@@ -5,20 +5,20 @@ use std::sync::Arc;
 use portcullis_ads::Resource;
 
 /// An encoded resource and what it was built from.
-pub(super) struct Cached<S, B> {
+pub(super) struct CachedResource<S, B> {
     pub(super) source: Arc<S>,
     body: B,
     resource: Arc<Resource>,
 }
 
-impl<S, B: PartialEq> Cached<S, B> {
+impl<S, B: PartialEq> CachedResource<S, B> {
     /// Reuses `previous` if its body is unchanged, and otherwise encodes a new one.
     pub(super) fn update(
-        previous: Option<Cached<S, B>>,
+        previous: Option<CachedResource<S, B>>,
         source: &Arc<S>,
         body: impl FnOnce() -> B,
         encode: impl FnOnce(&B) -> Arc<Resource>,
-    ) -> Cached<S, B> {
+    ) -> CachedResource<S, B> {
         let previous = match previous {
             Some(previous) if Arc::ptr_eq(&previous.source, source) => return previous,
             previous => previous,
@@ -26,7 +26,7 @@ impl<S, B: PartialEq> Cached<S, B> {
         let body = body();
         let same = previous.filter(|previous| previous.body == body);
         let resource = same.map_or_else(|| encode(&body), |previous| previous.resource);
-        Cached { source: Arc::clone(source), body, resource }
+        CachedResource { source: Arc::clone(source), body, resource }
     }
 
     pub(super) fn resource(&self) -> Arc<Resource> {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use portcullis_ads::{Resource, ResourceType};
 use portcullis_model::{BindAddress, ClusterKey, Listener, ListenerId, Model, Origin, Port};
 
-use super::cached::Cached;
+use super::cached::CachedResource;
 use crate::body::{ListenerBody, PortBody, Reference};
 use crate::{cbor, names, unsupported};
 use route::{AnyRoute, CachedRoute};
@@ -16,8 +16,8 @@ use route::{AnyRoute, CachedRoute};
 /// The cached ports, listeners and routes.
 #[derive(Default)]
 pub(super) struct Frontends {
-    ports: BTreeMap<BindAddress, Cached<Port, PortBody>>,
-    listeners: BTreeMap<ListenerId, Cached<Listener, ListenerBody>>,
+    ports: BTreeMap<BindAddress, CachedResource<Port, PortBody>>,
+    listeners: BTreeMap<ListenerId, CachedResource<Listener, ListenerBody>>,
     routes: BTreeMap<Reference, CachedRoute>,
     /// The clusters that they use.
     clusters: BTreeSet<ClusterKey>,
@@ -32,12 +32,12 @@ impl Frontends {
                 let previous = self.listeners.remove(&listener.id);
                 let encode = |body: &ListenerBody| encode_listener(listener, body);
                 let cached =
-                    Cached::update(previous, listener, || ListenerBody::from_model(listener), encode);
+                    CachedResource::update(previous, listener, || ListenerBody::from_model(listener), encode);
                 listeners.insert(listener.id.clone(), cached);
             }
         }
         let ports = model.ports.iter().map(|(address, port)| {
-            let cached = Cached::update(
+            let cached = CachedResource::update(
                 self.ports.remove(address),
                 port,
                 || port_body(port),
@@ -60,8 +60,8 @@ impl Frontends {
         [
             (ResourceType::NativeRule, self.routes.values().flat_map(CachedRoute::rules).collect()),
             (ResourceType::NativeRoute, self.routes.values().map(CachedRoute::resource).collect()),
-            (ResourceType::NativeListener, self.listeners.values().map(Cached::resource).collect()),
-            (ResourceType::NativePort, self.ports.values().map(Cached::resource).collect()),
+            (ResourceType::NativeListener, self.listeners.values().map(CachedResource::resource).collect()),
+            (ResourceType::NativePort, self.ports.values().map(CachedResource::resource).collect()),
         ]
     }
 
@@ -97,7 +97,7 @@ fn encode_listener(listener: &Listener, body: &ListenerBody) -> Arc<Resource> {
 /// The routes of these listeners. One object may have several variants, because a backend that one Gateway must not
 /// reach fails only on its listeners. Most have one, which all listeners share.
 fn routes(
-    listeners: &BTreeMap<ListenerId, Cached<Listener, ListenerBody>>,
+    listeners: &BTreeMap<ListenerId, CachedResource<Listener, ListenerBody>>,
     mut previous: BTreeMap<Reference, CachedRoute>,
 ) -> BTreeMap<Reference, CachedRoute> {
     let mut variants: HashMap<Origin, Vec<(AnyRoute, Vec<Reference>)>> = HashMap::new();

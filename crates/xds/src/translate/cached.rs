@@ -12,7 +12,7 @@ use crate::routes::{
 
 /// A cached listener or route table.
 #[derive(Debug)]
-pub(super) struct Cached {
+pub(super) struct CachedResource {
     input: Input,
     pub(super) resource: Arc<Resource>,
     /// The clusters that it uses.
@@ -32,16 +32,16 @@ pub(super) struct Input {
     pub(super) port_hostnames: Arc<[HostPattern]>,
 }
 
-impl Cached {
+impl CachedResource {
     /// Reuses `previous` if its input is unchanged and it has no generated cluster, which would hold endpoints.
     /// Otherwise builds a new one, reusing its cached virtual hosts.
     pub(super) fn update(
-        previous: Option<Cached>,
+        previous: Option<CachedResource>,
         input: Input,
         backends: &Backends<'_>,
         locality: &Locality,
         make: impl FnOnce(&Input, &UpstreamRecorder<'_>, &mut VirtualHostCache) -> Option<Arc<Resource>>,
-    ) -> Option<Cached> {
+    ) -> Option<CachedResource> {
         let mut hosts = VirtualHostCache::default();
         if let Some(mut previous) = previous {
             if previous.input.is_same(&input)
@@ -58,7 +58,7 @@ impl Cached {
         let resource = make(&input, &upstreams, &mut hosts)?;
         let validations = upstreams.validations();
         let (used, udp_clusters) = upstreams.into_used();
-        Some(Cached { input, resource, used, udp_clusters, validations, hosts })
+        Some(CachedResource { input, resource, used, udp_clusters, validations, hosts })
     }
 }
 

@@ -6,7 +6,7 @@ use portcullis_ads::Resource;
 use portcullis_model::{Endpoints, Locality, Model};
 
 use super::Translator;
-use super::cached::{Cached, Input};
+use super::cached::{CachedResource, Input};
 use crate::backends::Backends;
 use crate::routes::{UpstreamRecorder, VirtualHostCache};
 use crate::settings::Settings;
@@ -45,7 +45,7 @@ impl Translator {
             let make = |_: &Input, upstreams: &UpstreamRecorder<'_>, _: &mut VirtualHostCache| {
                 listeners::resource(address, port, &settings, upstreams)
             };
-            let listener = Cached::update(None, input, backends, locality, make);
+            let listener = CachedResource::update(None, input, backends, locality, make);
             inline.extend(listener.into_iter().flat_map(|listener| listener.udp_clusters));
         }
         inline

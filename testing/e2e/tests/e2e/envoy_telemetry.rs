@@ -3,13 +3,13 @@
 use std::fs;
 use std::process::Command;
 
-use portcullis_e2e::governed::{self, ConfiguredGateway, tracing};
+use portcullis_e2e::configured_gateway::{self, ConfiguredGateway, tracing_settings};
 use portcullis_e2e::program::output;
 use portcullis_e2e::{Collector, http};
 
 /// `None` if Envoy is unavailable.
 fn start_on_envoy(settings: &str, others: &str) -> Option<ConfiguredGateway> {
-    Some(ConfiguredGateway::by(Some(&portcullis_envoy::for_test()?), settings, others))
+    Some(ConfiguredGateway::start(Some(&portcullis_envoy::for_test()?), settings, others))
 }
 
 /// Denied calls are counted by service and method only if the statistics filter runs before authorization.
@@ -23,7 +23,7 @@ fn filter_order_moves_filters() {
         let Some(gateway) = start_on_envoy(&settings, "") else { return };
         let call = "Content-Type: application/grpc\r\n";
         assert_eq!(gateway.get("/shop.Refused/Buy", call).header("grpc-status"), Some("14"));
-        let metrics = gateway.metrics_with("envoy_cluster_ext_authz_error{");
+        let metrics = gateway.wait_for_metrics("envoy_cluster_ext_authz_error{");
         assert_eq!(metrics.contains(denied_call_label), is_counted, "{settings}: {metrics}");
     }
 }
@@ -44,7 +44,7 @@ fn only_enabled_statistics_exist() {
         assert_eq!(gateway.get("/x", "").status, 200);
         for (kind, metric) in kinds {
             if kind == setting {
-                gateway.metrics_with(metric);
+                gateway.wait_for_metrics(metric);
             } else {
                 assert!(!gateway.metrics().contains(metric), "{setting}: {metric}");
             }
@@ -59,7 +59,7 @@ fn only_matching_metrics_are_kept() {
                     value: \"server\\\\.(live|state)\"}]}}}";
     let Some(gateway) = start_on_envoy(settings, "") else { return };
     assert_eq!(gateway.get("/x", "").status, 200);
-    let metrics = gateway.metrics_with("envoy_http_downstream_rq_total{");
+    let metrics = gateway.wait_for_metrics("envoy_http_downstream_rq_total{");
     for (metric, is_kept) in [
         ("envoy_server_live{", true),
         ("envoy_cluster_membership_healthy{", true),
@@ -85,9 +85,9 @@ fn metrics_exposition_follows_its_settings() {
         let settings = format!(
             "{{telemetry: {{metrics: {{prometheus: {{compression: {{type: {kind}, minContentLength: 1k}}}}}}}}}}"
         );
-        let gateway = ConfiguredGateway::by(engine, &settings, "");
+        let gateway = ConfiguredGateway::start(engine, &settings, "");
         let metric = engine.map_or("portcullis_connections_total", |_| "envoy_server_live");
-        let url = format!("http://{}/metrics", gateway.running.admin);
+        let url = format!("http://{}/metrics", gateway.process.admin);
         let curl = Command::new("curl").args(["-si", "--noproxy", "*", "--compressed", &url]).output();
         let response = String::from_utf8(curl.unwrap().stdout).unwrap();
         assert!(
@@ -98,8 +98,8 @@ fn metrics_exposition_follows_its_settings() {
     }
     for engine in [native, envoy] {
         let gateway =
-            ConfiguredGateway::by(engine, "{telemetry: {metrics: {prometheus: {disable: true}}}}", "");
-        let status = |path| gateway.running.admin_get(path).unwrap().status;
+            ConfiguredGateway::start(engine, "{telemetry: {metrics: {prometheus: {disable: true}}}}", "");
+        let status = |path| gateway.process.admin_get(path).unwrap().status;
         assert_eq!(["/metrics", "/readyz", "/livez"].map(status), [404, 200, 200]);
     }
 }
@@ -108,8 +108,10 @@ fn metrics_exposition_follows_its_settings() {
 #[test]
 fn spans_go_to_zipkin() {
     let collector = Collector::http();
-    let settings =
-        tracing("type: Zipkin, zipkin: {enable128BitTraceId: true, disableSharedSpanContext: true}", "");
+    let settings = tracing_settings(
+        "type: Zipkin, zipkin: {enable128BitTraceId: true, disableSharedSpanContext: true}",
+        "",
+    );
     let Some(gateway) = start_on_envoy(&settings, &collector.backend("collector")) else { return };
     gateway.get_ten_times("/x", "");
     let calls = collector.until(|call| call.path == "/api/v2/spans" && call.contains("\"SERVER\""));
@@ -122,7 +124,8 @@ fn spans_go_to_zipkin() {
 #[test]
 fn spans_go_to_datadog() {
     let collector = Collector::http();
-    let settings = tracing("type: Datadog, serviceName: shop", "tags: {asked: \"for %REQ(:PATH)%\"}");
+    let settings =
+        tracing_settings("type: Datadog, serviceName: shop", "tags: {asked: \"for %REQ(:PATH)%\"}");
     let Some(gateway) = start_on_envoy(&settings, &collector.backend("collector")) else { return };
     gateway.get_ten_times("/x", "");
     let calls = collector.until(|call| call.path.ends_with("/traces") && call.contains("for /x"));
@@ -135,7 +138,7 @@ fn telemetry_configuration_can_be_printed() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("all.yaml");
     let collector = Collector::grpc();
-    let traced = tracing(
+    let traced = tracing_settings(
         "type: OpenTelemetry, openTelemetry: {resourceAttributes: {a: b}, sampler: {type: ParentBasedTraceIdRatio}}",
         "tags: {asked: \"%REQ(:PATH)%\"}",
     );
@@ -145,7 +148,7 @@ fn telemetry_configuration_can_be_printed() {
          [\"true\"], sinks: [{{type: ALS, als: {{type: HTTP, {backend}, http: {{responseHeaders: [x-told], responseTrailers: [x-sum]}}}}}}, {{type: OpenTelemetry, openTelemetry: {{{backend}}}}}]}}]}}, "
     );
     let settings = traced.replace("{telemetry: {", &other_telemetry);
-    let resources = governed::resources(&settings, 8080);
+    let resources = configured_gateway::gateway_manifests(&settings, 8080);
     fs::write(&file, resources + &collector.backend("collector")).unwrap();
     let printed = output(["translate", "--to", "xds", file.to_str().unwrap()]);
     let text = String::from_utf8_lossy(&printed.stdout).into_owned();
@@ -167,7 +170,7 @@ fn telemetry_configuration_can_be_printed() {
 /// Requests are served while the collector is unreachable.
 #[test]
 fn a_missing_collector_breaks_nothing() {
-    let Some(gateway) = start_on_envoy(&tracing("type: OpenTelemetry", ""), "") else { return };
+    let Some(gateway) = start_on_envoy(&tracing_settings("type: OpenTelemetry", ""), "") else { return };
     gateway.get_ten_times("/x", "");
 }
 
@@ -192,7 +195,8 @@ fn request_ids_mark_and_decide_tracing() {
 fn get_with_tracing(setting: &str, sampling: &str, span_text: Option<&str>) -> Option<http::Response> {
     let collector = Collector::grpc();
     let with_request_id = format!("{{telemetry: {{requestID: {{tracing: {setting}}}, ");
-    let settings = tracing("type: OpenTelemetry", sampling).replace("{telemetry: {", &with_request_id);
+    let settings =
+        tracing_settings("type: OpenTelemetry", sampling).replace("{telemetry: {", &with_request_id);
     let gateway = start_on_envoy(&settings, &collector.backend("collector"))?;
     gateway.get_ten_times("/x", "");
     if let Some(text) = span_text {

@@ -8,7 +8,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
 use portcullis_e2e::files::replace;
-use portcullis_e2e::{governed, manifests, ports, program};
+use portcullis_e2e::{configured_gateway, manifests, ports, program};
 
 /// A running process and its log lines, without timestamps.
 struct LoggingProcess {
@@ -146,7 +146,8 @@ fn suspicious_proxy_protocol_options_are_logged() {
 fn the_log_level_comes_from_the_envoy_proxy_unless_an_option_sets_it() {
     for (options, has_info) in [(&[][..], false), (&["--log", "info"], true)] {
         let folder = tempfile::tempdir().unwrap();
-        let resources = governed::resources("{logging: {level: {default: warn}}}", ports::free());
+        let resources =
+            configured_gateway::gateway_manifests("{logging: {level: {default: warn}}}", ports::free());
         fs::write(folder.path().join("all.yaml"), resources).unwrap();
         // The warning that no listener has this port is the last line at startup.
         let log = LoggingProcess::run(folder.path(), &[options, &["--proxy-protocol", "1"]].concat());

@@ -4,7 +4,7 @@ mod message;
 
 use std::time::SystemTime;
 
-use portcullis_e2e::governed::{COLLECTOR, ConfiguredGateway, tracing};
+use portcullis_e2e::configured_gateway::{COLLECTOR_REFS, ConfiguredGateway, tracing_settings};
 use portcullis_e2e::{CollectedRequest, Collector, http, manifests, ports};
 
 use message::Message;
@@ -33,7 +33,7 @@ fn engines(settings: &str) -> impl Iterator<Item = (ConfiguredGateway, Collector
     std::iter::once(None).chain(portcullis_envoy::for_test().map(Some)).map(move |envoy| {
         println!("served by {envoy:?}");
         let collector = Collector::grpc();
-        (ConfiguredGateway::by(envoy.as_deref(), settings, &collector.backend("collector")), collector)
+        (ConfiguredGateway::start(envoy.as_deref(), settings, &collector.backend("collector")), collector)
     })
 }
 
@@ -60,7 +60,7 @@ fn is_span_for(span: &Message, path: &str) -> bool {
 
 #[test]
 fn spans_have_the_configured_attributes() {
-    let settings = tracing(
+    let settings = tracing_settings(
         &format!("type: OpenTelemetry, serviceName: shop, openTelemetry: {{{SINK_SETTINGS}}}"),
         "tags: {asked: \"for %REQ(:PATH)%\"}, spanName: {client: \"served %REQ(:METHOD)%\", server: \"tried once\"}, \
          customTags: {place: {type: Literal, literal: {value: here}}, \
@@ -85,7 +85,7 @@ fn spans_have_the_configured_attributes() {
 /// The spans of the client, the request, the attempt and the backend form one parent chain.
 #[test]
 fn trace_context_is_propagated() {
-    for (gateway, collector) in engines(&tracing("type: OpenTelemetry", "")) {
+    for (gateway, collector) in engines(&tracing_settings("type: OpenTelemetry", "")) {
         let before = now();
         let response = gateway.get("/x?delay=50ms", &format!("traceparent: 00-{TRACE}-{CALLER}-01\r\n"));
         gateway.get_ten_times("/x/later", "");
@@ -107,7 +107,7 @@ fn trace_context_is_propagated() {
 #[test]
 fn requests_are_traced_at_the_sampling_rate() {
     let settings =
-        tracing("type: OpenTelemetry", "samplingRate: 0, clientSamplingFraction: {numerator: 100}");
+        tracing_settings("type: OpenTelemetry", "samplingRate: 0, clientSamplingFraction: {numerator: 100}");
     for (gateway, collector) in engines(&settings) {
         gateway.get_ten_times("/x/plain", "");
         gateway.get_ten_times("/x/forced", "X-Client-Trace-Id: t\r\n");
@@ -120,7 +120,8 @@ fn requests_are_traced_at_the_sampling_rate() {
 
 #[test]
 fn a_sampler_overrides_the_sampling_rate() {
-    let settings = tracing("type: OpenTelemetry, openTelemetry: {sampler: {type: ParentBasedAlwaysOff}}", "");
+    let settings =
+        tracing_settings("type: OpenTelemetry, openTelemetry: {sampler: {type: ParentBasedAlwaysOff}}", "");
     for (gateway, collector) in engines(&settings) {
         gateway.get_ten_times("/x/plain", "");
         gateway.get_ten_times("/x/unwanted", &format!("traceparent: 00-{TRACE}-{CALLER}-00\r\n"));
@@ -139,7 +140,7 @@ fn logging(sink: &str) -> String {
 
 #[test]
 fn access_logs_are_sent_as_records() {
-    for (gateway, collector) in engines(&logging(&format!("{COLLECTOR}, {SINK_SETTINGS}"))) {
+    for (gateway, collector) in engines(&logging(&format!("{COLLECTOR_REFS}, {SINK_SETTINGS}"))) {
         assert_eq!(gateway.get("/none", "X-Who: stranger\r\n").status, 404);
         let (call, records) = until(&collector, |_| true);
         assert_sink_settings(&call, "logs.v1.LogsService");
@@ -154,7 +155,7 @@ fn access_logs_are_sent_as_records() {
 fn metrics_are_exported_as_cumulative_or_delta() {
     for (deltas, temporality, expected) in [(false, 2, 11), (true, 1, 1)] {
         let settings = format!(
-            "{{telemetry: {{metrics: {{sinks: [{{type: OpenTelemetry, openTelemetry: {{{COLLECTOR}, {SINK_SETTINGS}, \
+            "{{telemetry: {{metrics: {{sinks: [{{type: OpenTelemetry, openTelemetry: {{{COLLECTOR_REFS}, {SINK_SETTINGS}, \
              reportCountersAsDeltas: {deltas}, reportHistogramsAsDeltas: {deltas}}}}}]}}}}}}"
         );
         let names = [
@@ -204,27 +205,29 @@ fn count_and_temporality(
 #[test]
 fn a_failed_export_is_counted_and_affects_no_request() {
     let nobody = manifests::service("nobody", ports::free());
-    let gateway = ConfiguredGateway::by(None, &logging("backendRefs: [{name: nobody, port: 80}]"), &nobody);
+    let gateway =
+        ConfiguredGateway::start(None, &logging("backendRefs: [{name: nobody, port: 80}]"), &nobody);
     gateway.get_ten_times("/x", "");
-    gateway.metrics_with("portcullis_telemetry_lost_total 10\n");
+    gateway.wait_for_metrics("portcullis_telemetry_lost_total 10\n");
 }
 
 #[test]
 fn a_proxy_flushes_on_shutdown() {
     let collector = Collector::grpc();
-    let mut gateway = ConfiguredGateway::by(None, &logging(COLLECTOR), &collector.backend("collector"));
+    let mut gateway =
+        ConfiguredGateway::start(None, &logging(COLLECTOR_REFS), &collector.backend("collector"));
     assert_eq!(gateway.get("/x/last", "").status, 200);
-    gateway.running.terminate();
-    assert_eq!(gateway.running.wait(), Some(0));
+    gateway.process.terminate();
+    assert_eq!(gateway.process.wait(), Some(0));
     assert_eq!(until(&collector, |_| true).1[0].text(LOG_BODY), "asked for /x/last");
 }
 
 #[test]
 fn a_request_that_outlasts_a_key_is_exported_with_the_new_one() {
     let collector = Collector::grpc();
-    let gateway = ConfiguredGateway::by(
+    let gateway = ConfiguredGateway::start(
         None,
-        &logging(&format!("{COLLECTOR}, {SINK_SETTINGS}")),
+        &logging(&format!("{COLLECTOR_REFS}, {SINK_SETTINGS}")),
         &collector.backend("collector"),
     );
     let mut open = http::Connection::open(gateway.address).unwrap();
@@ -234,7 +237,7 @@ fn a_request_that_outlasts_a_key_is_exported_with_the_new_one() {
         until(&collector, |_| true).0.headers.contains("x-key: k2\n")
     };
     assert!(!has_new_key());
-    gateway.change("value: k1", "value: k2");
+    gateway.replace_in_manifests("value: k1", "value: k2");
     assert!((0..30).any(|_| has_new_key()));
     open.send(b"x").unwrap();
     let (call, _) = until(&collector, |record| record.text(LOG_BODY) == "asked for /x/long");

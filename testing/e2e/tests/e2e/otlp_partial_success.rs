@@ -3,7 +3,7 @@
 use std::fs;
 use std::net::Ipv4Addr;
 
-use portcullis_e2e::governed::{COLLECTOR, resources};
+use portcullis_e2e::configured_gateway::{COLLECTOR_REFS, gateway_manifests};
 use portcullis_e2e::{Collector, Portcullis, http, ports};
 use portcullis_testkit::wait_for;
 
@@ -13,15 +13,15 @@ const RESPONSE: &[u8] = b"\x0a\x0b\x08\x02\x12\x07too old";
 #[test]
 fn rejected_items_are_counted_each_time_and_logged_once() {
     let logs = format!(
-        "accessLog: {{settings: [{{sinks: [{{type: OpenTelemetry, openTelemetry: {{{COLLECTOR}}}}}]}}]}}"
+        "accessLog: {{settings: [{{sinks: [{{type: OpenTelemetry, openTelemetry: {{{COLLECTOR_REFS}}}}}]}}]}}"
     );
-    let traces = format!("tracing: {{provider: {{{COLLECTOR}, type: OpenTelemetry}}}}");
+    let traces = format!("tracing: {{provider: {{{COLLECTOR_REFS}, type: OpenTelemetry}}}}");
     for telemetry in [logs, traces] {
         let (collector, files, port) =
             (Collector::replying(RESPONSE), tempfile::tempdir().unwrap(), ports::free());
         let (manifests, log) = (files.path().join("all.yaml"), files.path().join("log"));
         let settings = format!("{{telemetry: {{{telemetry}}}}}");
-        fs::write(&manifests, resources(&settings, port) + &collector.backend("collector")).unwrap();
+        fs::write(&manifests, gateway_manifests(&settings, port) + &collector.backend("collector")).unwrap();
         let arguments =
             ["run", manifests.to_str().unwrap(), "--echo", "--workers", "1", "--bind", "127.0.0.1"];
         let mut running = Portcullis::begin(&log, arguments);

@@ -17,6 +17,10 @@ mod api_admission_rules {
     use portcullis_api::admission::rules::all;
 }
 
+mod api_cluster_settings_load_balancer {
+    use portcullis_api::cluster_settings::load_balancer::Named;
+}
+
 mod api_core_shapes {
     use portcullis_api::core_shapes::Embedded;
 }

@@ -11,7 +11,7 @@ use k8s_openapi::api::{
 };
 
 use super::Patch;
-use crate::{cel::envoy_proxies as rules, core_shapes::Embedded, schema::object};
+use crate::{cel::envoy_proxies as rules, core_shapes::EmbeddedValue, schema::object};
 
 // `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
 // lists the CRD's constraints, `rules` names the object's CEL rules.
@@ -24,13 +24,13 @@ object! {
         /// The number of pods; 1 if absent.
         pub replicas: Option<i32>,
         /// The rollout strategy.
-        pub strategy: Option<Embedded<DeploymentStrategy>>,
+        pub strategy: Option<EmbeddedValue<DeploymentStrategy>>,
         /// The pods.
         pub pod: Option<PodSettings>,
         /// The container of the proxy.
         pub container: Option<ContainerSettings>,
         /// Additional init containers.
-        pub init_containers as "initContainers": Vec<Embedded<Container>>,
+        pub init_containers as "initContainers": Vec<EmbeddedValue<Container>>,
         /// The name of the Deployment.
         pub name: Option<Arc<str>>,
     }
@@ -42,7 +42,7 @@ object! {
         /// A patch to the generated object.
         pub patch: Option<Patch>,
         /// The update strategy.
-        pub strategy: Option<Embedded<DaemonSetUpdateStrategy>>,
+        pub strategy: Option<EmbeddedValue<DaemonSetUpdateStrategy>>,
         /// The pods.
         pub pod: Option<PodSettings>,
         /// The container of the proxy.
@@ -60,20 +60,20 @@ object! {
         /// Labels.
         pub labels: BTreeMap<Arc<str>, Arc<str>>,
         /// The pod security context.
-        pub security_context as "securityContext": Option<Embedded<PodSecurityContext>>,
+        pub security_context as "securityContext": Option<EmbeddedValue<PodSecurityContext>>,
         /// Node and pod affinity.
-        pub affinity: Option<Embedded<Affinity>>,
+        pub affinity: Option<EmbeddedValue<Affinity>>,
         /// Tolerations.
-        pub tolerations: Vec<Embedded<Toleration>>,
+        pub tolerations: Vec<EmbeddedValue<Toleration>>,
         /// Additional volumes.
-        pub volumes: Vec<Embedded<Volume>>,
+        pub volumes: Vec<EmbeddedValue<Volume>>,
         /// Image pull secrets.
-        pub image_pull_secrets as "imagePullSecrets": Vec<Embedded<LocalObjectReference>>,
+        pub image_pull_secrets as "imagePullSecrets": Vec<EmbeddedValue<LocalObjectReference>>,
         /// The node selector.
         pub node_selector as "nodeSelector": BTreeMap<Arc<str>, Arc<str>>,
         /// Topology spread constraints.
         pub topology_spread_constraints as "topologySpreadConstraints":
-            Vec<Embedded<TopologySpreadConstraint>>,
+            Vec<EmbeddedValue<TopologySpreadConstraint>>,
         /// Their PriorityClass.
         pub priority_class_name as "priorityClassName": Option<Arc<str>>,
     }
@@ -83,17 +83,17 @@ object! {
     /// The container of the proxy.
     pub struct ContainerSettings {
         /// Additional environment variables.
-        pub env: Vec<Embedded<EnvVar>>,
+        pub env: Vec<EmbeddedValue<EnvVar>>,
         /// Resource requests and limits.
-        pub resources: Option<Embedded<ResourceRequirements>>,
+        pub resources: Option<EmbeddedValue<ResourceRequirements>>,
         /// The container security context.
-        pub security_context as "securityContext": Option<Embedded<SecurityContext>>,
+        pub security_context as "securityContext": Option<EmbeddedValue<SecurityContext>>,
         /// The image.
         pub image: Option<Arc<str>> [.rules(&[&rules::IMAGE_NAME])],
         /// The image repository. The default tag is kept.
         pub image_repository as "imageRepository": Option<Arc<str>> [.rules(&[&rules::REPOSITORY_NAME])],
         /// Additional volume mounts.
-        pub volume_mounts as "volumeMounts": Vec<Embedded<VolumeMount>>,
+        pub volume_mounts as "volumeMounts": Vec<EmbeddedValue<VolumeMount>>,
     }
     rules rules::CONTAINER
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use k8s_openapi::api::autoscaling::v2::{HorizontalPodAutoscalerBehavior, MetricSpec};
 
 use super::Patch;
-use crate::{cel::envoy_proxies as rules, core_shapes::Embedded, quantity::IntOrText, schema::object};
+use crate::{cel::envoy_proxies as rules, core_shapes::EmbeddedValue, quantity::IntOrText, schema::object};
 
 // `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
 // lists the CRD's constraints, `rules` names the object's CEL rules.
@@ -18,9 +18,9 @@ object! {
         /// The maximum number of replicas.
         pub max_replicas as "maxReplicas": i32 [.rules(&[&rules::AT_LEAST_ONE_REPLICA])],
         /// The scaling metrics; 80 % CPU utilization if empty.
-        pub metrics: Vec<Embedded<MetricSpec>>,
+        pub metrics: Vec<EmbeddedValue<MetricSpec>>,
         /// The scaling behavior.
-        pub behavior: Option<Embedded<HorizontalPodAutoscalerBehavior>>,
+        pub behavior: Option<EmbeddedValue<HorizontalPodAutoscalerBehavior>>,
         /// A patch to the generated object.
         pub patch: Option<Patch>,
         /// The name of the HorizontalPodAutoscaler.

@@ -12,7 +12,7 @@ use crate::{
 };
 
 // `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
-// lists the CRD's constraints, `= value` is the default, `= Required` makes a field mandatory even if its type
+// lists the CRD's constraints, `= value` is the default, `= RequiredField` makes a field mandatory even if its type
 // could be empty, `rules` names the object's CEL rules.
 
 object! {
@@ -33,7 +33,7 @@ object! {
         /// CEL expressions over Envoy's attributes. An entry is logged if any holds, or if there are none.
         pub matches: Vec<Arc<str>> [.max_items(10)],
         /// Where entries are written.
-        pub sinks: Vec<Sink> [.items(1, 50)] = crate::schema::Required,
+        pub sinks: Vec<Sink> [.items(1, 50)] = crate::schema::RequiredField,
         /// What is logged.
         pub log_type as "type": Option<LogType>,
     }

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 /// The objects for which the proxy has not reported yet.
 #[derive(Debug, Default)]
-pub(super) struct Deferred {
+pub(super) struct DeferredStatuses {
     deferrals: BTreeMap<ObjectKey, Deferral>,
 }
 
@@ -18,7 +18,7 @@ struct Deferral {
     is_expired: bool,
 }
 
-impl Deferred {
+impl DeferredStatuses {
     /// Whether to defer an object's status now. `until` is the deadline if this starts a new deferral.
     pub(super) fn defers(&mut self, object: &ObjectKey, now: Instant, until: Instant) -> bool {
         let deferral = self.deferrals.entry(object.clone()).or_insert(Deferral { until, is_expired: false });
@@ -59,7 +59,7 @@ mod tests {
     /// A deadline that passes while the loop is busy is found later, so no status is deferred forever.
     #[test]
     fn an_expired_deferral_stays_overdue_until_it_is_handled() {
-        let (mut deferred, start) = (Deferred::default(), Instant::now());
+        let (mut deferred, start) = (DeferredStatuses::default(), Instant::now());
         let [soon, late] = [1, 2].map(|seconds| start + Duration::from_secs(seconds));
         assert!(deferred.defers(&key("a"), start, soon));
         assert!(deferred.defers(&key("b"), start, late));

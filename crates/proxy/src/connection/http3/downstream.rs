@@ -14,7 +14,7 @@ use quinn::SendStream;
 
 pub(super) use self::tunnel::Tunnel;
 
-use super::Shared;
+use super::SharedConnectionState;
 use super::control::Stopped;
 use super::frame::{Code, kind, write_header};
 use super::receive::{Part, ReceiveError, RequestReceiver};
@@ -28,7 +28,7 @@ use crate::reason::Reason;
 pub(super) struct Http3<'s> {
     send: SendStream,
     receiver: RequestReceiver,
-    shared: &'s Shared,
+    shared: &'s SharedConnectionState,
     stopped: Stopped,
     /// The client has stopped reading.
     client_closed: bool,
@@ -63,7 +63,7 @@ impl<'s> Http3<'s> {
         send: SendStream,
         receiver: RequestReceiver,
         head: &RequestHead,
-        shared: &'s Shared,
+        shared: &'s SharedConnectionState,
     ) -> Http3<'s> {
         let remaining_body = match head.framing() {
             Framing::Length(length) => Some(length),

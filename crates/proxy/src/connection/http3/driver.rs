@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use quinn::{RecvStream, SendStream};
 
-use super::Shared;
+use super::SharedConnectionState;
 use super::control::{Control, NO_STREAM};
 use super::frame::Code;
 use super::{stream, unidirectional};
@@ -37,7 +37,7 @@ enum Phase {
 
 /// The state of a connection.
 pub(super) struct Driver {
-    shared: Rc<Shared>,
+    shared: Rc<SharedConnectionState>,
     control: Control,
     timer: Timer,
     listener: Weak<TlsListener>,
@@ -65,7 +65,7 @@ enum Event {
 
 impl Driver {
     pub(super) fn new(
-        shared: Rc<Shared>,
+        shared: Rc<SharedConnectionState>,
         control: Control,
         timer: Timer,
         listener: &Arc<TlsListener>,
@@ -123,7 +123,7 @@ impl Driver {
     /// Whether to shut down: the proxy is draining, the client is no longer admitted, or the listener's TLS
     /// settings changed.
     fn should_drain(&mut self) -> bool {
-        let Shared { worker, address, client, .. } = &*self.shared;
+        let SharedConnectionState { worker, address, client, .. } = &*self.shared;
         if worker.draining() || client.borrow().is_revoked() {
             return true;
         }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use portcullis_http1::{Method, RequestHead, Version};
 use quinn::{RecvStream, SendStream};
 
-use super::Shared;
+use super::SharedConnectionState;
 use super::downstream::{Http3, Tunnel};
 use super::frame::Code;
 use super::receive::{Part, ReceiveError, RequestReceiver};
@@ -24,10 +24,10 @@ use crate::tunnel;
 use crate::upstream::UpstreamStream;
 
 /// A stream, counted while it is open.
-struct OpenStream(Rc<Shared>);
+struct OpenStream(Rc<SharedConnectionState>);
 
 impl OpenStream {
-    fn new(shared: Rc<Shared>) -> OpenStream {
+    fn new(shared: Rc<SharedConnectionState>) -> OpenStream {
         shared.streams.set(shared.streams.get() + 1);
         OpenStream(shared)
     }
@@ -41,12 +41,12 @@ impl Drop for OpenStream {
 }
 
 /// Serves a request in its own task.
-pub(super) fn start(shared: &Rc<Shared>, send: SendStream, receive: RecvStream) {
+pub(super) fn start(shared: &Rc<SharedConnectionState>, send: SendStream, receive: RecvStream) {
     let open = OpenStream::new(Rc::clone(shared));
     tokio::task::spawn_local(async move { serve(&open.0, send, receive).await });
 }
 
-async fn serve(shared: &Rc<Shared>, send: SendStream, receive: RecvStream) {
+async fn serve(shared: &Rc<SharedConnectionState>, send: SendStream, receive: RecvStream) {
     let worker = &shared.worker;
     let limits = &worker.shared.options.limits;
     let timer = worker.timer();
@@ -108,7 +108,7 @@ async fn deliver(timer: &Timer, timeout: Duration, http3: &mut Http3<'_>) {
 /// Serves a tunnel until it ends. One that does not end cleanly is reset (RFC 9220 §3), as is one with misplaced
 /// frames.
 async fn run_tunnel(
-    shared: &Shared,
+    shared: &SharedConnectionState,
     http3: &mut Http3<'_>,
     mut endpoint: UpstreamStream,
     received: InBuf,
@@ -133,7 +133,7 @@ async fn run_tunnel(
     }
 }
 
-fn fail(shared: &Shared, http3: &mut Http3<'_>, error: &ProxyError) {
+fn fail(shared: &SharedConnectionState, http3: &mut Http3<'_>, error: &ProxyError) {
     if error.is_client_fault() && !http3.ended() {
         shared.resets.borrow_mut().count();
     }
@@ -171,7 +171,7 @@ impl From<Rejection> for HeadFailure {
 
 /// Reads the head.
 async fn read(
-    shared: &Shared,
+    shared: &SharedConnectionState,
     receiver: &mut RequestReceiver,
     scratch: &mut Scratch,
 ) -> Result<(), HeadFailure> {

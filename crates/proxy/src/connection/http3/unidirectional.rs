@@ -7,7 +7,7 @@ use quinn::RecvStream;
 
 use super::frame::{Code, Header, kind, varint};
 use super::qpack::{self, DecoderStream, instructions};
-use super::{Shared, settings};
+use super::{SharedConnectionState, settings};
 use crate::buffers::READ_BUFFER_BYTES;
 
 /// Stream types (RFC 9114 §6.2; RFC 9204 §4.2).
@@ -20,7 +20,7 @@ const QPACK_DECODER: u64 = 0x3;
 const MAX_CONTROL_FRAME_BYTES: u64 = 4096;
 
 /// Reads a stream that the client has opened, until it ends.
-pub(super) async fn receive(shared: Rc<Shared>, mut stream: RecvStream) {
+pub(super) async fn receive(shared: Rc<SharedConnectionState>, mut stream: RecvStream) {
     if !shared.flood.count() {
         return shared.fail(Code::ExcessiveLoad);
     }
@@ -69,7 +69,11 @@ async fn read_stream_type(stream: &mut RecvStream, rest: &mut Bytes) -> Option<u
 }
 
 /// Reads the client's control stream: SETTINGS first, then the few frames that concern a server.
-async fn control(shared: &Shared, stream: &mut RecvStream, mut bytes: Bytes) -> Result<(), Code> {
+async fn control(
+    shared: &SharedConnectionState,
+    stream: &mut RecvStream,
+    mut bytes: Bytes,
+) -> Result<(), Code> {
     let (mut header, mut has_settings, mut pushes) = (Header::default(), false, Pushes::default());
     loop {
         let (frame_type, length) = loop {

@@ -119,8 +119,8 @@ fn text_of(file: &str) -> String {
     let submodules =
         std::fs::read_dir(file.with_extension("")).into_iter().flatten().map(|entry| entry.unwrap().path());
     // The end-to-end tests' shared fixtures count as part of each.
-    let shared =
-        ["governed.rs", "governed/resources.yaml"].map(|name| file.with_file_name("../../src").join(name));
+    let shared = ["configured_gateway.rs", "configured_gateway/resources.yaml"]
+        .map(|name| file.with_file_name("../../src").join(name));
     std::iter::once(file.clone())
         .chain(shared)
         .chain(submodules)

@@ -7,7 +7,7 @@ use portcullis_ads::{Resource, ResourceType};
 use portcullis_model::{ClusterKey, L4Route, Listener, Origin, Route, Rule};
 
 use crate::body::{Reference, RouteBody};
-use crate::translator::cached::Cached;
+use crate::translator::cached::CachedResource;
 use crate::{cbor, names, unsupported};
 
 /// A route of any kind.
@@ -23,7 +23,7 @@ pub(super) struct CachedRoute {
     any_route: AnyRoute,
     body: RouteBody,
     resource: Arc<Resource>,
-    rules: BTreeMap<usize, Cached<Rule, Arc<Rule>>>,
+    rules: BTreeMap<usize, CachedResource<Rule, Arc<Rule>>>,
 }
 
 impl AnyRoute {
@@ -87,7 +87,10 @@ impl CachedRoute {
         let mut rule = |rule: &Arc<Rule>| {
             let index = rule.id.index;
             let previous = previous.as_mut().and_then(|previous| previous.rules.remove(&index));
-            (index, Cached::update(previous, rule, || Arc::clone(rule), |rule| encode_rule(name, rule)))
+            (
+                index,
+                CachedResource::update(previous, rule, || Arc::clone(rule), |rule| encode_rule(name, rule)),
+            )
         };
         let rules = any_route.rules().iter().map(&mut rule).collect();
         let body = any_route.body(listeners);
@@ -106,7 +109,7 @@ impl CachedRoute {
     }
 
     pub(super) fn rules(&self) -> impl Iterator<Item = Arc<Resource>> {
-        self.rules.values().map(Cached::resource)
+        self.rules.values().map(CachedResource::resource)
     }
 
     /// The clusters that it uses.

@@ -6,7 +6,7 @@ use std::process::Command;
 use std::sync::mpsc::channel;
 use std::time::Duration;
 
-use portcullis_e2e::{Backend, governed, manifests, ports};
+use portcullis_e2e::{Backend, configured_gateway, manifests, ports};
 use portcullis_testkit::wait_for;
 use serde_json::Value;
 
@@ -126,7 +126,7 @@ fn an_access_log_that_is_not_read_queues_no_more_than_its_limit() {
 #[test]
 fn a_fifo_without_a_reader_stops_nothing() {
     let port = ports::free();
-    let resources = governed::resources(&access_log(PATHS, "configured"), port);
+    let resources = configured_gateway::gateway_manifests(&access_log(PATHS, "configured"), port);
     let mut process = Process::run(&resources, &["--echo", "--access-log", "text=own"], |command| {
         let folder = command.get_current_dir().unwrap();
         let made = Command::new("mkfifo").args(["configured", "own"]).current_dir(folder).status();
@@ -143,7 +143,8 @@ fn json_logs_on_the_standard_streams_are_only_json() {
     for (settings, option) in [("{}", &["--access-log", "json"][..]), ("{telemetry: {accessLog: {}}}", &[])] {
         let port = ports::free();
         let options = [&["--echo", "--log", "info", "--log-format", "json"], option].concat();
-        let mut process = Process::run(&governed::resources(settings, port), &options, |_| {});
+        let mut process =
+            Process::run(&configured_gateway::gateway_manifests(settings, port), &options, |_| {});
         assert_eq!(get(port, "/x", "").status, 200);
         process.terminate();
         let [stdout, stderr] = ["stdout", "stderr"].map(|name| process.read(name));

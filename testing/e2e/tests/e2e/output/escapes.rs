@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use portcullis_e2e::{governed, manifests, ports, program};
+use portcullis_e2e::{configured_gateway, manifests, ports, program};
 use serde_json::{Value, json};
 
 use crate::output::process::{Process, access_log, get};
@@ -82,7 +82,7 @@ fn values_in_access_logs_are_escaped_exactly_once() {
     let agent = "a\tb \"c\" \\ \u{85}\u{202e}é";
     let line = |format: &str| {
         let port = ports::free();
-        let resources = governed::resources(&access_log(format, "access"), port);
+        let resources = configured_gateway::gateway_manifests(&access_log(format, "access"), port);
         let mut process = Process::run(&resources, &["--echo", "--access-log", "json=own"], |_| {});
         get(port, "/x", &format!("User-Agent: {agent}\r\n"));
         process.terminate();

@@ -39,7 +39,7 @@ pub(crate) struct LoadReport {
     pub(crate) failures: Vec<String>,
 }
 
-struct Shared {
+struct LoadState {
     history: Arc<History>,
     stopped: AtomicBool,
     responses: AtomicU64,
@@ -48,7 +48,7 @@ struct Shared {
 
 /// Connections under load.
 pub(crate) struct Load {
-    shared: Arc<Shared>,
+    shared: Arc<LoadState>,
     thread: JoinHandle<()>,
 }
 
@@ -66,7 +66,7 @@ impl Load {
         fixture: &Fixture,
         history: Arc<History>,
     ) -> Load {
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(LoadState {
             history,
             stopped: AtomicBool::new(false),
             responses: AtomicU64::new(0),
@@ -118,7 +118,7 @@ async fn connection(
     protocol: Protocol,
     address: SocketAddr,
     tls: Arc<ClientConfig>,
-    shared: Arc<Shared>,
+    shared: Arc<LoadState>,
     opened: std::sync::mpsc::Sender<()>,
 ) {
     let end = match protocol {
@@ -130,7 +130,7 @@ async fn connection(
     }
 }
 
-impl Shared {
+impl LoadState {
     fn fail(&self, what: String) {
         let mut failures = self.failures.lock().unwrap();
         if failures.len() < MAX_FAILURES_KEPT {
@@ -160,7 +160,11 @@ impl Shared {
     }
 }
 
-async fn http1(address: SocketAddr, shared: &Shared, opened: &std::sync::mpsc::Sender<()>) -> io::Result<()> {
+async fn http1(
+    address: SocketAddr,
+    shared: &LoadState,
+    opened: &std::sync::mpsc::Sender<()>,
+) -> io::Result<()> {
     let mut stream = TcpStream::connect(address).await?;
     stream.set_nodelay(true)?;
     let request = format!("GET / HTTP/1.1\r\nHost: {HOST}\r\n\r\n");
@@ -204,7 +208,7 @@ async fn read_response(stream: &mut TcpStream) -> io::Result<Response> {
 async fn http2(
     address: SocketAddr,
     tls: Arc<ClientConfig>,
-    shared: &Shared,
+    shared: &LoadState,
     opened: &std::sync::mpsc::Sender<()>,
 ) -> io::Result<()> {
     let stream = TcpStream::connect(address).await?;

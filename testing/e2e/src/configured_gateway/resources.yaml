@@ -16,7 +16,7 @@ kind: Gateway
 metadata: {name: web}
 spec:
   gatewayClassName: any
-  listeners: [{name: web, port: LISTENED_AT, protocol: HTTP}]
+  listeners: [{name: web, port: LISTENER_PORT, protocol: HTTP}]
 ---
 apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute
