@@ -17,7 +17,7 @@ use crate::routes::{
 };
 use crate::settings::Settings;
 use crate::{clusters, endpoints, listeners, names, secrets};
-use cached::{CachedResource, Input};
+use cached::{CachedResource, ResourceInput};
 
 /// Translates successive models. Unchanged resources are not encoded again, and keep their allocation.
 #[derive(Debug)]
@@ -98,18 +98,22 @@ impl Translator {
         let (settings, locality) = (&self.settings, &self.settings.locality);
         let (mut new_listeners, mut new_tables) = (BTreeMap::new(), BTreeMap::new());
         for (address, port) in &backends.model.ports {
-            let input =
-                Input { listeners: port.listeners.iter().cloned().collect(), port_hostnames: Arc::default() };
-            let make = |_: &Input, upstreams: &UpstreamRecorder<'_>, _: &mut VirtualHostCache| {
+            let input = ResourceInput {
+                listeners: port.listeners.iter().cloned().collect(),
+                port_hostnames: Arc::default(),
+            };
+            let build = |_: &ResourceInput, upstreams: &UpstreamRecorder<'_>, _: &mut VirtualHostCache| {
                 listeners::resource(address, port, settings, upstreams)
             };
-            let cached = CachedResource::update(listeners.remove(address), input, backends, locality, make);
+            let cached = CachedResource::update(listeners.remove(address), input, backends, locality, build);
             new_listeners.extend(cached.map(|cached| (*address, cached)));
             if address.transport == Transport::Udp {
                 continue; // HTTP/3 uses the tables of the TCP port
             }
             for (name, input, tls) in tables_of(address, port) {
-                let make = |input: &Input, upstreams: &UpstreamRecorder<'_>, hosts: &mut VirtualHostCache| {
+                let build = |input: &ResourceInput,
+                             upstreams: &UpstreamRecorder<'_>,
+                             hosts: &mut VirtualHostCache| {
                     Some(table(
                         &name,
                         input,
@@ -118,7 +122,7 @@ impl Translator {
                         hosts,
                     ))
                 };
-                let cached = CachedResource::update(tables.remove(&name), input, backends, locality, make);
+                let cached = CachedResource::update(tables.remove(&name), input, backends, locality, build);
                 new_tables.extend(cached.map(|cached| (name, cached)));
             }
         }
@@ -174,9 +178,19 @@ impl Translator {
     }
 }
 
+impl UsedCluster {
+    /// Whether it is the same cluster with the same client certificate, TLS defaults and statistics.
+    fn is_same(&self, other: &UsedCluster) -> bool {
+        Arc::ptr_eq(&self.cluster, &other.cluster)
+            && routes::is_same_arc(&self.client_certificate, &other.client_certificate)
+            && self.tls_defaults == other.tls_defaults
+            && self.statistics == other.statistics
+    }
+}
+
 fn table(
     name: &Arc<str>,
-    input: &Input,
+    input: &ResourceInput,
     scheme: Scheme,
     upstreams: &UpstreamRecorder<'_>,
     hosts: &mut VirtualHostCache,
@@ -212,14 +226,14 @@ fn certificates(
 }
 
 /// The route tables of an address: the name and input of each, and whether it is for TLS.
-fn tables_of(address: &BindAddress, port: &Port) -> Vec<(Arc<str>, Input, bool)> {
+fn tables_of(address: &BindAddress, port: &Port) -> Vec<(Arc<str>, ResourceInput, bool)> {
     let mut tables = Vec::new();
     let plaintext = listeners::plaintext(port);
     if !plaintext.is_empty() {
         let listeners = plaintext.into_iter().map(Arc::clone).collect();
         tables.push((
             names::plaintext_routes(address),
-            Input { listeners, port_hostnames: Arc::default() },
+            ResourceInput { listeners, port_hostnames: Arc::default() },
             false,
         ));
     }
@@ -229,7 +243,8 @@ fn tables_of(address: &BindAddress, port: &Port) -> Vec<(Arc<str>, Input, bool)>
     for listener in over_tls {
         by_table.entry(names::tls_routes(address, listener)).or_default().push(Arc::clone(listener));
     }
-    let table = |(name, listeners)| (name, Input { listeners, port_hostnames: Arc::clone(&hostnames) }, true);
+    let table =
+        |(name, listeners)| (name, ResourceInput { listeners, port_hostnames: Arc::clone(&hostnames) }, true);
     tables.extend(by_table.into_iter().map(table));
     tables
 }

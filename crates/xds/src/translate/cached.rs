@@ -1,4 +1,13 @@
-//! A cached resource with its input, so that it is not built again.
+//! Reuses an Envoy listener or route table from the previous translation instead of encoding it again.
+//!
+//! These resources refer to clusters by name, so most changes to a backend do not affect them. One is reused if all
+//! of these hold, and is rebuilt otherwise:
+//!
+//! 1. It is built from the same Gateway listeners, which include their routes ([`ResourceInput`]).
+//! 2. No weighted UDP cluster was generated with it. Such a cluster contains its endpoints, whose changes are not
+//!    tracked here.
+//! 3. Every cluster that it refers to still exists under the same name, and has not started or stopped hashing the
+//!    client's address ([`refresh_clusters`]).
 
 use std::sync::Arc;
 
@@ -6,14 +15,12 @@ use portcullis_ads::Resource;
 use portcullis_model::{HostPattern, Listener, Locality};
 
 use crate::backends::Backends;
-use crate::routes::{
-    UpstreamRecorder, UsedCluster, UsedClusters, VirtualHostCache, is_same_arc, refresh_clusters,
-};
+use crate::routes::{UpstreamRecorder, UsedClusters, VirtualHostCache, refresh_clusters};
 
-/// A cached listener or route table.
+/// An encoded Envoy listener or route table, with its input and the resources that it depends on.
 #[derive(Debug)]
 pub(super) struct CachedResource {
-    input: Input,
+    input: ResourceInput,
     pub(super) resource: Arc<Resource>,
     /// The clusters that it uses.
     pub(super) used: UsedClusters,
@@ -21,33 +28,31 @@ pub(super) struct CachedResource {
     pub(super) udp_clusters: Vec<Arc<Resource>>,
     /// A listener's client validation Secrets.
     pub(super) validations: Vec<Arc<Resource>>,
-    /// The virtual hosts of a route table.
+    /// The encoded virtual hosts of a route table. When the table is rebuilt, the unchanged ones are reused.
     hosts: VirtualHostCache,
 }
 
-/// The input of a resource: its listeners, and the hostnames of the others on its port.
+/// What a resource is built from.
 #[derive(Debug)]
-pub(super) struct Input {
+pub(super) struct ResourceInput {
+    /// The Gateway listeners that it serves.
     pub(super) listeners: Vec<Arc<Listener>>,
+    /// For a route table behind TLS, the hostnames of all such listeners on its port. Otherwise empty.
     pub(super) port_hostnames: Arc<[HostPattern]>,
 }
 
 impl CachedResource {
-    /// Reuses `previous` if its input is unchanged and it has no generated cluster, which would hold endpoints.
-    /// Otherwise builds a new one, reusing its cached virtual hosts.
+    /// Returns `previous` if it can be reused, and otherwise what `build` returns.
     pub(super) fn update(
         previous: Option<CachedResource>,
-        input: Input,
+        input: ResourceInput,
         backends: &Backends<'_>,
         locality: &Locality,
-        make: impl FnOnce(&Input, &UpstreamRecorder<'_>, &mut VirtualHostCache) -> Option<Arc<Resource>>,
+        build: impl FnOnce(&ResourceInput, &UpstreamRecorder<'_>, &mut VirtualHostCache) -> Option<Arc<Resource>>,
     ) -> Option<CachedResource> {
         let mut hosts = VirtualHostCache::default();
         if let Some(mut previous) = previous {
-            if previous.input.is_same(&input)
-                && previous.udp_clusters.is_empty()
-                && refresh_clusters(&mut previous.used, backends)
-            {
+            if previous.try_reuse(&input, backends) {
                 return Some(previous);
             }
             hosts = previous.hosts;
@@ -55,28 +60,26 @@ impl CachedResource {
         // `tuning` holds the listener's options, such as telemetry settings.
         let statistics = input.listeners.first().map(|listener| listener.tuning.statistics);
         let upstreams = UpstreamRecorder::new(backends, locality, statistics.unwrap_or_default());
-        let resource = make(&input, &upstreams, &mut hosts)?;
+        let resource = build(&input, &upstreams, &mut hosts)?;
         let validations = upstreams.validations();
         let (used, udp_clusters) = upstreams.into_used();
         Some(CachedResource { input, resource, used, udp_clusters, validations, hosts })
     }
+
+    /// Checks the module's three conditions, in order. If they hold, `used` now has the clusters of the new model.
+    fn try_reuse(&mut self, input: &ResourceInput, backends: &Backends<'_>) -> bool {
+        self.input.is_same(input)
+            && self.udp_clusters.is_empty()
+            && refresh_clusters(&mut self.used, backends)
+    }
 }
 
-impl Input {
-    fn is_same(&self, other: &Input) -> bool {
+impl ResourceInput {
+    /// Compares listeners by pointer: one that did not change keeps its `Arc` from one model to the next.
+    fn is_same(&self, other: &ResourceInput) -> bool {
         let is_same_arc = |(one, other): (&Arc<Listener>, &Arc<Listener>)| Arc::ptr_eq(one, other);
         self.listeners.len() == other.listeners.len()
             && self.listeners.iter().zip(&other.listeners).all(is_same_arc)
             && self.port_hostnames == other.port_hostnames
-    }
-}
-
-impl UsedCluster {
-    /// Whether it is the same cluster with the same client certificate, TLS defaults and statistics.
-    pub(super) fn is_same(&self, other: &UsedCluster) -> bool {
-        Arc::ptr_eq(&self.cluster, &other.cluster)
-            && is_same_arc(&self.client_certificate, &other.client_certificate)
-            && self.tls_defaults == other.tls_defaults
-            && self.statistics == other.statistics
     }
 }

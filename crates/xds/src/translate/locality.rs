@@ -6,7 +6,7 @@ use portcullis_ads::Resource;
 use portcullis_model::{Endpoints, Locality, Model};
 
 use super::Translator;
-use super::cached::{CachedResource, Input};
+use super::cached::{CachedResource, ResourceInput};
 use crate::backends::Backends;
 use crate::routes::{UpstreamRecorder, VirtualHostCache};
 use crate::settings::Settings;
@@ -40,12 +40,14 @@ impl Translator {
         let mut backends = None;
         for (address, port) in weighted.filter_map(|(address, _)| model.ports.get_key_value(address)) {
             let backends = backends.get_or_insert_with(|| Backends::new(model));
-            let input =
-                Input { listeners: port.listeners.iter().cloned().collect(), port_hostnames: Arc::default() };
-            let make = |_: &Input, upstreams: &UpstreamRecorder<'_>, _: &mut VirtualHostCache| {
+            let input = ResourceInput {
+                listeners: port.listeners.iter().cloned().collect(),
+                port_hostnames: Arc::default(),
+            };
+            let build = |_: &ResourceInput, upstreams: &UpstreamRecorder<'_>, _: &mut VirtualHostCache| {
                 listeners::resource(address, port, &settings, upstreams)
             };
-            let listener = CachedResource::update(None, input, backends, locality, make);
+            let listener = CachedResource::update(None, input, backends, locality, build);
             inline.extend(listener.into_iter().flat_map(|listener| listener.udp_clusters));
         }
         inline

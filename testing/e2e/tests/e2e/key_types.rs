@@ -1,34 +1,39 @@
 //! Every key type, and X.509 v1, in every role of a certificate, with TLS 1.2 and 1.3 and default options. The peers
-//! are OpenSSL. docs/tasks/tls.md has the resulting table.
+//! are OpenSSL, except over HTTP/3. docs/tasks/tls.md has the resulting table.
 
 mod backends;
 mod clients;
+mod http3;
 
 use std::fs;
 
 use portcullis_e2e::Portcullis;
 use tempfile::TempDir;
 
-use crate::openssl::{Kind, Pki};
+use crate::openssl::{CertKind, Pki};
 
 /// The options of `s_client` and `s_server` that select a TLS version.
-const VERSIONS: [&str; 2] = ["-tls1_2", "-tls1_3"];
+const TLS_VERSION_FLAGS: [&str; 2] = ["-tls1_2", "-tls1_3"];
 
 /// Certificates that the native proxy rejects, and the cause that it logs.
-const WEAK: [(Kind, &str); 2] = [
-    (Kind::Rsa1024, "an RSA key in the chain has 1024 bits"),
-    (Kind::Sha1, "a certificate in the chain is signed with SHA-1 or MD5"),
+const WEAK_CERTIFICATES: [(CertKind, &str); 2] = [
+    (CertKind::Rsa1024, "an RSA key in the chain has 1024 bits"),
+    (CertKind::Sha1, "a certificate in the chain is signed with SHA-1 or MD5"),
 ];
 
-/// For each kind: the certificate `leaf-KIND`, issued by `ca-p256`; and `ca-KIND`, which issued `under-KIND`.
-fn pki() -> Pki {
+/// Creates three certificates for each supported kind, such as `rsa` or `v1`:
+///
+/// - `leaf-KIND`: a leaf certificate of that kind, issued by `ca-p256`.
+/// - `ca-KIND`: a root CA of that kind.
+/// - `issued-by-ca-KIND`: a P-256 leaf certificate, issued by `ca-KIND`.
+fn pki_with_all_kinds() -> Pki {
     let pki = Pki::new();
-    for kind in Kind::ALL {
+    for kind in CertKind::ALL {
         let name = kind.name();
         pki.ca(&format!("ca-{name}"), kind, None);
-        pki.leaf(&format!("under-{name}"), Kind::P256, &format!("ca-{name}"));
+        pki.leaf(&format!("issued-by-ca-{name}"), CertKind::P256, &format!("ca-{name}"));
     }
-    for kind in Kind::ALL {
+    for kind in CertKind::ALL {
         pki.leaf(&format!("leaf-{}", kind.name()), kind, "ca-p256");
     }
     pki

@@ -22,6 +22,7 @@ mod explain;
 mod explain_corpus;
 mod fail_closed;
 mod grpc;
+mod http3_client;
 mod key_types;
 mod log;
 mod manifests_in_use;

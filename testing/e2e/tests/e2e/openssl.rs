@@ -7,12 +7,12 @@ use std::thread;
 
 use tempfile::TempDir;
 
-/// The name in every leaf certificate that has one.
-pub(crate) const NAME: &str = "app.test";
+/// The subjectAltName of every leaf certificate, except X.509 v1, which has none.
+pub(crate) const LEAF_HOSTNAME: &str = "app.test";
 
 /// A kind of certificate, which is X.509 v3 unless it is `V1`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum CertKind {
     Rsa,
     P256,
     P384,
@@ -26,10 +26,10 @@ pub(crate) enum Kind {
     Sha1,
 }
 
-impl Kind {
+impl CertKind {
     /// The kinds that are supported.
-    pub(crate) const ALL: [Kind; 6] =
-        [Kind::Rsa, Kind::P256, Kind::P384, Kind::P521, Kind::Ed25519, Kind::V1];
+    pub(crate) const ALL: [CertKind; 6] =
+        [CertKind::Rsa, CertKind::P256, CertKind::P384, CertKind::P521, CertKind::Ed25519, CertKind::V1];
 
     /// A name for files and objects.
     pub(crate) fn name(self) -> String {
@@ -38,12 +38,12 @@ impl Kind {
 
     fn new_key(self) -> &'static str {
         match self {
-            Kind::Rsa | Kind::V1 | Kind::Sha1 => "rsa:2048",
-            Kind::Rsa1024 => "rsa:1024",
-            Kind::P256 => "ec -pkeyopt ec_paramgen_curve:P-256",
-            Kind::P384 => "ec -pkeyopt ec_paramgen_curve:P-384",
-            Kind::P521 => "ec -pkeyopt ec_paramgen_curve:P-521",
-            Kind::Ed25519 => "ed25519",
+            CertKind::Rsa | CertKind::V1 | CertKind::Sha1 => "rsa:2048",
+            CertKind::Rsa1024 => "rsa:1024",
+            CertKind::P256 => "ec -pkeyopt ec_paramgen_curve:P-256",
+            CertKind::P384 => "ec -pkeyopt ec_paramgen_curve:P-384",
+            CertKind::P521 => "ec -pkeyopt ec_paramgen_curve:P-521",
+            CertKind::Ed25519 => "ed25519",
         }
     }
 }
@@ -57,28 +57,28 @@ impl Pki {
     }
 
     /// Creates a CA, which is a root if it has no issuer.
-    pub(crate) fn ca(&self, name: &str, kind: Kind, issuer: Option<&str>) {
+    pub(crate) fn ca(&self, name: &str, kind: CertKind, issuer: Option<&str>) {
         self.issue(name, kind, issuer, "basicConstraints=critical,CA:true");
     }
 
-    /// Creates a certificate for [`NAME`].
-    pub(crate) fn leaf(&self, name: &str, kind: Kind, issuer: &str) {
-        self.issue(name, kind, Some(issuer), &format!("subjectAltName=DNS:{NAME}"));
+    /// Creates a certificate for [`LEAF_HOSTNAME`].
+    pub(crate) fn leaf(&self, name: &str, kind: CertKind, issuer: &str) {
+        self.issue(name, kind, Some(issuer), &format!("subjectAltName=DNS:{LEAF_HOSTNAME}"));
     }
 
-    fn issue(&self, name: &str, kind: Kind, issuer: Option<&str>, extension: &str) {
+    fn issue(&self, name: &str, kind: CertKind, issuer: Option<&str>, extension: &str) {
         let issuer = issuer.map(|ca| format!("-CA {ca}.crt -CAkey {ca}.key")).unwrap_or_default();
         let version = match kind {
             // Before OpenSSL 3.2, a certificate without extensions is v1.
-            Kind::V1 if self.run("req -help").contains("-x509v1") => "-x509v1".to_owned(),
-            Kind::V1 => "-x509".to_owned(),
-            Kind::Sha1 => format!("-x509 -sha1 -addext {extension}"),
+            CertKind::V1 if self.run("req -help").contains("-x509v1") => "-x509v1".to_owned(),
+            CertKind::V1 => "-x509".to_owned(),
+            CertKind::Sha1 => format!("-x509 -sha1 -addext {extension}"),
             _ => format!("-x509 -addext {extension}"),
         };
         let key = format!("-newkey {} -nodes -keyout {name}.key", kind.new_key());
         self.run(&format!("req -config /dev/null {version} {key} {issuer} -subj /CN={name} -out {name}.crt"));
         let text = self.run(&format!("x509 -in {name}.crt -noout -text"));
-        assert_eq!(text.contains("Version: 1 "), kind == Kind::V1, "{text}");
+        assert_eq!(text.contains("Version: 1 "), kind == CertKind::V1, "{text}");
     }
 
     fn command(&self, arguments: &str) -> Command {

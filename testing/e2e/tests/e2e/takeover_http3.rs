@@ -1,7 +1,5 @@
 //! A new process takes over HTTP/3 listeners, while the old one keeps its existing connections.
 
-pub(crate) mod client;
-
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream, UdpSocket};
@@ -13,8 +11,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread::{self, JoinHandle};
 
-use client::{Client, HOST};
 use portcullis_e2e::{Portcullis, TestCa, manifests, ports, program};
+
+use crate::http3_client::{Client, HOST};
 
 /// The number of times that the process is replaced.
 const TAKEOVERS: usize = 10;

@@ -6,8 +6,8 @@ use std::net::{Ipv4Addr, SocketAddr};
 use portcullis_e2e::{http, manifests, ports};
 use portcullis_testkit::wait_for;
 
-use super::{Gateway, VERSIONS, WEAK, on_envoy, pki};
-use crate::openssl::{Kind, NAME, Pki, Server};
+use super::{Gateway, TLS_VERSION_FLAGS, WEAK_CERTIFICATES, on_envoy, pki_with_all_kinds};
+use crate::openssl::{CertKind, LEAF_HOSTNAME, Pki, Server};
 
 /// An `s_server`, and the `spec.tls` of its Backend.
 struct Case {
@@ -35,7 +35,7 @@ spec:
 apiVersion: gateway.envoyproxy.io/v1alpha1
 kind: Backend
 metadata: {{name: {name}}}
-spec: {{endpoints: [{{ip: {{address: 127.0.0.1, port: {port}}}}}], tls: {{sni: {NAME}, {tls}}}}}
+spec: {{endpoints: [{{ip: {{address: 127.0.0.1, port: {port}}}}}], tls: {{sni: {LEAF_HOSTNAME}, {tls}}}}}
 "
         )
     }
@@ -45,7 +45,7 @@ fn trusting(ca: &str) -> String {
     format!("caCertificateRefs: [{{group: '', kind: ConfigMap, name: {ca}}}]")
 }
 
-fn cases(pki: &Pki, kind: Kind, version: &str) -> [Case; 4] {
+fn cases(pki: &Pki, kind: CertKind, version: &str) -> [Case; 4] {
     let name = kind.name();
     let (leaf, protocol) = (format!("leaf-{name}"), version.replace("-tls1_", "Protocol  : TLSv1."));
     let case = |role: &str, certificate: &str, arguments: &str, tls: String, expected: Option<&str>| Case {
@@ -58,9 +58,9 @@ fn cases(pki: &Pki, kind: Kind, version: &str) -> [Case; 4] {
     let require_identity = "-Verify 1 -verify_return_error -CAfile ca-p256.crt";
     [
         // An X.509 v1 certificate has no subjectAltName.
-        case("verified", &leaf, "", trusting("ca-p256"), (kind != Kind::V1).then_some(&protocol)),
+        case("verified", &leaf, "", trusting("ca-p256"), (kind != CertKind::V1).then_some(&protocol)),
         case("unverified", &leaf, "", "insecureSkipVerify: true".to_owned(), Some(&protocol)),
-        case("ca", &format!("under-{name}"), "", trusting(&format!("ca-{name}")), Some(&protocol)),
+        case("ca", &format!("issued-by-ca-{name}"), "", trusting(&format!("ca-{name}")), Some(&protocol)),
         case("identity", "leaf-p256", require_identity, with_identity, Some(&format!("Subject: CN={leaf}"))),
     ]
 }
@@ -83,11 +83,11 @@ fn check_cases(cases: &[Case], others: &str, engine: &[&str]) -> Gateway {
 
 /// Checks every kind in every role. `gateway_suffix` is YAML appended right after the Gateway's listeners.
 fn check_all(gateway_suffix: &str, engine: &[&str]) -> Gateway {
-    let (pki, mut others, mut all) = (pki(), gateway_suffix.to_owned(), Vec::new());
-    for kind in Kind::ALL {
+    let (pki, mut others, mut all) = (pki_with_all_kinds(), gateway_suffix.to_owned(), Vec::new());
+    for kind in CertKind::ALL {
         others += &pki.secret(&format!("leaf-{}", kind.name()));
         others += &pki.config_map(&format!("ca-{}", kind.name()));
-        all.extend(VERSIONS.into_iter().flat_map(|version| cases(&pki, kind, version)));
+        all.extend(TLS_VERSION_FLAGS.into_iter().flat_map(|version| cases(&pki, kind, version)));
     }
     check_cases(&all, &others, engine)
 }
@@ -96,7 +96,7 @@ fn check_all(gateway_suffix: &str, engine: &[&str]) -> Gateway {
 fn backends_can_have_any_certificate_that_has_their_name() {
     let gateway = check_all("", &[]);
     let cause = "it is X.509 v1, so it has no subjectAltName to verify";
-    wait_for(cause, || gateway.log().matches(cause).count() == VERSIONS.len());
+    wait_for(cause, || gateway.log().matches(cause).count() == TLS_VERSION_FLAGS.len());
 }
 
 #[test]
@@ -117,7 +117,7 @@ spec: {{telemetry: {{accessLog: {{settings: [{{sinks: [{{type: File, file: {{pat
         wait_for("the cause in the access log", || {
             let text = fs::read_to_string(&log).unwrap();
             let failures = text.lines().filter(|line| line.contains("verified-v1") && line.contains("SAN"));
-            (failures.count() == VERSIONS.len()).then_some(()).ok_or(text)
+            (failures.count() == TLS_VERSION_FLAGS.len()).then_some(()).ok_or(text)
         });
     });
 }
@@ -125,14 +125,14 @@ spec: {{telemetry: {{accessLog: {{settings: [{{sinks: [{{type: File, file: {{pat
 #[test]
 fn the_log_says_why_a_weak_backend_certificate_is_rejected() {
     let pki = Pki::new();
-    pki.ca("ca", Kind::Rsa, None);
-    let cases = WEAK.map(|(kind, _)| {
+    pki.ca("ca", CertKind::Rsa, None);
+    let cases = WEAK_CERTIFICATES.map(|(kind, _)| {
         pki.leaf(&kind.name(), kind, "ca");
         let server = pki.serve(&kind.name(), "-cipher ALL:@SECLEVEL=0");
         Case { name: kind.name(), server, tls: trusting("ca"), expected: None }
     });
     let gateway = check_cases(&cases, &pki.config_map("ca"), &[]);
-    for (_, cause) in WEAK {
+    for (_, cause) in WEAK_CERTIFICATES {
         wait_for(cause, || gateway.log().contains(cause));
     }
 }

@@ -1,26 +1,22 @@
-//! Listener certificates, client certificates and client CAs.
+//! Downstream TLS: listener certificates, and client certificates and their CAs (mTLS).
+//!
+//! The client is `openssl s_client`. [`pki_with_all_kinds`] explains the certificates' names.
 
-use std::fs;
-use std::net::{Ipv4Addr, SocketAddr};
-
-use portcullis_e2e::{TestCa, manifests, ports, program};
-use portcullis_testkit::KeyAlgorithm::{self, Ed25519, P256, P384, P521, Rsa2048};
+use portcullis_e2e::{manifests, ports};
 use portcullis_testkit::wait_for;
 
-use super::{Gateway, VERSIONS, WEAK, on_envoy, pki};
-use crate::openssl::{Kind, NAME, Pki};
-use crate::takeover_http3::client::{Client, HOST};
+use super::{Gateway, TLS_VERSION_FLAGS, WEAK_CERTIFICATES, on_envoy, pki_with_all_kinds};
+use crate::openssl::{CertKind, LEAF_HOSTNAME, Pki};
 
-const HTTP3: &str = "microgateway.airlock.com/http3";
-
-/// Whether the handshake succeeds. The Gateways have no routes, so the response is 404.
-fn is_served(pki: &Pki, port: u16, host: &str, arguments: &str) -> bool {
+/// Whether `s_client` completes a handshake with these arguments. The Gateways have no routes, so it then gets 404.
+fn handshake_succeeds(pki: &Pki, port: u16, host: &str, arguments: &str) -> bool {
     pki.get(port, host, &format!("-CAfile ca-p256.crt {arguments}")).starts_with("HTTP/1.1 404 ")
 }
 
+/// Serves each `leaf-KIND` under its own hostname, and connects to it with each TLS version.
 fn check_listener_certificates(engine: &[&str]) {
-    let (pki, port) = (pki(), ports::free());
-    let names = Kind::ALL.map(|kind| format!("leaf-{}", kind.name()));
+    let (pki, port) = (pki_with_all_kinds(), ports::free());
+    let names = CertKind::ALL.map(|kind| format!("leaf-{}", kind.name()));
     let listeners = names.each_ref().map(|name| {
         format!(
             "{{name: {name}, hostname: {name}.test, port: {port}, protocol: HTTPS, \
@@ -30,25 +26,25 @@ fn check_listener_certificates(engine: &[&str]) {
     let secrets = names.each_ref().map(|name| pki.secret(name)).concat();
     let _gateway = Gateway::start(&(manifests::gateway(&listeners.join(", ")) + &secrets), engine);
     for name in &names {
-        for version in VERSIONS {
-            assert!(is_served(&pki, port, &format!("{name}.test"), version), "{name} {version}");
+        for version in TLS_VERSION_FLAGS {
+            assert!(handshake_succeeds(&pki, port, &format!("{name}.test"), version), "{name} {version}");
         }
     }
 }
 
 #[test]
-fn a_listener_can_have_any_certificate() {
+fn listeners_serve_every_supported_certificate_kind() {
     check_listener_certificates(&[]);
 }
 
 #[test]
-fn a_listener_can_have_any_certificate_on_envoy() {
+fn listeners_serve_every_supported_certificate_kind_on_envoy() {
     on_envoy(check_listener_certificates);
 }
 
-/// A Gateway that requires client certificates from any `ca-KIND`.
-fn with_client_validation(pki: &Pki, port: u16) -> String {
-    let cas = Kind::ALL.map(|kind| format!("ca-{}", kind.name()));
+/// The manifests of a Gateway that requires a client certificate and trusts every `ca-KIND`.
+fn mtls_gateway(pki: &Pki, port: u16) -> String {
+    let cas = CertKind::ALL.map(|kind| format!("ca-{}", kind.name()));
     let references =
         cas.each_ref().map(|ca| format!("{{group: '', kind: ConfigMap, name: {ca}}}")).join(", ");
     let listener = format!(
@@ -62,105 +58,58 @@ fn with_client_validation(pki: &Pki, port: u16) -> String {
         + &cas.map(|ca| pki.config_map(&ca)).concat()
 }
 
+/// Every supported kind is accepted as a client certificate and as its CA. Invalid X.509 v1 chains are rejected.
 fn check_client_certificates(engine: &[&str]) {
-    let (pki, port) = (pki(), ports::free());
-    let _gateway = Gateway::start(&with_client_validation(&pki, port), engine);
-    let expect = |name: &str, chain: &str, expected: bool| {
-        for version in VERSIONS {
+    let (pki, port) = (pki_with_all_kinds(), ports::free());
+    let _gateway = Gateway::start(&mtls_gateway(&pki, port), engine);
+    let assert_handshake = |name: &str, chain: &str, expected: bool| {
+        for version in TLS_VERSION_FLAGS {
             let arguments = format!("{version} -cert {name}.crt -key {name}.key {chain}");
-            assert_eq!(is_served(&pki, port, NAME, &arguments), expected, "{arguments}");
+            assert_eq!(handshake_succeeds(&pki, port, LEAF_HOSTNAME, &arguments), expected, "{arguments}");
         }
     };
-    for kind in Kind::ALL {
-        expect(&format!("leaf-{}", kind.name()), "", true);
-        expect(&format!("under-{}", kind.name()), "", true);
+    let assert_accepted = |name: &str, chain: &str| assert_handshake(name, chain, true);
+    let assert_rejected = |name: &str, chain: &str| assert_handshake(name, chain, false);
+    for kind in CertKind::ALL {
+        assert_accepted(&format!("leaf-{}", kind.name()), "");
+        assert_accepted(&format!("issued-by-ca-{}", kind.name()), "");
     }
 
-    pki.ca("intermediate", Kind::P384, Some("ca-v1"));
-    pki.leaf("v1-under-intermediate", Kind::V1, "intermediate");
-    expect("v1-under-intermediate", "-cert_chain intermediate.crt", true);
-    expect("v1-under-intermediate", "", false);
+    // A certificate from an intermediate CA is accepted only if the client sends that CA too.
+    pki.ca("intermediate", CertKind::P384, Some("ca-v1"));
+    pki.leaf("v1-issued-by-intermediate", CertKind::V1, "intermediate");
+    assert_accepted("v1-issued-by-intermediate", "-cert_chain intermediate.crt");
+    assert_rejected("v1-issued-by-intermediate", "");
 
     // A v1 certificate cannot say that it is not a CA, and must not be taken for one.
-    pki.leaf("v1-under-leaf", Kind::V1, "leaf-v1");
-    expect("v1-under-leaf", "-cert_chain leaf-v1.crt", false);
+    pki.leaf("v1-issued-by-leaf", CertKind::V1, "leaf-v1");
+    assert_rejected("v1-issued-by-leaf", "-cert_chain leaf-v1.crt");
 
-    // The issuer has a trusted CA's name, and another key.
-    pki.ca("ca-rsa", Kind::Rsa, None);
-    pki.leaf("forged", Kind::V1, "ca-rsa");
-    expect("forged", "", false);
+    // This replaces `ca-rsa` on disk, so the issuer has the name of a CA that the Gateway trusts, but another key.
+    pki.ca("ca-rsa", CertKind::Rsa, None);
+    pki.leaf("forged", CertKind::V1, "ca-rsa");
+    assert_rejected("forged", "");
 }
 
 #[test]
-fn clients_and_their_cas_can_have_any_certificate() {
+fn mtls_accepts_every_supported_kind_of_client_certificate_and_ca() {
     check_client_certificates(&[]);
 }
 
 #[test]
-fn clients_and_their_cas_can_have_any_certificate_on_envoy() {
+fn mtls_accepts_every_supported_kind_of_client_certificate_and_ca_on_envoy() {
     on_envoy(check_client_certificates);
-}
-
-/// A Gateway with one listener, which has a certificate for each of these keys.
-fn with_keys(ca: &TestCa, protocol: &str, port: u16, keys: &[KeyAlgorithm]) -> String {
-    let references: String = (0..keys.len()).map(|index| format!("{{name: key-{index}}},")).collect();
-    let listener =
-        format!("{{name: a, port: {port}, protocol: {protocol}, tls: {{certificateRefs: [{references}]}}}}");
-    let secrets = keys
-        .iter()
-        .enumerate()
-        .map(|(index, key)| ca.issue_with_key(&[HOST], *key).secret(&format!("key-{index}")));
-    secrets.fold(manifests::gateway(&listener), |all, secret| format!("{all}---\n{secret}"))
-}
-
-/// The status over HTTP/3 with each type of key. OpenSSL has no HTTP/3 client, so this uses quinn.
-fn http3_statuses(engine: &[&str]) -> [Option<u16>; 5] {
-    let ca = TestCa::default();
-    [Rsa2048, P256, P384, P521, Ed25519].map(|key| {
-        let port = ports::free();
-        let _gateway = Gateway::start(&with_keys(&ca, HTTP3, port, &[key]), engine);
-        let response = Client::new(SocketAddr::from((Ipv4Addr::LOCALHOST, port)), &ca).get("/");
-        response.ok().map(|(status, _)| status)
-    })
-}
-
-#[test]
-fn an_http3_listener_can_have_any_key() {
-    assert_eq!(http3_statuses(&[]), [Some(404); 5]);
-}
-
-#[test]
-fn an_http3_listener_can_have_any_key_but_ed25519_on_envoy() {
-    on_envoy(|engine| assert_eq!(http3_statuses(engine), [Some(404), Some(404), Some(404), Some(404), None]));
-}
-
-#[test]
-fn check_warns_where_envoy_cannot_use_ed25519() {
-    let (ca, folder) = (TestCa::default(), tempfile::tempdir().unwrap());
-    let warns = |protocol, keys: &[KeyAlgorithm], engine: &[&str]| {
-        fs::write(folder.path().join("all.yaml"), with_keys(&ca, protocol, 443, keys)).unwrap();
-        let output = program::output(["check", folder.path().to_str().unwrap()].iter().chain(engine));
-        assert!(output.status.success(), "{output:?}");
-        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).contains("PC0609")
-    };
-    for (protocol, keys, on_envoy) in [
-        (HTTP3, &[Ed25519][..], true),
-        (HTTP3, &[P521], false),
-        ("HTTPS", &[Rsa2048, Ed25519], true),
-        ("HTTPS", &[P256, Ed25519], false),
-    ] {
-        assert_eq!(warns(protocol, keys, &["--envoy"]), on_envoy, "{protocol} {keys:?}");
-        assert!(!warns(protocol, keys, &[]), "{protocol} {keys:?}");
-    }
 }
 
 #[test]
 fn the_debug_log_says_why_a_weak_client_certificate_is_rejected() {
-    let (pki, port) = (pki(), ports::free());
-    let gateway = Gateway::start(&with_client_validation(&pki, port), &["--log", "debug"]);
-    for (kind, cause) in WEAK {
+    let (pki, port) = (pki_with_all_kinds(), ports::free());
+    let gateway = Gateway::start(&mtls_gateway(&pki, port), &["--log", "debug"]);
+    for (kind, cause) in WEAK_CERTIFICATES {
         pki.leaf("weak", kind, "ca-rsa");
-        assert!(!is_served(&pki, port, NAME, "-cipher ALL:@SECLEVEL=0 -cert weak.crt -key weak.key"));
+        // Security level 0 lets OpenSSL send the weak certificate.
+        let arguments = "-cipher ALL:@SECLEVEL=0 -cert weak.crt -key weak.key";
+        assert!(!handshake_succeeds(&pki, port, LEAF_HOSTNAME, arguments));
         wait_for(cause, || gateway.log().contains(cause));
     }
 }

@@ -8,7 +8,7 @@ use portcullis_e2e::{Portcullis, http, ports};
 use portcullis_resolve::Capabilities;
 
 use super::{Case, check_cases_on, declared, suite};
-use crate::openssl::{Kind, Pki};
+use crate::openssl::{CertKind, Pki};
 
 /// OpenSSL negotiates versions below 1.2 only at this security level.
 const ANY_SUITE: &str = "ALL:@SECLEVEL=0";
@@ -69,8 +69,8 @@ fn listeners_negotiate_exactly_the_versions_in_their_range() {
 fn backends_are_reached_with_what_the_envoy_proxy_names() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
     let pki = Pki::new();
-    pki.ca("ca", Kind::P256, None);
-    pki.leaf("backend", Kind::Rsa, "ca");
+    pki.ca("ca", CertKind::P256, None);
+    pki.leaf("backend", CertKind::Rsa, "ca");
     let get = |settings: &str, arguments: &str| {
         let (server, port) = (pki.serve("backend", arguments), ports::free());
         let resources = include_str!("../backend_tls_offered/resources.yaml")
