@@ -1,3 +1,5 @@
+//! Tests the server over TCP: HTTP/1.1 and h2c, malformed requests, limits, timeouts and shutdown.
+
 use std::future::pending;
 use std::net::SocketAddr;
 

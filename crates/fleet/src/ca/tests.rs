@@ -1,3 +1,5 @@
+//! Tests CA rotation, certificate reuse, and a deleted or invalid CA Secret.
+
 use std::collections::BTreeMap;
 
 use super::*;

@@ -1,3 +1,5 @@
+//! Tests that every example translates to xDS and to the model, and that private keys are redacted.
+
 use portcullis_ads::REDACTED;
 
 use super::*;

@@ -1,3 +1,5 @@
+//! Tests that conflict and overlap queries do no further work for a Gateway group that was merged into another.
+
 use portcullis_api::{Kind, ObjectKey, admit};
 use portcullis_store::{Change, Store};
 use serde_json::{Value, json};

@@ -1,3 +1,5 @@
+//! Tests the parsing of a listener's `tls.options`: defaults, lists, key prefixes, and unsupported or invalid values.
+
 use portcullis_model::{CipherSuite, Curve, SignatureScheme};
 
 use super::*;

@@ -1,3 +1,5 @@
+//! Tests the log writer with a full disk, FIFOs, a stalled reader and a file that cannot be opened.
+
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::OpenOptionsExt;

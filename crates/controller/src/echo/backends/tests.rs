@@ -1,3 +1,5 @@
+//! Tests which Services and ports get an echo backend, and when it is removed.
+
 use std::net::Ipv4Addr;
 
 use portcullis_api::admit;

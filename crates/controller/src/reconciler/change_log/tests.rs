@@ -1,3 +1,5 @@
+//! Tests which log lines a configuration change produces, and their cap.
+
 use std::io;
 use std::sync::{Arc, Mutex};
 

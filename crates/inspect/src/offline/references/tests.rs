@@ -1,3 +1,5 @@
+//! Tests the messages and hints for references to missing or rejected objects, listeners and ports.
+
 use portcullis_resolve::CAUSES;
 
 use super::*;

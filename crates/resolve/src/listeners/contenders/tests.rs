@@ -1,3 +1,5 @@
+//! Tests that checking only the contending ListenerSets finds every conflict, and that adding a claim is cheap.
+
 use portcullis_api::Kind;
 use portcullis_model::Age;
 use proptest::collection::vec;
