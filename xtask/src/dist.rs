@@ -7,8 +7,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use portcullis_cluster_testing::static_binary;
+
 use crate::process::{self, Failure};
-use crate::static_binary;
 
 /// Each shell, and where it looks for completions under a prefix such as `/usr/local`.
 const COMPLETIONS: [(&str, &str); 3] = [

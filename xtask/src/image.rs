@@ -2,10 +2,9 @@
 
 use std::path::PathBuf;
 
-use portcullis_cluster_testing::image;
+use portcullis_cluster_testing::{image, static_binary};
 
 use crate::process::{self, Failure};
-use crate::static_binary;
 
 /// What goes into the image, and where it is written.
 #[derive(clap::Args)]

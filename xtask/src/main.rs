@@ -12,7 +12,6 @@ mod instructions;
 mod measure;
 mod mutants;
 mod process;
-mod static_binary;
 mod test;
 mod tools;
 

@@ -9,11 +9,13 @@ mod portability;
 use std::path::PathBuf;
 use std::process::Command;
 
+use portcullis_cluster_testing::static_binary;
+
+use crate::instructions;
 use crate::process::{self, Failure, step};
 use crate::tools::{
     self, CHROMIUM, CURL, FCGIWRAP, GO, GUNICORN, H2LOAD, IP, LITMUS, NC, NGINX, NGINX_DAV, OPENSSL,
 };
-use crate::{instructions, static_binary};
 
 const CARGO_DENY: &str = "0.19.0";
 const CARGO_NEXTEST: &str = "0.9.132";
@@ -83,7 +85,7 @@ fn extended() -> Result<(), Failure> {
     step("browser", || tools::need(&[CHROMIUM]))?;
     step("servers", || tools::need(&[NGINX, NGINX_DAV, LITMUS, FCGIWRAP, GUNICORN]))?;
     step("container tools", || tools::need(&[tools::RUNC, tools::BUILDAH, tools::SETCAP]))?;
-    step("dist build", || static_binary::build().map(drop))?;
+    step("dist build", || static_binary::build().map(drop).map_err(Failure::from))?;
     step("instruction counts", || instructions::run(&instructions::Options::default()))?;
     step("extended tests", || nextest("extended", "dist"))?;
     // Not with nextest: the cluster tests share a control plane, so they must run in one process.

@@ -20,7 +20,7 @@ use portcullis_testkit::workspace;
 use crate::{
     Cluster, Error,
     cluster::start::{NODE, wait_for_object},
-    control_plane, kubeconfig, programs,
+    control_plane, kubeconfig, programs, static_binary,
 };
 
 /// The class of `deploy/gateway-class.yaml`.
@@ -123,24 +123,21 @@ impl Cluster {
     }
 }
 
-/// The binary that `PORTCULLIS_PROGRAM` names, or else the `dist` build, which is rebuilt if needed.
+/// The binary that `PORTCULLIS_PROGRAM` names, or else the static `dist` build, which is rebuilt if needed.
 ///
 /// # Errors
 /// When it does not build.
 pub fn program() -> Result<PathBuf, Error> {
-    if env::var_os("PORTCULLIS_PROGRAM").is_some() {
-        return Ok(path());
-    }
-    let mut command = Command::new(env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned()));
-    command.args(["build", "--quiet", "--locked", "--profile", "dist", "--package", "portcullis"]);
-    programs::output(command.current_dir(workspace::root()))?;
-    Ok(path())
+    program_override().map_or_else(static_binary::build, Ok)
 }
 
 /// The path of [`program`], without building it.
 pub(crate) fn path() -> PathBuf {
-    let named = env::var_os("PORTCULLIS_PROGRAM").map(PathBuf::from);
-    named.unwrap_or_else(|| workspace::target_directory().join("dist/portcullis"))
+    program_override().unwrap_or_else(static_binary::path)
+}
+
+fn program_override() -> Option<PathBuf> {
+    env::var_os("PORTCULLIS_PROGRAM").map(PathBuf::from)
 }
 
 fn is_accepted(class: Option<&DynamicObject>) -> bool {

@@ -30,6 +30,7 @@ mod processes;
 mod programs;
 pub mod rights;
 pub mod state;
+pub mod static_binary;
 
 pub use bundle::{Bundle, Channel};
 pub use cluster::{Cluster, Options};
