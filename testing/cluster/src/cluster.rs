@@ -9,6 +9,7 @@ use std::{
     fs,
     path::{Path, PathBuf},
     process::Command,
+    time::{Duration, Instant},
 };
 
 use kube::{
@@ -23,6 +24,9 @@ use crate::{
     processes::{Component, ProcessId},
     programs, state,
 };
+
+/// How long to wait for a condition of an object.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Options for starting a cluster.
 #[derive(Clone, Debug)]
@@ -128,7 +132,7 @@ impl Cluster {
             command.arg("--filename").arg(file);
         }
         programs::output(&mut command)?;
-        self.wait(&["crd", "--all"], "condition=Established")
+        self.wait_for_crds()
     }
 
     /// Runs `kubectl wait --for` with a timeout of one minute.
@@ -137,14 +141,23 @@ impl Cluster {
     /// If it times out.
     pub fn wait(&self, objects: &[&str], condition: &str) -> Result<(), Error> {
         let mut command = self.kubectl();
-        command.args(["wait", "--timeout=60s", &format!("--for={condition}")]).args(objects);
-        let deadline = std::time::Instant::now() + std::time::Duration::from_secs(60);
+        let timeout = format!("--timeout={}s", WAIT_TIMEOUT.as_secs());
+        command.args(["wait", &timeout, &format!("--for={condition}")]).args(objects);
+        programs::output(&mut command).map(drop)
+    }
+
+    /// Waits until all CRDs are established.
+    ///
+    /// # Errors
+    /// If it times out.
+    pub fn wait_for_crds(&self) -> Result<(), Error> {
+        let deadline = Instant::now() + WAIT_TIMEOUT;
         loop {
-            match programs::output(&mut command) {
+            match self.wait(&["crd", "--all"], "condition=Established") {
                 // kubectl fails instead of waiting while a new CRD's conditions are still null.
                 Err(Error::Exit { said: stderr, .. })
-                    if stderr.contains("accessor error") && std::time::Instant::now() < deadline => {}
-                result => return result.map(drop),
+                    if stderr.contains("accessor error") && Instant::now() < deadline => {}
+                result => return result,
             }
         }
     }

@@ -145,7 +145,7 @@ pub(crate) fn install_fleet_prerequisites(
     let Some((name, _)) = engine.fleets() else { return Ok(()) };
     cluster.install_fleets()?;
     cluster.apply(&fleet_class_manifests(engine.class(), name)?)?;
-    cluster.wait(&["crd", "--all"], "condition=Established")?;
+    cluster.wait_for_crds()?;
     cluster.apply(settings)
 }
 

@@ -36,7 +36,7 @@ async fn admission_agrees_with_a_real_api_server() {
         let definition = referee.crds().iter().find(|file| file.ends_with(name)).unwrap();
         cluster.apply(&fs::read_to_string(definition).unwrap()).unwrap();
     }
-    cluster.wait(&["crd", "--all"], "condition=Established").unwrap();
+    cluster.wait_for_crds().unwrap();
     let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/referee/api_server/stored.yaml");
     let stored: Vec<_> = referee.read(&[stored]).into_iter().map(|document| document.object).collect();
     let api_server = ApiServer::start(cluster.client().await.unwrap(), &versions, &stored).await;

@@ -40,7 +40,7 @@ async fn a_release_serves_gateways() {
         let definition = Module::envoy_gateway_crd(plural).unwrap();
         fixture.cluster.apply(&fs::read_to_string(definition).unwrap()).unwrap();
     }
-    fixture.cluster.wait(&["crd", "--all"], "condition=Established").unwrap();
+    fixture.cluster.wait_for_crds().unwrap();
     // Cluster IPs are not routed here, so Envoy reaches the controllers through a load balancer.
     let xds_service = "apiVersion: v1
 kind: Service

@@ -55,7 +55,7 @@ async fn start(name: &str, families: IpFamilies) -> Option<Fixture> {
         let definition = Module::envoy_gateway_crd(plural).unwrap();
         fixture.cluster.apply(&fs::read_to_string(definition).unwrap()).unwrap();
     }
-    fixture.cluster.wait(&["crd", "--all"], "condition=Established").unwrap();
+    fixture.cluster.wait_for_crds().unwrap();
     deploy_shop(&fixture.cluster);
     Some(fixture)
 }

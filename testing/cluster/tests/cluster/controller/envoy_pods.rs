@@ -37,7 +37,7 @@ impl Fixture {
             let definition = Module::envoy_gateway_crd(plural).unwrap();
             self.cluster.apply(&fs::read_to_string(definition).unwrap()).unwrap();
         }
-        self.cluster.wait(&["crd", "--all"], "condition=Established").unwrap();
+        self.cluster.wait_for_crds().unwrap();
         self.cluster.install_fleets().unwrap();
         let host = self.cluster.network().address();
         let mut echo = self.cluster.network().command(&self.program);

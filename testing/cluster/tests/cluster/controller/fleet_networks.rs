@@ -151,7 +151,7 @@ async fn default_releases_serve_in_an_ipv6_only_cluster() {
         .cluster
         .apply(&fs::read_to_string(Module::envoy_gateway_crd("envoyproxies").unwrap()).unwrap())
         .unwrap();
-    fixture.cluster.wait(&["crd", "--all"], "condition=Established").unwrap();
+    fixture.cluster.wait_for_crds().unwrap();
     let node = fixture.cluster.network().primary().node;
     let mut echo = fixture.cluster.network().command(&fixture.program);
     fixture.cluster.run("echo", echo.args(["echo", &format!("[{node}]:3000")])).unwrap();

@@ -34,7 +34,7 @@ impl Fixture {
                 .apply(&fs::read_to_string(Module::envoy_gateway_crd(plural).unwrap()).unwrap())
                 .unwrap();
         }
-        self.cluster.wait(&["crd", "--all"], "condition=Established").unwrap();
+        self.cluster.wait_for_crds().unwrap();
     }
 }
 
