@@ -31,6 +31,29 @@ pub(crate) struct Options {
     all: bool,
 }
 
+/// A build of the binaries that tests run.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Build {
+    /// Unoptimised.
+    Debug,
+    /// Unoptimised, with the `portable` feature.
+    Portable,
+    /// Optimised and statically linked.
+    Dist,
+}
+
+impl Build {
+    /// The path of a binary of this build.
+    fn binary(self, name: &str) -> PathBuf {
+        let directory = match self {
+            Build::Debug => "debug",
+            Build::Portable => "portable",
+            Build::Dist => "dist",
+        };
+        process::target_directory().join(directory).join(name)
+    }
+}
+
 /// Runs the tests.
 pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     lint()?;
@@ -38,15 +61,15 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
         process::run(&mut process::cargo(&["build", "--workspace", "--bins", "--tests", "--locked"]))
     })?;
     if options.quick {
-        return step("unit tests", || nextest("quick", "debug"));
+        return step("unit tests", || nextest("quick", Build::Debug));
     }
     step("tools", || tools::need(&[CURL, GO, IP, OPENSSL, H2LOAD, NC]))?;
     step("licences, bans, sources", check_dependencies)?;
-    step("tests", || nextest("default", "debug"))?;
+    step("tests", || nextest("default", Build::Debug))?;
     if portcullis_cluster_testing::is_possible() {
         step("official conformance suite", || {
-            let mut xtask = Command::new(binary("debug", "xtask"));
-            process::run(with_binaries("debug", xtask.arg("conformance")))
+            let mut xtask = Command::new(Build::Debug.binary("xtask"));
+            process::run(with_binaries(Build::Debug, xtask.arg("conformance")))
         })?;
     }
     if options.all { extended() } else { Ok(()) }
@@ -81,27 +104,27 @@ fn extended() -> Result<(), Failure> {
     })?;
     step("macOS check", portability::check_macos)?;
     step("portable build", portability::build)?;
-    step("portable fallbacks", || nextest("portable", "portable"))?;
+    step("portable fallbacks", || nextest("portable", Build::Portable))?;
     step("browser", || tools::need(&[CHROMIUM]))?;
     step("servers", || tools::need(&[NGINX, NGINX_DAV, LITMUS, FCGIWRAP, GUNICORN]))?;
     step("container tools", || tools::need(&[tools::RUNC, tools::BUILDAH, tools::SETCAP]))?;
     step("dist build", || static_binary::build().map(drop).map_err(Failure::from))?;
     step("instruction counts", || instructions::run(&instructions::Options::default()))?;
-    step("extended tests", || nextest("extended", "dist"))?;
+    step("extended tests", || nextest("extended", Build::Dist))?;
     // Not with nextest: the cluster tests share a control plane, so they must run in one process.
     step("cluster tests", || {
         tools::need(&[tools::DIG, tools::NFT])?;
         let mut test = process::cargo(&["test", "--workspace", "--test", "cluster", "--locked"]);
-        failures::run(with_binaries("dist", &mut test))
+        failures::run(with_binaries(Build::Dist, &mut test))
     })
 }
 
-/// Runs the tests of a nextest profile against the `debug`, `portable` or `dist` binary.
-fn nextest(profile: &str, build: &str) -> Result<(), Failure> {
+/// Runs the tests of a nextest profile against a build.
+fn nextest(profile: &str, build: Build) -> Result<(), Failure> {
     let nextest = tools::cargo_tool("cargo-nextest", CARGO_NEXTEST)?;
     let arguments = ["nextest", "run", "--workspace", "--locked", "--profile", profile];
     let mut run = process::command(&nextest.to_string_lossy(), &arguments);
-    if build == "portable" {
+    if build == Build::Portable {
         // The tests of the fallbacks are ignored otherwise, because they fail against any other binary.
         run.args(["--run-ignored", "all"]);
     }
@@ -110,14 +133,10 @@ fn nextest(profile: &str, build: &str) -> Result<(), Failure> {
 
 /// Points tests at binaries that are already built. Building them again from a test would select other features and
 /// compile most of the workspace a second time.
-fn with_binaries<'c>(build: &str, command: &'c mut Command) -> &'c mut Command {
+fn with_binaries(build: Build, command: &mut Command) -> &mut Command {
     command
-        .env("PORTCULLIS_PROGRAM", binary(build, "portcullis"))
-        .env("PORTCULLIS_TEST_NODE", binary("debug", "portcullis-test-node"))
-}
-
-fn binary(build: &str, name: &str) -> PathBuf {
-    process::target_directory().join(build).join(name)
+        .env("PORTCULLIS_PROGRAM", build.binary("portcullis"))
+        .env("PORTCULLIS_TEST_NODE", Build::Debug.binary("portcullis-test-node"))
 }
 
 /// Regenerates the pages of docs/reference that come from the source.

@@ -1,5 +1,6 @@
 //! Checks that the source compiles for macOS, and that the fallbacks for Linux-only calls work.
 
+use super::Build;
 use crate::process::{self, Failure};
 
 const MACOS: &str = "aarch64-apple-darwin";
@@ -23,10 +24,10 @@ pub(super) fn build() -> Result<(), Failure> {
     // `--examples` selects the same features of the dependencies as the tests, so only our own crates are compiled.
     let build = ["build", "--workspace", "--bins", "--examples", "--locked"];
     process::run(process::cargo(&build).args(["--features", "portcullis/portable"]))?;
-    let portable = super::binary("portable", "portcullis");
+    let portable = Build::Portable.binary("portcullis");
     let directory = portable.with_file_name("");
     std::fs::create_dir_all(&directory).map_err(Failure::file(directory))?;
-    std::fs::copy(super::binary("debug", "portcullis"), &portable).map_err(Failure::file(portable))?;
+    std::fs::copy(Build::Debug.binary("portcullis"), &portable).map_err(Failure::file(portable))?;
     // Puts the ordinary binary back.
     process::run(&mut process::cargo(&build))
 }
