@@ -22,6 +22,9 @@ pub enum CompileError {
     /// A configured path is invalid.
     #[error("invalid path: {0}")]
     Path(#[from] PathError),
+    /// TODO(17)
+    #[error("not implemented")]
+    Unsupported,
 }
 
 /// The clusters that the filters of a chain send requests to.

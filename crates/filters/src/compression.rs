@@ -41,7 +41,11 @@ const CONTENT_TYPES: [&str; 18] = [
 const ENCODER_FAILED: Stop = Stop::Error { status: 500, reason: Reason::Internal };
 
 #[derive(Debug)]
-pub(crate) struct CompressionFilter(Compression);
+pub(crate) struct CompressionFilter {
+    config: Compression,
+    /// The codings of `config`, in order of preference.
+    codings: Vec<ContentCoding>,
+}
 
 /// The filter's state for one request.
 pub(crate) struct Compressor {
@@ -58,7 +62,8 @@ impl HttpFilter for CompressionFilter {
     type State = Compressor;
 
     fn compile(config: &Compression, _: &mut Services) -> Result<Self, CompileError> {
-        Ok(CompressionFilter(config.clone()))
+        let codings = config.compressors.iter().map(|compressor| compressor.coding).collect();
+        Ok(CompressionFilter { config: config.clone(), codings })
     }
 
     async fn on_request_head(
@@ -66,8 +71,10 @@ impl HttpFilter for CompressionFilter {
         host: &mut impl Host,
         _: &mut HeaderEdits,
     ) -> Result<Next<Compressor>, Stop> {
-        let coding = accept_encoding::negotiate(&host.request().fields, &self.0.codings);
-        Ok(Next::ContinueWith(Compressor { coding, min_length: self.0.min_length.into(), encoder: None }))
+        let coding = accept_encoding::negotiate(&host.request().fields, &self.codings);
+        let selected = self.config.compressors.iter().find(|compressor| Some(compressor.coding) == coding);
+        let min_length = selected.map_or(Compression::DEFAULT_MIN_LENGTH, |compressor| compressor.min_length);
+        Ok(Next::ContinueWith(Compressor { coding, min_length: min_length.into(), encoder: None }))
     }
 }
 

@@ -32,6 +32,16 @@ macro_rules! register {
                     Filter::RequestHeaders(_) | Filter::ResponseHeaders(_) | Filter::Rewrite(_) | Filter::Mirror(_) => {
                         return Ok(None);
                     }
+                    // TODO(17)
+                    Filter::ResponseOverride(_) => return Err(CompileError::Unsupported),
+                    Filter::Fault(_) => return Err(CompileError::Unsupported),
+                    Filter::Session(_) => return Err(CompileError::Unsupported),
+                    Filter::RequestBuffer(_) => return Err(CompileError::Unsupported),
+                    Filter::LocalRateLimit(_) => return Err(CompileError::Unsupported),
+                    Filter::GlobalRateLimit(_) => return Err(CompileError::Unsupported),
+                    Filter::BandwidthLimit(_) => return Err(CompileError::Unsupported),
+                    Filter::Credential(_) => return Err(CompileError::Unsupported),
+                    Filter::DynamicRewrite(_) => return Err(CompileError::Unsupported),
                 }))
             }
 

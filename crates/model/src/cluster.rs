@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::serial::is_default;
 use crate::{Hints, Hostname, Origin, TrafficPolicy, Transport, UpstreamTls};
 
 /// Identifies a [`Cluster`]: a backend and the protocol used to reach it.
@@ -16,11 +17,23 @@ pub struct ClusterKey {
     pub endpoints: EndpointsKey,
     /// The upstream protocol.
     pub protocol: UpstreamProtocol,
+    /// Tells apart the clusters of one backend that have different traffic policies, or must count separately. It is named after
+    /// where the policy comes from, so that editing the policy keeps the key. `None` for the backend's plain cluster.
+    pub variant: Option<Arc<str>>,
+}
+
+impl ClusterKey {
+    /// The key of a backend's plain cluster.
+    #[must_use]
+    pub const fn new(endpoints: EndpointsKey, protocol: UpstreamProtocol) -> ClusterKey {
+        ClusterKey { endpoints, protocol, variant: None }
+    }
 }
 
 impl fmt::Display for ClusterKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}", self.protocol.as_str(), self.endpoints)
+        write!(f, "{}:{}", self.protocol.as_str(), self.endpoints)?;
+        self.variant.as_ref().map_or(Ok(()), |variant| write!(f, "@{variant}"))
     }
 }
 
@@ -94,16 +107,19 @@ pub struct Cluster {
     pub key: ClusterKey,
     /// Upstream TLS settings. `None` means plaintext.
     pub tls: Option<Arc<UpstreamTls>>,
-    /// Connect timeout and load balancing.
+    /// Load balancing, health checks, circuit breakers and connection settings.
     #[serde(skip_serializing_if = "TrafficPolicy::is_default")]
-    pub policy: TrafficPolicy,
+    pub policy: Arc<TrafficPolicy>,
+    /// Whether it has no endpoints, and connects to the host and port of each request instead (a forward proxy).
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_dynamic_resolver: bool,
 }
 
 impl Cluster {
     /// A cluster with the default traffic policy.
     #[must_use]
     pub fn new(key: ClusterKey, tls: Option<Arc<UpstreamTls>>) -> Cluster {
-        Cluster { key, tls, policy: TrafficPolicy::default() }
+        Cluster { key, tls, policy: TrafficPolicy::shared_default(), is_dynamic_resolver: false }
     }
 }
 
@@ -128,6 +144,12 @@ pub struct Endpoint {
     /// Topology hints.
     #[serde(default)]
     pub hints: Hints,
+    /// The zone that it runs in.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub zone: Option<Arc<str>>,
+    /// Its own name, for Host rewrites and health checks, if that is not its address.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub hostname: Option<Hostname>,
 }
 
 /// The address of an endpoint.
@@ -201,6 +223,6 @@ impl Endpoint {
     /// A ready endpoint without topology hints.
     #[must_use]
     pub fn ready(address: EndpointAddress) -> Endpoint {
-        Endpoint { address, state: EndpointState::Ready, hints: Hints::default() }
+        Endpoint { address, state: EndpointState::Ready, hints: Hints::default(), zone: None, hostname: None }
     }
 }

@@ -1,32 +1,51 @@
 //! HTTP filters: one module per filter, and the order in which they run ([`FilterChain`]).
 
+mod body_limits;
 mod chain;
 mod compression;
 mod cors;
+mod credential;
+mod custom_response;
+mod dynamic_rewrite;
 mod external_auth;
+mod fault;
 mod headers;
 mod kind;
 mod listener;
 mod mirror;
+mod rate_limit;
 mod redirect;
 mod rewrite;
+mod session;
 
 use serde::{Deserialize, Serialize};
 
+pub use body_limits::{BandwidthLimit, RequestBuffer};
 pub use chain::{FilterChain, FilterMove, FilterOrder, FilterPlace};
-pub use compression::{Compression, ContentCoding};
+pub use compression::{Compression, Compressor, ContentCoding};
 pub use cors::{Cors, Listed, OriginPattern, Origins};
+pub use credential::{Credential, CredentialInjection};
+pub use custom_response::{
+    CustomResponse, OverrideAction, OverrideRule, ResponseBody, ResponseOverride, ResponseSource,
+};
+pub use dynamic_rewrite::{DynamicRewrite, HostSource};
 pub use external_auth::{AuthProtocol, ExternalAuth};
+pub use fault::{AbortStatus, FaultAbort, FaultDelay, FaultInjection};
 pub use headers::HeaderModifier;
 pub use kind::{FilterKind, FilterKinds};
 pub use listener::ListenerFilters;
 pub use mirror::{Mirror, MirrorShare};
+pub use rate_limit::{
+    ClientSelector, GlobalRateLimit, GlobalRateLimitRule, Invertible, LocalRateLimit, MetadataKey,
+    RateLimitCost, RateLimitRule, RateLimitUnit, SourceSelector, ValueSelector,
+};
 pub use redirect::{Redirect, RedirectPortTooHigh, RedirectTarget};
 pub use rewrite::{PathRewrite, RewriteUrl};
+pub use session::{SessionCarrier, SessionPersistence};
 
 use crate::{ClusterKey, Hostname};
 
-/// A filter of a rule or of a backend.
+/// A filter of a rule or of a backend. A rule has at most one of each kind that comes from a policy.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Filter {
@@ -44,6 +63,24 @@ pub enum Filter {
     Auth(ExternalAuth),
     /// Compresses response bodies. At most one per rule, and none on a backend.
     Compression(Compression),
+    /// Replaces some responses.
+    ResponseOverride(ResponseOverride),
+    /// Delays or aborts some requests.
+    Fault(FaultInjection),
+    /// Keeps a client on one endpoint.
+    Session(SessionPersistence),
+    /// Buffers the request body, up to a limit.
+    RequestBuffer(RequestBuffer),
+    /// Limits the rate of requests in each proxy.
+    LocalRateLimit(LocalRateLimit),
+    /// Limits the rate of requests over all proxies.
+    GlobalRateLimit(Box<GlobalRateLimit>),
+    /// Limits the speed of bodies.
+    BandwidthLimit(BandwidthLimit),
+    /// Adds a credential to the request.
+    Credential(CredentialInjection),
+    /// Rewrites the request's host and path, depending on the request.
+    DynamicRewrite(Box<DynamicRewrite>),
 }
 
 impl Filter {
@@ -58,6 +95,15 @@ impl Filter {
             Filter::Mirror(_) => FilterKind::Mirror,
             Filter::Auth(_) => FilterKind::Auth,
             Filter::Compression(_) => FilterKind::Compression,
+            Filter::ResponseOverride(_) => FilterKind::ResponseOverride,
+            Filter::Fault(_) => FilterKind::Fault,
+            Filter::Session(_) => FilterKind::Session,
+            Filter::RequestBuffer(_) => FilterKind::RequestBuffer,
+            Filter::LocalRateLimit(_) => FilterKind::LocalRateLimit,
+            Filter::GlobalRateLimit(_) => FilterKind::GlobalRateLimit,
+            Filter::BandwidthLimit(_) => FilterKind::BandwidthLimit,
+            Filter::Credential(_) => FilterKind::Credential,
+            Filter::DynamicRewrite(_) => FilterKind::DynamicRewrite,
         }
     }
 
@@ -67,15 +113,24 @@ impl Filter {
         match self {
             Filter::Mirror(mirror) => Some(&mirror.cluster),
             Filter::Auth(auth) => Some(&auth.cluster),
+            Filter::GlobalRateLimit(limit) => Some(&limit.cluster),
             Filter::RequestHeaders(_)
             | Filter::ResponseHeaders(_)
             | Filter::Rewrite(_)
             | Filter::Cors(_)
-            | Filter::Compression(_) => None,
+            | Filter::Compression(_)
+            | Filter::ResponseOverride(_)
+            | Filter::Fault(_)
+            | Filter::Session(_)
+            | Filter::RequestBuffer(_)
+            | Filter::LocalRateLimit(_)
+            | Filter::BandwidthLimit(_)
+            | Filter::Credential(_)
+            | Filter::DynamicRewrite(_) => None,
         }
     }
 
-    /// The Host that the filter sets on requests, if any.
+    /// The fixed Host that the filter sets on requests, if any.
     #[must_use]
     pub fn host(&self) -> Option<&str> {
         match self {
@@ -88,7 +143,16 @@ impl Filter {
             | Filter::Cors(_)
             | Filter::Mirror(_)
             | Filter::Auth(_)
-            | Filter::Compression(_) => None,
+            | Filter::Compression(_)
+            | Filter::ResponseOverride(_)
+            | Filter::Fault(_)
+            | Filter::Session(_)
+            | Filter::RequestBuffer(_)
+            | Filter::LocalRateLimit(_)
+            | Filter::GlobalRateLimit(_)
+            | Filter::BandwidthLimit(_)
+            | Filter::Credential(_)
+            | Filter::DynamicRewrite(_) => None,
         }
     }
 }

@@ -6,7 +6,8 @@
 //! ([`Origin`]), so that logs, `explain` and rejections can name it.
 //!
 //! Read in this order: [`Model`] (bound addresses), [`Listener`], [`Route`] and [`Rule`] (HTTP routing),
-//! [`L4Route`], [`Filter`] and [`FilterChain`], [`Cluster`] and [`Endpoints`] (backends).
+//! [`L4Route`], [`Filter`] and [`FilterChain`], [`Cluster`] and [`Endpoints`] (backends). Policies are already
+//! applied: they appear as [`ClientOptions`], filters, [`RuleOptions`] and a cluster's [`TrafficPolicy`].
 //!
 //! Parts are shared by [`Arc`]: equal parts of two successive models are the same allocation, so an engine can find
 //! changes by comparing pointers. Collections that may have thousands of items are a [`SharedList`] or a
@@ -16,10 +17,14 @@
 mod access_log;
 mod backend_tls_defaults;
 mod certificate;
+mod client_options;
 mod cluster;
+mod connection_options;
 mod deprecated;
+mod effective_policy;
 mod filters;
 mod header;
+mod header_mutations;
 mod hostname;
 mod key_type;
 mod l4_route;
@@ -35,9 +40,11 @@ mod protection;
 mod reason;
 mod retry;
 mod route;
+mod rule_options;
 mod serial;
 mod shared_list;
 mod shared_map;
+mod string_match;
 mod tls;
 mod topology;
 mod traffic_policy;
@@ -54,17 +61,30 @@ pub use access_log::{
 };
 pub use backend_tls_defaults::{BackendTlsDefaults, InheritedTls};
 pub use certificate::{Certificate, CertificateError};
+pub use client_options::{
+    CertificateDetail, ClientConnectionOptions, ClientHeaderOptions, ClientIpDetection, ClientIpSource,
+    ClientOptions, ClientTimeouts, ClientTlsOptions, EscapedSlashes, Http1Options, PathOptions,
+    ProxyProtocolMode, RequestIdMode, SessionResumption, SocketOptions, UnderscoreAction, XfccMode,
+    XfccOptions,
+};
 pub use cluster::{
     Cluster, ClusterKey, Endpoint, EndpointAddress, EndpointState, Endpoints, EndpointsKey, UpstreamProtocol,
 };
+pub use connection_options::{Http2Keepalive, Http2Options, TcpKeepalive};
 pub use deprecated::*;
+pub use effective_policy::{EffectiveField, EffectivePolicy};
 pub use filters::{
-    AuthProtocol, Compression, ContentCoding, Cors, ExternalAuth, Filter, FilterChain, FilterKind,
-    FilterKinds, FilterMove, FilterOrder, FilterPlace, HeaderModifier, Listed, ListenerFilters, Mirror,
-    MirrorShare, OriginPattern, Origins, PathRewrite, Redirect, RedirectPortTooHigh, RedirectTarget,
-    RewriteUrl,
+    AbortStatus, AuthProtocol, BandwidthLimit, ClientSelector, Compression, Compressor, ContentCoding, Cors,
+    Credential, CredentialInjection, CustomResponse, DynamicRewrite, ExternalAuth, FaultAbort, FaultDelay,
+    FaultInjection, Filter, FilterChain, FilterKind, FilterKinds, FilterMove, FilterOrder, FilterPlace,
+    GlobalRateLimit, GlobalRateLimitRule, HeaderModifier, HostSource, Invertible, Listed, ListenerFilters,
+    LocalRateLimit, MetadataKey, Mirror, MirrorShare, OriginPattern, Origins, OverrideAction, OverrideRule,
+    PathRewrite, RateLimitCost, RateLimitRule, RateLimitUnit, Redirect, RedirectPortTooHigh, RedirectTarget,
+    RequestBuffer, ResponseBody, ResponseOverride, ResponseSource, RewriteUrl, SessionCarrier,
+    SessionPersistence, SourceSelector, ValueSelector,
 };
 pub use header::{HeaderName, HeaderValue};
+pub use header_mutations::HeaderMutations;
 pub use hostname::{HostPattern, HostRank, Hostname};
 pub use key_type::KeyType;
 pub use l4_route::{L4Route, L4Routes, Transport};
@@ -73,24 +93,31 @@ pub use listener_options::{
     Exposition, ListenerOptions, LogService, LogServiceKind, MetricSink, RequestIdUse, Sampler,
     SamplingFraction, SpanNames, Statistics, Tag, Tracer, Tracing,
 };
-pub use matching::{CallMatch, HeaderMatch, Match, PathMatch, QueryMatch, ValueMatch};
+pub use matching::{CallMatch, CookieMatch, HeaderMatch, Match, PathMatch, QueryMatch, ValueMatch};
 pub use origin::{Age, Origin, QualifiedName, RuleId};
 pub use path::{PathError, ReplacementPath, canonical_path};
 pub use path_variants::{MAX_PATH_VARIANTS, TooManyVariants, path_variants};
-pub use pattern::{Pattern, PatternError};
+pub use pattern::{Pattern, PatternError, Substitution};
 pub use pem::PemError;
 pub use protection::Protection;
 pub use reason::Reason;
-pub use retry::Retry;
+pub use retry::{Retry, RetryOptions, RetryTrigger};
 pub use route::{Action, Failure, FailureReason, Forward, Route, Rule, Target, Timeouts, WeightedBackend};
+pub use rule_options::{RuleOptions, RuleTracing, Upgrade};
 pub use shared_list::{Difference, Items, SharedList};
 pub use shared_map::SharedMap;
+pub use string_match::StringMatch;
 pub use tls::{
-    Alpn, CipherSuite, ClientMode, ClientValidation, Curve, Named, SignatureScheme, TlsOptions, TlsServer,
-    TlsVersion,
+    Alpn, CertificateChecks, CipherSuite, ClientMode, ClientValidation, Curve, Named, SanKind, SanMatch,
+    SignatureScheme, TlsOptions, TlsServer, TlsVersion,
 };
 pub use topology::{Hints, Locality, Selection};
-pub use traffic_policy::{HashKey, LoadBalancer, TrafficPolicy};
+pub use traffic_policy::{
+    AdmissionControl, BackendUtilization, CircuitBreaker, ConsistentHash, DnsFamily, DnsOptions, HashCookie,
+    HashKey, HealthCheck, HealthCheckLog, HealthEvent, HttpProbe, LoadBalancer, LoadBalancerModule,
+    OutOfBandReports, OutlierDetection, Preconnect, Probe, ProxyProtocolVersion, RetryBudget, RetryLimit,
+    TrafficPolicy, UpstreamConnectionOptions, ZoneAwareness,
+};
 pub use trust::{CaBundle, CaError, CaSet};
 pub use upstream_scope::UpstreamScope;
 pub use upstream_tls::{SubjectName, Trust, UpstreamName, UpstreamTls};

@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::serial::is_default;
 use crate::{
-    AccessLog, BackendTlsDefaults, Certificate, Difference, HostPattern, L4Route, L4Routes, ListenerFilters,
-    ListenerOptions, Origin, Route, SharedList, TlsServer, Transport,
+    AccessLog, BackendTlsDefaults, Certificate, ClientOptions, Difference, HostPattern, L4Route, L4Routes,
+    ListenerFilters, ListenerOptions, Origin, Route, SharedList, SocketOptions, TlsServer, Transport,
 };
 
 /// The listeners that share one address, port and transport. They differ in protocol or hostname.
@@ -55,6 +56,22 @@ impl Port {
         changes
     }
 
+    /// The settings of the port's socket: those of its first listener.
+    #[must_use]
+    pub fn socket_options(&self) -> SocketOptions {
+        self.listeners.iter().next().map(|listener| listener.client.socket).unwrap_or_default()
+    }
+
+    /// The settings of the port's plaintext HTTP connections, which may carry requests for any of its HTTP listeners: those
+    /// of the first.
+    #[must_use]
+    pub fn plaintext_options(&self) -> Option<&Arc<ClientOptions>> {
+        let mut listeners = self.listeners.iter();
+        listeners
+            .find(|listener| matches!(listener.protocol, ListenerProtocol::Http))
+            .map(|listener| &listener.client)
+    }
+
     /// Whether HTTP/3 is served at this port number.
     #[must_use]
     pub fn serves_http3(&self) -> bool {
@@ -89,6 +106,9 @@ pub struct Listener {
     /// Filter order, metrics and tracing.
     #[serde(skip_serializing_if = "ListenerOptions::is_default")]
     pub tuning: Arc<ListenerOptions>,
+    /// Settings for its clients' connections and requests.
+    #[serde(skip_serializing_if = "is_default")]
+    pub client: Arc<ClientOptions>,
     /// The attached HTTPRoutes, in no particular order. L4 routes are in `protocol`.
     pub routes: SharedList<Route>,
     /// The attached GRPCRoutes, in no particular order. Only gRPC calls are matched against them, before the

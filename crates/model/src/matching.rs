@@ -21,6 +21,9 @@ pub struct Match {
     /// Query parameters, one entry per name. Of repeated names only the first counts.
     #[serde(default)]
     pub query: Vec<QueryMatch>,
+    /// Cookies, from an HTTPRouteFilter. For precedence they count after headers and before query parameters.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub cookies: Vec<CookieMatch>,
 }
 
 /// A path condition. Paths are compared in canonical form, case-sensitively. GRPCRoutes use `Call`; HTTPRoutes use
@@ -107,6 +110,16 @@ pub struct QueryMatch {
     /// The parameter's name, compared exactly after percent-decoding.
     pub name: Arc<str>,
     /// The condition on its value, after percent-decoding.
+    pub value: ValueMatch,
+}
+
+/// A required cookie. If it is repeated, the first one counts.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct CookieMatch {
+    /// The cookie's name, compared exactly.
+    pub name: Arc<str>,
+    /// The condition on its value, without enclosing quotes.
     pub value: ValueMatch,
 }
 

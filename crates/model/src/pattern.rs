@@ -3,14 +3,17 @@
 mod automaton;
 mod compiled;
 mod repetition;
+mod substitution;
 
 use std::sync::Arc;
 
 use regex_syntax::ast::{self, Ast};
+use regex_syntax::hir::Hir;
 use regex_syntax::hir::translate::TranslatorBuilder;
 
 use automaton::Automaton;
 use compiled::Compiled;
+pub use substitution::Substitution;
 
 /// A regular expression that matches a whole text, in time linear in the text.
 ///
@@ -60,9 +63,7 @@ impl Pattern {
         if let Some(compiled) = Compiled::find(text) {
             return Ok(Pattern(compiled));
         }
-        let hir = TranslatorBuilder::new().unicode(false).utf8(false).build().translate(text, &parse(text)?);
-        let hir = hir.map_err(|error| PatternError::syntax(error.kind().to_string()))?;
-        Ok(Pattern(Compiled::intern(text, Automaton::new(hir)?)))
+        Ok(Pattern(Compiled::intern(text, Automaton::new(translate(text)?)?)))
     }
 
     /// The bytes that counted repetitions (`x{1000}`) add to an expression when it is compiled, estimated from its text
@@ -121,6 +122,12 @@ impl PartialEq for Pattern {
 }
 
 impl Eq for Pattern {}
+
+/// Parses an expression of the common subset into one over bytes.
+fn translate(text: &str) -> Result<Hir, PatternError> {
+    let hir = TranslatorBuilder::new().unicode(false).utf8(false).build().translate(text, &parse(text)?);
+    hir.map_err(|error| PatternError::syntax(error.kind().to_string()))
+}
 
 /// Parses an expression of the common subset.
 fn parse(text: &str) -> Result<Ast, PatternError> {

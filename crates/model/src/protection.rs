@@ -23,7 +23,16 @@ impl Rule {
             | Filter::Rewrite(_)
             | Filter::Cors(_)
             | Filter::Mirror(_)
-            | Filter::Compression(_) => None,
+            | Filter::Compression(_)
+            | Filter::ResponseOverride(_)
+            | Filter::Fault(_)
+            | Filter::Session(_)
+            | Filter::RequestBuffer(_)
+            | Filter::LocalRateLimit(_)
+            | Filter::GlobalRateLimit(_)
+            | Filter::BandwidthLimit(_)
+            | Filter::Credential(_)
+            | Filter::DynamicRewrite(_) => None,
         });
         self.denies_every_request().then_some(Protection::Closed).into_iter().chain(from_filters)
     }

@@ -132,6 +132,24 @@ reasons! {
     Shutdown = "shutdown",
     /// An internal error.
     Internal = "internal",
+    /// The rule responded with a direct response.
+    DirectResponse = "direct_response",
+    /// The listener responded to a request for its health check path.
+    HealthCheck = "health_check",
+    /// Fault injection aborted the request.
+    FaultAbort = "fault_abort",
+    /// A rate limit was exceeded (429).
+    RateLimited = "rate_limited",
+    /// The rate limit service failed, and the policy fails closed.
+    RateLimitFailed = "rate_limit_failed",
+    /// Admission control rejected the request, because too many others failed.
+    AdmissionRejected = "admission_rejected",
+    /// The retry budget or the circuit breaker allowed no retry.
+    RetryLimit = "retry_limit",
+    /// The header that must hold the client's address does not (403).
+    ClientIpUnknown = "client_ip_unknown",
+    /// The request or connection reached its maximum duration.
+    MaxDuration = "max_duration",
 }
 
 impl From<crate::FailureReason> for Reason {

@@ -4,10 +4,12 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::serial::is_default;
+
 /// Which requests are retried, and how often.
 ///
 /// Source: HTTPRouteRetry, GEP-1731. Connection failures and requests that a backend refuses to process are always
-/// retried.
+/// retried, unless [`RetryOptions::triggers`] is set.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Retry {
@@ -18,6 +20,46 @@ pub struct Retry {
     /// The base interval of the exponential backoff.
     #[serde(with = "crate::serial::time")]
     pub backoff: Duration,
+    /// Further settings from a policy.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub options: RetryOptions,
+}
+
+/// Retry settings that only Envoy Gateway's `retry` has.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct RetryOptions {
+    /// The failures that are retried, besides the statuses in `codes`. They replace those that are otherwise always retried.
+    pub triggers: Option<Vec<RetryTrigger>>,
+    /// The maximum backoff, if it is not ten times the base interval.
+    #[serde(with = "crate::serial::time::optional")]
+    pub max_backoff: Option<Duration>,
+    /// After this many attempts, a request moves on to the fallback backends. Zero leaves that to their health.
+    pub attempts_per_priority: u32,
+}
+
+/// A kind of failure that is retried.
+///
+/// Source: Envoy's `x-envoy-retry-on` and `x-envoy-retry-grpc-on`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum RetryTrigger {
+    /// Any 5xx status, or no response.
+    ServerError,
+    /// 502, 503 or 504, or no response.
+    GatewayError,
+    /// No response: a disconnect, a reset or a timeout.
+    Reset,
+    /// The same, but only before the request was sent.
+    ResetBeforeRequest,
+    /// The connection could not be established.
+    ConnectFailure,
+    /// 409.
+    Conflict,
+    /// The endpoint refused the stream.
+    RefusedStream,
+    /// This gRPC status in the response head: 1, 4, 8, 13 or 14.
+    GrpcStatus(u8),
 }
 
 impl Retry {
@@ -30,7 +72,8 @@ impl Retry {
     /// failed together are not retried together.
     #[must_use]
     pub fn pause(&self, number: u32, random: u64) -> Duration {
-        let max_backoff = self.backoff.saturating_mul(Retry::MAX_BACKOFF_FACTOR);
+        let max_backoff =
+            self.options.max_backoff.unwrap_or(self.backoff.saturating_mul(Retry::MAX_BACKOFF_FACTOR));
         let doubled = self.backoff.saturating_mul(2u32.saturating_pow(number)).min(max_backoff);
         let thousandths = u32::try_from(random % 501).unwrap_or(0);
         doubled.saturating_add(doubled / 1000 * thousandths).min(max_backoff)
@@ -42,7 +85,12 @@ mod tests {
     use super::*;
 
     fn pauses(backoff: u64, random: u64) -> Vec<u128> {
-        let retry = Retry { codes: vec![], attempts: 9, backoff: Duration::from_millis(backoff) };
+        let retry = Retry {
+            codes: vec![],
+            attempts: 9,
+            backoff: Duration::from_millis(backoff),
+            options: RetryOptions::default(),
+        };
         (0..6).map(|number| retry.pause(number, random).as_millis()).collect()
     }
 
@@ -52,7 +100,8 @@ mod tests {
         assert_eq!(pauses(1000, 0), [1000, 2000, 4000, 8000, 10_000, 10_000]);
         assert_eq!(pauses(1000, 500), [1500, 3000, 6000, 10_000, 10_000, 10_000]);
         assert_eq!(pauses(0, 500), [0; 6]);
-        let retry = Retry { codes: vec![], attempts: 9, backoff: Duration::MAX };
+        let retry =
+            Retry { codes: vec![], attempts: 9, backoff: Duration::MAX, options: RetryOptions::default() };
         assert_eq!(retry.pause(u32::MAX, 3), Duration::MAX);
     }
 }

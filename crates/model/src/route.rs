@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::serial::is_default;
 use crate::{
-    Age, ClusterKey, Cors, ExternalAuth, Filter, FilterKinds, HostPattern, Match, Mirror, Origin, Redirect,
-    Retry, RuleId,
+    Age, ClusterKey, Cors, CustomResponse, ExternalAuth, Filter, FilterKinds, HostPattern, Match, Mirror,
+    Origin, Redirect, Retry, RuleId, RuleOptions,
 };
 
 /// A route as attached to one listener.
@@ -42,6 +43,9 @@ pub struct Rule {
     pub timeouts: Timeouts,
     /// The retry policy. Without one, a failed connection is retried once, on another endpoint.
     pub retry: Option<Retry>,
+    /// Further settings from a policy.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub options: Option<Arc<RuleOptions>>,
 }
 
 impl Rule {
@@ -57,7 +61,7 @@ impl Rule {
     pub fn backends(&self) -> &[WeightedBackend] {
         match &self.action {
             Action::Forward(forward) => &forward.backends,
-            Action::Redirect(_) | Action::Fail(_) => &[],
+            Action::Redirect(_) | Action::Respond(_) | Action::Fail(_) => &[],
         }
     }
 
@@ -101,6 +105,8 @@ pub enum Action {
     Redirect(Redirect),
     /// Responds with an error.
     Fail(Failure),
+    /// Responds with a direct response.
+    Respond(Box<CustomResponse>),
 }
 
 /// The backends that share a rule's requests.
@@ -125,6 +131,10 @@ pub struct WeightedBackend {
     pub target: Target,
     /// Filters for this backend only, applied after the rule's.
     pub filters: Vec<Filter>,
+    /// Whether it gets traffic only as the other backends lose healthy endpoints: none while at least 72 % of theirs are
+    /// healthy (Envoy's overprovisioning factor of 1.4), and then the missing share. Never true for all backends of a rule.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_fallback: bool,
 }
 
 impl WeightedBackend {

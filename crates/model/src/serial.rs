@@ -16,8 +16,13 @@ use crate::{
     OriginPattern, Pattern, Ports, SignatureScheme, Transport,
 };
 
-/// The placeholder for a private key.
-const REDACTED: &str = "[redacted]";
+/// The placeholder for a private key or a credential.
+pub(crate) const REDACTED: &str = "[redacted]";
+
+/// For `skip_serializing_if`. Omitting defaults keeps what older proxies receive unchanged while a feature is unused.
+pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
 
 macro_rules! as_displayed {
     ($($kind:ty),*) => {$(

@@ -1,13 +1,16 @@
 //! Downstream TLS.
 
+mod certificate_checks;
 mod names;
 
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+pub use certificate_checks::{CertificateChecks, SanKind, SanMatch};
 pub use names::Named;
 
+use crate::serial::is_default;
 use crate::{CaSet, Certificate};
 
 /// How a listener terminates TLS.
@@ -29,8 +32,11 @@ pub struct TlsServer {
 pub struct ClientValidation {
     /// What happens to clients without a valid one.
     pub mode: ClientMode,
-    /// The trusted CAs.
+    /// The trusted CAs. Only modes that accept untrusted certificates may have none.
     pub authorities: Arc<CaSet>,
+    /// What a valid certificate must satisfy besides its chain.
+    #[serde(skip_serializing_if = "is_default")]
+    pub checks: Arc<CertificateChecks>,
 }
 
 /// What happens to clients without a valid certificate.
@@ -41,6 +47,10 @@ pub enum ClientMode {
     AllowValidOnly,
     /// They are served, and the backend decides. Only valid certificates are forwarded to it.
     AllowInsecureFallback,
+    /// Those without any certificate are served, and those with an invalid one are rejected.
+    VerifyIfGiven,
+    /// Those without any certificate are rejected, and those with an invalid one are served.
+    RequireAny,
 }
 
 /// TLS settings. Lists are in order of preference, and only `alpn` may be empty.

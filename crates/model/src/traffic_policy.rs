@@ -1,54 +1,91 @@
-//! Per-cluster settings for connecting and load balancing.
+//! Per-cluster settings: load balancing, health checks, circuit breakers and connections.
+//!
+//! Source: Envoy Gateway's `ClusterSettings`, which BackendTrafficPolicy and every `backendSettings` share. Whatever is
+//! unset keeps the engine's default, which for the native proxy is the process-wide limit.
 
+mod connections;
+mod health;
+mod load_balancing;
+mod overload;
+
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::HeaderName;
+pub use connections::{DnsFamily, DnsOptions, Preconnect, ProxyProtocolVersion, UpstreamConnectionOptions};
+pub use health::{HealthCheck, HealthCheckLog, HealthEvent, HttpProbe, OutlierDetection, Probe};
+pub use load_balancing::{
+    BackendUtilization, ConsistentHash, HashCookie, HashKey, LoadBalancer, LoadBalancerModule,
+    OutOfBandReports, ZoneAwareness,
+};
+pub use overload::{AdmissionControl, CircuitBreaker, RetryBudget, RetryLimit};
+
+use crate::serial::is_default;
+use crate::{HeaderName, Http2Options};
 
 /// How a cluster's endpoints are selected and connected to. Default values are omitted when it is serialized.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct TrafficPolicy {
-    /// The time allowed for connecting to an endpoint. `None` uses the engine's default.
-    #[serde(with = "crate::serial::time::optional", skip_serializing_if = "Option::is_none")]
+    /// The time allowed for connecting to an endpoint.
+    #[serde(with = "crate::serial::time::optional", skip_serializing_if = "is_default")]
     pub connect_timeout: Option<Duration>,
     /// How an endpoint is selected.
-    #[serde(skip_serializing_if = "LoadBalancer::is_default")]
+    #[serde(skip_serializing_if = "is_default")]
     pub load_balancer: LoadBalancer,
+    /// The time in which a new endpoint ramps up to its full share.
+    #[serde(with = "crate::serial::time::optional", skip_serializing_if = "is_default")]
+    pub slow_start: Option<Duration>,
+    /// How traffic is divided among zones. It replaces the endpoints' topology hints.
+    #[serde(skip_serializing_if = "is_default")]
+    pub zones: Option<ZoneAwareness>,
+    /// Request headers that may name the endpoint, as `IP:port[,IP:port]`. Only the cluster's own endpoints can be named.
+    #[serde(skip_serializing_if = "is_default")]
+    pub endpoint_override: Vec<HeaderName>,
+    /// Active health checks.
+    #[serde(skip_serializing_if = "is_default")]
+    pub health_check: Option<HealthCheck>,
+    /// Passive health checks.
+    #[serde(skip_serializing_if = "is_default")]
+    pub outlier_detection: Option<OutlierDetection>,
+    /// If less than this percentage of the endpoints is healthy, all are used. Zero disables that.
+    #[serde(skip_serializing_if = "is_default")]
+    pub panic_threshold: Option<u8>,
+    /// Limits on concurrency.
+    #[serde(skip_serializing_if = "is_default")]
+    pub circuit_breaker: Option<CircuitBreaker>,
+    /// The limit on retries over time, shared by all clusters of the backend.
+    #[serde(skip_serializing_if = "is_default")]
+    pub retry_budget: Option<RetryBudget>,
+    /// Rejects some requests while too many fail.
+    #[serde(skip_serializing_if = "is_default")]
+    pub admission_control: Option<AdmissionControl>,
+    /// Settings of connections to endpoints.
+    #[serde(skip_serializing_if = "is_default")]
+    pub connection: UpstreamConnectionOptions,
+    /// HTTP/2 settings.
+    #[serde(skip_serializing_if = "is_default")]
+    pub http2: Http2Options,
+    /// Whether the HTTP version towards endpoints is the client's (HTTP/2 for HTTP/3).
+    #[serde(skip_serializing_if = "is_default")]
+    pub use_client_protocol: bool,
+    /// How endpoint names are resolved.
+    #[serde(skip_serializing_if = "is_default")]
+    pub dns: DnsOptions,
 }
 
 impl TrafficPolicy {
+    /// The default policy, in one allocation for all clusters.
+    #[must_use]
+    pub fn shared_default() -> Arc<TrafficPolicy> {
+        static DEFAULT: LazyLock<Arc<TrafficPolicy>> = LazyLock::new(Arc::default);
+        Arc::clone(&DEFAULT)
+    }
+
     /// Whether nothing is set.
     #[must_use]
     pub fn is_default(&self) -> bool {
-        *self == TrafficPolicy::default()
+        is_default(self)
     }
-}
-
-/// A load balancing algorithm.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub enum LoadBalancer {
-    /// Round robin in the native proxy, least request in Envoy.
-    #[default]
-    EngineDefault,
-    /// Sends requests with the same key to the same endpoint. Requests without the key are spread over all endpoints.
-    ConsistentHash(HashKey),
-}
-
-impl LoadBalancer {
-    fn is_default(&self) -> bool {
-        *self == LoadBalancer::default()
-    }
-}
-
-/// The input of consistent hashing.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub enum HashKey {
-    /// The value of this request header.
-    Header(HeaderName),
-    /// The client's IP address.
-    SourceAddress,
 }

@@ -125,6 +125,12 @@ impl CaSet {
         Some(CaSet { bundles, roots: Arc::new(roots) })
     }
 
+    /// The set that trusts nothing.
+    #[must_use]
+    pub fn empty() -> CaSet {
+        CaSet { bundles: Vec::new(), roots: Arc::new(RootCertStore::empty()) }
+    }
+
     /// The bundles that it was built from.
     #[must_use]
     pub fn bundles(&self) -> &[Arc<CaBundle>] {

@@ -43,6 +43,8 @@ pub enum UpstreamName {
     Given(Hostname),
     /// A name per endpoint. An endpoint without one gets no SNI and cannot be verified by name.
     OfEndpoints(BTreeMap<EndpointAddress, Hostname>),
+    /// The host of each request. Only for a dynamic resolver.
+    OfRequest,
 }
 
 /// The CAs that a backend's certificate must come from.

@@ -124,7 +124,7 @@ impl Query for BackendClusterKey {
         };
         let endpoints =
             EndpointsKey { origin: origin(&self.object), port, transport: self.route_protocol.transport() };
-        Ok(ClusterKey { endpoints, protocol })
+        Ok(ClusterKey { endpoints, protocol, variant: None })
     }
 }
 
@@ -144,7 +144,7 @@ impl Query for ClusterOf {
 
 /// The TLS settings of a cluster. A backend whose required TLS cannot be used never becomes a cluster.
 fn tls(view: &View<'_>, key: &ClusterKey) -> Option<Arc<UpstreamTls>> {
-    let ClusterKey { endpoints, protocol } = key;
+    let ClusterKey { endpoints, protocol, .. } = key;
     if matches!(protocol, UpstreamProtocol::Tls | UpstreamProtocol::Udp) {
         return None; // backend TLS does not apply (`RouteProtocol::allows_backend_tls`)
     }

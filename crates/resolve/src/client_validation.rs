@@ -50,8 +50,9 @@ impl Query for ClientValidationOf {
             }
         }
         let mode = mode(&configured.mode);
-        let validation = CaSet::new(bundles)
-            .map(|authorities| Arc::new(ClientValidation { mode, authorities: Arc::new(authorities) }));
+        let validation = CaSet::new(bundles).map(|authorities| {
+            Arc::new(ClientValidation { mode, authorities: Arc::new(authorities), checks: Arc::default() })
+        });
         Some(RequiredValidation { validation, unresolved })
     }
 }

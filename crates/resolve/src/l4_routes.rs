@@ -82,7 +82,14 @@ impl Reader<'_> {
             };
             let port = reference.port.map(PortNumber::get);
             let filters = Vec::new();
-            backends.push(WeightedBackend { origin, port, weight: reference.weight, target, filters });
+            backends.push(WeightedBackend {
+                origin,
+                port,
+                weight: reference.weight,
+                target,
+                filters,
+                is_fallback: false,
+            });
         }
         if !backends.is_empty() && backends.iter().all(|backend| backend.weight == 0) {
             findings.push(Finding::from_cause(&L4_ZERO_WEIGHT, self.path.clone()));

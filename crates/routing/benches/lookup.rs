@@ -127,11 +127,12 @@ fn route(number: usize, host: &str, path: PathMatch) -> Arc<Route> {
     let fail = Failure { status: 500, reason: FailureReason::NoBackends, message: "".into() };
     let rule = Rule {
         id: RuleId { route: origin.clone(), index: 0, name: None },
-        matches: vec![Match { path, method: None, headers: vec![], query: vec![] }],
+        matches: vec![Match { path, method: None, headers: vec![], query: vec![], cookies: Vec::new() }],
         filters: vec![],
         action: Action::Fail(fail),
         timeouts: Timeouts::default(),
         retry: None,
+        options: None,
     };
     let hostnames = vec![HostPattern::parse(host)];
     Arc::new(Route { origin, age: Age::UNKNOWN, hostnames, rules: vec![Arc::new(rule)] })

@@ -224,6 +224,7 @@ mod tests {
             method: None,
             headers: vec![],
             query: vec![],
+            cookies: Vec::new(),
         };
         let route = |name: &str, paths: &[&str]| {
             let origin = Origin { kind: "HTTPRoute".into(), namespace: "n".into(), name: name.into() };
@@ -235,6 +236,7 @@ mod tests {
                 action: Action::Fail(failure),
                 timeouts: Timeouts::default(),
                 retry: None,
+                options: None,
             };
             let (age, hostnames) = (Age::UNKNOWN, vec![HostPattern::Any]);
             Arc::new(Route { origin, age, hostnames, rules: vec![Arc::new(rule)] })

@@ -25,7 +25,7 @@ fn origin(kind: &str, number: usize) -> Origin {
 
 fn cluster(number: usize) -> ClusterKey {
     let endpoints = EndpointsKey { origin: origin("Service", number), port: 80, transport: Transport::Tcp };
-    ClusterKey { endpoints, protocol: UpstreamProtocol::Http1 }
+    ClusterKey { endpoints, protocol: UpstreamProtocol::Http1, variant: None }
 }
 
 fn rule(route: usize, index: usize, path: &str) -> Arc<Rule> {
@@ -35,15 +35,23 @@ fn rule(route: usize, index: usize, path: &str) -> Arc<Rule> {
         weight: 1,
         target: Target::Cluster(cluster(route)),
         filters: Vec::new(),
+        is_fallback: false,
     };
     let path = PathMatch::Prefix(path.into());
     Arc::new(Rule {
         id: RuleId { route: origin("HTTPRoute", route), index, name: None },
-        matches: vec![Match { path, method: None, headers: Vec::new(), query: Vec::new() }],
+        matches: vec![Match {
+            path,
+            method: None,
+            headers: Vec::new(),
+            query: Vec::new(),
+            cookies: Vec::new(),
+        }],
         filters: Vec::new(),
         action: Action::Forward(Forward { backends: vec![target] }),
         timeouts: Timeouts::default(),
         retry: None,
+        options: None,
     })
 }
 

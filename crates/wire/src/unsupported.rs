@@ -27,6 +27,16 @@ fn is_optional(kind: FilterKind) -> bool {
         | FilterKind::Cors
         | FilterKind::Mirror
         | FilterKind::Auth => false,
+        // TODO(17)
+        FilterKind::ResponseOverride
+        | FilterKind::Fault
+        | FilterKind::Session
+        | FilterKind::RequestBuffer
+        | FilterKind::LocalRateLimit
+        | FilterKind::GlobalRateLimit
+        | FilterKind::BandwidthLimit
+        | FilterKind::Credential
+        | FilterKind::DynamicRewrite => false,
     }
 }
 
@@ -46,6 +56,7 @@ fn failing_rule(id: RuleId, matches: Vec<Match>) -> Rule {
         action: Action::Fail(failure()),
         timeouts: Timeouts::default(),
         retry: None,
+        options: None,
     }
 }
 
@@ -130,6 +141,7 @@ fn widened_match(matched: &Value) -> Match {
         method: field(matched, "method").and_then(decode),
         headers: items(matched, "headers").iter().filter_map(decode).collect(),
         query: items(matched, "query").iter().filter_map(decode).collect(),
+        cookies: Vec::new(),
     }
 }
 

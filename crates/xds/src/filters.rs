@@ -34,8 +34,20 @@ fn translator(filter: &Filter) -> Box<dyn Translate + '_> {
         Filter::Mirror(mirror) => Box::new(mirror),
         Filter::Auth(auth) => Box::new(auth),
         Filter::Compression(compression) => Box::new(compression),
+        Filter::ResponseOverride(_)
+        | Filter::Fault(_)
+        | Filter::Session(_)
+        | Filter::RequestBuffer(_)
+        | Filter::LocalRateLimit(_)
+        | Filter::GlobalRateLimit(_)
+        | Filter::BandwidthLimit(_)
+        | Filter::Credential(_)
+        | Filter::DynamicRewrite(_) => Box::new(()),
     }
 }
+
+// TODO(17)
+impl Translate for () {}
 
 /// How one filter is configured in Envoy. A filter implements the methods that it needs.
 trait Translate {

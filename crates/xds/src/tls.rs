@@ -61,6 +61,7 @@ pub(crate) fn alpn(options: &TlsOptions) -> Vec<String> {
 fn client_validation(clients: &ClientValidation) -> CertificateValidationContext {
     let verification = match clients.mode {
         ClientMode::AllowValidOnly => TrustChainVerification::VerifyTrustChain,
+        ClientMode::VerifyIfGiven | ClientMode::RequireAny => TrustChainVerification::VerifyTrustChain, // TODO(17)
         ClientMode::AllowInsecureFallback => TrustChainVerification::AcceptUntrusted,
     };
     CertificateValidationContext {
@@ -84,7 +85,7 @@ pub(crate) fn upstream(
     // Per-endpoint names are not supported (`Capabilities::endpoint_names`). The empty name matches no certificate.
     let sni = match &tls.server_name {
         UpstreamName::Given(name) => name.as_str(),
-        UpstreamName::OfEndpoints(_) => "",
+        UpstreamName::OfEndpoints(_) | UpstreamName::OfRequest => "", // TODO(17)
     };
     let expected = match tls.names.is_empty() {
         true => vec![subject(SanType::Dns, exact(sni))],

@@ -24,7 +24,7 @@ use crate::client::{Client, connect_unix, first_request};
 
 fn cluster() -> ClusterKey {
     let endpoints = EndpointsKey { origin: origin("Service", "app"), port: 80, transport: Transport::Tcp };
-    ClusterKey { endpoints, protocol: UpstreamProtocol::Http1 }
+    ClusterKey { endpoints, protocol: UpstreamProtocol::Http1, variant: None }
 }
 
 fn auth() -> ExternalAuth {
@@ -48,6 +48,7 @@ fn listener(filters: Vec<Filter>) -> Arc<Listener> {
         weight: 1,
         target,
         filters: Vec::new(),
+        is_fallback: false,
     };
     let rule = Rule {
         id: RuleId { route: route.clone(), index: 0, name: None },
@@ -56,11 +57,13 @@ fn listener(filters: Vec<Filter>) -> Arc<Listener> {
             method: None,
             headers: Vec::new(),
             query: Vec::new(),
+            cookies: Vec::new(),
         }],
         filters,
         action: Action::Forward(Forward { backends: vec![backend] }),
         timeouts: Timeouts::default(),
         retry: None,
+        options: None,
     };
     let route = Route {
         origin: route,
@@ -76,7 +79,7 @@ fn listener(filters: Vec<Filter>) -> Arc<Listener> {
 }
 
 fn listener_with_all_filters() -> Arc<Listener> {
-    let compression = Compression { codings: vec![ContentCoding::Gzip], min_length: 30 };
+    let compression = Compression::new(&[ContentCoding::Gzip], 30);
     listener(vec![Filter::Auth(auth()), Filter::Compression(compression)])
 }
 

@@ -181,6 +181,7 @@ fn quoted(text: &str) -> String {
 
 fn destination(model: &Model, rule: &Rule) -> String {
     match &rule.action {
+        Action::Respond(response) => format!("{} direct response", response.status.unwrap_or(200)),
         Action::Redirect(redirect) => format!("{} redirect", redirect.status),
         Action::Fail(failure) => format!("{}: {}", failure.status, failure.message),
         Action::Forward(forward) => {

@@ -42,6 +42,7 @@ pub(super) fn record<H: HeaderSource + ?Sized>(
         Action::Fail(failure) => {
             respond(explanation, failure.status, failure.reason.as_str(), &failure.message);
         }
+        Action::Respond(_) => {} // TODO(17)
         Action::Redirect(redirect) => {
             let location = match url.location(redirect, listener, query) {
                 Ok(location) => location,
@@ -194,9 +195,23 @@ impl Url<'_> {
             Filter::Auth(auth) => view_of_auth(auth, self.path),
             Filter::Cors(cors) => FilterView::Cors(cors_view(cors, query)),
             Filter::Compression(compression) => FilterView::Compression {
-                codings: compression.codings.iter().map(|coding| coding.token().to_owned()).collect(),
-                min_length: compression.min_length,
+                codings: compression
+                    .compressors
+                    .iter()
+                    .map(|offer| offer.coding.token().to_owned())
+                    .collect(),
+                min_length: compression.compressors.iter().map(|offer| offer.min_length).min().unwrap_or(0),
             },
+            // TODO(17)
+            Filter::ResponseOverride(_)
+            | Filter::Fault(_)
+            | Filter::Session(_)
+            | Filter::RequestBuffer(_)
+            | Filter::LocalRateLimit(_)
+            | Filter::GlobalRateLimit(_)
+            | Filter::BandwidthLimit(_)
+            | Filter::Credential(_)
+            | Filter::DynamicRewrite(_) => FilterView::Compression { codings: Vec::new(), min_length: 0 },
         }
     }
 
@@ -237,12 +252,7 @@ impl Url<'_> {
 fn rewrite(filter: &Filter) -> Option<&RewriteUrl> {
     match filter {
         Filter::Rewrite(rewrite) => Some(rewrite),
-        Filter::RequestHeaders(_)
-        | Filter::ResponseHeaders(_)
-        | Filter::Cors(_)
-        | Filter::Mirror(_)
-        | Filter::Auth(_)
-        | Filter::Compression(_) => None,
+        _ => None, // TODO(17)
     }
 }
 

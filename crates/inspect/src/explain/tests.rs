@@ -25,12 +25,20 @@ fn origin(kind: &str, name: &str) -> Origin {
 
 fn prefix(path: &str) -> Match {
     let path = PathMatch::Prefix(path.trim_end_matches('/').into());
-    Match { path, method: None, headers: vec![], query: vec![] }
+    Match { path, method: None, headers: vec![], query: vec![], cookies: Vec::new() }
 }
 
 fn rule(matched: Match, action: Action) -> Rule {
     let id = RuleId { route: origin("HTTPRoute", ""), index: 0, name: None };
-    Rule { id, matches: vec![matched], filters: vec![], action, timeouts: Timeouts::default(), retry: None }
+    Rule {
+        id,
+        matches: vec![matched],
+        filters: vec![],
+        action,
+        timeouts: Timeouts::default(),
+        retry: None,
+        options: None,
+    }
 }
 
 fn route(name: &str, hosts: &[&str], rules: Vec<Rule>) -> Arc<Route> {
@@ -57,12 +65,19 @@ fn listener(
 
 fn cluster(service: &str) -> ClusterKey {
     let endpoints = EndpointsKey { origin: origin("Service", service), port: 80, transport: Transport::Tcp };
-    ClusterKey { endpoints, protocol: UpstreamProtocol::Http1 }
+    ClusterKey { endpoints, protocol: UpstreamProtocol::Http1, variant: None }
 }
 
 fn backend(service: &str, weight: u32) -> WeightedBackend {
     let target = Target::Cluster(cluster(service));
-    WeightedBackend { origin: origin("Service", service), port: Some(80), weight, target, filters: vec![] }
+    WeightedBackend {
+        origin: origin("Service", service),
+        port: Some(80),
+        weight,
+        target,
+        filters: vec![],
+        is_fallback: false,
+    }
 }
 
 /// Forwards to these Services, each with its weight.

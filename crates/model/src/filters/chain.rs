@@ -9,7 +9,19 @@ use crate::{Filter, FilterKind, Listener, ListenerFilters, Rule, WeightedBackend
 /// The default order of the filters that run before the router, which is the last step of every chain.
 ///
 /// Source: `EnvoyProxy.spec.filterOrder` field documentation.
-const DEFAULT_ORDER: [FilterKind; 3] = [FilterKind::Cors, FilterKind::Auth, FilterKind::Compression];
+const DEFAULT_ORDER: [FilterKind; 11] = [
+    FilterKind::ResponseOverride,
+    FilterKind::Fault,
+    FilterKind::Cors,
+    FilterKind::Auth,
+    FilterKind::Session,
+    FilterKind::RequestBuffer,
+    FilterKind::LocalRateLimit,
+    FilterKind::GlobalRateLimit,
+    FilterKind::BandwidthLimit,
+    FilterKind::Credential,
+    FilterKind::Compression,
+];
 
 /// The filters that a request passes, in order. The response passes them in reverse.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -121,6 +133,7 @@ mod tests {
     use super::FilterKind::{Auth, Compression, Cors};
     use super::*;
 
+    /// The order of three filters after these moves.
     fn order(moves: &[(&str, &str, &str)]) -> Vec<FilterKind> {
         let name = |short: &str| Arc::from(format!("envoy.filters.http.{short}"));
         let moves = moves.iter().map(|(filter, place, anchor)| FilterMove {
@@ -130,7 +143,9 @@ mod tests {
                 _ => FilterPlace::After(name(anchor)),
             },
         });
-        FilterOrder::new(&moves.collect::<Vec<_>>()).kinds().to_vec()
+        let mut kinds = FilterOrder::new(&moves.collect::<Vec<_>>()).kinds().to_vec();
+        kinds.retain(|kind| [Cors, Auth, Compression].contains(kind));
+        kinds
     }
 
     #[test]

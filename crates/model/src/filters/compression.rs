@@ -9,14 +9,28 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "camelCase")]
 pub struct Compression {
     /// The codings on offer, in order of preference: among those with the highest q-value, the first is used.
-    pub codings: Vec<ContentCoding>,
-    /// Responses with a smaller Content-Length, in bytes, are not compressed.
-    pub min_length: u32,
+    pub compressors: Vec<Compressor>,
 }
 
 impl Compression {
-    /// Envoy's default for [`min_length`](Compression::min_length), in bytes.
+    /// Envoy's default for [`min_length`](Compressor::min_length), in bytes.
     pub const DEFAULT_MIN_LENGTH: u32 = 30;
+
+    /// These codings, all with one minimum length.
+    #[must_use]
+    pub fn new(codings: &[ContentCoding], min_length: u32) -> Compression {
+        Compression { compressors: codings.iter().map(|&coding| Compressor { coding, min_length }).collect() }
+    }
+}
+
+/// One coding on offer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Compressor {
+    /// The algorithm.
+    pub coding: ContentCoding,
+    /// If it is selected, responses with a smaller Content-Length, in bytes, are not compressed.
+    pub min_length: u32,
 }
 
 /// A compression algorithm (RFC 9110 §8.4.1).

@@ -21,11 +21,29 @@ pub enum FilterKind {
     Auth,
     /// Response compression.
     Compression,
+    /// Response override.
+    ResponseOverride,
+    /// Fault injection.
+    Fault,
+    /// Session persistence.
+    Session,
+    /// Request buffering.
+    RequestBuffer,
+    /// Local rate limits.
+    LocalRateLimit,
+    /// Global rate limits.
+    GlobalRateLimit,
+    /// Bandwidth limits.
+    BandwidthLimit,
+    /// Credential injection.
+    Credential,
+    /// HTTPRouteFilter's rewrites.
+    DynamicRewrite,
 }
 
 impl FilterKind {
     /// Every kind.
-    pub const ALL: [FilterKind; 7] = [
+    pub const ALL: [FilterKind; 16] = [
         FilterKind::RequestHeaders,
         FilterKind::ResponseHeaders,
         FilterKind::Rewrite,
@@ -33,6 +51,15 @@ impl FilterKind {
         FilterKind::Mirror,
         FilterKind::Auth,
         FilterKind::Compression,
+        FilterKind::ResponseOverride,
+        FilterKind::Fault,
+        FilterKind::Session,
+        FilterKind::RequestBuffer,
+        FilterKind::LocalRateLimit,
+        FilterKind::GlobalRateLimit,
+        FilterKind::BandwidthLimit,
+        FilterKind::Credential,
+        FilterKind::DynamicRewrite,
     ];
 
     /// The name of the [`Filter`](crate::Filter) variant on the wire. It never changes.
@@ -46,6 +73,15 @@ impl FilterKind {
             FilterKind::Mirror => "mirror",
             FilterKind::Auth => "auth",
             FilterKind::Compression => "compression",
+            FilterKind::ResponseOverride => "responseOverride",
+            FilterKind::Fault => "fault",
+            FilterKind::Session => "session",
+            FilterKind::RequestBuffer => "requestBuffer",
+            FilterKind::LocalRateLimit => "localRateLimit",
+            FilterKind::GlobalRateLimit => "globalRateLimit",
+            FilterKind::BandwidthLimit => "bandwidthLimit",
+            FilterKind::Credential => "credential",
+            FilterKind::DynamicRewrite => "dynamicRewrite",
         }
     }
 
@@ -63,9 +99,18 @@ impl FilterKind {
             FilterKind::Cors => Some("envoy.filters.http.cors"),
             FilterKind::Auth => Some("envoy.filters.http.ext_authz"),
             FilterKind::Compression => Some("envoy.filters.http.compressor"),
+            FilterKind::ResponseOverride => Some("envoy.filters.http.custom_response"),
+            FilterKind::Fault => Some("envoy.filters.http.fault"),
+            FilterKind::Session => Some("envoy.filters.http.stateful_session"),
+            FilterKind::RequestBuffer => Some("envoy.filters.http.buffer"),
+            FilterKind::LocalRateLimit => Some("envoy.filters.http.local_ratelimit"),
+            FilterKind::GlobalRateLimit => Some("envoy.filters.http.ratelimit"),
+            FilterKind::BandwidthLimit => Some("envoy.filters.http.bandwidth_limit"),
+            FilterKind::Credential => Some("envoy.filters.http.credential_injector"),
             FilterKind::RequestHeaders
             | FilterKind::ResponseHeaders
             | FilterKind::Rewrite
+            | FilterKind::DynamicRewrite
             | FilterKind::Mirror => None,
         }
     }

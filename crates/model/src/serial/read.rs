@@ -84,9 +84,11 @@ impl EndpointsKey {
 
 impl ClusterKey {
     fn parse(text: &str) -> Option<ClusterKey> {
+        let (text, variant) =
+            text.split_once('@').map_or((text, None), |(text, variant)| (text, Some(variant.into())));
         let (protocol, endpoints) = text.split_once(':')?;
         let protocol = UpstreamProtocol::ALL.into_iter().find(|known| known.as_str() == protocol)?;
-        Some(ClusterKey { endpoints: EndpointsKey::parse(endpoints)?, protocol })
+        Some(ClusterKey { endpoints: EndpointsKey::parse(endpoints)?, protocol, variant })
     }
 }
 

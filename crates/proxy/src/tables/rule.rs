@@ -114,6 +114,7 @@ impl CompiledRule {
                     Err(error) => CompiledAction::invalid(rule, &error),
                 }
             }
+            Action::Respond(_) => CompiledAction::Fail(DirectResponse::RULE_INVALID), // TODO(17)
             Action::Fail(failure) => CompiledAction::Fail(failure.into()),
         };
         let (filters, action) = match action {

@@ -101,7 +101,8 @@ impl ClientCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         match self.validation.mode {
-            ClientMode::AllowValidOnly => self
+            // TODO(17)
+            ClientMode::AllowValidOnly | ClientMode::VerifyIfGiven | ClientMode::RequireAny => self
                 .verify_chain(leaf, intermediates, now)
                 .map_err(|error| clarify(error, leaf, intermediates)),
             ClientMode::AllowInsecureFallback => Ok(ClientCertVerified::assertion()),

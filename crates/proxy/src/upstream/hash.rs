@@ -30,11 +30,12 @@ impl ConsistentHash {
     /// `None` if the balancer does not hash.
     pub(super) fn new<'a>(balancer: &LoadBalancer, addresses: impl Iterator<Item = &'a str>) -> Option<Self> {
         match balancer {
-            LoadBalancer::EngineDefault => None,
-            LoadBalancer::ConsistentHash(key) => {
+            LoadBalancer::ConsistentHash(config) => {
+                let key = config.keys.first()?; // TODO(17)
                 let endpoints = addresses.map(|address| hash(0, address.as_bytes())).collect();
                 Some(ConsistentHash { key: key.clone(), endpoints })
             }
+            _ => None, // TODO(17)
         }
     }
 
@@ -61,6 +62,7 @@ impl ConsistentHash {
                 let values = input.headers?.get_all(name.as_str().as_bytes());
                 values.fold(None, |state, value| Some(hash(state.unwrap_or(0), value)))
             }
+            HashKey::QueryParameter(_) | HashKey::Cookie(_) => None, // TODO(17)
             HashKey::SourceAddress => match input.source.ip().to_canonical() {
                 address if address.is_unspecified() => None,
                 IpAddr::V4(address) => Some(hash(0, &address.octets())),
@@ -91,7 +93,8 @@ mod tests {
 
     fn pick(source: IpAddr) -> Option<usize> {
         let addresses = ["10.0.0.1:80", "10.0.0.2:80", "10.0.0.3:80", "10.0.0.4:80"];
-        let balancer = LoadBalancer::ConsistentHash(HashKey::SourceAddress);
+        let balancer =
+            LoadBalancer::ConsistentHash(portcullis_model::ConsistentHash::by(HashKey::SourceAddress));
         let input = BalancerInput { source: &SocketAddr::new(source, 1), headers: None };
         ConsistentHash::new(&balancer, addresses.into_iter()).unwrap().pick(input, |_| true)
     }

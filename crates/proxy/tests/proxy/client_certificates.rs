@@ -17,7 +17,8 @@ use crate::support::{Backend, Gateway, Rules, TestProxy, eventually, header_valu
 /// An HTTPS listener for `a.test` that accepts client certificates from these CAs.
 fn mtls_listener(server: &Arc<Certificate>, mode: ClientMode, trusted: &[&Ca]) -> ListenerProtocol {
     let set = CaSet::new(trusted.iter().map(|ca| ca.bundle()).collect()).unwrap();
-    let clients = Some(Arc::new(ClientValidation { mode, authorities: Arc::new(set) }));
+    let clients =
+        Some(Arc::new(ClientValidation { mode, authorities: Arc::new(set), checks: Arc::default() }));
     protocol(server, clients)
 }
 

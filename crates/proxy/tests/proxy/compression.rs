@@ -17,10 +17,7 @@ use crate::support::{Backend, Client, Gateway, Rules, TestProxy};
 const TEXT: &str = "thirty bytes of text, exactly.";
 
 pub(crate) fn compression() -> Filter {
-    Filter::Compression(Compression {
-        codings: vec![Gzip, Brotli, Zstd],
-        min_length: Compression::DEFAULT_MIN_LENGTH,
-    })
+    Filter::Compression(Compression::new(&[Gzip, Brotli, Zstd], Compression::DEFAULT_MIN_LENGTH))
 }
 
 #[derive(Clone, Copy, Debug)]

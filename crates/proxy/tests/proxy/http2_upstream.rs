@@ -149,8 +149,12 @@ fn misbehaving_backend() -> (SocketAddr, Arc<AtomicUsize>) {
 /// RFC 9110 §9.2.2: what may have been processed is not sent again, whether or not the rule has retries.
 #[test]
 fn a_post_is_not_sent_again_when_its_connection_breaks() {
-    let all_errors =
-        Retry { codes: vec![500, 502, 503, 504], attempts: 5, backoff: Duration::from_millis(1) };
+    let all_errors = Retry {
+        codes: vec![500, 502, 503, 504],
+        attempts: 5,
+        backoff: Duration::from_millis(1),
+        options: portcullis_model::RetryOptions::default(),
+    };
     for retry in [None, Some(all_errors)] {
         let (address, connections) = misbehaving_backend();
         let mut rules = Rules::new().to("/", "web-h2c");

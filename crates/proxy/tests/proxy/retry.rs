@@ -12,7 +12,12 @@ use crate::support::backend::{Connection, closed_port, header_values};
 use crate::support::{Backend, Gateway, Rules, TestProxy};
 
 fn retry(codes: &[u16], attempts: u32) -> Retry {
-    Retry { codes: codes.to_vec(), attempts, backoff: Duration::from_millis(1) }
+    Retry {
+        codes: codes.to_vec(),
+        attempts,
+        backoff: Duration::from_millis(1),
+        options: portcullis_model::RetryOptions::default(),
+    }
 }
 
 fn rules(retry: Retry) -> Rules {

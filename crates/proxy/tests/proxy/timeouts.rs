@@ -35,7 +35,12 @@ fn timed_rules() -> Rules {
         share: MirrorShare::ALL,
     };
     let rewrite = RewriteUrl { hostname: Hostname::new("x.test"), path: None };
-    let retry = Retry { codes: vec![500], attempts: 9, backoff: Duration::from_millis(1) };
+    let retry = Retry {
+        codes: vec![500],
+        attempts: 9,
+        backoff: Duration::from_millis(1),
+        options: portcullis_model::RetryOptions::default(),
+    };
     let timed = |rules: Rules| rules.timeouts(Some(100), None);
     let mut rules = timed(Rules::new().to("/filters", "web").filters(vec![
         Filter::Rewrite(rewrite),

@@ -31,8 +31,10 @@ fn model(gateway: &Gateway, policy: &TrafficPolicy) -> Arc<Model> {
     let before = gateway.model();
     let mut model = Model::clone(&before);
     for (key, cluster) in before.clusters.iter() {
-        let cluster =
-            portcullis_model::Cluster { policy: policy.clone(), ..Arc::unwrap_or_clone(Arc::clone(cluster)) };
+        let cluster = portcullis_model::Cluster {
+            policy: Arc::new(policy.clone()),
+            ..Arc::unwrap_or_clone(Arc::clone(cluster))
+        };
         Arc::make_mut(&mut model.clusters).insert(key.clone(), Arc::new(cluster));
     }
     Arc::new(model)
@@ -48,7 +50,10 @@ fn start(gateway: &Gateway, policy: &TrafficPolicy) -> TestProxy {
 }
 
 fn hash_by(key: HashKey) -> TrafficPolicy {
-    TrafficPolicy { load_balancer: LoadBalancer::ConsistentHash(key), ..TrafficPolicy::default() }
+    TrafficPolicy {
+        load_balancer: LoadBalancer::ConsistentHash(portcullis_model::ConsistentHash::by(key)),
+        ..TrafficPolicy::default()
+    }
 }
 
 fn hash_by_user() -> TrafficPolicy {

@@ -102,7 +102,13 @@ fn slice_endpoints(
         let Some(state) = state(endpoint.conditions.as_ref()) else { continue };
         let hints = distribution.hints(endpoint);
         let addresses = endpoint.addresses.iter().filter_map(|address| slice_address(slice, address, number));
-        endpoints.extend(addresses.map(|address| Endpoint { address, state, hints: hints.clone() }));
+        endpoints.extend(addresses.map(|address| Endpoint {
+            address,
+            state,
+            hints: hints.clone(),
+            zone: None,
+            hostname: None,
+        }));
     }
     endpoints
 }

@@ -31,9 +31,13 @@ pub(crate) fn read(
     });
     let headers = read_headers(headers, &path.field("headers"), patterns, &mut report);
     match call {
-        Some(call) if errors.is_empty() => {
-            Ok(Match { path: PathMatch::Call(call), method: None, headers, query: Vec::new() })
-        }
+        Some(call) if errors.is_empty() => Ok(Match {
+            path: PathMatch::Call(call),
+            method: None,
+            headers,
+            query: Vec::new(),
+            cookies: Vec::new(),
+        }),
         _ => Err(errors),
     }
 }

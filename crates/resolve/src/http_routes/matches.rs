@@ -42,7 +42,7 @@ pub(super) fn read(
     }
     let method = source.method.as_ref().map(|method| Arc::from(method.as_str()));
     match path_match {
-        Some(path) if errors.is_empty() => Ok(Match { path, method, headers, query }),
+        Some(path) if errors.is_empty() => Ok(Match { path, method, headers, query, cookies: Vec::new() }),
         _ => Err(errors),
     }
 }

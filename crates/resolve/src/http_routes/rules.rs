@@ -130,6 +130,7 @@ impl RuleRef<'_> {
                 action,
                 timeouts: timeouts(rule.timeouts.as_deref()),
                 retry: rule.retry.as_deref().map(retry),
+                options: None,
             }));
         }
         resolved_rule
@@ -223,7 +224,7 @@ fn any_grpc_method() -> Match {
 }
 
 fn path_only_match(path: PathMatch) -> Match {
-    Match { path, method: None, headers: Vec::new(), query: Vec::new() }
+    Match { path, method: None, headers: Vec::new(), query: Vec::new(), cookies: Vec::new() }
 }
 
 struct BackendReader<'a> {
@@ -266,6 +267,7 @@ impl BackendReader<'_> {
                 weight: reference.weight,
                 target,
                 filters: filters.filters,
+                is_fallback: false,
             });
         }
         backends
@@ -289,5 +291,6 @@ fn retry(source: &HttpRouteRetry) -> model::Retry {
         codes: source.codes.iter().filter_map(|code| u16::try_from(*code).ok()).collect(),
         attempts: u32::try_from(source.attempts).unwrap_or(u32::MAX),
         backoff: source.backoff.map_or(model::Retry::DEFAULT_BACKOFF, ApiDuration::get),
+        options: portcullis_model::RetryOptions::default(),
     }
 }

@@ -113,6 +113,7 @@ impl Query for ServedListener {
             tuning: Arc::clone(&settings.listener_options),
             routes: blocked_backends.block_http(attached.http.clone()),
             grpc_routes: blocked_backends.block_http(attached.grpc.clone()),
+            client: Arc::default(),
         }))
     }
 }

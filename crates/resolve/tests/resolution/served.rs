@@ -197,7 +197,16 @@ fn filter(filter: &Filter) -> String {
         }
         Filter::Cors(cors) => format!("cors {}", cors_text(cors)),
         Filter::Auth(auth) => auth_text(auth),
-        Filter::Compression(compression) => format!("compress {:?}", compression.codings),
+        Filter::Compression(compression) => format!("compress {:?}", compression.compressors),
+        Filter::ResponseOverride(_)
+        | Filter::Fault(_)
+        | Filter::Session(_)
+        | Filter::RequestBuffer(_)
+        | Filter::LocalRateLimit(_)
+        | Filter::GlobalRateLimit(_)
+        | Filter::BandwidthLimit(_)
+        | Filter::Credential(_)
+        | Filter::DynamicRewrite(_) => filter.kind().to_string(),
         Filter::Mirror(Mirror { cluster, share, .. }) => {
             let MirrorShare { numerator, denominator } = share;
             format!("mirror {numerator}/{denominator} to {}", cluster.endpoints.origin.name)
@@ -378,6 +387,7 @@ fn backends(backends: &[WeightedBackend]) -> String {
 
 fn action(action: &Action) -> String {
     match action {
+        Action::Respond(response) => format!("respond {}", response.status.unwrap_or(200)),
         Action::Redirect(redirect) => {
             let scheme = redirect.scheme.iter().map(|scheme| format!(" {scheme}"));
             let host = redirect.hostname.iter().map(|host| format!(" host {}", host.as_str()));
@@ -406,6 +416,7 @@ fn upstream_tls(model: &Model) -> Map<String, Value> {
             Trust::Unchecked => vec!["from anybody".to_owned()],
         };
         let sent = match &tls.server_name {
+            UpstreamName::OfRequest => vec!["the requested host".to_owned()],
             UpstreamName::Given(name) => vec![name.as_str().to_owned()],
             UpstreamName::OfEndpoints(names) => {
                 names.iter().map(|(address, name)| format!("{} at {address}", name.as_str())).collect()

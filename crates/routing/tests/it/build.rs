@@ -13,7 +13,7 @@ use portcullis_testkit::ListenerBuilder;
 pub(crate) type Headers = Vec<(HeaderName, HeaderValue)>;
 
 fn path_only(path: PathMatch) -> Match {
-    Match { path, method: None, headers: vec![], query: vec![] }
+    Match { path, method: None, headers: vec![], query: vec![], cookies: Vec::new() }
 }
 
 pub(crate) fn exact(path: &str) -> Match {
@@ -78,6 +78,7 @@ pub(crate) fn aged_route(name: &str, age: Age, hosts: &[&str], rules: Vec<Vec<Ma
             action: Action::Fail(fail.clone()),
             timeouts: Timeouts::default(),
             retry: None,
+            options: None,
         })
     };
     let rules = rules.into_iter().enumerate().map(rule).collect();

@@ -23,7 +23,7 @@ use crate::oracle;
 fn call(service: &str, method: &str) -> Match {
     let name = |name: &str| (!name.is_empty()).then(|| value(name));
     let path = PathMatch::Call(CallMatch { service: name(service), method: name(method) });
-    Match { path, method: None, headers: vec![], query: vec![] }
+    Match { path, method: None, headers: vec![], query: vec![], cookies: Vec::new() }
 }
 
 fn listener(http: Vec<Route>, grpc: Vec<Route>) -> Arc<Listener> {

@@ -77,7 +77,10 @@ impl<'a> Upstreams<'a> {
                 tls => tls,
             },
         };
-        Ok(Some(reuse(previous, Cluster { key: key.clone(), tls, policy: body.policy.clone() })))
+        Ok(Some(reuse(
+            previous,
+            Cluster { key: key.clone(), tls, policy: body.policy.clone(), is_dynamic_resolver: false },
+        )))
     }
 
     /// Records a cluster's endpoints as used. Rejected ones count as empty.
@@ -135,7 +138,11 @@ impl<'a> Upstreams<'a> {
     ) -> Result<Option<Arc<ClientValidation>>, Missing> {
         let existing = previous.map(|clients| &clients.authorities);
         let authorities = self.ca_set(&body.authorities, existing)?;
-        let clients = authorities.map(|authorities| ClientValidation { mode: body.mode, authorities });
+        let clients = authorities.map(|authorities| ClientValidation {
+            mode: body.mode,
+            authorities,
+            checks: Arc::default(),
+        });
         Ok(clients.map(|clients| reuse(previous, clients)))
     }
 

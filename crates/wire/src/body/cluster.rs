@@ -20,7 +20,7 @@ pub(crate) struct ClusterBody {
     pub(crate) tls: Option<UpstreamTlsBody>,
     /// Proxies of the first release ignore it.
     #[serde(default, skip_serializing_if = "TrafficPolicy::is_default")]
-    pub(crate) policy: TrafficPolicy,
+    pub(crate) policy: Arc<TrafficPolicy>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]

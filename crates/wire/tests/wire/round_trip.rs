@@ -140,9 +140,15 @@ fn change_a_rule(model: &mut Model) -> String {
 fn a_traffic_policy_arrives_unchanged() {
     let mut model = Model::clone(&example("quickstart"));
     let key = used_clusters(&model)[0].clone();
-    let load_balancer = LoadBalancer::ConsistentHash(HashKey::Header(HeaderName::new("x-user").unwrap()));
-    let policy = TrafficPolicy { connect_timeout: Some(Duration::from_millis(250)), load_balancer };
-    let cluster = Arc::new(Cluster { key: key.clone(), tls: None, policy });
+    let load_balancer = LoadBalancer::ConsistentHash(portcullis_model::ConsistentHash::by(HashKey::Header(
+        HeaderName::new("x-user").unwrap(),
+    )));
+    let policy = Arc::new(TrafficPolicy {
+        connect_timeout: Some(Duration::from_millis(250)),
+        load_balancer,
+        ..TrafficPolicy::default()
+    });
+    let cluster = Arc::new(Cluster { key: key.clone(), tls: None, policy, is_dynamic_resolver: false });
     Arc::make_mut(&mut model.clusters).insert(key.clone(), Arc::clone(&cluster));
     let received = assembler_with(&encoded(&Arc::new(model))).model().unwrap();
     assert_eq!(received.clusters.get(&key), Some(&cluster));

@@ -10,8 +10,8 @@ use portcullis_model::{Cluster, HashKey, LoadBalancer, UpstreamProtocol};
 /// Envoy's load balancer. Consistent hashing is Maglev, as in Envoy Gateway.
 pub(super) fn policy(balancer: &LoadBalancer) -> LbPolicy {
     match balancer {
-        LoadBalancer::EngineDefault => LbPolicy::LeastRequest,
         LoadBalancer::ConsistentHash(_) => LbPolicy::Maglev,
+        _ => LbPolicy::LeastRequest, // TODO(17)
     }
 }
 
@@ -26,12 +26,13 @@ pub(super) fn policy_for_dns_names(cluster: &Cluster) -> LbPolicy {
 
 /// The hash key of HTTP requests. It is set on the cluster, so that changing it touches no route table.
 pub(super) fn http_hash_policy(balancer: &LoadBalancer) -> Vec<HashPolicy> {
-    let key = match balancer {
-        LoadBalancer::EngineDefault => return Vec::new(),
-        LoadBalancer::ConsistentHash(HashKey::Header(name)) => {
+    let LoadBalancer::ConsistentHash(hash) = balancer else { return Vec::new() };
+    let key = match hash.keys.first() {
+        None | Some(HashKey::Cookie(_) | HashKey::QueryParameter(_)) => return Vec::new(), // TODO(17)
+        Some(HashKey::Header(name)) => {
             PolicySpecifier::Header(Header { header_name: name.as_str().to_owned(), regex_rewrite: None })
         }
-        LoadBalancer::ConsistentHash(HashKey::SourceAddress) => {
+        Some(HashKey::SourceAddress) => {
             PolicySpecifier::ConnectionProperties(ConnectionProperties { source_ip: true })
         }
     };
@@ -40,5 +41,5 @@ pub(super) fn http_hash_policy(balancer: &LoadBalancer) -> Vec<HashPolicy> {
 
 /// Whether TCP and UDP listeners have to hash the client's address for this balancer. They have no other key.
 pub(crate) fn hashes_source_address(balancer: &LoadBalancer) -> bool {
-    *balancer == LoadBalancer::ConsistentHash(HashKey::SourceAddress)
+    *balancer == LoadBalancer::ConsistentHash(portcullis_model::ConsistentHash::by(HashKey::SourceAddress))
 }

@@ -29,17 +29,17 @@ impl Translate for &Compression {
             response_direction_config: Some(ResponseDirectionOverrides::default()),
             ..CompressorOverrides::default()
         };
-        let filter = |(rank, coding): (usize, &ContentCoding)| EnvoyFilter {
+        let filter = |(rank, offer): (usize, &portcullis_model::Compressor)| EnvoyFilter {
             name: format!("rule/compressor/{digest}/{rank}"),
             // Envoy negotiates among all compressors of a request, so a disabled one of another rule could be chosen.
             scope: Scope::Route,
             config: SwitchedConfig {
-                config: any(&compressor(*coding, self.min_length, rank == 0)),
+                config: any(&compressor(offer.coding, offer.min_length, rank == 0)),
                 on: per_route(Override::Overrides(enabled.clone())),
                 off: Some(per_route(Override::Disabled(true))),
             },
         };
-        self.codings.iter().enumerate().map(filter).collect()
+        self.compressors.iter().enumerate().map(filter).collect()
     }
 }
 

@@ -34,7 +34,9 @@ pub(super) fn forward(manager: &mut HttpConnectionManager, mode: Option<ClientMo
     manager.forward_client_cert_details = ForwardClientCertDetails::Sanitize.into();
     match mode {
         None => {}
-        Some(ClientMode::AllowValidOnly) => {
+        Some(
+            ClientMode::AllowValidOnly | ClientMode::VerifyIfGiven | ClientMode::RequireAny, /* TODO(17) */
+        ) => {
             manager.forward_client_cert_details = ForwardClientCertDetails::SanitizeSet.into();
             manager.set_current_client_cert_details = Some(details);
         }

@@ -39,6 +39,7 @@ pub(super) fn routes(ranked: &RankedMatch<'_>, context: &RuleContext<'_>) -> Vec
     };
     let routes = match &rule.action {
         portcullis_model::Action::Fail(failure) => vec![direct_response(base, failure.status)],
+        portcullis_model::Action::Respond(_) => Vec::new(), // TODO(17)
         portcullis_model::Action::Redirect(target) => {
             match redirect::routes(target, base.clone(), ranked.matched, context) {
                 Some(routes) => routes.into_iter().map(|route| with_response_headers(route, rule)).collect(),

@@ -35,7 +35,7 @@ pub(crate) fn widened(matched: &Match) -> Match {
         }),
     };
     let headers = matched.headers.iter().filter_map(header).collect();
-    Match { path, method: matched.method.clone(), headers, query: Vec::new() }
+    Match { path, method: matched.method.clone(), headers, query: Vec::new(), cookies: Vec::new() }
 }
 
 fn starting_with(prefix: &str) -> PathMatch {
@@ -93,7 +93,14 @@ mod tests {
             (".*\\.php", None),
         ] {
             let path = PathMatch::Regex(Pattern::new(pattern).unwrap());
-            let path = widened(&Match { path, method: None, headers: Vec::new(), query: Vec::new() }).path;
+            let path = widened(&Match {
+                path,
+                method: None,
+                headers: Vec::new(),
+                query: Vec::new(),
+                cookies: Vec::new(),
+            })
+            .path;
             let regex = |text| PathMatch::Regex(Pattern::new(text).unwrap());
             assert_eq!(path, expected.map_or(PathMatch::Prefix("".into()), regex), "{pattern}");
         }

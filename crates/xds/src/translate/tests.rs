@@ -27,7 +27,7 @@ fn backend(number: u16) -> EndpointsKey {
 }
 
 fn cluster(number: u16) -> ClusterKey {
-    ClusterKey { endpoints: backend(number), protocol: UpstreamProtocol::Http1 }
+    ClusterKey { endpoints: backend(number), protocol: UpstreamProtocol::Http1, variant: None }
 }
 
 fn route(number: u16, path: &str) -> Arc<Route> {
@@ -37,15 +37,23 @@ fn route(number: u16, path: &str) -> Arc<Route> {
         weight: 1,
         target: Target::Cluster(cluster(number)),
         filters: Vec::new(),
+        is_fallback: false,
     };
     let path = PathMatch::Prefix(path.into());
     let rule = Rule {
         id: RuleId { route: origin("HTTPRoute", number), index: 0, name: None },
-        matches: vec![Match { path, method: None, headers: Vec::new(), query: Vec::new() }],
+        matches: vec![Match {
+            path,
+            method: None,
+            headers: Vec::new(),
+            query: Vec::new(),
+            cookies: Vec::new(),
+        }],
         filters: Vec::new(),
         action: Action::Forward(Forward { backends: vec![target] }),
         timeouts: Timeouts::default(),
         retry: None,
+        options: None,
     };
     let hostnames = vec![HostPattern::Any];
     Arc::new(Route {
@@ -180,11 +188,11 @@ fn a_tcp_listener_follows_the_load_balancer_of_its_cluster() {
     model.ports.insert(address(1), Port { listeners: vec![Arc::new(tcp)].into() }.into());
     for balancer in [
         LoadBalancer::EngineDefault,
-        LoadBalancer::ConsistentHash(HashKey::SourceAddress),
+        LoadBalancer::ConsistentHash(portcullis_model::ConsistentHash::by(HashKey::SourceAddress)),
         LoadBalancer::EngineDefault,
     ] {
         let mut changed = Cluster::new(cluster(1), None);
-        changed.policy.load_balancer = balancer;
+        Arc::make_mut(&mut changed.policy).load_balancer = balancer;
         Arc::make_mut(&mut model.clusters).insert(cluster(1), Arc::new(changed));
         assert_equals_fresh_translation(&mut translator, &model);
     }

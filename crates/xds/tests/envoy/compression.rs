@@ -44,10 +44,7 @@ fn server(status: u16) -> SocketAddr {
 }
 
 fn compress(codings: &[ContentCoding]) -> Filter {
-    Filter::Compression(Compression {
-        codings: codings.to_vec(),
-        min_length: Compression::DEFAULT_MIN_LENGTH,
-    })
+    Filter::Compression(Compression::new(codings, Compression::DEFAULT_MIN_LENGTH))
 }
 
 fn app() -> ClusterKey {

@@ -15,12 +15,13 @@ pub(crate) fn key(service: &str, protocol: UpstreamProtocol) -> ClusterKey {
     ClusterKey {
         endpoints: EndpointsKey { origin: origin("Service", service), port: 80, transport },
         protocol,
+        variant: None,
     }
 }
 
 pub(crate) fn backend(key: &ClusterKey) -> WeightedBackend {
     let (origin, target) = (key.endpoints.origin.clone(), Target::Cluster(key.clone()));
-    WeightedBackend { origin, port: Some(80), weight: 1, target, filters: Vec::new() }
+    WeightedBackend { origin, port: Some(80), weight: 1, target, filters: Vec::new(), is_fallback: false }
 }
 
 /// A route with one rule, which forwards a path prefix.
@@ -29,11 +30,18 @@ pub(crate) fn route(prefix: &str, filters: Vec<Filter>, to: &ClusterKey) -> Arc<
     let path = PathMatch::Prefix(prefix.into());
     let rule = Rule {
         id: RuleId { route: origin.clone(), index: 0, name: None },
-        matches: vec![Match { path, method: None, headers: Vec::new(), query: Vec::new() }],
+        matches: vec![Match {
+            path,
+            method: None,
+            headers: Vec::new(),
+            query: Vec::new(),
+            cookies: Vec::new(),
+        }],
         filters,
         action: Action::Forward(Forward { backends: vec![backend(to)] }),
         timeouts: Timeouts::default(),
         retry: None,
+        options: None,
     };
     Arc::new(Route {
         origin,

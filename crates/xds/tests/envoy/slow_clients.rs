@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::time::Duration;
 
-use portcullis_model::{Cluster, Model, TrafficPolicy, Transport, UpstreamProtocol};
+use portcullis_model::{Cluster, Model, Transport, UpstreamProtocol};
 use portcullis_testkit::model::origin;
 use portcullis_testkit::{ListenerBuilder, backend, ports};
 use portcullis_xds::Settings;
@@ -32,7 +32,7 @@ async fn start() -> Option<(Fixture, TcpStream, UnboundedReceiver<()>)> {
     let (key, port, mut model) = (key("app", UpstreamProtocol::Http1), ports::free(), Model::default());
     let listener = ListenerBuilder::new(origin("Gateway", "web"), "web").port(port);
     bind(&mut model, &listener.routes(vec![route("", Vec::new(), &key)]).build(), Transport::Tcp);
-    add_cluster(&mut model, Cluster { key, tls: None, policy: TrafficPolicy::default() }, &[endless]);
+    add_cluster(&mut model, Cluster::new(key, None), &[endless]);
     fixture.apply(&model).await;
     Some((fixture, TcpStream::connect(("127.0.0.1", port)).await.unwrap(), cut_off))
 }

@@ -36,9 +36,11 @@ fn model(port: u16, cluster: Cluster, endpoints: &[SocketAddr]) -> Model {
 }
 
 fn hashed(key: ClusterKey, by: HashKey) -> Cluster {
-    let policy =
-        TrafficPolicy { load_balancer: LoadBalancer::ConsistentHash(by), ..TrafficPolicy::default() };
-    Cluster { key, tls: None, policy }
+    let policy = TrafficPolicy {
+        load_balancer: LoadBalancer::ConsistentHash(portcullis_model::ConsistentHash::by(by)),
+        ..TrafficPolicy::default()
+    };
+    Cluster { key, tls: None, policy: Arc::new(policy), is_dynamic_resolver: false }
 }
 
 fn backends() -> [Backend; 3] {
@@ -133,7 +135,12 @@ async fn the_connect_timeout_ends_an_attempt() {
     };
     let timeout = Duration::from_millis(100);
     let policy = TrafficPolicy { connect_timeout: Some(timeout), ..TrafficPolicy::default() };
-    let cluster = Cluster { key: key("app", UpstreamProtocol::Http1), tls: Some(Arc::new(tls)), policy };
+    let cluster = Cluster {
+        key: key("app", UpstreamProtocol::Http1),
+        tls: Some(Arc::new(tls)),
+        policy: Arc::new(policy),
+        is_dynamic_resolver: false,
+    };
     fixture.apply(&model(port, cluster, &[silent.local_addr().unwrap()])).await;
     let started = Instant::now();
     let response = clients::http1(clients::tcp(port).await, "/", &[]).await;

@@ -17,7 +17,13 @@ fn origin(kind: &str, name: &str) -> Origin {
 }
 
 fn match_all() -> Match {
-    Match { path: PathMatch::Prefix("".into()), method: None, headers: Vec::new(), query: Vec::new() }
+    Match {
+        path: PathMatch::Prefix("".into()),
+        method: None,
+        headers: Vec::new(),
+        query: Vec::new(),
+        cookies: Vec::new(),
+    }
 }
 
 fn backend(name: &str, weight: u32) -> WeightedBackend {
@@ -26,8 +32,9 @@ fn backend(name: &str, weight: u32) -> WeightedBackend {
         origin: origin("Service", name),
         port: Some(80),
         weight,
-        target: Target::Cluster(ClusterKey { endpoints, protocol: UpstreamProtocol::Http1 }),
+        target: Target::Cluster(ClusterKey { endpoints, protocol: UpstreamProtocol::Http1, variant: None }),
         filters: Vec::new(),
+        is_fallback: false,
     }
 }
 
@@ -37,7 +44,15 @@ fn forward(backends: Vec<WeightedBackend>) -> Action {
 
 fn rule(index: usize, matches: Vec<Match>, action: Action) -> Arc<Rule> {
     let id = RuleId { route: origin("HTTPRoute", "r"), index, name: None };
-    Arc::new(Rule { id, matches, filters: Vec::new(), action, timeouts: Timeouts::default(), retry: None })
+    Arc::new(Rule {
+        id,
+        matches,
+        filters: Vec::new(),
+        action,
+        timeouts: Timeouts::default(),
+        retry: None,
+        options: None,
+    })
 }
 
 fn listener(
@@ -89,6 +104,7 @@ fn a_sample_satisfies_every_condition_of_the_match() {
             value: ValueMatch::Exact("it's".into()),
         }],
         query: vec![QueryMatch { name: "q".into(), value: ValueMatch::Exact("1&2".into()) }],
+        cookies: Vec::new(),
     };
     let rules = vec![rule(0, vec![matcher], forward(vec![backend("a", 1)]))];
     let listener = listener("*.shop.test", ListenerProtocol::Https(None), &["www.shop.test"], rules);

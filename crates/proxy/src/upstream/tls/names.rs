@@ -20,6 +20,7 @@ pub(super) enum Names {
 impl Names {
     pub(super) fn new(names: &UpstreamName) -> Result<Names, SetUpError> {
         Ok(match names {
+            UpstreamName::OfRequest => Names::OfEndpoints(Default::default()), // TODO(17)
             UpstreamName::Given(hostname) => Names::Same(server_name(hostname)?),
             UpstreamName::OfEndpoints(names) => {
                 let names = names.iter().map(|(address, name)| Ok((address.clone(), server_name(name)?)));

@@ -124,7 +124,7 @@ fn mtls_listener(name: &str, server: &Ca, client_ca: &Ca) -> ListenerProtocol {
     ListenerProtocol::Http3(Some(Arc::new(TlsServer {
         certificates: vec![server.server(&[name])],
         options: TlsOptions::default(),
-        clients: Some(Arc::new(ClientValidation { mode, authorities })),
+        clients: Some(Arc::new(ClientValidation { mode, authorities, checks: Arc::default() })),
     })))
 }
 

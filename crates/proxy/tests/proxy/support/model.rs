@@ -40,7 +40,11 @@ pub(crate) fn protocol_of(name: &str) -> UpstreamProtocol {
 
 pub(crate) fn cluster_key(name: &str, protocol: UpstreamProtocol) -> ClusterKey {
     let transport = if protocol == UpstreamProtocol::Udp { Transport::Udp } else { Transport::Tcp };
-    ClusterKey { endpoints: EndpointsKey { origin: origin("Service", name), port: 80, transport }, protocol }
+    ClusterKey {
+        endpoints: EndpointsKey { origin: origin("Service", name), port: 80, transport },
+        protocol,
+        variant: None,
+    }
 }
 
 /// An L4 route to weighted backends. Routes are ordered in age by their names, oldest first.
@@ -70,12 +74,13 @@ fn weighted((name, weight): &(&str, u32), protocol: UpstreamProtocol) -> Weighte
         weight: *weight,
         target: Target::Cluster(cluster_key(name, protocol)),
         filters: Vec::new(),
+        is_fallback: false,
     }
 }
 
 pub(crate) fn prefix(path: &str) -> Match {
     let path = PathMatch::Prefix(path.trim_end_matches('/').into());
-    Match { path, method: None, headers: Vec::new(), query: Vec::new() }
+    Match { path, method: None, headers: Vec::new(), query: Vec::new(), cookies: Vec::new() }
 }
 
 impl Rules {
@@ -91,6 +96,7 @@ impl Rules {
             action,
             timeouts: Timeouts::default(),
             retry: None,
+            options: None,
         });
         self
     }
@@ -101,7 +107,7 @@ impl Rules {
         let path = PathMatch::Call(CallMatch { service: name(service), method: name(method) });
         self = self.rule("/", action);
         self.rules.last_mut().unwrap().matches =
-            vec![Match { path, method: None, headers: Vec::new(), query: Vec::new() }];
+            vec![Match { path, method: None, headers: Vec::new(), query: Vec::new(), cookies: Vec::new() }];
         self
     }
 

@@ -71,7 +71,7 @@ pub(in crate::recovery) fn id(position: usize) -> RuleId {
 fn cluster(name: &str) -> ClusterKey {
     let origin = origin("Service", name.to_owned());
     let endpoints = EndpointsKey { origin, port: 80, transport: Transport::Tcp };
-    ClusterKey { endpoints, protocol: UpstreamProtocol::Http1 }
+    ClusterKey { endpoints, protocol: UpstreamProtocol::Http1, variant: None }
 }
 
 fn backend(kind: RuleKind) -> Option<String> {
@@ -89,7 +89,8 @@ fn expression(position: usize) -> String {
 
 fn rule(position: usize, kind: RuleKind) -> Option<Arc<Rule>> {
     let path = || PathMatch::Prefix(format!("/{position}").into());
-    let plain = || Match { path: path(), method: None, headers: Vec::new(), query: Vec::new() };
+    let plain =
+        || Match { path: path(), method: None, headers: Vec::new(), query: Vec::new(), cookies: Vec::new() };
     let value = || ValueMatch::Regex(Pattern::new(&expression(position)).unwrap());
     let header = || HeaderMatch { name: HeaderName::new("x-shop").unwrap(), value: value() };
     let bad = || Match { headers: vec![header()], ..plain() };
@@ -110,7 +111,14 @@ fn rule(position: usize, kind: RuleKind) -> Option<Arc<Rule>> {
             let key = cluster(&name);
             let origin = key.endpoints.origin.clone();
             let target = Target::Cluster(key);
-            let backend = WeightedBackend { origin, port: Some(80), weight: 1, target, filters: Vec::new() };
+            let backend = WeightedBackend {
+                origin,
+                port: Some(80),
+                weight: 1,
+                target,
+                filters: Vec::new(),
+                is_fallback: false,
+            };
             Action::Forward(Forward { backends: vec![backend] })
         }
     };
@@ -124,7 +132,7 @@ fn rule(position: usize, kind: RuleKind) -> Option<Arc<Rule>> {
         body_limit: 0,
     };
     let filters = (kind == RuleKind::Protected).then_some(Filter::Auth(auth)).into_iter().collect();
-    Some(Arc::new(Rule { id: id(position), matches, filters, action, timeouts, retry: None }))
+    Some(Arc::new(Rule { id: id(position), matches, filters, action, timeouts, retry: None, options: None }))
 }
 
 fn routes(kinds: &[RuleKind]) -> Vec<Arc<Route>> {

@@ -154,7 +154,11 @@ fn https_listeners_do_not_multiply_client_cas() {
         let authorities = Arc::new(CaSet::new(vec![Arc::new(bundle.unwrap())]).unwrap());
         bytes(https_listeners(
             100,
-            Some(Arc::new(ClientValidation { mode: ClientMode::AllowValidOnly, authorities })),
+            Some(Arc::new(ClientValidation {
+                mode: ClientMode::AllowValidOnly,
+                authorities,
+                checks: Arc::default(),
+            })),
         ))
     };
     let extra_bytes = bytes_with_cas(21) - bytes_with_cas(1);

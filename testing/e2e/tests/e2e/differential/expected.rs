@@ -79,7 +79,7 @@ fn may_fail(rule: &Rule) -> bool {
     rule.auths().next().is_some()
         || match &rule.action {
             Action::Fail(_) => true,
-            Action::Redirect(_) => false,
+            Action::Redirect(_) | Action::Respond(_) => false,
             Action::Forward(to) => to.backends.iter().any(|one| matches!(one.target, Target::Fail(_))),
         }
 }

@@ -1,0 +1,73 @@
+//! How a listener treats its clients.
+//!
+//! Source: Envoy Gateway's ClientTrafficPolicy. Whatever is unset keeps the engine's default, which for the native proxy
+//! is the process-wide limit. A timeout of zero is disabled.
+
+mod client_ip;
+mod connections;
+mod http;
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+pub use client_ip::{ClientIpDetection, ClientIpSource};
+pub use connections::{
+    ClientConnectionOptions, ClientTimeouts, ClientTlsOptions, ProxyProtocolMode, SessionResumption,
+    SocketOptions,
+};
+pub use http::{
+    CertificateDetail, ClientHeaderOptions, EscapedSlashes, Http1Options, PathOptions, RequestIdMode,
+    UnderscoreAction, XfccMode, XfccOptions,
+};
+
+use crate::serial::is_default;
+use crate::{EffectivePolicy, Http2Options};
+
+/// A listener's settings for client connections and for requests before route matching.
+///
+/// Some apply before the listener is known, so engines take them from one listener of the port: see
+/// [`Port::socket_options`](crate::Port::socket_options) and [`Port::plaintext_options`](crate::Port::plaintext_options).
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct ClientOptions {
+    /// Settings of the listening socket.
+    #[serde(skip_serializing_if = "is_default")]
+    pub socket: SocketOptions,
+    /// Limits of connections.
+    #[serde(skip_serializing_if = "is_default")]
+    pub connection: ClientConnectionOptions,
+    /// Timeouts.
+    #[serde(skip_serializing_if = "is_default")]
+    pub timeouts: ClientTimeouts,
+    /// TLS settings beyond those of [`TlsServer`](crate::TlsServer).
+    #[serde(skip_serializing_if = "is_default")]
+    pub tls: ClientTlsOptions,
+    /// How the client's address is determined.
+    #[serde(skip_serializing_if = "is_default")]
+    pub client_ip: ClientIpDetection,
+    /// Handling of headers.
+    #[serde(skip_serializing_if = "is_default")]
+    pub headers: ClientHeaderOptions,
+    /// Normalization of paths.
+    #[serde(skip_serializing_if = "is_default")]
+    pub path: PathOptions,
+    /// HTTP/1 settings.
+    #[serde(skip_serializing_if = "is_default")]
+    pub http1: Http1Options,
+    /// HTTP/2 settings.
+    #[serde(skip_serializing_if = "is_default")]
+    pub http2: Http2Options,
+    /// Requests for exactly this path get an empty 200 before any filter or route, or 503 while the proxy drains.
+    #[serde(skip_serializing_if = "is_default")]
+    pub health_check_path: Option<Arc<str>>,
+    /// Whether gRPC-Web requests are translated to gRPC.
+    #[serde(skip_serializing_if = "is_default")]
+    pub grpc_web: bool,
+    /// Whether `:scheme` towards a backend follows that connection's transport instead of the client's.
+    #[serde(skip_serializing_if = "is_default")]
+    pub scheme_matches_backend: bool,
+    /// Which policies these settings came from.
+    #[serde(skip_serializing_if = "is_default")]
+    pub effective_policy: Option<Arc<EffectivePolicy>>,
+}

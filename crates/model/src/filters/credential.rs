@@ -1,0 +1,54 @@
+//! Credential injection.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize, Serializer};
+
+use crate::serial::REDACTED;
+use crate::{HeaderName, HeaderValue, Origin};
+
+/// Adds a credential from a Secret to requests. It may be on a rule or on a backend.
+///
+/// Source: `HTTPRouteFilter.spec.credentialInjection`.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct CredentialInjection {
+    /// The Secret that holds the credential.
+    pub secret: Origin,
+    /// The header that carries it.
+    pub header: HeaderName,
+    /// The header's value.
+    pub credential: Credential,
+    /// Whether it replaces a header that the client sent.
+    pub overwrite: bool,
+}
+
+/// A secret header value. Debug output and human-readable serialization redact it.
+#[derive(Clone, PartialEq, Eq, Deserialize)]
+pub struct Credential(HeaderValue);
+
+impl Credential {
+    /// Marks a value as secret.
+    #[must_use]
+    pub fn new(value: HeaderValue) -> Credential {
+        Credential(value)
+    }
+
+    /// The value. Never log or print it.
+    #[must_use]
+    pub fn expose(&self) -> &HeaderValue {
+        &self.0
+    }
+}
+
+impl fmt::Debug for Credential {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(REDACTED)
+    }
+}
+
+impl Serialize for Credential {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        if to.is_human_readable() { to.serialize_str(REDACTED) } else { self.0.serialize(to) }
+    }
+}

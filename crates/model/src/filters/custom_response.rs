@@ -1,0 +1,79 @@
+//! Responses that the configuration defines: direct responses, and replacements of other responses.
+
+use std::ops::RangeInclusive;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{FormatString, HeaderMutations, HeaderName, HeaderValue, Redirect, StringMatch};
+
+/// The content of a direct response, or the changes to an overridden one.
+///
+/// Source: `HTTPRouteFilter.spec.directResponse`, and `response` in `BackendTrafficPolicy.spec.responseOverride`.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct CustomResponse {
+    /// The status. `None` is 200 for a direct response, and keeps the status of an overridden one.
+    pub status: Option<u16>,
+    /// The Content-Type.
+    pub content_type: Option<HeaderValue>,
+    /// Further headers.
+    pub headers: HeaderMutations,
+    /// The body.
+    pub body: Option<ResponseBody>,
+}
+
+/// The body of a [`CustomResponse`].
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum ResponseBody {
+    /// Text with command operators.
+    Text(FormatString),
+    /// Bytes, sent as they are.
+    Binary(Vec<u8>),
+}
+
+/// Replaces responses, such as errors.
+///
+/// Source: `BackendTrafficPolicy.spec.responseOverride`.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ResponseOverride {
+    /// The first that matches applies.
+    pub rules: Vec<OverrideRule>,
+}
+
+/// Which responses are replaced, and by what.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct OverrideRule {
+    /// If not empty, the status must be in one of these ranges.
+    pub statuses: Vec<RangeInclusive<u16>>,
+    /// Conditions on response headers, all of which must hold.
+    pub headers: Vec<(HeaderName, StringMatch)>,
+    /// Who must have generated the response.
+    pub source: ResponseSource,
+    /// The replacement.
+    pub action: OverrideAction,
+}
+
+/// Who generated a response.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum ResponseSource {
+    /// The proxy or a backend.
+    All,
+    /// The proxy.
+    Local,
+    /// A backend.
+    Backend,
+}
+
+/// What replaces a response.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum OverrideAction {
+    /// This response.
+    Respond(CustomResponse),
+    /// The response to this redirect, which Envoy Gateway follows inside the proxy.
+    Redirect(Redirect),
+}

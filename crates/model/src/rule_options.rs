@@ -1,0 +1,68 @@
+//! Settings of a rule that come from a BackendTrafficPolicy and are neither filters nor settings of a cluster.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::serial::is_default;
+use crate::{EffectivePolicy, SamplingFraction, SpanNames, Tag};
+
+/// The less common settings of a rule.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct RuleOptions {
+    /// How long a request may pass no data in either direction. Overrides the listener's; zero disables it.
+    #[serde(with = "crate::serial::time::optional", skip_serializing_if = "is_default")]
+    pub stream_idle_timeout: Option<Duration>,
+    /// The maximum duration of a request, including an upgraded connection. Overrides the listener's; zero disables it.
+    #[serde(with = "crate::serial::time::optional", skip_serializing_if = "is_default")]
+    pub max_stream_duration: Option<Duration>,
+    /// The upgrades that are allowed. Others get 403. `None` allows every `Upgrade`, but not CONNECT.
+    #[serde(skip_serializing_if = "is_default")]
+    pub upgrades: Option<Vec<Upgrade>>,
+    /// Overrides of the listener's tracing.
+    #[serde(skip_serializing_if = "is_default")]
+    pub tracing: Option<RuleTracing>,
+    /// The prefix of the rule's own statistics.
+    #[serde(skip_serializing_if = "is_default")]
+    pub stat_name: Option<Arc<str>>,
+    /// Which policies the rule's settings came from.
+    #[serde(skip_serializing_if = "is_default")]
+    pub effective_policy: Option<Arc<EffectivePolicy>>,
+}
+
+/// A way to turn a request into a tunnel.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub enum Upgrade {
+    /// `Upgrade` with this protocol, in lower case.
+    Protocol(Arc<str>),
+    /// The CONNECT method.
+    Connect {
+        /// Whether the proxy responds itself and sends only the payload to the backend, as a TCP stream.
+        terminate: bool,
+    },
+}
+
+/// A rule's overrides of its listener's [`Tracing`](crate::Tracing). They have no effect if the listener has none.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct RuleTracing {
+    /// Replaces `client_share`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub client_share: Option<SamplingFraction>,
+    /// Replaces `random_share`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub random_share: Option<SamplingFraction>,
+    /// Replaces `overall_share`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub overall_share: Option<SamplingFraction>,
+    /// Adds to `tags`, replacing those with the same name.
+    #[serde(skip_serializing_if = "is_default")]
+    pub tags: BTreeMap<Arc<str>, Tag>,
+    /// Replaces `span_names`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub span_names: Option<SpanNames>,
+}
