@@ -108,9 +108,9 @@ pub enum CertificateDetail {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct PathOptions {
-    /// Whether adjacent slashes are kept instead of merged.
+    /// Whether adjacent slashes are merged into one.
     #[serde(skip_serializing_if = "is_default")]
-    pub keep_repeated_slashes: bool,
+    pub merge_slashes: bool,
     /// What happens to `%2F` and `%5C`.
     #[serde(skip_serializing_if = "is_default")]
     pub escaped_slashes: EscapedSlashes,
