@@ -6,6 +6,7 @@
 mod client_ip;
 mod connections;
 mod http;
+mod paths;
 
 use std::sync::Arc;
 
@@ -20,6 +21,7 @@ pub use http::{
     CertificateDetail, ClientHeaderOptions, EscapedSlashes, Http1Options, PathOptions, RequestIdMode,
     UnderscoreAction, XfccMode, XfccOptions,
 };
+pub use paths::NormalizedPath;
 
 use crate::serial::is_default;
 use crate::{EffectivePolicy, Http2Options};

@@ -63,9 +63,9 @@ pub use backend_tls_defaults::{BackendTlsDefaults, InheritedTls};
 pub use certificate::{Certificate, CertificateError};
 pub use client_options::{
     CertificateDetail, ClientConnectionOptions, ClientHeaderOptions, ClientIpDetection, ClientIpSource,
-    ClientOptions, ClientTimeouts, ClientTlsOptions, EscapedSlashes, Http1Options, PathOptions,
-    ProxyProtocolMode, RequestIdMode, SessionResumption, SocketOptions, UnderscoreAction, XfccMode,
-    XfccOptions,
+    ClientOptions, ClientTimeouts, ClientTlsOptions, EscapedSlashes, Http1Options, NormalizedPath,
+    PathOptions, ProxyProtocolMode, RequestIdMode, SessionResumption, SocketOptions, UnderscoreAction,
+    XfccMode, XfccOptions,
 };
 pub use cluster::{
     Cluster, ClusterKey, Endpoint, EndpointAddress, EndpointState, Endpoints, EndpointsKey, UpstreamProtocol,

@@ -96,7 +96,7 @@ fn without_parameters(path: &str) -> Option<String> {
     path.contains(';').then(|| segments.collect::<Vec<_>>().join("/"))
 }
 
-fn with_merged_slashes(path: &str) -> Option<String> {
+pub(crate) fn with_merged_slashes(path: &str) -> Option<String> {
     path.contains("//").then(|| {
         let mut previous = None;
         path.chars().filter(|c| previous.replace(*c) != Some('/') || *c != '/').collect()

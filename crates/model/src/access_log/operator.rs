@@ -38,6 +38,16 @@ pub enum Operator {
     ClientIp,
     /// The client's port.
     ClientPort,
+    /// The address and port of the connection's peer, which is not the client if that is behind another proxy.
+    PeerAddress,
+    /// The peer's address.
+    PeerIp,
+    /// The peer's port.
+    PeerPort,
+    /// The JA3 fingerprint of the client's TLS handshake, if the listener computes it.
+    Ja3Fingerprint,
+    /// The JA4 fingerprint, likewise.
+    Ja4Fingerprint,
     /// The endpoint's address and port.
     UpstreamHost,
     /// The backend.
@@ -175,8 +185,6 @@ const ENVOY_ONLY: &[(&str, ArgumentRule)] = {
         ("SPAN_ID", Forbidden),
         ("START_TIME_LOCAL", Optional),
         ("STREAM_ID", Forbidden),
-        ("TLS_JA3_FINGERPRINT", Forbidden),
-        ("TLS_JA4_FINGERPRINT", Forbidden),
         ("TRACE_ID", Forbidden),
         ("TRAILER", Required),
         ("UNIQUE_ID", Forbidden),
@@ -243,15 +251,18 @@ fn without_argument(name: &str) -> Option<(&'static str, Operator)> {
         }
         "BYTES_RECEIVED" => ("BYTES_RECEIVED", Operator::BytesReceived),
         "BYTES_SENT" => ("BYTES_SENT", Operator::BytesSent),
-        "DOWNSTREAM_REMOTE_ADDRESS" | "DOWNSTREAM_DIRECT_REMOTE_ADDRESS" => {
-            ("DOWNSTREAM_REMOTE_ADDRESS", Operator::ClientAddress)
-        }
-        "DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT" | "DOWNSTREAM_DIRECT_REMOTE_ADDRESS_WITHOUT_PORT" => {
+        "DOWNSTREAM_REMOTE_ADDRESS" => ("DOWNSTREAM_REMOTE_ADDRESS", Operator::ClientAddress),
+        "DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT" => {
             ("DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT", Operator::ClientIp)
         }
-        "DOWNSTREAM_REMOTE_PORT" | "DOWNSTREAM_DIRECT_REMOTE_PORT" => {
-            ("DOWNSTREAM_REMOTE_PORT", Operator::ClientPort)
+        "DOWNSTREAM_REMOTE_PORT" => ("DOWNSTREAM_REMOTE_PORT", Operator::ClientPort),
+        "DOWNSTREAM_DIRECT_REMOTE_ADDRESS" => ("DOWNSTREAM_DIRECT_REMOTE_ADDRESS", Operator::PeerAddress),
+        "DOWNSTREAM_DIRECT_REMOTE_ADDRESS_WITHOUT_PORT" => {
+            ("DOWNSTREAM_DIRECT_REMOTE_ADDRESS_WITHOUT_PORT", Operator::PeerIp)
         }
+        "DOWNSTREAM_DIRECT_REMOTE_PORT" => ("DOWNSTREAM_DIRECT_REMOTE_PORT", Operator::PeerPort),
+        "TLS_JA3_FINGERPRINT" => ("TLS_JA3_FINGERPRINT", Operator::Ja3Fingerprint),
+        "TLS_JA4_FINGERPRINT" => ("TLS_JA4_FINGERPRINT", Operator::Ja4Fingerprint),
         "UPSTREAM_HOST" | "UPSTREAM_REMOTE_ADDRESS" => ("UPSTREAM_HOST", Operator::UpstreamHost),
         "UPSTREAM_CLUSTER" => ("UPSTREAM_CLUSTER", Operator::UpstreamCluster),
         "UPSTREAM_REQUEST_ATTEMPT_COUNT" => ("UPSTREAM_REQUEST_ATTEMPT_COUNT", Operator::UpstreamAttempts),
@@ -268,7 +279,7 @@ impl Operator {
             return match (argument, &operator) {
                 (None, _) => Ok(operator),
                 // The argument is a network prefix length.
-                (Some(_), Operator::ClientIp) => Ok(Operator::EnvoyOnly(known)),
+                (Some(_), Operator::ClientIp | Operator::PeerIp) => Ok(Operator::EnvoyOnly(known)),
                 (Some(_), _) => Err(FormatError::Excess(known)),
             };
         }
@@ -297,6 +308,9 @@ impl Operator {
     #[must_use]
     pub const fn is_number(&self) -> bool {
         use Operator::*;
-        matches!(self, Duration | ResponseCode | BytesReceived | BytesSent | ClientPort | UpstreamAttempts)
+        matches!(
+            self,
+            Duration | ResponseCode | BytesReceived | BytesSent | ClientPort | PeerPort | UpstreamAttempts
+        )
     }
 }

@@ -55,6 +55,8 @@ fn request_value(
         Request(field) => captured.request_header(field).is_some_and(|value| lossy(into, value)),
         Response(field) => captured.response_header(field).is_some_and(|value| lossy(into, value)),
         ClientAddress | ClientIp | ClientPort => client(into, entry.client, operator),
+        PeerAddress | PeerIp | PeerPort => client(into, entry.client, operator),
+        Ja3Fingerprint | Ja4Fingerprint => false,
         UpstreamHost => entry.endpoint.is_some_and(|endpoint| text(into, endpoint)),
         UpstreamCluster => entry.cluster.is_some_and(|cluster| display(into, cluster)),
         UpstreamAttempts => number(into, entry.attempts.into()),
@@ -76,6 +78,8 @@ fn session_value(entry: &SessionEntry<'_>, operator: &Operator, into: &mut Strin
         BytesReceived => number(into, entry.received),
         BytesSent => number(into, entry.sent),
         ClientAddress | ClientIp | ClientPort => client(into, entry.client, operator),
+        PeerAddress | PeerIp | PeerPort => client(into, entry.client, operator),
+        Ja3Fingerprint | Ja4Fingerprint => false,
         UpstreamHost => entry.endpoint.is_some_and(|endpoint| text(into, endpoint)),
         UpstreamCluster => entry.cluster.is_some_and(|cluster| display(into, cluster)),
         UpstreamAttempts => number(into, entry.attempts.into()),
@@ -106,8 +110,8 @@ fn lossy(into: &mut String, value: &[u8]) -> bool {
 fn client(into: &mut String, client: SocketAddr, operator: &Operator) -> bool {
     let address = SocketAddr::new(client.ip().to_canonical(), client.port());
     match operator {
-        Operator::ClientIp => display(into, &address.ip()),
-        Operator::ClientPort => display(into, &address.port()),
+        Operator::ClientIp | Operator::PeerIp => display(into, &address.ip()),
+        Operator::ClientPort | Operator::PeerPort => display(into, &address.port()),
         _ => display(into, &address),
     }
 }
