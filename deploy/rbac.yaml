@@ -19,13 +19,14 @@ rules:
   - apiGroups: [gateway.networking.k8s.io]
     resources: [referencegrants]
     verbs: [list, watch]
+  - apiGroups: [gateway.networking.x-k8s.io]
+    resources: [xbackends, xbackendtrafficpolicies, xtelemetrypolicies]
+    verbs: [get, list, watch]
   - apiGroups: [gateway.envoyproxy.io]
-    resources: [backends, envoyproxies]
+    resources: [backends, backendtrafficpolicies, clienttrafficpolicies, envoyproxies, httproutefilters]
     verbs: [get, list, watch]
   - apiGroups: [gateway.envoyproxy.io]
     resources:
-      - backendtrafficpolicies
-      - clienttrafficpolicies
       - envoyextensionpolicies
       - envoypatchpolicies
       - securitypolicies
@@ -61,8 +62,12 @@ rules:
       - tlsroutes/status
       - udproutes/status
     verbs: [update]
+  - apiGroups: [gateway.networking.x-k8s.io]
+    resources: [xbackends/status, xbackendtrafficpolicies/status, xtelemetrypolicies/status]
+    verbs: [update]
   - apiGroups: [gateway.envoyproxy.io]
     resources:
+      - backends/status
       - backendtrafficpolicies/status
       - clienttrafficpolicies/status
       - envoyextensionpolicies/status

@@ -24,6 +24,7 @@ mod structure;
 
 use serde_json::{Map, Value};
 
+pub(crate) use self::metadata::is_qualified_name;
 use self::protections::Role;
 use crate::{
     cel::node::Node,

@@ -3,9 +3,12 @@
 //! They run after defaulting, on JSON rather than on our types, because the API server runs them even if a pattern
 //! or length is violated, and then reports both.
 
+pub(crate) mod backend_traffic;
 pub(crate) mod backends;
+pub(crate) mod client_traffic;
 pub(crate) mod cluster_settings;
 pub(crate) mod envoy_proxies;
+pub(crate) mod experimental;
 pub(crate) mod filters;
 pub(crate) mod gateways;
 pub(crate) mod grpc;
@@ -13,7 +16,9 @@ pub(crate) mod listeners;
 pub(crate) mod node;
 pub(crate) mod paths;
 pub(crate) mod policies;
+pub(crate) mod policy_targets;
 pub(crate) mod references;
+pub(crate) mod route_filters;
 pub(crate) mod routes;
 pub(crate) mod sessions;
 pub(crate) mod telemetry;

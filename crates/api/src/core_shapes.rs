@@ -214,7 +214,7 @@ mod tests {
             }
             Shape::Map { values, .. } => json!({"key": full_value(values)}),
             Shape::List(list) => json!([full_value(&list.items)]),
-            Shape::Integer(_) => json!(7),
+            Shape::Integer(_) | Shape::Number => json!(7),
             Shape::Boolean => json!(true),
             Shape::Text(_) | Shape::IntOrText(_) | Shape::Anything | Shape::Metadata => json!("7"),
         }

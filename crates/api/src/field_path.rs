@@ -2,6 +2,8 @@
 
 use std::{fmt, sync::Arc};
 
+use serde_json::Value;
+
 /// A path into an object, printed as `spec.listeners[2].hostname` and, where a map's key would
 /// not read as a field, `spec.tls.options[example.com/x]`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -103,9 +105,31 @@ impl fmt::Display for FieldPath {
     }
 }
 
+/// The values in a JSON object that are not objects with fields, each with its path. A list counts as one value.
+pub fn leaves(object: &Value) -> Vec<(FieldPath, &Value)> {
+    fn collect<'a>(value: &'a Value, parent: &FieldPath, found: &mut Vec<(FieldPath, &'a Value)>) {
+        for (name, value) in value.as_object().into_iter().flatten() {
+            match value.as_object().is_some_and(|fields| !fields.is_empty()) {
+                true => collect(value, &parent.field(name), found),
+                false => found.push((parent.field(name), value)),
+            }
+        }
+    }
+    let mut found = Vec::new();
+    collect(object, &FieldPath::ROOT, &mut found);
+    found
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn scalars_lists_and_empty_objects_are_leaves() {
+        let object = serde_json::json!({"a": {"b": 1, "c": [{"d": 2}]}, "e": {}});
+        let found: Vec<_> = leaves(&object).iter().map(|(path, value)| format!("{path}={value}")).collect();
+        assert_eq!(found, ["a.b=1", "a.c=[{\"d\":2}]", "e={}"]);
+    }
 
     #[test]
     fn a_path_reads_as_a_person_would_write_it() {

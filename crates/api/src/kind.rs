@@ -4,6 +4,8 @@ use std::fmt;
 
 /// The group of the Gateway API.
 pub const GATEWAY_API: &str = "gateway.networking.k8s.io";
+/// The group of the Gateway API's experimental kinds.
+pub const GATEWAY_API_EXPERIMENTAL: &str = "gateway.networking.x-k8s.io";
 /// The group of Envoy Gateway's extensions.
 pub const ENVOY_GATEWAY: &str = "gateway.envoyproxy.io";
 
@@ -95,6 +97,14 @@ kinds! {
     EnvoyExtensionPolicy ("EnvoyExtensionPolicy") = ENVOY_GATEWAY, "envoyextensionpolicies", namespaced, ["v1alpha1"];
     /// Envoy Gateway's patches to Envoy's configuration.
     EnvoyPatchPolicy ("EnvoyPatchPolicy") = ENVOY_GATEWAY, "envoypatchpolicies", namespaced, ["v1alpha1"];
+    /// Envoy Gateway's filters for route rules.
+    HttpRouteFilter ("HTTPRouteFilter") = ENVOY_GATEWAY, "httproutefilters", namespaced, ["v1alpha1"];
+    /// An external hostname or a set of pods.
+    XBackend ("XBackend") = GATEWAY_API_EXPERIMENTAL, "xbackends", namespaced, ["v1alpha1"];
+    /// Retry budgets and session persistence for backends.
+    XBackendTrafficPolicy ("XBackendTrafficPolicy") = GATEWAY_API_EXPERIMENTAL, "xbackendtrafficpolicies", namespaced, ["v1alpha1"];
+    /// Tracing for Gateways.
+    XTelemetryPolicy ("XTelemetryPolicy") = GATEWAY_API_EXPERIMENTAL, "xtelemetrypolicies", namespaced, ["v1alpha1"];
     /// A Kubernetes Service.
     Service ("Service") = "", "services", namespaced, ["v1"];
     /// Endpoints of a Service.

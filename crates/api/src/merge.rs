@@ -17,6 +17,8 @@ pub(crate) enum MergeKey {
     Port,
     /// The entry itself: the list is a set of scalars.
     Value,
+    /// Nothing: the entries of both lists are kept.
+    Append,
 }
 
 /// The lists that are merged, by field name. All other lists are replaced.
@@ -118,6 +120,10 @@ impl Merge {
     pub fn list(self, name: &str, target: Vec<Value>, patch: &[Value]) -> Result<Vec<Value>, MergeError> {
         let Some(key) = self.key(name) else { return Ok(patch.to_vec()) };
         let mut merged = target;
+        if key == MergeKey::Append {
+            merged.extend_from_slice(patch);
+            return Ok(merged);
+        }
         if key == MergeKey::Value {
             let new: Vec<Value> = patch.iter().filter(|value| !merged.contains(value)).cloned().collect();
             merged.extend(new);

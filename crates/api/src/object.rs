@@ -19,6 +19,7 @@ use crate::{
     gateway_class::GatewayClass,
     grpc_route::GrpcRoute,
     http_route::HttpRoute,
+    http_route_filter::HttpRouteFilter,
     kind::Kind,
     l4_route::{TcpRoute, UdpRoute},
     listener_set::ListenerSet,
@@ -29,6 +30,9 @@ use crate::{
     reference_grant::ReferenceGrant,
     secret::Secret,
     tls_route::TlsRoute,
+    xbackend::XBackend,
+    xbackend_traffic_policy::XBackendTrafficPolicy,
+    xtelemetry_policy::XTelemetryPolicy,
 };
 
 /// Defines [`Object`] from a list of names. Each is a variant, the type that it holds, and its [`Kind`].
@@ -106,6 +110,14 @@ objects! {
     EnvoyExtensionPolicy,
     /// Patches to Envoy's configuration.
     EnvoyPatchPolicy,
+    /// Filters for route rules.
+    HttpRouteFilter,
+    /// An external hostname or a set of pods.
+    XBackend,
+    /// Retry budgets and session persistence for backends.
+    XBackendTrafficPolicy,
+    /// Tracing for Gateways.
+    XTelemetryPolicy,
     /// A Kubernetes Service.
     Service,
     /// Endpoints of a Service.

@@ -1,12 +1,16 @@
-//! Envoy Gateway's policies: what they target, and which of their fields are set.
+//! Envoy Gateway's policies and their targets.
 //!
-//! Their settings have no effect yet and are kept as written. Source of the field names: Envoy Gateway v1.9.1.
+//! ClientTrafficPolicy and BackendTrafficPolicy have typed specs. The settings of the other three kinds have no
+//! effect and are kept as written. Source of the field names: Envoy Gateway v1.9.1.
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use crate::{
+    backend_traffic_policy::BackendTrafficPolicySpec,
+    cel::policy_targets as rules,
+    client_traffic_policy::ClientTrafficPolicySpec,
     kind::{GATEWAY_API, Kind},
     label_selector::{LabelRequirement, LabelSelector},
     listener::RouteNamespaces,
@@ -14,7 +18,7 @@ use crate::{
     object::Object,
     references::PolicyTargetRef,
     resource::resource,
-    schema::{Field, ReadError, Schema, SchemaType, object, read_field, write_field},
+    schema::{Field, ObjectType, ReadError, Schema, SchemaType, object, read_field, write_field},
     status::PolicyStatus,
 };
 
@@ -32,7 +36,7 @@ resource! {
 resource! {
     /// How listeners treat client connections.
     pub struct ClientTrafficPolicy: ClientTrafficPolicy {
-        spec: PolicySpec,
+        spec: ClientTrafficPolicySpec,
         status: PolicyStatus,
     }
 }
@@ -40,7 +44,7 @@ resource! {
 resource! {
     /// How requests are sent to backends.
     pub struct BackendTrafficPolicy: BackendTrafficPolicy {
-        spec: PolicySpec,
+        spec: BackendTrafficPolicySpec,
         status: PolicyStatus,
     }
 }
@@ -61,7 +65,10 @@ resource! {
     }
 }
 
-/// The spec of any of Envoy Gateway's policies.
+/// The fields of a spec that name its targets.
+pub(crate) const TARGET_FIELDS: [&str; 3] = ["targetRef", "targetRefs", "targetSelectors"];
+
+/// The targets of any of Envoy Gateway's policies.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct PolicySpec {
     /// The deprecated single target.
@@ -70,7 +77,7 @@ pub struct PolicySpec {
     pub target_refs: Vec<PolicyTargetRef>,
     /// Targets by label.
     pub target_selectors: Vec<TargetSelector>,
-    /// Every other field, as written.
+    /// Every other field, as written. Empty for the kinds that have a typed spec.
     pub settings: BTreeMap<String, Value>,
 }
 
@@ -83,12 +90,13 @@ object! {
         /// Their kind.
         pub kind: KindName,
         /// Where to look; another namespace needs a ReferenceGrant. Absent: the policy's own.
-        pub namespaces: Option<RouteNamespaces>,
+        pub namespaces: Option<RouteNamespaces> [.rules(&[&rules::NAMESPACE_SELECTOR])],
         /// Labels that a target must have.
         pub match_labels as "matchLabels": BTreeMap<Arc<str>, Arc<str>>,
         /// Further requirements on its labels.
         pub match_expressions as "matchExpressions": Vec<LabelRequirement>,
     }
+    rules &[&rules::SELECTOR_GROUP]
 }
 
 impl TargetSelector {
@@ -107,9 +115,24 @@ impl PolicySpec {
         self.target_ref.iter().chain(&self.target_refs)
     }
 
-    /// A field of a ClientTrafficPolicy's `tls`.
-    pub fn tls_setting(&self, name: &str) -> Option<&Value> {
-        self.settings.get("tls")?.get(name)
+    /// A typed spec as a JSON object, without its targets and `mergeType`.
+    pub(crate) fn settings_of(spec: &impl SchemaType) -> Value {
+        let mut settings = spec.write().unwrap_or_default();
+        if let Some(fields) = settings.as_object_mut() {
+            fields.retain(|name, _| name != "mergeType" && !TARGET_FIELDS.contains(&name.as_str()));
+        }
+        settings
+    }
+}
+
+impl ObjectType for PolicySpec {
+    fn take(fields: &mut Map<String, Value>) -> Result<Self, ReadError> {
+        Ok(Self {
+            target_ref: read_field(fields, "targetRef")?,
+            target_refs: read_field(fields, "targetRefs")?,
+            target_selectors: read_field(fields, "targetSelectors")?,
+            settings: BTreeMap::new(),
+        })
     }
 }
 
@@ -126,12 +149,8 @@ impl SchemaType for PolicySpec {
 
     fn read(value: Value) -> Result<Self, ReadError> {
         let Value::Object(mut fields) = value else { return Err(ReadError::mismatch("an object", &value)) };
-        Ok(Self {
-            target_ref: read_field(&mut fields, "targetRef")?,
-            target_refs: read_field(&mut fields, "targetRefs")?,
-            target_selectors: read_field(&mut fields, "targetSelectors")?,
-            settings: fields.into_iter().collect(),
-        })
+        let targets = Self::take(&mut fields)?;
+        Ok(Self { settings: fields.into_iter().collect(), ..targets })
     }
 
     fn write(&self) -> Option<Value> {
@@ -144,12 +163,12 @@ impl SchemaType for PolicySpec {
 }
 
 impl Object {
-    /// The spec, if this is one of Envoy Gateway's policies.
+    /// The targets, if this is one of Envoy Gateway's policies.
     pub fn policy(&self) -> Option<&PolicySpec> {
         match self {
             Self::SecurityPolicy(policy) => Some(&policy.spec),
-            Self::ClientTrafficPolicy(policy) => Some(&policy.spec),
-            Self::BackendTrafficPolicy(policy) => Some(&policy.spec),
+            Self::ClientTrafficPolicy(policy) => Some(&policy.spec.targets),
+            Self::BackendTrafficPolicy(policy) => Some(&policy.spec.targets),
             Self::EnvoyExtensionPolicy(policy) => Some(&policy.spec),
             Self::EnvoyPatchPolicy(policy) => Some(&policy.spec),
             _ => None,
@@ -172,7 +191,8 @@ impl Kind {
 
     /// Whether objects of this kind attach to targets and report in `status.ancestors`.
     pub const fn is_policy(self) -> bool {
-        self.is_envoy_gateway_policy() || matches!(self, Self::BackendTlsPolicy)
+        self.is_envoy_gateway_policy()
+            || matches!(self, Self::BackendTlsPolicy | Self::XBackendTrafficPolicy | Self::XTelemetryPolicy)
     }
 
     /// Whether a policy of this kind can hold a security setting, without which its targets must not be served.
@@ -190,10 +210,12 @@ impl Kind {
     pub const fn target_kinds(self) -> &'static [Self] {
         use Kind::{
             Backend, Gateway, GatewayClass, GrpcRoute, HttpRoute, ListenerSet, Service, TcpRoute, TlsRoute,
-            UdpRoute,
+            UdpRoute, XBackend,
         };
         match self {
             Self::BackendTlsPolicy => &[Service, Backend],
+            Self::XBackendTrafficPolicy => &[Service, Backend, XBackend],
+            Self::XTelemetryPolicy => &[Gateway],
             Self::ClientTrafficPolicy => &[Gateway, ListenerSet],
             Self::EnvoyPatchPolicy => &[Gateway, GatewayClass],
             // The CRD does not allow a SecurityPolicy on TLSRoutes and UDPRoutes, but one that names them still

@@ -19,7 +19,9 @@ pub use constraints::{Constraint, constraints};
 pub(crate) use object::object;
 pub(crate) use open_enum::open_enum;
 pub use schema_type::ReadError;
-pub(crate) use schema_type::{SchemaType, integer, read_field, serde_by_value, type_of, write_field};
+pub(crate) use schema_type::{
+    ObjectType, SchemaType, integer, read_field, serde_by_value, type_of, write_field,
+};
 pub(crate) use served::{ServedVersion, served};
 pub(crate) use type_errors::{expected_type, type_error_message};
 
@@ -33,6 +35,8 @@ pub(crate) struct Schema {
     pub(crate) rules: Vec<&'static CelRule>,
     /// Whether an object of `type: IPAddress` must have an IP address as its `value` (`oneOf`).
     pub(crate) address: bool,
+    /// The minimum number of fields of an object, or of entries of a map.
+    pub(crate) min_properties: usize,
 }
 
 /// The type of a value and its limits.
@@ -46,6 +50,8 @@ pub(crate) enum Shape {
     List(List),
     Text(Text),
     Integer(Integer),
+    /// An integer or a fraction.
+    Number,
     Boolean,
     /// An integer or a string (`x-kubernetes-int-or-string`). A string must match all the patterns.
     IntOrText(Vec<&'static Pattern>),
@@ -146,7 +152,7 @@ impl From<Value> for IfAbsent {
 
 impl Schema {
     pub(crate) fn of(shape: Shape) -> Self {
-        Self { shape, rules: Vec::new(), address: false }
+        Self { shape, rules: Vec::new(), address: false, min_properties: 0 }
     }
 
     pub(crate) fn text(limits: TextLimits) -> Self {
@@ -158,7 +164,15 @@ impl Schema {
     }
 
     pub(crate) fn object(fields: Vec<Field>, rules: &[&'static CelRule]) -> Self {
-        Self { shape: Shape::Object(fields), rules: rules.to_vec(), address: false }
+        Self { rules: rules.to_vec(), ..Self::of(Shape::Object(fields)) }
+    }
+
+    /// Adds the fields of another object to this one's.
+    pub(crate) fn inline(mut self, other: Self) -> Self {
+        if let (Shape::Object(fields), Shape::Object(more)) = (&mut self.shape, other.shape) {
+            fields.extend(more);
+        }
+        self
     }
 
     /// The field at a path of field names, descending through lists.
@@ -240,6 +254,10 @@ impl Field {
         })
     }
 
+    pub(crate) fn min_items(self, min: usize) -> Self {
+        self.list(|list| list.min_items = min)
+    }
+
     pub(crate) fn max_items(self, max: usize) -> Self {
         self.items(0, max)
     }
@@ -254,6 +272,15 @@ impl Field {
 
     pub(crate) fn unique_items(self) -> Self {
         self.unique(Unique::Values)
+    }
+
+    /// The minimum number of properties of the field itself or of its list's items.
+    pub(crate) fn min_properties(mut self, min: usize) -> Self {
+        match &mut self.schema.shape {
+            Shape::List(list) => list.items.min_properties = min,
+            _ => self.schema.min_properties = min,
+        }
+        self
     }
 
     pub(crate) fn max_properties(mut self, max: usize) -> Self {

@@ -22,7 +22,7 @@ pub(crate) const fn watch_scope(kind: Kind) -> WatchScope {
 
 /// Whether objects of this kind are deferred until their references have been read.
 pub(crate) const fn is_deferrable(kind: Kind) -> bool {
-    writes_status_of(kind)
+    writes_status_of(kind) || matches!(kind, Kind::HttpRouteFilter)
 }
 
 /// Whether we write the status of this kind.
@@ -30,16 +30,31 @@ pub(crate) const fn writes_status_of(kind: Kind) -> bool {
     use Kind::{
         Backend, BackendTlsPolicy, BackendTrafficPolicy, ClientTrafficPolicy, ClusterTrustBundle, ConfigMap,
         EndpointSlice, EnvoyExtensionPolicy, EnvoyPatchPolicy, EnvoyProxy, Gateway, GatewayClass, GrpcRoute,
-        HttpRoute, ListenerSet, Namespace, ReferenceGrant, Secret, SecurityPolicy, Service, TcpRoute,
-        TlsRoute, UdpRoute,
+        HttpRoute, HttpRouteFilter, ListenerSet, Namespace, ReferenceGrant, Secret, SecurityPolicy, Service,
+        TcpRoute, TlsRoute, UdpRoute, XBackend, XBackendTrafficPolicy, XTelemetryPolicy,
     };
     match kind {
-        GatewayClass | Gateway | ListenerSet | HttpRoute | GrpcRoute | TlsRoute | TcpRoute | UdpRoute
-        | BackendTlsPolicy | Backend | EnvoyProxy | SecurityPolicy | ClientTrafficPolicy
-        | BackendTrafficPolicy | EnvoyExtensionPolicy | EnvoyPatchPolicy => true,
-        ReferenceGrant | Service | EndpointSlice | Secret | ConfigMap | Namespace | ClusterTrustBundle => {
-            false
-        }
+        GatewayClass
+        | Gateway
+        | ListenerSet
+        | HttpRoute
+        | GrpcRoute
+        | TlsRoute
+        | TcpRoute
+        | UdpRoute
+        | BackendTlsPolicy
+        | Backend
+        | EnvoyProxy
+        | SecurityPolicy
+        | ClientTrafficPolicy
+        | BackendTrafficPolicy
+        | EnvoyExtensionPolicy
+        | EnvoyPatchPolicy
+        | XBackend
+        | XBackendTrafficPolicy
+        | XTelemetryPolicy => true,
+        HttpRouteFilter | ReferenceGrant | Service | EndpointSlice | Secret | ConfigMap | Namespace
+        | ClusterTrustBundle => false,
     }
 }
 

@@ -53,13 +53,17 @@ fn the_cluster_role_permits_what_the_controller_does_and_no_more() {
     let mut needed = Permissions::new();
     for kind in Kind::ALL.iter().copied() {
         permit(&mut needed, kind.group(), kind.plural(), &["list", "watch"]);
-        if kind != Kind::ReferenceGrant && !kind.is_envoy_gateway_policy() {
+        if !matches!(
+            kind,
+            Kind::ReferenceGrant | Kind::SecurityPolicy | Kind::EnvoyExtensionPolicy | Kind::EnvoyPatchPolicy
+        ) {
             // The excluded kinds are never read by name, only listed per namespace.
             permit(&mut needed, kind.group(), kind.plural(), &["get"]);
         }
         let has_our_status = kind.is_route()
             || kind.is_policy()
-            || matches!(kind, Kind::GatewayClass | Kind::Gateway | Kind::ListenerSet | Kind::EnvoyProxy);
+            || matches!(kind, Kind::GatewayClass | Kind::Gateway | Kind::ListenerSet)
+            || matches!(kind, Kind::EnvoyProxy | Kind::Backend | Kind::XBackend);
         if has_our_status {
             permit(&mut needed, kind.group(), &format!("{}/status", kind.plural()), &["update"]);
         }

@@ -4,7 +4,7 @@ use crate::bucket::{Bucket, By};
 use crate::{AdmissionError, each_regular_expression, references};
 use hashbrown::{HashMap, HashSet};
 use portcullis_api::admission::salvage::salvage;
-use portcullis_api::{Kind, Object, ObjectKey};
+use portcullis_api::{Object, ObjectKey};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -67,7 +67,7 @@ pub(crate) struct Rejected {
 
 impl Rejected {
     pub(crate) fn read(key: &ObjectKey, error: &AdmissionError) -> Self {
-        let targets = if key.kind == Kind::BackendTlsPolicy { error.targets(key) } else { Vec::new() };
+        let targets = if key.kind.is_envoy_gateway_policy() { Vec::new() } else { error.targets(key) };
         let targets = targets.into_iter().map(|(target, _)| target).collect();
         Self { salvaged: salvage(key, &error.written), targets }
     }

@@ -2,6 +2,7 @@
 //!
 //! References to unknown kinds are skipped, since the store cannot hold their targets.
 
+use portcullis_api::custom_response::CustomResponse;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_api::envoy_proxy::telemetry::sinks::SinkBackend;
 use portcullis_api::gateway::Gateway;
@@ -96,6 +97,11 @@ pub fn each_target(object: &Object, visit: &mut dyn FnMut(ObjectKey)) {
     visit_references(object, &key.namespace, visit);
 }
 
+/// Calls `visit` with every object that this one refers to without attaching to it, possibly more than once.
+pub fn each_reference(object: &Object, visit: &mut dyn FnMut(ObjectKey)) {
+    visit_references(object, &object.key().namespace, visit);
+}
+
 /// The objects that this one attaches to.
 pub(crate) fn visit_parents(object: &Object, own_namespace: &str, visit: &mut dyn FnMut(ObjectKey)) {
     let mut targets = Targets { own_namespace, visit };
@@ -104,6 +110,8 @@ pub(crate) fn visit_parents(object: &Object, own_namespace: &str, visit: &mut dy
         Object::BackendTlsPolicy(policy) => {
             targets.visit_policy_targets(object.kind(), &policy.spec.target_refs);
         }
+        Object::XBackendTrafficPolicy(policy) => targets.visit_all(&policy.spec.target_refs),
+        Object::XTelemetryPolicy(policy) => targets.visit_all(&policy.spec.target_refs),
         Object::EndpointSlice(slice) => {
             let labels = slice.metadata.labels.as_ref();
             if let Some(service) = labels.and_then(|labels| labels.get(SERVICE_NAME)) {
@@ -148,6 +156,13 @@ pub(crate) fn visit_references(object: &Object, own_namespace: &str, visit: &mut
         Object::TlsRoute(route) => targets.visit_all(route.spec.rules.iter().flat_map(|r| &r.backend_refs)),
         Object::TcpRoute(route) => targets.visit_all(route.spec.rules.iter().flat_map(|r| &r.backend_refs)),
         Object::UdpRoute(route) => targets.visit_all(route.spec.rules.iter().flat_map(|r| &r.backend_refs)),
+        other => visit_settings(other, &mut targets),
+    }
+}
+
+/// The references of policies, backends and other objects that hold settings.
+fn visit_settings(object: &Object, targets: &mut Targets<'_>) {
+    match object {
         Object::BackendTlsPolicy(policy) => targets.visit_all(&policy.spec.validation.ca_certificate_refs),
         Object::Backend(backend) => {
             if let Some(tls) = &backend.spec.tls {
@@ -155,9 +170,39 @@ pub(crate) fn visit_references(object: &Object, own_namespace: &str, visit: &mut
                 targets.visit_all(&tls.client_certificate_ref);
             }
         }
-        Object::EnvoyProxy(proxy) => visit_envoy_proxy(&proxy.spec, &mut targets),
+        Object::EnvoyProxy(proxy) => visit_envoy_proxy(&proxy.spec, targets),
+        Object::ClientTrafficPolicy(policy) => {
+            if let Some(validation) = policy.spec.tls.as_ref().and_then(|tls| tls.client_validation.as_ref())
+            {
+                targets.visit_all(&validation.ca_certificate_refs);
+                targets.visit_all(validation.crl.iter().flat_map(|crl| &crl.refs));
+            }
+        }
+        Object::BackendTrafficPolicy(policy) => {
+            let responses = policy.spec.response_override.iter().filter_map(|entry| entry.response.as_ref());
+            targets.visit_all(responses.filter_map(body_reference));
+        }
+        Object::HttpRouteFilter(filter) => {
+            targets.visit_all(filter.spec.direct_response.as_ref().and_then(body_reference));
+            targets.visit_all(
+                filter.spec.credential_injection.iter().map(|inject| &inject.credential.value_ref),
+            );
+        }
+        Object::XBackend(backend) => {
+            let tls = &backend.spec.tls;
+            targets.visit_all(tls.validation.iter().flat_map(|validation| &validation.ca_certificate_refs));
+            targets.visit_all(&tls.client_certificate_ref);
+        }
+        Object::XTelemetryPolicy(policy) => {
+            let providers = policy.spec.tracing.iter().filter_map(|tracing| tracing.provider.as_ref());
+            targets.visit_all(providers.map(|provider| &provider.backend_ref));
+        }
         _ => {}
     }
+}
+
+fn body_reference(response: &CustomResponse) -> Option<&LocalObjectRef> {
+    response.body.as_ref()?.value_ref.as_ref()
 }
 
 fn visit_gateway(gateway: &Gateway, targets: &mut Targets<'_>) {

@@ -114,6 +114,12 @@ fn serialised(object: &Object) -> Value {
         Object::BackendTlsPolicy(object) => serde_json::to_value(object),
         Object::Backend(object) => serde_json::to_value(object),
         Object::EnvoyProxy(object) => serde_json::to_value(object),
+        Object::ClientTrafficPolicy(object) => serde_json::to_value(object),
+        Object::BackendTrafficPolicy(object) => serde_json::to_value(object),
+        Object::HttpRouteFilter(object) => serde_json::to_value(object),
+        Object::XBackend(object) => serde_json::to_value(object),
+        Object::XBackendTrafficPolicy(object) => serde_json::to_value(object),
+        Object::XTelemetryPolicy(object) => serde_json::to_value(object),
         other => panic!("no CRD has {}", other.kind()),
     };
     serialised.unwrap()

@@ -9,20 +9,25 @@ use crate::{diagnostic::Diagnostic, field_path::FieldPath, header::HeaderName, k
 
 /// Converts a valid object in place, and warns about each field that is dropped.
 pub(super) fn convert(kind: Kind, object: &mut Value, ctx: &mut ValidationContext) {
-    if !matches!(kind, Kind::HttpRoute | Kind::GrpcRoute) {
-        return;
-    }
-    let rules = object.get_mut("spec").and_then(|spec| spec.get_mut("rules")).and_then(Value::as_array_mut);
-    for (index, rule) in rules.into_iter().flatten().enumerate() {
-        let Some(Value::Object(session)) = rule.get_mut("sessionPersistence") else { continue };
-        let path = FieldPath::of("spec").field("rules").index(index).field("sessionPersistence");
-        for (field, why) in convert_session(session) {
-            ctx.push(Diagnostic::new(
-                &FIELD_REMOVED,
-                path.field(field),
-                format!("{field} has no effect: {why}"),
-            ));
+    let Some(spec) = object.get_mut("spec") else { return };
+    match kind {
+        Kind::HttpRoute | Kind::GrpcRoute => {
+            let rules = spec.get_mut("rules").and_then(Value::as_array_mut);
+            for (index, rule) in rules.into_iter().flatten().enumerate() {
+                convert_within(rule, || FieldPath::of("spec").field("rules").index(index), ctx);
+            }
         }
+        Kind::XBackendTrafficPolicy => convert_within(spec, || FieldPath::of("spec"), ctx),
+        _ => {}
+    }
+}
+
+/// Converts the `sessionPersistence` of `parent`, if it has one.
+fn convert_within(parent: &mut Value, path: impl Fn() -> FieldPath, ctx: &mut ValidationContext) {
+    let Some(Value::Object(session)) = parent.get_mut("sessionPersistence") else { return };
+    for (field, why) in convert_session(session) {
+        let path = path().field("sessionPersistence").field(field);
+        ctx.push(Diagnostic::new(&FIELD_REMOVED, path, format!("{field} has no effect: {why}")));
     }
 }
 

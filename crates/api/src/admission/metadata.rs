@@ -144,7 +144,7 @@ fn validate_keys(metadata: &Map<String, Value>, field: &'static str, ctx: &mut V
 }
 
 /// A name of up to 63 characters, with an optional DNS prefix of up to 253 and a slash.
-fn is_qualified_name(text: &str) -> bool {
+pub(crate) fn is_qualified_name(text: &str) -> bool {
     LABEL_KEY.matches(text) && text.split_once('/').is_none_or(|(prefix, _)| prefix.len() <= 253)
 }
 

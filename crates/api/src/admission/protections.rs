@@ -40,22 +40,29 @@ pub(super) enum Role {
     Other,
     /// A policy that protects its targets: every unknown field of its spec is an error.
     ProtectingPolicy,
-    /// A route with a protecting filter. If a typo changes what it matches, requests go to a broader route instead.
+    /// A route with a protecting filter, or an HTTPRouteFilter. If a typo changes what it matches, requests go to a broader route instead.
     ProtectedRoute,
 }
 
 impl Role {
     pub(super) fn of(kind: Kind, object: &Map<String, Value>) -> Self {
-        if kind.can_protect() {
+        if kind.can_protect() && (kind != Kind::ClientTrafficPolicy || restricts_tls_clients(object)) {
             Self::ProtectingPolicy
-        } else if kind.is_route()
-            && object.get("spec").is_some_and(|spec| contains_field(spec, &PROTECTING_FILTERS))
+        } else if kind == Kind::HttpRouteFilter
+            || kind.is_route()
+                && object.get("spec").is_some_and(|spec| contains_field(spec, &PROTECTING_FILTERS))
         {
             Self::ProtectedRoute
         } else {
             Self::Other
         }
     }
+}
+
+/// Whether a ClientTrafficPolicy validates client certificates or raises the minimum TLS version.
+fn restricts_tls_clients(object: &Map<String, Value>) -> bool {
+    let tls = |name| object.get("spec")?.get("tls")?.get(name).filter(|value| !value.is_null());
+    tls("clientValidation").is_some() || tls("minVersion").is_some_and(|version| version == "1.3")
 }
 
 /// An unknown field.
@@ -162,7 +169,9 @@ mod tests {
                 "PC0206 spec.tls.minVersion",
             ),
             ((Kind::SecurityPolicy, json!({"jwt": {}})), "PC0251 spec"),
-            ((Kind::BackendTrafficPolicy, json!({"retry": {}})), "PC0202 spec"),
+            ((Kind::BackendTrafficPolicy, json!({"retry": {}})), "PC0251 spec"),
+            ((Kind::EnvoyPatchPolicy, json!({"priority": 1})), "PC0202 spec"),
+            ((Kind::HttpRouteFilter, json!({"match": []})), "PC0254 spec.match"),
         ] {
             assert_eq!(diagnostics(kind, &spec), [expected], "{kind} {spec}");
         }

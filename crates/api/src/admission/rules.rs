@@ -108,8 +108,8 @@ pub(super) static BLOCKING: &[&Rule] = &[&REQUIRED, &WRONG_TYPE, &NOT_SUPPORTED,
 /// Every admission rule, sorted by code.
 pub fn all() -> Vec<&'static Rule> {
     use crate::cel::{
-        backends, cluster_settings, filters, gateways, grpc, listeners, paths, policies, references, routes,
-        telemetry,
+        backend_traffic, backends, cluster_settings, filters, gateways, grpc, listeners, paths, policies,
+        policy_targets, references, routes, telemetry,
     };
     let field_specific: &[&'static Rule] = &[
         &filters::FIELD_OF_OTHER_TYPE,
@@ -119,6 +119,8 @@ pub fn all() -> Vec<&'static Rule> {
         &filters::PREFIX_NOT_MATCHED,
         &filters::MIRROR_SHARE,
         &filters::CORS_WILDCARD,
+        &policy_targets::TARGET_KIND,
+        &backend_traffic::NOT_ALLOWED_HERE,
         &paths::PATH_VALUE,
         &grpc::METHOD_MATCH,
         &routes::TOO_MANY_MATCHES,

@@ -28,10 +28,10 @@ pub use identity::substitute_key;
 
 /// Whether a rejected object of this kind still blocks traffic, so that its source is worth keeping.
 pub const fn is_salvaged(kind: Kind) -> bool {
-    kind.is_route() || kind.can_protect() || matches!(kind, Kind::ListenerSet)
+    kind.is_route() || kind.can_protect() || matches!(kind, Kind::ListenerSet | Kind::BackendTrafficPolicy)
 }
 
-/// The part of a rejected route, ListenerSet or protecting Envoy Gateway policy that says which traffic it covers.
+/// The part of a rejected route, ListenerSet or Envoy Gateway policy that says which traffic it covers.
 /// It has no backends, certificates or settings. Returns `None` for other kinds, or if not even that much is
 /// readable.
 pub fn salvage(key: &ObjectKey, written: &Value) -> Option<Object> {
@@ -41,9 +41,7 @@ pub fn salvage(key: &ObjectKey, written: &Value) -> Option<Object> {
     let spec = match key.kind {
         Kind::ListenerSet => listener_set(spec),
         kind if kind.is_route() => routes::spec(kind, spec),
-        kind if kind.is_envoy_gateway_policy() && policies::protects(served, written.as_object()?) => {
-            policy(kind, spec)
-        }
+        kind if kind.is_envoy_gateway_policy() => policy(kind, spec),
         _ => return None,
     };
     let mut salvaged = (served.read)(json!({"metadata": {}, "spec": spec})).ok()?;

@@ -39,13 +39,19 @@ pub(super) fn validate(schema: &Schema, value: &Value, ctx: &mut ValidationConte
         },
         (Shape::IntOrText(patterns), Value::String(text)) => validate_patterns(patterns, text, ctx),
         (Shape::IntOrText(_), Value::Number(_)) if integer(value).is_some() => {}
-        (Shape::Boolean, Value::Bool(_)) | (Shape::Anything | Shape::Metadata, _) => {}
+        (Shape::Number, Value::Number(_))
+        | (Shape::Boolean, Value::Bool(_))
+        | (Shape::Anything | Shape::Metadata, _) => {}
         (Shape::Object(_) | Shape::Map { .. }, _) => report_wrong_type("an object", value, ctx),
         (Shape::List(_), _) => report_wrong_type("a list", value, ctx),
         (Shape::Text(_), _) => report_wrong_type("a string", value, ctx),
         (Shape::Integer(_), _) => report_wrong_type("an integer", value, ctx),
+        (Shape::Number, _) => report_wrong_type("a number", value, ctx),
         (Shape::Boolean, _) => report_wrong_type("true or false", value, ctx),
         (Shape::IntOrText(_), _) => report_wrong_type("an integer or a string", value, ctx),
+    }
+    if value.as_object().is_some_and(|fields| fields.len() < schema.min_properties) {
+        ctx.report(&TOO_FEW, "must not be empty");
     }
     if schema.address {
         validate_address(value, ctx);

@@ -48,7 +48,7 @@ fn is_one_of(node: Node<'_>, types: &[&str]) -> bool {
     types.contains(&node.text_of("type"))
 }
 
-static PRECONNECT_NEEDS_PREDICTABLE_BALANCER: CelRule = CelRule {
+pub(super) static PRECONNECT_NEEDS_PREDICTABLE_BALANCER: CelRule = CelRule {
     rule: &BALANCING,
     message: "predictivePercent works with load balancers of type RoundRobin and Random only",
     expression_hash: "4128f8f3",
@@ -114,7 +114,7 @@ pub(crate) static HEALTH_CHECK_LOG_SINK: &[&CelRule] = &[&FILE_SINK];
 
 /// CEL's `duration()`, in seconds. It accepts Go's syntax, which is more than these fields' pattern does: a sign,
 /// fractions and more digits.
-fn duration(node: Node<'_>) -> Option<f64> {
+pub(super) fn duration(node: Node<'_>) -> Option<f64> {
     const UNITS: [(&str, f64); 8] = [
         ("ns", 1e-9),
         ("us", 1e-6),

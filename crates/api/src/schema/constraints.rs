@@ -12,7 +12,7 @@ pub struct Constraint {
     /// map, such as `spec.listeners[].tls.options{}`.
     pub path: String,
     /// The CRD's keyword: `type`, `required` (of the property itself), `default`, `enum`,
-    /// `pattern`, `format`, `minLength`, `maxLength`, `minItems`, `maxItems`, `maxProperties`,
+    /// `pattern`, `format`, `minLength`, `maxLength`, `minItems`, `maxItems`, `minProperties`, `maxProperties`,
     /// `minimum`, `maximum`, `oneOf`, `x-kubernetes-int-or-string`, `x-kubernetes-list-type`,
     /// `x-kubernetes-list-map-keys`, `x-kubernetes-preserve-unknown-fields` or `x-kubernetes-validations`.
     pub keyword: &'static str,
@@ -52,6 +52,7 @@ impl Listing {
         if schema.address {
             self.push(path, "oneOf", true);
         }
+        self.push_some(path, "minProperties", Some(schema.min_properties).filter(|min| *min > 0));
         match &schema.shape {
             Shape::Object(fields) => {
                 self.push(path, "type", "object");
@@ -67,6 +68,7 @@ impl Listing {
             Shape::List(list) => self.list(path, list),
             Shape::Text(text) => self.text(path, text),
             Shape::Integer(integer) => self.integer(path, integer),
+            Shape::Number => self.push(path, "type", "number"),
             Shape::Boolean => self.push(path, "type", "boolean"),
             Shape::IntOrText(patterns) => {
                 self.push(path, "x-kubernetes-int-or-string", true);

@@ -17,6 +17,9 @@ pub(super) fn relaxed(kind: Kind, current: &Schema) -> Option<Schema> {
         Kind::HttpRoute => http_route,
         Kind::GrpcRoute => route,
         Kind::BackendTlsPolicy => backend_tls_policy,
+        Kind::XBackendTrafficPolicy => {
+            |schema| change(schema, &["spec", "sessionPersistence"], session_persistence)
+        }
         _ => return None,
     };
     let mut schema = current.clone();

@@ -14,6 +14,9 @@
 ///
 /// A field with `=` is encoded even if it is an empty list. CEL rules for the whole object follow the struct, after
 /// the keyword `rules`.
+///
+/// Between the two, `inline { pub name: Type, }` adds members whose fields appear directly in this object's JSON,
+/// like Go's embedded structs. Their own rules do not apply.
 macro_rules! object {
     (
         $(#[$meta:meta])*
@@ -24,12 +27,28 @@ macro_rules! object {
                     $([ $($limits:tt)* ])? $(= $if_absent:expr)?
             ),* $(,)?
         }
+        $(inline { $($(#[$inline_meta:meta])* pub $inline:ident : $inline_type:ty,)+ })?
         $(rules $rules:expr)?
     ) => {
         $(#[$meta])*
         #[derive(Clone, Debug, PartialEq)]
         pub struct $name {
             $($(#[$field_meta])* pub $field: $type,)*
+            $($($(#[$inline_meta])* pub $inline: $inline_type,)+)?
+        }
+
+        impl $crate::schema::ObjectType for $name {
+            fn take(
+                fields: &mut serde_json::Map<String, serde_json::Value>,
+            ) -> Result<Self, $crate::schema::ReadError> {
+                Ok(Self {
+                    $($field: $crate::schema::read_field(
+                        fields,
+                        $crate::schema::object!(@name $field $($json)?),
+                    )?,)*
+                    $($($inline: $crate::schema::ObjectType::take(fields)?,)+)?
+                })
+            }
         }
 
         impl $crate::schema::SchemaType for $name {
@@ -44,24 +63,23 @@ macro_rules! object {
                     )*],
                     $crate::schema::object!(@rules $($rules)?),
                 )
+                $($(.inline(<$inline_type as $crate::schema::SchemaType>::schema()))+)?
             }
 
             fn read(value: serde_json::Value) -> Result<Self, $crate::schema::ReadError> {
                 let serde_json::Value::Object(mut fields) = value else {
                     return Err($crate::schema::ReadError::mismatch("an object", &value));
                 };
-                Ok(Self {
-                    $($field: $crate::schema::read_field(
-                        &mut fields,
-                        $crate::schema::object!(@name $field $($json)?),
-                    )?,)*
-                })
+                $crate::schema::ObjectType::take(&mut fields)
             }
 
             fn write(&self) -> Option<serde_json::Value> {
                 let mut fields = serde_json::Map::new();
                 $($crate::schema::object!(@write fields, self.$field,
                     $crate::schema::object!(@name $field $($json)?) $(, $if_absent)?);)*
+                $($(if let Some(serde_json::Value::Object(inline)) = self.$inline.write() {
+                    fields.extend(inline);
+                })+)?
                 Some(serde_json::Value::Object(fields))
             }
         }

@@ -35,6 +35,12 @@ pub(crate) trait SchemaType: Sized {
     }
 }
 
+/// A struct that is a JSON object, and so can be inlined in another.
+pub(crate) trait ObjectType: Sized {
+    /// Removes the type's own fields from an object and decodes them.
+    fn take(fields: &mut Map<String, Value>) -> Result<Self, ReadError>;
+}
+
 /// Why JSON cannot be decoded, and where.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReadError {
@@ -296,6 +302,22 @@ integer_schema_types! {
     i32: true;
     u32: true;
     u16: true;
+}
+
+impl SchemaType for f64 {
+    fn schema() -> Schema {
+        Schema::of(Shape::Number)
+    }
+
+    fn read(value: Value) -> Result<Self, ReadError> {
+        value.as_f64().ok_or_else(|| ReadError::mismatch("a number", &value))
+    }
+
+    /// A whole number is written without a fraction, as Kubernetes does.
+    fn write(&self) -> Option<Value> {
+        let number = Value::from(*self);
+        Some(integer(&number).map_or(number, Value::from))
+    }
 }
 
 /// Any value, kept as it is.

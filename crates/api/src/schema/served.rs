@@ -14,13 +14,18 @@ use crate::{
     gateway_class::GatewayClass,
     grpc_route::GrpcRoute,
     http_route::HttpRoute,
+    http_route_filter::HttpRouteFilter,
     kind::Kind,
     l4_route::{TcpRoute, UdpRoute},
     listener_set::ListenerSet,
     object::Object,
+    policy::{BackendTrafficPolicy, ClientTrafficPolicy},
     reference_grant::ReferenceGrant,
     route::MAX_RULES,
     tls_route::{MAX_SERVER_NAMES, TlsRoute},
+    xbackend::XBackend,
+    xbackend_traffic_policy::XBackendTrafficPolicy,
+    xtelemetry_policy::XTelemetryPolicy,
 };
 
 /// One served version of one of our kinds.
@@ -77,12 +82,14 @@ fn build_served_version(kind: Kind, version: &'static str) -> Option<ServedVersi
         Kind::BackendTlsPolicy => ServedVersion::of::<BackendTlsPolicy>,
         Kind::Backend => ServedVersion::of::<Backend>,
         Kind::EnvoyProxy => ServedVersion::of::<EnvoyProxy>,
-        // The policies have only a partial schema, which is in `admission::policies`.
-        Kind::SecurityPolicy
-        | Kind::ClientTrafficPolicy
-        | Kind::BackendTrafficPolicy
-        | Kind::EnvoyExtensionPolicy
-        | Kind::EnvoyPatchPolicy => return None,
+        Kind::ClientTrafficPolicy => ServedVersion::of::<ClientTrafficPolicy>,
+        Kind::BackendTrafficPolicy => ServedVersion::of::<BackendTrafficPolicy>,
+        Kind::HttpRouteFilter => ServedVersion::of::<HttpRouteFilter>,
+        Kind::XBackend => ServedVersion::of::<XBackend>,
+        Kind::XBackendTrafficPolicy => ServedVersion::of::<XBackendTrafficPolicy>,
+        Kind::XTelemetryPolicy => ServedVersion::of::<XTelemetryPolicy>,
+        // These policies have only a partial schema, which is in `admission::policies`.
+        Kind::SecurityPolicy | Kind::EnvoyExtensionPolicy | Kind::EnvoyPatchPolicy => return None,
         Kind::Service
         | Kind::EndpointSlice
         | Kind::Secret

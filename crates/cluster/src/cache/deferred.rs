@@ -167,8 +167,11 @@ impl WatchCache {
 
     /// Makes the objects that waited for a namespace's policies also wait for those policies that are deferred.
     pub(super) fn await_deferred_policies(&mut self, dependency: &Dependency, keys: &[ObjectKey]) {
-        let Dependency::InNamespace(Kind::BackendTlsPolicy, namespace) = dependency else { return };
-        let is_policy = |key: &&ObjectKey| key.kind == Kind::BackendTlsPolicy && key.namespace == *namespace;
+        let Dependency::InNamespace(kind, namespace) = dependency else { return };
+        if !kind.is_policy() {
+            return;
+        }
+        let is_policy = |key: &&ObjectKey| key.kind == *kind && key.namespace == *namespace;
         let policies: Vec<Dependency> =
             self.deferred.keys().filter(is_policy).cloned().map(Dependency::Object).collect();
         for key in keys.iter().filter(|key| !key.kind.is_policy()) {

@@ -147,7 +147,7 @@ impl WatchCache {
 
     /// Passes an object's live state to the status writer. `None` means that it was deleted.
     fn observe(&mut self, key: &ObjectKey, observed: Option<ObservedObject>) {
-        if key.kind.is_policy() || key.kind == Kind::EnvoyProxy {
+        if key.kind.is_policy() || matches!(key.kind, Kind::EnvoyProxy | Kind::XBackend) {
             self.report_ancestors(key, observed.as_ref());
         }
         if writes_status_of(key.kind) {
@@ -179,7 +179,16 @@ impl WatchCache {
 
 /// Whether traffic fails when an object of this kind is missing.
 const fn is_traffic_critical(kind: Kind) -> bool {
-    matches!(kind, Kind::Service | Kind::Backend | Kind::EnvoyProxy | Kind::Secret | Kind::ConfigMap)
+    matches!(
+        kind,
+        Kind::Service
+            | Kind::Backend
+            | Kind::XBackend
+            | Kind::HttpRouteFilter
+            | Kind::EnvoyProxy
+            | Kind::Secret
+            | Kind::ConfigMap
+    )
 }
 
 /// The Service of an EndpointSlice.

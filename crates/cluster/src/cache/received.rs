@@ -6,7 +6,7 @@ use crate::kinds::is_deferrable;
 use crate::raw::RawObject;
 use crate::resource_version::ResourceVersion;
 use portcullis_api::{Kind, Object, ObjectKey, admit};
-use portcullis_store::{AdmissionError, each_target};
+use portcullis_store::{AdmissionError, each_reference, each_target};
 use serde_json::Value;
 use std::sync::Arc;
 
@@ -39,9 +39,6 @@ impl ReceivedObject {
         let fingerprint = raw.fingerprint;
         let admission = admission(&key, version, raw.content);
         let targets = match &admission {
-            // A policy that blocks its targets is delivered without waiting for them, so that they are never served
-            // unprotected.
-            Admission::Admitted(_) if key.kind.is_envoy_gateway_policy() => Arc::default(),
             Admission::Admitted(object) if is_deferrable(key.kind) => targets(&key, object),
             _ => Arc::default(),
         };
@@ -78,7 +75,12 @@ fn admission(key: &ObjectKey, version: &str, mut content: Value) -> Admission {
 
 fn targets(key: &ObjectKey, object: &Object) -> Arc<[ObjectKey]> {
     let mut targets = Vec::new();
-    each_target(object, &mut |target| targets.push(target));
+    if key.kind.is_envoy_gateway_policy() {
+        // A policy does not wait for what it attaches to, so that this is never served unprotected.
+        each_reference(object, &mut |target| targets.push(target));
+    } else {
+        each_target(object, &mut |target| targets.push(target));
+    }
     if let Object::Gateway(gateway) = object {
         targets.push(ObjectKey::new(Kind::GatewayClass, "", gateway.spec.gateway_class_name.as_str()));
     }

@@ -1,5 +1,6 @@
 //! `status.parents` and `status.ancestors`: lists in which each controller has its own entries.
 
+use portcullis_api::xbackend::MAX_BACKEND_ANCESTORS;
 use serde_json::{Map, Value};
 
 use super::level::Level;
@@ -44,6 +45,9 @@ pub(super) const ANCESTORS: EntryList = EntryList {
     max: 16,
     owner: Owner::Controller,
 };
+
+/// The list in XBackends.
+pub(super) const BACKEND_ANCESTORS: EntryList = EntryList { max: MAX_BACKEND_ANCESTORS, ..ANCESTORS };
 
 /// The list in EnvoyProxies, whose CRD has no `controllerName` and no limit.
 pub(super) const ENVOY_PROXY_ANCESTORS: EntryList = EntryList {

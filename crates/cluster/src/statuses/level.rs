@@ -11,7 +11,7 @@ pub(super) enum Level {
     Listener,
     /// In our entry of a route's `parents`.
     Parent,
-    /// In our entry of a policy's `ancestors`.
+    /// In our entry of the `ancestors` of a policy or XBackend.
     Ancestor,
     /// In an entry of an EnvoyProxy's `ancestors`.
     EnvoyProxyAncestor,
@@ -51,7 +51,7 @@ impl Level {
                 "portcullis.dev/PolicyNotApplied",
                 "portcullis.dev/Refused",
             ],
-            Self::Ancestor => &["Accepted", "ResolvedRefs"],
+            Self::Ancestor => &["Accepted", "ResolvedRefs", "Overridden", "Merged", "Warning", "Aggregated"],
             Self::EnvoyProxyAncestor => &["Accepted", "Warning"],
         }
     }

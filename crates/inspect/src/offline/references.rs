@@ -116,6 +116,10 @@ pub(super) fn json(object: &Object) -> Option<Value> {
         Object::EnvoyExtensionPolicy(policy) => serde_json::to_value(&**policy).ok(),
         Object::EnvoyPatchPolicy(policy) => serde_json::to_value(&**policy).ok(),
         Object::Backend(backend) => serde_json::to_value(&**backend).ok(),
+        Object::HttpRouteFilter(filter) => serde_json::to_value(&**filter).ok(),
+        Object::XBackend(backend) => serde_json::to_value(&**backend).ok(),
+        Object::XBackendTrafficPolicy(policy) => serde_json::to_value(&**policy).ok(),
+        Object::XTelemetryPolicy(policy) => serde_json::to_value(&**policy).ok(),
         Object::EnvoyProxy(proxy) => serde_json::to_value(&**proxy).ok(),
         _ => None,
     }

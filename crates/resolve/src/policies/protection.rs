@@ -1,7 +1,7 @@
 //! Which traffic an Envoy Gateway policy protects, and so must not be served without it.
 
-use portcullis_api::Kind;
-use portcullis_api::policy::PolicySpec;
+use portcullis_api::backend::TlsVersion;
+use portcullis_api::{Kind, Object};
 
 /// Envoy Gateway's policy kinds that can protect traffic.
 pub(super) fn protecting_kinds() -> impl Iterator<Item = Kind> {
@@ -21,17 +21,16 @@ pub(super) enum Protection {
 
 impl Protection {
     /// The traffic that a valid policy protects. `None` if it has no security setting.
-    pub(super) fn of(kind: Kind, spec: &PolicySpec) -> Option<Protection> {
-        match kind {
-            Kind::SecurityPolicy | Kind::EnvoyExtensionPolicy => Some(Protection::Everything),
-            Kind::ClientTrafficPolicy if spec.tls_setting("clientValidation").is_some() => {
-                Some(Protection::ClientCertificates)
+    pub(super) fn of(policy: &Object) -> Option<Protection> {
+        match policy {
+            Object::SecurityPolicy(_) | Object::EnvoyExtensionPolicy(_) => Some(Protection::Everything),
+            Object::ClientTrafficPolicy(policy) => {
+                let tls = policy.spec.tls.as_ref()?;
+                // No listener accepts less than TLS 1.2.
+                let version =
+                    (tls.min_version == Some(TlsVersion::V1_3)).then_some(Protection::MinTlsVersion);
+                tls.client_validation.as_ref().map(|_| Protection::ClientCertificates).or(version)
             }
-            // No listener accepts less than TLS 1.2.
-            Kind::ClientTrafficPolicy => spec
-                .tls_setting("minVersion")
-                .filter(|version| *version == "1.3")
-                .map(|_| Protection::MinTlsVersion),
             _ => None,
         }
     }

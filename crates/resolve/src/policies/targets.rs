@@ -93,7 +93,9 @@ pub(super) fn versions<'a>(
         // A rejected policy is partially parsed (salvaged) only if it is of a security-relevant kind.
         let rejected = view.salvaged(key).and_then(Object::policy);
         (
-            admitted.map(|spec| PolicyVersion::envoy_gateway(key, spec, Protection::of(key.kind, spec))),
+            admitted.map(|spec| {
+                PolicyVersion::envoy_gateway(key, spec, view.object(key).and_then(Protection::of))
+            }),
             rejected.map(|spec| PolicyVersion::envoy_gateway(key, spec, Some(Protection::widest(key.kind)))),
         )
     };

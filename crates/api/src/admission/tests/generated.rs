@@ -96,6 +96,7 @@ fn any_value(schema: &Schema) -> BoxedStrategy<Value> {
         Shape::List(list) => any_list(list),
         Shape::Text(text) => any_text(text),
         Shape::Integer(integer) => any_integer(integer),
+        Shape::Number => select(vec![json!(0), json!(0.5), json!(100)]).boxed(),
         Shape::Boolean => any::<bool>().prop_map(Value::from).boxed(),
         Shape::IntOrText(_) => {
             select(vec![json!(0), json!(10), json!("10"), json!("4Ki"), json!("10%")]).boxed()

@@ -1,0 +1,245 @@
+//! Rules about BackendTrafficPolicies.
+//!
+//! Each `CelRule` implements one CEL rule of the CRDs; `expression_hash` identifies the original (see `cel.rs`).
+
+use super::{
+    CelRule,
+    cluster_settings::{DURATIONS, PRECONNECT_NEEDS_PREDICTABLE_BALANCER, duration},
+    filters::{FIELD_OF_OTHER_TYPE, FIELD_OF_TYPE_MISSING, MUTUALLY_EXCLUSIVE},
+    policy_targets::{BACKEND_REF_GROUP, BACKEND_REFS_GROUP, SOME_TARGET, TARGET_KIND, kinds_within},
+};
+use crate::{
+    admission::rules::{OUT_OF_RANGE, REQUIRED_TOGETHER},
+    diagnostic::{Rule, Severity},
+};
+
+pub(crate) static NOT_ALLOWED_HERE: Rule = Rule {
+    code: "PC0291",
+    severity: Severity::Error,
+    summary: "a setting that is not allowed in this place",
+    hint: "remove the setting, or change it as the message says",
+};
+
+const TARGET_FIELDS: &[&str] = &["targetRef", "targetRefs", "targetSelectors"];
+const ALL_KINDS: &[&str] =
+    &["Gateway", "ListenerSet", "HTTPRoute", "GRPCRoute", "TCPRoute", "TLSRoute", "UDPRoute"];
+const ROUTE_KINDS: &[&str] = &["HTTPRoute", "GRPCRoute", "TCPRoute", "TLSRoute", "UDPRoute"];
+const HTTP_KINDS: &[&str] = &["Gateway", "ListenerSet", "HTTPRoute", "GRPCRoute"];
+
+static REF_KIND: CelRule = CelRule {
+    rule: &TARGET_KIND,
+    message: "the kind of targetRef must be Gateway, ListenerSet, HTTPRoute, GRPCRoute, TCPRoute, TLSRoute or UDPRoute",
+    expression_hash: "bd9e4d92",
+    holds: |spec| kinds_within(spec, &["targetRef"], ALL_KINDS),
+};
+
+static REFS_KIND: CelRule = CelRule {
+    rule: &TARGET_KIND,
+    message: "each kind in targetRefs must be Gateway, ListenerSet, HTTPRoute, GRPCRoute, TCPRoute, TLSRoute or UDPRoute",
+    expression_hash: "cf83172b",
+    holds: |spec| kinds_within(spec, &["targetRefs"], ALL_KINDS),
+};
+
+static ONLY_ROUTES_MERGE: CelRule = CelRule {
+    rule: &TARGET_KIND,
+    message: "mergeType needs all targets to be routes",
+    expression_hash: "5d2f827d",
+    holds: |spec| !spec.has("mergeType") || kinds_within(spec, TARGET_FIELDS, ROUTE_KINDS),
+};
+
+static ADMISSION_CONTROL_NEEDS_HTTP: CelRule = CelRule {
+    rule: &TARGET_KIND,
+    message: "admissionControl needs all targets to be Gateways, ListenerSets, HTTPRoutes or GRPCRoutes",
+    expression_hash: "0b517088",
+    holds: |spec| !spec.has("admissionControl") || kinds_within(spec, TARGET_FIELDS, HTTP_KINDS),
+};
+
+static ONE_COMPRESSION_LIST: CelRule = CelRule {
+    rule: &MUTUALLY_EXCLUSIVE,
+    message: "compression and compressor are mutually exclusive",
+    expression_hash: "b5ea47a8",
+    holds: |spec| !(spec.has("compression") && spec.has("compressor")),
+};
+
+static BUFFER_OR_UPGRADE: CelRule = CelRule {
+    rule: &MUTUALLY_EXCLUSIVE,
+    message: "requestBuffer and httpUpgrade are mutually exclusive",
+    expression_hash: "a4af93cc",
+    holds: |spec| !spec.has("requestBuffer") || spec.size_of("httpUpgrade") == 0,
+};
+
+/// The rules of the whole spec.
+pub(crate) static BACKEND_TRAFFIC_POLICY: &[&CelRule] = &[
+    &SOME_TARGET,
+    &BACKEND_REF_GROUP,
+    &REF_KIND,
+    &BACKEND_REFS_GROUP,
+    &REFS_KIND,
+    &ONLY_ROUTES_MERGE,
+    &ONE_COMPRESSION_LIST,
+    &BUFFER_OR_UPGRADE,
+    &ADMISSION_CONTROL_NEEDS_HTTP,
+    &PRECONNECT_NEEDS_PREDICTABLE_BALANCER,
+];
+
+/// Replacing is expressed by the absence of `mergeType`.
+pub(crate) static NOT_REPLACE: CelRule = CelRule {
+    rule: &NOT_ALLOWED_HERE,
+    message: "must be StrategicMerge or JSONMerge; without mergeType the policy replaces its parent's",
+    expression_hash: "c0847496",
+    holds: |merge_type| merge_type.text() != "Replace",
+};
+
+/// Only `CONNECT` has settings.
+pub(crate) static CONNECT_NEEDS_TYPE: CelRule = CelRule {
+    rule: &FIELD_OF_OTHER_TYPE,
+    message: "connect needs type CONNECT",
+    expression_hash: "e6150daa",
+    holds: |upgrade| !upgrade.has("connect") || upgrade.text_of("type") == "CONNECT",
+};
+
+static SUCCESS_RATE_RANGE: CelRule = CelRule {
+    rule: &OUT_OF_RANGE,
+    message: "minSuccessRate must be between 1 and 100",
+    expression_hash: "e76a8222",
+    holds: |control| control.integer_of("minSuccessRate").is_none_or(|rate| (1..=100).contains(&rate)),
+};
+
+static REJECTION_RANGE: CelRule = CelRule {
+    rule: &OUT_OF_RANGE,
+    message: "maxRejectionPercent must be between 0 and 100",
+    expression_hash: "152ec84c",
+    holds: |control| {
+        control.integer_of("maxRejectionPercent").is_none_or(|percent| (0..=100).contains(&percent))
+    },
+};
+
+static WINDOW_OF_A_SECOND: CelRule = CelRule {
+    rule: &DURATIONS,
+    message: "samplingWindow must be at least 1s",
+    expression_hash: "aaa72ada",
+    holds: |control| control.get("samplingWindow").is_none_or(|window| duration(window) >= Some(1.0)),
+};
+
+/// The rules of admission control.
+pub(crate) static ADMISSION_CONTROL: &[&CelRule] =
+    &[&SUCCESS_RATE_RANGE, &REJECTION_RANGE, &WINDOW_OF_A_SECOND];
+
+/// A bandwidth limit has a direction.
+pub(crate) static SOME_BANDWIDTH_LIMIT: CelRule = CelRule {
+    rule: &REQUIRED_TOGETHER,
+    message: "one of request and response is required",
+    expression_hash: "35083939",
+    holds: |limit| limit.has("request") || limit.has("response"),
+};
+
+/// Fault injection has a fault.
+pub(crate) static SOME_FAULT: CelRule = CelRule {
+    rule: &REQUIRED_TOGETHER,
+    message: "one of delay and abort is required",
+    expression_hash: "7800cbef",
+    holds: |fault| fault.has("delay") || fault.has("abort"),
+};
+
+static ONE_ABORT_STATUS: CelRule = CelRule {
+    rule: &MUTUALLY_EXCLUSIVE,
+    message: "httpStatus and grpcStatus are mutually exclusive",
+    expression_hash: "ea2a7497",
+    holds: |abort| !(abort.has("httpStatus") && abort.has("grpcStatus")),
+};
+
+static SOME_ABORT_STATUS: CelRule = CelRule {
+    rule: &REQUIRED_TOGETHER,
+    message: "one of httpStatus and grpcStatus is required",
+    expression_hash: "68b6a920",
+    holds: |abort| abort.has("httpStatus") || abort.has("grpcStatus"),
+};
+
+/// The rules of an injected error.
+pub(crate) static FAULT_ABORT: &[&CelRule] = &[&ONE_ABORT_STATUS, &SOME_ABORT_STATUS];
+
+static NO_RESPONSE_COST: CelRule = CelRule {
+    rule: &NOT_ALLOWED_HERE,
+    message: "cost.response needs a global rate limit",
+    expression_hash: "5a7af5fd",
+    holds: |rules| !rules.items().any(|rule| rule.get("cost").is_some_and(|cost| cost.has("response"))),
+};
+
+static NO_LIMIT_FROM_METADATA: CelRule = CelRule {
+    rule: &NOT_ALLOWED_HERE,
+    message: "limit.fromMetadata needs a global rate limit",
+    expression_hash: "3b844103",
+    holds: |rules| {
+        !rules.items().any(|rule| rule.get("limit").is_some_and(|limit| limit.has("fromMetadata")))
+    },
+};
+
+/// The rules of the list of local rate limits.
+pub(crate) static LOCAL_RULES: &[&CelRule] = &[&NO_RESPONSE_COST, &NO_LIMIT_FROM_METADATA];
+
+/// A cost has one source.
+pub(crate) static ONE_COST_SOURCE: CelRule = CelRule {
+    rule: &MUTUALLY_EXCLUSIVE,
+    message: "number and metadata are mutually exclusive",
+    expression_hash: "de135897",
+    holds: |cost| !(cost.has("number") && cost.has("metadata")),
+};
+
+/// A client selector has a condition.
+pub(crate) static SOME_SELECTOR: CelRule = CelRule {
+    rule: &REQUIRED_TOGETHER,
+    message: "one of headers, methods, path, queryParams and sourceCIDR is required",
+    expression_hash: "cb7195ea",
+    holds: |selector| {
+        ["headers", "methods", "path", "queryParams", "sourceCIDR"].iter().any(|field| selector.has(field))
+    },
+};
+
+/// A response override has one replacement.
+pub(crate) static RESPONSE_OR_REDIRECT: CelRule = CelRule {
+    rule: &REQUIRED_TOGETHER,
+    message: "exactly one of response and redirect is required",
+    expression_hash: "d5fdb09d",
+    holds: |entry| entry.has("response") != entry.has("redirect"),
+};
+
+/// A response override has a condition.
+pub(crate) static SOME_RESPONSE_MATCH: CelRule = CelRule {
+    rule: &REQUIRED_TOGETHER,
+    message: "one of statusCodes and responseHeaders is required",
+    expression_hash: "ef38ff16",
+    holds: |conditions| conditions.has("statusCodes") || conditions.has("responseHeaders"),
+};
+
+static STATUS_VALUE: CelRule = CelRule {
+    rule: &FIELD_OF_TYPE_MISSING,
+    message: "type Value needs value",
+    expression_hash: "9a6c557b",
+    holds: |status| status.text_of("type") != "Value" || status.has("value"),
+};
+
+static STATUS_RANGE: CelRule = CelRule {
+    rule: &FIELD_OF_TYPE_MISSING,
+    message: "type Range needs range",
+    expression_hash: "4d05f6ea",
+    holds: |status| status.text_of("type") != "Range" || status.has("range"),
+};
+
+/// The rules of a status match.
+pub(crate) static STATUS_CODE_MATCH: &[&CelRule] = &[&STATUS_VALUE, &STATUS_RANGE];
+
+/// A range has at least two statuses.
+pub(crate) static RANGE_ASCENDS: CelRule = CelRule {
+    rule: &OUT_OF_RANGE,
+    message: "end must be greater than start",
+    expression_hash: "e88db56a",
+    holds: |range| range.integer_of("end") > range.integer_of("start"),
+};
+
+/// A response has no matched prefix to replace.
+pub(crate) static FULL_PATH_ONLY: CelRule = CelRule {
+    rule: &NOT_ALLOWED_HERE,
+    message: "the type must be ReplaceFullPath",
+    expression_hash: "521faa61",
+    holds: |path| path.text_of("type") == "ReplaceFullPath",
+};

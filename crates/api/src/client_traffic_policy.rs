@@ -1,0 +1,154 @@
+//! The spec of Envoy Gateway's ClientTrafficPolicy: how listeners treat client connections.
+//!
+//! The larger blocks are in [`client_ip`], [`connection`], [`headers`] and [`tls`].
+
+pub mod client_ip;
+pub mod connection;
+pub mod headers;
+pub mod tls;
+
+use std::sync::Arc;
+
+use self::{
+    client_ip::ClientIpDetection,
+    connection::{ClientConnection, ClientProxyProtocol, ClientTimeouts},
+    headers::HeaderSettings,
+    tls::ClientTls,
+};
+use crate::{
+    cel::client_traffic as rules,
+    cluster_settings::connections::{Http2Settings, TcpKeepalive},
+    envoy_proxy::telemetry::metrics::{NoSettings, StringMatch},
+    policy::PolicySpec,
+    schema::{object, open_enum},
+};
+
+// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
+// lists the CRD's constraints, `= value` is the default, `rules` names the object's CEL rules.
+
+object! {
+    /// The spec of a ClientTrafficPolicy.
+    pub struct ClientTrafficPolicySpec {
+        /// How the client's address is determined behind other proxies.
+        pub client_ip_detection as "clientIPDetection": Option<ClientIpDetection>,
+        /// Connection and buffer limits.
+        pub connection: Option<ClientConnection>,
+        /// Whether connections begin with a PROXY protocol header. Deprecated in favour of `proxyProtocol`.
+        pub enable_proxy_protocol as "enableProxyProtocol": Option<bool>,
+        /// gRPC settings.
+        pub grpc: Option<GrpcSettings>,
+        /// Header settings.
+        pub headers: Option<HeaderSettings>,
+        /// A path at which the proxy itself responds to health checks.
+        pub health_check as "healthCheck": Option<ListenerHealthCheck>,
+        /// HTTP/1 settings.
+        pub http1: Option<Http1Settings>,
+        /// HTTP/2 settings.
+        pub http2: Option<Http2Settings>,
+        /// Enables HTTP/3.
+        pub http3: Option<NoSettings>,
+        /// Path normalization.
+        pub path: Option<PathSettings>,
+        /// Expects a PROXY protocol header. Overrides `enableProxyProtocol`.
+        pub proxy_protocol as "proxyProtocol": Option<ClientProxyProtocol>,
+        /// The `:scheme` that backends see.
+        pub scheme: Option<SchemeMode>,
+        /// TCP keepalive settings.
+        pub tcp_keepalive as "tcpKeepalive": Option<TcpKeepalive>,
+        /// Timeouts.
+        pub timeout: Option<ClientTimeouts>,
+        /// TLS settings.
+        pub tls: Option<ClientTls>,
+    }
+    inline {
+        /// What the policy applies to.
+        pub targets: PolicySpec,
+    }
+    rules rules::CLIENT_TRAFFIC_POLICY
+}
+
+impl ClientTrafficPolicySpec {
+    /// The spec as a JSON object, without its targets.
+    pub fn settings(&self) -> serde_json::Value {
+        PolicySpec::settings_of(self)
+    }
+}
+
+object! {
+    /// gRPC settings.
+    #[derive(Eq)]
+    pub struct GrpcSettings {
+        /// Whether gRPC-Web requests are translated to gRPC.
+        pub enable_web as "enableWeb": Option<bool>,
+    }
+}
+
+object! {
+    /// Health checks of the proxy itself.
+    #[derive(Eq)]
+    pub struct ListenerHealthCheck {
+        /// The request path.
+        pub path: Arc<str> [.lengths(1, 1024)],
+    }
+}
+
+object! {
+    /// HTTP/1 settings.
+    #[derive(Eq)]
+    pub struct Http1Settings {
+        /// Whether trailers are forwarded.
+        pub enable_trailers as "enableTrailers": Option<bool>,
+        /// Whether header names keep their case.
+        pub preserve_header_case as "preserveHeaderCase": Option<bool>,
+        /// Accepts HTTP/1.0 requests.
+        pub http10: Option<Http10Settings>,
+        /// Whether a connection is closed at its maximum duration, rather than after its next request.
+        pub disable_safe_max_connection_duration as "disableSafeMaxConnectionDuration": Option<bool>,
+        /// The `Upgrade` values that are removed from requests.
+        pub ignored_upgrade_types as "ignoredUpgradeTypes": Vec<StringMatch>,
+    }
+}
+
+object! {
+    /// HTTP/1.0 settings.
+    #[derive(Eq)]
+    pub struct Http10Settings {
+        /// Whether a request without `Host` gets the hostname of the listener, or else of its only route.
+        pub use_default_host as "useDefaultHost": Option<bool>,
+    }
+}
+
+object! {
+    /// Path normalization.
+    #[derive(Eq)]
+    pub struct PathSettings {
+        /// What happens to a path with `%2F` or `%5C`.
+        pub escaped_slashes_action as "escapedSlashesAction": Option<EscapedSlashesAction>,
+        /// Whether adjacent slashes are kept.
+        pub disable_merge_slashes as "disableMergeSlashes": Option<bool>,
+    }
+}
+
+open_enum! {
+    /// What happens to a path with `%2F` or `%5C`.
+    pub enum EscapedSlashesAction {
+        /// It is forwarded as it is.
+        KeepUnchanged = "KeepUnchanged",
+        /// The request gets 400.
+        RejectRequest = "RejectRequest",
+        /// It is unescaped before matching.
+        UnescapeAndForward = "UnescapeAndForward",
+        /// The client is redirected to the unescaped path.
+        UnescapeAndRedirect = "UnescapeAndRedirect",
+    }
+}
+
+open_enum! {
+    /// The `:scheme` that backends see.
+    pub enum SchemeMode {
+        /// The client's.
+        Preserve = "Preserve",
+        /// That of the connection to the backend.
+        MatchBackend = "MatchBackend",
+    }
+}

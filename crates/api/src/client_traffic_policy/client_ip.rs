@@ -1,0 +1,61 @@
+//! How the client's address is determined behind other proxies.
+
+use crate::{
+    cel::client_traffic as rules,
+    envoy_proxy::telemetry::metrics::NoSettings,
+    patterns::{CIDR, PLAIN_HEADER_NAME},
+    schema::object,
+    text::text,
+};
+
+// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
+// lists the CRD's constraints, `= value` is the default, `rules` names the object's CEL rules.
+
+object! {
+    /// The source of the client's address: exactly one of the fields.
+    #[derive(Eq)]
+    pub struct ClientIpDetection {
+        /// The `X-Forwarded-For` header.
+        pub x_forwarded_for as "xForwardedFor": Option<ForwardedForSettings>,
+        /// Another header.
+        pub custom_header as "customHeader": Option<CustomIpHeader>,
+        /// The connection's source address.
+        pub direct_source_ip as "directSourceIP": Option<NoSettings>,
+    }
+    rules &[&rules::ONE_ADDRESS_SOURCE]
+}
+
+text! {
+    /// A string that matches the CRD's CIDR pattern, which has no anchors and so accepts invalid ones too.
+    pub struct CidrText { pattern: &CIDR }
+}
+
+object! {
+    /// The trusted part of `X-Forwarded-For`, by exactly one of `numTrustedHops` and `trustedCIDRs`.
+    #[derive(Eq)]
+    pub struct ForwardedForSettings {
+        /// The number of trusted proxies. The CRD accepts negative numbers.
+        pub num_trusted_hops as "numTrustedHops": Option<i32>,
+        /// The addresses of trusted proxies.
+        pub trusted_cidrs as "trustedCIDRs": Vec<CidrText> [.min_items(1)],
+        /// Whether the header is forwarded without the peer's address appended.
+        pub disable_append as "disableXForwardedForAppend": Option<bool>,
+    }
+    rules &[&rules::HOPS_OR_CIDRS]
+}
+
+text! {
+    /// The name of a header that holds the client's address.
+    pub struct IpHeaderName { min_length: 1, max_length: 255, pattern: &PLAIN_HEADER_NAME }
+}
+
+object! {
+    /// A header that holds the client's address.
+    #[derive(Eq)]
+    pub struct CustomIpHeader {
+        /// Its name.
+        pub name: IpHeaderName,
+        /// Whether a request without a valid address in it gets 403.
+        pub fail_closed as "failClosed": Option<bool>,
+    }
+}

@@ -1,0 +1,137 @@
+//! The headers that a listener adds, removes and accepts.
+
+use std::sync::Arc;
+
+use crate::{
+    cel::client_traffic as rules,
+    envoy_proxy::telemetry::{metrics::StringMatch, sinks::SinkHeader},
+    quantity::ByteQuantity,
+    schema::{object, open_enum},
+};
+
+// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
+// lists the CRD's constraints, `= value` is the default, `rules` names the object's CEL rules.
+
+object! {
+    /// Header settings.
+    #[derive(Eq)]
+    pub struct HeaderSettings {
+        /// Whether `x-envoy-*` headers are added.
+        pub enable_envoy_headers as "enableEnvoyHeaders": Option<bool>,
+        /// Whether `X-RateLimit-*` headers are omitted.
+        pub disable_rate_limit_headers as "disableRateLimitHeaders": Option<bool>,
+        /// The `X-Forwarded-Client-Cert` header.
+        pub x_forwarded_client_cert as "xForwardedClientCert": Option<ForwardedClientCert>,
+        /// What happens to a header whose name has an underscore.
+        pub with_underscores_action as "withUnderscoresAction": Option<UnderscoresAction>,
+        /// Whether the client's `X-Request-ID` is kept. Deprecated in favour of `requestID`.
+        pub preserve_x_request_id as "preserveXRequestID": Option<bool>,
+        /// How `X-Request-ID` is set.
+        pub request_id as "requestID": Option<RequestIdAction>,
+        /// Changes to request headers, before routing and all filters.
+        pub early_request_headers as "earlyRequestHeaders": Option<HeaderFilter>,
+        /// Changes to response headers, after all filters.
+        pub late_response_headers as "lateResponseHeaders": Option<HeaderFilter>,
+        /// Normalization of the `Host` header.
+        pub host: Option<HostSettings>,
+        /// The maximum size of a request's headers, in bytes. Since Envoy Gateway v1.10.
+        pub max_request_header_limit as "maxRequestHeaderLimit": Option<ByteQuantity>,
+    }
+    rules &[&rules::ONE_REQUEST_ID_SETTING]
+}
+
+open_enum! {
+    /// What happens to a header whose name has an underscore.
+    pub enum UnderscoresAction {
+        /// It is forwarded.
+        Allow = "Allow",
+        /// The request gets 400.
+        RejectRequest = "RejectRequest",
+        /// It is removed.
+        DropHeader = "DropHeader",
+    }
+}
+
+open_enum! {
+    /// How `X-Request-ID` is set.
+    pub enum RequestIdAction {
+        /// The client's is kept, and one is generated if there is none.
+        PreserveOrGenerate = "PreserveOrGenerate",
+        /// The client's is kept, and none is generated.
+        Preserve = "Preserve",
+        /// One is always generated.
+        Generate = "Generate",
+        /// None is kept or generated.
+        Disable = "Disable",
+    }
+}
+
+object! {
+    /// Normalization of the `Host` header.
+    #[derive(Eq)]
+    pub struct HostSettings {
+        /// Whether a trailing dot is removed before routing.
+        pub strip_trailing_host_dot as "stripTrailingHostDot": Option<bool>,
+    }
+}
+
+object! {
+    /// Changes to headers. Values may contain command operators.
+    #[derive(Eq)]
+    pub struct HeaderFilter {
+        /// Headers that replace those of the same name.
+        pub set: Vec<SinkHeader> [.items(1, 64).unique_by(&["name"])],
+        /// Headers that are appended.
+        pub add: Vec<SinkHeader> [.items(1, 64).unique_by(&["name"])],
+        /// Headers that are added unless one of the same name exists.
+        pub add_if_absent as "addIfAbsent": Vec<SinkHeader> [.items(1, 64).unique_by(&["name"])],
+        /// The names of headers to remove.
+        pub remove: Vec<Arc<str>> [.items(1, 64).unique_items()],
+        /// Removes the headers whose names match.
+        pub remove_on_match as "removeOnMatch": Vec<StringMatch> [.items(1, 64)],
+    }
+}
+
+object! {
+    /// The `X-Forwarded-Client-Cert` (XFCC) header.
+    #[derive(Eq)]
+    pub struct ForwardedClientCert {
+        /// How the header is forwarded; `Sanitize` if absent.
+        pub mode: Option<XfccMode>,
+        /// The parts of the client certificate to add besides its hash.
+        pub cert_details_to_add as "certDetailsToAdd": Vec<XfccDetail> [.max_items(5)],
+    }
+    rules &[&rules::DETAILS_NEED_MODE]
+}
+
+open_enum! {
+    /// How the XFCC header is forwarded.
+    pub enum XfccMode {
+        /// It is removed.
+        Sanitize = "Sanitize",
+        /// It is forwarded on mTLS connections.
+        ForwardOnly = "ForwardOnly",
+        /// The client certificate is appended on mTLS connections.
+        AppendForward = "AppendForward",
+        /// It is replaced by the client certificate on mTLS connections.
+        SanitizeSet = "SanitizeSet",
+        /// It is forwarded on all connections.
+        AlwaysForwardOnly = "AlwaysForwardOnly",
+    }
+}
+
+open_enum! {
+    /// The parts of a client certificate in the XFCC header.
+    pub enum XfccDetail {
+        /// The subject.
+        Subject = "Subject",
+        /// The whole certificate, as URL-encoded PEM.
+        Cert = "Cert",
+        /// The whole chain, as URL-encoded PEM.
+        Chain = "Chain",
+        /// The DNS subject alternative names.
+        Dns = "DNS",
+        /// The URI subject alternative name.
+        Uri = "URI",
+    }
+}

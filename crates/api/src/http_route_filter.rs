@@ -1,0 +1,174 @@
+//! Envoy Gateway's [`HttpRouteFilter`]: the filters that routes name by `extensionRef`.
+
+use std::sync::Arc;
+
+use serde_json::json;
+
+use crate::{
+    cel::route_filters as rules,
+    custom_response::CustomResponse,
+    http_route::ValueMatchType,
+    patterns::SINGLE_LINE,
+    references::SecretObjectRef,
+    resource::resource,
+    schema::{object, open_enum},
+    text::text,
+};
+
+// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
+// lists the CRD's constraints, `= value` is the default, `rules` names the object's CEL rules.
+
+/// The key of a Secret that holds a credential to inject.
+pub const CREDENTIAL_KEY: &str = "credential";
+
+resource! {
+    /// Rewrites, direct responses, credential injection and cookie matches for route rules.
+    pub struct HttpRouteFilter: HttpRouteFilter {
+        spec: HttpRouteFilterSpec,
+    }
+}
+
+object! {
+    /// The spec of an HTTPRouteFilter.
+    #[derive(Eq)]
+    pub struct HttpRouteFilterSpec {
+        /// Rewrites the host or the path.
+        pub url_rewrite as "urlRewrite": Option<DynamicUrlRewrite>,
+        /// Responds without a backend.
+        pub direct_response as "directResponse": Option<CustomResponse>,
+        /// Adds a credential to requests.
+        pub credential_injection as "credentialInjection": Option<CredentialInjection>,
+        /// Further matches, of which one must hold as well as one of the rule's.
+        pub matches: Vec<FilterMatch> [.max_items(8).min_properties(1)],
+    }
+}
+
+object! {
+    /// Rewrites whose result depends on the request or the endpoint.
+    #[derive(Eq)]
+    pub struct DynamicUrlRewrite {
+        /// The new host.
+        pub hostname: Option<HostRewrite>,
+        /// The new path.
+        pub path: Option<PathRewrite>,
+        /// Whether the original host is appended to `X-Forwarded-Host`; true if absent.
+        pub append_x_forwarded_host as "appendXForwardedHost": Option<bool>,
+    }
+}
+
+object! {
+    /// Where the new host comes from.
+    #[derive(Eq)]
+    pub struct HostRewrite {
+        /// Which of the fields applies.
+        pub rewrite_type as "type": HostRewriteType,
+        /// The request header that holds it.
+        pub header: Option<Arc<str>>,
+        /// The substitution that derives it from the path.
+        pub path_regex as "pathRegex": Option<HostFromPath>,
+    }
+    rules rules::HOST_REWRITE
+}
+
+open_enum! {
+    /// The sources of a new host.
+    pub enum HostRewriteType {
+        /// A request header.
+        Header = "Header",
+        /// The hostname of the endpoint.
+        Backend = "Backend",
+        /// The path.
+        PathRegex = "PathRegex",
+    }
+}
+
+text! {
+    /// A substitution that yields a host.
+    pub struct HostSubstitution { min_length: 1, pattern: &SINGLE_LINE }
+}
+
+object! {
+    /// Derives the host from the path.
+    #[derive(Eq)]
+    pub struct HostFromPath {
+        /// A regular expression in RE2 syntax.
+        pub pattern: Arc<str> [.min_length(1)],
+        /// The replacement of each match; `\1` is the first group.
+        pub substitution: HostSubstitution,
+    }
+}
+
+object! {
+    /// How the path is rewritten.
+    #[derive(Eq)]
+    pub struct PathRewrite {
+        /// Which of the fields applies.
+        pub rewrite_type as "type": PathRewriteType,
+        /// A substitution.
+        pub replace_regex_match as "replaceRegexMatch": Option<RegexReplacement>,
+    }
+    rules &[&rules::REGEX_REPLACEMENT]
+}
+
+open_enum! {
+    /// Ways to rewrite a path.
+    pub enum PathRewriteType {
+        /// By a regular expression.
+        ReplaceRegexMatch = "ReplaceRegexMatch",
+    }
+}
+
+object! {
+    /// Replaces each match of a regular expression in the path.
+    #[derive(Eq)]
+    pub struct RegexReplacement {
+        /// A regular expression in RE2 syntax.
+        pub pattern: Arc<str> [.min_length(1)],
+        /// The replacement of each match; `\1` is the first group.
+        pub substitution: Arc<str>,
+    }
+}
+
+object! {
+    /// Adds a credential to requests.
+    #[derive(Eq)]
+    pub struct CredentialInjection {
+        /// The header; `Authorization` if absent.
+        pub header: Option<Arc<str>>,
+        /// Whether a header that the client sent is replaced.
+        pub overwrite: Option<bool>,
+        /// The credential.
+        pub credential: InjectedCredential,
+    }
+}
+
+object! {
+    /// A credential to inject.
+    #[derive(Eq)]
+    pub struct InjectedCredential {
+        /// The Secret that holds it, under [`CREDENTIAL_KEY`].
+        pub value_ref as "valueRef": SecretObjectRef,
+    }
+}
+
+object! {
+    /// Conditions on a request, all of which must hold.
+    #[derive(Eq)]
+    pub struct FilterMatch {
+        /// Conditions on cookies.
+        pub cookies: Vec<CookieMatch> [.items(1, 16)],
+    }
+}
+
+object! {
+    /// A condition on a cookie.
+    #[derive(Eq)]
+    pub struct CookieMatch {
+        /// How the value is compared.
+        pub match_type as "type": ValueMatchType = json!("Exact"),
+        /// Its name.
+        pub name: Arc<str> [.lengths(1, 256)],
+        /// The value or regular expression.
+        pub value: Arc<str> [.lengths(1, 4096)],
+    }
+}
