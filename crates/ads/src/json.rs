@@ -10,7 +10,7 @@ use crate::resource::Resource;
 /// The descriptors of Envoy's messages, written by `cargo xtask descriptors`.
 static DESCRIPTORS: &[u8] = include_bytes!("envoy.binpb");
 
-/// The placeholder for a private key.
+/// The placeholder for a private key or a credential.
 pub const REDACTED: &str = "[redacted]";
 
 /// Why a message cannot be converted to or from JSON.
@@ -32,7 +32,7 @@ pub enum JsonError {
 }
 
 impl Resource {
-    /// The resource as JSON for display, with private keys redacted.
+    /// The resource as JSON for display, with private keys and credentials redacted.
     ///
     /// # Errors
     /// When the descriptors lack a type. Tests rule that out for generated resources.
@@ -89,13 +89,15 @@ fn pool() -> Result<&'static DescriptorPool, JsonError> {
     pool.as_ref().ok_or_else(|| JsonError::Unknown("a valid encoding".to_owned()))
 }
 
-/// Replaces every private key with a placeholder.
+/// Replaces every private key and credential with a placeholder.
 fn redact(json: &mut Value) {
     match json {
         Value::Object(fields) => {
             for (name, value) in fields {
                 if name == "private_key" {
                     *value = serde_json::json!({ "inline_string": REDACTED });
+                } else if name == "generic_secret" {
+                    *value = serde_json::json!({ "secret": { "inline_string": REDACTED } });
                 } else {
                     redact(value);
                 }
