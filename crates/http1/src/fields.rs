@@ -183,6 +183,13 @@ impl Fields {
         });
     }
 
+    /// Removes every line with an underscore in its name, and returns whether there was one.
+    pub fn remove_underscored(&mut self) -> bool {
+        let (before, text) = (self.entries.len(), &self.text);
+        self.entries.retain(|e| !e.name.slice(text).contains(&b'_')); // no known name has one
+        self.entries.len() < before
+    }
+
     /// Joins the Cookie lines with `; `. HTTP/2 and 3 allow one line per cookie, but HTTP/1 does not (RFC 9113
     /// §8.2.3).
     pub fn join_cookies(&mut self) {

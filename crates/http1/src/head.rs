@@ -175,6 +175,16 @@ impl RequestHead {
         self.upgrade.map(|u| u.slice(&self.fields.text))
     }
 
+    /// Removes protocols from the [`upgrade`](RequestHead::upgrade) offer of an HTTP/1.1 request. With none left, it is a
+    /// plain request.
+    pub fn remove_upgrades(&mut self, is_removed: impl Fn(&[u8]) -> bool) {
+        let Some(offered) = self.upgrade().filter(|_| self.version == Version::Http11) else { return };
+        let kept: Vec<&[u8]> =
+            crate::syntax::list(offered).filter(|protocol| !is_removed(protocol)).collect();
+        let kept = kept.join(&b", "[..]);
+        self.upgrade = (!kept.is_empty()).then(|| self.fields.append(&kept));
+    }
+
     /// Whether the client waits for 100 (Continue) before it sends the body (RFC 9110 §10.1.1); never for
     /// HTTP/1.0 and for requests without a body, where the expectation is to be ignored.
     #[must_use]

@@ -22,6 +22,7 @@ pub(crate) async fn accept(
     port: Arc<OpenPort>,
     mut closing: watch::Receiver<bool>,
 ) {
+    let mut batch = 0;
     loop {
         let accepted = tokio::select! {
             biased;
@@ -32,10 +33,20 @@ pub(crate) async fn accept(
             Ok((stream, peer)) => start(&worker, stream, peer, &port),
             Err(error) => after_error(&worker, &error).await,
         }
+        batch = u32::saturating_add(batch, 1);
+        if max_batch(&worker, &port).is_some_and(|limit| batch >= limit) {
+            batch = 0;
+            tokio::task::yield_now().await;
+        }
     }
     if let Err(error) = drain_backlog(&worker, listener, &port) {
         tracing::warn!(address = %port.local, %error, "cannot drain the backlog of a closing port");
     }
+}
+
+/// How many connections may be accepted before open ones get a turn. `None` leaves that to the runtime.
+fn max_batch(worker: &Worker, port: &OpenPort) -> Option<u32> {
+    worker.config().port(&port.address)?.clients.socket.max_accepts_per_event.filter(|limit| *limit > 0)
 }
 
 fn start(worker: &Rc<Worker>, stream: TcpStream, peer: SocketAddr, port: &Arc<OpenPort>) {

@@ -5,6 +5,7 @@ mod http1;
 pub(crate) mod http2;
 pub(crate) mod http3;
 mod linger;
+mod policy;
 mod resets;
 
 use std::future::poll_fn;
@@ -13,19 +14,21 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use portcullis_model::{Alpn, BindAddress};
+use portcullis_model::{Alpn, BindAddress, ProxyProtocolMode, SocketOptions};
 use portcullis_routing::Scheme;
 use tokio::net::TcpStream;
 
+use self::policy::ConnectionPolicy;
 use crate::buffers::InBuf;
 use crate::exchange::Client;
 use crate::l4;
-use crate::listen::OpenPort;
+use crate::limits::Limits;
 use crate::listen::proxy_protocol::{self, Header};
+use crate::listen::{OpenPort, socket_options};
 use crate::options::ProxyOptions;
 use crate::reason::Reason;
 use crate::stream::{Prefixed, Stream};
-use crate::tables::ServedPort;
+use crate::tables::{ClientSettings, ServedPort};
 use crate::timer::{Timer, with_timeout};
 use crate::tls;
 use crate::worker::Worker;
@@ -41,6 +44,7 @@ pub(crate) struct Connection {
     pub(crate) client: Client,
     pub(crate) address: BindAddress,
     pub(crate) timer: Timer,
+    pub(crate) policy: ConnectionPolicy,
 }
 
 /// The future that serves a connection once its protocol is known. Boxed, so that an idle connection holds only the
@@ -61,40 +65,84 @@ impl Connection {
         let timer = worker.timer();
         timer.set(worker.shared.options.limits.head_timeout);
         let client = Client::new(peer, worker.shared.options.trusts(peer.ip()));
-        Connection { client, address: port.address, timer, worker: Rc::clone(worker) }
+        Connection {
+            client,
+            address: port.address,
+            timer,
+            policy: ConnectionPolicy::default(),
+            worker: Rc::clone(worker),
+        }
+    }
+
+    /// The limits of the connection's listener.
+    pub(crate) fn limits(&self) -> &Limits {
+        self.policy.limits(&self.worker)
     }
 
     async fn start(mut self, mut stream: TcpStream, proxy_protocol: bool) -> Result<Serving, Reason> {
         let mut input = InBuf::new(&self.worker.buffers);
-        if proxy_protocol {
-            self.proxy_header(&mut stream, &mut input).await?;
-        }
         let config = self.worker.config();
         let served = config.port(&self.address).ok_or(Reason::NoListener)?;
+        let socket = &served.clients.socket;
+        self.configure_socket(socket, &stream);
+        if let Some(mode) = socket.proxy_protocol.or(proxy_protocol.then_some(ProxyProtocolMode::Required)) {
+            self.proxy_header(mode, &mut stream, &mut input).await?;
+        }
         if let Some(listener) = served.l4.catch_all() {
+            self.admit(served, served.clients.listener(&listener.listener.id)).await?;
             return Ok(Box::pin(l4::serve(self, Stream::Plaintext(stream), input, Arc::clone(listener))));
         }
         if self.uses_tls(served, &mut stream, &mut input).await? {
-            if served.l4.has_tls_listeners()
-                && let Some(sni_match) = self.sni_match(served, &mut stream, &mut input).await?
+            if (served.l4.has_tls_listeners() || !served.clients.is_empty())
+                && let Some(sni_match) = Box::pin(self.inspect_hello(served, &mut stream, &mut input)).await?
             {
                 return Ok(Box::pin(l4::serve_tls(self, config, stream, input, sni_match)));
             }
             return Box::pin(self.start_tls(served, stream, input)).await;
         }
+        self.admit(served, served.clients.plaintext()).await?;
         Ok(Box::pin(http1::serve(self, Stream::Plaintext(stream), input, true)))
     }
 
-    /// The L4 listener that matches the connection's SNI. `None` if an HTTP listener does.
-    async fn sni_match(
-        &self,
+    fn configure_socket(&self, options: &SocketOptions, stream: &TcpStream) {
+        if let Err(error) = socket_options::apply(options, &stream.into()) {
+            tracing::debug!(client = %self.client.address, %error, "cannot set socket options");
+        }
+        if let Some(timeout) = options.inspection_timeout {
+            self.timer.set(timeout);
+        }
+    }
+
+    /// Applies the listener's settings. This ends the inspection of the connection's first bytes, and its timeout.
+    async fn admit(
+        &mut self,
+        served: &ServedPort,
+        settings: Option<&Arc<ClientSettings>>,
+    ) -> Result<(), Reason> {
+        self.policy = ConnectionPolicy::admit(&self.worker, &served.clients, settings).await?;
+        if served.clients.socket.inspection_timeout.is_some() {
+            self.timer.set(self.worker.shared.options.limits.head_timeout);
+        }
+        Ok(())
+    }
+
+    /// Admits the connection to the listener that its SNI selects. Returns that listener, unless it serves HTTP.
+    async fn inspect_hello(
+        &mut self,
         served: &ServedPort,
         stream: &mut TcpStream,
         input: &mut InBuf,
     ) -> Result<Option<l4::SniMatch>, Reason> {
-        let server_name = l4::server_name(self, stream, input).await?;
+        let (server_name, hello) = l4::read_hello(self, stream, input).await?;
         let table = served.table.listener_for_sni(server_name.as_deref());
         let id = &table.ok_or(Reason::UnknownServerName)?.listener().id;
+        self.admit(served, served.clients.listener(id)).await?;
+        if let Some(options) = self.policy.options() {
+            self.client.fingerprints = hello.fingerprints(&options.tls, self.address.transport).map(Arc::new);
+            if let Some(timeout) = options.timeouts.tls_handshake {
+                self.timer.set(timeout);
+            }
+        }
         let listener = served.l4.listener(id).map(Arc::clone);
         Ok(listener.map(|listener| l4::SniMatch { listener, server_name }))
     }
@@ -139,22 +187,32 @@ impl Connection {
 
     /// Reads the PROXY header and replaces the load balancer's address with the client's. If trusted proxies are
     /// configured, only they may send it, because it sets the client's address.
-    async fn proxy_header(&mut self, stream: &mut TcpStream, input: &mut InBuf) -> Result<(), Reason> {
+    async fn proxy_header(
+        &mut self,
+        mode: ProxyProtocolMode,
+        stream: &mut TcpStream,
+        input: &mut InBuf,
+    ) -> Result<(), Reason> {
         let ProxyOptions { trusted_proxies, .. } = &self.worker.shared.options;
-        if !trusted_proxies.is_empty() && !self.client.trusted {
-            return Err(Reason::UntrustedProxy);
-        }
+        let is_untrusted = !trusted_proxies.is_empty() && !self.client.trusted;
+        let is_required = mode == ProxyProtocolMode::Required;
         loop {
+            let expects_header = is_required || proxy_protocol::has_signature(input.filled());
+            if expects_header && is_untrusted {
+                return Err(Reason::UntrustedProxy);
+            }
             match proxy_protocol::parse(input.filled()) {
                 Header::Complete { len, client } => {
                     input.consume(len);
                     if let Some(client) = client {
                         let trusted = self.worker.shared.options.trusts(client.ip());
-                        self.client = Client::new(client, trusted);
+                        self.client =
+                            Client { peer: self.client.peer, ..self.client.with_address(client, trusted) };
                     }
                     return Ok(());
                 }
-                Header::Invalid => return Err(Reason::ProxyHeader),
+                Header::Invalid if expects_header => return Err(Reason::ProxyHeader),
+                Header::Invalid => return Ok(()),
                 Header::Partial => self.fill(stream, input).await?,
             }
         }

@@ -1,11 +1,13 @@
 //! One request and its response, for any HTTP version of the client.
 //!
-//! Read in this order: [`identity`] (forwarding headers), [`route`] (route matching), [`filters`] (the request hooks),
+//! Read in this order: [`client_options`] (the listener's settings), [`identity`] (forwarding headers),
+//! [`route`] (route matching), [`filters`] (the request hooks),
 //! [`forward`] (the backend), [`attempts`] (retries), [`endpoint`] (the upstream protocol), [`relay`] (both bodies, in one task),
 //! [`response`] (sending responses and local replies), [`mirror`] (mirrored requests).
 
 mod attempts;
 mod call;
+mod client_options;
 mod deadlines;
 mod endpoint;
 mod filters;
@@ -24,7 +26,9 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use portcullis_http1::{Fields, Framing, Method, ResponseHead};
+use portcullis_filters::LocalReply;
+use portcullis_http1::{Fields, Framing, Method, RequestHead, ResponseHead};
+use portcullis_model::ClientOptions;
 
 pub(crate) use call::call;
 pub(crate) use identity::Client;
@@ -118,6 +122,19 @@ pub(crate) struct ConnectionContext<'a> {
     pub(crate) served: Option<&'a Arc<ServedPort>>,
 }
 
+impl<'a> ConnectionContext<'a> {
+    /// The current client options of the connection's listener. `None` if it has none, and for the proxy's own requests.
+    #[inline]
+    pub(crate) fn options(&self) -> Option<&'a ClientOptions> {
+        let clients = &self.served?.clients;
+        let settings = match &self.client.tls_listener {
+            Some(listener) => clients.listener(&listener.id),
+            None => clients.plaintext(),
+        };
+        settings.map(|settings| &*settings.options)
+    }
+}
+
 /// Handles a request. On an error, an error response has been sent unless a response had already started; in that
 /// case the caller must reset the connection or stream.
 pub(crate) async fn run<D: Downstream>(
@@ -174,9 +191,9 @@ async fn handle<D: Downstream>(
     record: &mut Record,
     filters: &mut RequestFilters,
 ) -> Result<Ended, RequestError> {
-    identity::set_forwarding_headers(ctx, &mut scratch.request, record);
-    if let Some(logs) = ctx.served.and_then(|served| served.logs.as_ref()) {
-        record.log_context = Some(Box::new(LogContext::new(logs, &scratch.request, ctx.client, ctx.worker)));
+    if let Some(reply) = prepare(ctx, &mut scratch.request, record)? {
+        send_local(ctx, scratch, down, record, filters, LocalResponse::Reply(reply)).await?;
+        return Ok(Ended::Responded);
     }
     // The hooks' futures are boxed, so that they do not enlarge the task of every connection.
     if let Some(bound) = listener_chain(ctx, scratch, record)? {
@@ -208,6 +225,32 @@ async fn handle<D: Downstream>(
             }
             forward::forward(ctx, scratch, down, record, filters, (policy, backend), prefix_len).await
         }
+    }
+}
+
+/// Prepares a request for filters and route matching. Returns a reply if the listener responds itself.
+fn prepare(
+    ctx: &ConnectionContext<'_>,
+    head: &mut RequestHead,
+    record: &mut Record,
+) -> Result<Option<Box<LocalReply>>, RequestError> {
+    let Some(options) = ctx.options() else {
+        identity::set_forwarding_headers(ctx, None, head, record);
+        start_logging(ctx, head, record);
+        return Ok(None);
+    };
+    let valid = client_options::prepare_head(options, head);
+    let detected = client_options::detect_client(&options.client_ip.source, head, record);
+    identity::set_forwarding_headers(ctx, Some(options), head, record);
+    start_logging(ctx, head, record); // rejected requests are logged too
+    valid?;
+    detected?;
+    Ok(client_options::check_path(ctx, options, head)?)
+}
+
+fn start_logging(ctx: &ConnectionContext<'_>, head: &RequestHead, record: &mut Record) {
+    if let Some(logs) = ctx.served.and_then(|served| served.logs.as_ref()) {
+        record.log_context = Some(Box::new(LogContext::new(logs, head, ctx.client, ctx.worker)));
     }
 }
 

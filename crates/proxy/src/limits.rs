@@ -87,11 +87,11 @@ impl fmt::Display for Bytes {
 }
 
 /// The range of head size limits: from the smallest that common clients need to the largest worth buffering.
-const HEAD_SIZE_RANGE: (Bytes, Bytes) = (Bytes(1 << 10), Bytes(16 << 20));
+pub(crate) const HEAD_SIZE_RANGE: (Bytes, Bytes) = (Bytes(1 << 10), Bytes(16 << 20));
 /// The range of log queue sizes; they are never unbounded.
 const QUEUE_SIZE_RANGE: (Bytes, Bytes) = (Bytes(1 << 10), Bytes(1 << 30));
 /// The range of flow-control windows. The maximum is RFC 9113's 2^31 - 1, rounded down to KiB.
-const WINDOW_SIZE_RANGE: (Bytes, Bytes) = (Bytes(1 << 10), Bytes((1 << 31) - (1 << 10)));
+pub(crate) const WINDOW_SIZE_RANGE: (Bytes, Bytes) = (Bytes(1 << 10), Bytes((1 << 31) - (1 << 10)));
 
 impl Quantity for Duration {
     const UNIT: &'static str = "time (such as 500ms, 10s or 2m)";

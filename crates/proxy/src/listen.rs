@@ -2,9 +2,11 @@
 
 pub(crate) mod balance;
 pub(crate) mod bind;
+pub(crate) mod connection_counts;
 pub(crate) mod dual_stack;
 pub(crate) mod exhaustion;
 pub(crate) mod proxy_protocol;
+pub(crate) mod socket_options;
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -18,7 +20,7 @@ pub(crate) struct OpenPort {
     pub(crate) address: BindAddress,
     /// The address that is bound.
     pub(crate) local: SocketAddr,
-    /// Connections start with a PROXY protocol header.
+    /// Connections start with a PROXY protocol header, unless the port's socket options say otherwise.
     pub(crate) proxy_protocol: bool,
     connections: AtomicUsize,
 }

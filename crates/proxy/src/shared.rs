@@ -9,6 +9,7 @@ use portcullis_telemetry::{BuiltinLog, ConfiguredLogs, WorkerMetrics, XdsMetrics
 use tokio::sync::watch;
 
 use crate::listen::balance::WorkerBalancer;
+use crate::listen::connection_counts::ConnectionCounts;
 use crate::listen::exhaustion::FdExhaustion;
 use crate::options::ProxyOptions;
 use crate::tables::Config;
@@ -35,6 +36,7 @@ pub(crate) struct ProxyState {
     /// Set in a controller: reads the state of its watches.
     pub(crate) cluster_sync: OnceLock<Box<dyn Fn() -> ClusterSync + Send + Sync>>,
     pub(crate) balance: WorkerBalancer,
+    pub(crate) connection_counts: ConnectionCounts,
     pub(crate) exhaustion: FdExhaustion,
     /// The health of endpoints.
     pub(crate) endpoints: Arc<EndpointSets>,
@@ -76,6 +78,7 @@ impl ProxyState {
             logs,
             xds: XdsMetrics::default(),
             cluster_sync: OnceLock::new(),
+            connection_counts: ConnectionCounts::default(),
             exhaustion: FdExhaustion::default(),
             dns: Arc::default(),
             config: ArcSwap::default(),

@@ -1,6 +1,7 @@
 //! The model compiled for serving. It is built off the request path when the configuration changes.
 
 mod build;
+mod clients;
 mod clusters;
 mod collectors;
 mod filters;
@@ -15,6 +16,7 @@ use portcullis_model::{BindAddress, Model, Port};
 use portcullis_routing::{ListenerTable, PortTable};
 
 pub(crate) use build::Builder;
+pub(crate) use clients::{ClientSettings, PortClients};
 pub(crate) use clusters::Clusters;
 pub(crate) use collectors::{ExportChannel, PortLogs, Sinks};
 pub(crate) use filters::{BoundChain, ListenerChains};
@@ -53,6 +55,8 @@ pub(crate) struct ServedPort {
     /// Filters that run before route matching.
     pub(crate) listener_filters: ListenerChains,
     pub(crate) tls: TlsPort,
+    /// The listeners' client options.
+    pub(crate) clients: PortClients,
     /// The L4 listeners.
     pub(crate) l4: L4Port,
     /// If this is a UDP port, it serves HTTP/3.

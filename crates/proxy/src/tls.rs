@@ -2,18 +2,24 @@
 //! certificate validation (mTLS).
 
 mod certificates;
+mod checks;
 mod client_auth;
 mod clients;
 pub(crate) mod config;
 mod forwarded;
 mod handshake;
 mod p521;
+mod resumption;
+mod revocation;
 pub(crate) mod schemes;
 mod sessions;
+mod subject;
 pub(crate) mod unsupported;
 pub(crate) mod x509_v1;
 
 pub(crate) use client_auth::ClientAuth;
+pub(crate) use clients::requires_certificate;
 pub(crate) use config::TlsListener;
+pub(crate) use forwarded::hex;
 pub(crate) use handshake::{Selection, accept, choose};
 pub(crate) use sessions::TlsPort;

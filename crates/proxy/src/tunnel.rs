@@ -3,9 +3,9 @@
 #[cfg_attr(any(not(target_os = "linux"), feature = "portable"), path = "tunnel/no_splice.rs")]
 mod splice;
 
-use std::future::poll_fn;
+use std::future::{pending, poll_fn};
 use std::io;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -15,6 +15,7 @@ use tokio::net::TcpStream;
 
 pub(crate) use self::splice::Splicer;
 use crate::buffers::{BULK_BUFFER_BYTES, InBuf, READ_BUFFER_BYTES};
+use crate::reason::Reason;
 use crate::timer::Timer;
 
 /// One of a tunnel's two connections.
@@ -43,6 +44,8 @@ pub(crate) enum End {
     EndpointError,
     /// The idle timeout expired.
     Idle,
+    /// The proxy ended it.
+    Interrupted(Reason),
 }
 
 /// One direction of a tunnel.
@@ -157,9 +160,24 @@ pub(crate) async fn run(
     from_endpoint: InBuf,
     idle: Option<(&Timer, Duration)>,
 ) -> (BytesRelayed, End) {
+    run_until(splicer, (client, from_client), (endpoint, from_endpoint), idle, pending()).await
+}
+
+/// Like [`run`], but ends early when `interrupted` completes.
+pub(crate) async fn run_until(
+    splicer: &Splicer,
+    (client, from_client): (&mut impl TunnelStream, InBuf),
+    (endpoint, from_endpoint): (&mut impl TunnelStream, InBuf),
+    idle: Option<(&Timer, Duration)>,
+    interrupted: impl Future<Output = Reason>,
+) -> (BytesRelayed, End) {
+    let mut interrupted = pin!(interrupted);
     let (mut up, mut down) = (Pipe::new(splicer, from_client), Pipe::new(splicer, from_endpoint));
     let mut last_progress = None;
     let end = poll_fn(|cx| {
+        if let Poll::Ready(reason) = interrupted.as_mut().poll(cx) {
+            return Poll::Ready(End::Interrupted(reason));
+        }
         let upward = up.poll(cx, client, endpoint);
         let downward = down.poll(cx, endpoint, client);
         // An error in one direction closes both; a broken connection cannot be half-closed.

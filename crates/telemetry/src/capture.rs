@@ -2,12 +2,14 @@
 //! exist, because lines and spans are written after the request has ended.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::Arc;
 
 use portcullis_http1::{RequestHead, ResponseHead};
 use portcullis_model::{AccessLog, Field, FormatString, LogService, LogServiceKind, Operator, Part, Port};
 
+use crate::entry::TlsFingerprints;
 use crate::otlp::OpenChannel;
 use crate::trace::{SpanContext, Trace, Tracer};
 
@@ -77,6 +79,10 @@ pub struct RequestCapture<C> {
     /// The position of each value in `text`: request headers first, then response headers.
     ranges: Vec<Option<Range<usize>>>,
     server_name: Option<Arc<str>>,
+    /// The connection's peer. Without one, the client is logged in its place.
+    pub peer: Option<SocketAddr>,
+    /// The fingerprints of the TLS handshake.
+    pub fingerprints: Option<Arc<TlsFingerprints>>,
     /// The request's spans, if the port has tracing.
     pub trace: Option<Trace>,
 }
@@ -85,7 +91,15 @@ impl<C> RequestCapture<C> {
     /// An empty capture, for a request that could not be parsed.
     pub fn empty(plan: &Arc<CapturePlan<C>>) -> RequestCapture<C> {
         let ranges = vec![None; plan.request.len() + plan.response.len()];
-        RequestCapture { plan: Arc::clone(plan), text: Vec::new(), ranges, server_name: None, trace: None }
+        RequestCapture {
+            plan: Arc::clone(plan),
+            text: Vec::new(),
+            ranges,
+            server_name: None,
+            peer: None,
+            fingerprints: None,
+            trace: None,
+        }
     }
 
     /// Captures a request head and starts its trace. `random` supplies IDs and sampling decisions.
@@ -154,6 +168,8 @@ impl<C> RequestCapture<C> {
             text: &self.text,
             ranges: &self.ranges,
             server_name: self.server_name.as_deref(),
+            peer: self.peer,
+            fingerprints: self.fingerprints.as_deref(),
             span: self.trace.as_ref().map(|trace| trace.server_span),
         }
     }
@@ -166,6 +182,8 @@ pub(crate) struct CapturedValues<'c> {
     text: &'c [u8],
     ranges: &'c [Option<Range<usize>>],
     pub(crate) server_name: Option<&'c str>,
+    pub(crate) peer: Option<SocketAddr>,
+    pub(crate) fingerprints: Option<&'c TlsFingerprints>,
     pub(crate) span: Option<SpanContext>,
 }
 

@@ -81,6 +81,15 @@ impl RequestSummary {
     }
 }
 
+/// The fingerprints of a client's TLS handshake that its listener asks for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TlsFingerprints {
+    /// The JA3 hash, in hexadecimal.
+    pub ja3: Option<String>,
+    /// The JA4 fingerprint.
+    pub ja4: Option<String>,
+}
+
 /// The protocol of an L4 session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
@@ -118,6 +127,10 @@ pub struct SessionEntry<'r> {
     pub listener: &'r Listener,
     /// The SNI name.
     pub server_name: Option<&'r str>,
+    /// The connection's peer, which is not the client if it sent a PROXY header.
+    pub peer: SocketAddr,
+    /// The fingerprints of the TLS handshake.
+    pub fingerprints: Option<&'r TlsFingerprints>,
     /// The route that matched.
     pub route: Option<&'r Origin>,
     /// The selected cluster.

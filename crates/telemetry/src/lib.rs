@@ -21,7 +21,7 @@ mod writer;
 
 pub use access_log::{AccessLogFormat, AccessLogOptions, BuiltinLog, ConfiguredLogs, OpenLogError};
 pub use capture::{CapturePlan, RequestCapture};
-pub use entry::{L4Protocol, RequestEntry, RequestSummary, SessionEntry};
+pub use entry::{L4Protocol, RequestEntry, RequestSummary, SessionEntry, TlsFingerprints};
 pub use metrics::{Counter, MetricFamily, MetricSources, WorkerMetrics, XdsMetrics, encode_prometheus};
 pub use otlp::{Batch, Collector, ExportQueue, ExportTarget, Exporter, MetricReader};
 pub use request_id::RequestId;

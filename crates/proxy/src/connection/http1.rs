@@ -74,7 +74,8 @@ async fn exchange(
     scratch: &mut Scratch,
     record: &mut Record,
 ) -> Result<Ended, ProxyError> {
-    let Connection { worker, client, address, timer } = connection;
+    let Connection { worker, client, address, timer, policy } = connection;
+    policy.count_request();
     let config = worker.config();
     let served = config.port(address);
     if served.is_none() || client.is_revoked() {
@@ -125,9 +126,9 @@ async fn run_tunnel(
     log(connection, &record);
 }
 
-/// A request parser with the worker's limits.
+/// A request parser with the listener's limits.
 fn parser(connection: &Connection) -> RequestParser {
-    let limits = &connection.worker.shared.options.limits;
+    let limits = connection.limits();
     RequestParser::new(HeadLimits { block: limits.head_bytes.0, fields: limits.head_fields })
 }
 

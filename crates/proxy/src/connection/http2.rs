@@ -26,7 +26,7 @@ use self::targets::EncodeTargets;
 pub use self::targets::http2_with_encoded_targets;
 use super::http1::NO_TIMEOUT;
 use super::resets::ResetCounter;
-use super::{Connection, PREFACE, linger};
+use super::{Connection, ConnectionPolicy, PREFACE, linger};
 use crate::buffers::InBuf;
 use crate::exchange::{Client, ConnectionContext, Ended, run};
 use crate::http2::Keepalive;
@@ -39,7 +39,7 @@ use crate::tunnel;
 use crate::upstream::UpstreamStream;
 use crate::worker::Worker;
 
-/// The send buffer of each stream, in bytes.
+/// The default send buffer of each stream, in bytes.
 const SEND_BUFFER: usize = 64 * 1024;
 
 /// What the streams of a connection share.
@@ -47,6 +47,9 @@ struct SharedConnectionState {
     worker: Rc<Worker>,
     client: Client,
     address: BindAddress,
+    policy: ConnectionPolicy,
+    /// A stream had a malformed request, and the listener closes the connection for that.
+    has_invalid_request: Cell<bool>,
     streams: Cell<usize>,
     resets: RefCell<ResetCounter>,
 }
@@ -98,17 +101,26 @@ pub(super) fn serve(connection: Connection, stream: Stream, prefix: Vec<u8>) -> 
 
 /// Exchanges the prefaces. A failure is counted by its reason.
 async fn open(connection: Connection, stream: Prefixed<Batched>) -> Option<Box<Driver>> {
-    let Connection { worker, client, address, timer } = connection;
-    let limits = &worker.shared.options.limits;
+    let Connection { worker, client, address, timer, policy } = connection;
+    let limits = policy.limits(&worker);
     let guard = FloodGuard::new(stream, PREFACE.len(), limits.h2_control_frames);
     let stats = guard.stats();
-    let handshake = builder(limits).handshake(EncodeTargets::new(guard, limits));
+    let handshake = builder(limits, &policy).handshake(EncodeTargets::new(guard, limits));
     let opened = with_timeout(&timer, handshake).await.ok_or(Reason::ClientTimeout);
     let opened = opened.and_then(|h2| h2.map_err(|_| Reason::Http2Protocol));
     let mut h2 = opened.inspect_err(|reason| worker.metrics.refused(*reason)).ok()?;
-    let keepalive = Keepalive::new(h2.ping_pong(), limits.h2_ping, limits.h2_ping_timeout, timer.new_timer());
+    let interval = jittered(limits.h2_ping, &policy, worker.random());
+    let keepalive = Keepalive::new(h2.ping_pong(), interval, limits.h2_ping_timeout, timer.new_timer());
     let resets = RefCell::new(ResetCounter::new(worker.shared.options.limits.h2_resets));
-    let shared = SharedConnectionState { worker, client, address, streams: Cell::new(0), resets };
+    let shared = SharedConnectionState {
+        worker,
+        client,
+        address,
+        policy,
+        has_invalid_request: Cell::new(false),
+        streams: Cell::new(0),
+        resets,
+    };
     let shared = Rc::new(shared);
     Some(Box::new(Driver {
         h2,
@@ -124,7 +136,19 @@ async fn open(connection: Connection, stream: Prefixed<Batched>) -> Option<Box<D
     }))
 }
 
-fn builder(limits: &Limits) -> Builder {
+/// The keepalive interval of one connection, lengthened at random by up to the listener's jitter.
+fn jittered(interval: Duration, policy: &ConnectionPolicy, random: u64) -> Duration {
+    let percent = policy.options().and_then(|options| options.http2.keepalive?.jitter_percent).unwrap_or(0);
+    let share = f64::from(percent.min(100)) / 100.0 * (random as f64 / u64::MAX as f64);
+    interval.saturating_add(Duration::try_from_secs_f64(interval.as_secs_f64() * share).unwrap_or_default())
+}
+
+fn closes_on_invalid_message(policy: &ConnectionPolicy) -> bool {
+    policy.options().is_some_and(|options| options.http2.close_on_invalid_message == Some(true))
+}
+
+fn builder(limits: &Limits, policy: &ConnectionPolicy) -> Builder {
+    let tolerated_errors = if closes_on_invalid_message(policy) { 0 } else { limits.h2_resets };
     let size = |bytes: usize| u32::try_from(bytes).unwrap_or(u32::MAX >> 1);
     let mut builder = Builder::new();
     builder
@@ -135,20 +159,26 @@ fn builder(limits: &Limits) -> Builder {
         .max_header_list_size(size(limits.head_bytes.0.saturating_mul(2)))
         .initial_window_size(size(limits.h2_window_bytes.0))
         .initial_connection_window_size(size(limits.h2_connection_window_bytes.0))
-        .max_local_error_reset_streams(Some(limits.h2_resets))
+        .max_local_error_reset_streams(Some(tolerated_errors))
         .max_concurrent_reset_streams(limits.h2_resets)
         // Streams of small messages consist of frames much smaller than their overhead. The default of `h2`, half a
         // window, is less than one such stream can have queued for a slow backend.
         .data_frame_budget(limits.h2_connection_window_bytes.0.saturating_mul(2))
-        .max_send_buffer_size(SEND_BUFFER);
+        .max_send_buffer_size(policy.buffer_bytes().unwrap_or(SEND_BUFFER));
     builder
 }
 
 impl Driver {
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let worker = &self.shared.worker;
-        if worker.draining() || self.shared.client.is_revoked() {
+        if worker.draining()
+            || self.shared.client.is_revoked()
+            || self.shared.policy.poll_expired(cx).is_ready()
+        {
             self.start_draining();
+        }
+        if self.shared.has_invalid_request.get() {
+            self.end_with(Reason::Http2Protocol, Http2Reason::PROTOCOL_ERROR);
         }
         loop {
             match self.h2.poll_accept(cx) {
@@ -174,10 +204,13 @@ impl Driver {
         self.poll_timeout(cx)
     }
 
-    /// Ready when the client has open streams but fails the keepalive.
+    /// Ready when the client fails the keepalive. Unless the listener configures that, only clients with open
+    /// streams are checked.
     fn poll_alive(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let (streams, stats) = (&self.shared.streams, &self.stats);
-        let silent_for = || (streams.get() > 0).then(|| stats.last_read().elapsed());
+        let checks_idle =
+            || self.shared.policy.options().is_some_and(|options| options.http2.keepalive.is_some());
+        let silent_for = || (streams.get() > 0 || checks_idle()).then(|| stats.last_read().elapsed());
         self.keepalive.as_mut().map_or(Poll::Pending, |keepalive| keepalive.poll(cx, silent_for))
     }
 
@@ -191,9 +224,13 @@ impl Driver {
     }
 
     fn end(&mut self, reason: Reason) {
+        self.end_with(reason, Http2Reason::ENHANCE_YOUR_CALM);
+    }
+
+    fn end_with(&mut self, reason: Reason, code: Http2Reason) {
         if !std::mem::replace(&mut self.ending, true) {
             self.shared.worker.metrics.refused(reason);
-            self.h2.abrupt_shutdown(Http2Reason::ENHANCE_YOUR_CALM);
+            self.h2.abrupt_shutdown(code);
         }
     }
 
@@ -208,6 +245,10 @@ impl Driver {
         self.shared.streams.set(self.shared.streams.get() + 1);
         let open = OpenStream(Rc::clone(&self.shared));
         tokio::task::spawn_local(async move { stream(&open.0, request, respond).await });
+        self.shared.policy.count_request();
+        if self.shared.policy.must_drain() {
+            self.start_draining();
+        }
     }
 
     fn waiting(&self) -> Waiting {
@@ -223,7 +264,7 @@ impl Driver {
     /// ended.
     fn poll_timeout(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let waiting = self.waiting();
-        let limits = &self.shared.worker.shared.options.limits;
+        let limits = self.shared.policy.limits(&self.shared.worker);
         if self.timer_state.replace(waiting) != Some(waiting) {
             self.since = Instant::now();
             let timeout = match waiting {
@@ -271,12 +312,15 @@ async fn stream(shared: &SharedConnectionState, request: Request<RecvStream>, re
     let mut scratch = worker.scratches.take();
     let mut record = Record::new(shared.client.address, Version::Http2);
     let (parts, body) = request.into_parts();
-    let limits = &worker.shared.options.limits;
+    let limits = shared.policy.limits(worker);
     let read = request::read(&mut scratch.request, &parts, &body, limits, || worker.nonce());
     let mut http2 = Http2::new(respond, body, &scratch.request);
     if let Err(rejection) = read {
         (record.status, record.reason) = (rejection.status, rejection.reason);
         record.prepare_unparsed_log(worker.config().port(&shared.address));
+        if rejection.reason == Reason::BadRequest && closes_on_invalid_message(&shared.policy) {
+            shared.has_invalid_request.set(true); // the response wakes the connection
+        }
         http2.reject(rejection.status);
         record.count(&worker.metrics);
     } else {

@@ -22,7 +22,7 @@ use std::cell::{Cell, RefCell};
 use std::future::pending;
 use std::rc::Rc;
 
-use portcullis_model::BindAddress;
+use portcullis_model::{BindAddress, ListenerId};
 use portcullis_routing::Scheme;
 use quinn::{Connection, Incoming};
 use tokio::sync::Notify;
@@ -34,8 +34,10 @@ use self::driver::Driver;
 use self::flood::FloodLimit;
 use self::frame::Code;
 use self::handshake::{Established, establish, failure_reason};
+use super::ConnectionPolicy;
 use super::resets::ResetCounter;
 use crate::exchange::Client;
+use crate::limits::Limits;
 use crate::quic::HandshakePermit;
 use crate::reason::Reason;
 use crate::timer::{Timer, with_timeout};
@@ -49,6 +51,7 @@ struct SharedConnectionState {
     address: BindAddress,
     /// Replaced when the client migrates to another address.
     client: RefCell<Rc<Client>>,
+    policy: ConnectionPolicy,
     streams: Cell<usize>,
     /// Notified when a stream ends.
     changed: Notify,
@@ -61,6 +64,11 @@ struct SharedConnectionState {
 }
 
 impl SharedConnectionState {
+    /// The limits of the connection's listener.
+    fn limits(&self) -> &Limits {
+        self.policy.limits(&self.worker)
+    }
+
     /// Closes the connection for a protocol violation by the client.
     fn fail(&self, code: Code) {
         if self.quic.close_reason().is_none() {
@@ -96,9 +104,9 @@ pub(crate) async fn serve(
     let timer = worker.timer();
     timer.set(worker.shared.options.limits.head_timeout);
     let established = match incoming.accept() {
-        Ok(connecting) => {
-            with_timeout(&timer, establish(connecting)).await.unwrap_or(Err(Some(Reason::ClientTimeout)))
-        }
+        Ok(connecting) => with_timeout(&timer, establish(connecting, &timer))
+            .await
+            .unwrap_or(Err(Some(Reason::ClientTimeout))),
         Err(error) => Err(failure_reason(&error)),
     };
     drop(handshake_permit);
@@ -119,6 +127,13 @@ async fn run(
     timer: Timer,
     (quic, selection, client_auth): Established,
 ) {
+    let policy = match admit(worker, &address, &selection.listener.id).await {
+        Ok(policy) => policy,
+        Err(reason) => {
+            worker.metrics.refused(reason);
+            return quic.close(Code::ExcessiveLoad.into(), b"");
+        }
+    };
     let limits = &worker.shared.options.limits;
     // A client must allow three unidirectional streams (RFC 9114 §6.2). One that allows none times out.
     timer.set(limits.head_timeout);
@@ -135,11 +150,13 @@ async fn run(
     client.scheme = Scheme::Https;
     client.tls_listener = Some(selection.listener);
     client.client_auth = client_auth.clone();
+    client.fingerprints = selection.fingerprints;
     let shared = Rc::new(SharedConnectionState {
         worker: Rc::clone(worker),
         quic,
         address,
         client: RefCell::new(Rc::new(client)),
+        policy,
         streams: Cell::new(0),
         changed: Notify::new(),
         resets: RefCell::new(ResetCounter::new(limits.h3_resets)),
@@ -147,7 +164,7 @@ async fn run(
         max_section_size: Cell::new(u64::MAX),
         opened: Cell::new(0),
     });
-    let control = Control::new(control, limits);
+    let control = Control::new(control, shared.limits());
     let mut driver = Driver::new(Rc::clone(&shared), control, timer, &selection.tls);
     drop(selection.tls); // a connection must not keep an old configuration alive
     tokio::select! {
@@ -158,6 +175,16 @@ async fn run(
     shared.quic.close(Code::NoError.into(), b"");
     // A draining process may exit once this connection counts as closed, so first let quinn's task send the close.
     tokio::task::yield_now().await;
+}
+
+async fn admit(
+    worker: &Worker,
+    address: &BindAddress,
+    listener: &ListenerId,
+) -> Result<ConnectionPolicy, Reason> {
+    let config = worker.config();
+    let Some(served) = config.port(address) else { return Ok(ConnectionPolicy::default()) };
+    ConnectionPolicy::admit(worker, &served.clients, served.clients.listener(listener)).await
 }
 
 async fn revoked(client_auth: Option<&ClientAuth>, worker: &Worker, address: &BindAddress) {

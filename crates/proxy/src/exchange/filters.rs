@@ -2,6 +2,7 @@
 
 use std::future::poll_fn;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -9,6 +10,7 @@ use bytes::Bytes;
 use portcullis_filters::{ActiveFilters, Host, Stop, Subrequest, Subresponse};
 use portcullis_http1::{Framing, Known, RequestHead, ResponseHead, Version};
 
+use super::client_options::{receive_deadline, receive_timeout, until};
 use super::forward::forward;
 use super::response::{LocalResponse, send_local};
 use super::subrequest::SubrequestClient;
@@ -68,8 +70,11 @@ pub(super) async fn run_request_hooks<D: Downstream>(
     hooks: RequestHooks<'_>,
 ) -> Result<bool, RequestError> {
     let chain = &hooks.bound.chain;
+    let deadline = receive_deadline(ctx, record);
     let mut host = FilterHost { ctx, scratch, down, record, hooks, client_error: None };
-    match chain.on_request(&mut host, &mut filters.active).await {
+    let outcome = until(ctx, deadline, pin!(chain.on_request(&mut host, &mut filters.active))).await;
+    let Some(outcome) = outcome else { return Err(receive_timeout(scratch).into()) };
+    match outcome {
         Ok(()) => Ok(true),
         Err(Stop::Reply(reply)) => {
             send_local(ctx, scratch, down, record, filters, LocalResponse::Reply(reply)).await?;

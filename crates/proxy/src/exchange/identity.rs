@@ -5,8 +5,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use portcullis_http1::{Known, KnownSet, RequestHead};
-use portcullis_model::Listener;
+use portcullis_model::{ClientIpSource, ClientOptions, Listener, RequestIdMode, XfccMode, XfccOptions};
 use portcullis_routing::Scheme;
+use portcullis_telemetry::TlsFingerprints;
 
 use super::ConnectionContext;
 use crate::telemetry::{Record, RequestId};
@@ -15,7 +16,10 @@ use crate::upstream::PinnedConnections;
 
 /// The client of a connection.
 pub(crate) struct Client {
+    /// The source in the connection's PROXY header, or else its peer.
     pub(crate) address: SocketAddr,
+    /// The other end of the socket.
+    pub(crate) peer: SocketAddr,
     /// Its IP address, formatted for `X-Forwarded-For`.
     pub(crate) ip: String,
     /// It is a trusted proxy, whose forwarding headers are kept.
@@ -25,6 +29,8 @@ pub(crate) struct Client {
     pub(crate) tls_listener: Option<Arc<Listener>>,
     /// That SNI, if it is logged.
     pub(crate) server_name: Option<Arc<str>>,
+    /// The fingerprints of that handshake, if the listener asks for them.
+    pub(crate) fingerprints: Option<Arc<TlsFingerprints>>,
     /// The result of client certificate validation, if that listener has any.
     pub(crate) client_auth: Option<Rc<ClientAuth>>,
     /// The backend connections that are pinned to it.
@@ -36,11 +42,13 @@ impl Client {
         let ip = address.ip().to_canonical().to_string();
         Client {
             address,
+            peer: address,
             ip,
             trusted,
             scheme: Scheme::Http,
             tls_listener: None,
             server_name: None,
+            fingerprints: None,
             client_auth: None,
             pinned: PinnedConnections::default(),
         }
@@ -57,6 +65,7 @@ impl Client {
             scheme: self.scheme,
             tls_listener: self.tls_listener.clone(),
             server_name: self.server_name.clone(),
+            fingerprints: self.fingerprints.clone(),
             client_auth: self.client_auth.clone(),
             pinned: self.pinned.share(),
             ..Client::new(address, trusted)
@@ -81,7 +90,7 @@ impl Client {
 const DEFAULT_HOST: &[u8] = b"0.0.0.0";
 
 /// Headers that only a trusted client may set.
-const TRUSTED_ONLY: [Known; 3] = [Known::XForwardedClientCert, Known::Forwarded, Known::XForwardedPort];
+const TRUSTED_ONLY: [Known; 2] = [Known::Forwarded, Known::XForwardedPort];
 
 /// All headers that the proxy sets or checks. Aliases that backends may treat as the same name are removed.
 const MANAGED_HEADERS: KnownSet = KnownSet::of(&[
@@ -98,6 +107,7 @@ const MANAGED_HEADERS: KnownSet = KnownSet::of(&[
 /// a verified certificate, `x-forwarded-client-cert`. A request without a host gets [`DEFAULT_HOST`].
 pub(super) fn set_forwarding_headers(
     ctx: &ConnectionContext<'_>,
+    options: Option<&ClientOptions>,
     head: &mut RequestHead,
     record: &mut Record,
 ) {
@@ -108,20 +118,13 @@ pub(super) fn set_forwarding_headers(
     if let Some(name) = debug {
         record.wants_debug_header = head.fields.remove(name.as_str().as_bytes()) && client.trusted;
     }
-    if client.trusted {
-        append(head, Known::XForwardedFor, client.ip.as_bytes());
-    } else {
+    if !client.trusted {
         for known in TRUSTED_ONLY {
             head.fields.remove_known(known);
         }
-        replace(head, Known::XForwardedFor, client.ip.as_bytes());
     }
-    if let Some(certificate) = client.client_auth.as_ref().and_then(|client_auth| client_auth.forwarded()) {
-        append(head, Known::XForwardedClientCert, certificate);
-    }
-    if !(client.trusted && head.fields.has(Known::XForwardedProto)) {
-        replace(head, Known::XForwardedProto, client.proto());
-    }
+    forward_client(client, options, head);
+    forward_certificate(client, options.and_then(|options| options.headers.xfcc.as_ref()), head);
     if !(client.trusted && head.fields.has(Known::XForwardedHost)) {
         let authority = head.authority().unwrap_or_default().to_vec();
         replace(head, Known::XForwardedHost, &authority);
@@ -129,7 +132,57 @@ pub(super) fn set_forwarding_headers(
     if head.authority().is_none() {
         head.fields.set(b"Host", DEFAULT_HOST);
     }
-    request_id(ctx, head, record);
+    request_id(ctx, options.and_then(|options| options.headers.request_id), head, record);
+}
+
+/// Whether the listener takes the peer for a proxy that reports the client's address and scheme.
+fn is_front_proxy(source: &ClientIpSource, peer: &Client) -> bool {
+    match source {
+        ClientIpSource::Peer => false,
+        ClientIpSource::TrustedHops(hops) => *hops > 0,
+        ClientIpSource::TrustedCidrs(networks) => {
+            networks.iter().any(|network| network.contains(&peer.address.ip().to_canonical()))
+        }
+        ClientIpSource::Header { .. } => true,
+    }
+}
+
+/// Sets `X-Forwarded-For` and `X-Forwarded-Proto`.
+fn forward_client(client: &Client, options: Option<&ClientOptions>, head: &mut RequestHead) {
+    let detection = options.map(|options| &options.client_ip);
+    let is_proxy =
+        client.trusted || detection.is_some_and(|detection| is_front_proxy(&detection.source, client));
+    match (is_proxy, detection.is_some_and(|detection| detection.skip_xff_append)) {
+        (true, false) => append(head, Known::XForwardedFor, client.ip.as_bytes()),
+        (true, true) => {}
+        (false, false) => replace(head, Known::XForwardedFor, client.ip.as_bytes()),
+        (false, true) => replace(head, Known::XForwardedFor, b""),
+    }
+    if !(is_proxy && head.fields.has(Known::XForwardedProto)) {
+        replace(head, Known::XForwardedProto, client.proto());
+    }
+}
+
+/// Sets `x-forwarded-client-cert`. By default a trusted proxy's is kept, and a verified certificate is appended.
+fn forward_certificate(client: &Client, options: Option<&XfccOptions>, head: &mut RequestHead) {
+    let verified = client.client_auth.as_deref().filter(|client_auth| client_auth.is_verified());
+    let keeps_incoming = options.map_or(client.trusted, |options| match options.mode {
+        XfccMode::Sanitize | XfccMode::SanitizeSet => false,
+        XfccMode::ForwardOnly | XfccMode::AppendForward => verified.is_some(),
+        XfccMode::AlwaysForwardOnly => true,
+    });
+    if !keeps_incoming {
+        head.fields.remove_known(Known::XForwardedClientCert);
+    }
+    let Some((client_auth, listener)) = verified.zip(client.tls_listener.as_deref()) else { return };
+    match options {
+        None => append(head, Known::XForwardedClientCert, client_auth.forwarded().unwrap_or_default()),
+        Some(XfccOptions { mode: XfccMode::AppendForward | XfccMode::SanitizeSet, details }) => {
+            let element = client_auth.forwarded_with(details, listener).unwrap_or_default();
+            append(head, Known::XForwardedClientCert, &element);
+        }
+        Some(_) => {}
+    }
 }
 
 fn replace(head: &mut RequestHead, known: Known, value: &[u8]) {
@@ -150,9 +203,23 @@ fn append(head: &mut RequestHead, known: Known, element: &[u8]) {
     replace(head, known, &list);
 }
 
-fn request_id(ctx: &ConnectionContext<'_>, head: &mut RequestHead, record: &mut Record) {
-    if let Some(given) = head.fields.known_value(Known::XRequestId).filter(|_| ctx.client.trusted) {
+fn request_id(
+    ctx: &ConnectionContext<'_>,
+    mode: Option<RequestIdMode>,
+    head: &mut RequestHead,
+    record: &mut Record,
+) {
+    let (keeps, generates) = match mode {
+        None => (ctx.client.trusted, true),
+        Some(RequestIdMode::PreserveOrGenerate) => (true, true),
+        Some(RequestIdMode::Generate) => (false, true),
+        Some(RequestIdMode::Preserve | RequestIdMode::Disable) => (true, false),
+    };
+    if let Some(given) = head.fields.known_value(Known::XRequestId).filter(|_| keeps) {
         record.request_id = given.to_vec();
+        return;
+    }
+    if !generates {
         return;
     }
     let id = RequestId::new(ctx.worker.random(), ctx.worker.random());

@@ -9,6 +9,7 @@ use portcullis_model::Retry;
 use portcullis_routing::is_grpc;
 
 use super::attempts::DISCONNECT_POLL;
+use super::client_options::receive_deadline;
 use super::deadlines::{Deadlines, IdleTimeout};
 use super::endpoint::{BodyProgress, Endpoint};
 use super::filters::RequestFilters;
@@ -313,6 +314,12 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
         Ok(received.is_pending().then_some(Waiting::Response))
     }
 
+    /// The listener's deadline for the rest of the request, while the response has not started.
+    fn receive_deadline(&self) -> Option<Instant> {
+        let is_receiving = !self.scratch.outgoing.ended() && !self.down.response_started();
+        is_receiving.then(|| receive_deadline(self.ctx, self.record)).flatten()
+    }
+
     /// Fails the exchange when a deadline passes, or when one side has been idle for too long: a client that should
     /// send or read, or an endpoint that does not read the request.
     fn poll_deadlines(
@@ -322,6 +329,7 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
         waits_for_endpoint: bool,
     ) -> Poll<Result<(), ProxyError>> {
         let client = self.client_idle.until(waits_for_client, self.down.progress());
+        let client = client.into_iter().chain(self.receive_deadline()).min();
         let progress = (self.scratch.outgoing.progress(), self.endpoint.received());
         let endpoint = self.endpoint_idle.until(waits_for_endpoint, progress);
         let idle_timeouts =

@@ -4,7 +4,6 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use portcullis_http1::{Known, Method, RequestHead, TargetForm};
-use portcullis_model::ClientMode;
 use portcullis_routing::{
     Authority, Entry, HeaderSource, Matched, Preflight, Request, Scheme, canonical_path,
 };
@@ -15,6 +14,7 @@ use crate::reason::Reason;
 use crate::tables::rule::CompiledAction;
 use crate::tables::{CompiledRule, Listener, ServedPort};
 use crate::telemetry::Record;
+use crate::tls::requires_certificate;
 
 /// The rule that matches a request.
 pub(super) struct RouteMatch<'s> {
@@ -163,10 +163,8 @@ fn listener<'s>(
         Some(connection) => {
             let misdirected = ProxyError::configuration(Reason::Misdirected);
             let found = served.table.listener_on_connection(connection, host).map_err(|_| misdirected)?;
-            if found.is_some_and(|found| requires_certificate(found.listener()))
-                && ctx.client.client_auth.is_none()
-            {
-                return Err(misdirected); // the connection predates the requirement
+            if found.is_some_and(|found| !admits_client(ctx, served, found.listener())) {
+                return Err(misdirected); // the connection predates the listener's requirements
             }
             found
         }
@@ -175,8 +173,17 @@ fn listener<'s>(
     found.ok_or(ProxyError::configuration(Reason::NoListener))
 }
 
-/// Whether a listener requires a valid client certificate.
-fn requires_certificate(listener: &portcullis_model::Listener) -> bool {
-    let clients = listener.protocol.tls().and_then(|server| server.clients.as_ref());
-    clients.is_some_and(|clients| clients.mode == ClientMode::AllowValidOnly)
+/// Whether a listener's client certificate validation, as it is now, admits the connection.
+fn admits_client(
+    ctx: &ConnectionContext<'_>,
+    served: &ServedPort,
+    listener: &portcullis_model::Listener,
+) -> bool {
+    let Some(validation) = listener.protocol.tls().and_then(|server| server.clients.as_ref()) else {
+        return true;
+    };
+    match &ctx.client.client_auth {
+        Some(client_auth) => client_auth.is_admitted_by(validation, &served.tls),
+        None => !requires_certificate(validation.mode),
+    }
 }

@@ -1,7 +1,14 @@
 //! Extracts the SNI name from a ClientHello without consuming it. The message may span several records (RFC 8446
 //! §4.1.2, §5.1; RFC 6066 §3). With Encrypted ClientHello this is the outer name.
 
+mod fingerprint;
+
 use std::net::IpAddr;
+
+use portcullis_model::{ClientTlsOptions, Transport};
+use portcullis_telemetry::TlsFingerprints;
+
+pub(crate) use self::fingerprint::fingerprints;
 
 /// A record that carries handshake messages.
 const HANDSHAKE: u8 = 22;
@@ -18,7 +25,7 @@ const MAX_RECORD_BYTES: usize = 1 << 14;
 
 /// An incremental ClientHello parser.
 ///
-/// It extracts only the server name. Validating the rest is left to whoever terminates TLS.
+/// It extracts only the server name and fingerprints. Validating the rest is left to whoever terminates TLS.
 #[derive(Debug, Default)]
 pub struct ClientHelloReader {
     /// How much of the input was read.
@@ -64,6 +71,12 @@ impl ClientHelloReader {
             }
         }
         Ok(ClientHello::Part)
+    }
+
+    /// The fingerprints that `options` ask for. `None` if they ask for none, or the message is incomplete or malformed.
+    #[must_use]
+    pub fn fingerprints(&self, options: &ClientTlsOptions, transport: Transport) -> Option<TlsFingerprints> {
+        fingerprints(self.body().ok()??, options, transport)
     }
 
     /// The message body, once it is complete.

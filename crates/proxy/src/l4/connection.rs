@@ -1,5 +1,6 @@
 //! Relaying of TCP connections.
 
+use std::future::{pending, poll_fn};
 use std::sync::Arc;
 
 use super::{L4Listener, select};
@@ -18,14 +19,16 @@ pub(crate) async fn serve(
     input: InBuf,
     listener: Arc<L4Listener>,
 ) {
-    let client = connection.client.address;
-    let mut record = SessionRecord::new(L4Protocol::Tcp, client, Arc::clone(&listener.listener));
+    let client = &connection.client;
+    let mut record = SessionRecord::of_connection(L4Protocol::Tcp, client, Arc::clone(&listener.listener));
     let worker = &connection.worker;
     record.reason = match select::backend(&listener, None, worker, &mut record) {
         Ok(cluster) => {
             drop(listener); // do not keep the configuration alive for the whole connection
             match select::connect(worker, &cluster, &connection.timer, &mut record).await {
-                Ok(endpoint) => relay(&connection, &mut stream, input, endpoint, &mut record).await,
+                Ok(endpoint) => {
+                    relay(&connection, &mut stream, input, endpoint, &mut record, pending()).await
+                }
                 Err(reason) => reason,
             }
         }
@@ -35,24 +38,38 @@ pub(crate) async fn serve(
 }
 
 /// Relays in both directions. If one side breaks, the other is reset, so that a failure does not look like a clean
-/// close.
+/// close. It ends early at the connection's maximum duration, or when `revoked` completes.
 pub(super) async fn relay(
     connection: &Connection,
     stream: &mut Stream,
     input: InBuf,
     mut endpoint: UpstreamStream,
     record: &mut SessionRecord,
+    revoked: impl Future<Output = Reason>,
 ) -> Reason {
     let worker = &connection.worker;
     let from_endpoint = InBuf::new(&worker.buffers);
-    let idle = worker.shared.options.limits.tcp_idle_timeout;
-    let idle = Some((&connection.timer, idle));
-    let (transferred, end) =
-        tunnel::run(&worker.splicer, stream, input, &mut endpoint, from_endpoint, idle).await;
+    let idle = Some((&connection.timer, connection.limits().tcp_idle_timeout));
+    let interrupted = async {
+        tokio::select! {
+            biased;
+            () = poll_fn(|cx| connection.policy.poll_expired(cx)) => Reason::MaxDuration,
+            reason = revoked => reason,
+        }
+    };
+    let (transferred, end) = tunnel::run_until(
+        &worker.splicer,
+        (stream, input),
+        (&mut endpoint, from_endpoint),
+        idle,
+        interrupted,
+    )
+    .await;
     (record.received, record.sent) = (transferred.received, transferred.sent);
     match end {
         End::Closed => Reason::Ok,
         End::Idle => Reason::Idle,
+        End::Interrupted(reason) => reason,
         End::ClientError => {
             endpoint.reset();
             Reason::ClientClosed

@@ -1,6 +1,6 @@
 //! TLS listeners at L4: passthrough and termination.
 
-use std::future::poll_fn;
+use std::future::{pending, poll_fn};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -19,17 +19,17 @@ use crate::timer::with_timeout;
 use crate::tls;
 use crate::view::ConfigSnapshot;
 
-/// Waits for the ClientHello and returns its server name, without consuming the input.
-pub(crate) async fn server_name(
+/// Waits for the ClientHello and returns its server name and the reader that holds it, without consuming the input.
+pub(crate) async fn read_hello(
     connection: &Connection,
     stream: &mut TcpStream,
     input: &mut InBuf,
-) -> Result<Option<String>, Reason> {
+) -> Result<(Option<String>, ClientHelloReader), Reason> {
     let limit = connection.worker.shared.options.limits.client_hello_bytes.0;
     let mut reader = ClientHelloReader::default();
     loop {
         match reader.read(input.filled()) {
-            Ok(ClientHello::Whole(name)) => return Ok(name),
+            Ok(ClientHello::Whole(name)) => return Ok((name, reader)),
             Ok(ClientHello::Part) if input.filled().len() < limit => {}
             _ => return Err(Reason::TlsHandshake),
         }
@@ -57,8 +57,8 @@ pub(crate) async fn serve(
     sni_match: SniMatch,
 ) {
     let SniMatch { listener, server_name } = sni_match;
-    let client = connection.client.address;
-    let mut record = SessionRecord::new(L4Protocol::Tls, client, Arc::clone(&listener.listener));
+    let client = &connection.client;
+    let mut record = SessionRecord::of_connection(L4Protocol::Tls, client, Arc::clone(&listener.listener));
     let ended = forward(&connection, config, stream, input, listener, server_name.as_deref(), &mut record);
     record.reason = Box::pin(ended).await.unwrap_or_else(|reason| reason);
     record.server_name = server_name;
@@ -76,18 +76,25 @@ async fn forward(
 ) -> Result<Reason, Reason> {
     let Connection { worker, timer, .. } = connection;
     let cluster = select::backend(&listener, server_name, worker, record)?;
-    let mut stream = match listener.listener.protocol {
-        ListenerProtocol::TlsPassthrough(_) => Stream::Plaintext(stream),
+    let (mut stream, client_auth) = match listener.listener.protocol {
+        ListenerProtocol::TlsPassthrough(_) => (Stream::Plaintext(stream), None),
         _ => {
             let served = config.port(&connection.address).ok_or(Reason::NoListener)?;
             let accepting =
                 Box::pin(tls::accept(&served.table, &served.tls, Prefixed::new(input.take(), stream)));
             let established = with_timeout(timer, accepting).await.unwrap_or(Err(Reason::ClientTimeout))?;
             worker.metrics.tls_handshakes.add(1);
-            Stream::Tls(established.stream)
+            (Stream::Tls(established.stream), established.client_auth)
         }
     };
     drop((config, listener)); // do not keep the configuration alive for the whole connection
     let endpoint = select::connect(worker, &cluster, timer, record).await?;
-    Ok(relay(connection, &mut stream, input, endpoint, record).await)
+    let revoked = async {
+        match &client_auth {
+            Some(client_auth) => worker.client_revoked(client_auth, &connection.address).await,
+            None => pending().await,
+        }
+        Reason::ClientCertificate
+    };
+    Ok(relay(connection, &mut stream, input, endpoint, record, revoked).await)
 }

@@ -1,10 +1,11 @@
 //! The PROXY protocol, versions 1 and 2, with which a load balancer passes on the client's address.
 //!
-//! Source: the PROXY protocol specification (HAProxy, 2020/03/05). Ports that expect the header refuse connections
-//! without it: otherwise any client could claim any address.
+//! Source: the PROXY protocol specification (HAProxy, 2020/03/05). Ports that require the header refuse connections
+//! without it, as the specification demands: where it is optional, any client can claim any address.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
+const V1_SIGNATURE: &[u8; 6] = b"PROXY ";
 const V2_SIGNATURE: &[u8; 12] = b"\r\n\r\n\0\r\nQUIT\n";
 /// The longest line of version 1, CRLF included.
 const V1_MAX: usize = 107;
@@ -31,8 +32,13 @@ pub(crate) fn parse(input: &[u8]) -> Header {
     parse_v1(input)
 }
 
+/// Whether the input starts with the whole signature of either version, and so is meant as a header.
+pub(crate) fn has_signature(input: &[u8]) -> bool {
+    input.starts_with(V1_SIGNATURE) || input.starts_with(V2_SIGNATURE)
+}
+
 fn parse_v1(input: &[u8]) -> Header {
-    let start = b"PROXY ";
+    let start = V1_SIGNATURE;
     if !input.starts_with(start.get(..input.len().min(start.len())).unwrap_or_default()) {
         return Header::Invalid;
     }

@@ -6,7 +6,7 @@
 use std::any::Any;
 use std::sync::Arc;
 
-use portcullis_model::BindAddress;
+use portcullis_model::{BindAddress, Transport};
 use portcullis_telemetry::WorkerMetrics;
 use quinn::crypto::{
     self, ExportKeyingMaterialError, HeaderKey, KeyPair, Keys, PacketKey, UnsupportedVersion,
@@ -19,6 +19,7 @@ use rustls::crypto::aws_lc_rs::{cipher_suite, default_provider};
 use rustls::quic::Suite;
 use rustls::server::{Acceptor, ResolvesServerCertUsingSni, ServerConfig};
 
+use crate::l4::fingerprints;
 use crate::reason::Reason;
 use crate::shared::ProxyState;
 use crate::tls::{Selection, choose};
@@ -74,7 +75,10 @@ impl Crypto {
         let accepted = acceptor.accept().ok().flatten().ok_or(Reason::TlsHandshake)?;
         let config = self.shared.config();
         let served = config.ports.get(&self.address).ok_or(Reason::NoListener)?;
-        let selection = choose(&served.table, &served.tls, &accepted.client_hello())?;
+        let mut selection = choose(&served.table, &served.tls, &accepted.client_hello())?;
+        let body = hello.get(4..).unwrap_or_default();
+        selection.fingerprints =
+            fingerprints(body, &selection.listener.client.tls, Transport::Udp).map(Arc::new);
         let config = quic(Arc::clone(&selection.config), self.suite).map_err(|_| Reason::Internal)?;
         Ok((selection, config))
     }

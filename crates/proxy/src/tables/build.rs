@@ -10,6 +10,7 @@ use super::clusters::Clusters;
 use super::representatives::representatives;
 use super::rule::WeightedBackends;
 use super::{CompiledRule, Config, ExportChannel, PortLogs, ServedPort, Sinks};
+use crate::limits::Limits;
 use crate::options::ProxyOptions;
 use crate::upstream::{Cluster, EndpointSets, GatewayTls};
 
@@ -20,6 +21,8 @@ type Tables = HashMap<*const Port, Arc<PortTable<CompiledRule>>, foldhash::fast:
 pub(crate) struct Builder {
     port_offset: u16,
     workers: usize,
+    /// The defaults of client options.
+    client_limits: Limits,
     model: Arc<Model>,
     config: Arc<Config>,
     clusters: Clusters,
@@ -30,6 +33,7 @@ impl Builder {
         Builder {
             port_offset: options.port_offset,
             workers: options.workers,
+            client_limits: options.limits.clone(),
             model: Arc::default(),
             config: Arc::default(),
             clusters: Clusters::new(endpoints, options.locality.clone()),
@@ -82,20 +86,20 @@ impl Builder {
             tables.entry(Arc::as_ptr(port)).or_insert_with(|| Arc::new(previous.table.update(port, compile)));
         let changes = port.since(old);
         let representatives = representatives(port, &previous.representatives, &changes);
+        let has_plaintext =
+            representatives.listeners.iter().any(|one| Scheme::of(&one.protocol) == Some(Scheme::Http));
         Arc::new(ServedPort {
             table: Arc::clone(table),
             logs: PortLogs::new(&representatives, &|target| ExportChannel::open(target, &self.clusters)),
             listener_filters: previous.listener_filters.update(&changes, &self.clusters),
             tls: previous.tls.update(&changes, transport, self.port_offset),
+            clients: previous.clients.update(port, &changes, has_plaintext, &self.client_limits),
             l4: previous.l4.update(&changes, |listener, route| {
                 let gateway = GatewayTls::for_listener(listener);
                 WeightedBackends::compile(&route.backends, &self.clusters, &gateway, self.workers)
             }),
             quic: representatives.serves_http3(),
-            has_plaintext: representatives
-                .listeners
-                .iter()
-                .any(|one| Scheme::of(&one.protocol) == Some(Scheme::Http)),
+            has_plaintext,
             representatives,
         })
     }

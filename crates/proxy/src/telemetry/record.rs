@@ -20,6 +20,7 @@ use crate::worker::Worker;
 /// A request in progress.
 pub(crate) struct Record {
     pub(crate) started: Instant,
+    /// The client's address. The port is 0 if it was detected from a header.
     pub(crate) client: SocketAddr,
     pub(crate) version: Version,
     pub(crate) request_id: Vec<u8>,
@@ -60,7 +61,9 @@ impl LogContext {
             Scheme::Http => "http",
             Scheme::Https => "https",
         };
-        let capture = RequestCapture::new(plan, head, scheme, client.server_name.clone(), || worker.random());
+        let mut capture =
+            RequestCapture::new(plan, head, scheme, client.server_name.clone(), || worker.random());
+        (capture.peer, capture.fingerprints) = (Some(client.peer), client.fingerprints.clone());
         LogContext { capture, cluster: None }
     }
 }

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use portcullis_model::{L4Route, Listener};
-use portcullis_telemetry::{L4Protocol, SessionEntry};
+use portcullis_telemetry::{L4Protocol, SessionEntry, TlsFingerprints};
 
 use super::with_exporter;
+use crate::exchange::Client;
 use crate::reason::Reason;
 use crate::upstream::{Cluster, LocalTarget};
 use crate::worker::Worker;
@@ -18,6 +19,9 @@ pub(crate) struct SessionRecord {
     pub(crate) started: Instant,
     pub(crate) protocol: L4Protocol,
     pub(crate) client: SocketAddr,
+    /// The connection's peer, if a PROXY header named another client.
+    pub(crate) peer: Option<Box<SocketAddr>>,
+    pub(crate) fingerprints: Option<Arc<TlsFingerprints>>,
     pub(crate) listener: Arc<Listener>,
     /// The SNI name.
     pub(crate) server_name: Option<String>,
@@ -38,6 +42,8 @@ impl SessionRecord {
             started: Instant::now(),
             protocol,
             client,
+            peer: None,
+            fingerprints: None,
             listener,
             server_name: None,
             route: None,
@@ -47,6 +53,19 @@ impl SessionRecord {
             reason: Reason::Ok,
             received: 0,
             sent: 0,
+        }
+    }
+
+    /// The record of a TCP connection.
+    pub(crate) fn of_connection(
+        protocol: L4Protocol,
+        client: &Client,
+        listener: Arc<Listener>,
+    ) -> SessionRecord {
+        SessionRecord {
+            peer: (client.peer != client.address).then(|| Box::new(client.peer)),
+            fingerprints: client.fingerprints.clone(),
+            ..SessionRecord::new(protocol, client.address, listener)
         }
     }
 
@@ -74,6 +93,8 @@ impl SessionRecord {
             started: self.started,
             protocol: self.protocol,
             client: self.client,
+            peer: self.peer.as_deref().copied().unwrap_or(self.client),
+            fingerprints: self.fingerprints.as_deref(),
             listener: &self.listener,
             server_name: self.server_name.as_deref(),
             route: self.route.as_ref().map(|route| &route.origin),

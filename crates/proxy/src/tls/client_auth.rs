@@ -1,8 +1,10 @@
 //! The result of client certificate validation, and whether it still holds after a configuration change.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::sync::Arc;
 
-use portcullis_model::ListenerId;
+use portcullis_model::{CertificateDetail, ClientValidation, Listener, ListenerId};
 use rustls_pki_types::CertificateDer;
 
 use super::clients::ClientValidator;
@@ -13,11 +15,20 @@ use crate::reason::Reason;
 /// A client's authentication on a listener with mTLS.
 pub(crate) struct ClientAuth {
     listener: ListenerId,
-    /// The verified certificate chain; empty if there is none.
+    /// The certificate chain that it presented; empty if there is none.
     chain: Vec<CertificateDer<'static>>,
-    /// The `x-forwarded-client-cert` element for it.
+    /// The default `x-forwarded-client-cert` element, if the chain was verified.
     forwarded: Option<Vec<u8>>,
+    /// The element with the listener's details, kept for the connection's next requests.
+    detailed: RefCell<Option<DetailedElement>>,
+    /// The settings that it was last admitted with.
+    admitted_by: RefCell<Arc<ClientValidation>>,
     revoked: Cell<bool>,
+}
+
+struct DetailedElement {
+    details: Vec<CertificateDetail>,
+    text: Rc<[u8]>,
 }
 
 impl ClientAuth {
@@ -29,22 +40,62 @@ impl ClientAuth {
         chain: &[CertificateDer<'_>],
         is_full_handshake: bool,
     ) -> Result<ClientAuth, Reason> {
-        let is_verified = validator.is_strict() && is_full_handshake;
-        let chain = if is_verified || validator.verifies(chain) { chain } else { &[] };
-        if chain.is_empty() && validator.is_strict() {
+        let was_verified = validator.rejects_invalid() && is_full_handshake && !chain.is_empty();
+        let is_verified = was_verified || validator.verifies(chain);
+        if !is_verified && !validator.admits_unverified(chain) {
             return Err(Reason::ClientCertificate);
         }
         Ok(ClientAuth {
             listener: listener.clone(),
             chain: chain.iter().map(|certificate| certificate.clone().into_owned()).collect(),
-            forwarded: chain.first().map(|leaf| forwarded::element(leaf)),
+            forwarded: chain.first().filter(|_| is_verified).map(|leaf| forwarded::element(leaf)),
+            detailed: RefCell::new(None),
+            admitted_by: RefCell::new(Arc::clone(validator.validation())),
             revoked: Cell::new(false),
         })
     }
 
-    /// The `x-forwarded-client-cert` element for the verified certificate.
+    /// Whether the client presented a valid certificate.
+    pub(crate) fn is_verified(&self) -> bool {
+        self.forwarded.is_some()
+    }
+
+    /// The default `x-forwarded-client-cert` element for the verified certificate.
     pub(crate) fn forwarded(&self) -> Option<&[u8]> {
         self.forwarded.as_deref()
+    }
+
+    /// The element with these details, for the verified certificate.
+    pub(crate) fn forwarded_with(
+        &self,
+        details: &[CertificateDetail],
+        listener: &Listener,
+    ) -> Option<Rc<[u8]>> {
+        self.forwarded.as_ref()?;
+        let mut cached = self.detailed.borrow_mut();
+        cached.take_if(|element| element.details != details);
+        let element = cached.get_or_insert_with(|| {
+            let server = listener
+                .protocol
+                .tls()
+                .and_then(|tls| tls.certificates.first()?.certified_key().cert.first());
+            let text = forwarded::element_with(server.map_or(&[], |der| der), &self.chain, details).into();
+            DetailedElement { details: details.to_vec(), text }
+        });
+        Some(Rc::clone(&element.text))
+    }
+
+    /// Whether a request may be served now that the listener has the settings `current`. The chain is verified again only
+    /// if they have changed.
+    pub(crate) fn is_admitted_by(&self, current: &Arc<ClientValidation>, port: &TlsPort) -> bool {
+        let mut admitted_by = self.admitted_by.borrow_mut();
+        if !self.is_revoked() && !Arc::ptr_eq(&admitted_by, current) {
+            *admitted_by = Arc::clone(current);
+            if !self.is_valid_on(port) {
+                self.revoke();
+            }
+        }
+        !self.is_revoked()
     }
 
     /// Whether the client is no longer trusted, so that its connection must close.
@@ -65,7 +116,8 @@ impl ClientAuth {
         let Some(tls) = listener else { return false };
         match &tls.validator {
             None => true,
-            Some(validator) if self.chain.is_empty() => !validator.is_strict(),
+            // A verified certificate must stay valid in every mode, because backends are told that it is.
+            Some(validator) if !self.is_verified() && validator.admits_unverified(&self.chain) => true,
             Some(validator) => validator.verifies(&self.chain),
         }
     }

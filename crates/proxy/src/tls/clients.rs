@@ -1,6 +1,7 @@
 //! Client certificate validation (mTLS).
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use portcullis_model::{ClientMode, ClientValidation, TlsOptions};
 use rustls::client::danger::HandshakeSignatureValid;
@@ -9,7 +10,10 @@ use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use rustls_pki_types::{CertificateDer, UnixTime};
+use x509_parser::prelude::{FromDer, X509Certificate};
 
+use super::checks::check_leaf;
+use super::revocation::RevocationLists;
 use super::schemes::Schemes;
 use super::unsupported::clarify;
 use super::x509_v1::V1Certificate;
@@ -23,6 +27,7 @@ struct Verifier {
     validation: Arc<ClientValidation>,
     /// `None` if no configured certificate is a CA.
     chain: Option<Arc<dyn ClientCertVerifier>>,
+    revocation: RevocationLists,
     schemes: Schemes,
 }
 
@@ -32,14 +37,15 @@ impl ClientValidator {
         options: &TlsOptions,
     ) -> Result<ClientValidator, Error> {
         let roots = Arc::clone(validation.authorities.roots());
+        let revocation = RevocationLists::parse(&validation.checks)?;
         let chain = if roots.is_empty() {
             None
         } else {
             let builder = WebPkiClientVerifier::builder_with_provider(roots, Arc::new(default_provider()));
-            Some(builder.build().map_err(|error| Error::General(error.to_string()))?)
+            Some(revocation.configure(builder).build().map_err(|error| Error::General(error.to_string()))?)
         };
         let (validation, schemes) = (Arc::clone(validation), Schemes::new(options));
-        Ok(ClientValidator(Arc::new(Verifier { validation, chain, schemes })))
+        Ok(ClientValidator(Arc::new(Verifier { validation, chain, revocation, schemes })))
     }
 
     /// The verifier for rustls.
@@ -47,51 +53,89 @@ impl ClientValidator {
         Arc::clone(&self.0) as _
     }
 
-    /// Whether a valid client certificate is required.
-    pub(super) fn is_strict(&self) -> bool {
-        self.0.validation.mode == ClientMode::AllowValidOnly
+    pub(super) fn validation(&self) -> &Arc<ClientValidation> {
+        &self.0.validation
     }
 
-    /// Whether a chain, leaf first, is currently valid and issued by a trusted CA.
+    /// Whether a handshake with an invalid certificate fails.
+    pub(super) fn rejects_invalid(&self) -> bool {
+        rejects_invalid(self.0.validation.mode)
+    }
+
+    /// Whether a client is served although this chain, which may be empty, is not valid.
+    pub(super) fn admits_unverified(&self, chain: &[CertificateDer<'_>]) -> bool {
+        let mode = self.0.validation.mode;
+        if chain.is_empty() { !requires_certificate(mode) } else { !rejects_invalid(mode) }
+    }
+
+    /// Whether a chain, leaf first, is currently valid, issued by a trusted CA, and passes all checks.
     pub(super) fn verifies(&self, chain: &[CertificateDer<'_>]) -> bool {
         let Some((leaf, intermediates)) = chain.split_first() else { return false };
-        self.0.verify_chain(leaf, intermediates, UnixTime::now()).is_ok()
+        self.0.verify(leaf, intermediates, UnixTime::now()).is_ok()
     }
 }
 
+/// Whether clients without any certificate are rejected.
+pub(crate) fn requires_certificate(mode: ClientMode) -> bool {
+    match mode {
+        ClientMode::AllowValidOnly | ClientMode::RequireAny => true,
+        ClientMode::AllowInsecureFallback | ClientMode::VerifyIfGiven => false,
+    }
+}
+
+fn rejects_invalid(mode: ClientMode) -> bool {
+    match mode {
+        ClientMode::AllowValidOnly | ClientMode::VerifyIfGiven => true,
+        ClientMode::AllowInsecureFallback | ClientMode::RequireAny => false,
+    }
+}
+
+/// `now`, or the time when the first of the certificates expired if that is earlier.
+fn before_expiry<'c>(chain: impl Iterator<Item = &'c [u8]>, now: UnixTime) -> UnixTime {
+    let not_after =
+        |der| u64::try_from(X509Certificate::from_der(der).ok()?.1.validity().not_after.timestamp()).ok();
+    let seconds = chain.filter_map(not_after).fold(now.as_secs(), u64::min);
+    UnixTime::since_unix_epoch(Duration::from_secs(seconds))
+}
+
 impl Verifier {
-    fn verify_chain(
+    fn verify(
         &self,
         leaf: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
-        now: UnixTime,
-    ) -> Result<ClientCertVerified, Error> {
+        mut now: UnixTime,
+    ) -> Result<(), Error> {
+        let ClientValidation { authorities, checks, .. } = &*self.validation;
         let Some(chain) = &self.chain else { return Err(CertificateError::UnknownIssuer.into()) };
-        let Some(v1) = V1Certificate::parse(leaf) else {
-            return chain.verify_client_cert(leaf, intermediates, now);
-        };
-        v1.verify_client(
-            self.validation.authorities.roots(),
-            intermediates,
-            now,
-            self.schemes.algorithms().all,
-        )?;
-        Ok(ClientCertVerified::assertion())
+        if checks.allow_expired {
+            now = before_expiry([&**leaf].into_iter().chain(intermediates.iter().map(|der| &**der)), now);
+        }
+        match V1Certificate::parse(leaf) {
+            None => chain.verify_client_cert(leaf, intermediates, now).map(|_| ())?,
+            Some(v1) => self.revocation.with_options(|revocation| {
+                v1.verify_client(
+                    authorities.roots(),
+                    intermediates,
+                    now,
+                    self.schemes.algorithms().all,
+                    revocation,
+                )
+            })?,
+        }
+        Ok(check_leaf(checks, leaf)?)
     }
 }
 
 impl ClientCertVerifier for Verifier {
     fn client_auth_mandatory(&self) -> bool {
-        self.validation.mode == ClientMode::AllowValidOnly
+        requires_certificate(self.validation.mode)
     }
 
     /// Sends no CA names when any certificate is accepted, because clients would withhold certificates of other
     /// CAs.
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        match (&self.chain, self.validation.mode) {
-            (Some(chain), ClientMode::AllowValidOnly) => chain.root_hint_subjects(),
-            _ => &[],
-        }
+        let chain = self.chain.as_ref().filter(|_| rejects_invalid(self.validation.mode));
+        chain.map_or(&[], |chain| chain.root_hint_subjects())
     }
 
     fn verify_client_cert(
@@ -100,13 +144,10 @@ impl ClientCertVerifier for Verifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        match self.validation.mode {
-            // TODO(17)
-            ClientMode::AllowValidOnly | ClientMode::VerifyIfGiven | ClientMode::RequireAny => self
-                .verify_chain(leaf, intermediates, now)
-                .map_err(|error| clarify(error, leaf, intermediates)),
-            ClientMode::AllowInsecureFallback => Ok(ClientCertVerified::assertion()),
+        if rejects_invalid(self.validation.mode) {
+            self.verify(leaf, intermediates, now).map_err(|error| clarify(error, leaf, intermediates))?;
         }
+        Ok(ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(

@@ -7,7 +7,7 @@ use portcullis_model::{
 };
 use rustls::crypto::aws_lc_rs::{cipher_suite, default_provider, kx_group};
 use rustls::crypto::{CryptoProvider, SupportedKxGroup};
-use rustls::server::{ClientHello, NoClientAuth, NoServerSessionStorage, ProducesTickets, ServerConfig};
+use rustls::server::{ClientHello, NoClientAuth, ServerConfig};
 use rustls::{NamedGroup, SupportedCipherSuite, SupportedProtocolVersion};
 use rustls_pki_types::CertificateDer;
 
@@ -15,6 +15,7 @@ use super::certificates::Certificates;
 use super::client_auth::ClientAuth;
 use super::clients::ClientValidator;
 use super::p521::Secp521r1;
+use super::resumption::ResumptionState;
 use crate::reason::Reason;
 
 /// The application protocol of HTTP/3 (RFC 9114 §3.1).
@@ -36,7 +37,7 @@ impl TlsListener {
     pub(super) fn new(
         server: &TlsServer,
         transport: Transport,
-        tickets: &Arc<dyn ProducesTickets>,
+        resumption: &ResumptionState,
     ) -> Result<TlsListener, rustls::Error> {
         let certificates = Arc::new(Certificates::new(server));
         let validator = server
@@ -47,7 +48,7 @@ impl TlsListener {
         let by_group = server.options.curves.iter().map(|curve| {
             let group = group_of(*curve);
             let config =
-                config(&server.options, transport, group, &certificates, validator.as_ref(), tickets);
+                config(&server.options, transport, group, &certificates, validator.as_ref(), resumption);
             config.map(|config| (group.name(), config))
         });
         let sole_alpn = match *server.options.alpn.as_slice() {
@@ -82,7 +83,7 @@ fn config(
     group: &'static dyn SupportedKxGroup,
     certificates: &Arc<Certificates>,
     validator: Option<&ClientValidator>,
-    tickets: &Arc<dyn ProducesTickets>,
+    resumption: &ResumptionState,
 ) -> Result<Arc<ServerConfig>, rustls::Error> {
     let provider =
         CryptoProvider { cipher_suites: suites(options), kx_groups: vec![group], ..default_provider() };
@@ -101,8 +102,7 @@ fn config(
         Transport::Udp => vec![HTTP3.to_vec()], // the ALPN option applies only to TCP
     };
     config.max_early_data_size = 0; // 0-RTT data can be replayed
-    config.ticketer = Arc::clone(tickets);
-    config.session_storage = Arc::new(NoServerSessionStorage {});
+    resumption.install(&mut config);
     Ok(Arc::new(config))
 }
 

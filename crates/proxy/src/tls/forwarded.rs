@@ -2,32 +2,98 @@
 
 use std::fmt::Write;
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use portcullis_model::CertificateDetail;
+use rustls_pki_types::CertificateDer;
 use sha2::{Digest, Sha256};
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-/// An element of `x-forwarded-client-cert`: `Hash`, the SHA-256 of the certificate; `Subject`; and each `URI` and
+use super::subject::distinguished_name;
+
+/// The bytes that one line of PEM encodes (RFC 7468 §2).
+const PEM_LINE_BYTES: usize = 48;
+
+/// The default element of `x-forwarded-client-cert`: `Hash`, the SHA-256 of the certificate; `Subject`; and each `URI` and
 /// `DNS` of its subjectAltName. The keys and their quoting are Envoy's, which backends know.
 pub(super) fn element(leaf: &[u8]) -> Vec<u8> {
-    let mut text = String::from("Hash=");
-    for byte in Sha256::digest(leaf) {
+    let mut pairs = vec![hash(leaf)];
+    if let Ok((_, parsed)) = X509Certificate::from_der(leaf) {
+        pairs.push(format!("Subject=\"{}\"", escaped(&parsed.subject().to_string())));
+    }
+    pairs.extend(alternative_names(leaf).into_iter().map(|(key, value)| pair(key, &value)));
+    pairs.join(";").into_bytes()
+}
+
+/// The element with these details, in Envoy's order. `By` names the URIs of the server's certificate.
+pub(super) fn element_with(
+    server: &[u8],
+    chain: &[CertificateDer<'_>],
+    details: &[CertificateDetail],
+) -> Vec<u8> {
+    let Some(leaf) = chain.first() else { return Vec::new() };
+    let names = |der: &[u8], kind: &str, key: &str| -> Vec<String> {
+        let of_kind = alternative_names(der).into_iter().filter(|(found, _)| *found == kind);
+        of_kind.map(|(_, value)| pair(key, &value)).collect()
+    };
+    let mut pairs = names(server, "URI", "By");
+    pairs.push(hash(leaf));
+    if details.contains(&CertificateDetail::Cert) {
+        pairs.push(format!("Cert=\"{}\"", url_encoded_pem(leaf)));
+    }
+    if details.contains(&CertificateDetail::Chain) {
+        pairs.push(format!("Chain=\"{}\"", chain.iter().map(|der| url_encoded_pem(der)).collect::<String>()));
+    }
+    if details.contains(&CertificateDetail::Subject)
+        && let Ok((_, parsed)) = X509Certificate::from_der(leaf)
+    {
+        pairs.push(format!("Subject=\"{}\"", distinguished_name(parsed.subject())));
+    }
+    for (detail, key) in [(CertificateDetail::Uri, "URI"), (CertificateDetail::Dns, "DNS")] {
+        if details.contains(&detail) {
+            pairs.extend(names(leaf, key, key));
+        }
+    }
+    pairs.join(";").into_bytes()
+}
+
+/// Bytes in lower-case hexadecimal.
+pub(crate) fn hex(bytes: &[u8]) -> String {
+    bytes.iter().fold(String::with_capacity(bytes.len() * 2), |mut text, byte| {
         let _ = write!(text, "{byte:02x}"); // writing to a String does not fail
+        text
+    })
+}
+
+fn hash(der: &[u8]) -> String {
+    format!("Hash={}", hex(&Sha256::digest(der)))
+}
+
+/// A certificate's URI and DNS names, each with its key.
+fn alternative_names(der: &[u8]) -> Vec<(&'static str, String)> {
+    let Ok((_, parsed)) = X509Certificate::from_der(der) else { return Vec::new() };
+    let extension = parsed.subject_alternative_name().ok().flatten();
+    let names = extension.iter().flat_map(|extension| &extension.value.general_names);
+    names
+        .filter_map(|name| match *name {
+            GeneralName::URI(uri) => Some(("URI", uri.to_owned())),
+            GeneralName::DNSName(name) => Some(("DNS", name.to_owned())),
+            _ => None,
+        })
+        .collect()
+}
+
+fn pair(key: &str, value: &str) -> String {
+    match value.contains([',', ';', '=', '"']) {
+        true => format!("{key}=\"{}\"", escaped(value)),
+        false => format!("{key}={}", escaped(value)),
     }
-    let Ok((_, parsed)) = X509Certificate::from_der(leaf) else { return text.into_bytes() };
-    let _ = write!(text, ";Subject=\"{}\"", escaped(&parsed.subject().to_string()));
-    let names = parsed.subject_alternative_name().ok().flatten();
-    for name in names.iter().flat_map(|extension| &extension.value.general_names) {
-        let (key, value) = match name {
-            GeneralName::URI(uri) => ("URI", uri),
-            GeneralName::DNSName(name) => ("DNS", name),
-            _ => continue,
-        };
-        let _ = match value.contains([',', ';', '=', '"']) {
-            true => write!(text, ";{key}=\"{}\"", escaped(value)),
-            false => write!(text, ";{key}={}", escaped(value)),
-        };
-    }
-    text.into_bytes()
+}
+
+fn url_encoded_pem(der: &[u8]) -> String {
+    let lines: String = der.chunks(PEM_LINE_BYTES).map(|line| BASE64_STANDARD.encode(line) + "%0A").collect();
+    let lines = lines.replace('+', "%2B").replace('/', "%2F").replace('=', "%3D");
+    format!("-----BEGIN%20CERTIFICATE-----%0A{lines}-----END%20CERTIFICATE-----%0A")
 }
 
 /// Escapes quotes and backslashes, and percent-encodes bytes outside printable ASCII to keep the header value
@@ -66,5 +132,8 @@ mod tests {
              URI=spiffe://one.test/web;URI=\"x:a;b=c\";DNS=a.test"
         );
         assert_eq!(element(b"no certificate").len(), "Hash=".len() + 64);
+        let detailed = element_with(b"", &[certificate.der], &[CertificateDetail::Subject]);
+        let expected = format!(r#"{hash};Subject="CN=a \"b\"\,\0D\0AX-Evil: 1 \C3\BC""#);
+        assert_eq!(String::from_utf8(detailed).unwrap(), expected);
     }
 }

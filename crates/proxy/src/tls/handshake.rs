@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use portcullis_model::{Alpn, Listener};
 use portcullis_routing::PortTable;
+use portcullis_telemetry::TlsFingerprints;
 use rustls::HandshakeKind;
 use rustls::server::{Acceptor, ClientHello, ServerConfig};
 use tokio_rustls::LazyConfigAcceptor;
@@ -37,7 +38,7 @@ pub(crate) async fn accept<R>(
 ) -> Result<Established, Reason> {
     let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await;
     let start = start.map_err(|_| Reason::TlsHandshake)?;
-    let Selection { listener, tls, config } = choose(table, port, &start.client_hello())?;
+    let Selection { listener, tls, config, .. } = choose(table, port, &start.client_hello())?;
     let stream = start.into_stream(config).await.map_err(|error| {
         tracing::debug!(listener = %listener.id, cause = %error, "TLS handshake failed");
         reason(&error)
@@ -67,6 +68,8 @@ pub(crate) struct Selection {
     pub(crate) tls: Arc<TlsListener>,
     /// The listener's configuration for the negotiated group.
     pub(crate) config: Arc<ServerConfig>,
+    /// The fingerprints of the ClientHello, which only the caller has in its raw form.
+    pub(crate) fingerprints: Option<Arc<TlsFingerprints>>,
 }
 
 /// Selects the listener and its settings by SNI, for TCP or QUIC.
@@ -82,7 +85,7 @@ pub(crate) fn choose<R>(
     let listener = Arc::clone(listener.listener());
     let tls = Arc::clone(port.listener(&listener.id).ok_or(Reason::NoCertificate)?);
     let config = Arc::clone(tls.config(hello).ok_or(Reason::NoCertificate)?);
-    Ok(Selection { listener, tls, config })
+    Ok(Selection { listener, tls, config, fingerprints: None })
 }
 
 fn reason(error: &io::Error) -> Reason {

@@ -2,17 +2,18 @@
 //! with the same options and client validation.
 //!
 //! A ticket that worked on another listener would bypass its client validation. So each listener has its own ticket
-//! keys per address. They are shared by workers and kept across configurations, until the listener is removed or
+//! keys and session cache per address. They are shared by workers and kept across configurations, until the listener is removed or
 //! its options or client validation change.
 
 use std::sync::Arc;
 
-use portcullis_model::{Listener, ListenerChange, ListenerId, ListenerProtocol, TlsServer, Transport};
+use portcullis_model::{
+    Listener, ListenerChange, ListenerId, ListenerProtocol, SessionResumption, TlsServer, Transport,
+};
 use portcullis_routing::ByListener;
-use rustls::crypto::aws_lc_rs::Ticketer;
-use rustls::server::ProducesTickets;
 
 use super::config::TlsListener;
+use super::resumption::ResumptionState;
 
 /// The `Alt-Svc` max age, in seconds: one day, like other servers.
 const ALT_SVC_AGE: u32 = 86_400;
@@ -25,7 +26,8 @@ pub(crate) struct TlsPort(ByListener<Prepared>);
 struct Prepared {
     server: Option<Arc<TlsServer>>,
     tls: Option<Arc<TlsListener>>,
-    keys: Option<Arc<dyn ProducesTickets>>,
+    kinds: Option<SessionResumption>,
+    resumption: Option<ResumptionState>,
     /// The `Alt-Svc` value, if the listener also serves HTTP/3.
     alt_svc: Option<Box<[u8]>>,
 }
@@ -68,15 +70,17 @@ impl TlsPort {
                 next.set(id, None);
                 continue;
             };
-            let (old, alt_svc) = (self.0.get(id), alt_svc(listener, transport, port_offset));
+            let (kinds, alt_svc) =
+                (listener.client.tls.resumption, alt_svc(listener, transport, port_offset));
+            let old = self.0.get(id).filter(|old| old.kinds == kinds);
             let same =
                 old.filter(|old| old.server.as_ref().map(Arc::as_ptr) == server.as_ref().map(Arc::as_ptr));
-            let (tls, keys) = match same {
+            let (tls, resumption) = match same {
                 Some(same) if same.alt_svc == alt_svc => continue,
-                Some(same) => (same.tls.clone(), same.keys.clone()),
-                None => server.as_ref().and_then(|server| prepare(id, server, transport, old)).unzip(),
+                Some(same) => (same.tls.clone(), same.resumption.clone()),
+                None => server.as_ref().and_then(|server| prepare(id, server, kinds, transport, old)).unzip(),
             };
-            next.set(id, Some(Prepared { server: server.clone(), tls, keys, alt_svc }));
+            next.set(id, Some(Prepared { server: server.clone(), tls, kinds, resumption, alt_svc }));
         }
         TlsPort(next)
     }
@@ -101,16 +105,19 @@ fn tls_settings(protocol: &ListenerProtocol, transport: Transport) -> Option<&Op
     }
 }
 
-/// Builds a listener's TLS settings. It keeps the ticket keys if the options and client validation are unchanged.
+/// Builds a listener's TLS settings. It keeps the resumption state if the options and client validation are unchanged.
 fn prepare(
     id: &ListenerId,
     server: &TlsServer,
+    kinds: Option<SessionResumption>,
     transport: Transport,
     old: Option<&Prepared>,
-) -> Option<(Arc<TlsListener>, Arc<dyn ProducesTickets>)> {
+) -> Option<(Arc<TlsListener>, ResumptionState)> {
     let same = |old: &TlsServer| old.options == server.options && old.clients == server.clients;
-    let kept = old.filter(|old| old.server.as_deref().is_some_and(same)).and_then(|old| old.keys.clone());
-    let keys = kept.map_or_else(Ticketer::new, Ok);
-    let prepared = keys.and_then(|keys| Ok((Arc::new(TlsListener::new(server, transport, &keys)?), keys)));
+    let kept =
+        old.filter(|old| old.server.as_deref().is_some_and(same)).and_then(|old| old.resumption.clone());
+    let state = kept.map_or_else(|| ResumptionState::new(kinds), Ok);
+    let prepared =
+        state.and_then(|state| Ok((Arc::new(TlsListener::new(server, transport, &state)?), state)));
     prepared.inspect_err(|error| tracing::error!(listener = %id, %error, "TLS cannot be set up")).ok()
 }

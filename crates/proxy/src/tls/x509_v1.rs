@@ -10,7 +10,7 @@ use rustls::{CertificateError, Error, OtherError, RootCertStore};
 use rustls_pki_types::{
     AlgorithmIdentifier, CertificateDer, InvalidSignature, SignatureVerificationAlgorithm, UnixTime,
 };
-use webpki::{EndEntityCert, KeyUsage};
+use webpki::{EndEntityCert, KeyUsage, RevocationOptions};
 use x509_parser::asn1_rs::{FromDer, Sequence};
 
 const SEQUENCE: u8 = 0x30;
@@ -59,6 +59,7 @@ impl V1Certificate {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
         algorithms: &[&'static dyn SignatureVerificationAlgorithm],
+        revocation: Option<RevocationOptions<'_>>,
     ) -> Result<(), Error> {
         let algorithms: Vec<_> =
             algorithms.iter().map(|inner| OverOriginal { inner: *inner, leaf: self }).collect();
@@ -66,7 +67,7 @@ impl V1Certificate {
             algorithms.iter().map(|one| one as _).collect();
         let leaf = EndEntityCert::try_from(&self.as_v3).map_err(invalid)?;
         let usage = KeyUsage::client_auth();
-        leaf.verify_for_usage(&algorithms, &roots.roots, intermediates, now, usage, None, None)
+        leaf.verify_for_usage(&algorithms, &roots.roots, intermediates, now, usage, revocation, None)
             .map_err(invalid)?;
         Ok(())
     }
@@ -78,6 +79,7 @@ fn invalid(error: webpki::Error) -> Error {
         webpki::Error::UnknownIssuer => CertificateError::UnknownIssuer,
         webpki::Error::CertExpired { .. } => CertificateError::Expired,
         webpki::Error::CertNotValidYet { .. } => CertificateError::NotValidYet,
+        webpki::Error::CertRevoked => CertificateError::Revoked,
         webpki::Error::InvalidSignatureForPublicKey => CertificateError::BadSignature,
         other => CertificateError::Other(OtherError(Arc::new(other))),
     })
@@ -149,7 +151,7 @@ mod tests {
         roots.add(BASE64_STANDARD.decode(CA).unwrap().into()).unwrap();
         let now = UnixTime::since_unix_epoch(Duration::from_secs(now));
         let algorithms = default_provider().signature_verification_algorithms.all;
-        Some(V1Certificate::parse(leaf)?.verify_client(&roots, &[], now, algorithms))
+        Some(V1Certificate::parse(leaf)?.verify_client(&roots, &[], now, algorithms, None))
     }
 
     #[test]

@@ -11,6 +11,7 @@ mod auth;
 mod auth_grpc;
 mod bulk;
 mod client_certificates;
+mod client_options;
 mod compression;
 mod configuration;
 mod connection_auth;

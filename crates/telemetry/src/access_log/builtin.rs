@@ -135,9 +135,19 @@ fn text(entry: &RequestEntry<'_>) -> String {
         or_dash(entry.route),
         entry.endpoint.unwrap_or("-"),
         entry.attempts,
-        String::from_utf8_lossy(entry.request_id),
+        request_id(entry.request_id),
         summary.user_agent,
     )
+}
+
+/// A listener may keep the client's own ID, so one that could pass for further fields is quoted.
+fn request_id(id: &[u8]) -> String {
+    let text = String::from_utf8_lossy(id);
+    if id.iter().all(|byte| byte.is_ascii_graphic() && *byte != b'"') {
+        text.into_owned()
+    } else {
+        format!("{text:?}")
+    }
 }
 
 fn json(entry: &RequestEntry<'_>) -> String {

@@ -65,6 +65,8 @@ mod tests {
 
     fn entry(listener: &Listener) -> SessionEntry<'_> {
         SessionEntry {
+            peer: ([192, 0, 2, 9], 1).into(),
+            fingerprints: None,
             started: std::time::Instant::now(),
             protocol: L4Protocol::Tls,
             client: ([192, 0, 2, 1], 5000).into(),

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use portcullis_model::{Operator, Reason};
 
 use crate::capture::CapturedValues;
-use crate::entry::{RequestEntry, SessionEntry};
+use crate::entry::{RequestEntry, SessionEntry, TlsFingerprints};
 
 /// The subject of a log line or span.
 pub(crate) enum Values<'r> {
@@ -55,8 +55,8 @@ fn request_value(
         Request(field) => captured.request_header(field).is_some_and(|value| lossy(into, value)),
         Response(field) => captured.response_header(field).is_some_and(|value| lossy(into, value)),
         ClientAddress | ClientIp | ClientPort => client(into, entry.client, operator),
-        PeerAddress | PeerIp | PeerPort => client(into, entry.client, operator),
-        Ja3Fingerprint | Ja4Fingerprint => false,
+        PeerAddress | PeerIp | PeerPort => client(into, captured.peer.unwrap_or(entry.client), operator),
+        Ja3Fingerprint | Ja4Fingerprint => fingerprint(into, captured.fingerprints, operator),
         UpstreamHost => entry.endpoint.is_some_and(|endpoint| text(into, endpoint)),
         UpstreamCluster => entry.cluster.is_some_and(|cluster| display(into, cluster)),
         UpstreamAttempts => number(into, entry.attempts.into()),
@@ -78,8 +78,8 @@ fn session_value(entry: &SessionEntry<'_>, operator: &Operator, into: &mut Strin
         BytesReceived => number(into, entry.received),
         BytesSent => number(into, entry.sent),
         ClientAddress | ClientIp | ClientPort => client(into, entry.client, operator),
-        PeerAddress | PeerIp | PeerPort => client(into, entry.client, operator),
-        Ja3Fingerprint | Ja4Fingerprint => false,
+        PeerAddress | PeerIp | PeerPort => client(into, entry.peer, operator),
+        Ja3Fingerprint | Ja4Fingerprint => fingerprint(into, entry.fingerprints, operator),
         UpstreamHost => entry.endpoint.is_some_and(|endpoint| text(into, endpoint)),
         UpstreamCluster => entry.cluster.is_some_and(|cluster| display(into, cluster)),
         UpstreamAttempts => number(into, entry.attempts.into()),
@@ -114,6 +114,14 @@ fn client(into: &mut String, client: SocketAddr, operator: &Operator) -> bool {
         Operator::ClientPort | Operator::PeerPort => display(into, &address.port()),
         _ => display(into, &address),
     }
+}
+
+fn fingerprint(into: &mut String, fingerprints: Option<&TlsFingerprints>, operator: &Operator) -> bool {
+    let value = fingerprints.and_then(|TlsFingerprints { ja3, ja4 }| match operator {
+        Operator::Ja3Fingerprint => ja3.as_deref(),
+        _ => ja4.as_deref(),
+    });
+    value.is_some_and(|value| text(into, value))
 }
 
 fn millis(started: Instant) -> u64 {

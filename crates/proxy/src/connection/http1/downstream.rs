@@ -11,7 +11,7 @@ use portcullis_http1::{
 
 use super::client_closed;
 use crate::buffers::{BULK_BUFFER_BYTES, InBuf, OutBuf, READ_BUFFER_BYTES};
-use crate::connection::Connection;
+use crate::connection::{Connection, ConnectionPolicy};
 use crate::error::{ProxyError, Stage};
 use crate::exchange::{Downstream, Outgoing, has_body};
 use crate::reason::Reason;
@@ -19,13 +19,14 @@ use crate::stream::Stream;
 use crate::tls::ClientAuth;
 use crate::worker::Worker;
 
-/// Backpressure: no more is read from the endpoint while this many bytes wait for the client.
+/// Backpressure: by default no more is read from the endpoint while this many bytes wait for the client.
 const HIGH_WATER: usize = 64 * 1024;
 
 /// A connection and the state of its current exchange.
 pub(super) struct Http1 {
     worker: Rc<Worker>,
     client_auth: Option<Rc<ClientAuth>>,
+    policy: ConnectionPolicy,
     stream: Stream,
     pub(super) input: InBuf,
     out: OutBuf,
@@ -47,11 +48,12 @@ pub(super) struct Http1 {
 
 impl Http1 {
     pub(super) fn new(connection: &Connection, stream: Stream, input: InBuf) -> Http1 {
-        let limits = &connection.worker.shared.options.limits;
+        let limits = connection.limits();
         let trailers = HeadLimits { block: limits.head_bytes.0, fields: limits.head_fields };
         Http1 {
             worker: Rc::clone(&connection.worker),
             client_auth: connection.client.client_auth.clone(),
+            policy: connection.policy.clone(),
             stream,
             input,
             out: OutBuf::new(&connection.worker.buffers),
@@ -131,6 +133,14 @@ impl Http1 {
         }
     }
 
+    fn forwards_trailers(&self) -> bool {
+        self.policy.options().is_none_or(|options| options.http1.trailers != Some(false))
+    }
+
+    fn end_request(&self, into: &mut Outgoing) {
+        if self.forwards_trailers() { into.end(self.decoder.trailers()) } else { into.end(&Fields::new()) }
+    }
+
     fn connection_field(&self, framing: Framing) -> ConnectionField {
         match (framing, self.closes, self.version) {
             (Framing::Tunnel, ..) => ConnectionField::Upgrade,
@@ -152,12 +162,12 @@ impl Downstream for Http1 {
                     self.input.consume(used);
                     self.input.release();
                     if self.decoder.is_ended() {
-                        into.end(self.decoder.trailers()); // so that the end is sent with the last bytes
+                        self.end_request(into); // so that the end is sent with the last bytes
                     }
                     return Poll::Ready(Ok(()));
                 }
                 Piece::End => {
-                    into.end(self.decoder.trailers());
+                    self.end_request(into);
                     self.input.consume(used);
                     return Poll::Ready(Ok(()));
                 }
@@ -209,6 +219,7 @@ impl Downstream for Http1 {
         // An unread rest of the request body would be parsed as the next request.
         self.closes |= self.worker.draining()
             || self.client_auth.as_ref().is_some_and(|client_auth| client_auth.is_revoked())
+            || self.policy.must_drain()
             || framing == Framing::UntilClose
             || !(request_ended && self.decoder.is_ended());
         let field = self.connection_field(framing);
@@ -218,10 +229,11 @@ impl Downstream for Http1 {
     }
 
     fn poll_capacity(&mut self, cx: &mut Context<'_>) -> Poll<Result<usize, ProxyError>> {
-        if self.out.pending() >= HIGH_WATER {
+        let high_water = self.policy.buffer_bytes().unwrap_or(HIGH_WATER);
+        if self.out.pending() >= high_water {
             std::task::ready!(self.poll_flush(cx))?;
         }
-        Poll::Ready(Ok(if self.out.pending() < HIGH_WATER / 2 {
+        Poll::Ready(Ok(if self.out.pending() < high_water / 2 {
             BULK_BUFFER_BYTES
         } else {
             READ_BUFFER_BYTES
@@ -255,6 +267,7 @@ impl Downstream for Http1 {
     fn end(&mut self, trailers: Option<&Fields>) -> Result<(), ProxyError> {
         if self.response_framing == Some(Framing::Chunked) {
             let none = Fields::new();
+            let trailers = trailers.filter(|_| self.forwards_trailers());
             write_last_chunk(self.out.tail(), trailers.unwrap_or(&none));
         }
         self.complete = true;

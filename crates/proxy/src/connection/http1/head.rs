@@ -55,15 +55,16 @@ pub(super) async fn next(
     first: bool,
     may_be_http2: bool,
 ) -> Next {
-    let limits = &connection.worker.shared.options.limits;
-    if !first {
-        let idle = limits.idle_timeout;
+    // The first head's timeout starts at accept. With the listener's own timeouts, a new connection is idle, as in Envoy.
+    let head_started = first && !has_own_timeouts(connection);
+    if !head_started {
+        let idle = connection.limits().idle_timeout;
         connection.timer.set(if idle.is_zero() { NO_TIMEOUT } else { idle });
     }
     let mut reader = HeadReader {
         connection,
         parser: parser(connection),
-        head_started: first, // the first head's timeout starts at accept
+        head_started,
         may_be_http2,
         noticed_drain: false,
         scratch: None,
@@ -73,9 +74,14 @@ pub(super) async fn next(
     next
 }
 
+fn has_own_timeouts(connection: &Connection) -> bool {
+    let timeouts = connection.policy.options().map(|options| &options.timeouts);
+    timeouts.is_some_and(|timeouts| timeouts.request_head.is_some() || timeouts.http_idle.is_some())
+}
+
 impl HeadReader<'_> {
     fn poll(&mut self, cx: &mut Context<'_>, http1: &mut Http1) -> Poll<Next> {
-        let limits = &self.connection.worker.shared.options.limits;
+        let limits = self.connection.limits();
         loop {
             if let Some(next) = self.parse(http1) {
                 return Poll::Ready(next);
@@ -126,7 +132,11 @@ impl HeadReader<'_> {
     }
 
     fn poll_timeout(&mut self, cx: &mut Context<'_>, http1: &Http1) -> Poll<Next> {
-        let limits = &self.connection.worker.shared.options.limits;
+        let (limits, policy) = (&self.connection.worker.shared.options.limits, &self.connection.policy);
+        let closes_when_old = policy.options().is_some_and(|options| options.http1.close_at_max_duration);
+        if closes_when_old && http1.input.is_empty() && policy.poll_expired(cx).is_ready() {
+            return Poll::Ready(Next::End);
+        }
         let must_drain = self.connection.worker.draining() || self.connection.client.is_revoked();
         if !self.head_started && !self.noticed_drain && must_drain {
             self.noticed_drain = true;

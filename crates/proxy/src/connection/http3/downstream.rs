@@ -193,7 +193,7 @@ impl<'s> Http3<'s> {
     }
 
     fn read_trailers(&mut self, section: &[u8]) -> Result<Fields, ProxyError> {
-        let limits = &self.shared.worker.shared.options.limits;
+        let limits = self.shared.limits();
         section::read_trailers(section, limits).map_err(|rejection| match rejection {
             Rejection::Response(_, reason) => ProxyError::downstream(Stage::ReceiveBody, reason),
             Rejection::Connection(code) => self.failed(ReceiveError::Protocol(code)),

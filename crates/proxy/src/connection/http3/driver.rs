@@ -97,6 +97,7 @@ impl Driver {
                 biased;
                 sent = self.control.send() => sent.map_or_else(Event::ReceiveError, |()| Event::Recheck),
                 () = timeout_or_drain(&self.timer, &shared.worker, self.phase) => Event::Timeout,
+                () = poll_fn(|cx| shared.policy.poll_expired(cx)), if self.phase == Phase::Open => Event::Recheck,
                 () = refreshed => Event::Recheck,
                 () = shared.changed.notified() => Event::Recheck,
                 stream = shared.quic.accept_uni() => stream.map_or(Event::Ended, Event::OpenedUnidirectional),
@@ -120,11 +121,11 @@ impl Driver {
         }
     }
 
-    /// Whether to shut down: the proxy is draining, the client is no longer admitted, or the listener's TLS
-    /// settings changed.
+    /// Whether to shut down: the proxy is draining, the client is no longer admitted, the connection has reached
+    /// its maximum duration or requests, or the listener's TLS settings changed.
     fn should_drain(&mut self) -> bool {
-        let SharedConnectionState { worker, address, client, .. } = &*self.shared;
-        if worker.draining() || client.borrow().is_revoked() {
+        let SharedConnectionState { worker, address, client, policy, .. } = &*self.shared;
+        if worker.draining() || client.borrow().is_revoked() || policy.must_drain() {
             return true;
         }
         let (config, client) = (worker.config(), client.borrow());
@@ -163,6 +164,7 @@ impl Driver {
             return;
         }
         self.next_stream_id = u64::from(send.id()).saturating_add(4); // RFC 9000 §2.1: client-initiated bidirectional IDs are 4 apart
+        self.shared.policy.count_request();
         stream::start(&self.shared, send, receive);
     }
 
@@ -171,7 +173,7 @@ impl Driver {
         if self.timer_state.replace((self.phase, idle)) == Some((self.phase, idle)) {
             return;
         }
-        let limits = &self.shared.worker.shared.options.limits;
+        let limits = self.shared.limits();
         let timeout = match self.phase {
             Phase::Open if idle => limits.idle_timeout,
             Phase::Open => limits.h3_ping,

@@ -8,6 +8,7 @@ use rustls_pki_types::CertificateDer;
 
 use super::frame::Code;
 use crate::reason::Reason;
+use crate::timer::Timer;
 use crate::tls::{ClientAuth, Selection};
 
 /// TLS alerts that are about a client's certificate (RFC 8446 §6.2): from `bad_certificate` to `decrypt_error`, and
@@ -17,11 +18,18 @@ const CERTIFICATE_ALERTS: [u8; 9] = [42, 43, 44, 45, 46, 48, 49, 51, 116];
 /// A connection, its listener, and the client's admission if the listener validates certificates.
 pub(super) type Established = (Connection, Selection, Option<Rc<ClientAuth>>);
 
-/// Completes the handshake. The error is `None` if its reason has already been counted.
-pub(super) async fn establish(connecting: Connecting) -> Result<Established, Option<Reason>> {
+/// Completes the handshake, and moves `timer` to the listener's handshake timeout once the listener is known. The error
+/// is `None` if its reason has already been counted.
+pub(super) async fn establish(
+    mut connecting: Connecting,
+    timer: &Timer,
+) -> Result<Established, Option<Reason>> {
+    let selection = connecting.handshake_data().await.map_err(|error| failure_reason(&error))?;
+    let selection = *selection.downcast::<Selection>().map_err(|_| Some(Reason::Internal))?;
+    if let Some(timeout) = selection.listener.client.timeouts.tls_handshake {
+        timer.set(timeout);
+    }
     let quic = connecting.await.map_err(|error| failure_reason(&error))?;
-    let selection = quic.handshake_data().and_then(|data| data.downcast::<Selection>().ok());
-    let selection = *selection.ok_or(Some(Reason::Internal))?;
     let identity =
         quic.peer_identity().and_then(|chain| chain.downcast::<Vec<CertificateDer<'static>>>().ok());
     let chain = identity.map(|chain| *chain).unwrap_or_default();

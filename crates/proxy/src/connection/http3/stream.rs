@@ -48,7 +48,7 @@ pub(super) fn start(shared: &Rc<SharedConnectionState>, send: SendStream, receiv
 
 async fn serve(shared: &Rc<SharedConnectionState>, send: SendStream, receive: RecvStream) {
     let worker = &shared.worker;
-    let limits = &worker.shared.options.limits;
+    let limits = shared.limits();
     let timer = worker.timer();
     timer.set(limits.head_timeout);
     let mut scratch = worker.scratches.take();
@@ -175,7 +175,7 @@ async fn read(
     receiver: &mut RequestReceiver,
     scratch: &mut Scratch,
 ) -> Result<(), HeadFailure> {
-    let limits = &shared.worker.shared.options.limits;
+    let limits = shared.limits();
     let section = match poll_fn(|cx| receiver.poll_part(cx)).await? {
         Some(Part::Fields(section)) => section,
         Some(Part::Data(_)) => return Err(HeadFailure::Connection(Code::FrameUnexpected)),

@@ -6,10 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portcullis_model::{
-    Action, Age, BindAddress, CaSet, CallMatch, Certificate, Cluster, ClusterKey, Endpoint, EndpointAddress,
-    Endpoints, EndpointsKey, Filter, Forward, HostPattern, Hostname, L4Route, Listener, ListenerFilters,
-    ListenerProtocol, Match, Model, PathMatch, Port, Retry, Route, Rule, RuleId, Target, Timeouts,
-    TlsOptions, Transport, Trust, UpstreamName, UpstreamProtocol, UpstreamTls, ValueMatch, WeightedBackend,
+    Action, Age, BindAddress, CaSet, CallMatch, Certificate, ClientOptions, Cluster, ClusterKey, Endpoint,
+    EndpointAddress, Endpoints, EndpointsKey, Filter, Forward, HostPattern, Hostname, L4Route, Listener,
+    ListenerFilters, ListenerProtocol, Match, Model, PathMatch, Port, Retry, Route, Rule, RuleId, Target,
+    Timeouts, TlsOptions, Transport, Trust, UpstreamName, UpstreamProtocol, UpstreamTls, ValueMatch,
+    WeightedBackend,
 };
 use portcullis_testkit::ListenerBuilder;
 pub(crate) use portcullis_testkit::model::origin;
@@ -221,6 +222,25 @@ impl Gateway {
     /// Sets the filters of the last listener.
     pub(crate) fn listener_filters(mut self, filters: ListenerFilters) -> Gateway {
         Arc::make_mut(self.listeners.last_mut().unwrap()).filters = filters;
+        self
+    }
+
+    /// Edits the last listener's client options.
+    pub(crate) fn client_options(mut self, edit: impl FnOnce(&mut ClientOptions)) -> Gateway {
+        edit(Arc::make_mut(&mut Arc::make_mut(self.listeners.last_mut().unwrap()).client));
+        self
+    }
+
+    /// Makes the last listener log to a file in this text format.
+    pub(crate) fn access_log(mut self, path: &std::path::Path, format: &str) -> Gateway {
+        let log = portcullis_model::AccessLog {
+            subject: portcullis_model::LogSubject::Requests,
+            format: portcullis_model::LogFormat::text(format).unwrap(),
+            conditions: Vec::new(),
+            files: vec![path.to_str().unwrap().into()],
+            services: Vec::new(),
+        };
+        Arc::make_mut(self.listeners.last_mut().unwrap()).access_logs = [log].into();
         self
     }
 

@@ -1,0 +1,65 @@
+//! Applying a port's socket options to an accepted connection.
+
+use std::io;
+use std::time::Duration;
+
+use portcullis_model::{SocketOptions, TcpKeepalive};
+use socket2::SockRef;
+
+/// The limits of Linux for keepalive: whole seconds up to `MAX_TCP_KEEPIDLE`, and `MAX_TCP_KEEPCNT` probes.
+const MIN_KEEPALIVE_TIME: Duration = Duration::from_secs(1);
+const MAX_KEEPALIVE_TIME: Duration = Duration::from_secs(32_767);
+const MAX_KEEPALIVE_PROBES: u32 = 127;
+
+/// Sets TCP keepalive and the kernel's buffer sizes. They are set per connection, so a reload needs no new socket.
+pub(crate) fn apply(options: &SocketOptions, socket: &SockRef<'_>) -> io::Result<()> {
+    if let Some(configured) = &options.tcp_keepalive {
+        socket.set_tcp_keepalive(&keepalive(configured))?;
+    }
+    if let Some(bytes) = options.socket_buffer_bytes {
+        socket.set_recv_buffer_size(bytes as usize)?;
+        socket.set_send_buffer_size(bytes as usize)?;
+    }
+    Ok(())
+}
+
+fn keepalive(configured: &TcpKeepalive) -> socket2::TcpKeepalive {
+    let mut keepalive = socket2::TcpKeepalive::new();
+    if let Some(idle_time) = configured.idle_time {
+        keepalive = keepalive.with_time(idle_time.clamp(MIN_KEEPALIVE_TIME, MAX_KEEPALIVE_TIME));
+    }
+    if let Some(interval) = configured.interval {
+        keepalive = keepalive.with_interval(interval.clamp(MIN_KEEPALIVE_TIME, MAX_KEEPALIVE_TIME));
+    }
+    if let Some(probes) = configured.probes {
+        keepalive = keepalive.with_retries(probes.clamp(1, MAX_KEEPALIVE_PROBES));
+    }
+    keepalive
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keepalive_and_buffer_sizes_reach_the_socket() {
+        let socket = socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None).unwrap();
+        let (idle_time, interval) = (Duration::from_secs(70), Duration::from_millis(10));
+        let options = SocketOptions {
+            tcp_keepalive: Some(TcpKeepalive {
+                idle_time: Some(idle_time),
+                interval: Some(interval),
+                probes: Some(3),
+            }),
+            socket_buffer_bytes: Some(10_000),
+            ..SocketOptions::default()
+        };
+        apply(&options, &SockRef::from(&socket)).unwrap();
+        assert!(socket.keepalive().unwrap());
+        assert_eq!(socket.tcp_keepalive_time().unwrap(), idle_time);
+        assert_eq!(socket.tcp_keepalive_interval().unwrap(), MIN_KEEPALIVE_TIME);
+        assert_eq!(socket.tcp_keepalive_retries().unwrap(), 3);
+        let expected = if cfg!(target_os = "linux") { 20_000 } else { 10_000 }; // Linux doubles it for its overhead
+        assert_eq!([socket.recv_buffer_size().unwrap(), socket.send_buffer_size().unwrap()], [expected; 2]);
+    }
+}

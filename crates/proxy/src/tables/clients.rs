@@ -1,0 +1,94 @@
+//! The client options of a port's listeners, with the process-wide limits as their defaults.
+
+use std::sync::Arc;
+
+use portcullis_model::{ClientOptions, ListenerChange, ListenerId, ListenerProtocol, Port, SocketOptions};
+use portcullis_routing::ByListener;
+
+use crate::limits::{Bytes, HEAD_SIZE_RANGE, Limits, WINDOW_SIZE_RANGE};
+
+/// The listeners of a port that have client options. Most ports have none.
+#[derive(Default)]
+pub(crate) struct PortClients {
+    /// What applies to a connection before its listener is known.
+    pub(crate) socket: SocketOptions,
+    plaintext: Option<Arc<ClientSettings>>,
+    listeners: ByListener<Arc<ClientSettings>>,
+}
+
+/// A listener's client options.
+pub(crate) struct ClientSettings {
+    pub(crate) listener: ListenerId,
+    pub(crate) options: Arc<ClientOptions>,
+    /// The process-wide limits, as the options override them.
+    pub(crate) limits: Limits,
+}
+
+impl PortClients {
+    /// The next version, in which only changed options are compiled again.
+    pub(super) fn update(
+        &self,
+        port: &Port,
+        changes: &[ListenerChange],
+        has_plaintext: bool,
+        defaults: &Limits,
+    ) -> PortClients {
+        let mut listeners = self.listeners.clone();
+        for change in changes {
+            let Some(id) = change.id() else { continue };
+            let options = change.new.as_ref().map(|listener| &listener.client);
+            if options.zip(change.old.as_ref()).is_some_and(|(new, old)| Arc::ptr_eq(new, &old.client)) {
+                continue;
+            }
+            let options = options.filter(|options| ***options != ClientOptions::default());
+            let settings = options.map(|options| ClientSettings {
+                listener: id.clone(),
+                options: Arc::clone(options),
+                limits: overridden(defaults, options),
+            });
+            listeners.set(id, settings.map(Arc::new));
+        }
+        let is_plaintext = |protocol: &ListenerProtocol| matches!(protocol, ListenerProtocol::Http);
+        let plaintext = (has_plaintext && !listeners.is_empty())
+            .then(|| port.listeners.iter().find(|listener| is_plaintext(&listener.protocol)))
+            .flatten()
+            .and_then(|first| listeners.get(&first.id).cloned());
+        PortClients { socket: port.socket_options(), plaintext, listeners }
+    }
+
+    /// Whether no listener has options.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.listeners.is_empty()
+    }
+
+    /// The settings of a listener, if it has any.
+    pub(crate) fn listener(&self, id: &ListenerId) -> Option<&Arc<ClientSettings>> {
+        self.listeners.get(id)
+    }
+
+    /// The settings of plaintext HTTP connections: see [`Port::plaintext_options`].
+    pub(crate) fn plaintext(&self) -> Option<&Arc<ClientSettings>> {
+        self.plaintext.as_ref()
+    }
+}
+
+fn overridden(defaults: &Limits, options: &ClientOptions) -> Limits {
+    let ClientOptions { connection, timeouts, http2, .. } = options;
+    let size = |bytes: Option<u32>, (least, most): (Bytes, Bytes)| {
+        bytes.map(|bytes| Bytes(bytes as usize).clamp(least, most))
+    };
+    let keepalive = http2.keepalive.unwrap_or_default();
+    Limits {
+        head_bytes: size(connection.max_head_bytes, HEAD_SIZE_RANGE).unwrap_or(defaults.head_bytes),
+        head_timeout: timeouts.request_head.unwrap_or(defaults.head_timeout),
+        idle_timeout: timeouts.http_idle.unwrap_or(defaults.idle_timeout),
+        tcp_idle_timeout: timeouts.tcp_idle.unwrap_or(defaults.tcp_idle_timeout),
+        h2_streams: http2.max_streams.map_or(defaults.h2_streams, |streams| streams as usize),
+        h2_window_bytes: size(http2.stream_window, WINDOW_SIZE_RANGE).unwrap_or(defaults.h2_window_bytes),
+        h2_connection_window_bytes: size(http2.connection_window, WINDOW_SIZE_RANGE)
+            .unwrap_or(defaults.h2_connection_window_bytes),
+        h2_ping: keepalive.interval.unwrap_or(defaults.h2_ping),
+        h2_ping_timeout: keepalive.timeout.unwrap_or(defaults.h2_ping_timeout),
+        ..defaults.clone()
+    }
+}

@@ -1,0 +1,41 @@
+//! What a listener keeps so that TLS sessions can resume: ticket keys, a session cache, both or neither.
+
+use std::sync::Arc;
+
+use portcullis_model::SessionResumption;
+use rustls::crypto::aws_lc_rs::Ticketer;
+use rustls::server::{
+    NoServerSessionStorage, ProducesTickets, ServerConfig, ServerSessionMemoryCache, StoresServerSessions,
+};
+
+/// The sessions in a listener's cache. The oldest is evicted first.
+const CACHED_SESSIONS: usize = 4096;
+
+/// Tickets need no memory per session, so they are the default.
+const DEFAULT_KINDS: SessionResumption = SessionResumption { stateful: false, stateless: true };
+
+/// A listener's resumption state, shared by all workers.
+#[derive(Clone)]
+pub(super) struct ResumptionState {
+    ticket_keys: Option<Arc<dyn ProducesTickets>>,
+    cache: Option<Arc<dyn StoresServerSessions>>,
+}
+
+impl ResumptionState {
+    pub(super) fn new(kinds: Option<SessionResumption>) -> Result<ResumptionState, rustls::Error> {
+        let SessionResumption { stateful, stateless } = kinds.unwrap_or(DEFAULT_KINDS);
+        Ok(ResumptionState {
+            ticket_keys: stateless.then(Ticketer::new).transpose()?,
+            cache: stateful.then(|| ServerSessionMemoryCache::new(CACHED_SESSIONS) as _),
+        })
+    }
+
+    pub(super) fn install(&self, config: &mut ServerConfig) {
+        config.session_storage = self.cache.clone().unwrap_or_else(|| Arc::new(NoServerSessionStorage {}));
+        match &self.ticket_keys {
+            Some(keys) => config.ticketer = Arc::clone(keys),
+            None if self.cache.is_none() => config.send_tls13_tickets = 0,
+            None => {}
+        }
+    }
+}
