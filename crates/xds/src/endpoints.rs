@@ -1,49 +1,127 @@
 //! Envoy ClusterLoadAssignments.
 
+mod zones;
+
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-use envoy_types::pb::envoy::config::core::v3::socket_address;
+use envoy_types::pb::envoy::config::core::v3::{Locality as EnvoyLocality, socket_address};
+use envoy_types::pb::envoy::config::endpoint::v3::endpoint::HealthCheckConfig;
 use envoy_types::pb::envoy::config::endpoint::v3::{
     ClusterLoadAssignment, Endpoint as EnvoyEndpoint, LbEndpoint, LocalityLbEndpoints, lb_endpoint,
 };
 use portcullis_ads::Resource;
-use portcullis_model::{EndpointAddress, Endpoints, Locality, Selection, Transport};
+use portcullis_model::{
+    Cluster, Endpoint, EndpointAddress, Endpoints, Locality, Probe, Selection, TrafficPolicy, Transport,
+    ZoneAwareness,
+};
 
 use crate::names;
-use crate::values;
-use crate::values::encode;
+use crate::values::{self, encode, number};
 
 /// Whether any endpoint is a DNS name. EDS accepts only addresses.
 pub(crate) fn has_dns_names(endpoints: &Endpoints) -> bool {
     endpoints.endpoints.iter().any(|endpoint| endpoint.address.dns_name().is_some())
 }
 
-/// The assignment for a proxy in this locality.
-pub(crate) fn assignment(endpoints: &Endpoints, locality: &Locality) -> ClusterLoadAssignment {
-    let lb_endpoints = selected(endpoints, locality);
-    let group = LocalityLbEndpoints { lb_endpoints, ..LocalityLbEndpoints::default() };
+/// The parts of a traffic policy that Envoy reads from the endpoints instead of the cluster. Clusters with the default layout
+/// share their backend's EDS resource.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct EndpointLayout<'p> {
+    zones: Option<&'p ZoneAwareness>,
+    health_check_port: Option<u16>,
+    /// Whether the Host of a health check is the endpoint's name.
+    checks_by_hostname: bool,
+}
+
+impl<'p> EndpointLayout<'p> {
+    pub(crate) fn of(policy: &'p TrafficPolicy) -> EndpointLayout<'p> {
+        let check = policy.health_check.as_ref();
+        EndpointLayout {
+            zones: policy.zones.as_ref(),
+            health_check_port: check.and_then(|check| check.port),
+            checks_by_hostname: check
+                .is_some_and(|check| matches!(&check.probe, Probe::Http(probe) if probe.host.is_none())),
+        }
+    }
+
+    pub(crate) fn is_shared(self) -> bool {
+        self == EndpointLayout::default()
+    }
+
+    /// Whether proxies in different localities may get different endpoints.
+    pub(crate) fn depends_on_locality(self, endpoints: &Endpoints) -> bool {
+        let has_hints = |one: &Endpoint| !one.hints.zones.is_empty() || !one.hints.nodes.is_empty();
+        match self.zones {
+            Some(zones) => matches!(zones, ZoneAwareness::PreferLocal { .. }),
+            None => endpoints.endpoints.iter().any(has_hints),
+        }
+    }
+
+    /// The endpoints that a proxy in this locality uses: in one group, or in one for each zone.
+    pub(crate) fn groups(self, all: &Endpoints, locality: &Locality) -> Vec<LocalityLbEndpoints> {
+        let group = |members: &[&Endpoint]| LocalityLbEndpoints {
+            lb_endpoints: members.iter().map(|one| self.lb_endpoint(one, all.key.transport)).collect(),
+            ..LocalityLbEndpoints::default()
+        };
+        let Some(awareness) = self.zones else {
+            let members = selected(all, locality);
+            return (!members.is_empty()).then(|| group(&members)).into_iter().collect();
+        };
+        // No hint applies to a proxy without a locality.
+        let zones =
+            zones::weighted(&selected(all, &Locality::default()), awareness, locality.zone.as_deref());
+        let zone_group = |zone: &zones::WeightedZone<'_>| LocalityLbEndpoints {
+            locality: Some(EnvoyLocality { zone: zone.name.to_owned(), ..EnvoyLocality::default() }),
+            load_balancing_weight: Some(number(zone.weight)),
+            priority: zone.is_standby.into(),
+            ..group(&zone.endpoints)
+        };
+        zones.iter().map(zone_group).collect()
+    }
+
+    fn lb_endpoint(self, endpoint: &Endpoint, transport: Transport) -> LbEndpoint {
+        let hostname = endpoint.hostname.as_ref().map(|name| name.as_str().to_owned());
+        let dns_name = || Some(endpoint.address.dns_name()?.0.trim_end_matches('.').to_owned());
+        let checked_name = self.checks_by_hostname.then(|| hostname.clone().or_else(dns_name)).flatten();
+        let health_check = HealthCheckConfig {
+            port_value: self.health_check_port.map_or(0, u32::from),
+            hostname: checked_name.unwrap_or_default(),
+            ..HealthCheckConfig::default()
+        };
+        lb_endpoint(EnvoyEndpoint {
+            hostname: hostname.unwrap_or_default(),
+            health_check_config: (health_check != HealthCheckConfig::default()).then_some(health_check),
+            ..at(&endpoint.address, transport)
+        })
+    }
+}
+
+fn selected<'e>(all: &'e Endpoints, locality: &Locality) -> Vec<&'e Endpoint> {
+    let selection = Selection::of(all, locality);
+    all.endpoints.iter().filter(|endpoint| selection.includes(endpoint, locality)).collect()
+}
+
+/// A cluster's assignment for a proxy in this locality.
+pub(crate) fn assignment(cluster: &Cluster, all: &Endpoints, locality: &Locality) -> ClusterLoadAssignment {
     ClusterLoadAssignment {
-        cluster_name: names::endpoints(&endpoints.key).to_string(),
-        endpoints: if group.lb_endpoints.is_empty() { Vec::new() } else { vec![group] },
+        cluster_name: names::assignment(cluster).to_string(),
+        endpoints: EndpointLayout::of(&cluster.policy).groups(all, locality),
         ..ClusterLoadAssignment::default()
     }
 }
 
-/// The endpoints that a proxy in this locality uses.
-pub(crate) fn selected(endpoints: &Endpoints, locality: &Locality) -> Vec<LbEndpoint> {
-    let selection = Selection::of(endpoints, locality);
-    let selected = endpoints.endpoints.iter().filter(|endpoint| selection.includes(endpoint, locality));
-    selected.map(|endpoint| lb_endpoint(&endpoint.address, endpoints.key.transport)).collect()
-}
-
-/// A closed UDP port.
-pub(crate) fn closed_port() -> LbEndpoint {
+/// A closed UDP port, which `is_checked` clusters must not probe.
+pub(crate) fn closed_port(is_checked: bool) -> LbEndpoint {
     let closed_address = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
-    lb_endpoint(&EndpointAddress::Socket(closed_address), Transport::Udp)
+    let unchecked = HealthCheckConfig { disable_active_health_check: true, ..HealthCheckConfig::default() };
+    lb_endpoint(EnvoyEndpoint {
+        health_check_config: is_checked.then_some(unchecked),
+        ..at(&EndpointAddress::Socket(closed_address), Transport::Udp)
+    })
 }
 
-fn lb_endpoint(address: &EndpointAddress, transport: Transport) -> LbEndpoint {
+fn at(address: &EndpointAddress, transport: Transport) -> EnvoyEndpoint {
     let protocol = match transport {
         Transport::Tcp => socket_address::Protocol::Tcp,
         Transport::Udp => socket_address::Protocol::Udp,
@@ -60,15 +138,29 @@ fn lb_endpoint(address: &EndpointAddress, transport: Transport) -> LbEndpoint {
         }
         EndpointAddress::Unix(path) => values::unix(path),
     };
-    let endpoint = EnvoyEndpoint { address: Some(address), ..EnvoyEndpoint::default() };
+    EnvoyEndpoint { address: Some(address), ..EnvoyEndpoint::default() }
+}
+
+fn lb_endpoint(endpoint: EnvoyEndpoint) -> LbEndpoint {
     LbEndpoint {
         host_identifier: Some(lb_endpoint::HostIdentifier::Endpoint(endpoint)),
         ..LbEndpoint::default()
     }
 }
 
-/// The resource of a backend's endpoints.
-pub(crate) fn resource(endpoints: &Endpoints, locality: &Locality) -> Arc<Resource> {
-    let origins = vec![endpoints.key.origin.clone()];
-    Arc::new(encode(names::endpoints(&endpoints.key), &assignment(endpoints, locality), origins))
+/// The EDS resource of a cluster.
+pub(crate) fn resource(cluster: &Cluster, all: &Endpoints, locality: &Locality) -> Arc<Resource> {
+    let origins = vec![all.key.origin.clone()];
+    Arc::new(encode(names::assignment(cluster), &assignment(cluster, all, locality), origins))
+}
+
+/// The EDS resource that a backend's clusters with the default layout share.
+pub(crate) fn shared_resource(all: &Endpoints, locality: &Locality) -> Arc<Resource> {
+    let name = names::endpoints(&all.key);
+    let assignment = ClusterLoadAssignment {
+        cluster_name: name.to_string(),
+        endpoints: EndpointLayout::default().groups(all, locality),
+        ..ClusterLoadAssignment::default()
+    };
+    Arc::new(encode(name, &assignment, vec![all.key.origin.clone()]))
 }

@@ -12,6 +12,7 @@ mod ambiguous_paths;
 mod backends;
 mod bootstrap;
 mod clusters;
+mod connection_options;
 mod deprecated;
 mod endpoints;
 mod filters;

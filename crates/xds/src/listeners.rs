@@ -3,12 +3,18 @@
 mod authority;
 mod chains;
 mod client_certificate;
+mod client_filters;
+mod client_ip;
 pub(crate) mod connection_auth;
+mod connection_limit;
+pub(crate) mod header_mutations;
 mod http;
 mod http_filters;
 mod l4;
 mod local_replies;
 mod quic;
+mod request_settings;
+mod socket;
 mod source;
 mod tracing;
 mod udp;
@@ -20,10 +26,8 @@ use std::sync::Arc;
 use envoy_types::pb::envoy::config::listener::v3::{
     FilterChain, Listener as EnvoyListener, ListenerFilter, listener_filter,
 };
-use envoy_types::pb::envoy::extensions::filters::listener::proxy_protocol::v3::ProxyProtocol;
-use envoy_types::pb::envoy::extensions::filters::listener::tls_inspector::v3::TlsInspector;
 use portcullis_ads::Resource;
-use portcullis_model::{BindAddress, Listener, Origin, Port, Transport};
+use portcullis_model::{BindAddress, Listener, Origin, Port, ProxyProtocolMode, Transport};
 use prost::{Message, Name};
 
 use crate::access_log;
@@ -74,11 +78,11 @@ fn tcp_listener(
 ) -> EnvoyListener {
     let chains = chains::for_port(address, port, settings, upstreams);
     let needs_tls_inspector = chains.iter().any(is_for_tls);
-    let expects_proxy_protocol = settings.proxy_protocol_ports.contains(&address.port);
-    let proxy_protocol = expects_proxy_protocol
-        .then(|| filter("envoy.filters.listener.proxy_protocol", &ProxyProtocol::default()));
-    let inspector =
-        needs_tls_inspector.then(|| filter("envoy.filters.listener.tls_inspector", &TlsInspector::default()));
+    let options = port.socket_options();
+    let by_default =
+        settings.proxy_protocol_ports.contains(&address.port).then_some(ProxyProtocolMode::Required);
+    let proxy_protocol = options.proxy_protocol.or(by_default).map(socket::proxy_protocol);
+    let inspector = needs_tls_inspector.then(|| socket::tls_inspector(port));
     let serves_http = !plaintext(port).is_empty() || !over_tls(port).is_empty();
     EnvoyListener {
         name: name.to_owned(),
@@ -88,7 +92,7 @@ fn tcp_listener(
         listener_filters: proxy_protocol.into_iter().chain(inspector).collect(),
         filter_chains: chains,
         access_log: access_log::for_connections(port, upstreams),
-        ..EnvoyListener::default()
+        ..socket::listener(&options)
     }
 }
 

@@ -5,11 +5,14 @@ use std::sync::Arc;
 
 pub(crate) use portcullis_ads::names::{certificate, endpoints, listener, listener_id};
 use portcullis_model::{
-    BackendTlsDefaults, BindAddress, Certificate, ClientMode, Cluster, Listener, ListenerId, Origin,
+    BackendTlsDefaults, BindAddress, Certificate, CertificateChecks, ClientMode, ClientValidation, Cluster,
+    Listener, ListenerId, Origin,
 };
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 
+use crate::connection_options::Http1Format;
+use crate::endpoints::EndpointLayout;
 use crate::limits::TLS_TABLES;
 use crate::routes::ClusterVariant;
 
@@ -25,8 +28,8 @@ pub(crate) fn plaintext_routes(address: &BindAddress) -> Arc<str> {
 }
 
 /// The route table of a TLS listener. Each table lists all hostnames of the port, to respond 421, so listeners
-/// share [`TLS_TABLES`] tables by a hash of their hostname. Those that require client certificates never share with
-/// those that do not.
+/// share [`TLS_TABLES`] tables by a hash of their hostname. Those that reject some clients by their certificates never
+/// share with those that do not.
 pub(crate) fn tls_routes(address: &BindAddress, tls_listener: &Listener) -> Arc<str> {
     let digest = Sha256::digest(tls_listener.hostname.to_string());
     let number = digest.first().map_or(0, |byte| byte % TLS_TABLES);
@@ -37,12 +40,25 @@ pub(crate) fn tls_routes(address: &BindAddress, tls_listener: &Listener) -> Arc<
 /// value includes the hostname and the client certificate requirement: after either changes, older connections are
 /// no longer served.
 pub(crate) fn tls_listener(tls_listener: &Listener) -> String {
-    format!("{}/{}{}", listener_id(&tls_listener.id), tls_listener.hostname, mtls_suffix(tls_listener))
+    let mut name =
+        format!("{}/{}{}", listener_id(&tls_listener.id), tls_listener.hostname, mtls_suffix(tls_listener));
+    let has_further_rules = |clients: &&ClientValidation| {
+        clients.mode != ClientMode::AllowValidOnly || *clients.checks != CertificateChecks::default()
+    };
+    if let Some(clients) = enforced_validation(tls_listener).filter(has_further_rules) {
+        let _ = write!(name, "={}", digest(&(clients.mode, &*clients.checks)));
+    }
+    name
 }
 
 fn mtls_suffix(tls_listener: &Listener) -> &'static str {
-    let clients = tls_listener.protocol.tls().and_then(|server| server.clients.as_ref());
-    if clients.is_some_and(|clients| clients.mode == ClientMode::AllowValidOnly) { "?guarded" } else { "" }
+    if enforced_validation(tls_listener).is_some() { "?guarded" } else { "" }
+}
+
+/// A listener's client validation, unless it serves every client.
+fn enforced_validation(tls_listener: &Listener) -> Option<&ClientValidation> {
+    let clients = tls_listener.protocol.tls()?.clients.as_deref();
+    clients.filter(|clients| clients.mode != ClientMode::AllowInsecureFallback)
 }
 
 /// The prefix of the names of a listener's virtual hosts.
@@ -50,11 +66,12 @@ pub(crate) fn host_prefix(id: &ListenerId) -> String {
     format!("{}/", listener_id(id))
 }
 
-/// The name of a cluster variant, for listeners with this client certificate and these TLS defaults.
+/// The name of a cluster variant, for listeners with this client certificate, these TLS defaults and this HTTP/1 format.
 pub(crate) fn cluster(
     cluster: &Cluster,
     client_certificate: Option<&Certificate>,
     tls_defaults: Option<&BackendTlsDefaults>,
+    http1: Http1Format,
     variant: ClusterVariant,
 ) -> Arc<str> {
     let mut name = cluster.key.to_string();
@@ -64,6 +81,8 @@ pub(crate) fn cluster(
     if let Some(defaults) = tls_defaults {
         let _ = write!(name, "?tls={}", digest(defaults));
     }
+    name.push_str(if http1.preserves_case { "?preserve-case" } else { "" });
+    name.push_str(if http1.drops_trailers { "?no-trailers" } else { "" });
     name.push_str(match variant {
         ClusterVariant::Plain => "",
         ClusterVariant::Retries => "?retries",
@@ -71,6 +90,14 @@ pub(crate) fn cluster(
         ClusterVariant::Mirror => "?mirror",
     });
     name.into()
+}
+
+/// The name of a cluster's EDS resource: its backend's, unless its policy lays the endpoints out differently.
+pub(crate) fn assignment(cluster: &Cluster) -> Arc<str> {
+    match EndpointLayout::of(&cluster.policy).is_shared() {
+        true => endpoints(&cluster.key.endpoints),
+        false => cluster.key.to_string().into(),
+    }
 }
 
 /// A content-derived name for a part of the model.

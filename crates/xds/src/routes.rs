@@ -26,11 +26,12 @@ use std::sync::Arc;
 use portcullis_ads::Resource;
 use portcullis_model::{
     BackendTlsDefaults, Certificate, ClientValidation, Cluster, ClusterKey, HostPattern, Listener, Locality,
-    Origin, Rule, Statistics, WeightedBackend,
+    Origin, Rule, Statistics, UpstreamProtocol, WeightedBackend,
 };
 
 use crate::backends::Backends;
 use crate::clusters::load_balancing::hashes_source_address;
+use crate::connection_options::Http1Format;
 use crate::{clusters, names};
 
 #[cfg(test)]
@@ -56,6 +57,8 @@ pub(crate) struct UsedCluster {
     pub(crate) tls_defaults: Option<Arc<BackendTlsDefaults>>,
     /// The optional statistics.
     pub(crate) statistics: Statistics,
+    /// The listener's HTTP/1 settings, if the cluster is for HTTP.
+    pub(crate) http1: Http1Format,
     pub(crate) variant: ClusterVariant,
 }
 
@@ -194,10 +197,13 @@ impl<'m> UpstreamRecorder<'m> {
         let backend_certificate = cluster.tls.as_ref().and_then(|tls| tls.identity.as_ref());
         let client_certificate = backend_certificate.or(listener.client_certificate.as_ref());
         let tls_defaults = listener.backend_tls.clone().filter(|_| cluster.tls.is_some());
+        let is_http = matches!(key.protocol, UpstreamProtocol::Http1 | UpstreamProtocol::Http2);
+        let http1 = if is_http { Http1Format::of(&listener.client.http1) } else { Http1Format::default() };
         let name = names::cluster(
             cluster,
             client_certificate.map(|certificate| &**certificate),
             tls_defaults.as_deref(),
+            http1,
             variant,
         );
         let presented = client_certificate.filter(|_| cluster.tls.is_some()).cloned();
@@ -207,6 +213,7 @@ impl<'m> UpstreamRecorder<'m> {
             client_certificate: presented,
             tls_defaults,
             statistics,
+            http1,
             variant,
         };
         self.used.borrow_mut().push((Arc::clone(&name), used));

@@ -2,8 +2,11 @@
 
 use std::path::Path;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use envoy_types::pb::envoy::extensions::transport_sockets::tls::v3::certificate_validation_context::TrustChainVerification;
 use envoy_types::pb::envoy::extensions::transport_sockets::tls::v3::common_tls_context::ValidationContextType;
+use envoy_types::pb::envoy::extensions::transport_sockets::tls::v3::downstream_tls_context::SessionTicketKeysType;
 use envoy_types::pb::envoy::extensions::transport_sockets::tls::v3::subject_alt_name_matcher::SanType;
 use envoy_types::pb::envoy::extensions::transport_sockets::tls::v3::tls_parameters::TlsProtocol;
 use envoy_types::pb::envoy::extensions::transport_sockets::tls::v3::{
@@ -12,17 +15,20 @@ use envoy_types::pb::envoy::extensions::transport_sockets::tls::v3::{
 };
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use portcullis_model::{
-    CaSet, Certificate, ClientMode, ClientValidation, HostPattern, Named, SubjectName, TlsOptions, TlsServer,
-    TlsVersion, Trust, UpstreamName, UpstreamTls,
+    CaSet, Certificate, CertificateChecks, ClientMode, ClientValidation, HostPattern, Named, SanKind,
+    SanMatch, SessionResumption, SubjectName, TlsOptions, TlsServer, TlsVersion, Trust, UpstreamName,
+    UpstreamTls,
 };
 
 use crate::routes::UpstreamRecorder;
 use crate::secrets;
-use crate::values::{ads_config_source, boolean, exact, file, matcher, text};
+use crate::values::{ads_config_source, boolean, exact, file, hex, matcher, number, string_match, text};
 
-/// A listener's TLS context, offering these ALPN protocols.
+/// A listener's TLS context, offering these ALPN protocols. Sessions are not shared with any other context, so none is
+/// resumed under other rules than those that it was verified by.
 pub(crate) fn downstream(
     server: &TlsServer,
+    resumption: Option<SessionResumption>,
     alpn: Vec<String>,
     upstreams: &UpstreamRecorder<'_>,
 ) -> DownstreamTlsContext {
@@ -47,8 +53,13 @@ pub(crate) fn downstream(
     };
     DownstreamTlsContext {
         common_tls_context: Some(common),
-        require_client_certificate: validated
-            .map(|clients| boolean(clients.mode == ClientMode::AllowValidOnly)),
+        require_client_certificate: validated.map(|clients| {
+            boolean(matches!(clients.mode, ClientMode::AllowValidOnly | ClientMode::RequireAny))
+        }),
+        disable_stateful_session_resumption: resumption.is_some_and(|allowed| !allowed.stateful),
+        session_ticket_keys_type: resumption
+            .filter(|allowed| !allowed.stateless)
+            .map(|_| SessionTicketKeysType::DisableStatelessSessionResumption(true)),
         ..DownstreamTlsContext::default()
     }
 }
@@ -58,17 +69,58 @@ pub(crate) fn alpn(options: &TlsOptions) -> Vec<String> {
     names(&options.alpn)
 }
 
+/// Whether clients with an invalid certificate are served.
+pub(crate) fn accepts_untrusted(mode: ClientMode) -> bool {
+    matches!(mode, ClientMode::AllowInsecureFallback | ClientMode::RequireAny)
+}
+
 fn client_validation(clients: &ClientValidation) -> CertificateValidationContext {
-    let verification = match clients.mode {
-        ClientMode::AllowValidOnly => TrustChainVerification::VerifyTrustChain,
-        ClientMode::VerifyIfGiven | ClientMode::RequireAny => TrustChainVerification::VerifyTrustChain, // TODO(17)
-        ClientMode::AllowInsecureFallback => TrustChainVerification::AcceptUntrusted,
+    let verification = match accepts_untrusted(clients.mode) {
+        true => TrustChainVerification::AcceptUntrusted,
+        false => TrustChainVerification::VerifyTrustChain,
     };
+    let context = match clients.authorities.all().next() {
+        Some(_) => CertificateValidationContext {
+            trusted_ca: Some(text(ca_bundle_pem(&clients.authorities))),
+            ..certificate_checks(&clients.checks)
+        },
+        None => trusting_nobody(),
+    };
+    CertificateValidationContext { trust_chain_verification: verification.into(), ..context }
+}
+
+/// Without a CA, Envoy would neither require nor verify a certificate. So it gets one that has signed nothing and is not
+/// named to clients, and a hash that no certificate has.
+fn trusting_nobody() -> CertificateValidationContext {
     CertificateValidationContext {
-        trusted_ca: Some(text(ca_bundle_pem(&clients.authorities))),
-        trust_chain_verification: verification.into(),
+        trusted_ca: Some(text(include_str!("tls/placeholder_ca.pem").to_owned())),
+        suppress_client_ca_list: true,
+        verify_certificate_hash: vec![hex(&[0; 32])],
         ..CertificateValidationContext::default()
     }
+}
+
+fn certificate_checks(checks: &CertificateChecks) -> CertificateValidationContext {
+    CertificateValidationContext {
+        match_typed_subject_alt_names: checks.subject_alt_names.iter().map(client_name).collect(),
+        verify_certificate_hash: checks.certificate_hashes.iter().map(|hash| hex(hash)).collect(),
+        verify_certificate_spki: checks.spki_hashes.iter().map(|hash| STANDARD.encode(hash)).collect(),
+        crl: (!checks.crls.is_empty()).then(|| text(checks.crls.join("\n"))),
+        only_verify_leaf_cert_crl: checks.crl_leaf_only,
+        allow_expired_certificate: checks.allow_expired,
+        ..CertificateValidationContext::default()
+    }
+}
+
+fn client_name(name: &SanMatch) -> SubjectAltNameMatcher {
+    let (kind, oid) = match &name.kind {
+        SanKind::Dns => (SanType::Dns, ""),
+        SanKind::Email => (SanType::Email, ""),
+        SanKind::IpAddress => (SanType::IpAddress, ""),
+        SanKind::Uri => (SanType::Uri, ""),
+        SanKind::Other(oid) => (SanType::OtherName, &**oid),
+    };
+    SubjectAltNameMatcher { oid: oid.to_owned(), ..subject(kind, string_match(&name.value)) }
 }
 
 fn ca_bundle_pem(set: &CaSet) -> String {
@@ -85,9 +137,11 @@ pub(crate) fn upstream(
     // Per-endpoint names are not supported (`Capabilities::endpoint_names`). The empty name matches no certificate.
     let sni = match &tls.server_name {
         UpstreamName::Given(name) => name.as_str(),
-        UpstreamName::OfEndpoints(_) | UpstreamName::OfRequest => "", // TODO(17)
+        UpstreamName::OfEndpoints(_) | UpstreamName::OfRequest => "",
     };
-    let expected = match tls.names.is_empty() {
+    // The cluster's HTTP options then set the SNI and the expected name.
+    let is_per_request = tls.server_name == UpstreamName::OfRequest;
+    let expected = match tls.names.is_empty() && !is_per_request {
         true => vec![subject(SanType::Dns, exact(sni))],
         false => tls.names.iter().map(subject_name).collect(),
     };
@@ -110,6 +164,8 @@ pub(crate) fn upstream(
     UpstreamTlsContext {
         common_tls_context: Some(common),
         sni: sni.to_owned(),
+        // A resumed session is not verified again, and may have been verified for another host.
+        max_session_keys: is_per_request.then(|| number(0)),
         ..UpstreamTlsContext::default()
     }
 }

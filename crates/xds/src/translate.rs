@@ -12,6 +12,7 @@ use portcullis_ads::{Resource, ResourceType, Snapshot};
 use portcullis_model::{BindAddress, Certificate, Endpoints, HostPattern, Model, Origin, Port, Transport};
 
 use crate::backends::Backends;
+use crate::endpoints::EndpointLayout;
 use crate::routes::{
     self, Scheme, TableSource, UpstreamRecorder, UsedCluster, UsedClusters, VirtualHostCache,
 };
@@ -164,9 +165,14 @@ impl Translator {
         let assign = || {
             let eds_endpoints =
                 endpoints.as_ref().filter(|endpoints| !endpoints::has_dns_names(endpoints))?;
-            Some(endpoints::resource(eds_endpoints, &self.settings.locality))
+            Some(endpoints::resource(&used.cluster, eds_endpoints, &self.settings.locality))
         };
-        let assignment = with_same_endpoints.map_or_else(assign, |previous| previous.assignment.clone());
+        let has_same_layout = |previous: &&CachedCluster| {
+            EndpointLayout::of(&previous.used.cluster.policy) == EndpointLayout::of(&used.cluster.policy)
+        };
+        let assignment = with_same_endpoints
+            .filter(has_same_layout)
+            .map_or_else(assign, |previous| previous.assignment.clone());
         let still_uses_eds =
             previous.filter(|previous| previous.assignment.is_some() && assignment.is_some());
         let resource =

@@ -5,13 +5,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use envoy_types::pb::envoy::config::core::v3::{
-    Address, AggregatedConfigSource, ConfigSource, DataSource, Pipe, SocketAddress, TransportSocket, address,
-    config_source, data_source, socket_address, transport_socket,
+    Address, AggregatedConfigSource, ConfigSource, DataSource, Pipe, SocketAddress, TransportSocket,
+    TypedExtensionConfig, address, config_source, data_source, socket_address, transport_socket,
+};
+use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::{
+    HttpFilter, http_filter,
 };
 use envoy_types::pb::envoy::r#type::matcher::v3::{RegexMatcher, StringMatcher, string_matcher};
+use envoy_types::pb::envoy::r#type::v3::Percent;
 use envoy_types::pb::google::protobuf::{self, Any};
 use portcullis_ads::Resource;
-use portcullis_model::{Origin, Pattern, ValueMatch};
+use portcullis_model::{Origin, Pattern, StringMatch, ValueMatch};
 use prost::{Message, Name};
 
 /// Gives one of our messages the type name of the Envoy message that it encodes.
@@ -32,6 +36,15 @@ pub(crate) use encoded_as;
 /// Packs a message into an `Any`. The encoding is deterministic if the message has no hash maps.
 pub(crate) fn any<M: Message + Name>(message: &M) -> Any {
     Any { type_url: M::type_url(), value: message.encode_to_vec() }
+}
+
+pub(crate) fn extension<M: Message + Name>(name: &str, config: &M) -> TypedExtensionConfig {
+    TypedExtensionConfig { name: name.to_owned(), typed_config: Some(any(config)) }
+}
+
+pub(crate) fn http_filter<M: Message + Name>(name: &str, config: &M) -> HttpFilter {
+    let config_type = Some(http_filter::ConfigType::TypedConfig(any(config)));
+    HttpFilter { name: name.to_owned(), config_type, ..HttpFilter::default() }
 }
 
 #[cfg(test)]
@@ -60,6 +73,15 @@ pub(crate) fn duration(duration: Duration) -> protobuf::Duration {
         seconds: i64::try_from(duration.as_secs()).unwrap_or(i64::MAX),
         nanos: i32::try_from(duration.subsec_nanos()).unwrap_or_default(),
     }
+}
+
+/// For the durations that Envoy rejects below a millisecond.
+pub(crate) fn positive_duration(time: Duration) -> protobuf::Duration {
+    duration(time.max(Duration::from_millis(1)))
+}
+
+pub(crate) fn percent(value: impl Into<f64>) -> Percent {
+    Percent { value: value.into() }
 }
 
 /// The config source for all references: the ADS stream.
@@ -110,6 +132,10 @@ pub(crate) fn bytes(content: Vec<u8>) -> DataSource {
     DataSource { specifier: Some(data_source::Specifier::InlineBytes(content)), ..DataSource::default() }
 }
 
+pub(crate) fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
 pub(crate) fn transport_socket<M: Message + Name>(name: &str, message: &M) -> TransportSocket {
     TransportSocket {
         name: name.to_owned(),
@@ -132,6 +158,20 @@ pub(crate) fn exact(text: &str) -> StringMatcher {
 
 pub(crate) fn matcher(pattern: string_matcher::MatchPattern) -> StringMatcher {
     StringMatcher { match_pattern: Some(pattern), ignore_case: false }
+}
+
+pub(crate) fn string_match(condition: &StringMatch) -> StringMatcher {
+    use string_matcher::MatchPattern;
+    matcher(match condition {
+        // Envoy rejects an empty prefix or suffix.
+        StringMatch::Prefix(text) | StringMatch::Suffix(text) if text.is_empty() => {
+            MatchPattern::SafeRegex(regex("(?s).*"))
+        }
+        StringMatch::Exact(text) => MatchPattern::Exact(text.to_string()),
+        StringMatch::Prefix(text) => MatchPattern::Prefix(text.to_string()),
+        StringMatch::Suffix(text) => MatchPattern::Suffix(text.to_string()),
+        StringMatch::Regex(expression) => MatchPattern::SafeRegex(pattern(expression)),
+    })
 }
 
 pub(crate) fn value_match(value: &ValueMatch) -> StringMatcher {

@@ -8,15 +8,14 @@ use envoy_types::pb::envoy::config::core::v3::{CidrRange, TypedExtensionConfig};
 use envoy_types::pb::envoy::config::rbac::v3::permission::{Rule, Set};
 use envoy_types::pb::envoy::config::rbac::v3::{Permission, Policy, Principal, Rbac, principal, rbac};
 use envoy_types::pb::envoy::extensions::filters::http::rbac::v3::Rbac as RbacFilter;
-use envoy_types::pb::envoy::extensions::filters::http::upstream_codec::v3::UpstreamCodec;
-use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::{
-    HttpFilter, http_filter,
-};
+use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::HttpFilter;
 use envoy_types::pb::envoy::extensions::rbac::matchers::upstream_ip_port::v3::UpstreamIpPortMatcher;
-use envoy_types::pb::google::protobuf::Any;
+use envoy_types::pb::envoy::r#type::matcher::v3::AddressMatcher;
+use envoy_types::pb::xds::core::v3::CidrRange as XdsRange;
+use ipnet::IpNet;
 use portcullis_model::UpstreamScope;
 
-use crate::values::{any, number};
+use crate::values::{any, http_filter, number};
 
 /// What access logs show in `%RESPONSE_CODE_DETAILS%`.
 const POLICY: &str = "blocked-backend-address";
@@ -39,9 +38,9 @@ const BLOCKED: [Network; 9] = [
 /// IPv4-mapped addresses would bypass the IPv4 networks, and no AAAA record has a reason to hold one.
 const IPV4_MAPPED: Network = (IpAddr::V6(Ipv4Addr::UNSPECIFIED.to_ipv6_mapped()), 96);
 
-/// Adds the filter to a cluster's upstream filters, unless no address is blocked.
-pub(super) fn add_filter(filters: &mut Vec<HttpFilter>, scope: &UpstreamScope) {
-    let UpstreamScope::Network { allowed, .. } = scope else { return };
+/// The upstream filter. `None` if no address is blocked.
+pub(super) fn filter(scope: &UpstreamScope) -> Option<HttpFilter> {
+    let UpstreamScope::Network { allowed, .. } = scope else { return None };
     let mut conditions = vec![in_any(BLOCKED)];
     if !allowed.is_empty() {
         let is_allowed = in_any(allowed.iter().map(|network| (network.network(), network.prefix_len())));
@@ -51,13 +50,36 @@ pub(super) fn add_filter(filters: &mut Vec<HttpFilter>, scope: &UpstreamScope) {
     let principals = vec![Principal { identifier: Some(principal::Identifier::Any(true)) }];
     let policies = [(POLICY.to_owned(), Policy { permissions, principals, ..Policy::default() })].into();
     let rules = Some(Rbac { action: rbac::Action::Deny.into(), policies, ..Rbac::default() });
-    if filters.is_empty() {
-        filters.push(filter("envoy.filters.http.upstream_codec", any(&UpstreamCodec {})));
+    Some(http_filter("envoy.filters.http.upstream_rbac", &RbacFilter { rules, ..RbacFilter::default() }))
+}
+
+/// Matches the blocked addresses, for a dynamic resolver to drop from DNS responses. Its hosts have several addresses, of which
+/// [`filter`] sees only the first. `None` if no address is blocked.
+pub(super) fn matcher(scope: &UpstreamScope) -> Option<AddressMatcher> {
+    let UpstreamScope::Network { allowed, .. } = scope else { return None };
+    let network = |(address, length): Network| IpNet::new(address, length).ok();
+    let blocked = BLOCKED.into_iter().filter_map(network).flat_map(|blocked| without(blocked, allowed));
+    let range = |network: IpNet| XdsRange {
+        address_prefix: network.network().to_string(),
+        prefix_len: Some(number(network.prefix_len().into())),
+    };
+    Some(AddressMatcher {
+        ranges: blocked.chain(network(IPV4_MAPPED)).map(range).collect(),
+        invert_match: false,
+    })
+}
+
+/// The parts of a network that are not allowed.
+fn without(network: IpNet, allowed: &[IpNet]) -> Vec<IpNet> {
+    if allowed.iter().any(|other| other.contains(&network)) {
+        return Vec::new();
     }
-    filters.insert(
-        0,
-        filter("envoy.filters.http.upstream_rbac", any(&RbacFilter { rules, ..RbacFilter::default() })),
-    );
+    match network.subnets(network.prefix_len() + 1) {
+        Ok(halves) if allowed.iter().any(|other| network.contains(other)) => {
+            halves.flat_map(|half| without(half, allowed)).collect()
+        }
+        _ => vec![network],
+    }
 }
 
 /// Matches if the selected host is in one of the networks.
@@ -76,11 +98,6 @@ fn permission(rule: Rule) -> Permission {
     Permission { rule: Some(rule) }
 }
 
-fn filter(name: &str, config: Any) -> HttpFilter {
-    let config_type = Some(http_filter::ConfigType::TypedConfig(config));
-    HttpFilter { name: name.to_owned(), config_type, ..HttpFilter::default() }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -92,6 +109,19 @@ mod tests {
             IpAddr::V6(address) => (address, length),
         };
         (address.to_bits(), u128::MAX.checked_shr(length.into()).unwrap_or(0))
+    }
+
+    #[test]
+    fn allowed_networks_are_cut_out_of_a_blocked_one() {
+        let networks =
+            |list: &str| list.split_whitespace().map(|one| one.parse().unwrap()).collect::<Vec<IpNet>>();
+        for (allowed, expected) in [
+            ("10.0.0.0/8 ::/0", "127.0.0.0/8"),
+            ("0.0.0.0/0", ""),
+            ("127.64.0.0/10", "127.0.0.0/10 127.128.0.0/9"),
+        ] {
+            assert_eq!(without("127.0.0.0/8".parse().unwrap(), &networks(allowed)), networks(expected));
+        }
     }
 
     #[test]

@@ -1,45 +1,188 @@
 //! A cluster's load balancer, and the hash keys of the proxies that use it.
 
 use envoy_types::pb::envoy::config::cluster::v3::cluster::LbPolicy;
+use envoy_types::pb::envoy::config::cluster::v3::{LoadBalancingPolicy, load_balancing_policy};
+use envoy_types::pb::envoy::config::core::v3::{AsyncDataSource, async_data_source};
 use envoy_types::pb::envoy::config::route::v3::route_action::HashPolicy;
 use envoy_types::pb::envoy::config::route::v3::route_action::hash_policy::{
-    ConnectionProperties, Header, PolicySpecifier,
+    ConnectionProperties, Cookie, CookieAttribute, Header, PolicySpecifier, QueryParameter,
 };
-use portcullis_model::{Cluster, HashKey, LoadBalancer, UpstreamProtocol};
+use envoy_types::pb::envoy::extensions::dynamic_modules::v3::DynamicModuleConfig;
+use envoy_types::pb::envoy::extensions::load_balancing_policies::client_side_weighted_round_robin::v3::ClientSideWeightedRoundRobin;
+use envoy_types::pb::envoy::extensions::load_balancing_policies::common::v3::locality_lb_config::{
+    LocalityConfigSpecifier, LocalityWeightedLbConfig,
+};
+use envoy_types::pb::envoy::extensions::load_balancing_policies::common::v3::{
+    LocalityLbConfig, OrcaOobReportingConfig, SlowStartConfig,
+};
+use envoy_types::pb::envoy::extensions::load_balancing_policies::dynamic_modules::v3::DynamicModulesLoadBalancerConfig;
+use envoy_types::pb::envoy::extensions::load_balancing_policies::least_request::v3::LeastRequest;
+use envoy_types::pb::envoy::extensions::load_balancing_policies::maglev::v3::Maglev;
+use envoy_types::pb::envoy::extensions::load_balancing_policies::override_host::v3::OverrideHost;
+use envoy_types::pb::envoy::extensions::load_balancing_policies::override_host::v3::override_host::OverrideHostSource;
+use envoy_types::pb::envoy::extensions::load_balancing_policies::random::v3::Random;
+use envoy_types::pb::envoy::extensions::load_balancing_policies::round_robin::v3::RoundRobin;
+use envoy_types::pb::envoy::extensions::load_balancing_policies::wrr_locality::v3::WrrLocality;
+use envoy_types::pb::google::protobuf::{Any, FloatValue, StringValue, UInt64Value};
+use portcullis_model::{
+    BackendUtilization, Cluster, HashKey, HeaderName, LoadBalancer, LoadBalancerModule, TrafficPolicy,
+    UpstreamProtocol,
+};
+use prost::{Message, Name};
 
-/// Envoy's load balancer. Consistent hashing is Maglev, as in Envoy Gateway.
-pub(super) fn policy(balancer: &LoadBalancer) -> LbPolicy {
-    match balancer {
-        LoadBalancer::ConsistentHash(_) => LbPolicy::Maglev,
-        _ => LbPolicy::LeastRequest, // TODO(17)
-    }
-}
+use crate::values::{boolean, duration, extension, file};
 
-/// The policy of a cluster of DNS names, whose addresses no readiness probe checks. Envoy's TCP proxy may retry the
+/// The balancer of a cluster of DNS names, whose addresses no readiness probe checks. Envoy's TCP proxy may retry the
 /// address that has just failed, unless round robin moves it on.
-pub(super) fn policy_for_dns_names(cluster: &Cluster) -> LbPolicy {
-    match (&cluster.policy.load_balancer, cluster.key.protocol) {
-        (LoadBalancer::EngineDefault, UpstreamProtocol::Tcp | UpstreamProtocol::Tls) => LbPolicy::RoundRobin,
-        (balancer, _) => policy(balancer),
+pub(super) fn default_for_dns_names(cluster: &Cluster) -> LbPolicy {
+    match cluster.key.protocol {
+        UpstreamProtocol::Tcp | UpstreamProtocol::Tls => LbPolicy::RoundRobin,
+        UpstreamProtocol::Http1 | UpstreamProtocol::Http2 | UpstreamProtocol::Udp => LbPolicy::LeastRequest,
     }
 }
 
-/// The hash key of HTTP requests. It is set on the cluster, so that changing it touches no route table.
+/// The load balancer that replaces a cluster's default `lb_policy`. `None` if the policy says nothing about balancing.
+/// If `has_weighted_groups`, it first selects a locality by weight.
+pub(super) fn policy(policy: &TrafficPolicy, has_weighted_groups: bool) -> Option<LoadBalancingPolicy> {
+    let TrafficPolicy { load_balancer, slow_start, zones, endpoint_override, .. } = policy;
+    let is_default = *load_balancer == LoadBalancer::EngineDefault && slow_start.is_none();
+    if is_default && zones.is_none() && endpoint_override.is_empty() {
+        return None;
+    }
+    let algorithm = algorithm(policy, has_weighted_groups.then_some(LocalityWeightedLbConfig {}));
+    if endpoint_override.is_empty() {
+        return Some(algorithm);
+    }
+    let source = |name: &HeaderName| OverrideHostSource { header: name.as_str().to_owned(), metadata: None };
+    let config = OverrideHost {
+        override_host_sources: endpoint_override.iter().map(source).collect(),
+        fallback_policy: Some(algorithm),
+        ..OverrideHost::default()
+    };
+    Some(named("override_host", &config))
+}
+
+fn algorithm(policy: &TrafficPolicy, weighted: Option<LocalityWeightedLbConfig>) -> LoadBalancingPolicy {
+    let slow_start_config = policy.slow_start.filter(|window| !window.is_zero()).map(|window| {
+        SlowStartConfig { slow_start_window: Some(duration(window)), ..SlowStartConfig::default() }
+    });
+    let locality_lb_config = weighted.map(|config| LocalityLbConfig {
+        locality_config_specifier: Some(LocalityConfigSpecifier::LocalityWeightedLbConfig(config)),
+    });
+    match &policy.load_balancer {
+        LoadBalancer::EngineDefault | LoadBalancer::LeastRequest => named(
+            "least_request",
+            &LeastRequest { slow_start_config, locality_lb_config, ..LeastRequest::default() },
+        ),
+        LoadBalancer::RoundRobin => {
+            named("round_robin", &RoundRobin { slow_start_config, locality_lb_config })
+        }
+        LoadBalancer::Random => named("random", &Random { locality_lb_config }),
+        LoadBalancer::ConsistentHash(hash) => {
+            let table_size = Some(UInt64Value { value: hash.table_size.into() });
+            named(
+                "maglev",
+                &Maglev { table_size, locality_weighted_lb_config: weighted, ..Maglev::default() },
+            )
+        }
+        LoadBalancer::BackendUtilization(utilization) => {
+            let config = ClientSideWeightedRoundRobin { slow_start_config, ..by_utilization(utilization) };
+            let picker = named("client_side_weighted_round_robin", &config);
+            match weighted {
+                Some(_) => named("wrr_locality", &WrrLocality { endpoint_picking_policy: Some(picker) }),
+                None => picker,
+            }
+        }
+        LoadBalancer::DynamicModule(module) => named("dynamic_modules", &dynamic_module(module)),
+    }
+}
+
+fn named<M: Message + Name>(name: &str, config: &M) -> LoadBalancingPolicy {
+    let config = extension(&format!("envoy.load_balancing_policies.{name}"), config);
+    LoadBalancingPolicy {
+        policies: vec![load_balancing_policy::Policy { typed_extension_config: Some(config) }],
+    }
+}
+
+fn by_utilization(utilization: &BackendUtilization) -> ClientSideWeightedRoundRobin {
+    let out_of_band = utilization.out_of_band.as_ref();
+    ClientSideWeightedRoundRobin {
+        blackout_period: Some(duration(utilization.blackout_period)),
+        weight_expiration_period: Some(duration(utilization.expiration_period)),
+        weight_update_period: Some(duration(utilization.update_period)),
+        error_utilization_penalty: Some(FloatValue {
+            value: utilization.error_penalty_percent as f32 / 100.0,
+        }),
+        metric_names_for_computing_utilization: utilization
+            .metric_names
+            .iter()
+            .map(ToString::to_string)
+            .collect(),
+        enable_oob_load_report: out_of_band.map(|_| boolean(true)),
+        oob_reporting_period: out_of_band.map(|reports| duration(reports.period)),
+        oob_reporting_config: out_of_band.map(|reports| OrcaOobReportingConfig {
+            port_value: reports.port.map_or(0, u32::from),
+            authority: reports.authority.as_deref().unwrap_or_default().to_owned(),
+            transport_socket_match_criteria: None,
+        }),
+        slow_start_config: None,
+    }
+}
+
+fn dynamic_module(module: &LoadBalancerModule) -> DynamicModulesLoadBalancerConfig {
+    let local = |path: &str| AsyncDataSource {
+        specifier: Some(async_data_source::Specifier::Local(file(path.as_ref()))),
+    };
+    let string = |json: &str| Any {
+        type_url: "type.googleapis.com/google.protobuf.StringValue".to_owned(),
+        value: StringValue { value: json.to_owned() }.encode_to_vec(),
+    };
+    DynamicModulesLoadBalancerConfig {
+        dynamic_module_config: Some(DynamicModuleConfig {
+            name: module.name.to_string(),
+            module: module.path.as_deref().map(local),
+            ..DynamicModuleConfig::default()
+        }),
+        lb_policy_name: module.policy_name.to_string(),
+        lb_policy_config: module.config.as_deref().map(string),
+    }
+}
+
+/// The hash keys of HTTP requests. They are set on the cluster, so that changing them touches no route table.
 pub(super) fn http_hash_policy(balancer: &LoadBalancer) -> Vec<HashPolicy> {
     let LoadBalancer::ConsistentHash(hash) = balancer else { return Vec::new() };
-    let key = match hash.keys.first() {
-        None | Some(HashKey::Cookie(_) | HashKey::QueryParameter(_)) => return Vec::new(), // TODO(17)
-        Some(HashKey::Header(name)) => {
+    hash.keys
+        .iter()
+        .map(|key| HashPolicy { policy_specifier: Some(hash_key(key)), terminal: false })
+        .collect()
+}
+
+fn hash_key(key: &HashKey) -> PolicySpecifier {
+    match key {
+        HashKey::Header(name) => {
             PolicySpecifier::Header(Header { header_name: name.as_str().to_owned(), regex_rewrite: None })
         }
-        Some(HashKey::SourceAddress) => {
+        HashKey::SourceAddress => {
             PolicySpecifier::ConnectionProperties(ConnectionProperties { source_ip: true })
         }
-    };
-    vec![HashPolicy { policy_specifier: Some(key), terminal: false }]
+        HashKey::QueryParameter(name) => {
+            PolicySpecifier::QueryParameter(QueryParameter { name: name.to_string() })
+        }
+        HashKey::Cookie(cookie) => {
+            let attributes = cookie.attributes.iter();
+            let attributes = attributes
+                .map(|(name, value)| CookieAttribute { name: name.to_string(), value: value.to_string() });
+            PolicySpecifier::Cookie(Cookie {
+                name: cookie.name.to_string(),
+                ttl: cookie.ttl.map(duration),
+                path: String::new(),
+                attributes: attributes.collect(),
+            })
+        }
+    }
 }
 
 /// Whether TCP and UDP listeners have to hash the client's address for this balancer. They have no other key.
 pub(crate) fn hashes_source_address(balancer: &LoadBalancer) -> bool {
-    *balancer == LoadBalancer::ConsistentHash(portcullis_model::ConsistentHash::by(HashKey::SourceAddress))
+    matches!(balancer, LoadBalancer::ConsistentHash(hash) if hash.keys.contains(&HashKey::SourceAddress))
 }

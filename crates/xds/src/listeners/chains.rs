@@ -7,6 +7,7 @@ use portcullis_model::{BindAddress, HostPattern, L4Routes, Listener, ListenerPro
 
 use super::http::{self, Downstream};
 use super::{l4, plaintext};
+use crate::connection_options::unless_zero;
 use crate::names;
 use crate::routes::{Hostnames, UpstreamRecorder, domain, routable_hostnames};
 use crate::settings::Settings;
@@ -58,13 +59,13 @@ impl PortContext<'_> {
         FilterChain {
             name: table.to_string(),
             filter_chain_match: Some(FilterChainMatch { transport_protocol, ..FilterChainMatch::default() }),
-            filters: vec![http::manager(
+            filters: http::network_filters(
                 &table,
                 &Downstream::Plaintext,
                 listeners,
                 self.upstreams,
                 self.settings,
-            )],
+            ),
             ..FilterChain::default()
         }
     }
@@ -77,7 +78,7 @@ impl PortContext<'_> {
             }
             ListenerProtocol::TlsTerminate(server, routes) => {
                 self.chains_by_sni(listener, routes, |chain| match server {
-                    Some(server) => with_tls(chain, server, self.upstreams),
+                    Some(server) => with_tls(chain, listener, server, self.upstreams),
                     None => FilterChain { filters: Vec::new(), ..chain },
                 })
             }
@@ -103,14 +104,8 @@ impl PortContext<'_> {
             (ListenerProtocol::Http3(_), Some(port)) => Downstream::TlsWithQuic(server, port),
             _ => Downstream::Tls(server),
         };
-        with_tls(
-            FilterChain {
-                filters: vec![http::manager(&table, &downstream, &[listener], self.upstreams, self.settings)],
-                ..chain
-            },
-            server,
-            self.upstreams,
-        )
+        let filters = http::network_filters(&table, &downstream, &[listener], self.upstreams, self.settings);
+        with_tls(FilterChain { filters, ..chain }, listener, server, self.upstreams)
     }
 
     /// A chain for each server name that may select a different route.
@@ -150,7 +145,17 @@ fn sni_chain(name: String, pattern: &HostPattern) -> FilterChain {
 }
 
 /// Adds TLS termination to a chain.
-fn with_tls(chain: FilterChain, server: &TlsServer, upstreams: &UpstreamRecorder<'_>) -> FilterChain {
-    let context = tls::downstream(server, tls::alpn(&server.options), upstreams);
-    FilterChain { transport_socket: Some(transport_socket("envoy.transport_sockets.tls", &context)), ..chain }
+fn with_tls(
+    chain: FilterChain,
+    listener: &Listener,
+    server: &TlsServer,
+    upstreams: &UpstreamRecorder<'_>,
+) -> FilterChain {
+    let context =
+        tls::downstream(server, listener.client.tls.resumption, tls::alpn(&server.options), upstreams);
+    FilterChain {
+        transport_socket: Some(transport_socket("envoy.transport_sockets.tls", &context)),
+        transport_socket_connect_timeout: listener.client.timeouts.tls_handshake.and_then(unless_zero),
+        ..chain
+    }
 }

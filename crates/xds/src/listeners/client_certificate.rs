@@ -1,51 +1,101 @@
-//! `x-forwarded-client-cert`: backends get a verified client certificate, and never an unverified one or a client's own header.
+//! `x-forwarded-client-cert`: backends get a verified client certificate, and never an unverified one. A client's own header is
+//! forwarded only if the listener says so.
 
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::header_mutation::Action;
 use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::HttpConnectionManager;
 use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::{
     ForwardClientCertConfig, ForwardClientCertDetails, SetCurrentClientCertDetails,
 };
-use portcullis_model::ClientMode;
+use portcullis_model::{CertificateDetail, ClientMode, XfccMode, XfccOptions};
 
+use super::header_mutations::{remove, set};
 use crate::header_matcher::{action, when_header};
-use crate::routes::header_with_operators;
+use crate::tls::accepts_untrusted;
 use crate::values::{any, boolean};
 
 const HEADER: &str = "x-forwarded-client-cert";
+/// Holds the result of the verification where the client's own [`HEADER`] has to be kept.
+const VERIFIED_HEADER: &str = "x-portcullis-verified";
+const DEFAULT_DETAILS: [CertificateDetail; 3] =
+    [CertificateDetail::Subject, CertificateDetail::Dns, CertificateDetail::Uri];
 
-/// Where unverified clients are accepted, the early header mutations that put the result of the verification into the header,
-/// for the matcher of [`forward`]. Envoy then replaces or removes the header.
-pub(super) fn early_mutations(mode: Option<ClientMode>) -> Vec<Action> {
-    if mode != Some(ClientMode::AllowInsecureFallback) {
-        return Vec::new();
-    }
-    let is_verified = header_with_operators(HEADER, "%CEL(connection.peer_certificate_valid)%");
-    vec![Action::Remove(HEADER.to_owned()), Action::Append(is_verified)]
+/// A listener's handling of the header.
+pub(super) struct CertificateForwarding<'o> {
+    mode: XfccMode,
+    details: &'o [CertificateDetail],
+    /// Whether a connection may have a certificate that is not valid. Envoy would treat it as mTLS.
+    accepts_untrusted: bool,
 }
 
-/// Sets what the connection manager forwards. `mode` is `None` if clients are not asked for a certificate.
-pub(super) fn forward(manager: &mut HttpConnectionManager, mode: Option<ClientMode>) {
-    let details = SetCurrentClientCertDetails {
-        subject: Some(boolean(true)),
-        dns: true,
-        uri: true,
-        ..SetCurrentClientCertDetails::default()
-    };
-    manager.forward_client_cert_details = ForwardClientCertDetails::Sanitize.into();
-    match mode {
-        None => {}
-        Some(
-            ClientMode::AllowValidOnly | ClientMode::VerifyIfGiven | ClientMode::RequireAny, /* TODO(17) */
-        ) => {
-            manager.forward_client_cert_details = ForwardClientCertDetails::SanitizeSet.into();
-            manager.set_current_client_cert_details = Some(details);
+impl<'o> CertificateForwarding<'o> {
+    /// `clients` is `None` if clients are not asked for a certificate.
+    pub(super) fn new(clients: Option<ClientMode>, options: Option<&'o XfccOptions>) -> Self {
+        let default_mode = if clients.is_some() { XfccMode::SanitizeSet } else { XfccMode::Sanitize };
+        CertificateForwarding {
+            mode: options.map_or(default_mode, |options| options.mode),
+            details: options.map_or(&DEFAULT_DETAILS[..], |options| &options.details),
+            accepts_untrusted: clients.is_some_and(accepts_untrusted),
         }
-        Some(ClientMode::AllowInsecureFallback) => {
-            let set = ForwardClientCertConfig {
-                forward_client_cert_details: ForwardClientCertDetails::SanitizeSet.into(),
-                set_current_client_cert_details: Some(details),
-            };
-            manager.forward_client_cert_matcher = Some(when_header(HEADER, "true", action(any(&set))));
+    }
+
+    /// The header that tells the connection manager's matcher whether the certificate is valid, if that matters.
+    fn verdict_header(&self) -> Option<&'static str> {
+        let header = match self.mode {
+            XfccMode::Sanitize | XfccMode::AlwaysForwardOnly => None,
+            // Envoy then replaces or removes it.
+            XfccMode::SanitizeSet => Some(HEADER),
+            XfccMode::ForwardOnly | XfccMode::AppendForward => Some(VERIFIED_HEADER),
+        };
+        header.filter(|_| self.accepts_untrusted)
+    }
+
+    /// The early header mutations that record the result of the verification.
+    pub(super) fn early_mutations(&self) -> impl Iterator<Item = Action> {
+        let record = |header| [remove(header), set(header, "%CEL(connection.peer_certificate_valid)%")];
+        self.verdict_header().into_iter().flat_map(record)
+    }
+
+    /// The header of [`Self::early_mutations`] that a filter has to remove.
+    pub(super) fn leftover_header(&self) -> Option<&'static str> {
+        self.verdict_header().filter(|header| *header != HEADER)
+    }
+
+    /// Sets what the connection manager forwards.
+    pub(super) fn configure(&self, manager: &mut HttpConnectionManager) {
+        let config = self.config();
+        match self.verdict_header() {
+            Some(header) => {
+                manager.forward_client_cert_details = ForwardClientCertDetails::Sanitize.into();
+                manager.forward_client_cert_matcher = Some(when_header(header, "true", action(any(&config))));
+            }
+            None => {
+                manager.forward_client_cert_details = config.forward_client_cert_details;
+                manager.set_current_client_cert_details = config.set_current_client_cert_details;
+            }
+        }
+    }
+
+    fn config(&self) -> ForwardClientCertConfig {
+        let mode = match self.mode {
+            XfccMode::Sanitize => ForwardClientCertDetails::Sanitize,
+            XfccMode::ForwardOnly => ForwardClientCertDetails::ForwardOnly,
+            XfccMode::AppendForward => ForwardClientCertDetails::AppendForward,
+            XfccMode::SanitizeSet => ForwardClientCertDetails::SanitizeSet,
+            XfccMode::AlwaysForwardOnly => ForwardClientCertDetails::AlwaysForwardOnly,
+        };
+        let has = |detail| self.details.contains(&detail);
+        let details = SetCurrentClientCertDetails {
+            subject: Some(boolean(has(CertificateDetail::Subject))),
+            cert: has(CertificateDetail::Cert),
+            chain: has(CertificateDetail::Chain),
+            dns: has(CertificateDetail::Dns),
+            uri: has(CertificateDetail::Uri),
+            ..SetCurrentClientCertDetails::default()
+        };
+        let adds_entry = matches!(self.mode, XfccMode::AppendForward | XfccMode::SanitizeSet);
+        ForwardClientCertConfig {
+            forward_client_cert_details: mode.into(),
+            set_current_client_cert_details: adds_entry.then_some(details),
         }
     }
 }

@@ -42,7 +42,8 @@ pub(super) fn for_listeners(
         filters = apply_move(filters, filter_move);
     }
     let filters = filters.into_iter().map(|(_, filter)| filter);
-    let last = [super::connection_auth::filter(), upgrades::filter(), router(listeners, upstreams)];
+    let request_id = listeners.first().and_then(|first| first.client.headers.request_id);
+    let last = [super::connection_auth::filter(), upgrades::filter(request_id), router(listeners, upstreams)];
     [authority::check()].into_iter().chain(filters).chain(last).collect()
 }
 
@@ -82,7 +83,8 @@ fn grpc_stats() -> HttpFilter {
 /// The router, which is always the last filter.
 pub(super) fn router(listeners: &[&Arc<Listener>], upstreams: &UpstreamRecorder<'_>) -> HttpFilter {
     let upstream_log = access_log::for_listeners(listeners, LogPoint::Attempts, upstreams);
-    let router = Router { suppress_envoy_headers: true, upstream_log, ..Router::default() };
+    let suppress_envoy_headers = !listeners.first().is_some_and(|first| first.client.headers.envoy_headers);
+    let router = Router { suppress_envoy_headers, upstream_log, ..Router::default() };
     HttpFilter {
         name: "envoy.filters.http.router".to_owned(),
         config_type: Some(http_filter::ConfigType::TypedConfig(any(&router))),

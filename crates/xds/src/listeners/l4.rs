@@ -13,10 +13,12 @@ use envoy_types::pb::envoy::r#type::v3::hash_policy::{PolicySpecifier, SourceIp}
 use portcullis_model::{HostPattern, L4Route, L4Routes, Listener, Target};
 use portcullis_routing::L4Table;
 
+use super::connection_limit;
 use crate::access_log::{self, LogPoint};
+use crate::connection_options::unless_zero;
 use crate::names;
 use crate::routes::UpstreamRecorder;
-use crate::values::{any, number};
+use crate::values::{any, duration, number};
 
 /// If an endpoint cannot be reached, one other is tried.
 const CONNECT_ATTEMPTS: u32 = 2;
@@ -63,12 +65,15 @@ pub(super) fn network_filters(
         access_log: access_log::for_listeners(&[listener], LogPoint::Requests, upstreams),
         max_connect_attempts: Some(number(CONNECT_ATTEMPTS)),
         cluster_specifier: Some(ClusterSpecifier::WeightedClusters(WeightedCluster { clusters })),
+        idle_timeout: listener.client.timeouts.tcp_idle.map(duration),
+        max_downstream_connection_duration: listener.client.connection.max_duration.and_then(unless_zero),
         ..TcpProxy::default()
     };
-    vec![Filter {
+    let proxy = Filter {
         name: "envoy.filters.network.tcp_proxy".to_owned(),
         config_type: Some(filter::ConfigType::TypedConfig(any(&proxy))),
-    }]
+    };
+    connection_limit::before(proxy, listener)
 }
 
 #[cfg(test)]

@@ -23,6 +23,8 @@ const ALPN: &str = "h3";
 /// The interval of keepalive pings while a request is open. It is below the 30 s idle timeout of common clients. After six
 /// pings without other traffic, Envoy doubles it each time.
 const PING_INTERVAL: Duration = Duration::from_secs(20);
+/// Stands for a disabled timeout. It is the longest idle timeout that Envoy negotiates.
+const MAX_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The QUIC listener of a port. `None` if no HTTP/3 listener of the port has a certificate.
 pub(super) fn listener(
@@ -38,10 +40,16 @@ pub(super) fn listener(
     let fallback_server = quic_listeners.iter().find_map(|(_, server)| *server)?;
     let chain = |(listener, server): &(&Arc<Listener>, Option<&TlsServer>)| match server {
         Some(server) => http3_chain(address, listener, server, settings, upstreams),
-        None => {
-            with_tls(listener, http::misdirected(listener, settings, upstreams), fallback_server, upstreams)
-        }
+        None => with_tls(
+            listener,
+            vec![http::misdirected(listener, settings, upstreams)],
+            fallback_server,
+            upstreams,
+        ),
     };
+    let timeouts = || quic_listeners.iter().map(|(listener, _)| listener.client.timeouts);
+    let idle_timeout = longest(timeouts().map(|timeouts| timeouts.http_idle), settings.idle_timeout);
+    let handshake_timeout = longest(timeouts().map(|timeouts| timeouts.tls_handshake), settings.head_timeout);
     Some(EnvoyListener {
         name: name.to_owned(),
         address: Some(udp(socket_address)),
@@ -49,17 +57,27 @@ pub(super) fn listener(
         udp_listener_config: Some(UdpListenerConfig {
             quic_options: Some(QuicProtocolOptions {
                 quic_protocol_options: Some(protocol_options(settings)),
-                idle_timeout: Some(duration(settings.idle_timeout)),
-                crypto_handshake_timeout: Some(duration(settings.head_timeout)),
+                idle_timeout: Some(duration(idle_timeout)),
+                crypto_handshake_timeout: Some(duration(handshake_timeout)),
                 ..QuicProtocolOptions::default()
             }),
             downstream_socket_config: Some(socket_config()),
             ..UdpListenerConfig::default()
         }),
+        per_connection_buffer_limit_bytes: port.socket_options().buffer_bytes.map(number),
         filter_chains: quic_listeners.iter().map(chain).collect(),
         access_log: access_log::for_connections(port, upstreams),
         ..EnvoyListener::default()
     })
+}
+
+/// QUIC has one timeout for all listeners of a port, so it gets the longest of theirs. It cannot be disabled.
+fn longest(timeouts: impl Iterator<Item = Option<Duration>>, default: Duration) -> Duration {
+    let effective = |timeout: Option<Duration>| match timeout {
+        Some(Duration::ZERO) => MAX_TIMEOUT,
+        timeout => timeout.unwrap_or(default),
+    };
+    timeouts.map(effective).max().unwrap_or(default)
 }
 
 /// A listener that owns hostnames on this port, with its TLS settings if it serves HTTP/3. An HTTPS listener is
@@ -94,20 +112,21 @@ fn http3_chain(
 ) -> FilterChain {
     let tcp_address = BindAddress { transport: Transport::Tcp, ..*address };
     let table = names::tls_routes(&tcp_address, listener);
-    let manager = http::manager(&table, &Downstream::Quic(server), &[listener], upstreams, settings);
-    with_tls(listener, manager, server, upstreams)
+    let filters = http::network_filters(&table, &Downstream::Quic(server), &[listener], upstreams, settings);
+    with_tls(listener, filters, server, upstreams)
 }
 
 /// A chain for a listener's server names. A listener without an HTTP/3 certificate presents another listener's and
 /// serves nothing: a QUIC chain cannot close connections, and without a chain a broader listener would get them.
 fn with_tls(
     listener: &Listener,
-    manager: Filter,
+    filters: Vec<Filter>,
     server: &TlsServer,
     upstreams: &UpstreamRecorder<'_>,
 ) -> FilterChain {
+    let resumption = listener.client.tls.resumption;
     let transport = QuicDownstreamTransport {
-        downstream_tls_context: Some(tls::downstream(server, vec![ALPN.to_owned()], upstreams)),
+        downstream_tls_context: Some(tls::downstream(server, resumption, vec![ALPN.to_owned()], upstreams)),
         // Early data can be replayed.
         enable_early_data: Some(boolean(false)),
         ..QuicDownstreamTransport::default()
@@ -119,7 +138,7 @@ fn with_tls(
     FilterChain {
         name: names::listener_id(&listener.id),
         filter_chain_match: Some(FilterChainMatch { server_names, ..FilterChainMatch::default() }),
-        filters: vec![manager],
+        filters,
         transport_socket: Some(transport_socket("envoy.transport_sockets.quic", &transport)),
         ..FilterChain::default()
     }

@@ -3,9 +3,7 @@
 //! Envoy responds 403 to an upgrade that it is not configured for, and has no wildcard. So every upgrade passes the connection
 //! manager, and all filters, as a WebSocket upgrade. [`ORIGINAL_UPGRADE_HEADER`] holds the client's value until [`filter`] restores it.
 
-use envoy_types::pb::envoy::config::common::mutation_rules::v3::{
-    HeaderMutation as Mutation, header_mutation::Action,
-};
+use envoy_types::pb::envoy::config::common::mutation_rules::v3::header_mutation::Action;
 use envoy_types::pb::envoy::config::core::v3::header_value_option::HeaderAppendAction;
 use envoy_types::pb::envoy::config::core::v3::{HeaderValueOption, TypedExtensionConfig};
 use envoy_types::pb::envoy::config::rbac::v3::{
@@ -25,8 +23,10 @@ use envoy_types::pb::envoy::extensions::filters::network::http_connection_manage
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use envoy_types::pb::envoy::r#type::matcher::v3::{FilterStateMatcher, StringMatcher, filter_state_matcher};
 use envoy_types::pb::google::protobuf::Any;
+use portcullis_model::RequestIdMode;
 
 use super::connection_auth::filter_state_value;
+use super::header_mutations::{list, remove, set};
 use crate::header_matcher::{action, when_header};
 use crate::routes::header_with_operators;
 use crate::routes::matching::header;
@@ -49,6 +49,9 @@ const WEBSOCKET_KEY: &str = concat!(
     "%CEL(request.protocol.startsWith('HTTP/1') ? '' : ",
     r"re.extract(request.id, '^([0-f]+)-([0-f]+)-([0-f]+)-([0-f]+)-([0-f])', '\\1\\2\\3\\4\\5A=='))%"
 );
+
+/// Holds a random ID for [`WEBSOCKET_KEY`] where the request ID may be missing or the client's.
+const NONCE_HEADER: &str = "x-portcullis-nonce";
 
 /// The one upgrade type of the connection manager.
 pub(super) fn config() -> UpgradeConfig {
@@ -77,10 +80,10 @@ pub(super) fn early_mutations() -> [Action; 4] {
 }
 
 /// The filter that prepares an upgrade for the backend. It has to follow all filters that authorize requests.
-pub(super) fn filter() -> HttpFilter {
+pub(super) fn filter(request_id: Option<RequestIdMode>) -> HttpFilter {
     // Only HTTP/1.1 has upgrades, and most HTTP/2 servers lack extended CONNECT.
     let states = vec![alpn("http/1.1"), filter_state_value(CLIENT_VERSION, "envoy.string", "%PROTOCOL%")];
-    let filters = [set_filter_state(states), any(&deny_unsupported()), any(&backend_headers())];
+    let filters = [set_filter_state(states), any(&deny_unsupported()), any(&backend_headers(request_id))];
     let named = |config| TypedExtensionConfig { name: "step".to_owned(), typed_config: Some(config) };
     let filter_chain = Some(FilterChainConfiguration { typed_config: filters.map(named).into() });
     let run = action(any(&ExecuteFilterAction { filter_chain, ..ExecuteFilterAction::default() }));
@@ -99,10 +102,19 @@ pub(crate) fn for_http2_backend() -> (String, Any) {
 }
 
 /// Restores the client's protocol, and adds the key of a WebSocket.
-fn backend_headers() -> HeaderMutation {
-    let key = Action::Append(header_with_operators("sec-websocket-key", WEBSOCKET_KEY));
-    let actions = [replace_upgrade(&format!("%REQ({ORIGINAL_UPGRADE_HEADER})%")), key];
-    let request_mutations = actions.map(|action| Mutation { action: Some(action) }).into();
+fn backend_headers(request_id: Option<RequestIdMode>) -> HeaderMutation {
+    let mut actions = vec![replace_upgrade(&format!("%REQ({ORIGINAL_UPGRADE_HEADER})%"))];
+    if matches!(request_id, None | Some(RequestIdMode::Generate)) {
+        actions.push(set("sec-websocket-key", WEBSOCKET_KEY));
+    } else {
+        let key = WEBSOCKET_KEY.replace("request.id", &format!("request.headers['{NONCE_HEADER}']"));
+        actions.extend([
+            set(NONCE_HEADER, "%UNIQUE_ID%"),
+            set("sec-websocket-key", &key),
+            remove(NONCE_HEADER),
+        ]);
+    }
+    let request_mutations = list(actions);
     let mutations = Mutations { request_mutations, ..Mutations::default() };
     HeaderMutation { mutations: Some(mutations), ..HeaderMutation::default() }
 }

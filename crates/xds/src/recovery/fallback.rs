@@ -73,7 +73,8 @@ fn rejects_more_connections(protocol: &ListenerProtocol, earlier: &ListenerProto
 
 /// Whether a TLS server may reject clients that an earlier one accepts, by certificate or TLS version.
 fn is_stricter(server: &TlsServer, earlier: &TlsServer) -> bool {
-    let validates = server.clients.as_ref().is_some_and(|clients| clients.mode == ClientMode::AllowValidOnly);
+    let validates =
+        server.clients.as_ref().is_some_and(|clients| clients.mode != ClientMode::AllowInsecureFallback);
     (validates && server.clients != earlier.clients)
         || server.options.min_version > earlier.options.min_version
 }

@@ -24,6 +24,8 @@ pub(crate) struct VirtualHostCache(HashMap<ListenerId, ListenerHosts>);
 struct ListenerHosts {
     /// The listener's settings that all its virtual hosts depend on.
     without_routes: Listener,
+    /// The name that its TLS connections must have.
+    connection_name: String,
     hosts: HashMap<HostPattern, CachedHost>,
 }
 
@@ -48,10 +50,18 @@ impl VirtualHostCache {
     /// Starts rebuilding a listener. Its cached virtual hosts are kept if only its routes changed.
     pub(super) fn begin_update(&mut self, listener: &Listener) -> CacheUpdate<'_> {
         let without_routes = without_routes(listener);
-        let empty = || ListenerHosts { without_routes: without_routes.clone(), hosts: HashMap::new() };
+        let connection_name = crate::names::tls_listener(listener);
+        let empty = || ListenerHosts {
+            without_routes: without_routes.clone(),
+            connection_name: String::new(),
+            hosts: HashMap::new(),
+        };
         let cached = self.0.entry(listener.id.clone()).or_insert_with(empty);
         let previous = std::mem::take(&mut cached.hosts);
-        let previous = if cached.without_routes == without_routes { previous } else { HashMap::new() };
+        let is_unchanged =
+            cached.without_routes == without_routes && cached.connection_name == connection_name;
+        cached.connection_name = connection_name;
+        let previous = if is_unchanged { previous } else { HashMap::new() };
         cached.without_routes = without_routes;
         cached.hosts.reserve(previous.len());
         CacheUpdate { hosts: &mut cached.hosts, previous }
@@ -104,8 +114,8 @@ impl CacheUpdate<'_> {
     }
 }
 
-/// A listener without its routes, which are compared per virtual host, and without TLS settings, which do not
-/// affect them.
+/// A listener without its routes, which are compared per virtual host, and without TLS settings, which affect
+/// them only through the name of its connections.
 fn without_routes(listener: &Listener) -> Listener {
     Listener {
         protocol: ListenerProtocol::Http,

@@ -73,3 +73,16 @@ pub(crate) async fn http3(port: u16, ca: &TestCa, path: &str, headers: Headers<'
     }
     response.map(|()| body)
 }
+
+/// Opens a WebSocket with extended CONNECT (RFC 8441) in plaintext, and returns the body of the response.
+pub(crate) async fn websocket_over_http2(port: u16) -> String {
+    let stream = TokioIo::new(tcp(port).await);
+    let (mut sender, connection) = conn::http2::handshake(TokioExecutor::new(), stream).await.unwrap();
+    tokio::spawn(connection);
+    // A first request brings the server's settings.
+    let uri = format!("http://{HOST}/");
+    collect(sender.send_request(request(&uri, &[], Empty::<Bytes>::new())).await.unwrap()).await;
+    let connect = Request::connect(uri).extension(hyper::ext::Protocol::from_static("websocket"));
+    let response = sender.send_request(connect.body(Empty::new()).unwrap()).await.unwrap();
+    String::from_utf8(collect(response).await.into_body()).unwrap()
+}

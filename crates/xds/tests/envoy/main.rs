@@ -3,8 +3,14 @@
 
 mod blocked_addresses;
 mod bootstrap;
+mod client_connections;
+mod client_requests;
+mod client_tls;
 mod clients;
+mod cluster_connections;
+mod cluster_health;
 mod compression;
+mod echo;
 mod fixture;
 mod models;
 mod nacks;

@@ -1,7 +1,7 @@
 //! Topology-aware routing in fleets: each proxy gets the endpoints that are preferred on its node and in its zone.
 //!
 //! Proxies cannot read their Node, so the controller selects for them. A fleet is translated once, and only the
-//! resources that hold endpoints with hints are built again for a locality.
+//! resources that hold endpoints with hints or zone-aware routing are built again for a locality.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -42,7 +42,10 @@ impl LocalSnapshots {
                 let locality = Locality { zone: location.zone.clone(), node: location.node.clone() };
                 let endpoints = hinted.iter().filter_map(|all| self.preferred(translator, all, &locality));
                 let replacements = [
-                    (translator.endpoints_type(), endpoints.collect()),
+                    (
+                        translator.endpoints_type(),
+                        endpoints.chain(translator.cluster_endpoints_in(&locality)).collect(),
+                    ),
                     (ResourceType::Cluster, translator.inline_clusters_in(model, &locality)),
                 ];
                 with_replaced(common, replacements).map(Arc::new)

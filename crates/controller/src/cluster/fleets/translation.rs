@@ -78,6 +78,14 @@ impl FleetTranslator {
         }
     }
 
+    /// The EDS resources of the latest model that belong to one Envoy cluster, for a proxy in this locality.
+    pub(super) fn cluster_endpoints_in(&self, locality: &Locality) -> Vec<Arc<Resource>> {
+        match self {
+            Self::Envoy(translator) => translator.cluster_endpoints_in(locality),
+            Self::Native(_) => Vec::new(),
+        }
+    }
+
     /// The Envoy clusters of the latest model that contain their endpoints, for a proxy in this locality.
     pub(super) fn inline_clusters_in(&self, model: &Model, locality: &Locality) -> Vec<Arc<Resource>> {
         match self {

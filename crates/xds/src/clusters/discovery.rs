@@ -1,0 +1,79 @@
+//! Where a cluster's endpoints come from, if not from EDS: its own list, DNS, or the host of each request.
+
+use std::time::Duration;
+
+use envoy_types::pb::envoy::config::cluster::v3::cluster::{
+    self, ClusterDiscoveryType, CustomClusterType, DiscoveryType,
+};
+use envoy_types::pb::envoy::extensions::clusters::common::dns::v3::DnsLookupFamily;
+use envoy_types::pb::envoy::extensions::clusters::dns::v3::DnsCluster;
+use envoy_types::pb::envoy::extensions::clusters::dynamic_forward_proxy::v3::ClusterConfig;
+use envoy_types::pb::envoy::extensions::clusters::dynamic_forward_proxy::v3::cluster_config::ClusterImplementationSpecifier;
+use envoy_types::pb::envoy::extensions::common::dynamic_forward_proxy::v3::DnsCacheConfig;
+use envoy_types::pb::google::protobuf::{self, Any};
+use portcullis_model::{DnsFamily, DnsOptions, UpstreamScope};
+
+use super::blocked_addresses;
+use crate::names;
+use crate::values::{any, duration};
+
+/// Envoy rejects a millisecond or less.
+const MIN_REFRESH_RATE: Duration = Duration::from_millis(2);
+
+/// The type of a cluster that lists its addresses.
+pub(super) fn inline() -> ClusterDiscoveryType {
+    ClusterDiscoveryType::Type(DiscoveryType::Static.into())
+}
+
+/// The type of a cluster that lists DNS names.
+pub(super) fn dns(options: &DnsOptions) -> ClusterDiscoveryType {
+    // Each address is a host of its own. As one logical host they would get Happy Eyeballs, but no load balancing.
+    let config = DnsCluster {
+        dns_lookup_family: lookup_family(options).0.into(),
+        respect_dns_ttl: !options.ignore_ttl,
+        dns_refresh_rate: refresh_rate(options),
+        ..DnsCluster::default()
+    };
+    custom("envoy.clusters.dns", any(&config))
+}
+
+/// The type of a cluster that resolves the host of each request. It needs no filter in the connection manager.
+pub(super) fn dynamic_resolver(options: &DnsOptions, scope: &UpstreamScope) -> ClusterDiscoveryType {
+    // A cache always uses the TTL, but not below a minimum, which must be a second or more.
+    let fixed_rate = options.refresh_rate.filter(|_| options.ignore_ttl);
+    let cache = DnsCacheConfig {
+        // Clusters share the cache with this name, and Envoy rejects one whose settings differ.
+        name: format!("portcullis_{}", names::digest(&(options, format!("{scope:?}")))),
+        dns_lookup_family: lookup_family(options).1.into(),
+        dns_refresh_rate: refresh_rate(options),
+        dns_min_refresh_rate: fixed_rate.map(|rate| duration(rate.max(Duration::from_secs(1)))),
+        resolved_address_filter: blocked_addresses::matcher(scope),
+        ..DnsCacheConfig::default()
+    };
+    let config = ClusterConfig {
+        // Envoy would insist on verifying the request's host, also if the TLS settings name another or there are none.
+        allow_insecure_cluster_options: true,
+        allow_coalesced_connections: false,
+        cluster_implementation_specifier: Some(ClusterImplementationSpecifier::DnsCacheConfig(cache)),
+    };
+    custom("envoy.clusters.dynamic_forward_proxy", any(&config))
+}
+
+fn custom(name: &str, config: Any) -> ClusterDiscoveryType {
+    ClusterDiscoveryType::ClusterType(CustomClusterType { name: name.to_owned(), typed_config: Some(config) })
+}
+
+fn refresh_rate(options: &DnsOptions) -> Option<protobuf::Duration> {
+    options.refresh_rate.map(|rate| duration(rate.max(MIN_REFRESH_RATE)))
+}
+
+/// The family in both of Envoy's enumerations. Its own default prefers IPv6, which most pod networks lack.
+fn lookup_family(options: &DnsOptions) -> (DnsLookupFamily, cluster::DnsLookupFamily) {
+    match options.family.unwrap_or(DnsFamily::Ipv4Preferred) {
+        DnsFamily::Ipv4 => (DnsLookupFamily::V4Only, cluster::DnsLookupFamily::V4Only),
+        DnsFamily::Ipv6 => (DnsLookupFamily::V6Only, cluster::DnsLookupFamily::V6Only),
+        DnsFamily::Ipv4Preferred => (DnsLookupFamily::V4Preferred, cluster::DnsLookupFamily::V4Preferred),
+        DnsFamily::Ipv6Preferred => (DnsLookupFamily::Auto, cluster::DnsLookupFamily::Auto),
+        DnsFamily::Both => (DnsLookupFamily::All, cluster::DnsLookupFamily::All),
+    }
+}

@@ -1,0 +1,124 @@
+//! Active health checks.
+
+use std::sync::Arc;
+
+use envoy_types::pb::envoy::config::core::v3::health_check::{
+    GrpcHealthCheck, HealthChecker, HttpHealthCheck, Payload, TcpHealthCheck, TlsOptions, payload,
+};
+use envoy_types::pb::envoy::config::core::v3::{HealthCheck as EnvoyHealthCheck, RequestMethod};
+use envoy_types::pb::envoy::extensions::health_check::event_sinks::file::v3::HealthCheckEventFileSink;
+use envoy_types::pb::envoy::r#type::v3::{CodecClientType, Int64Range};
+use envoy_types::pb::google::protobuf::{StringValue, UInt64Value};
+use portcullis_model::{Cluster, HealthCheck, HealthEvent, HttpProbe, Probe, UpstreamProtocol};
+use prost::Message;
+
+use crate::routes::header_with_operators;
+use crate::values::{duration, extension, hex, number, positive_duration};
+
+/// How much of a response is searched for the expected body, in bytes.
+const SEARCHED_BODY_BYTES: u64 = 64 * 1024;
+
+/// The health check of a cluster's endpoints.
+pub(super) fn health_check(check: &HealthCheck, cluster: &Cluster) -> EnvoyHealthCheck {
+    let is_http2 = cluster.key.protocol == UpstreamProtocol::Http2;
+    let (checker, alpn) = match &check.probe {
+        Probe::Http(probe) => (
+            HealthChecker::HttpHealthCheck(http(probe, is_http2)),
+            Some(if is_http2 { "h2" } else { "http/1.1" }),
+        ),
+        Probe::Tcp { send, receive } => {
+            let (send, receive) = (payload_of(send), payload_of(receive).into_iter().collect());
+            (
+                HealthChecker::TcpHealthCheck(TcpHealthCheck { send, receive, proxy_protocol_config: None }),
+                None,
+            )
+        }
+        Probe::Grpc { service } => (grpc(service, cluster), Some("h2")),
+    };
+    let logs = |event| check.log.as_ref().is_some_and(|log| log.events.contains(&event));
+    let sink = |path: &Arc<str>| {
+        let config = HealthCheckEventFileSink { event_log_path: path.to_string() };
+        extension("envoy.health_check.event_sinks.file", &config)
+    };
+    EnvoyHealthCheck {
+        timeout: Some(positive_duration(check.timeout)),
+        interval: Some(positive_duration(check.interval)),
+        // Envoy would check a cluster that has had no request only once a minute.
+        no_traffic_interval: Some(positive_duration(check.interval)),
+        initial_jitter: check.initial_jitter.map(duration),
+        healthy_threshold: Some(number(check.healthy_threshold)),
+        unhealthy_threshold: Some(number(check.unhealthy_threshold)),
+        event_logger: check.log.iter().flat_map(|log| &log.files).map(sink).collect(),
+        always_log_health_check_failures: logs(HealthEvent::Failure),
+        always_log_health_check_success: logs(HealthEvent::Success),
+        // A check has a fixed protocol, so the endpoint must not select another.
+        tls_options: alpn
+            .filter(|_| cluster.tls.is_some())
+            .map(|protocol| TlsOptions { alpn_protocols: vec![protocol.to_owned()] }),
+        health_checker: Some(checker),
+        ..EnvoyHealthCheck::default()
+    }
+}
+
+fn http(probe: &HttpProbe, is_http2: bool) -> HttpHealthCheck {
+    let ranges = |statuses: &[u16]| {
+        statuses
+            .iter()
+            .map(|&status| Int64Range { start: status.into(), end: i64::from(status) + 1 })
+            .collect()
+    };
+    HttpHealthCheck {
+        // An endpoint's own name takes precedence, if its assignment has one.
+        host: probe.host.as_ref().unwrap_or(&probe.default_host).to_string(),
+        method: RequestMethod::from_str_name(&probe.method).unwrap_or(RequestMethod::Get).into(),
+        path: probe.path.to_string(),
+        send: payload_of(&probe.body),
+        receive: payload_of(&probe.expected_body).into_iter().collect(),
+        response_buffer_size: Some(UInt64Value { value: SEARCHED_BODY_BYTES }),
+        expected_statuses: ranges(&probe.expected_statuses),
+        retriable_statuses: ranges(&probe.retriable_statuses),
+        codec_client_type: if is_http2 { CodecClientType::Http2 } else { CodecClientType::Http1 }.into(),
+        ..HttpHealthCheck::default()
+    }
+}
+
+/// Envoy rejects its gRPC checker on a cluster that is not HTTP/2. There, an HTTP/2 check makes the same call.
+fn grpc(service: &str, cluster: &Cluster) -> HealthChecker {
+    /// A `HealthCheckResponse` with the status SERVING.
+    const SERVING: &[u8] = &[0x08, 0x01];
+    // Envoy's default is the cluster's name, which is not a valid authority.
+    let backend = &cluster.key.endpoints.origin;
+    let authority = format!("{}.{}", backend.name, backend.namespace);
+    if cluster.key.protocol == UpstreamProtocol::Http2 {
+        let service_name = service.to_owned();
+        return HealthChecker::GrpcHealthCheck(GrpcHealthCheck {
+            service_name,
+            authority,
+            initial_metadata: Vec::new(),
+        });
+    }
+    // A `HealthCheckRequest` has the same one field.
+    let request = StringValue { value: service.to_owned() }.encode_to_vec();
+    let headers = [("content-type", "application/grpc"), ("te", "trailers")];
+    HealthChecker::HttpHealthCheck(HttpHealthCheck {
+        host: authority,
+        method: RequestMethod::Post.into(),
+        path: "/grpc.health.v1.Health/Check".to_owned(),
+        request_headers_to_add: headers.map(|(name, value)| header_with_operators(name, value)).into(),
+        send: payload_of(&grpc_frame(&request)),
+        receive: payload_of(&grpc_frame(SERVING)).into_iter().collect(),
+        codec_client_type: CodecClientType::Http2.into(),
+        ..HttpHealthCheck::default()
+    })
+}
+
+/// An uncompressed, length-prefixed gRPC message.
+fn grpc_frame(message: &[u8]) -> Vec<u8> {
+    let length = u32::try_from(message.len()).unwrap_or(u32::MAX).to_be_bytes();
+    [&[0][..], &length, message].concat()
+}
+
+/// `None` if there are no bytes. It is in hex, because Envoy's TCP check does not send a binary payload.
+fn payload_of(bytes: &[u8]) -> Option<Payload> {
+    (!bytes.is_empty()).then(|| Payload { payload: Some(payload::Payload::Text(hex(bytes))) })
+}

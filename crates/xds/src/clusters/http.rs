@@ -1,0 +1,134 @@
+//! The HTTP protocol options of a cluster, with its upstream filters.
+
+use std::time::Duration;
+
+use envoy_types::pb::envoy::config::core::v3::{
+    Http2ProtocolOptions, HttpProtocolOptions as CommonOptions, KeepaliveSettings,
+    UpstreamHttpProtocolOptions,
+};
+use envoy_types::pb::envoy::extensions::filters::http::upstream_codec::v3::UpstreamCodec;
+use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::HttpFilter;
+use envoy_types::pb::envoy::extensions::upstreams::http::v3::HttpProtocolOptions;
+use envoy_types::pb::envoy::extensions::upstreams::http::v3::http_protocol_options::explicit_http_config::ProtocolConfig;
+use envoy_types::pb::envoy::extensions::upstreams::http::v3::http_protocol_options::{
+    AutoHttpConfig, ExplicitHttpConfig, UpstreamProtocolOptions, UseDownstreamHttpConfig,
+};
+use portcullis_model::{Cluster, Trust, UpstreamName, UpstreamProtocol, UpstreamTls};
+
+use super::{load_balancing, overload};
+use crate::connection_options::{self, PING_TIMEOUT, unless_zero};
+use crate::filters::mirror;
+use crate::routes::{ClusterVariant, UsedCluster, default_retries};
+use crate::settings::MAX_HEADER_FIELDS;
+use crate::values::{duration, http_filter, number};
+
+/// The idle timeout of HTTP/1 connections. It is shorter than that of common backends, so that no request is sent
+/// on a connection that the backend is closing.
+const HTTP1_IDLE: Duration = Duration::from_secs(4);
+/// The idle timeout of HTTP/2 connections, as in the native proxy. It is shorter than [`PING_INTERVAL`], so idle
+/// connections are rarely pinged, which gRPC servers object to.
+const HTTP2_IDLE: Duration = Duration::from_secs(60);
+/// The interval of keepalive pings to HTTP/2 endpoints. gRPC servers treat less than five minutes as abuse.
+const PING_INTERVAL: Duration = Duration::from_secs(360);
+
+/// The options of a cluster with these TLS settings, whose upstream filters begin with `guard`. `None` for L4.
+pub(super) fn options(
+    used: &UsedCluster,
+    tls: Option<&UpstreamTls>,
+    guard: Option<HttpFilter>,
+) -> Option<HttpProtocolOptions> {
+    let is_http = matches!(used.cluster.key.protocol, UpstreamProtocol::Http1 | UpstreamProtocol::Http2);
+    is_http.then(|| HttpProtocolOptions {
+        upstream_protocol_options: Some(protocol(used, tls)),
+        common_http_protocol_options: Some(common(used)),
+        upstream_http_protocol_options: tls.and_then(names_from_request),
+        hash_policy: load_balancing::http_hash_policy(&used.cluster.policy.load_balancer),
+        retry_policy: (used.variant == ClusterVariant::Retries).then(default_retries),
+        http_filters: upstream_filters(used, guard),
+        ..HttpProtocolOptions::default()
+    })
+}
+
+fn protocol(used: &UsedCluster, tls: Option<&UpstreamTls>) -> UpstreamProtocolOptions {
+    let policy = &used.cluster.policy;
+    let is_http2 = used.cluster.key.protocol == UpstreamProtocol::Http2;
+    let http1 = used.http1.protocol_options();
+    let http2 = connection_options::http2(default_http2(is_http2), &policy.http2);
+    // Envoy cannot omit ALPN. With a fixed protocol it offers that one alone.
+    let negotiates_alpn = tls.is_some_and(|tls| !tls.alpn.as_ref().is_some_and(Vec::is_empty));
+    let explicit = |config| {
+        UpstreamProtocolOptions::ExplicitHttpConfig(ExplicitHttpConfig { protocol_config: Some(config) })
+    };
+    if policy.use_client_protocol {
+        UpstreamProtocolOptions::UseDownstreamProtocolConfig(UseDownstreamHttpConfig {
+            http_protocol_options: Some(http1),
+            http2_protocol_options: Some(http2),
+            http3_protocol_options: None,
+        })
+    } else if is_http2 {
+        explicit(ProtocolConfig::Http2ProtocolOptions(http2))
+    } else if negotiates_alpn {
+        UpstreamProtocolOptions::AutoConfig(AutoHttpConfig {
+            http_protocol_options: Some(http1),
+            http2_protocol_options: Some(http2),
+            ..AutoHttpConfig::default()
+        })
+    } else {
+        explicit(ProtocolConfig::HttpProtocolOptions(http1))
+    }
+}
+
+/// Keepalive detects dead endpoints of gRPC calls, which have no idle timeout.
+fn default_http2(has_keepalive: bool) -> Http2ProtocolOptions {
+    let keepalive = KeepaliveSettings {
+        interval: Some(duration(PING_INTERVAL)),
+        timeout: Some(duration(PING_TIMEOUT)),
+        ..KeepaliveSettings::default()
+    };
+    Http2ProtocolOptions {
+        allow_connect: true,
+        connection_keepalive: has_keepalive.then_some(keepalive),
+        ..Http2ProtocolOptions::default()
+    }
+}
+
+fn common(used: &UsedCluster) -> CommonOptions {
+    let options = &used.cluster.policy.connection;
+    let idle = if used.cluster.key.protocol == UpstreamProtocol::Http1 { HTTP1_IDLE } else { HTTP2_IDLE };
+    let max_requests = if used.variant == ClusterVariant::SingleUse { Some(1) } else { options.max_requests };
+    CommonOptions {
+        idle_timeout: Some(duration(options.idle_timeout.unwrap_or(idle))),
+        max_connection_duration: options.max_duration.and_then(unless_zero),
+        max_headers_count: Some(number(MAX_HEADER_FIELDS)),
+        max_requests_per_connection: max_requests.map(number),
+        ..CommonOptions::default()
+    }
+}
+
+/// Sends a request's host as the SNI, and expects it in the certificate unless other names are expected.
+fn names_from_request(tls: &UpstreamTls) -> Option<UpstreamHttpProtocolOptions> {
+    (tls.server_name == UpstreamName::OfRequest).then(|| UpstreamHttpProtocolOptions {
+        auto_sni: true,
+        auto_san_validation: tls.names.is_empty() && tls.trust != Trust::Unchecked,
+        ..UpstreamHttpProtocolOptions::default()
+    })
+}
+
+/// A list that is not empty has to end with the codec.
+fn upstream_filters(used: &UsedCluster, guard: Option<HttpFilter>) -> Vec<HttpFilter> {
+    let admission = used.cluster.policy.admission_control.as_ref().and_then(overload::admission_filter);
+    let mut filters: Vec<HttpFilter> = guard.into_iter().chain(admission).collect();
+    if used.variant == ClusterVariant::Mirror {
+        filters.extend(mirror::upstream_filters());
+    } else if !filters.is_empty() {
+        filters.push(http_filter("envoy.filters.http.upstream_codec", &UpstreamCodec {}));
+    }
+    filters
+}
+
+/// The ALPN protocols to offer. Envoy sets its own when it selects the HTTP version per connection.
+pub(super) fn alpn_protocols(cluster: &Cluster) -> Vec<String> {
+    let is_only_http2 =
+        cluster.key.protocol == UpstreamProtocol::Http2 && !cluster.policy.use_client_protocol;
+    is_only_http2.then(|| "h2".to_owned()).into_iter().collect()
+}

@@ -1,0 +1,100 @@
+//! Settings that listeners and clusters have in common: socket options, HTTP/1 and HTTP/2.
+
+use std::time::Duration;
+
+use envoy_types::pb::envoy::config::core::v3::http1_protocol_options::HeaderKeyFormat;
+use envoy_types::pb::envoy::config::core::v3::http1_protocol_options::header_key_format::HeaderFormat;
+use envoy_types::pb::envoy::config::core::v3::{
+    self, Http1ProtocolOptions, Http2ProtocolOptions, KeepaliveSettings, SocketOption, socket_option,
+};
+use envoy_types::pb::envoy::extensions::http::header_formatters::preserve_case::v3::PreserveCaseFormatterConfig;
+use portcullis_model::{Http1Options, Http2Keepalive, Http2Options, TcpKeepalive};
+
+use crate::values::{boolean, duration, extension, number, percent, positive_duration};
+
+/// The time allowed for the reply to a PING, unless a policy or the base settings have one.
+pub(crate) const PING_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The HTTP/1 settings of a listener that apply towards its backends too.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Http1Format {
+    pub(crate) preserves_case: bool,
+    pub(crate) drops_trailers: bool,
+}
+
+impl Http1Format {
+    pub(crate) fn of(options: &Http1Options) -> Http1Format {
+        Http1Format {
+            preserves_case: options.preserve_header_case == Some(true),
+            drops_trailers: options.trailers == Some(false),
+        }
+    }
+
+    pub(crate) fn protocol_options(self) -> Http1ProtocolOptions {
+        let preserve_case = || {
+            let formatter = extension("preserve_case", &PreserveCaseFormatterConfig::default());
+            HeaderKeyFormat { header_format: Some(HeaderFormat::StatefulFormatter(formatter)) }
+        };
+        Http1ProtocolOptions {
+            enable_trailers: !self.drops_trailers,
+            header_key_format: self.preserves_case.then(preserve_case),
+            ..Http1ProtocolOptions::default()
+        }
+    }
+}
+
+/// `base` with the settings that `options` has.
+pub(crate) fn http2(base: Http2ProtocolOptions, options: &Http2Options) -> Http2ProtocolOptions {
+    let resets_stream = options.close_on_invalid_message.map(|closes| boolean(!closes));
+    Http2ProtocolOptions {
+        initial_stream_window_size: options.stream_window.map(number),
+        initial_connection_window_size: options.connection_window.map(number),
+        max_concurrent_streams: options.max_streams.map(number).or(base.max_concurrent_streams),
+        override_stream_error_on_invalid_http_message: resets_stream
+            .or(base.override_stream_error_on_invalid_http_message),
+        connection_keepalive: match &options.keepalive {
+            Some(keepalive) => {
+                Some(http2_keepalive(base.connection_keepalive.unwrap_or_default(), keepalive))
+            }
+            None => base.connection_keepalive,
+        },
+        ..base
+    }
+}
+
+fn http2_keepalive(base: KeepaliveSettings, keepalive: &Http2Keepalive) -> KeepaliveSettings {
+    KeepaliveSettings {
+        interval: keepalive.interval.map_or(base.interval, unless_zero),
+        timeout: keepalive.timeout.map(positive_duration).or(base.timeout).or(Some(duration(PING_TIMEOUT))),
+        interval_jitter: keepalive.jitter_percent.map(|jitter| percent(jitter.min(100))),
+        connection_idle_interval: keepalive.idle_interval.and_then(unless_zero),
+    }
+}
+
+/// For the limits that Envoy disables when they are unset, and rejects when they are zero.
+pub(crate) fn unless_zero(limit: Duration) -> Option<envoy_types::pb::google::protobuf::Duration> {
+    (!limit.is_zero()).then(|| positive_duration(limit))
+}
+
+/// The kernel counts in whole seconds, from 1.
+pub(crate) fn tcp_keepalive(keepalive: TcpKeepalive) -> v3::TcpKeepalive {
+    let seconds = |time: Duration| number(u32::try_from(time.as_secs()).unwrap_or(u32::MAX).max(1));
+    v3::TcpKeepalive {
+        keepalive_probes: keepalive.probes.map(number),
+        keepalive_time: keepalive.idle_time.map(seconds),
+        keepalive_interval: keepalive.interval.map(seconds),
+    }
+}
+
+/// Sets a socket's send and receive buffers. Envoy takes only numbers for these options, and they are Linux's.
+pub(crate) fn socket_buffers(bytes: u32) -> Vec<SocketOption> {
+    const SOL_SOCKET: i64 = 1;
+    let option = |(description, name): (&str, i64)| SocketOption {
+        description: description.to_owned(),
+        level: SOL_SOCKET,
+        name,
+        value: Some(socket_option::Value::IntValue(i32::try_from(bytes).unwrap_or(i32::MAX).into())),
+        ..SocketOption::default()
+    };
+    [("SO_SNDBUF", 7), ("SO_RCVBUF", 8)].map(option).into()
+}

@@ -1,0 +1,130 @@
+//! Client IP detection, and the forwarding headers that a client or a trusted proxy may set.
+
+use envoy_types::pb::envoy::config::common::mutation_rules::v3::header_mutation::Action;
+use envoy_types::pb::envoy::config::core::v3::header_value_option::HeaderAppendAction;
+use envoy_types::pb::envoy::config::core::v3::{CidrRange, TypedExtensionConfig};
+use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::HttpConnectionManager;
+use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::http_connection_manager::InternalAddressConfig;
+use envoy_types::pb::envoy::extensions::http::original_ip_detection::custom_header::v3::CustomHeaderConfig;
+use envoy_types::pb::envoy::extensions::http::original_ip_detection::xff::v3::{XffConfig, XffTrustedCidrs};
+use envoy_types::pb::envoy::r#type::v3::{HttpStatus, StatusCode};
+use ipnet::IpNet;
+use portcullis_model::{ClientIpDetection, ClientIpSource, ClientOptions, RequestIdMode};
+
+use super::header_mutations::{add, remove, set};
+use crate::values::{boolean, extension, number};
+
+const FORWARDED_FOR: &str = "x-forwarded-for";
+const FORWARDED_HOST: &str = "x-forwarded-host";
+const PEER: &str = "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%";
+const HOST: &str = "%REQ(:authority)%";
+
+/// Headers that Envoy removes from a client's request only if it uses no detection extension.
+const EDGE_HEADERS: [&str; 6] = [
+    "x-envoy-decorator-operation",
+    "x-envoy-downstream-service-cluster",
+    "x-envoy-downstream-service-node",
+    "x-envoy-external-address",
+    "x-envoy-original-host",
+    "x-envoy-original-path",
+];
+
+/// Sets where the connection manager reads the client's address. It sees the headers after [`early_mutations`].
+///
+/// Internal addresses may set timeouts and retries with `x-envoy-*` headers, so none is internal.
+pub(super) fn configure(manager: &mut HttpConnectionManager, detection: &ClientIpDetection) {
+    // Envoy would append its own address for peers on the same host, so an early mutation appends the peer's where it can.
+    manager.skip_xff_append = true;
+    let detector = detection_extension(detection);
+    manager.use_remote_address = Some(boolean(detector.is_none()));
+    // A detected address can be any address, so it must not be compared with a list.
+    manager.internal_address_config = detector.is_none().then(no_internal_peer);
+    manager.original_ip_detection_extensions.extend(detector);
+    if let ClientIpSource::TrustedHops(hops @ 1..) = detection.source {
+        manager.xff_num_trusted_hops = hops.saturating_add((!detection.skip_xff_append).into());
+    }
+}
+
+/// Lists an address that no peer has. An empty list would mean all private addresses.
+fn no_internal_peer() -> InternalAddressConfig {
+    let unused = CidrRange { address_prefix: "0.0.0.0".to_owned(), prefix_len: Some(number(32)) };
+    InternalAddressConfig { cidr_ranges: vec![unused], unix_sockets: false }
+}
+
+fn detection_extension(detection: &ClientIpDetection) -> Option<TypedExtensionConfig> {
+    match &detection.source {
+        ClientIpSource::Peer | ClientIpSource::TrustedHops(_) => None,
+        ClientIpSource::TrustedCidrs(networks) if networks.is_empty() => None,
+        ClientIpSource::TrustedCidrs(networks) => {
+            let config = XffConfig {
+                xff_trusted_cidrs: Some(XffTrustedCidrs { cidrs: networks.iter().map(range).collect() }),
+                // The extension appends an untrusted peer regardless, so it has to append the others too.
+                skip_xff_append: Some(boolean(detection.skip_xff_append)),
+                ..XffConfig::default()
+            };
+            Some(extension("envoy.http.original_ip_detection.xff", &config))
+        }
+        ClientIpSource::Header { name, fail_closed } => {
+            let config = CustomHeaderConfig {
+                header_name: name.as_str().to_owned(),
+                allow_extension_to_set_address_as_trusted: false,
+                reject_with_status: fail_closed.then(|| HttpStatus { code: StatusCode::Forbidden.into() }),
+            };
+            Some(extension("envoy.http.original_ip_detection.custom_header", &config))
+        }
+    }
+}
+
+fn range(network: &IpNet) -> CidrRange {
+    CidrRange {
+        address_prefix: network.network().to_string(),
+        prefix_len: Some(number(network.prefix_len().into())),
+    }
+}
+
+fn trusts_a_proxy(source: &ClientIpSource) -> bool {
+    match source {
+        ClientIpSource::Peer => false,
+        ClientIpSource::TrustedHops(hops) => *hops > 0,
+        ClientIpSource::TrustedCidrs(networks) => !networks.is_empty(),
+        ClientIpSource::Header { .. } => true,
+    }
+}
+
+/// The changes to X-Forwarded-For and X-Forwarded-Host. Only a trusted proxy's X-Forwarded-For is kept.
+pub(super) fn early_mutations(options: &ClientOptions) -> Vec<Action> {
+    let ClientIpDetection { source, skip_xff_append } = &options.client_ip;
+    let may_append = match source {
+        ClientIpSource::TrustedCidrs(networks) => networks.is_empty(),
+        // A custom header must hold one address.
+        ClientIpSource::Header { name, .. } => name.as_str() != FORWARDED_FOR,
+        ClientIpSource::Peer | ClientIpSource::TrustedHops(_) => true,
+    };
+    let forwarded_for = match (trusts_a_proxy(source), *skip_xff_append || !may_append) {
+        (false, false) => Some(set(FORWARDED_FOR, PEER)),
+        (false, true) => Some(remove(FORWARDED_FOR)),
+        (true, false) => Some(add(FORWARDED_FOR, PEER, HeaderAppendAction::AppendIfExistsOrAdd)),
+        (true, true) => None,
+    };
+    let forwarded_host = (!is_set_by_policy(FORWARDED_HOST, options)).then(|| set(FORWARDED_HOST, HOST));
+    let mut actions: Vec<Action> = forwarded_for.into_iter().chain(forwarded_host).collect();
+    if detection_extension(&options.client_ip).is_some() {
+        actions.extend(EDGE_HEADERS.map(remove));
+        // Envoy then only generates a missing ID.
+        if matches!(options.headers.request_id, None | Some(RequestIdMode::Generate)) {
+            actions.push(remove("x-request-id"));
+        }
+    }
+    actions
+}
+
+/// Removes the forwarding headers that we do not set, unless the listener's policy does.
+pub(super) fn untrusted_removals(options: &ClientOptions) -> impl Iterator<Item = Action> {
+    ["forwarded", "x-forwarded-port"].into_iter().filter(|name| !is_set_by_policy(name, options)).map(remove)
+}
+
+/// Whether an early mutation always replaces the client's value. One with operators may expand to nothing, and would not.
+fn is_set_by_policy(name: &str, options: &ClientOptions) -> bool {
+    let mut set = options.headers.early_request.set.iter();
+    set.any(|(other, value)| other.as_str() == name && !value.as_str().contains('%'))
+}
