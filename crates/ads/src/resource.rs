@@ -127,6 +127,8 @@ pub struct Resource {
     pub(crate) listener: Option<Arc<dyn ListenerRecovery>>,
     /// How to adapt it to a native proxy that lacks one of its filters.
     downgrade: Option<Downgrade>,
+    /// Whether a native proxy with these filters can decode it at all. `None` if every proxy can.
+    is_decodable_by: Option<fn(FilterKinds) -> bool>,
 }
 
 /// Builds the replacement of a resource for a proxy that supports these filters. `None` if the proxy needs no replacement.
@@ -164,6 +166,7 @@ impl Resource {
             table: None,
             listener: None,
             downgrade: None,
+            is_decodable_by: None,
         }
     }
 
@@ -183,6 +186,18 @@ impl Resource {
     #[must_use]
     pub fn with_downgrade(self, downgrade: Downgrade) -> Resource {
         Resource { downgrade: Some(downgrade), ..self }
+    }
+
+    /// Sends this resource only to native proxies whose filters pass a test.
+    #[must_use]
+    pub fn only_for(self, is_decodable_by: fn(FilterKinds) -> bool) -> Resource {
+        Resource { is_decodable_by: Some(is_decodable_by), ..self }
+    }
+
+    /// Whether it is sent to a proxy that supports these filters.
+    #[must_use]
+    pub fn is_for_proxy(&self, supported: FilterKinds) -> bool {
+        self.is_decodable_by.is_none_or(|is_decodable_by| is_decodable_by(supported))
     }
 
     /// The resource as it is sent to a proxy that supports these filters.

@@ -6,7 +6,8 @@
 //!
 //! Bodies are CBOR (RFC 8949) with field names, so that a controller and a proxy may be one release apart. Unknown
 //! fields are ignored. An unknown enum value rejects only its resource, except that a rule or listener with an
-//! unknown filter responds 500. Only `NativeSecret` resources contain key material.
+//! unknown filter responds 500. Only `NativeSecret` resources contain key material, and only rules contain
+//! injected credentials.
 //!
 //! [`NativeTranslator`] encodes a model, and [`ModelAssembler`] decodes it.
 #![forbid(unsafe_code)]
@@ -15,6 +16,7 @@ mod assembly;
 mod body;
 mod cbor;
 mod names;
+mod older_proxies;
 #[cfg(test)]
 mod tests;
 mod translator;

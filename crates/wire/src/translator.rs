@@ -14,7 +14,7 @@ use portcullis_model::{
 
 use super::body::{ClusterBody, ListenerDefaults, Reference, Secret, SecretBody};
 use super::cbor;
-use crate::names;
+use crate::{names, older_proxies};
 use cached::CachedResource;
 use frontends::Frontends;
 
@@ -69,19 +69,23 @@ impl NativeTranslator {
         }
     }
 
-    /// Updates the used clusters and their endpoints.
+    /// Updates the used clusters and their endpoints. Each variant comes with the plain cluster, which older proxies use.
     fn update_upstreams(&mut self, model: &Model) {
         let (mut clusters, mut endpoints) = (BTreeMap::new(), BTreeMap::new());
         for key in self.frontends.clusters() {
             let Some(cluster) = model.clusters.get(key) else { continue };
-            let previous = self.clusters.remove(key);
-            let cached = CachedResource::update(
-                previous,
-                cluster,
-                || ClusterBody::from_model(cluster, &self.tls_defaults),
-                |body| encode_cluster(cluster, body),
-            );
-            clusters.insert(key.clone(), cached);
+            let plain_key = older_proxies::plain_key(key)
+                .filter(|plain| !self.frontends.clusters().contains(plain) && !clusters.contains_key(plain));
+            let plain = plain_key.map(|key| Arc::new(Cluster::new(key, cluster.tls.clone())));
+            for cluster in plain.iter().chain([cluster]) {
+                let cached = CachedResource::update(
+                    self.clusters.remove(&cluster.key),
+                    cluster,
+                    || ClusterBody::from_model(cluster, &self.tls_defaults),
+                    |body| encode_cluster(cluster, body),
+                );
+                clusters.insert(cluster.key.clone(), cached);
+            }
             let key = &key.endpoints;
             let Some(current) = model.endpoints.get(key).filter(|_| !endpoints.contains_key(key)) else {
                 continue;
@@ -125,7 +129,11 @@ fn has_same_ports(previous: &Model, current: &Model) -> bool {
 fn encode_cluster(cluster: &Cluster, body: &ClusterBody) -> Arc<Resource> {
     let policy = cluster.tls.as_ref().map(|tls| tls.origin.clone());
     let origins = [cluster.key.endpoints.origin.clone()].into_iter().chain(policy).collect();
-    cbor::resource(ResourceType::NativeCluster, cluster.key.to_string().into(), body, origins)
+    let resource = cbor::resource(ResourceType::NativeCluster, cluster.key.to_string().into(), body, origins);
+    match cluster.key.variant {
+        Some(_) => Arc::new(Arc::unwrap_or_clone(resource).only_for(older_proxies::knows_policies)),
+        None => resource,
+    }
 }
 
 fn encode_endpoints(endpoints: &Arc<Endpoints>) -> Arc<Resource> {

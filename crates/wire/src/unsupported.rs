@@ -1,7 +1,7 @@
 //! Filters that a proxy does not support. The rule or listener responds 500; its previous version is never kept, because that may
 //! lack a protection.
 //!
-//! The controller replaces what a proxy has not announced ([`downgrade_rule`]). A proxy that still cannot decode a filter, such as
+//! The controller replaces what a proxy has not announced ([`older_proxies`](crate::older_proxies)). A proxy that still cannot decode a filter, such as
 //! a known one with a new setting, does the same itself ([`decode_rule`]). It acknowledges that resource: after a NACK, both the
 //! controller and the proxy's cache file would go on with the previous version.
 
@@ -9,38 +9,15 @@ use std::sync::Arc;
 
 use ciborium::Value;
 use portcullis_model::{
-    Action, Failure, FailureReason, Filter, FilterKind, FilterKinds, Forward, ListenerFilters, Match,
-    PathMatch, Rule, RuleId, Timeouts,
+    Action, Failure, FailureReason, Filter, Forward, ListenerFilters, Match, PathMatch, Rule, RuleId,
+    Timeouts,
 };
 use serde::de::DeserializeOwned;
 
 use crate::body::ListenerBody;
 use crate::cbor;
 
-/// Whether a rule may be served without a filter of this kind: it neither protects requests nor changes their meaning.
-fn is_optional(kind: FilterKind) -> bool {
-    match kind {
-        FilterKind::Compression => true,
-        FilterKind::RequestHeaders
-        | FilterKind::ResponseHeaders
-        | FilterKind::Rewrite
-        | FilterKind::Cors
-        | FilterKind::Mirror
-        | FilterKind::Auth => false,
-        // TODO(17)
-        FilterKind::ResponseOverride
-        | FilterKind::Fault
-        | FilterKind::Session
-        | FilterKind::RequestBuffer
-        | FilterKind::LocalRateLimit
-        | FilterKind::GlobalRateLimit
-        | FilterKind::BandwidthLimit
-        | FilterKind::Credential
-        | FilterKind::DynamicRewrite => false,
-    }
-}
-
-fn failure() -> Failure {
+pub(crate) fn failure() -> Failure {
     Failure {
         status: 500,
         reason: FailureReason::FilterUnresolved,
@@ -48,7 +25,7 @@ fn failure() -> Failure {
     }
 }
 
-fn failing_rule(id: RuleId, matches: Vec<Match>) -> Rule {
+pub(crate) fn failing_rule(id: RuleId, matches: Vec<Match>) -> Rule {
     Rule {
         id,
         matches,
@@ -58,43 +35,6 @@ fn failing_rule(id: RuleId, matches: Vec<Match>) -> Rule {
         retry: None,
         options: None,
     }
-}
-
-/// The rule to send to a proxy that supports only these filters. `None` if the rule needs no change.
-pub(crate) fn downgrade_rule(rule: &Rule, supported: FilterKinds) -> Option<Rule> {
-    let missing: FilterKinds = rule.filter_kinds().iter().filter(|kind| !supported.contains(*kind)).collect();
-    if missing.is_empty() {
-        return None;
-    }
-    let (route, index) = (&rule.id.route, rule.id.index);
-    if !missing.iter().all(is_optional) {
-        tracing::warn!(%route, index, ?missing, "a proxy lacks a filter of this rule and responds 500; upgrade it");
-        return Some(failing_rule(rule.id.clone(), rule.matches.clone()));
-    }
-    tracing::debug!(%route, index, ?missing, "a proxy lacks an optional filter of this rule and serves without it");
-    let mut rule = rule.clone();
-    let is_supported = |filter: &Filter| supported.contains(filter.kind());
-    rule.filters.retain(is_supported);
-    if let Action::Forward(forward) = &mut rule.action {
-        forward.backends.iter_mut().for_each(|backend| backend.filters.retain(is_supported));
-    }
-    Some(rule)
-}
-
-/// The listener to send to a proxy that supports only these filters. `None` if the listener needs no change.
-pub(crate) fn downgrade_listener(listener: &ListenerBody, supported: FilterKinds) -> Option<ListenerBody> {
-    let is_supported = match &listener.filters {
-        // `Ask` holds the listener's ExternalAuth filters.
-        ListenerFilters::Ask(auths) => auths.is_empty() || supported.contains(FilterKind::Auth),
-        ListenerFilters::Fail(_) => true,
-    };
-    if is_supported {
-        return None;
-    }
-    tracing::warn!(listener = %listener.id(), "a proxy lacks a filter of this listener and responds 500; upgrade it");
-    let mut listener = listener.clone();
-    listener.filters = ListenerFilters::Fail(failure());
-    Some(listener)
 }
 
 /// Decodes a rule. If it cannot be decoded and has a protection, or a filter that may be one, it becomes a 500 rule.
@@ -141,7 +81,7 @@ fn widened_match(matched: &Value) -> Match {
         method: field(matched, "method").and_then(decode),
         headers: items(matched, "headers").iter().filter_map(decode).collect(),
         query: items(matched, "query").iter().filter_map(decode).collect(),
-        cookies: Vec::new(),
+        cookies: items(matched, "cookies").iter().filter_map(decode).collect(),
     }
 }
 

@@ -335,6 +335,7 @@ fn look_up(
         _ => target.get(kind, name),
     };
     match found {
+        Some(resource) if !resource.is_for_proxy(filters) => Lookup::Absent,
         Some(resource) => Lookup::Found(resource.for_proxy(filters)),
         None if newest.get(kind, name).is_some() => Lookup::NextRound,
         None => Lookup::Absent,

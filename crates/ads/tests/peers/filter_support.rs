@@ -5,13 +5,14 @@ use std::sync::Arc;
 
 use envoy_types::pb::envoy::service::discovery::v3::DeltaDiscoveryRequest;
 use portcullis_ads::{
-    Audience, Node, ReceivedResource, RejectedResource, ResourceType, Server, Update, UpdateHandler, Versions,
+    Audience, FIRST_RELEASE_FILTERS, Node, ReceivedResource, RejectedResource, ResourceType, Server, Update,
+    UpdateHandler, Versions,
 };
 use portcullis_model::{
-    Action, Age, AuthProtocol, BindAddress, Cluster, ClusterKey, Compression, ContentCoding, Endpoints,
-    EndpointsKey, ExternalAuth, Filter, FilterKind, FilterKinds, Forward, HostPattern, Listener,
-    ListenerFilters, Match, Model, PathMatch, Port, Route, Rule, RuleId, Target, Timeouts, Transport,
-    UpstreamProtocol, WeightedBackend,
+    Action, Age, AuthProtocol, BindAddress, Cluster, ClusterKey, Compression, ContentCoding, CustomResponse,
+    Endpoints, EndpointsKey, ExternalAuth, Filter, FilterKind, FilterKinds, Forward, HeaderMutations,
+    HostPattern, Listener, ListenerFilters, Match, Model, PathMatch, Port, Route, Rule, RuleId, Target,
+    Timeouts, Transport, UpstreamProtocol, WeightedBackend,
 };
 use portcullis_testkit::model::origin;
 use portcullis_testkit::{ListenerBuilder, TestCa};
@@ -85,10 +86,14 @@ fn listener_with_all_filters() -> Arc<Listener> {
 
 /// A server that has published the [`listener_with_all_filters`] listener.
 fn server() -> Server {
+    server_with(listener_with_all_filters(), cluster())
+}
+
+fn server_with(listener: Arc<Listener>, key: ClusterKey) -> Server {
     let mut model = Model::default();
-    let port = Port { listeners: vec![listener_with_all_filters()].into() };
+    let port = Port { listeners: vec![listener].into() };
     model.ports.insert(BindAddress::tcp(Ipv4Addr::LOCALHOST.into(), 80), Arc::new(port));
-    Arc::make_mut(&mut model.clusters).insert(cluster(), Arc::new(Cluster::new(cluster(), None)));
+    Arc::make_mut(&mut model.clusters).insert(key.clone(), Arc::new(Cluster::new(key, None)));
     let endpoints = Endpoints { key: cluster().endpoints, endpoints: Vec::new() };
     Arc::make_mut(&mut model.endpoints).insert(cluster().endpoints, Arc::new(endpoints));
     let (server, _) = Server::new();
@@ -192,4 +197,34 @@ async fn a_proxy_that_announces_nothing_is_sent_the_filters_of_the_first_release
         );
     }
     assert_eq!(served(&mut assembler), Some(listener(vec![Filter::Auth(auth())])));
+}
+
+/// A rule whose backend has a cluster variant, and a rule with a direct response.
+fn listener_with_policies(variant: &ClusterKey) -> Arc<Listener> {
+    let mut listener = listener(Vec::new());
+    let mut route = Route::clone(listener.routes.first().unwrap());
+    let mut direct = Rule::clone(route.rules.first().unwrap());
+    direct.id.index = 1;
+    let response =
+        CustomResponse { status: None, content_type: None, headers: HeaderMutations::default(), body: None };
+    direct.action = Action::Respond(Box::new(response));
+    let Action::Forward(forward) = &mut Arc::make_mut(route.rules.first_mut().unwrap()).action else {
+        panic!()
+    };
+    forward.backends.first_mut().unwrap().target = Target::Cluster(variant.clone());
+    route.rules.push(Arc::new(direct));
+    Arc::make_mut(&mut listener).routes = vec![Arc::new(route)].into();
+    Arc::make_mut(&mut listener).filters = ListenerFilters::default();
+    listener
+}
+
+#[tokio::test]
+async fn a_proxy_of_the_first_release_gets_plain_clusters_and_500_for_direct_responses() {
+    let variant = ClusterKey { variant: Some("BackendTrafficPolicy/default/p".into()), ..cluster() };
+    let server = server_with(listener_with_policies(&variant), variant.clone());
+    assert_eq!(received_by(&server, FilterKinds::ALL).await, listener_with_policies(&variant));
+    let older = received_by(&server, FIRST_RELEASE_FILTERS).await;
+    let rules = &older.routes.first().unwrap().rules;
+    assert_eq!(rules[0].clusters().collect::<Vec<_>>(), [&cluster()]);
+    assert!(matches!(&rules[1].action, Action::Fail(failure) if failure.status == 500), "{:?}", rules[1]);
 }

@@ -165,7 +165,7 @@ impl<'a> Builder<'a> {
             tuning: Arc::clone(&body.tuning),
             routes: routes.into(),
             grpc_routes: grpc_routes.into(),
-            client: Arc::default(),
+            client: body.client.clone().unwrap_or_default(),
         })
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use portcullis_ads::ResourceType;
 use portcullis_model::{
-    Action, Failure, FailureReason, Forward, L4Route, Route, Rule, Target, WeightedBackend,
+    Action, Failure, FailureReason, Filter, Forward, L4Route, Route, Rule, Target, WeightedBackend,
 };
 
 use super::build::reuse;
@@ -137,7 +137,7 @@ fn rule(rule: &Arc<Rule>, upstreams: &mut Upstreams<'_>) -> Result<Arc<Rule>, Mi
     if all_usable {
         return Ok(Arc::clone(rule));
     }
-    for cluster in filter_clusters(rule) {
+    for cluster in rule.filters.iter().filter_map(Filter::cluster) {
         if upstreams.cluster(cluster)?.is_none() {
             let action = Action::Fail(failure());
             return Ok(Arc::new(Rule { filters: Vec::new(), action, ..(**rule).clone() }));
@@ -146,11 +146,6 @@ fn rule(rule: &Arc<Rule>, upstreams: &mut Upstreams<'_>) -> Result<Arc<Rule>, Mi
     let Action::Forward(forward) = &rule.action else { return Ok(Arc::clone(rule)) };
     let backends = fail_unusable_backends(&forward.backends, upstreams)?;
     Ok(Arc::new(Rule { action: Action::Forward(Forward { backends }), ..(**rule).clone() }))
-}
-
-/// The clusters that the rule's filters use.
-fn filter_clusters(rule: &Rule) -> impl Iterator<Item = &portcullis_model::ClusterKey> {
-    rule.mirrors().map(|mirror| &mirror.cluster).chain(rule.auths().map(|auth| &auth.cluster))
 }
 
 /// The backends, with 500 in place of those whose cluster is unusable.

@@ -79,7 +79,12 @@ impl<'a> Upstreams<'a> {
         };
         Ok(Some(reuse(
             previous,
-            Cluster { key: key.clone(), tls, policy: body.policy.clone(), is_dynamic_resolver: false },
+            Cluster {
+                key: key.clone(),
+                tls,
+                policy: body.policy.clone(),
+                is_dynamic_resolver: body.is_dynamic_resolver,
+            },
         )))
     }
 
@@ -137,11 +142,14 @@ impl<'a> Upstreams<'a> {
         previous: Option<&Arc<ClientValidation>>,
     ) -> Result<Option<Arc<ClientValidation>>, Missing> {
         let existing = previous.map(|clients| &clients.authorities);
-        let authorities = self.ca_set(&body.authorities, existing)?;
+        let authorities = match body.authorities.as_slice() {
+            [] => Some(Arc::new(CaSet::empty())),
+            names => self.ca_set(names, existing)?,
+        };
         let clients = authorities.map(|authorities| ClientValidation {
             mode: body.mode,
             authorities,
-            checks: Arc::default(),
+            checks: body.checks.clone().unwrap_or_default(),
         });
         Ok(clients.map(|clients| reuse(previous, clients)))
     }

@@ -19,8 +19,10 @@ pub(crate) struct ClusterBody {
     pub(crate) key: ClusterKey,
     pub(crate) tls: Option<UpstreamTlsBody>,
     /// Proxies of the first release ignore it.
-    #[serde(default, skip_serializing_if = "TrafficPolicy::is_default")]
+    #[serde(default = "TrafficPolicy::shared_default", skip_serializing_if = "TrafficPolicy::is_default")]
     pub(crate) policy: Arc<TrafficPolicy>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_dynamic_resolver: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -58,7 +60,8 @@ impl ClusterBody {
     pub(crate) fn from_model(cluster: &Cluster, defaults: &ListenerDefaults) -> ClusterBody {
         ClusterBody {
             key: cluster.key.clone(),
-            policy: cluster.policy.clone(),
+            policy: Arc::clone(&cluster.policy),
+            is_dynamic_resolver: cluster.is_dynamic_resolver,
             tls: cluster.tls.as_deref().map(|tls| UpstreamTlsBody::from_model(tls, defaults)),
         }
     }

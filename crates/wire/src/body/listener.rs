@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use portcullis_model::{
-    AccessLog, ClientMode, HostPattern, Listener, ListenerFilters, ListenerId, ListenerOptions,
-    ListenerProtocol, Origin, RouteOrder, TlsServer,
+    AccessLog, CertificateChecks, ClientMode, ClientOptions, HostPattern, Listener, ListenerFilters,
+    ListenerId, ListenerOptions, ListenerProtocol, Origin, RouteOrder, TlsServer,
 };
 use serde::{Deserialize, Serialize};
 
@@ -30,6 +30,9 @@ pub(crate) struct ListenerBody {
     /// Telemetry settings and the filter order.
     #[serde(default, skip_serializing_if = "ListenerOptions::is_default")]
     pub(crate) tuning: Arc<ListenerOptions>,
+    /// `None` for the defaults. Proxies of the first release ignore it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) client: Option<Arc<ClientOptions>>,
 }
 
 /// A listener's protocol. Without TLS settings, its handshakes fail.
@@ -60,6 +63,9 @@ pub(crate) struct ServerBody {
 pub(crate) struct ClientsBody {
     pub(crate) mode: ClientMode,
     pub(crate) authorities: Vec<Reference>,
+    /// `None` if there are none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) checks: Option<Arc<CertificateChecks>>,
 }
 
 impl ListenerBody {
@@ -80,6 +86,7 @@ impl ListenerBody {
             route_order: listener.route_order,
             access_logs: Arc::clone(&listener.access_logs),
             tuning: Arc::clone(&listener.tuning),
+            client: unless_default(&listener.client),
         }
     }
 
@@ -109,6 +116,7 @@ impl ServerBody {
         let clients = server.clients.as_ref().map(|clients| ClientsBody {
             mode: clients.mode,
             authorities: clients.authorities.origins().map(names::authorities).collect(),
+            checks: unless_default(&clients.checks),
         });
         ServerBody {
             certificates: certificates.map(|certificate| names::certificate(certificate.origin())).collect(),
@@ -116,4 +124,8 @@ impl ServerBody {
             clients,
         }
     }
+}
+
+fn unless_default<T: Default + PartialEq>(value: &Arc<T>) -> Option<Arc<T>> {
+    (**value != T::default()).then(|| Arc::clone(value))
 }

@@ -10,7 +10,7 @@ use portcullis_model::{BindAddress, ClusterKey, Listener, ListenerId, Model, Ori
 
 use super::cached::CachedResource;
 use crate::body::{ListenerBody, PortBody, Reference};
-use crate::{cbor, names, unsupported};
+use crate::{cbor, names, older_proxies};
 use route::{AnyRoute, CachedRoute};
 
 /// The cached ports, listeners and routes.
@@ -88,14 +88,17 @@ fn encode_port(address: &BindAddress, port: &Port, body: &PortBody) -> Arc<Resou
 fn encode_listener(listener: &Listener, body: &ListenerBody) -> Arc<Resource> {
     let origins = vec![listener.id.owner.clone()];
     let (kind, name) = (ResourceType::NativeListener, names::listener_id(&listener.id).into());
-    if body.filters.is_empty() {
-        return cbor::resource(kind, name, body, origins);
-    }
-    cbor::resource_with_filters(kind, name, Arc::new(body.clone()), origins, unsupported::downgrade_listener)
+    cbor::resource_with_filters(
+        kind,
+        name,
+        Arc::new(body.clone()),
+        origins,
+        older_proxies::downgrade_listener,
+    )
 }
 
-/// The routes of these listeners. One object may have several variants, because a backend that one Gateway must not
-/// reach fails only on its listeners. Most have one, which all listeners share.
+/// The routes of these listeners. One object may have several variants, because policies and blocked backends
+/// depend on the listener. Most have one, which all listeners share.
 fn routes(
     listeners: &BTreeMap<ListenerId, CachedResource<Listener, ListenerBody>>,
     mut previous: BTreeMap<Reference, CachedRoute>,

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use portcullis_ads::{Resource, ResourceType};
 use portcullis_model::{ClusterKey, L4Route, Listener, Origin, Route, Rule};
 
-use crate::body::{Reference, RouteBody};
+use crate::body::{Reference, RouteBody, RouteTraffic};
 use crate::translator::cached::CachedResource;
-use crate::{cbor, names, unsupported};
+use crate::{cbor, names, older_proxies};
 
 /// A route of any kind.
 #[derive(Clone, PartialEq, Eq)]
@@ -96,10 +96,7 @@ impl CachedRoute {
         let body = any_route.body(listeners);
         let resource = match previous {
             Some(previous) if previous.body == body => previous.resource,
-            _ => {
-                let origins = vec![any_route.origin().clone()];
-                cbor::resource(ResourceType::NativeRoute, Arc::clone(name), &body, origins)
-            }
+            _ => encode_route(name, &body),
         };
         CachedRoute { any_route, body, resource, rules }
     }
@@ -123,11 +120,27 @@ impl CachedRoute {
     }
 }
 
+fn encode_route(name: &Reference, body: &RouteBody) -> Arc<Resource> {
+    let (kind, name, origins) = (ResourceType::NativeRoute, Arc::clone(name), vec![body.origin.clone()]);
+    match &body.carries {
+        RouteTraffic::Connections(backends) if older_proxies::has_variants(backends) => {
+            cbor::resource_with_filters(
+                kind,
+                name,
+                Arc::new(body.clone()),
+                origins,
+                older_proxies::downgrade_route,
+            )
+        }
+        _ => cbor::resource(kind, name, body, origins),
+    }
+}
+
 fn encode_rule(route: &Reference, rule: &Arc<Rule>) -> Arc<Resource> {
     let origins = vec![rule.id.route.clone()];
     let (kind, name) = (ResourceType::NativeRule, names::rule(route, rule.id.index));
-    if rule.filter_kinds().is_empty() {
+    if !older_proxies::may_downgrade_rule(rule) {
         return cbor::resource(kind, name, rule, origins);
     }
-    cbor::resource_with_filters(kind, name, Arc::clone(rule), origins, unsupported::downgrade_rule)
+    cbor::resource_with_filters(kind, name, Arc::clone(rule), origins, older_proxies::downgrade_rule)
 }

@@ -1,0 +1,162 @@
+//! What is sent to a proxy that lacks a feature of this release.
+//!
+//! A proxy announces its filter kinds. Those of the first release announce none, and know no traffic policies: they
+//! ignore unknown fields, but cannot decode unknown enum values or cluster variants. They keep serving without the policies,
+//! as they did before the controller was upgraded. Whatever protects requests or changes their meaning responds 500 instead.
+
+use std::sync::Arc;
+
+use portcullis_model::{
+    Action, ClientMode, ClusterKey, Exposition, Filter, FilterKind, FilterKinds, ListenerFilters, Rule,
+    Target, WeightedBackend,
+};
+
+use crate::body::{ListenerBody, ProtocolBody, RouteBody, RouteTraffic};
+use crate::unsupported::{failing_rule, failure};
+
+/// Whether a proxy with these filters knows traffic policies. They were added together with local rate limits.
+pub(crate) fn knows_policies(supported: FilterKinds) -> bool {
+    supported.contains(FilterKind::LocalRateLimit)
+}
+
+/// Whether a rule may be served without a filter of this kind: it neither protects requests nor changes their meaning.
+fn is_optional(kind: FilterKind) -> bool {
+    match kind {
+        FilterKind::Compression
+        | FilterKind::ResponseOverride
+        | FilterKind::Fault
+        | FilterKind::Session
+        | FilterKind::RequestBuffer
+        | FilterKind::LocalRateLimit
+        | FilterKind::GlobalRateLimit
+        | FilterKind::BandwidthLimit => true,
+        FilterKind::RequestHeaders
+        | FilterKind::ResponseHeaders
+        | FilterKind::Rewrite
+        | FilterKind::Cors
+        | FilterKind::Mirror
+        | FilterKind::Auth
+        | FilterKind::Credential
+        | FilterKind::DynamicRewrite => false,
+    }
+}
+
+/// Whether some proxy may need another version of the rule.
+pub(crate) fn may_downgrade_rule(rule: &Rule) -> bool {
+    !rule.filter_kinds().is_empty() || uses_route_filter_features(rule) || has_variants(rule.backends())
+}
+
+/// Whether it has a direct response or matches cookies.
+fn uses_route_filter_features(rule: &Rule) -> bool {
+    matches!(rule.action, Action::Respond(_))
+        || rule.matches.iter().any(|matched| !matched.cookies.is_empty())
+}
+
+pub(crate) fn has_variants(backends: &[WeightedBackend]) -> bool {
+    backends.iter().filter_map(WeightedBackend::cluster).any(|key| key.variant.is_some())
+}
+
+/// The rule to send to a proxy that supports only these filters. `None` if the rule needs no change.
+pub(crate) fn downgrade_rule(rule: &Rule, supported: FilterKinds) -> Option<Rule> {
+    let missing: FilterKinds = rule.filter_kinds().iter().filter(|kind| !supported.contains(*kind)).collect();
+    if missing.is_empty() && knows_policies(supported) {
+        return None;
+    }
+    let (route, index) = (&rule.id.route, rule.id.index);
+    if !missing.iter().all(is_optional) || (!knows_policies(supported) && uses_route_filter_features(rule)) {
+        tracing::warn!(%route, index, ?missing, "a proxy lacks a feature of this rule and responds 500; upgrade it");
+        return Some(failing_rule(rule.id.clone(), rule.matches.clone()));
+    }
+    let mut downgraded = rule.clone();
+    let is_supported = |filter: &Filter| supported.contains(filter.kind());
+    downgraded.filters.retain(is_supported);
+    if let Action::Forward(forward) = &mut downgraded.action {
+        forward.backends.iter_mut().for_each(|backend| backend.filters.retain(is_supported));
+    }
+    if !knows_policies(supported) {
+        use_plain_clusters_in(&mut downgraded);
+    }
+    (downgraded != *rule).then(|| {
+        tracing::debug!(%route, index, ?missing, "a proxy serves this rule without its traffic policy; upgrade it");
+        downgraded
+    })
+}
+
+fn use_plain_clusters_in(rule: &mut Rule) {
+    for filter in &mut rule.filters {
+        if let Filter::Auth(auth) = filter {
+            auth.cluster.variant = None;
+        } else if let Filter::Mirror(mirror) = filter {
+            mirror.cluster.variant = None;
+        }
+    }
+    if let Action::Forward(forward) = &mut rule.action {
+        use_plain_clusters(&mut forward.backends);
+    }
+}
+
+fn use_plain_clusters(backends: &mut [WeightedBackend]) {
+    for backend in backends {
+        if let Target::Cluster(key) = &mut backend.target {
+            key.variant = None;
+        }
+    }
+}
+
+/// The L4 route to send to a proxy that supports only these filters. `None` if it needs no change.
+pub(crate) fn downgrade_route(route: &RouteBody, supported: FilterKinds) -> Option<RouteBody> {
+    let mut route = (!knows_policies(supported)).then(|| route.clone())?;
+    if let RouteTraffic::Connections(backends) = &mut route.carries {
+        use_plain_clusters(backends);
+    }
+    Some(route)
+}
+
+/// The listener to send to a proxy that supports only these filters. `None` if the listener needs no change.
+pub(crate) fn downgrade_listener(listener: &ListenerBody, supported: FilterKinds) -> Option<ListenerBody> {
+    // `Ask` holds the listener's ExternalAuth filters.
+    let lacks_filter = matches!(&listener.filters, ListenerFilters::Ask(auths) if !auths.is_empty() && !supported.contains(FilterKind::Auth));
+    if !lacks_filter && knows_policies(supported) {
+        return None;
+    }
+    let mut downgraded = listener.clone();
+    let mut fails = lacks_filter;
+    if !knows_policies(supported) {
+        fails |= disable_unsupported_tls(&mut downgraded.protocol);
+        downgrade_telemetry(&mut downgraded);
+    }
+    if fails {
+        tracing::warn!(listener = %listener.id(), "a proxy lacks a feature of this listener and refuses its traffic; upgrade it");
+        downgraded.filters = ListenerFilters::Fail(failure());
+    }
+    (downgraded != *listener).then_some(downgraded)
+}
+
+/// Makes handshakes fail if the first release cannot validate clients as configured. Returns whether it did.
+fn disable_unsupported_tls(protocol: &mut ProtocolBody) -> bool {
+    let (ProtocolBody::Https(server) | ProtocolBody::Http3(server) | ProtocolBody::TlsTerminate(server)) =
+        protocol
+    else {
+        return false;
+    };
+    let is_unsupported = server.as_ref().and_then(|server| server.clients.as_ref()).is_some_and(|clients| {
+        clients.checks.is_some() || matches!(clients.mode, ClientMode::VerifyIfGiven | ClientMode::RequireAny)
+    });
+    server.take_if(|_| is_unsupported).is_some()
+}
+
+fn downgrade_telemetry(listener: &mut ListenerBody) {
+    let options = Arc::make_mut(&mut listener.tuning);
+    options.exposition.take_if(|exposition| !matches!(exposition, Exposition::Hidden | Exposition::Gzip(_)));
+    let mut logs = listener.access_logs.to_vec();
+    let of_logs = logs.iter_mut().flat_map(|log| &mut log.services).map(|service| &mut service.cluster);
+    let of_metrics = options.metric_sinks.iter_mut().map(|sink| &mut sink.cluster);
+    let of_tracing = options.tracing.iter_mut().map(|tracing| &mut tracing.collector);
+    of_logs.chain(of_metrics).chain(of_tracing).for_each(|key| key.variant = None);
+    listener.access_logs = logs.into();
+}
+
+/// The key that an older proxy uses in place of a variant's. `None` if the key is not that of a variant.
+pub(crate) fn plain_key(key: &ClusterKey) -> Option<ClusterKey> {
+    key.variant.as_ref().map(|_| ClusterKey::new(key.endpoints.clone(), key.protocol))
+}
