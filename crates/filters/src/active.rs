@@ -2,11 +2,13 @@
 
 use std::task::{Context, Poll, ready};
 
-use portcullis_http1::{Framing, ResponseHead};
+use portcullis_http1::{Framing, Known, RequestHead, ResponseHead};
+use portcullis_model::Reason;
 
-use crate::filter::{BodyChunk, Response, ResponseHooks, Stop};
+use crate::filter::{BodyChunk, Response, ResponseContext, ResponseHooks, Stop};
 use crate::header_edits::HeaderEdits;
 use crate::registry::FilterState;
+use crate::response_override::InternalRedirect;
 
 /// The state of the filters for one request. Create it with the request; dropping it runs the completion hooks.
 ///
@@ -25,16 +27,53 @@ pub(crate) struct FilterStates {
     /// A response hook has ended the request. The reply that follows bypasses the hooks, or it could be replaced forever.
     stopped: bool,
     status: Option<u16>,
+    /// The request as it entered a chain that may redirect it.
+    pub(crate) original_request: Option<Box<RequestHead>>,
+    /// The internal redirect that led to this request.
+    redirect: Option<Box<InternalRedirect>>,
 }
 
 struct Entry {
     state: FilterState,
-    filters_body: bool,
+    /// The largest chunk that its body hook wants, in bytes. `None` if that hook is not called.
+    chunk_limit: Option<usize>,
 }
 
 impl ActiveFilters {
     pub(crate) fn states(&mut self) -> &mut FilterStates {
         self.0.get_or_insert_default()
+    }
+
+    /// Whether no filter has run.
+    #[inline]
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_none()
+    }
+
+    /// Starts over for the second request of an internal redirect, and writes that to `request`.
+    pub fn follow_redirect(&mut self, redirect: Box<InternalRedirect>, request: &mut RequestHead) {
+        if let Some(original) = self.0.take().and_then(|mut states| states.original_request.take()) {
+            *request = *original;
+        }
+        redirect.rewrite(request);
+        self.states().redirect = Some(redirect);
+    }
+
+    /// Whether this is the second request of an internal redirect.
+    #[inline]
+    #[must_use]
+    pub fn follows_redirect(&self) -> bool {
+        self.0.as_ref().is_some_and(|states| states.redirect.is_some())
+    }
+
+    /// Ready when the request body may be sent to the backend as far as it was `received`, in bytes.
+    #[inline]
+    pub fn poll_request_progress(&mut self, cx: &mut Context<'_>, received: u64) -> Poll<()> {
+        match &mut self.0 {
+            Some(states) => states.poll_request_progress(cx, received),
+            None => Poll::Ready(()),
+        }
     }
 
     /// Applies the header edits that filters decided on the request path.
@@ -47,17 +86,30 @@ impl ActiveFilters {
 
     /// Runs the response head hooks. They may change `framing`, which must be `None` for a response without a body.
     /// After `Pending`, call it again with the same values.
-    #[inline]
     pub fn poll_response_head(
         &mut self,
         cx: &mut Context<'_>,
         head: &mut ResponseHead,
         framing: &mut Framing,
+        context: ResponseContext<'_>,
     ) -> Poll<Result<(), Stop>> {
         let Some(states) = &mut self.0 else { return Poll::Ready(Ok(())) };
-        ready!(states.poll_each(|Entry { state, filters_body }| {
-            state.poll_response_head(cx, &mut Response::new(head, framing, filters_body))
+        let follows_redirect = states.redirect.is_some();
+        ready!(states.poll_each(|Entry { state, chunk_limit }| {
+            state.poll_response_head(
+                cx,
+                &mut Response { head, context, follows_redirect, framing, chunk_limit },
+            )
         }))?;
+        if let Some(redirect) = &states.redirect {
+            if matches!(head.status(), 204 | 304) {
+                head.fields.remove_known(Known::ContentLength);
+                *framing = Framing::Length(0); // the new status implies a body
+            }
+            head.set_status(redirect.status(
+                context.is_local && !matches!(context.reason, Reason::DirectResponse | Reason::Redirect),
+            ));
+        }
         states.status = Some(head.status());
         Poll::Ready(Ok(()))
     }
@@ -67,7 +119,7 @@ impl ActiveFilters {
         let Some(states) = &mut self.0 else { return };
         states.done = 0;
         for entry in &mut states.entries {
-            entry.filters_body = false;
+            entry.chunk_limit = None;
         }
     }
 
@@ -75,7 +127,14 @@ impl ActiveFilters {
     #[inline]
     #[must_use]
     pub fn filters_response_body(&self) -> bool {
-        self.0.as_ref().is_some_and(|states| states.entries.iter().any(|entry| entry.filters_body))
+        self.0.as_ref().is_some_and(|states| states.entries.iter().any(|entry| entry.chunk_limit.is_some()))
+    }
+
+    /// The most bytes of the body that should be read from the backend at once.
+    #[must_use]
+    pub fn response_chunk_limit(&self) -> usize {
+        let entries = self.0.iter().flat_map(|states| &states.entries);
+        entries.filter_map(|entry| entry.chunk_limit).min().unwrap_or(usize::MAX)
     }
 
     /// Runs the response body hooks on a chunk. After `Pending`, call it again with the same chunk.
@@ -85,16 +144,23 @@ impl ActiveFilters {
         chunk: &mut BodyChunk,
     ) -> Poll<Result<(), Stop>> {
         let Some(states) = &mut self.0 else { return Poll::Ready(Ok(())) };
-        states.poll_each(|entry| match entry.filters_body {
-            true => entry.state.poll_response_body(cx, chunk),
-            false => Poll::Ready(Ok(())),
+        states.poll_each(|entry| match entry.chunk_limit {
+            Some(_) => entry.state.poll_response_body(cx, chunk),
+            None => Poll::Ready(Ok(())),
         })
     }
 }
 
 impl FilterStates {
     pub(crate) fn push(&mut self, state: FilterState) {
-        self.entries.push(Entry { state, filters_body: false });
+        self.entries.push(Entry { state, chunk_limit: None });
+    }
+
+    fn poll_request_progress(&mut self, cx: &mut Context<'_>, received: u64) -> Poll<()> {
+        for entry in &mut self.entries {
+            ready!(entry.state.poll_request_progress(cx, received));
+        }
+        Poll::Ready(())
     }
 
     /// Calls a hook of each entry in reverse order, resuming at the one that last returned `Pending`.

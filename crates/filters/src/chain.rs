@@ -1,10 +1,12 @@
 //! The compiled filters of a listener, a rule or a backend.
 
-use portcullis_model::{ClusterKey, Filter, PathError};
+use portcullis_model::{ClusterKey, Filter, FilterKind, PathError};
 
 use crate::active::ActiveFilters;
+use crate::context::{ChainScope, CompileContext, Services};
 use crate::filter::Stop;
-use crate::host::{Host, ServiceId};
+use crate::grpc_web::GrpcWebFilter;
+use crate::host::Host;
 use crate::registry::CompiledFilter;
 use crate::router::RouterStep;
 
@@ -14,6 +16,7 @@ pub struct Chain {
     filters: Box<[CompiledFilter]>,
     router: RouterStep,
     services: Services,
+    redirects_internally: bool,
 }
 
 /// Why a filter cannot run. Its requests must then fail.
@@ -22,40 +25,59 @@ pub enum CompileError {
     /// A configured path is invalid.
     #[error("invalid path: {0}")]
     Path(#[from] PathError),
-    /// TODO(17)
+    /// A configured status is not that of a final response.
+    #[error("invalid status {0}")]
+    Status(u16),
+    /// A configured header name is invalid.
+    #[error("invalid header name {0:?}")]
+    HeaderName(String),
+    /// A backend has a filter that must run before the backend is selected.
+    #[error("a backend cannot have a {0} filter")]
+    NotForBackends(FilterKind),
+    /// TODO(17): goes with the stand-in for global rate limits.
     #[error("not implemented")]
     Unsupported,
 }
 
-/// The clusters that the filters of a chain send requests to.
-#[derive(Debug, Default)]
-pub(crate) struct Services(Vec<ClusterKey>);
-
-impl Services {
-    pub(crate) fn add(&mut self, cluster: &ClusterKey) -> ServiceId {
-        self.0.push(cluster.clone());
-        ServiceId(self.0.len() - 1)
-    }
-}
-
 impl Chain {
-    /// Compiles filters that are in the order of a [`FilterChain`](portcullis_model::FilterChain).
+    /// Compiles the filters of a listener or a rule, which are in the order of a
+    /// [`FilterChain`](portcullis_model::FilterChain).
     ///
     /// # Errors
     /// When any filter cannot run.
-    pub fn compile<'m>(filters: impl IntoIterator<Item = &'m Filter>) -> Result<Chain, CompileError> {
-        let (mut compiled, mut router, mut services) =
-            (Vec::new(), RouterStep::default(), Services::default());
+    pub fn compile<'m>(
+        filters: impl IntoIterator<Item = &'m Filter>,
+        scope: ChainScope<'_>,
+    ) -> Result<Chain, CompileError> {
+        let (mut compiled, mut router) = (Vec::new(), RouterStep::default());
+        let mut context = CompileContext { scope, services: Services::default() };
         for filter in filters {
-            match CompiledFilter::compile(filter, &mut services)? {
+            match CompiledFilter::compile(filter, &mut context)? {
                 Some(filter) => compiled.push(filter),
-                None => router.add(filter, &mut services),
+                None => router.add(filter, &mut context.services)?,
             }
         }
-        Ok(Chain { filters: compiled.into(), router, services })
+        let redirects_internally = compiled.iter().any(CompiledFilter::redirects_internally);
+        Ok(Chain { filters: compiled.into(), router, services: context.services, redirects_internally })
     }
 
-    /// The clusters that its filters send requests to, indexed by [`ServiceId`].
+    /// Compiles the filters of a backend. It is selected after the request hooks have run, so all are of the router's step.
+    ///
+    /// # Errors
+    /// When any filter needs a hook.
+    pub fn for_backend(filters: &[Filter]) -> Result<Chain, CompileError> {
+        let mut chain = Chain::default();
+        filters.iter().try_for_each(|filter| chain.router.add(filter, &mut chain.services))?;
+        Ok(chain)
+    }
+
+    /// The chain that translates gRPC-Web. It runs after the rule's, whose filters see the call as the client sent it.
+    #[must_use]
+    pub fn grpc_web() -> Chain {
+        Chain { filters: [CompiledFilter::GrpcWeb(Box::new(GrpcWebFilter))].into(), ..Chain::default() }
+    }
+
+    /// The clusters that its filters send requests to, indexed by [`ServiceId`](crate::ServiceId).
     #[must_use]
     pub fn services(&self) -> &[ClusterKey] {
         &self.services.0
@@ -87,6 +109,10 @@ impl Chain {
     /// When a filter ends the request. The local reply still has to pass `active`.
     pub async fn on_request(&self, host: &mut impl Host, active: &mut ActiveFilters) -> Result<(), Stop> {
         let states = active.states();
+        if self.redirects_internally {
+            // Before any filter adds a credential, which is not meant for the redirect's backend.
+            states.original_request = Some(Box::new(host.request().clone()));
+        }
         for filter in &self.filters {
             filter.on_request(host, states).await?;
         }

@@ -11,7 +11,8 @@ use portcullis_http1::{Fields, Framing, Known};
 use portcullis_model::{Compression, ContentCoding, Reason};
 
 use self::encoder::Encoder;
-use crate::chain::{CompileError, Services};
+use crate::chain::CompileError;
+use crate::context::CompileContext;
 use crate::filter::{BodyChunk, HttpFilter, Next, Response, ResponseHooks, Stop};
 use crate::header_edits::HeaderEdits;
 use crate::host::Host;
@@ -61,7 +62,7 @@ impl HttpFilter for CompressionFilter {
     type Config = Compression;
     type State = Compressor;
 
-    fn compile(config: &Compression, _: &mut Services) -> Result<Self, CompileError> {
+    fn compile(config: &Compression, _: &mut CompileContext<'_>) -> Result<Self, CompileError> {
         let codings = config.compressors.iter().map(|compressor| compressor.coding).collect();
         Ok(CompressionFilter { config: config.clone(), codings })
     }

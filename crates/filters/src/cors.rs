@@ -5,7 +5,8 @@ use std::convert::Infallible;
 use portcullis_http1::{Known, RequestHead};
 use portcullis_model::{Cors, HeaderName, Listed, Origins, Reason};
 
-use crate::chain::{CompileError, Services};
+use crate::chain::CompileError;
+use crate::context::CompileContext;
 use crate::filter::{HttpFilter, LocalReply, Next, Stop};
 use crate::header_edits::HeaderAction::Join;
 use crate::header_edits::HeaderEdits;
@@ -45,7 +46,7 @@ impl HttpFilter for CorsFilter {
 
     const HANDLES_PREFLIGHT: bool = true;
 
-    fn compile(config: &Cors, _: &mut Services) -> Result<CorsFilter, CompileError> {
+    fn compile(config: &Cors, _: &mut CompileContext<'_>) -> Result<CorsFilter, CompileError> {
         let exposed_headers = match &config.exposed_headers {
             // With credentials, `*` is a literal header name instead of a wildcard (Fetch standard).
             Listed::All if config.credentials => Box::default(),

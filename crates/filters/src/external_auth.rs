@@ -11,7 +11,8 @@ use portcullis_http1::{Fields, Framing, RequestHead};
 use portcullis_model::{AuthProtocol, ExternalAuth, HeaderName, HeaderValue, Reason, canonical_path};
 
 use self::query::QueryChanges;
-use crate::chain::{CompileError, Services};
+use crate::chain::CompileError;
+use crate::context::CompileContext;
 use crate::filter::{HttpFilter, LocalReply, Next, Stop};
 use crate::header_edits::{HeaderAction, HeaderEdits};
 use crate::host::{Host, ServiceId, Subrequest};
@@ -53,7 +54,7 @@ impl HttpFilter for ExternalAuthFilter {
     type Config = ExternalAuth;
     type State = Infallible;
 
-    fn compile(config: &ExternalAuth, services: &mut Services) -> Result<Self, CompileError> {
+    fn compile(config: &ExternalAuth, context: &mut CompileContext<'_>) -> Result<Self, CompileError> {
         let mut protocol = config.protocol.clone();
         if let AuthProtocol::Http { path_prefix, .. } = &mut protocol
             && !path_prefix.is_empty()
@@ -61,7 +62,7 @@ impl HttpFilter for ExternalAuthFilter {
             *path_prefix = canonical_path(path_prefix)?.trim_end_matches('/').into();
         }
         Ok(ExternalAuthFilter {
-            service: services.add(&config.cluster),
+            service: context.services.add(&config.cluster),
             protocol,
             request_headers: config.request_headers.clone(),
             body_limit: config.body_limit as usize,

@@ -4,12 +4,16 @@ use std::convert::Infallible;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use portcullis_http1::{Fields, Framing, Known, ResponseHead};
+use portcullis_http1::{Fields, Framing, Known, RequestHead, ResponseHead};
 use portcullis_model::Reason;
+use portcullis_routing::is_grpc;
 
-use crate::chain::{CompileError, Services};
+use crate::chain::CompileError;
+use crate::context::CompileContext;
+use crate::grpc;
 use crate::header_edits::HeaderEdits;
-use crate::host::Host;
+use crate::host::{Formatter, Host};
+use crate::response_override::InternalRedirect;
 
 /// A compiled filter. It is shared by all workers; what it keeps for one request is its `State`.
 pub(crate) trait HttpFilter: Sized {
@@ -22,7 +26,12 @@ pub(crate) trait HttpFilter: Sized {
     const HANDLES_PREFLIGHT: bool = false;
 
     /// Does all the work that does not depend on the request.
-    fn compile(config: &Self::Config, services: &mut Services) -> Result<Self, CompileError>;
+    fn compile(config: &Self::Config, context: &mut CompileContext<'_>) -> Result<Self, CompileError>;
+
+    /// Whether its response hook may return [`Stop::Redirect`], for which the chain keeps a copy of the request head.
+    fn redirects_internally(&self) -> bool {
+        false
+    }
 
     /// Called in chain order, before anything is sent to the backend.
     async fn on_request_head(
@@ -56,12 +65,18 @@ pub(crate) enum Next<S> {
 ///
 /// A hook that returns `Pending` is called again with the same value when its task is woken.
 pub(crate) trait ResponseHooks {
+    /// Called before request body bytes are sent to the backend, with the number received so far. `Pending` holds them back.
+    fn poll_request_progress(&mut self, _: &mut Context<'_>, _received: u64) -> Poll<()> {
+        Poll::Ready(())
+    }
+
     /// Called with the final response head. It is called a second time if that response cannot be sent and an error replaces it.
     fn poll_response_head(&mut self, _: &mut Context<'_>, _: &mut Response<'_>) -> Poll<Result<(), Stop>> {
         Poll::Ready(Ok(()))
     }
 
-    /// Called with each chunk of the body after [`Response::filter_body`]. The head has been sent, so an error resets the stream.
+    /// Called with each chunk of the body after [`Response::filter_body`] or [`Response::pace_body`]. The head has been sent, so
+    /// an error resets the stream.
     fn poll_response_body(&mut self, _: &mut Context<'_>, _: &mut BodyChunk) -> Poll<Result<(), Stop>> {
         Poll::Ready(Ok(()))
     }
@@ -72,22 +87,29 @@ pub(crate) trait ResponseHooks {
 
 impl ResponseHooks for Infallible {}
 
+/// What the response head hooks know besides the head.
+#[derive(Clone, Copy)]
+pub struct ResponseContext<'r> {
+    /// Whether the proxy generated the response, not a backend.
+    pub is_local: bool,
+    /// The reason code for logs and metrics.
+    pub reason: Reason,
+    /// Expands command operators for the request.
+    pub formatter: &'r dyn Formatter,
+}
+
 /// A response head on its way to the client.
 pub(crate) struct Response<'r> {
     pub(crate) head: &'r mut ResponseHead,
-    framing: &'r mut Framing,
-    filters_body: &'r mut bool,
+    pub(crate) context: ResponseContext<'r>,
+    /// Whether it is the response to an internal redirect.
+    pub(crate) follows_redirect: bool,
+    pub(crate) framing: &'r mut Framing,
+    /// The largest chunk that this filter's body hook wants, in bytes. `None` if the hook is not called.
+    pub(crate) chunk_limit: &'r mut Option<usize>,
 }
 
-impl<'r> Response<'r> {
-    pub(crate) fn new(
-        head: &'r mut ResponseHead,
-        framing: &'r mut Framing,
-        filters_body: &'r mut bool,
-    ) -> Self {
-        Response { head, framing, filters_body }
-    }
-
+impl Response<'_> {
     /// How the body is delimited.
     pub(crate) fn framing(&self) -> Framing {
         *self.framing
@@ -95,10 +117,23 @@ impl<'r> Response<'r> {
 
     /// Passes the body through this filter's body hook, which may change its length. Has no effect without a body.
     pub(crate) fn filter_body(&mut self) {
-        if !matches!(self.framing(), Framing::None | Framing::Tunnel) {
+        if self.has_body() {
             self.head.fields.remove_known(Known::ContentLength);
-            (*self.framing, *self.filters_body) = (Framing::Chunked, true);
+            *self.framing = Framing::Chunked;
+            self.chunk_limit.get_or_insert(usize::MAX);
         }
+    }
+
+    /// Passes the body through this filter's body hook, which only delays it. The proxy reads it from the backend in chunks
+    /// of at most this many bytes. Has no effect without a body.
+    pub(crate) fn pace_body(&mut self, chunk_bytes: usize) {
+        if self.has_body() {
+            *self.chunk_limit = Some(chunk_bytes);
+        }
+    }
+
+    fn has_body(&self) -> bool {
+        !matches!(self.framing(), Framing::None | Framing::Tunnel)
     }
 }
 
@@ -125,6 +160,8 @@ pub enum Stop {
         /// The reason code for logs and metrics.
         reason: Reason,
     },
+    /// The response is to be replaced by that to another request. Only a response head hook returns this.
+    Redirect(Box<InternalRedirect>),
     /// The client disconnected or broke the protocol. Only a [`Host`] returns this, and it keeps the details.
     ClientFailed,
 }
@@ -147,6 +184,36 @@ impl LocalReply {
     #[must_use]
     pub fn new(status: u16, reason: Reason) -> LocalReply {
         LocalReply { status, reason, headers: Fields::new(), body: Bytes::new() }
+    }
+
+    /// An error with a plain text body, or its trailers-only equivalent for a gRPC call.
+    pub(crate) fn error(
+        request: &RequestHead,
+        status: u16,
+        reason: Reason,
+        message: &'static str,
+    ) -> LocalReply {
+        let (_, grpc_status) = grpc::error_status(status);
+        LocalReply::trailers_only(request, grpc_status.into(), reason, message).unwrap_or_else(|| {
+            let mut reply = LocalReply { body: message.into(), ..LocalReply::new(status, reason) };
+            reply.headers.push_known(Known::ContentType, b"text/plain");
+            reply
+        })
+    }
+
+    /// A trailers-only response. `None` unless the request is a gRPC call.
+    pub(crate) fn trailers_only(
+        request: &RequestHead,
+        grpc_status: u32,
+        reason: Reason,
+        message: &str,
+    ) -> Option<LocalReply> {
+        let content_type = request.fields.known_value(Known::ContentType).filter(|value| is_grpc(value))?;
+        let mut reply = LocalReply::new(200, reason);
+        reply.headers.push_known(Known::ContentType, content_type);
+        reply.headers.push_known(Known::GrpcStatus, grpc_status.to_string().as_bytes());
+        reply.headers.push(b"grpc-message", message.as_bytes());
+        Some(reply)
     }
 }
 

@@ -1,10 +1,12 @@
 //! What filters need from the proxy.
 
 use std::net::SocketAddr;
+use std::task::{Context, Poll};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use portcullis_http1::{Fields, RequestHead, ResponseHead};
-use portcullis_model::Reason;
+use portcullis_model::{FormatString, Reason};
 
 use crate::Stop;
 
@@ -20,7 +22,34 @@ pub trait Host {
     /// Whether this is a CORS preflight request that was routed by the method and headers that it announces.
     fn is_preflight(&self) -> bool;
 
-    /// Reads the whole request body. It is still sent to the backend afterwards.
+    /// A uniformly distributed number, for sampling.
+    fn random(&self) -> u64;
+
+    /// A timer for the hooks that are polled.
+    fn timer(&self) -> Box<dyn Timer>;
+
+    /// Waits.
+    ///
+    /// # Errors
+    /// When the client disconnects meanwhile.
+    async fn sleep(&mut self, duration: Duration) -> Result<(), Stop>;
+
+    /// Waits until the whole request body is buffered. It is still sent to the backend afterwards.
+    ///
+    /// # Errors
+    /// When the body exceeds `limit` bytes, or the client fails to send it.
+    async fn receive_body(&mut self, limit: usize) -> Result<(), Stop>;
+
+    /// Sends a buffered body with a Content-Length, unless it has trailers.
+    fn declare_body_length(&mut self);
+
+    /// Sends this body to the backend in place of the buffered one.
+    ///
+    /// # Errors
+    /// When the proxy has no room for it.
+    fn replace_body(&mut self, body: Bytes) -> Result<(), Stop>;
+
+    /// Like [`receive_body`](Host::receive_body), and returns the body in one piece.
     ///
     /// # Errors
     /// When the body exceeds `limit` bytes, or the client fails to send it.
@@ -31,6 +60,18 @@ pub trait Host {
     /// # Errors
     /// When the service does not respond in time, or the client disconnects.
     async fn send(&mut self, subrequest: Subrequest) -> Result<Subresponse, Stop>;
+}
+
+/// Wakes a request's task.
+pub trait Timer {
+    /// Ready once this time has passed.
+    fn poll_until(&self, cx: &mut Context<'_>, at: Instant) -> Poll<()>;
+}
+
+/// Expands the command operators of access log formats for a request in progress.
+pub trait Formatter {
+    /// The expanded text. `%RESPONSE_CODE%` and `%RESP()%` refer to `response`. Operators without a value give `absent`.
+    fn expand(&self, format: &FormatString, response: Option<&ResponseHead>, absent: &str) -> String;
 }
 
 /// A cluster that a filter sends requests to: an index into [`Chain::services`](crate::Chain::services).

@@ -1,8 +1,9 @@
 //! The HTTP filter chain of the native proxy, with one module per filter.
 //!
-//! No sockets and no clock: whatever a filter needs from the outside goes through [`Host`], which the proxy implements.
+//! No sockets and no runtime: whatever a filter needs from the outside goes through [`Host`], which the proxy implements.
 //! A [`Chain`] is compiled when the configuration changes. [`ActiveFilters`] is its state for one request, and allocates
-//! nothing unless a filter has something to do with the response.
+//! nothing unless a filter has something to do with the response. State that must survive a change of the configuration is
+//! in a [`StateRegistry`].
 //!
 //! Read in this order: `filter` (the hooks), `registry` (the list of filters), [`Chain`] (the request path),
 //! [`ActiveFilters`] (the response path), [`RouterStep`] (header modifiers, rewrites, mirrors), then any filter.
@@ -11,21 +12,39 @@
 #![forbid(unsafe_code)]
 
 mod active;
+mod bandwidth_limit;
 mod chain;
 mod compression;
+mod context;
 mod cors;
+mod credential;
+mod custom_response;
 mod external_auth;
+mod fault;
 mod filter;
 pub mod grpc;
+mod grpc_web;
 mod header_edits;
+mod header_mutations;
 mod host;
+mod limits;
+mod rate_limit;
 mod registry;
+mod request_buffer;
+mod response_override;
 mod router;
+mod state;
 #[cfg(test)]
 mod tests;
 
 pub use active::ActiveFilters;
 pub use chain::{Chain, CompileError};
-pub use filter::{BodyChunk, LocalReply, Stop};
-pub use host::{Host, ServiceId, Subrequest, Subresponse};
-pub use router::{CompiledRedirect, RouterStep, rewritten};
+pub use context::ChainScope;
+pub use custom_response::CompiledResponse;
+pub use filter::{BodyChunk, LocalReply, ResponseContext, Stop};
+pub use grpc_web::is_grpc_web;
+pub use header_mutations::ExpandedMutations;
+pub use host::{Formatter, Host, ServiceId, Subrequest, Subresponse, Timer};
+pub use response_override::InternalRedirect;
+pub use router::{CompiledRedirect, InvalidRewrite, RouterStep, rewritten};
+pub use state::{SharedState, StateKey, StateRegistry};

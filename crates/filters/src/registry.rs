@@ -5,14 +5,35 @@ use std::task::{Context, Poll};
 use portcullis_model::Filter;
 
 use crate::active::FilterStates;
-use crate::chain::{CompileError, Services};
+use crate::chain::CompileError;
+use crate::context::CompileContext;
 use crate::filter::{BodyChunk, HttpFilter, Next, Response, ResponseHooks, Stop};
 use crate::host::Host;
 
 /// Generates `CompiledFilter`, `FilterState` and their dispatch. Takes `Variant(Implementation)` for each variant
-/// of [`Filter`] that runs before the router's step; the list follows the macro.
+/// of [`Filter`] that runs before the router's step, then for each filter that a listener's options enable. The lists follow
+/// the macro.
 macro_rules! register {
-    ($($variant:ident($filter:ty),)*) => {
+    (model: { $($variant:ident($filter:ty),)* } options: { $($other:ident($other_filter:ty),)* }) => {
+        register!(dispatch: $($variant($filter),)* $($other($other_filter),)*);
+
+        impl CompiledFilter {
+            /// `None` for the filters of the router's step.
+            pub(crate) fn compile(filter: &Filter, context: &mut CompileContext<'_>) -> Result<Option<Self>, CompileError> {
+                Ok(Some(match filter {
+                    $(Filter::$variant(config) => Self::$variant(Box::new(<$filter>::compile(config, context)?)),)*
+                    Filter::GlobalRateLimit(_) => return Err(CompileError::Unsupported), // TODO(17)
+                    Filter::RequestHeaders(_)
+                    | Filter::ResponseHeaders(_)
+                    | Filter::Rewrite(_)
+                    | Filter::DynamicRewrite(_)
+                    | Filter::Mirror(_)
+                    | Filter::Session(_) => return Ok(None),
+                }))
+            }
+        }
+    };
+    (dispatch: $($variant:ident($filter:ty),)*) => {
         #[derive(Debug)]
         pub(crate) enum CompiledFilter {
             $($variant(Box<$filter>),)*
@@ -25,24 +46,10 @@ macro_rules! register {
         }
 
         impl CompiledFilter {
-            /// `None` for the filters of the router's step.
-            pub(crate) fn compile(filter: &Filter, services: &mut Services) -> Result<Option<Self>, CompileError> {
-                Ok(Some(match filter {
-                    $(Filter::$variant(config) => Self::$variant(Box::new(<$filter>::compile(config, services)?)),)*
-                    Filter::RequestHeaders(_) | Filter::ResponseHeaders(_) | Filter::Rewrite(_) | Filter::Mirror(_) => {
-                        return Ok(None);
-                    }
-                    // TODO(17)
-                    Filter::ResponseOverride(_) => return Err(CompileError::Unsupported),
-                    Filter::Fault(_) => return Err(CompileError::Unsupported),
-                    Filter::Session(_) => return Err(CompileError::Unsupported),
-                    Filter::RequestBuffer(_) => return Err(CompileError::Unsupported),
-                    Filter::LocalRateLimit(_) => return Err(CompileError::Unsupported),
-                    Filter::GlobalRateLimit(_) => return Err(CompileError::Unsupported),
-                    Filter::BandwidthLimit(_) => return Err(CompileError::Unsupported),
-                    Filter::Credential(_) => return Err(CompileError::Unsupported),
-                    Filter::DynamicRewrite(_) => return Err(CompileError::Unsupported),
-                }))
+            pub(crate) fn redirects_internally(&self) -> bool {
+                match self {
+                    $(Self::$variant(filter) => filter.redirects_internally(),)*
+                }
             }
 
             pub(crate) fn handles_preflight(&self) -> bool {
@@ -59,6 +66,14 @@ macro_rules! register {
         }
 
         impl ResponseHooks for FilterState {
+            fn poll_request_progress(&mut self, cx: &mut Context<'_>, received: u64) -> Poll<()> {
+                match self {
+                    $(Self::$variant(state) => state.poll_request_progress(cx, received),)*
+                    #[cfg(test)]
+                    Self::Probe(state) => state.poll_request_progress(cx, received),
+                }
+            }
+
             fn poll_response_head(&mut self, cx: &mut Context<'_>, response: &mut Response<'_>) -> Poll<Result<(), Stop>> {
                 match self {
                     $(Self::$variant(state) => state.poll_response_head(cx, response),)*
@@ -87,9 +102,20 @@ macro_rules! register {
 }
 
 register! {
-    Auth(crate::external_auth::ExternalAuthFilter),
-    Compression(crate::compression::CompressionFilter),
-    Cors(crate::cors::CorsFilter),
+    model: {
+        Auth(crate::external_auth::ExternalAuthFilter),
+        BandwidthLimit(crate::bandwidth_limit::BandwidthFilter),
+        Compression(crate::compression::CompressionFilter),
+        Cors(crate::cors::CorsFilter),
+        Credential(crate::credential::CredentialFilter),
+        Fault(crate::fault::FaultFilter),
+        LocalRateLimit(crate::rate_limit::LocalRateLimitFilter),
+        RequestBuffer(crate::request_buffer::RequestBufferFilter),
+        ResponseOverride(crate::response_override::ResponseOverrideFilter),
+    }
+    options: {
+        GrpcWeb(crate::grpc_web::GrpcWebFilter),
+    }
 }
 
 async fn run_request_hooks<F: HttpFilter>(

@@ -2,60 +2,95 @@
 //!
 //! They never wait and keep no state, so they are plain calls instead of hooks.
 
+mod dynamic_rewrite;
 mod headers;
 mod redirect;
 mod rewrite;
 
 use portcullis_http1::{Known, RequestHead, ResponseHead};
-use portcullis_model::{Filter, MirrorShare, RewriteUrl};
+use portcullis_model::{CredentialInjection, DynamicRewrite, Filter, MirrorShare, RewriteUrl};
 
+pub use self::dynamic_rewrite::InvalidRewrite;
+use self::dynamic_rewrite::{rewrite_host, rewrite_path};
 use self::headers::HeaderOps;
 pub use self::redirect::CompiledRedirect;
 pub use self::rewrite::rewritten;
-use crate::chain::Services;
+use crate::chain::CompileError;
+use crate::context::Services;
+use crate::credential;
 use crate::host::ServiceId;
 
-/// The header modifiers, URL rewrite and mirrors of a rule or of a backend.
+/// The header modifiers, URL rewrites and mirrors of a rule or of a backend, and a backend's credentials.
 #[derive(Debug, Default)]
 pub struct RouterStep {
     request: HeaderOps,
     response: HeaderOps,
     rewrite: RewriteUrl,
+    dynamic_rewrites: Vec<DynamicRewrite>,
+    credentials: Vec<CredentialInjection>,
     mirrors: Vec<(ServiceId, MirrorShare)>,
 }
 
 impl RouterStep {
-    /// Adds a filter that the registry left to the router.
-    pub(crate) fn add(&mut self, filter: &Filter, services: &mut Services) {
-        if let Filter::RequestHeaders(modifier) = filter {
-            self.request.extend(modifier);
-        } else if let Filter::ResponseHeaders(modifier) = filter {
-            self.response.extend(modifier);
-        } else if let Filter::Rewrite(rewrite) = filter {
-            self.rewrite = rewrite.clone();
-        } else if let Filter::Mirror(mirror) = filter {
-            self.mirrors.push((services.add(&mirror.cluster), mirror.share));
+    /// Adds a filter that the registry left to the router, or one of a backend.
+    pub(crate) fn add(&mut self, filter: &Filter, services: &mut Services) -> Result<(), CompileError> {
+        match filter {
+            Filter::RequestHeaders(modifier) => self.request.extend(modifier),
+            Filter::ResponseHeaders(modifier) => self.response.extend(modifier),
+            Filter::Rewrite(rewrite) => self.rewrite = rewrite.clone(),
+            Filter::DynamicRewrite(rewrite) => self.dynamic_rewrites.push(DynamicRewrite::clone(rewrite)),
+            Filter::Mirror(mirror) => self.mirrors.push((services.add(&mirror.cluster), mirror.share)),
+            Filter::Credential(injection) => self.credentials.push(injection.clone()),
+            Filter::Session(_) => {} // the proxy applies it when it selects an endpoint
+            Filter::Auth(_)
+            | Filter::BandwidthLimit(_)
+            | Filter::Compression(_)
+            | Filter::Cors(_)
+            | Filter::Fault(_)
+            | Filter::GlobalRateLimit(_)
+            | Filter::LocalRateLimit(_)
+            | Filter::RequestBuffer(_)
+            | Filter::ResponseOverride(_) => return Err(CompileError::NotForBackends(filter.kind())),
         }
+        Ok(())
     }
 
     /// Modifies a request for its backend, with the rule's step before the backend's. `prefix_len` is the length in bytes of
     /// the matched path prefix. If both rewrite the path, the backend's wins: both refer to the path that the rule matched.
-    pub fn on_request(steps: [Option<&RouterStep>; 2], head: &mut RequestHead, prefix_len: Option<usize>) {
-        if let Some(change) = steps.iter().rev().flatten().find_map(|step| step.rewrite.path.as_ref()) {
-            let path = std::str::from_utf8(head.path()).unwrap_or("/");
-            let path = rewritten(change, path, prefix_len).into_owned();
-            head.set_path(path.as_bytes());
-        }
+    ///
+    /// # Errors
+    /// When a regular expression rewrites the path to one that must not be forwarded.
+    pub fn on_request(
+        steps: [Option<&RouterStep>; 2],
+        head: &mut RequestHead,
+        prefix_len: Option<usize>,
+    ) -> Result<(), InvalidRewrite> {
         for step in steps.into_iter().flatten() {
             if let Some(hostname) = &step.rewrite.hostname {
                 // A hostname is a valid authority, so this cannot fail.
                 let _ = head.set_authority(hostname.as_str().as_bytes());
             }
             step.request.apply(&mut head.fields);
+            // As in Envoy, the Host may come from a header that a modifier has set.
+            step.dynamic_rewrites.iter().for_each(|rewrite| rewrite_host(rewrite, head));
+            step.credentials.iter().for_each(|injection| credential::inject(injection, &mut head.fields));
         }
+        for step in steps.into_iter().rev().flatten() {
+            if let Some(change) = &step.rewrite.path {
+                let path = std::str::from_utf8(head.path()).unwrap_or("/");
+                let path = rewritten(change, path, prefix_len).into_owned();
+                head.set_path(path.as_bytes());
+                break;
+            }
+            if let Some(substitution) = step.dynamic_rewrites.iter().find_map(|rewrite| rewrite.path.as_ref())
+            {
+                return rewrite_path(substitution, head);
+            }
+        }
+        Ok(())
     }
 
-    /// Modifies a backend's response, or a redirect.
+    /// Modifies a backend's response, a redirect or a direct response.
     pub fn on_response(&self, head: &mut ResponseHead) {
         self.response.apply(&mut head.fields);
     }
@@ -74,11 +109,17 @@ impl RouterStep {
     }
 
     /// The head of a mirrored request: the client's, as modified by this step.
-    #[must_use]
-    pub fn mirrored_head(&self, request: &RequestHead, prefix_len: Option<usize>) -> RequestHead {
+    ///
+    /// # Errors
+    /// As [`on_request`](RouterStep::on_request).
+    pub fn mirrored_head(
+        &self,
+        request: &RequestHead,
+        prefix_len: Option<usize>,
+    ) -> Result<RequestHead, InvalidRewrite> {
         let mut head = request.clone();
         head.fields.remove_known(Known::Expect); // the body is sent without waiting for 100 Continue
-        RouterStep::on_request([Some(self), None], &mut head, prefix_len);
-        head
+        RouterStep::on_request([Some(self), None], &mut head, prefix_len)?;
+        Ok(head)
     }
 }

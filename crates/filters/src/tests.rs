@@ -5,11 +5,11 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
 use portcullis_http1::{Framing, ResponseHead, Version};
-use portcullis_model::Reason;
+use portcullis_model::{FormatString, Reason};
 
 use crate::filter::{Response, ResponseHooks};
 use crate::registry::FilterState;
-use crate::{ActiveFilters, BodyChunk, LocalReply, Stop};
+use crate::{ActiveFilters, BodyChunk, Formatter, LocalReply, ResponseContext, Stop};
 
 type Calls = Rc<RefCell<Vec<String>>>;
 
@@ -72,10 +72,19 @@ fn probes(behaviours: &[Behaviour]) -> (ActiveFilters, Calls) {
     (active, calls)
 }
 
+struct Verbatim;
+
+impl Formatter for Verbatim {
+    fn expand(&self, format: &FormatString, _: Option<&ResponseHead>, _: &str) -> String {
+        format.as_str().to_owned()
+    }
+}
+
 fn poll_head(active: &mut ActiveFilters, status: u16, framing: &mut Framing) -> Poll<Result<(), Stop>> {
     let mut head = ResponseHead::new();
     head.start(Version::Http11, status);
-    active.poll_response_head(&mut Context::from_waker(Waker::noop()), &mut head, framing)
+    let context = ResponseContext { is_local: false, reason: Reason::Ok, formatter: &Verbatim };
+    active.poll_response_head(&mut Context::from_waker(Waker::noop()), &mut head, framing, context)
 }
 
 fn poll_body(active: &mut ActiveFilters) -> Poll<Result<(), Stop>> {

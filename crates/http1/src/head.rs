@@ -194,6 +194,24 @@ impl RequestHead {
             && self.fields.known_values(Known::Expect).any(|v| v.eq_ignore_ascii_case(b"100-continue"))
     }
 
+    /// Declares that the body has this many bytes, after it was buffered or replaced.
+    pub fn set_body_length(&mut self, bytes: u64) {
+        self.framing = Framing::Length(bytes);
+        self.fields.set(b"content-length", bytes.to_string().as_bytes());
+    }
+
+    /// Makes it a request that has no body and asks for no upgrade.
+    pub fn remove_body(&mut self) {
+        (self.framing, self.upgrade, self.has_empty_body) = (Framing::None, None, false);
+        self.fields.remove_known(Known::ContentLength);
+        self.fields.remove_known(Known::Expect);
+    }
+
+    /// Makes it a request with `TE: trailers`.
+    pub fn accept_trailers(&mut self) {
+        self.connection.trailers = true;
+    }
+
     /// Replaces the method.
     pub fn set_method(&mut self, name: &[u8]) {
         self.method = Method::from_bytes(name);

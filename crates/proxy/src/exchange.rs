@@ -14,11 +14,13 @@ mod filters;
 mod forward;
 mod identity;
 mod mirror;
+mod operators;
 mod outgoing;
 mod relay;
 mod response;
 mod route;
 mod subrequest;
+mod upgrades;
 pub(crate) mod websocket;
 
 use std::rc::Rc;
@@ -147,23 +149,37 @@ pub(crate) async fn run<D: Downstream>(
         record.summary = Some(RequestSummary::of(&scratch.request));
     }
     let filters = &mut RequestFilters::default();
-    match handle(ctx, scratch, down, record, filters).await {
-        Ok(ended) => Ok(ended),
-        Err(failure) => {
-            record.reason = failure.error.reason;
-            let mut error = failure.error;
-            if !down.response_started() && error.reason != Reason::ClientClosed {
-                let local = filters
-                    .take_response()
-                    .unwrap_or(LocalResponse::Error { status: failure.status, reason: error.reason });
-                error = send_local(ctx, scratch, down, record, filters, local).await.err().unwrap_or(error);
-            }
-            if !down.response_started() {
-                record.status = 0; // no response was sent after all
-            }
-            Err(error)
+    // This repeats at most once: the response to an internal redirect is not overridden.
+    loop {
+        let ended = match handle(ctx, scratch, down, record, filters).await {
+            Ok(ended) => Ok(ended),
+            Err(failure) => Err(send_error(ctx, scratch, down, record, filters, failure).await),
+        };
+        if !filters.wants_redirect() || down.response_started() {
+            return ended;
         }
+        filters.follow_redirect(scratch, record);
     }
+}
+
+/// Sends the response for a failed request, if one is still possible. Returns the error that ended the request.
+async fn send_error<D: Downstream>(
+    ctx: &ConnectionContext<'_>,
+    scratch: &mut Scratch,
+    down: &mut D,
+    record: &mut Record,
+    filters: &mut RequestFilters,
+    RequestError { mut error, status }: RequestError,
+) -> ProxyError {
+    record.reason = error.reason;
+    if !down.response_started() && error.reason != Reason::ClientClosed && !filters.wants_redirect() {
+        let local = filters.take_response().unwrap_or(LocalResponse::Error { status, reason: error.reason });
+        error = send_local(ctx, scratch, down, record, filters, local).await.err().unwrap_or(error);
+    }
+    if !down.response_started() {
+        record.status = 0; // no response was sent after all
+    }
+    error
 }
 
 /// An error, and the status to respond with.
@@ -191,7 +207,9 @@ async fn handle<D: Downstream>(
     record: &mut Record,
     filters: &mut RequestFilters,
 ) -> Result<Ended, RequestError> {
-    if let Some(reply) = prepare(ctx, &mut scratch.request, record)? {
+    if !filters.active.follows_redirect()
+        && let Some(reply) = prepare(ctx, &mut scratch.request, record)?
+    {
         send_local(ctx, scratch, down, record, filters, LocalResponse::Reply(reply)).await?;
         return Ok(Ended::Responded);
     }
@@ -203,29 +221,44 @@ async fn handle<D: Downstream>(
         }
     }
     let route::RouteMatch { entry, prefix_len, preflight } = route::route(ctx, &mut scratch.request, record)?;
-    let CompiledRule { policy, action } = entry.compiled();
+    let CompiledRule { policy, action, .. } = entry.compiled();
+    if let Some(protocols) = scratch.request.upgrade() {
+        upgrades::check_upgrade(entry.rule(), protocols)?;
+    }
     if let Some(bound) = policy.filters.request_hooks() {
         let hooks = RequestHooks { bound, request_timeout: policy.request_timeout, is_preflight: preflight };
         if !Box::pin(run_request_hooks(ctx, scratch, down, record, filters, hooks)).await? {
             return Ok(Ended::Responded);
         }
     }
-    match action {
-        CompiledAction::Fail(response) => Err(response.into()),
-        CompiledAction::Redirect(redirect) => {
-            let local = LocalResponse::Redirect { redirect, prefix_len, router: policy.filters.router() };
-            send_local(ctx, scratch, down, record, filters, local).await?;
-            Ok(Ended::Responded)
+    let router = policy.filters.router();
+    let local = match action {
+        CompiledAction::Fail(response) => return Err(response.into()),
+        CompiledAction::Redirect(redirect) => LocalResponse::Redirect { redirect, prefix_len, router },
+        CompiledAction::Respond(response) => {
+            LocalResponse::direct(response, ctx.client, scratch, record, router)
         }
         CompiledAction::Forward(backends) => {
+            if let Some(hooks) = RequestHooks::grpc_web(ctx, &scratch.request) {
+                Box::pin(run_request_hooks(ctx, scratch, down, record, filters, hooks)).await?;
+            }
             let backend = backends.pinned(&ctx.client.pinned).or_else(|| backends.next(ctx.worker.index));
             let backend = backend.ok_or(ProxyError::internal(Stage::Route))?;
             if let (Some(bound), CompiledTarget::Cluster(_)) = (policy.filters.chain(), &backend.target) {
                 mirror::spawn_all(ctx, scratch, bound, prefix_len);
             }
-            forward::forward(ctx, scratch, down, record, filters, (policy, backend), prefix_len).await
+            match forward::forward(ctx, scratch, down, record, filters, (policy, backend), prefix_len).await {
+                Ok(_) if filters.is_stopped() => {}
+                ended => return ended,
+            }
+            let Some(replacement) = filters.take_response() else {
+                return Ok(Ended::Responded); // the caller follows the redirect
+            };
+            replacement.with_router(router)
         }
-    }
+    };
+    send_local(ctx, scratch, down, record, filters, local).await?;
+    Ok(Ended::Responded)
 }
 
 /// Prepares a request for filters and route matching. Returns a reply if the listener responds itself.
@@ -240,8 +273,10 @@ fn prepare(
         return Ok(None);
     };
     let valid = client_options::prepare_head(options, head);
+    operators::mutate_request(&options.headers, ctx.client, head, record);
     let detected = client_options::detect_client(&options.client_ip.source, head, record);
     identity::set_forwarding_headers(ctx, Some(options), head, record);
+    operators::restore_forwarding_headers(&options.headers.early_request, head);
     start_logging(ctx, head, record); // rejected requests are logged too
     valid?;
     detected?;

@@ -8,10 +8,12 @@ mod filters;
 mod l4;
 mod representatives;
 pub(crate) mod rule;
+mod rule_telemetry;
 
 use std::sync::Arc;
 
 use hashbrown::HashMap;
+use portcullis_filters::StateRegistry;
 use portcullis_model::{BindAddress, Model, Port};
 use portcullis_routing::{ListenerTable, PortTable};
 
@@ -22,6 +24,7 @@ pub(crate) use collectors::{ExportChannel, PortLogs, Sinks};
 pub(crate) use filters::{BoundChain, ListenerChains};
 pub(crate) use l4::{L4Listener, L4Port};
 pub(crate) use rule::CompiledRule;
+pub(crate) use rule_telemetry::{RuleTelemetry, StatName};
 
 use crate::tls::TlsPort;
 
@@ -30,6 +33,8 @@ use crate::tls::TlsPort;
 pub(crate) struct Config {
     pub(crate) ports: HashMap<BindAddress, Arc<ServedPort>, foldhash::fast::RandomState>,
     pub(crate) sinks: Sinks,
+    /// The state that all configurations share, such as token buckets.
+    pub(crate) registry: Arc<StateRegistry>,
 }
 
 impl Config {

@@ -88,6 +88,7 @@ impl<T> ListenerTable<T> {
         let same_settings = old.port == listener.port
             && old.route_order == listener.route_order
             && old.tuning.filter_order == listener.tuning.filter_order
+            && old.client.headers.omit_rate_limit_headers == listener.client.headers.omit_rate_limit_headers
             && old.backend_tls == listener.backend_tls
             && certificate(old) == certificate(listener);
         if !same_settings || scheme(old) != scheme(listener) {

@@ -19,6 +19,15 @@ pub enum Scheme {
 }
 
 impl Scheme {
+    /// Its name in a URL.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Scheme::Http => "http",
+            Scheme::Https => "https",
+        }
+    }
+
     /// The scheme of a listener's protocol. `None` for L4 protocols.
     #[must_use]
     pub fn of(protocol: &ListenerProtocol) -> Option<Scheme> {

@@ -31,6 +31,8 @@ pub enum Criterion {
     Method,
     /// More header matches.
     Headers,
+    /// More cookie matches.
+    Cookies,
     /// More query parameter matches.
     Query,
     /// The older route.
@@ -52,6 +54,7 @@ pub(crate) struct Specificity {
     /// Whether there is a method, or the length of a gRPC method.
     method: Reverse<u32>,
     headers: Reverse<u16>,
+    cookies: Reverse<u16>,
     query: Reverse<u16>,
 }
 
@@ -85,6 +88,7 @@ impl Specificity {
             length: length(length_of),
             method: length(method),
             headers: count(matched.headers.len()),
+            cookies: count(matched.cookies.len()),
             query: count(matched.query.len()),
         }
     }
@@ -100,6 +104,7 @@ impl Specificity {
             (self.length != other.length, length),
             (self.method != other.method, method),
             (self.headers != other.headers, Criterion::Headers),
+            (self.cookies != other.cookies, Criterion::Cookies),
             (self.query != other.query, Criterion::Query),
         ];
         differences.iter().find(|(differs, _)| *differs).map(|(_, criterion)| *criterion)
@@ -108,7 +113,7 @@ impl Specificity {
     /// Whether the match has no predicate other than its path.
     pub(crate) fn is_path_only(self) -> bool {
         let method = !self.is_call() && self.method != Reverse(0);
-        !method && (self.headers, self.query) == (Reverse(0), Reverse(0))
+        !method && [self.headers, self.cookies, self.query] == [Reverse(0); 3]
     }
 
     /// Whether the match is of a GRPCRoute.

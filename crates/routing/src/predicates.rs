@@ -1,10 +1,10 @@
-//! Method, header and query parameter matching.
+//! Method, header, cookie and query parameter matching.
 
 use smallvec::SmallVec;
 
-use portcullis_model::{HeaderMatch, HeaderName, Match, QueryMatch};
+use portcullis_model::{CookieMatch, HeaderMatch, HeaderName, Match, QueryMatch};
 
-use crate::{HeaderSource, Request};
+use crate::{HeaderSource, Request, cookie};
 
 /// The first predicate of a match that a request fails, in order of precedence.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -15,6 +15,8 @@ pub enum Mismatch<'t> {
     Method(&'t str),
     /// This header, absent or different.
     Header(&'t HeaderMatch),
+    /// This cookie, absent or different.
+    Cookie(&'t CookieMatch),
     /// This query parameter, absent or different.
     Query(&'t QueryMatch),
 }
@@ -33,7 +35,15 @@ pub(crate) fn failed_predicate<'t, H: HeaderSource + ?Sized>(
     let headers = || expected.headers.iter().find(|header| !is_satisfied(header));
     let query =
         || expected.query.iter().find(|query| !request.parameters().has_match(&query.name, &query.value));
-    headers().map(Mismatch::Header).or_else(|| query().map(Mismatch::Query))
+    let cookies = || expected.cookies.iter().find(|cookie| !cookie_matches(cookie, request.headers));
+    headers()
+        .map(Mismatch::Header)
+        .or_else(|| cookies().map(Mismatch::Cookie))
+        .or_else(|| query().map(Mismatch::Query))
+}
+
+fn cookie_matches<H: HeaderSource + ?Sized>(expected: &CookieMatch, headers: &H) -> bool {
+    cookie(headers.values("cookie"), &expected.name).is_some_and(|value| expected.value.matches(value))
 }
 
 fn header_matches<H: HeaderSource + ?Sized>(expected: &HeaderMatch, headers: &H) -> bool {

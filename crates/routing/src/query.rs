@@ -38,6 +38,12 @@ impl<'q> Parameters<'q> {
     }
 }
 
+/// The value of the first parameter with this name in a raw query, decoded.
+#[must_use]
+pub fn query_parameter(query: &str, name: &str) -> Option<Vec<u8>> {
+    Parameters::parse(query).decoded_first(name)
+}
+
 /// Percent-decodes a query parameter's name or value (RFC 3986 §2.1). `+` stays a `+`: forms encode spaces that
 /// way, but the Gateway API does not say that queries are forms. A malformed escape is left unchanged.
 pub fn decoded(raw: &str) -> impl Iterator<Item = u8> {

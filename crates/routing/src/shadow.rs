@@ -119,6 +119,7 @@ fn covers((literal, candidate): &(&str, &Candidate<()>), matched: &Match) -> boo
     is_under_literal
         && (catch_all.method.is_none() || catch_all.method == matched.method)
         && catch_all.headers.iter().all(|header| matched.headers.contains(header))
+        && catch_all.cookies.iter().all(|cookie| matched.cookies.contains(cookie))
         && catch_all.query.iter().all(|query| matched.query.contains(query))
 }
 
@@ -128,6 +129,7 @@ struct MatchKey {
     path: (u8, String),
     method: Option<Arc<str>>,
     headers: Vec<(String, bool, String)>,
+    cookies: Vec<(String, bool, String)>,
     query: Vec<(String, bool, String)>,
 }
 
@@ -140,8 +142,15 @@ impl MatchKey {
             PathKey::Call(call) => (3, format!("{:?}", (call_key(&call.service), call_key(&call.method)))),
         };
         let headers = matched.headers.iter().map(|header| predicate(header.name.as_str(), &header.value));
+        let cookies = matched.cookies.iter().map(|cookie| predicate(&cookie.name, &cookie.value));
         let query = matched.query.iter().map(|query| predicate(&query.name, &query.value));
-        MatchKey { path, method: matched.method.clone(), headers: sorted(headers), query: sorted(query) }
+        MatchKey {
+            path,
+            method: matched.method.clone(),
+            headers: sorted(headers),
+            cookies: sorted(cookies),
+            query: sorted(query),
+        }
     }
 }
 

@@ -112,7 +112,8 @@ fn first_mismatch<'t, T, H: HeaderSource + ?Sized>(
 }
 
 /// Whether a canonical path matches. This follows the field documentation, independently of the table's indexes.
-fn path_matches(expected: &PathMatch, path: &str) -> bool {
+#[must_use]
+pub fn path_matches(expected: &PathMatch, path: &str) -> bool {
     match PathKey::new(expected) {
         PathKey::Exact(expected) => expected == path,
         PathKey::Pattern(pattern) => pattern.matches(path.as_bytes()),

@@ -10,8 +10,9 @@ use portcullis_http1::{RequestHead, ResponseHead};
 use portcullis_model::{AccessLog, Field, FormatString, LogService, LogServiceKind, Operator, Part, Port};
 
 use crate::entry::TlsFingerprints;
+use crate::in_flight::request_header;
 use crate::otlp::OpenChannel;
-use crate::trace::{SpanContext, Trace, Tracer};
+use crate::trace::{RuleTrace, RuleTracer, SpanContext, Trace, Tracer};
 
 /// What to capture from a port's requests for its listeners' logs and traces.
 #[derive(Debug)]
@@ -32,27 +33,26 @@ impl<C> CapturePlan<C> {
         let used = per_listener.filter(|logs| logs.iter().any(|log| log.subject.covers_requests()));
         let logs: BTreeSet<&AccessLog> = used.flatten().collect();
         let tracer = port.listeners.first().and_then(|listener| Tracer::new(listener, open));
-        let operators = || {
-            let exported =
-                logs.iter().flat_map(|log| &log.services).flat_map(formats).flat_map(FormatString::parts);
-            let parts = logs.iter().flat_map(|log| log.format.parts()).chain(exported);
-            parts.chain(tracer.iter().flat_map(Tracer::parts)).filter_map(|part| match part {
-                Part::Operator { operator, .. } => Some(operator),
-                Part::Literal(_) => None,
-            })
-        };
-        let request = operators().filter_map(|operator| match operator {
-            Operator::Request(field) => Some(field),
-            _ => None,
-        });
-        let response = operators().filter_map(|operator| match operator {
-            Operator::Response(field) => Some(field),
-            _ => None,
-        });
-        let (request, response) = (names(request), names(response));
+        let exported =
+            logs.iter().flat_map(|log| &log.services).flat_map(formats).flat_map(FormatString::parts);
+        let parts = logs.iter().flat_map(|log| log.format.parts()).chain(exported);
+        let headers =
+            CapturePlan::for_parts(&parts.chain(tracer.iter().flat_map(Tracer::parts)).collect::<Vec<_>>());
         let logs: Box<[AccessLog]> = logs.into_iter().cloned().collect();
-        (!logs.is_empty() || tracer.is_some())
-            .then(|| Arc::new(CapturePlan { request, response, logs, tracer }))
+        (!logs.is_empty() || tracer.is_some()).then(|| Arc::new(CapturePlan { logs, tracer, ..headers }))
+    }
+
+    /// A plan that only captures the headers that these parts refer to.
+    pub(crate) fn for_parts(parts: &[&Part]) -> CapturePlan<C> {
+        let request = parts.iter().filter_map(|part| match part {
+            Part::Operator { operator: Operator::Request(field), .. } => Some(field),
+            _ => None,
+        });
+        let response = parts.iter().filter_map(|part| match part {
+            Part::Operator { operator: Operator::Response(field), .. } => Some(field),
+            _ => None,
+        });
+        CapturePlan { request: names(request), response: names(response), logs: Box::default(), tracer: None }
     }
 }
 
@@ -113,20 +113,26 @@ impl<C> RequestCapture<C> {
         let trace = plan.tracer.as_ref().map(|tracer| tracer.begin(head, random));
         let mut capture = RequestCapture { server_name, trace, ..RequestCapture::empty(plan) };
         for (index, name) in plan.request.iter().enumerate() {
-            let value = match &**name {
-                ":path" => {
-                    let query = head.query().into_iter().flat_map(|query| [&b"?"[..], query]);
-                    capture.store_parts(index, [head.path()].into_iter().chain(query));
-                    continue;
-                }
-                ":method" => Some(head.method_name()),
-                ":authority" | "host" => head.authority(),
-                ":scheme" => Some(scheme.as_bytes()),
-                name => head.fields.get(name.as_bytes()),
-            };
-            capture.store(index, value);
+            capture.store(index, request_header(head, scheme, name).as_deref());
         }
         capture
+    }
+
+    /// Applies the tracing overrides of the matched rule, if the port has tracing.
+    pub fn apply_rule(
+        &mut self,
+        rule: &Arc<RuleTracer>,
+        head: &RequestHead,
+        scheme: &str,
+        random: &dyn Fn() -> u64,
+    ) {
+        let (Some(tracer), Some(trace)) = (&self.plan.tracer, &mut self.trace) else { return };
+        tracer.resample(trace, rule, head, random);
+        trace.rule = trace.server_span.sampled.then(|| {
+            let mut capture = RequestCapture::new(&rule.plan, head, scheme, self.server_name.clone(), random);
+            (capture.peer, capture.fingerprints) = (self.peer, self.fingerprints.clone());
+            Box::new(RuleTrace { tracer: Arc::clone(rule), capture })
+        });
     }
 
     /// Captures the response head.
@@ -135,19 +141,15 @@ impl<C> RequestCapture<C> {
         for (index, name) in plan.response.iter().enumerate() {
             self.store(plan.request.len() + index, head.fields.get(name.as_bytes()));
         }
-    }
-
-    fn store(&mut self, index: usize, value: Option<&[u8]>) {
-        if let Some(value) = value {
-            self.store_parts(index, [value]);
+        if let Some(rule) = self.trace.as_mut().and_then(|trace| trace.rule.as_mut()) {
+            rule.capture.response(head);
         }
     }
 
-    fn store_parts<'v>(&mut self, index: usize, parts: impl IntoIterator<Item = &'v [u8]>) {
-        let start = self.text.len();
-        parts.into_iter().for_each(|part| self.text.extend_from_slice(part));
-        if let Some(range) = self.ranges.get_mut(index) {
-            *range = Some(start..self.text.len());
+    fn store(&mut self, index: usize, value: Option<&[u8]>) {
+        if let (Some(range), Some(value)) = (self.ranges.get_mut(index), value) {
+            *range = Some(self.text.len()..self.text.len() + value.len());
+            self.text.extend_from_slice(value);
         }
     }
 

@@ -5,13 +5,15 @@
 //! The type parameter `C` is the proxy's channel to an OTLP collector.
 //!
 //! Read in this order: `entry` (what is reported about a request), `access_log` and `writer` (log lines), `metrics`
-//! (counters and exposition), `capture` and `trace` (headers and spans), `sinks` and `otlp` (export).
+//! (counters and exposition), `capture` and `trace` (headers and spans), `sinks` and `otlp` (export), `in_flight`
+//! (format operators outside of logs).
 #![forbid(unsafe_code)]
 
 mod access_log;
 mod capture;
 mod entry;
 pub mod escape;
+mod in_flight;
 mod metrics;
 mod otlp;
 mod request_id;
@@ -22,9 +24,12 @@ mod writer;
 pub use access_log::{AccessLogFormat, AccessLogOptions, BuiltinLog, ConfiguredLogs, OpenLogError};
 pub use capture::{CapturePlan, RequestCapture};
 pub use entry::{L4Protocol, RequestEntry, RequestSummary, SessionEntry, TlsFingerprints};
-pub use metrics::{Counter, MetricFamily, MetricSources, WorkerMetrics, XdsMetrics, encode_prometheus};
+pub use in_flight::InFlightRequest;
+pub use metrics::{
+    Counter, MetricFamily, MetricSources, RouteCounters, WorkerMetrics, XdsMetrics, encode_prometheus,
+};
 pub use otlp::{Batch, Collector, ExportQueue, ExportTarget, Exporter, MetricReader};
 pub use request_id::RequestId;
 pub use sinks::Sinks;
-pub use trace::Trace;
+pub use trace::{RuleTracer, Trace};
 pub use writer::{Destination, LogWriter};

@@ -4,6 +4,7 @@ mod catalog;
 mod counters;
 mod family;
 mod prometheus;
+mod route;
 mod xds;
 
 pub use catalog::MetricSources;
@@ -11,4 +12,5 @@ pub use counters::{Counter, WorkerMetrics};
 pub use family::MetricFamily;
 pub(crate) use family::{Durations, MetricValue, Series};
 pub use prometheus::encode_prometheus;
+pub use route::RouteCounters;
 pub use xds::XdsMetrics;

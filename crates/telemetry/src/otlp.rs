@@ -132,6 +132,7 @@ impl<C> Exporter<'_, C> {
         let Some(collector) = self.sinks.log_collector(service) else { return self.lost.add(1) };
         let (started, span) = match values {
             Values::Request(entry, captured) => (entry.started, captured.span),
+            Values::InFlight(request) => (request.entry.started, None),
             Values::Session(entry) => (entry.started, None),
         };
         let record = LogRecord {

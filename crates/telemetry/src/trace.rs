@@ -1,6 +1,7 @@
 //! Tracing: a server span for each request, with a child span for each upstream attempt.
 
 mod context;
+mod rule;
 mod tracer;
 
 use std::fmt::Display;
@@ -10,6 +11,8 @@ use portcullis_http1::RequestHead;
 
 pub(crate) use context::SpanContext;
 use context::TRACEPARENT;
+pub(crate) use rule::RuleTrace;
+pub use rule::RuleTracer;
 pub(crate) use tracer::Tracer;
 
 /// The spans of one request.
@@ -18,6 +21,8 @@ pub struct Trace {
     /// The client's span, if it sent one.
     parent: Option<u64>,
     attempts: Vec<Attempt>,
+    /// The overrides of the matched rule, if the request is sampled.
+    pub(crate) rule: Option<Box<RuleTrace>>,
 }
 
 struct Attempt {

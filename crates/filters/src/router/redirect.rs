@@ -30,11 +30,7 @@ impl CompiledRedirect {
         port: u16,
         offset: u16,
     ) -> Result<CompiledRedirect, RedirectPortTooHigh> {
-        let listener_scheme = match scheme {
-            Scheme::Http => "http",
-            Scheme::Https => "https",
-        };
-        let target = redirect.target(listener_scheme, port, offset)?;
+        let target = redirect.target(scheme.as_str(), port, offset)?;
         Ok(CompiledRedirect {
             status: redirect.status,
             scheme: target.scheme,

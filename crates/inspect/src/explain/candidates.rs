@@ -103,7 +103,7 @@ fn nearness(tried: &Tried<'_, ()>) -> u8 {
     match tried.verdict {
         Verdict::Unmatched(Mismatch::Path) => 0,
         Verdict::Unmatched(Mismatch::Method(_)) => 1,
-        Verdict::Unmatched(Mismatch::Header(_)) => 2,
+        Verdict::Unmatched(Mismatch::Header(_) | Mismatch::Cookie(_)) => 2,
         Verdict::Unmatched(Mismatch::Query(_)) => 3,
         Verdict::Lost(_) => 4,
         Verdict::Won => 5,
@@ -146,6 +146,7 @@ fn criterion_name(criterion: Criterion) -> &'static str {
         Criterion::Call => "call",
         Criterion::Method => "method",
         Criterion::Headers => "headers",
+        Criterion::Cookies => "cookies",
         Criterion::Query => "queryParams",
         Criterion::Age => "age",
         Criterion::Name => "name",
@@ -164,6 +165,7 @@ fn loss_reason(criterion: Criterion) -> String {
         Criterion::Call => "it matches fewer characters of the method",
         Criterion::Method => "it has no method match",
         Criterion::Headers => "it matches fewer headers",
+        Criterion::Cookies => "it matches fewer cookies",
         Criterion::Query => "it matches fewer query parameters",
         Criterion::Age => "its route is newer",
         Criterion::Name => "its route sorts later by namespace and name",
@@ -188,6 +190,12 @@ fn describe_mismatch(
                 values.map(|(_, value)| String::from_utf8_lossy(value.as_bytes()).into_owned()).collect();
             let got = if values.is_empty() { "none".to_owned() } else { format!("{:?}", values.join(",")) };
             ("header", format!("header {name}: want {}, got {got}", expected_text(&header.value)))
+        }
+        Mismatch::Cookie(cookie) => {
+            let headers = request.headers.iter().filter(|(name, _)| name.as_str() == "cookie");
+            let got = portcullis_routing::cookie(headers.map(|(_, value)| value.as_bytes()), &cookie.name);
+            let got = got.map_or("none".to_owned(), |got| format!("{:?}", String::from_utf8_lossy(got)));
+            ("cookie", format!("cookie {}: want {}, got {got}", cookie.name, expected_text(&cookie.value)))
         }
         Mismatch::Query(query) => {
             let got = request.parameter(&query.name);

@@ -4,12 +4,13 @@ use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::task::{Context, Poll, ready};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use portcullis_filters::{ActiveFilters, Host, Stop, Subrequest, Subresponse};
-use portcullis_http1::{Framing, Known, RequestHead, ResponseHead, Version};
+use portcullis_filters::{ActiveFilters, Host, Stop, Subrequest, Subresponse, is_grpc_web};
+use portcullis_http1::{Fields, Framing, Known, RequestHead, ResponseHead, Version};
 
+use super::attempts::DISCONNECT_POLL;
 use super::client_options::{receive_deadline, receive_timeout, until};
 use super::forward::forward;
 use super::response::{LocalResponse, send_local};
@@ -21,7 +22,7 @@ use crate::scratch::Scratch;
 use crate::tables::BoundChain;
 use crate::tables::rule::{CompiledTarget, RoutePolicy};
 use crate::telemetry::Record;
-use crate::timer::with_timeout;
+use crate::timer::{Timer, with_timeout};
 
 const TOO_LARGE: ProxyError = ProxyError::downstream(Stage::ReceiveBody, Reason::BodyTooLarge);
 
@@ -40,6 +41,7 @@ impl RequestFilters {
         let reason = match &stop {
             Stop::Reply(reply) => reply.reason,
             Stop::Error { reason, .. } => *reason,
+            Stop::Redirect(_) => Reason::Redirect,
             Stop::ClientFailed => Reason::Internal,
         };
         self.stop = Some(stop);
@@ -48,7 +50,27 @@ impl RequestFilters {
 
     /// The response that a hook wants to send in place of the abandoned one.
     pub(super) fn take_response(&mut self) -> Option<LocalResponse<'static>> {
-        self.stop.take().and_then(LocalResponse::from_stop)
+        self.stop.take_if(|stop| !matches!(stop, Stop::Redirect(_))).and_then(LocalResponse::from_stop)
+    }
+
+    /// Whether a response hook has made a decision that has not been acted on.
+    pub(super) fn is_stopped(&self) -> bool {
+        self.stop.is_some()
+    }
+
+    /// Whether a response hook wants the request to be redirected.
+    pub(super) fn wants_redirect(&self) -> bool {
+        matches!(self.stop, Some(Stop::Redirect(_)))
+    }
+
+    /// Puts the request that a hook redirects to in the place of the client's.
+    #[cold]
+    pub(super) fn follow_redirect(&mut self, scratch: &mut Scratch, record: &mut Record) {
+        if let Some(Stop::Redirect(redirect)) = self.stop.take() {
+            self.active.follow_redirect(redirect, &mut scratch.request);
+            scratch.outgoing.reset();
+            record.restart();
+        }
     }
 }
 
@@ -58,6 +80,21 @@ pub(super) struct RequestHooks<'a> {
     /// The rule's `timeouts.request`, which includes the time of subrequests.
     pub(super) request_timeout: Option<Duration>,
     pub(super) is_preflight: bool,
+}
+
+impl RequestHooks<'_> {
+    /// The hooks that translate a gRPC-Web call, if this is one and the listener has them. They never reply.
+    #[inline]
+    pub(super) fn grpc_web(
+        ctx: &ConnectionContext<'_>,
+        request: &RequestHead,
+    ) -> Option<RequestHooks<'static>> {
+        (ctx.options()?.grpc_web && is_grpc_web(request)).then(|| RequestHooks {
+            bound: BoundChain::grpc_web(),
+            request_timeout: None,
+            is_preflight: false,
+        })
+    }
 }
 
 /// Runs the request hooks of a chain. Returns false if a filter has replied.
@@ -83,7 +120,7 @@ pub(super) async fn run_request_hooks<D: Downstream>(
         Err(Stop::Error { status, reason }) => {
             Err(RequestError { status, error: ProxyError::configuration(reason) })
         }
-        Err(Stop::ClientFailed) => {
+        Err(Stop::ClientFailed | Stop::Redirect(_)) => {
             Err(host.client_error.unwrap_or(ProxyError::internal(Stage::Route)).into())
         }
     }
@@ -112,17 +149,66 @@ impl<D: Downstream> Host for FilterHost<'_, D> {
         self.hooks.is_preflight
     }
 
-    async fn buffer_body(&mut self, limit: usize) -> Result<Bytes, Stop> {
+    fn random(&self) -> u64 {
+        self.ctx.worker.random()
+    }
+
+    fn timer(&self) -> Box<dyn portcullis_filters::Timer> {
+        Box::new(self.ctx.worker.timer())
+    }
+
+    async fn sleep(&mut self, duration: Duration) -> Result<(), Stop> {
+        let (timer, started) = (self.ctx.worker.timer(), Instant::now());
+        let slept = poll_fn(|cx| {
+            loop {
+                if let Poll::Ready(client_closed) = self.down.poll_disconnected(cx) {
+                    return Poll::Ready(Err(client_closed));
+                }
+                match duration.saturating_sub(started.elapsed()) {
+                    Duration::ZERO => return Poll::Ready(Ok(())),
+                    left => timer.set(left.min(DISCONNECT_POLL)),
+                }
+                ready!(timer.poll_expired(cx));
+            }
+        });
+        slept.await.map_err(|error| self.client_failed(error))
+    }
+
+    async fn receive_body(&mut self, limit: usize) -> Result<(), Stop> {
         if self.scratch.request.framing() == Framing::None {
-            return Ok(Bytes::new());
+            return Ok(());
         }
         if !self.scratch.outgoing.is_buffered() {
             let buffered = buffer(self.ctx, self.scratch, self.down, limit).await;
             self.record.received = self.scratch.outgoing.body_bytes();
             buffered.map_err(|error| self.client_failed(error))?;
         }
-        let body = self.scratch.outgoing.buffered().filter(|body| body.len() <= limit);
-        body.ok_or_else(|| self.client_failed(TOO_LARGE))
+        if self.scratch.outgoing.body_bytes() > limit as u64 {
+            return Err(self.client_failed(TOO_LARGE)); // an earlier filter buffered it, with a higher limit
+        }
+        Ok(())
+    }
+
+    fn declare_body_length(&mut self) {
+        self.scratch.outgoing.declare_length(&mut self.scratch.request);
+    }
+
+    fn replace_body(&mut self, body: Bytes) -> Result<(), Stop> {
+        let Scratch { request, outgoing, .. } = &mut *self.scratch;
+        request.set_body_length(body.len() as u64);
+        let replaced =
+            outgoing.start_buffering(request, body.len()).and_then(|()| outgoing.shared_data(body));
+        outgoing.end(&Fields::new());
+        let replaced = if outgoing.can_rewind() { replaced } else { Err(TOO_LARGE) };
+        replaced.map_err(|error| self.client_failed(error))
+    }
+
+    async fn buffer_body(&mut self, limit: usize) -> Result<Bytes, Stop> {
+        self.receive_body(limit).await?;
+        if self.scratch.request.framing() == Framing::None {
+            return Ok(Bytes::new());
+        }
+        self.scratch.outgoing.buffered().ok_or_else(|| self.client_failed(TOO_LARGE))
     }
 
     async fn send(&mut self, subrequest: Subrequest) -> Result<Subresponse, Stop> {
@@ -131,6 +217,13 @@ impl<D: Downstream> Host for FilterHost<'_, D> {
         Box::pin(self.forward_subrequest(subrequest)).await.map_err(|RequestError { error, status }| {
             if error.is_client_fault() { self.client_failed(error) } else { Stop::Error { status, reason } }
         })
+    }
+}
+
+impl portcullis_filters::Timer for Timer {
+    fn poll_until(&self, cx: &mut Context<'_>, at: Instant) -> Poll<()> {
+        self.set_at(at);
+        self.poll_expired(cx)
     }
 }
 

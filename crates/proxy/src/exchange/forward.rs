@@ -3,7 +3,6 @@
 use std::future::poll_fn;
 use std::pin::pin;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
@@ -47,14 +46,13 @@ pub(super) async fn forward<D: Downstream>(
     };
     let routers = [rule.filters.router(), backend.filters.router()];
     if routers.iter().any(Option::is_some) {
-        RouterStep::on_request(routers, &mut scratch.request, prefix_len);
+        RouterStep::on_request(routers, &mut scratch.request, prefix_len)
+            .map_err(|_| ProxyError::downstream(Stage::Route, Reason::BadRequest))?;
     }
     if !scratch.outgoing.is_buffered() {
         scratch.outgoing.start(&scratch.request)?;
     }
-    if let Some(log_context) = &mut record.log_context {
-        log_context.cluster = Some(Arc::clone(cluster));
-    }
+    record.set_cluster(cluster);
     let mut attempts = Attempts::new(ctx, scratch, (rule, cluster), record.started)?;
     loop {
         let outcome = attempt(ctx, scratch, down, record, filters, backend, &mut attempts).await;

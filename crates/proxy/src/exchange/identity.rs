@@ -27,7 +27,7 @@ pub(crate) struct Client {
     pub(crate) scheme: Scheme,
     /// The listener that the SNI of its TLS handshake selected.
     pub(crate) tls_listener: Option<Arc<Listener>>,
-    /// That SNI, if it is logged.
+    /// That SNI.
     pub(crate) server_name: Option<Arc<str>>,
     /// The fingerprints of that handshake, if the listener asks for them.
     pub(crate) fingerprints: Option<Arc<TlsFingerprints>>,

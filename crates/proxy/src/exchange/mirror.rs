@@ -39,8 +39,8 @@ pub(super) fn spawn_all(
             worker.metrics.mirrors_lost.add(1);
             continue;
         };
+        let Ok(head) = router.mirrored_head(&scratch.request, prefix_len) else { return };
         worker.metrics.mirrored.add(1);
-        let head = router.mirrored_head(&scratch.request, prefix_len);
         let limit = worker.shared.options.limits.mirror_bytes.0;
         let queue = Queue::new(&worker.body_budget, limit, head.framing() == Framing::None);
         scratch.outgoing.mirror(MirrorSender::new(&queue));

@@ -123,6 +123,14 @@ impl Outgoing {
         })
     }
 
+    /// Gives a buffered body a Content-Length, unless it has trailers, which need chunks in HTTP/1.1.
+    pub(super) fn declare_length(&mut self, head: &mut RequestHead) {
+        if self.buffered && self.replay.body().is_some_and(|(_, trailers)| trailers.is_empty()) {
+            head.set_body_length(self.body);
+            self.framing = head.framing();
+        }
+    }
+
     /// Keeps the body for a retry until the response starts, within the limits.
     pub(super) fn keep_for_replay(&mut self) {
         self.replay.enable();

@@ -56,7 +56,7 @@ pub(super) struct RelayOutcome {
     pub(super) retry: bool,
     /// The connection is a tunnel now.
     pub(super) switched: bool,
-    /// The endpoint accepted the whole request.
+    /// The endpoint accepted the whole request, and its whole response was read.
     pub(super) request_complete: bool,
 }
 
@@ -69,6 +69,8 @@ enum State {
     Flush,
     Switch,
     Retry,
+    /// A filter replaces the response. The rest of it is not read.
+    Replaced,
 }
 
 /// What an exchange waits for.
@@ -129,7 +131,7 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
         let outcome = RelayOutcome {
             retry: self.state == State::Retry,
             switched: self.state == State::Switch,
-            request_complete: self.request_sent && !self.send_failed,
+            request_complete: self.request_sent && !self.send_failed && self.state != State::Replaced,
         };
         (self.endpoint, outcome)
     }
@@ -158,6 +160,10 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
             let _ = self.poll_request_body(cx)?; // the head does not wait for a body that has not arrived
         }
         while !self.request_sent && !self.send_failed {
+            if self.filters.active.poll_request_progress(cx, self.scratch.outgoing.body_bytes()).is_pending()
+            {
+                return self.poll_client(cx, Waiting::Response);
+            }
             match self.endpoint.poll_send(cx, self.scratch)? {
                 Poll::Ready(true) if self.policy.is_none() => self.scratch.outgoing.commit_if_written(),
                 Poll::Ready(true) => {}
@@ -200,7 +206,7 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
                 State::SendHead => self.poll_send_head(cx)?,
                 State::Body => self.poll_body(cx)?,
                 State::FilteredBody => self.poll_filtered_body(cx)?,
-                State::Retry => return Ok(None),
+                State::Retry | State::Replaced => return Ok(None),
                 State::Flush | State::Switch => match self.down.poll_flush(cx)? {
                     Poll::Ready(()) => return Ok(None),
                     Poll::Pending => return Ok(Some(Waiting::Client)),
@@ -260,11 +266,15 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
 
     fn poll_send_head(&mut self, cx: &mut Context<'_>) -> Result<Option<Waiting>, ProxyError> {
         self.head.request_ended = self.request_sent;
-        let response = &mut self.scratch.response;
-        if poll_send_head(cx, self.ctx, response, self.down, self.record, self.filters, &mut self.head)?
-            .is_pending()
+        match poll_send_head(cx, self.ctx, self.scratch, self.down, self.record, self.filters, &mut self.head)
         {
-            return Ok(Some(Waiting::Response));
+            Poll::Pending => return Ok(Some(Waiting::Response)),
+            // This is no failure of the endpoint, so it must be neither retried nor logged.
+            Poll::Ready(Err(_)) if self.filters.is_stopped() => {
+                self.state = State::Replaced;
+                return Ok(None);
+            }
+            Poll::Ready(sent) => sent?,
         }
         self.state = match self.head.framing {
             Framing::Tunnel => State::Switch,
@@ -310,7 +320,8 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
             self.state = State::Flush;
             return Ok(None);
         }
-        let received = self.endpoint.poll_body(cx, self.scratch, READ_BUFFER_BYTES, body)?;
+        let capacity = READ_BUFFER_BYTES.min(self.filters.active.response_chunk_limit());
+        let received = self.endpoint.poll_body(cx, self.scratch, capacity, body)?;
         Ok(received.is_pending().then_some(Waiting::Response))
     }
 

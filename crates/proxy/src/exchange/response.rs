@@ -4,14 +4,17 @@ use std::future::poll_fn;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
-use portcullis_filters::{BodyChunk, CompiledRedirect, LocalReply, RouterStep, Stop, grpc};
+use portcullis_filters::{
+    BodyChunk, CompiledRedirect, CompiledResponse, LocalReply, ResponseContext, RouterStep, Stop, grpc,
+};
 use portcullis_http1::{Fields, Framing, Known, ResponseHead, Version};
 use portcullis_model::ListenerProtocol;
 use portcullis_routing::is_grpc;
 
 use super::endpoint::BodySink;
 use super::filters::RequestFilters;
-use super::{ConnectionContext, Downstream, has_body};
+use super::operators::{RequestFormatter, mutate_response};
+use super::{Client, ConnectionContext, Downstream, has_body};
 use crate::error::{ProxyError, Stage};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
@@ -33,18 +36,23 @@ pub(super) struct HeadOptions<'a> {
 pub(super) fn poll_send_head<D: Downstream>(
     cx: &mut Context<'_>,
     ctx: &ConnectionContext<'_>,
-    head: &mut ResponseHead,
+    scratch: &mut Scratch,
     down: &mut D,
     record: &mut Record,
     filters: &mut RequestFilters,
     options: &mut HeadOptions<'_>,
 ) -> Poll<Result<(), ProxyError>> {
+    let head = &mut scratch.response;
     if let Some(routers) = options.routers.take() {
         filters.active.edit_response(head);
         routers.into_iter().flatten().for_each(|router| router.on_response(head));
     }
-    ready!(filters.active.poll_response_head(cx, head, &mut options.framing))
-        .map_err(|stop| filters.stop(stop))?;
+    if !filters.active.is_empty() {
+        let formatter = &RequestFormatter { client: ctx.client, request: &scratch.request, record };
+        let context = ResponseContext { is_local: options.is_local, reason: record.reason, formatter };
+        ready!(filters.active.poll_response_head(cx, head, &mut options.framing, context))
+            .map_err(|stop| filters.stop(stop))?;
+    }
     if options.is_local {
         head.fields.push(b"date", http_date().as_bytes());
     }
@@ -53,8 +61,11 @@ pub(super) fn poll_send_head<D: Downstream>(
         head.fields.set(name.as_str().as_bytes(), record.debug_header().as_bytes());
     }
     advertise_http3(head, ctx);
-    record.set_response(head);
-    Poll::Ready(down.send_head(head, options.framing, options.request_ended))
+    if let Some(listener) = ctx.options() {
+        mutate_response(&listener.headers.late_response, ctx.client, scratch, record);
+    }
+    record.set_response(&scratch.response);
+    Poll::Ready(down.send_head(&scratch.response, options.framing, options.request_ended))
 }
 
 /// Adds Alt-Svc for clients that reached an HTTP/3 listener over TCP (RFC 7838 §3).
@@ -72,26 +83,49 @@ fn advertise_http3(head: &mut ResponseHead, ctx: &ConnectionContext<'_>) {
 pub(super) enum LocalResponse<'a> {
     /// A filter's reply.
     Reply(Box<LocalReply>),
+    /// A direct response, or the replacement of a backend's. The rule's header modifiers apply to it.
+    Custom { reply: Box<LocalReply>, router: Option<&'a RouterStep> },
     /// An error, which is trailers-only for gRPC calls.
     Error { status: u16, reason: Reason },
-    /// A redirect. It is the only local response that the rule's header modifiers apply to.
+    /// A redirect. The rule's header modifiers apply to it.
     Redirect { redirect: &'a CompiledRedirect, prefix_len: Option<usize>, router: Option<&'a RouterStep> },
 }
 
-impl LocalResponse<'_> {
-    /// The response for a filter's decision to stop. `None` if the client disconnected or broke the protocol.
+impl<'a> LocalResponse<'a> {
+    /// A rule's direct response.
+    pub(super) fn direct(
+        response: &CompiledResponse,
+        client: &Client,
+        scratch: &Scratch,
+        record: &mut Record,
+        router: Option<&'a RouterStep>,
+    ) -> LocalResponse<'a> {
+        record.reason = Reason::DirectResponse;
+        let reply = response.direct_reply(&RequestFormatter { client, request: &scratch.request, record });
+        LocalResponse::Custom { reply: Box::new(reply), router }
+    }
+
+    /// The same response in place of a backend's.
+    pub(super) fn with_router(self, router: Option<&'a RouterStep>) -> LocalResponse<'a> {
+        match self {
+            LocalResponse::Reply(reply) => LocalResponse::Custom { reply, router },
+            other => other,
+        }
+    }
+
+    /// The response for a filter's decision to stop. `None` if that decision is not to respond.
     pub(super) fn from_stop(stop: Stop) -> Option<LocalResponse<'static>> {
         match stop {
             Stop::Reply(reply) => Some(LocalResponse::Reply(reply)),
             Stop::Error { status, reason } => Some(LocalResponse::Error { status, reason }),
-            Stop::ClientFailed => None,
+            Stop::Redirect(_) | Stop::ClientFailed => None,
         }
     }
 
     /// Writes the head into the scratch. Returns the reason code and the body.
     fn render(self, Scratch { request, response, .. }: &mut Scratch) -> Result<(Reason, Bytes), ProxyError> {
         match self {
-            LocalResponse::Reply(reply) => {
+            LocalResponse::Reply(reply) | LocalResponse::Custom { reply, .. } => {
                 response.start(Version::Http11, reply.status);
                 for (name, value, known) in reply.headers.iter() {
                     if !matches!(known, Some(Known::ContentLength | Known::Date)) {
@@ -126,7 +160,7 @@ impl LocalResponse<'_> {
     }
 }
 
-/// Sends a local response, or the one that a response hook replaces it with.
+/// Sends a local response, or the one that a response hook replaces it with. It fails if a hook redirects the request.
 pub(super) async fn send_local<D: Downstream>(
     ctx: &ConnectionContext<'_>,
     scratch: &mut Scratch,
@@ -135,8 +169,11 @@ pub(super) async fn send_local<D: Downstream>(
     filters: &mut RequestFilters,
     mut local: LocalResponse<'_>,
 ) -> Result<(), ProxyError> {
+    let router = match local {
+        LocalResponse::Custom { router, .. } | LocalResponse::Redirect { router, .. } => router,
+        LocalResponse::Reply(_) | LocalResponse::Error { .. } => None,
+    };
     loop {
-        let router = if let LocalResponse::Redirect { router, .. } = local { router } else { None };
         let data;
         (record.reason, data) = local.render(scratch)?;
         let has_body = has_body(scratch.request.method(), scratch.response.status());
@@ -151,7 +188,7 @@ pub(super) async fn send_local<D: Downstream>(
         ctx.timer.set(ctx.worker.shared.options.limits.body_timeout);
         let send = poll_fn(|cx| {
             if !down.response_started() {
-                ready!(poll_send_head(cx, ctx, &mut scratch.response, down, record, filters, &mut options))?;
+                ready!(poll_send_head(cx, ctx, scratch, down, record, filters, &mut options))?;
             }
             ready!(body.poll_write(cx, down, record, filters))?;
             down.poll_flush(cx)

@@ -43,11 +43,15 @@ pub(super) fn route<'s>(
     record: &mut Record,
 ) -> Result<RouteMatch<'s>, ProxyError> {
     let (routed, changed_path) = lookup(ctx, head, record)?;
-    if needs_match_details(record) {
-        record.rule = Some(Arc::clone(routed.entry));
-    }
     if let Some(path) = changed_path {
         head.set_path(path.as_bytes());
+    }
+    let telemetry = routed.entry.compiled().telemetry.as_deref();
+    if needs_match_details(record) || telemetry.is_some() {
+        record.rule = Some(Arc::clone(routed.entry));
+    }
+    if let Some(telemetry) = telemetry {
+        record.apply_rule(telemetry, head, ctx.client, ctx.worker);
     }
     Ok(routed)
 }
@@ -150,7 +154,7 @@ fn handles_preflight(matched: &Matched<'_, CompiledRule>) -> bool {
 }
 
 fn needs_match_details(record: &Record) -> bool {
-    record.is_logged() || record.wants_debug_header
+    record.is_logged() || record.wants_debug_header || record.has_operators
 }
 
 /// The listener that matches the host. With TLS it must be the one that SNI selected.

@@ -45,6 +45,7 @@ impl Builder {
     pub(crate) fn build(&mut self, model: Arc<Model>) -> Arc<Config> {
         self.clusters.update(&model);
         let (mut config, mut tables) = (Config::default(), Tables::default());
+        config.registry = Arc::clone(&self.config.registry);
         for (address, port) in &model.ports {
             let transport = address.transport;
             let served = match self.model.ports.get(address).zip(self.config.ports.get(address)) {
@@ -79,8 +80,9 @@ impl Builder {
         (old, previous): (&Port, &ServedPort),
         tables: &mut Tables,
     ) -> Arc<ServedPort> {
+        let registry = &self.config.registry;
         let compile = |listener: &Listener, _: &Arc<Route>, rule: &Arc<Rule>| {
-            CompiledRule::compile(listener, rule, &self.clusters, self.port_offset, self.workers)
+            CompiledRule::compile(listener, rule, (&self.clusters, registry), self.port_offset, self.workers)
         };
         let table =
             tables.entry(Arc::as_ptr(port)).or_insert_with(|| Arc::new(previous.table.update(port, compile)));
@@ -91,7 +93,7 @@ impl Builder {
         Arc::new(ServedPort {
             table: Arc::clone(table),
             logs: PortLogs::new(&representatives, &|target| ExportChannel::open(target, &self.clusters)),
-            listener_filters: previous.listener_filters.update(&changes, &self.clusters),
+            listener_filters: previous.listener_filters.update(&changes, &self.clusters, registry),
             tls: previous.tls.update(&changes, transport, self.port_offset),
             clients: previous.clients.update(port, &changes, has_plaintext, &self.client_limits),
             l4: previous.l4.update(&changes, |listener, route| {

@@ -1,8 +1,8 @@
 //! Filter chains, bound to the clusters that their filters send requests to.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
-use portcullis_filters::{Chain, CompileError, RouterStep, ServiceId};
+use portcullis_filters::{Chain, ChainScope, CompileError, RouterStep, ServiceId, StateRegistry};
 use portcullis_model::{Filter, Listener, ListenerChange, ListenerFilters};
 use portcullis_routing::ByListener;
 
@@ -23,9 +23,10 @@ pub(crate) struct BoundChain {
 }
 
 impl Filters {
-    /// Compiles filters that are already in chain order.
+    /// Compiles the filters of a listener or rule, which are already in chain order.
     pub(super) fn compile<'m>(
         filters: impl IntoIterator<Item = &'m Filter>,
+        scope: ChainScope<'_>,
         clusters: &Clusters,
         gateway: &GatewayTls,
     ) -> Result<Filters, CompileError> {
@@ -33,10 +34,25 @@ impl Filters {
         if filters.peek().is_none() {
             return Ok(Filters(None));
         }
-        let chain = Chain::compile(filters)?;
+        Ok(Filters::bind(Chain::compile(filters, scope)?, clusters, gateway))
+    }
+
+    /// Compiles the filters of a backend.
+    pub(super) fn for_backend(
+        filters: &[Filter],
+        clusters: &Clusters,
+        gateway: &GatewayTls,
+    ) -> Result<Filters, CompileError> {
+        if filters.is_empty() {
+            return Ok(Filters(None));
+        }
+        Ok(Filters::bind(Chain::for_backend(filters)?, clusters, gateway))
+    }
+
+    fn bind(chain: Chain, clusters: &Clusters, gateway: &GatewayTls) -> Filters {
         let services =
             chain.services().iter().map(|key| Arc::new(Backend::plain(key, clusters, gateway))).collect();
-        Ok(Filters(Some(Box::new(BoundChain { chain, services }))))
+        Filters(Some(Box::new(BoundChain { chain, services })))
     }
 
     /// The chain, unless it is empty.
@@ -59,6 +75,13 @@ impl Filters {
 }
 
 impl BoundChain {
+    /// The chain that translates gRPC-Web. It has no settings, so all listeners share it.
+    pub(crate) fn grpc_web() -> &'static BoundChain {
+        static CHAIN: LazyLock<BoundChain> =
+            LazyLock::new(|| BoundChain { chain: Chain::grpc_web(), services: Box::default() });
+        &CHAIN
+    }
+
     pub(crate) fn service(&self, ServiceId(index): ServiceId) -> Option<&Arc<Backend>> {
         self.services.get(index)
     }
@@ -70,12 +93,17 @@ pub(crate) struct ListenerChains(ByListener<Result<Filters, DirectResponse>>);
 
 impl ListenerChains {
     /// The next version, in which only the changed listeners are compiled again.
-    pub(super) fn update(&self, changes: &[ListenerChange], clusters: &Clusters) -> ListenerChains {
+    pub(super) fn update(
+        &self,
+        changes: &[ListenerChange],
+        clusters: &Clusters,
+        registry: &StateRegistry,
+    ) -> ListenerChains {
         let mut next = self.0.clone();
         for change in changes {
             let Some(id) = change.id() else { continue };
             let filtered = change.new.as_ref().filter(|listener| !listener.filters.is_empty());
-            next.set(id, filtered.map(|listener| compile_listener(listener, clusters)));
+            next.set(id, filtered.map(|listener| compile_listener(listener, clusters, registry)));
         }
         ListenerChains(next)
     }
@@ -91,12 +119,21 @@ impl ListenerChains {
     }
 }
 
-fn compile_listener(listener: &Listener, clusters: &Clusters) -> Result<Filters, DirectResponse> {
+fn compile_listener(
+    listener: &Listener,
+    clusters: &Clusters,
+    registry: &StateRegistry,
+) -> Result<Filters, DirectResponse> {
     let filters: Vec<Filter> = match &listener.filters {
         // `Ask` lists the external authorization checks.
         ListenerFilters::Ask(auths) => auths.iter().cloned().map(Filter::Auth).collect(),
         ListenerFilters::Fail(failure) => return Err(failure.into()),
     };
-    Filters::compile(&filters, clusters, &GatewayTls::for_listener(listener))
-        .map_err(|_| DirectResponse { status: 500, reason: Reason::FilterUnresolved })
+    Filters::compile(
+        &filters,
+        ChainScope { registry, listener, rule: None },
+        clusters,
+        &GatewayTls::for_listener(listener),
+    )
+    .map_err(|_| DirectResponse { status: 500, reason: Reason::FilterUnresolved })
 }

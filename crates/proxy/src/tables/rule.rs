@@ -4,11 +4,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use portcullis_filters::CompiledRedirect;
-use portcullis_model::{Action, ClusterKey, Failure, Listener, Retry, Rule, Target, WeightedBackend};
+use portcullis_filters::{ChainScope, CompiledRedirect, CompiledResponse, StateRegistry};
+use portcullis_model::{
+    Action, ClusterKey, Failure, FilterKind, Listener, Retry, Rule, Target, WeightedBackend,
+};
 use portcullis_routing::Scheme;
 use smallvec::SmallVec;
 
+use super::RuleTelemetry;
 use super::clusters::Clusters;
 use super::filters::Filters;
 use crate::reason::Reason;
@@ -19,6 +22,7 @@ use crate::upstream::{Cluster, GatewayTls, PinnedConnections};
 pub(crate) struct CompiledRule {
     pub(crate) policy: RoutePolicy,
     pub(crate) action: CompiledAction,
+    pub(crate) telemetry: Option<Box<RuleTelemetry>>,
 }
 
 /// A rule's filters, timeouts and retry policy.
@@ -34,6 +38,7 @@ pub(crate) struct RoutePolicy {
 pub(crate) enum CompiledAction {
     Forward(WeightedBackends),
     Redirect(Box<CompiledRedirect>),
+    Respond(Box<CompiledResponse>),
     Fail(DirectResponse),
 }
 
@@ -89,16 +94,23 @@ impl CompiledRule {
     pub(crate) fn compile(
         listener: &Listener,
         rule: &Rule,
-        clusters: &Clusters,
+        (clusters, registry): (&Clusters, &StateRegistry),
         port_offset: u16,
         workers: usize,
     ) -> CompiledRule {
         let gateway = GatewayTls::for_listener(listener);
-        let chain = listener.filter_chain(rule, None).rule;
+        let scope = ChainScope { registry, listener, rule: Some(&rule.id) };
+        let mut chain = listener.filter_chain(rule, None).rule;
+        if !matches!(rule.action, Action::Forward(_)) {
+            // As in Envoy Gateway, only requests for a backend are limited.
+            chain.retain(|filter| {
+                !matches!(filter.kind(), FilterKind::LocalRateLimit | FilterKind::GlobalRateLimit)
+            });
+        }
         // A rule that fails every request calls no service, but its other filters still apply to the error response.
         let without_services = || {
             let local = chain.iter().copied().filter(|filter| filter.cluster().is_none());
-            Filters::compile(local, clusters, &gateway).unwrap_or_default()
+            Filters::compile(local, scope, clusters, &gateway).unwrap_or_default()
         };
         let action = match &rule.action {
             Action::Forward(forward) => CompiledAction::Forward(WeightedBackends::compile(
@@ -114,12 +126,15 @@ impl CompiledRule {
                     Err(error) => CompiledAction::invalid(rule, &error),
                 }
             }
-            Action::Respond(_) => CompiledAction::Fail(DirectResponse::RULE_INVALID), // TODO(17)
+            Action::Respond(response) => match CompiledResponse::compile(response) {
+                Ok(response) => CompiledAction::Respond(Box::new(response)),
+                Err(error) => CompiledAction::invalid(rule, &error),
+            },
             Action::Fail(failure) => CompiledAction::Fail(failure.into()),
         };
         let (filters, action) = match action {
             CompiledAction::Fail(_) => (without_services(), action),
-            _ => match Filters::compile(chain.iter().copied(), clusters, &gateway) {
+            _ => match Filters::compile(chain.iter().copied(), scope, clusters, &gateway) {
                 Ok(filters) => (filters, action),
                 Err(error) => (without_services(), CompiledAction::invalid(rule, &error)),
             },
@@ -130,7 +145,7 @@ impl CompiledRule {
             backend_timeout: rule.timeouts.backend_request,
             retry: rule.retry.clone().map(Box::new),
         };
-        CompiledRule { policy, action }
+        CompiledRule { policy, action, telemetry: RuleTelemetry::compile(rule, registry) }
     }
 }
 
@@ -162,9 +177,7 @@ impl Backend {
     }
 
     fn compile(backend: &WeightedBackend, clusters: &Clusters, gateway: &GatewayTls) -> Backend {
-        // A backend is selected after the request hooks have run, so it can only have filters of the router's step.
-        let filters = Filters::compile(&backend.filters, clusters, gateway).ok();
-        let Some(filters) = filters.filter(|filters| filters.request_hooks().is_none()) else {
+        let Ok(filters) = Filters::for_backend(&backend.filters, clusters, gateway) else {
             return Backend {
                 filters: Filters::default(),
                 target: CompiledTarget::Fail(DirectResponse::RULE_INVALID),

@@ -3,6 +3,7 @@
 use portcullis_telemetry::{MetricFamily, MetricSources, encode_prometheus};
 
 use crate::shared::ProxyState;
+use crate::tables::StatName;
 
 /// The body of `/metrics`.
 pub(crate) fn render(shared: &ProxyState) -> String {
@@ -31,6 +32,8 @@ pub(crate) fn collect(shared: &ProxyState) -> Vec<MetricFamily> {
         certificate_expiries: certificates.map(|one| (one.origin(), one.not_after())).collect(),
     };
     let mut families = sources.collect();
+    let routes = config.registry.all::<StatName>();
+    families.extend(MetricFamily::route_responses(routes.iter().map(|route| (&*route.key().0, &***route))));
     families.extend(shared.cluster_sync.get().map(|read| MetricFamily::cluster_staleness(read().staleness)));
     families
 }

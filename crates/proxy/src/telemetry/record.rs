@@ -7,13 +7,13 @@ use std::time::Instant;
 
 use portcullis_http1::{RequestHead, ResponseHead, Version};
 use portcullis_model::Listener;
-use portcullis_routing::{Entry, Scheme};
+use portcullis_routing::Entry;
 use portcullis_telemetry::{RequestCapture, RequestEntry, RequestSummary, Trace, WorkerMetrics};
 
 use super::with_exporter;
 use crate::exchange::Client;
 use crate::reason::Reason;
-use crate::tables::{CompiledRule, ExportChannel, PortLogs, ServedPort};
+use crate::tables::{CompiledRule, ExportChannel, PortLogs, RuleTelemetry, ServedPort};
 use crate::upstream::{Cluster, LocalTarget};
 use crate::worker::Worker;
 
@@ -28,6 +28,8 @@ pub(crate) struct Record {
     pub(crate) summary: Option<RequestSummary>,
     pub(crate) listener: Option<Arc<Listener>>,
     pub(crate) rule: Option<Arc<Entry<CompiledRule>>>,
+    /// The selected cluster; kept only for command operators.
+    cluster: Option<Arc<Cluster>>,
     pub(crate) endpoint: Option<Rc<LocalTarget>>,
     pub(crate) attempts: u32,
     /// 0 until a response has started.
@@ -41,12 +43,13 @@ pub(crate) struct Record {
     pub(crate) log_context: Option<Box<LogContext>>,
     /// A trusted client asked for the debug header.
     pub(crate) wants_debug_header: bool,
+    /// The response may have command operators, which can refer to the rule and the cluster.
+    pub(crate) has_operators: bool,
 }
 
 /// What the listeners' access logs and traces need beyond the record itself.
 pub(crate) struct LogContext {
     capture: RequestCapture<ExportChannel>,
-    pub(crate) cluster: Option<Arc<Cluster>>,
 }
 
 impl LogContext {
@@ -57,14 +60,12 @@ impl LogContext {
         client: &Client,
         worker: &Worker,
     ) -> LogContext {
-        let scheme = match client.scheme {
-            Scheme::Http => "http",
-            Scheme::Https => "https",
-        };
         let mut capture =
-            RequestCapture::new(plan, head, scheme, client.server_name.clone(), || worker.random());
+            RequestCapture::new(plan, head, client.scheme.as_str(), client.server_name.clone(), || {
+                worker.random()
+            });
         (capture.peer, capture.fingerprints) = (Some(client.peer), client.fingerprints.clone());
-        LogContext { capture, cluster: None }
+        LogContext { capture }
     }
 }
 
@@ -78,6 +79,7 @@ impl Record {
             summary: None,
             listener: None,
             rule: None,
+            cluster: None,
             endpoint: None,
             attempts: 0,
             status: 0,
@@ -86,6 +88,7 @@ impl Record {
             sent: 0,
             log_context: None,
             wants_debug_header: false,
+            has_operators: false,
         }
     }
 
@@ -94,13 +97,44 @@ impl Record {
         metrics.request(self.status, self.version, self.reason, self.started.elapsed());
         metrics.bytes_received.add(self.received);
         metrics.bytes_sent.add(self.sent);
+        if let Some(counters) =
+            self.rule.as_ref().and_then(|entry| entry.compiled().telemetry.as_ref()?.counters.as_ref())
+        {
+            counters.count(self.status);
+        }
+    }
+
+    /// Applies the matched rule's own statistics and tracing.
+    #[inline(never)]
+    pub(crate) fn apply_rule(
+        &mut self,
+        telemetry: &RuleTelemetry,
+        head: &RequestHead,
+        client: &Client,
+        worker: &Worker,
+    ) {
+        self.has_operators |= telemetry.has_operators;
+        if let (Some(tracer), Some(log_context)) = (&telemetry.tracer, &mut self.log_context) {
+            log_context.capture.apply_rule(tracer, head, client.scheme.as_str(), &|| worker.random());
+        }
+    }
+
+    /// Records the selected cluster.
+    pub(crate) fn set_cluster(&mut self, cluster: &Arc<Cluster>) {
+        if self.log_context.is_some() || self.has_operators {
+            self.cluster = Some(Arc::clone(cluster));
+        }
+    }
+
+    /// Forgets the rule and the outcome of a request that is routed again.
+    pub(crate) fn restart(&mut self) {
+        (self.rule, self.cluster, self.endpoint, self.reason) = (None, None, None, Reason::Ok);
     }
 
     /// Prepares the logging of a request that could not be parsed.
     pub(crate) fn prepare_unparsed_log(&mut self, served: Option<&Arc<ServedPort>>) {
         let logs = served.and_then(|served| served.logs.as_ref());
-        self.log_context =
-            logs.map(|logs| Box::new(LogContext { capture: RequestCapture::empty(logs), cluster: None }));
+        self.log_context = logs.map(|logs| Box::new(LogContext { capture: RequestCapture::empty(logs) }));
     }
 
     /// Records the response head.
@@ -128,7 +162,7 @@ impl Record {
         }
     }
 
-    fn entry(&self) -> RequestEntry<'_> {
+    pub(crate) fn entry(&self) -> RequestEntry<'_> {
         RequestEntry {
             started: self.started,
             client: self.client,
@@ -138,11 +172,7 @@ impl Record {
             listener: self.listener.as_deref(),
             route: self.rule.as_ref().map(|entry| &entry.route().origin),
             rule: self.rule.as_ref().map(|entry| &entry.rule().id),
-            cluster: self
-                .log_context
-                .as_ref()
-                .and_then(|log_context| log_context.cluster.as_ref())
-                .map(|cluster| &cluster.key),
+            cluster: self.cluster.as_ref().map(|cluster| &cluster.key),
             endpoint: self.endpoint.as_ref().map(|endpoint| endpoint.target.label.as_str()),
             attempts: self.attempts,
             status: self.status,

@@ -23,7 +23,7 @@ pub(crate) struct Established {
     pub(crate) listener: Arc<Listener>,
     /// The negotiated protocol. `None` if the client offered none and the listener allows several.
     pub(crate) alpn: Option<Alpn>,
-    /// The SNI name, if the listener has access logs.
+    /// The SNI name.
     pub(crate) server_name: Option<Arc<str>>,
     /// The client's authentication, if the listener has mTLS.
     pub(crate) client_auth: Option<ClientAuth>,
@@ -56,8 +56,7 @@ pub(crate) async fn accept<R>(
         Some(_) => Some(Alpn::Http11),
         None => sole_alpn,
     };
-    let is_logged = !listener.access_logs.is_empty();
-    let server_name = session.server_name().filter(|_| is_logged).map(Arc::from);
+    let server_name = session.server_name().map(Arc::from);
     Ok(Established { stream: Box::new(stream), listener, alpn, server_name, client_auth })
 }
 

@@ -5,7 +5,7 @@ use std::sync::Mutex;
 
 use http::{HeaderMap, HeaderName, Response};
 use portcullis_model::ContentCoding::{Brotli, Gzip, Zstd};
-use portcullis_model::{Compression, Filter};
+use portcullis_model::{Compression, Compressor, Filter};
 
 use crate::support::http2::{Http2, run};
 use crate::support::http2_backend::{Http2Backend, IncomingRequest};
@@ -289,6 +289,36 @@ fn each_chunk_can_be_decoded_before_the_next_is_sent() {
         drop(decoder);
         assert_eq!(decoded, b"first", "{coding}");
         proceed.send(()).unwrap();
+    }
+}
+
+#[test]
+fn an_event_stream_is_not_compressed_and_each_event_is_forwarded_at_once() {
+    let backend = Backend::scripted(|connection| {
+        connection.request();
+        connection.write("HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n\r\ndata: first\n\n");
+        connection.read_rest();
+    });
+    let setup = Setup::new("web", backend.address);
+    let mut client = setup.running.client();
+    client.send("GET / HTTP/1.1\r\nHost: a.test\r\nAccept-Encoding: gzip\r\n\r\n");
+    assert_eq!(client.head().header("content-encoding"), None);
+    assert_eq!(next_chunk(&mut client).unwrap(), b"data: first\n\n");
+}
+
+#[test]
+fn each_coding_has_its_own_minimum_length() {
+    let backend = Backend::named("forty bytes of text, no more and no less");
+    let compressors =
+        [(Gzip, 40), (Brotli, 41)].map(|(coding, min_length)| Compressor { coding, min_length });
+    let rules = Rules::new()
+        .to("/", "web")
+        .filters(vec![Filter::Compression(Compression { compressors: compressors.into() })]);
+    let running = TestProxy::start(&Gateway::new().http("", rules).backend("web", &[backend.address]));
+    for (accepted, expected) in [("gzip", Some("gzip")), ("br", None)] {
+        let mut client = running.client();
+        client.send(format!("GET / HTTP/1.1\r\nHost: a.test\r\nAccept-Encoding: {accepted}\r\n\r\n"));
+        assert_eq!(client.head().header("content-encoding"), expected);
     }
 }
 

@@ -11,7 +11,7 @@ use crate::compression::compression;
 use crate::support::{Gateway, Rules, TestProxy};
 
 /// The same model with one filter moved before another. Its routes stay the same allocations.
-fn with_filter_moved(model: &Model, filter: &str, before: &str) -> Arc<Model> {
+pub(crate) fn with_filter_moved(model: &Model, filter: &str, before: &str) -> Arc<Model> {
     let name = |short: &str| Arc::from(format!("envoy.filters.http.{short}"));
     let filter_order = vec![FilterMove { filter: name(filter), place: FilterPlace::Before(name(before)) }];
     let options = Arc::new(ListenerOptions { filter_order, ..ListenerOptions::default() });

@@ -17,6 +17,7 @@ mod configuration;
 mod connection_auth;
 mod cors;
 mod filter_order;
+mod filters;
 mod forwarding;
 mod grpc;
 mod health;

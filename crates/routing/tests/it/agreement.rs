@@ -42,6 +42,7 @@ fn first_difference(one: &Rank, two: &Rank) -> Criterion {
         () if one.path != two.path => Criterion::PathLength,
         () if one.method != two.method => Criterion::Method,
         () if one.headers != two.headers => Criterion::Headers,
+        () if one.cookies != two.cookies => Criterion::Cookies,
         () if one.query != two.query => Criterion::Query,
         () if one.age != two.age => Criterion::Age,
         () if one.name != two.name => Criterion::Name,

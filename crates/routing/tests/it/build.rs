@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use portcullis_model::{
-    Action, Age, Failure, FailureReason, HeaderMatch, HeaderName, HeaderValue, HostPattern, Listener,
-    ListenerProtocol, Match, Origin, PathMatch, Pattern, Port, QueryMatch, Route, Rule, RuleId, Timeouts,
-    ValueMatch,
+    Action, Age, CookieMatch, Failure, FailureReason, HeaderMatch, HeaderName, HeaderValue, HostPattern,
+    Listener, ListenerProtocol, Match, Origin, PathMatch, Pattern, Port, QueryMatch, Route, Rule, RuleId,
+    Timeouts, ValueMatch,
 };
 use portcullis_routing::{Authority, ListenerTable, PortTable, Request, Traced, canonical_path};
 use portcullis_testkit::ListenerBuilder;
@@ -40,6 +40,7 @@ pub(crate) fn value(text: &str) -> ValueMatch {
 pub(crate) trait MatchBuilder {
     fn method(self, method: &str) -> Self;
     fn header(self, name: &str, value: &str) -> Self;
+    fn cookie(self, name: &str, value: &str) -> Self;
     fn query(self, name: &str, value: &str) -> Self;
 }
 
@@ -51,6 +52,11 @@ impl MatchBuilder for Match {
 
     fn header(mut self, name: &str, text: &str) -> Self {
         self.headers.push(HeaderMatch { name: HeaderName::new(name).unwrap(), value: value(text) });
+        self
+    }
+
+    fn cookie(mut self, name: &str, text: &str) -> Self {
+        self.cookies.push(CookieMatch { name: name.into(), value: value(text) });
         self
     }
 

@@ -53,11 +53,15 @@ fn arb_match() -> impl Strategy<Value = Match> {
         _ => regex(pattern),
     });
     let value = || select(&["1", "2", "~[12]", "1,2", "~1,.*"][..]);
-    let parts = (sometimes(0.2, select(&["GET", "POST"][..])), sometimes(0.2, value()));
+    let parts =
+        (sometimes(0.2, select(&["GET", "POST"][..])), sometimes(0.2, value()), sometimes(0.15, value()));
     (path, parts, sometimes(0.15, value()), sometimes(0.2, value()), sometimes(0.1, value())).prop_map(
-        |(mut matched, (method, x), y, q, r)| {
+        |(mut matched, (method, x, cookie), y, q, r)| {
             if let Some(method) = method {
                 matched = matched.method(method);
+            }
+            if let Some(value) = cookie {
+                matched = matched.cookie("c", value);
             }
             for (name, value) in [("X-One", x), ("x-two", y)] {
                 matched = value.map_or(matched.clone(), |value| matched.header(name, value));
@@ -89,7 +93,16 @@ pub(crate) fn arb_request() -> impl Strategy<Value = TestRequest> {
     let host = select(&["a.b", "x.a.b", "y.x.a.b", "c.b", "b", "other", "", "1.2.3.4", "[::1]"][..]);
     let pair = || (select(&["q", "r", "%71"][..]), select(&["1", "2", "%31", "1,2"][..]));
     let query = vec(pair().prop_map(|(name, value)| format!("{name}={value}")), 0..4);
-    let field = (select(&["x-one", "x-two"][..]), select(&["1", "2"][..]));
+    let field = select(
+        &[
+            ("x-one", "1"),
+            ("x-one", "2"),
+            ("x-two", "1"),
+            ("x-two", "2"),
+            ("cookie", "c=1"),
+            ("cookie", "d=1; c=\"2\""),
+        ][..],
+    );
     let path =
         (arb_path(), any::<bool>()).prop_map(|(path, double)| if double { format!("/{path}") } else { path });
     (host, path, query, select(&["GET", "POST", "PUT"][..]), vec(field, 0..4)).prop_map(

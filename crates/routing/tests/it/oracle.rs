@@ -35,6 +35,7 @@ pub(crate) struct Rank {
     pub(crate) path: PathRank,
     pub(crate) method: bool,
     pub(crate) headers: usize,
+    pub(crate) cookies: usize,
     pub(crate) query: usize,
     pub(crate) age: Reverse<Age>,
     pub(crate) name: Reverse<String>,
@@ -67,6 +68,7 @@ pub(crate) fn ranked(listener: &Listener, requested: &TestRequest) -> Vec<(Rank,
                     path: if specific { path_rank(&matched.path) } else { PathRank::Exact },
                     method: specific && matched.method.is_some(),
                     headers: if specific { matched.headers.len() } else { 0 },
+                    cookies: if specific { matched.cookies.len() } else { 0 },
                     query: if specific { matched.query.len() } else { 0 },
                     age: Reverse(route.age),
                     name: Reverse(format!("{}/{}", route.origin.namespace, route.origin.name)),
@@ -138,13 +140,20 @@ fn fits(matched: &Match, requested: &TestRequest) -> bool {
         let values: Vec<&str> = fields.map(|(_, value)| value.as_str()).collect();
         !values.is_empty() && value_fits(&header.value, &values.join(","))
     });
+    let mut cookies = matched.cookies.iter().map(|expected| {
+        let fields = requested.headers.iter().filter(|(name, _)| name == "cookie");
+        let mut pairs =
+            fields.flat_map(|(_, value)| value.split("; ")).filter_map(|pair| pair.split_once('='));
+        let first = pairs.find(|(name, _)| **name == *expected.name);
+        first.is_some_and(|(_, value)| value_fits(&expected.value, value.trim_matches('"')))
+    });
     let mut query = matched.query.iter().map(|expected| {
         let parts = requested.query.split('&').map(|part| part.split_once('=').unwrap_or((part, "")));
         let mut decoded = parts.map(|(name, value)| (decode(name), decode(value)));
         let first = decoded.find(|(name, _)| *name == *expected.name);
         first.is_some_and(|(_, value)| value_fits(&expected.value, &value))
     });
-    path && method && headers.all(|fits| fits) && query.all(|fits| fits)
+    path && method && headers.all(|fits| fits) && cookies.all(|fits| fits) && query.all(|fits| fits)
 }
 
 fn value_fits(expected: &ValueMatch, value: &str) -> bool {

@@ -60,6 +60,15 @@ fn method_then_headers_then_query() {
     );
 }
 
+#[test]
+fn cookies_count_after_headers_and_before_query_parameters() {
+    let headers = [("x", "1"), ("cookie", "c=1; d=1")];
+    let (one, two) = (prefix("/").cookie("c", "1"), prefix("/").cookie("c", "1").cookie("d", "~[0-9]"));
+    assert_last_wins(vec![two.clone(), prefix("/").header("x", "1")], "GET h/", &headers);
+    assert_last_wins(vec![one.clone(), two], "GET h/", &headers);
+    assert_last_wins(vec![prefix("/").query("q", "1").query("r", "1"), one], "GET h/?q=1&r=1", &headers);
+}
+
 /// A more specific path wins over any number of predicates.
 #[test]
 fn path_before_predicates() {

@@ -15,7 +15,7 @@ pub(super) fn line(format: &LogFormat, values: &Values<'_>) -> Vec<u8> {
     match format {
         LogFormat::Text(format) => {
             let mut line = String::with_capacity(256);
-            text(format, values, &mut line, escape_from);
+            text(format, values, &mut line, ABSENT, escape_from);
             line.into_bytes()
         }
         LogFormat::Json(fields) => {
@@ -41,12 +41,25 @@ pub(super) fn line(format: &LogFormat, values: &Values<'_>) -> Vec<u8> {
 /// Renders a format string, with control characters escaped.
 pub(crate) fn render(format: &FormatString, values: &Values<'_>) -> String {
     let mut rendered = String::new();
-    text(format, values, &mut rendered, escape_from);
+    text(format, values, &mut rendered, ABSENT, escape_from);
     rendered
 }
 
+/// Renders a format string without escaping, and with `absent` for a missing value.
+pub(crate) fn expand(format: &FormatString, values: &Values<'_>, absent: &str) -> String {
+    let mut expanded = String::new();
+    text(format, values, &mut expanded, absent, |_, _| {});
+    expanded
+}
+
 /// Appends a rendered format. `escape` receives the line and the offset of the value just written.
-fn text(format: &FormatString, values: &Values<'_>, line: &mut String, escape: impl Fn(&mut String, usize)) {
+fn text(
+    format: &FormatString,
+    values: &Values<'_>,
+    line: &mut String,
+    absent: &str,
+    escape: impl Fn(&mut String, usize),
+) {
     for part in format.parts() {
         match part {
             Part::Literal(literal) => line.push_str(literal),
@@ -56,7 +69,7 @@ fn text(format: &FormatString, values: &Values<'_>, line: &mut String, escape: i
                     truncate_from(line, start, *length);
                     escape(line, start);
                 } else {
-                    line.push_str(ABSENT);
+                    line.push_str(absent);
                 }
             }
         }
@@ -82,7 +95,7 @@ fn json(format: &FormatString, values: &Values<'_>, value: &mut String, line: &m
             quoted(value, line);
         }
     } else {
-        text(format, values, value, |_, _| {});
+        text(format, values, value, ABSENT, |_, _| {});
         quoted(value, line);
     }
 }

@@ -10,10 +10,12 @@ use portcullis_model::{Operator, Reason};
 
 use crate::capture::CapturedValues;
 use crate::entry::{RequestEntry, SessionEntry, TlsFingerprints};
+use crate::in_flight::InFlightRequest;
 
-/// The subject of a log line or span.
+/// The subject of a log line, span, or configured header or body.
 pub(crate) enum Values<'r> {
     Request(&'r RequestEntry<'r>, CapturedValues<'r>),
+    InFlight(&'r InFlightRequest<'r>),
     Session(&'r SessionEntry<'r>),
 }
 
@@ -28,19 +30,49 @@ impl Values<'_> {
             Operator::Hostname => text(into, &HOSTNAME),
             Operator::EnvoyOnly(_) => false,
             operator => match self {
-                Values::Request(entry, captured) => request_value(entry, captured, operator, into),
+                Values::Request(entry, captured) => captured_value(entry, captured, operator, into),
+                Values::InFlight(request) => in_flight_value(request, operator, into),
                 Values::Session(entry) => session_value(entry, operator, into),
             },
         }
     }
 }
 
-fn request_value(
+fn captured_value(
     entry: &RequestEntry<'_>,
     captured: &CapturedValues<'_>,
     operator: &Operator,
     into: &mut String,
 ) -> bool {
+    match operator {
+        Operator::Request(field) => captured.request_header(field).is_some_and(|value| lossy(into, value)),
+        Operator::Response(field) => captured.response_header(field).is_some_and(|value| lossy(into, value)),
+        Operator::ServerName => captured.server_name.is_some_and(|name| text(into, name)),
+        Operator::PeerAddress | Operator::PeerIp | Operator::PeerPort => {
+            client(into, captured.peer.unwrap_or(entry.client), operator)
+        }
+        Operator::Ja3Fingerprint | Operator::Ja4Fingerprint => {
+            fingerprint(into, captured.fingerprints, operator)
+        }
+        _ => request_value(entry, operator, into),
+    }
+}
+
+fn in_flight_value(request: &InFlightRequest<'_>, operator: &Operator, into: &mut String) -> bool {
+    match operator {
+        Operator::Request(field) => request.request_header(field).is_some_and(|value| lossy(into, &value)),
+        Operator::Response(field) => request.response_header(field).is_some_and(|value| lossy(into, value)),
+        Operator::ResponseCode => request.response.is_some_and(|head| number(into, head.status().into())),
+        Operator::ServerName => request.server_name.is_some_and(|name| text(into, name)),
+        Operator::PeerAddress | Operator::PeerIp | Operator::PeerPort => client(into, request.peer, operator),
+        Operator::Ja3Fingerprint | Operator::Ja4Fingerprint => {
+            fingerprint(into, request.fingerprints, operator)
+        }
+        _ => request_value(&request.entry, operator, into),
+    }
+}
+
+fn request_value(entry: &RequestEntry<'_>, operator: &Operator, into: &mut String) -> bool {
     use Operator::*;
     match operator {
         StartTime(form) => form.write(start_time(entry.started), into).is_ok(),
@@ -52,16 +84,14 @@ fn request_value(
         UpstreamTransportFailureReason => transport_failure(into, entry.reason),
         BytesReceived => number(into, entry.received),
         BytesSent => number(into, entry.sent),
-        Request(field) => captured.request_header(field).is_some_and(|value| lossy(into, value)),
-        Response(field) => captured.response_header(field).is_some_and(|value| lossy(into, value)),
         ClientAddress | ClientIp | ClientPort => client(into, entry.client, operator),
-        PeerAddress | PeerIp | PeerPort => client(into, captured.peer.unwrap_or(entry.client), operator),
-        Ja3Fingerprint | Ja4Fingerprint => fingerprint(into, captured.fingerprints, operator),
         UpstreamHost => entry.endpoint.is_some_and(|endpoint| text(into, endpoint)),
         UpstreamCluster => entry.cluster.is_some_and(|cluster| display(into, cluster)),
         UpstreamAttempts => number(into, entry.attempts.into()),
         RouteName => entry.rule.is_some_and(|id| write!(into, "{}/{}", id.route, id.index).is_ok()),
-        ServerName => captured.server_name.is_some_and(|name| lossy(into, name.as_bytes())),
+        // These are not in the entry.
+        Request(_) | Response(_) | ServerName | PeerAddress | PeerIp | PeerPort | Ja3Fingerprint
+        | Ja4Fingerprint => false,
         ConnectionTerminationDetails | Hostname | EnvoyOnly(_) => false,
     }
 }
@@ -168,6 +198,9 @@ fn flags(reason: Reason) -> &'static str {
         ClientClosed => "DC",
         BadRequest | HeadTooLarge | BodyTooLarge | Unsupported | Http2Protocol | Http3Protocol => "DPE",
         AuthDenied | AuthFailed => "UAEX",
+        RateLimited => "RL",
+        RateLimitFailed => "RLSE",
+        FaultAbort => "FI",
         ClientTimeout | Idle => "SI",
         _ => "-",
     }

@@ -9,6 +9,7 @@ use portcullis_http1::Version;
 use portcullis_model::{EndpointsKey, Origin, Reason};
 
 use super::counters::DURATION_BUCKETS;
+use super::route::STATUS_CLASSES;
 use super::{Durations, MetricFamily, MetricValue, Series, WorkerMetrics, XdsMetrics};
 use crate::entry::L4Protocol;
 use crate::writer::process_log_lost;
@@ -148,7 +149,7 @@ impl Catalog<'_> {
         use Version::{Http2, Http3, Http10, Http11};
         let ended = MetricValue::Counter(self.by_reason(&[], WorkerMetrics::requests_ended));
         self.add("requests", "Requests by the reason of their outcome.", ended);
-        let classes = ["none", "1xx", "2xx", "3xx", "4xx", "5xx"].into_iter().enumerate();
+        let classes = STATUS_CLASSES.into_iter().enumerate();
         let classes = classes
             .map(|(class, label)| series(&[("class", label)], self.sum(|worker| worker.statuses(class))));
         let classes = MetricValue::Counter(classes.collect());

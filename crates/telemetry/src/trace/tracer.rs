@@ -8,10 +8,10 @@ use opentelemetry_proto::tonic::trace::v1::span::SpanKind;
 use opentelemetry_proto::tonic::trace::v1::status::StatusCode;
 use opentelemetry_proto::tonic::trace::v1::{Span, Status};
 use portcullis_http1::RequestHead;
-use portcullis_model::{FormatString, Listener, Part, Reason, Sampler, SpanNames, Tag, Tracing};
+use portcullis_model::{FormatString, Listener, Part, Reason, RuleTracing, Sampler, SpanNames, Tag, Tracing};
 
-use super::Trace;
 use super::context::{SpanContext, TRACEPARENT};
+use super::{RuleTracer, Trace};
 use crate::access_log::Values;
 use crate::access_log::format::{ABSENT, render};
 use crate::entry::RequestEntry;
@@ -42,9 +42,9 @@ pub(crate) struct Tracer<C> {
 
 /// A span attribute: a format, with an optional default value.
 #[derive(Debug)]
-struct Attribute {
+pub(super) struct Attribute {
     name: Arc<str>,
-    format: Option<FormatString>,
+    pub(super) format: Option<FormatString>,
     fallback: Option<Arc<str>>,
 }
 
@@ -92,15 +92,38 @@ impl<C> Tracer<C> {
         let sampled = match (&self.sampler, parent) {
             (Some(sampler), _) => samples(sampler, trace, parent),
             (None, Some(parent)) => parent.sampled,
-            (None, None) => {
-                let Tracing { client_share, random_share, overall_share, .. } = self.config;
-                let is_forced =
-                    head.fields.get(b"x-client-trace-id").is_some() && client_share.samples(random());
-                (is_forced || random_share.samples(random())) && overall_share.samples(random())
-            }
+            (None, None) => self.samples_by_share(None, head, &random),
         };
         let server_span = SpanContext { trace, span: random().max(1), sampled };
-        Trace { server_span, parent: parent.map(|parent| parent.span), attempts: Vec::new() }
+        Trace { server_span, parent: parent.map(|parent| parent.span), attempts: Vec::new(), rule: None }
+    }
+
+    /// Decides again whether a new trace is sampled, if the matched rule has fractions of its own.
+    pub(crate) fn resample(
+        &self,
+        trace: &mut Trace,
+        rule: &RuleTracer,
+        head: &RequestHead,
+        random: impl Fn() -> u64,
+    ) {
+        let rule = &rule.config;
+        let has_shares = rule.client_share.or(rule.random_share).or(rule.overall_share).is_some();
+        if has_shares && self.sampler.is_none() && trace.parent.is_none() {
+            trace.server_span.sampled = self.samples_by_share(Some(rule), head, random);
+        }
+    }
+
+    fn samples_by_share(
+        &self,
+        rule: Option<&RuleTracing>,
+        head: &RequestHead,
+        random: impl Fn() -> u64,
+    ) -> bool {
+        let client_share = rule.and_then(|rule| rule.client_share).unwrap_or(self.config.client_share);
+        let random_share = rule.and_then(|rule| rule.random_share).unwrap_or(self.config.random_share);
+        let overall_share = rule.and_then(|rule| rule.overall_share).unwrap_or(self.config.overall_share);
+        let is_forced = head.fields.get(b"x-client-trace-id").is_some() && client_share.samples(random());
+        (is_forced || random_share.samples(random())) && overall_share.samples(random())
     }
 
     /// Queues the spans of a finished request.
@@ -112,6 +135,11 @@ impl<C> Tracer<C> {
         queue: &ExportQueue<C>,
     ) {
         let now = Instant::now();
+        let rule =
+            trace.rule.as_ref().map(|rule| (&*rule.tracer, Values::Request(entry, rule.capture.values())));
+        let rule = rule.as_ref().map(|(tracer, values)| (*tracer, values));
+        let rule_names = rule.and_then(|(tracer, values)| Some((tracer.config.span_names.as_ref()?, values)));
+        let (names, name_values) = rule_names.unwrap_or((&self.names, values));
         let base = |span_id: u64, parent: Option<u64>, failure: Option<&str>| Span {
             trace_id: trace.server_span.trace.to_be_bytes().into(),
             span_id: span_id.to_be_bytes().into(),
@@ -122,7 +150,7 @@ impl<C> Tracer<C> {
         };
         for attempt in &trace.attempts {
             let span = Span {
-                name: render(&self.names.attempt, values),
+                name: render(&names.attempt, name_values),
                 kind: SpanKind::Client.into(),
                 start_time_unix_nano: unix_nanos(attempt.started),
                 end_time_unix_nano: unix_nanos(attempt.ended.unwrap_or(now)),
@@ -133,14 +161,31 @@ impl<C> Tracer<C> {
         }
         let reason = if entry.reason == Reason::Ok { "" } else { entry.reason.as_str() };
         let span = Span {
-            name: render(&self.names.request, values),
+            name: render(&names.request, name_values),
             kind: SpanKind::Server.into(),
             start_time_unix_nano: unix_nanos(entry.started),
             end_time_unix_nano: unix_nanos(now),
-            attributes: self.attributes.iter().filter_map(|attribute| attribute.evaluate(values)).collect(),
+            attributes: self.evaluate_attributes(values, rule),
             ..base(trace.server_span.span, trace.parent, matches!(entry.status, 0 | 500..).then_some(reason))
         };
         queue.push(&self.collector, span);
+    }
+
+    /// The listener's attributes that the rule does not replace, then the rule's.
+    fn evaluate_attributes(
+        &self,
+        values: &Values<'_>,
+        rule: Option<(&RuleTracer, &Values<'_>)>,
+    ) -> Vec<KeyValue> {
+        let is_kept = |attribute: &&Attribute| {
+            rule.is_none_or(|(rule, _)| !rule.config.tags.contains_key(&attribute.name))
+        };
+        let mut all: Vec<_> =
+            self.attributes.iter().filter(is_kept).filter_map(|it| it.evaluate(values)).collect();
+        if let Some((rule, values)) = rule {
+            all.extend(rule.attributes.iter().filter_map(|attribute| attribute.evaluate(values)));
+        }
+        all
     }
 }
 
@@ -156,7 +201,7 @@ fn samples(sampler: &Sampler, trace: u128, parent: Option<SpanContext>) -> bool 
 }
 
 impl Attribute {
-    fn from_tag((name, tag): (Arc<str>, Tag)) -> Attribute {
+    pub(super) fn from_tag((name, tag): (Arc<str>, Tag)) -> Attribute {
         let (format, fallback) = match tag {
             Tag::Literal(text) => (None, Some(text)),
             Tag::Environment(variable, text) => {

@@ -1,0 +1,60 @@
+//! What a filter is compiled with, besides its own configuration.
+
+use std::sync::Arc;
+
+use portcullis_model::{ClusterKey, Listener, ListenerId, Origin, RuleId};
+
+use crate::host::ServiceId;
+use crate::state::StateRegistry;
+
+/// Where a chain is used.
+#[derive(Clone, Copy)]
+pub struct ChainScope<'c> {
+    /// The proxy's long-lived state.
+    pub registry: &'c StateRegistry,
+    /// The listener whose requests pass the chain.
+    pub listener: &'c Listener,
+    /// The rule that it belongs to. `None` for the listener's own chain.
+    pub rule: Option<&'c RuleId>,
+}
+
+/// Identifies a chain across configurations, as a part of a [`StateKey`](crate::StateKey).
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct ChainKey {
+    listener: ListenerId,
+    rule: Option<(Origin, RuleKey)>,
+}
+
+/// A rule with a name keeps its state when other rules are inserted before it.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+enum RuleKey {
+    Name(Arc<str>),
+    Index(usize),
+}
+
+impl ChainScope<'_> {
+    pub(crate) fn key(&self) -> ChainKey {
+        let rule_key = |id: &RuleId| id.name.clone().map_or(RuleKey::Index(id.index), RuleKey::Name);
+        ChainKey {
+            listener: self.listener.id.clone(),
+            rule: self.rule.map(|id| (id.route.clone(), rule_key(id))),
+        }
+    }
+}
+
+/// The context of [`HttpFilter::compile`](crate::filter::HttpFilter::compile).
+pub(crate) struct CompileContext<'c> {
+    pub(crate) scope: ChainScope<'c>,
+    pub(crate) services: Services,
+}
+
+/// The clusters that the filters of a chain send requests to.
+#[derive(Debug, Default)]
+pub(crate) struct Services(pub(crate) Vec<ClusterKey>);
+
+impl Services {
+    pub(crate) fn add(&mut self, cluster: &ClusterKey) -> ServiceId {
+        self.0.push(cluster.clone());
+        ServiceId(self.0.len() - 1)
+    }
+}

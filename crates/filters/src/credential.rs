@@ -1,0 +1,38 @@
+//! Credential injection. On a rule it is a filter of the chain; on a backend it is part of the router's step.
+
+use std::convert::Infallible;
+
+use portcullis_http1::Fields;
+use portcullis_model::CredentialInjection;
+
+use crate::chain::CompileError;
+use crate::context::CompileContext;
+use crate::filter::{HttpFilter, Next, Stop};
+use crate::header_edits::{HeaderAction, HeaderEdits};
+use crate::host::Host;
+
+#[derive(Debug)]
+pub(crate) struct CredentialFilter(CredentialInjection);
+
+impl HttpFilter for CredentialFilter {
+    type Config = CredentialInjection;
+    type State = Infallible;
+
+    fn compile(config: &CredentialInjection, _: &mut CompileContext<'_>) -> Result<Self, CompileError> {
+        Ok(CredentialFilter(config.clone()))
+    }
+
+    async fn on_request_head(
+        &self,
+        host: &mut impl Host,
+        _: &mut HeaderEdits,
+    ) -> Result<Next<Infallible>, Stop> {
+        inject(&self.0, &mut host.request().fields);
+        Ok(Next::Continue)
+    }
+}
+
+pub(crate) fn inject(config: &CredentialInjection, headers: &mut Fields) {
+    let action = if config.overwrite { HeaderAction::Set } else { HeaderAction::AddIfAbsent };
+    action.apply(headers, config.header.as_str().as_bytes(), config.credential.expose().as_bytes());
+}

@@ -1,0 +1,84 @@
+//! Responses that the configuration defines: direct responses, and the replacements of a response override.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use portcullis_http1::{Known, ResponseHead};
+use portcullis_model::{
+    CustomResponse, FormatString, HeaderMutations, HeaderValue, Part, Reason, ResponseBody,
+};
+
+use crate::chain::CompileError;
+use crate::filter::LocalReply;
+use crate::header_mutations::ExpandedMutations;
+use crate::host::Formatter;
+
+/// A [`CustomResponse`], with its body rendered unless that depends on the request.
+#[derive(Debug)]
+pub struct CompiledResponse {
+    status: Option<u16>,
+    content_type: Option<HeaderValue>,
+    headers: HeaderMutations,
+    body: CompiledBody,
+}
+
+#[derive(Debug)]
+enum CompiledBody {
+    Fixed(Bytes),
+    Formatted(FormatString),
+}
+
+impl CompiledResponse {
+    /// Compiles a response.
+    ///
+    /// # Errors
+    /// When its status is not that of a final response.
+    pub fn compile(response: &CustomResponse) -> Result<CompiledResponse, CompileError> {
+        if let Some(status) = response.status.filter(|status| !(200..=999).contains(status)) {
+            return Err(CompileError::Status(status));
+        }
+        let body = match &response.body {
+            None => CompiledBody::Fixed(Bytes::new()),
+            Some(ResponseBody::Binary(bytes)) => CompiledBody::Fixed(Bytes::copy_from_slice(bytes)),
+            Some(ResponseBody::Text(format)) => match format.parts() {
+                // Shared with the model, because a Gateway's error page is compiled for each of its rules.
+                [Part::Literal(text)] => {
+                    CompiledBody::Fixed(Bytes::from_owner(Arc::<[u8]>::from(Arc::clone(text))))
+                }
+                _ => CompiledBody::Formatted(format.clone()),
+            },
+        };
+        let (content_type, headers) = (response.content_type.clone(), response.headers.clone());
+        Ok(CompiledResponse { status: response.status, content_type, headers, body })
+    }
+
+    /// The reply as a rule's direct response.
+    #[must_use]
+    pub fn direct_reply(&self, formatter: &dyn Formatter) -> LocalReply {
+        let mut head = ResponseHead::new();
+        head.set_status(self.status.unwrap_or(200));
+        self.reply(&head, Reason::DirectResponse, formatter)
+    }
+
+    /// The reply in place of `original`, to which the operators refer.
+    pub(crate) fn reply(
+        &self,
+        original: &ResponseHead,
+        reason: Reason,
+        formatter: &dyn Formatter,
+    ) -> LocalReply {
+        let mut reply = LocalReply::new(self.status.unwrap_or(original.status()), reason);
+        reply.body = match &self.body {
+            CompiledBody::Fixed(bytes) => bytes.clone(),
+            CompiledBody::Formatted(format) => formatter.expand(format, Some(original), "-").into(),
+        };
+        if let Some(content_type) = &self.content_type {
+            reply.headers.push_known(Known::ContentType, content_type.as_bytes());
+        }
+        ExpandedMutations::new(&self.headers, formatter, Some(original)).apply(&mut reply.headers);
+        if !reply.body.is_empty() && !reply.headers.has(Known::ContentType) {
+            reply.headers.push_known(Known::ContentType, b"text/plain");
+        }
+        reply
+    }
+}

@@ -1,0 +1,49 @@
+//! The fault injection filter.
+
+use std::convert::Infallible;
+
+use portcullis_http1::RequestHead;
+use portcullis_model::{AbortStatus, FaultInjection, Reason};
+
+use crate::chain::CompileError;
+use crate::context::CompileContext;
+use crate::filter::{HttpFilter, LocalReply, Next, Stop};
+use crate::header_edits::HeaderEdits;
+use crate::host::Host;
+
+/// The body that Envoy sends.
+const MESSAGE: &str = "fault filter abort";
+
+#[derive(Debug)]
+pub(crate) struct FaultFilter(FaultInjection);
+
+impl HttpFilter for FaultFilter {
+    type Config = FaultInjection;
+    type State = Infallible;
+
+    fn compile(config: &FaultInjection, _: &mut CompileContext<'_>) -> Result<Self, CompileError> {
+        Ok(FaultFilter(*config))
+    }
+
+    async fn on_request_head(
+        &self,
+        host: &mut impl Host,
+        _: &mut HeaderEdits,
+    ) -> Result<Next<Infallible>, Stop> {
+        if let Some(delay) = self.0.delay.filter(|delay| delay.share.samples(host.random())) {
+            host.sleep(delay.duration).await?;
+        }
+        match self.0.abort.filter(|abort| abort.share.samples(host.random())) {
+            Some(abort) => Err(abort_reply(host.request(), abort.status).into()),
+            None => Ok(Next::Continue),
+        }
+    }
+}
+
+fn abort_reply(request: &RequestHead, status: AbortStatus) -> LocalReply {
+    match status {
+        AbortStatus::Http(status) => LocalReply::error(request, status, Reason::FaultAbort, MESSAGE),
+        AbortStatus::Grpc(code) => LocalReply::trailers_only(request, code, Reason::FaultAbort, MESSAGE)
+            .unwrap_or_else(|| LocalReply::error(request, 200, Reason::FaultAbort, MESSAGE)),
+    }
+}

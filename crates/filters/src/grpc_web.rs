@@ -1,0 +1,153 @@
+//! The gRPC-Web filter: translates a browser's call to gRPC, and moves the response's trailers into its body.
+//!
+//! Source: gRPC's "gRPC Web" protocol document, and the behaviour of Envoy's filter.
+
+use std::task::{Context, Poll};
+
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use bytes::Bytes;
+use portcullis_http1::{Fields, Known, RequestHead};
+use portcullis_model::Reason;
+use portcullis_routing::is_grpc;
+
+use crate::chain::CompileError;
+use crate::context::CompileContext;
+use crate::filter::{BodyChunk, HttpFilter, Next, Response, ResponseHooks, Stop};
+use crate::header_edits::HeaderEdits;
+use crate::host::Host;
+use crate::limits::MAX_GRPC_WEB_TEXT_BYTES;
+
+/// The first byte of the frame that holds the trailers.
+const TRAILERS_FLAG: u8 = 0x80;
+
+#[derive(Debug)]
+pub(crate) struct GrpcWebFilter;
+
+/// How a body is sent. That of the response is the filter's state for a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum WebEncoding {
+    Binary,
+    Base64,
+}
+
+/// Whether a request is a gRPC-Web call.
+#[must_use]
+pub fn is_grpc_web(request: &RequestHead) -> bool {
+    WebEncoding::named_in(request, Known::ContentType).is_some()
+}
+
+impl WebEncoding {
+    fn named_in(request: &RequestHead, header: Known) -> Option<WebEncoding> {
+        let (prefix, rest) =
+            request.fields.known_value(header)?.split_at_checked("application/grpc-web".len())?;
+        match rest {
+            _ if !prefix.eq_ignore_ascii_case(b"application/grpc-web") => None,
+            b"" | b"+proto" => Some(WebEncoding::Binary),
+            b"-text" | b"-text+proto" => Some(WebEncoding::Base64),
+            _ => None,
+        }
+    }
+
+    fn content_type(self) -> &'static [u8] {
+        match self {
+            WebEncoding::Binary => b"application/grpc-web+proto",
+            WebEncoding::Base64 => b"application/grpc-web-text+proto",
+        }
+    }
+}
+
+impl HttpFilter for GrpcWebFilter {
+    type Config = ();
+    type State = WebEncoding;
+
+    fn compile((): &(), _: &mut CompileContext<'_>) -> Result<Self, CompileError> {
+        Ok(GrpcWebFilter)
+    }
+
+    async fn on_request_head(
+        &self,
+        host: &mut impl Host,
+        _: &mut HeaderEdits,
+    ) -> Result<Next<WebEncoding>, Stop> {
+        let Some(sent) = WebEncoding::named_in(host.request(), Known::ContentType) else {
+            return Ok(Next::Continue);
+        };
+        if sent == WebEncoding::Base64 {
+            // Browsers cannot stream requests, so the body is a single message.
+            let text = host.buffer_body(MAX_GRPC_WEB_TEXT_BYTES).await?;
+            host.replace_body(decode(&text).ok_or(Stop::Error { status: 400, reason: Reason::BadRequest })?)?;
+        }
+        let request = host.request();
+        request.fields.set(b"content-type", b"application/grpc");
+        request.fields.set(b"grpc-accept-encoding", b"identity"); // browsers cannot decompress messages
+        request.accept_trailers();
+        Ok(Next::ContinueWith(WebEncoding::named_in(request, Known::Accept).unwrap_or(sent)))
+    }
+}
+
+impl ResponseHooks for WebEncoding {
+    fn poll_response_head(
+        &mut self,
+        _: &mut Context<'_>,
+        response: &mut Response<'_>,
+    ) -> Poll<Result<(), Stop>> {
+        let headers = &mut response.head.fields;
+        if headers.known_value(Known::ContentType).is_some_and(is_grpc) {
+            headers.set(b"content-type", self.content_type());
+            // A trailers-only response is the same in both protocols.
+            if !headers.has(Known::GrpcStatus) {
+                response.filter_body();
+            }
+        }
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_response_body(&mut self, _: &mut Context<'_>, chunk: &mut BodyChunk) -> Poll<Result<(), Stop>> {
+        if let Some(trailers) = chunk.trailers.take() {
+            chunk.data = [&chunk.data[..], &trailers_frame(&trailers)].concat().into();
+        }
+        if *self == WebEncoding::Base64 {
+            // Each chunk is padded, which the protocol allows, so that no message waits for the next.
+            chunk.data = BASE64_STANDARD.encode(&chunk.data).into();
+        }
+        Poll::Ready(Ok(()))
+    }
+}
+
+/// Decodes base64 that may have padding in the middle, wherever its sender flushed.
+fn decode(text: &[u8]) -> Option<Bytes> {
+    let (groups, []) = text.as_chunks::<4>() else { return None };
+    let mut decoded = Vec::with_capacity(groups.len() * 3);
+    for segment in groups.split_inclusive(|group| group.ends_with(b"=")) {
+        BASE64_STANDARD.decode_vec(segment.as_flattened(), &mut decoded).ok()?;
+    }
+    Some(decoded.into())
+}
+
+fn trailers_frame(trailers: &Fields) -> Vec<u8> {
+    let lines = trailers
+        .iter()
+        .map(|(name, value, _)| [&name.to_ascii_lowercase()[..], b":", value, b"\r\n"].concat());
+    let block: Vec<u8> = lines.flatten().collect();
+    let length = u32::try_from(block.len()).unwrap_or(u32::MAX).to_be_bytes();
+    [&[TRAILERS_FLAG][..], &length, &block].concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_may_be_padded_after_any_group() {
+        for (text, expected) in [
+            ("", Some("")),
+            ("YWJj", Some("abc")),
+            ("YQ==YmM=ZGVm", Some("abcdef")),
+            ("YWJ", None),
+            ("Y=Jj", None),
+            ("YW*j", None),
+        ] {
+            assert_eq!(decode(text.as_bytes()).as_deref(), expected.map(str::as_bytes), "{text}");
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! Header changes whose values have command operators.
+
+use portcullis_http1::{Fields, ResponseHead};
+use portcullis_model::{HeaderMutations, HeaderName, HeaderValue, StringMatch};
+
+use crate::header_edits::{HeaderAction, HeaderEdits};
+use crate::host::Formatter;
+
+/// [`HeaderMutations`] with their values expanded for one request. Expanding reads the headers that applying changes, so
+/// they are two steps.
+#[derive(Debug)]
+pub struct ExpandedMutations<'m> {
+    edits: HeaderEdits,
+    remove_matching: &'m [StringMatch],
+}
+
+impl<'m> ExpandedMutations<'m> {
+    /// Expands the values. As in Envoy, a header whose value turns out empty is skipped; so is one whose value is invalid.
+    #[must_use]
+    pub fn new(
+        mutations: &'m HeaderMutations,
+        formatter: &dyn Formatter,
+        response: Option<&ResponseHead>,
+    ) -> ExpandedMutations<'m> {
+        let mut edits = HeaderEdits::default();
+        for (action, headers) in [
+            (HeaderAction::Append, &mutations.add),
+            (HeaderAction::Set, &mutations.set),
+            (HeaderAction::AddIfAbsent, &mutations.add_if_absent),
+        ] {
+            for (name, format) in headers.iter().filter(|(name, _)| is_mutable(name)) {
+                let value = HeaderValue::new(formatter.expand(format, response, "").as_bytes());
+                if let Some(value) = value.filter(|value| !value.as_bytes().is_empty()) {
+                    edits.push(action, name.as_str().as_bytes(), value.as_bytes());
+                }
+            }
+        }
+        for name in mutations.remove.iter().filter(|name| is_mutable(name)) {
+            edits.remove(name.as_str().as_bytes());
+        }
+        ExpandedMutations { edits, remove_matching: &mutations.remove_matching }
+    }
+
+    /// Changes the headers.
+    pub fn apply(&self, fields: &mut Fields) {
+        self.edits.apply(fields);
+        if self.remove_matching.is_empty() {
+            return;
+        }
+        let names = fields.iter().filter_map(|(name, ..)| HeaderName::new(str::from_utf8(name).ok()?));
+        let matches =
+            |name: &HeaderName| self.remove_matching.iter().any(|it| it.matches(name.as_str().as_bytes()));
+        for name in names.filter(|name| is_mutable(name) && matches(name)).collect::<Vec<_>>() {
+            fields.remove(name.as_str().as_bytes());
+        }
+    }
+}
+
+/// Host must agree with the authority that is routed by, and framing is the proxy's own.
+fn is_mutable(name: &HeaderName) -> bool {
+    name.as_str() != "host" && !name.is_hop_by_hop_or_framing()
+}

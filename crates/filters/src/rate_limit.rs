@@ -1,0 +1,48 @@
+//! What local and global rate limits share: selecting requests, and telling clients their quota.
+
+mod buckets;
+mod local;
+mod selector;
+
+use portcullis_http1::RequestHead;
+use portcullis_model::{Listener, RateLimitRule, Reason};
+
+pub(crate) use self::local::LocalRateLimitFilter;
+use crate::filter::{LocalReply, Stop};
+use crate::header_edits::HeaderAction::Set;
+use crate::header_edits::HeaderEdits;
+
+/// The state of a limit after a request was counted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Quota {
+    /// The requests allowed per unit.
+    limit: u32,
+    /// The requests that would be allowed now.
+    remaining: u32,
+    /// The seconds until `remaining` is no longer 0.
+    reset: u64,
+    /// Whether the request exceeded the limit.
+    is_exceeded: bool,
+}
+
+impl Quota {
+    /// Source: draft-polli-ratelimit-headers-03, with Envoy's `x-` prefix.
+    fn add_headers(self, response_edits: &mut HeaderEdits) {
+        for (name, value) in [
+            ("x-ratelimit-limit", self.limit.into()),
+            ("x-ratelimit-remaining", self.remaining.into()),
+            ("x-ratelimit-reset", self.reset),
+        ] {
+            response_edits.push(Set, name.as_bytes(), u64::to_string(&value).as_bytes());
+        }
+    }
+}
+
+/// Whether responses get the `x-ratelimit-*` headers of a rule.
+fn sends_headers(rule: Option<&RateLimitRule>, listener: &Listener) -> bool {
+    rule.and_then(|rule| rule.response_headers).unwrap_or(!listener.client.headers.omit_rate_limit_headers)
+}
+
+fn too_many_requests(request: &RequestHead, message: &'static str) -> Stop {
+    LocalReply::error(request, 429, Reason::RateLimited, message).into()
+}

@@ -1,0 +1,137 @@
+//! The local rate limit filter.
+//!
+//! Source: the behaviour of Envoy's local rate limit filter, as Envoy Gateway configures it.
+
+use std::convert::Infallible;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use portcullis_http1::RequestHead;
+use portcullis_model::{ClientSelector, LocalRateLimit, Origin, RateLimitRule};
+
+use super::buckets::TokenBuckets;
+use super::selector::{DistinctValues, select};
+use super::{Quota, sends_headers, too_many_requests};
+use crate::chain::CompileError;
+use crate::context::{ChainKey, ChainScope, CompileContext};
+use crate::filter::{HttpFilter, Next, Stop};
+use crate::header_edits::HeaderEdits;
+use crate::host::Host;
+use crate::state::{SharedState, StateKey};
+
+/// What Envoy reports for a request that no rule limits.
+const UNLIMITED: Quota = Quota { limit: u32::MAX, remaining: u32::MAX - 1, reset: 0, is_exceeded: false };
+
+#[derive(Debug)]
+pub(crate) struct LocalRateLimitFilter {
+    /// The rules with a selector, the lowest rate first.
+    selective: Box<[CompiledLimit]>,
+    /// The rule for requests that no other selects.
+    default: Option<CompiledLimit>,
+    /// Whether requests that no rule limits get the headers too.
+    sends_headers: bool,
+}
+
+#[derive(Debug)]
+struct CompiledLimit {
+    selector: ClientSelector,
+    shadow_mode: bool,
+    sends_headers: bool,
+    buckets: Arc<SharedState<BucketKey>>,
+}
+
+/// Buckets are kept until their rule moves or gets another rate.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct BucketKey {
+    chain: ChainKey,
+    policy: Origin,
+    index: usize,
+    requests: u32,
+    unit: Duration,
+}
+
+impl StateKey for BucketKey {
+    type State = TokenBuckets;
+}
+
+/// The outcome for a request.
+struct Decision {
+    is_rejected: bool,
+    /// The quota to put in the response headers.
+    reported: Option<Quota>,
+}
+
+impl HttpFilter for LocalRateLimitFilter {
+    type Config = LocalRateLimit;
+    type State = Infallible;
+
+    fn compile(config: &LocalRateLimit, context: &mut CompileContext<'_>) -> Result<Self, CompileError> {
+        let (default, mut selective): (Vec<&RateLimitRule>, _) =
+            config.rules.iter().partition(|rule| rule.selector.is_empty());
+        selective.sort_by_key(|rule| (u128::from(rule.requests) << 64) / rule.unit.duration().as_millis());
+        let compile = |rule: &&RateLimitRule| CompiledLimit::new(rule, context.scope);
+        Ok(LocalRateLimitFilter {
+            selective: selective.iter().map(compile).collect(),
+            default: default.first().map(compile),
+            sends_headers: sends_headers(None, context.scope.listener),
+        })
+    }
+
+    async fn on_request_head(
+        &self,
+        host: &mut impl Host,
+        response_edits: &mut HeaderEdits,
+    ) -> Result<Next<Infallible>, Stop> {
+        let client = host.client_address().ip();
+        let decision = self.count(host.request(), client, Instant::now());
+        if let Some(quota) = decision.reported {
+            quota.add_headers(response_edits);
+        }
+        match decision.is_rejected {
+            true => Err(too_many_requests(host.request(), "local_rate_limited")),
+            false => Ok(Next::Continue),
+        }
+    }
+}
+
+impl LocalRateLimitFilter {
+    /// Takes a token from each rule that selects the request, until one rejects it. That rule is reported, or else the one
+    /// with the lowest rate.
+    fn count(&self, request: &RequestHead, client: IpAddr, now: Instant) -> Decision {
+        let mut first = None;
+        for limit in &self.selective {
+            let Some(values) = select(&limit.selector, request, client) else { continue };
+            let decision = limit.count(&values, now);
+            if decision.is_rejected {
+                return decision;
+            }
+            first.get_or_insert(decision);
+        }
+        first
+            .or_else(|| self.default.as_ref().map(|limit| limit.count(&DistinctValues::new(), now)))
+            .unwrap_or(Decision { is_rejected: false, reported: self.sends_headers.then_some(UNLIMITED) })
+    }
+}
+
+impl CompiledLimit {
+    fn new(rule: &RateLimitRule, scope: ChainScope<'_>) -> CompiledLimit {
+        let (requests, unit) = (rule.requests, rule.unit.duration());
+        let key =
+            BucketKey { chain: scope.key(), policy: rule.policy.clone(), index: rule.index, requests, unit };
+        CompiledLimit {
+            selector: rule.selector.clone(),
+            shadow_mode: rule.shadow_mode,
+            sends_headers: sends_headers(Some(rule), scope.listener),
+            buckets: scope.registry.get_or_insert(key, || TokenBuckets::new(requests, unit, Instant::now())),
+        }
+    }
+
+    fn count(&self, values: &DistinctValues<'_>, now: Instant) -> Decision {
+        let quota = self.buckets.take(values, now);
+        Decision {
+            is_rejected: quota.is_exceeded && !self.shadow_mode,
+            reported: self.sends_headers.then_some(quota),
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! Which requests a rate limit rule counts, and under which values.
+
+use std::borrow::Cow;
+use std::net::IpAddr;
+
+use portcullis_http1::RequestHead;
+use portcullis_model::{ClientSelector, Invertible, ValueMatch, ValueSelector};
+use portcullis_routing::{path_matches, query_parameter};
+
+/// The values of a selector's `Distinct` conditions: headers, then query parameters, then the client's address.
+pub(super) type DistinctValues<'r> = Vec<Cow<'r, [u8]>>;
+
+/// `None` if the selector does not select the request.
+pub(super) fn select<'r>(
+    selector: &ClientSelector,
+    request: &'r RequestHead,
+    client: IpAddr,
+) -> Option<DistinctValues<'r>> {
+    let text = |bytes| str::from_utf8(bytes).unwrap_or_default();
+    let (method, client) = (text(request.method_name()), client.to_canonical());
+    let is_selected = (selector.methods.is_empty()
+        || selector.methods.iter().any(|expected| holds(expected, |name| **name == *method)))
+        && selector
+            .path
+            .iter()
+            .all(|expected| holds(expected, |path| path_matches(path, text(request.path()))))
+        && selector.source.is_none_or(|source| source.network.contains(&client) != source.invert);
+    if !is_selected {
+        return None;
+    }
+    let mut distinct = DistinctValues::new();
+    for (name, expected) in &selector.headers {
+        let mut values = request.fields.get_all(name.as_str().as_bytes()).map(Cow::Borrowed);
+        match expected {
+            // Only the first counts, as in Envoy, or a client could get a new bucket by repeating the header.
+            ValueSelector::Distinct => distinct.push(values.next()?),
+            ValueSelector::Match(expected) => {
+                let joined = values.reduce(|list, next| [&*list, b",", &*next].concat().into());
+                value_holds(expected, joined.as_deref()).then_some(())?;
+            }
+        }
+    }
+    for (name, expected) in &selector.query {
+        let value = query_parameter(text(request.query().unwrap_or_default()), name);
+        match expected {
+            ValueSelector::Distinct => distinct.push(value?.into()),
+            ValueSelector::Match(expected) => value_holds(expected, value.as_deref()).then_some(())?,
+        }
+    }
+    if selector.source.is_some_and(|source| source.distinct) {
+        distinct.push(client.to_string().into_bytes().into());
+    }
+    Some(distinct)
+}
+
+fn holds<T>(expected: &Invertible<T>, test: impl FnOnce(&T) -> bool) -> bool {
+    test(&expected.condition) != expected.invert
+}
+
+fn value_holds(expected: &Invertible<ValueMatch>, value: Option<&[u8]>) -> bool {
+    holds(expected, |condition| value.is_some_and(|value| condition.matches(value)))
+}

@@ -1,0 +1,55 @@
+//! Rewrites of host and path that depend on the request.
+
+use portcullis_http1::{Known, RequestHead, percent_encode};
+use portcullis_model::{DynamicRewrite, HostSource, Substitution};
+
+use crate::header_edits::HeaderAction;
+use crate::limits::MAX_REWRITE_BYTES;
+
+/// A rewrite gave a path that must not be forwarded. The response is 400.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the rewritten path is too long or has a dot segment")]
+pub struct InvalidRewrite;
+
+/// Replaces the Host. A value that is absent or no authority leaves it as it is.
+pub(super) fn rewrite_host(rewrite: &DynamicRewrite, head: &mut RequestHead) {
+    let host = match &rewrite.host {
+        Some(HostSource::Header(name)) => head.fields.get(name.as_str().as_bytes()).map(<[u8]>::to_vec),
+        Some(HostSource::Path(substitution)) => substitution.apply(head.path(), MAX_REWRITE_BYTES),
+        Some(HostSource::Endpoint) | None => None, // the proxy sets an endpoint's hostname for each attempt
+    };
+    let Some(host) = host.filter(|host| !host.is_empty()) else { return };
+    let original = head.authority().unwrap_or_default().to_vec();
+    if head.set_authority(&host).is_ok() && rewrite.append_forwarded_host && !original.is_empty() {
+        let listed =
+            head.fields.known_values(Known::XForwardedHost).flat_map(|list| list.split(|byte| *byte == b','));
+        if listed.last().map(<[u8]>::trim_ascii) != Some(&original[..]) {
+            HeaderAction::Join.apply(&mut head.fields, b"x-forwarded-host", &original);
+        }
+    }
+}
+
+/// Replaces the path. If the result has a `?`, what follows it goes before the request's own query.
+pub(super) fn rewrite_path(
+    substitution: &Substitution,
+    head: &mut RequestHead,
+) -> Result<(), InvalidRewrite> {
+    if !head.path().starts_with(b"/") {
+        return Ok(()); // `OPTIONS *` and CONNECT have no path
+    }
+    let replaced = substitution.apply(head.path(), MAX_REWRITE_BYTES).ok_or(InvalidRewrite)?;
+    let mut target = if replaced.starts_with(b"/") { Vec::new() } else { vec![b'/'] };
+    percent_encode(&mut target, &replaced, |byte| !byte.is_ascii_graphic() || byte == b'#');
+    let mut parts = target.splitn(2, |byte| *byte == b'?');
+    let path = parts.next().unwrap_or_default();
+    // `^/public(.*)` with `/files/\1` would turn `/public../secret` into a path outside `/files`.
+    if path.split(|byte| *byte == b'/').any(|segment| matches!(segment, b"." | b"..")) {
+        return Err(InvalidRewrite);
+    }
+    head.set_path(path);
+    if let Some(added) = parts.next() {
+        let query = [Some(added), head.query()].into_iter().flatten().collect::<Vec<_>>().join(&b'&');
+        head.set_query(Some(&query));
+    }
+    Ok(())
+}

@@ -1,0 +1,76 @@
+//! Command operators in configured headers and bodies, and the listener's early and late header changes.
+
+use portcullis_filters::{ExpandedMutations, Formatter};
+use portcullis_http1::{RequestHead, ResponseHead};
+use portcullis_model::{ClientHeaderOptions, FormatString, HeaderMutations, HeaderValue, Part};
+use portcullis_telemetry::InFlightRequest;
+
+use super::Client;
+use crate::scratch::Scratch;
+use crate::telemetry::Record;
+
+/// What operators are expanded from.
+pub(super) struct RequestFormatter<'r> {
+    pub(super) client: &'r Client,
+    pub(super) request: &'r RequestHead,
+    pub(super) record: &'r Record,
+}
+
+impl Formatter for RequestFormatter<'_> {
+    fn expand(&self, format: &FormatString, response: Option<&ResponseHead>, absent: &str) -> String {
+        let request = InFlightRequest {
+            entry: self.record.entry(),
+            request: self.request,
+            response,
+            scheme: self.client.scheme.as_str(),
+            server_name: self.client.server_name.as_deref(),
+            peer: self.client.peer,
+            fingerprints: self.client.fingerprints.as_deref(),
+        };
+        request.expand(format, absent)
+    }
+}
+
+/// Applies `earlyRequestHeaders`, and prepares the record for `lateResponseHeaders`.
+#[inline(never)]
+pub(super) fn mutate_request(
+    options: &ClientHeaderOptions,
+    client: &Client,
+    request: &mut RequestHead,
+    record: &mut Record,
+) {
+    record.has_operators |= !options.late_response.is_empty();
+    if !options.early_request.is_empty() {
+        request.strip_hop_by_hop(); // or the client could remove the new headers by listing them in Connection
+        let formatter = RequestFormatter { client, request, record };
+        ExpandedMutations::new(&options.early_request, &formatter, None).apply(&mut request.fields);
+    }
+}
+
+/// Sets the forwarding headers again for which `earlyRequestHeaders` has a fixed value. They were removed as the client's.
+#[inline(never)]
+pub(super) fn restore_forwarding_headers(mutations: &HeaderMutations, request: &mut RequestHead) {
+    for (name, format) in &mutations.set {
+        if let ("forwarded" | "x-forwarded-host" | "x-forwarded-port", [Part::Literal(text)]) =
+            (name.as_str(), format.parts())
+            && let Some(value) = HeaderValue::new(text.as_bytes())
+        {
+            request.fields.set(name.as_str().as_bytes(), value.as_bytes());
+        }
+    }
+}
+
+/// Applies `lateResponseHeaders`.
+#[inline(never)]
+pub(super) fn mutate_response(
+    mutations: &HeaderMutations,
+    client: &Client,
+    scratch: &mut Scratch,
+    record: &Record,
+) {
+    if !mutations.is_empty() {
+        let formatter = RequestFormatter { client, request: &scratch.request, record };
+        ExpandedMutations::new(mutations, &formatter, Some(&scratch.response))
+            .apply(&mut scratch.response.fields);
+    }
+}

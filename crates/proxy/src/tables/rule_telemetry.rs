@@ -1,0 +1,38 @@
+//! A rule's own statistics and tracing.
+
+use std::sync::Arc;
+
+use portcullis_filters::{SharedState, StateKey, StateRegistry};
+use portcullis_model::{Action, FilterKind, Rule};
+use portcullis_telemetry::{RouteCounters, RuleTracer};
+
+/// What a rule adds to the record of its requests.
+#[derive(Debug)]
+pub(crate) struct RuleTelemetry {
+    pub(crate) counters: Option<Arc<SharedState<StatName>>>,
+    pub(crate) tracer: Option<Arc<RuleTracer>>,
+    /// Whether its responses may have command operators.
+    pub(crate) has_operators: bool,
+}
+
+/// A `routeStatName`. Rules with the same name share their counters.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct StatName(pub(crate) Arc<str>);
+
+impl StateKey for StatName {
+    type State = RouteCounters;
+}
+
+impl RuleTelemetry {
+    /// `None` if the rule adds nothing.
+    pub(super) fn compile(rule: &Rule, registry: &StateRegistry) -> Option<Box<RuleTelemetry>> {
+        let options = rule.options.as_deref();
+        let name = options.and_then(|options| options.stat_name.clone()).map(StatName);
+        let counters = name.map(|name| registry.get_or_insert(name, RouteCounters::default));
+        let tracer = options.and_then(|options| options.tracing.as_ref()).map(RuleTracer::new).map(Arc::new);
+        let has_operators = matches!(rule.action, Action::Respond(_))
+            || rule.filter_kinds().contains(FilterKind::ResponseOverride);
+        (counters.is_some() || tracer.is_some() || has_operators)
+            .then(|| Box::new(RuleTelemetry { counters, tracer, has_operators }))
+    }
+}

@@ -1,0 +1,63 @@
+//! Command operators for a request in progress, for the headers and bodies that a configuration defines.
+
+use std::borrow::Cow;
+use std::net::SocketAddr;
+
+use portcullis_http1::{RequestHead, ResponseHead};
+use portcullis_model::{Field, FormatString};
+
+use crate::access_log::{Values, format};
+use crate::entry::{RequestEntry, TlsFingerprints};
+
+/// A request that has not ended, so that its heads need not be captured.
+#[derive(Clone, Copy)]
+pub struct InFlightRequest<'r> {
+    /// What is known about it so far.
+    pub entry: RequestEntry<'r>,
+    /// Its head.
+    pub request: &'r RequestHead,
+    /// Its response head, once there is one.
+    pub response: Option<&'r ResponseHead>,
+    /// `http` or `https`.
+    pub scheme: &'r str,
+    /// The SNI name of its connection.
+    pub server_name: Option<&'r str>,
+    /// The connection's peer, which need not be the client.
+    pub peer: SocketAddr,
+    /// The fingerprints of the TLS handshake.
+    pub fingerprints: Option<&'r TlsFingerprints>,
+}
+
+impl InFlightRequest<'_> {
+    /// Expands a format without escaping anything. Operators without a value give `absent`.
+    #[must_use]
+    pub fn expand(&self, format: &FormatString, absent: &str) -> String {
+        format::expand(format, &Values::InFlight(self), absent)
+    }
+
+    pub(crate) fn request_header(&self, field: &Field) -> Option<Cow<'_, [u8]>> {
+        let value = |name: &str| request_header(self.request, self.scheme, name);
+        value(&field.name).or_else(|| value(field.otherwise.as_ref()?))
+    }
+
+    pub(crate) fn response_header(&self, field: &Field) -> Option<&[u8]> {
+        let value = |name: &str| self.response?.fields.get(name.as_bytes());
+        value(&field.name).or_else(|| value(field.otherwise.as_ref()?))
+    }
+}
+
+/// A request header or pseudo-header.
+pub(crate) fn request_header<'h>(
+    head: &'h RequestHead,
+    scheme: &'h str,
+    name: &str,
+) -> Option<Cow<'h, [u8]>> {
+    Some(match (name, head.query()) {
+        (":path", Some(query)) => [head.path(), b"?", query].concat().into(),
+        (":path", None) => head.path().into(),
+        (":method", _) => head.method_name().into(),
+        (":authority" | "host", _) => head.authority()?.into(),
+        (":scheme", _) => scheme.as_bytes().into(),
+        _ => head.fields.get(name.as_bytes())?.into(),
+    })
+}

@@ -1,0 +1,43 @@
+//! The statistics of rules that have a `routeStatName`.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use super::{MetricFamily, MetricValue};
+
+/// The label of each status class. Requests without a response have status 0.
+pub(super) const STATUS_CLASSES: [&str; 6] = ["none", "1xx", "2xx", "3xx", "4xx", "5xx"];
+
+/// The counters of all rules with one name. Workers share them, because there may be thousands of names.
+#[derive(Debug, Default)]
+pub struct RouteCounters([AtomicU64; STATUS_CLASSES.len()]);
+
+impl RouteCounters {
+    /// Counts a finished request.
+    pub fn count(&self, status: u16) {
+        if let Some(counter) = self.0.get(usize::from(status / 100)) {
+            counter.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+}
+
+impl MetricFamily {
+    /// The responses of named rules, with a series for each status class that has occurred. `None` if there is no series.
+    pub fn route_responses<'r>(
+        routes: impl Iterator<Item = (&'r str, &'r RouteCounters)>,
+    ) -> Option<MetricFamily> {
+        let mut series = Vec::new();
+        for (name, RouteCounters(counters)) in routes {
+            let counts =
+                STATUS_CLASSES.iter().zip(counters.iter().map(|counter| counter.load(Ordering::Relaxed)));
+            for (class, count) in counts.filter(|(_, count)| *count > 0) {
+                series.push((vec![("route", name.to_owned()), ("class", (*class).to_owned())], count));
+            }
+        }
+        series.sort();
+        (!series.is_empty()).then(|| MetricFamily {
+            name: "portcullis_route_responses".to_owned(),
+            help: "Responses of the rules that have a routeStatName, by that name and status class.",
+            value: MetricValue::Counter(series),
+        })
+    }
+}
