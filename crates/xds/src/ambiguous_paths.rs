@@ -131,6 +131,15 @@ pub(crate) fn exempt(listener: &Listener) -> Option<Metadata> {
     Some(Metadata::flags(filter_name(listener), ["exempt".to_owned()]))
 }
 
+/// The per-route configuration that skips the check, for requests without a path.
+pub(crate) fn disabled(listener: &Listener) -> (String, Any) {
+    let config = match filter_name(listener) {
+        GATE_FILTER => any(&FilterConfig { disabled: true, ..FilterConfig::default() }),
+        _ => any(&LuaPerRoute { r#override: Some(Override::Disabled(true)), ..Default::default() }),
+    };
+    (filter_name(listener).to_owned(), config)
+}
+
 /// Which listeners of a route table have their paths checked.
 pub(crate) struct CheckedListeners {
     /// In the order of the listeners: the name of the filters that check it.

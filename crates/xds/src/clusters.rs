@@ -3,6 +3,7 @@
 mod blocked_addresses;
 mod connections;
 mod discovery;
+pub(crate) mod extension;
 mod health_checks;
 mod http;
 pub(crate) mod load_balancing;
@@ -49,6 +50,7 @@ pub(crate) fn resource(
     if used.variant != ClusterVariant::Plain
         || used.tls_defaults.is_some()
         || used.http1 != Http1Format::default()
+        || used.extension.is_some()
     {
         // Logs and metrics report all variants under one name.
         let plain =
@@ -56,7 +58,9 @@ pub(crate) fn resource(
         cluster.alt_stat_name = plain.to_string();
     }
     let upstream_tls = backend.tls.as_ref().map(|tls| tls.with_defaults(used.tls_defaults.as_deref()));
-    let resolves_names = dns_names.is_some() || backend.is_dynamic_resolver;
+    // Envoy runs the upstream filters of this cluster, not those of the member that it selects.
+    let members = used.extension.as_ref().and_then(|extension| extension.members.as_ref());
+    let resolves_names = dns_names.is_some() || backend.is_dynamic_resolver || members.is_some();
     let guard = blocked_addresses::filter(&settings.upstreams).filter(|_| resolves_names);
     if let Some(options) = http::options(used, upstream_tls.as_ref(), guard) {
         cluster.typed_extension_protocol_options = HashMap::from([(HTTP_OPTIONS.to_owned(), any(&options))]);
@@ -72,6 +76,9 @@ pub(crate) fn resource(
         cluster.outlier_detection = Some(configured.unwrap_or_else(outlier_detection::by_default));
     }
     cluster.track_cluster_stats = track_cluster_stats(used.statistics);
+    if let Some(members) = members {
+        cluster = members.cluster(cluster);
+    }
     Arc::new(encode(Arc::clone(name), &cluster, origins(used)))
 }
 
@@ -141,6 +148,7 @@ pub fn static_cluster(
         statistics: Statistics::default(),
         http1: Http1Format::default(),
         variant: ClusterVariant::Plain,
+        extension: None,
     };
     resource(&name.into(), &used, dns_endpoints, settings).json_with_keys()
 }

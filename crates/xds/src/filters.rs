@@ -6,16 +6,24 @@
 //! - settings of the router ([`RouterSettings`]);
 //! - additional routes.
 
+mod body_limits;
 pub(crate) mod chain;
 mod compression;
 pub(crate) mod cors;
+pub(crate) mod credential;
+pub(crate) mod custom_response;
+mod dynamic_rewrite;
 mod external_auth;
+mod fault;
 mod headers;
 pub(crate) mod mirror;
+mod rate_limit;
 pub(crate) mod redirect;
+mod response_override;
 mod rewrite;
+pub(crate) mod session;
 
-use envoy_types::pb::envoy::config::route::v3::route_action::RequestMirrorPolicy;
+use envoy_types::pb::envoy::config::route::v3::route_action::{HostRewriteSpecifier, RequestMirrorPolicy};
 use envoy_types::pb::envoy::r#type::matcher::v3::RegexMatchAndSubstitute;
 use portcullis_model::{Filter, PathMatch, Rule};
 
@@ -34,19 +42,19 @@ fn translator(filter: &Filter) -> Box<dyn Translate + '_> {
         Filter::Mirror(mirror) => Box::new(mirror),
         Filter::Auth(auth) => Box::new(auth),
         Filter::Compression(compression) => Box::new(compression),
-        Filter::ResponseOverride(_)
-        | Filter::Fault(_)
-        | Filter::Session(_)
-        | Filter::RequestBuffer(_)
-        | Filter::LocalRateLimit(_)
-        | Filter::GlobalRateLimit(_)
-        | Filter::BandwidthLimit(_)
-        | Filter::Credential(_)
-        | Filter::DynamicRewrite(_) => Box::new(()),
+        Filter::ResponseOverride(overrides) => Box::new(overrides),
+        Filter::Fault(fault) => Box::new(fault),
+        Filter::Session(session) => Box::new(session),
+        Filter::RequestBuffer(buffer) => Box::new(buffer),
+        Filter::LocalRateLimit(limit) => Box::new(limit),
+        Filter::GlobalRateLimit(_) => Box::new(()),
+        Filter::BandwidthLimit(limit) => Box::new(limit),
+        Filter::Credential(injection) => Box::new(injection),
+        Filter::DynamicRewrite(rewrite) => Box::new(&**rewrite),
     }
 }
 
-// TODO(17)
+// TODO(17): global rate limits
 impl Translate for () {}
 
 /// How one filter is configured in Envoy. A filter implements the methods that it needs.
@@ -77,6 +85,9 @@ fn router_filters<'f>(rule: &'f Rule, backend_filters: &'f [Filter]) -> impl Ite
 #[derive(Default)]
 pub(crate) struct RouterSettings {
     pub(crate) path_rewrite: Option<RegexMatchAndSubstitute>,
+    /// A Host that depends on the request. It takes precedence over [`HeaderSettings::host`].
+    pub(crate) host_rewrite: Option<HostRewriteSpecifier>,
+    pub(crate) append_forwarded_host: bool,
     pub(crate) mirrors: Vec<RequestMirrorPolicy>,
 }
 
@@ -91,6 +102,9 @@ impl RouterSettings {
         let mut router = RouterSettings::default();
         for filter in router_filters(rule, backend_filters) {
             translator(filter).configure_router(&mut router, path, context);
+            if filter.host().is_some() {
+                router.host_rewrite = None; // the last rewrite wins
+            }
         }
         router
     }
@@ -120,10 +134,22 @@ impl HeaderSettings {
 
 /// The routes of one match of a rule, after its filters have added theirs.
 pub(crate) fn expand_routes(rule: &Rule, routes: Vec<Route>) -> Vec<Route> {
-    rule.filters.iter().fold(routes, |routes, filter| translator(filter).expand_routes(routes))
+    // CORS comes last, because it adds its headers to the routes of the others too.
+    let (cors, others): (Vec<_>, Vec<_>) =
+        rule.filters.iter().partition(|filter| matches!(filter, Filter::Cors(_)));
+    others.into_iter().chain(cors).fold(routes, |routes, filter| translator(filter).expand_routes(routes))
 }
 
 /// Whether a backend with these filters needs a route of its own, because they change the [`RouterSettings`].
-pub(crate) fn needs_own_route(backend_filters: &[Filter]) -> bool {
-    backend_filters.iter().any(|filter| matches!(filter, Filter::Rewrite(rewrite) if rewrite.path.is_some()))
+pub(crate) fn needs_own_route(rule: &Rule, backend_filters: &[Filter]) -> bool {
+    let has_dynamic_host = || {
+        rule.filters
+            .iter()
+            .any(|filter| matches!(filter, Filter::DynamicRewrite(rewrite) if rewrite.host.is_some()))
+    };
+    backend_filters.iter().any(|filter| match filter {
+        Filter::Rewrite(rewrite) if rewrite.path.is_some() => true,
+        Filter::DynamicRewrite(_) => true,
+        filter => filter.host().is_some() && has_dynamic_host(),
+    })
 }

@@ -15,3 +15,10 @@ pub const LIST_COPIES: usize = 100_000;
 /// The number of route tables that the TLS listeners of a port share. More tables make each update smaller but the
 /// total configuration larger.
 pub(crate) const TLS_TABLES: u8 = 16;
+
+/// The buckets of one local rate limit with a `Distinct` selector, as in Envoy Gateway. Beyond that, the least recently used
+/// is dropped.
+pub(crate) const DISTINCT_BUCKETS: u32 = 10_000;
+
+/// The attempts of a request whose retries alternate between primary and fallback backends. Its cluster lists each of them.
+pub(crate) const MAX_FAILOVER_ATTEMPTS: usize = 256;

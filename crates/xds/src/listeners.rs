@@ -16,7 +16,7 @@ mod quic;
 mod request_settings;
 mod socket;
 mod source;
-mod tracing;
+pub(crate) mod tracing;
 mod udp;
 pub(crate) mod upgrades;
 

@@ -113,6 +113,11 @@ pub(crate) fn weighted_udp_cluster(route: &Origin) -> Arc<str> {
     format!("shared:{route}").into()
 }
 
+/// The name of the Secret of an injected credential.
+pub(crate) fn credential(secret: &Origin) -> Arc<str> {
+    format!("credential:{secret}").into()
+}
+
 /// The name of a client validation context, from its digest.
 pub(crate) fn client_validation(digest: &str) -> Arc<str> {
     format!("clients:{digest}").into()

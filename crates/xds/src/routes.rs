@@ -1,6 +1,8 @@
 //! Envoy route tables.
 
 mod cache;
+mod cookie;
+mod destination;
 mod expression;
 mod hosts;
 mod index;
@@ -16,23 +18,28 @@ mod source;
 mod split;
 mod table;
 mod timeouts;
+mod tracing;
 mod tree;
+mod tunnels;
+mod versions;
 mod virtual_host;
 mod widened;
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use portcullis_ads::Resource;
 use portcullis_model::{
-    BackendTlsDefaults, Certificate, ClientValidation, Cluster, ClusterKey, HostPattern, Listener, Locality,
-    Origin, Rule, Statistics, UpstreamProtocol, WeightedBackend,
+    BackendTlsDefaults, Certificate, ClientValidation, Cluster, ClusterKey, CredentialInjection, HostPattern,
+    Listener, LoadBalancer, Locality, Origin, Rule, Statistics, UpstreamProtocol, WeightedBackend,
 };
 
 use crate::backends::Backends;
+use crate::clusters::extension::ClusterExtension;
 use crate::clusters::load_balancing::hashes_source_address;
 use crate::connection_options::Http1Format;
-use crate::{clusters, names};
+use crate::{clusters, names, secrets};
 
 #[cfg(test)]
 pub(crate) use cache::HOSTS_BUILT;
@@ -45,6 +52,7 @@ pub(crate) use rule::header_with_operators;
 pub(crate) use source::{Replacements, TableSource, WidenedRules};
 pub(crate) use split::fraction;
 pub(crate) use table::{Scheme, rules_over_limit};
+pub(crate) use versions::RuleVersions;
 pub(crate) use widened::{as_failing_rule, widened};
 
 /// A cluster with the settings of the Gateway that uses it.
@@ -60,6 +68,8 @@ pub(crate) struct UsedCluster {
     /// The listener's HTTP/1 settings, if the cluster is for HTTP.
     pub(crate) http1: Http1Format,
     pub(crate) variant: ClusterVariant,
+    /// What a rule adds to it.
+    pub(crate) extension: Option<Arc<ClusterExtension>>,
 }
 
 /// Distinguishes the Envoy clusters of one backend, for settings that Envoy cannot vary per request.
@@ -77,19 +87,28 @@ pub(crate) enum ClusterVariant {
 /// The clusters that a resource uses, with their names.
 pub(crate) type UsedClusters = Vec<(Arc<str>, UsedCluster)>;
 
+/// The Secrets of the credentials that a resource injects, by their origin.
+pub(crate) type UsedCredentials = BTreeMap<Origin, Arc<Resource>>;
+
 /// Updates the clusters to those of a newer model. False if the resource that uses them must be rebuilt: one was
 /// removed, has a new name because its client certificate changed, or started or stopped hashing the client's
-/// address.
+/// address or hiding load reports.
 pub(crate) fn refresh_clusters(used: &mut UsedClusters, backends: &Backends<'_>) -> bool {
     used.iter_mut().all(|(_, used)| {
         let by_address = |cluster: &Cluster| hashes_source_address(&cluster.policy.load_balancer);
         let is_compatible = |current: &&Arc<Cluster>| {
             has_same_client_certificate(&used.cluster, current)
                 && by_address(&used.cluster) == by_address(current)
+                && hides_load_reports(&used.cluster) == hides_load_reports(current)
         };
         let current = backends.cluster(&used.cluster).filter(is_compatible).cloned();
         current.map(|current| used.cluster = current).is_some()
     })
+}
+
+/// Whether the load reports of a cluster's endpoints are removed from responses.
+fn hides_load_reports(cluster: &Cluster) -> bool {
+    matches!(&cluster.policy.load_balancer, LoadBalancer::BackendUtilization(options) if !options.keep_response_headers)
 }
 
 /// Sorts by name and removes duplicates.
@@ -123,6 +142,7 @@ pub(crate) struct UpstreamRecorder<'m> {
     statistics: Statistics,
     used: RefCell<UsedClusters>,
     udp_clusters: RefCell<Vec<Arc<Resource>>>,
+    credentials: RefCell<UsedCredentials>,
     /// The client validation Secrets, each with its input.
     validations: RefCell<Vec<(Arc<ClientValidation>, Arc<Resource>)>>,
     /// Whether a cluster was looked up that does not exist.
@@ -142,6 +162,7 @@ impl<'m> UpstreamRecorder<'m> {
             statistics,
             used: RefCell::default(),
             udp_clusters: RefCell::default(),
+            credentials: RefCell::default(),
             validations: RefCell::default(),
             has_missing: Cell::default(),
         }
@@ -152,8 +173,9 @@ impl<'m> UpstreamRecorder<'m> {
         UpstreamRecorder::new(self.backends, self.locality, self.statistics)
     }
 
-    /// Records the used and generated clusters of a part that was built separately.
-    fn record(&self, used: &UsedClusters, udp_clusters: Vec<Arc<Resource>>) {
+    /// Records the used and generated clusters and the credentials of a part that was built separately.
+    fn record(&self, used: &UsedClusters, udp_clusters: Vec<Arc<Resource>>, credentials: &UsedCredentials) {
+        self.credentials.borrow_mut().extend(credentials.clone());
         self.used.borrow_mut().extend_from_slice(used);
         self.udp_clusters.borrow_mut().extend(udp_clusters);
     }
@@ -182,6 +204,17 @@ impl<'m> UpstreamRecorder<'m> {
         self.use_cluster_variant(key, listener, ClusterVariant::Plain)
     }
 
+    /// Records a credential as used.
+    pub(crate) fn use_credential(&self, injection: &CredentialInjection) {
+        let mut credentials = self.credentials.borrow_mut();
+        credentials.entry(injection.secret.clone()).or_insert_with(|| secrets::credential(injection));
+    }
+
+    /// The credentials used so far.
+    pub(crate) fn credentials(&self) -> UsedCredentials {
+        self.credentials.borrow().clone()
+    }
+
     /// Whether any of these backends is balanced by a hash of the client's address.
     pub(crate) fn any_hashes_source_address(&self, backends: &[WeightedBackend]) -> bool {
         let keys = backends.iter().filter(|backend| backend.weight > 0).filter_map(WeightedBackend::cluster);
@@ -190,10 +223,37 @@ impl<'m> UpstreamRecorder<'m> {
     }
 
     fn use_cluster_variant(&self, key: &ClusterKey, listener: &Listener, variant: ClusterVariant) -> String {
-        let Some(cluster) = self.backends.model.clusters.get(key) else {
+        self.use_extended_cluster(key, listener, variant, ClusterExtension::default())
+    }
+
+    fn use_extended_cluster(
+        &self,
+        key: &ClusterKey,
+        listener: &Listener,
+        variant: ClusterVariant,
+        extension: ClusterExtension,
+    ) -> String {
+        let Some((mut name, mut used)) = self.cluster_for(key, listener, variant) else {
             self.has_missing.set(true);
             return names::MISSING_CLUSTER.to_owned();
         };
+        if extension != ClusterExtension::default() {
+            extension.credentials.iter().for_each(|injection| self.use_credential(injection));
+            name = format!("{name}?with={}", names::digest(&extension)).into();
+            used.extension = Some(Arc::new(extension));
+        }
+        self.used.borrow_mut().push((Arc::clone(&name), used));
+        name.to_string()
+    }
+
+    /// A cluster variant with a listener's settings, and its name. `None` if the cluster does not exist.
+    fn cluster_for(
+        &self,
+        key: &ClusterKey,
+        listener: &Listener,
+        variant: ClusterVariant,
+    ) -> Option<(Arc<str>, UsedCluster)> {
+        let cluster = self.backends.model.clusters.get(key)?;
         let backend_certificate = cluster.tls.as_ref().and_then(|tls| tls.identity.as_ref());
         let client_certificate = backend_certificate.or(listener.client_certificate.as_ref());
         let tls_defaults = listener.backend_tls.clone().filter(|_| cluster.tls.is_some());
@@ -215,9 +275,9 @@ impl<'m> UpstreamRecorder<'m> {
             statistics,
             http1,
             variant,
+            extension: None,
         };
-        self.used.borrow_mut().push((Arc::clone(&name), used));
-        name.to_string()
+        Some((name, used))
     }
 
     /// The name of the Secret for this client validation. `make` is called once for all listeners.
@@ -284,9 +344,17 @@ impl RuleContext<'_> {
         self.upstreams.backends.model.clusters.get(key).is_some_and(|cluster| cluster.tls.is_some())
     }
 
+    /// Whether the load reports of any of a rule's backends are removed from responses.
+    fn hides_load_reports(&self, rule: &Rule) -> bool {
+        let keys =
+            rule.backends().iter().filter(|backend| backend.weight > 0).filter_map(WeightedBackend::cluster);
+        keys.filter_map(|key| self.upstreams.backends.model.clusters.get(key))
+            .any(|cluster| hides_load_reports(cluster))
+    }
+
     /// The name of the cluster variant for a rule's requests.
-    fn backend_cluster(&self, key: &ClusterKey, rule: &Rule) -> String {
+    fn backend_cluster(&self, key: &ClusterKey, rule: &Rule, extension: ClusterExtension) -> String {
         let variant = if retry::is_default(rule) { ClusterVariant::Retries } else { ClusterVariant::Plain };
-        self.upstreams.use_cluster_variant(key, self.listener, variant)
+        self.upstreams.use_extended_cluster(key, self.listener, variant, extension)
     }
 }

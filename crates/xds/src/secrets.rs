@@ -1,14 +1,14 @@
-//! Secrets: certificates with their keys, and the CAs of clients, which all listeners of a port refer to.
+//! Secrets: certificates with their keys, injected credentials, and the CAs of clients, which all listeners of a port refer to.
 
 use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use envoy_types::pb::envoy::extensions::transport_sockets::tls::v3::{
-    CertificateValidationContext, SdsSecretConfig, Secret, TlsCertificate, secret,
+    CertificateValidationContext, GenericSecret, SdsSecretConfig, Secret, TlsCertificate, secret,
 };
 use portcullis_ads::Resource;
-use portcullis_model::Certificate;
+use portcullis_model::{Certificate, CredentialInjection};
 use rustls::pki_types::PrivateKeyDer;
 
 use crate::names;
@@ -45,6 +45,23 @@ pub(crate) fn resource(certificate: &Certificate) -> Arc<Resource> {
     let secret =
         Secret { name: name.to_string(), r#type: Some(secret::Type::TlsCertificate(tls_certificate)) };
     Arc::new(encode(name, &secret, vec![certificate.origin().clone()]))
+}
+
+/// The SDS reference to an injected credential.
+pub(crate) fn credential_reference(injection: &CredentialInjection) -> SdsSecretConfig {
+    SdsSecretConfig {
+        name: names::credential(&injection.secret).to_string(),
+        sds_config: Some(ads_config_source()),
+    }
+}
+
+/// The resource of an injected credential.
+pub(crate) fn credential(injection: &CredentialInjection) -> Arc<Resource> {
+    let value = bytes(injection.credential.expose().as_bytes().to_vec());
+    let generic = GenericSecret { secret: Some(value), ..GenericSecret::default() };
+    let name = names::credential(&injection.secret);
+    let secret = Secret { name: name.to_string(), r#type: Some(secret::Type::GenericSecret(generic)) };
+    Arc::new(encode(name, &secret, vec![injection.secret.clone()]))
 }
 
 /// The Secret for client validation. It is named after its content, so that a change of CAs changes the filter

@@ -65,10 +65,17 @@ impl Translator {
         let clusters = self.clusters(&backends, used, old_cache.clusters);
         let assignments: Vec<_> = clusters.iter().filter_map(|cluster| cluster.assignment.clone()).collect();
         let validations = listeners.values().flat_map(|cached| &cached.validations);
+        let credentials: BTreeMap<_, _> = tables.values().flat_map(|cached| &cached.credentials).collect();
         let resources = [
             (
                 ResourceType::Secret,
-                secrets.values().map(|(_, secret)| secret).chain(validations).cloned().collect(),
+                secrets
+                    .values()
+                    .map(|(_, secret)| secret)
+                    .chain(validations)
+                    .chain(credentials.into_values())
+                    .cloned()
+                    .collect(),
             ),
             (
                 ResourceType::Cluster,

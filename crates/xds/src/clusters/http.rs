@@ -117,7 +117,8 @@ fn names_from_request(tls: &UpstreamTls) -> Option<UpstreamHttpProtocolOptions> 
 /// A list that is not empty has to end with the codec.
 fn upstream_filters(used: &UsedCluster, guard: Option<HttpFilter>) -> Vec<HttpFilter> {
     let admission = used.cluster.policy.admission_control.as_ref().and_then(overload::admission_filter);
-    let mut filters: Vec<HttpFilter> = guard.into_iter().chain(admission).collect();
+    let injectors = used.extension.iter().flat_map(|extension| extension.credential_injectors());
+    let mut filters: Vec<HttpFilter> = guard.into_iter().chain(admission).chain(injectors).collect();
     if used.variant == ClusterVariant::Mirror {
         filters.extend(mirror::upstream_filters());
     } else if !filters.is_empty() {

@@ -5,7 +5,8 @@
 //! drains its connections.
 //!
 //! Envoy creates a request's filters once, before a listener's ExternalAuth may change which rule matches. So a virtual host has
-//! the filters of all its rules, disabled, and each route enables its own.
+//! the filters of all its rules, disabled, and each route enables its own. Filters that protect nothing skip this where the
+//! listener has no ExternalAuth: only their own routes create them ([`EnvoyFilter::with_settings`]).
 
 use std::collections::BTreeMap;
 
@@ -18,9 +19,9 @@ use envoy_types::pb::envoy::extensions::filters::network::http_connection_manage
     HttpFilter, http_filter,
 };
 use envoy_types::pb::google::protobuf::Any;
-use portcullis_model::{Action, FilterOrder, ListenerFilters, Rule};
+use portcullis_model::{Action, FilterKind, FilterOrder, ListenerFilters, Rule};
 
-use super::{external_auth, translator};
+use super::{external_auth, session, translator};
 use crate::ambiguous_paths;
 use crate::routes::RuleContext;
 use crate::values::any;
@@ -42,10 +43,10 @@ pub(super) struct EnvoyFilter {
 /// The configuration of an Envoy filter, and the per-route configurations that switch it.
 pub(super) struct SwitchedConfig {
     pub(super) config: Any,
-    /// Enables the filter.
-    pub(super) on: Any,
-    /// Disables the filter. `None` if it does nothing unless enabled.
-    pub(super) off: Option<Any>,
+    /// On the rule's routes, where it enables the filter.
+    pub(super) per_route: Option<Any>,
+    /// On the virtual host, for the routes that have no configuration of their own.
+    pub(super) per_host: Option<Any>,
 }
 
 /// For which requests Envoy creates a filter.
@@ -53,14 +54,45 @@ pub(super) struct SwitchedConfig {
 pub(super) enum Scope {
     /// All requests of the virtual host. A protection needs this, because the route may change after the filters are created.
     VirtualHost,
-    /// Requests that first match the rule. For filters that interfere with each other even while disabled.
+    /// Requests that first match the rule. Other requests pay nothing for it.
     Route,
 }
 
 impl EnvoyFilter {
+    /// A filter that does nothing with the configuration `idle`, and takes its `settings` from a per-route configuration.
+    ///
+    /// The settings are on the virtual host, under `key`. All routes with that key share them, and with them any state, such
+    /// as token buckets. But where a listener filter may change the route, the virtual host has one filter of this `kind`, and
+    /// each route has the settings.
+    pub(super) fn with_settings(
+        kind: &str,
+        key: &str,
+        idle: Any,
+        settings: Any,
+        context: &RuleContext<'_>,
+    ) -> EnvoyFilter {
+        if is_route_final(context) {
+            let config = SwitchedConfig { config: idle, per_route: None, per_host: Some(settings) };
+            EnvoyFilter { name: format!("rule/{kind}/{key}"), scope: Scope::Route, config }
+        } else {
+            let config = SwitchedConfig { config: idle, per_route: Some(settings), per_host: None };
+            EnvoyFilter { name: format!("rule/{kind}"), scope: Scope::VirtualHost, config }
+        }
+    }
+
     fn extension(&self) -> TypedExtensionConfig {
         TypedExtensionConfig { name: self.name.clone(), typed_config: Some(self.config.config.clone()) }
     }
+}
+
+/// Whether a request keeps the route that it first matches: its listener has no filter that could change it.
+pub(super) fn is_route_final(context: &RuleContext<'_>) -> bool {
+    context.listener.filters.is_empty()
+}
+
+/// The key of settings whose state belongs to one rule.
+pub(super) fn rule_key(rule: &Rule) -> String {
+    format!("{}/{}", rule.id.route, rule.id.index)
 }
 
 /// The connection manager's filter that runs the chain. It costs nothing on virtual hosts without filters.
@@ -83,7 +115,7 @@ pub(crate) fn for_virtual_host<'r>(
     let (mut chain, mut configs) = (Vec::new(), PerFilterConfig::new());
     for filter in external_auth::for_listener(auths, context) {
         chain.push(filter.extension());
-        configs.insert(filter.name, filter.config.on);
+        configs.extend(filter.config.per_route.map(|config| (filter.name, config)));
     }
     if rules.clone().any(Rule::is_protected) {
         chain.extend(ambiguous_paths::in_chain(context.listener));
@@ -93,7 +125,7 @@ pub(crate) fn for_virtual_host<'r>(
         if filter.scope == Scope::VirtualHost {
             chain.push(filter.extension());
         }
-        configs.extend(filter.config.off.map(|off| (filter.name, off)));
+        configs.extend(filter.config.per_host.map(|config| (filter.name, config)));
     }
     with_chain(configs, chain)
 }
@@ -103,11 +135,12 @@ pub(crate) fn for_rule(rule: &Rule, context: &RuleContext<'_>) -> PerFilterConfi
     let filters: Vec<EnvoyFilter> = filters_in_order(rule, context).into_values().collect();
     // A route's chain runs after the virtual host's, and a filter that is in both runs only in the route's. Filters
     // are not repeated if a listener filter may still change the route, because that could reorder another rule's filters.
-    let is_route_final = context.listener.filters.is_empty();
+    let is_route_final = is_route_final(context);
     let route_filters = filters.iter().skip_while(|filter| filter.scope != Scope::Route);
     let route_filters = route_filters.filter(|filter| is_route_final || filter.scope == Scope::Route);
     let chain = route_filters.map(EnvoyFilter::extension).collect();
-    with_chain(filters.into_iter().map(|filter| (filter.name, filter.config.on)).collect(), chain)
+    let configs = filters.into_iter().filter_map(|filter| Some((filter.name, filter.config.per_route?)));
+    with_chain(configs.collect(), chain)
 }
 
 /// The configuration of a route that bypasses the chain.
@@ -118,7 +151,7 @@ pub(crate) fn disabled() -> PerFilterConfig {
 /// The Envoy filters of a rule, keyed by their position in the model's chain and their name. A rule that fails has none.
 fn filters_in_order(rule: &Rule, context: &RuleContext<'_>) -> BTreeMap<(usize, String), EnvoyFilter> {
     let mut filters_in_order = BTreeMap::new();
-    if rule.filters.is_empty() || matches!(rule.action, Action::Fail(_)) {
+    if rule.filter_kinds().is_empty() || matches!(rule.action, Action::Fail(_)) {
         return filters_in_order;
     }
     let listener_options = &context.listener.tuning;
@@ -130,6 +163,9 @@ fn filters_in_order(rule: &Rule, context: &RuleContext<'_>) -> BTreeMap<(usize, 
             filters_in_order.extend(filters.map(|filter| ((position, filter.name.clone()), filter)));
         }
     }
+    let position = order.position(FilterKind::Session);
+    let of_backends = session::for_backends(rule, context).into_iter();
+    filters_in_order.extend(of_backends.map(|filter| ((position, filter.name.clone()), filter)));
     filters_in_order
 }
 

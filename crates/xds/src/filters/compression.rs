@@ -35,8 +35,8 @@ impl Translate for &Compression {
             scope: Scope::Route,
             config: SwitchedConfig {
                 config: any(&compressor(offer.coding, offer.min_length, rank == 0)),
-                on: per_route(Override::Overrides(enabled.clone())),
-                off: Some(per_route(Override::Disabled(true))),
+                per_route: Some(per_route(Override::Overrides(enabled.clone()))),
+                per_host: Some(per_route(Override::Disabled(true))),
             },
         };
         self.compressors.iter().enumerate().map(filter).collect()

@@ -88,7 +88,8 @@ pub(crate) fn preflight_matches(conditions: &Match) -> Vec<RouteMatch> {
 }
 
 fn preflight(conditions: &Match, method: &Option<Arc<str>>) -> RouteMatch {
-    let mut preflight = route_match(&Match { method: None, ..conditions.clone() });
+    // A preflight request carries no cookies.
+    let mut preflight = route_match(&Match { method: None, cookies: Vec::new(), ..conditions.clone() });
     let requested = match method {
         Some(method) => header(REQUEST_METHOD, exact(method)),
         None => is_present(REQUEST_METHOD),

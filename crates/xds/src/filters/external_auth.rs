@@ -64,8 +64,8 @@ fn filters(auth: &ExternalAuth, index: usize, owner: Owner, context: &RuleContex
     let disabled = |disabled| any(&ExtAuthzPerRoute { r#override: Some(Override::Disabled(disabled)) });
     let checks = checks.iter().map(|check| SwitchedConfig {
         config: any(check),
-        on: disabled(false),
-        off: Some(disabled(true)),
+        per_route: Some(disabled(false)),
+        per_host: Some(disabled(true)),
     });
     let parts = detection
         .into_iter()
@@ -83,6 +83,6 @@ fn filters(auth: &ExternalAuth, index: usize, owner: Owner, context: &RuleContex
 
 /// A filter that applies these header mutations on the routes that enable it.
 fn header_mutation(mutations: Mutations) -> SwitchedConfig {
-    let on = any(&HeaderMutationPerRoute { mutations: Some(mutations) });
-    SwitchedConfig { config: any(&HeaderMutation::default()), on, off: None }
+    let per_route = Some(any(&HeaderMutationPerRoute { mutations: Some(mutations) }));
+    SwitchedConfig { config: any(&HeaderMutation::default()), per_route, per_host: None }
 }

@@ -80,14 +80,18 @@ fn additions<'c>(name: &'c str, change: &'c Change) -> impl Iterator<Item = Head
         } else {
             HeaderAppendAction::AppendIfExistsOrAdd
         };
-        header(name, value, action)
+        literal_header(name, value, action)
     })
 }
 
-/// A header with a literal value. `%` is escaped, because it starts a command operator in Envoy.
-fn header(name: &str, value: &[u8], action: HeaderAppendAction) -> HeaderValueOption {
-    let escaped = |byte: &u8| if *byte == b'%' { vec![b'%', b'%'] } else { vec![*byte] };
-    let value: Vec<u8> = value.iter().flat_map(escaped).collect();
+/// Escapes `%`, which starts a command operator in Envoy.
+pub(super) fn escape_operators(text: &[u8]) -> Vec<u8> {
+    text.iter().flat_map(|byte| std::iter::repeat_n(*byte, if *byte == b'%' { 2 } else { 1 })).collect()
+}
+
+/// A header with a literal value.
+pub(super) fn literal_header(name: &str, value: &[u8], action: HeaderAppendAction) -> HeaderValueOption {
+    let value = escape_operators(value);
     // A value that is not UTF-8 goes in `raw_value`, which has no command operators.
     let (value, raw_value) = match String::from_utf8(value) {
         Ok(text) => (text, Vec::new()),

@@ -52,7 +52,7 @@ fn percent(share: SamplingFraction) -> Percent {
     Percent { value: share.percent() }
 }
 
-fn custom_tag(name: &Arc<str>, tag: &Tag) -> CustomTag {
+pub(crate) fn custom_tag(name: &Arc<str>, tag: &Tag) -> CustomTag {
     use custom_tag::{Environment, Header, Literal, Type};
     let source = match tag {
         Tag::Literal(value) => Type::Literal(Literal { value: value.to_string() }),
@@ -132,7 +132,7 @@ fn extension<M: Message + Name>(name: &str, config: &M) -> TypedExtensionConfig 
     }
 }
 
-fn millionths(share: SamplingFraction) -> FractionalPercent {
+pub(crate) fn millionths(share: SamplingFraction) -> FractionalPercent {
     const MILLIONTHS_PER_PERCENT: f64 = 10_000.0;
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it is from 0 to a million")]
     let numerator = (share.percent() * MILLIONTHS_PER_PERCENT).round() as u32;

@@ -37,7 +37,7 @@ pub(crate) const ORIGINAL_UPGRADE_HEADER: &str = "x-portcullis-upgrade";
 
 /// The name of [`filter`]. The filters inside it read their per-route configuration under this name too.
 const NAME: &str = "portcullis.upgrade";
-const WEBSOCKET: &str = "websocket";
+pub(crate) const WEBSOCKET: &str = "websocket";
 /// The filter state with the client's HTTP version, which RBAC cannot match otherwise.
 const CLIENT_VERSION: &str = "portcullis.version";
 /// What access logs show in `%RESPONSE_CODE_DETAILS%`.

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use portcullis_model::{CallMatch, Match, PathMatch, Rule, ValueMatch};
 
-use crate::routes::{as_failing_rule, path_regex_with_query, widened};
+use crate::routes::{RuleVersions, as_failing_rule, path_regex_with_query, widened};
 
-/// A rejected rule. It stays dropped until it changes.
+/// A rejected rule. It is dropped on all listeners of its table, until it changes on one of them.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct RejectedRule {
-    /// The version that was rejected.
-    pub(crate) rule: Arc<Rule>,
+    /// The versions that were rejected.
+    versions: RuleVersions,
     /// What is served instead.
     pub(crate) replacement: Replacement,
     /// Envoy's error message.
@@ -31,35 +31,47 @@ pub(crate) enum Replacement {
 }
 
 impl RejectedRule {
-    pub(crate) fn new(rule: &Arc<Rule>, message: &Arc<str>) -> RejectedRule {
-        RejectedRule {
-            rule: Arc::clone(rule),
-            replacement: Replacement::Failing,
-            message: Arc::clone(message),
-        }
+    pub(crate) fn new(versions: RuleVersions, message: &Arc<str>) -> RejectedRule {
+        RejectedRule { versions, replacement: Replacement::Failing, message: Arc::clone(message) }
+    }
+
+    /// Whether these are the versions that were rejected, whichever listeners have them.
+    pub(crate) fn is_unchanged(&self, current: &RuleVersions) -> bool {
+        let includes = |all: &RuleVersions, part: &RuleVersions| {
+            part.iter().all(|rule| all.iter().any(|other| is_equivalent(rule, other)))
+        };
+        includes(&self.versions, current) && includes(current, &self.versions)
+    }
+
+    fn is_protected(&self) -> bool {
+        self.versions.iter().any(|rule| rule.is_protected())
     }
 
     /// The replacement to try if the current one is rejected too.
     pub(crate) fn next_replacement(&self) -> Option<Replacement> {
         match self.replacement {
             Replacement::Failing => Some(Replacement::Widened),
-            Replacement::Widened if !self.rule.is_protected() => Some(Replacement::Nothing),
+            Replacement::Widened if !self.is_protected() => Some(Replacement::Nothing),
             Replacement::Widened | Replacement::Nothing => None,
         }
     }
 
     /// The replacement rule. The table widens its matches later, after ordering them.
-    pub(crate) fn replacement_rule(&self) -> Option<Arc<Rule>> {
-        let mut rule = as_failing_rule(&self.rule, Arc::clone(&self.message));
+    pub(crate) fn replacement_rule(&self) -> RuleVersions {
+        self.versions.filter_map(|rejected| self.replace(rejected))
+    }
+
+    fn replace(&self, rejected: &Rule) -> Option<Rule> {
+        let mut rule = as_failing_rule(rejected, Arc::clone(&self.message));
         match self.replacement {
             // For an unprotected rule, skip a match that would make the whole host respond 500 once widened.
-            Replacement::Widened if !self.rule.is_protected() => {
+            Replacement::Widened if !self.is_protected() => {
                 rule.matches.retain(|one| !widens_to_all(one));
             }
             Replacement::Failing | Replacement::Widened => {}
             Replacement::Nothing => rule.matches.clear(),
         }
-        (!rule.matches.is_empty()).then(|| Arc::new(rule))
+        (!rule.matches.is_empty()).then_some(rule)
     }
 }
 
@@ -71,7 +83,7 @@ fn widens_to_all(conditions: &Match) -> bool {
         PathMatch::Call(call) => *call == CallMatch::default(),
         PathMatch::Exact(_) | PathMatch::Regex(_) => false,
     };
-    matches_all_paths && wide.headers.is_empty() && wide != *conditions
+    matches_all_paths && wide.headers.is_empty() && wide.cookies.is_empty() && wide != *conditions
 }
 
 /// The regular expressions of a match, both as written and as rewritten for match trees.
@@ -83,10 +95,13 @@ fn expressions(conditions: &Match) -> impl Iterator<Item = String> {
     };
     let headers = conditions.headers.iter().map(|header| &header.value);
     let query = conditions.query.iter().map(|query| &query.value);
+    let cookies = conditions.cookies.iter().map(|cookie| &cookie.value);
     let in_values =
-        grpc_names.into_iter().flatten().chain(headers).chain(query).filter_map(|value| match value {
-            ValueMatch::Regex(pattern) => Some(pattern),
-            ValueMatch::Exact(_) => None,
+        grpc_names.into_iter().flatten().chain(headers).chain(query).chain(cookies).filter_map(|value| {
+            match value {
+                ValueMatch::Regex(pattern) => Some(pattern),
+                ValueMatch::Exact(_) => None,
+            }
         });
     let rewritten = path.and_then(|path| path_regex_with_query(path.as_str()));
     let original = path.into_iter().chain(in_values).map(|pattern| pattern.as_str().to_owned());
@@ -106,5 +121,6 @@ pub(crate) fn is_equivalent(one: &Arc<Rule>, other: &Arc<Rule>) -> bool {
             && one.action == other.action
             && one.matches == other.matches
             && one.filters == other.filters
-            && one.retry == other.retry)
+            && one.retry == other.retry
+            && one.options == other.options)
 }

@@ -19,7 +19,9 @@ use portcullis_model::{Origin, Rule, RuleId};
 use super::bisection::Bisection;
 use super::dropped::{RejectedRule, Replacement, is_equivalent, quotes_regex_of};
 use super::fallback;
-use crate::routes::{Replacements, TableSource, VirtualHostCache, WidenedRules, as_failing_rule};
+use crate::routes::{
+    Replacements, RuleVersions, TableSource, VirtualHostCache, WidenedRules, as_failing_rule,
+};
 
 /// The rules of a table that Envoy rejected.
 pub(crate) type DroppedRules = BTreeMap<RuleId, RejectedRule>;
@@ -73,7 +75,7 @@ impl RuleSearch {
     fn switch_table(&mut self, complete: &Arc<Resource>, source: &TableSource) {
         let rules = LazyCell::new(|| source.rules()); // usually no rule is dropped
         self.dropped
-            .retain(|id, dropped| rules.get(id).is_some_and(|rule| is_equivalent(rule, &dropped.rule)));
+            .retain(|id, dropped| rules.get(id).is_some_and(|versions| dropped.is_unchanged(versions)));
         self.untried.retain(|id| self.dropped.contains_key(id));
         (self.search, self.being_replaced, self.sent) = (None, None, None);
         self.complete = Some(Arc::clone(complete));
@@ -114,16 +116,19 @@ impl RuleSearch {
         let (accepted_rules, desired_rules) =
             (self.accepted.as_ref().map(Variant::rules).unwrap_or_default(), source.rules());
         let mut defer = |id: &RuleId| {
-            let newly_protected = desired_rules
-                .get(id)
-                .filter(|rule| fallback::protects_more(rule, accepted_rules.get(id).map(|old| &**old)));
+            let accepted = accepted_rules.get(id).cloned().unwrap_or_default();
+            let newly_protected = desired_rules.get(id).filter(|desired| {
+                let earlier = |listener| accepted.for_listener(listener).map(|old| &**old);
+                desired.by_listener().any(|(listener, rule)| fallback::protects_more(rule, earlier(listener)))
+            });
             if newly_protected.is_some()
                 || self.accepted.as_ref().is_some_and(|accepted| accepted.widened.contains(id))
             {
                 widened.insert(id.clone());
             }
-            let closed = newly_protected.map(|rule| Arc::new(as_failing_rule(rule, Arc::default())));
-            replacements.insert(id.clone(), closed.or_else(|| accepted_rules.get(id).cloned()));
+            let closed = newly_protected
+                .map(|desired| desired.filter_map(|rule| Some(as_failing_rule(rule, Arc::default()))));
+            replacements.insert(id.clone(), closed.unwrap_or(accepted));
         };
         match self.being_replaced {
             Some(_) => search.undecided().for_each(&mut defer),
@@ -153,7 +158,11 @@ impl RuleSearch {
                     return false;
                 }
                 let rules = source.rules();
-                let is_named = |id: &RuleId| rules.get(id).is_some_and(|rule| quotes_regex_of(message, rule));
+                let is_named = |id: &RuleId| {
+                    rules
+                        .get(id)
+                        .is_some_and(|versions| versions.iter().any(|rule| quotes_regex_of(message, rule)))
+                };
                 let (search, faulty) = Bisection::after_failure(candidates, is_named);
                 self.search = Some(search);
                 faulty
@@ -166,11 +175,8 @@ impl RuleSearch {
     fn drop_rule(&mut self, faulty: Option<RuleId>) {
         let Some(id) = faulty else { return };
         let source = self.sent.as_ref().map(|sent| &sent.source);
-        let Some(rule) = source.and_then(|source| source.rules().get(&id).map(|rule| Arc::clone(rule)))
-        else {
-            return;
-        };
-        self.dropped.insert(id.clone(), RejectedRule::new(&rule, &self.error_message));
+        let Some(versions) = source.and_then(|source| source.rules().remove(&id)) else { return };
+        self.dropped.insert(id.clone(), RejectedRule::new(versions, &self.error_message));
         self.being_replaced = Some(id);
     }
 
@@ -178,15 +184,16 @@ impl RuleSearch {
     fn candidates(&self, source: &TableSource) -> Vec<RuleId> {
         let accepted_rules = self.accepted.as_ref().map(Variant::rules).unwrap_or_default();
         let mut by_route: HashMap<&Origin, Vec<&Arc<Rule>>> = HashMap::new();
-        for (id, rule) in &accepted_rules {
-            by_route.entry(&id.route).or_default().push(rule);
+        for (id, versions) in &accepted_rules {
+            by_route.entry(&id.route).or_default().extend(versions.iter());
         }
         let is_known = |rule: &Arc<Rule>| {
             let accepted_rules = by_route.get(&rule.id.route).into_iter().flatten();
             accepted_rules.into_iter().any(|old| is_equivalent(old, rule))
         };
         let rules = source.rules().into_iter();
-        let candidates = rules.filter(|(id, rule)| !self.dropped.contains_key(id) && !is_known(rule));
+        let candidates =
+            rules.filter(|(id, versions)| !self.dropped.contains_key(id) && !versions.iter().all(is_known));
         candidates.map(|(id, _)| id.clone()).collect()
     }
 
@@ -300,11 +307,10 @@ impl RuleIsolation for RuleSearch {
 
 impl Variant {
     /// The rules of this variant.
-    fn rules(&self) -> BTreeMap<RuleId, Arc<Rule>> {
-        let with_replacement = |(id, rule): (&RuleId, &Arc<Rule>)| {
-            let rule = self.replacements.get(id).map_or_else(|| Some(Arc::clone(rule)), Clone::clone);
-            Some((id.clone(), rule?))
+    fn rules(&self) -> BTreeMap<RuleId, RuleVersions> {
+        let with_replacement = |(id, versions): (&RuleId, RuleVersions)| {
+            (id.clone(), self.replacements.get(id).cloned().unwrap_or(versions))
         };
-        self.source.rules().into_iter().filter_map(with_replacement).collect()
+        self.source.rules().into_iter().map(with_replacement).collect()
     }
 }

@@ -7,7 +7,7 @@ use portcullis_model::{HostPattern, Listener, ListenerId, ListenerProtocol, Rout
 use prost::bytes::Bytes;
 
 use super::layout::HostGroup;
-use super::{UpstreamRecorder, UsedClusters, refresh_clusters};
+use super::{UpstreamRecorder, UsedClusters, UsedCredentials, refresh_clusters};
 
 #[cfg(test)]
 thread_local! {
@@ -37,6 +37,7 @@ struct CachedHost {
     /// Its routes, in matching order.
     routes: Vec<Arc<Route>>,
     used: UsedClusters,
+    credentials: UsedCredentials,
     encoded: Bytes,
 }
 
@@ -87,7 +88,7 @@ impl CacheUpdate<'_> {
         if let Some(mut cached) = cached
             && refresh_clusters(&mut cached.used, upstreams.backends)
         {
-            upstreams.record(&cached.used, Vec::new());
+            upstreams.record(&cached.used, Vec::new(), &cached.credentials);
             let encoded = cached.encoded.clone();
             self.hosts.insert(pattern.clone(), cached);
             return encoded;
@@ -96,7 +97,7 @@ impl CacheUpdate<'_> {
         HOSTS_BUILT.with(|count| count.set(count.get() + 1));
         let host_upstreams = upstreams.empty_copy();
         let encoded = make(&host_upstreams);
-        let has_missing = host_upstreams.has_missing();
+        let (has_missing, credentials) = (host_upstreams.has_missing(), host_upstreams.credentials());
         let (used, udp_clusters) = host_upstreams.into_used();
         // Not cached if a missing cluster may appear later, or if a generated cluster holds endpoints.
         if !has_missing && udp_clusters.is_empty() {
@@ -105,11 +106,12 @@ impl CacheUpdate<'_> {
                 is_list: group.is_list,
                 routes: routes(group).cloned().collect(),
                 used: used.clone(),
+                credentials: credentials.clone(),
                 encoded: encoded.clone(),
             };
             self.hosts.insert(pattern.clone(), entry);
         }
-        upstreams.record(&used, udp_clusters);
+        upstreams.record(&used, udp_clusters, &credentials);
         encoded
     }
 }

@@ -58,6 +58,15 @@ pub(super) fn for_query_value(pattern: &str) -> Option<String> {
     (!has_word_boundary).then(|| rewritten(pattern, &|bytes| encoded(bytes, b"%&#"))).flatten()
 }
 
+/// An expression for a cookie's value that cannot match into the next cookie. `None` if it has an anchor in the middle.
+pub(super) fn for_cookie_value(pattern: &str) -> Option<String> {
+    rewritten(pattern, &|bytes| {
+        Some(ranges(bytes, |byte| byte != b';'))
+            .filter(|class| !class.is_empty())
+            .unwrap_or_else(|| NEVER.to_owned())
+    })
+}
+
 /// An expression for a literal whose bytes may be percent-encoded. Those in `special` must be.
 pub(super) fn for_literal(text: &[u8], special: &[u8]) -> String {
     (0..text.len()).filter_map(|at| for_literal_byte(text, at, special)).collect()

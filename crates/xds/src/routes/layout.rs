@@ -123,6 +123,7 @@ impl Host<'_> {
                 || conditions.method.is_some()
                 || !conditions.headers.is_empty()
                 || !conditions.query.is_empty()
+                || !conditions.cookies.is_empty()
         };
         let without_cors = rules().filter(|rule| rule.cors().is_none()).flat_map(|rule| &rule.matches);
         self.inherited_matches()

@@ -5,10 +5,12 @@ use std::borrow::Cow;
 use envoy_types::pb::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
 use envoy_types::pb::envoy::config::route::v3::query_parameter_matcher::QueryParameterMatchSpecifier;
 use envoy_types::pb::envoy::config::route::v3::route_match::PathSpecifier;
-use envoy_types::pb::envoy::config::route::v3::{HeaderMatcher, QueryParameterMatcher, RouteMatch};
+use envoy_types::pb::envoy::config::route::v3::{
+    CookieMatcher, HeaderMatcher, QueryParameterMatcher, RouteMatch,
+};
 use envoy_types::pb::envoy::r#type::matcher::v3::StringMatcher;
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
-use portcullis_model::{CallMatch, Match, PathMatch, ValueMatch, canonical_path};
+use portcullis_model::{CallMatch, HeaderName, Match, PathMatch, QueryMatch, ValueMatch, canonical_path};
 
 use super::proto::Route;
 use super::{expression, query};
@@ -18,22 +20,16 @@ use crate::values::{exact, matcher, pattern, regex, value_match};
 /// A rule's match as an Envoy `RouteMatch`.
 pub(crate) fn route_match(spec: &Match) -> RouteMatch {
     let method = spec.method.as_ref().map(|method| header(":method", exact(method)));
-    let headers = spec.headers.iter().map(|spec| match spec.name.as_str() {
-        "host" => header(":authority", value_match(&spec.value)),
-        "upgrade" => header(upgrades::ORIGINAL_UPGRADE_HEADER, value_match(&spec.value)),
-        name => header(name, value_match(&spec.value)),
-    });
+    let headers = spec.headers.iter().map(|spec| header(header_name(&spec.name), value_match(&spec.value)));
     // Query parameters use a regular expression if possible, and otherwise Envoy's own matcher.
     let (as_regex, as_matcher): (Vec<_>, Vec<_>) =
-        spec.query.iter().map(|spec| (spec, query::expression(spec))).partition(|(_, it)| it.is_some());
-    let as_regex = as_regex.into_iter().filter_map(|(_, expression)| {
-        Some(header(":path", matcher(MatchPattern::SafeRegex(regex(expression?)))))
-    });
-    let query = as_matcher.into_iter().map(|(spec, _)| QueryParameterMatcher {
+        spec.query.iter().map(|spec| (spec, query_on_path(spec))).partition(|(_, it)| it.is_some());
+    let as_regex = as_regex.into_iter().filter_map(|(_, on_path)| on_path);
+    let query = as_matcher.into_iter().map(|(spec, _)| query_matcher(spec));
+    let cookies = spec.cookies.iter().map(|spec| CookieMatcher {
         name: spec.name.to_string(),
-        query_parameter_match_specifier: Some(QueryParameterMatchSpecifier::StringMatch(value_match(
-            &spec.value,
-        ))),
+        string_match: Some(value_match(&spec.value)),
+        invert_match: false,
     });
     let call = match &spec.path {
         PathMatch::Call(call) => std::iter::once(is_grpc_call()).chain(non_empty_grpc_names(call)).collect(),
@@ -43,8 +39,29 @@ pub(crate) fn route_match(spec: &Match) -> RouteMatch {
         path_specifier: Some(path(&spec.path)),
         headers: call.into_iter().chain(method).chain(headers).chain(as_regex).collect(),
         query_parameters: query.collect(),
+        cookies: cookies.collect(),
         ..RouteMatch::default()
     }
+}
+
+/// The name under which Envoy has a request header while it routes.
+pub(crate) fn header_name(name: &HeaderName) -> &str {
+    match name.as_str() {
+        "host" => ":authority",
+        "upgrade" => upgrades::ORIGINAL_UPGRADE_HEADER,
+        name => name,
+    }
+}
+
+/// A query parameter match as a condition on `:path`. `None` if it cannot be expressed.
+pub(crate) fn query_on_path(spec: &QueryMatch) -> Option<HeaderMatcher> {
+    Some(header_regex(":path", query::expression(spec)?))
+}
+
+/// A query parameter match for Envoy's own matcher, which does not decode parameters.
+pub(crate) fn query_matcher(spec: &QueryMatch) -> QueryParameterMatcher {
+    let value = QueryParameterMatchSpecifier::StringMatch(value_match(&spec.value));
+    QueryParameterMatcher { name: spec.name.to_string(), query_parameter_match_specifier: Some(value) }
 }
 
 /// Matches gRPC calls. Envoy's own test covers fewer content types, and not gRPC-Web.
@@ -72,6 +89,11 @@ pub(crate) fn header(name: &str, value: StringMatcher) -> HeaderMatcher {
         header_match_specifier: Some(HeaderMatchSpecifier::StringMatch(value)),
         ..HeaderMatcher::default()
     }
+}
+
+/// Matches a header against a regular expression.
+pub(crate) fn header_regex(name: &str, expression: String) -> HeaderMatcher {
+    header(name, matcher(MatchPattern::SafeRegex(regex(expression))))
 }
 
 /// Restricts a route to requests that also match a header.

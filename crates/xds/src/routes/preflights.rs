@@ -113,6 +113,7 @@ fn restrict_to_preflight(
 fn matches_all_requests(candidate: &Match, requested_match: &Match) -> bool {
     candidate.headers.is_empty()
         && candidate.query.is_empty()
+        && candidate.cookies.is_empty()
         && covers(&candidate.path, &requested_match.path)
 }
 

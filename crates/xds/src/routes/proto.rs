@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use envoy_types::pb::envoy::config::core::v3::HeaderValueOption;
 use envoy_types::pb::envoy::config::route::v3::{
-    DirectResponseAction, RedirectAction, RouteAction, RouteMatch, VirtualCluster,
+    DirectResponseAction, RedirectAction, RouteAction, RouteMatch, Tracing, VirtualCluster,
 };
 use envoy_types::pb::google::protobuf::{Any, BoolValue};
 
@@ -85,6 +85,10 @@ pub(crate) struct Route {
     pub(crate) typed_per_filter_config: BTreeMap<String, Any>,
     #[prost(string, tag = "14")]
     pub(crate) name: String,
+    #[prost(message, optional, tag = "15")]
+    pub(crate) tracing: Option<Tracing>,
+    #[prost(string, tag = "19")]
+    pub(crate) stat_prefix: String,
 }
 
 /// A route's `action` oneof.

@@ -12,7 +12,7 @@ use envoy_types::pb::envoy::config::route::v3::retry_policy::{
 };
 use envoy_types::pb::envoy::extensions::retry::host::previous_hosts::v3::PreviousHostsPredicate;
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
-use portcullis_model::{Retry, Rule, Timeouts};
+use portcullis_model::{Retry, RetryTrigger, Rule, Timeouts};
 
 use super::matching::{header, with_header_match};
 use super::proto::{Action, Route};
@@ -52,9 +52,10 @@ pub(super) fn route_policy(rule: &Rule) -> Option<RetryPolicy> {
 
 /// If a rule has both `retry` and a `backendRequest` timeout, puts copies of its routes first that match idempotent
 /// methods and also retry that timeout. Envoy cannot limit one retry condition to some methods. It counts a timeout
-/// as a reset, so other resets of these requests are retried too.
+/// as a reset, so other resets of these requests are retried too. A policy's own list of triggers is left as it is.
 pub(super) fn with_idempotent_retries(rule: &Rule, routes: Vec<Route>) -> Vec<Route> {
-    if rule.retry.is_none() || rule.timeouts.backend_request.is_none() {
+    let has_default_triggers = rule.retry.as_ref().is_some_and(|retry| retry.options.triggers.is_none());
+    if !has_default_triggers || rule.timeouts.backend_request.is_none() {
         return routes;
     }
     let is_idempotent = header(":method", matcher(MatchPattern::SafeRegex(regex(IDEMPOTENT))));
@@ -71,13 +72,19 @@ fn policy(retry: Option<&Retry>, timeouts: &Timeouts) -> RetryPolicy {
         None => (1, &[][..], Retry::DEFAULT_BACKOFF),
         Some(retry) => (retry.attempts, &*retry.codes, retry.backoff),
     };
-    let by_code = if codes.is_empty() { "" } else { ",retriable-status-codes" };
+    let max_backoff = retry.and_then(|retry| retry.options.max_backoff);
+    let mut conditions = match retry.and_then(|retry| retry.options.triggers.as_ref()) {
+        None => vec![UNPROCESSED],
+        Some(triggers) => triggers.iter().copied().filter_map(condition).collect(),
+    };
+    conditions.extend((!codes.is_empty()).then_some("retriable-status-codes"));
     RetryPolicy {
-        retry_on: format!("{UNPROCESSED}{by_code}"),
+        retry_on: conditions.join(","),
         num_retries: (attempts != DEFAULT_ATTEMPTS).then(|| number(attempts)),
         per_try_timeout: timeouts.backend_request.map(duration),
         retriable_status_codes: codes.iter().map(|code| u32::from(*code)).collect(),
-        retry_back_off: (backoff != DEFAULT_BACKOFF).then(|| back_off(backoff)),
+        retry_back_off: (backoff != DEFAULT_BACKOFF || max_backoff.is_some())
+            .then(|| back_off(backoff, max_backoff)),
         retry_host_predicate: vec![RetryHostPredicate {
             name: "envoy.retry_host_predicates.previous_hosts".to_owned(),
             config_type: Some(retry_host_predicate::ConfigType::TypedConfig(any(&PreviousHostsPredicate {}))),
@@ -87,11 +94,28 @@ fn policy(retry: Option<&Retry>, timeouts: &Timeouts) -> RetryPolicy {
     }
 }
 
-fn back_off(backoff: Duration) -> RetryBackOff {
-    // Envoy's backoff is in whole milliseconds, and at least one.
-    let base = backoff.max(Duration::from_millis(1));
-    RetryBackOff {
-        base_interval: Some(duration(base)),
-        max_interval: Some(duration(base.saturating_mul(MAX_BACKOFF_FACTOR))),
-    }
+/// Envoy's name for a trigger. `None` for a gRPC status that the model does not allow.
+fn condition(trigger: RetryTrigger) -> Option<&'static str> {
+    Some(match trigger {
+        RetryTrigger::ServerError => "5xx",
+        RetryTrigger::GatewayError => "gateway-error",
+        RetryTrigger::Reset => "reset",
+        RetryTrigger::ResetBeforeRequest => "reset-before-request",
+        RetryTrigger::ConnectFailure => "connect-failure",
+        RetryTrigger::Conflict => "retriable-4xx",
+        RetryTrigger::RefusedStream => "refused-stream",
+        RetryTrigger::GrpcStatus(1) => "cancelled",
+        RetryTrigger::GrpcStatus(4) => "deadline-exceeded",
+        RetryTrigger::GrpcStatus(8) => "resource-exhausted",
+        RetryTrigger::GrpcStatus(13) => "internal",
+        RetryTrigger::GrpcStatus(14) => "unavailable",
+        RetryTrigger::GrpcStatus(_) => return None,
+    })
+}
+
+fn back_off(backoff: Duration, max_backoff: Option<Duration>) -> RetryBackOff {
+    // Envoy's backoff is in whole milliseconds, and at least one. Its base must not exceed its maximum.
+    let base = backoff.min(max_backoff.unwrap_or(backoff)).max(Duration::from_millis(1));
+    let max = max_backoff.unwrap_or(base.saturating_mul(MAX_BACKOFF_FACTOR)).max(base);
+    RetryBackOff { base_interval: Some(duration(base)), max_interval: Some(duration(max)) }
 }

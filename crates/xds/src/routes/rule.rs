@@ -6,23 +6,28 @@
 
 use envoy_types::pb::envoy::config::core::v3::HeaderValueOption;
 use envoy_types::pb::envoy::config::route::v3::route_action::{
-    ClusterNotFoundResponseCode, ClusterSpecifier, HostRewriteSpecifier,
+    ClusterNotFoundResponseCode, ClusterSpecifier, HostRewriteSpecifier, MaxStreamDuration,
 };
 use envoy_types::pb::envoy::config::route::v3::weighted_cluster::{ClusterWeight, cluster_weight};
 use envoy_types::pb::envoy::config::route::v3::{
     DirectResponseAction, RouteAction, RouteMatch, WeightedCluster,
 };
 use envoy_types::pb::google::protobuf::Any;
-use portcullis_model::{Filter, Forward, PathMatch, Rule, Target, UpstreamProtocol, WeightedBackend};
+use portcullis_model::{Filter, PathMatch, Rule, UpstreamProtocol, WeightedBackend};
 use portcullis_routing::Ordered as RankedMatch;
 
+use super::destination::{self, Destination};
 use super::matching::{self, route_match};
 use super::proto::{Action, Route};
-use super::{RuleContext, retry, split, timeouts};
-use crate::filters::{self, HeaderSettings, RouterSettings, chain, redirect};
+use super::{RuleContext, retry, split, timeouts, tracing, tunnels};
+use crate::ambiguous_paths;
+use crate::filters::{self, HeaderSettings, RouterSettings, chain, custom_response, redirect, session};
 use crate::listeners::upgrades;
 use crate::values::{duration, number};
-use crate::{ambiguous_paths, names};
+
+/// The response headers in which endpoints report their load (ORCA).
+const LOAD_REPORT_HEADERS: [&str; 3] =
+    ["endpoint-load-metrics", "endpoint-load-metrics-bin", "endpoint-load-metrics-json"];
 
 /// The routes of a match, to be tried in this order.
 pub(super) fn routes(ranked: &RankedMatch<'_>, context: &RuleContext<'_>) -> Vec<Route> {
@@ -30,24 +35,36 @@ pub(super) fn routes(ranked: &RankedMatch<'_>, context: &RuleContext<'_>) -> Vec
     let envoy_match = route_match(ranked.matched);
     let typed_per_filter_config = chain::for_rule(rule, context);
     let metadata = ambiguous_paths::rule_metadata(rule, context.listener);
+    let stat_name = rule.options.as_ref().and_then(|options| options.stat_name.as_deref());
     let base = Route {
         name: name(ranked),
         r#match: Some(envoy_match),
         metadata,
         typed_per_filter_config,
+        tracing: tracing::for_rule(rule, context.listener),
+        stat_prefix: stat_name.unwrap_or_default().to_owned(),
         ..Route::default()
     };
     let routes = match &rule.action {
         portcullis_model::Action::Fail(failure) => vec![direct_response(base, failure.status)],
-        portcullis_model::Action::Respond(_) => Vec::new(), // TODO(17)
+        portcullis_model::Action::Respond(response) => {
+            vec![custom_response::direct_response(response, with_response_headers(base, rule))]
+        }
         portcullis_model::Action::Redirect(target) => {
             match redirect::routes(target, base.clone(), ranked.matched, context) {
                 Some(routes) => routes.into_iter().map(|route| with_response_headers(route, rule)).collect(),
                 None => vec![direct_response(base, 500)],
             }
         }
-        portcullis_model::Action::Forward(forward) => {
-            retry::with_idempotent_retries(rule, forwarding_routes(base, rule, forward, ranked, context))
+        portcullis_model::Action::Forward(_) => {
+            let denied_upgrades = tunnels::denied_upgrades(rule, &base);
+            let mut routes = forwarding_routes(base, rule, ranked, context);
+            if context.hides_load_reports(rule) {
+                for route in &mut routes {
+                    route.response_headers_to_remove.extend(LOAD_REPORT_HEADERS.map(str::to_owned));
+                }
+            }
+            denied_upgrades.into_iter().chain(retry::with_idempotent_retries(rule, routes)).collect()
         }
     };
     filters::expand_routes(rule, routes)
@@ -74,7 +91,8 @@ pub(super) fn exempt(route: Route, context: &RuleContext<'_>) -> Route {
     Route { metadata: ambiguous_paths::exempt(context.listener), ..route }
 }
 
-fn direct_response(route: Route, status: u16) -> Route {
+/// Makes a route respond with this status and no body.
+pub(super) fn direct_response(route: Route, status: u16) -> Route {
     let action = DirectResponseAction { status: status.into(), ..DirectResponseAction::default() };
     Route { action: Some(Action::DirectResponse(action)), ..route }
 }
@@ -90,19 +108,21 @@ fn with_response_headers(mut route: Route, rule: &Rule) -> Route {
 fn forwarding_routes(
     base: Route,
     rule: &Rule,
-    forward: &Forward,
     ranked: &RankedMatch<'_>,
     context: &RuleContext<'_>,
 ) -> Vec<Route> {
-    let weighted_backends: Vec<&WeightedBackend> =
-        forward.backends.iter().filter(|backend| backend.weight > 0).collect();
-    match &*weighted_backends {
+    // Envoy can rewrite the path per route, but not per weighted cluster. The filter configurations of a weighted cluster
+    // are a hash map, so several of them would not have a deterministic encoding.
+    let needs_own_route = |backend: &WeightedBackend| {
+        filters::needs_own_route(rule, &backend.filters)
+            || backend_configs(backend, ranked, context).count() > 1
+    };
+    match &*destination::for_rule(rule, context) {
         [] => vec![direct_response(base, 503)],
         [only] => vec![single_backend_route(base, rule, only, ranked, context)],
-        several if several.iter().any(|backend| filters::needs_own_route(&backend.filters)) => {
-            // Envoy can rewrite the path per route, but not per weighted cluster.
-            split::routes_by_weight(several, |backend, fraction| {
-                let mut route = single_backend_route(base.clone(), rule, backend, ranked, context);
+        several if several.iter().any(|one| needs_own_route(one.backend)) => {
+            split::routes_by_weight(several, |destination, fraction| {
+                let mut route = single_backend_route(base.clone(), rule, destination, ranked, context);
                 route.r#match =
                     route.r#match.map(|envoy_match| RouteMatch { runtime_fraction: fraction, ..envoy_match });
                 route
@@ -116,15 +136,17 @@ fn forwarding_routes(
 fn single_backend_route(
     mut base: Route,
     rule: &Rule,
-    backend: &WeightedBackend,
+    destination: &Destination<'_>,
     ranked: &RankedMatch<'_>,
     context: &RuleContext<'_>,
 ) -> Route {
+    let backend = destination.backend;
     let HeaderSettings { request, response, host } = HeaderSettings::new(rule, &backend.filters);
     let mut action = action(rule, ranked, &backend.filters, context);
-    action.cluster_specifier = Some(ClusterSpecifier::Cluster(cluster(&backend.target, rule, context)));
-    action.host_rewrite_specifier = host.map(HostRewriteSpecifier::HostRewriteLiteral);
-    base.typed_per_filter_config.extend(upgrade_config(backend, ranked, context));
+    action.cluster_specifier = Some(ClusterSpecifier::Cluster(destination.cluster.clone()));
+    action.host_rewrite_specifier =
+        action.host_rewrite_specifier.or(host.map(HostRewriteSpecifier::HostRewriteLiteral));
+    base.typed_per_filter_config.extend(backend_configs(backend, ranked, context));
     Route {
         action: Some(Action::Route(action)),
         request_headers_to_add: request.to_add(),
@@ -139,21 +161,22 @@ fn single_backend_route(
 fn weighted_route(
     base: Route,
     rule: &Rule,
-    backends: &[&WeightedBackend],
+    destinations: &[Destination<'_>],
     ranked: &RankedMatch<'_>,
     context: &RuleContext<'_>,
 ) -> Route {
-    let clusters = backends.iter().map(|backend| {
+    let clusters = destinations.iter().map(|destination| {
+        let backend = destination.backend;
         let HeaderSettings { request, response, host } = HeaderSettings::new(rule, &backend.filters);
         ClusterWeight {
-            name: cluster(&backend.target, rule, context),
-            weight: Some(number(backend.weight)),
+            name: destination.cluster.clone(),
+            weight: Some(number(destination.weight)),
             request_headers_to_add: request.to_add(),
             request_headers_to_remove: request.to_remove(),
             response_headers_to_add: response.to_add(),
             response_headers_to_remove: response.to_remove(),
             host_rewrite_specifier: host.map(cluster_weight::HostRewriteSpecifier::HostRewriteLiteral),
-            typed_per_filter_config: upgrade_config(backend, ranked, context).into_iter().collect(),
+            typed_per_filter_config: backend_configs(backend, ranked, context).collect(),
             ..ClusterWeight::default()
         }
     });
@@ -171,15 +194,31 @@ fn action(
     context: &RuleContext<'_>,
 ) -> RouteAction {
     let router = RouterSettings::new(rule, backend_filters, &ranked.matched.path, context);
+    let max_duration = rule.options.as_ref().and_then(|options| options.max_stream_duration);
     RouteAction {
         cluster_not_found_response_code: ClusterNotFoundResponseCode::InternalServerError.into(),
         timeout: Some(duration(timeouts::response(rule))),
-        idle_timeout: timeouts::idle(rule, &ranked.matched.path).map(duration),
+        idle_timeout: timeouts::idle(rule, &ranked.matched.path, context.listener).map(duration),
+        max_stream_duration: max_duration.map(|limit| MaxStreamDuration {
+            max_stream_duration: Some(duration(limit)),
+            ..Default::default()
+        }),
         retry_policy: retry::route_policy(rule),
         request_mirror_policies: router.mirrors,
         regex_rewrite: router.path_rewrite,
+        host_rewrite_specifier: router.host_rewrite,
+        append_x_forwarded_host: router.append_forwarded_host,
         ..RouteAction::default()
     }
+}
+
+/// The per-route configurations of filters that depend on the backend.
+fn backend_configs(
+    backend: &WeightedBackend,
+    ranked: &RankedMatch<'_>,
+    context: &RuleContext<'_>,
+) -> impl Iterator<Item = (String, Any)> {
+    upgrade_config(backend, ranked, context).into_iter().chain(session::backend_config(backend, context))
 }
 
 /// The per-route configuration that upgrades to this backend need, if any.
@@ -191,15 +230,6 @@ fn upgrade_config(
     let is_grpc = matches!(ranked.matched.path, PathMatch::Call(_));
     let key = backend.cluster().filter(|key| !is_grpc && key.protocol == UpstreamProtocol::Http2)?;
     context.uses_tls(key).then(upgrades::for_http2_backend)
-}
-
-/// The name of a backend's cluster.
-fn cluster(target: &Target, rule: &Rule, context: &RuleContext<'_>) -> String {
-    match target {
-        Target::Cluster(key) => context.backend_cluster(key, rule),
-        Target::Fail(failure) if failure.status == 503 => names::NO_ENDPOINTS.to_owned(),
-        Target::Fail(_) => names::MISSING_CLUSTER.to_owned(),
-    }
 }
 
 /// A header to set, whose value may contain Envoy's command operators.

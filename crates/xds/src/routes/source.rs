@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use portcullis_ads::Resource;
-use portcullis_model::{Cluster, HostPattern, Listener, Locality, Model, Origin, Route, Rule, RuleId};
+use portcullis_model::{Cluster, HostPattern, Listener, Locality, Model, Origin, Route, RuleId};
 
 use super::table::Table;
-use super::{Scheme, UpstreamRecorder, VirtualHostCache};
+use super::{RuleVersions, Scheme, UpstreamRecorder, VirtualHostCache};
 use crate::backends::Backends;
 use crate::values::encode;
 
-/// The replacement of each rule. `None` leaves the rule out.
-pub(crate) type Replacements = BTreeMap<RuleId, Option<Arc<Rule>>>;
+/// The replacement of each rule. Without any version, the rule is left out.
+pub(crate) type Replacements = BTreeMap<RuleId, RuleVersions>;
 
 /// Rules whose matches are [`super::widened()`] and respond 500.
 pub(crate) type WidenedRules = BTreeSet<RuleId>;
@@ -29,10 +29,15 @@ pub(crate) struct TableSource {
 }
 
 impl TableSource {
-    /// The rules. A route attached to several listeners counts once.
-    pub(crate) fn rules(&self) -> BTreeMap<&RuleId, &Arc<Rule>> {
-        let routes = self.listeners.iter().flat_map(|listener| routes(listener));
-        routes.flat_map(|route| &route.rules).map(|rule| (&rule.id, rule)).collect()
+    /// The rules, each with its version on every listener that it is attached to.
+    pub(crate) fn rules(&self) -> BTreeMap<&RuleId, RuleVersions> {
+        let mut rules: BTreeMap<&RuleId, RuleVersions> = BTreeMap::new();
+        for listener in &self.listeners {
+            for rule in routes(listener).flat_map(|route| &route.rules) {
+                rules.entry(&rule.id).or_default().push(&listener.id, rule);
+            }
+        }
+        rules
     }
 
     /// Builds the table, reusing cached virtual hosts.
@@ -100,7 +105,7 @@ fn with_replacements(listener: &Arc<Listener>, replacements: &Replacements) -> A
             return Arc::clone(route);
         }
         let rules = route.rules.iter().filter_map(|rule| match replacements.get(&rule.id) {
-            Some(other) => other.clone(),
+            Some(versions) => versions.for_listener(&listener.id).cloned(),
             None => Some(Arc::clone(rule)),
         });
         Arc::new(Route { rules: rules.collect(), ..Route::clone(route) })

@@ -3,8 +3,8 @@
 use envoy_types::pb::envoy::config::core::v3::RuntimeFractionalPercent;
 use envoy_types::pb::envoy::r#type::v3::FractionalPercent;
 use envoy_types::pb::envoy::r#type::v3::fractional_percent::DenominatorType;
-use portcullis_model::WeightedBackend;
 
+use super::destination::Destination;
 use super::proto::Route;
 
 const MILLION: u64 = 1_000_000;
@@ -12,8 +12,8 @@ const MILLION: u64 = 1_000_000;
 /// A route for each backend. Envoy draws one random number per request and compares it with each route's threshold,
 /// so thresholds are cumulative and the last route has none. Weights are exact to one millionth.
 pub(super) fn routes_by_weight(
-    backends: &[&WeightedBackend],
-    mut route: impl FnMut(&WeightedBackend, Option<RuntimeFractionalPercent>) -> Route,
+    backends: &[Destination<'_>],
+    mut route: impl FnMut(&Destination<'_>, Option<RuntimeFractionalPercent>) -> Route,
 ) -> Vec<Route> {
     let total: u64 = backends.iter().map(|backend| u64::from(backend.weight)).sum();
     let mut sum = 0;

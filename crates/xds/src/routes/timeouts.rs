@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use portcullis_model::{PathMatch, Rule};
+use portcullis_model::{Listener, PathMatch, Rule};
 
 use crate::settings::STREAM_IDLE_TIMEOUT;
 
@@ -14,8 +14,13 @@ pub(super) fn response(rule: &Rule) -> Duration {
     rule.timeouts.request.into_iter().chain(only_attempt).min().unwrap_or_default()
 }
 
-/// How long a stream may be silent, if that is longer than the connection manager allows. Zero means no timeout.
-pub(super) fn idle(rule: &Rule, path: &PathMatch) -> Option<Duration> {
+/// How long a stream may be silent, if the connection manager's timeout does not apply. Zero means no timeout.
+pub(super) fn idle(rule: &Rule, path: &PathMatch, listener: &Listener) -> Option<Duration> {
+    let configured = rule.options.as_ref().and_then(|options| options.stream_idle_timeout);
+    // Listeners may share a connection manager, and a rule's timeouts never raise what a policy has set.
+    if let Some(configured) = configured.or(listener.client.timeouts.stream_idle) {
+        return Some(configured);
+    }
     // A GRPCRoute has no timeout fields that could raise the idle timeout, so it is off. Keepalive pings detect
     // dead peers.
     if matches!(path, PathMatch::Call(_)) {

@@ -18,7 +18,7 @@ use portcullis_routing::Ordered as RankedMatch;
 
 use super::proto::{FieldMatcher, Matcher, MatcherList, MatcherType, OnMatch, OnMatchKind, Route, RouteList};
 use super::{RuleContext, matching, rule};
-use crate::values::any;
+use crate::values::{any, exact};
 use predicate::{Conditions, Predicate};
 use run::Run;
 
@@ -45,14 +45,16 @@ pub(super) fn can_express(matched: &Match) -> bool {
         PathMatch::Call(call) => call.service.iter().chain(&call.method).any(has_assertion),
         PathMatch::Exact(_) | PathMatch::Prefix(_) => false,
     };
-    !(may_need_list || matched.query.iter().any(|query| has_assertion(&query.value)))
+    let in_cookies = || matched.cookies.iter().any(|cookie| has_assertion(&cookie.value));
+    !(may_need_list || matched.query.iter().any(|query| has_assertion(&query.value)) || in_cookies())
         || Conditions::new(&matching::route_match(matched)).is_some()
 }
 
-/// The tree of a virtual host whose matches it [`can_express`]. It tries `first` (the 421 route of a TLS listener),
-/// CORS preflights, GRPCRoutes, HTTPRoutes and `last` (the 404 route). `hosts` are sorted most specific first.
-/// `is_shared` means that the virtual host has several hostnames.
+/// The tree of a virtual host whose matches it [`can_express`]. It tries the routes for `connect` requests, `first`
+/// (the 421 route of a TLS listener), CORS preflights, GRPCRoutes, HTTPRoutes and `last` (the 404 route). `hosts` are
+/// sorted most specific first. `is_shared` means that the virtual host has several hostnames.
 pub(super) fn build(
+    connect: Vec<Route>,
     first: Option<Route>,
     hosts: &[HostMatches<'_>],
     last: Option<Route>,
@@ -69,10 +71,27 @@ pub(super) fn build(
         .map(|then| Step { when: predicate::from_header_matcher(&matching::is_grpc_call()), then });
     let http = hostnames::steps(hosts, |host| routes(host, &host.http));
     let as_steps = |route: Option<Route>| entries(route.as_slice()).map(Entry::step).collect::<Vec<_>>();
-    let steps = as_steps(first).into_iter().chain(preflight::step(hosts, context)).chain(grpc).chain(http);
+    let steps = connect_step(connect)
+        .into_iter()
+        .chain(as_steps(first))
+        .chain(preflight::step(hosts, context))
+        .chain(grpc)
+        .chain(http);
     Some(match first_of(steps.chain(as_steps(last)))?.on_match {
         Some(OnMatchKind::Matcher(matcher)) => *matcher,
         action => Matcher { on_no_match: Some(Box::new(OnMatch { on_match: action })), matcher_type: None },
+    })
+}
+
+/// The step for CONNECT requests, whose few routes are tried as a list.
+fn connect_step(routes: Vec<Route>) -> Option<Step> {
+    (!routes.is_empty()).then(|| Step {
+        when: predicate::from_header_matcher(&matching::header(":method", exact("CONNECT"))),
+        then: TypedExtensionConfig {
+            name: "route".to_owned(),
+            typed_config: Some(any(&RouteList { routes })),
+        }
+        .into(),
     })
 }
 

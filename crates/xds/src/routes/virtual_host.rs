@@ -14,7 +14,7 @@ use super::matching::header;
 use super::proto::{Matcher, Route, VirtualHost};
 use super::tree::{self, HostMatches};
 use super::widened::WidenedMatches;
-use super::{RuleContext, WidenedRules, domain, misdirected, preflights, rule};
+use super::{RuleContext, WidenedRules, domain, misdirected, preflights, rule, tunnels};
 use crate::filters::chain;
 use crate::limits::MAX_LIST_ROUTES;
 use crate::names;
@@ -75,13 +75,14 @@ fn routing(
     }
     // Filters run only for requests that have a route, so listener filters need a catch-all route.
     let last = (!listener.filters.is_empty()).then(|| rule::not_found(context));
+    let connect = tunnels::connect_routes(first.as_ref(), hosts, context);
     if group.is_list || (group.hostnames.len() == 1 && all.len() <= MAX_LIST_ROUTES) {
         let routes = list(all, context);
         if group.is_list || routes.len() <= MAX_LIST_ROUTES {
-            return (first.into_iter().chain(routes).chain(last).collect(), None);
+            return (connect.into_iter().chain(first).chain(routes).chain(last).collect(), None);
         }
     }
-    (Vec::new(), tree::build(first, hosts, last, group.hostnames.len() > 1, context))
+    (Vec::new(), tree::build(connect, first, hosts, last, group.hostnames.len() > 1, context))
 }
 
 /// The routes for these matches, in their order.

@@ -5,8 +5,8 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use portcullis_model::{
-    Action, CallMatch, Failure, FailureReason, HeaderMatch, Match, PathMatch, Pattern, Rule, RuleId,
-    ValueMatch,
+    Action, CallMatch, CookieMatch, Failure, FailureReason, HeaderMatch, Match, PathMatch, Pattern, Rule,
+    RuleId, ValueMatch,
 };
 use portcullis_routing::Ordered as RankedMatch;
 
@@ -27,15 +27,18 @@ pub(crate) fn widened(matched: &Match) -> Match {
         }
         path @ (PathMatch::Exact(_) | PathMatch::Prefix(_)) => path.clone(),
     };
-    let header = |header: &HeaderMatch| match &header.value {
-        ValueMatch::Exact(_) => Some(header.clone()),
-        ValueMatch::Regex(_) => Some(HeaderMatch {
-            name: header.name.clone(),
-            value: ValueMatch::Regex(Pattern::new(".*").ok()?),
-        }),
+    let value = |value: &ValueMatch| match value {
+        ValueMatch::Exact(_) => Some(value.clone()),
+        ValueMatch::Regex(_) => Pattern::new(".*").ok().map(ValueMatch::Regex),
+    };
+    let header =
+        |header: &HeaderMatch| Some(HeaderMatch { name: header.name.clone(), value: value(&header.value)? });
+    let cookie = |cookie: &CookieMatch| {
+        Some(CookieMatch { name: Arc::clone(&cookie.name), value: value(&cookie.value)? })
     };
     let headers = matched.headers.iter().filter_map(header).collect();
-    Match { path, method: matched.method.clone(), headers, query: Vec::new(), cookies: Vec::new() }
+    let cookies = matched.cookies.iter().filter_map(cookie).collect();
+    Match { path, method: matched.method.clone(), headers, query: Vec::new(), cookies }
 }
 
 fn starting_with(prefix: &str) -> PathMatch {
@@ -47,7 +50,7 @@ fn starting_with(prefix: &str) -> PathMatch {
 /// A rule with the same matches that responds 500.
 pub(crate) fn as_failing_rule(rule: &Rule, message: Arc<str>) -> Rule {
     let failure = Failure { status: 500, reason: FailureReason::RuleInvalid, message };
-    Rule { filters: Vec::new(), action: Action::Fail(failure), ..rule.clone() }
+    Rule { filters: Vec::new(), action: Action::Fail(failure), options: None, ..rule.clone() }
 }
 
 /// The replacements for some matches of a virtual host: for each affected rule, its version that responds 500 and,

@@ -7,7 +7,7 @@
 //! 2. No weighted UDP cluster was generated with it. Such a cluster contains its endpoints, whose changes are not
 //!    tracked here.
 //! 3. Every cluster that it refers to still exists under the same name, and has not started or stopped hashing the
-//!    client's address ([`refresh_clusters`]).
+//!    client's address or hiding load reports ([`refresh_clusters`]).
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use portcullis_ads::Resource;
 use portcullis_model::{HostPattern, Listener, Locality};
 
 use crate::backends::Backends;
-use crate::routes::{UpstreamRecorder, UsedClusters, VirtualHostCache, refresh_clusters};
+use crate::routes::{UpstreamRecorder, UsedClusters, UsedCredentials, VirtualHostCache, refresh_clusters};
 
 /// An encoded Envoy listener or route table, with its input and the resources that it depends on.
 #[derive(Debug)]
@@ -26,6 +26,8 @@ pub(super) struct CachedResource {
     pub(super) used: UsedClusters,
     /// The weighted UDP clusters generated for it.
     pub(super) udp_clusters: Vec<Arc<Resource>>,
+    /// The credentials that a route table injects.
+    pub(super) credentials: UsedCredentials,
     /// A listener's client validation Secrets.
     pub(super) validations: Vec<Arc<Resource>>,
     /// The encoded virtual hosts of a route table. When the table is rebuilt, the unchanged ones are reused.
@@ -61,9 +63,9 @@ impl CachedResource {
         let statistics = input.listeners.first().map(|listener| listener.tuning.statistics);
         let upstreams = UpstreamRecorder::new(backends, locality, statistics.unwrap_or_default());
         let resource = build(&input, &upstreams, &mut hosts)?;
-        let validations = upstreams.validations();
+        let (validations, credentials) = (upstreams.validations(), upstreams.credentials());
         let (used, udp_clusters) = upstreams.into_used();
-        Some(CachedResource { input, resource, used, udp_clusters, validations, hosts })
+        Some(CachedResource { input, resource, used, udp_clusters, credentials, validations, hosts })
     }
 
     /// Checks the module's three conditions, in order. If they hold, `used` now has the clusters of the new model.

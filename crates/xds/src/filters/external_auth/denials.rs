@@ -7,10 +7,13 @@ use envoy_types::pb::envoy::config::common::mutation_rules::v3::{
     HeaderMutation as Mutation, header_mutation::Action,
 };
 use envoy_types::pb::envoy::config::core::v3::HeaderValueOption;
-use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::Mutations;
+use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::{
+    HeaderMutationPerRoute, Mutations,
+};
 use envoy_types::pb::google::protobuf::Any;
 
 use crate::filters::chain::SwitchedConfig;
+use crate::values::any;
 
 /// The filter's name.
 pub(crate) const NAME: &str = "rule/answer";
@@ -24,5 +27,5 @@ pub(super) fn filter() -> SwitchedConfig {
 pub(crate) fn response_mutations(removed: Vec<String>, added: Vec<HeaderValueOption>) -> Any {
     let actions = removed.into_iter().map(Action::Remove).chain(added.into_iter().map(Action::Append));
     let response_mutations = actions.map(|action| Mutation { action: Some(action) }).collect();
-    super::header_mutation(Mutations { response_mutations, ..Mutations::default() }).on
+    any(&HeaderMutationPerRoute { mutations: Some(Mutations { response_mutations, ..Mutations::default() }) })
 }

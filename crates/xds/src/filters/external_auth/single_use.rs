@@ -45,7 +45,7 @@ pub(super) fn detection() -> SwitchedConfig {
         ..Rule::default()
     };
     let on = Config { request_rules: CREDENTIAL_HEADERS.map(rule).into(), ..Config::default() };
-    SwitchedConfig { config: any(&Config::default()), on: any(&on), off: None }
+    SwitchedConfig { config: any(&Config::default()), per_route: Some(any(&on)), per_host: None }
 }
 
 /// Enables `pooled` only for requests without such credentials, and `single_use` only for those with them.

@@ -393,3 +393,41 @@ proptest! {
         }
     }
 }
+
+/// The first rule on two listeners of one table, in the version given for each.
+fn table_of_two_listeners(kinds: [RuleKind; 2]) -> Arc<Resource> {
+    let listener = |(name, kind): (&str, RuleKind)| {
+        let listener = ListenerBuilder::new(origin("Gateway", "web".to_owned()), name);
+        listener.hostname(&format!("{name}.test")).routes(routes(&[kind])).build()
+    };
+    let listeners: Vec<_> = ["a", "b"].into_iter().zip(kinds).map(listener).collect();
+    let mut model = Model::default();
+    let address = BindAddress::tcp(Ipv4Addr::LOCALHOST.into(), 80);
+    model.ports.insert(address, Arc::new(Port { listeners: listeners.into() }));
+    for key in kinds.into_iter().filter_map(backend).map(|name| cluster(&name)) {
+        Arc::make_mut(&mut model.clusters).insert(key.clone(), Arc::new(Cluster::new(key, None)));
+    }
+    let mut translator = Translator::new(Settings::default());
+    Arc::clone(translator.update(&Arc::new(model)).of(ResourceType::Routes).next().unwrap())
+}
+
+#[test]
+fn a_rule_that_is_faulty_on_one_listener_is_dropped_until_it_is_fixed_there() {
+    use RuleKind::{BadAction, Failing, Good};
+    let (mut search, mut accepted) = (RuleSearch::default(), None);
+    for (kinds, expected) in [
+        ([Good(0), Good(0)], [Good(0), Good(0)]),
+        ([BadAction, Good(0)], [Failing, Failing]),
+        ([Good(1), Good(0)], [Good(1), Good(0)]),
+    ] {
+        let complete = table_of_two_listeners(kinds);
+        let mut variant = search.variant(&complete, accepted.as_ref());
+        while contains(&variant, BAD) {
+            assert_eq!(search.nack(&variant, "no"), NackOutcome::Continue);
+            variant = search.variant(&complete, accepted.as_ref());
+        }
+        search.ack(&variant.version);
+        assert_eq!(variant.version, table_of_two_listeners(expected).version, "{kinds:?}");
+        accepted = Some(Arc::clone(&variant.version));
+    }
+}

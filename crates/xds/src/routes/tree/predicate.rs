@@ -13,6 +13,7 @@ use envoy_types::pb::xds::r#type::matcher::v3::{RegexMatcher, StringMatcher};
 
 use super::header;
 use super::radix::Node;
+use crate::routes::cookie;
 use crate::routes::matching::path_regex_with_query;
 
 pub(super) use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::Predicate;
@@ -40,7 +41,9 @@ impl Conditions {
         if !spec.query_parameters.is_empty() {
             return None;
         }
-        let others = spec.headers.iter().map(from_header_matcher).collect::<Option<Vec<_>>>()?;
+        let cookies = spec.cookies.iter().map(|spec| Some(matching("cookie", cookie::expression(spec)?)));
+        let others =
+            spec.headers.iter().map(from_header_matcher).chain(cookies).collect::<Option<Vec<_>>>()?;
         Some(Conditions { path_kind: path_kind(spec.path_specifier.as_ref()?)?, others })
     }
 

@@ -1,0 +1,71 @@
+//! What a rule adds to a backend's cluster: credentials to inject, and other clusters to fall back to.
+
+use envoy_types::pb::envoy::config::cluster::v3::Cluster as EnvoyCluster;
+use envoy_types::pb::envoy::config::cluster::v3::cluster::{
+    ClusterDiscoveryType, CustomClusterType, LbPolicy,
+};
+use envoy_types::pb::envoy::extensions::clusters::aggregate::v3::ClusterConfig as AggregateConfig;
+use envoy_types::pb::envoy::extensions::clusters::composite::v3::ClusterConfig as CompositeConfig;
+use envoy_types::pb::envoy::extensions::clusters::composite::v3::cluster_config::ClusterEntry;
+use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::HttpFilter;
+use portcullis_model::CredentialInjection;
+use serde::Serialize;
+
+use crate::filters::credential;
+use crate::values::{any, http_filter};
+
+/// The additions to a cluster. Its name has their digest, which does not depend on a credential's value.
+#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+pub(crate) struct ClusterExtension {
+    /// Injected by upstream filters, in this order.
+    pub(crate) credentials: Vec<CredentialInjection>,
+    /// If set, the cluster has no endpoints of its own.
+    pub(crate) members: Option<ClusterMembers>,
+}
+
+/// The names of the clusters whose endpoints a cluster uses.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub(crate) enum ClusterMembers {
+    /// Each gets the traffic that the earlier ones are not healthy enough for (an aggregate cluster).
+    ByHealth(Vec<String>),
+    /// One for each attempt (a composite cluster).
+    ByAttempt(Vec<String>),
+}
+
+impl ClusterExtension {
+    /// The upstream filters that inject the credentials.
+    pub(super) fn credential_injectors(&self) -> impl Iterator<Item = HttpFilter> {
+        let injector = |injection| {
+            http_filter("envoy.filters.http.credential_injector", &credential::injector(injection))
+        };
+        self.credentials.iter().map(injector)
+    }
+}
+
+impl ClusterMembers {
+    /// The cluster of these members. It keeps the settings of `first` that Envoy's router reads, such as its retry
+    /// policy and hash key; connections, load balancing and health checks are each member's own.
+    pub(super) fn cluster(&self, first: EnvoyCluster) -> EnvoyCluster {
+        let (name, config) = match self {
+            ClusterMembers::ByHealth(names) => {
+                ("envoy.clusters.aggregate", any(&AggregateConfig { clusters: names.clone() }))
+            }
+            ClusterMembers::ByAttempt(names) => {
+                let clusters = names.iter().map(|name| ClusterEntry { name: name.clone() }).collect();
+                ("envoy.clusters.composite", any(&CompositeConfig { clusters }))
+            }
+        };
+        let kind = CustomClusterType { name: name.to_owned(), typed_config: Some(config) };
+        EnvoyCluster {
+            name: first.name,
+            cluster_discovery_type: Some(ClusterDiscoveryType::ClusterType(kind)),
+            lb_policy: LbPolicy::ClusterProvided.into(),
+            connect_timeout: first.connect_timeout,
+            circuit_breakers: first.circuit_breakers,
+            typed_extension_protocol_options: first.typed_extension_protocol_options,
+            // Envoy rejects protocol options that rely on ALPN without it.
+            transport_socket: first.transport_socket,
+            ..EnvoyCluster::default()
+        }
+    }
+}

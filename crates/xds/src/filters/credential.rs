@@ -1,0 +1,55 @@
+//! Credential injection, as Envoy's `credential_injector` filter. The credential itself is an SDS Secret.
+//!
+//! That filter has no per-route configuration, so it must be created only for requests that may have the credential.
+//! A rule's credential is in its routes' chain. Where the backend is not known by then, the filter is an upstream
+//! filter of a cluster variant: for a backend's credential, and where a listener filter may still change the route.
+
+use envoy_types::pb::envoy::extensions::filters::http::credential_injector::v3::CredentialInjector;
+use envoy_types::pb::envoy::extensions::http::injected_credentials::generic::v3::Generic;
+use portcullis_model::{Action, CredentialInjection, Filter, Rule, WeightedBackend};
+
+use super::Translate;
+use super::chain::{EnvoyFilter, Scope, SwitchedConfig, is_route_final};
+use crate::routes::RuleContext;
+use crate::values::{any, extension};
+use crate::{names, secrets};
+
+impl Translate for &CredentialInjection {
+    fn http_filters(&self, index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+        if !is_route_final(context) || !matches!(rule.action, Action::Forward(_)) {
+            return Vec::new();
+        }
+        context.upstreams.use_credential(self);
+        vec![EnvoyFilter {
+            name: format!("rule/credential_injector/{index:02}/{}", names::digest(self)),
+            scope: Scope::Route,
+            config: SwitchedConfig { config: any(&injector(self)), per_route: None, per_host: None },
+        }]
+    }
+}
+
+/// The credentials that the cluster of a rule's backend injects, in order.
+pub(crate) fn for_cluster(
+    rule: &Rule,
+    backend: &WeightedBackend,
+    context: &RuleContext<'_>,
+) -> Vec<CredentialInjection> {
+    let of_rule = rule.filters.iter().filter(|_| !is_route_final(context));
+    let credential =
+        |filter: &Filter| if let Filter::Credential(one) = filter { Some(one.clone()) } else { None };
+    of_rule.chain(&backend.filters).filter_map(credential).collect()
+}
+
+/// The filter's configuration. While Envoy lacks the Secret, it responds 401.
+pub(crate) fn injector(injection: &CredentialInjection) -> CredentialInjector {
+    let source = Generic {
+        credential: Some(secrets::credential_reference(injection)),
+        header: injection.header.as_str().to_owned(),
+        ..Generic::default()
+    };
+    CredentialInjector {
+        overwrite: injection.overwrite,
+        allow_request_without_credential: false,
+        credential: Some(extension("envoy.http.injected_credentials.generic", &source)),
+    }
+}

@@ -1,0 +1,117 @@
+//! Session persistence, as Envoy's `stateful_session` filter. The session is the endpoint's address in base64.
+
+use std::time::Duration;
+
+use envoy_types::pb::envoy::config::core::v3::TypedExtensionConfig;
+use envoy_types::pb::envoy::extensions::filters::http::lua::v3::{Lua, LuaPerRoute, lua_per_route};
+use envoy_types::pb::envoy::extensions::filters::http::stateful_session::v3::stateful_session_per_route::Override;
+use envoy_types::pb::envoy::extensions::filters::http::stateful_session::v3::{
+    StatefulSession, StatefulSessionPerRoute,
+};
+use envoy_types::pb::envoy::extensions::http::stateful_session::cookie::v3::CookieBasedSessionState;
+use envoy_types::pb::envoy::extensions::http::stateful_session::header::v3::HeaderBasedSessionState;
+use envoy_types::pb::envoy::r#type::http::v3::Cookie;
+use envoy_types::pb::google::protobuf::value::Kind;
+use envoy_types::pb::google::protobuf::{Any, ListValue, Struct, Value};
+use portcullis_model::{Filter, Rule, SessionCarrier, SessionPersistence, WeightedBackend};
+
+use super::Translate;
+use super::chain::EnvoyFilter;
+use crate::names;
+use crate::routes::RuleContext;
+use crate::values::{any, duration, text};
+
+/// The names of the filters. Responses pass the script after Envoy has set the cookie.
+const SCRIPT_FILTER: &str = "session/0-cookie";
+const SESSION_FILTER: &str = "session/1-state";
+
+const SCRIPT: &str = include_str!("session/session_cookie.lua");
+
+impl Translate for &SessionPersistence {
+    fn http_filters(&self, _index: usize, _rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+        let filter = session_filter(&names::digest(self), enabled(self), context);
+        max_age_removal([*self].into_iter(), context).into_iter().chain([filter]).collect()
+    }
+}
+
+/// The filters of a rule whose backends have session persistence. [`backend_config`] enables them.
+pub(super) fn for_backends(rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+    let sessions = || rule.backends().iter().filter_map(session_of);
+    if sessions().next().is_none() {
+        return Vec::new();
+    }
+    max_age_removal(sessions(), context).into_iter().chain([backends_filter(context)]).collect()
+}
+
+/// The per-route configuration for requests to a backend with session persistence.
+pub(crate) fn backend_config(backend: &WeightedBackend, context: &RuleContext<'_>) -> Option<(String, Any)> {
+    let settings = StatefulSessionPerRoute { r#override: Some(enabled(session_of(backend)?)) };
+    Some((backends_filter(context).name, any(&settings)))
+}
+
+fn session_of(backend: &WeightedBackend) -> Option<&SessionPersistence> {
+    backend
+        .filters
+        .iter()
+        .find_map(|filter| if let Filter::Session(session) = filter { Some(session) } else { None })
+}
+
+fn backends_filter(context: &RuleContext<'_>) -> EnvoyFilter {
+    session_filter("backends", Override::Disabled(true), context)
+}
+
+fn session_filter(key: &str, settings: Override, context: &RuleContext<'_>) -> EnvoyFilter {
+    let settings = any(&StatefulSessionPerRoute { r#override: Some(settings) });
+    EnvoyFilter::with_settings(SESSION_FILTER, key, any(&StatefulSession::default()), settings, context)
+}
+
+fn enabled(session: &SessionPersistence) -> Override {
+    let (carrier, state) = match &session.carrier {
+        SessionCarrier::Cookie { name, path, .. } => {
+            // Envoy counts whole seconds, and zero would mean no timeout.
+            let ttl = session.absolute_timeout.map(|timeout| duration(timeout.max(Duration::from_secs(1))));
+            let cookie =
+                Cookie { name: name.to_string(), path: path.to_string(), ttl, attributes: Vec::new() };
+            ("cookie", any(&CookieBasedSessionState { cookie: Some(cookie) }))
+        }
+        SessionCarrier::Header(name) => {
+            ("header", any(&HeaderBasedSessionState { name: name.as_str().to_owned() }))
+        }
+    };
+    let state = TypedExtensionConfig {
+        name: format!("envoy.http.stateful_session.{carrier}"),
+        typed_config: Some(state),
+    };
+    Override::StatefulSession(StatefulSession { session_state: Some(state), ..StatefulSession::default() })
+}
+
+/// The filter for session cookies with a timeout, if there are any. Envoy puts the timeout in the cookie's value, but
+/// also in its `Max-Age`, which would make it permanent.
+fn max_age_removal<'s>(
+    sessions: impl Iterator<Item = &'s SessionPersistence>,
+    context: &RuleContext<'_>,
+) -> Option<EnvoyFilter> {
+    let cookies = sessions.filter_map(|session| match &session.carrier {
+        SessionCarrier::Cookie { name, permanent: false, .. } => session.absolute_timeout.map(|_| &**name),
+        SessionCarrier::Cookie { .. } | SessionCarrier::Header(_) => None,
+    });
+    let cookies: Vec<&str> = cookies.collect();
+    if cookies.is_empty() {
+        return None;
+    }
+    let values =
+        cookies.iter().map(|name| Value { kind: Some(Kind::StringValue((*name).to_owned())) }).collect();
+    let list = Value { kind: Some(Kind::ListValue(ListValue { values })) };
+    let settings = any(&LuaPerRoute {
+        filter_context: Some(Struct { fields: [("names".to_owned(), list)].into() }),
+        r#override: Some(lua_per_route::Override::SourceCode(text(SCRIPT.to_owned()))),
+        ..LuaPerRoute::default()
+    });
+    Some(EnvoyFilter::with_settings(
+        SCRIPT_FILTER,
+        &names::digest(&cookies),
+        any(&Lua::default()),
+        settings,
+        context,
+    ))
+}

@@ -1,0 +1,107 @@
+//! The weighted clusters that a rule's requests go to.
+//!
+//! Without fallback backends, each backend is one destination. With them, each pair of a primary and a fallback backend is
+//! one: an aggregate cluster that moves to the fallback as that primary loses healthy endpoints.
+
+use portcullis_model::{ClusterKey, Rule, Target, WeightedBackend};
+
+use super::RuleContext;
+use crate::clusters::extension::{ClusterExtension, ClusterMembers};
+use crate::filters::credential;
+use crate::limits::MAX_FAILOVER_ATTEMPTS;
+use crate::names;
+
+/// The sum of the weights of pairs.
+const TOTAL_WEIGHT: u128 = 1_000_000;
+
+/// A cluster with its share of a rule's requests.
+pub(super) struct Destination<'r> {
+    /// The backend whose filters apply.
+    pub(super) backend: &'r WeightedBackend,
+    pub(super) weight: u32,
+    pub(super) cluster: String,
+}
+
+/// The destinations of a rule. Empty if no backend has a weight.
+pub(super) fn for_rule<'r>(rule: &'r Rule, context: &RuleContext<'_>) -> Vec<Destination<'r>> {
+    let weighted = rule.backends().iter().filter(|backend| backend.weight > 0);
+    let (mut fallbacks, mut primaries): (Vec<_>, Vec<_>) = weighted.partition(|backend| backend.is_fallback);
+    if primaries.is_empty() {
+        primaries = std::mem::take(&mut fallbacks);
+    }
+    fallbacks.retain(|backend| backend.cluster().is_some());
+    if fallbacks.is_empty() {
+        let alone = |backend: &'r WeightedBackend| Destination {
+            backend,
+            weight: backend.weight,
+            cluster: cluster(rule, backend, &[], context),
+        };
+        return primaries.into_iter().map(alone).collect();
+    }
+    let sum = |backends: &[&WeightedBackend]| backends.iter().map(|one| u128::from(one.weight)).sum::<u128>();
+    let total = sum(&primaries) * sum(&fallbacks);
+    let mut destinations = Vec::new();
+    for backend in primaries {
+        for _ in 0..fallbacks.len() {
+            // The other fallbacks follow, in case this one is unhealthy too.
+            let share =
+                u128::from(backend.weight) * u128::from(fallbacks.first().map_or(0, |first| first.weight));
+            let weight = u32::try_from(share * TOTAL_WEIGHT / total.max(1)).unwrap_or_default().max(1);
+            destinations.push(Destination {
+                backend,
+                weight,
+                cluster: cluster(rule, backend, &fallbacks, context),
+            });
+            fallbacks.rotate_left(1);
+        }
+    }
+    destinations
+}
+
+/// The name of the cluster for a backend that falls back to these others, in order.
+fn cluster(
+    rule: &Rule,
+    backend: &WeightedBackend,
+    fallbacks: &[&WeightedBackend],
+    context: &RuleContext<'_>,
+) -> String {
+    let key = match &backend.target {
+        Target::Cluster(key) => key,
+        Target::Fail(failure) if failure.status == 503 => return names::NO_ENDPOINTS.to_owned(),
+        Target::Fail(_) => return names::MISSING_CLUSTER.to_owned(),
+    };
+    let credentials = credential::for_cluster(rule, backend, context);
+    // Credentials are injected before a member is selected, and one backend's must not reach another.
+    if fallbacks.iter().any(|fallback| credential::for_cluster(rule, fallback, context) != credentials) {
+        return names::MISSING_CLUSTER.to_owned();
+    }
+    let fallbacks: Vec<&ClusterKey> = fallbacks.iter().filter_map(|fallback| fallback.cluster()).collect();
+    let members = (!fallbacks.is_empty()).then(|| members(rule, key, &fallbacks, context));
+    context.backend_cluster(key, rule, ClusterExtension { credentials, members })
+}
+
+fn members(
+    rule: &Rule,
+    primary: &ClusterKey,
+    fallbacks: &[&ClusterKey],
+    context: &RuleContext<'_>,
+) -> ClusterMembers {
+    let member = |key: &&ClusterKey| context.backend_cluster(key, rule, ClusterExtension::default());
+    let by_health = |keys: &[&ClusterKey]| ClusterMembers::ByHealth(keys.iter().map(member).collect());
+    let preferring_primary = [&[primary], fallbacks].concat();
+    let Some(retry) = rule.retry.as_ref().filter(|retry| retry.options.attempts_per_priority > 0) else {
+        return by_health(&preferring_primary);
+    };
+    // An aggregate cluster ignores Envoy's retry priority plugin, so the attempts alternate between two of them.
+    let aggregate = |keys: &[&ClusterKey]| {
+        let extension = ClusterExtension { credentials: Vec::new(), members: Some(by_health(keys)) };
+        context.backend_cluster(primary, rule, extension)
+    };
+    let (first, second) = (aggregate(&preferring_primary), aggregate(&[fallbacks, &[primary]].concat()));
+    let for_attempt = |attempt: u32| {
+        if (attempt / retry.options.attempts_per_priority).is_multiple_of(2) { &first } else { &second }
+    };
+    ClusterMembers::ByAttempt(
+        (0..=retry.attempts).take(MAX_FAILOVER_ATTEMPTS).map(for_attempt).cloned().collect(),
+    )
+}

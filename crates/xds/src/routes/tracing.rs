@@ -1,0 +1,23 @@
+//! A rule's overrides of its listener's tracing.
+
+use envoy_types::pb::envoy::config::route::v3::Tracing;
+use portcullis_model::{Listener, Rule};
+
+use crate::listeners::tracing::{custom_tag, millionths};
+
+/// The tracing of a rule's routes. `None` if it is the listener's.
+pub(super) fn for_rule(rule: &Rule, listener: &Listener) -> Option<Tracing> {
+    let own = rule.options.as_ref()?.tracing.as_ref()?;
+    // `tuning` holds the listener's options.
+    let inherited = listener.tuning.tracing.as_ref()?;
+    let names = own.span_names.as_ref();
+    // A share that a route leaves unset would be 100 %, not the listener's. Tags and names are inherited by Envoy.
+    Some(Tracing {
+        client_sampling: Some(millionths(own.client_share.unwrap_or(inherited.client_share))),
+        random_sampling: Some(millionths(own.random_share.unwrap_or(inherited.random_share))),
+        overall_sampling: Some(millionths(own.overall_share.unwrap_or(inherited.overall_share))),
+        custom_tags: own.tags.iter().map(|(name, tag)| custom_tag(name, tag)).collect(),
+        operation: names.map(|names| names.request.as_str().to_owned()).unwrap_or_default(),
+        upstream_operation: names.map(|names| names.attempt.as_str().to_owned()).unwrap_or_default(),
+    })
+}

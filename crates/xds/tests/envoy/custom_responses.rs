@@ -1,0 +1,112 @@
+//! Direct responses and response overrides, from the model to a real Envoy.
+
+use std::ops::RangeInclusive;
+
+use portcullis_model::{
+    Action, CustomResponse, Filter, HeaderModifier, HeaderMutations, HeaderValue, OverrideAction,
+    OverrideRule, PathRewrite, Redirect, ReplacementPath, ResponseBody, ResponseOverride, ResponseSource,
+    StringMatch,
+};
+
+use crate::gateway::{Gateway, body, edited, filtered, format, name, split, values};
+
+fn text(status: Option<u16>, text: &str) -> CustomResponse {
+    let body = Some(ResponseBody::Text(format(text)));
+    CustomResponse { status, content_type: None, headers: HeaderMutations::default(), body }
+}
+
+fn replace(statuses: RangeInclusive<u16>, source: ResponseSource, with: CustomResponse) -> OverrideRule {
+    OverrideRule {
+        statuses: vec![statuses],
+        headers: Vec::new(),
+        source,
+        action: OverrideAction::Respond(with),
+    }
+}
+
+#[tokio::test]
+async fn a_direct_response_expands_operators_only_in_format_strings() {
+    let Some(mut gateway) = Gateway::start().await else { return };
+    let header = |key: &str, value: &str| (name(key), format(value));
+    let headers = HeaderMutations {
+        add: vec![
+            header("x-add", "1"),
+            header("x-add", "%REQ(:METHOD)%"),
+            header("x-set", "lost"),
+            header("x-gone", "1"),
+        ],
+        set: vec![header("x-set", "100%%"), header("x-modified", "1")],
+        add_if_absent: vec![header("x-add", "lost"), header("x-default", "1")],
+        remove_matching: vec![StringMatch::Suffix("gone".into())],
+        ..HeaderMutations::default()
+    };
+    let response = CustomResponse {
+        content_type: HeaderValue::new(b"text/x-%a%"),
+        headers,
+        ..text(Some(201), "%REQ(:PATH)% 5%%")
+    };
+    let modifier = HeaderModifier { set: Vec::new(), add: Vec::new(), remove: vec![name("x-modified")] };
+    let bytes = b"%a\xff\x00%".repeat(2000);
+    let binary = CustomResponse { body: Some(ResponseBody::Binary(bytes.clone())), ..text(None, "") };
+    let routes = vec![
+        edited("/text", |rule| {
+            (rule.filters, rule.action) =
+                (vec![Filter::ResponseHeaders(modifier)], Action::Respond(Box::new(response)));
+        }),
+        edited("/binary", |rule| rule.action = Action::Respond(Box::new(binary))),
+    ];
+    gateway.serve(routes).await;
+    let response = gateway.get("/text", &[]).await;
+    assert_eq!((response.status().as_u16(), body(&response)), (201, "/text 5%"));
+    let names = ["content-type", "x-add", "x-set", "x-default", "x-gone", "x-modified", "location"];
+    assert_eq!(
+        names.map(|name| values(&response, name).join(",")),
+        ["text/x-%a%", "1,GET", "100%", "1", "", "", ""]
+    );
+    let response = gateway.get("/binary", &[]).await;
+    assert!(response.status() == 200 && *response.body() == bytes, "{response:?}");
+}
+
+#[tokio::test]
+async fn the_first_override_that_matches_replaces_the_response() {
+    let Some(mut gateway) = Gateway::start().await else { return };
+    let from_other = vec![(name("x-backend"), StringMatch::Prefix("oth".into()))];
+    let path = Some(PathRewrite::Full(ReplacementPath::new("/login").unwrap()));
+    let redirect =
+        OverrideAction::Redirect(Redirect { scheme: None, hostname: None, port: None, path, status: 302 });
+    let rules = vec![
+        OverrideRule { headers: from_other, ..replace(404..=404, ResponseSource::All, text(None, "other")) },
+        replace(404..=404, ResponseSource::All, text(None, "%RESPONSE_CODE% Oops")),
+        replace(403..=403, ResponseSource::All, text(Some(404), "")),
+        replace(500..=511, ResponseSource::Local, text(None, "local")),
+        replace(500..=511, ResponseSource::Backend, text(Some(200), "backend")),
+        OverrideRule { action: redirect, ..replace(401..=401, ResponseSource::All, text(None, "")) },
+    ];
+    let filters = vec![Filter::ResponseOverride(ResponseOverride { rules })];
+    let to = |backend: &str| {
+        edited(&format!("/{backend}"), |rule| {
+            (rule.filters, rule.action) = (filters.clone(), split([(backend, Vec::new())]));
+        })
+    };
+    gateway.set_endpoints("empty", &[]);
+    gateway
+        .serve(vec![filtered("", filters.clone()), to("other"), to("empty"), filtered("/plain", Vec::new())])
+        .await;
+    for (path, status, first_line) in [
+        ("/other/status/404", 404, "other"),
+        ("/status/404", 404, "404 Oops"),
+        ("/status/403", 404, ""),
+        ("/empty", 503, "local"),
+        ("/status/511", 200, "backend"),
+        ("/status/512", 512, "GET /status/512 HTTP/1.1"),
+        ("/status/401", 302, "GET /login HTTP/1.1"),
+        ("/plain/status/404", 404, "GET /plain/status/404 HTTP/1.1"),
+    ] {
+        let response = gateway.get(path, &[]).await;
+        assert_eq!(
+            (response.status().as_u16(), body(&response).lines().next().unwrap_or_default()),
+            (status, first_line),
+            "{path}"
+        );
+    }
+}
