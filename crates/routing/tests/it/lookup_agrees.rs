@@ -62,6 +62,7 @@ fn the_generator_reaches_every_verdict() {
     println!("{verdict_counts:#?}");
     let expected = [
         "Lost(Age)",
+        "Lost(Cookies)",
         "Lost(Headers)",
         "Lost(Hostname)",
         "Lost(MatchOrder)",
@@ -71,6 +72,7 @@ fn the_generator_reaches_every_verdict() {
         "Lost(PathLength)",
         "Lost(Query)",
         "Lost(RuleOrder)",
+        "Unmatched(Cookie(CookieMatch",
         "Unmatched(Header(HeaderMatch",
         "Unmatched(Method(",
         "Unmatched(Path)",
