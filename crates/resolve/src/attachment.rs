@@ -37,6 +37,13 @@ pub(crate) struct ParentListeners {
     attach_points: Vec<AttachPoint>,
 }
 
+impl ParentListeners {
+    /// The hostname of the listener with this name.
+    pub(crate) fn hostname(&self, listener: &str) -> Option<&HostPattern> {
+        self.attach_points.iter().find(|point| *point.name == *listener).map(|point| &point.hostname)
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct AttachPoint {
     name: Arc<str>,

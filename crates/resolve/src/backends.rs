@@ -4,6 +4,7 @@ mod endpoints;
 mod external;
 mod hints;
 mod protocols;
+mod routing;
 mod services;
 mod slices;
 
@@ -25,6 +26,7 @@ use crate::view::View;
 pub(crate) use endpoints::{EndpointsOf, address};
 pub(crate) use external::backend_outcome;
 pub(crate) use protocols::RouteProtocol;
+pub(crate) use routing::{Routing, rate_limit_cluster, with_routing};
 pub(crate) use slices::slice_outcome;
 
 /// Why a backendRef cannot be used. Its share of the traffic fails.
@@ -128,7 +130,7 @@ impl Query for BackendClusterKey {
     }
 }
 
-/// Query: a cluster's connection settings.
+/// Query: a cluster's connection settings. For a variant, those of the plain cluster that it is derived from.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ClusterOf {
     pub(crate) key: ClusterKey,
@@ -138,6 +140,13 @@ impl Query for ClusterOf {
     type Value = Arc<Cluster>;
 
     fn compute(&self, view: &View<'_>) -> Arc<Cluster> {
+        let plain = routing::plain_key(&self.key);
+        if plain != self.key {
+            return Arc::new(Cluster {
+                key: self.key.clone(),
+                ..Cluster::clone(&view.get(&ClusterOf { key: plain }))
+            });
+        }
         Arc::new(Cluster::new(self.key.clone(), tls(view, &self.key)))
     }
 }

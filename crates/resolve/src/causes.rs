@@ -270,6 +270,18 @@ causes! {
     POLICY_NO_TARGET = "PC0451" Warning "",
         "a policy's target, or the section of it that the policy names, does not exist",
         "correct the name; targets are in the policy's namespace, and a section is a listener or a named rule";
+    POLICY_SECTION_NOT_FOUND = "PC0452" Error "TargetNotFound",
+        "the target has no listener or rule with the name that the policy gives, so the policy does not attach to it",
+        "correct sectionName, or give the rule that name";
+    POLICY_DEPRECATED_FIELD = "PC0453" Warning "DeprecatedField",
+        "a field of the policy is deprecated; it still has its effect",
+        "use the replacement named in the message";
+    POLICY_FIELD_IGNORED = "PC0454" Warning "IgnoredField",
+        "a field of a policy or of backendSettings has no effect, on this engine or beside the other fields",
+        "remove the field, or follow the message";
+    RATE_LIMIT_SERVICE_MISSING = "PC0455" Error "Invalid",
+        "a global rate limit needs a rate limit service, so the policy's targets get no traffic",
+        "run Envoy's rate limit service and give its address with --rate-limit-service, or use rateLimit.local";
     // Backends and grants.
     BACKEND_NOT_FOUND = "PC0501" Error "BackendNotFound",
         "the backend does not exist",
@@ -306,7 +318,7 @@ causes! {
         "refer to a Service, or allow the network with --allow-backend";
     POLICY_CONFLICTED = "PC0512" Error "Conflicted",
         "another policy takes precedence for the target, because it is older or first by name",
-        "remove one of the policies, or limit one to a port with sectionName";
+        "remove one of the policies, or limit one to a port, listener or rule with sectionName";
     POLICY_TARGET_NOT_FOUND = "PC0513" Error "TargetNotFound",
         "the policy's target or its named port does not exist; a backend that the policy was meant for gets no traffic",
         "refer to a Service in the policy's namespace, or to one of its ports by name";

@@ -2,14 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use portcullis_api::Kind;
 use portcullis_model::{
-    CipherSuite, Curve, FilterKinds, LogSubject, Named, SignatureScheme, TlsVersion, UpstreamScope,
+    CipherSuite, Curve, EndpointAddress, FilterKinds, LogSubject, Named, SignatureScheme, TlsVersion,
+    UpstreamScope,
 };
 
 use crate::envoy_proxy::{self, BootstrapValidator, FieldEffect};
 use crate::listeners::Protocol;
+use crate::policies::{IGNORED_BY_ENVOY, IGNORED_BY_NATIVE, IgnoredField};
 
 /// The `controllerName` of GatewayClasses that the native data plane serves.
 pub const NATIVE_CONTROLLER: &str = "portcullis.dev/gateway-controller";
@@ -31,6 +34,33 @@ pub struct Engine {
     /// Whether ports count as bound without a report from the engine. For commands that show statuses without
     /// serving.
     pub assume_bound: bool,
+    /// The service that counts global rate limits. Without one, a policy that has such a limit is invalid.
+    pub rate_limit_service: Option<RateLimitService>,
+}
+
+/// An instance of Envoy's rate limit service, reached by gRPC in plaintext.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RateLimitService {
+    /// Where it listens. The operator chooses it, so [`Engine::upstreams`] does not restrict it.
+    pub address: EndpointAddress,
+    /// The time allowed for its response.
+    pub timeout: Duration,
+    /// Whether requests get 500 when it fails. Otherwise they pass.
+    pub fail_closed: bool,
+}
+
+impl RateLimitService {
+    /// The service at `host:port`, with Envoy's defaults: a timeout of 20 ms, and failing open. `None` if the address
+    /// has no host or no port.
+    #[must_use]
+    pub fn at(address: &str) -> Option<RateLimitService> {
+        let named = || {
+            let (host, port) = address.rsplit_once(':').filter(|(host, _)| !host.contains(':'))?;
+            EndpointAddress::from_dns_name(host, port.parse().ok()?)
+        };
+        let address = address.parse().ok().map(EndpointAddress::Socket).or_else(named)?;
+        Some(RateLimitService { address, timeout: Duration::from_millis(20), fail_closed: false })
+    }
 }
 
 /// Where an engine runs, which decides which Gateways share addresses.
@@ -91,6 +121,8 @@ pub struct Capabilities {
     pub bootstrap: Option<BootstrapValidator>,
     /// The effect of each EnvoyProxy field, by path below `spec`.
     pub envoy_proxy: BTreeMap<&'static str, FieldEffect>,
+    /// The fields of policies that it cannot honour.
+    pub ignored_policy_fields: &'static [IgnoredField],
 }
 
 /// The Gateway API features that the native data plane supports.
@@ -190,6 +222,7 @@ impl Capabilities {
             every_telemetry_format: false,
             bootstrap: None,
             envoy_proxy: envoy_proxy::native(),
+            ignored_policy_fields: IGNORED_BY_NATIVE,
         }
     }
 }
@@ -209,6 +242,7 @@ impl Capabilities {
         envoy.envoy_log_operators = true;
         envoy.every_telemetry_format = true;
         envoy.envoy_proxy = envoy_proxy::envoy();
+        envoy.ignored_policy_fields = IGNORED_BY_ENVOY;
         envoy
     }
 }
@@ -233,6 +267,7 @@ impl Engine {
             upstreams: UpstreamScope::Anywhere,
             placement: Placement::Machine,
             assume_bound: false,
+            rate_limit_service: None,
         }
     }
 

@@ -5,6 +5,7 @@
 
 mod access_logs;
 mod arguments;
+mod backend_settings;
 mod bootstrap;
 mod collectors;
 mod effect;
@@ -22,6 +23,8 @@ mod settings;
 mod tracing;
 mod upstream_tls;
 
+pub(crate) use access_logs::envoy_only_operators;
+pub(crate) use backend_settings::collector_clusters;
 pub use bootstrap::BootstrapValidator;
 pub use effect::FieldEffect;
 pub(crate) use effect::{adjust_for_fleets, adjust_for_single_process, envoy, native};
@@ -32,3 +35,4 @@ pub(crate) use parameters::{class_parameters, gateway_parameters};
 pub(crate) use process::UsesClusterIps;
 pub use process::process_settings;
 pub(crate) use settings::{ProxyConfigOf, SettingsOf};
+pub(crate) use tracing::{custom_tag, sampling_fraction_of};

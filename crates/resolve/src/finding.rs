@@ -139,6 +139,9 @@ pub(crate) mod condition {
     pub(crate) const OVERLAPPING_TLS: &str = "OverlappingTLSConfig";
     pub(crate) const PARTIALLY_INVALID: &str = "PartiallyInvalid";
     pub(crate) const SUPPORTED_VERSION: &str = "SupportedVersion";
+    pub(crate) const OVERRIDDEN: &str = "Overridden";
+    pub(crate) const MERGED: &str = "Merged";
+    pub(crate) const AGGREGATED: &str = "Aggregated";
     pub(crate) const WARNING: &str = "Warning";
     pub(crate) const ADDRESSES_ASSIGNED: &str = "AddressesAssigned";
     /// Our own type, since the Gateway API has none for this.

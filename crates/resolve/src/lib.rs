@@ -6,19 +6,23 @@
 //! Read in this order: `resolver` (the entry points), `gateway_classes` and `gateways` (what we manage), `listeners` and
 //! `listener_sets` (which listeners are accepted), `attachment` (which routes attach to them), `routes` with
 //! `http_routes`, `grpc_routes` and `l4_routes` (rules), `filters` (one module per filter), `backends` (clusters and
-//! endpoints), `policies` (attachment of every policy kind), `backend_tls`, `grants`, `certificates`, `tls_options` and
-//! `envoy_proxy`. `causes` is the table of all diagnostics. `memo` and `aggregate` make resolution incremental.
+//! endpoints), `policies` (attachment of every policy kind), `backend_tls`, `backend_traffic` with `cluster_settings`,
+//! `grants`, `certificates`, `tls_options` and `envoy_proxy`.
+//! `causes` is the table of all diagnostics. `memo` and `aggregate` make resolution incremental.
 #![forbid(unsafe_code)]
 
 mod age;
 mod aggregate;
 mod attachment;
 mod backend_tls;
+mod backend_traffic;
 mod backends;
 mod ca_bundles;
 mod causes;
 mod certificates;
 mod client_validation;
+mod cluster_settings;
+mod custom_response;
 mod deprecated;
 mod engine;
 mod engine_rejections;
@@ -30,6 +34,7 @@ mod gateways;
 mod grants;
 mod grpc_routes;
 mod http_routes;
+mod json_paths;
 mod l4_routes;
 mod listener_sets;
 mod listeners;
@@ -48,7 +53,9 @@ mod view;
 
 pub use causes::{CAUSES, Cause};
 pub use deprecated::*;
-pub use engine::{Capabilities, ENVOY_CONTROLLER, Engine, NATIVE_CONTROLLER, Placement, Source};
+pub use engine::{
+    Capabilities, ENVOY_CONTROLLER, Engine, NATIVE_CONTROLLER, Placement, RateLimitService, Source,
+};
 pub use envoy_proxy::{
     BootstrapValidator, FieldEffect, MetricCollector, process_metric_collectors, process_settings,
 };
@@ -56,5 +63,6 @@ pub use gateways::FleetSettings;
 pub use listeners::Protocol;
 pub use outcome::Status;
 pub use pattern_budget::PATTERN_BUDGET_BYTES;
+pub use policies::IgnoredField;
 pub use resolver::{Changed, Resolved, Resolver, resolve};
 pub use status_size::{MAX_MESSAGE_BYTES, MAX_STATUS_MESSAGE_BYTES};

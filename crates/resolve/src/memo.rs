@@ -64,6 +64,8 @@ pub(crate) trait Query: Clone + Eq + Hash + Debug + Send + Sync + 'static {
 /// other queries and in this order, so each may depend, even indirectly, only on earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Barrier {
+    /// Whether any policy of a kind exists, and the selectors of a policy. Every route may read them.
+    PolicyTargets,
     /// Whether any policy of a security-relevant kind exists.
     ProtectingKinds,
     /// The policies that are not in effect.

@@ -1,26 +1,54 @@
 //! Policy attachment, shared by BackendTLSPolicy and Envoy Gateway's policies.
 //!
 //! These modules work for any policy kind: [`targets`] and [`selectors`] (which objects a policy attaches to),
-//! [`precedence`] (which policy wins), [`ancestors`] (its status entries) and [`ancestor_limit`] (what happens when
-//! they do not fit). A kind's own module resolves its settings and conditions, as
-//! [`backend_tls`](crate::backend_tls) does.
+//! [`precedence`] (which policy wins on a target) and [`ancestors`] (its status entries). [`ancestor_limit`] is
+//! Gateway API's rule for entries that do not fit.
 //!
-//! Envoy Gateway's kinds are not enforced yet ([`unenforced`]). A security-relevant policy ([`protection`])
+//! For Envoy Gateway's kinds, [`hierarchy`] decides among the policies of a rule, route, listener and Gateway, and
+//! [`mod@provenance`] records the result. [`status`] writes their conditions, from [`target_state`] and [`overrides`].
+//! A kind's own module, such as [`backend_traffic`], converts its settings with a [`Validator`].
+//!
+//! Some kinds are not enforced yet ([`unenforced`]). A security-relevant policy ([`protection`])
 //! therefore blocks the traffic of its targets ([`blocks`]), and any other gets a warning. Precedence is not
 //! considered, since a more specific policy could not be enforced either.
 
 mod ancestor_limit;
 mod ancestors;
 mod blocks;
+mod hierarchy;
+mod ignored_fields;
+mod overrides;
 mod precedence;
 mod protection;
+mod provenance;
 mod selectors;
+mod status;
+mod target_state;
 mod targets;
 mod unenforced;
+mod validator;
 
+use portcullis_api::{Kind, ObjectKey};
+
+use crate::backend_traffic;
+use crate::outcome::Outcome;
+use crate::view::View;
 pub(crate) use ancestor_limit::{UnappliedPolicies, enforced_status};
 pub(crate) use ancestors::reference as ancestor_reference;
 pub(crate) use blocks::{PolicyBlock, blocks_on, blocks_on_listener, report_blocks};
+pub(crate) use hierarchy::{AppliedPolicy, AttachedPolicy, any_exists, listener_policies, section_policies};
+pub use ignored_fields::IgnoredField;
+pub(crate) use ignored_fields::{IGNORED_BY_ENVOY, IGNORED_BY_NATIVE, ignored_fields};
 pub(crate) use precedence::{effective_policy, winner};
-pub(crate) use targets::{Target, mistargeted_policy};
-pub(crate) use unenforced::outcome;
+pub(crate) use provenance::{provenance, settings};
+pub(crate) use status::{PolicyUse, policy_outcome};
+pub(crate) use targets::{Target, mistargeted_policy, sections};
+pub(crate) use validator::Validator;
+
+/// The status and diagnostics of one of Envoy Gateway's policies, rejected or not.
+pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
+    match key.kind {
+        Kind::BackendTrafficPolicy => backend_traffic::outcome(view, key),
+        _ => unenforced::outcome(view, key),
+    }
+}

@@ -15,6 +15,7 @@ use portcullis_api::k8s_openapi::api::certificates::v1::ClusterTrustBundle;
 use portcullis_api::k8s_openapi::api::core::v1::{ConfigMap, Namespace, Service};
 use portcullis_api::k8s_openapi::api::discovery::v1::EndpointSlice;
 use portcullis_api::listener_set::ListenerSet;
+use portcullis_api::policy::BackendTrafficPolicy;
 use portcullis_api::reference_grant::ReferenceGrant;
 use portcullis_api::secret::Secret;
 use portcullis_api::{Kind, Object, ObjectKey};
@@ -109,6 +110,7 @@ impl<'a> View<'a> {
         http_route: HttpRoute;
         reference_grant: ReferenceGrant;
         backend_tls_policy: BackendTlsPolicy;
+        backend_traffic_policy: BackendTrafficPolicy;
         backend: Backend;
         envoy_proxy: EnvoyProxy;
         service: Service;

@@ -9,6 +9,7 @@ tests:
   access logs: testing/e2e/tests/e2e/access_logs.rs
   cases: crates/resolve/tests/cases/envoy_proxies.yaml
   tuning: crates/resolve/tests/cases/envoy_tuning.yaml
+  traffic: crates/resolve/tests/cases/backend_traffic_settings.yaml
   backend tls: testing/e2e/tests/e2e/backend_tls_offered.rs
   fleets: crates/fleet/tests/objects/settings.yaml
   options: crates/portcullis/src/options/data_plane.rs
@@ -38,7 +39,11 @@ rows:
   native fleets: "fleets: the minimum drain time is capped by the timeout"
   envoy: "process: envoy_starts_and_stops_as_the_envoy_proxy_configures"
   envoy fleets: "fleets: Deployment settings"
-- fields: [dynamicModules, lua, luaValidation]
+- fields: [dynamicModules]
+  whole: true
+  native: PC0350
+  envoy: "traffic: a dynamic module must be among the EnvoyProxy's dynamicModules"
+- fields: [lua, luaValidation]
   native: PC0350
   envoy: PC0353
 - fields: [extraArgs]
@@ -165,13 +170,9 @@ rows:
   native: refused
   envoy: refused
 - fields:
-  - telemetry.accessLog.settings[].sinks[].als.backendSettings
-  - telemetry.accessLog.settings[].sinks[].openTelemetry.backendSettings
   - telemetry.accessLog.settings[].sinks[].openTelemetry.host
-  - telemetry.tracing.provider.backendSettings
   - telemetry.tracing.provider.host
   - telemetry.metrics.clusterStatName
-  - telemetry.metrics.sinks[].openTelemetry.backendSettings
   - telemetry.metrics.sinks[].openTelemetry.host
   native: PC0352
   envoy: PC0352
@@ -206,8 +207,19 @@ rows:
   native: PC0352 above
   envoy: *sent
 - fields: [telemetry.healthCheckLog]
-  native: PC0353
-  envoy: PC0353
+  native: &health_log "traffic: the EnvoyProxy's healthCheckLog is the default, and in a cluster only it may name a file"
+  envoy: *health_log
+- fields:
+  - telemetry.accessLog.settings[].sinks[].openTelemetry.backendSettings
+  - telemetry.metrics.sinks[].openTelemetry.backendSettings
+  - telemetry.tracing.provider.backendSettings
+  whole: true
+  native: &backend_settings "traffic: the backendSettings of a collector are a variant of its cluster"
+  envoy: *backend_settings
+- fields: ["telemetry.accessLog.settings[].sinks[].als.backendSettings"]
+  whole: true
+  native: PC0352 above
+  envoy: *backend_settings
 - fields: [telemetry.metrics.enableVirtualHostStats, telemetry.metrics.enablePerEndpointStats, telemetry.metrics.enableRequestResponseSizesStats]
   native: PC0352
   envoy: "telemetry: only_enabled_statistics_exist"

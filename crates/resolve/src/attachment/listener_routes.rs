@@ -93,7 +93,9 @@ impl Aggregate for RoutesOf {
                 attached_route.listeners(&self.parent).filter(|name| is_attached || !stays_attached(*name))
             {
                 let attached = combined.entry(Arc::clone(name)).or_default();
-                attached.set(route, is_attached);
+                let variant =
+                    attached_route.variants.as_ref().and_then(|variants| variants.on(&self.parent, name));
+                attached.set(variant.unwrap_or(route), is_attached);
                 let is_invalid = is_attached && !attached_route.is_accepted();
                 if is_invalid || !attached.invalid.is_empty() {
                     attached.invalid.update(route.origin().clone(), |_| is_invalid.then_some(()));

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use portcullis_api::ObjectKey;
 
 use super::{Attachment, Attachments};
+use crate::backend_traffic::RouteVariants;
 use crate::memo::Query;
 use crate::routes::{ResolvedRoute, ResolvedRouteOf, ServedRoute};
 use crate::view::View;
@@ -19,17 +20,30 @@ pub(crate) struct AttachedRouteOf {
 pub(crate) struct AttachedRoute {
     pub(crate) resolved_route: Arc<Option<ResolvedRoute>>,
     pub(crate) attachments: Vec<Attachment>,
+    /// What each listener serves in place of the resolved route, if a BackendTrafficPolicy governs it on any.
+    pub(crate) variants: Option<Box<RouteVariants>>,
 }
 
 impl Query for AttachedRouteOf {
     type Value = AttachedRoute;
 
     fn compute(&self, view: &View<'_>) -> AttachedRoute {
-        AttachedRoute {
+        let mut attached = AttachedRoute {
             resolved_route: view.get(&ResolvedRouteOf { route: self.route.clone() }),
             // Computed inline: only policies query attachments separately, and a memo node would cost memory for
             // every route.
             attachments: Attachments { route: self.route.clone() }.compute(view),
+            variants: None,
+        };
+        attached.variants = attached
+            .served()
+            .and_then(|route| RouteVariants::of(view, &self.route, route, &attached.attachments));
+        attached
+    }
+
+    fn reuse(new: &mut AttachedRoute, old: &AttachedRoute) {
+        if let (Some(new), Some(old)) = (&mut new.variants, &old.variants) {
+            new.reuse(old);
         }
     }
 }

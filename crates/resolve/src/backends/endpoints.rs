@@ -11,8 +11,8 @@ use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::{Endpoint, EndpointAddress, EndpointState, Endpoints, EndpointsKey, Transport};
 
 use super::hints::Distribution;
+use super::routing::{RATE_LIMIT_SERVICE, Routing};
 use super::services::{find_port, uses_transport};
-use crate::envoy_proxy::UsesClusterIps;
 use crate::memo::Query;
 use crate::view::View;
 
@@ -31,10 +31,19 @@ impl Query for EndpointsOf {
     fn compute(&self, view: &View<'_>) -> Arc<Endpoints> {
         let origin = &self.key.origin;
         let object = |kind| ObjectKey::new(kind, &origin.namespace, Arc::clone(&origin.name));
+        if &*origin.kind == RATE_LIMIT_SERVICE {
+            let endpoints = view
+                .engine()
+                .rate_limit_service
+                .iter()
+                .map(|service| Endpoint::ready(service.address.clone()));
+            return Arc::new(Endpoints { key: self.key.clone(), endpoints: endpoints.collect() });
+        }
         let mut endpoints = match &*origin.kind {
-            "Service" => service_endpoints(view, &object(Kind::Service), self.key.port, self.key.transport),
             "Backend" => backend_endpoints(view, &object(Kind::Backend)),
-            _ => Vec::new(),
+            _ => Routing::of(view, &self.key).map_or_else(Vec::new, |routing| {
+                service_endpoints(view, &object(Kind::Service), &self.key, routing)
+            }),
         };
         endpoints.retain(|endpoint| is_address_allowed(view, &endpoint.address));
         // Ready sorts before draining, so that an address in both states is ready.
@@ -57,9 +66,15 @@ pub(super) fn is_address_allowed(view: &View<'_>, address: &EndpointAddress) -> 
 
 /// The endpoints in the Service's EndpointSlices, whether or not it is headless or has a selector. With
 /// `routingType: Service`, its cluster IPs instead, if it has any.
-fn service_endpoints(view: &View<'_>, key: &ObjectKey, port: u16, transport: Transport) -> Vec<Endpoint> {
+fn service_endpoints(
+    view: &View<'_>,
+    key: &ObjectKey,
+    endpoints: &EndpointsKey,
+    routing: Routing,
+) -> Vec<Endpoint> {
     let Some(service) = view.service(key) else { return Vec::new() };
-    if *view.get(&UsesClusterIps)
+    let EndpointsKey { port, transport, .. } = *endpoints;
+    if routing == Routing::ClusterIp
         && let cluster_endpoints = cluster_ip_endpoints(&service, port, transport)
         && !cluster_endpoints.is_empty()
     {

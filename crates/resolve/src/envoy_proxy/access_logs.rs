@@ -139,7 +139,7 @@ pub(super) fn format_string_findings<'f>(
             )),
             Ok(_) if engine.envoy_log_operators => {}
             Ok(format) => {
-                let unsupported = unsupported(&format);
+                let unsupported = envoy_only_operators(&format);
                 findings.extend(unsupported.into_iter().map(|name| {
                     let message =
                         format!("{path}: %{name}% is not supported by this engine, which logs it as missing");
@@ -152,7 +152,7 @@ pub(super) fn format_string_findings<'f>(
 }
 
 /// The operators that only Envoy supports.
-fn unsupported(format: &FormatString) -> BTreeSet<&'static str> {
+pub(crate) fn envoy_only_operators(format: &FormatString) -> BTreeSet<&'static str> {
     let operators = format.parts().iter().filter_map(|part| match part {
         Part::Operator { operator: Operator::EnvoyOnly(name), .. } => Some(*name),
         Part::Operator { .. } | Part::Literal(_) => None,

@@ -1,5 +1,6 @@
 //! Resolves the backends that an EnvoyProxy sends telemetry to.
 
+use portcullis_api::cluster_settings::ClusterSettings;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_api::envoy_proxy::telemetry::sinks::{SinkBackend, SinkHeader};
 use portcullis_api::envoy_proxy::telemetry::tracing::TracingProviderType;
@@ -7,6 +8,7 @@ use portcullis_api::references::BackendRef;
 use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_model::{ClusterKey, HeaderName, HeaderValue};
 
+use super::backend_settings;
 use super::effect::FieldEffect;
 use crate::backends::{self, RouteProtocol};
 use crate::causes::{FIELD_NOT_SUPPORTED_YET, INVALID_ENVOY_PROXY_VALUE, TELEMETRY_BACKEND_UNUSABLE};
@@ -18,6 +20,7 @@ struct Collector<'s> {
     field: &'static str,
     path: FieldPath,
     backends: &'s [SinkBackend],
+    settings: Option<&'s ClusterSettings>,
     headers: &'s [SinkHeader],
     route_protocol: RouteProtocol,
 }
@@ -27,10 +30,18 @@ pub(super) fn cluster(
     view: &View<'_>,
     proxy: &ObjectKey,
     backends: &[SinkBackend],
+    settings: Option<&ClusterSettings>,
     route_protocol: RouteProtocol,
 ) -> Option<ClusterKey> {
     let mut usable = backends.iter().filter(|backend| backend.weight > 0);
-    usable.find_map(|backend| backends::resolve_as(view, proxy, &reference(backend), route_protocol).1.ok())
+    let plain = usable
+        .find_map(|backend| backends::resolve_as(view, proxy, &reference(backend), route_protocol).1.ok())?;
+    Some(ClusterKey { variant: settings.map(|settings| backend_settings::variant(proxy, settings)), ..plain })
+}
+
+/// The `backendSettings` of every collector.
+pub(super) fn all_backend_settings(spec: &EnvoyProxySpec) -> impl Iterator<Item = &ClusterSettings> {
+    collectors(spec).into_iter().filter_map(|collector| collector.settings)
 }
 
 fn reference(backend: &SinkBackend) -> BackendRef {
@@ -73,7 +84,11 @@ pub(super) fn header_findings(spec: &EnvoyProxySpec) -> Vec<Finding> {
 }
 
 fn collector_findings(view: &View<'_>, proxy: &ObjectKey, collector: &Collector<'_>) -> Vec<Finding> {
-    let mut found = Vec::new();
+    let settings_path = collector.path.field("backendSettings");
+    let mut found = collector
+        .settings
+        .map(|settings| backend_settings::findings(view, &settings_path, settings))
+        .unwrap_or_default();
     let mut chosen = false;
     for (index, backend) in collector.backends.iter().enumerate() {
         let path = collector.path.field("backendRefs").index(index);
@@ -112,6 +127,7 @@ fn collectors(spec: &EnvoyProxySpec) -> Vec<Collector<'_>> {
                 field: "telemetry.accessLog.settings[].sinks[].als",
                 path: path.field("als"),
                 backends: &als.backend_refs,
+                settings: als.backend_settings.as_ref(),
                 headers: &[],
                 route_protocol: RouteProtocol::Grpc,
             });
@@ -119,6 +135,7 @@ fn collectors(spec: &EnvoyProxySpec) -> Vec<Collector<'_>> {
                 field: "telemetry.accessLog.settings[].sinks[].openTelemetry",
                 path: path.field("openTelemetry"),
                 backends: &sink.backend_refs,
+                settings: sink.backend_settings.as_ref(),
                 headers: &sink.headers,
                 route_protocol: RouteProtocol::Grpc,
             });
@@ -131,6 +148,7 @@ fn collectors(spec: &EnvoyProxySpec) -> Vec<Collector<'_>> {
             field: "telemetry.metrics.sinks",
             path: path.fields("metrics.sinks").index(index).field("openTelemetry"),
             backends: &sink.open_telemetry.as_ref()?.backend_refs,
+            settings: sink.open_telemetry.as_ref()?.backend_settings.as_ref(),
             headers: &sink.open_telemetry.as_ref()?.headers,
             route_protocol: RouteProtocol::Grpc,
         })
@@ -139,6 +157,7 @@ fn collectors(spec: &EnvoyProxySpec) -> Vec<Collector<'_>> {
         field: "telemetry.tracing.provider",
         path: path.fields("tracing.provider"),
         backends: &tracing.provider.backend_refs,
+        settings: tracing.provider.backend_settings.as_ref(),
         headers: tracing.provider.open_telemetry.as_ref().map_or(&[], |config| &config.headers),
         route_protocol: tracing_protocol(&tracing.provider.provider_type),
     });

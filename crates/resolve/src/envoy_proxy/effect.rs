@@ -60,14 +60,14 @@ pub(crate) fn native() -> BTreeMap<&'static str, FieldEffect> {
         | "telemetry.accessLog.settings[].format"
         | "telemetry.accessLog.settings[].sinks[].file"
         | "telemetry.accessLog.settings[].sinks[].openTelemetry"
-        | "telemetry.accessLog.settings[].type" => FieldEffect::Takes,
+        | "telemetry.accessLog.settings[].type"
+        | "telemetry.healthCheckLog" => FieldEffect::Takes,
         "bootstrap" | "dynamicModules" | "extraArgs" | "lua" | "luaValidation" => FieldEffect::OtherEngine,
         "backendTLS.fingerprints" => FieldEffect::NotYet,
         "routingType" => FieldEffect::OfProcess,
         path if path.starts_with("backendTLS.") => FieldEffect::Takes,
         path if PROCESS_FIELDS.contains(&path) => FieldEffect::OfProcess,
-        // Health checks are configured by BackendTrafficPolicy.
-        "geoIP" | "telemetry.healthCheckLog" => FieldEffect::ForPolicies,
+        "geoIP" => FieldEffect::ForPolicies,
         "mergeBackends" => FieldEffect::Always,
         "concurrency" | "logging.level" | "provider.host" | "provider.kubernetes" => FieldEffect::ForFleets,
         path if path.starts_with("shutdown.") => FieldEffect::ForFleets,
@@ -81,7 +81,8 @@ pub(crate) fn envoy() -> BTreeMap<&'static str, FieldEffect> {
     let mut effects = native();
     for (path, effect) in &mut effects {
         *effect = match (*path, *effect) {
-            ("dynamicModules" | "lua" | "luaValidation", _) => FieldEffect::ForPolicies,
+            ("dynamicModules", _) => FieldEffect::Takes,
+            ("lua" | "luaValidation", _) => FieldEffect::ForPolicies,
             (path, _) if ENVOY_PROCESS_FIELDS.contains(&path) || PROCESS_FIELDS.contains(&path) => {
                 FieldEffect::Takes
             }

@@ -4,6 +4,8 @@ use portcullis_api::FieldPath;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use serde_json::{Value, json};
 
+use crate::json_paths::matching_values;
+
 /// The fields, by path below `spec`. Any other field is nested in one of these.
 pub(crate) const FIELDS: &[&str] = &[
     "backendTLS.alpnProtocols",
@@ -38,10 +40,8 @@ pub(crate) const FIELDS: &[&str] = &[
     "telemetry.accessLog.settings[].format",
     "telemetry.accessLog.settings[].matches",
     "telemetry.accessLog.settings[].sinks[].als",
-    "telemetry.accessLog.settings[].sinks[].als.backendSettings",
     "telemetry.accessLog.settings[].sinks[].file",
     "telemetry.accessLog.settings[].sinks[].openTelemetry",
-    "telemetry.accessLog.settings[].sinks[].openTelemetry.backendSettings",
     "telemetry.accessLog.settings[].sinks[].openTelemetry.host",
     "telemetry.accessLog.settings[].type",
     "telemetry.healthCheckLog",
@@ -53,14 +53,12 @@ pub(crate) const FIELDS: &[&str] = &[
     "telemetry.metrics.matches",
     "telemetry.metrics.prometheus",
     "telemetry.metrics.sinks",
-    "telemetry.metrics.sinks[].openTelemetry.backendSettings",
     "telemetry.metrics.sinks[].openTelemetry.host",
     "telemetry.requestID",
     "telemetry.tracing.clientSamplingFraction",
     "telemetry.tracing.customTags",
     "telemetry.tracing.overallSamplingFraction",
     "telemetry.tracing.provider",
-    "telemetry.tracing.provider.backendSettings",
     "telemetry.tracing.provider.host",
     "telemetry.tracing.samplingFraction",
     "telemetry.tracing.samplingRate",
@@ -109,24 +107,7 @@ pub(super) fn deprecated(spec: &EnvoyProxySpec) -> Vec<(FieldPath, &'static str)
 
 /// Every field path in a serialised spec that matches `path`.
 fn matching_paths(spec_json: &Value, path: &str) -> Vec<FieldPath> {
-    let mut found = vec![(FieldPath::of("spec"), spec_json)];
-    for part in path.split('.') {
-        let (name, is_list) = part.strip_suffix("[]").map_or((part, false), |name| (name, true));
-        let mut next = Vec::new();
-        for (field_path, value) in found {
-            let Some(value) = value.get(name) else { continue };
-            let field_path = field_path.field(name);
-            match value.as_array().filter(|_| is_list) {
-                Some(items) => {
-                    next.extend(
-                        items.iter().enumerate().map(|(index, item)| (field_path.index(index), item)),
-                    );
-                }
-                None => next.push((field_path, value)),
-            }
-        }
-        found = next;
-    }
+    let found = matching_values(spec_json, &FieldPath::of("spec"), path);
     found.into_iter().map(|(field_path, _)| field_path).collect()
 }
 

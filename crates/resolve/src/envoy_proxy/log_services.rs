@@ -60,7 +60,13 @@ fn als(view: &View<'_>, proxy: &ObjectKey, sink: &AlsSink) -> Option<LogService>
         AlsType::Tcp => LogServiceKind::Connections,
         AlsType::Other(_) => return None,
     };
-    let cluster = collectors::cluster(view, proxy, &sink.backend_refs, RouteProtocol::Grpc)?;
+    let cluster = collectors::cluster(
+        view,
+        proxy,
+        &sink.backend_refs,
+        sink.backend_settings.as_ref(),
+        RouteProtocol::Grpc,
+    )?;
     Some(LogService { cluster, name: sink.log_name.clone().unwrap_or_else(|| default_name(proxy)), kind })
 }
 
@@ -84,7 +90,13 @@ fn open_telemetry(
         body,
         attributes,
     };
-    let cluster = collectors::cluster(view, proxy, &sink.backend_refs, RouteProtocol::Grpc)?;
+    let cluster = collectors::cluster(
+        view,
+        proxy,
+        &sink.backend_refs,
+        sink.backend_settings.as_ref(),
+        RouteProtocol::Grpc,
+    )?;
     Some(LogService { cluster, name: default_name(proxy), kind })
 }
 

@@ -6,10 +6,11 @@ use portcullis_api::envoy_proxy::telemetry::metrics::OpenTelemetryMetrics;
 use portcullis_model::{Cluster, Endpoints, MetricSink};
 use portcullis_store::Store;
 
+use super::backend_settings::collector_cluster;
 use super::process::ProcessConfig;
 use super::settings::ProxyConfig;
 use super::{collectors, tracing, upstream_tls};
-use crate::backends::{ClusterOf, EndpointsOf, RouteProtocol};
+use crate::backends::{EndpointsOf, RouteProtocol};
 use crate::engine::Engine;
 use crate::memo::Memo;
 use crate::view::View;
@@ -35,7 +36,13 @@ pub(super) fn resolve(view: &View<'_>, config: &ProxyConfig) -> Vec<MetricSink> 
 
 fn service(view: &View<'_>, config: &ProxyConfig, sink: &OpenTelemetryMetrics) -> Option<MetricSink> {
     Some(MetricSink {
-        cluster: collectors::cluster(view, &config.proxy, &sink.backend_refs, RouteProtocol::Grpc)?,
+        cluster: collectors::cluster(
+            view,
+            &config.proxy,
+            &sink.backend_refs,
+            sink.backend_settings.as_ref(),
+            RouteProtocol::Grpc,
+        )?,
         headers: tracing::headers(&sink.headers),
         attributes: sink.resource_attributes.clone(),
         counter_deltas: sink.report_counters_as_deltas == Some(true),
@@ -49,9 +56,9 @@ pub(crate) fn metric_collectors(view: &View<'_>, config: &ProxyConfig) -> Vec<Me
     let collector = |sink: MetricSink| {
         let endpoints = view.get(&EndpointsOf { key: sink.cluster.endpoints.clone() });
         let named = endpoints.endpoints.iter().any(|endpoint| endpoint.address.dns_name().is_some());
-        let base_cluster = view.get(&ClusterOf { key: sink.cluster.clone() });
+        let base_cluster = collector_cluster(view, config, &sink.cluster);
         let tls = base_cluster.tls.as_ref().map(|tls| Arc::new(tls.with_defaults(defaults.as_deref())));
-        let cluster = Arc::new(Cluster::new(base_cluster.key.clone(), tls));
+        let cluster = Arc::new(Cluster { tls, ..Cluster::clone(&base_cluster) });
         MetricCollector { sink, cluster, named: named.then(|| Arc::clone(&*endpoints)) }
     };
     resolve(view, config).into_iter().map(collector).collect()

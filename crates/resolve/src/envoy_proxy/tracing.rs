@@ -32,7 +32,13 @@ pub(super) fn resolve(view: &View<'_>, gateway: &ObjectKey, config: &ProxyConfig
         .filter(|configured| is_supported(configured, &view.engine().capabilities))?;
     let provider = &configured.provider;
     let route_protocol = tracing_protocol(&provider.provider_type);
-    let collector = collectors::cluster(view, &config.proxy, &provider.backend_refs, route_protocol)?;
+    let collector = collectors::cluster(
+        view,
+        &config.proxy,
+        &provider.backend_refs,
+        provider.backend_settings.as_ref(),
+        route_protocol,
+    )?;
     Some(Tracing {
         collector,
         tracer: tracer(provider)?,
@@ -58,7 +64,7 @@ fn is_supported(configured: &api::Tracing, engine: &Capabilities) -> bool {
     engine.every_telemetry_format || configured.provider.provider_type == TracingProviderType::OpenTelemetry
 }
 
-fn sampling_fraction_of(fraction: Option<&Fraction>) -> Option<SamplingFraction> {
+pub(crate) fn sampling_fraction_of(fraction: Option<&Fraction>) -> Option<SamplingFraction> {
     fraction.and_then(|fraction| SamplingFraction::new(fraction.numerator, fraction.denominator))
 }
 
@@ -136,7 +142,7 @@ fn tags(configured: &api::Tracing) -> BTreeMap<Arc<str>, Tag> {
     custom.chain(formatted).collect()
 }
 
-fn custom_tag(tag: &CustomTag) -> Option<Tag> {
+pub(crate) fn custom_tag(tag: &CustomTag) -> Option<Tag> {
     let default = |source: &NamedTag| source.default_value.clone().unwrap_or_default();
     Some(match &tag.tag_type {
         CustomTagType::Literal => {

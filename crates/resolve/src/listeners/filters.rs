@@ -18,7 +18,7 @@ use crate::causes::{
     UNSUPPORTED_LISTENER_VALUE,
 };
 use crate::engine::Capabilities;
-use crate::envoy_proxy::SettingsOf;
+use crate::envoy_proxy::collector_clusters;
 use crate::filters::{self, FilterError, extension_ref, external_auth};
 use crate::finding::{Finding, messages};
 use crate::memo::Query;
@@ -193,11 +193,13 @@ impl Query for ListenerClusters {
             let outcome = view.get(&FiltersOf { owner: self.owner.clone(), index });
             keys.extend(outcome.filters.clusters().cloned());
         }
+        let mut clusters: Vec<_> =
+            keys.into_iter().map(|key| Arc::clone(&*view.get(&ClusterOf { key }))).collect();
         if self.owner.kind == Kind::Gateway {
-            keys.extend(view.get(&SettingsOf { gateway: self.owner.clone() }).collectors().cloned());
+            clusters.extend(collector_clusters(view, &self.owner));
         }
-        keys.sort();
-        keys.dedup();
-        keys.into_iter().map(|key| Arc::clone(&*view.get(&ClusterOf { key }))).collect()
+        clusters.sort_by(|one, other| one.key.cmp(&other.key));
+        clusters.dedup();
+        clusters
     }
 }

@@ -37,6 +37,20 @@ impl Ancestor {
         let reference = ParentRef { section_name, ..reference(object)? };
         Some(Ancestor { reference, controller: controller.clone(), object: object.clone() })
     }
+
+    /// Whether it is this listener, or the whole object that the listener belongs to.
+    pub(super) fn contains(&self, listener: &Ancestor) -> bool {
+        self == listener || (self.object == listener.object && self.reference.section_name.is_none())
+    }
+
+    /// Its entry in a policy's status.
+    pub(super) fn status(&self, conditions: Vec<Condition>) -> PolicyAncestorStatus {
+        PolicyAncestorStatus {
+            ancestor_ref: self.reference.clone(),
+            controller_name: self.controller.clone(),
+            conditions,
+        }
+    }
 }
 
 /// The managed ancestors of a target: the Gateways that use a backend, the parents of a route (each with its
@@ -88,12 +102,9 @@ pub(super) fn status<'a>(
     ancestors: impl IntoIterator<Item = &'a Ancestor>,
     conditions: &[Condition],
 ) -> PolicyStatus {
-    let entry = |ancestor: &Ancestor| PolicyAncestorStatus {
-        ancestor_ref: ancestor.reference.clone(),
-        controller_name: ancestor.controller.clone(),
-        conditions: conditions.to_vec(),
-    };
-    PolicyStatus { ancestors: ancestors.into_iter().map(entry).collect() }
+    PolicyStatus {
+        ancestors: ancestors.into_iter().map(|ancestor| ancestor.status(conditions.to_vec())).collect(),
+    }
 }
 
 /// The `ancestorRef` that names a Gateway API object.

@@ -2,6 +2,7 @@
 //!
 //! Source: Envoy Gateway's `TargetSelector` field documentation.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use portcullis_api::label_selector::LabelSelector;
@@ -10,6 +11,7 @@ use portcullis_api::{Kind, ObjectKey};
 
 use super::Target;
 use crate::grants::{Referrer, permits};
+use crate::memo::Query;
 use crate::namespaces::AllowedNamespaces;
 use crate::view::View;
 
@@ -54,9 +56,8 @@ impl Selector {
 
     /// Whether it selects an object in a namespace that it [covers](Selector::covers). Invalid labels select everything.
     pub(super) fn selects(&self, view: &View<'_>, target: &ObjectKey) -> bool {
-        let Some(object) = view.object(target) else { return false };
-        let none = Default::default();
-        let labels = object.metadata().labels.as_ref().unwrap_or(&none);
+        let labels = view.get(&LabelsOf { object: target.clone() });
+        let Some(labels) = labels.as_ref() else { return false };
         let (from, kind) = (Referrer::of(&self.policy), target.kind);
         self.labels.matches(labels).unwrap_or(true)
             && permits(view, &from, kind.group(), kind.as_str(), &target.namespace, &target.name)
@@ -70,5 +71,20 @@ impl Selector {
         };
         keys.retain(|key| self.covers(view, &key.namespace) && self.selects(view, key));
         keys.into_iter().map(|object| Target { object, section: None }).collect()
+    }
+}
+
+/// Query: the labels of an object, so that other edits of it do not revisit all that a selector covers. `None` if it
+/// does not exist.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct LabelsOf {
+    object: ObjectKey,
+}
+
+impl Query for LabelsOf {
+    type Value = Option<BTreeMap<String, String>>;
+
+    fn compute(&self, view: &View<'_>) -> Self::Value {
+        Some(view.object(&self.object)?.metadata().labels.clone().unwrap_or_default())
     }
 }

@@ -3,8 +3,10 @@
 //! Source: `BackendTLSPolicySpec.targetRefs` and Envoy Gateway's `PolicyTargetReferences` field documentation.
 
 use std::collections::BTreeSet;
+use std::fmt;
 use std::sync::Arc;
 
+use portcullis_api::listener::Listener;
 use portcullis_api::names::SectionName;
 use portcullis_api::policy::PolicySpec;
 use portcullis_api::references::PolicyTargetRef;
@@ -12,7 +14,7 @@ use portcullis_api::{Kind, Object, ObjectKey};
 
 use super::protection::Protection;
 use super::selectors::Selector;
-use crate::memo::Query;
+use crate::memo::{Barrier, Query};
 use crate::view::View;
 
 /// An object, or one of its sections: a listener, a named rule or a Service port.
@@ -47,23 +49,27 @@ impl Target {
     }
 }
 
+impl fmt::Display for Target {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.object.fmt(f)?;
+        self.section.iter().try_for_each(|section| write!(f, " section {section}"))
+    }
+}
+
 /// One version of a policy of any kind: the admitted one, or a newer one that was rejected (see [`versions`]).
 #[derive(Default)]
-pub(super) struct PolicyVersion<'a> {
+pub(super) struct PolicyVersion {
     named: Vec<Target>,
     selectors: Vec<Selector>,
-    /// The spec of an Envoy Gateway policy.
-    pub(super) spec: Option<&'a PolicySpec>,
     /// The traffic that is blocked because the policy is not enforced.
     pub(super) protection: Option<Protection>,
 }
 
-impl<'a> PolicyVersion<'a> {
-    fn envoy_gateway(key: &ObjectKey, spec: &'a PolicySpec, protection: Option<Protection>) -> Self {
+impl PolicyVersion {
+    fn envoy_gateway(key: &ObjectKey, spec: &PolicySpec, protection: Option<Protection>) -> Self {
         PolicyVersion {
             named: spec.references().filter_map(|reference| Target::lenient(key, reference)).collect(),
             selectors: spec.target_selectors.iter().filter_map(|one| Selector::read(key, one)).collect(),
-            spec: Some(spec),
             protection,
         }
     }
@@ -75,10 +81,7 @@ impl<'a> PolicyVersion<'a> {
 
 /// The admitted version of a policy, then the rejected one. With files both can exist, because the last valid version
 /// is kept. A rejected version still attaches: its author wanted the targets protected.
-pub(super) fn versions<'a>(
-    view: &View<'a>,
-    key: &ObjectKey,
-) -> impl Iterator<Item = PolicyVersion<'a>> + use<'a> {
+pub(super) fn versions(view: &View<'_>, key: &ObjectKey) -> impl Iterator<Item = PolicyVersion> + use<> {
     let (admitted, rejected) = if key.kind == Kind::BackendTlsPolicy {
         let admitted = view.backend_tls_policy(key).map(|policy| {
             PolicyVersion::named(policy.spec.target_refs.iter().filter_map(|one| Target::exact(key, one)))
@@ -107,9 +110,50 @@ pub(super) fn all_targets(view: &View<'_>, policy: &ObjectKey) -> BTreeSet<Targe
     let mut targets = BTreeSet::new();
     for PolicyVersion { named, selectors, .. } in versions(view, policy) {
         targets.extend(named);
-        targets.extend(selectors.iter().flat_map(|selector| selector.targets(view)));
+        if !selectors.is_empty() {
+            targets.extend(view.get(&SelectedTargets { policy: policy.clone() }).iter().cloned());
+        }
     }
     targets
+}
+
+/// Query: the selectors of every version of a policy. Every route of a namespace may depend on them, and editing the
+/// policy's settings must not revisit those.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct SelectorsOf {
+    policy: ObjectKey,
+}
+
+impl Query for SelectorsOf {
+    type Value = Vec<(Selector, PolicyAttachment)>;
+
+    fn barrier(&self) -> Option<Barrier> {
+        Some(Barrier::PolicyTargets)
+    }
+
+    fn compute(&self, view: &View<'_>) -> Self::Value {
+        let mut found = Vec::new();
+        for PolicyVersion { selectors, protection, .. } in versions(view, &self.policy) {
+            let attachment = PolicyAttachment { policy: self.policy.clone(), section: None, protection };
+            found.extend(selectors.into_iter().map(|selector| (selector, attachment.clone())));
+        }
+        found
+    }
+}
+
+/// Query: everything that a policy selects by label.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct SelectedTargets {
+    policy: ObjectKey,
+}
+
+impl Query for SelectedTargets {
+    type Value = Vec<Target>;
+
+    fn compute(&self, view: &View<'_>) -> Vec<Target> {
+        let selectors = view.get(&SelectorsOf { policy: self.policy.clone() });
+        selectors.iter().flat_map(|(selector, _)| selector.targets(view)).collect()
+    }
 }
 
 /// A policy's attachment to an object.
@@ -164,12 +208,8 @@ impl Query for SelectorsIn {
             |selector: &Selector| selector.kind == self.target_kind && selector.covers(view, &self.namespace);
         let mut found = Vec::new();
         for policy in view.selecting(self.policy_kind, self.target_kind) {
-            for PolicyVersion { selectors, protection, .. } in versions(view, &policy) {
-                let attachment = PolicyAttachment { policy: policy.clone(), section: None, protection };
-                found.extend(
-                    selectors.into_iter().filter(applies).map(|selector| (selector, attachment.clone())),
-                );
-            }
+            let selectors = view.get(&SelectorsOf { policy });
+            found.extend(selectors.iter().filter(|(selector, _)| applies(selector)).cloned());
         }
         found
     }
@@ -188,21 +228,25 @@ pub(crate) fn mistargeted_policy(view: &View<'_>, kind: Kind, key: &ObjectKey) -
 
 /// Whether an object has a listener, rule or port with this name.
 pub(super) fn has_section(object: &Object, name: &str) -> bool {
-    let is_named = |other: &Option<SectionName>| other.as_ref().is_some_and(|other| other.as_str() == name);
+    sections(object).iter().flatten().any(|section| **section == *name)
+}
+
+/// The names of an object's listeners, rules or ports, in their order. `None` for one without a name.
+pub(crate) fn sections(object: &Object) -> Vec<Option<Arc<str>>> {
+    let of_listener = |listener: &Listener| Some(listener.name.shared());
+    let of_rule = |name: &Option<SectionName>| name.as_ref().map(SectionName::shared);
     match object {
-        Object::Gateway(gateway) => {
-            gateway.spec.listeners.iter().any(|listener| listener.name.as_str() == name)
-        }
-        Object::ListenerSet(set) => set.spec.listeners.iter().any(|listener| listener.name.as_str() == name),
-        Object::HttpRoute(route) => route.spec.rules.iter().any(|rule| is_named(&rule.name)),
-        Object::GrpcRoute(route) => route.spec.rules.iter().any(|rule| is_named(&rule.name)),
-        Object::TlsRoute(route) => route.spec.rules.iter().any(|rule| is_named(&rule.name)),
-        Object::TcpRoute(route) => route.spec.rules.iter().any(|rule| is_named(&rule.name)),
-        Object::UdpRoute(route) => route.spec.rules.iter().any(|rule| is_named(&rule.name)),
+        Object::Gateway(gateway) => gateway.spec.listeners.iter().map(of_listener).collect(),
+        Object::ListenerSet(set) => set.spec.listeners.iter().map(of_listener).collect(),
+        Object::HttpRoute(route) => route.spec.rules.iter().map(|rule| of_rule(&rule.name)).collect(),
+        Object::GrpcRoute(route) => route.spec.rules.iter().map(|rule| of_rule(&rule.name)).collect(),
+        Object::TlsRoute(route) => route.spec.rules.iter().map(|rule| of_rule(&rule.name)).collect(),
+        Object::TcpRoute(route) => route.spec.rules.iter().map(|rule| of_rule(&rule.name)).collect(),
+        Object::UdpRoute(route) => route.spec.rules.iter().map(|rule| of_rule(&rule.name)).collect(),
         Object::Service(service) => {
-            let mut ports = service.spec.iter().flat_map(|spec| spec.ports.iter().flatten());
-            ports.any(|port| port.name.as_deref() == Some(name))
+            let ports = service.spec.iter().flat_map(|spec| spec.ports.iter().flatten());
+            ports.map(|port| port.name.as_deref().map(Arc::from)).collect()
         }
-        _ => false,
+        _ => Vec::new(),
     }
 }

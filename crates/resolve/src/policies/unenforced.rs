@@ -1,13 +1,15 @@
-//! The status and diagnostics of Envoy Gateway's policies, which are not enforced yet.
+//! The status and diagnostics of Envoy Gateway's policies of the kinds that are not enforced yet.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use portcullis_api::policy::PolicySpec;
 use portcullis_api::{FieldPath, Kind, Object, ObjectKey};
+use serde_json::Value;
 
 use super::ancestors::{self, ancestors_of, capacity};
+use super::overrides::TargetList;
 use super::protection::Protection;
+use super::provenance::settings;
 use super::targets::{PolicyVersion, Target, all_targets, has_section, versions};
 use crate::causes::{POLICY_NO_EFFECT, POLICY_NO_TARGET, POLICY_NOT_ENFORCED};
 use crate::engine::Source;
@@ -16,12 +18,9 @@ use crate::outcome::{Outcome, Status};
 use crate::rejected;
 use crate::view::View;
 
-/// The most targets that a message lists by name.
-const LISTED_TARGETS: usize = 5;
-
 /// The status and diagnostics of a policy, rejected or not. It gets none if all its targets belong to other controllers.
-pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
-    let versions: Vec<PolicyVersion<'_>> = versions(view, key).collect();
+pub(super) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
+    let versions: Vec<PolicyVersion> = versions(view, key).collect();
     let targets = all_targets(view, key);
     let (mut ancestors, mut managed, mut findings) = (BTreeSet::new(), Vec::new(), Vec::new());
     for target in &targets {
@@ -33,13 +32,11 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         findings.extend(missing_target(view, target));
     }
     let from_files = view.engine().source == Source::Files;
-    let Some(newest) =
-        versions.last().and_then(|version| version.spec).filter(|_| from_files || !managed.is_empty())
-    else {
+    if versions.is_empty() || (managed.is_empty() && !from_files) {
         return Outcome::default();
-    };
+    }
     let protection = versions.iter().filter_map(|version| version.protection).max();
-    let effect = effect(key.kind, newest, protection, &managed);
+    let effect = effect(key.kind, &settings(view, key), protection, &managed);
     let metadata = view.object(key).or_else(|| view.salvaged(key)).map(Object::metadata);
     let mut conditions =
         Conditions::for_generation(metadata.and_then(|metadata| metadata.generation).unwrap_or(1));
@@ -57,11 +54,12 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
 }
 
 /// Explains what happens to the policy's targets.
-fn effect(kind: Kind, newest: &PolicySpec, protection: Option<Protection>, targets: &[&Target]) -> Finding {
+fn effect(kind: Kind, settings: &Value, protection: Option<Protection>, targets: &[&Target]) -> Finding {
     let names = describe_targets(targets);
     let (field, consequence) = match protection {
         None => {
-            let fields: Vec<&str> = newest.settings.keys().map(String::as_str).collect();
+            let fields: Vec<&str> =
+                settings.as_object().into_iter().flatten().map(|(name, _)| name.as_str()).collect();
             let fields = if fields.is_empty() { String::new() } else { format!(": {}", fields.join(", ")) };
             let message = format!("{kind} is not supported yet, so this has no effect on {names}{fields}");
             return Finding::new(&POLICY_NO_EFFECT, FieldPath::of("spec"), message);
@@ -83,17 +81,9 @@ fn effect(kind: Kind, newest: &PolicySpec, protection: Option<Protection>, targe
 }
 
 fn describe_targets(targets: &[&Target]) -> String {
-    let name = |Target { object, section }: &&Target| match section {
-        Some(section) => format!("{object} section {section}"),
-        None => object.to_string(),
-    };
-    let mut names: Vec<String> = targets.iter().take(LISTED_TARGETS).map(name).collect();
-    match targets.len() {
-        0 => names.push("its targets".to_owned()),
-        count if count > LISTED_TARGETS => names.push(format!("and {} more", count - LISTED_TARGETS)),
-        _ => {}
-    }
-    names.join(", ")
+    let mut list = TargetList::default();
+    list.add(targets.iter().copied().cloned(), targets.len());
+    if list.is_empty() { "its targets".to_owned() } else { list.to_string() }
 }
 
 fn missing_target(view: &View<'_>, Target { object: key, section }: &Target) -> Option<Finding> {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use portcullis_api::{Kind, ObjectKey};
-use portcullis_model::{Cluster, ClusterKey, L4Route, Origin, Route};
+use portcullis_model::{Cluster, ClusterKey, HostPattern, L4Route, Origin, Route};
 
 use super::Blocked;
 use crate::attachment::AttachedRouteOf;
@@ -91,7 +91,31 @@ impl ServedRoute {
         }
     }
 
-    fn clusters(&self) -> Vec<ClusterKey> {
+    /// Its own hostnames.
+    pub(crate) fn hostnames(&self) -> &[HostPattern] {
+        match self {
+            ServedRoute::Http(route) | ServedRoute::Grpc(route) => &route.hostnames,
+            ServedRoute::L4(route) | ServedRoute::Tls { terminated: route, .. } => &route.hostnames,
+        }
+    }
+
+    /// Shares the allocation of an equal earlier route, or those of its equal rules. Engines compare pointers to detect
+    /// that a route or rule is unchanged.
+    pub(crate) fn reuse(&mut self, old: &ServedRoute) {
+        use ServedRoute::{Grpc, Http};
+        if self == old {
+            return self.clone_from(old);
+        }
+        let (Http(new) | Grpc(new), Http(old) | Grpc(old)) = (self, old) else { return };
+        for rule in &mut Arc::make_mut(new).rules {
+            if let Some(same) = old.rules.iter().find(|old| old.id.index == rule.id.index && *old == rule) {
+                *rule = Arc::clone(same);
+            }
+        }
+    }
+
+    /// The clusters that it uses, possibly with duplicates.
+    pub(crate) fn clusters(&self) -> Vec<ClusterKey> {
         match self {
             ServedRoute::Http(route) | ServedRoute::Grpc(route) => http_routes::clusters(route).collect(),
             ServedRoute::L4(route) => route.clusters().cloned().collect(),
@@ -122,18 +146,9 @@ impl Query for ResolvedRouteOf {
         Some(resolved_route)
     }
 
-    /// Engines compare pointers to detect that a route or rule is unchanged.
     fn reuse(new: &mut Option<ResolvedRoute>, old: &Option<ResolvedRoute>) {
-        use ServedRoute::{Grpc, Http};
-        let (Some(new), Some(old)) = (new, old) else { return };
-        if new.route == old.route {
-            return new.route.clone_from(&old.route);
-        }
-        let (Http(new) | Grpc(new), Http(old) | Grpc(old)) = (&mut new.route, &old.route) else { return };
-        for rule in &mut Arc::make_mut(new).rules {
-            if let Some(same) = old.rules.iter().find(|old| old.id.index == rule.id.index && *old == rule) {
-                *rule = Arc::clone(same);
-            }
+        if let (Some(new), Some(old)) = (new, old) {
+            new.route.reuse(&old.route);
         }
     }
 }
@@ -166,6 +181,9 @@ fn rank(reason: &str) -> usize {
 /// The clusters that a route uses, if it is attached to any listener.
 pub(crate) fn clusters(view: &View<'_>, route: &ObjectKey) -> Box<[Arc<Cluster>]> {
     let attached_route = view.get(&AttachedRouteOf { route: route.clone() });
+    if let Some(variants) = &attached_route.variants {
+        return variants.clusters.clone();
+    }
     let Some(served) = attached_route.served() else { return Box::default() };
     let mut clusters = served.clusters();
     clusters.sort();

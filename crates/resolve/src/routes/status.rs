@@ -19,7 +19,7 @@ use crate::{engine_rejections, policies};
 pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let Some(route) = CommonRouteSpec::read(view, key) else { return Outcome::default() };
     let attached_route = view.get(&AttachedRouteOf { route: key.clone() });
-    let AttachedRoute { resolved_route, attachments } = &*attached_route;
+    let AttachedRoute { resolved_route, attachments, .. } = &*attached_route;
     let Some(resolved_route) = resolved_route.as_ref() else { return Outcome::default() };
     let generation = route.metadata.generation.unwrap_or(1);
     let mut findings = Vec::new();

@@ -101,11 +101,11 @@ given:
   - {GatewayClass: other, controllerName: example.com/other}
   - {Gateway: theirs, gatewayClassName: other, listeners: [{name: web, port: 81, protocol: HTTP}]}
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
-  - {BackendTrafficPolicy: p, retry: {}, targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: gw}]}
+  - {BackendTrafficPolicy: p, retry: {}, targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: theirs}]}
   - {EnvoyPatchPolicy: p, type: JSONPatch, targetRef: {group: gateway.networking.k8s.io, kind: GatewayClass, name: portcullis}}
   - {SecurityPolicy: p, jwt: {}, targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: theirs}]}
 expect:
-  BackendTrafficPolicy/p: {ancestors: [{ref: gw, Accepted: False/NotEnforced ~ retry}], findings: [PC0450]}
+  BackendTrafficPolicy/p: {status: none, findings: []}
   EnvoyPatchPolicy/p: {ancestors: [{ref: portcullis, Accepted: False/NotEnforced}], findings: [PC0450]}
   SecurityPolicy/p: {status: none, findings: []}
   model: {listener filters: {}}

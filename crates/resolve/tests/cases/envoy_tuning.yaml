@@ -77,7 +77,7 @@ expect:
         requestId: {packs: true, samples: false}
 then:
   - given: [{EnvoyProxy: p, telemetry: {metrics: {clusterStatName: "%ROUTE_NAME%"}, healthCheckLog: {}}}]
-    expect: {EnvoyProxy/p: {findings: [PC0353, PC0352]}, model: {tuning: {}}}
+    expect: {EnvoyProxy/p: {findings: [PC0352]}, model: {tuning: {}}}
 ---
 name: metrics go to the first backend of each sink that can be used
 engine: [envoy]
@@ -226,7 +226,6 @@ given:
           type: Zipkin
           serviceName: shop
           backendRefs: [{name: zipkin, namespace: other, port: 9411}]
-          backendSettings: {retry: {numRetries: 1}}
           zipkin: {enable128BitTraceId: true}
   - {GatewayClass: tuned, parametersRef: {group: gateway.envoyproxy.io, kind: EnvoyProxy, namespace: default, name: p}}
   - {Gateway: gw, gatewayClassName: tuned, listeners: [{name: web, port: 80, protocol: HTTP}]}

@@ -4,7 +4,9 @@
 use std::sync::Arc;
 
 use portcullis_model::{FilterKinds, Model};
-use portcullis_resolve::{Engine, NATIVE_CONTROLLER, Placement, Protocol, Resolver, Source, resolve};
+use portcullis_resolve::{
+    Engine, NATIVE_CONTROLLER, Placement, Protocol, RateLimitService, Resolver, Source, resolve,
+};
 use portcullis_store::Store;
 use serde_json::Value;
 
@@ -104,6 +106,9 @@ fn engine(options: &Value) -> Result<Engine, String> {
             Some("cluster") => engine.source = Source::Cluster(vec![NATIVE_CONTROLLER.into()]),
             Some("fleets") => engine.placement = Placement::Fleets,
             Some("envoy") => engine.capabilities = Engine::envoy_from_files().capabilities,
+            Some("rate-limit-service") => {
+                engine.rate_limit_service = RateLimitService::at("limits.test:8081");
+            }
             Some("serving") => engine.assume_bound = false,
             Some("without-filters") => engine.capabilities.filters = FilterKinds::NONE,
             Some("without-http3") => {

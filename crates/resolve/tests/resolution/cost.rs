@@ -9,6 +9,7 @@ use portcullis_api::http_route::HttpRoute;
 use portcullis_api::k8s_openapi::api::core::v1::Service;
 use portcullis_api::k8s_openapi::api::discovery::v1::EndpointSlice;
 use portcullis_api::names::ObjectName;
+use portcullis_api::policy::BackendTrafficPolicy;
 use portcullis_resolve::{Engine, Resolver};
 use portcullis_store::{Change, Store};
 use serde_json::json;
@@ -99,6 +100,75 @@ fn editing_one_of_10000_routes_reruns_few_queries() {
     let queries_per_edit = (resolver.runs() - runs) / EDITS as u64;
     assert!(queries_per_edit <= 14, "{queries_per_edit} queries run again");
     println!("{queries_per_edit} queries run again");
+}
+
+/// The other BackendTrafficPolicies beside the one that is edited.
+#[derive(Clone, Copy, Debug)]
+struct OtherPolicies {
+    on_every_route: bool,
+    on_gateway: bool,
+}
+
+/// A policy that gives its target a filter and a cluster variant.
+fn policy(kind: &str, target: &str, limit: usize) -> BackendTrafficPolicy {
+    let mut policy = json!({
+        "BackendTrafficPolicy": target,
+        "targetRefs": [{"group": "gateway.networking.k8s.io", "kind": kind, "name": target}],
+        "circuitBreaker": {"maxConnections": limit},
+        "rateLimit": {"local": {"rules": [{"limit": {"requests": limit, "unit": "Second"}}]}},
+    });
+    if kind != "Gateway" {
+        policy["mergeType"] = json!("StrategicMerge");
+    }
+    let objects = given::objects(&policy).unwrap();
+    let [Object::BackendTrafficPolicy(policy)] = &objects[..] else { panic!("{objects:?}") };
+    (**policy).clone()
+}
+
+/// The queries that one edit of a route's policy runs, and the least CPU time that a series of them takes.
+fn cost_of_policy_edit(routes: usize, others: OtherPolicies) -> (u64, Duration) {
+    /// The kernel updates a thread's CPU time only every few milliseconds.
+    const SERIES: usize = 100;
+    let mut store = Store::new();
+    store.apply(given::defaults());
+    let gateway = json!({"Gateway": "gw", "listeners": [{"name": "web", "port": 80, "protocol": "HTTP"}]});
+    store.apply(given::objects(&gateway).unwrap().into_iter().map(Change::Put));
+    let template = Template::new();
+    store.apply((0..routes).flat_map(|index| template.all(index)));
+    store.apply(others.on_gateway.then(|| Change::Put(policy("Gateway", "gw", 1).into())));
+    let first = policy("HTTPRoute", "r0", 1);
+    store.apply((0..if others.on_every_route { routes } else { 1 }).map(|index| {
+        let mut policy = first.clone();
+        policy.metadata.name = Some(format!("r{index}"));
+        policy.spec.targets.target_refs[0].name = ObjectName::new(format!("r{index}")).unwrap();
+        Change::Put(policy.into())
+    }));
+    let mut resolver = Resolver::new(Engine::native_from_files().assuming_bound(), &store);
+    let versions = [2, 3].map(|limit| policy("HTTPRoute", "r0", limit));
+    let mut series = || {
+        let (runs, started) = (resolver.runs(), cpu_time());
+        for version in versions.iter().cycle().take(SERIES) {
+            let change = store.apply([Change::Put(version.clone().into())]);
+            let old_model = std::sync::Arc::clone(&resolver.resolved().model);
+            assert!(resolver.update(&store, &change).model);
+            drop(old_model);
+        }
+        ((resolver.runs() - runs) / SERIES as u64, (cpu_time() - started) / SERIES as u32)
+    };
+    [series(), series(), series()].into_iter().min().unwrap()
+}
+
+/// The same queries run among 10,000 routes as among 10, and none of them takes time in proportion to the routes.
+#[test]
+fn editing_a_policy_among_10000_routes_costs_at_most_twice_as_much_as_among_10() {
+    for (on_every_route, on_gateway) in [(false, false), (false, true), (true, true)] {
+        let others = OtherPolicies { on_every_route, on_gateway };
+        let [(few_runs, few_time), (runs, time)] =
+            [10, ROUTES].map(|routes| cost_of_policy_edit(routes, others));
+        println!("{others:?}: {runs} queries in {time:?}; among 10 routes, {few_runs} in {few_time:?}");
+        assert_eq!(runs, few_runs, "{others:?}");
+        assert!(time <= 2 * few_time, "{others:?}: {time:?}, and among 10 routes {few_time:?}");
+    }
 }
 
 const SETS: usize = 2_500;

@@ -5,20 +5,20 @@
 
 mod checked;
 mod docs;
-mod paths;
+pub(crate) mod paths;
 mod table;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use portcullis_api::{Kind, constraints};
+use portcullis_api::Kind;
 use portcullis_model::UpstreamScope;
 use portcullis_resolve::{BootstrapValidator, ENVOY_CONTROLLER, Engine, NATIVE_CONTROLLER};
 use serde_json::Value;
 
 use self::checked::{Admission, Checked, Checker};
-use self::paths::{concrete_paths, found, is_within, schema_path};
+use self::paths::{concrete_paths, found, is_within, leaves, schema_path};
 use self::table::{Coverage, Row, Table};
 
 /// Files of EnvoyProxies that together set every field of the CRD.
@@ -43,14 +43,6 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
-/// The leaf properties below `spec`, as schema paths: `a.b[].c{}`.
-fn leaves() -> Vec<String> {
-    let all: BTreeSet<String> =
-        constraints(Kind::EnvoyProxy, "v1alpha1").into_iter().map(|line| line.path).collect();
-    let is_leaf = |path: &&String| !all.iter().any(|other| other != *path && is_within(other, path));
-    all.iter().filter(is_leaf).filter_map(|path| path.strip_prefix("spec.").map(str::to_owned)).collect()
-}
-
 /// The specs of the objects that have every field.
 fn full_specs() -> Vec<Value> {
     let folder = root().join("testing/referee/objects");
@@ -61,7 +53,7 @@ fn full_specs() -> Vec<Value> {
 
 #[test]
 fn every_field_is_tested_or_reported() {
-    let (table, leaves) = (Table::read(), leaves());
+    let (table, leaves) = (Table::read(), leaves(Kind::EnvoyProxy));
     let mut failures = table.errors(&leaves);
     let specs: Vec<Value> = full_specs().into_iter().chain(table.samples.iter().cloned()).collect();
     let mut by_field: BTreeMap<&str, Vec<&String>> = BTreeMap::new();

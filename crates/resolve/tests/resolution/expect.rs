@@ -196,10 +196,13 @@ fn reference_text(reference: &ParentRef) -> String {
 }
 
 /// Conditions that are written only while True. They must be absent unless the case lists them.
-const ONLY_WHILE_TRUE: [&str; 6] = [
+const ONLY_WHILE_TRUE: [&str; 9] = [
     "portcullis.dev/PolicyNotApplied",
     "Conflicted",
     "OverlappingTLSConfig",
+    "Overridden",
+    "Merged",
+    "Aggregated",
     "PartiallyInvalid",
     "InsecureFrontendValidationMode",
     "DefaultGateway",

@@ -22,11 +22,17 @@ mod expect;
 #[cfg(test)]
 mod given;
 #[cfg(test)]
+mod golden_files;
+#[cfg(test)]
 mod incremental;
 #[cfg(test)]
 mod invariants;
 #[cfg(test)]
 mod pattern_budget;
+#[cfg(test)]
+mod policy_effects;
+#[cfg(test)]
+mod policy_fields;
 #[cfg(test)]
 mod reached;
 #[cfg(test)]

@@ -16,7 +16,7 @@ pub(crate) struct Coverage {
 }
 
 /// The True and Unknown conditions, which no cause covers.
-const CONDITIONS: [&str; 17] = [
+const CONDITIONS: [&str; 20] = [
     "GatewayClass Accepted=True/Accepted",
     "Gateway Accepted=True/Accepted",
     "Gateway Accepted=True/ListenersNotValid",
@@ -34,6 +34,9 @@ const CONDITIONS: [&str; 17] = [
     "route Accepted=True/Accepted",
     "route ResolvedRefs=True/ResolvedRefs",
     "route PartiallyInvalid=True/UnsupportedValue",
+    "policy Overridden=True/Overridden",
+    "policy Merged=True/Merged",
+    "policy Warning=True/DeprecatedField",
 ];
 
 /// The tie-breaks between conflicting listeners.

@@ -12,7 +12,7 @@ use portcullis_model::{
 use serde_json::{Map, Value, json};
 
 use super::expect::expect_equal;
-use super::tuned;
+use super::{policy_effects, tuned};
 
 /// The parts of the model of which cases list only some entries.
 const PARTIAL_PARTS: [&str; 3] = ["options", "tuning", "backend options"];
@@ -42,6 +42,10 @@ pub(crate) fn check(expected: &Value, model: &Model, failures: &mut Vec<String>)
             "access logs" => tuned::access_logs(model),
             "tuning" => tuned::tuning(model),
             "backend options" => tuned::backend_options(model),
+            "policies" => policy_effects::policies(model),
+            "provenance" => policy_effects::provenance(model),
+            "rule settings" => policy_effects::rule_settings(model),
+            "clusters" => policy_effects::clusters(model),
             _ => return failures.push(format!("the model has no {part}")),
         };
         let found = Value::Object(found);
@@ -124,7 +128,7 @@ fn shares(model: &Model) -> Map<String, Value> {
     shares
 }
 
-fn by_route(model: &Model, render: impl Fn(&Route) -> Value) -> Map<String, Value> {
+pub(super) fn by_route(model: &Model, render: impl Fn(&Route) -> Value) -> Map<String, Value> {
     let listeners = model.ports.values().flat_map(|port| &port.listeners);
     let routes = listeners.flat_map(|listener| listener.routes.iter().chain(&listener.grpc_routes));
     routes.map(|route| (route.origin.name.to_string(), render(route))).collect()

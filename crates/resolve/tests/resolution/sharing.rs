@@ -51,3 +51,21 @@ fn routes_added_together_share_equal_statuses() {
     let route_statuses = resolver.resolved().statuses.iter().filter(|(key, _)| key.kind == Kind::HttpRoute);
     assert_eq!(route_statuses.map(|(_, status)| Arc::as_ptr(status)).collect::<BTreeSet<_>>().len(), PARENTS);
 }
+
+#[test]
+fn a_policy_replaces_only_the_rules_that_it_governs() {
+    let (mut store, mut resolver) = fixture();
+    let rules = json!([{"name": "governed"}, {"matches": [{"path": {"value": "/other"}}]}]);
+    let route = |name| json!({"HTTPRoute": name, "parentRefs": [{"name": "gw"}], "rules": rules});
+    let target = json!({"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "name": "a", "sectionName": "governed"});
+    let policy = json!({"BackendTrafficPolicy": "p", "targetRefs": [target], "retry": {}});
+    let [old, new] = [[route("a"), route("b")].iter().flat_map(put).collect(), put(&policy)].map(|changes| {
+        let changes = store.apply(changes);
+        resolver.update(&store, &changes);
+        let port = resolver.resolved().model.ports.values().next().unwrap();
+        port.listeners.first().unwrap().routes.iter().cloned().collect::<Vec<_>>()
+    });
+    assert_ne!(old[0].rules[0], new[0].rules[0]);
+    assert!(Arc::ptr_eq(&old[0].rules[1], &new[0].rules[1]));
+    assert!(Arc::ptr_eq(&old[1], &new[1]));
+}

@@ -165,5 +165,5 @@ fn a_policy_may_target_a_route_that_a_chart_creates() {
         spec: {targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: app}]}";
     let note = "info[PC0724] BackendTrafficPolicy/default/p spec.targetRefs[0]: HTTPRoute/default/app is not in these files";
     let found = check(&[CLASS, WEB, policy]);
-    assert_eq!(found.iter().filter(|line| !line.contains("PC0450")).collect::<Vec<_>>(), [note]);
+    assert_eq!(found, [note]);
 }

@@ -1,14 +1,24 @@
 //! Schema paths (`a.b[].c{}`) and the concrete field paths that match them (`a.b[0].c.key`).
 
+use std::collections::BTreeSet;
+
+use portcullis_api::{Kind, constraints};
 use serde_json::Value;
 
+/// The leaf properties below the `spec` of one of Envoy Gateway's kinds, as schema paths.
+pub(crate) fn leaves(kind: Kind) -> Vec<String> {
+    let all: BTreeSet<String> = constraints(kind, "v1alpha1").into_iter().map(|line| line.path).collect();
+    let is_leaf = |path: &&String| !all.iter().any(|other| other != *path && is_within(other, path));
+    all.iter().filter(is_leaf).filter_map(|path| path.strip_prefix("spec.").map(str::to_owned)).collect()
+}
+
 /// Whether a path equals another or is nested in it.
-pub(super) fn is_within(path: &str, other: &str) -> bool {
+pub(crate) fn is_within(path: &str, other: &str) -> bool {
     path.strip_prefix(other).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[', '{']))
 }
 
 /// The last two names in a path. A single name is returned twice.
-pub(super) fn last_names(path: &str) -> (&str, &str) {
+pub(crate) fn last_names(path: &str) -> (&str, &str) {
     let bare = |name: &'_ str| name.find(['[', '{']).unwrap_or(name.len());
     let mut names = path.rsplit('.').filter_map(|name| name.get(..bare(name)));
     let last = names.next().unwrap_or(path);
@@ -16,12 +26,12 @@ pub(super) fn last_names(path: &str) -> (&str, &str) {
 }
 
 /// The concrete paths in a spec that match a schema path.
-pub(super) fn concrete_paths(spec: &Value, path: &str) -> Vec<String> {
+pub(crate) fn concrete_paths(spec: &Value, path: &str) -> Vec<String> {
     found(spec, path).into_iter().map(|(place, _)| place).collect()
 }
 
 /// The concrete paths in a spec that match a schema path, with their values.
-pub(super) fn found<'v>(spec: &'v Value, path: &str) -> Vec<(String, &'v Value)> {
+pub(crate) fn found<'v>(spec: &'v Value, path: &str) -> Vec<(String, &'v Value)> {
     let mut found = vec![(String::new(), spec)];
     for part in path.split('.') {
         let end = part.find(['[', '{']).unwrap_or(part.len());
@@ -53,7 +63,7 @@ fn within<'v>(place: &str, value: &'v Value, is_list: bool) -> Vec<(String, &'v 
 }
 
 /// The schema path of a concrete path that contains no map key.
-pub(super) fn schema_path(place: &str) -> String {
+pub(crate) fn schema_path(place: &str) -> String {
     let mut path = String::new();
     let mut is_index = false;
     for letter in place.chars() {

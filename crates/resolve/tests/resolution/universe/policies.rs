@@ -37,6 +37,58 @@ pub(super) fn client_traffic(name: &'static str, picks: &mut Picks<'_>) -> Value
     json!({"ClientTrafficPolicy": name, "targetRefs": [{"group": GROUP, "kind": "Gateway", "name": "gw"}], "tls": tls})
 }
 
+/// A BackendTrafficPolicy on a Gateway, a ListenerSet or their listeners.
+pub(super) fn on_listeners(name: &'static str, picks: &mut Picks<'_>) -> Value {
+    let targets = [("Gateway", "gw"), ("ListenerSet", "a"), ("Gateway", "gx")];
+    backend_traffic(name, &targets, "l0", picks)
+}
+
+/// A BackendTrafficPolicy on routes or their rules.
+pub(super) fn on_routes(name: &'static str, picks: &mut Picks<'_>) -> Value {
+    let targets = [
+        ("HTTPRoute", "r"),
+        ("HTTPRoute", "s"),
+        ("GRPCRoute", "g"),
+        ("TCPRoute", "t"),
+        ("TLSRoute", "n"),
+        ("UDPRoute", "u"),
+    ];
+    let mut policy = backend_traffic(name, &targets, "first", picks);
+    if picks.chance(2) {
+        policy["mergeType"] = picks.value(json!(["StrategicMerge", "JSONMerge"]));
+    }
+    policy
+}
+
+fn backend_traffic(name: &str, targets: &[(&str, &str)], section: &str, picks: &mut Picks<'_>) -> Value {
+    let limit = json!({"rules": [{"limit": {"requests": 1, "unit": "Second"}}]});
+    let page = json!({"type": "ValueRef", "valueRef": {"group": "", "kind": "ConfigMap", "name": "ca"}});
+    let mut policy = picks.value(json!([
+        {"retry": {}, "timeout": {"tcp": {"connectTimeout": "1s"}}},
+        {"circuitBreaker": {}, "rateLimit": {"local": limit}},
+        {"healthCheck": {"active": {"type": "HTTP", "http": {"path": "/"}}}, "routingType": "Service"},
+        {"loadBalancer": {"type": "ConsistentHash", "consistentHash": {"type": "SourceIP", "tableSize": 7}}},
+        {"compression": [{"type": "Gzip"}], "telemetry": {"metrics": {"routeStatName": "%ROUTE_NAME%"}}},
+        {"responseOverride": [{"match": {"statusCodes": [{"value": 404}]}, "response": {"body": page}}]},
+        {"rateLimit": {"global": limit}},
+        {"rejected": "alone", "rerty": {}},
+    ]));
+    policy["BackendTrafficPolicy"] = json!(name);
+    let target = |(kind, name): &(&str, &str)| json!({"group": GROUP, "kind": kind, "name": name});
+    match *picks.of(&["first", "first", "all", "section", "selector"]) {
+        "first" => policy["targetRefs"] = json!([target(&targets[0])]),
+        "all" => policy["targetRefs"] = targets.iter().map(target).collect(),
+        "section" => {
+            policy["targetRefs"] = json!([target(&targets[0])]);
+            policy["targetRefs"][0]["sectionName"] = json!(section);
+        }
+        _ => {
+            policy["targetSelectors"] = json!([{"kind": picks.of(targets).0, "namespaces": {"from": "All"}}]);
+        }
+    }
+    policy
+}
+
 pub(super) fn rejected_route(name: &'static str, picks: &mut Picks<'_>) -> Value {
     rejected(routes::http_route(name, picks))
 }

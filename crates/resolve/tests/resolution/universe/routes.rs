@@ -20,6 +20,7 @@ pub(super) fn http_route(name: &'static str, picks: &mut Picks<'_>) -> Value {
     ]));
     let count = *picks.of(&[1, 2]);
     route["rules"] = (0..count).map(|_| rule(picks)).collect();
+    route["rules"][0]["name"] = json!("first");
     without_nulls(route)
 }
 

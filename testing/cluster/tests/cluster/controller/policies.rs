@@ -61,15 +61,15 @@ async fn assert_unsupported_policies_fail_closed(fixture: &Fixture, address: &st
     fixture.cluster.apply(&policy("SecurityPolicy", "deny", &deny)).unwrap();
     fixture.cluster.apply(&policy("BackendTrafficPolicy", "retry", &retry)).unwrap();
     fixture.cluster.apply(&route("admin", "admin.example")).unwrap();
-    for (kind, name, message) in [
-        ("SecurityPolicy", "deny", "all traffic of HTTPRoute/site/admin is blocked"),
-        ("BackendTrafficPolicy", "retry", "no effect on HTTPRoute/site/bystander: retry"),
+    for (kind, name, verdict, reason, message) in [
+        ("SecurityPolicy", "deny", "False", "NotEnforced", "all traffic of HTTPRoute/site/admin is blocked"),
+        ("BackendTrafficPolicy", "retry", "True", "Accepted", "the policy is accepted"),
     ] {
         let is_reported = |status: &Value| {
             let ancestor = &status["ancestors"][0];
             condition(ancestor, "Accepted").is_some_and(|accepted| {
                 (&ancestor["ancestorRef"]["name"], &accepted["status"], &accepted["reason"])
-                    == (&json!("web"), &json!("False"), &json!("NotEnforced"))
+                    == (&json!("web"), &json!(verdict), &json!(reason))
                     && accepted["message"].as_str().unwrap().ends_with(message)
             })
         };

@@ -80,10 +80,7 @@ pub(crate) const EXAMPLES: &[Example] = &[
     on_quick_start("kubernetes/accesslog/text-accesslog.yaml", &[]),
     Example {
         probes: &[Http(80, "example.com", "/", "default/backend-service"), QUICK_START_PROBE],
-        ..on_quick_start(
-            "kubernetes/admission-control.yaml",
-            &["PC0450 BackendTrafficPolicy is not supported yet"],
-        )
+        ..on_quick_start("kubernetes/admission-control.yaml", &[])
     },
     on_quick_start("kubernetes/application.yaml", &[]),
     Example {

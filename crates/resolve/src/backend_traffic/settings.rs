@@ -1,0 +1,118 @@
+//! Converts the spec of a [`PolicyStack`] to the model's terms, independently of routes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use portcullis_api::FieldPath;
+use portcullis_api::backend_traffic_policy::PolicyMergeType;
+use portcullis_api::duration::Duration as ApiDuration;
+use portcullis_api::envoy_proxy::RoutingType;
+use portcullis_model::{Failure, FailureReason, Filter, RuleOptions, TrafficPolicy};
+
+use super::retry::{PolicyRetry, retry};
+use super::rule_options::rule_options;
+use super::stack::{CombinedSpec, PolicyStack};
+use super::{filters, rate_limits, response_override};
+use crate::backends::Routing;
+use crate::cluster_settings::{admission_control, traffic_policy};
+use crate::finding::Finding;
+use crate::memo::Query;
+use crate::policies::Validator;
+use crate::view::View;
+
+/// Query: the settings of a stack of policies.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct SettingsOf {
+    pub(super) stack: PolicyStack,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct ResolvedSettings {
+    /// If the policy is invalid, the response of the rules that it governs.
+    pub(super) settings: Result<Arc<Settings>, Failure>,
+    pub(super) findings: Vec<Finding>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Settings {
+    pub(super) filters: Vec<Filter>,
+    /// Without provenance, and with the operators of `stat_name` not yet expanded.
+    pub(super) options: RuleOptions,
+    pub(super) request_timeout: Option<Duration>,
+    pub(super) retry: Option<PolicyRetry>,
+    pub(super) traffic: TrafficPolicy,
+    pub(super) routing: Option<Routing>,
+}
+
+impl Query for SettingsOf {
+    type Value = ResolvedSettings;
+
+    fn compute(&self, view: &View<'_>) -> ResolvedSettings {
+        let failure = || Failure {
+            status: 500,
+            reason: FailureReason::FilterUnresolved,
+            message: format!("{} is invalid", self.stack.policy).into(),
+        };
+        let combined = match self.stack.combine(view) {
+            Ok(combined) => combined,
+            Err(finding) => return ResolvedSettings { settings: Err(failure()), findings: vec![finding] },
+        };
+        let mut validator = Validator::new(view);
+        let settings = convert(&mut validator, &combined);
+        let settings = if validator.has_errors() { Err(failure()) } else { Ok(Arc::new(settings)) };
+        ResolvedSettings { settings, findings: validator.finish() }
+    }
+}
+
+fn convert(validator: &mut Validator<'_>, combined: &CombinedSpec<'_>) -> Settings {
+    let (path, spec) = (FieldPath::of("spec"), &combined.spec);
+    if let Some(PolicyMergeType::Other(other)) = &spec.merge_type {
+        validator.unknown::<()>(&path.field("mergeType"), other);
+    }
+    let request_timeout =
+        spec.cluster.timeout.as_ref().and_then(|timeout| timeout.http.as_ref()?.request_timeout);
+    Settings {
+        filters: all_filters(validator, &path, combined),
+        options: rule_options(validator, &path, spec),
+        request_timeout: request_timeout.map(ApiDuration::get).filter(|timeout| !timeout.is_zero()),
+        retry: spec.cluster.retry.as_ref().map(|source| retry(validator, &path.field("retry"), source)),
+        traffic: TrafficPolicy {
+            admission_control: spec.admission_control.as_ref().map(admission_control),
+            use_client_protocol: spec.use_client_protocol == Some(true),
+            ..traffic_policy(validator, &path, &spec.cluster)
+        },
+        routing: spec.routing_type.as_ref().and_then(|routing| match routing {
+            RoutingType::Service => Some(Routing::ClusterIp),
+            RoutingType::Endpoint => Some(Routing::EndpointSlice),
+            RoutingType::Other(other) => validator.unknown(&path.field("routingType"), other),
+        }),
+    }
+}
+
+fn all_filters(validator: &mut Validator<'_>, path: &FieldPath, combined: &CombinedSpec<'_>) -> Vec<Filter> {
+    let spec = &combined.spec;
+    let mut all = Vec::new();
+    all.extend(response_override::filter(validator, &path.field("responseOverride"), combined));
+    all.extend(
+        spec.fault_injection
+            .as_ref()
+            .map(|source| filters::fault(validator, &path.field("faultInjection"), source)),
+    );
+    all.extend(
+        spec.request_buffer
+            .as_ref()
+            .and_then(|source| filters::request_buffer(validator, &path.field("requestBuffer"), source)),
+    );
+    all.extend(rate_limits::filters(validator, &path.field("rateLimit"), combined));
+    all.extend(
+        spec.bandwidth_limit
+            .as_ref()
+            .map(|source| filters::bandwidth_limit(validator, &path.field("bandwidthLimit"), source)),
+    );
+    all.extend(filters::compression(validator, path, combined));
+    let supported = validator.view.engine().capabilities.filters;
+    for kind in all.iter().map(Filter::kind).filter(|kind| !supported.contains(*kind)) {
+        validator.invalid::<()>(path, format_args!("this engine has no {kind} filter"));
+    }
+    all
+}

@@ -1,0 +1,72 @@
+//! The fields of policies that an engine cannot honour. A policy that sets one gets a warning that names it.
+
+use portcullis_api::{FieldPath, Kind};
+use serde_json::Value;
+
+use crate::causes::POLICY_FIELD_IGNORED;
+use crate::finding::Finding;
+use crate::json_paths::matching_values;
+use crate::view::View;
+
+/// A field of a policy that has no effect on an engine.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct IgnoredField {
+    /// The kind of the policy.
+    pub kind: Kind,
+    /// The field's path below `spec`. `[]` stands for every item of a list.
+    pub path: &'static str,
+    /// A value, as JSON, that the engine does honour, or that admission fills in.
+    pub except: Option<&'static str>,
+    /// Why the engine cannot honour it.
+    pub reason: &'static str,
+}
+
+impl IgnoredField {
+    const fn new(kind: Kind, path: &'static str, reason: &'static str) -> IgnoredField {
+        IgnoredField { kind, path, except: None, reason }
+    }
+
+    const fn except(self, value: &'static str) -> IgnoredField {
+        IgnoredField { except: Some(value), ..self }
+    }
+}
+
+const BACKEND_TRAFFIC: Kind = Kind::BackendTrafficPolicy;
+
+/// The fields that the native proxy ignores.
+pub(crate) const IGNORED_BY_NATIVE: &[IgnoredField] = &[
+    IgnoredField::new(
+        BACKEND_TRAFFIC,
+        "loadBalancer.dynamicModule",
+        "dynamic modules are plugins of Envoy, so the native proxy uses round robin",
+    ),
+    IgnoredField::new(
+        BACKEND_TRAFFIC,
+        "loadBalancer.consistentHash.tableSize",
+        "the native proxy uses rendezvous hashing, which has no table",
+    )
+    .except("65537"),
+];
+
+/// The fields that Envoy ignores.
+pub(crate) const IGNORED_BY_ENVOY: &[IgnoredField] = &[];
+
+/// Reports the fields of `settings`, which is at `base`, that the engine ignores in policies of a kind.
+pub(crate) fn ignored_fields(
+    view: &View<'_>,
+    kind: Kind,
+    settings: &Value,
+    base: &FieldPath,
+) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for field in view.engine().capabilities.ignored_policy_fields.iter().filter(|field| field.kind == kind) {
+        let honoured = field.except.and_then(|value| serde_json::from_str::<Value>(value).ok());
+        for (path, value) in matching_values(settings, base, field.path) {
+            if Some(value) != honoured.as_ref() {
+                let message = format!("{path} has no effect: {}", field.reason);
+                findings.push(Finding::new(&POLICY_FIELD_IGNORED, path, message));
+            }
+        }
+    }
+    findings
+}

@@ -1,0 +1,182 @@
+//! Every field of an enforced policy kind changes the model, or gets a diagnostic that names it.
+//!
+//! `tests/policy_fields/KIND.yaml` has samples that together set every field of the CRD. Each field of a sample is
+//! removed or given other values, until a valid policy with another model results.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use portcullis_api::{Kind, constraints};
+use portcullis_model::Model;
+use portcullis_resolve::{Engine, RateLimitService, resolve};
+use portcullis_store::{Change, Store};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::every_field::paths::{found, is_within, leaves};
+use crate::given;
+use crate::policy_effects::pruned;
+
+/// The fields of attachment, which the cases cover.
+const ATTACHMENT_FIELDS: [&str; 4] = ["targetRef", "targetRefs", "targetSelectors", "mergeType"];
+/// The code of a field without effect.
+const IGNORED: &str = "PC0454";
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Samples {
+    /// The objects beside the policy, in the short form of the cases. The policy targets the Gateway `gw`.
+    given: Value,
+    /// The same, on Envoy only.
+    #[serde(default)]
+    given_on_envoy: Value,
+    /// Specs of valid policies.
+    samples: Vec<Value>,
+    /// The fields that can neither be varied nor reported, and why.
+    exceptions: BTreeMap<String, String>,
+}
+
+#[test]
+fn every_field_of_a_backend_traffic_policy_has_an_effect_or_is_reported() {
+    check_kind(Kind::BackendTrafficPolicy);
+}
+
+fn check_kind(kind: Kind) {
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/policy_fields/{kind}.yaml"));
+    let samples: Samples = serde_saphyr::from_str(&std::fs::read_to_string(file).unwrap()).unwrap();
+    let mut leaves = leaves(kind);
+    leaves.retain(|leaf| !ATTACHMENT_FIELDS.iter().any(|field| is_within(leaf, field)));
+    let unknown = samples.exceptions.keys().filter(|field| !leaves.contains(field));
+    let mut failures: Vec<String> = unknown.map(|field| format!("{field} is not a field")).collect();
+    for (name, engine) in [("native", Engine::native_from_files()), ("Envoy", Engine::envoy_from_files())] {
+        let fixture = Fixture::new(kind, engine, &samples);
+        let results: Vec<(&Value, PolicyResult)> =
+            samples.samples.iter().map(|spec| (spec, fixture.resolve(spec).unwrap())).collect();
+        for leaf in &leaves {
+            let is_covered = results.iter().any(|(spec, result)| fixture.covers(leaf, spec, result));
+            match (is_covered, samples.exceptions.contains_key(leaf)) {
+                (false, false) => {
+                    failures.push(format!("on {name}, {leaf} has no effect and no diagnostic in any sample"));
+                }
+                (true, true) => failures.push(format!("on {name}, {leaf} needs no exception")),
+                _ => {}
+            }
+        }
+    }
+    assert!(failures.is_empty(), "{} failures:\n{}", failures.len(), failures.join("\n"));
+}
+
+/// An engine, and the objects that a policy is added to.
+struct Fixture {
+    kind: Kind,
+    engine: Engine,
+    store: Store,
+    /// The values of each enumeration, by schema path.
+    enumerations: BTreeMap<String, Value>,
+}
+
+/// What a valid policy comes to.
+struct PolicyResult {
+    model: Value,
+    /// The paths below `spec` that are reported as having no effect.
+    ignored: Vec<String>,
+}
+
+impl Fixture {
+    fn new(kind: Kind, engine: Engine, samples: &Samples) -> Fixture {
+        let mut store = Store::new();
+        store.apply(given::defaults());
+        for objects in
+            [&samples.given].into_iter().chain(engine.is_envoy().then_some(&samples.given_on_envoy))
+        {
+            store.apply(given::changes(objects, &Value::Null, &[]).unwrap());
+        }
+        let enumerations = constraints(kind, "v1alpha1").into_iter().filter(|line| line.keyword == "enum");
+        let engine = Engine {
+            rate_limit_service: RateLimitService::at("limits.test:8081"),
+            ..engine.assuming_bound()
+        };
+        Fixture {
+            kind,
+            engine,
+            store,
+            enumerations: enumerations.map(|line| (line.path, line.value)).collect(),
+        }
+    }
+
+    /// The error says why the policy is rejected or invalid.
+    fn resolve(&self, spec: &Value) -> Result<PolicyResult, String> {
+        let mut policy = spec.clone();
+        policy[self.kind.as_str()] = json!("p");
+        policy["targetRefs"] =
+            json!([{"group": "gateway.networking.k8s.io", "kind": "Gateway", "name": "gw"}]);
+        let mut store = self.store.clone();
+        store.apply(given::objects(&policy)?.into_iter().map(Change::Put));
+        let resolved = resolve(&store, &self.engine);
+        let diagnostics = resolved
+            .diagnostics
+            .get(&given::key_of(&format!("{}/p", self.kind))?)
+            .cloned()
+            .unwrap_or_default();
+        if let Some(error) = diagnostics.iter().find(|diagnostic| diagnostic.is_error()) {
+            return Err(error.to_string());
+        }
+        let ignored = diagnostics.iter().filter(|diagnostic| diagnostic.rule.code == IGNORED);
+        let ignored = ignored.map(|diagnostic| diagnostic.path.to_string().replacen("spec.", "", 1));
+        Ok(PolicyResult { model: without_provenance(&resolved.model), ignored: ignored.collect() })
+    }
+
+    /// Whether a sample shows that a field is reported, or has an effect.
+    fn covers(&self, leaf: &str, spec: &Value, result: &PolicyResult) -> bool {
+        found(spec, leaf).into_iter().any(|(place, value)| {
+            let changes_model = |other: Option<Value>| {
+                self.resolve(&edited(spec, &place, other)).is_ok_and(|other| other.model != result.model)
+            };
+            result.ignored.iter().any(|ignored| is_within(&place, ignored))
+                || self.other_values(leaf, value).into_iter().map(Some).chain([None]).any(changes_model)
+        })
+    }
+
+    fn other_values(&self, leaf: &str, value: &Value) -> Vec<Value> {
+        if let Some(Value::Array(values)) = self.enumerations.get(&format!("spec.{leaf}")) {
+            return values.clone();
+        }
+        match value {
+            Value::Bool(flag) => vec![json!(!flag)],
+            Value::Number(number) => number.as_i64().into_iter().map(|number| json!(number + 1)).collect(),
+            // Another name, duration or quantity, prefix length, and base64 text.
+            Value::String(text) => vec![
+                json!(format!("{text}x")),
+                json!(format!("1{text}")),
+                json!(format!("{text}0")),
+                json!(format!("YWJj{text}")),
+            ],
+            _ => Vec::new(),
+        }
+    }
+}
+
+/// The spec with another value at a concrete path such as `a[0].b`, or without it.
+fn edited(spec: &Value, place: &str, value: Option<Value>) -> Value {
+    let pointer = format!("/{}", place.replace(['.', '['], "/").replace(']', ""));
+    let (parent, last) = pointer.rsplit_once('/').unwrap();
+    let mut spec = spec.clone();
+    match value {
+        Some(value) => *spec.pointer_mut(&pointer).unwrap() = value,
+        None => match spec.pointer_mut(parent).unwrap() {
+            Value::Array(items) => drop(items.remove(last.parse().unwrap())),
+            object => drop(object.as_object_mut().unwrap().remove(last)),
+        },
+    }
+    spec
+}
+
+/// The parts of the model that policies change. Provenance would differ for any field.
+fn without_provenance(model: &Model) -> Value {
+    let listeners = model.ports.values().flat_map(|port| &port.listeners).map(|listener| {
+        let routes: Vec<_> = listener.routes.iter().collect();
+        json!([listener.client, format!("{:?}", listener.protocol), routes])
+    });
+    let policies: Vec<_> = model.clusters.values().map(|cluster| &cluster.policy).collect();
+    pruned(json!([listeners.collect::<Vec<_>>(), policies]))
+}
