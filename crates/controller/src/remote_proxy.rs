@@ -6,6 +6,7 @@
 
 mod bindings;
 mod client_tls;
+mod session_key;
 mod state_file;
 mod updates;
 
@@ -48,7 +49,9 @@ impl RemoteProxy {
     /// If the proxy cannot start or the state directory cannot be created.
     pub async fn run(&self, options: ProxyOptions) -> Result<(), FatalError> {
         let mut signals = Signals::listen()?;
+        let has_session_key = options.session_key.is_some();
         let (proxy, reports) = native::start(options, Inherited::default())?;
+        let _session_key = (!has_session_key).then(|| session_key::follow(&self.certificates, &proxy));
         let state_file = StateFile::open(&self.state_dir, &self.cluster)?;
         let bindings = Bindings::follow(reports);
         let mut updates = UpdateApplier::new(Arc::clone(&proxy), bindings, state_file.writer());

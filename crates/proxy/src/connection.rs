@@ -64,7 +64,8 @@ impl Connection {
     fn new(worker: &Rc<Worker>, peer: SocketAddr, port: &OpenPort) -> Connection {
         let timer = worker.timer();
         timer.set(worker.shared.options.limits.head_timeout);
-        let client = Client::new(peer, worker.shared.options.trusts(peer.ip()));
+        let client =
+            Client { destination: port.local, ..Client::new(peer, worker.shared.options.trusts(peer.ip())) };
         Connection {
             client,
             address: port.address,
@@ -81,6 +82,9 @@ impl Connection {
 
     async fn start(mut self, mut stream: TcpStream, proxy_protocol: bool) -> Result<Serving, Reason> {
         let mut input = InBuf::new(&self.worker.buffers);
+        if self.worker.shared.upstream.sends_proxy_headers() {
+            self.client.destination = stream.local_addr().unwrap_or(self.client.destination);
+        }
         let config = self.worker.config();
         let served = config.port(&self.address).ok_or(Reason::NoListener)?;
         let socket = &served.clients.socket;

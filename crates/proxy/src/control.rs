@@ -86,7 +86,7 @@ impl Control {
             identity.map_or_else(Identity::random, Ok).and_then(Keys::new).map_err(io::Error::other)?;
         let workers = (0..shared.options.workers).map(|index| WorkerHandle::start(index, shared));
         let state = State {
-            builder: Builder::new(&shared.options, &shared.endpoints),
+            builder: Builder::new(&shared.options, &shared.endpoints, &shared.upstream),
             workers: workers.collect::<io::Result<_>>()?,
             bindings: HashMap::new(),
             inherited,

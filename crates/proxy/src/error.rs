@@ -108,6 +108,16 @@ impl ProxyError {
         }
     }
 
+    /// Whether it is a reset, timeout or protocol error after connecting. Only a policy's outlier detection counts those.
+    pub(crate) const fn is_local_origin(&self) -> bool {
+        use Reason::{BackendTimeout, RequestTimeout, SendTimeout, UpstreamProtocol, UpstreamReset};
+        matches!((self.source_of_fault, self.replay), (Source::Upstream, Replay::Never))
+            && matches!(
+                self.reason,
+                UpstreamReset | UpstreamProtocol | SendTimeout | RequestTimeout | BackendTimeout
+            )
+    }
+
     /// The status of the error response, if no other response has started.
     pub(crate) const fn status(&self) -> u16 {
         match self.reason {
@@ -128,9 +138,13 @@ impl ProxyError {
             | Reason::UpstreamTls
             | Reason::UpstreamCertificate
             | Reason::UpstreamOverflow
+            | Reason::AdmissionRejected
+            | Reason::RetryLimit
             | Reason::UpstreamRefused => 503,
             Reason::ConnectTimeout
             | Reason::SendTimeout
+            | Reason::Idle
+            | Reason::MaxDuration
             | Reason::RequestTimeout
             | Reason::BackendTimeout => 504,
             _ => 500,

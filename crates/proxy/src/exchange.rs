@@ -18,7 +18,10 @@ mod operators;
 mod outgoing;
 mod relay;
 mod response;
+mod retry_triggers;
 mod route;
+mod session;
+mod stream_options;
 mod subrequest;
 mod upgrades;
 pub(crate) mod websocket;
@@ -38,7 +41,6 @@ pub(crate) use outgoing::Outgoing;
 
 use self::filters::{RequestFilters, RequestHooks, run_request_hooks};
 use self::response::{LocalResponse, send_local};
-use crate::buffers::InBuf;
 use crate::error::{ProxyError, Stage};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
@@ -46,6 +48,7 @@ use crate::tables::rule::{CompiledAction, CompiledTarget, DirectResponse};
 use crate::tables::{BoundChain, CompiledRule, ServedPort};
 use crate::telemetry::{LogContext, Record, RequestSummary};
 use crate::timer::Timer;
+use crate::tunnel::TunnelStart;
 use crate::upstream::UpstreamStream;
 use crate::worker::Worker;
 
@@ -111,8 +114,8 @@ pub(crate) fn has_body(method: Method, status: u16) -> bool {
 pub(crate) enum Ended {
     /// With a response.
     Responded,
-    /// With a 101: both connections now form a tunnel. The buffer holds what the endpoint has already sent.
-    Switched(UpstreamStream, InBuf),
+    /// With a 101: both connections now form a tunnel.
+    Switched(UpstreamStream, TunnelStart),
 }
 
 /// The connection and configuration that an exchange runs with.

@@ -1,7 +1,7 @@
 //! The native data plane: serves a [`portcullis_model::Model`] over HTTP/1, HTTP/2, HTTP/3, TLS, TCP and UDP.
 //!
 //! There is one worker thread per core, each with its own runtime, sockets and upstream connections. The request path
-//! takes no locks. A configuration is compiled once, off that path, and swapped in without affecting open connections.
+//! takes no locks, except briefly for limits that count over all workers. A configuration is compiled once, off that path, and swapped in without affecting open connections.
 //!
 //! Start with [`Proxy`] and [`ProxyHandle`]; [`Limits`] lists every limit and timeout. The modules form layers, and a
 //! module imports only from its own layer and lower ones (checked by `tests/proxy/layers.rs`):
@@ -58,7 +58,7 @@ pub use l4::{ClientHello, ClientHelloReader, NoClientHello};
 pub use limits::{Bytes, LimitError, LimitInfo, LimitValue, Limits};
 pub use listen::bind::BindFailure;
 pub use listen::dual_stack::{bind_dual_stack, with_ipv4_fallback};
-pub use options::{Drain, ProxyOptions, default_workers};
+pub use options::{Drain, ProxyOptions, SessionKey, default_workers};
 pub use portcullis_filters::grpc::error_status as grpc_answer;
 pub use portcullis_filters::{CompiledRedirect, rewritten};
 pub use portcullis_telemetry::{AccessLogFormat, AccessLogOptions, Destination, LogWriter, escape};
@@ -67,3 +67,4 @@ pub use quic::{DrainingRelays, HandoverError, HandoverState, Identity};
 pub use reason::Reason;
 pub use shared::ClusterSync;
 pub use telemetry::endpoints::{EndpointsReport, ReportedBackend, ReportedEndpoint};
+pub use upstream::orca_weight;

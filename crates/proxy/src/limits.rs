@@ -258,6 +258,9 @@ limits! {
          so that requests are not sent on a closing connection.";
     upstream_idle_connections: usize = 256, "upstream-idle-connections",
         "Idle pooled connections per endpoint and worker. Further ones are closed after their request.";
+    upstream_on_demand_pools: usize = 1024, "upstream-on-demand-pools",
+        "Connection pools per worker for the hosts of dynamic resolvers and for the clients of backends that use the \
+         PROXY protocol. Beyond it, a connection is closed after its request.";
     pinned_connections: usize = 8, "pinned-connections",
         "Idle backend connections pinned to one client connection because they carried NTLM or Negotiate \
          credentials. Beyond it the oldest is closed. More than a browser's parallel requests.";
@@ -265,7 +268,7 @@ limits! {
         "Minimum interval between log lines about failures of one backend for one reason; zero logs every failure.";
     upstream_requests: usize = 10_000, "upstream-requests",
         "Concurrent requests per backend and worker, pending or active. Further ones get 503. Keeps one slow \
-         backend from using every connection.";
+         backend from using every connection. A circuit breaker replaces it.";
     h2_ping: Duration = Duration::from_secs(60), "h2-ping",
         "Silence of an HTTP/2 client with open streams before a keepalive PING is sent. A gRPC stream may be idle \
          indefinitely, so this is how a dead client is detected.";

@@ -1,5 +1,7 @@
 //! The startup options of a proxy.
 
+mod session_key;
+
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
@@ -7,6 +9,7 @@ use ipnet::IpNet;
 use portcullis_model::{HeaderName, Locality, UpstreamScope};
 use portcullis_telemetry::AccessLogOptions;
 
+pub use self::session_key::SessionKey;
 use crate::clock::Clock;
 use crate::limits::Limits;
 
@@ -41,6 +44,8 @@ pub struct ProxyOptions {
     pub locality: Locality,
     /// The clock of outlier detection and slow start.
     pub clock: Clock,
+    /// The key of session persistence. `None` uses a random one, so that sessions end with the process.
+    pub session_key: Option<SessionKey>,
 }
 
 /// The timing of a graceful shutdown.
@@ -72,6 +77,7 @@ impl Default for ProxyOptions {
             limits: Limits::default(),
             locality: Locality::default(),
             clock: Clock::default(),
+            session_key: None,
         }
     }
 }

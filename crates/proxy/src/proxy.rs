@@ -15,7 +15,7 @@ use crate::admin;
 use crate::control::{Control, ControlThread};
 use crate::inherited::Inherited;
 use crate::listen::bind::BindFailure;
-use crate::options::{Drain, ProxyOptions};
+use crate::options::{Drain, ProxyOptions, SessionKey};
 use crate::quic::{DrainingRelays, HandoverState};
 use crate::shared::{ClusterSync, Phase, ProxyState};
 
@@ -106,6 +106,13 @@ impl ProxyHandle {
         self.control.locate(at);
     }
 
+    /// Replaces the key of session persistence. Sessions under the previous key continue, and get new tokens.
+    pub fn rotate_session_key(&self, key: &SessionKey) {
+        self.shared
+            .session_keys
+            .rcu(|keys| [key].into_iter().chain(keys.first()).cloned().collect::<Vec<_>>());
+    }
+
     /// Counts a configuration message from a controller: its bytes, its resources, and how many of those were
     /// rejected.
     pub fn count_xds_message(&self, bytes: u64, resources: u64, refused: u64) {
@@ -163,13 +170,14 @@ impl ProxyHandle {
         relays
     }
 
-    /// Reopens the access log files after rotation. Returns false if there are none.
+    /// Reopens the access and health check log files after rotation. Returns false if there are none.
     ///
     /// Fails if a file cannot be opened. The previous one then stays in use.
     pub fn reopen_access_log(&self) -> io::Result<bool> {
         let builtin = self.shared.access_log.as_ref().map_or(Ok(false), BuiltinLog::reopen);
         let configured = self.shared.logs.reopen();
-        Ok(builtin? | configured?)
+        let health_checks = self.shared.upstream.health_logs.reopen();
+        Ok(builtin? | configured? | health_checks?)
     }
 
     /// The number of open client connections.

@@ -24,6 +24,9 @@ use crate::{accept, quic};
 /// How often expired upstream connections are closed.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
+/// The pause between two searches for idle connections to give up. Waiting requests ask again.
+const CLOSE_WANTED_PAUSE: Duration = Duration::from_millis(5);
+
 /// A command from the control thread, or from another worker.
 pub(crate) enum Command {
     /// Accept connections on this socket.
@@ -95,6 +98,7 @@ async fn run(index: usize, shared: Arc<ProxyState>, commands: mpsc::UnboundedRec
     let worker = Rc::new(Worker::new(index, shared));
     tokio::task::spawn_local(Rc::clone(&worker.wheel).run());
     tokio::task::spawn_local(sweep(Rc::clone(&worker)));
+    tokio::task::spawn_local(close_wanted(Rc::clone(&worker)));
     let exporting = tokio::task::spawn_local(export(Rc::clone(&worker)));
     run_commands(Rc::clone(&worker), commands).await;
     worker.exports.close();
@@ -170,6 +174,15 @@ async fn quic(worker: Rc<Worker>, setup: quic::EndpointSetup, closes: watch::Rec
     let local = setup.port.local;
     if let Err(error) = quic::serve(worker, setup, closes).await {
         tracing::error!(address = %local, %error, "cannot serve HTTP/3");
+    }
+}
+
+/// Gives up idle connections when a request on any worker waits at a circuit breaker's limit.
+async fn close_wanted(worker: Rc<Worker>) {
+    loop {
+        worker.shared.upstream.connection_wanted.notified().await;
+        worker.pools.close_wanted();
+        tokio::time::sleep(CLOSE_WANTED_PAUSE).await;
     }
 }
 

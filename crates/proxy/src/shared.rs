@@ -11,9 +11,9 @@ use tokio::sync::watch;
 use crate::listen::balance::WorkerBalancer;
 use crate::listen::connection_counts::ConnectionCounts;
 use crate::listen::exhaustion::FdExhaustion;
-use crate::options::ProxyOptions;
+use crate::options::{ProxyOptions, SessionKey};
 use crate::tables::Config;
-use crate::upstream::{Dns, EndpointSets};
+use crate::upstream::{EndpointSets, UpstreamServices};
 
 /// How up to date a controller's view of its cluster is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,7 +40,9 @@ pub(crate) struct ProxyState {
     pub(crate) exhaustion: FdExhaustion,
     /// The health of endpoints.
     pub(crate) endpoints: Arc<EndpointSets>,
-    pub(crate) dns: Arc<Dns>,
+    pub(crate) upstream: Arc<UpstreamServices>,
+    /// The key of session persistence, followed by the previous one if it was replaced.
+    pub(crate) session_keys: ArcSwap<Vec<SessionKey>>,
     config: ArcSwap<Config>,
     /// Incremented for each configuration. Connections check it once per request.
     generation: AtomicU64,
@@ -71,6 +73,10 @@ impl ProxyState {
     ) -> ProxyState {
         ProxyState {
             endpoints: Arc::new(EndpointSets::new(&options.limits, &options.clock)),
+            upstream: Arc::new(UpstreamServices::new(&options)),
+            session_keys: ArcSwap::from_pointee(
+                options.session_key.clone().or_else(SessionKey::random).into_iter().collect(),
+            ),
             metrics: (0..options.workers).map(|_| Arc::default()).collect(),
             balance: WorkerBalancer::new(options.workers),
             options,
@@ -80,7 +86,6 @@ impl ProxyState {
             cluster_sync: OnceLock::new(),
             connection_counts: ConnectionCounts::default(),
             exhaustion: FdExhaustion::default(),
-            dns: Arc::default(),
             config: ArcSwap::default(),
             generation: AtomicU64::new(0),
             phase: AtomicU8::new(Phase::Starting as u8),

@@ -1,9 +1,11 @@
 //! The model compiled for serving. It is built off the request path when the configuration changes.
 
+mod backend_options;
 mod build;
 mod clients;
 mod clusters;
 mod collectors;
+mod failover;
 mod filters;
 mod l4;
 mod representatives;
@@ -17,6 +19,7 @@ use portcullis_filters::StateRegistry;
 use portcullis_model::{BindAddress, Model, Port};
 use portcullis_routing::{ListenerTable, PortTable};
 
+pub(crate) use backend_options::BackendOptions;
 pub(crate) use build::Builder;
 pub(crate) use clients::{ClientSettings, PortClients};
 pub(crate) use clusters::Clusters;

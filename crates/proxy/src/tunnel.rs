@@ -7,7 +7,7 @@ use std::future::{pending, poll_fn};
 use std::io;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use portcullis_telemetry::WorkerMetrics;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -31,6 +31,21 @@ pub(crate) trait TunnelStream: AsyncRead + AsyncWrite + Unpin {
 pub(crate) struct BytesRelayed {
     pub(crate) received: u64,
     pub(crate) sent: u64,
+}
+
+/// What an upgraded connection takes over from its request.
+pub(crate) struct TunnelStart {
+    /// What the endpoint has already sent.
+    pub(crate) from_endpoint: InBuf,
+    pub(crate) timeouts: Option<Box<TunnelTimeouts>>,
+}
+
+/// The timeouts that an upgraded connection keeps from its request.
+pub(crate) struct TunnelTimeouts {
+    pub(crate) timer: Timer,
+    /// For inactivity in both directions. Zero disables it.
+    pub(crate) idle: Duration,
+    pub(crate) deadline: Option<Instant>,
 }
 
 /// How a tunnel ended.
@@ -142,28 +157,26 @@ pub(crate) async fn upgraded(
     client: &mut impl TunnelStream,
     from_client: InBuf,
     endpoint: &mut impl TunnelStream,
-    from_endpoint: InBuf,
+    TunnelStart { from_endpoint, timeouts }: TunnelStart,
 ) -> (u64, u64) {
     metrics.tunnels.add(1);
-    let (transferred, _) = run(splicer, client, from_client, endpoint, from_endpoint, None).await;
+    let idle = timeouts.as_ref().map(|timeouts| (&timeouts.timer, timeouts.idle));
+    let expired = async {
+        match timeouts.as_ref().and_then(|timeouts| timeouts.deadline) {
+            Some(deadline) => Box::pin(tokio::time::sleep_until(deadline.into())).await,
+            None => pending().await,
+        }
+        Reason::MaxDuration
+    };
+    let (transferred, _) =
+        run_until(splicer, (client, from_client), (endpoint, from_endpoint), idle, expired).await;
     metrics.bytes_received.add(transferred.received);
     metrics.bytes_sent.add(transferred.sent);
     (transferred.received, transferred.sent)
 }
 
-/// Relays in both directions until both close. `idle` is an optional timeout for inactivity in both directions.
-pub(crate) async fn run(
-    splicer: &Splicer,
-    client: &mut impl TunnelStream,
-    from_client: InBuf,
-    endpoint: &mut impl TunnelStream,
-    from_endpoint: InBuf,
-    idle: Option<(&Timer, Duration)>,
-) -> (BytesRelayed, End) {
-    run_until(splicer, (client, from_client), (endpoint, from_endpoint), idle, pending()).await
-}
-
-/// Like [`run`], but ends early when `interrupted` completes.
+/// Relays in both directions until both close or `interrupted` completes. `idle` is an optional timeout for inactivity
+/// in both directions.
 pub(crate) async fn run_until(
     splicer: &Splicer,
     (client, from_client): (&mut impl TunnelStream, InBuf),

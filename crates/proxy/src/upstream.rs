@@ -1,29 +1,49 @@
-//! Backends: load balancing, outlier detection and connection pools.
+//! Backends: load balancing, health checks, circuit breakers and connection pools.
+//!
+//! Read in this order: [`cluster`] (a backend's endpoints), [`pool`] (a worker's connections), [`picker`] (the endpoints
+//! of one request), [`health`] (outlier detection). A cluster without a traffic policy uses nothing else. One with a
+//! policy adds [`policy`], [`balancer`], [`settings`] and [`monitor`] (active health checks).
 
+mod balancer;
 mod cluster;
 mod connect;
 mod connection;
+mod cookies;
 mod dns;
 mod failures;
 mod happy_eyeballs;
 mod hash;
 mod health;
 mod http2;
+mod load_report;
+mod monitor;
 mod picker;
 mod pinned;
+mod policy;
 mod pool;
+mod proxy_header;
+mod services;
+mod settings;
 mod socket;
 mod tls;
 
-pub(crate) use cluster::{Cluster, ClusterTargets, Target, Targets};
-pub(crate) use connect::{AddressPolicy, Alternatives, DatagramSocket};
+pub(crate) use balancer::pick_weighted;
+pub(crate) use cluster::{Cluster, ClusterTargets, Target, TargetTemplate, Targets, capacity};
+pub(crate) use connect::{Alternatives, DatagramSocket};
 pub(crate) use connection::{Upstream, UpstreamStream};
-pub(crate) use dns::Dns;
+pub(crate) use cookies::cookie_values;
 pub(crate) use happy_eyeballs::ATTEMPT_DELAY;
 pub(crate) use hash::BalancerInput;
 pub(crate) use health::{EndpointSet, EndpointSets, EndpointStatus};
 pub(crate) use http2::{StreamSlot, UpstreamTunnel, stream_error};
+pub use load_report::orca_weight;
+pub(crate) use monitor::Monitors;
 pub(crate) use picker::EndpointPicker;
 pub(crate) use pinned::{PinnedConnections, authenticates_connection};
-pub(crate) use pool::{Connected, LocalTarget, Pools, ProtocolRequirement};
+pub(crate) use policy::{
+    ActiveRequest, ClusterPolicy, ClusterState, PolicyRequest, RetryRefusal, RetryWindows,
+};
+pub(crate) use pool::{Connected, ConnectionSlot, LocalTarget, Pools, ProtocolRequirement};
+pub(crate) use services::UpstreamServices;
+pub(crate) use settings::ConnectionSettings;
 pub(crate) use tls::{GatewayTls, TlsClient};

@@ -17,7 +17,7 @@ use crate::tables::ExportChannel;
 use crate::timer::{Timer, Wheel};
 use crate::tls::ClientAuth;
 use crate::tunnel::Splicer;
-use crate::upstream::{AddressPolicy, Pools};
+use crate::upstream::Pools;
 use crate::view::{ConfigSnapshot, View};
 
 /// The state that a worker's tasks share.
@@ -54,7 +54,6 @@ impl Drop for OpenConnection {
 impl Worker {
     pub(crate) fn new(index: usize, shared: Arc<ProxyState>) -> Worker {
         let metrics = shared.metrics.get(index).cloned().unwrap_or_default();
-        let policy = AddressPolicy { admin: shared.options.admin, scope: shared.options.upstreams.clone() };
         let buffers = Rc::default();
         let body_budget = Budget::new(shared.options.limits.copied_bytes.0);
         Worker {
@@ -64,7 +63,7 @@ impl Worker {
             buffers,
             mirror_limit: ConcurrencyLimit::new(shared.options.limits.mirror_requests),
             body_budget,
-            pools: Pools::new(&shared.options.limits, policy, Arc::clone(&shared.dns), &shared.options.clock),
+            pools: Pools::new(&shared.options.limits, Arc::clone(&shared.upstream), &shared.options.clock),
             splicer: Splicer::default(),
             exports: ExportQueue::default(),
             refreshed: Notify::new(),

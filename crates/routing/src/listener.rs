@@ -90,6 +90,8 @@ impl<T> ListenerTable<T> {
             && old.tuning.filter_order == listener.tuning.filter_order
             && old.client.headers.omit_rate_limit_headers == listener.client.headers.omit_rate_limit_headers
             && old.backend_tls == listener.backend_tls
+            && old.client.timeouts.stream_idle == listener.client.timeouts.stream_idle
+            && old.client.connection.max_stream_duration == listener.client.connection.max_stream_duration
             && certificate(old) == certificate(listener);
         if !same_settings || scheme(old) != scheme(listener) {
             return ListenerTable::build(listener, compile);

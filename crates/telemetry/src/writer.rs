@@ -107,7 +107,7 @@ impl LogWriter {
 
     /// Reopens the file after rotation. Returns false for a standard stream. On error the previous file stays in
     /// use.
-    pub(crate) fn reopen(&self) -> io::Result<bool> {
+    pub fn reopen(&self) -> io::Result<bool> {
         self.shared.output.reopen()
     }
 }

@@ -10,7 +10,7 @@ use ipnet::IpNet;
 use portcullis_api::spelling::nearest;
 use portcullis_controller::{FatalError, MAX_WORKERS, ProcessOverrides};
 use portcullis_model::{HeaderName, Locality, UpstreamScope};
-use portcullis_proxy::{Clock, LimitError, Limits, ProxyOptions, default_workers};
+use portcullis_proxy::{Clock, LimitError, Limits, ProxyOptions, SessionKey, default_workers};
 use portcullis_telemetry::{AccessLogFormat, AccessLogOptions, Destination};
 use portcullis_xds::Settings;
 
@@ -44,6 +44,10 @@ pub(crate) struct DataPlaneOptions {
     /// the same response header
     #[arg(long, value_name = "NAME", value_parser = header_name)]
     debug_header: Option<HeaderName>,
+    /// A file with a secret of at least 32 bytes, from which the key of session persistence is derived. Proxies with
+    /// the same secret honour each other's sessions (default: a random key, or one that a fleet's proxies share)
+    #[arg(long, value_name = "PATH")]
+    session_secret_file: Option<PathBuf>,
     /// How long to keep accepting connections after SIGTERM, while load balancers catch up (default: 0s, or as set
     /// by an EnvoyProxy)
     #[arg(long, value_name = "TIME", value_parser = values::duration)]
@@ -78,7 +82,19 @@ impl DataPlaneOptions {
             limits: self.limits()?,
             locality: self.locality(),
             clock: Clock::default(),
+            session_key: self.session_key()?,
         })
+    }
+
+    fn session_key(&self) -> Result<Option<SessionKey>, FatalError> {
+        let Some(path) = &self.session_secret_file else { return Ok(None) };
+        let failure = |problem: String| {
+            FatalError::usage(format!("--session-secret-file {}: {problem}", path.display()))
+        };
+        let secret = std::fs::read(path).map_err(|error| failure(error.to_string()))?;
+        let too_short =
+            || failure(format!("the secret must have at least {} bytes", SessionKey::MIN_SECRET_BYTES));
+        SessionKey::derive(&secret).map(Some).ok_or_else(too_short)
     }
 
     /// The xDS settings for Envoy.
@@ -88,6 +104,7 @@ impl DataPlaneOptions {
         let native = [
             ("--access-log", self.access_log.is_some()),
             ("--debug-header", self.debug_header.is_some()),
+            ("--session-secret-file", self.session_secret_file.is_some()),
             ("--limit", !self.limits.is_empty()),
             ("--trusted-proxies", !self.trusted_proxies.is_empty()),
         ];

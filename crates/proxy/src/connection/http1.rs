@@ -114,7 +114,7 @@ async fn run_tunnel(
     connection: &Connection,
     http1: Http1,
     mut endpoint: UpstreamStream,
-    from_endpoint: InBuf,
+    from_endpoint: tunnel::TunnelStart,
     mut record: Record,
 ) {
     connection.timer.clear();

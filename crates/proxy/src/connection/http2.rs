@@ -357,7 +357,7 @@ async fn run_tunnel(
     worker: &Worker,
     http2: Http2,
     mut endpoint: UpstreamStream,
-    received: InBuf,
+    received: tunnel::TunnelStart,
     record: &mut Record,
 ) {
     let Some(mut stream) = http2.into_tunnel() else { return };

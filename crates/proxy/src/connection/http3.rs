@@ -147,6 +147,8 @@ async fn run(
     };
     let peer = quic.remote_address();
     let mut client = Client::new(peer, worker.shared.options.trusts(peer.ip()));
+    let port = address.port.saturating_add(worker.shared.options.port_offset);
+    client.destination = (quic.local_ip().unwrap_or(address.ip), port).into();
     client.scheme = Scheme::Https;
     client.tls_listener = Some(selection.listener);
     client.client_auth = client_auth.clone();

@@ -2,19 +2,23 @@
 
 use std::future::poll_fn;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
-use portcullis_http1::RequestHead;
+use portcullis_http1::{RequestHead, ResponseHead, Version};
 use portcullis_model::Retry;
 
 use super::deadlines::Deadlines;
-use super::{ConnectionContext, Downstream, Outgoing, websocket};
+use super::stream_options::StreamOptions;
+use super::{ConnectionContext, Downstream, Outgoing, RequestError, retry_triggers, websocket};
 use crate::error::{ProxyError, Replay, Stage};
 use crate::reason::Reason;
-use crate::scratch::Scratch;
-use crate::tables::rule::RoutePolicy;
-use crate::upstream::{BalancerInput, Cluster, EndpointPicker, LocalTarget, ProtocolRequirement};
+use crate::tables::rule::{Backend, CompiledTarget, RoutePolicy};
+use crate::telemetry::Record;
+use crate::upstream::{
+    BalancerInput, Cluster, EndpointPicker, LocalTarget, ProtocolRequirement, RetryRefusal,
+};
 
 /// How often to check for a disconnect while nothing is read from the client.
 pub(super) const DISCONNECT_POLL: Duration = Duration::from_secs(1);
@@ -22,7 +26,8 @@ pub(super) const DISCONNECT_POLL: Duration = Duration::from_secs(1);
 /// The attempts of a request at its backend.
 pub(super) struct Attempts<'r> {
     pub(super) rule: &'r RoutePolicy,
-    pub(super) cluster: &'r Cluster,
+    pub(super) backend: &'r Backend,
+    pub(super) cluster: &'r Arc<Cluster>,
     pub(super) picker: EndpointPicker,
     /// The deadline for all attempts together.
     deadline: Option<Instant>,
@@ -32,6 +37,8 @@ pub(super) struct Attempts<'r> {
     retries: u32,
     /// Whether to bypass the connection pool.
     pub(super) bypass_pool: bool,
+    /// Set if the backend has options.
+    pub(super) options: Option<Box<StreamOptions<'r>>>,
 }
 
 /// What follows a failed attempt.
@@ -46,33 +53,88 @@ pub(super) enum Next {
 impl<'r> Attempts<'r> {
     pub(super) fn new(
         ctx: &ConnectionContext<'_>,
-        scratch: &Scratch,
-        (rule, cluster): (&'r RoutePolicy, &'r Cluster),
-        started: Instant,
+        request: &RequestHead,
+        (rule, backend, cluster): (&'r RoutePolicy, &'r Backend, &'r Arc<Cluster>),
+        record: &Record,
     ) -> Result<Attempts<'r>, ProxyError> {
-        let input = BalancerInput { source: &ctx.client.address, headers: Some(&scratch.request.fields) };
-        let picker = ctx.worker.pools.new_picker(cluster, input);
-        let mut picker = picker
-            .inspect_err(|error| cluster.log_failure(None, error.reason, &ctx.worker.shared.options))?;
-        if let Some(target) = ctx.client.pinned.target_in(cluster.id) {
-            picker.prefer(target);
-        }
-        Ok(Attempts {
+        let mut attempts = Attempts {
             rule,
+            backend,
             cluster,
-            picker,
-            deadline: rule.request_timeout.map(|timeout| started + timeout),
-            idempotent: scratch.request.method().is_idempotent(),
-            requirement: requirement(&scratch.request),
+            picker: new_picker(ctx, request, (backend, cluster), record)?,
+            deadline: rule.request_timeout.map(|timeout| record.started + timeout),
+            idempotent: request.method().is_idempotent(),
+            requirement: requirement(request),
             retries: 0,
             bypass_pool: false,
-        })
+            options: None,
+        };
+        if backend.options.is_some() || attempts.picker.policy().is_some() {
+            attempts.apply_options(ctx, request, record);
+        }
+        if let Some(target) = ctx.client.pinned.target_in(cluster.id) {
+            attempts.picker.prefer(target);
+        }
+        Ok(attempts)
+    }
+
+    /// Applies the backend's options and the cluster's policy.
+    #[inline(never)]
+    fn apply_options(&mut self, ctx: &ConnectionContext<'_>, request: &RequestHead, record: &Record) {
+        if self.picker.policy().is_some_and(|policy| policy.traffic().use_client_protocol) {
+            self.requirement = match (request.version(), self.requirement) {
+                (Version::Http10 | Version::Http11, _) => ProtocolRequirement::Http1,
+                (Version::Http2 | Version::Http3, ProtocolRequirement::Any) => ProtocolRequirement::Http2,
+                (Version::Http2 | Version::Http3, upgrade) => upgrade,
+            };
+        }
+        let Some(config) = &self.backend.options else { return };
+        let options = self.options.insert(Box::new(StreamOptions::new(ctx, config, request, record.started)));
+        self.deadline = self.deadline.into_iter().chain(options.deadline).min();
+        if let Some(endpoint) = options.session.as_ref().and_then(|session| session.endpoint_in(self.cluster))
+        {
+            ctx.worker.pools.resume_session(self.cluster, &mut self.picker, endpoint);
+        }
     }
 
     /// Where the next attempt goes.
-    pub(super) fn target(&mut self) -> Result<Rc<LocalTarget>, ProxyError> {
+    pub(super) fn target(
+        &self,
+        ctx: &ConnectionContext<'_>,
+        request: &RequestHead,
+    ) -> Result<Rc<LocalTarget>, ProxyError> {
         let no_endpoint = ProxyError::upstream(Stage::Connect, Replay::NothingSent, Reason::NoEndpoint);
-        self.picker.endpoint().cloned().ok_or(no_endpoint)
+        let endpoint = self.picker.endpoint().cloned().ok_or(no_endpoint)?;
+        if endpoint.target.settings.is_none() {
+            return Ok(endpoint);
+        }
+        ctx.worker.pools.pool_for(endpoint, request, (ctx.client.address, ctx.client.destination))
+    }
+
+    /// Counts the attempt at its endpoint, and opens the connections that the cluster's policy wants ahead of demand.
+    #[inline(never)]
+    pub(super) fn start_under_policy(&self, ctx: &ConnectionContext<'_>, endpoint: &Rc<LocalTarget>) {
+        self.picker.policy().inspect(|policy| policy.start_attempt(endpoint));
+        let (requirement, timeout) = (self.requirement, self.picker.connect_timeout());
+        for planned in ctx.worker.pools.plan_preconnections(&self.picker, endpoint) {
+            let worker = Rc::clone(ctx.worker);
+            tokio::task::spawn_local(async move {
+                worker.pools.preconnect(planned, requirement, &worker.timer(), timeout).await;
+            });
+        }
+    }
+
+    /// Adds what the cluster's policy and the backend's session persistence tell the client.
+    #[inline]
+    pub(super) fn on_final_response(&self, ctx: &ConnectionContext<'_>, response: &mut ResponseHead) {
+        if let Some(policy) = self.picker.policy() {
+            policy.on_final_response(response);
+        }
+        if let Some(session) = self.options.as_ref().and_then(|options| options.session.as_ref())
+            && let Some(endpoint) = self.picker.endpoint()
+        {
+            session.write(ctx, self.cluster, &endpoint.target, response);
+        }
     }
 
     /// The deadlines of an attempt that starts now.
@@ -85,23 +147,60 @@ impl<'r> Attempts<'r> {
         self.rule.retry.as_deref().filter(|retry| self.retries < retry.attempts)
     }
 
-    /// What follows a failure. `None` if it is final.
-    pub(super) fn after_failure(&mut self, error: &ProxyError, outgoing: &Outgoing) -> Option<Next> {
-        if error.is_client_fault() || self.expired() || !outgoing.can_rewind() {
-            return None;
+    /// Counts a retry against the cluster's limits. False if its circuit breaker allows none, and an error if its retry
+    /// budget is spent.
+    pub(super) fn admit_retry(&self) -> Result<bool, ProxyError> {
+        match self.picker.policy().map_or(Ok(()), |policy| policy.try_retry()) {
+            Ok(()) => Ok(true),
+            Err(RetryRefusal::CircuitBreaker) => Ok(false),
+            Err(RetryRefusal::Budget) => Err(ProxyError::configuration(Reason::RetryLimit)),
         }
-        if self.is_stale_connection(error, outgoing) && !std::mem::replace(&mut self.bypass_pool, true) {
+    }
+
+    /// What follows a failure, or the error that ends the request.
+    pub(super) fn after_failure(
+        &mut self,
+        error: ProxyError,
+        outgoing: &Outgoing,
+    ) -> Result<Next, ProxyError> {
+        self.picker.policy().inspect(|policy| policy.on_failure(&error));
+        let is_final = matches!(error.reason, Reason::UpstreamOverflow | Reason::Idle);
+        if is_final || error.is_client_fault() || self.expired() || !outgoing.can_rewind() {
+            return Err(error);
+        }
+        if self.is_stale_connection(&error, outgoing) && !std::mem::replace(&mut self.bypass_pool, true) {
             if error.replay == Replay::Unprocessed {
                 self.picker.next(false); // another endpoint may accept what this one refused
             }
-            return Some(Next::Reconnect);
+            return Ok(Next::Reconnect);
         }
         let retried = match self.rule.retry {
-            Some(_) => self.policy().is_some() && self.may_be_retried(error),
+            Some(_) => {
+                self.policy()
+                    .is_some_and(|policy| retry_triggers::covers_failure(policy, &error, self.idempotent))
+                    && self.admit_retry()?
+            }
             // Without a policy, a failed connect is retried once on another endpoint.
             None => self.retries == 0 && self.picker.endpoints() > 1 && error.stage == Stage::Connect,
         };
-        retried.then(|| self.next_retry(error.stage == Stage::Connect))
+        if retried { Ok(self.next_retry(error.stage == Stage::Connect)) } else { Err(error) }
+    }
+
+    /// The error that the client gets for a final failure.
+    #[cold]
+    pub(super) fn final_error(&self, error: ProxyError) -> RequestError {
+        let is_too_long = self
+            .options
+            .as_ref()
+            .is_some_and(|options| options.deadline.is_some() && options.deadline == self.deadline);
+        let chose_host = self.picker.endpoint().is_some_and(|endpoint| endpoint.target.is_dynamic_resolver());
+        match error.reason {
+            Reason::RequestTimeout if is_too_long => {
+                ProxyError { reason: Reason::MaxDuration, ..error }.into()
+            }
+            Reason::EndpointForbidden if chose_host => RequestError { error, status: 403 },
+            _ => error.into(),
+        }
     }
 
     /// Whether a failure only means that the pooled connection was stale: nothing was sent, or the endpoint had
@@ -114,12 +213,6 @@ impl<'r> Attempts<'r> {
             Replay::ReusedClosed => self.idempotent && outgoing.is_bodiless(),
             Replay::Never => false,
         }
-    }
-
-    /// Whether a retry policy covers a failure, regardless of its codes: the backend cannot have processed the
-    /// request, or an idempotent request timed out.
-    fn may_be_retried(&self, error: &ProxyError) -> bool {
-        is_unprocessed(error) || (error.reason == Reason::BackendTimeout && self.idempotent)
     }
 
     /// Counts a retry, and selects an endpoint that has not been tried if there is one.
@@ -153,6 +246,46 @@ impl<'r> Attempts<'r> {
         ctx.worker.pools.refresh(self.cluster, &mut self.picker);
         Ok(())
     }
+
+    /// Moves on to a fallback backend if the retry policy's attempts per priority are used up. The request already has
+    /// the first backend's filters applied, so neither backend may have any.
+    pub(super) fn fail_over(
+        &mut self,
+        ctx: &ConnectionContext<'_>,
+        request: &RequestHead,
+        record: &Record,
+    ) -> Option<()> {
+        let per_priority = self.rule.retry.as_ref()?.options.attempts_per_priority;
+        let fallbacks = self
+            .backend
+            .options
+            .as_ref()?
+            .fallback
+            .as_ref()
+            .filter(|_| (1..=self.retries).contains(&per_priority))?;
+        let backend = fallbacks.next(ctx.worker.index)?;
+        let CompiledTarget::Cluster(cluster) = &backend.target else { return None };
+        if self.backend.filters.chain().is_some() || backend.filters.chain().is_some() {
+            return None;
+        }
+        self.picker = new_picker(ctx, request, (backend, cluster), record).ok()?;
+        (self.backend, self.cluster, self.requirement, self.options) =
+            (backend, cluster, requirement(request), None);
+        self.apply_options(ctx, request, record);
+        Some(())
+    }
+}
+
+fn new_picker(
+    ctx: &ConnectionContext<'_>,
+    request: &RequestHead,
+    (backend, cluster): (&Backend, &Cluster),
+    record: &Record,
+) -> Result<EndpointPicker, ProxyError> {
+    let has_fallback = backend.options.as_ref().is_some_and(|options| options.fallback.is_some());
+    let input = BalancerInput { source: &record.client, request: Some(request), has_fallback };
+    let picker = ctx.worker.pools.new_picker(cluster, input);
+    picker.inspect_err(|error| cluster.log_failure(None, error.reason, &ctx.worker.shared.options))
 }
 
 /// What a request requires of its upstream connection.
@@ -162,11 +295,6 @@ fn requirement(request: &RequestHead) -> ProtocolRequirement {
         Some(_) if websocket::upgrade_protocol(request).is_some() => ProtocolRequirement::WebSocket,
         Some(_) => ProtocolRequirement::Upgrade,
     }
-}
-
-/// Whether a failure means that the backend has not processed the request.
-fn is_unprocessed(error: &ProxyError) -> bool {
-    error.stage == Stage::Connect || error.replay == Replay::Unprocessed
 }
 
 fn poll_backoff<D: Downstream>(

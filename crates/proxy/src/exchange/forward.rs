@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 
 use portcullis_filters::RouterStep;
 use portcullis_http1::RequestHead;
-use portcullis_model::Retry;
 
 use super::attempts::{Attempts, Next};
 use super::deadlines::Deadlines;
@@ -17,14 +16,17 @@ use super::filters::RequestFilters;
 use super::relay::{Relay, RelayOutcome};
 use super::{ConnectionContext, Downstream, Ended, RequestError};
 use crate::buffers::InBuf;
-use crate::error::{ProxyError, Stage};
+use crate::error::{ProxyError, Replay, Stage};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
 use crate::tables::rule::RoutePolicy;
 use crate::tables::rule::{Backend, CompiledTarget};
 use crate::telemetry::Record;
+use crate::timer::with_timeout;
+use crate::tunnel::TunnelStart;
 use crate::upstream::{
-    Cluster, Connected, LocalTarget, ProtocolRequirement, Upstream, authenticates_connection,
+    Connected, ConnectionSlot, LocalTarget, ProtocolRequirement, Upstream, UpstreamStream,
+    authenticates_connection,
 };
 
 /// Sends a request to a backend and relays its response.
@@ -53,9 +55,9 @@ pub(super) async fn forward<D: Downstream>(
         scratch.outgoing.start(&scratch.request)?;
     }
     record.set_cluster(cluster);
-    let mut attempts = Attempts::new(ctx, scratch, (rule, cluster), record.started)?;
+    let mut attempts = Attempts::new(ctx, &scratch.request, (rule, backend, cluster), record)?;
     loop {
-        let outcome = attempt(ctx, scratch, down, record, filters, backend, &mut attempts).await;
+        let outcome = attempt(ctx, scratch, down, record, filters, &attempts).await;
         if let Some(trace) = record.trace() {
             trace.attempt_ends(match &outcome {
                 Ok(ended) => ended.is_none().then_some("retried"),
@@ -66,13 +68,13 @@ pub(super) async fn forward<D: Downstream>(
             Ok(Some(ended)) => return Ok(ended),
             Ok(None) => attempts.next_retry(false),
             Err(error) => {
-                let next = attempts.after_failure(&error, &scratch.outgoing);
+                let next = attempts.after_failure(error, &scratch.outgoing);
                 // A stale pooled connection is not a failure of the backend.
-                if next != Some(Next::Reconnect) {
+                if !matches!(next, Ok(Next::Reconnect)) {
                     let target = record.endpoint.as_ref().map(|endpoint| &*endpoint.target);
-                    cluster.log_failure(target, error.reason, &ctx.worker.shared.options);
+                    attempts.cluster.log_failure(target, error.reason, &ctx.worker.shared.options);
                 }
-                next.ok_or(error)?
+                next.map_err(|error| attempts.final_error(error))?
             }
         };
         match next {
@@ -82,7 +84,10 @@ pub(super) async fn forward<D: Downstream>(
             }
             Next::Retry => {
                 ctx.worker.metrics.retries.add(1);
-                attempts.backoff(ctx, down).await?;
+                attempts.backoff(ctx, down).await.map_err(|error| attempts.final_error(error))?;
+                if attempts.fail_over(ctx, &scratch.request, record).is_some() {
+                    record.set_cluster(attempts.cluster);
+                }
             }
         }
     }
@@ -95,14 +100,12 @@ async fn attempt<D: Downstream>(
     down: &mut D,
     record: &mut Record,
     filters: &mut RequestFilters,
-    backend: &Backend,
-    attempts: &mut Attempts<'_>,
+    attempts: &Attempts<'_>,
 ) -> Result<Option<Ended>, ProxyError> {
-    let policy = attempts.policy();
-    if policy.is_some() {
+    if attempts.policy().is_some() {
         scratch.outgoing.keep_for_replay();
     }
-    let target = attempts.target()?;
+    let target = attempts.target(ctx, &scratch.request)?;
     record.endpoint = Some(Rc::clone(&target));
     record.attempts += 1;
     if let Some(trace) = record.trace() {
@@ -110,6 +113,9 @@ async fn attempt<D: Downstream>(
     }
     let deadlines = attempts.deadlines();
     let reused = if attempts.bypass_pool { None } else { reuse(ctx, &target, attempts.requirement) };
+    if attempts.picker.policy().is_some() {
+        attempts.start_under_policy(ctx, &target);
+    }
     let connected = match reused {
         Some(pooled) => {
             ctx.worker.metrics.upstream_reuses.add(1);
@@ -120,9 +126,8 @@ async fn attempt<D: Downstream>(
     };
     let exchange = Exchange {
         ctx,
-        routers: [attempts.rule.filters.router(), backend.filters.router()],
-        policy,
-        cluster: attempts.cluster,
+        routers: [attempts.rule.filters.router(), attempts.backend.filters.router()],
+        attempts,
         target,
         deadlines,
     };
@@ -146,9 +151,7 @@ fn reuse(
 struct Exchange<'a> {
     ctx: &'a ConnectionContext<'a>,
     routers: [Option<&'a RouterStep>; 2],
-    /// The retry policy, if a retry is left.
-    policy: Option<&'a Retry>,
-    cluster: &'a Cluster,
+    attempts: &'a Attempts<'a>,
     target: Rc<LocalTarget>,
     deadlines: Deadlines,
 }
@@ -174,7 +177,7 @@ impl Exchange<'_> {
                 }
                 if outcome.switched {
                     let received = std::mem::replace(&mut scratch.input, InBuf::new(&worker.buffers));
-                    return Ok(Some(Ended::Switched(endpoint.upstream.stream, received)));
+                    return Ok(Some(self.switched(endpoint.upstream.stream, received)));
                 }
                 let is_clean = scratch.input.is_empty() && !scratch.decoder.was_repaired();
                 if outcome.request_complete && is_clean && scratch.response.keep_alive() {
@@ -182,7 +185,8 @@ impl Exchange<'_> {
                 }
             }
             Connected::Http2(slot) => {
-                let endpoint = Http2::new(slot, Rc::clone(&self.target), limits);
+                let endpoint =
+                    Http2::new(slot, Rc::clone(&self.target), self.attempts.picker.policy().cloned(), limits);
                 // Boxed, so that it does not enlarge the task of every connection.
                 let (endpoint, outcome) =
                     Box::pin(self.relay(scratch, down, record, filters, endpoint)).await?;
@@ -193,11 +197,16 @@ impl Exchange<'_> {
                 if outcome.switched {
                     let no_tunnel = ProxyError::internal(Stage::RelayResponse);
                     let stream = endpoint.into_tunnel().ok_or(no_tunnel)?;
-                    return Ok(Some(Ended::Switched(stream, InBuf::new(&worker.buffers))));
+                    return Ok(Some(self.switched(stream, InBuf::new(&worker.buffers))));
                 }
             }
         }
         Ok(Some(Ended::Responded))
+    }
+
+    fn switched(&self, stream: UpstreamStream, from_endpoint: InBuf) -> Ended {
+        let timeouts = self.attempts.options.as_ref().map(|options| options.tunnel_timeouts(self.ctx));
+        Ended::Switched(stream, TunnelStart { from_endpoint, timeouts })
     }
 
     /// Keeps a connection for reuse. Once it has carried a client's NTLM or Negotiate credentials, it is pinned to
@@ -206,7 +215,7 @@ impl Exchange<'_> {
         let ConnectionContext { worker, client, .. } = self.ctx;
         if upstream.pinned || authenticates_connection(request) {
             let limit = worker.shared.options.limits.pinned_connections;
-            client.pinned.insert(self.cluster.id, self.target.target.id, upstream.stream, limit);
+            client.pinned.insert(self.attempts.cluster.id, self.target.target.id, upstream.stream, limit);
         } else {
             worker.pools.give_back(&self.target, upstream);
         }
@@ -228,7 +237,7 @@ impl Exchange<'_> {
             scratch,
             down,
             record,
-            (filters, self.routers, self.policy),
+            (filters, self.routers, self.attempts),
             endpoint,
             self.deadlines,
         );
@@ -248,6 +257,30 @@ impl Exchange<'_> {
 /// timeout of TCP (RFC 6298 §2).
 const MIN_CONNECT_TIME: Duration = Duration::from_secs(1);
 
+/// Waits at the circuit breaker's limit on connections, unless the client disconnects or the request times out first.
+async fn reserve<D: Downstream>(
+    ctx: &ConnectionContext<'_>,
+    down: &mut D,
+    endpoint: &LocalTarget,
+    attempts: &Attempts<'_>,
+    deadlines: &Deadlines,
+) -> Result<ConnectionSlot, ProxyError> {
+    let idle =
+        attempts.options.as_ref().and_then(|options| options.idle_until(None)).map(|at| (at, Reason::Idle));
+    let deadline = deadlines.first().into_iter().chain(idle).min_by_key(|(at, _)| *at);
+    deadline.map_or_else(|| ctx.timer.clear(), |(at, _)| ctx.timer.set_at(at));
+    let policy = attempts.picker.policy().map(Rc::as_ref);
+    let mut reserving = pin!(ctx.worker.pools.reserve(endpoint, attempts.requirement, policy));
+    let reserved = poll_fn(|cx| match down.poll_disconnected(cx) {
+        Poll::Ready(client_closed) => Poll::Ready(Err(client_closed)),
+        Poll::Pending => reserving.as_mut().poll(cx),
+    });
+    let reserved = with_timeout(ctx.timer, reserved).await;
+    ctx.timer.clear();
+    let reason = deadline.map_or(Reason::RequestTimeout, |(_, reason)| reason);
+    reserved.unwrap_or(Err(ProxyError::upstream(Stage::Connect, Replay::NothingSent, reason)))
+}
+
 /// Connects to an endpoint, unless the client disconnects first.
 async fn connect<D: Downstream>(
     ctx: &ConnectionContext<'_>,
@@ -256,11 +289,18 @@ async fn connect<D: Downstream>(
     attempts: &Attempts<'_>,
     deadlines: &Deadlines,
 ) -> Result<Connected, ProxyError> {
+    let permit = match attempts.picker.policy() {
+        None => None,
+        Some(_) => match Box::pin(reserve(ctx, down, endpoint, attempts, deadlines)).await? {
+            ConnectionSlot::Existing(connected) => return Ok(connected),
+            ConnectionSlot::New(permit) => permit,
+        },
+    };
     let (requirement, limit) = (attempts.requirement, attempts.picker.connect_timeout());
     let time_left = deadlines.first().map(|(at, _)| at.saturating_duration_since(Instant::now()));
     let timeout = time_left.map_or(limit, |time_left| time_left.min(limit)).max(Duration::from_millis(1));
     ctx.worker.metrics.upstream_connects.add(1);
-    let mut connecting = pin!(ctx.worker.pools.connect(endpoint, requirement, ctx.timer, timeout));
+    let mut connecting = pin!(ctx.worker.pools.connect(endpoint, requirement, permit, ctx.timer, timeout));
     let connected = poll_fn(|cx| match down.poll_disconnected(cx) {
         Poll::Ready(client_closed) => Poll::Ready(Err(client_closed)),
         Poll::Pending => connecting.as_mut().poll(cx),

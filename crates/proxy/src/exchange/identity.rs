@@ -20,6 +20,8 @@ pub(crate) struct Client {
     pub(crate) address: SocketAddr,
     /// The other end of the socket.
     pub(crate) peer: SocketAddr,
+    /// The address that it connected to, for PROXY headers to backends. A wildcard address until a backend needs that.
+    pub(crate) destination: SocketAddr,
     /// Its IP address, formatted for `X-Forwarded-For`.
     pub(crate) ip: String,
     /// It is a trusted proxy, whose forwarding headers are kept.
@@ -43,6 +45,7 @@ impl Client {
         Client {
             address,
             peer: address,
+            destination: SocketAddr::from(([0; 4], 0)),
             ip,
             trusted,
             scheme: Scheme::Http,
@@ -62,6 +65,7 @@ impl Client {
     /// The same client at another address.
     pub(crate) fn with_address(&self, address: SocketAddr, trusted: bool) -> Client {
         Client {
+            destination: self.destination,
             scheme: self.scheme,
             tls_listener: self.tls_listener.clone(),
             server_name: self.server_name.clone(),

@@ -8,21 +8,18 @@ use portcullis_http1::{Framing, Known};
 use portcullis_model::Retry;
 use portcullis_routing::is_grpc;
 
-use super::attempts::DISCONNECT_POLL;
+use super::attempts::{Attempts, DISCONNECT_POLL};
 use super::client_options::receive_deadline;
 use super::deadlines::{Deadlines, IdleTimeout};
 use super::endpoint::{BodyProgress, Endpoint};
 use super::filters::RequestFilters;
 use super::response::{BodyWriter, HeadOptions, poll_send_head};
-use super::{ConnectionContext, Downstream, websocket};
+use super::{ConnectionContext, Downstream, retry_triggers, websocket};
 use crate::buffers::READ_BUFFER_BYTES;
 use crate::error::{ProxyError, Replay, Stage};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
 use crate::telemetry::Record;
-
-/// The gRPC status UNAVAILABLE.
-const GRPC_UNAVAILABLE: &[u8] = b"14";
 
 /// An exchange with one endpoint.
 pub(super) struct Relay<'a, D, E> {
@@ -34,7 +31,7 @@ pub(super) struct Relay<'a, D, E> {
     head: HeadOptions<'a>,
     /// Only for a body that filters want to see.
     body: Option<Box<BodyWriter>>,
-    policy: Option<&'a Retry>,
+    attempts: &'a Attempts<'a>,
     endpoint: E,
     deadlines: Deadlines,
     /// Runs while the client neither sends nor reads what is due.
@@ -90,7 +87,7 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
         scratch: &'a mut Scratch,
         down: &'a mut D,
         record: &'a mut Record,
-        (filters, routers, policy): (&'a mut RequestFilters, [Option<&'a RouterStep>; 2], Option<&'a Retry>),
+        (filters, routers, attempts): (&'a mut RequestFilters, [Option<&'a RouterStep>; 2], &'a Attempts<'a>),
         endpoint: E,
         deadlines: Deadlines,
     ) -> Relay<'a, D, E> {
@@ -113,7 +110,7 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
                 request_ended: false,
             },
             body: None,
-            policy,
+            attempts,
             endpoint,
             deadlines,
             client_idle,
@@ -165,7 +162,9 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
                 return self.poll_client(cx, Waiting::Response);
             }
             match self.endpoint.poll_send(cx, self.scratch)? {
-                Poll::Ready(true) if self.policy.is_none() => self.scratch.outgoing.commit_if_written(),
+                Poll::Ready(true) if self.attempts.policy().is_none() => {
+                    self.scratch.outgoing.commit_if_written();
+                }
                 Poll::Ready(true) => {}
                 Poll::Ready(false) => {
                     self.send_failed = true;
@@ -243,6 +242,9 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
     fn on_final_head(&mut self, framing: Framing) -> Result<(), ProxyError> {
         if let Some(endpoint) = &self.record.endpoint {
             endpoint.target.health.succeeded();
+            if let Some(policy) = self.attempts.picker.policy() {
+                policy.on_response(&endpoint.target, &mut self.scratch.response);
+            }
         }
         if framing == Framing::Tunnel && !self.request_sent {
             // The rest of the request would be parsed as the new protocol (RFC 9110 §7.8).
@@ -253,12 +255,15 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
         {
             return Err(protocol_error(Stage::ReceiveResponse));
         }
-        if self.policy.is_some_and(|policy| self.should_retry(policy)) {
+        if self.attempts.policy().is_some_and(|policy| self.should_retry(policy))
+            && self.attempts.admit_retry()?
+        {
             self.state = State::Retry;
             return Ok(());
         }
         self.scratch.outgoing.commit();
         self.scratch.response.strip_hop_by_hop();
+        self.attempts.on_final_response(self.ctx, &mut self.scratch.response);
         self.scratch.decoder.start(framing);
         (self.head.framing, self.state) = (framing, State::SendHead);
         Ok(())
@@ -284,12 +289,9 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
         Ok(None)
     }
 
-    /// Whether the response can and should be retried: its status is listed, or it is a trailers-only gRPC
-    /// UNAVAILABLE.
+    /// Whether the response can and should be retried.
     fn should_retry(&self, policy: &Retry) -> bool {
-        let response = &self.scratch.response;
-        let unavailable = || response.fields.known_value(Known::GrpcStatus) == Some(GRPC_UNAVAILABLE);
-        (policy.codes.contains(&response.status()) || unavailable())
+        retry_triggers::covers_response(policy, &self.scratch.response)
             && self.scratch.outgoing.can_rewind()
             && !self.deadlines.expired()
     }
@@ -339,12 +341,21 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
         waits_for_client: bool,
         waits_for_endpoint: bool,
     ) -> Poll<Result<(), ProxyError>> {
-        let client = self.client_idle.until(waits_for_client, self.down.progress());
-        let client = client.into_iter().chain(self.receive_deadline()).min();
         let progress = (self.scratch.outgoing.progress(), self.endpoint.received());
-        let endpoint = self.endpoint_idle.until(waits_for_endpoint, progress);
-        let idle_timeouts =
-            [client.map(|at| (at, Reason::ClientTimeout)), endpoint.map(|at| (at, Reason::SendTimeout))];
+        let idle_timeouts = match self.attempts.options.as_ref().filter(|options| options.has_idle_timeout())
+        {
+            None => {
+                let client = self.client_idle.until(waits_for_client, self.down.progress());
+                let client = client.into_iter().chain(self.receive_deadline()).min();
+                let endpoint = self.endpoint_idle.until(waits_for_endpoint, progress);
+                [client.map(|at| (at, Reason::ClientTimeout)), endpoint.map(|at| (at, Reason::SendTimeout))]
+            }
+            Some(options) => {
+                let until = options.idle_until(Some((self.down.progress(), progress.0, progress.1)));
+                let reason = if waits_for_client { Reason::ClientTimeout } else { Reason::Idle };
+                [self.receive_deadline().map(|at| (at, Reason::ClientTimeout)), until.map(|at| (at, reason))]
+            }
+        };
         let earliest =
             idle_timeouts.into_iter().chain([self.deadlines.first()]).flatten().min_by_key(|(at, _)| *at);
         let next_poll = self.down.reads_paused().then(|| Instant::now() + DISCONNECT_POLL);

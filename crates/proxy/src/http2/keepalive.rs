@@ -31,6 +31,14 @@ impl Keepalive {
         Some(Keepalive { pings, interval, timeout, timer, ping_pending: false })
     }
 
+    /// Sends a PING without waiting for the interval, unless one is unacknowledged.
+    pub(crate) fn ping_now(&mut self) {
+        if !self.ping_pending && self.pings.send_ping(Ping::opaque()).is_ok() {
+            self.ping_pending = true;
+            self.timer.set(self.timeout);
+        }
+    }
+
     /// Ready when the peer is dead. `silent_for` returns how long it has been silent, or `None` if nothing is expected
     /// from it.
     pub(crate) fn poll(

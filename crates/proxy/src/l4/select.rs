@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use super::L4Listener;
 
+use crate::exchange::Client;
 use crate::reason::Reason;
 use crate::tables::rule::CompiledTarget;
 use crate::telemetry::SessionRecord;
 use crate::timer::Timer;
-use crate::upstream::{BalancerInput, Cluster, DatagramSocket, UpstreamStream};
+use crate::upstream::{BalancerInput, Cluster, DatagramSocket, EndpointPicker, LocalTarget, UpstreamStream};
 use crate::worker::Worker;
 
 /// Selects the route by server name and then a weighted backend, and stores both in the record.
@@ -33,6 +34,16 @@ pub(crate) fn backend(
     }
 }
 
+/// Records an endpoint. For least request balancing, the session counts as active there until it ends.
+fn start_attempt(picker: &EndpointPicker, endpoint: &Rc<LocalTarget>, record: &mut SessionRecord) {
+    record.endpoint = Some(Rc::clone(endpoint));
+    record.attempts += 1;
+    if let Some(policy) = picker.policy() {
+        policy.start_attempt(endpoint);
+        record.active = policy.take_active();
+    }
+}
+
 /// A UDP socket connected to an endpoint of the backend, and the endpoint's ID.
 pub(crate) async fn datagrams(
     worker: &Worker,
@@ -41,11 +52,10 @@ pub(crate) async fn datagrams(
 ) -> Result<(DatagramSocket, u64), Reason> {
     let picker = worker
         .pools
-        .new_picker(cluster, BalancerInput { source: &record.client, headers: None })
+        .new_picker(cluster, BalancerInput { source: &record.client, request: None, has_fallback: false })
         .map_err(|error| error.reason)?;
     let endpoint = picker.endpoint().ok_or(Reason::NoEndpoint)?;
-    record.endpoint = Some(Rc::clone(endpoint));
-    record.attempts = 1;
+    start_attempt(&picker, endpoint, record);
     let (timer, timeout) = (worker.timer(), picker.connect_timeout());
     let socket = worker.pools.datagrams(endpoint, &timer, timeout).await.map_err(|error| {
         endpoint.target.health.note_failure(&error);
@@ -58,24 +68,22 @@ pub(crate) async fn datagrams(
 pub(crate) async fn connect(
     worker: &Worker,
     cluster: &Cluster,
-    timer: &Timer,
+    (client, timer): (&Client, &Timer),
     record: &mut SessionRecord,
 ) -> Result<UpstreamStream, Reason> {
     let picker = worker
         .pools
-        .new_picker(cluster, BalancerInput { source: &record.client, headers: None })
+        .new_picker(cluster, BalancerInput { source: &record.client, request: None, has_fallback: false })
         .map_err(|error| error.reason);
     let mut picker = picker.inspect_err(|reason| record.log_failure(*reason, worker))?;
-    let timeout = picker.connect_timeout();
     let mut failed = Reason::NoEndpoint;
     for _ in 0..picker.endpoints().min(2) {
         let Some(endpoint) = picker.endpoint() else { break };
-        record.endpoint = Some(Rc::clone(endpoint));
-        record.attempts += 1;
+        start_attempt(&picker, endpoint, record);
         worker.metrics.upstream_connects.add(1);
-        match worker.pools.dial(endpoint, timer, timeout).await {
+        match worker.pools.dial(&picker, (client.address, client.destination), timer).await {
             Ok(stream) => {
-                endpoint.target.health.succeeded();
+                endpoint.target.health.connected();
                 return Ok(stream);
             }
             Err(error) => {

@@ -6,13 +6,14 @@ use hashbrown::HashMap;
 use portcullis_model::{Listener, Locality, Model, Port, Route, Rule, Transport};
 use portcullis_routing::{PortTable, Scheme};
 
+use super::backend_options::BackendOptions;
 use super::clusters::Clusters;
 use super::representatives::representatives;
 use super::rule::WeightedBackends;
 use super::{CompiledRule, Config, ExportChannel, PortLogs, ServedPort, Sinks};
 use crate::limits::Limits;
 use crate::options::ProxyOptions;
-use crate::upstream::{Cluster, EndpointSets, GatewayTls};
+use crate::upstream::{Cluster, EndpointSets, GatewayTls, UpstreamServices};
 
 /// Addresses that serve the same port share its table.
 type Tables = HashMap<*const Port, Arc<PortTable<CompiledRule>>, foldhash::fast::RandomState>;
@@ -29,14 +30,18 @@ pub(crate) struct Builder {
 }
 
 impl Builder {
-    pub(crate) fn new(options: &ProxyOptions, endpoints: &Arc<EndpointSets>) -> Builder {
+    pub(crate) fn new(
+        options: &ProxyOptions,
+        endpoints: &Arc<EndpointSets>,
+        services: &Arc<UpstreamServices>,
+    ) -> Builder {
         Builder {
             port_offset: options.port_offset,
             workers: options.workers,
             client_limits: options.limits.clone(),
             model: Arc::default(),
             config: Arc::default(),
-            clusters: Clusters::new(endpoints, options.locality.clone()),
+            clusters: Clusters::new(endpoints, services, options.locality.clone()),
         }
     }
 
@@ -98,7 +103,13 @@ impl Builder {
             clients: previous.clients.update(port, &changes, has_plaintext, &self.client_limits),
             l4: previous.l4.update(&changes, |listener, route| {
                 let gateway = GatewayTls::for_listener(listener);
-                WeightedBackends::compile(&route.backends, &self.clusters, &gateway, self.workers)
+                WeightedBackends::compile(
+                    &route.backends,
+                    BackendOptions::default(),
+                    &self.clusters,
+                    &gateway,
+                    self.workers,
+                )
             }),
             quic: representatives.serves_http3(),
             has_plaintext,

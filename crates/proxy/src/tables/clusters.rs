@@ -7,20 +7,49 @@ use std::sync::{Arc, Weak};
 use hashbrown::HashMap;
 use portcullis_model::{ClusterKey, Endpoints, EndpointsKey, Locality, Model, UpstreamProtocol, UpstreamTls};
 
-use crate::upstream::{Cluster, ClusterTargets, EndpointSet, EndpointSets, GatewayTls, Targets, TlsClient};
+use crate::upstream::{
+    Cluster, ClusterPolicy, ClusterState, ClusterTargets, ConnectionSettings, EndpointSet, EndpointSets,
+    GatewayTls, Monitors, RetryWindows, TargetTemplate, Targets, TlsClient, UpstreamServices,
+};
+
+type Map<K, V> = HashMap<K, V, foldhash::fast::RandomState>;
+
+/// The variants of one backend's clusters, by name. One backend may have thousands.
+type Variants = Map<Option<Arc<str>>, ClusterVariant>;
 
 /// The clusters that rules use, one for each [`GatewayTls`] that a backend is used with.
 pub(crate) struct Clusters {
-    by_backend: RefCell<HashMap<EndpointsKey, Vec<ClusterEntry>, foldhash::fast::RandomState>>,
-    targets: RefCell<Targets>,
-    sets: Arc<EndpointSets>,
-    /// The proxy's locality.
-    locality: Locality,
+    by_backend: RefCell<Map<EndpointsKey, Variants>>,
+    context: RefCell<TargetContext>,
     /// Updated clusters that the workers have not received yet.
     updated: Vec<Arc<Cluster>>,
-    /// Backends with a cluster that is no longer used.
-    dropped: (Sender<EndpointsKey>, Receiver<EndpointsKey>),
+    /// Clusters that are no longer used.
+    dropped: (Sender<ClusterKey>, Receiver<ClusterKey>),
     model: Arc<Model>,
+}
+
+/// What the targets of all clusters are built with.
+struct TargetContext {
+    targets: Targets,
+    retry_windows: RetryWindows,
+    sets: Arc<EndpointSets>,
+    services: Arc<UpstreamServices>,
+    /// The proxy's locality.
+    locality: Locality,
+}
+
+/// The clusters of one backend under one traffic policy. They differ in protocol or in the Gateway's TLS settings.
+struct ClusterVariant {
+    entries: Vec<ClusterEntry>,
+    shared: VariantState,
+}
+
+/// What those clusters share. It is kept when the policy is edited.
+struct VariantState {
+    set: Arc<EndpointSet>,
+    /// Created for the first policy that is not the default.
+    counters: Option<Arc<ClusterState>>,
+    monitors: Weak<Monitors>,
 }
 
 /// A cluster and the configuration it was built from.
@@ -30,19 +59,27 @@ struct ClusterEntry {
     /// Its latest definition and endpoints in the model.
     definition: Option<Arc<portcullis_model::Cluster>>,
     endpoints: Option<Arc<Endpoints>>,
-    /// Shared by all clusters with the same endpoints.
-    set: Arc<EndpointSet>,
     gateway: GatewayTls,
     tls: Option<(Arc<UpstreamTls>, Arc<TlsClient>)>,
+    settings: Option<Arc<ConnectionSettings>>,
 }
 
 impl Clusters {
-    pub(super) fn new(sets: &Arc<EndpointSets>, locality: Locality) -> Clusters {
+    pub(super) fn new(
+        sets: &Arc<EndpointSets>,
+        services: &Arc<UpstreamServices>,
+        locality: Locality,
+    ) -> Clusters {
+        let context = TargetContext {
+            targets: Targets::default(),
+            retry_windows: RetryWindows::default(),
+            sets: Arc::clone(sets),
+            services: Arc::clone(services),
+            locality,
+        };
         Clusters {
             by_backend: RefCell::default(),
-            targets: RefCell::default(),
-            sets: Arc::clone(sets),
-            locality,
+            context: RefCell::new(context),
             updated: Vec::new(),
             dropped: channel(),
             model: Arc::default(),
@@ -51,13 +88,17 @@ impl Clusters {
 
     /// Sets the proxy's locality.
     pub(super) fn locate(&mut self, locality: Locality) {
-        if self.locality == locality {
+        let context = self.context.get_mut();
+        if context.locality == locality {
             return;
         }
-        self.locality = locality;
-        for entry in self.by_backend.get_mut().values_mut().flatten().filter(|entry| entry.is_in(&self.model))
+        context.locality = locality;
+        for ClusterVariant { entries, shared } in
+            self.by_backend.get_mut().values_mut().flat_map(Map::values_mut)
         {
-            self.updated.extend(entry.update_targets(&self.locality, self.targets.get_mut()));
+            for entry in entries.iter_mut().filter(|entry| entry.is_in(&self.model)) {
+                self.updated.extend(entry.update_targets(shared, context));
+            }
         }
     }
 
@@ -68,25 +109,32 @@ impl Clusters {
 
     /// The cluster with this key, for a listener with these TLS settings.
     pub(super) fn cluster(&self, key: &ClusterKey, gateway: &GatewayTls) -> Arc<Cluster> {
-        let mut by_backend = self.by_backend.borrow_mut();
-        let variants = by_backend.entry_ref(&key.endpoints).or_default();
+        let (mut by_backend, mut context) = (self.by_backend.borrow_mut(), self.context.borrow_mut());
+        let variant = by_backend.entry_ref(&key.endpoints).or_default().entry(key.variant.clone());
+        let ClusterVariant { entries, shared } = variant.or_insert_with(|| {
+            let set = context.sets.get_or_insert(&key.endpoints, key.variant.as_ref());
+            ClusterVariant {
+                entries: Vec::new(),
+                shared: VariantState { set, counters: None, monitors: Weak::new() },
+            }
+        });
         let matches = |entry: &&ClusterEntry| entry.protocol == key.protocol && entry.gateway == *gateway;
-        if let Some(cluster) = variants.iter().filter(matches).find_map(|entry| entry.cluster.upgrade()) {
+        if let Some(cluster) = entries.iter().filter(matches).find_map(|entry| entry.cluster.upgrade()) {
             return cluster;
         }
-        let cluster = Arc::new(Cluster::new(key.clone(), self.dropped.0.clone()));
+        let cluster = Arc::new(Cluster::new(key.clone(), self.dropped.0.clone(), context.sets.clock()));
         let mut entry = ClusterEntry {
             cluster: Arc::downgrade(&cluster),
             protocol: key.protocol,
             definition: self.model.clusters.get(key).cloned(),
             endpoints: self.model.endpoints.get(&key.endpoints).cloned(),
-            set: self.sets.get_or_insert(&key.endpoints),
             gateway: gateway.clone(),
             tls: None,
+            settings: None,
         };
-        entry.update_targets(&self.locality, &mut self.targets.borrow_mut());
-        variants.reserve_exact(1); // nearly all backends have one
-        variants.push(entry);
+        entry.update_targets(shared, &mut context);
+        entries.reserve_exact(1); // nearly all variants have one
+        entries.push(entry);
         cluster
     }
 
@@ -95,19 +143,25 @@ impl Clusters {
     pub(super) fn update(&mut self, model: &Arc<Model>) {
         self.sweep(); // clusters that workers have released need no update
         let old = std::mem::replace(&mut self.model, Arc::clone(model));
-        let (by_backend, targets) = (self.by_backend.get_mut(), self.targets.get_mut());
+        let (by_backend, context) = (self.by_backend.get_mut(), self.context.get_mut());
         for (key, definition) in model.clusters.changed_since(&old.clusters).iter().map(Arc::as_ref) {
-            let variants = by_backend.get_mut(&key.endpoints).into_iter().flatten();
-            for entry in variants.filter(|entry| entry.protocol == key.protocol) {
+            let variant =
+                by_backend.get_mut(&key.endpoints).and_then(|variants| variants.get_mut(&key.variant));
+            let Some(ClusterVariant { entries, shared }) = variant else { continue };
+            for entry in entries.iter_mut().filter(|entry| entry.protocol == key.protocol) {
                 entry.definition = Some(Arc::clone(definition));
                 entry.endpoints = model.endpoints.get(&key.endpoints).cloned();
-                self.updated.extend(entry.update_targets(&self.locality, targets));
+                self.updated.extend(entry.update_targets(shared, context));
             }
         }
         for (key, endpoints) in model.endpoints.changed_since(&old.endpoints).iter().map(Arc::as_ref) {
-            for entry in by_backend.get_mut(key).into_iter().flatten().filter(|entry| entry.is_in(model)) {
-                entry.endpoints = Some(Arc::clone(endpoints));
-                self.updated.extend(entry.update_targets(&self.locality, targets));
+            for ClusterVariant { entries, shared } in
+                by_backend.get_mut(key).into_iter().flat_map(Map::values_mut)
+            {
+                for entry in entries.iter_mut().filter(|entry| entry.is_in(model)) {
+                    entry.endpoints = Some(Arc::clone(endpoints));
+                    self.updated.extend(entry.update_targets(shared, context));
+                }
             }
         }
     }
@@ -115,13 +169,18 @@ impl Clusters {
     /// Forgets the clusters that no rule uses any more.
     pub(super) fn sweep(&mut self) {
         let by_backend = self.by_backend.get_mut();
-        for backend in self.dropped.1.try_iter() {
-            let Some(variants) = by_backend.get_mut(&backend) else { continue };
-            variants.retain(|entry| entry.cluster.strong_count() > 0);
-            if variants.is_empty() {
-                by_backend.remove(&backend);
-                self.sets.forget(&backend);
+        for ClusterKey { endpoints, variant: name, .. } in self.dropped.1.try_iter() {
+            let Some(variants) = by_backend.get_mut(&endpoints) else { continue };
+            let Some(ClusterVariant { entries, .. }) = variants.get_mut(&name) else { continue };
+            entries.retain(|entry| entry.cluster.strong_count() > 0);
+            if !entries.is_empty() {
+                continue;
             }
+            variants.remove(&name);
+            if variants.is_empty() {
+                by_backend.remove(&endpoints);
+            }
+            self.context.get_mut().sets.forget(endpoints, name);
         }
     }
 }
@@ -134,15 +193,48 @@ impl ClusterEntry {
     }
 
     /// Updates the cluster's targets and returns it, if it is still in use.
-    fn update_targets(&mut self, locality: &Locality, targets: &mut Targets) -> Option<Arc<Cluster>> {
+    fn update_targets(
+        &mut self,
+        shared: &mut VariantState,
+        context: &mut TargetContext,
+    ) -> Option<Arc<Cluster>> {
         let cluster = self.cluster.upgrade()?;
-        cluster.set_targets(self.targets(locality, targets).unwrap_or_default());
+        cluster.set_targets(self.targets(shared, context).unwrap_or_default());
         Some(cluster)
     }
 
     /// `None` if TLS cannot be set up.
-    fn targets(&mut self, locality: &Locality, targets: &mut Targets) -> Option<ClusterTargets> {
-        let definition = self.definition.as_ref()?;
+    fn targets(&mut self, shared: &mut VariantState, context: &mut TargetContext) -> Option<ClusterTargets> {
+        let definition = Arc::clone(self.definition.as_ref()?);
+        let has_policy = definition.is_dynamic_resolver || !definition.policy.is_default();
+        let counters = has_policy.then(|| Arc::clone(shared.counters.get_or_insert_default()));
+        let previous = self.settings.take();
+        self.settings = counters
+            .as_ref()
+            .and_then(|counters| ConnectionSettings::update(previous, &definition, &counters.circuit));
+        self.update_tls(&definition)?;
+        let tls = self.tls.as_ref().map(|(_, client)| Arc::clone(client));
+        let template = TargetTemplate { protocol: self.protocol, tls, settings: self.settings.clone() };
+        let mut targets = if definition.is_dynamic_resolver {
+            ClusterTargets::dynamic(&template)
+        } else {
+            shared.set.configure(&definition.policy);
+            shared.set.update(self.endpoints.as_ref()?, &context.locality);
+            context.targets.intern(&shared.set, &template)
+        };
+        let Some(counters) = counters else { return Some(targets) };
+        let endpoints = (&targets.used[..], context.locality.zone.as_deref());
+        targets.policy =
+            Some(Arc::new(ClusterPolicy::new(&definition, endpoints, &counters, &mut context.retry_windows)));
+        targets.monitors = shared.update_monitors(&definition, &targets, context);
+        if definition.policy.connection.proxy_protocol.is_some() {
+            context.services.note_proxy_protocol();
+        }
+        Some(targets)
+    }
+
+    /// `None` if TLS cannot be set up.
+    fn update_tls(&mut self, definition: &portcullis_model::Cluster) -> Option<()> {
         self.tls = match (&definition.tls, self.tls.take()) {
             (None, _) => None,
             (Some(tls), Some(known)) if Arc::ptr_eq(&known.0, tls) => Some(known),
@@ -154,11 +246,24 @@ impl ClusterEntry {
                 Some((Arc::clone(tls), Arc::new(client.ok()?)))
             }
         };
-        self.set.update(self.endpoints.as_ref()?, locality);
-        Some(
-            targets
-                .intern(&self.set, self.protocol, self.tls.as_ref().map(|(_, client)| client))
-                .with_policy(&definition.policy),
-        )
+        Some(())
+    }
+}
+
+impl VariantState {
+    /// The variant's health checks, if it needs any. They connect as the cluster that was updated last.
+    fn update_monitors(
+        &mut self,
+        definition: &portcullis_model::Cluster,
+        targets: &ClusterTargets,
+        context: &TargetContext,
+    ) -> Option<Arc<Monitors>> {
+        if definition.is_dynamic_resolver || !Monitors::are_needed(&definition.policy) {
+            return None;
+        }
+        let monitors = self.monitors.upgrade().unwrap_or_default();
+        monitors.update(definition, targets, &context.services, context.sets.clock());
+        self.monitors = Arc::downgrade(&monitors);
+        Some(monitors)
     }
 }

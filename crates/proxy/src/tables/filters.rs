@@ -43,7 +43,8 @@ impl Filters {
         clusters: &Clusters,
         gateway: &GatewayTls,
     ) -> Result<Filters, CompileError> {
-        if filters.is_empty() {
+        // Session persistence is part of endpoint selection: see `BackendOptions`.
+        if filters.iter().all(|filter| matches!(filter, Filter::Session(_))) {
             return Ok(Filters(None));
         }
         Ok(Filters::bind(Chain::for_backend(filters)?, clusters, gateway))

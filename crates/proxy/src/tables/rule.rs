@@ -12,7 +12,9 @@ use portcullis_routing::Scheme;
 use smallvec::SmallVec;
 
 use super::RuleTelemetry;
+use super::backend_options::BackendOptions;
 use super::clusters::Clusters;
+use super::failover::Failover;
 use super::filters::Filters;
 use crate::reason::Reason;
 use crate::upstream::{Cluster, GatewayTls, PinnedConnections};
@@ -54,6 +56,8 @@ pub(crate) struct DirectResponse {
 pub(crate) struct Backend {
     pub(crate) filters: Filters,
     pub(crate) target: CompiledTarget,
+    /// `None` if nothing is set, as for most.
+    pub(crate) options: Option<Box<BackendOptions>>,
 }
 
 #[derive(Debug)]
@@ -71,7 +75,7 @@ pub(crate) enum CompiledTarget {
 pub(crate) struct WeightedBackends {
     /// A single backend is stored inline, which avoids a cache miss.
     backends: SmallVec<[Backend; 1]>,
-    /// `None` if there is only one backend.
+    /// `None` if there is only one backend, and no fallback.
     round_robin: Option<Box<RoundRobin>>,
 }
 
@@ -83,6 +87,7 @@ struct RoundRobin {
     stride: u64,
     /// Each worker's request count.
     counts: Box<[Count]>,
+    failover: Option<Failover>,
 }
 
 /// A worker's counter, on its own cache line to avoid false sharing.
@@ -115,6 +120,7 @@ impl CompiledRule {
         let action = match &rule.action {
             Action::Forward(forward) => CompiledAction::Forward(WeightedBackends::compile(
                 &forward.backends,
+                BackendOptions::of_rule(listener, rule),
                 clusters,
                 &gateway,
                 workers,
@@ -173,18 +179,26 @@ impl Backend {
         Backend {
             filters: Filters::default(),
             target: CompiledTarget::Cluster(clusters.cluster(key, gateway)),
+            options: None,
         }
     }
 
-    fn compile(backend: &WeightedBackend, clusters: &Clusters, gateway: &GatewayTls) -> Backend {
+    fn compile(
+        backend: &WeightedBackend,
+        options: &BackendOptions,
+        clusters: &Clusters,
+        gateway: &GatewayTls,
+    ) -> Backend {
         let Ok(filters) = Filters::for_backend(&backend.filters, clusters, gateway) else {
             return Backend {
                 filters: Filters::default(),
                 target: CompiledTarget::Fail(DirectResponse::RULE_INVALID),
+                options: None,
             };
         };
         Backend {
             filters,
+            options: options.for_backend(backend),
             target: match &backend.target {
                 Target::Cluster(key) => CompiledTarget::Cluster(clusters.cluster(key, gateway)),
                 Target::Fail(failure) => CompiledTarget::Fail(failure.into()),
@@ -196,19 +210,31 @@ impl Backend {
 impl WeightedBackends {
     pub(crate) fn compile(
         backends: &[WeightedBackend],
+        mut options: BackendOptions,
         clusters: &Clusters,
         gateway: &GatewayTls,
         workers: usize,
     ) -> WeightedBackends {
-        let weighted = backends.iter().filter(|backend| backend.weight > 0);
-        let compiled = |backend: &WeightedBackend| {
-            (Backend::compile(backend, clusters, gateway), u64::from(backend.weight))
+        let level =
+            |is_fallback| backends.iter().filter(move |one| one.weight > 0 && one.is_fallback == is_fallback);
+        let compile = |is_fallback, options: &BackendOptions| {
+            let compiled = |one| (Backend::compile(one, options, clusters, gateway), u64::from(one.weight));
+            let (backends, weights): (Vec<Backend>, Vec<u64>) = level(is_fallback).map(compiled).unzip();
+            WeightedBackends::new(backends, &weights, options.fallback.clone().map(Failover::new), workers)
         };
-        let (backends, weights): (Vec<Backend>, Vec<u64>) = weighted.map(compiled).unzip();
-        WeightedBackends::new(backends, &weights, workers)
+        let has_primary = level(false).next().is_some();
+        if has_primary && level(true).next().is_some() {
+            options.fallback = Some(Arc::new(compile(true, &options)));
+        }
+        compile(!has_primary, &options)
     }
 
-    fn new(backends: Vec<Backend>, weights: &[u64], workers: usize) -> WeightedBackends {
+    fn new(
+        backends: Vec<Backend>,
+        weights: &[u64],
+        failover: Option<Failover>,
+        workers: usize,
+    ) -> WeightedBackends {
         let divisor = weights.iter().copied().fold(0, gcd).max(1);
         let mut total = 0;
         let ends = weights.iter().map(|weight| {
@@ -218,17 +244,31 @@ impl WeightedBackends {
         let ends: Box<[u64]> = ends.collect();
         let first = |worker: usize| u32::try_from(worker as u64 % total.max(1)).unwrap_or(0);
         let counts = (0..workers).map(|worker| Count(AtomicU32::new(first(worker))));
-        let round_robin =
-            || Box::new(RoundRobin { ends, total, stride: stride(total), counts: counts.collect() });
+        let has_choice = backends.len() > 1 || failover.is_some();
+        let round_robin = || {
+            Box::new(RoundRobin { ends, total, stride: stride(total), counts: counts.collect(), failover })
+        };
         WeightedBackends {
-            round_robin: (backends.len() > 1).then(round_robin),
+            round_robin: has_choice.then(round_robin),
             backends: backends.into_iter().collect(),
         }
     }
 
+    /// The backends with their relative weights, without fallbacks.
+    pub(super) fn weighted(&self) -> impl Iterator<Item = (&Backend, u64)> {
+        let ends = self.round_robin.as_ref().map_or(&[1][..], |round_robin| &round_robin.ends);
+        let starts = [&0].into_iter().chain(ends);
+        self.backends.iter().zip(ends.iter().zip(starts).map(|(end, start)| end - start))
+    }
+
+    fn failover(&self) -> Option<&Failover> {
+        self.round_robin.as_ref()?.failover.as_ref()
+    }
+
     /// Whether this cluster is a backend with a weight above 0.
     pub(crate) fn routes_to(&self, cluster: &Arc<Cluster>) -> bool {
-        self.backends.iter().any(|backend| match &backend.target {
+        let fallbacks = self.failover().into_iter().flat_map(|failover| &failover.fallback.backends);
+        self.backends.iter().chain(fallbacks).any(|backend| match &backend.target {
             CompiledTarget::Cluster(backend_cluster) => Arc::ptr_eq(backend_cluster, cluster),
             CompiledTarget::Fail(_) => false,
         })
@@ -248,7 +288,8 @@ impl WeightedBackends {
 
     /// The backend for this worker's next request. `None` only if the rule has none.
     pub(crate) fn next(&self, worker: usize) -> Option<&Backend> {
-        self.backends.get(self.next_index(worker))
+        let by_health = self.failover().and_then(|failover| failover.select(self));
+        by_health.or_else(|| self.backends.get(self.next_index(worker)))
     }
 
     fn next_index(&self, worker: usize) -> usize {
@@ -285,8 +326,9 @@ mod tests {
 
     fn backends(weights: &[u64]) -> WeightedBackends {
         let response = DirectResponse { status: 500, reason: Reason::BackendInvalid };
-        let backend = || Backend { filters: Filters::default(), target: CompiledTarget::Fail(response) };
-        WeightedBackends::new(weights.iter().map(|_| backend()).collect(), weights, 2)
+        let backend =
+            || Backend { filters: Filters::default(), target: CompiledTarget::Fail(response), options: None };
+        WeightedBackends::new(weights.iter().map(|_| backend()).collect(), weights, None, 2)
     }
 
     /// With thousands of rules, a rule is rarely in the cache when its request arrives.

@@ -47,6 +47,9 @@ pub struct ReportedEndpoint {
     /// Whether it is in slow start.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub slow_start: bool,
+    /// Whether it fails an active health check, or waits for its first.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unhealthy: bool,
 }
 
 /// The report of a proxy.
@@ -76,8 +79,9 @@ fn endpoint(status: &EndpointStatus) -> ReportedEndpoint {
             EndpointState::Ready => "ready".to_owned(),
             EndpointState::Draining => "draining".to_owned(),
         },
-        used: status.used && status.ejected.is_none(),
+        used: status.used && status.ejected.is_none() && !status.unhealthy,
         ejected_for_seconds: status.ejected,
         slow_start: status.warming,
+        unhealthy: status.unhealthy,
     }
 }

@@ -11,7 +11,7 @@ use portcullis_telemetry::{L4Protocol, SessionEntry, TlsFingerprints};
 use super::with_exporter;
 use crate::exchange::Client;
 use crate::reason::Reason;
-use crate::upstream::{Cluster, LocalTarget};
+use crate::upstream::{ActiveRequest, Cluster, LocalTarget};
 use crate::worker::Worker;
 
 /// A connection or flow in progress.
@@ -28,6 +28,8 @@ pub(crate) struct SessionRecord {
     pub(crate) route: Option<Arc<L4Route>>,
     pub(crate) cluster: Option<Arc<Cluster>>,
     pub(crate) endpoint: Option<Rc<LocalTarget>>,
+    /// Counts the session at its endpoint, if the load balancer needs that.
+    pub(crate) active: Option<ActiveRequest>,
     pub(crate) attempts: u32,
     pub(crate) reason: Reason,
     /// Bytes from the client.
@@ -49,6 +51,7 @@ impl SessionRecord {
             route: None,
             cluster: None,
             endpoint: None,
+            active: None,
             attempts: 0,
             reason: Reason::Ok,
             received: 0,

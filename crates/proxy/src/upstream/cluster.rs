@@ -3,18 +3,24 @@
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::Sender;
-use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::sync::{Arc, OnceLock, Weak};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use hashbrown::HashMap;
-use portcullis_model::{ClusterKey, EndpointAddress, EndpointsKey, TrafficPolicy, UpstreamProtocol};
+use portcullis_model::{ClusterKey, EndpointAddress, Hostname, UpstreamProtocol};
 
 use super::failures::FailureLog;
-use super::hash::ConsistentHash;
-use super::health::{EndpointSet, Health};
+use super::hash::hash;
+use super::health::{EndpointSet, Health, Member};
+use super::monitor::Monitors;
+use super::policy::ClusterPolicy;
+use super::settings::ConnectionSettings;
 use super::tls::TlsClient;
+use crate::clock::Clock;
 use crate::reason::Reason;
+
+/// Healthy endpoints are taken to manage this many times their share. The same as Envoy's.
+const OVERPROVISIONING_FACTOR: f64 = 1.4;
 
 /// A backend with its protocol and TLS settings, shared by all rules that use it.
 pub(crate) struct Cluster {
@@ -25,13 +31,15 @@ pub(crate) struct Cluster {
     version: AtomicU64,
     targets: ArcSwap<ClusterTargets>,
     pub(super) failures: FailureLog,
+    backend_hash: OnceLock<u64>,
+    clock: Clock,
     /// Notified on drop, so that unused clusters are found without a scan.
-    dropped: Sender<EndpointsKey>,
+    dropped: Sender<ClusterKey>,
 }
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        let _ = self.dropped.send(self.key.endpoints.clone()); // the proxy may have ended
+        let _ = self.dropped.send(self.key.clone()); // the proxy may have ended
     }
 }
 
@@ -42,18 +50,28 @@ pub(crate) struct ClusterTargets {
     pub(crate) used: Vec<Arc<Target>>,
     /// Endpoints that take no new requests but keep their sessions: they are terminating, or others are closer.
     pub(crate) kept: Vec<Arc<Target>>,
-    /// The cluster's hash policy, prepared for `used`.
-    pub(super) hash: Option<Arc<ConsistentHash>>,
-    /// Overrides the `connect-timeout` limit.
-    pub(super) connect_timeout: Option<Duration>,
+    /// The traffic policy, compiled for `used`, so that workers see both change together. `None` for the default one.
+    pub(crate) policy: Option<Arc<ClusterPolicy>>,
+    /// The health checks, which run as long as a cluster holds them.
+    pub(crate) monitors: Option<Arc<Monitors>>,
+}
+
+/// What all targets of a cluster have in common.
+#[derive(Clone)]
+pub(crate) struct TargetTemplate {
+    pub(crate) protocol: UpstreamProtocol,
+    pub(crate) tls: Option<Arc<TlsClient>>,
+    pub(crate) settings: Option<Arc<ConnectionSettings>>,
 }
 
 impl ClusterTargets {
-    /// Adds the cluster's traffic policy, so that workers see it change together with the endpoints.
-    pub(crate) fn with_policy(self, policy: &TrafficPolicy) -> ClusterTargets {
-        let addresses = self.used.iter().map(|target| target.label.as_str());
-        let hash = ConsistentHash::new(&policy.load_balancer, addresses).map(Arc::new);
-        ClusterTargets { hash, connect_timeout: policy.connect_timeout, ..self }
+    /// The targets of a dynamic resolver: one without a usable address, from which requests derive their own.
+    pub(crate) fn dynamic(template: &TargetTemplate) -> ClusterTargets {
+        let placeholder = Health::standalone(&EndpointAddress::Socket(([0; 4], 0).into()));
+        ClusterTargets {
+            used: vec![Arc::new(Target::new(&placeholder, template))],
+            ..ClusterTargets::default()
+        }
     }
 }
 
@@ -70,25 +88,66 @@ pub(crate) struct Target {
     pub(crate) id: u64,
     /// `None` is plaintext.
     pub(super) tls: Option<Arc<TlsClient>>,
+    /// `None` is the defaults.
+    pub(crate) settings: Option<Arc<ConnectionSettings>>,
+    /// The endpoint's own name, or else the DNS name that is its address.
+    pub(crate) hostname: Option<Hostname>,
+    pub(super) zone: Option<Arc<str>>,
+    address_hash: u64,
     /// Why the last connect failed, for the log.
     connect_error: ArcSwapOption<(Reason, String)>,
 }
 
 impl Target {
-    pub(super) fn new(
-        health: &Arc<Health>,
-        protocol: UpstreamProtocol,
-        tls: Option<&Arc<TlsClient>>,
-    ) -> Target {
+    pub(super) fn new(health: &Arc<Health>, template: &TargetTemplate) -> Target {
+        let label = health.address.to_string();
         Target {
             address: health.address.clone(),
-            protocol,
-            label: health.address.to_string(),
+            protocol: template.protocol,
+            address_hash: hash(0, label.as_bytes()),
+            label,
             health: Arc::clone(health),
             id: next_id(),
-            tls: tls.cloned(),
+            tls: template.tls.clone(),
+            settings: template.settings.clone(),
+            hostname: dns_hostname(&health.address).cloned(),
+            zone: None,
             connect_error: ArcSwapOption::empty(),
         }
+    }
+
+    fn template(&self) -> TargetTemplate {
+        TargetTemplate { protocol: self.protocol, tls: self.tls.clone(), settings: self.settings.clone() }
+    }
+
+    /// A target of a dynamic resolver.
+    pub(super) fn for_host(&self, address: &EndpointAddress) -> Target {
+        Target::new(&Health::standalone(address), &self.template())
+    }
+
+    /// The same endpoint, reached at another port if one is given.
+    pub(super) fn at_port(&self, other_port: Option<u16>) -> Target {
+        let mut target =
+            Target { hostname: self.hostname.clone(), ..Target::new(&self.health, &self.template()) };
+        match (&mut target.address, other_port) {
+            (EndpointAddress::Socket(address), Some(other)) => address.set_port(other),
+            (
+                EndpointAddress::Name { port, .. } | EndpointAddress::AbsoluteName { port, .. },
+                Some(other),
+            ) => *port = other,
+            (EndpointAddress::Unix(_), _) | (_, None) => {}
+        }
+        target
+    }
+
+    /// Whether clients choose the address.
+    pub(crate) fn is_dynamic_resolver(&self) -> bool {
+        self.settings.as_ref().is_some_and(|settings| settings.is_dynamic_resolver)
+    }
+
+    /// Identifies the endpoint, in the same way in every proxy.
+    pub(crate) fn address_hash(&self) -> u64 {
+        self.address_hash
     }
 
     /// Whether connections use TLS.
@@ -107,19 +166,35 @@ impl Target {
     }
 }
 
+/// The share of its requests, from 0 to 1, that a group of endpoints can take if only some are available.
+pub(crate) fn capacity(available: usize, endpoints: usize) -> f64 {
+    (available as f64 * OVERPROVISIONING_FACTOR / endpoints.max(1) as f64).min(1.0)
+}
+
+fn dns_hostname(address: &EndpointAddress) -> Option<&Hostname> {
+    match address {
+        EndpointAddress::Name { hostname, .. } | EndpointAddress::AbsoluteName { hostname, .. } => {
+            Some(hostname)
+        }
+        EndpointAddress::Socket(_) | EndpointAddress::Unix(_) => None,
+    }
+}
+
 pub(super) fn next_id() -> u64 {
     static NEXT: AtomicU64 = AtomicU64::new(0);
     NEXT.fetch_add(1, Ordering::Relaxed)
 }
 
 impl Cluster {
-    pub(crate) fn new(key: ClusterKey, dropped: Sender<EndpointsKey>) -> Cluster {
+    pub(crate) fn new(key: ClusterKey, dropped: Sender<ClusterKey>, clock: &Clock) -> Cluster {
         Cluster {
             key,
             id: next_id(),
             version: AtomicU64::new(0),
             targets: ArcSwap::default(),
             failures: FailureLog::default(),
+            backend_hash: OnceLock::new(),
+            clock: clock.clone(),
             dropped,
         }
     }
@@ -136,6 +211,17 @@ impl Cluster {
 
     pub(crate) fn targets(&self) -> Arc<ClusterTargets> {
         self.targets.load_full()
+    }
+
+    /// Identifies the backend, in the same way in every proxy.
+    pub(crate) fn backend_hash(&self) -> u64 {
+        *self.backend_hash.get_or_init(|| hash(0, self.key.endpoints.to_string().as_bytes()))
+    }
+
+    /// How many of the endpoints that take requests are healthy, and how many there are.
+    pub(crate) fn availability(&self) -> (usize, usize) {
+        let (targets, now) = (self.targets.load(), self.clock.now());
+        (targets.used.iter().filter(|target| target.health.is_available(now)).count(), targets.used.len())
     }
 
     /// Whether a target still belongs to this cluster, even if it takes no new requests.
@@ -159,39 +245,34 @@ pub(crate) struct Targets {
     swept: usize,
 }
 
-/// The endpoint's id, and that of the TLS settings, if any.
-type TargetKey = (u64, UpstreamProtocol, Option<u64>);
+/// The endpoint's id, and those of the TLS and connection settings, if any.
+type TargetKey = (u64, UpstreamProtocol, Option<u64>, Option<u64>);
 
 impl Targets {
     /// The targets of a backend's endpoints.
-    pub(crate) fn intern(
-        &mut self,
-        set: &EndpointSet,
-        protocol: UpstreamProtocol,
-        tls: Option<&Arc<TlsClient>>,
-    ) -> ClusterTargets {
+    pub(crate) fn intern(&mut self, set: &EndpointSet, template: &TargetTemplate) -> ClusterTargets {
         if self.known.len() > 2 * self.swept {
             self.sweep();
         }
         let mut targets = ClusterTargets::default();
-        for (health, used) in set.healths() {
-            let target = self.target(&health, protocol, tls);
-            if used { targets.used.push(target) } else { targets.kept.push(target) }
+        for member in set.members() {
+            let list = if member.used { &mut targets.used } else { &mut targets.kept };
+            list.push(self.target(member, template));
         }
         targets
     }
 
-    fn target(
-        &mut self,
-        health: &Arc<Health>,
-        protocol: UpstreamProtocol,
-        tls: Option<&Arc<TlsClient>>,
-    ) -> Arc<Target> {
-        let slot = self.known.entry((health.id, protocol, tls.map(|tls| tls.id))).or_default();
-        if let Some(target) = slot.upgrade() {
+    fn target(&mut self, member: Member, template: &TargetTemplate) -> Arc<Target> {
+        let (Member { health, hostname, zone, .. }, TargetTemplate { protocol, tls, settings }) =
+            (member, template);
+        let hostname = hostname.or_else(|| dns_hostname(&health.address).cloned());
+        let key = (health.id, *protocol, tls.as_ref().map(|tls| tls.id), settings.as_ref().map(|one| one.id));
+        let slot = self.known.entry(key).or_default();
+        if let Some(target) = slot.upgrade().filter(|known| known.hostname == hostname && known.zone == zone)
+        {
             return target;
         }
-        let target = Arc::new(Target::new(health, protocol, tls));
+        let target = Arc::new(Target { hostname, zone, ..Target::new(&health, template) });
         *slot = Arc::downgrade(&target);
         target
     }
@@ -205,11 +286,10 @@ impl Targets {
 
 #[cfg(test)]
 mod tests {
-    use portcullis_model::{Endpoint, Endpoints, Locality, Origin, Transport};
+    use portcullis_model::{Endpoint, Endpoints, EndpointsKey, Locality, Origin, Transport};
 
     use super::super::health::EndpointSets;
     use super::*;
-    use crate::clock::Clock;
     use crate::limits::Limits;
 
     fn endpoints(ports: &[u16]) -> Arc<Endpoints> {
@@ -227,9 +307,9 @@ mod tests {
         let mut targets = Targets::default();
         let mut targets_for = |ports: &[u16], protocol| {
             let endpoints = endpoints(ports);
-            let set = sets.get_or_insert(&endpoints.key);
+            let set = sets.get_or_insert(&endpoints.key, None);
             set.update(&endpoints, &Locality::default());
-            targets.intern(&set, protocol, None).used
+            targets.intern(&set, &TargetTemplate { protocol, tls: None, settings: None }).used
         };
         let before = targets_for(&[1, 2], UpstreamProtocol::Http1);
         let after = targets_for(&[2, 3], UpstreamProtocol::Http1);

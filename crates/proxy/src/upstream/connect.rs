@@ -2,15 +2,20 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::Arc;
 
-use portcullis_model::{EndpointAddress, UpstreamScope};
+use portcullis_model::{DnsFamily, EndpointAddress, UpstreamScope};
+use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpStream, UdpSocket, UnixStream};
 
 use super::cluster::Target;
 use super::connection::UpstreamStream;
-use super::dns::{CachedName, Dns, LookupError};
+use super::dns::{CachedName, Dns, LookupError, LookupOptions};
 use super::happy_eyeballs;
+use super::policy::ConnectionPermit;
 use super::pool::ProtocolRequirement;
+use super::proxy_header::{self, ClientAddresses};
+use super::settings::ConnectionSettings;
 use super::socket::Socket;
 use crate::error::{ProxyError, Replay, Stage};
 use crate::reason::Reason;
@@ -25,6 +30,16 @@ pub(crate) struct AddressPolicy {
 }
 
 impl AddressPolicy {
+    /// Clients choose a dynamic resolver's addresses, so local ones need an explicit allowance even where other backends
+    /// may have any address.
+    pub(super) fn for_dynamic_resolver(&self) -> AddressPolicy {
+        let scope = match &self.scope {
+            UpstreamScope::Anywhere => UpstreamScope::Network { allowed: Arc::default(), unix: false },
+            scope @ UpstreamScope::Network { .. } => scope.clone(),
+        };
+        AddressPolicy { admin: self.admin, scope }
+    }
+
     /// Whether a connection to this address must be checked once it is established.
     fn needs_check(&self, address: SocketAddr) -> bool {
         self.admin.is_some_and(|admin| admin.port() == address.port())
@@ -71,10 +86,19 @@ impl From<LookupError> for ConnectError {
     }
 }
 
-/// Connects to an endpoint, including the TLS handshake if it needs one.
-pub(crate) async fn connect(
+/// What a new connection is for.
+pub(super) struct ConnectRequest<'c> {
+    pub(super) requirement: ProtocolRequirement,
+    /// The client that a PROXY header names. `None` for the proxy's own connections.
+    pub(super) client: Option<&'c ClientAddresses>,
+    /// The circuit breaker's permit, which the connection holds.
+    pub(super) permit: Option<ConnectionPermit>,
+}
+
+/// Connects to an endpoint, including the PROXY header and the TLS handshake if it needs them.
+pub(super) async fn connect(
     target: &Target,
-    requirement: ProtocolRequirement,
+    request: ConnectRequest<'_>,
     dns: &Dns,
     policy: &AddressPolicy,
 ) -> Result<UpstreamStream, ProxyError> {
@@ -84,13 +108,39 @@ pub(crate) async fn connect(
         }
         failed(error.reason)
     };
-    let socket = socket(&target.address, dns, policy).await.map_err(record_error)?;
+    let requirement = request.requirement;
+    let socket = match &target.settings {
+        None => socket(&target.address, None, dns, policy).await,
+        // Boxed, so that other connections do not pay for the size of this future.
+        Some(settings) => Box::pin(managed_socket(&target.address, settings, request, dns, policy)).await,
+    };
+    let socket = socket.map_err(record_error)?;
     let Some(tls) = &target.tls else { return Ok(UpstreamStream::Plaintext(socket)) };
-    tls.connect(socket, &target.address, requirement).await.map(UpstreamStream::Tls).map_err(record_error)
+    tls.connect(socket, &target.health.address, requirement)
+        .await
+        .map(UpstreamStream::Tls)
+        .map_err(record_error)
+}
+
+async fn managed_socket(
+    address: &EndpointAddress,
+    settings: &Arc<ConnectionSettings>,
+    request: ConnectRequest<'_>,
+    dns: &Dns,
+    policy: &AddressPolicy,
+) -> Result<Socket, ConnectError> {
+    let restricted = settings.is_dynamic_resolver.then(|| policy.for_dynamic_resolver());
+    let socket = socket(address, Some(settings), dns, restricted.as_ref().unwrap_or(policy)).await?;
+    let mut socket = socket.managed(settings, request.permit)?;
+    if let Some(version) = settings.options.proxy_protocol {
+        socket.write_all(&proxy_header::encode(version, request.client.copied())).await?;
+    }
+    Ok(socket)
 }
 
 async fn socket(
     address: &EndpointAddress,
+    settings: Option<&ConnectionSettings>,
     dns: &Dns,
     policy: &AddressPolicy,
 ) -> Result<Socket, ConnectError> {
@@ -98,7 +148,7 @@ async fn socket(
         EndpointAddress::Socket(address) => tcp(*address, policy).await,
         // Boxed, so that connections to plain addresses do not pay for the size of this future.
         EndpointAddress::Name { .. } | EndpointAddress::AbsoluteName { .. } => {
-            Box::pin(tcp_by_name(address, dns, policy)).await
+            Box::pin(tcp_by_name(address, settings, dns, policy)).await
         }
         EndpointAddress::Unix(_) if !policy.scope.admits_unix() => Err(Reason::EndpointForbidden.into()),
         EndpointAddress::Unix(path) => match UnixStream::connect(&**path).await {
@@ -111,21 +161,40 @@ async fn socket(
 /// The addresses of an endpoint's name that are in scope, in the order to try them. Never empty.
 async fn resolve(
     address: &EndpointAddress,
+    settings: Option<&ConnectionSettings>,
     dns: &Dns,
     policy: &AddressPolicy,
 ) -> Result<(Vec<SocketAddr>, CachedName), ConnectError> {
     let (name, port) = address.dns_name().ok_or(Reason::ResolveFailed)?;
-    let (mut addresses, name) = dns.resolve(&name, port).await?;
+    let (mut addresses, name) = dns.resolve(&name, port, LookupOptions::new(settings)).await?;
+    if let Some(family) = settings.and_then(|settings| settings.dns.family) {
+        keep_family(&mut addresses, family);
+        if addresses.is_empty() {
+            return Err(LookupError::NotFound.into());
+        }
+    }
     addresses.retain(|address| policy.scope.admits(address.ip()));
     if addresses.is_empty() { Err(Reason::EndpointForbidden.into()) } else { Ok((addresses, name)) }
 }
 
+fn keep_family(addresses: &mut Vec<SocketAddr>, family: DnsFamily) {
+    let wants_ipv4 = match family {
+        DnsFamily::Both => return,
+        DnsFamily::Ipv4 => true,
+        DnsFamily::Ipv6 => false,
+        DnsFamily::Ipv4Preferred => addresses.iter().any(SocketAddr::is_ipv4),
+        DnsFamily::Ipv6Preferred => addresses.iter().all(SocketAddr::is_ipv4),
+    };
+    addresses.retain(|address| address.is_ipv4() == wants_ipv4);
+}
+
 async fn tcp_by_name(
     address: &EndpointAddress,
+    settings: Option<&ConnectionSettings>,
     dns: &Dns,
     policy: &AddressPolicy,
 ) -> Result<Socket, ConnectError> {
-    let (addresses, name) = resolve(address, dns, policy).await?;
+    let (addresses, name) = resolve(address, settings, dns, policy).await?;
     let record = |address, is_reachable| name.record(address, is_reachable);
     let connected = happy_eyeballs::connect(&addresses, |address| tcp(address, policy), record).await;
     // The preferred address has the most telling error; the others may only be unroutable.
@@ -180,6 +249,7 @@ impl Alternatives {
 /// Opens a UDP socket to an endpoint.
 pub(super) async fn datagrams(
     address: &EndpointAddress,
+    settings: Option<&ConnectionSettings>,
     dns: &Dns,
     policy: &AddressPolicy,
 ) -> Result<DatagramSocket, ProxyError> {
@@ -189,7 +259,7 @@ pub(super) async fn datagrams(
         }
         EndpointAddress::Socket(_) | EndpointAddress::Unix(_) => Err(Reason::EndpointForbidden.into()),
         EndpointAddress::Name { .. } | EndpointAddress::AbsoluteName { .. } => {
-            Box::pin(udp_by_name(address, dns, policy)).await
+            Box::pin(udp_by_name(address, settings, dns, policy)).await
         }
     };
     opened.map_err(|error| failed(error.reason))
@@ -197,10 +267,11 @@ pub(super) async fn datagrams(
 
 async fn udp_by_name(
     address: &EndpointAddress,
+    settings: Option<&ConnectionSettings>,
     dns: &Dns,
     policy: &AddressPolicy,
 ) -> Result<DatagramSocket, ConnectError> {
-    let (addresses, name) = resolve(address, dns, policy).await?;
+    let (addresses, name) = resolve(address, settings, dns, policy).await?;
     let mut remaining = addresses.into_iter();
     while let Some(first) = remaining.next() {
         if let Ok(socket) = udp(first).await {
@@ -244,6 +315,24 @@ mod tests {
         assert!(!AddressPolicy::default().is_admin(at("127.0.0.1:9901"), at("127.0.0.1:40000")));
     }
 
+    #[test]
+    fn the_dns_family_selects_among_the_addresses() {
+        let [v4, v6] = ["10.0.0.1:80", "[fd00::1]:80"].map(|text| text.parse::<SocketAddr>().unwrap());
+        for (family, found, expected) in [
+            (DnsFamily::Both, vec![v4, v6], vec![v4, v6]),
+            (DnsFamily::Ipv4, vec![v6], vec![]),
+            (DnsFamily::Ipv6, vec![v4, v6], vec![v6]),
+            (DnsFamily::Ipv4Preferred, vec![v4, v6], vec![v4]),
+            (DnsFamily::Ipv4Preferred, vec![v6], vec![v6]),
+            (DnsFamily::Ipv6Preferred, vec![v4, v6], vec![v6]),
+            (DnsFamily::Ipv6Preferred, vec![v4], vec![v4]),
+        ] {
+            let mut addresses = found;
+            keep_family(&mut addresses, family);
+            assert_eq!(addresses, expected, "{family:?}");
+        }
+    }
+
     #[tokio::test]
     async fn resolved_names_and_unix_sockets_are_checked_against_the_scope() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -256,9 +345,9 @@ mod tests {
             EndpointAddress::Unix("/x".into()),
             name.clone(),
         ] {
-            let refused = socket(&address, &Dns::default(), &guarded).await.err().unwrap();
+            let refused = socket(&address, None, &Dns::default(), &guarded).await.err().unwrap();
             assert_eq!(refused.reason, Reason::EndpointForbidden, "{address:?}");
         }
-        assert!(socket(&name, &Dns::default(), &AddressPolicy::default()).await.is_ok());
+        assert!(socket(&name, None, &Dns::default(), &AddressPolicy::default()).await.is_ok());
     }
 }

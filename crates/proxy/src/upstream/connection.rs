@@ -9,7 +9,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
 use super::http2::UpstreamTunnel;
-use super::socket::Socket;
+use super::socket::{ManagedSocket, Socket};
 use super::tls::{self, TlsStream};
 use crate::tunnel::TunnelStream;
 
@@ -69,6 +69,21 @@ impl UpstreamStream {
         }
     }
 
+    /// Its socket, if its cluster has connection settings.
+    pub(super) fn managed(&mut self) -> Option<&mut ManagedSocket> {
+        let socket = match self {
+            UpstreamStream::Plaintext(socket) => socket,
+            UpstreamStream::Tls(stream) => stream.get_mut().0,
+            UpstreamStream::Tunnel(_) => return None,
+        };
+        if let Socket::Managed(managed) = socket { Some(managed) } else { None }
+    }
+
+    /// Whether it has reached its cluster's maximum age or number of requests.
+    pub(super) fn is_exhausted(&mut self) -> bool {
+        self.managed().is_some_and(|managed| managed.is_exhausted())
+    }
+
     /// Whether the endpoint chose HTTP/2 (RFC 7301).
     pub(super) fn chose_http2(&self) -> bool {
         match self {
@@ -86,7 +101,7 @@ impl UpstreamStream {
 impl TunnelStream for UpstreamStream {
     fn raw_socket(&self) -> Option<&TcpStream> {
         match self {
-            UpstreamStream::Plaintext(Socket::Tcp(stream)) => Some(stream),
+            UpstreamStream::Plaintext(socket) => socket.tcp(),
             _ => None,
         }
     }

@@ -18,34 +18,74 @@ use entry::Entry;
 pub(crate) use resolver::LookupError;
 use resolver::Resolver;
 
+use super::settings::ConnectionSettings;
+
 type Map<K, V> = hashbrown::HashMap<K, V, foldhash::fast::RandomState>;
 
 /// How long an unused name is kept and refreshed.
 const FORGET_AFTER: Duration = Duration::from_secs(300);
 
+/// The number of cached names beyond which those that clients choose are looked up without being cached.
+const MAX_ON_DEMAND_NAMES: usize = 4096;
+/// The refresh rate of a policy that ignores TTLs and sets none. The same as Envoy Gateway's.
+const DEFAULT_REFRESH_RATE: Duration = Duration::from_secs(30);
+
+/// How a name is cached. Clusters share an entry only if they agree on this.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct LookupOptions {
+    /// The time until the next lookup, if the TTL is zero or ignored.
+    refresh_rate: Option<Duration>,
+    ignore_ttl: bool,
+    /// A client chose the name, so it is refreshed only when it is used.
+    is_on_demand: bool,
+}
+
+type NameKey = (Arc<str>, LookupOptions);
+
+impl LookupOptions {
+    pub(super) fn new(settings: Option<&ConnectionSettings>) -> LookupOptions {
+        settings.map_or_else(LookupOptions::default, |settings| LookupOptions {
+            refresh_rate: settings.dns.refresh_rate,
+            ignore_ttl: settings.dns.ignore_ttl,
+            is_on_demand: settings.is_dynamic_resolver,
+        })
+    }
+
+    /// When an answer is to be refreshed, given the end of its TTL.
+    fn valid_until(self, ttl_end: Instant, now: Instant) -> Instant {
+        let rate = match self.ignore_ttl {
+            true => Some(self.refresh_rate.unwrap_or(DEFAULT_REFRESH_RATE)),
+            false => self.refresh_rate.filter(|_| ttl_end <= now),
+        };
+        rate.map_or(ttl_end, |rate| now + rate.min(entry::MAX_STALE))
+    }
+}
+
 /// The names of endpoints, and their addresses.
 #[derive(Default)]
 pub(crate) struct Dns {
     resolver: OnceLock<Result<Arc<Resolver>, LookupError>>,
-    names: Mutex<Map<Arc<str>, CachedName>>,
+    names: Mutex<Map<NameKey, CachedName>>,
 }
 
 /// A name in the cache.
 #[derive(Clone)]
 pub(crate) struct CachedName {
     name: Arc<str>,
+    options: LookupOptions,
     entry: watch::Sender<Entry>,
 }
 
 impl Dns {
     /// The addresses of a name, in the order to try them, and the handle to report on them. The name is absolute if it
     /// ends with a dot.
-    pub(crate) async fn resolve(
+    pub(super) async fn resolve(
         &self,
         name: &str,
         port: u16,
+        options: LookupOptions,
     ) -> Result<(Vec<SocketAddr>, CachedName), LookupError> {
-        let cached = self.get_or_insert(name);
+        let cached = self.get_or_insert((name.into(), options));
         cached.update(|entry| entry.last_used = Instant::now());
         self.refresh_if_due(&cached, Instant::now());
         // This cannot fail: `cached` holds the sender.
@@ -56,8 +96,8 @@ impl Dns {
     }
 
     /// Keeps a name in the cache while pooled connections make lookups unnecessary.
-    pub(crate) fn mark_used(&self, name: &str, now: Instant) {
-        if let Some(cached) = self.names().get(name) {
+    pub(super) fn mark_used(&self, name: &str, options: LookupOptions, now: Instant) {
+        if let Some(cached) = self.names().get(&(Arc::from(name), options)) {
             cached.update(|entry| entry.last_used = now);
         }
     }
@@ -66,19 +106,22 @@ impl Dns {
     pub(crate) fn sweep(&self, now: Instant) {
         let mut names = self.names();
         names.retain(|_, cached| now < cached.entry.borrow().last_used + FORGET_AFTER);
-        names.values().for_each(|cached| self.refresh_if_due(cached, now));
+        let configured = names.values().filter(|cached| !cached.options.is_on_demand);
+        configured.for_each(|cached| self.refresh_if_due(cached, now));
     }
 
-    fn names(&self) -> MutexGuard<'_, Map<Arc<str>, CachedName>> {
+    fn names(&self) -> MutexGuard<'_, Map<NameKey, CachedName>> {
         self.names.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn get_or_insert(&self, name: &str) -> CachedName {
+    fn get_or_insert(&self, key: NameKey) -> CachedName {
         let mut names = self.names();
-        names.get(name).cloned().unwrap_or_else(|| {
-            let cached =
-                CachedName { name: name.into(), entry: watch::Sender::new(Entry::new(Instant::now())) };
-            names.insert(Arc::clone(&cached.name), cached.clone());
+        names.get(&key).cloned().unwrap_or_else(|| {
+            let ((name, options), entry) = (key.clone(), watch::Sender::new(Entry::new(Instant::now())));
+            let cached = CachedName { name, options, entry };
+            if !options.is_on_demand || names.len() < MAX_ON_DEMAND_NAMES {
+                names.insert(key, cached.clone());
+            }
             cached
         })
     }
@@ -125,7 +168,10 @@ impl CachedName {
     async fn refresh(self, resolver: Arc<Resolver>) {
         let previous = self.entry.borrow().absolute_name(Instant::now());
         let on_partial = |answer| self.entry.send_modify(|entry| entry.store_partial(answer, Instant::now()));
-        let result = resolver.lookup(&self.name, previous.as_ref(), on_partial).await;
+        let mut result = resolver.lookup(&self.name, previous.as_ref(), on_partial).await;
+        if let Ok(answer) = &mut result {
+            answer.valid_until = self.options.valid_until(answer.valid_until, Instant::now());
+        }
         let (error, mut became_stale) = (result.as_ref().err().cloned(), false);
         self.entry.send_modify(|entry| became_stale = entry.finish_lookup(result, Instant::now()));
         if let Some(cause) = error.filter(|_| became_stale) {

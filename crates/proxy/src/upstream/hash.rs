@@ -6,80 +6,107 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use portcullis_http1::Fields;
-use portcullis_model::{HashKey, LoadBalancer};
+use portcullis_http1::RequestHead;
+use portcullis_model::{HashCookie, HashKey};
+use portcullis_routing::decoded;
+
+use super::balancer::Random;
+use super::cookies::cookie_values;
 
 /// What a load balancer may know about the request, connection or UDP flow that it places.
 #[derive(Clone, Copy)]
 pub(crate) struct BalancerInput<'r> {
     /// The client's address; unspecified for requests that the proxy originates.
     pub(crate) source: &'r SocketAddr,
-    /// The request headers, after filters. `None` at L4.
-    pub(crate) headers: Option<&'r Fields>,
+    /// The request, after filters. `None` at L4.
+    pub(crate) request: Option<&'r RequestHead>,
+    /// Whether the rule has fallback backends for this one.
+    pub(crate) has_fallback: bool,
 }
 
-/// The hash policy of a cluster, prepared for its current endpoints.
-#[derive(Debug)]
-pub(crate) struct ConsistentHash {
-    key: HashKey,
-    /// The hash of each endpoint's address, in the order of the endpoints.
-    endpoints: Box<[u64]>,
+/// The hash of a request.
+#[derive(Default)]
+pub(super) struct RequestHash {
+    /// `None` if the request has none of the keys.
+    pub(super) key: Option<u64>,
+    /// The `Set-Cookie` value of a cookie that was generated, and hashed as if the request had it.
+    pub(super) set_cookie: Option<String>,
 }
 
-impl ConsistentHash {
-    /// `None` if the balancer does not hash.
-    pub(super) fn new<'a>(balancer: &LoadBalancer, addresses: impl Iterator<Item = &'a str>) -> Option<Self> {
-        match balancer {
-            LoadBalancer::ConsistentHash(config) => {
-                let key = config.keys.first()?; // TODO(17)
-                let endpoints = addresses.map(|address| hash(0, address.as_bytes())).collect();
-                Some(ConsistentHash { key: key.clone(), endpoints })
+impl RequestHash {
+    /// Combines those of the keys that the input has.
+    pub(super) fn new(keys: &[HashKey], input: BalancerInput<'_>, random: &Random) -> RequestHash {
+        let mut hashed = RequestHash::default();
+        for key in keys {
+            match (key, input.request) {
+                (HashKey::SourceAddress, _) => match input.source.ip().to_canonical() {
+                    address if address.is_unspecified() => {}
+                    IpAddr::V4(address) => hashed.add(&address.octets()),
+                    IpAddr::V6(address) => hashed.add(&address.octets()),
+                },
+                (HashKey::Header(name), Some(request)) => {
+                    request.fields.get_all(name.as_str().as_bytes()).for_each(|value| hashed.add(value));
+                }
+                (HashKey::QueryParameter(name), Some(request)) => {
+                    query_parameter(request, name).iter().for_each(|value| hashed.add(value));
+                }
+                (HashKey::Cookie(cookie), Some(request)) => hashed.add_cookie(cookie, request, random),
+                (_, None) => {}
             }
-            _ => None, // TODO(17)
         }
+        hashed
     }
 
-    /// The index of the best endpoint that is available. `None` if the input has no key, or none is available.
-    pub(super) fn pick(
-        &self,
-        input: BalancerInput<'_>,
-        is_available: impl Fn(usize) -> bool,
-    ) -> Option<usize> {
-        let key = self.key(input)?;
-        let mut best = None;
-        for (index, endpoint) in self.endpoints.iter().enumerate() {
-            let score = mix(key ^ endpoint);
-            if best.is_none_or(|(best, _)| score > best) && is_available(index) {
-                best = Some((score, index));
-            }
-        }
-        best.map(|(_, index)| index)
+    fn add(&mut self, bytes: &[u8]) {
+        self.key = Some(hash(self.key.unwrap_or(0), bytes));
     }
 
-    fn key(&self, input: BalancerInput<'_>) -> Option<u64> {
-        match &self.key {
-            HashKey::Header(name) => {
-                let values = input.headers?.get_all(name.as_str().as_bytes());
-                values.fold(None, |state, value| Some(hash(state.unwrap_or(0), value)))
-            }
-            HashKey::QueryParameter(_) | HashKey::Cookie(_) => None, // TODO(17)
-            HashKey::SourceAddress => match input.source.ip().to_canonical() {
-                address if address.is_unspecified() => None,
-                IpAddr::V4(address) => Some(hash(0, &address.octets())),
-                IpAddr::V6(address) => Some(hash(0, &address.octets())),
-            },
+    fn add_cookie(&mut self, cookie: &HashCookie, request: &RequestHead, random: &Random) {
+        if let Some(value) = cookie_values(&request.fields, &cookie.name).find(|value| !value.is_empty()) {
+            return self.add(value);
+        }
+        let Some(ttl) = cookie.ttl else { return };
+        let value = format!("{:016x}", random.next());
+        self.add(value.as_bytes());
+        let mut parts = vec![format!("{}=\"{value}\"", cookie.name)];
+        parts.extend((!ttl.is_zero()).then(|| format!("Max-Age={}", ttl.as_secs())));
+        parts.extend(cookie.attributes.iter().map(|(name, value)| match &**value {
+            "" => name.to_string(),
+            value => format!("{name}={value}"),
+        }));
+        parts.push("HttpOnly".into());
+        // A line break in a setting would start another header.
+        self.set_cookie = Some(parts.join("; ")).filter(|cookie| !cookie.contains(char::is_control));
+    }
+}
+
+/// The decoded value of the first parameter with this name.
+fn query_parameter(request: &RequestHead, name: &str) -> Option<Vec<u8>> {
+    let parameters = std::str::from_utf8(request.query()?).ok()?.split('&');
+    let mut pairs = parameters.map(|parameter| parameter.split_once('=').unwrap_or((parameter, "")));
+    pairs.find(|(raw, _)| decoded(raw).eq(name.bytes())).map(|(_, value)| decoded(value).collect())
+}
+
+/// The index of the best available endpoint for a key, given the hash of each one's address.
+pub(super) fn pick(key: u64, endpoints: &[u64], is_available: impl Fn(usize) -> bool) -> Option<usize> {
+    let mut best = None;
+    for (index, endpoint) in endpoints.iter().enumerate() {
+        let score = mix(key ^ endpoint);
+        if best.is_none_or(|(best, _)| score > best) && is_available(index) {
+            best = Some((score, index));
         }
     }
+    best.map(|(_, index)| index)
 }
 
 /// 64-bit FNV-1a, continued from `state`, with a final mix.
-fn hash(state: u64, bytes: &[u8]) -> u64 {
+pub(super) fn hash(state: u64, bytes: &[u8]) -> u64 {
     let step = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
     mix(bytes.iter().fold(state ^ 0xcbf2_9ce4_8422_2325, step))
 }
 
 /// The finalizer of SplitMix64.
-fn mix(value: u64) -> u64 {
+pub(super) fn mix(value: u64) -> u64 {
     let value = (value ^ (value >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let value = (value ^ (value >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
     value ^ (value >> 31)
@@ -93,10 +120,9 @@ mod tests {
 
     fn pick(source: IpAddr) -> Option<usize> {
         let addresses = ["10.0.0.1:80", "10.0.0.2:80", "10.0.0.3:80", "10.0.0.4:80"];
-        let balancer =
-            LoadBalancer::ConsistentHash(portcullis_model::ConsistentHash::by(HashKey::SourceAddress));
-        let input = BalancerInput { source: &SocketAddr::new(source, 1), headers: None };
-        ConsistentHash::new(&balancer, addresses.into_iter()).unwrap().pick(input, |_| true)
+        let input = BalancerInput { source: &SocketAddr::new(source, 1), request: None, has_fallback: false };
+        let key = RequestHash::new(&[HashKey::SourceAddress], input, &Random::default()).key?;
+        super::pick(key, &addresses.map(|address| hash(0, address.as_bytes())), |_| true)
     }
 
     /// The counts are exact because proxies of different releases must agree.

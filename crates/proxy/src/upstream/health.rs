@@ -2,34 +2,40 @@
 //! returning one gets its share of requests gradually.
 //!
 //! An endpoint's health is shared by all rules, protocols and workers that reach it through the same port of the
-//! same Service. A successful request costs one or two loads of rarely written memory.
+//! same Service, under the same traffic policy. A successful request costs a few loads of rarely written memory.
 //!
 //! Read in this order: [`Health`] (one endpoint), [`EndpointSet`] (a backend's endpoints, and the ejection limit),
-//! [`EndpointSets`] (all backends), [`RoundRobin`] (round robin).
+//! [`EndpointSets`] (all backends), [`RoundRobin`] (round robin). A traffic policy adds [`outliers`] and [`checks`].
 
+mod checks;
+mod outliers;
 mod round_robin;
 mod set;
 mod sets;
 mod state;
 
-#[cfg(test)]
-use std::sync::Arc;
-use std::sync::Weak;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use portcullis_model::EndpointAddress;
+use arc_swap::ArcSwapOption;
+use portcullis_model::{EndpointAddress, HealthCheck, OutlierDetection};
 
+pub(super) use self::checks::{CheckFailure, CheckOutcome};
+use self::outliers::OutlierCounters;
 pub(super) use self::round_robin::RoundRobin;
 pub(crate) use self::set::EndpointSet;
+pub(super) use self::set::Member;
 pub(crate) use self::sets::{EndpointSets, EndpointStatus};
 pub(super) use self::state::HealthState;
 use super::cluster::next_id;
+use super::load_report::ReportedLoad;
+use super::policy::Gauge;
 use crate::clock::millis;
 use crate::error::ProxyError;
 use crate::limits::Limits;
 
-/// The settings of outlier detection and slow start. Times are in milliseconds.
+/// The process-wide settings of outlier detection and slow start. Times are in milliseconds.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct HealthPolicy {
     /// Consecutive failures before an ejection.
@@ -63,7 +69,19 @@ pub(crate) struct Health {
     state: AtomicU64,
     /// Consecutive failures.
     failures: AtomicU32,
+    /// It fails its active health check, or is new and waits for its first.
+    is_unhealthy: AtomicBool,
     policy: HealthPolicy,
+    /// The duration of slow start in milliseconds: the traffic policy's, or else the process-wide one.
+    slow_start: AtomicU64,
+    /// Set if a traffic policy replaces the default outlier detection.
+    detection: ArcSwapOption<OutlierDetection>,
+    outliers: OutlierCounters,
+    /// Its requests on all workers, if a policy reads that.
+    pub(super) active: Gauge,
+    /// Its connections on all workers, if a circuit breaker counts them.
+    pub(super) connections: Gauge,
+    pub(super) load: ReportedLoad,
     set: Weak<EndpointSet>,
 }
 
@@ -79,37 +97,70 @@ impl Health {
             address: address.clone(),
             state: AtomicU64::new(state.pack()),
             failures: AtomicU32::new(0),
+            is_unhealthy: AtomicBool::new(false),
             policy,
+            slow_start: AtomicU64::new(policy.slow_start),
+            detection: ArcSwapOption::empty(),
+            outliers: OutlierCounters::default(),
+            active: Gauge::default(),
+            connections: Gauge::default(),
+            load: ReportedLoad::default(),
             set: Weak::clone(set),
         }
     }
 
     /// An endpoint that belongs to no set, and so is never ejected.
-    #[cfg(test)]
     pub(super) fn standalone(address: &EndpointAddress) -> Arc<Health> {
         let policy = HealthPolicy::new(&Limits::default());
         Arc::new(Health::new(address, HealthState::Healthy, policy, &Weak::new()))
     }
 
-    /// The fast path: whether it is neither ejected nor in slow start.
+    /// The fast path: whether it is available and not in slow start.
     pub(super) fn is_healthy(&self) -> bool {
-        self.state.load(Ordering::Relaxed) == HealthState::Healthy.pack()
+        self.state.load(Ordering::Relaxed) == HealthState::Healthy.pack() && !self.is_unhealthy()
     }
 
-    /// The state at `now`, in the clock's milliseconds. The first caller to see an expired ejection makes the
-    /// endpoint half-open: one more failure ejects it again.
+    fn is_unhealthy(&self) -> bool {
+        self.is_unhealthy.load(Ordering::Relaxed)
+    }
+
+    /// Whether it is neither ejected nor failing its health check.
+    pub(super) fn is_available(&self, now: u64) -> bool {
+        !self.is_unhealthy() && !matches!(self.state(now), HealthState::Ejected { .. })
+    }
+
+    fn slow_start(&self) -> u64 {
+        self.slow_start.load(Ordering::Relaxed)
+    }
+
+    /// The part of its share that slow start leaves it, from 0.1 to 1.
+    pub(super) fn slow_start_factor(&self, now: u64) -> f64 {
+        match self.state(now) {
+            state @ HealthState::SlowStart { .. } => {
+                state.share(now, self.slow_start()) as f64 / (1u64 << 32) as f64
+            }
+            HealthState::Healthy | HealthState::Ejected { .. } => 1.0,
+        }
+    }
+
+    /// The state at `now`, in the clock's milliseconds. The first caller to see an expired ejection ends it. Under the
+    /// default outlier detection the endpoint is then half-open: one more failure ejects it again.
     pub(super) fn state(&self, now: u64) -> HealthState {
         let packed = self.state.load(Ordering::Relaxed);
         let before = HealthState::unpack(packed);
-        let after = before.at(now, self.policy.slow_start);
+        let after = before.at(now, self.slow_start());
         if after == before {
             return after;
         }
         let exchanged =
             self.state.compare_exchange(packed, after.pack(), Ordering::Relaxed, Ordering::Relaxed);
         if exchanged.is_ok() && matches!(before, HealthState::Ejected { .. }) {
-            self.failures.store(self.policy.failures - 1, Ordering::Relaxed);
-            tracing::info!(endpoint = %self.address, "ejection ended; the endpoint is half-open");
+            if self.detection.load().is_some() {
+                tracing::info!(endpoint = %self.address, "ejection ended");
+            } else {
+                self.failures.store(self.policy.failures - 1, Ordering::Relaxed);
+                tracing::info!(endpoint = %self.address, "ejection ended; the endpoint is half-open");
+            }
         }
         after
     }
@@ -118,31 +169,55 @@ impl Health {
         self.state.store(state.pack(), Ordering::Relaxed);
     }
 
-    /// Records a response, or an established L4 connection.
+    /// Records a response.
     pub(crate) fn succeeded(&self) {
         if self.failures.load(Ordering::Relaxed) != 0 {
             self.failures.store(0, Ordering::Relaxed);
         }
     }
 
+    /// Records an established L4 connection, or a reply to a UDP flow.
+    pub(crate) fn connected(&self) {
+        self.succeeded();
+        if let Some(detection) = &*self.detection.load() {
+            self.record_response(detection, 200);
+        }
+    }
+
     /// Records a failed request or connection, if the endpoint caused it.
     pub(crate) fn note_failure(&self, error: &ProxyError) {
-        if error.is_endpoint_failure() {
+        if error.is_endpoint_failure() || (error.is_local_origin() && self.detection.load().is_some()) {
             self.failed();
         }
     }
 
     /// Records a failure of the endpoint.
     pub(crate) fn failed(&self) {
+        if let Some(detection) = &*self.detection.load() {
+            return self.record_local_failure(detection);
+        }
         if self.policy.ejection == 0
             || self.failures.fetch_add(1, Ordering::Relaxed) + 1 < self.policy.failures
         {
             return;
         }
         self.failures.store(0, Ordering::Relaxed);
+        self.eject();
+    }
+
+    fn eject(&self) {
         if let Some(set) = self.set.upgrade() {
             set.eject(self);
         }
+    }
+
+    /// Records the result of an active health check. `None` if the endpoint is no longer checked.
+    pub(super) fn record_check(
+        &self,
+        config: &HealthCheck,
+        failure: Option<CheckFailure<'_>>,
+    ) -> Option<CheckOutcome> {
+        self.set.upgrade()?.record_check(self, config, failure)
     }
 }
 

@@ -4,8 +4,9 @@ mod driver;
 mod opening;
 mod tunnel;
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
@@ -13,11 +14,14 @@ use bytes::Bytes;
 use h2::client::{Builder, ResponseFuture, SendRequest};
 use h2::{Reason as Code, SendStream};
 use http::Request;
+use tokio::task::AbortHandle;
 
 pub(super) use self::opening::{OpenDecision, Opener, PendingConnection};
 pub(crate) use self::tunnel::UpstreamTunnel;
+use super::balancer::Random;
 use super::connect;
 use super::connection::UpstreamStream;
+use super::settings::{ConnectionSettings, is_exhausted};
 use crate::error::{ProxyError, Replay, Stage};
 use crate::limits::Limits;
 use crate::reason::Reason;
@@ -33,9 +37,12 @@ pub(super) struct Settings {
     window: u32,
     connection_window: u32,
     head: u32,
+    send_buffer: usize,
     pub(super) idle_timeout: Duration,
     ping: Duration,
     ping_timeout: Duration,
+    /// PINGs are sent even without open streams.
+    pings_when_idle: bool,
 }
 
 /// An endpoint's HTTP/2 connections, oldest first.
@@ -59,6 +66,18 @@ pub(crate) struct Http2Connection {
     last_received: Cell<Instant>,
     /// When a stream last ended.
     last_stream_end: Cell<Instant>,
+    /// Set if its cluster has connection settings.
+    managed: Option<Box<ManagedState>>,
+}
+
+/// What a cluster's settings need to know about a connection.
+struct ManagedState {
+    settings: Arc<ConnectionSettings>,
+    opened: Instant,
+    requests: Cell<u32>,
+    /// It is being used again after a long pause, so a PING is due.
+    needs_ping: Cell<bool>,
+    driver: OnceCell<AbortHandle>,
 }
 
 /// A reservation for one stream on a connection.
@@ -89,6 +108,27 @@ impl Settings {
             idle_timeout: limits.upstream_h2_idle_timeout,
             ping: limits.upstream_h2_ping,
             ping_timeout: limits.upstream_h2_ping_timeout,
+            send_buffer: SEND_BUFFER,
+            pings_when_idle: false,
+        }
+    }
+
+    /// These defaults, overridden by a cluster's settings. The jitter is drawn once for each connection.
+    fn with(self, settings: &ConnectionSettings) -> Settings {
+        let (options, keepalive) = (settings.http2, settings.http2.keepalive.unwrap_or_default());
+        let window =
+            |bytes: Option<u32>, default| bytes.map_or(default, |bytes| bytes.clamp(1, u32::MAX >> 1));
+        let jitter =
+            f64::from(keepalive.jitter_percent.unwrap_or(0).min(100)) / 100.0 * Random::default().fraction();
+        Settings {
+            streams: options.max_streams.map_or(self.streams, |streams| streams.max(1) as usize),
+            window: window(options.stream_window, self.window),
+            connection_window: window(options.connection_window, self.connection_window),
+            send_buffer: settings.buffer_bytes().unwrap_or(self.send_buffer),
+            ping: keepalive.interval.unwrap_or(self.ping).mul_f64(1.0 + jitter),
+            ping_timeout: keepalive.timeout.unwrap_or(self.ping_timeout),
+            pings_when_idle: keepalive.interval.is_some(),
+            ..self
         }
     }
 
@@ -100,7 +140,7 @@ impl Settings {
             .max_header_list_size(self.head)
             .initial_window_size(self.window)
             .initial_connection_window_size(self.connection_window)
-            .max_send_buffer_size(SEND_BUFFER);
+            .max_send_buffer_size(self.send_buffer);
         builder
     }
 }
@@ -135,15 +175,26 @@ impl Http2Pool {
         PendingConnection::open_or_wait(&self.opening)
     }
 
+    /// The connection that is being opened, if any.
+    pub(super) fn pending(&self) -> Option<Rc<PendingConnection>> {
+        self.opening.borrow().clone()
+    }
+
+    /// How many more streams the open connections can take.
+    pub(super) fn free_streams(&self) -> usize {
+        self.connections.borrow().iter().filter(|conn| conn.is_open()).map(|conn| conn.free_streams()).sum()
+    }
+
     /// Performs the HTTP/2 handshake and reserves a stream. With `wait_for_settings` it waits for the endpoint's
     /// SETTINGS, which costs a round trip that only extended CONNECT needs.
     pub(super) async fn establish(
         &self,
         stream: UpstreamStream,
-        settings: &Settings,
+        (defaults, cluster): (&Settings, Option<&Arc<ConnectionSettings>>),
         timer: Timer,
         wait_for_settings: bool,
     ) -> Result<StreamSlot, ProxyError> {
+        let settings = cluster.map_or(*defaults, |cluster| defaults.with(cluster));
         let handshake = settings.builder().handshake(stream).await;
         let (send, mut connection) = handshake.map_err(|_| connect::failed(Reason::ConnectFailed))?;
         let mut pings = connection.ping_pong();
@@ -159,8 +210,13 @@ impl Http2Pool {
             has_settings: Cell::new(wait_for_settings),
             last_received: Cell::new(Instant::now()),
             last_stream_end: Cell::new(Instant::now()),
+            managed: cluster.map(|cluster| Box::new(ManagedState::new(cluster))),
         });
-        tokio::task::spawn_local(driver::drive(connection, pings, Rc::downgrade(&conn), *settings, timer));
+        let driver =
+            tokio::task::spawn_local(driver::drive(connection, pings, Rc::downgrade(&conn), settings, timer));
+        if let Some(managed) = &conn.managed {
+            managed.driver.get_or_init(|| driver.abort_handle());
+        }
         let slot = conn.slot();
         self.connections.borrow_mut().push(conn);
         Ok(slot)
@@ -176,15 +232,41 @@ impl Http2Pool {
     }
 }
 
+impl ManagedState {
+    fn new(settings: &Arc<ConnectionSettings>) -> ManagedState {
+        let (requests, needs_ping, driver) = Default::default();
+        ManagedState { settings: Arc::clone(settings), opened: Instant::now(), requests, needs_ping, driver }
+    }
+
+    fn is_exhausted(&self) -> bool {
+        is_exhausted(&self.settings.options, self.opened.elapsed(), self.requests.get())
+    }
+
+    /// Counts a new stream, on a connection that has been silent since this instant.
+    fn count_stream(&self, last_received: Instant) {
+        self.requests.set(self.requests.get().saturating_add(1));
+        let idle_interval = self.settings.http2.keepalive.and_then(|keepalive| keepalive.idle_interval);
+        if idle_interval.is_some_and(|interval| last_received.elapsed() >= interval) {
+            self.needs_ping.set(true);
+        }
+    }
+}
+
 impl Http2Connection {
-    /// Whether it accepts requests: it is not closed and has received no GOAWAY.
+    /// Whether it accepts requests: it is not closed, has received no GOAWAY, and is within its cluster's limits.
     fn is_open(&self) -> bool {
         let mut cx = Context::from_waker(Waker::noop());
-        !self.broken.get() && !matches!(self.send.clone().poll_ready(&mut cx), Poll::Ready(Err(_)))
+        !self.broken.get()
+            && !self.managed.as_ref().is_some_and(|managed| managed.is_exhausted())
+            && !matches!(self.send.clone().poll_ready(&mut cx), Poll::Ready(Err(_)))
     }
 
     fn has_capacity(&self) -> bool {
-        self.streams.get() < self.limit.min(self.send.current_max_send_streams())
+        self.free_streams() > 0
+    }
+
+    fn free_streams(&self) -> usize {
+        self.limit.min(self.send.current_max_send_streams()).saturating_sub(self.streams.get())
     }
 
     fn supports_extended_connect(&self) -> bool {
@@ -195,13 +277,20 @@ impl Http2Connection {
         self.streams.get() == 0 && self.last_stream_end.get().elapsed() >= time
     }
 
-    /// How long the endpoint has been silent. `None` without open streams.
-    fn silent_for(&self) -> Option<Duration> {
-        (self.streams.get() > 0).then(|| self.last_received.get().elapsed())
+    /// How long the endpoint has been silent. `None` without open streams, unless `even_if_idle`.
+    fn silent_for(&self, even_if_idle: bool) -> Option<Duration> {
+        (even_if_idle || self.streams.get() > 0).then(|| self.last_received.get().elapsed())
+    }
+
+    fn take_ping_request(&self) -> bool {
+        self.managed.as_ref().is_some_and(|managed| managed.needs_ping.take())
     }
 
     fn slot(self: &Rc<Http2Connection>) -> StreamSlot {
         self.streams.set(self.streams.get() + 1);
+        if let Some(managed) = &self.managed {
+            managed.count_stream(self.last_received.get());
+        }
         StreamSlot { conn: Rc::clone(self), reused: self.used.replace(true) }
     }
 }
@@ -220,6 +309,27 @@ impl StreamSlot {
                 if error.is_io() || error.is_go_away() { Replay::NothingSent } else { Replay::Never };
             ProxyError::upstream(Stage::SendRequest, replay, Reason::UpstreamReset)
         })
+    }
+
+    /// Gives back a reservation on which no request was sent.
+    pub(super) fn release_unused(self) {
+        if let Some(managed) = &self.conn.managed {
+            managed.requests.set(managed.requests.get().saturating_sub(1));
+        }
+    }
+
+    /// Closes the whole connection after a malformed response, if the cluster's settings say so.
+    pub(crate) fn on_error(&self, error: &ProxyError) {
+        let Some(managed) = self.conn.managed.as_ref().filter(|_| error.reason == Reason::UpstreamProtocol)
+        else {
+            return;
+        };
+        if let Some(driver) =
+            managed.driver.get().filter(|_| managed.settings.http2.close_on_invalid_message == Some(true))
+        {
+            self.conn.broken.set(true);
+            driver.abort();
+        }
     }
 
     /// Records activity from the endpoint.

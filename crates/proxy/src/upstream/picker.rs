@@ -1,12 +1,23 @@
 //! Load balancing for one request: its first endpoint, and those of its retries.
 
+use std::net::SocketAddr;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
-use super::hash::{BalancerInput, ConsistentHash};
+use portcullis_http1::RequestHead;
+use portcullis_model::{EndpointAddress, HeaderName, LoadBalancer};
+
+use super::balancer::{PickContext, Random};
+use super::hash::{BalancerInput, RequestHash};
 use super::health::RoundRobin;
+use super::policy::{ClusterPolicy, PolicyRequest};
 use super::pool::{LocalCluster, LocalTarget};
 use crate::clock::Clock;
+use crate::reason::Reason;
+
+/// The most endpoints that a request may name.
+const MAX_OVERRIDES: usize = 8;
 
 /// Selects the endpoints of one request. It counts against the cluster's request limit until it is dropped.
 pub(crate) struct EndpointPicker {
@@ -17,6 +28,8 @@ pub(crate) struct EndpointPicker {
     index: usize,
     /// The IDs of the endpoints already tried.
     tried: Vec<u64>,
+    /// Set if the cluster has a traffic policy.
+    policy: Option<Rc<PolicyRequest>>,
 }
 
 impl Drop for EndpointPicker {
@@ -26,25 +39,80 @@ impl Drop for EndpointPicker {
 }
 
 impl EndpointPicker {
-    /// Selects by hash if the cluster has a hash policy and the input has its key, otherwise by round robin. `None`
-    /// if there is no endpoint.
-    pub(super) fn new(
+    /// Selects by round robin, for a cluster without a policy. `None` if there is no endpoint.
+    pub(super) fn new(cluster: Rc<LocalCluster>, clock: &Clock) -> Option<EndpointPicker> {
+        let index = RoundRobin { endpoints: &cluster.targets.borrow(), clock }.pick(cluster.next_turn())?;
+        Some(EndpointPicker::at(index, cluster, clock, None))
+    }
+
+    /// Admits the request and selects as the policy says.
+    #[inline(never)]
+    pub(super) fn with_policy(
         cluster: Rc<LocalCluster>,
-        targets: Rc<[Rc<LocalTarget>]>,
+        policy: &Arc<ClusterPolicy>,
         input: BalancerInput<'_>,
-        clock: &Clock,
-    ) -> Option<EndpointPicker> {
-        let hashed =
-            cluster.hash.borrow().as_ref().and_then(|hash| pick_by_hash(hash, input, &targets, clock));
-        let index = match hashed {
-            Some(index) => index,
-            None => {
-                let next_index = cluster.next_index.replace(cluster.next_index.get().wrapping_add(1));
-                RoundRobin { endpoints: &targets, clock }.pick(next_index)?
-            }
+        (random, clock): (&Random, &Clock),
+    ) -> Result<EndpointPicker, Reason> {
+        let (mut request, traffic) = (PolicyRequest::new(Arc::clone(policy), clock), &*policy.traffic);
+        if let Some(head) = input.request {
+            request.admit(random)?;
+            request.overrides = named_endpoints(&traffic.endpoint_override, head, &cluster.targets.borrow());
+        }
+        let RequestHash { key, set_cookie } = match &traffic.load_balancer {
+            LoadBalancer::ConsistentHash(config) => RequestHash::new(&config.keys, input, random),
+            _ => RequestHash::default(),
         };
+        request.set_cookie = set_cookie;
+        let (turn, has_fallback) = (cluster.next_turn(), input.has_fallback);
+        let index =
+            policy.balancer.pick(&PickContext { policy: traffic, key, turn, has_fallback, random, clock });
+        let mut picker =
+            EndpointPicker::at(index.ok_or(Reason::NoEndpoint)?, cluster, clock, Some(Rc::new(request)));
+        picker.index = picker.next_override().unwrap_or(picker.index);
+        Ok(picker)
+    }
+
+    fn at(
+        index: usize,
+        cluster: Rc<LocalCluster>,
+        clock: &Clock,
+        policy: Option<Rc<PolicyRequest>>,
+    ) -> EndpointPicker {
+        let targets = Rc::clone(&cluster.targets.borrow());
         cluster.requests.set(cluster.requests.get() + 1);
-        Some(EndpointPicker { cluster, targets, clock: clock.clone(), index, tried: Vec::new() })
+        EndpointPicker { cluster, targets, clock: clock.clone(), index, tried: Vec::new(), policy }
+    }
+
+    /// The request's state under the cluster's traffic policy, if that has one.
+    pub(crate) fn policy(&self) -> Option<&Rc<PolicyRequest>> {
+        self.policy.as_ref()
+    }
+
+    /// The first endpoint that the request names, is healthy, and has not been tried.
+    fn next_override(&self) -> Option<usize> {
+        let position = |id: &u64| self.targets.iter().position(|one| one.target.id == *id);
+        let round_robin = RoundRobin { endpoints: &self.targets, clock: &self.clock };
+        let mut named = self.policy.as_ref()?.overrides.iter().filter_map(position);
+        named.find(|index| !self.was_tried(*index) && !round_robin.is_unavailable(*index, self.clock.now()))
+    }
+
+    /// Selects this endpoint, even if it takes no new requests.
+    pub(super) fn select(&mut self, endpoint: Rc<LocalTarget>) {
+        self.index =
+            self.targets.iter().position(|one| Rc::ptr_eq(one, &endpoint)).unwrap_or(self.targets.len());
+        if self.index == self.targets.len() {
+            self.targets = self.targets.iter().cloned().chain([endpoint]).collect();
+        }
+    }
+
+    /// The other endpoints, in the order of their next turns.
+    pub(super) fn upcoming(&self) -> impl Iterator<Item = &Rc<LocalTarget>> {
+        self.targets.iter().cycle().skip(self.index + 1).take(self.targets.len().saturating_sub(1))
+    }
+
+    /// The worker's requests to the cluster, this one included.
+    pub(super) fn active_requests(&self) -> usize {
+        self.cluster.requests.get()
     }
 
     /// The endpoint for the current attempt.
@@ -61,7 +129,7 @@ impl EndpointPicker {
     /// are a last resort if the previous one was unreachable.
     pub(crate) fn next(&mut self, unreachable: bool) {
         self.tried.extend(self.endpoint().map(|endpoint| endpoint.target.id));
-        self.index = self.pick_for_retry(unreachable);
+        self.index = self.next_override().unwrap_or_else(|| self.pick_for_retry(unreachable));
     }
 
     fn pick_for_retry(&self, last_resort: bool) -> usize {
@@ -98,14 +166,11 @@ impl EndpointPicker {
     }
 }
 
-/// Skips ejected endpoints. Slow start does not apply, because it would move keys back and forth.
-#[inline(never)]
-fn pick_by_hash(
-    hash: &ConsistentHash,
-    input: BalancerInput<'_>,
-    targets: &[Rc<LocalTarget>],
-    clock: &Clock,
-) -> Option<usize> {
-    let (round_robin, now) = (RoundRobin { endpoints: targets, clock }, clock.now());
-    hash.pick(input, |index| !round_robin.is_ejected(index, now))
+/// The IDs of the endpoints that these headers name. Addresses outside the cluster are ignored.
+fn named_endpoints(headers: &[HeaderName], request: &RequestHead, targets: &[Rc<LocalTarget>]) -> Vec<u64> {
+    let lists = headers.iter().flat_map(|name| request.fields.get_all(name.as_str().as_bytes()));
+    let items = lists.filter_map(|list| std::str::from_utf8(list).ok()).flat_map(|list| list.split(','));
+    let addresses = items.take(MAX_OVERRIDES).filter_map(|item| item.trim().parse::<SocketAddr>().ok());
+    let find = |address| targets.iter().find(|one| one.target.address == EndpointAddress::Socket(address));
+    addresses.filter_map(find).map(|endpoint| endpoint.target.id).collect()
 }

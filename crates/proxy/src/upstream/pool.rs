@@ -1,27 +1,38 @@
 //! A worker's connection pools and load balancing state.
 
+mod limits;
+mod on_demand;
+mod preconnect;
+
 use std::cell::{Cell, RefCell};
+use std::net::SocketAddr;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use portcullis_model::UpstreamProtocol;
 
+pub(crate) use self::limits::ConnectionSlot;
+use self::on_demand::PoolKey;
+use super::balancer::Random;
 use super::cluster::{Cluster, Target};
-use super::connect::{self, AddressPolicy, DatagramSocket};
+use super::connect::{self, ConnectRequest, DatagramSocket};
 use super::connection::{Upstream, UpstreamStream};
-use super::dns::Dns;
-use super::hash::{BalancerInput, ConsistentHash};
+use super::dns::LookupOptions;
+use super::hash::BalancerInput;
 use super::health::Health;
 use super::http2::{Http2Pool, OpenDecision, Opener, Settings, StreamSlot, TunnelSlot};
 use super::picker::EndpointPicker;
+use super::policy::{ClusterPolicy, ConnectionPermit};
+use super::proxy_header::ClientAddresses;
+use super::services::UpstreamServices;
 use crate::clock::Clock;
 use crate::error::ProxyError;
 use crate::limits::Limits;
 use crate::reason::Reason;
 use crate::timer::{Timer, with_timeout};
 
-type Map<V> = hashbrown::HashMap<u64, V, foldhash::fast::RandomState>;
+type Map<V, K = u64> = hashbrown::HashMap<K, V, foldhash::fast::RandomState>;
 
 /// How long a worker keeps the state of an unused cluster.
 const FORGET_AFTER: Duration = Duration::from_secs(60);
@@ -30,23 +41,27 @@ const FORGET_AFTER: Duration = Duration::from_secs(60);
 pub(crate) struct Pools {
     clusters: RefCell<Map<Rc<LocalCluster>>>,
     endpoints: RefCell<Map<Weak<LocalTarget>>>,
-    dns: Arc<Dns>,
-    policy: AddressPolicy,
+    on_demand: RefCell<Map<Rc<LocalTarget>, PoolKey>>,
+    services: Arc<UpstreamServices>,
+    random: Random,
     clock: Clock,
     connect_timeout: Duration,
     idle_timeout: Duration,
     max_idle: usize,
     max_requests: usize,
+    max_on_demand: usize,
     http2: Settings,
 }
 
 /// A cluster's state on one worker.
 pub(super) struct LocalCluster {
     version: Cell<u64>,
-    targets: RefCell<Rc<[Rc<LocalTarget>]>>,
-    pub(super) hash: RefCell<Option<Arc<ConsistentHash>>>,
+    pub(super) targets: RefCell<Rc<[Rc<LocalTarget>]>>,
+    /// Endpoints that take no new requests, but that sessions have led to.
+    resumed: RefCell<Vec<Rc<LocalTarget>>>,
+    policy: RefCell<Option<Arc<ClusterPolicy>>>,
     pub(super) connect_timeout: Cell<Duration>,
-    pub(super) next_index: Cell<usize>,
+    next_index: Cell<usize>,
     pub(super) requests: Cell<usize>,
     used: Cell<Instant>,
 }
@@ -58,6 +73,12 @@ pub(crate) struct LocalTarget {
     h2_pool: Http2Pool,
     /// ALPN last selected HTTP/1, so requests open their own connections instead of waiting for a shared one.
     chooses_http1: Cell<bool>,
+    /// The only client whose requests the connections carry, if they start with a PROXY header.
+    client: Option<ClientAddresses>,
+    /// Its requests, if a policy reads that.
+    pub(super) active: Cell<usize>,
+    /// The connections that are being opened ahead of demand.
+    preconnecting: Cell<usize>,
 }
 
 /// The protocol that a request needs upstream.
@@ -69,6 +90,10 @@ pub(crate) enum ProtocolRequirement {
     Upgrade,
     /// An HTTP/1 upgrade, or an HTTP/2 extended CONNECT (RFC 8441).
     WebSocket,
+    /// HTTP/1 as the client's, whatever the backend's protocol.
+    Http1,
+    /// HTTP/2 as the client's, whatever the backend's protocol. Over TLS the endpoint still chooses by ALPN.
+    Http2,
 }
 
 /// A connection for a request.
@@ -94,6 +119,13 @@ impl std::fmt::Display for LocalTarget {
     }
 }
 
+impl LocalCluster {
+    /// Counts a selection.
+    pub(super) fn next_turn(&self) -> usize {
+        self.next_index.replace(self.next_index.get().wrapping_add(1))
+    }
+}
+
 impl LocalTarget {
     fn new(target: Arc<Target>) -> LocalTarget {
         LocalTarget {
@@ -101,13 +133,45 @@ impl LocalTarget {
             idle: RefCell::default(),
             h2_pool: Http2Pool::default(),
             chooses_http1: Cell::new(false),
+            client: None,
+            active: Cell::new(0),
+            preconnecting: Cell::new(0),
         }
+    }
+
+    /// The protocol for a request.
+    fn protocol(&self, requirement: ProtocolRequirement) -> UpstreamProtocol {
+        match requirement {
+            ProtocolRequirement::Http1 => UpstreamProtocol::Http1,
+            ProtocolRequirement::Http2 if !self.target.is_secure() => UpstreamProtocol::Http2,
+            _ => self.target.protocol,
+        }
+    }
+
+    /// The cluster's idle timeout, or else this one. One client's pool never exceeds it, because that client may be gone.
+    fn idle_timeout(&self, default: Duration) -> Duration {
+        let Some(timeout) = self.target.settings.as_ref().and_then(|settings| settings.idle_timeout()) else {
+            return default;
+        };
+        if self.client.is_some() { timeout.min(default) } else { timeout }
+    }
+
+    /// Closes the connections that have been idle for this long, for HTTP/1 and for HTTP/2.
+    fn close_idle(&self, http1_timeout: Duration, http2_timeout: Duration) {
+        let mut idle = self.idle.borrow_mut();
+        let expired = idle.partition_point(|idle| idle.since.elapsed() >= http1_timeout);
+        idle.drain(..expired);
+        idle.retain_mut(|idle| !idle.stream.is_exhausted());
+        self.h2_pool.sweep(http2_timeout);
     }
 
     /// Whether requests may share a connection.
     fn is_multiplexed(&self, requirement: ProtocolRequirement) -> bool {
-        match self.target.protocol {
-            UpstreamProtocol::Http1 => self.target.is_secure() && requirement == ProtocolRequirement::Any,
+        match self.protocol(requirement) {
+            UpstreamProtocol::Http1 => {
+                self.target.is_secure()
+                    && matches!(requirement, ProtocolRequirement::Any | ProtocolRequirement::Http2)
+            }
             UpstreamProtocol::Http2 => true,
             UpstreamProtocol::Tcp | UpstreamProtocol::Tls | UpstreamProtocol::Udp => false,
         }
@@ -134,17 +198,19 @@ impl LocalTarget {
 }
 
 impl Pools {
-    pub(crate) fn new(limits: &Limits, policy: AddressPolicy, dns: Arc<Dns>, clock: &Clock) -> Pools {
+    pub(crate) fn new(limits: &Limits, services: Arc<UpstreamServices>, clock: &Clock) -> Pools {
         Pools {
             clusters: RefCell::default(),
             endpoints: RefCell::default(),
-            dns,
-            policy,
+            on_demand: RefCell::default(),
+            services,
+            random: Random::default(),
             clock: clock.clone(),
             connect_timeout: limits.connect_timeout,
             idle_timeout: limits.upstream_idle_timeout,
             max_idle: limits.upstream_idle_connections,
             max_requests: limits.upstream_requests,
+            max_on_demand: limits.upstream_on_demand_pools,
             http2: Settings::new(limits),
         }
     }
@@ -156,11 +222,33 @@ impl Pools {
         input: BalancerInput<'_>,
     ) -> Result<EndpointPicker, ProxyError> {
         let local = self.cluster(cluster);
-        if local.requests.get() >= self.max_requests {
+        let policy = local.policy.borrow().clone();
+        // A circuit breaker replaces the process-wide limit.
+        let has_circuit_breaker =
+            || policy.as_ref().is_some_and(|policy| policy.traffic.circuit_breaker.is_some());
+        if local.requests.get() >= self.max_requests && !has_circuit_breaker() {
             return Err(connect::failed(Reason::UpstreamOverflow));
         }
-        let targets = Rc::clone(&local.targets.borrow());
-        EndpointPicker::new(local, targets, input, &self.clock).ok_or(connect::failed(Reason::NoEndpoint))
+        let picker = match policy {
+            None => EndpointPicker::new(local, &self.clock).ok_or(Reason::NoEndpoint),
+            Some(policy) => EndpointPicker::with_policy(local, &policy, input, (&self.random, &self.clock)),
+        };
+        picker.map_err(connect::failed)
+    }
+
+    /// Selects the endpoint with this address hash, if it is healthy. It may be terminating, or in another zone.
+    pub(crate) fn resume_session(&self, cluster: &Cluster, picker: &mut EndpointPicker, address_hash: u64) {
+        let (local, now) = (self.cluster(cluster), self.clock.now());
+        let is_match =
+            |target: &Target| target.address_hash() == address_hash && target.health.is_available(now);
+        let (used, mut resumed) = (local.targets.borrow(), local.resumed.borrow_mut());
+        if let Some(endpoint) = used.iter().chain(resumed.iter()).find(|one| is_match(&one.target)) {
+            picker.select(Rc::clone(endpoint));
+        } else if let Some(target) = cluster.targets().kept.iter().find(|target| is_match(target)) {
+            let endpoint = self.endpoint(target);
+            resumed.push(Rc::clone(&endpoint));
+            picker.select(endpoint);
+        }
     }
 
     /// Updates a request's picker with the cluster's current endpoints.
@@ -184,7 +272,8 @@ impl Pools {
             Rc::new(LocalCluster {
                 version: Cell::new(u64::MAX),
                 targets: RefCell::new(Rc::default()),
-                hash: RefCell::default(),
+                resumed: RefCell::default(),
+                policy: RefCell::default(),
                 connect_timeout: Cell::new(self.connect_timeout),
                 next_index: Cell::new(0),
                 requests: Cell::new(0),
@@ -204,8 +293,10 @@ impl Pools {
         if is_new {
             let targets = cluster.targets();
             *local.targets.borrow_mut() = targets.used.iter().map(|target| self.endpoint(target)).collect();
-            local.hash.borrow_mut().clone_from(&targets.hash);
-            local.connect_timeout.set(targets.connect_timeout.unwrap_or(self.connect_timeout));
+            local.resumed.borrow_mut().clear();
+            local.policy.borrow_mut().clone_from(&targets.policy);
+            let connect_timeout = targets.policy.as_ref().and_then(|policy| policy.traffic.connect_timeout);
+            local.connect_timeout.set(connect_timeout.unwrap_or(self.connect_timeout));
         }
         is_new
     }
@@ -233,7 +324,7 @@ impl Pools {
             };
         }
         let shared = if endpoint.is_multiplexed(requirement) { endpoint.h2_pool.slot() } else { None };
-        match (shared, endpoint.target.protocol) {
+        match (shared, endpoint.protocol(requirement)) {
             (Some(slot), _) => Some(Connected::Http2(slot)),
             (None, UpstreamProtocol::Http1) => self.reuse_idle(endpoint).map(Connected::Http1),
             (None, _) => None,
@@ -247,11 +338,11 @@ impl Pools {
     fn reuse_idle(&self, endpoint: &LocalTarget) -> Option<Upstream> {
         let mut idle = endpoint.idle.borrow_mut();
         while let Some(Idle { mut stream, since }) = idle.pop() {
-            if since.elapsed() >= self.idle_timeout {
+            if since.elapsed() >= endpoint.idle_timeout(self.idle_timeout) {
                 idle.clear(); // the others are even older
                 return None;
             }
-            if stream.seems_idle() && stream.is_idle() {
+            if !stream.is_exhausted() && stream.seems_idle() && stream.is_idle() {
                 return Some(Upstream { stream, reused: true, pinned: false });
             }
         }
@@ -263,31 +354,38 @@ impl Pools {
         &self,
         endpoint: &LocalTarget,
         requirement: ProtocolRequirement,
+        permit: Option<ConnectionPermit>,
         timer: &Timer,
         timeout: Duration,
     ) -> Result<Connected, ProxyError> {
         timer.set(timeout);
+        let request = ConnectRequest { requirement, client: endpoint.client.as_ref(), permit };
         let connected = if endpoint.needs_extended_connect(requirement) {
-            with_timeout(timer, Box::pin(self.connect_tunnel(endpoint, timer))).await
+            with_timeout(timer, Box::pin(self.connect_tunnel(endpoint, request, timer))).await
         } else if endpoint.is_multiplexed(requirement) {
-            with_timeout(timer, Box::pin(self.connect_shared(endpoint, timer))).await
+            with_timeout(timer, Box::pin(self.connect_shared(endpoint, request, timer))).await
         } else {
-            let stream = with_timeout(timer, self.open(endpoint, requirement)).await;
+            let stream = with_timeout(timer, self.open(endpoint, request)).await;
             stream.map(|stream| Ok(Connected::Http1(Upstream::new(stream?))))
         };
         timer.clear();
         connected.unwrap_or_else(|| Err(connect::failed(Reason::ConnectTimeout)))
     }
 
-    /// Opens an unpooled connection for an L4 client.
+    /// Opens an unpooled connection for an L4 client, to the picker's endpoint. `source` and `destination` are the
+    /// ends of the client's connection. At a circuit breaker's limit it fails without waiting.
     pub(crate) async fn dial(
         &self,
-        endpoint: &LocalTarget,
+        picker: &EndpointPicker,
+        (source, destination): (SocketAddr, SocketAddr),
         timer: &Timer,
-        timeout: Duration,
     ) -> Result<UpstreamStream, ProxyError> {
-        timer.set(timeout);
-        let opened = with_timeout(timer, self.open(endpoint, ProtocolRequirement::Any)).await;
+        let endpoint = picker.endpoint().ok_or(connect::failed(Reason::NoEndpoint))?;
+        let permit = endpoint.try_reserve(picker.policy().map(Rc::as_ref))?;
+        let client = Some(&ClientAddresses { source, destination });
+        let request = ConnectRequest { requirement: ProtocolRequirement::Any, client, permit };
+        timer.set(picker.connect_timeout());
+        let opened = with_timeout(timer, self.open(endpoint, request)).await;
         timer.clear();
         opened.unwrap_or_else(|| Err(connect::failed(Reason::ConnectTimeout)))
     }
@@ -300,20 +398,26 @@ impl Pools {
         timeout: Duration,
     ) -> Result<DatagramSocket, ProxyError> {
         timer.set(timeout);
-        let opening = connect::datagrams(&endpoint.target.address, &self.dns, &self.policy);
+        let (Target { address, settings, .. }, services) = (&*endpoint.target, &self.services);
+        let opening = connect::datagrams(address, settings.as_deref(), &services.dns, &services.addresses);
         with_timeout(timer, opening).await.unwrap_or_else(|| Err(connect::failed(Reason::ConnectTimeout)))
     }
 
     async fn open(
         &self,
         endpoint: &LocalTarget,
-        requirement: ProtocolRequirement,
+        request: ConnectRequest<'_>,
     ) -> Result<UpstreamStream, ProxyError> {
-        connect::connect(&endpoint.target, requirement, &self.dns, &self.policy).await
+        connect::connect(&endpoint.target, request, &self.services.dns, &self.services.addresses).await
     }
 
     /// A stream on an HTTP/2 connection, or an HTTP/1 connection if ALPN selects that.
-    async fn connect_shared(&self, endpoint: &LocalTarget, timer: &Timer) -> Result<Connected, ProxyError> {
+    async fn connect_shared(
+        &self,
+        endpoint: &LocalTarget,
+        request: ConnectRequest<'_>,
+        timer: &Timer,
+    ) -> Result<Connected, ProxyError> {
         loop {
             if let Some(slot) = endpoint.h2_pool.slot() {
                 return Ok(Connected::Http2(slot));
@@ -325,30 +429,44 @@ impl Pools {
                     continue;
                 }
             };
-            let opened = self.open_shared(endpoint, timer).await;
+            let opened = self.open_shared(endpoint, request, timer).await;
             return opened.inspect_err(|error| opener.failed(*error));
         }
     }
 
     /// A stream for extended CONNECT, if the endpoint supports it.
-    async fn connect_tunnel(&self, endpoint: &LocalTarget, timer: &Timer) -> Result<Connected, ProxyError> {
+    async fn connect_tunnel(
+        &self,
+        endpoint: &LocalTarget,
+        request: ConnectRequest<'_>,
+        timer: &Timer,
+    ) -> Result<Connected, ProxyError> {
         let unsupported = connect::failed(Reason::Unsupported);
         match endpoint.h2_pool.tunnel() {
             TunnelSlot::StreamSlot(slot) => return Ok(Connected::Http2(slot)),
             TunnelSlot::Unsupported => return Err(unsupported),
             TunnelSlot::Unknown => {}
         }
-        let stream = self.open(endpoint, ProtocolRequirement::Any).await?;
+        let stream =
+            self.open(endpoint, ConnectRequest { requirement: ProtocolRequirement::Any, ..request }).await?;
         if stream.is_tls() && !stream.chose_http2() {
             return Err(connect::failed(Reason::UpstreamProtocol));
         }
-        let slot = endpoint.h2_pool.establish(stream, &self.http2, timer.new_timer(), true).await?;
+        let settings = (&self.http2, endpoint.target.settings.as_ref());
+        let slot = endpoint.h2_pool.establish(stream, settings, timer.new_timer(), true).await?;
         if slot.supports_extended_connect() { Ok(Connected::Http2(slot)) } else { Err(unsupported) }
     }
 
-    async fn open_shared(&self, endpoint: &LocalTarget, timer: &Timer) -> Result<Connected, ProxyError> {
-        let stream = self.open(endpoint, ProtocolRequirement::Any).await?;
-        let http2 = match endpoint.target.protocol {
+    async fn open_shared(
+        &self,
+        endpoint: &LocalTarget,
+        request: ConnectRequest<'_>,
+        timer: &Timer,
+    ) -> Result<Connected, ProxyError> {
+        let protocol = endpoint.protocol(request.requirement);
+        let stream =
+            self.open(endpoint, ConnectRequest { requirement: ProtocolRequirement::Any, ..request }).await?;
+        let http2 = match protocol {
             UpstreamProtocol::Http2 if stream.is_tls() && !stream.chose_http2() => {
                 return Err(connect::failed(Reason::UpstreamProtocol));
             }
@@ -359,31 +477,48 @@ impl Pools {
         if !http2 {
             return Ok(Connected::Http1(Upstream::new(stream)));
         }
-        endpoint.h2_pool.establish(stream, &self.http2, timer.new_timer(), false).await.map(Connected::Http2)
+        let settings = (&self.http2, endpoint.target.settings.as_ref());
+        endpoint.h2_pool.establish(stream, settings, timer.new_timer(), false).await.map(Connected::Http2)
     }
 
     /// Returns a connection to the pool after a complete request and response.
-    pub(crate) fn give_back(&self, endpoint: &LocalTarget, upstream: Upstream) {
+    pub(crate) fn give_back(&self, endpoint: &LocalTarget, mut upstream: Upstream) {
+        if let Some(managed) = upstream.stream.managed() {
+            managed.count_request();
+            if managed.is_exhausted() || endpoint.is_wanted() {
+                return;
+            }
+        }
+        self.keep_idle(endpoint, upstream);
+    }
+
+    fn keep_idle(&self, endpoint: &LocalTarget, upstream: Upstream) {
         let mut idle = endpoint.idle.borrow_mut();
         if idle.len() < self.max_idle {
             idle.push(Idle { stream: upstream.stream, since: Instant::now() });
         }
     }
 
+    fn for_each_pool(&self, mut visit: impl FnMut(&LocalTarget)) {
+        self.endpoints.borrow().values().filter_map(Weak::upgrade).for_each(|endpoint| visit(&endpoint));
+        self.on_demand.borrow().values().for_each(|endpoint| visit(endpoint));
+    }
+
     /// Closes expired idle connections and drops the state of unused clusters.
     pub(crate) fn sweep(&self) {
-        self.dns.sweep(Instant::now());
-        self.endpoints.borrow_mut().retain(|_, endpoint| {
-            let Some(endpoint) = endpoint.upgrade() else { return false };
+        let dns = &self.services.dns;
+        dns.sweep(Instant::now());
+        self.for_each_pool(|endpoint| {
             if let Some((name, _)) = endpoint.target.address.dns_name() {
-                self.dns.mark_used(&name, Instant::now());
+                dns.mark_used(&name, LookupOptions::new(endpoint.target.settings.as_deref()), Instant::now());
             }
-            let mut idle = endpoint.idle.borrow_mut();
-            let expired = idle.partition_point(|idle| idle.since.elapsed() >= self.idle_timeout);
-            idle.drain(..expired);
-            endpoint.h2_pool.sweep(self.http2.idle_timeout);
-            true
+            endpoint.close_idle(
+                endpoint.idle_timeout(self.idle_timeout),
+                endpoint.idle_timeout(self.http2.idle_timeout),
+            );
         });
+        self.endpoints.borrow_mut().retain(|_, endpoint| endpoint.strong_count() > 0);
+        self.on_demand.borrow_mut().retain(|_, pool| Rc::strong_count(pool) > 1 || !pool.is_unused());
         self.clusters.borrow_mut().retain(|_, cluster| {
             let busy = cluster.requests.get() > 0;
             let idle = cluster.targets.borrow().iter().all(|target| target.is_unused());
@@ -403,18 +538,25 @@ mod tests {
     use portcullis_model::EndpointAddress;
 
     use super::*;
+    use crate::options::ProxyOptions;
+    use crate::upstream::TargetTemplate;
 
     /// A pool with one connection, and its other end.
     async fn pooled() -> (Pools, LocalTarget, std::net::TcpStream) {
         let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
         let address = EndpointAddress::Socket(listener.local_addr().unwrap());
-        let target = Target::new(&Health::standalone(&address), UpstreamProtocol::Http1, None);
+        let target = Target::new(
+            &Health::standalone(&address),
+            &TargetTemplate { protocol: UpstreamProtocol::Http1, tls: None, settings: None },
+        );
         let endpoint = LocalTarget::new(Arc::new(target));
-        let pools =
-            Pools::new(&Limits::default(), AddressPolicy::default(), Arc::default(), &Clock::manual());
+        let services = Arc::new(UpstreamServices::new(&ProxyOptions::default()));
+        let pools = Pools::new(&Limits::default(), services, &Clock::manual());
         let timer = crate::timer::Wheel::new().timer();
-        let connected =
-            pools.connect(&endpoint, ProtocolRequirement::Any, &timer, Duration::from_secs(5)).await.unwrap();
+        let connected = pools
+            .connect(&endpoint, ProtocolRequirement::Any, None, &timer, Duration::from_secs(5))
+            .await
+            .unwrap();
         let Connected::Http1(upstream) = connected else { panic!("not HTTP/1") };
         pools.give_back(&endpoint, upstream);
         (pools, endpoint, listener.accept().unwrap().0)

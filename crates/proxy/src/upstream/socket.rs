@@ -2,27 +2,92 @@
 
 use std::io;
 use std::pin::Pin;
-use std::task::{Context, Poll, Waker};
-use std::time::Duration;
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker, ready};
+use std::time::{Duration, Instant};
 
 use rustix::net::RecvFlags;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpStream, UnixStream};
+
+use super::policy::ConnectionPermit;
+use super::settings::{ConnectionSettings, is_exhausted};
 
 /// A socket connected to an endpoint.
 #[derive(Debug)]
 pub(crate) enum Socket {
     Tcp(TcpStream),
     Unix(UnixStream),
+    /// One of the others, in a cluster with connection settings. Boxed, so that no other connection pays for its size.
+    Managed(Box<ManagedSocket>),
+}
+
+/// A socket, and what its cluster's settings need to know about it.
+#[derive(Debug)]
+pub(crate) struct ManagedSocket {
+    socket: Socket,
+    settings: Arc<ConnectionSettings>,
+    opened: Instant,
+    /// Its completed HTTP/1 requests.
+    requests: u32,
+    _permit: Option<ConnectionPermit>,
+}
+
+impl ManagedSocket {
+    pub(super) fn count_request(&mut self) {
+        self.requests = self.requests.saturating_add(1);
+    }
+
+    /// Whether it has reached its maximum age or number of requests.
+    pub(super) fn is_exhausted(&self) -> bool {
+        is_exhausted(&self.settings.options, self.opened.elapsed(), self.requests)
+    }
+
+    /// The proxy reads on only once it has passed on what it has, so limiting a read limits what it buffers.
+    fn poll_read(&mut self, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let limit = self.settings.buffer_bytes().filter(|limit| *limit < buf.remaining());
+        let Some(limit) = limit else { return Pin::new(&mut self.socket).poll_read(cx, buf) };
+        let mut part = ReadBuf::new(buf.initialize_unfilled_to(limit));
+        ready!(Pin::new(&mut self.socket).poll_read(cx, &mut part))?;
+        let read = part.filled().len();
+        buf.advance(read);
+        Poll::Ready(Ok(()))
+    }
 }
 
 impl Socket {
+    /// Applies a cluster's settings to a new socket, which holds the permit until it closes.
+    pub(super) fn managed(
+        self,
+        settings: &Arc<ConnectionSettings>,
+        permit: Option<ConnectionPermit>,
+    ) -> io::Result<Socket> {
+        self.tcp().map_or(Ok(()), |stream| settings.configure(stream))?;
+        let (settings, opened) = (Arc::clone(settings), Instant::now());
+        Ok(Socket::Managed(Box::new(ManagedSocket {
+            socket: self,
+            settings,
+            opened,
+            requests: 0,
+            _permit: permit,
+        })))
+    }
+
+    pub(super) fn tcp(&self) -> Option<&TcpStream> {
+        match self {
+            Socket::Tcp(stream) => Some(stream),
+            Socket::Unix(_) => None,
+            Socket::Managed(managed) => managed.socket.tcp(),
+        }
+    }
+
     /// Whether the reactor has seen neither data nor a close. Makes no system call.
     pub(super) fn seems_idle(&self) -> bool {
         let mut cx = Context::from_waker(Waker::noop());
         match self {
             Socket::Tcp(stream) => stream.poll_read_ready(&mut cx).is_pending(),
             Socket::Unix(stream) => stream.poll_read_ready(&mut cx).is_pending(),
+            Socket::Managed(managed) => managed.socket.seems_idle(),
         }
     }
 
@@ -32,12 +97,13 @@ impl Socket {
         match self {
             Socket::Tcp(stream) => rustix::net::recv(stream, into, flags).map(|(_, received)| received),
             Socket::Unix(stream) => rustix::net::recv(stream, into, flags).map(|(_, received)| received),
+            Socket::Managed(managed) => managed.socket.recv(into, flags),
         }
     }
 
     /// Makes a TCP socket send a reset when it is closed.
     pub(super) fn end_with_reset(&self) {
-        if let Socket::Tcp(stream) = self {
+        if let Some(stream) = self.tcp() {
             // On failure the connection still closes.
             let _ = socket2::SockRef::from(stream).set_linger(Some(Duration::ZERO));
         }
@@ -49,6 +115,7 @@ impl AsyncRead for Socket {
         match self.get_mut() {
             Socket::Tcp(stream) => Pin::new(stream).poll_read(cx, buf),
             Socket::Unix(stream) => Pin::new(stream).poll_read(cx, buf),
+            Socket::Managed(managed) => managed.poll_read(cx, buf),
         }
     }
 }
@@ -58,6 +125,7 @@ impl AsyncWrite for Socket {
         match self.get_mut() {
             Socket::Tcp(stream) => Pin::new(stream).poll_write(cx, buf),
             Socket::Unix(stream) => Pin::new(stream).poll_write(cx, buf),
+            Socket::Managed(managed) => Pin::new(&mut managed.socket).poll_write(cx, buf),
         }
     }
 
@@ -69,6 +137,7 @@ impl AsyncWrite for Socket {
         match self.get_mut() {
             Socket::Tcp(stream) => Pin::new(stream).poll_write_vectored(cx, bufs),
             Socket::Unix(stream) => Pin::new(stream).poll_write_vectored(cx, bufs),
+            Socket::Managed(managed) => Pin::new(&mut managed.socket).poll_write_vectored(cx, bufs),
         }
     }
 
@@ -84,6 +153,7 @@ impl AsyncWrite for Socket {
         match self.get_mut() {
             Socket::Tcp(stream) => Pin::new(stream).poll_shutdown(cx),
             Socket::Unix(stream) => Pin::new(stream).poll_shutdown(cx),
+            Socket::Managed(managed) => Pin::new(&mut managed.socket).poll_shutdown(cx),
         }
     }
 }

@@ -93,8 +93,10 @@ impl TlsClient {
         requirement: ProtocolRequirement,
     ) -> Result<Box<TlsStream>, ConnectError> {
         let config = match requirement {
-            ProtocolRequirement::Any => &self.config,
-            ProtocolRequirement::Upgrade | ProtocolRequirement::WebSocket => &self.http1,
+            ProtocolRequirement::Any | ProtocolRequirement::Http2 => &self.config,
+            ProtocolRequirement::Http1 | ProtocolRequirement::Upgrade | ProtocolRequirement::WebSocket => {
+                &self.http1
+            }
         };
         let connector = TlsConnector::from(Arc::clone(config));
         let connected = Box::pin(connector.connect(self.names.for_endpoint(endpoint), socket)).await;

@@ -1,16 +1,32 @@
-//! A cluster's traffic policy: consistent hashing and the connect timeout.
+//! A cluster's traffic policy. This file has the fixtures, consistent hashing and the connect timeout.
+
+mod balancing;
+mod connections;
+mod dynamic_resolver;
+mod health_checks;
+mod http2;
+mod outliers;
+mod overload;
+mod retries;
+mod sessions;
+mod stream_timeouts;
 
 use std::collections::BTreeSet;
 use std::io::Read;
 use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
-use portcullis_model::{HashKey, HeaderName, ListenerProtocol, LoadBalancer, Model, TrafficPolicy};
+use portcullis_model::{
+    Cluster, ConsistentHash, HashCookie, HashKey, HeaderName, ListenerProtocol, LoadBalancer, Model,
+    TrafficPolicy,
+};
 use portcullis_proxy::{Clock, ProxyOptions};
 use socket2::{Domain, Socket, Type};
 
 use crate::support::backend::{closed_port, full_backlog};
+use crate::support::client::TestResponse;
 use crate::support::model::tcp_route;
 use crate::support::{Backend, Client, Gateway, Rules, TEST_TIMEOUT, TestProxy, eventually};
 
@@ -26,32 +42,83 @@ fn tcp(addresses: &[SocketAddr]) -> Gateway {
         .backend("web", addresses)
 }
 
-/// The gateway's model, with this policy on every cluster.
-fn model(gateway: &Gateway, policy: &TrafficPolicy) -> Arc<Model> {
+/// The gateway's model, with a change to every cluster.
+fn model_with(gateway: &Gateway, change: impl Fn(&mut Cluster)) -> Arc<Model> {
     let before = gateway.model();
     let mut model = Model::clone(&before);
     for (key, cluster) in before.clusters.iter() {
-        let cluster = portcullis_model::Cluster {
-            policy: Arc::new(policy.clone()),
-            ..Arc::unwrap_or_clone(Arc::clone(cluster))
-        };
+        let mut cluster = Cluster::clone(cluster);
+        change(&mut cluster);
         Arc::make_mut(&mut model.clusters).insert(key.clone(), Arc::new(cluster));
     }
     Arc::new(model)
 }
 
-/// A proxy with two workers whose own connect timeout is longer than a test waits.
-fn start(gateway: &Gateway, policy: &TrafficPolicy) -> TestProxy {
-    let mut options = ProxyOptions { workers: 2, clock: Clock::manual(), ..TestProxy::options() };
+/// The gateway's model, with this policy on every cluster.
+fn model(gateway: &Gateway, policy: &TrafficPolicy) -> Arc<Model> {
+    model_with(gateway, |cluster| cluster.policy = Arc::new(policy.clone()))
+}
+
+/// Options with a manual clock, and with timeouts that are longer than a test waits.
+fn options(workers: usize) -> ProxyOptions {
+    let mut options = ProxyOptions { workers, clock: Clock::manual(), ..TestProxy::options() };
     options.limits.connect_timeout = TEST_TIMEOUT * 10;
+    options.limits.upstream_idle_timeout = TEST_TIMEOUT * 10;
+    options
+}
+
+fn start_model(model: &Arc<Model>, options: ProxyOptions) -> TestProxy {
     let mut running = TestProxy::unconfigured(options);
-    running.apply(&model(gateway, policy));
+    running.apply(model);
     running
+}
+
+/// A proxy with two workers.
+fn start(gateway: &Gateway, policy: &TrafficPolicy) -> TestProxy {
+    start_model(&model(gateway, policy), options(2))
+}
+
+/// A proxy with one worker, and its clock.
+fn start_with_clock(gateway: &Gateway, policy: &TrafficPolicy) -> (TestProxy, Clock) {
+    let options = options(1);
+    let clock = options.clock.clone();
+    (start_model(&model(gateway, policy), options), clock)
+}
+
+/// A backend that responds with its name, and with a status that the test can change.
+fn with_status(name: &'static str, status: u16) -> (Backend, Arc<AtomicU16>) {
+    let status = Arc::new(AtomicU16::new(status));
+    let current = Arc::clone(&status);
+    let backend = Backend::scripted(move |connection| {
+        while connection.request().is_some() {
+            let status = current.load(Ordering::SeqCst);
+            connection.write(format!("HTTP/1.1 {status} S\r\nContent-Length: {}\r\n\r\n{name}", name.len()));
+        }
+    });
+    (backend, status)
+}
+
+/// How many of so many requests on one connection each of [`NAMES`] responds to.
+fn shares(running: &TestProxy, requests: usize) -> [usize; 3] {
+    let mut client = running.client();
+    let names: Vec<String> = (0..requests).map(|_| client.get("a", "/").body).collect();
+    NAMES.map(|name| names.iter().filter(|other| *other == name).count())
+}
+
+/// The response to a request with one more header line.
+fn get_with(running: &TestProxy, header: &str) -> TestResponse {
+    running.send(&format!("GET / HTTP/1.1\r\nHost: a\r\n{header}\r\n\r\n"))
+}
+
+/// Waits until one request has ended for this reason.
+fn await_reason(running: &TestProxy, reason: &str) {
+    let line = format!("portcullis_requests_total{{reason=\"{reason}\"}} 1\n");
+    eventually(|| running.metrics().contains(&line).then_some(()));
 }
 
 fn hash_by(key: HashKey) -> TrafficPolicy {
     TrafficPolicy {
-        load_balancer: LoadBalancer::ConsistentHash(portcullis_model::ConsistentHash::by(key)),
+        load_balancer: LoadBalancer::ConsistentHash(ConsistentHash::by(key)),
         ..TrafficPolicy::default()
     }
 }
@@ -160,6 +227,47 @@ fn a_source_address_selects_the_same_endpoint_for_every_tcp_connection() {
     let placed: Vec<String> = (1..=61).map(connect).collect();
     assert_eq!(distinct(&placed), NAMES);
     assert_eq!((1..=61).map(connect).collect::<Vec<_>>(), placed);
+}
+
+#[test]
+fn query_parameters_cookies_and_several_keys_are_hashed() {
+    let backends = NAMES.map(Backend::named);
+    let gateway = http(&backends.each_ref().map(|backend| backend.address));
+    let cookie = HashCookie { name: "id".into(), ttl: None, attributes: [].into() };
+    let header = |name| HashKey::Header(HeaderName::new(name).unwrap());
+    for (keys, request) in [
+        (vec![HashKey::QueryParameter("id".into())], "/?other=NOISE&id=USER HTTP/1.1"),
+        (vec![HashKey::Cookie(cookie)], "/ HTTP/1.1\r\nCookie: other=NOISE; id=USER"),
+        (vec![header("x-a"), header("x-b"), header("x-c")], "/NOISE HTTP/1.1\r\nX-A: 1\r\nX-B: USER"),
+    ] {
+        let load_balancer = LoadBalancer::ConsistentHash(ConsistentHash { keys, table_size: 7 });
+        let running = start(&gateway, &TrafficPolicy { load_balancer, ..TrafficPolicy::default() });
+        let mut client = running.client();
+        let mut place = |noise: &str, user: u8| {
+            let request = request.replace("NOISE", noise).replace("USER", &user.to_string());
+            client.send(format!("GET {request}\r\nHost: a\r\n\r\n"));
+            client.read_response().body
+        };
+        let placed: Vec<String> = (0..61).map(|user| place("x", user)).collect();
+        assert_eq!(distinct(&placed), NAMES, "{request}");
+        assert_eq!((0..61).map(|user| place("y", user)).collect::<Vec<_>>(), placed, "{request}");
+    }
+}
+
+#[test]
+fn a_generated_cookie_leads_back_to_the_endpoint_that_responded() {
+    let backends = NAMES.map(Backend::named);
+    let attributes = [("SameSite".into(), "Strict".into())].into();
+    let cookie = HashCookie { name: "id".into(), ttl: Some(Duration::from_secs(60)), attributes };
+    let running =
+        start(&http(&backends.each_ref().map(|one| one.address)), &hash_by(HashKey::Cookie(cookie)));
+    for _ in 0..10 {
+        let first = get_with(&running, "Cookie: other=1");
+        let (cookie, attributes) = first.header("set-cookie").unwrap().split_once("; ").unwrap();
+        assert_eq!(attributes, "Max-Age=60; SameSite=Strict; HttpOnly");
+        let next = get_with(&running, &format!("Cookie: {cookie}"));
+        assert_eq!((&next.body, next.header("set-cookie")), (&first.body, None));
+    }
 }
 
 #[test]

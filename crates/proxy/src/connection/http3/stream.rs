@@ -111,7 +111,7 @@ async fn run_tunnel(
     shared: &SharedConnectionState,
     http3: &mut Http3<'_>,
     mut endpoint: UpstreamStream,
-    received: InBuf,
+    received: tunnel::TunnelStart,
     record: &mut Record,
 ) {
     let worker = &shared.worker;

@@ -20,12 +20,14 @@ use crate::http2;
 use crate::limits::Limits;
 use crate::reason::Reason;
 use crate::scratch::Scratch;
-use crate::upstream::{self, LocalTarget, StreamSlot, UpstreamStream, UpstreamTunnel};
+use crate::upstream::{self, LocalTarget, PolicyRequest, StreamSlot, UpstreamStream, UpstreamTunnel};
 
 /// A stream on a shared connection.
 pub(in crate::exchange) struct Http2 {
     slot: StreamSlot,
     target: Rc<LocalTarget>,
+    /// Set if the cluster has a traffic policy, which may read the trailers.
+    policy: Option<Rc<PolicyRequest>>,
     /// For the response head.
     limits: HeadLimits,
     stream: Option<SendStream<Bytes>>,
@@ -44,10 +46,16 @@ enum ResponseState {
 }
 
 impl Http2 {
-    pub(in crate::exchange) fn new(slot: StreamSlot, target: Rc<LocalTarget>, limits: &Limits) -> Http2 {
+    pub(in crate::exchange) fn new(
+        slot: StreamSlot,
+        target: Rc<LocalTarget>,
+        policy: Option<Rc<PolicyRequest>>,
+        limits: &Limits,
+    ) -> Http2 {
         Http2 {
             slot,
             target,
+            policy,
             limits: HeadLimits { block: limits.upstream_head_bytes.0, fields: limits.head_fields },
             stream: None,
             sent: false,
@@ -71,7 +79,9 @@ impl Http2 {
     }
 
     fn failed(&self, error: &h2::Error, stage: Stage) -> ProxyError {
-        upstream::stream_error(error, stage, self.received > 0, self.slot.reused)
+        let error = upstream::stream_error(error, stage, self.received > 0, self.slot.reused);
+        self.slot.on_error(&error);
+        error
     }
 
     /// Converts a response head into the scratch.
@@ -160,7 +170,8 @@ impl Endpoint for Http2 {
         let parts = match informational {
             Poll::Ready(Some(Ok(response))) => {
                 self.record_activity(0);
-                return Poll::Ready(self.read(&response.into_parts().0, false, scratch));
+                let read = self.read(&response.into_parts().0, false, scratch);
+                return Poll::Ready(read.inspect_err(|error| self.slot.on_error(error)));
             }
             Poll::Ready(Some(Err(error))) => Err(error),
             Poll::Ready(None) => ready!(Pin::new(future).poll(cx)),
@@ -169,7 +180,9 @@ impl Endpoint for Http2 {
         let response = parts.map_err(|error| self.failed(&error, Stage::ReceiveResponse))?;
         self.record_activity(0);
         let (parts, body) = response.into_parts();
-        let framing = self.read(&parts, body.is_end_stream(), scratch)?;
+        let framing = self
+            .read(&parts, body.is_end_stream(), scratch)
+            .inspect_err(|error| self.slot.on_error(error))?;
         self.response = ResponseState::Body(body, Bytes::new());
         Poll::Ready(Ok(framing))
     }
@@ -193,7 +206,11 @@ impl Endpoint for Http2 {
                 None => {
                     let trailers = ready!(body.poll_trailers(cx));
                     let trailers = trailers.map_err(|error| self.failed(&error, Stage::RelayResponse))?;
-                    sink.finish(trailers.map(|trailers| http2::trailers(Some(&trailers))).as_ref())?;
+                    let mut trailers = trailers.map(|trailers| http2::trailers(Some(&trailers)));
+                    if let Some((policy, trailers)) = self.policy.as_ref().zip(trailers.as_mut()) {
+                        policy.on_trailers(&self.target.target, trailers);
+                    }
+                    sink.finish(trailers.as_ref())?;
                     return Poll::Ready(Ok(BodyProgress::End));
                 }
             }

@@ -189,7 +189,7 @@ pub(super) async fn run(flows: Rc<Flows>, peer: Peer, flow: Rc<Flow>, listener: 
     };
     if let Some(endpoint) = &record.endpoint {
         match record.reason {
-            Reason::Ok => endpoint.target.health.succeeded(),
+            Reason::Ok => endpoint.target.health.connected(),
             Reason::ConnectRefused => endpoint.target.health.failed(),
             _ => {}
         }

@@ -29,7 +29,10 @@ fn start(ttl: u32, ndots: usize) -> (DnsServer, Dns) {
 
 /// The addresses of a name, or the error.
 async fn resolve(dns: &Dns, name: &str) -> String {
-    match timeout(PROMPTLY, dns.resolve(name, 80)).await.expect("no query is awaited until it times out") {
+    match timeout(PROMPTLY, dns.resolve(name, 80, LookupOptions::default()))
+        .await
+        .expect("no query is awaited until it times out")
+    {
         Ok((addresses, _)) => {
             let addresses: Vec<String> =
                 addresses.iter().map(SocketAddr::ip).map(|ip: IpAddr| ip.to_string()).collect();
@@ -92,7 +95,7 @@ async fn an_unused_name_is_forgotten() {
     server.set("a.test", &["127.0.0.1"]);
     assert_eq!(resolve(&dns, "a.test").await, "127.0.0.1");
     let later = Instant::now() + FORGET_AFTER;
-    dns.mark_used("a.test", later);
+    dns.mark_used("a.test", LookupOptions::default(), later);
     dns.sweep(later);
     assert_eq!(dns.names().len(), 1);
     dns.sweep(later + FORGET_AFTER);
@@ -143,4 +146,29 @@ async fn unanswered_aaaa_queries_do_not_delay_ipv4() {
     server.set("a.test", &["127.0.0.1", "::1"]);
     server.fail("", Some(Fault::SilentForIpv6));
     assert_eq!(resolve(&dns, "a.test").await, "127.0.0.1");
+}
+
+#[test]
+fn the_refresh_rate_replaces_a_ttl_that_is_zero_or_ignored() {
+    let now = Instant::now();
+    for (rate, ignore_ttl, ttl, expected) in [
+        (Some(7), false, 5, 5),
+        (Some(7), false, 0, 7),
+        (Some(7), true, 5, 7),
+        (None, true, 5, 30),
+        (None, false, 0, 0),
+    ] {
+        let options =
+            LookupOptions { refresh_rate: rate.map(Duration::from_secs), ignore_ttl, is_on_demand: false };
+        let valid_until = options.valid_until(now + Duration::from_secs(ttl), now);
+        assert_eq!(valid_until - now, Duration::from_secs(expected), "{options:?}, TTL {ttl}");
+    }
+}
+
+#[test]
+fn names_that_clients_choose_cannot_fill_the_cache() {
+    let (dns, on_demand) = (Dns::default(), LookupOptions { is_on_demand: true, ..LookupOptions::default() });
+    (0..5000).for_each(|number| drop(dns.get_or_insert((format!("{number}.test").into(), on_demand))));
+    dns.get_or_insert(("configured.test".into(), LookupOptions::default()));
+    assert_eq!(dns.names().len(), MAX_ON_DEMAND_NAMES + 1);
 }

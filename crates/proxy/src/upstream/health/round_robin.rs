@@ -2,7 +2,7 @@
 
 use std::ops::Deref;
 
-use super::{Health, HealthState};
+use super::Health;
 use crate::clock::Clock;
 
 /// 2^32 divided by the golden ratio. Its multiples are evenly spread.
@@ -33,7 +33,7 @@ impl<H: Deref<Target: AsRef<Health>>> RoundRobin<'_, H> {
             return index;
         }
         let candidates = || (0..len).filter(|other| *other != index && self.accepts_turn(*other, round, now));
-        let is_available = |index: &usize| !self.is_ejected(*index, now);
+        let is_available = |index: &usize| !self.is_unavailable(*index, now);
         let nth = round.wrapping_add(index).checked_rem(candidates().count()).unwrap_or(0);
         // If all are in slow start, each takes its own turns.
         let substitute = candidates().nth(nth).or_else(|| Some(index).filter(is_available));
@@ -44,12 +44,12 @@ impl<H: Deref<Target: AsRef<Health>>> RoundRobin<'_, H> {
     fn accepts_turn(&self, index: usize, round: usize, now: u64) -> bool {
         let Some(health) = self.endpoints.get(index).map(|one| (**one).as_ref()) else { return false };
         let position = (round.wrapping_mul(GOLDEN) & 0xffff_ffff) as u64;
-        position < health.state(now).share(now, health.policy.slow_start)
+        !health.is_unhealthy() && position < health.state(now).share(now, health.slow_start())
     }
 
-    pub(in crate::upstream) fn is_ejected(&self, index: usize, now: u64) -> bool {
-        let state = self.endpoints.get(index).map(|one| (**one).as_ref().state(now));
-        matches!(state, Some(HealthState::Ejected { .. }))
+    /// Whether it is ejected or fails its health check. The other methods treat the two alike.
+    pub(in crate::upstream) fn is_unavailable(&self, index: usize, now: u64) -> bool {
+        self.endpoints.get(index).is_some_and(|one| !(**one).as_ref().is_available(now))
     }
 
     /// The endpoint for a retry: an untried one that is not ejected; else, with `last_resort`, an untried ejected
@@ -62,7 +62,7 @@ impl<H: Deref<Target: AsRef<Health>>> RoundRobin<'_, H> {
     ) -> usize {
         let (now, len) = (self.clock.now(), self.endpoints.len());
         let following = || (1..=len).map(|step| index.wrapping_add(step).checked_rem(len).unwrap_or(0));
-        let is_available = |index: usize| !self.is_ejected(index, now);
+        let is_available = |index: usize| !self.is_unavailable(index, now);
         following()
             .find(|index| !was_tried(*index) && is_available(*index))
             .or_else(|| following().find(|index| last_resort && !was_tried(*index)))
@@ -80,7 +80,7 @@ mod tests {
     use portcullis_model::EndpointAddress;
     use proptest::prelude::*;
 
-    use super::super::HealthPolicy;
+    use super::super::{HealthPolicy, HealthState};
     use super::*;
     use crate::limits::Limits;
 

@@ -13,13 +13,16 @@ use crate::limits::Limits;
 
 type Map<K, V> = HashMap<K, V, foldhash::fast::RandomState>;
 
+/// A backend, and the variant of its clusters.
+type SetKey = (EndpointsKey, Option<Arc<str>>);
+
 /// The endpoint sets of all backends. The request path never takes its lock.
 #[derive(Debug)]
 pub(crate) struct EndpointSets {
     policy: HealthPolicy,
     clock: Clock,
     totals: Arc<Totals>,
-    sets: Mutex<Map<EndpointsKey, Arc<EndpointSet>>>,
+    sets: Mutex<Map<SetKey, Arc<EndpointSet>>>,
 }
 
 /// An endpoint's status, for the admin endpoint and metrics.
@@ -33,6 +36,22 @@ pub(crate) struct EndpointStatus {
     pub(crate) ejected: Option<u64>,
     /// It is in slow start.
     pub(crate) warming: bool,
+    /// It fails its active health check, or waits for its first.
+    pub(crate) unhealthy: bool,
+}
+
+impl EndpointStatus {
+    /// Adds another variant's status, unless that is of another endpoint.
+    fn merge(&mut self, other: &EndpointStatus) -> bool {
+        let is_same = self.address == other.address;
+        if is_same {
+            self.used |= other.used;
+            self.ejected = self.ejected.max(other.ejected);
+            self.warming |= other.warming;
+            self.unhealthy |= other.unhealthy;
+        }
+        is_same
+    }
 }
 
 impl EndpointSets {
@@ -45,20 +64,24 @@ impl EndpointSets {
         }
     }
 
-    fn sets(&self) -> MutexGuard<'_, Map<EndpointsKey, Arc<EndpointSet>>> {
+    fn sets(&self) -> MutexGuard<'_, Map<SetKey, Arc<EndpointSet>>> {
         self.sets.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The endpoints of a backend.
-    pub(crate) fn get_or_insert(&self, key: &EndpointsKey) -> Arc<EndpointSet> {
-        let mut sets = self.sets();
-        let new = || EndpointSet::new(key.clone(), self.policy, self.clock.clone(), &self.totals);
-        Arc::clone(sets.entry_ref(key).or_insert_with(new))
+    pub(crate) fn clock(&self) -> &Clock {
+        &self.clock
     }
 
-    /// Removes a backend that no rule uses any more.
-    pub(crate) fn forget(&self, key: &EndpointsKey) {
-        self.sets().remove(key);
+    /// The endpoints of a backend. Each variant of its clusters has its own health.
+    pub(crate) fn get_or_insert(&self, key: &EndpointsKey, variant: Option<&Arc<str>>) -> Arc<EndpointSet> {
+        let mut sets = self.sets();
+        let new = || EndpointSet::new(key.clone(), self.policy, self.clock.clone(), &self.totals);
+        Arc::clone(sets.entry((key.clone(), variant.cloned())).or_insert_with(new))
+    }
+
+    /// Removes a set that no rule uses any more.
+    pub(crate) fn forget(&self, key: EndpointsKey, variant: Option<Arc<str>>) {
+        self.sets().remove(&(key, variant));
     }
 
     /// The number of ejections, and of those skipped because too few endpoints would have remained.
@@ -66,11 +89,18 @@ impl EndpointSets {
         (self.totals.ejections.load(Ordering::Relaxed), self.totals.ejections_skipped.load(Ordering::Relaxed))
     }
 
-    /// The status of every endpoint, sorted by backend and address.
+    /// The status of every endpoint, sorted by backend and address. It is the worst among the backend's variants.
     pub(crate) fn statuses(&self) -> Vec<(EndpointsKey, Vec<EndpointStatus>)> {
         let mut sets: Vec<Arc<EndpointSet>> = self.sets().values().cloned().collect();
         sets.sort_by(|one, other| one.key.cmp(&other.key));
-        sets.iter().map(|set| (set.key.clone(), self.statuses_of(set))).collect()
+        let backends = sets.chunk_by(|one, other| one.key == other.key).filter_map(|variants| {
+            let mut statuses: Vec<EndpointStatus> =
+                variants.iter().flat_map(|set| self.statuses_of(set)).collect();
+            statuses.sort_by(|one, other| one.address.cmp(&other.address));
+            statuses.dedup_by(|other, kept| kept.merge(other));
+            Some((variants.first()?.key.clone(), statuses))
+        });
+        backends.collect()
     }
 
     fn statuses_of(&self, set: &EndpointSet) -> Vec<EndpointStatus> {
@@ -86,6 +116,7 @@ impl EndpointSets {
                     _ => None,
                 },
                 warming: matches!(state, HealthState::SlowStart { .. }),
+                unhealthy: member.health.is_unhealthy(),
             }
         });
         statuses.collect()

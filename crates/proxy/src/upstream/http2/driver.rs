@@ -42,12 +42,17 @@ pub(super) async fn drive(
     timer: Timer,
 ) {
     let mut keepalive = Keepalive::new(pings, settings.ping, settings.ping_timeout, timer);
-    let silent_for = || conn.upgrade().and_then(|conn| conn.silent_for());
+    let silent_for = || conn.upgrade().and_then(|conn| conn.silent_for(settings.pings_when_idle));
     poll_fn(|cx| {
         if Pin::new(&mut connection).poll(cx).is_ready() {
             return Poll::Ready(());
         }
-        keepalive.as_mut().map_or(Poll::Pending, |keepalive| keepalive.poll(cx, silent_for))
+        let Some(keepalive) = &mut keepalive else { return Poll::Pending };
+        // The new stream that asks for it has woken this task.
+        if conn.upgrade().is_some_and(|conn| conn.take_ping_request()) {
+            keepalive.ping_now();
+        }
+        keepalive.poll(cx, silent_for)
     })
     .await;
     if let Some(conn) = conn.upgrade() {

@@ -15,12 +15,14 @@ const NAMELESS: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
 pub(super) enum Names {
     Same(ServerName<'static>),
     OfEndpoints(HashMap<EndpointAddress, ServerName<'static>, foldhash::fast::RandomState>),
+    /// The address is the host of a request, as in a dynamic resolver.
+    OfAddress,
 }
 
 impl Names {
     pub(super) fn new(names: &UpstreamName) -> Result<Names, SetUpError> {
         Ok(match names {
-            UpstreamName::OfRequest => Names::OfEndpoints(Default::default()), // TODO(17)
+            UpstreamName::OfRequest => Names::OfAddress,
             UpstreamName::Given(hostname) => Names::Same(server_name(hostname)?),
             UpstreamName::OfEndpoints(names) => {
                 let names = names.iter().map(|(address, name)| Ok((address.clone(), server_name(name)?)));
@@ -31,10 +33,17 @@ impl Names {
 
     pub(super) fn for_endpoint(&self, endpoint: &EndpointAddress) -> ServerName<'static> {
         let name = match self {
-            Names::Same(name) => Some(name),
-            Names::OfEndpoints(names) => names.get(endpoint),
+            Names::Same(name) => Some(name.clone()),
+            Names::OfEndpoints(names) => names.get(endpoint).cloned(),
+            Names::OfAddress => match endpoint {
+                EndpointAddress::Socket(address) => Some(address.ip().into()),
+                EndpointAddress::Name { hostname, .. } | EndpointAddress::AbsoluteName { hostname, .. } => {
+                    server_name(hostname).ok()
+                }
+                EndpointAddress::Unix(_) => None,
+            },
         };
-        name.cloned().unwrap_or_else(|| ServerName::from(NAMELESS))
+        name.unwrap_or_else(|| ServerName::from(NAMELESS))
     }
 }
 

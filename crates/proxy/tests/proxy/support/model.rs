@@ -138,6 +138,12 @@ impl Rules {
         self
     }
 
+    /// Changes the last rule.
+    pub(crate) fn with_last(mut self, change: impl FnOnce(&mut Rule)) -> Rules {
+        change(self.rules.last_mut().unwrap());
+        self
+    }
+
     /// The retry policy of the last rule.
     pub(crate) fn retry(mut self, retry: Retry) -> Rules {
         self.rules.last_mut().unwrap().retry = Some(retry);
@@ -222,6 +228,12 @@ impl Gateway {
     /// Sets a backend's TLS settings.
     pub(crate) fn tls(mut self, backend: &str, tls: UpstreamTls) -> Gateway {
         self.tls.insert(backend.to_owned(), Arc::new(tls));
+        self
+    }
+
+    /// Changes the last listener.
+    pub(crate) fn with_last(mut self, change: impl FnOnce(&mut Listener)) -> Gateway {
+        change(Arc::make_mut(self.listeners.last_mut().unwrap()));
         self
     }
 

@@ -1,0 +1,47 @@
+//! Which responses and failures a retry policy covers.
+
+use portcullis_http1::{Known, ResponseHead};
+use portcullis_model::{Retry, RetryTrigger};
+
+use crate::error::{ProxyError, Replay, Source, Stage};
+use crate::reason::Reason;
+
+/// The gRPC status UNAVAILABLE. In a response head it means that the call was not processed.
+const GRPC_UNAVAILABLE: u8 = 14;
+
+/// Whether a response is to be retried.
+pub(super) fn covers_response(policy: &Retry, response: &ResponseHead) -> bool {
+    let status = response.status();
+    let grpc_status = response.fields.known_value(Known::GrpcStatus);
+    let grpc_status = grpc_status.and_then(|code| std::str::from_utf8(code).ok()?.parse::<u8>().ok());
+    let triggers =
+        policy.options.triggers.as_deref().unwrap_or(&[RetryTrigger::GrpcStatus(GRPC_UNAVAILABLE)]);
+    policy.codes.contains(&status)
+        || triggers.iter().any(|trigger| match trigger {
+            RetryTrigger::ServerError => status >= 500,
+            RetryTrigger::GatewayError => matches!(status, 502..=504),
+            RetryTrigger::Conflict => status == 409,
+            RetryTrigger::GrpcStatus(code) => grpc_status == Some(*code),
+            RetryTrigger::Reset
+            | RetryTrigger::ResetBeforeRequest
+            | RetryTrigger::ConnectFailure
+            | RetryTrigger::RefusedStream => false,
+        })
+}
+
+/// Whether an attempt that got no response is to be retried. Without triggers, that is if the backend cannot have
+/// processed the request, or an idempotent request timed out.
+pub(super) fn covers_failure(policy: &Retry, error: &ProxyError, is_idempotent: bool) -> bool {
+    let (is_connect, is_refused) = (error.stage == Stage::Connect, error.replay == Replay::Unprocessed);
+    let Some(triggers) = &policy.options.triggers else {
+        return is_connect || is_refused || (error.reason == Reason::BackendTimeout && is_idempotent);
+    };
+    error.source_of_fault == Source::Upstream
+        && triggers.iter().any(|trigger| match trigger {
+            RetryTrigger::ServerError | RetryTrigger::GatewayError | RetryTrigger::Reset => true,
+            RetryTrigger::ResetBeforeRequest => error.replay == Replay::NothingSent,
+            RetryTrigger::ConnectFailure => is_connect,
+            RetryTrigger::RefusedStream => is_refused,
+            RetryTrigger::Conflict | RetryTrigger::GrpcStatus(_) => false,
+        })
+}

@@ -1,0 +1,51 @@
+//! The less common settings of forwarding, gathered from a backend, its rule and its listener.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use portcullis_model::{Filter, Listener, Rule, SessionPersistence, WeightedBackend};
+
+use super::rule::WeightedBackends;
+
+/// Settings of the requests to one backend of a rule.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct BackendOptions {
+    /// How long a request may pass no data. If set, it replaces `body-timeout` and `upstream-send-timeout`; zero disables it.
+    pub(crate) stream_idle_timeout: Option<Duration>,
+    /// Never zero.
+    pub(crate) max_stream_duration: Option<Duration>,
+    pub(crate) session: Option<SessionPersistence>,
+    /// The rule's fallback backends, unless this is one of them.
+    pub(crate) fallback: Option<Arc<WeightedBackends>>,
+}
+
+impl BackendOptions {
+    /// What all backends of a rule have in common.
+    pub(super) fn of_rule(listener: &Listener, rule: &Rule) -> BackendOptions {
+        let (own, inherited) = (rule.options.as_deref(), &listener.client);
+        let max_stream_duration =
+            own.and_then(|own| own.max_stream_duration).or(inherited.connection.max_stream_duration);
+        BackendOptions {
+            stream_idle_timeout: own
+                .and_then(|own| own.stream_idle_timeout)
+                .or(inherited.timeouts.stream_idle),
+            max_stream_duration: max_stream_duration.filter(|duration| !duration.is_zero()),
+            session: session(&rule.filters),
+            fallback: None,
+        }
+    }
+
+    /// These and the backend's own. `None` if nothing is set.
+    pub(super) fn for_backend(&self, backend: &WeightedBackend) -> Option<Box<BackendOptions>> {
+        let session = session(&backend.filters).or_else(|| self.session.clone());
+        let has_timeout = self.stream_idle_timeout.is_some() || self.max_stream_duration.is_some();
+        (has_timeout || session.is_some() || self.fallback.is_some())
+            .then(|| Box::new(BackendOptions { session, ..self.clone() }))
+    }
+}
+
+fn session(filters: &[Filter]) -> Option<SessionPersistence> {
+    filters
+        .iter()
+        .find_map(|filter| if let Filter::Session(session) = filter { Some(session.clone()) } else { None })
+}

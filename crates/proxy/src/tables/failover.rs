@@ -1,0 +1,83 @@
+//! Fallback backends: they get the share of requests that a rule's other backends lack healthy endpoints for.
+//!
+//! Source: Envoy's priority levels.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use smallvec::SmallVec;
+
+use super::rule::{Backend, CompiledTarget, WeightedBackends};
+use crate::upstream;
+
+/// 2^32 divided by the golden ratio. Its multiples are evenly spread.
+const GOLDEN: u32 = 0x9e37_79b9;
+
+/// The fallback backends of a rule.
+#[derive(Debug)]
+pub(super) struct Failover {
+    pub(super) fallback: Arc<WeightedBackends>,
+    /// Counts the requests that found an unhealthy endpoint.
+    requests: AtomicU32,
+}
+
+impl Failover {
+    pub(super) fn new(fallback: Arc<WeightedBackends>) -> Failover {
+        Failover { fallback, requests: AtomicU32::new(0) }
+    }
+
+    /// The backend for a request. `None` leaves it to the weights alone, because all is healthy or nothing is.
+    pub(super) fn select<'b>(&'b self, primary: &'b WeightedBackends) -> Option<&'b Backend> {
+        let primaries = effective_weights(primary);
+        if primaries.iter().all(|(_, health)| health.is_full) {
+            return None;
+        }
+        let fallbacks = effective_weights(&self.fallback);
+        let (primary_capacity, fallback_capacity) = (capacity(&primaries), capacity(&fallbacks));
+        let step = self.requests.fetch_add(1, Ordering::Relaxed).wrapping_mul(GOLDEN);
+        let total = (primary_capacity + fallback_capacity).min(1.0);
+        let position = f64::from(step) / (f64::from(u32::MAX) + 1.0) * total;
+        if position < primary_capacity {
+            pick(&primaries, position / primary_capacity)
+        } else {
+            pick(&fallbacks, (position - primary_capacity) / (total - primary_capacity))
+        }
+    }
+}
+
+/// A backend's part in its priority level.
+#[derive(Clone, Copy)]
+struct BackendHealth {
+    available: usize,
+    endpoints: usize,
+    /// Its weight, scaled by its capacity.
+    weight: f64,
+    is_full: bool,
+}
+
+type Level<'b> = [(&'b Backend, BackendHealth)];
+
+fn effective_weights(level: &WeightedBackends) -> SmallVec<[(&Backend, BackendHealth); 4]> {
+    let health = |backend: &Backend, weight: u64| {
+        let (available, endpoints) = match &backend.target {
+            CompiledTarget::Cluster(cluster) => cluster.availability(),
+            // An invalid backend keeps its share of error responses, as it does without fallbacks.
+            CompiledTarget::Fail(_) => (1, 1),
+        };
+        let capacity = upstream::capacity(available, endpoints);
+        BackendHealth { available, endpoints, weight: weight as f64 * capacity, is_full: capacity >= 1.0 }
+    };
+    level.weighted().map(|(backend, weight)| (backend, health(backend, weight))).collect()
+}
+
+/// The share of all requests that a level can take.
+fn capacity(level: &Level<'_>) -> f64 {
+    let sum = |count: fn(&BackendHealth) -> usize| level.iter().map(|(_, health)| count(health)).sum();
+    upstream::capacity(sum(|health| health.available), sum(|health| health.endpoints))
+}
+
+/// The backend at a position from 0 to below 1. `None` if none has a healthy endpoint.
+fn pick<'b>(level: &Level<'b>, position: f64) -> Option<&'b Backend> {
+    let index = upstream::pick_weighted(level.iter().map(|(_, health)| health.weight), position)?;
+    level.get(index).map(|(backend, _)| *backend)
+}

@@ -1,0 +1,148 @@
+//! Load balancing under a traffic policy: first a zone, then one of its endpoints by the policy's algorithm.
+
+mod random;
+mod utilization;
+mod zones;
+
+use std::sync::Arc;
+
+use portcullis_model::{LoadBalancer, TrafficPolicy};
+
+pub(super) use self::random::Random;
+use self::utilization::WeightCache;
+use self::zones::Zones;
+use super::cluster::Target;
+use super::hash;
+use super::health::{Health, RoundRobin};
+use crate::clock::Clock;
+
+/// The panic threshold of a policy that sets none, in percent. The same as Envoy's.
+const DEFAULT_PANIC_THRESHOLD: u8 = 50;
+
+/// A cluster's endpoints, prepared for its load balancing policy.
+#[derive(Debug)]
+pub(super) struct Balancer {
+    all: EndpointGroup,
+    zones: Option<Zones>,
+}
+
+/// All endpoints that take a cluster's requests, or those of one zone.
+#[derive(Debug, Default)]
+struct EndpointGroup {
+    healths: Vec<Arc<Health>>,
+    /// The index of each among the cluster's targets.
+    indexes: Vec<usize>,
+    /// The hash of each one's address.
+    hashes: Vec<u64>,
+    weights: WeightCache,
+}
+
+/// The inputs of one selection.
+pub(super) struct PickContext<'a> {
+    pub(super) policy: &'a TrafficPolicy,
+    /// The hash of the request, if the policy hashes and the request has a key.
+    pub(super) key: Option<u64>,
+    /// The worker's count of selections.
+    pub(super) turn: usize,
+    /// Fallback backends take the share of unhealthy endpoints, so those are used only if none is healthy.
+    pub(super) has_fallback: bool,
+    pub(super) random: &'a Random,
+    pub(super) clock: &'a Clock,
+}
+
+impl Balancer {
+    pub(super) fn new(policy: &TrafficPolicy, targets: &[Arc<Target>], local_zone: Option<&str>) -> Balancer {
+        let mut all = EndpointGroup::default();
+        targets.iter().enumerate().for_each(|(index, target)| all.push(index, target));
+        Balancer { all, zones: policy.zones.as_ref().map(|config| Zones::new(config, targets, local_zone)) }
+    }
+
+    /// The index of a target. `None` if none is healthy and panic mode is disabled.
+    pub(super) fn pick(&self, ctx: &PickContext<'_>) -> Option<usize> {
+        let group = self.zones.as_ref().and_then(|zones| zones.pick(ctx)).unwrap_or(&self.all);
+        let position = match (&ctx.policy.load_balancer, ctx.key) {
+            (LoadBalancer::ConsistentHash(_), Some(key)) => self.by_hash(group, key, ctx),
+            (LoadBalancer::Random, _) => self.by_turn(group, ctx.random.index(), ctx),
+            (LoadBalancer::LeastRequest, _) => self.by_least_request(group, ctx),
+            (LoadBalancer::BackendUtilization(config), _) => {
+                group.weights.pick(&group.healths, config, ctx.turn, self.usable(ctx), ctx.clock.now())
+            }
+            (
+                LoadBalancer::EngineDefault
+                | LoadBalancer::RoundRobin
+                | LoadBalancer::ConsistentHash(_)
+                | LoadBalancer::DynamicModule(_),
+                _,
+            ) => self.by_turn(group, ctx.turn, ctx),
+        };
+        group.indexes.get(position?).copied()
+    }
+
+    /// Panic mode: so few endpoints are healthy that all are used, lest those few be overloaded too.
+    fn is_panicking(&self, policy: &TrafficPolicy, has_fallback: bool, now: u64) -> bool {
+        let threshold = usize::from(policy.panic_threshold.unwrap_or(DEFAULT_PANIC_THRESHOLD));
+        let available = self.all.available(now);
+        available * 100 < threshold * self.all.healths.len() && (available == 0 || !has_fallback)
+    }
+
+    /// A test of whether an endpoint may be selected.
+    fn usable(&self, ctx: &PickContext<'_>) -> impl Fn(&Health) -> bool + use<> {
+        let now = ctx.clock.now();
+        let is_panicking = self.is_panicking(ctx.policy, ctx.has_fallback, now);
+        move |health| is_panicking || health.is_available(now)
+    }
+
+    /// Round robin. It looks at other endpoints only if the one whose turn it is is not healthy.
+    fn by_turn(&self, group: &EndpointGroup, turn: usize, ctx: &PickContext<'_>) -> Option<usize> {
+        let position = turn.checked_rem(group.healths.len())?;
+        if group.healths.get(position)?.is_healthy()
+            || self.is_panicking(ctx.policy, ctx.has_fallback, ctx.clock.now())
+        {
+            return Some(position);
+        }
+        let round_robin = RoundRobin { endpoints: &group.healths, clock: ctx.clock };
+        round_robin.pick(turn).filter(|position| !round_robin.is_unavailable(*position, ctx.clock.now()))
+    }
+
+    /// The less busy of two different random endpoints ("the power of two choices").
+    fn by_least_request(&self, group: &EndpointGroup, ctx: &PickContext<'_>) -> Option<usize> {
+        let turn = ctx.random.index();
+        let distance = 1 + ctx.random.index().checked_rem(group.healths.len().saturating_sub(1)).unwrap_or(0);
+        let choices = [turn, turn + distance].into_iter().filter_map(|turn| self.by_turn(group, turn, ctx));
+        choices.min_by_key(|position| group.healths.get(*position).map(|health| health.active.get()))
+    }
+
+    /// Slow start does not apply, because it would move keys back and forth.
+    fn by_hash(&self, group: &EndpointGroup, key: u64, ctx: &PickContext<'_>) -> Option<usize> {
+        let is_usable = self.usable(ctx);
+        hash::pick(key, &group.hashes, |position| {
+            group.healths.get(position).is_some_and(|one| is_usable(one))
+        })
+    }
+}
+
+impl EndpointGroup {
+    fn push(&mut self, index: usize, target: &Target) {
+        self.healths.push(Arc::clone(&target.health));
+        self.indexes.push(index);
+        self.hashes.push(target.address_hash());
+    }
+
+    /// The number of endpoints that are neither ejected nor failing their health check.
+    fn available(&self, now: u64) -> usize {
+        self.healths.iter().filter(|health| health.is_available(now)).count()
+    }
+}
+
+/// The index of a weight, chosen in proportion to it by a position from 0 to below 1. `None` if all are zero.
+pub(crate) fn pick_weighted(weights: impl Iterator<Item = f64> + Clone, position: f64) -> Option<usize> {
+    let mut remaining = weights.clone().sum::<f64>() * position;
+    let mut last = None;
+    for (index, weight) in weights.enumerate().filter(|(_, weight)| *weight > 0.0) {
+        if remaining < weight {
+            return Some(index);
+        }
+        (remaining, last) = (remaining - weight, Some(index));
+    }
+    last // only by rounding, or if health changed between the two passes
+}

@@ -1,0 +1,40 @@
+//! Random numbers for load balancing.
+
+use std::cell::Cell;
+use std::hash::{BuildHasher, RandomState};
+
+use crate::upstream::hash::mix;
+
+/// 2^64 divided by the golden ratio. Its multiples are evenly spread.
+pub(super) const GOLDEN: u64 = 0x9e37_79b9_7f4a_7c15;
+
+/// A pseudo-random generator (SplitMix64). Not for cryptographic use.
+pub(in crate::upstream) struct Random(Cell<u64>);
+
+impl Default for Random {
+    fn default() -> Random {
+        Random(Cell::new(RandomState::new().hash_one(())))
+    }
+}
+
+impl Random {
+    pub(in crate::upstream) fn next(&self) -> u64 {
+        self.0.set(self.0.get().wrapping_add(GOLDEN));
+        mix(self.0.get())
+    }
+
+    /// A number below 2^31, so that adding two cannot overflow.
+    pub(super) fn index(&self) -> usize {
+        (self.next() >> 33) as usize
+    }
+
+    /// A number from 0 to below 1.
+    pub(in crate::upstream) fn fraction(&self) -> f64 {
+        fraction(self.next())
+    }
+}
+
+/// Scales a number to the range from 0 to below 1.
+pub(super) fn fraction(number: u64) -> f64 {
+    (number >> 11) as f64 / (1u64 << 53) as f64
+}

@@ -1,0 +1,60 @@
+//! Weighted round robin by the load that endpoints report (gRFC A58).
+
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use portcullis_model::BackendUtilization;
+
+use super::pick_weighted;
+use super::random::{GOLDEN, fraction};
+use crate::clock::millis;
+use crate::upstream::health::Health;
+
+/// The weights of a group of endpoints. The first request after each update period recalculates them.
+#[derive(Debug, Default)]
+pub(super) struct WeightCache(ArcSwap<WeightTable>);
+
+#[derive(Debug, Default)]
+struct WeightTable {
+    weights: Vec<f64>,
+    /// In the clock's milliseconds.
+    valid_until: u64,
+}
+
+impl WeightCache {
+    /// The position of the endpoint for this turn. `None` if none is usable.
+    pub(super) fn pick(
+        &self,
+        endpoints: &[Arc<Health>],
+        config: &BackendUtilization,
+        turn: usize,
+        is_usable: impl Fn(&Health) -> bool,
+        now: u64,
+    ) -> Option<usize> {
+        if self.0.load().valid_until <= now {
+            self.0.store(Arc::new(WeightTable::new(endpoints, config, now)));
+        }
+        let table = self.0.load();
+        let weights = endpoints.iter().zip(&table.weights).map(|(health, weight)| match is_usable(health) {
+            true => weight * health.slow_start_factor(now),
+            false => 0.0,
+        });
+        pick_weighted(weights, fraction((turn as u64).wrapping_mul(GOLDEN)))
+    }
+}
+
+impl WeightTable {
+    /// An endpoint without a valid report gets the mean weight of the others.
+    fn new(endpoints: &[Arc<Health>], config: &BackendUtilization, now: u64) -> WeightTable {
+        let reported: Vec<Option<f64>> = endpoints.iter().map(|one| one.load.weight(config, now)).collect();
+        let known = reported.iter().flatten();
+        let mean = match known.clone().count() {
+            0 => 1.0,
+            count => known.sum::<f64>() / count as f64,
+        };
+        WeightTable {
+            weights: reported.iter().map(|weight| weight.unwrap_or(mean)).collect(),
+            valid_until: now.saturating_add(millis(config.update_period)),
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! Zone-aware load balancing: which zone's endpoints get a request.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use portcullis_model::ZoneAwareness;
+
+use super::random::fraction;
+use super::{EndpointGroup, PickContext, pick_weighted};
+use crate::upstream::cluster::{Target, capacity};
+use crate::upstream::hash::mix;
+
+/// A cluster's endpoints by zone. Those without a zone form one more.
+#[derive(Debug)]
+pub(super) struct Zones(Vec<Zone>);
+
+#[derive(Debug)]
+struct Zone {
+    endpoints: EndpointGroup,
+    weight: u32,
+    /// The proxy runs in it.
+    is_local: bool,
+}
+
+impl Zones {
+    pub(super) fn new(config: &ZoneAwareness, targets: &[Arc<Target>], local_zone: Option<&str>) -> Zones {
+        let mut groups: BTreeMap<Option<&str>, EndpointGroup> = BTreeMap::new();
+        for (index, target) in targets.iter().enumerate() {
+            groups.entry(target.zone.as_deref()).or_default().push(index, target);
+        }
+        let zones = groups.into_iter().map(|(name, endpoints)| {
+            let weight = match config {
+                ZoneAwareness::Weighted(weights) => name.and_then(|name| weights.get(name)).copied(),
+                ZoneAwareness::PreferLocal { .. } => None,
+            };
+            Zone { endpoints, weight: weight.unwrap_or(1), is_local: name.is_some() && name == local_zone }
+        });
+        Zones(zones.collect())
+    }
+
+    /// The endpoints of one zone. `None` if zones are ignored for this request.
+    pub(super) fn pick(&self, ctx: &PickContext<'_>) -> Option<&EndpointGroup> {
+        // A hashed request must reach the same zone each time.
+        let number = ctx.key.map_or_else(|| ctx.random.next(), mix);
+        let now = ctx.clock.now();
+        let index = match *ctx.policy.zones.as_ref()? {
+            ZoneAwareness::Weighted(_) => {
+                let weight = |Zone { endpoints, weight, .. }: &Zone| {
+                    f64::from(*weight) * capacity(endpoints.available(now), endpoints.healths.len())
+                };
+                pick_weighted(self.0.iter().map(weight), fraction(number))
+            }
+            ZoneAwareness::PreferLocal { percent, .. } if number % 100 >= u64::from(percent) => None,
+            ZoneAwareness::PreferLocal { min_endpoints, force_from, .. } => {
+                self.prefer_local(min_endpoints, force_from, fraction(number), now)
+            }
+        };
+        self.0.get(index?).map(|zone| &zone.endpoints)
+    }
+
+    /// Keeps as many requests local as leaves all endpoints evenly loaded, assuming that each zone has an equal share of
+    /// the proxies. The rest go to the zones that have more than an equal share of the endpoints.
+    fn prefer_local(
+        &self,
+        min_endpoints: u64,
+        force_from: Option<u32>,
+        position: f64,
+        now: u64,
+    ) -> Option<usize> {
+        let available = || self.0.iter().map(move |zone| zone.endpoints.available(now));
+        let local_index = self.0.iter().position(|zone| zone.is_local)?;
+        let (local, total) = (available().nth(local_index)?, available().sum::<usize>());
+        if local == 0 || (total as u64) < min_endpoints {
+            return None;
+        }
+        let equal_share = total as f64 / self.0.len() as f64;
+        let local_share = local as f64 / equal_share;
+        if position < local_share || force_from.is_some_and(|minimum| local >= minimum as usize) {
+            return Some(local_index);
+        }
+        let surplus = available().map(move |count| (count as f64 - equal_share).max(0.0));
+        pick_weighted(surplus, (position - local_share) / (1.0 - local_share))
+    }
+}

@@ -1,0 +1,103 @@
+//! Outlier detection as a traffic policy configures it. It replaces the default detection, which ignores statuses.
+//!
+//! Source: Envoy's outlier detection. Its periodic sweep is replaced by arithmetic on the clock, so nothing runs while
+//! no request does.
+
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+
+use portcullis_model::OutlierDetection;
+
+use super::Health;
+use crate::clock::millis;
+
+/// The requests that an endpoint must have had in an interval for its failure percentage to count. The same as Envoy's.
+const MIN_REQUEST_VOLUME: u32 = 50;
+
+/// The recent results of an endpoint's requests.
+#[derive(Debug, Default)]
+pub(super) struct OutlierCounters {
+    consecutive_5xx: AtomicU32,
+    consecutive_gateway_errors: AtomicU32,
+    /// The number of the interval that the next two count.
+    interval: AtomicU64,
+    requests: AtomicU32,
+    failures: AtomicU32,
+}
+
+impl Health {
+    /// Records the status of a response.
+    pub(in crate::upstream) fn record_response(&self, config: &OutlierDetection, status: u16) {
+        let (counters, is_error) = (&self.outliers, status >= 500);
+        let is_gateway_error = matches!(status, 502..=504);
+        let verdicts = [
+            ends_series(&counters.consecutive_5xx, is_error, config.consecutive_5xx),
+            ends_series(
+                &counters.consecutive_gateway_errors,
+                is_gateway_error,
+                config.consecutive_gateway_errors,
+            ),
+            self.exceeds_failure_percentage(config, is_error),
+        ];
+        if verdicts.contains(&true) {
+            counters.consecutive_5xx.store(0, Ordering::Relaxed);
+            counters.consecutive_gateway_errors.store(0, Ordering::Relaxed);
+            self.eject();
+        }
+    }
+
+    /// Records a failed connection, a reset or a timeout.
+    pub(super) fn record_local_failure(&self, config: &OutlierDetection) {
+        match config.consecutive_local_failures {
+            None => self.record_response(config, 503),
+            Some(threshold) if ends_series(&self.failures, true, threshold) => self.eject(),
+            Some(_) => {}
+        }
+    }
+
+    /// Counts a result. The first one after an interval has ended evaluates that interval.
+    fn exceeds_failure_percentage(&self, config: &OutlierDetection, is_error: bool) -> bool {
+        let Some(percentage) = config.failure_percentage else { return false };
+        let Some(set) = self.set.upgrade() else { return false };
+        let (counters, interval) = (&self.outliers, set.now() / millis(config.interval).max(1));
+        let mut exceeds = false;
+        if counters.interval.swap(interval, Ordering::Relaxed) != interval {
+            let requests = counters.requests.swap(0, Ordering::Relaxed);
+            let failures = u64::from(counters.failures.swap(0, Ordering::Relaxed));
+            exceeds = requests >= MIN_REQUEST_VOLUME
+                && failures * 100 >= u64::from(requests) * u64::from(percentage);
+        }
+        counters.requests.fetch_add(1, Ordering::Relaxed);
+        counters.failures.fetch_add(u32::from(is_error), Ordering::Relaxed);
+        exceeds
+    }
+}
+
+/// Counts consecutive failures, and starts again when they reach the threshold. A threshold of zero is never reached.
+fn ends_series(count: &AtomicU32, is_failure: bool, threshold: u32) -> bool {
+    let is_reached = is_failure && threshold > 0 && count.fetch_add(1, Ordering::Relaxed) >= threshold - 1;
+    if (is_reached || !is_failure) && count.load(Ordering::Relaxed) != 0 {
+        count.store(0, Ordering::Relaxed);
+    }
+    is_reached
+}
+
+/// The most endpoints of so many that may be ejected at once.
+pub(super) fn max_ejected(config: &OutlierDetection, endpoints: usize) -> usize {
+    (endpoints * usize::from(config.max_ejection_percent) / 100).max(usize::from(config.always_eject_one))
+}
+
+/// The multiplier and the end of an ejection that starts now. The multiplier of the last one, which ended at `ended`, has
+/// fallen by one in each interval since. Times are in milliseconds.
+pub(super) fn next_ejection(
+    config: &OutlierDetection,
+    (multiplier, ended): (u32, u64),
+    max_time: u64,
+    now: u64,
+) -> (u32, u64) {
+    let (base, interval) = (millis(config.base_ejection_time), millis(config.interval).max(1));
+    let healthy_intervals = u32::try_from(now.saturating_sub(ended) / interval).unwrap_or(u32::MAX);
+    let max_multiplier = u32::try_from(max_time.div_ceil(base.max(1))).unwrap_or(u32::MAX).max(1);
+    let multiplier = multiplier.saturating_sub(healthy_intervals).saturating_add(1).min(max_multiplier);
+    let time = base.saturating_mul(u64::from(multiplier)).min(max_time.max(base));
+    (multiplier, now.saturating_add(time).div_ceil(interval).saturating_mul(interval))
+}

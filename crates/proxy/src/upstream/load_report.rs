@@ -1,0 +1,188 @@
+//! ORCA load reports, and the weight that an endpoint gets from them.
+//!
+//! Source: `xds.data.orca.v3.OrcaLoadReport`, gRFC A51 and A58, and the header formats that Envoy reads.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD_NO_PAD;
+use portcullis_http1::Fields;
+use portcullis_model::BackendUtilization;
+use prost::Message;
+use serde::Deserialize;
+
+use crate::clock::millis;
+
+/// Its value starts with the format: `TEXT`, `JSON` or `BIN`.
+const HEADER: &[u8] = b"endpoint-load-metrics";
+const BINARY_HEADER: &[u8] = b"endpoint-load-metrics-bin";
+const JSON_HEADER: &[u8] = b"endpoint-load-metrics-json";
+
+/// The largest weight, which keeps their sum finite. The same as Envoy's.
+const MAX_WEIGHT: f64 = u32::MAX as f64;
+
+/// The fields of `OrcaLoadReport` that a weight can depend on.
+#[derive(Clone, PartialEq, Message, Deserialize)]
+#[serde(default)]
+pub(super) struct LoadReport {
+    #[prost(double, tag = "1")]
+    #[serde(alias = "cpuUtilization")]
+    cpu_utilization: f64,
+    #[prost(double, tag = "2")]
+    #[serde(alias = "memUtilization")]
+    mem_utilization: f64,
+    #[prost(btree_map = "string, double", tag = "5")]
+    utilization: BTreeMap<String, f64>,
+    #[prost(double, tag = "6")]
+    #[serde(alias = "rpsFractional")]
+    rps_fractional: f64,
+    #[prost(double, tag = "7")]
+    eps: f64,
+    #[prost(btree_map = "string, double", tag = "8")]
+    #[serde(alias = "namedMetrics")]
+    named_metrics: BTreeMap<String, f64>,
+    #[prost(double, tag = "9")]
+    #[serde(alias = "applicationUtilization")]
+    application_utilization: f64,
+}
+
+/// The weight from an endpoint's last report. Times are the clock's milliseconds.
+#[derive(Debug, Default)]
+pub(super) struct ReportedLoad {
+    /// The bits of an `f64`; 0 before the first report.
+    weight: AtomicU64,
+    /// When the current series of reports began.
+    since: AtomicU64,
+    updated: AtomicU64,
+}
+
+/// The report in these headers or trailers. `None` if there is none, or it is malformed.
+pub(super) fn from_headers(fields: &Fields) -> Option<LoadReport> {
+    let text = |name| std::str::from_utf8(fields.get(name)?).ok();
+    text(BINARY_HEADER)
+        .and_then(LoadReport::from_base64)
+        .or_else(|| text(HEADER).and_then(LoadReport::parse))
+        .or_else(|| serde_json::from_str(text(JSON_HEADER)?.trim_start_matches("JSON ")).ok())
+}
+
+pub(super) fn remove_headers(fields: &mut Fields) {
+    for name in [HEADER, BINARY_HEADER, JSON_HEADER] {
+        fields.remove(name);
+    }
+}
+
+/// The weight from a value of `endpoint-load-metrics`, without an error penalty. Public for fuzzing.
+#[doc(hidden)]
+#[must_use]
+pub fn orca_weight(value: &str) -> Option<f64> {
+    LoadReport::parse(value)?.weight(&[], 0)
+}
+
+impl LoadReport {
+    fn parse(value: &str) -> Option<LoadReport> {
+        match value.split_once(' ')? {
+            ("TEXT", metrics) => LoadReport::from_text(metrics),
+            ("JSON", json) => serde_json::from_str(json).ok(),
+            ("BIN", base64) => LoadReport::from_base64(base64),
+            _ => None,
+        }
+    }
+
+    fn from_base64(text: &str) -> Option<LoadReport> {
+        LoadReport::decode(&*STANDARD_NO_PAD.decode(text.trim_end_matches('=')).ok()?).ok()
+    }
+
+    /// Reads `name=value` or `name:value` pairs that are separated by commas.
+    fn from_text(metrics: &str) -> Option<LoadReport> {
+        let mut report = LoadReport::default();
+        for pair in metrics.split(',') {
+            let (name, value) = pair.split_once(['=', ':'])?;
+            let (name, value) = (name.trim(), value.trim().parse().ok()?);
+            match (name, name.split_once('.')) {
+                ("cpu_utilization", _) => report.cpu_utilization = value,
+                ("mem_utilization", _) => report.mem_utilization = value,
+                ("application_utilization", _) => report.application_utilization = value,
+                ("rps_fractional", _) => report.rps_fractional = value,
+                ("eps", _) => report.eps = value,
+                (_, Some(("named_metrics", key))) => _ = report.named_metrics.insert(key.into(), value),
+                (_, Some(("utilization", key))) => _ = report.utilization.insert(key.into(), value),
+                _ => {}
+            }
+        }
+        Some(report)
+    }
+
+    fn metric(&self, name: &str) -> Option<f64> {
+        match (name, name.split_once('.')) {
+            ("cpu_utilization", _) => Some(self.cpu_utilization),
+            ("mem_utilization", _) => Some(self.mem_utilization),
+            (_, Some(("named_metrics", key))) => self.named_metrics.get(key).copied(),
+            (_, Some(("utilization", key))) => self.utilization.get(key).copied(),
+            _ => None,
+        }
+    }
+
+    /// Requests per second, divided by the utilization: that of the application, else the highest of the named metrics,
+    /// else that of the CPU. `None` if either is missing.
+    fn weight(&self, metric_names: &[Arc<str>], error_penalty_percent: u32) -> Option<f64> {
+        let named = metric_names.iter().filter_map(|name| self.metric(name)).fold(0.0, f64::max);
+        let utilization =
+            [self.application_utilization, named, self.cpu_utilization].into_iter().find(|one| *one > 0.0)?;
+        let penalty = self.eps.max(0.0) / self.rps_fractional * f64::from(error_penalty_percent) / 100.0;
+        let weight = self.rps_fractional / (utilization + penalty);
+        (self.rps_fractional > 0.0 && weight > 0.0).then(|| weight.min(MAX_WEIGHT))
+    }
+}
+
+impl ReportedLoad {
+    pub(super) fn record(&self, report: &LoadReport, config: &BackendUtilization, now: u64) {
+        let Some(weight) = report.weight(&config.metric_names, config.error_penalty_percent) else { return };
+        if !self.is_current(config, now) {
+            self.since.store(now, Ordering::Relaxed);
+        }
+        self.updated.store(now, Ordering::Relaxed);
+        self.weight.store(weight.to_bits(), Ordering::Relaxed);
+    }
+
+    /// `None` during the blackout period, and once the last report has expired.
+    pub(super) fn weight(&self, config: &BackendUtilization, now: u64) -> Option<f64> {
+        let reporting_for = now.saturating_sub(self.since.load(Ordering::Relaxed));
+        (self.is_current(config, now) && reporting_for >= millis(config.blackout_period))
+            .then(|| f64::from_bits(self.weight.load(Ordering::Relaxed)))
+    }
+
+    fn is_current(&self, config: &BackendUtilization, now: u64) -> bool {
+        let age = now.saturating_sub(self.updated.load(Ordering::Relaxed));
+        self.weight.load(Ordering::Relaxed) != 0 && age < millis(config.expiration_period)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_weight_is_the_request_rate_per_utilization() {
+        let binary = LoadReport { cpu_utilization: 0.5, rps_fractional: 10.0, ..LoadReport::default() };
+        let binary = format!("BIN {}", STANDARD_NO_PAD.encode(binary.encode_to_vec()));
+        for (value, expected) in [
+            (binary.as_str(), Some(20.0)),
+            (r#"JSON {"cpuUtilization": 0.5, "rps_fractional": 10}"#, Some(20.0)),
+            ("TEXT cpu_utilization=0.5, rps_fractional=10", Some(20.0)),
+            ("TEXT cpu_utilization=0.5, rps_fractional=10, eps=2.5", Some(10.0)),
+            ("TEXT cpu_utilization=0.5, rps_fractional=10, named_metrics.queue=0.25", Some(40.0)),
+            ("TEXT application_utilization:2, rps_fractional:10, named_metrics.queue:0.25", Some(5.0)),
+            ("TEXT cpu_utilization=1e-300, rps_fractional=1e300", Some(MAX_WEIGHT)),
+            ("TEXT cpu_utilization=NaN, rps_fractional=10", None),
+            ("TEXT cpu_utilization=0.5, rps_fractional=-1", None),
+            ("TEXT cpu_utilization=0.5", None),
+            ("cpu_utilization=0.5, rps_fractional=10", None),
+        ] {
+            let weight =
+                LoadReport::parse(value).and_then(|one| one.weight(&["named_metrics.queue".into()], 200));
+            assert_eq!(weight, expected, "{value}");
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! Background tasks for each endpoint: active health checks, and streams of load reports.
+//!
+//! They run on one thread of their own, which starts with the first of them. So an endpoint is checked once per proxy,
+//! and a busy worker cannot make a check time out.
+
+mod check;
+mod client;
+mod load_stream;
+mod log;
+mod probe;
+
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+
+use hashbrown::HashMap;
+use portcullis_model::{BackendUtilization, ClusterKey, HealthCheck, LoadBalancer, TrafficPolicy};
+use tokio::runtime::LocalOptions;
+use tokio::sync::{mpsc, oneshot};
+
+use self::check::EndpointCheck;
+use self::client::ProbeClient;
+pub(crate) use self::log::HealthLogs;
+use super::cluster::{ClusterTargets, Target};
+use super::services::UpstreamServices;
+use crate::clock::Clock;
+
+/// The tasks of one cluster. They end when this is dropped.
+#[derive(Debug, Default)]
+pub(crate) struct Monitors(Mutex<RunningTasks>);
+
+#[derive(Debug, Default)]
+struct RunningTasks {
+    config: MonitorConfig,
+    /// By target ID. Dropping the senders ends the target's tasks.
+    by_target: HashMap<u64, Vec<oneshot::Sender<()>>, foldhash::fast::RandomState>,
+}
+
+/// The parts of a policy that need tasks.
+#[derive(Debug, Default, PartialEq)]
+struct MonitorConfig {
+    check: Option<Arc<HealthCheck>>,
+    load_stream: Option<Arc<BackendUtilization>>,
+}
+
+/// The thread that runs the tasks of all clusters. It ends when this is dropped.
+#[derive(Default)]
+pub(super) struct MonitorThread(OnceLock<mpsc::UnboundedSender<Job>>);
+
+/// A task to start, and the signal that ends it.
+type Job = (Box<dyn FnOnce(Rc<ProbeClient>) -> Task + Send>, oneshot::Receiver<()>);
+type Task = Pin<Box<dyn Future<Output = ()>>>;
+
+impl Monitors {
+    /// Whether a policy needs any tasks.
+    pub(crate) fn are_needed(policy: &TrafficPolicy) -> bool {
+        policy.health_check.is_some() || streamed_reports(policy).is_some()
+    }
+
+    /// Starts and ends tasks to match a cluster's policy and targets. Unchanged ones keep their schedule.
+    pub(crate) fn update(
+        &self,
+        cluster: &portcullis_model::Cluster,
+        targets: &ClusterTargets,
+        services: &UpstreamServices,
+        clock: &Clock,
+    ) {
+        let config = MonitorConfig {
+            check: cluster.policy.health_check.clone().map(Arc::new),
+            load_stream: streamed_reports(&cluster.policy).cloned().map(Arc::new),
+        };
+        let mut running = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut previous = std::mem::take(&mut running.by_target);
+        if running.config != config {
+            previous.clear();
+            running.config = config;
+        }
+        for target in targets.used.iter().chain(&targets.kept) {
+            let start = || running.config.start(&cluster.key, target, services, clock);
+            let tasks = previous.remove(&target.id).unwrap_or_else(start);
+            running.by_target.insert(target.id, tasks);
+        }
+    }
+}
+
+fn streamed_reports(policy: &TrafficPolicy) -> Option<&BackendUtilization> {
+    match &policy.load_balancer {
+        LoadBalancer::BackendUtilization(config) if config.out_of_band.is_some() => Some(config),
+        _ => None,
+    }
+}
+
+impl MonitorConfig {
+    fn start(
+        &self,
+        cluster: &ClusterKey,
+        target: &Arc<Target>,
+        services: &UpstreamServices,
+        clock: &Clock,
+    ) -> Vec<oneshot::Sender<()>> {
+        let mut tasks = Vec::new();
+        if let Some(config) = &self.check {
+            let check = EndpointCheck::new(config, cluster, target, &services.health_logs);
+            tasks.push(spawn(services, move |client| Box::pin(check.run(client))));
+        }
+        if let Some(config) = self.load_stream.clone() {
+            let (target, clock) = (Arc::clone(target), clock.clone());
+            tasks.push(spawn(services, move |client| {
+                Box::pin(load_stream::run(client, target, config, clock))
+            }));
+        }
+        tasks
+    }
+}
+
+/// Runs a task until the returned sender is dropped.
+fn spawn(
+    services: &UpstreamServices,
+    task: impl FnOnce(Rc<ProbeClient>) -> Task + Send + 'static,
+) -> oneshot::Sender<()> {
+    let (stop, stopped) = oneshot::channel();
+    let jobs = services.monitor_thread.0.get_or_init(|| start_thread(services));
+    let _ = jobs.send((Box::new(task), stopped)); // a thread that could not start has logged that
+    stop
+}
+
+fn start_thread(services: &UpstreamServices) -> mpsc::UnboundedSender<Job> {
+    let (jobs, received) = mpsc::unbounded_channel();
+    let client = ProbeClient { dns: Arc::clone(&services.dns), addresses: services.addresses.clone() };
+    let log_error = |error: std::io::Error| tracing::error!(%error, "cannot start the health checker");
+    let body = move || {
+        let runtime =
+            tokio::runtime::Builder::new_current_thread().enable_all().build_local(LocalOptions::default());
+        runtime.map_or_else(log_error, |runtime| runtime.block_on(run_jobs(Rc::new(client), received)));
+    };
+    std::thread::Builder::new().name("health-checks".into()).spawn(body).map_or_else(log_error, drop);
+    jobs
+}
+
+async fn run_jobs(client: Rc<ProbeClient>, mut jobs: mpsc::UnboundedReceiver<Job>) {
+    while let Some((start, stopped)) = jobs.recv().await {
+        let task = start(Rc::clone(&client));
+        tokio::task::spawn_local(async move {
+            tokio::select! {
+                biased;
+                _ = stopped => {}
+                () = task => {}
+            }
+        });
+    }
+}

@@ -1,0 +1,97 @@
+//! Out-of-band load reports: a stream from each endpoint's `xds.service.orca.v3.OpenRcaService` (gRFC A51).
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use portcullis_model::{BackendUtilization, OutOfBandReports};
+use prost::Message;
+use tokio::time::{sleep, timeout};
+
+use super::client::{self, GRPC_PREFIX, MAX_RESPONSE_BYTES, ProbeClient, ProbeError};
+use crate::clock::Clock;
+use crate::upstream::cluster::Target;
+use crate::upstream::load_report::LoadReport;
+
+const PATH: &str = "/xds.service.orca.v3.OpenRcaService/StreamCoreMetrics";
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The shortest pause before a stream that has ended is opened again.
+const MIN_PAUSE: Duration = Duration::from_secs(1);
+
+/// `xds.service.orca.v3.OrcaLoadReportRequest`.
+#[derive(Message)]
+struct LoadReportRequest {
+    #[prost(message, optional, tag = "1")]
+    report_interval: Option<ProtoDuration>,
+}
+
+/// `google.protobuf.Duration`.
+#[derive(Message)]
+struct ProtoDuration {
+    #[prost(uint64, tag = "1")]
+    seconds: u64,
+    #[prost(uint32, tag = "2")]
+    nanos: u32,
+}
+
+/// Receives an endpoint's reports for ever.
+pub(super) async fn run(
+    client: Rc<ProbeClient>,
+    target: Arc<Target>,
+    config: Arc<BackendUtilization>,
+    clock: Clock,
+) {
+    let Some(reports) = &config.out_of_band else { return };
+    let target = target.at_port(reports.port);
+    let record = |report: &LoadReport| target.health.load.record(report, &config, clock.now());
+    // An endpoint that stays silent until its weight has expired may be gone without having closed the connection.
+    let max_silence = config.expiration_period.saturating_add(reports.period);
+    loop {
+        if let Err(error) = receive(&client, &target, reports, max_silence, record).await {
+            tracing::debug!(endpoint = target.label, %error, "cannot receive load reports");
+        }
+        sleep(reports.period.max(MIN_PAUSE)).await;
+    }
+}
+
+async fn receive(
+    client: &ProbeClient,
+    target: &Target,
+    reports: &OutOfBandReports,
+    max_silence: Duration,
+    record: impl Fn(&LoadReport),
+) -> Result<(), ProbeError> {
+    let stream =
+        timeout(CONNECT_TIMEOUT, client.connect(target)).await.map_err(|_| ProbeError::Timeout)??;
+    let interval = ProtoDuration { seconds: reports.period.as_secs(), nanos: reports.period.subsec_nanos() };
+    let message = LoadReportRequest { report_interval: Some(interval) };
+    let request = client::grpc_call(target, reports.authority.as_deref(), PATH, &message)?;
+    client::send_http2(stream, request, async |mut response| {
+        let mut input = Vec::new();
+        loop {
+            let read = timeout(max_silence, client::read_data(response.body_mut(), &mut input)).await;
+            if !read.map_err(|_| ProbeError::Timeout)?? {
+                return Ok(());
+            }
+            while let Some(report) = take_report(&mut input)? {
+                record(&report);
+            }
+        }
+    })
+    .await
+}
+
+/// Removes the first message from the input, if it is complete.
+fn take_report(input: &mut Vec<u8>) -> Result<Option<LoadReport>, ProbeError> {
+    let Some(([is_compressed, length @ ..], rest)) = input.split_first_chunk::<GRPC_PREFIX>() else {
+        return Ok(None);
+    };
+    let length = u32::from_be_bytes(*length) as usize;
+    if *is_compressed != 0 || length > MAX_RESPONSE_BYTES {
+        return Err(ProbeError::Malformed);
+    }
+    let Some(message) = rest.get(..length) else { return Ok(None) };
+    let report = LoadReport::decode(message).map_err(|_| ProbeError::Malformed)?;
+    input.drain(..GRPC_PREFIX + length);
+    Ok(Some(report))
+}

@@ -1,0 +1,169 @@
+//! One health check of an endpoint, over HTTP, TCP or gRPC.
+
+use bytes::Bytes;
+use portcullis_http1::{
+    BodyDecoder, ChunkLimits, Exchange, HeadLimits, Method, Piece, ResponseHead, ResponseParser,
+};
+use portcullis_model::{Hostname, HttpProbe, Probe, UpstreamProtocol};
+use prost::Message;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+use super::client::{self, GRPC_PREFIX, MAX_RESPONSE_BYTES, ProbeClient, ProbeError, USER_AGENT};
+use crate::upstream::cluster::Target;
+use crate::upstream::connection::UpstreamStream;
+
+/// `grpc.health.v1.HealthCheckRequest`.
+#[derive(Message)]
+struct HealthCheckRequest {
+    #[prost(string, tag = "1")]
+    service: String,
+}
+
+/// `grpc.health.v1.HealthCheckResponse`.
+#[derive(Message)]
+struct HealthCheckResponse {
+    #[prost(int32, tag = "1")]
+    status: i32,
+}
+
+const SERVING: i32 = 1;
+
+/// Succeeds if the endpoint is healthy.
+pub(super) async fn probe(client: &ProbeClient, target: &Target, probe: &Probe) -> Result<(), ProbeError> {
+    let stream = client.connect(target).await?;
+    match probe {
+        Probe::Tcp { send, receive } => tcp(stream, send, receive).await,
+        Probe::Grpc { service } => grpc(stream, target, service).await,
+        Probe::Http(probe) => {
+            let hostname = target.hostname.as_ref().map(Hostname::as_str);
+            let host = probe.host.as_deref().or(hostname).unwrap_or(&probe.default_host);
+            if target.protocol == UpstreamProtocol::Http2 || stream.chose_http2() {
+                http2(stream, target, probe, host).await
+            } else {
+                http1(stream, probe, host).await
+            }
+        }
+    }
+}
+
+async fn tcp(mut stream: UpstreamStream, send: &[u8], expected: &[u8]) -> Result<(), ProbeError> {
+    stream.write_all(send).await?;
+    stream.flush().await?;
+    let mut received = Vec::new();
+    while !contains(&received, expected) {
+        if !read_more(&mut stream, &mut received).await? {
+            return Err(ProbeError::Payload);
+        }
+    }
+    Ok(())
+}
+
+async fn http1(mut stream: UpstreamStream, probe: &HttpProbe, host: &str) -> Result<(), ProbeError> {
+    stream.write_all(&http1_request(probe, host)?).await?;
+    stream.flush().await?;
+    let method = if &*probe.method == "HEAD" { Method::Head } else { Method::Get };
+    let mut parser = ResponseParser::new(HeadLimits { block: MAX_RESPONSE_BYTES, fields: usize::MAX });
+    let (mut input, mut head) = (Vec::new(), ResponseHead::new());
+    loop {
+        let parsed = parser.parse(&input, Exchange { method, upgrade: None }, &mut head);
+        match parsed.map_err(|_| ProbeError::Malformed)? {
+            Some(len) => {
+                input.drain(..len);
+                if !head.is_interim() {
+                    break;
+                }
+            }
+            None if read_more(&mut stream, &mut input).await? => {}
+            None => return Err(ProbeError::Malformed),
+        }
+    }
+    check_status(probe, head.status())?;
+    let (mut decoder, mut body) = (BodyDecoder::for_responses(ChunkLimits::default()), Vec::new());
+    decoder.start(head.framing());
+    while !contains(&body, &probe.expected_body) {
+        let (used, piece) = decoder.decode(&input).map_err(|_| ProbeError::Malformed)?;
+        let needs_input = matches!(piece, Piece::More);
+        match piece {
+            Piece::Data(data) if body.len() < MAX_RESPONSE_BYTES => body.extend_from_slice(data),
+            Piece::Data(_) | Piece::End => return Err(ProbeError::Payload),
+            Piece::More => {}
+        }
+        input.drain(..used);
+        if needs_input && !read_more(&mut stream, &mut input).await? {
+            return Err(ProbeError::Payload);
+        }
+    }
+    Ok(())
+}
+
+/// The `http` types reject the line breaks and spaces with which a setting could add to the request.
+fn http1_request(probe: &HttpProbe, host: &str) -> Result<Vec<u8>, http::Error> {
+    let method = http::Method::try_from(&*probe.method)?;
+    let path = http::uri::PathAndQuery::try_from(&*probe.path)?;
+    http::HeaderValue::try_from(host)?;
+    let length = match probe.body.len() {
+        0 if method.is_safe() => String::new(),
+        len => format!("Content-Length: {len}\r\n"),
+    };
+    let head = format!(
+        "{method} {path} HTTP/1.1\r\nHost: {host}\r\nUser-Agent: {USER_AGENT}\r\nConnection: close\r\n{length}\r\n"
+    );
+    Ok([head.as_bytes(), &probe.body].concat())
+}
+
+async fn http2(
+    stream: UpstreamStream,
+    target: &Target,
+    probe: &HttpProbe,
+    host: &str,
+) -> Result<(), ProbeError> {
+    let body = Bytes::copy_from_slice(&probe.body);
+    let request = client::request(target, &probe.method, host, &probe.path).body(body)?;
+    client::send_http2(stream, request, async |mut response| {
+        check_status(probe, response.status().as_u16())?;
+        let mut body = Vec::new();
+        while !contains(&body, &probe.expected_body) {
+            if body.len() >= MAX_RESPONSE_BYTES || !client::read_data(response.body_mut(), &mut body).await? {
+                return Err(ProbeError::Payload);
+            }
+        }
+        Ok(())
+    })
+    .await
+}
+
+async fn grpc(stream: UpstreamStream, target: &Target, service: &str) -> Result<(), ProbeError> {
+    let message = HealthCheckRequest { service: service.to_owned() };
+    let request = client::grpc_call(target, None, "/grpc.health.v1.Health/Check", &message)?;
+    client::send_http2(stream, request, async |mut response| {
+        let mut body = Vec::new();
+        while client::read_data(response.body_mut(), &mut body).await? {
+            if body.len() > MAX_RESPONSE_BYTES {
+                return Err(ProbeError::Malformed);
+            }
+        }
+        let trailers = response.body_mut().trailers().await?.unwrap_or_default();
+        let is_ok = response.status() == 200 && trailers.get("grpc-status").is_some_and(|code| code == "0");
+        let reply = body.get(GRPC_PREFIX..).and_then(|message| HealthCheckResponse::decode(message).ok());
+        let is_serving = is_ok && reply.is_some_and(|reply| reply.status == SERVING);
+        if is_serving { Ok(()) } else { Err(ProbeError::NotServing) }
+    })
+    .await
+}
+
+fn check_status(probe: &HttpProbe, status: u16) -> Result<(), ProbeError> {
+    if probe.expected_statuses.contains(&status) {
+        return Ok(());
+    }
+    Err(ProbeError::Status { status, is_retriable: probe.retriable_statuses.contains(&status) })
+}
+
+/// False at the end of the connection, or once enough has been read.
+async fn read_more(stream: &mut UpstreamStream, into: &mut Vec<u8>) -> Result<bool, ProbeError> {
+    into.reserve(4096);
+    Ok(into.len() < MAX_RESPONSE_BYTES && stream.read_buf(into).await? > 0)
+}
+
+fn contains(received: &[u8], expected: &[u8]) -> bool {
+    expected.is_empty() || received.windows(expected.len()).any(|window| window == expected)
+}

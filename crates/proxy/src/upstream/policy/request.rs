@@ -1,0 +1,214 @@
+//! A request to a cluster that has a traffic policy: what it counts against, and what its responses tell the cluster.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::sync::Arc;
+
+use portcullis_http1::{Fields, Known, ResponseHead};
+use portcullis_model::{LoadBalancer, TrafficPolicy};
+
+use super::{ClusterPolicy, admission};
+use crate::clock::Clock;
+use crate::error::{ProxyError, Source};
+use crate::reason::Reason;
+use crate::upstream::balancer::Random;
+use crate::upstream::cluster::Target;
+use crate::upstream::load_report;
+use crate::upstream::pool::LocalTarget;
+
+/// The state of one request, connection or flow under its cluster's policy. Dropping it releases what it holds.
+pub(crate) struct PolicyRequest {
+    pub(in crate::upstream) policy: Arc<ClusterPolicy>,
+    clock: Clock,
+    /// It counts against the circuit breaker's limit on requests.
+    is_counted: bool,
+    /// It counts against the limit on retries.
+    is_retrying: Cell<bool>,
+    active: RefCell<Option<ActiveRequest>>,
+    /// Its result so far, for admission control.
+    is_success: Cell<Option<bool>>,
+    /// The `Set-Cookie` value of a cookie that was generated to be hashed.
+    pub(in crate::upstream) set_cookie: Option<String>,
+    /// The IDs of the endpoints that the request names, in order.
+    pub(in crate::upstream) overrides: Vec<u64>,
+}
+
+/// Why a retry is not allowed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RetryRefusal {
+    /// Too many retries are in progress. As in Envoy, the client gets the result of the last attempt.
+    CircuitBreaker,
+    /// The backend has had too many retries recently. The client gets 503 (GEP-3388).
+    Budget,
+}
+
+/// Counts a request as active at its endpoint until it is dropped.
+pub(crate) struct ActiveRequest(Rc<LocalTarget>);
+
+impl PolicyRequest {
+    /// A connection or flow, which the limits on requests do not apply to.
+    pub(in crate::upstream) fn new(policy: Arc<ClusterPolicy>, clock: &Clock) -> PolicyRequest {
+        PolicyRequest {
+            policy,
+            clock: clock.clone(),
+            is_counted: false,
+            is_retrying: Cell::new(false),
+            active: RefCell::new(None),
+            is_success: Cell::new(None),
+            set_cookie: None,
+            overrides: Vec::new(),
+        }
+    }
+
+    /// Passes an HTTP request through admission control and the circuit breaker.
+    pub(in crate::upstream) fn admit(&mut self, random: &Random) -> Result<(), Reason> {
+        let ClusterPolicy { traffic, state, retry_window, .. } = &*self.policy;
+        if let Some(control) = &traffic.admission_control
+            && random.fraction() < state.admission.rejection_probability(control, self.clock.now())
+        {
+            return Err(Reason::AdmissionRejected);
+        }
+        if let Some(limits) = &traffic.circuit_breaker {
+            self.is_counted = state.circuit.requests.try_increment(limits.max_requests);
+            if !self.is_counted {
+                return Err(Reason::UpstreamOverflow);
+            }
+        }
+        if let Some((window, budget)) = retry_window.as_ref().zip(traffic.retry_budget.as_ref()) {
+            window.count_request(budget, self.clock.now());
+        }
+        Ok(())
+    }
+
+    pub(crate) fn traffic(&self) -> &TrafficPolicy {
+        &self.policy.traffic
+    }
+
+    /// Counts the request as active at this endpoint, and no longer at the previous one.
+    pub(crate) fn start_attempt(&self, endpoint: &Rc<LocalTarget>) {
+        if self.policy.counts_active_requests() {
+            self.active.replace(Some(ActiveRequest::new(endpoint)));
+        }
+    }
+
+    /// Hands over that count, for a connection or flow that outlives the selection of its endpoint.
+    pub(crate) fn take_active(&self) -> Option<ActiveRequest> {
+        self.active.take()
+    }
+
+    /// Counts a retry, if the circuit breaker and the budget allow one.
+    pub(crate) fn try_retry(&self) -> Result<(), RetryRefusal> {
+        let ClusterPolicy { traffic, state, retry_window, .. } = &*self.policy;
+        if let Some(limits) = traffic.circuit_breaker.as_ref().filter(|_| !self.is_retrying.get()) {
+            if !state.circuit.retries.try_increment(state.circuit.max_retries(limits)) {
+                return Err(RetryRefusal::CircuitBreaker);
+            }
+            self.is_retrying.set(true);
+        }
+        match retry_window.as_ref().zip(traffic.retry_budget.as_ref()) {
+            Some((window, budget)) if !window.try_retry(budget, self.clock.now()) => {
+                Err(RetryRefusal::Budget)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Records the response head of an attempt, whether or not it is retried.
+    pub(crate) fn on_response(&self, target: &Target, response: &mut ResponseHead) {
+        let grpc_status = grpc_status(&response.fields);
+        if let Some(detection) = &self.traffic().outlier_detection {
+            target.health.record_response(detection, grpc_status.map_or(response.status(), http_status));
+        }
+        self.record_result(response.status(), grpc_status);
+        self.read_load_report(target, &mut response.fields);
+    }
+
+    /// Prepares the response that the client gets.
+    pub(crate) fn on_final_response(&self, response: &mut ResponseHead) {
+        self.end_retry();
+        if let Some(cookie) = &self.set_cookie {
+            response.fields.push(b"set-cookie", cookie.as_bytes());
+        }
+    }
+
+    /// Records the trailers of the response.
+    pub(crate) fn on_trailers(&self, target: &Target, trailers: &mut Fields) {
+        if let Some(code) = grpc_status(trailers) {
+            self.record_result(200, Some(code));
+        }
+        self.read_load_report(target, trailers);
+    }
+
+    /// Records a failed attempt.
+    pub(crate) fn on_failure(&self, error: &ProxyError) {
+        if error.source_of_fault == Source::Upstream {
+            self.is_success.set(Some(false));
+        }
+    }
+
+    fn record_result(&self, status: u16, grpc_status: Option<u8>) {
+        let control = self.traffic().admission_control.as_ref();
+        self.is_success.set(control.map(|control| admission::is_success(control, status, grpc_status)));
+    }
+
+    fn read_load_report(&self, target: &Target, fields: &mut Fields) {
+        let LoadBalancer::BackendUtilization(config) = &self.traffic().load_balancer else { return };
+        if let Some(report) =
+            config.out_of_band.is_none().then(|| load_report::from_headers(fields)).flatten()
+        {
+            target.health.load.record(&report, config, self.clock.now());
+        }
+        if !config.keep_response_headers {
+            load_report::remove_headers(fields);
+        }
+    }
+
+    fn end_retry(&self) {
+        if self.is_retrying.take() {
+            self.policy.state.circuit.retries.decrement();
+        }
+    }
+}
+
+impl Drop for PolicyRequest {
+    fn drop(&mut self) {
+        self.end_retry();
+        let ClusterPolicy { traffic, state, .. } = &*self.policy;
+        if self.is_counted {
+            state.circuit.requests.decrement();
+        }
+        if let Some((control, is_success)) = traffic.admission_control.as_ref().zip(self.is_success.get()) {
+            state.admission.record(control, is_success, self.clock.now());
+        }
+    }
+}
+
+impl ActiveRequest {
+    fn new(endpoint: &Rc<LocalTarget>) -> ActiveRequest {
+        endpoint.active.set(endpoint.active.get() + 1);
+        endpoint.target.health.active.increment();
+        ActiveRequest(Rc::clone(endpoint))
+    }
+}
+
+impl Drop for ActiveRequest {
+    fn drop(&mut self) {
+        self.0.active.set(self.0.active.get() - 1);
+        self.0.target.health.active.decrement();
+    }
+}
+
+fn grpc_status(fields: &Fields) -> Option<u8> {
+    std::str::from_utf8(fields.known_value(Known::GrpcStatus)?).ok()?.parse().ok()
+}
+
+/// The HTTP status that a gRPC status counts as in outlier detection (`google.rpc.Code`). All below 500 count alike.
+fn http_status(grpc_status: u8) -> u16 {
+    match grpc_status {
+        2 | 13 | 15 => 500, // UNKNOWN, INTERNAL, DATA_LOSS
+        12 => 501,          // UNIMPLEMENTED
+        14 => 503,          // UNAVAILABLE
+        4 => 504,           // DEADLINE_EXCEEDED
+        _ => 200,
+    }
+}

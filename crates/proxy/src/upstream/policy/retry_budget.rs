@@ -1,0 +1,65 @@
+//! Retry budgets (GEP-3388): the retries to a backend are limited to a share of its recent requests.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+use hashbrown::HashMap;
+use portcullis_model::{Origin, RetryBudget};
+
+use super::window::SlidingCount;
+
+/// The windows of all backends that have a budget.
+#[derive(Default)]
+pub(crate) struct RetryWindows {
+    by_backend: HashMap<Origin, Weak<RetryWindow>, foldhash::fast::RandomState>,
+    /// The number of entries after the last sweep. The next is due at twice as many, for amortized constant cost.
+    swept: usize,
+}
+
+/// The recent requests to one backend, over all its ports and clusters.
+#[derive(Debug, Default)]
+pub(super) struct RetryWindow(Mutex<RecentAttempts>);
+
+#[derive(Debug, Default)]
+struct RecentAttempts {
+    requests: SlidingCount,
+    retries: SlidingCount,
+    /// The same retries, over the period of the minimum rate.
+    latest_retries: SlidingCount,
+}
+
+impl RetryWindows {
+    pub(super) fn of(&mut self, backend: &Origin) -> Arc<RetryWindow> {
+        if self.by_backend.len() > 2 * self.swept {
+            self.by_backend.retain(|_, window| window.strong_count() > 0);
+            self.swept = self.by_backend.len();
+        }
+        let slot = self.by_backend.entry(backend.clone()).or_default();
+        let window = slot.upgrade().unwrap_or_default();
+        *slot = Arc::downgrade(&window);
+        window
+    }
+}
+
+impl RetryWindow {
+    fn recent(&self) -> MutexGuard<'_, RecentAttempts> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn count_request(&self, budget: &RetryBudget, now: u64) {
+        self.recent().requests.add(now, budget.interval);
+    }
+
+    /// Counts a retry if the budget allows it. Its share is that of all attempts, itself included.
+    pub(super) fn try_retry(&self, budget: &RetryBudget, now: u64) -> bool {
+        let mut recent = self.recent();
+        let retries = recent.retries.get(now, budget.interval) + 1;
+        let attempts = recent.requests.get(now, budget.interval) + retries;
+        let is_allowed = retries * 100 <= attempts * u64::from(budget.percent)
+            || recent.latest_retries.get(now, budget.min_interval) < u64::from(budget.min_count);
+        if is_allowed {
+            recent.retries.add(now, budget.interval);
+            recent.latest_retries.add(now, budget.min_interval);
+        }
+        is_allowed
+    }
+}

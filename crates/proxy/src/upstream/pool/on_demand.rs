@@ -1,0 +1,78 @@
+//! Pools that requests create: for the hosts of a dynamic resolver, and for each client of a cluster that uses the PROXY
+//! protocol. Clients decide how many there are, so their number is limited.
+
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::rc::Rc;
+use std::sync::Arc;
+
+use portcullis_http1::{Known, RequestHead};
+use portcullis_model::EndpointAddress;
+use portcullis_routing::Authority;
+
+use super::{LocalTarget, Pools};
+use crate::error::{ProxyError, Stage};
+use crate::reason::Reason;
+use crate::upstream::connect;
+use crate::upstream::proxy_header::ClientAddresses;
+
+/// Names that mean this machine, whether or not they resolve here.
+const LOOPBACK_NAMES: [&str; 4] = ["localhost", "localhost.localdomain", "ip6-localhost", "ip6-loopback"];
+
+/// What tells such pools apart.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(super) struct PoolKey {
+    target: u64,
+    host: Option<EndpointAddress>,
+    client: Option<ClientAddresses>,
+}
+
+impl Pools {
+    /// The pool that a request uses in place of the selected endpoint's. `source` and `destination` are the ends of the
+    /// client's connection.
+    pub(crate) fn pool_for(
+        &self,
+        endpoint: Rc<LocalTarget>,
+        request: &RequestHead,
+        (source, destination): (SocketAddr, SocketAddr),
+    ) -> Result<Rc<LocalTarget>, ProxyError> {
+        let Some(settings) = &endpoint.target.settings else { return Ok(endpoint) };
+        let has_client = settings.options.proxy_protocol.is_some() && !source.ip().is_unspecified();
+        let client = has_client.then_some(ClientAddresses { source, destination });
+        let host =
+            settings.is_dynamic_resolver.then(|| self.requested_host(request, endpoint.target.is_secure()));
+        let key = PoolKey { target: endpoint.target.id, host: host.transpose()?, client };
+        if key.host.is_none() && key.client.is_none() {
+            return Ok(endpoint);
+        }
+        let mut pools = self.on_demand.borrow_mut();
+        if let Some(pool) = pools.get(&key) {
+            return Ok(Rc::clone(pool));
+        }
+        let target = match &key.host {
+            Some(host) => Arc::new(endpoint.target.for_host(host)),
+            None => Arc::clone(&endpoint.target),
+        };
+        let pool = Rc::new(LocalTarget { client, ..LocalTarget::new(target) });
+        // Beyond the limit, the pool and its connection end with the request.
+        if pools.len() < self.max_on_demand {
+            pools.insert(key, Rc::clone(&pool));
+        }
+        Ok(pool)
+    }
+
+    /// The address in the request's Host, as filters have left it.
+    fn requested_host(&self, request: &RequestHead, is_secure: bool) -> Result<EndpointAddress, ProxyError> {
+        let invalid = ProxyError::downstream(Stage::Route, Reason::BadRequest);
+        let text = request.fields.known_value(Known::Host).and_then(|host| std::str::from_utf8(host).ok());
+        let Authority { host, port } = Authority::parse(text.ok_or(invalid)?).map_err(|_| invalid)?;
+        let port = port.unwrap_or(if is_secure { 443 } else { 80 });
+        if let Ok(ip) = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>() {
+            return Ok(EndpointAddress::Socket(SocketAddr::new(ip, port)));
+        }
+        let scope = self.services.addresses.for_dynamic_resolver().scope;
+        if LOOPBACK_NAMES.contains(&&*host) && !scope.admits(Ipv4Addr::LOCALHOST.into()) {
+            return Err(connect::failed(Reason::EndpointForbidden));
+        }
+        EndpointAddress::from_dns_name(&host, port).ok_or(invalid)
+    }
+}

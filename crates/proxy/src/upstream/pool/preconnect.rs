@@ -1,0 +1,83 @@
+//! Preconnecting: opening HTTP connections before requests need them. Each worker does so for its own requests.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use super::{Connected, LocalTarget, Pools, ProtocolRequirement};
+use crate::timer::Timer;
+use crate::upstream::picker::EndpointPicker;
+use crate::upstream::policy::ConnectionPermit;
+
+/// The most connections that one request opens ahead, for each of the two settings. The same as Envoy's.
+const MAX_PER_REQUEST: usize = 3;
+
+/// A connection that is being opened ahead of demand.
+pub(crate) struct Preconnection {
+    endpoint: Rc<LocalTarget>,
+    permit: Option<ConnectionPermit>,
+}
+
+impl Pools {
+    /// The connections to open beside that of a request to `endpoint`.
+    pub(crate) fn plan_preconnections(
+        &self,
+        picker: &EndpointPicker,
+        endpoint: &Rc<LocalTarget>,
+    ) -> Vec<Preconnection> {
+        let Some(request) = picker.policy() else { return Vec::new() };
+        let config = request.traffic().connection.preconnect;
+        let spares = |active: usize, percent: Option<u32>| {
+            (active * percent.unwrap_or(0) as usize).div_ceil(100).saturating_sub(active)
+        };
+        let missing =
+            spares(endpoint.active.get(), config.per_endpoint_percent).saturating_sub(endpoint.spares());
+        let own = std::iter::repeat_n(endpoint, missing.min(MAX_PER_REQUEST));
+        let upcoming = picker.upcoming().take(spares(picker.active_requests(), config.predictive_percent));
+        let upcoming =
+            upcoming.filter(|next| next.spares() == 0 && next.has_own_pool()).take(MAX_PER_REQUEST);
+        let wanted = own.chain(upcoming).filter(|one| one.target.health.is_healthy() && !one.is_wanted());
+        let planned = wanted.filter_map(|endpoint| {
+            let permit = endpoint.try_reserve(Some(request)).ok()?;
+            endpoint.preconnecting.set(endpoint.preconnecting.get() + 1);
+            Some(Preconnection { endpoint: Rc::clone(endpoint), permit })
+        });
+        planned.collect()
+    }
+
+    /// Opens a planned connection and adds it to its pool. A failure is left for a request to find.
+    pub(crate) async fn preconnect(
+        &self,
+        mut planned: Preconnection,
+        requirement: ProtocolRequirement,
+        timer: &Timer,
+        timeout: Duration,
+    ) {
+        let (permit, endpoint) = (planned.permit.take(), &planned.endpoint);
+        let connected = self.connect(endpoint, requirement, permit, timer, timeout).await;
+        match connected {
+            Ok(Connected::Http1(upstream)) => self.keep_idle(endpoint, upstream),
+            Ok(Connected::Http2(slot)) => slot.release_unused(),
+            Err(_) => {}
+        }
+    }
+}
+
+impl LocalTarget {
+    /// How many more requests would find a connection, open or opening.
+    fn spares(&self) -> usize {
+        self.idle.borrow().len() + self.preconnecting.get() + self.h2_pool.free_streams()
+    }
+
+    /// Whether its requests use its own connections, and not those of a pool that they create.
+    fn has_own_pool(&self) -> bool {
+        let settings = self.target.settings.as_ref();
+        settings
+            .is_none_or(|settings| !settings.is_dynamic_resolver && settings.options.proxy_protocol.is_none())
+    }
+}
+
+impl Drop for Preconnection {
+    fn drop(&mut self) {
+        self.endpoint.preconnecting.set(self.endpoint.preconnecting.get() - 1);
+    }
+}

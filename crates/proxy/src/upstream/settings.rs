@@ -1,0 +1,110 @@
+//! The part of a traffic policy that applies to connections. Connections with different settings are never shared.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use portcullis_model::{DnsOptions, Http2Options, SocketOptions, TrafficPolicy, UpstreamConnectionOptions};
+use socket2::SockRef;
+use tokio::net::TcpStream;
+
+use super::cluster::next_id;
+use super::policy::CircuitCounters;
+use crate::listen::socket_options;
+
+/// The settings of a cluster's connections, if any differs from the default.
+#[derive(Debug)]
+pub(crate) struct ConnectionSettings {
+    /// Unique within the process.
+    pub(super) id: u64,
+    pub(super) options: UpstreamConnectionOptions,
+    pub(super) http2: Http2Options,
+    pub(super) dns: DnsOptions,
+    /// Set if a circuit breaker counts the connections.
+    pub(super) counters: Option<Arc<CircuitCounters>>,
+    /// Clients choose the endpoints.
+    pub(super) is_dynamic_resolver: bool,
+}
+
+impl ConnectionSettings {
+    /// The settings of a cluster: `previous` if they are unchanged, so that its connections are kept. `None` for the defaults.
+    pub(crate) fn update(
+        previous: Option<Arc<ConnectionSettings>>,
+        cluster: &portcullis_model::Cluster,
+        counters: &Arc<CircuitCounters>,
+    ) -> Option<Arc<ConnectionSettings>> {
+        let TrafficPolicy { connection, http2, dns, circuit_breaker, .. } = *cluster.policy;
+        let is_dynamic_resolver = cluster.is_dynamic_resolver;
+        let wanted = (connection, http2, dns, circuit_breaker.is_some(), is_dynamic_resolver);
+        if wanted == Default::default() {
+            return None;
+        }
+        let is_unchanged = |old: &Arc<ConnectionSettings>| {
+            (old.options, old.http2, old.dns, old.counters.is_some(), old.is_dynamic_resolver) == wanted
+        };
+        Some(previous.filter(is_unchanged).unwrap_or_else(|| {
+            Arc::new(ConnectionSettings {
+                id: next_id(),
+                options: connection,
+                http2,
+                dns,
+                counters: circuit_breaker.map(|_| Arc::clone(counters)),
+                is_dynamic_resolver,
+            })
+        }))
+    }
+
+    /// The idle timeout of pooled connections, if it is not the process-wide one.
+    pub(super) fn idle_timeout(&self) -> Option<Duration> {
+        self.options.idle_timeout.map(|timeout| if timeout.is_zero() { Duration::MAX } else { timeout })
+    }
+
+    /// The most bytes that the proxy buffers for a connection in each direction, if that is limited.
+    pub(super) fn buffer_bytes(&self) -> Option<usize> {
+        self.options.buffer_bytes.filter(|bytes| *bytes > 0).map(|bytes| bytes as usize)
+    }
+
+    /// Sets the options of a new socket.
+    pub(super) fn configure(&self, stream: &TcpStream) -> io::Result<()> {
+        let UpstreamConnectionOptions { tcp_keepalive, socket_buffer_bytes, .. } = self.options;
+        let options = SocketOptions { tcp_keepalive, socket_buffer_bytes, ..SocketOptions::default() };
+        socket_options::apply(&options, &SockRef::from(stream))
+    }
+}
+
+/// Whether a connection of this age, which has had this many requests, may take no more.
+pub(super) fn is_exhausted(options: &UpstreamConnectionOptions, age: Duration, requests: u32) -> bool {
+    options.max_requests.is_some_and(|max| max > 0 && requests >= max)
+        || options.max_duration.is_some_and(|max| !max.is_zero() && age >= max)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn keepalive_and_buffer_sizes_reach_the_socket() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let (idle_time, interval) = (Some(Duration::from_secs(70)), Some(Duration::ZERO));
+        let options = UpstreamConnectionOptions {
+            tcp_keepalive: Some(portcullis_model::TcpKeepalive { idle_time, interval, probes: Some(4) }),
+            socket_buffer_bytes: Some(10_000),
+            ..UpstreamConnectionOptions::default()
+        };
+        let (http2, dns) = Default::default();
+        let settings =
+            ConnectionSettings { id: 0, options, http2, dns, counters: None, is_dynamic_resolver: false };
+        settings.configure(&stream).unwrap();
+        let socket = SockRef::from(&stream);
+        assert!(socket.keepalive().unwrap());
+        assert_eq!(socket.tcp_keepalive_time().unwrap(), Duration::from_secs(70));
+        assert_eq!(socket.tcp_keepalive_interval().unwrap(), Duration::from_secs(1));
+        assert_eq!(socket.tcp_keepalive_retries().unwrap(), 4);
+        // Linux doubles the sizes, for its own bookkeeping.
+        assert_eq!(
+            (socket.recv_buffer_size().unwrap(), socket.send_buffer_size().unwrap()),
+            (20_000, 20_000)
+        );
+    }
+}
