@@ -16,6 +16,7 @@ use portcullis_model::{
 };
 
 use crate::listeners::ListenerSource;
+use crate::names::tls_listener;
 use crate::routes::TableSource;
 
 impl ListenerRecovery for ListenerSource {
@@ -106,6 +107,11 @@ pub(crate) fn table(rejected: &TableSource, last_good: Option<&TableSource>) -> 
         if listener_protects_more(listener, earlier.map(|earlier| &**earlier)) {
             differs = true;
             listeners.push(Arc::new(failing_listener(listener)));
+        } else if let Some(earlier) = earlier.filter(|earlier| has_other_connections(listener, earlier)) {
+            // The routes stay, but only for connections that the current client validation accepted.
+            differs = true;
+            let protocol = listener.protocol.clone();
+            listeners.push(Arc::new(Listener { protocol, ..Listener::clone(earlier) }));
         } else {
             listeners.extend(earlier.cloned());
         }
@@ -117,6 +123,11 @@ pub(crate) fn table(rejected: &TableSource, last_good: Option<&TableSource>) -> 
         scheme: rejected.scheme,
         clusters,
     })
+}
+
+/// Whether a listener's client validation has changed, so that connections to its earlier version must get 421.
+fn has_other_connections(listener: &Listener, earlier: &Listener) -> bool {
+    listener.id == earlier.id && tls_listener(listener) != tls_listener(earlier)
 }
 
 fn failing_listener(listener: &Listener) -> Listener {
@@ -148,4 +159,53 @@ pub(crate) fn protects_more(rule: &Rule, earlier: Option<&Rule>) -> bool {
         earlier.matches == rule.matches && (fails(earlier) || earlier.protections().eq(rule.protections()))
     };
     rule.is_protected() && !earlier.is_some_and(is_as_strict)
+}
+
+#[cfg(test)]
+mod tests {
+    use portcullis_model::ClientMode::{AllowInsecureFallback, AllowValidOnly, RequireAny, VerifyIfGiven};
+    use portcullis_model::{CaSet, CertificateChecks, ClientValidation};
+    use portcullis_testkit::ListenerBuilder;
+    use portcullis_testkit::model::origin;
+
+    use super::*;
+    use crate::routes::Scheme;
+
+    /// HTTPS with this client validation, which may pin a certificate.
+    fn https(mode: Option<ClientMode>, is_pinned: bool) -> ListenerProtocol {
+        let certificate_hashes = is_pinned.then_some([1; 32]).into_iter().collect();
+        let checks = Arc::new(CertificateChecks { certificate_hashes, ..CertificateChecks::default() });
+        let clients = mode.map(|mode| Arc::new(ClientValidation { mode, authorities: Arc::new(CaSet::empty()), checks }));
+        let server = TlsServer { certificates: Vec::new(), options: TlsOptions::default(), clients };
+        ListenerProtocol::Https(Some(Arc::new(server)))
+    }
+
+    #[test]
+    fn a_rejected_listener_is_closed_if_it_would_reject_more_certificates() {
+        for (earlier, mode, is_pinned, is_closed) in [
+            (None, VerifyIfGiven, false, true),
+            (None, RequireAny, false, true),
+            (None, AllowInsecureFallback, true, false),
+            (Some(AllowValidOnly), AllowValidOnly, true, true),
+            (Some(AllowValidOnly), AllowValidOnly, false, false),
+        ] {
+            let rejects_more = rejects_more_connections(&https(Some(mode), is_pinned), &https(earlier, false));
+            assert_eq!(rejects_more, is_closed, "{earlier:?} to {mode:?}, pinned: {is_pinned}");
+        }
+    }
+
+    #[test]
+    fn the_replacement_of_a_rejected_table_has_the_current_client_validation() {
+        let [last_good, rejected] = [false, true].map(|is_pinned| {
+            let listener = ListenerBuilder::new(origin("Gateway", "web"), "web");
+            TableSource {
+                listeners: vec![listener.protocol(https(Some(AllowValidOnly), is_pinned)).build()],
+                port_hostnames: Arc::default(),
+                scheme: Scheme { tls: true, port_offset: 0 },
+                clusters: Vec::new(),
+            }
+        });
+        assert_eq!(table(&rejected, Some(&last_good)).unwrap().listeners, rejected.listeners);
+        assert!(table(&last_good, Some(&last_good)).is_none());
+    }
 }
