@@ -10,7 +10,7 @@ pub use log_service::{LogService, LogServiceKind};
 pub use metric_sink::MetricSink;
 pub use tracing::{Sampler, SamplingFraction, SpanNames, Tag, Tracer, Tracing};
 
-use crate::{AccessLog, ClusterKey, FilterMove};
+use crate::{AccessLog, ClusterKey, ContentCoding, FilterMove};
 
 /// Filter order, metrics and tracing of a listener, as far as its engine supports them. All listeners of a port
 /// have the same.
@@ -55,6 +55,23 @@ pub enum Exposition {
     Hidden,
     /// Compressed with gzip for clients that accept it, from this many bytes.
     Gzip(u64),
+    /// The same with Brotli.
+    Brotli(u64),
+    /// The same with Zstandard.
+    Zstd(u64),
+}
+
+impl Exposition {
+    /// The coding of compressed responses, and the size in bytes from which they are compressed.
+    #[must_use]
+    pub fn compression(self) -> Option<(ContentCoding, u64)> {
+        match self {
+            Exposition::Hidden => None,
+            Exposition::Gzip(min_bytes) => Some((ContentCoding::Gzip, min_bytes)),
+            Exposition::Brotli(min_bytes) => Some((ContentCoding::Brotli, min_bytes)),
+            Exposition::Zstd(min_bytes) => Some((ContentCoding::Zstd, min_bytes)),
+        }
+    }
 }
 
 /// Optional metrics.

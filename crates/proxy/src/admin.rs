@@ -1,15 +1,15 @@
 //! The admin endpoint: `/metrics`, `/endpoints`, `/readyz` and `/livez`, on a thread that serves no traffic.
 
-use std::io::{self, Write};
+mod compression;
+
+use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flate2::Compression;
-use flate2::write::GzEncoder;
-use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING};
+use http::header::CONTENT_ENCODING;
 use http::request::Parts;
-use http::{HeaderMap, HeaderValue, Method};
+use http::{HeaderValue, Method};
 use portcullis_http_server::{Config, Handler, Request, Response, response};
 use portcullis_model::Exposition;
 
@@ -84,33 +84,18 @@ struct AdminHandler(Arc<ProxyState>);
 impl Handler for AdminHandler {
     async fn handle(&self, request: Request) -> Response {
         let (status, content_type, body) = route(&request.head, &self.0);
-        if let Some(Exposition::Gzip(min_bytes)) = self.0.config().sinks.exposition
+        if let Some((coding, min_bytes)) = self.0.config().sinks.exposition.and_then(Exposition::compression)
             && status == 200
             && body.len() as u64 >= min_bytes
-            && accepts_gzip(&request.head.headers)
-            && let Ok(compressed) = gzip(body.as_bytes())
+            && compression::is_accepted(coding, &request.head.headers)
+            && let Ok(compressed) = compression::compress(coding, body.as_bytes())
         {
             let mut response = response(status, content_type, compressed);
-            response.headers_mut().insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+            response.headers_mut().insert(CONTENT_ENCODING, HeaderValue::from_static(coding.token()));
             return response;
         }
         response(status, content_type, body)
     }
-}
-
-fn gzip(body: &[u8]) -> io::Result<Vec<u8>> {
-    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
-    encoder.write_all(body)?;
-    encoder.finish()
-}
-
-/// Whether `Accept-Encoding` lists gzip with a non-zero weight (RFC 9110 §12.5.3).
-fn accepts_gzip(headers: &HeaderMap) -> bool {
-    let lists = headers.get_all(ACCEPT_ENCODING).iter().filter_map(|list| list.to_str().ok());
-    lists.flat_map(|list| list.split(',')).any(|coding| {
-        let (name, weight) = coding.split_once(';').unwrap_or((coding, ""));
-        name.trim().eq_ignore_ascii_case("gzip") && weight.trim().trim_start_matches("q=").parse() != Ok(0.0)
-    })
 }
 
 /// The content type of plain text and of metrics (the Prometheus text format).

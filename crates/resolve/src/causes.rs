@@ -204,7 +204,7 @@ causes! {
         "create the backend, correct the reference, or permit it with a ReferenceGrant";
     UNSUPPORTED_TELEMETRY_FORMAT = "PC0363" Warning "",
         "the EnvoyProxy uses a telemetry format that this engine does not support",
-        "use OpenTelemetry for traces and Gzip for metrics, or use the Envoy engine";
+        "use OpenTelemetry for traces, or use the Envoy engine";
     LOAD_BALANCER_FAILED = "PC0370" Warning "LoadBalancerFailed",
         "the load balancer reports an error for the Gateway's Service",
         "the message is the load balancer's own; if it refuses TCP and UDP on one Service, give the UDP ports a Service of their own";

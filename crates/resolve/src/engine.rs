@@ -114,8 +114,7 @@ pub struct Capabilities {
     pub log_subjects: BTreeSet<LogSubject>,
     /// Whether access log formats support Envoy's full set of operators.
     pub envoy_log_operators: bool,
-    /// Whether Zipkin and Datadog tracing, and Brotli and Zstandard compression of metrics, are supported in
-    /// addition to OpenTelemetry and gzip.
+    /// Whether Zipkin and Datadog tracing are supported in addition to OpenTelemetry.
     pub every_telemetry_format: bool,
     /// Validates a modified bootstrap. `None` if the bootstrap cannot be modified.
     pub bootstrap: Option<BootstrapValidator>,

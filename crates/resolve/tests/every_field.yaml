@@ -232,9 +232,6 @@ rows:
 - fields: [telemetry.metrics.prometheus]
   native: "telemetry: metrics_exposition_follows_its_settings"
   envoy: "telemetry: metrics_exposition_follows_its_settings"
-- fields: [telemetry.metrics.prometheus.compression.brotli, telemetry.metrics.prometheus.compression.zstd]
-  native: &lacking "tuning: Envoy-only telemetry formats are reported"
-  envoy: "telemetry: metrics_exposition_follows_its_settings"
 - fields: [telemetry.requestID]
   native: PC0352
   envoy: "telemetry: request_ids_mark_and_decide_tracing"
@@ -242,7 +239,7 @@ rows:
   native: "open telemetry: spans_have_the_configured_attributes"
   envoy: "open telemetry: spans_have_the_configured_attributes"
 - fields: [telemetry.tracing.provider.zipkin]
-  native: *lacking
+  native: "tuning: Envoy-only telemetry formats are reported"
   envoy: "telemetry: spans_go_to_zipkin"
 - fields: [telemetry.tracing.samplingRate]
   native: "open telemetry: requests_are_traced_at_the_sampling_rate"

@@ -21,12 +21,15 @@ pub(super) fn exposition(spec: &EnvoyProxySpec) -> Option<Exposition> {
     if prometheus.disable == Some(true) {
         return Some(Exposition::Hidden);
     }
-    let gzip = prometheus
-        .compression
-        .as_ref()
-        .filter(|compression| compression.compression_type == CompressionType::Gzip)?;
-    let min_length = gzip.min_content_length.as_ref().and_then(ByteQuantity::bytes);
-    Some(Exposition::Gzip(min_length.unwrap_or(MIN_COMPRESSED_BYTES)))
+    let compression = prometheus.compression.as_ref()?;
+    let min_length = compression.min_content_length.as_ref().and_then(ByteQuantity::bytes);
+    let min_length = min_length.unwrap_or(MIN_COMPRESSED_BYTES);
+    match compression.compression_type {
+        CompressionType::Gzip => Some(Exposition::Gzip(min_length)),
+        CompressionType::Brotli => Some(Exposition::Brotli(min_length)),
+        CompressionType::Zstd => Some(Exposition::Zstd(min_length)),
+        CompressionType::Other(_) => None,
+    }
 }
 
 /// Reports values with which Envoy would not start, and those that the engine does not support.
@@ -46,15 +49,18 @@ pub(super) fn findings(spec: &EnvoyProxySpec, engine: &Capabilities) -> Vec<Find
         let message = format!("{path}: {error}");
         Some(Finding::new(&INVALID_ENVOY_PROXY_VALUE, path, message))
     });
-    let unsupported = unsupported_compression(metrics, &path).filter(|_| !engine.every_telemetry_format);
-    matcher_findings.chain(invalid_min_length(metrics, &path)).chain(unsupported).collect()
+    matcher_findings
+        .chain(invalid_min_length(metrics, &path))
+        .chain(unknown_compression(metrics, &path))
+        .collect()
 }
 
-fn unsupported_compression(metrics: &Metrics, path: &FieldPath) -> Option<Finding> {
+fn unknown_compression(metrics: &Metrics, path: &FieldPath) -> Option<Finding> {
     let kind = &metrics.prometheus.as_ref()?.compression.as_ref()?.compression_type;
     let path = path.fields("prometheus.compression.type");
-    let message = format!("{path}: this engine supports only Gzip, so metrics are not compressed");
-    (*kind != CompressionType::Gzip).then(|| Finding::new(&UNSUPPORTED_TELEMETRY_FORMAT, path, message))
+    let message = format!("{path}: only Gzip, Brotli and Zstd are supported, so metrics are not compressed");
+    matches!(kind, CompressionType::Other(_))
+        .then(|| Finding::new(&UNSUPPORTED_TELEMETRY_FORMAT, path, message))
 }
 
 fn invalid_min_length(metrics: &Metrics, path: &FieldPath) -> Option<Finding> {

@@ -363,9 +363,9 @@ expect:
   model: {tuning: {}}
 then:
   - given: [{EnvoyProxy: p, telemetry: {metrics: {prometheus: {compression: {type: Brotli, brotli: {}}}}}}]
-    expect: {EnvoyProxy/p: {findings: [PC0363]}}
+    expect: {EnvoyProxy/p: {findings: []}, model: {tuning: {gw/web: {exposition: {brotli: 30}}}}}
   - given: [{EnvoyProxy: p, telemetry: {metrics: {prometheus: {compression: {type: Zstd, zstd: {}}}}}}]
-    expect: {EnvoyProxy/p: {findings: [PC0363]}}
+    expect: {EnvoyProxy/p: {findings: []}, model: {tuning: {gw/web: {exposition: {zstd: 30}}}}}
   - given: [{EnvoyProxy: p, telemetry: {metrics: {prometheus: {compression: {type: Gzip, gzip: {}}}}}}]
     expect: {EnvoyProxy/p: {findings: []}}
 ---

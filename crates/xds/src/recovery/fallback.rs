@@ -175,7 +175,8 @@ mod tests {
     fn https(mode: Option<ClientMode>, is_pinned: bool) -> ListenerProtocol {
         let certificate_hashes = is_pinned.then_some([1; 32]).into_iter().collect();
         let checks = Arc::new(CertificateChecks { certificate_hashes, ..CertificateChecks::default() });
-        let clients = mode.map(|mode| Arc::new(ClientValidation { mode, authorities: Arc::new(CaSet::empty()), checks }));
+        let clients = mode
+            .map(|mode| Arc::new(ClientValidation { mode, authorities: Arc::new(CaSet::empty()), checks }));
         let server = TlsServer { certificates: Vec::new(), options: TlsOptions::default(), clients };
         ListenerProtocol::Https(Some(Arc::new(server)))
     }
@@ -189,7 +190,8 @@ mod tests {
             (Some(AllowValidOnly), AllowValidOnly, true, true),
             (Some(AllowValidOnly), AllowValidOnly, false, false),
         ] {
-            let rejects_more = rejects_more_connections(&https(Some(mode), is_pinned), &https(earlier, false));
+            let rejects_more =
+                rejects_more_connections(&https(Some(mode), is_pinned), &https(earlier, false));
             assert_eq!(rejects_more, is_closed, "{earlier:?} to {mode:?}, pinned: {is_pinned}");
         }
     }

@@ -71,13 +71,15 @@ fn only_matching_metrics_are_kept() {
 }
 
 /// Metrics are compressed for clients that accept it, and not served if disabled. Health checks are always served.
-/// The native proxy does the same, with gzip.
+/// The native proxy does the same.
 #[test]
 fn metrics_exposition_follows_its_settings() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
     let (native, envoy) = (None, Some(&*envoy));
     for (engine, kind, coding) in [
         (native, "Gzip, gzip: {}", "gzip"),
+        (native, "Brotli, brotli: {}", "br"),
+        (native, "Zstd, zstd: {}", "zstd"),
         (envoy, "Gzip, gzip: {}", "gzip"),
         (envoy, "Brotli, brotli: {}", "br"),
         (envoy, "Zstd, zstd: {}", "zstd"),
