@@ -1,6 +1,6 @@
 //! What the specs of all routes have in common.
 
-use crate::{hostname::Hostname, object::Object, references::ParentRef};
+use crate::{gateway::DefaultScope, hostname::Hostname, object::Object, references::ParentRef};
 
 /// The maximum number of parents per route.
 pub const MAX_PARENTS: usize = 32;
@@ -26,6 +26,19 @@ impl Object {
             Self::UdpRoute(route) => Some(&route.spec.parent_refs),
             _ => None,
         }
+    }
+
+    /// Whether it is a route with `useDefaultGateways: All`.
+    pub fn uses_default_gateways(&self) -> bool {
+        let scope = match self {
+            Self::HttpRoute(route) => &route.spec.use_default_gateways,
+            Self::GrpcRoute(route) => &route.spec.use_default_gateways,
+            Self::TlsRoute(route) => &route.spec.use_default_gateways,
+            Self::TcpRoute(route) => &route.spec.use_default_gateways,
+            Self::UdpRoute(route) => &route.spec.use_default_gateways,
+            _ => &None,
+        };
+        *scope == Some(DefaultScope::All)
     }
 
     /// A route's hostnames. Empty for kinds without any.

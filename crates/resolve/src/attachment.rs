@@ -1,5 +1,6 @@
 //! Which routes attach to which listeners.
 
+mod default_gateways;
 mod listener_routes;
 mod route;
 
@@ -18,6 +19,8 @@ use crate::namespaces::AllowedNamespaces;
 use crate::origin::namespace_or;
 use crate::routes::CommonRouteSpec;
 use crate::view::View;
+pub(crate) use default_gateways::is_default_gateway;
+pub(crate) use default_gateways::with_default_gateways;
 pub(crate) use listener_routes::{ListenerRoutes, RouteCount};
 pub(crate) use route::{AttachedRoute, AttachedRouteOf};
 
@@ -82,7 +85,7 @@ pub(crate) struct Attachments {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Attachment {
-    /// The index in `parentRefs`.
+    /// The index in `parentRefs`, continued by any default Gateways.
     pub(crate) index: usize,
     pub(crate) parent: ObjectKey,
     pub(crate) controller: ControllerName,
@@ -96,8 +99,9 @@ impl Query for Attachments {
     fn compute(&self, view: &View<'_>) -> Vec<Attachment> {
         let Some(route) = CommonRouteSpec::read(view, &self.route) else { return Vec::new() };
         let hostnames = route.hostnames();
-        let mut attachments = Vec::with_capacity(route.parent_refs.len());
-        for (index, reference) in route.parent_refs.iter().enumerate() {
+        let parent_refs = route.all_parents(view, &self.route);
+        let mut attachments = Vec::with_capacity(parent_refs.len());
+        for (index, reference) in parent_refs.iter().enumerate() {
             let Some(parent) = parent_key(reference, &self.route) else { continue };
             if let Some(found) = view.get(&AttachPoints { parent }).as_ref() {
                 let listeners =

@@ -29,31 +29,32 @@ impl Query for CaBundleOf {
     type Value = Result<Arc<CaBundle>, String>;
 
     fn compute(&self, view: &View<'_>) -> Result<Arc<CaBundle>, String> {
-        let pem = pem(view, &self.object)?;
+        let pem = entry(view, &self.object, CA_KEY)?;
         CaBundle::parse(origin(&self.object), &pem)
             .map(Arc::new)
             .map_err(|error| format!("{} cannot be used: {error}", self.object))
     }
 }
 
-fn pem(view: &View<'_>, object: &ObjectKey) -> Result<Vec<u8>, String> {
+/// The value of a key of a ConfigMap or Secret. A ClusterTrustBundle has only CA certificates.
+pub(crate) fn entry(view: &View<'_>, object: &ObjectKey, key: &str) -> Result<Vec<u8>, String> {
     let missing = || format!("{object} does not exist");
-    let no_entry = || format!("{object} has no {CA_KEY}");
+    let no_entry = || format!("{object} has no {key}");
     match object.kind {
         Kind::ConfigMap => {
             let map = view.config_map(object).ok_or_else(missing)?;
-            let text = map.data.as_ref().and_then(|data| data.get(CA_KEY)).map(|text| text.clone().into());
-            let bytes = map.binary_data.as_ref().and_then(|data| data.get(CA_KEY));
+            let text = map.data.as_ref().and_then(|data| data.get(key)).map(|text| text.clone().into());
+            let bytes = map.binary_data.as_ref().and_then(|data| data.get(key));
             text.or_else(|| bytes.map(|bytes| bytes.0.clone())).ok_or_else(no_entry)
         }
         Kind::Secret => {
             let secret = view.secret(object).ok_or_else(missing)?;
-            secret.get(CA_KEY).map(<[u8]>::to_vec).ok_or_else(no_entry)
+            secret.get(key).map(<[u8]>::to_vec).ok_or_else(no_entry)
         }
-        Kind::ClusterTrustBundle => {
+        Kind::ClusterTrustBundle if key == CA_KEY => {
             let bundle = view.cluster_trust_bundle(object).ok_or_else(missing)?;
             Ok(bundle.spec.trust_bundle.clone().into())
         }
-        _ => Err(format!("{object} is not a kind that can hold CA certificates")),
+        _ => Err(format!("{object} is not a kind that can hold {key}")),
     }
 }

@@ -81,9 +81,9 @@ causes! {
     INVALID_CLIENT_CERTIFICATE_REF = "PC0315" Error "InvalidClientCertificateRef",
         "the Gateway's client certificate for backends cannot be used",
         "refer to a Secret with a certificate in tls.crt and the matching key in tls.key";
-    DEFAULT_GATEWAY_NO_EFFECT = "PC0316" Info "",
-        "default Gateways are not supported yet",
-        "name the Gateway in the parentRefs of its routes";
+    DEFAULT_GATEWAY = "PC0316" Info "DefaultGateway",
+        "the Gateway also takes every route with useDefaultGateways that its listeners allow",
+        "restrict allowedRoutes, or remove defaultScope, if that is not intended";
     // Listeners.
     UNSUPPORTED_LISTENER_PROTOCOL = "PC0320" Error "UnsupportedProtocol",
         "the listener's protocol is not supported",

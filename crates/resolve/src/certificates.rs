@@ -10,6 +10,7 @@ use crate::causes::{
     CERTIFICATE_KEY_EXCLUDED, CERTIFICATE_MISSING, CERTIFICATE_NOT_PERMITTED, Cause,
     ED25519_CERTIFICATE_UNUSABLE, INVALID_CERTIFICATE_REF,
 };
+use crate::client_traffic::client_policy;
 use crate::client_validation::{ClientValidationOf, RequiredValidation};
 use crate::finding::Finding;
 use crate::grants::{Referrer, permits};
@@ -42,6 +43,8 @@ impl Query for ListenerTls {
         let listeners = view.get(&DeclaredListeners { owner: self.owner.clone() });
         let Some(listener) = listeners.get(self.index) else { return TlsOutcome::default() };
         let Some(tls) = &listener.tls else { return TlsOutcome::default() };
+        let policy = client_policy(view, &self.owner, self.index);
+        let options = policy.as_ref().and_then(|policy| policy.tls_options.as_ref()).unwrap_or(&tls.options);
         let path = listener.path.fields("tls.certificateRefs");
         let referrer = Referrer::of(&self.owner);
         let mut unresolved = Vec::new();
@@ -49,7 +52,7 @@ impl Query for ListenerTls {
         for (index, reference) in tls.certificates.iter().enumerate() {
             match certificate(view, &referrer, reference) {
                 Ok(certificate) => {
-                    warnings.extend(excluded_key(&certificate, &tls.options, path.index(index)));
+                    warnings.extend(excluded_key(&certificate, options, path.index(index)));
                     certificates.push(certificate);
                 }
                 Err((cause, message)) => unresolved.push(Finding::new(cause, path.index(index), message)),
@@ -69,14 +72,14 @@ impl Query for ListenerTls {
         {
             Some(None) => None, // no client could be verified, so every handshake fails
             Some(Some(validation)) => Some(Some(validation)),
-            None => Some(None),
+            None => Some(policy.as_ref().and_then(|policy| policy.clients.clone())),
         };
         let unresolved_cas =
             required_validation.into_iter().flat_map(|required_validation| required_validation.unresolved);
         unresolved.extend(unresolved_cas.map(|finding| redact_for(&self.owner, listener, finding)));
         let server = clients
             .filter(|_| !certificates.is_empty())
-            .map(|clients| Arc::new(TlsServer { certificates, options: tls.options.clone(), clients }));
+            .map(|clients| Arc::new(TlsServer { certificates, options: options.clone(), clients }));
         TlsOutcome { unresolved, warnings, server }
     }
 }
@@ -119,7 +122,7 @@ fn unusable_ed25519(
 }
 
 /// The client certificate validation that the Gateway requires for a listener.
-fn required_validation(
+pub(crate) fn required_validation(
     view: &View<'_>,
     owner: &ObjectKey,
     listener: &DeclaredListener,

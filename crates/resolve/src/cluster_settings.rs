@@ -13,6 +13,7 @@ use portcullis_api::cluster_settings::ClusterSettings;
 use portcullis_model::{TrafficPolicy, UpstreamConnectionOptions, UpstreamProtocol};
 
 use crate::policies::Validator;
+pub(crate) use connections::{http2, tcp_keepalive};
 pub(crate) use health_checks::{health_check_log, set_default_host};
 pub(crate) use overload::admission_control;
 

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use portcullis_api::status::{Condition, ConditionReason, ConditionStatus, ConditionType};
-use portcullis_api::{Diagnostic, FieldPath, ObjectKey, intern::intern};
+use portcullis_api::{Diagnostic, FieldPath, ObjectKey, Severity, intern::intern};
 
 use crate::causes::Cause;
 
@@ -29,6 +29,10 @@ impl Finding {
     /// A finding whose message is the cause's summary.
     pub(crate) fn from_cause(cause: &'static Cause, path: FieldPath) -> Finding {
         Finding::new(cause, path, cause.rule.summary)
+    }
+
+    pub(crate) fn is_error(&self) -> bool {
+        self.cause.rule.severity == Severity::Error
     }
 
     pub(crate) fn diagnostic(&self, object: &ObjectKey) -> Diagnostic {
@@ -142,6 +146,7 @@ pub(crate) mod condition {
     pub(crate) const OVERRIDDEN: &str = "Overridden";
     pub(crate) const MERGED: &str = "Merged";
     pub(crate) const AGGREGATED: &str = "Aggregated";
+    pub(crate) const DEFAULT_GATEWAY: &str = "DefaultGateway";
     pub(crate) const WARNING: &str = "Warning";
     pub(crate) const ADDRESSES_ASSIGNED: &str = "AddressesAssigned";
     /// Our own type, since the Gateway API has none for this.

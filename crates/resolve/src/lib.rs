@@ -20,6 +20,7 @@ mod backends;
 mod ca_bundles;
 mod causes;
 mod certificates;
+mod client_traffic;
 mod client_validation;
 mod cluster_settings;
 mod custom_response;
@@ -48,6 +49,7 @@ mod rejected;
 mod resolver;
 mod routes;
 mod status_size;
+mod telemetry_policy;
 mod tls_options;
 mod view;
 

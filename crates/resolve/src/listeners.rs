@@ -24,7 +24,7 @@ mod unserved;
 
 pub use claim::Protocol;
 pub(crate) use decisions::{Decision, Decisions};
-pub(crate) use declared::{DeclaredListener, DeclaredListeners, parent_of};
+pub(crate) use declared::{DeclaredListener, DeclaredListeners, Termination, parent_of};
 pub(crate) use filters::ListenerClusters;
 pub(crate) use served::AllBoundPorts;
 pub(crate) use state::{ListenerState, ListenerStates, Programmed};

@@ -30,9 +30,9 @@ mod validator;
 
 use portcullis_api::{Kind, ObjectKey};
 
-use crate::backend_traffic;
 use crate::outcome::Outcome;
 use crate::view::View;
+use crate::{backend_traffic, client_traffic};
 pub(crate) use ancestor_limit::{UnappliedPolicies, enforced_status};
 pub(crate) use ancestors::reference as ancestor_reference;
 pub(crate) use blocks::{PolicyBlock, blocks_on, blocks_on_listener, report_blocks};
@@ -49,6 +49,7 @@ pub(crate) use validator::Validator;
 pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     match key.kind {
         Kind::BackendTrafficPolicy => backend_traffic::outcome(view, key),
+        Kind::ClientTrafficPolicy => client_traffic::outcome(view, key),
         _ => unenforced::outcome(view, key),
     }
 }

@@ -1,6 +1,4 @@
 # Where our statuses differ from those in Envoy Gateway's golden files, and why. See `resolution/golden_files.rs`.
-- kind: ClientTrafficPolicy
-  reason: It is not enforced yet.
 - kind: Backend
   reason: It has no status yet.
 - kind: BackendTrafficPolicy

@@ -98,6 +98,9 @@ fn buckets(key: &ObjectKey, object: &Object) -> HashSet<Bucket, foldhash::fast::
         let target = kind.intended_target(selector.group.as_str(), selector.kind.as_str());
         buckets.extend(target.map(|target| Bucket::selecting(kind, target)));
     }
+    if object.uses_default_gateways() {
+        buckets.insert(Bucket::attached(kind, references::any_default_gateway()));
+    }
     references::visit_parents(object, &key.namespace, &mut |parent| {
         buckets.insert(Bucket::attached(kind, parent));
     });

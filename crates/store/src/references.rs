@@ -20,6 +20,12 @@ pub const SERVICE_NAME: &str = "kubernetes.io/service-name";
 /// The namespace of a GatewayClass's parameters when the reference names none.
 pub const PARAMETERS_NAMESPACE: &str = "default";
 
+/// The parent under which routes with `useDefaultGateways` are indexed. No object can have this name.
+#[must_use]
+pub fn any_default_gateway() -> ObjectKey {
+    ObjectKey::new(Kind::Gateway, "", "*")
+}
+
 /// A reference field. Its namespace defaults to the referrer's.
 trait Reference {
     fn target(&self, own_namespace: &str) -> Option<ObjectKey>;

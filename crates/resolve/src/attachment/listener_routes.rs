@@ -5,8 +5,10 @@ use std::sync::Arc;
 
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::{L4Route, Origin, Route, SharedList, SharedMap};
+use portcullis_store::any_default_gateway;
+use smallvec::SmallVec;
 
-use super::{AttachedRoute, AttachedRouteOf};
+use super::{AttachedRoute, AttachedRouteOf, is_default_gateway};
 use crate::aggregate::{Aggregate, AggregateOf};
 use crate::engine::Engine;
 use crate::memo::Query;
@@ -53,6 +55,8 @@ impl AttachedRoutes {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct RoutesOf {
     parent: ObjectKey,
+    /// The keys that its routes are indexed under: its own, and for a default Gateway that of all default Gateways.
+    indexed_under: SmallVec<[ObjectKey; 1]>,
 }
 
 impl Aggregate for RoutesOf {
@@ -60,7 +64,7 @@ impl Aggregate for RoutesOf {
     type Combined = BTreeMap<Arc<str>, AttachedRoutes>;
 
     fn parents(&self) -> &[ObjectKey] {
-        std::slice::from_ref(&self.parent)
+        &self.indexed_under
     }
 
     fn part(route: ObjectKey) -> AttachedRouteOf {
@@ -117,7 +121,9 @@ impl Query for ListenerRoutes {
     type Value = AttachedRoutes;
 
     fn compute(&self, view: &View<'_>) -> AttachedRoutes {
-        view.get(&AggregateOf(RoutesOf { parent: self.owner.clone() }))
+        let as_default = is_default_gateway(view, &self.owner).then(any_default_gateway);
+        let indexed_under = std::iter::once(self.owner.clone()).chain(as_default).collect();
+        view.get(&AggregateOf(RoutesOf { parent: self.owner.clone(), indexed_under }))
             .combined
             .get(&self.name)
             .cloned()

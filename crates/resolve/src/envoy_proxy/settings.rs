@@ -12,6 +12,7 @@ use super::parameters::gateway_parameters;
 use super::{access_logs, options, upstream_tls};
 use crate::gateway_classes::Class;
 use crate::memo::Query;
+use crate::telemetry_policy::{TracingOverride, tracing_override};
 use crate::view::View;
 
 /// Query: a Gateway's own EnvoyProxy merged over that of its class. `None` if neither has a usable one.
@@ -79,7 +80,7 @@ impl Query for ProxyConfigOf {
     }
 }
 
-/// Query: the settings derived from a Gateway's EnvoyProxy configuration.
+/// Query: the settings derived from a Gateway's EnvoyProxy configuration and its XTelemetryPolicy.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct SettingsOf {
     pub(crate) gateway: ObjectKey,
@@ -106,6 +107,19 @@ impl Query for SettingsOf {
     type Value = Settings;
 
     fn compute(&self, view: &View<'_>) -> Settings {
+        let mut settings = self.without_policies(view);
+        if let Some(tracing) = tracing_override(view, &self.gateway) {
+            Arc::make_mut(&mut settings.listener_options).tracing = match tracing {
+                TracingOverride::Disable => None,
+                TracingOverride::Replace(tracing) => Some(*tracing),
+            };
+        }
+        settings
+    }
+}
+
+impl SettingsOf {
+    fn without_policies(&self, view: &View<'_>) -> Settings {
         let config = view.get(&ProxyConfigOf { gateway: self.gateway.clone() });
         let Ok(Some(config)) = config.as_ref() else { return Settings::default() };
         let spec = &config.spec;

@@ -14,9 +14,10 @@ use portcullis_store::{BindFailure, BindOutcome, PublishedAddress};
 use super::addresses::{AddressLocation, AddressPlan};
 use super::{Addresses, ClientCertificate, FleetOf, GatewayInfo, ManagedGateway, is_eligible};
 use crate::aggregate::AggregateOf;
+use crate::attachment::is_default_gateway;
 use crate::causes::{
     ADDRESS_NOT_ASSIGNED, ADDRESS_NOT_USABLE, ADDRESSES_NOT_ASSIGNED, ADDRESSES_PARTLY_ASSIGNED,
-    CLASS_MISSING, CLIENT_VALIDATION_INSECURE, Cause, DEFAULT_GATEWAY_NO_EFFECT, GATEWAY_CLASS_INVALID,
+    CLASS_MISSING, CLIENT_VALIDATION_INSECURE, Cause, DEFAULT_GATEWAY, GATEWAY_CLASS_INVALID,
     GATEWAY_INVALID, GATEWAY_LISTENERS_NOT_RESOLVED, GATEWAY_LISTENERS_NOT_VALID, INVALID_NAMESPACE_SELECTOR,
     LOAD_BALANCER_FAILED, POLICY_ANCESTORS_FULL,
 };
@@ -395,8 +396,13 @@ impl StatusBuilder<'_> {
 
     fn add_notes(&mut self, gateway: &Gateway) {
         let spec = FieldPath::of("spec");
-        if gateway.spec.default_scope.is_some() {
-            self.findings.push(Finding::from_cause(&DEFAULT_GATEWAY_NO_EFFECT, spec.field("defaultScope")));
+        if is_default_gateway(self.view, self.key) {
+            self.conditions.set_true(
+                condition::DEFAULT_GATEWAY,
+                DEFAULT_GATEWAY.reason,
+                DEFAULT_GATEWAY.rule.summary,
+            );
+            self.findings.push(Finding::from_cause(&DEFAULT_GATEWAY, spec.field("defaultScope")));
         }
         let namespaces = gateway.spec.allowed_listeners.as_ref().map(|allowed| &allowed.namespaces);
         let error = namespaces.and_then(|allowed| selector_error(&allowed.from, allowed.selector.as_ref()));

@@ -5,7 +5,7 @@ use portcullis_api::names::SectionName;
 use portcullis_api::references::SecretObjectRef;
 use portcullis_api::spelling::nearest;
 use portcullis_api::{FieldPath, Kind, ObjectKey};
-use portcullis_model::{HostPattern, TlsOptions, Transport};
+use portcullis_model::{HostPattern, TlsOptions, TlsVersion, Transport};
 
 use super::claim::{Claim, Protocol};
 use super::conflicts::Candidate;
@@ -20,8 +20,9 @@ use crate::finding::Finding;
 use crate::memo::Query;
 use crate::namespaces::{AllowedNamespaces, selector_error};
 use crate::origin::namespace_or;
+use crate::tls_options::of_backend::RawOptions;
 use crate::view::View;
-use crate::{rejected, tls_options};
+use crate::{client_traffic, rejected, tls_options};
 
 /// Query: the listeners of a Gateway, or the entries of a ListenerSet, in their order.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -62,6 +63,8 @@ pub(crate) struct DeclaredListener {
 pub(crate) struct Termination {
     pub(crate) certificates: Vec<SecretObjectRef>,
     pub(crate) options: TlsOptions,
+    /// The options as written, for merging with those of a ClientTrafficPolicy.
+    pub(crate) raw_options: RawOptions,
 }
 
 impl DeclaredListener {
@@ -193,6 +196,9 @@ impl Reader<'_> {
         if matches!(protocol, Protocol::Https | Protocol::Tls | Protocol::Http3) {
             self.read_tls(listener.tls.as_ref(), protocol, declared);
         }
+        if protocol == Protocol::Https && self.gains_http3(declared) {
+            declared.protocol = Some(Protocol::Http3);
+        }
         if matches!(protocol, Protocol::Https | Protocol::Http3) && self.lacks_client_ca(declared.port) {
             declared.fail_closed.push(Finding::from_cause(&LISTENER_NO_CLIENT_CA, path.clone()));
         }
@@ -210,6 +216,13 @@ impl Reader<'_> {
                 declared.errors.push(filters::misplaced(&listener.protocol, path));
             }
         }
+    }
+
+    /// Whether a ClientTrafficPolicy adds HTTP/3 to an HTTPS listener.
+    fn gains_http3(&self, declared: &DeclaredListener) -> bool {
+        self.view.engine().capabilities.protocols.contains(&Protocol::Http3)
+            && declared.tls.as_ref().is_some_and(|tls| tls.options.max_version == TlsVersion::V1_3)
+            && client_traffic::enables_http3(self.view, self.owner, &declared.name.shared())
     }
 
     /// Whether client certificates are required but there is no usable CA to verify them.
@@ -246,7 +259,7 @@ impl Reader<'_> {
                     let message = format!("ignored, because the engine does not support it: {dropped}");
                     declared.notes.push(Finding::new(&TLS_OPTION_IGNORED, path.clone(), message));
                 }
-                declared.tls = Some(Termination { certificates, options: options.options });
+                declared.tls = Some(Termination { certificates, options: options.options, raw_options: raw });
             }
             Err(errors) => {
                 // Otherwise a broader listener would accept its connections without the minimum version.

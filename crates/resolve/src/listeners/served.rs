@@ -8,18 +8,19 @@ use std::sync::Arc;
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::{
     BindAddress, Failure, FailureReason, L4Routes, Listener, ListenerFilters, ListenerId, ListenerProtocol,
-    Origin, Ports, Target, Transport,
+    Origin, Ports, Target, TlsServer, Transport,
 };
 
 use super::blocked_backends::BlockedBackends;
 use super::claim::Protocol;
 use super::decisions::Decisions;
-use super::declared::DeclaredListeners;
+use super::declared::{DeclaredListener, DeclaredListeners};
 use super::filters::{self, FiltersOf};
 use super::ports::PortsOf;
 use crate::aggregate::AggregateOf;
 use crate::attachment::ListenerRoutes;
 use crate::certificates::ListenerTls;
+use crate::client_traffic::client_policy;
 use crate::envoy_proxy::SettingsOf;
 use crate::gateways::{ClientCertificate, FleetOf, GroupOf, IsServed};
 use crate::memo::Query;
@@ -55,7 +56,7 @@ impl Query for ServedListener {
         let listeners = view.get(&DeclaredListeners { owner: self.owner.clone() });
         let listener = listeners.get(index)?;
         let attached = view.get(&ListenerRoutes { owner: self.owner.clone(), name: Arc::clone(&self.name) });
-        let policy_blocks = policies::blocks_on_listener(view, &self.owner, listener);
+        let policy_blocks = policies::blocks_on_listener(view, &self.owner, (index, listener));
         let fail_closed = listener.fail_closed.first().map(|finding| Failure {
             status: 500,
             reason: FailureReason::FilterUnresolved,
@@ -71,17 +72,7 @@ impl Query for ServedListener {
         let blocked_backends = BlockedBackends { view, policies: view.get(&unapplied) };
         let l4 = || with_failure(blocked_backends.block_l4(attached.l4(ServedRoute::l4)), failure.as_ref());
         let passthrough = || with_failure(attached.l4(ServedRoute::passthrough), failure.as_ref());
-        let protocol = match listener.protocol? {
-            Protocol::Http => ListenerProtocol::Http,
-            Protocol::Https => ListenerProtocol::Https(tls_server()),
-            Protocol::Tls if listener.tls.is_some() || !listener.fail_closed.is_empty() => {
-                ListenerProtocol::TlsTerminate(tls_server(), l4())
-            }
-            Protocol::Tls => ListenerProtocol::TlsPassthrough(passthrough()),
-            Protocol::Tcp => ListenerProtocol::Tcp(l4()),
-            Protocol::Udp => ListenerProtocol::Udp(l4()),
-            Protocol::Http3 => ListenerProtocol::Http3(tls_server()),
-        };
+        let protocol = protocol(listener, tls_server, l4, passthrough)?;
         let filters = blocked_backends
             .block_filters(&view.get(&FiltersOf { owner: self.owner.clone(), index }).filters);
         // `Ask` holds the ExternalAuth checks, possibly none. Filters that already fail keep their own error.
@@ -113,9 +104,31 @@ impl Query for ServedListener {
             tuning: Arc::clone(&settings.listener_options),
             routes: blocked_backends.block_http(attached.http.clone()),
             grpc_routes: blocked_backends.block_http(attached.grpc.clone()),
-            client: Arc::default(),
+            client: client_policy(view, &self.owner, index)
+                .map(|policy| Arc::clone(&policy.options))
+                .unwrap_or_default(),
         }))
     }
+}
+
+/// A listener's protocol in the model, with the TLS server and the L4 routes that it needs.
+fn protocol(
+    listener: &DeclaredListener,
+    tls_server: impl Fn() -> Option<Arc<TlsServer>>,
+    l4: impl Fn() -> L4Routes,
+    passthrough: impl Fn() -> L4Routes,
+) -> Option<ListenerProtocol> {
+    Some(match listener.protocol? {
+        Protocol::Http => ListenerProtocol::Http,
+        Protocol::Https => ListenerProtocol::Https(tls_server()),
+        Protocol::Tls if listener.tls.is_some() || !listener.fail_closed.is_empty() => {
+            ListenerProtocol::TlsTerminate(tls_server(), l4())
+        }
+        Protocol::Tls => ListenerProtocol::TlsPassthrough(passthrough()),
+        Protocol::Tcp => ListenerProtocol::Tcp(l4()),
+        Protocol::Udp => ListenerProtocol::Udp(l4()),
+        Protocol::Http3 => ListenerProtocol::Http3(tls_server()),
+    })
 }
 
 /// The routes with every backend replaced by the failure, if there is one.

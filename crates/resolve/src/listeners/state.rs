@@ -114,7 +114,7 @@ impl Query for ListenerStates {
         let mut states = Vec::with_capacity(listeners.len());
         for (index, (listener, decision)) in listeners.iter().zip(decisions.iter()).enumerate() {
             let tls = view.get(&ListenerTls { owner: self.owner.clone(), index });
-            let blocking_policies = policies::blocks_on_listener(view, &self.owner, listener);
+            let blocking_policies = policies::blocks_on_listener(view, &self.owner, (index, listener));
             let programmed = match (decision, eligible) {
                 (Decision::Accepted, None) => Programmed::No("the Gateway is not accepted"),
                 (Decision::Accepted, Some(_)) if listener.tls.is_some() && tls.server.is_none() => {

@@ -84,7 +84,7 @@ fn route_parents(view: &View<'_>, key: &ObjectKey) -> Vec<Ancestor> {
     let Some(route) = CommonRouteSpec::read(view, key) else { return Vec::new() };
     let attachments = view.get(&Attachments { route: key.clone() });
     let parents = attachments.iter().filter_map(|attachment| {
-        let section = route.parent_refs.get(attachment.index)?.section_name.clone();
+        let section = route.parent_refs.get(attachment.index).and_then(|parent| parent.section_name.clone());
         Ancestor::new(&attachment.parent, section, &attachment.controller)
     });
     parents.collect()

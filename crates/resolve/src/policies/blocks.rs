@@ -1,4 +1,4 @@
-//! The listeners and rules that are blocked, because a security policy on them cannot be enforced.
+//! The listeners and rules that are blocked, because a policy on them is invalid or cannot be enforced.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,6 +10,7 @@ use portcullis_model::{Failure, FailureReason, TlsVersion};
 use super::protection::{Protection, protecting_kinds};
 use super::targets::{PolicyAttachment, attachments, has_section};
 use crate::causes::POLICY_NOT_ENFORCED;
+use crate::client_traffic::client_policy;
 use crate::finding::{Conditions, condition};
 use crate::listeners::{DeclaredListener, parent_of};
 use crate::memo::{Barrier, Query};
@@ -29,6 +30,22 @@ impl PolicyBlock {
     fn new(policy: &ObjectKey, section: Option<Arc<str>>, protection: Protection) -> PolicyBlock {
         let message = format!("{policy} cannot be enforced, so the traffic that it covers is blocked").into();
         PolicyBlock { message, policy: policy.kind, section, protection }
+    }
+
+    /// The block of a listener by an invalid ClientTrafficPolicy. A ListenerSet's status must not name a policy that it
+    /// inherits from its Gateway.
+    pub(crate) fn for_invalid(policy: &ObjectKey, is_inherited: bool, fails_handshakes: bool) -> PolicyBlock {
+        let name = if is_inherited { format!("the Gateway's {}", policy.kind) } else { policy.to_string() };
+        PolicyBlock {
+            message: format!("{name} is invalid for this listener, so its traffic is blocked").into(),
+            policy: policy.kind,
+            section: None,
+            protection: if fails_handshakes {
+                Protection::ClientCertificates
+            } else {
+                Protection::Everything
+            },
+        }
     }
 
     /// Whether it blocks the listener or rule with this name.
@@ -63,7 +80,7 @@ impl PolicyBlock {
 pub(crate) fn blocks_on_listener(
     view: &View<'_>,
     owner: &ObjectKey,
-    listener: &DeclaredListener,
+    (index, listener): (usize, &DeclaredListener),
 ) -> Vec<PolicyBlock> {
     let mut blocks = blocks_on(view, owner);
     blocks.retain(|block| block.covers(Some(&listener.name)));
@@ -79,6 +96,7 @@ pub(crate) fn blocks_on_listener(
         }));
     }
     blocks.retain(|block| block.applies_to(listener));
+    blocks.extend(client_policy(view, owner, index).and_then(|policy| policy.block.clone()));
     blocks
 }
 
@@ -119,12 +137,23 @@ impl Query for BlocksOn {
         let Some(object) = view.object(target) else { return Vec::new() };
         let block = |PolicyAttachment { policy, section, protection }| {
             // A section that does not exist may be a typo, so the whole target is blocked.
-            let section = section.filter(|section| has_section(object, section));
+            let is_mistargeted = section.as_ref().is_some_and(|section| !has_section(object, section));
+            let section = section.filter(|_| !is_mistargeted);
+            if !is_mistargeted && is_enforced(view, &policy) {
+                return None;
+            }
             Some(PolicyBlock::new(&policy, section, protection?))
         };
         let attached = protecting_kinds().flat_map(|kind| attachments(view, kind, target));
         attached.filter_map(block).collect::<BTreeSet<_>>().into_iter().collect()
     }
+}
+
+/// Whether the policy's own module enforces all that its author wrote. A rejected edit of TLS settings may be stricter
+/// than the last valid version, which stays in effect.
+fn is_enforced(view: &View<'_>, policy: &ObjectKey) -> bool {
+    policy.kind == Kind::ClientTrafficPolicy
+        && view.admission_error(policy).is_none_or(|error| error.written.pointer("/spec/tls").is_none())
 }
 
 /// Tells the owner of a listener or route why its traffic is blocked. The condition is written only while True.

@@ -32,6 +32,13 @@ impl IgnoredField {
 }
 
 const BACKEND_TRAFFIC: Kind = Kind::BackendTrafficPolicy;
+const CLIENT_TRAFFIC: Kind = Kind::ClientTrafficPolicy;
+
+const CLIENT_IDLE_PING: IgnoredField = IgnoredField::new(
+    CLIENT_TRAFFIC,
+    "http2.connectionKeepalive.idleInterval",
+    "only connections to backends are checked before reuse",
+);
 
 /// The fields that the native proxy ignores.
 pub(crate) const IGNORED_BY_NATIVE: &[IgnoredField] = &[
@@ -46,10 +53,23 @@ pub(crate) const IGNORED_BY_NATIVE: &[IgnoredField] = &[
         "the native proxy uses rendezvous hashing, which has no table",
     )
     .except("65537"),
+    CLIENT_IDLE_PING,
+    IgnoredField::new(
+        CLIENT_TRAFFIC,
+        "headers.enableEnvoyHeaders",
+        "the x-envoy-* headers describe Envoy's internals",
+    )
+    .except("false"),
+    IgnoredField::new(
+        CLIENT_TRAFFIC,
+        "scheme",
+        "the native proxy always sends the scheme of the backend connection",
+    )
+    .except("\"MatchBackend\""),
 ];
 
 /// The fields that Envoy ignores.
-pub(crate) const IGNORED_BY_ENVOY: &[IgnoredField] = &[];
+pub(crate) const IGNORED_BY_ENVOY: &[IgnoredField] = &[CLIENT_IDLE_PING];
 
 /// Reports the fields of `settings`, which is at `base`, that the engine ignores in policies of a kind.
 pub(crate) fn ignored_fields(

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use portcullis_api::status::{Condition, PolicyStatus};
-use portcullis_api::{FieldPath, Object, ObjectKey, Severity};
+use portcullis_api::{FieldPath, Object, ObjectKey};
 
 use super::ancestors::{Ancestor, capacity};
 use super::ignored_fields::ignored_fields;
@@ -122,7 +122,9 @@ impl Entries {
                 let findings = findings(parent.as_ref());
                 if let Some(parent) = parent {
                     let entry = self.at(listener);
-                    entry.merged_into.extend((!findings.iter().any(is_error)).then(|| parent.clone()));
+                    entry
+                        .merged_into
+                        .extend((!findings.iter().any(Finding::is_error)).then(|| parent.clone()));
                     entry.add(findings.iter().cloned());
                 }
                 self.at(ancestor).add(findings);
@@ -137,7 +139,7 @@ impl Entries {
         let omitted = entries.len().saturating_sub(capacity);
         if omitted > 0 {
             entries.sort_by_key(|(_, entry)| {
-                (!entry.findings.iter().any(is_error), entry.overrides.replacing.is_empty())
+                (!entry.findings.iter().any(Finding::is_error), entry.overrides.replacing.is_empty())
             });
             entries.truncate(capacity);
         }
@@ -156,7 +158,7 @@ impl Entry {
     fn add(&mut self, findings: impl IntoIterator<Item = Finding>) {
         for finding in findings {
             let has_room = self.findings.len() < Self::MAX_FINDINGS
-                || (is_error(&finding) && !self.findings.iter().any(is_error));
+                || (finding.is_error() && !self.findings.iter().any(Finding::is_error));
             if has_room && !self.findings.contains(&finding) {
                 self.findings.push(finding);
             }
@@ -167,7 +169,7 @@ impl Entry {
         let mut conditions = Conditions::for_generation(generation);
         let with_reason = self.findings.iter().filter(|finding| !finding.cause.reason.is_empty());
         let (errors, warnings): (Vec<&Finding>, Vec<&Finding>) =
-            with_reason.partition(|finding| is_error(finding));
+            with_reason.partition(|finding| finding.is_error());
         conditions.set_true_unless(condition::ACCEPTED, "Accepted", "the policy is accepted", errors);
         let Overrides { replacing, merging } = &self.overrides;
         if !replacing.is_empty() {
@@ -198,8 +200,4 @@ impl Entry {
         }
         conditions.finish()
     }
-}
-
-fn is_error(finding: &Finding) -> bool {
-    finding.cause.rule.severity == Severity::Error
 }

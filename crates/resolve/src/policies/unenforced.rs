@@ -56,28 +56,18 @@ pub(super) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
 /// Explains what happens to the policy's targets.
 fn effect(kind: Kind, settings: &Value, protection: Option<Protection>, targets: &[&Target]) -> Finding {
     let names = describe_targets(targets);
-    let (field, consequence) = match protection {
-        None => {
-            let fields: Vec<&str> =
-                settings.as_object().into_iter().flatten().map(|(name, _)| name.as_str()).collect();
-            let fields = if fields.is_empty() { String::new() } else { format!(": {}", fields.join(", ")) };
-            let message = format!("{kind} is not supported yet, so this has no effect on {names}{fields}");
-            return Finding::new(&POLICY_NO_EFFECT, FieldPath::of("spec"), message);
-        }
-        Some(Protection::Everything) => ("spec", format!("all traffic of {names} is blocked")),
-        Some(Protection::ClientCertificates) => {
-            ("spec.tls", format!("the listeners of {names} that terminate TLS refuse all connections"))
-        }
-        Some(Protection::MinTlsVersion) => (
-            "spec.tls.minVersion",
-            format!("the listeners of {names} that allow TLS 1.2 refuse all connections"),
-        ),
-    };
+    if protection.is_none() {
+        let fields: Vec<&str> =
+            settings.as_object().into_iter().flatten().map(|(name, _)| name.as_str()).collect();
+        let fields = if fields.is_empty() { String::new() } else { format!(": {}", fields.join(", ")) };
+        let message = format!("{kind} is not supported yet, so this has no effect on {names}{fields}");
+        return Finding::new(&POLICY_NO_EFFECT, FieldPath::of("spec"), message);
+    }
     let message = match targets.is_empty() {
         true => format!("{kind} is not enforced yet: the traffic of anything it targets will be blocked"),
-        false => format!("{kind} is not enforced yet: {consequence}"),
+        false => format!("{kind} is not enforced yet: all traffic of {names} is blocked"),
     };
-    Finding::new(&POLICY_NOT_ENFORCED, FieldPath::ROOT.fields(field), message)
+    Finding::new(&POLICY_NOT_ENFORCED, FieldPath::of("spec"), message)
 }
 
 fn describe_targets(targets: &[&Target]) -> String {

@@ -32,7 +32,7 @@ impl Admission {
 }
 
 /// The kinds that get a status or diagnostics.
-pub(super) const REPORTED_KINDS: [Kind; 17] = [
+pub(super) const REPORTED_KINDS: [Kind; 18] = [
     Kind::GatewayClass,
     Kind::Gateway,
     Kind::ListenerSet,
@@ -50,6 +50,7 @@ pub(super) const REPORTED_KINDS: [Kind; 17] = [
     Kind::BackendTrafficPolicy,
     Kind::EnvoyExtensionPolicy,
     Kind::EnvoyPatchPolicy,
+    Kind::XTelemetryPolicy,
 ];
 
 /// Query: the result for an object of one of the [`REPORTED_KINDS`].
@@ -94,6 +95,7 @@ fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         Kind::EnvoyProxy => envoy_proxy::outcome(view, key),
         Kind::EndpointSlice => backends::slice_outcome(view, key),
         kind if kind.is_envoy_gateway_policy() => policies::outcome(view, key),
+        Kind::XTelemetryPolicy => crate::telemetry_policy::outcome(view, key),
         _ => routes::outcome(view, key),
     }
 }

@@ -26,8 +26,13 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let engine_errors = engine_rejections::findings(view, key);
     let mut parents = Vec::with_capacity(attachments.len());
     let references = FieldPath::of("spec").field("parentRefs");
-    for (index, reference) in route.parent_refs.iter().enumerate() {
-        let path = references.index(index);
+    for (index, reference) in route.all_parents(view, key).iter().enumerate() {
+        let is_written = index < route.parent_refs.len();
+        let path = if is_written {
+            references.index(index)
+        } else {
+            FieldPath::of("spec").field("useDefaultGateways")
+        };
         let Some(attachment) = attachments.iter().find(|attachment| attachment.index == index) else {
             let message = format!(
                 "parent {} {} does not exist or belongs to another controller",
@@ -37,17 +42,17 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
             continue;
         };
         if let Err(cause) = attachment.listeners {
-            findings.push(Finding::from_cause(cause, path));
+            findings.push(Finding::from_cause(cause, path.clone()));
         }
         let unserved = unserved::resolve(view, attachment);
-        findings.extend(unserved.as_ref().and_then(|unserved| unserved.finding(references.index(index))));
+        findings.extend(unserved.as_ref().and_then(|unserved| unserved.finding(path)));
         parents.push(RouteParentStatus {
             parent_ref: reference.clone(),
             controller_name: attachment.controller.clone(),
             conditions: conditions(generation, attachment, resolved_route, unserved.as_ref(), &engine_errors),
         });
     }
-    findings.extend(notes(&route));
+    findings.extend(notes(&route, attachments));
     findings.extend(engine_errors);
     findings.extend(resolved_route.findings.iter().cloned());
     Outcome::new(key, Some(Status::Route(RouteStatus { parents })), &findings)
@@ -91,14 +96,14 @@ fn conditions(
     conditions.finish()
 }
 
-fn notes(route: &CommonRouteSpec<'_>) -> Vec<Finding> {
+fn notes(route: &CommonRouteSpec<'_>, attachments: &[Attachment]) -> Vec<Finding> {
     let spec = FieldPath::of("spec");
     let mut notes = Vec::new();
     for (index, host) in route.written_hostnames().filter(|(_, host)| host.is_ip_address()) {
         let message = format!("the hostname {host} is an IP address and matches nothing");
         notes.push(Finding::new(&HOSTNAME_IS_ADDRESS, spec.field("hostnames").index(index), message));
     }
-    if route.parent_refs.is_empty() {
+    if route.parent_refs.is_empty() && attachments.is_empty() {
         notes.push(Finding::from_cause(&ROUTE_NO_PARENT, spec.field("parentRefs")));
     }
     notes

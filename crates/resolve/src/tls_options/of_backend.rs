@@ -1,9 +1,10 @@
-//! Converts the TLS fields of a Backend or EnvoyProxy to the equivalent TLS options.
+//! Converts the TLS fields of a Backend, EnvoyProxy or ClientTrafficPolicy to the equivalent TLS options.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use portcullis_api::backend::{BackendTls, TlsVersion};
+use portcullis_api::client_traffic_policy::tls::ClientTls;
 use portcullis_api::envoy_proxy::upstream_tls::UpstreamTls;
 use portcullis_model::{Alpn, InheritedTls, Named};
 
@@ -40,7 +41,7 @@ const SUITES: [(&str, &str); 14] = [
     ("TLS_RSA_WITH_AES_256_CBC_SHA", "AES256-SHA"),
 ];
 
-/// The TLS fields common to Backend and EnvoyProxy.
+/// The TLS fields that those kinds have in common.
 struct Settings<'t> {
     versions: [Option<&'t TlsVersion>; 2],
     ciphers: &'t [Arc<str>],
@@ -74,6 +75,29 @@ pub(crate) fn from_envoy_proxy(tls: &UpstreamTls) -> RawOptions {
         signatures: &tls.signature_algorithms,
     };
     configured(&settings).into_iter().map(|(option, value)| (key(option).into(), value)).collect()
+}
+
+/// The options of a ClientTrafficPolicy.
+pub(crate) fn from_client_policy(tls: &ClientTls) -> RawOptions {
+    let settings = Settings {
+        versions: [tls.min_version.as_ref(), tls.max_version.as_ref()],
+        ciphers: &tls.ciphers,
+        curves: &tls.ecdh_curves,
+        signatures: &tls.signature_algorithms,
+    };
+    configured(&settings).into_iter().map(|(option, value)| (key(option).into(), value)).collect()
+}
+
+/// The options of `base` that `overrides` does not set under any prefix, plus `overrides`.
+pub(crate) fn overridden(base: &RawOptions, overrides: &RawOptions) -> RawOptions {
+    let is_overridden = |key: &str| {
+        PREFIXES
+            .iter()
+            .filter_map(|prefix| key.strip_prefix(prefix))
+            .any(|option| has_option(overrides, option))
+    };
+    let kept = base.iter().filter(|(key, _)| !is_overridden(key));
+    kept.chain(overrides).map(|(key, value)| (Arc::clone(key), Arc::clone(value))).collect()
 }
 
 /// Which settings a backend with these options inherits from the Gateway's defaults. Setting either version sets

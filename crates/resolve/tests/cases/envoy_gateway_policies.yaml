@@ -68,33 +68,6 @@ then:
   - given: [{SecurityPolicy: p, oidc: {}, targetSelectors: [{kind: HTTPRoute, matchExpressions: [{key: auth, operator: Is}]}]}]
     expect: {model: {rules: {a: [500 filter_unresolved], b: [500 filter_unresolved], c: [redirect 302]}}}
 ---
-name: a ClientTrafficPolicy blocks the TLS listeners whose clients it validates or whose minimum version it raises
-given:
-  - Gateway: gw
-    listeners:
-      - {name: web, port: 80, protocol: HTTP}
-      - {name: old, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: cert}]}}
-      - {name: new, port: 444, protocol: HTTPS, tls: {certificateRefs: [{name: cert}], options: {portcullis.dev/minimumVersion: TLSv1_3}}}
-  - {Secret: cert, certificate: [a.test]}
-  - {ClientTrafficPolicy: p, tls: {clientValidation: {}}, targetRefs: &gw [{group: gateway.networking.k8s.io, kind: Gateway, name: gw}]}
-expect:
-  ClientTrafficPolicy/p: {ancestors: [{ref: gw, Accepted: False/NotEnforced ~ terminate TLS}], findings: [PC0253]}
-  Gateway/gw:
-    listeners:
-      web: {Programmed: True/Programmed, portcullis.dev/PolicyNotApplied: absent}
-      old: &closed {Programmed: False/Invalid ~ ClientTrafficPolicy, portcullis.dev/PolicyNotApplied: True/NotEnforced}
-      new: *closed
-  model: {listener filters: {gw/old: 500 filter_unresolved, gw/new: 500 filter_unresolved}, certificates: {}}
-then:
-  - given: [{ClientTrafficPolicy: p, tls: {minVersion: "1.3"}, targetRefs: *gw}]
-    expect: {model: {listener filters: {gw/old: 500 filter_unresolved}, certificates: {gw/new: [cert]}}}
-  - given: [{ClientTrafficPolicy: p, tls: {minVersion: "1.2"}, http2: {}, targetRefs: *gw}]
-    expect:
-      ClientTrafficPolicy/p:
-        ancestors: [{ref: gw, Accepted: "False/NotEnforced = ClientTrafficPolicy is not supported yet, so this has no effect on Gateway/default/gw: http2, tls"}]
-        findings: [PC0450]
-      model: {listener filters: {}, certificates: {gw/old: [cert], gw/new: [cert]}}
----
 name: policies that protect nothing warn, and those on another controller's objects are left alone
 engine: [cluster]
 given:

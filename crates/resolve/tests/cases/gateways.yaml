@@ -150,10 +150,22 @@ expect:
   Gateway/gw: {Accepted: True/Accepted}
   HTTPRoute/r: {parents: [{ref: gw, Accepted: True/Accepted}]}
 ---
-name: a default Gateway (GEP-3793) has no effect yet, and a finding says so
+name: a default Gateway takes the routes that ask for one, under allowedRoutes (GEP-3793)
 given:
-  - {Gateway: gw, defaultScope: All, listeners: [{name: web, port: 80, protocol: HTTP}]}
-  - {HTTPRoute: r, useDefaultGateways: All}
+  - {Gateway: gw, defaultScope: All, listeners: &web [{name: web, port: 80, protocol: HTTP}]}
+  - {Gateway: named, listeners: [{name: web, port: 81, protocol: HTTP}]}
+  - {HTTPRoute: r, useDefaultGateways: All, parentRefs: [{name: named}]}
+  - {HTTPRoute: other/s, useDefaultGateways: All}
+  - {HTTPRoute: t, useDefaultGateways: None}
 expect:
-  Gateway/gw: {Accepted: True/Accepted, DefaultGateway: absent, findings: [PC0316]}
-  HTTPRoute/r: {parents: []}
+  Gateway/gw: {Accepted: True/Accepted, DefaultGateway: True/DefaultGateway, findings: [PC0316], listeners: {web: {attachedRoutes: 1}}}
+  HTTPRoute/r: {parents: [{ref: named, Accepted: True/Accepted}, {ref: gw, Accepted: True/Accepted}]}
+  HTTPRoute/other/s: {parents: [{ref: gw, Accepted: False/NotAllowedByListeners}]}
+  HTTPRoute/t: {parents: []}
+  model: {routes: {gw/web: [r], named/web: [r]}}
+then:
+  - given: [{Gateway: gw, defaultScope: None, listeners: *web}]
+    expect:
+      Gateway/gw: {DefaultGateway: absent, findings: []}
+      HTTPRoute/r: {parents: [{ref: named, Accepted: True/Accepted}]}
+      model: {routes: {gw/web: [], named/web: [r]}}

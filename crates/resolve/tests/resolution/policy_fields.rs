@@ -41,6 +41,11 @@ fn every_field_of_a_backend_traffic_policy_has_an_effect_or_is_reported() {
     check_kind(Kind::BackendTrafficPolicy);
 }
 
+#[test]
+fn every_field_of_a_client_traffic_policy_has_an_effect_or_is_reported() {
+    check_kind(Kind::ClientTrafficPolicy);
+}
+
 fn check_kind(kind: Kind) {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/policy_fields/{kind}.yaml"));
     let samples: Samples = serde_saphyr::from_str(&std::fs::read_to_string(file).unwrap()).unwrap();

@@ -40,6 +40,7 @@ pub(crate) fn check(expected: &Value, model: &Model, failures: &mut Vec<String>)
             "clients" => clients(model),
             "route order" => route_order(model),
             "access logs" => tuned::access_logs(model),
+            "client options" => tuned::client_options(model),
             "tuning" => tuned::tuning(model),
             "backend options" => tuned::backend_options(model),
             "policies" => policy_effects::policies(model),

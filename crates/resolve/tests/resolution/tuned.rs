@@ -14,6 +14,18 @@ pub(super) fn tuning(model: &Model) -> Map<String, Value> {
     tuned.map(|listener| (listener_name(&listener.id), to_json(&*listener.tuning))).collect()
 }
 
+/// `owner/listener: options` of the listeners with client options, without their provenance.
+pub(super) fn client_options(model: &Model) -> Map<String, Value> {
+    let listeners = model.ports.values().flat_map(|port| &port.listeners);
+    let options = listeners.filter_map(|listener| {
+        let options =
+            portcullis_model::ClientOptions { effective_policy: None, ..(*listener.client).clone() };
+        let json = serde_json::to_value(options).unwrap();
+        (!json.as_object().unwrap().is_empty()).then(|| (listener_name(&listener.id), json))
+    });
+    options.collect()
+}
+
 /// `owner/listener: [subject format > file or service…]`, where format is `text` or `json`.
 pub(super) fn access_logs(model: &Model) -> Map<String, Value> {
     let listeners = model.ports.values().flat_map(|port| &port.listeners);

@@ -89,6 +89,7 @@ const SUBJECTS: &[Subject] = &[
     Subject { key: "EnvoyProxy/q", make: others::envoy_proxy, weight: 3 },
     Subject { key: "SecurityPolicy/auth", make: policies::security, weight: 2 },
     Subject { key: "SecurityPolicy/other/auth", make: policies::security, weight: 1 },
+    Subject { key: "ClientTrafficPolicy/other", make: policies::client_traffic, weight: 1 },
     Subject { key: "ClientTrafficPolicy/tls", make: policies::client_traffic, weight: 1 },
     Subject { key: "BackendTrafficPolicy/wide", make: policies::on_listeners, weight: 5 },
     Subject { key: "BackendTrafficPolicy/own", make: policies::on_routes, weight: 5 },

@@ -39,7 +39,12 @@ pub(super) fn spec(kind: Kind, written: &Value) -> Value {
         Kind::GrpcRoute => items(written, "rules").map(|written| rule(written, grpc_match)).collect(),
         _ => Vec::new(),
     };
-    json!({"parentRefs": parents, "hostnames": hostnames, "rules": rules})
+    let mut spec = json!({"parentRefs": parents, "hostnames": hostnames, "rules": rules});
+    let uses_defaults = written.get("useDefaultGateways").is_some_and(|scope| scope == "All");
+    if let Some(fields) = spec.as_object_mut().filter(|_| uses_defaults && !no_hostname_is_readable) {
+        fields.insert("useDefaultGateways".to_owned(), json!("All"));
+    }
+    spec
 }
 
 /// A rule with its name and matches. If it may have a security filter, it gets an empty `ExtensionRef` filter,

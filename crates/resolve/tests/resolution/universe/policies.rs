@@ -33,8 +33,22 @@ pub(super) fn security(name: &'static str, picks: &mut Picks<'_>) -> Value {
 }
 
 pub(super) fn client_traffic(name: &'static str, picks: &mut Picks<'_>) -> Value {
-    let tls = picks.value(json!([{"minVersion": "1.2"}, {"minVersion": "1.3"}, {"clientValidation": {}}]));
-    json!({"ClientTrafficPolicy": name, "targetRefs": [{"group": GROUP, "kind": "Gateway", "name": "gw"}], "tls": tls})
+    let validation = json!({"caCertificateRefs": [{"kind": "ConfigMap", "name": "ca"}]});
+    let mut policy = picks.value(json!([
+        {"tls": {"minVersion": "1.3"}},
+        {"tls": {"clientValidation": validation}},
+        {"http3": {}},
+        {"proxyProtocol": {}},
+        {"http1": {"http10": {"useDefaultHost": true}}},
+        {"healthCheck": {"path": "/up"}},
+    ]));
+    policy["ClientTrafficPolicy"] = json!(name);
+    policy["targetRefs"] = picks.value(json!([
+        [{"group": GROUP, "kind": "Gateway", "name": "gw"}],
+        [{"group": GROUP, "kind": "Gateway", "name": "gw", "sectionName": "web"}],
+        [{"group": GROUP, "kind": "ListenerSet", "name": "a"}],
+    ]));
+    policy
 }
 
 /// A BackendTrafficPolicy on a Gateway, a ListenerSet or their listeners.

@@ -1,0 +1,213 @@
+//! A ClientTrafficPolicy as it applies to one listener.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use portcullis_api::{FieldPath, Kind, Object, ObjectKey};
+use portcullis_model::{ClientOptions, ClientValidation, HostPattern, Hostname, TlsOptions};
+
+use super::settings::{ClientSettings, ClientSettingsOf};
+use super::shared_ports::shared_port_finding;
+use super::tls::TlsSettings;
+use crate::attachment::ListenerRoutes;
+use crate::certificates::required_validation;
+use crate::finding::Finding;
+use crate::listeners::{DeclaredListener, DeclaredListeners, Protocol, Termination};
+use crate::memo::Query;
+use crate::policies::{
+    AppliedPolicy, AttachedPolicy, PolicyBlock, Validator, any_exists, listener_policies, provenance,
+};
+use crate::tls_options::{self, of_backend};
+use crate::view::View;
+
+/// The policy that applies to a listener.
+#[derive(Debug, PartialEq)]
+pub(crate) struct ListenerClientPolicy {
+    pub(super) policy: ObjectKey,
+    /// The listener's options. If it is blocked they are those of its Gateway, because they may govern a shared port.
+    pub(crate) options: Arc<ClientOptions>,
+    /// Replaces the listener's own TLS options.
+    pub(crate) tls_options: Option<TlsOptions>,
+    /// The validation of client certificates.
+    pub(crate) clients: Option<Arc<ClientValidation>>,
+    /// Set if the policy is invalid, here or anywhere.
+    pub(crate) block: Option<PolicyBlock>,
+    /// The findings that depend on this listener.
+    pub(super) findings: Vec<Finding>,
+}
+
+/// The policy of the listener with this index, if it has one.
+pub(crate) fn client_policy(
+    view: &View<'_>,
+    owner: &ObjectKey,
+    index: usize,
+) -> Option<Arc<ListenerClientPolicy>> {
+    let query = any_exists(view, Kind::ClientTrafficPolicy)
+        .then(|| ClientPolicyOf { owner: owner.clone(), index })?;
+    Option::clone(&view.get(&query))
+}
+
+/// Whether the policy of an HTTPS listener adds HTTP/3, which makes it claim the UDP port too.
+pub(crate) fn enables_http3(view: &View<'_>, owner: &ObjectKey, name: &Arc<str>) -> bool {
+    if !any_exists(view, Kind::ClientTrafficPolicy) {
+        return false;
+    }
+    let policies = listener_policies(view, Kind::ClientTrafficPolicy, owner, name);
+    policies.first().is_some_and(|winner| {
+        view.get(&ClientSettingsOf { policy: winner.policy.clone() }).iter().any(|settings| settings.http3)
+    })
+}
+
+/// The options of a policy that do not depend on the listener. An invalid policy has none.
+pub(super) fn valid_options(view: &View<'_>, attached: Option<&AttachedPolicy>) -> ClientOptions {
+    let settings = attached.map(|attached| view.get(&ClientSettingsOf { policy: attached.policy.clone() }));
+    let settings = settings.as_deref().and_then(Option::as_ref).filter(|settings| settings.is_valid());
+    settings.map(|settings| settings.options.clone()).unwrap_or_default()
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct ClientPolicyOf {
+    owner: ObjectKey,
+    index: usize,
+}
+
+impl Query for ClientPolicyOf {
+    type Value = Option<Arc<ListenerClientPolicy>>;
+
+    fn compute(&self, view: &View<'_>) -> Self::Value {
+        let listeners = view.get(&DeclaredListeners { owner: self.owner.clone() });
+        // Datagrams have no connection that a policy could configure.
+        let listener =
+            listeners.get(self.index).filter(|listener| listener.protocol != Some(Protocol::Udp))?;
+        let policies =
+            listener_policies(view, Kind::ClientTrafficPolicy, &self.owner, &listener.name.shared());
+        let precedence = AppliedPolicy::of(view, &[], &policies)?;
+        let settings = view.get(&ClientSettingsOf { policy: precedence.policy.clone() });
+        let mut applied = ListenerClientPolicy {
+            policy: precedence.policy.clone(),
+            options: Arc::default(),
+            tls_options: None,
+            clients: None,
+            block: None,
+            findings: Vec::new(),
+        };
+        if let Some(settings) = settings.as_ref() {
+            self.apply(view, listener, settings, &precedence, &mut applied);
+        }
+        if !settings.iter().any(ClientSettings::is_valid) || applied.findings.iter().any(Finding::is_error) {
+            // The settings of a rejected policy are unknown, so it may have TLS settings.
+            let fails_handshakes =
+                listener.tls.is_some() && settings.iter().all(|settings| settings.tls.is_some());
+            let is_inherited =
+                self.owner.kind == Kind::ListenerSet && policies.first()?.target.object != self.owner;
+            applied.block = Some(PolicyBlock::for_invalid(&applied.policy, is_inherited, fails_handshakes));
+            let of_gateway = policies.iter().find(|attached| attached.target.object.kind == Kind::Gateway);
+            applied.options = Arc::new(valid_options(view, of_gateway));
+        }
+        Some(Arc::new(applied))
+    }
+}
+
+impl ClientPolicyOf {
+    fn apply(
+        &self,
+        view: &View<'_>,
+        listener: &DeclaredListener,
+        settings: &ClientSettings,
+        precedence: &AppliedPolicy,
+        applied: &mut ListenerClientPolicy,
+    ) {
+        let mut validator = Validator::new(view);
+        if let (Some(tls), Some(termination)) = (&settings.tls, &listener.tls) {
+            applied.tls_options = merged_tls_options(&mut validator, listener, termination, tls);
+            applied.clients.clone_from(&tls.clients);
+            if tls.clients.is_some() && required_validation(view, &self.owner, listener).is_some() {
+                let path = FieldPath::of("spec").fields("tls.clientValidation");
+                validator.invalid::<()>(
+                    &path,
+                    "the Gateway's spec.tls.frontend validates the same clients, and only one can",
+                );
+            }
+        }
+        let mut options = settings.options.clone();
+        if settings.uses_default_host {
+            options.http1.default_host = self.default_host(&mut validator, listener);
+        }
+        if let Some(Object::ClientTrafficPolicy(policy)) = view.object(&precedence.policy) {
+            let in_effect = std::slice::from_ref(&precedence.policy);
+            options.effective_policy =
+                Some(Arc::new(provenance(view, &policy.spec.settings(), in_effect, &precedence.overridden)));
+        }
+        applied.options = Arc::new(options);
+        applied.findings = validator.finish();
+        applied.findings.extend(shared_port_finding(view, &self.owner, self.index));
+    }
+
+    /// The listener's hostname, or else the only exact hostname of its routes.
+    ///
+    /// Source: `HTTP10Settings.useDefaultHost`. Where there is none, Envoy Gateway makes the policy invalid. Here that is
+    /// a warning, since adding a route must not block a listener.
+    fn default_host(&self, validator: &mut Validator<'_>, listener: &DeclaredListener) -> Option<Hostname> {
+        if let HostPattern::Exact(hostname) = &listener.hostname {
+            return Some(hostname.clone());
+        }
+        let routes =
+            validator.view.get(&ListenerRoutes { owner: self.owner.clone(), name: listener.name.shared() });
+        let patterns = routes.http.iter().flat_map(|route| &route.hostnames);
+        let mut hostnames: BTreeSet<&Hostname> = patterns
+            .filter_map(
+                |pattern| if let HostPattern::Exact(hostname) = pattern { Some(hostname) } else { None },
+            )
+            .filter(|hostname| listener.hostname.matches(hostname.as_str()))
+            .collect();
+        if hostnames.len() == 1 {
+            return hostnames.pop_first().cloned();
+        }
+        let path = FieldPath::of("spec").fields("http1.http10.useDefaultHost");
+        validator.ignored(
+            &path,
+            format_args!("neither listener {} nor its routes have exactly one hostname", listener.name),
+        );
+        None
+    }
+}
+
+/// The listener's own TLS options, with those that the policy sets replaced. The minimum version is the higher of the two.
+fn merged_tls_options(
+    validator: &mut Validator<'_>,
+    listener: &DeclaredListener,
+    termination: &Termination,
+    tls: &TlsSettings,
+) -> Option<TlsOptions> {
+    let root = FieldPath::of("spec").field("tls");
+    let path_of =
+        |option: &str| of_backend::field_of(option).map_or_else(|| root.clone(), |field| root.field(field));
+    let raw = of_backend::overridden(&termination.raw_options, &tls.raw_options);
+    let parsed = match tls_options::parse(&raw, listener.protocol?, &validator.view.engine().capabilities) {
+        Ok(parsed) => parsed,
+        Err(errors) => {
+            for error in errors {
+                validator.invalid::<()>(&path_of(&error.key), error.why);
+            }
+            return None;
+        }
+    };
+    for dropped in parsed.dropped.iter().filter(|dropped| tls.raw_options.contains_key(&dropped.key)) {
+        validator
+            .ignored(&path_of(&dropped.key), format_args!("the engine does not support {}", dropped.value));
+    }
+    let mut options = parsed.options;
+    if termination.raw_options.keys().any(|key| tls_options::is_min_version(key)) {
+        options.min_version = options.min_version.max(termination.options.min_version);
+    }
+    if options.min_version > options.max_version {
+        return validator.invalid(
+            &root.field("maxVersion"),
+            format_args!("it is below the minimum version of listener {}", listener.name),
+        );
+    }
+    if let Some(alpn) = &tls.alpn {
+        options.alpn.clone_from(alpn);
+    }
+    Some(options)
+}

@@ -1,0 +1,91 @@
+//! The settings of one ClientTrafficPolicy, wherever it applies.
+
+use portcullis_api::client_traffic_policy::SchemeMode;
+use portcullis_api::{FieldPath, Object, ObjectKey};
+use portcullis_model::ClientOptions;
+
+use super::tls::TlsSettings;
+use super::{connections, http, tls};
+use crate::cluster_settings::http2;
+use crate::finding::Finding;
+use crate::memo::Query;
+use crate::policies::Validator;
+use crate::view::View;
+
+/// Query: the validated settings of a policy. `None` if admission rejects it.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct ClientSettingsOf {
+    pub(super) policy: ObjectKey,
+}
+
+#[derive(Debug, PartialEq)]
+pub(super) struct ClientSettings {
+    /// The options that do not depend on the listener.
+    pub(super) options: ClientOptions,
+    pub(super) tls: Option<TlsSettings>,
+    /// Whether HTTPS listeners also serve HTTP/3.
+    pub(super) http3: bool,
+    /// Whether HTTP/1.0 requests without a host get the listener's.
+    pub(super) uses_default_host: bool,
+    pub(super) findings: Vec<Finding>,
+}
+
+impl ClientSettings {
+    pub(super) fn is_valid(&self) -> bool {
+        !self.findings.iter().any(Finding::is_error)
+    }
+}
+
+impl Query for ClientSettingsOf {
+    type Value = Option<ClientSettings>;
+
+    fn compute(&self, view: &View<'_>) -> Option<ClientSettings> {
+        let Some(Object::ClientTrafficPolicy(policy)) = view.object(&self.policy) else { return None };
+        let (spec, root) = (&policy.spec, FieldPath::of("spec"));
+        let mut validator = Validator::new(view);
+        let v = &mut validator;
+        let options = ClientOptions {
+            socket: connections::socket(v, &root, spec),
+            connection: connections::limits(v, &root, spec),
+            timeouts: connections::timeouts(spec),
+            client_ip: convert(
+                v,
+                &root.field("clientIPDetection"),
+                spec.client_ip_detection.as_ref(),
+                connections::client_ip,
+            ),
+            tls: convert(v, &root.field("tls"), spec.tls.as_ref(), tls::options),
+            headers: convert(v, &root.field("headers"), spec.headers.as_ref(), http::headers),
+            path: convert(v, &root.field("path"), spec.path.as_ref(), http::path),
+            http1: convert(v, &root.field("http1"), spec.http1.as_ref(), http::http1),
+            http2: convert(v, &root.field("http2"), spec.http2.as_ref(), http2),
+            health_check_path: convert(
+                v,
+                &root.field("healthCheck"),
+                spec.health_check.as_ref(),
+                http::health_check_path,
+            ),
+            grpc_web: spec.grpc.as_ref().is_some_and(|grpc| grpc.enable_web == Some(true)),
+            scheme_matches_backend: spec.scheme == Some(SchemeMode::MatchBackend),
+            effective_policy: None,
+        };
+        let http10 = spec.http1.as_ref().and_then(|http1| http1.http10.as_ref());
+        Some(ClientSettings {
+            options,
+            tls: spec.tls.as_ref().map(|source| tls::settings(v, &root.field("tls"), &self.policy, source)),
+            http3: spec.http3.is_some(),
+            uses_default_host: http10.is_some_and(|http10| http10.use_default_host == Some(true)),
+            findings: validator.finish(),
+        })
+    }
+}
+
+/// Converts a block of the policy. An absent block gives the defaults.
+fn convert<'a, S, T: Default>(
+    validator: &mut Validator<'a>,
+    path: &FieldPath,
+    source: Option<&S>,
+    convert_block: impl FnOnce(&mut Validator<'a>, &FieldPath, &S) -> T,
+) -> T {
+    source.map(|source| convert_block(validator, path, source)).unwrap_or_default()
+}
