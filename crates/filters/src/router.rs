@@ -7,7 +7,7 @@ mod headers;
 mod redirect;
 mod rewrite;
 
-use portcullis_http1::{Known, RequestHead, ResponseHead};
+use portcullis_http1::{Known, Method, RequestHead, ResponseHead};
 use portcullis_model::{CredentialInjection, DynamicRewrite, Filter, MirrorShare, RewriteUrl};
 
 pub use self::dynamic_rewrite::InvalidRewrite;
@@ -102,7 +102,8 @@ impl RouterStep {
         mut random: R,
     ) -> impl Iterator<Item = ServiceId> + use<'_, R> {
         let mirrors = match self.mirrors.as_slice() {
-            [_, ..] if request.upgrade().is_some() => &[], // a tunnel cannot be mirrored
+            // A tunnel cannot be mirrored.
+            [_, ..] if request.upgrade().is_some() || request.method() == Method::Connect => &[],
             mirrors => mirrors,
         };
         mirrors.iter().filter(move |(_, share)| share.samples(random())).map(|(service, _)| *service)

@@ -32,7 +32,7 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use portcullis_filters::LocalReply;
-use portcullis_http1::{Fields, Framing, Method, RequestHead, ResponseHead};
+use portcullis_http1::{Fields, Framing, Method, RequestHead, ResponseHead, TargetForm};
 use portcullis_model::ClientOptions;
 
 pub(crate) use call::call;
@@ -227,6 +227,8 @@ async fn handle<D: Downstream>(
     let CompiledRule { policy, action, .. } = entry.compiled();
     if let Some(protocols) = scratch.request.upgrade() {
         upgrades::check_upgrade(entry.rule(), protocols)?;
+    } else if scratch.request.form() == TargetForm::Authority {
+        filters.terminates_connect = upgrades::check_connect(entry.rule(), &mut scratch.request)?;
     }
     if let Some(bound) = policy.filters.request_hooks() {
         let hooks = RequestHooks { bound, request_timeout: policy.request_timeout, is_preflight: preflight };

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
-use portcullis_http1::{RequestHead, ResponseHead, Version};
+use portcullis_http1::{Method, RequestHead, ResponseHead, Version};
 use portcullis_model::Retry;
 
 use super::deadlines::Deadlines;
@@ -291,6 +291,7 @@ fn new_picker(
 /// What a request requires of its upstream connection.
 fn requirement(request: &RequestHead) -> ProtocolRequirement {
     match request.upgrade() {
+        None if request.method() == Method::Connect => ProtocolRequirement::Upgrade,
         None => ProtocolRequirement::Any,
         Some(_) if websocket::upgrade_protocol(request).is_some() => ProtocolRequirement::WebSocket,
         Some(_) => ProtocolRequirement::Upgrade,

@@ -32,6 +32,8 @@ pub(super) struct RequestFilters {
     pub(super) active: ActiveFilters,
     /// The decision of a response hook that ended the request.
     stop: Option<Stop>,
+    /// The request is a CONNECT that the proxy responds to itself. Only the payload goes to the backend.
+    pub(super) terminates_connect: bool,
 }
 
 impl RequestFilters {

@@ -14,6 +14,7 @@ use super::deadlines::Deadlines;
 use super::endpoint::{Endpoint, Http1, Http2};
 use super::filters::RequestFilters;
 use super::relay::{Relay, RelayOutcome};
+use super::upgrades::accept_connect;
 use super::{ConnectionContext, Downstream, Ended, RequestError};
 use crate::buffers::InBuf;
 use crate::error::{ProxyError, Replay, Stage};
@@ -112,7 +113,11 @@ async fn attempt<D: Downstream>(
         trace.attempt_begins(ctx.worker.random(), &target, &mut scratch.request);
     }
     let deadlines = attempts.deadlines();
-    let reused = if attempts.bypass_pool { None } else { reuse(ctx, &target, attempts.requirement) };
+    let reused = if attempts.bypass_pool || filters.terminates_connect {
+        None
+    } else {
+        reuse(ctx, &target, attempts.requirement)
+    };
     if attempts.picker.policy().is_some() {
         attempts.start_under_policy(ctx, &target);
     }
@@ -169,6 +174,10 @@ impl Exchange<'_> {
         let worker = self.ctx.worker;
         let limits = &worker.shared.options.limits;
         match connected {
+            Connected::Http1(upstream) if filters.terminates_connect => {
+                Box::pin(accept_connect(self.ctx, scratch, down, record, filters, self.routers)).await?;
+                return Ok(Some(self.switched(upstream.stream, InBuf::new(&worker.buffers))));
+            }
             Connected::Http1(upstream) => {
                 let endpoint = Http1::new(upstream, limits);
                 let (endpoint, outcome) = self.relay(scratch, down, record, filters, endpoint).await?;

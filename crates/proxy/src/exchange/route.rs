@@ -9,6 +9,7 @@ use portcullis_routing::{
 };
 
 use super::ConnectionContext;
+use super::upgrades::CONNECT_UNSUPPORTED;
 use crate::error::{ProxyError, Stage};
 use crate::reason::Reason;
 use crate::tables::rule::CompiledAction;
@@ -42,7 +43,7 @@ pub(super) fn route<'s>(
     head: &mut RequestHead,
     record: &mut Record,
 ) -> Result<RouteMatch<'s>, ProxyError> {
-    let (routed, changed_path) = lookup(ctx, head, record)?;
+    let (routed, changed_path) = lookup(ctx, head, record).map_err(|error| lookup_error(head, error))?;
     if let Some(path) = changed_path {
         head.set_path(path.as_bytes());
     }
@@ -62,7 +63,8 @@ pub(super) fn find_listener<'s>(
     head: &mut RequestHead,
     record: &mut Record,
 ) -> Result<&'s Arc<portcullis_model::Listener>, ProxyError> {
-    let RequestTarget { listener, path, .. } = RequestTarget::find(ctx, head, record)?;
+    let RequestTarget { listener, path, .. } =
+        RequestTarget::find(ctx, head, record).map_err(|error| lookup_error(head, error))?;
     if let Some(path) = changed_path(path) {
         head.set_path(path.as_bytes());
     }
@@ -82,13 +84,11 @@ impl<'s, 'h> RequestTarget<'s, 'h> {
         head: &'h RequestHead,
         record: &mut Record,
     ) -> Result<RequestTarget<'s, 'h>, ProxyError> {
-        if head.form() == TargetForm::Authority {
-            return Err(ProxyError::downstream(Stage::ReceiveHead, Reason::Unsupported)); // CONNECT
-        }
         let served = ctx.served.ok_or(ProxyError::configuration(Reason::NoListener))?;
         let authority =
             Authority::parse(text(head.authority().unwrap_or_default())?).map_err(|_| BAD_REQUEST)?;
-        let path = canonical_path(text(head.path())?).map_err(|_| BAD_REQUEST)?;
+        let path = if head.form() == TargetForm::Authority { b"/" } else { head.path() }; // CONNECT has none
+        let path = canonical_path(text(path)?).map_err(|_| BAD_REQUEST)?;
         let listener = listener(ctx, served, &authority.host)?;
         if needs_match_details(record) {
             record.listener = Some(Arc::clone(listener.listener()));
@@ -99,6 +99,12 @@ impl<'s, 'h> RequestTarget<'s, 'h> {
 
 const BAD_REQUEST: ProxyError = ProxyError::downstream(Stage::ReceiveHead, Reason::BadRequest);
 const AMBIGUOUS_PATH: ProxyError = ProxyError::configuration(Reason::AmbiguousPath);
+
+/// CONNECT is unsupported unless a rule accepts it, whatever the reason why none does.
+#[cold]
+fn lookup_error(head: &RequestHead, error: ProxyError) -> ProxyError {
+    if head.form() == TargetForm::Authority { CONNECT_UNSUPPORTED } else { error }
+}
 
 fn text(bytes: &[u8]) -> Result<&str, ProxyError> {
     std::str::from_utf8(bytes).map_err(|_| BAD_REQUEST)

@@ -1,12 +1,26 @@
-//! Which upgrades a rule allows.
+//! Which upgrades a rule allows, and CONNECT.
 //!
 //! Source: `BackendTrafficPolicy.spec.httpUpgrade`.
 
+use std::future::poll_fn;
+use std::task::ready;
+
+use portcullis_filters::RouterStep;
+use portcullis_http1::{Framing, Method, RequestHead, Version};
 use portcullis_model::{FilterKind, Rule, Upgrade};
 
-use super::RequestError;
+use super::filters::RequestFilters;
+use super::response::{HeadOptions, poll_send_head};
+use super::{ConnectionContext, Downstream, RequestError};
 use crate::error::{ProxyError, Stage};
 use crate::reason::Reason;
+use crate::scratch::Scratch;
+use crate::telemetry::Record;
+use crate::timer::with_timeout;
+
+/// The error for a CONNECT request that no rule accepts (501).
+pub(super) const CONNECT_UNSUPPORTED: ProxyError =
+    ProxyError::downstream(Stage::ReceiveHead, Reason::Unsupported);
 
 const FORBIDDEN: RequestError =
     RequestError { status: 403, error: ProxyError::downstream(Stage::Route, Reason::Unsupported) };
@@ -25,4 +39,45 @@ pub(super) fn check_upgrade(rule: &Rule, protocols: &[u8]) -> Result<(), Request
         None => !rule.filter_kinds().contains(FilterKind::RequestBuffer),
     };
     if is_allowed { Ok(()) } else { Err(FORBIDDEN) }
+}
+
+/// Checks a CONNECT request. Returns whether the proxy terminates it, instead of forwarding it.
+#[cold]
+pub(super) fn check_connect(rule: &Rule, request: &mut RequestHead) -> Result<bool, ProxyError> {
+    let mut allowed = rule.options.iter().flat_map(|options| options.upgrades.iter().flatten());
+    let terminate = allowed.find_map(|upgrade| match upgrade {
+        Upgrade::Connect { terminate } => Some(*terminate),
+        Upgrade::Protocol(_) => None,
+    });
+    // An internal redirect changes the method, and leaves no path to request.
+    let terminate = terminate.filter(|_| request.method() == Method::Connect).ok_or(CONNECT_UNSUPPORTED)?;
+    if request.version() <= Version::Http11 && request.framing() != Framing::None {
+        return Err(ProxyError::downstream(Stage::ReceiveHead, Reason::BadRequest)); // RFC 9110 §9.3.6
+    }
+    request.remove_body(); // the data of an HTTP/2 or 3 stream belongs to the tunnel
+    Ok(terminate)
+}
+
+/// Responds to a terminated CONNECT request, once the endpoint has accepted the connection.
+pub(super) async fn accept_connect<D: Downstream>(
+    ctx: &ConnectionContext<'_>,
+    scratch: &mut Scratch,
+    down: &mut D,
+    record: &mut Record,
+    filters: &mut RequestFilters,
+    routers: [Option<&RouterStep>; 2],
+) -> Result<(), ProxyError> {
+    scratch.response.start(Version::Http11, 200);
+    let mut options =
+        HeadOptions { framing: Framing::Tunnel, routers: Some(routers), is_local: true, request_ended: true };
+    ctx.timer.set(ctx.worker.shared.options.limits.body_timeout);
+    let send = poll_fn(|cx| {
+        if !down.response_started() {
+            ready!(poll_send_head(cx, ctx, scratch, down, record, filters, &mut options))?;
+        }
+        down.poll_flush(cx)
+    });
+    let sent = with_timeout(ctx.timer, send).await;
+    ctx.timer.clear();
+    sent.unwrap_or(Err(ProxyError::downstream(Stage::RelayResponse, Reason::ClientTimeout)))
 }

@@ -1,7 +1,7 @@
 //! The WebSocket opening handshake, which the proxy performs itself when one side uses HTTP/2 or HTTP/3.
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use portcullis_http1::{Known, RequestHead, ResponseHead, Version};
+use portcullis_http1::{Known, Method, RequestHead, ResponseHead, Version};
 use sha1::{Digest, Sha1};
 
 /// The constant that is hashed with the key (RFC 6455 §1.3).
@@ -31,11 +31,11 @@ pub(super) fn add_accept(request: &RequestHead, response: &mut ResponseHead) {
 
 /// Whether a 101 completes the request's handshake (RFC 6455 §4.1).
 ///
-/// An HTTP/1.1 client made the key and verifies the response itself, and other upgrade protocols have no such
+/// An HTTP/1.1 client made the key and verifies the response itself, and CONNECT and other upgrades have no such
 /// check. An HTTP/2 or HTTP/3 client takes no part in the handshake (RFC 8441 §5.1): the key is ours, so we verify.
 /// Otherwise anything that echoes `Upgrade` would get a tunnel.
 pub(super) fn is_accepted(request: &RequestHead, response: &ResponseHead) -> bool {
-    if matches!(request.version(), Version::Http10 | Version::Http11) {
+    if matches!(request.version(), Version::Http10 | Version::Http11) || request.method() == Method::Connect {
         return true;
     }
     let mut keys = request.fields.get_all(b"sec-websocket-key");

@@ -143,6 +143,7 @@ impl Http1 {
 
     fn connection_field(&self, framing: Framing) -> ConnectionField {
         match (framing, self.closes, self.version) {
+            (Framing::Tunnel, ..) if self.method == Method::Connect => ConnectionField::Absent,
             (Framing::Tunnel, ..) => ConnectionField::Upgrade,
             (_, true, _) => ConnectionField::Close,
             (_, false, Version::Http10) => ConnectionField::KeepAlive,

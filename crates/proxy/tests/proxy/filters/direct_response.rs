@@ -1,8 +1,11 @@
 //! Direct responses, and the command operators in them.
 
-use portcullis_model::{Action, CustomResponse, Filter, HeaderMutations, ResponseBody};
+use portcullis_model::{
+    Action, CookieMatch, CustomResponse, Filter, HeaderMutations, Match, ResponseBody, ValueMatch,
+};
 
 use super::{custom, formats, request, setting, value};
+use crate::support::model::{origin, prefix};
 use crate::support::{Gateway, Rules, TestProxy};
 
 fn responding(response: CustomResponse, filters: Vec<Filter>) -> TestProxy {
@@ -42,10 +45,24 @@ fn operators_are_expanded_in_the_body_and_in_header_values() {
         "%RESPONSE_CODE% %RESPONSE_CODE_DETAILS% %REQ(:METHOD)% %REQ(:PATH)% %ROUTE_NAME% %UPSTREAM_HOST%";
     let running = responding(CustomResponse { headers, ..custom(Some(418), body) }, Vec::new());
     let response = request(&running, "PUT /a?b", "X-User: someone\r\n");
-    let route = crate::support::model::origin("HTTPRoute", "route");
+    let route = origin("HTTPRoute", "route");
     assert_eq!(response.body, format!("418 direct_response PUT /a?b {route}/0 -"));
     let headers = ["x-client", "x-empty", "x-user"].map(|name| response.header(name));
     assert_eq!(headers, [Some("127.0.0.1"), None, Some("som")]);
+}
+
+#[test]
+fn a_cookie_selects_the_rule_that_responds() {
+    let respond = |body| Action::Respond(Box::new(custom(None, body)));
+    let cookies = vec![CookieMatch { name: "choco".into(), value: ValueMatch::Exact("chip".into()) }];
+    let rules = Rules::new()
+        .rule("/", respond("other"))
+        .rule("/", respond("cookie"))
+        .matching(vec![Match { cookies, ..prefix("/") }]);
+    let running = TestProxy::start(&Gateway::new().http("", rules));
+    let bodies = ["Cookie: a=b\r\nCookie: c=d; choco=chip\r\n", "Cookie: choco=bar\r\n", ""]
+        .map(|headers| request(&running, "GET /", headers).body);
+    assert_eq!(bodies, ["cookie", "other", "other"]);
 }
 
 #[test]

@@ -31,9 +31,7 @@ fn grpc_backend() -> Http2Backend {
 
 fn start(address: std::net::SocketAddr, grpc_web: bool) -> TestProxy {
     let gateway = Gateway::new().http("", Rules::new().to("/", "web-h2c")).backend("web-h2c", &[address]);
-    TestProxy::start(
-        &gateway.edit_listener(|listener| Arc::make_mut(&mut listener.client).grpc_web = grpc_web),
-    )
+    TestProxy::start(&gateway.with_last(|listener| Arc::make_mut(&mut listener.client).grpc_web = grpc_web))
 }
 
 fn call(running: &TestProxy, content_type: &str, body: &str) -> Client {

@@ -30,7 +30,7 @@ fn assert_mutated(values: impl Fn(&str) -> Vec<String>) {
 
 fn start(rules: Rules, web: &Backend, headers: ClientHeaderOptions) -> TestProxy {
     TestProxy::start(
-        &gateway(rules, web).edit_listener(|listener| Arc::make_mut(&mut listener.client).headers = headers),
+        &gateway(rules, web).with_last(|listener| Arc::make_mut(&mut listener.client).headers = headers),
     )
 }
 

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use portcullis_model::{
-    Action, ClientSelector, Filter, Invertible, LocalRateLimit, PathMatch, Pattern, RateLimitRule,
-    RateLimitUnit, SourceSelector, ValueMatch, ValueSelector,
+    Action, ClientIpSource, ClientSelector, Filter, Invertible, LocalRateLimit, PathMatch, Pattern,
+    RateLimitRule, RateLimitUnit, SourceSelector, ValueMatch, ValueSelector,
 };
 
 use super::{custom, filtered, gateway, name, request, setting};
@@ -142,6 +142,18 @@ fn a_network_selects_the_clients_inside_it_or_outside_it() {
 }
 
 #[test]
+fn distinct_addresses_are_those_that_the_listener_detects() {
+    let web = Backend::named("web");
+    let gateway = filtered(vec![filter(vec![limit(1, by_source("192.0.2.0/24", false))])], &web);
+    let running = TestProxy::start(
+        &gateway.client_options(|options| options.client_ip.source = ClientIpSource::TrustedHops(1)),
+    );
+    let statuses = ["192.0.2.1", "192.0.2.9, 192.0.2.1", "192.0.2.2"]
+        .map(|forwarded| request(&running, "GET /", &format!("X-Forwarded-For: {forwarded}\r\n")).status);
+    assert_eq!(statuses, [200, 429, 200]);
+}
+
+#[test]
 fn each_distinct_value_has_its_own_bucket() {
     let web = Backend::named("web");
     let selector = ClientSelector {
@@ -191,7 +203,7 @@ fn a_rule_overrides_whether_the_listener_sends_the_headers() {
         let mut running = TestProxy::start(&gateway);
         running.apply(
             &gateway
-                .edit_listener(|listener| {
+                .with_last(|listener| {
                     Arc::make_mut(&mut listener.client).headers.omit_rate_limit_headers = listener_omits;
                 })
                 .model(),

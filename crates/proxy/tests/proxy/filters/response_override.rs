@@ -12,7 +12,9 @@ use super::fault::abort;
 use super::{custom, filtered, formats, gateway, name, request, setting, value};
 use crate::filter_order::with_filter_moved;
 use crate::support::backend::closed_port;
-use crate::support::{Backend, Rules, TestProxy, header_values};
+use crate::support::http2::{Http2, run};
+use crate::support::http2_backend::Http2Backend;
+use crate::support::{Backend, Gateway, Rules, TestProxy, header_values};
 
 /// Responds to `/STATUS` with that status.
 fn status_backend() -> Backend {
@@ -115,6 +117,23 @@ fn the_replacement_does_not_wait_for_the_original_body() {
         TestProxy::start(&filtered(vec![overriding(vec![on(500..=500, custom(None, "page"))])], &web));
     assert_eq!([(); 2].map(|()| request(&running, "GET /", "").body), ["page", "page"]);
     assert_eq!(web.connections(), 2, "a connection with an unread body is not reused");
+}
+
+#[test]
+fn over_http2_only_the_overridden_stream_is_cancelled() {
+    let web = Http2Backend::named("original");
+    let rules = Rules::new()
+        .to("/", "web-h2c")
+        .to("/page", "web-h2c")
+        .filters(vec![overriding(vec![on(200..=200, custom(None, "page"))])]);
+    let running = TestProxy::start(&Gateway::new().http("", rules).backend("web-h2c", &[web.address]));
+    run(async {
+        let mut client = Http2::connect(running.address()).await;
+        for (path, expected) in [("/page", "page"), ("/", "original"), ("/page", "page")] {
+            assert_eq!(client.get("a.test", path).await.body, expected);
+        }
+    });
+    assert_eq!(web.connections(), 1);
 }
 
 #[test]

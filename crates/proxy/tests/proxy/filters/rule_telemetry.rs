@@ -14,7 +14,7 @@ use crate::support::model::cluster_key;
 use crate::support::{Backend, Rules, TestProxy, eventually, header_values};
 
 fn with_options(rules: Rules, options: RuleOptions) -> Rules {
-    rules.edit_rule(|rule| rule.options = Some(Arc::new(options)))
+    rules.with_last(|rule| rule.options = Some(Arc::new(options)))
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn a_rule_overrides_the_sampling_tags_and_span_names_of_its_listener() {
     let gateway =
         gateway(with_options(rules, RuleOptions { tracing: Some(of_rule), ..RuleOptions::default() }), &web)
             .backend("collector-h2c", &[collector.address])
-            .edit_listener(|listener| Arc::make_mut(&mut listener.tuning).tracing = Some(tracing));
+            .with_last(|listener| Arc::make_mut(&mut listener.tuning).tracing = Some(tracing));
     let running = TestProxy::start(&gateway);
 
     for (start, flags) in [("GET /", "-00"), ("GET /traced", "-01")] {

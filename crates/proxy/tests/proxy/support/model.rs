@@ -150,12 +150,6 @@ impl Rules {
         self
     }
 
-    /// Changes the last rule.
-    pub(crate) fn edit_rule(mut self, edit: impl FnOnce(&mut Rule)) -> Rules {
-        edit(self.rules.last_mut().unwrap());
-        self
-    }
-
     fn route(self) -> Arc<Route> {
         Arc::new(Route {
             origin: origin("HTTPRoute", "route"),
@@ -272,12 +266,6 @@ impl Gateway {
     /// Binds another loopback address than 127.0.0.1.
     pub(crate) fn at(mut self, ip: [u8; 4]) -> Gateway {
         self.main_ip = Some(Ipv4Addr::from(ip).into());
-        self
-    }
-
-    /// Changes the last listener.
-    pub(crate) fn edit_listener(mut self, edit: impl FnOnce(&mut Listener)) -> Gateway {
-        edit(Arc::make_mut(self.listeners.last_mut().unwrap()));
         self
     }
 
