@@ -43,7 +43,7 @@ enum Task {
     Image(image::Options),
     /// Start, use and remove local Kubernetes clusters.
     Cluster(cluster::Options),
-    /// Run the official Gateway API conformance suite in a fresh cluster.
+    /// Run the official Gateway API conformance suite, or Envoy Gateway's end-to-end tests, in a fresh cluster.
     Conformance(conformance::Options),
     /// Count the instructions of the hot paths and compare them with the baseline.
     Instructions(instructions::Options),

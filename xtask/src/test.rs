@@ -116,7 +116,15 @@ fn extended() -> Result<(), Failure> {
         tools::need(&[tools::DIG, tools::NFT])?;
         let mut test = process::cargo(&["test", "--workspace", "--test", "cluster", "--locked"]);
         failures::run(with_binaries(Build::Dist, &mut test))
-    })
+    })?;
+    step("Envoy Gateway's suite, native engine", || envoy_gateway_suite("native"))?;
+    step("Envoy Gateway's suite, Envoy engine", || envoy_gateway_suite("envoy"))
+}
+
+fn envoy_gateway_suite(engine: &str) -> Result<(), Failure> {
+    let mut xtask = Command::new(Build::Debug.binary("xtask"));
+    xtask.args(["conformance", "--suite", "envoy-gateway", "--engine", engine]);
+    process::run(with_binaries(Build::Dist, &mut xtask))
 }
 
 /// Runs the tests of a nextest profile against a build.

@@ -22,6 +22,8 @@ pub(crate) const GO: Tool = Tool { program: "go", package: "golang-go" };
 pub(crate) const IP: Tool = Tool { program: "ip", package: "iproute2" };
 /// For kube-proxy in test clusters.
 pub(crate) const NFT: Tool = Tool { program: "nft", package: "nftables" };
+/// For the rate limit service in tests.
+pub(crate) const REDIS: Tool = Tool { program: "redis-server", package: "redis-server" };
 /// For DNS queries in test clusters.
 pub(crate) const DIG: Tool = Tool { program: "dig", package: "bind9-dnsutils" };
 /// For datagrams in examples.

@@ -1,6 +1,8 @@
-//! Runs the official conformance suite against the controller in a new cluster.
+//! Runs the official conformance suite against the controller in a new cluster. [`envoy_gateway`] does the same for
+//! Envoy Gateway's end-to-end tests.
 
 mod builds;
+pub mod envoy_gateway;
 mod output;
 
 use std::{
@@ -23,6 +25,9 @@ pub(crate) use builds::echo_basic;
 
 /// The controller's process name in the cluster.
 const CONTROLLER: &str = "portcullis";
+
+/// The `controllerName` of the native engine's classes.
+const NATIVE_CONTROLLER_NAME: &str = "portcullis.dev/gateway-controller";
 
 /// The conformance profiles to run.
 const PROFILES: &str = "GATEWAY-HTTP,GATEWAY-GRPC,GATEWAY-TLS,GATEWAY-TCP,GATEWAY-UDP";
@@ -57,7 +62,7 @@ impl Engine {
     pub(crate) fn fleets(self) -> Option<(&'static str, &'static str)> {
         match self {
             Self::Native => None,
-            Self::NativeFleet => Some(("portcullis.dev/gateway-controller", "native")),
+            Self::NativeFleet => Some((NATIVE_CONTROLLER_NAME, "native")),
             Self::Envoy => Some(("portcullis.dev/envoy-gateway-controller", "envoy")),
         }
     }

@@ -64,6 +64,9 @@ pub enum Error {
     /// A benchmark could not take its measurement.
     #[error("the measurement failed: {0}")]
     Measurement(String),
+    /// The tests of Envoy Gateway's suite cannot be selected.
+    #[error(transparent)]
+    Selection(#[from] crate::conformance::envoy_gateway::SelectionError),
     /// The kubeconfig is invalid.
     #[error("the kubeconfig: {0}")]
     Kubeconfig(#[source] Box<kube::config::KubeconfigError>),

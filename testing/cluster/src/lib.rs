@@ -7,7 +7,8 @@
 //! Read in this order: [`cluster`] (starting one, clients and fault injection), [`control_plane`] (the upstream
 //! components and their arguments), [`node`] (runs pods as processes), [`bundle`] (the Gateway API CRDs),
 //! [`network`], [`controller`] (Portcullis in a cluster), [`image`], [`chart`] (its Helm chart), [`audit`] and [`rights`] (its
-//! API requests and RBAC permissions), [`conformance`] (the official suite), [`mod@bench`] (benchmarks).
+//! API requests and RBAC permissions), [`conformance`] (the official suite and Envoy Gateway's), [`mod@bench`]
+//! (benchmarks).
 #![forbid(unsafe_code)]
 
 pub mod audit;

@@ -11,6 +11,9 @@ use sha2::{Digest, Sha256};
 
 use crate::Error;
 
+/// Builds a test binary. `go vet` would analyse every dependency, which takes minutes.
+const BUILD_TESTS: [&str; 3] = ["test", "-c", "-vet=off"];
+
 /// A program built from one of our Go modules.
 #[derive(Clone, Debug)]
 pub struct Program {
@@ -33,6 +36,8 @@ pub enum Output {
     Package(&'static str),
     /// The test binary of the module's root package.
     Tests,
+    /// Like [`Self::Tests`], with these comma-separated build tags.
+    TaggedTests(&'static str),
 }
 
 impl Program {
@@ -82,7 +87,8 @@ impl Program {
         command.args(["-n", "5", "go"]);
         match self.output {
             Output::Package(_) => command.arg("build"),
-            Output::Tests => command.args(["test", "-c"]),
+            Output::Tests => command.args(BUILD_TESTS),
+            Output::TaggedTests(tags) => command.args(BUILD_TESTS).args(["-tags", tags]),
         };
         // Debug information costs compile time, and the linker drops it anyway.
         command
@@ -90,11 +96,26 @@ impl Program {
             .arg(built);
         command.arg(match self.output {
             Output::Package(package) => package,
-            Output::Tests => ".",
+            Output::Tests | Output::TaggedTests(_) => ".",
         });
         command.env("GOTOOLCHAIN", self.toolchain).current_dir(&self.sources);
         command
     }
+}
+
+/// The binary of Envoy's rate limit service, built from `testing/ratelimit`.
+///
+/// # Errors
+/// If Go is not installed or the build fails.
+pub fn rate_limit_service() -> Result<PathBuf, Error> {
+    let program = Program {
+        sources: Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name("ratelimit"),
+        name: "ratelimit",
+        toolchain: "auto",
+        linker_flags: "-s -w",
+        output: Output::Package("github.com/envoyproxy/ratelimit/src/service_cmd"),
+    };
+    program.build()
 }
 
 /// Creates a directory and locks it against other threads and processes until the returned file is dropped.

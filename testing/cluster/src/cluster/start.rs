@@ -47,6 +47,15 @@ rules:
 - {level: None}
 ";
 
+/// What a test suite needs beyond the standard cluster.
+#[derive(Debug, Default)]
+pub(crate) struct Additions {
+    /// More entries for the node's table of images: a pattern and its program.
+    pub(crate) images: Vec<(&'static str, serde_json::Value)>,
+    /// More arguments for kube-apiserver, until it is restarted.
+    pub(crate) apiserver_arguments: &'static [&'static str],
+}
+
 impl Cluster {
     /// Starts a cluster and waits until its node can run pods. Builds any missing binaries first.
     ///
@@ -61,6 +70,14 @@ impl Cluster {
     /// # Errors
     /// As [`Self::start`], or if the kernel lacks IPv6 or nftables when they are needed.
     pub async fn start_with(options: Options, networking: Networking) -> Result<Self, Error> {
+        Self::start_with_additions(options, networking, Additions::default()).await
+    }
+
+    pub(crate) async fn start_with_additions(
+        options: Options,
+        networking: Networking,
+        additions: Additions,
+    ) -> Result<Self, Error> {
         privileges::require()?;
         let program = control_plane::program()?;
         let node = node_program::build()?;
@@ -75,9 +92,9 @@ impl Cluster {
             components: Vec::new(),
             remove_on_drop: true,
         };
-        cluster.write_files(&images(&echo_basic, &programs(&cluster.folder)?))?;
+        cluster.write_files(&images(&echo_basic, &programs(&cluster.folder)?, additions.images))?;
         cluster.start_component(ETCD, control_plane::etcd(&cluster.folder))?;
-        cluster.start_apiserver(&[]).await?;
+        cluster.start_apiserver(additions.apiserver_arguments).await?;
         if let Some(bundle) = &options.bundle {
             cluster.install(bundle)?;
         }
@@ -206,14 +223,17 @@ fn is_node_ready(node: Option<&Node>) -> bool {
 
 /// The table that maps images to local programs. The `portcullis` binary need not be built yet. `envoy` is looked
 /// up in the `programs` directory, and may be missing unless a pod uses its image.
-fn images(echo_basic: &Path, programs: &Path) -> String {
-    serde_json::json!({
+fn images(echo_basic: &Path, programs: &Path, additions: Vec<(&str, serde_json::Value)>) -> String {
+    let mut table = serde_json::json!({
         "*/echo-basic:*": {"command": [echo_basic]},
         "*/coredns:*": {"command": [programs.join("addons"), "coredns"]},
         "*portcullis:*": {"runc": {"portcullis": controller::path()}},
         "*/envoy:*": {"runc": {"envoy": programs.join("envoy")}},
-    })
-    .to_string()
+    });
+    if let Some(table) = table.as_object_mut() {
+        table.extend(additions.into_iter().map(|(pattern, program)| (pattern.to_owned(), program)));
+    }
+    table.to_string()
 }
 
 /// Creates the directory of programs that the table of images refers to.

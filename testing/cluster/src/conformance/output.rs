@@ -11,6 +11,19 @@ use crate::{Error, programs};
 
 /// Runs a command, prints its progress lines and saves all output to a file. Returns whether it succeeded.
 pub(super) fn tee(command: &mut Command, log: &Path) -> Result<bool, Error> {
+    tee_with(command, log, |line| {
+        if is_progress(line) {
+            print!("{line}");
+        }
+    })
+}
+
+/// Like [`tee`], but passes each line of standard output to `on_line` and prints nothing.
+pub(super) fn tee_with(
+    command: &mut Command,
+    log: &Path,
+    mut on_line: impl FnMut(&str),
+) -> Result<bool, Error> {
     let mut file = File::create(log).map_err(Error::file(log))?;
     let errors = file.try_clone().map_err(Error::file(log))?;
     let started = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(errors).spawn();
@@ -20,10 +33,7 @@ pub(super) fn tee(command: &mut Command, log: &Path) -> Result<bool, Error> {
         let mut line = line.map_err(Error::file(log))?;
         line.push(b'\n');
         file.write_all(&line).map_err(Error::file(log))?;
-        let text = String::from_utf8_lossy(&line);
-        if is_progress(&text) {
-            print!("{text}");
-        }
+        on_line(&String::from_utf8_lossy(&line));
     }
     let status = child.wait().map_err(|cause| programs::start_failure(command, cause))?;
     Ok(status.success())

@@ -1,0 +1,131 @@
+# The tests of Envoy Gateway v1.7.4 that are not expected to pass. Every other test must pass on both engines.
+# `Test/Subtest` names a subtest as `go test` prints it, with underscores for spaces.
+
+# Not run.
+skipped:
+- reason: SecurityPolicy is not implemented, so the routes that it targets are closed.
+  tests:
+  - APIKeyAuth
+  - AuthzWithClientIP
+  - AuthzWithClientIPTrustedCIDRs
+  - AuthzWithDefaultActions
+  - AuthzWithHTTPMethodAndHeader
+  - AuthzWithJWTClaimsScopes
+  - BasicAuth
+  - CORSFromSecurityPolicy
+  - DynamicResolverBackend/host_rewrite_to_header_with_custom_dns_cache
+  - DynamicResolverBackend/host_rewrite_to_loopback_address_at_the_default_port_should_be_blocked
+  - FailedSecurityPolicyDirectResponse
+  - GRPCExtAuth
+  - GRPCExtAuthTimeout
+  - HTTPBackendExtAuth
+  - HTTPExtAuth
+  - HTTPExtAuthTimeout
+  - JWT
+  - JWTBackendRemoteJWKS
+  - LocalJWKSInline
+  - LocalJWKSValueRef
+  - OIDC
+  - OptionalJWT
+  - RateLimitBasedJwtClaims
+  - TCPRouteAuthzWithClientIP
+
+- reason: EnvoyExtensionPolicy is not implemented.
+  tests:
+  - ExtProc
+  - LuaHTTP
+  - UsageRateLimit
+  - WasmHTTPCodeSource
+  - WasmOCIImageCodeSource
+
+- reason: Patches xDS resources by Envoy Gateway's names for them.
+  tests:
+  - EnvoyPatchPolicy
+  - EnvoyPatchPolicyXDSNameSchemeV2
+
+- reason: Queries Prometheus for Envoy's statistics, by Envoy Gateway's cluster names and pod labels.
+  tests:
+  - BackendHealthCheckActiveHTTP
+  - BackendPanicThresholdHTTPTest
+  - ClusterStatName
+  - ConnectionLimit
+  - HTTPRouteStatNameTest
+  - ProxyMetrics
+  - Retry
+  - TCPRouteStatNameTest
+
+- reason: Queries Prometheus for the rate limit service's counters, by Envoy Gateway's descriptor names.
+  tests:
+  - RateLimitCIDRMatch
+  - RateLimitGlobalSharedCidrMatch
+  - RateLimitGlobalSharedGatewayHeaderMatch
+  - RateLimitQueryParameters
+
+- reason: Queries Loki or Tempo, which the test cluster does not have.
+  tests:
+  - ALS
+  - BTPTracing
+  - DatadogTracing
+  - FileAccessLog
+  - OpenTelemetryAccessLogJSON
+  - OpenTelemetryAccessLogJSONAsDefault
+  - OpenTelemetryTextAccessLog
+  - OpenTelemetryTracing
+  - ZipkinTracing
+
+- reason: Depends on Envoy Gateway's own Deployments, labels, Service names, metrics or Helm chart.
+  tests:
+  - ControlPlane
+  - EGUpgrade
+  - EnvoyGatewayCustomSecurityContextUserid
+  - EnvoyProxyCustomName
+  - EnvoyProxyDaemonSet
+  - EnvoyProxyHPA
+  - EnvoyProxyInvalidUpdate
+  - EnvoyShutdown
+  - GatewayInfraResource
+  - MetricCompressor
+  - MetricWorkqueueAndRestclientTest
+  - ProxyProtocol
+
+- reason: Uses XListenerSet or `sessionName`, which Gateway API v1.7.0 no longer has.
+  tests:
+  - CookieBasedSessionPersistence
+  - HeaderBasedSessionPersistence
+  - XListenerSetGRPC
+  - XListenerSetHTTP
+  - XListenerSetHTTPS
+  - XListenerSetTCP
+  - XListenerSetTLSPassthrough
+  - XListenerSetTLSTermination
+  - XListenerSetUDP
+
+- reason: Needs a dual-stack cluster or several zones. The suite runs on one IPv4 node.
+  tests:
+  - BackendDualStack
+  - HTTPRouteDualStack
+  - ZoneAwareRouting
+
+- reason: Sends requests for hosts on the internet.
+  tests:
+  - BackendTLS/with_a_backend_TLS_Policy_using_Truststore
+  - DynamicResolverBackend/host_rewrite_to_forbidden_hosts_should_be_blocked
+  - DynamicResolverBackend/route_to_external_service_with_app_protocol
+  - DynamicResolverBackendWithTLS/SystemCA
+
+# Run, and must fail.
+failing:
+- reason: Expects `%UPSTREAM_HOST%` to be expanded in a ResponseHeaderModifier. In Gateway API's own filters, `%` is text.
+  engines: [native, envoy]
+  tests:
+  - GatewayWithEnvoyProxy
+
+- reason: Expects no listener statuses on a Gateway with invalid parameters. Portcullis reports every listener.
+  engines: [native, envoy]
+  tests:
+  - GatewayInvalidParameterTest
+
+- reason: Connects with TLS 1.1, which rustls does not implement.
+  engines: [native]
+  tests:
+  - ClientMTLS/Client_TLS_Settings_Enforced
