@@ -134,10 +134,7 @@ impl HeaderSettings {
 
 /// The routes of one match of a rule, after its filters have added theirs.
 pub(crate) fn expand_routes(rule: &Rule, routes: Vec<Route>) -> Vec<Route> {
-    // CORS comes last, because it adds its headers to the routes of the others too.
-    let (cors, others): (Vec<_>, Vec<_>) =
-        rule.filters.iter().partition(|filter| matches!(filter, Filter::Cors(_)));
-    others.into_iter().chain(cors).fold(routes, |routes, filter| translator(filter).expand_routes(routes))
+    rule.filters.iter().fold(routes, |routes, filter| translator(filter).expand_routes(routes))
 }
 
 /// Whether a backend with these filters needs a route of its own, because they change the [`RouterSettings`].

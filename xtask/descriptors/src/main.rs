@@ -21,7 +21,7 @@ const ROOTS: [&str; 7] = [
 ];
 
 /// The files that define what we send, and what users write in a bootstrap. Their imports are included.
-const FILES: [&str; 85] = [
+const FILES: [&str; 86] = [
     "envoy/config/bootstrap/v3/bootstrap.proto",
     "envoy/config/cluster/v3/cluster.proto",
     "envoy/config/endpoint/v3/endpoint.proto",
@@ -46,6 +46,7 @@ const FILES: [&str; 85] = [
     "envoy/extensions/filters/common/matcher/action/v3/skip_action.proto",
     "envoy/extensions/filters/http/admission_control/v3/admission_control.proto",
     "envoy/extensions/filters/http/bandwidth_limit/v3/bandwidth_limit.proto",
+    "envoy/extensions/filters/http/body_size_limit/v3/body_size_limit.proto",
     "envoy/extensions/filters/http/buffer/v3/buffer.proto",
     "envoy/extensions/filters/http/composite/v3/composite.proto",
     "envoy/extensions/filters/http/compressor/v3/compressor.proto",

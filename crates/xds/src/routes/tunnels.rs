@@ -39,7 +39,7 @@ pub(super) fn denied_upgrades(rule: &Rule, base: &Route) -> Option<Route> {
 }
 
 /// The routes for CONNECT requests, which match no other route because they have no path. They are matched as
-/// requests for `/`. `misdirected` is the 421 route of a TLS listener.
+/// requests for `/`. `misdirected` is the 421 route of a TLS listener. It does not allow CONNECT, so Envoy responds 403.
 pub(super) fn connect_routes(
     misdirected: Option<&Route>,
     hosts: &[HostMatches<'_>],

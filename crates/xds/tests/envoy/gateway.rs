@@ -13,10 +13,14 @@ use portcullis_model::{
 use portcullis_testkit::model::origin;
 use portcullis_testkit::{ListenerBuilder, ports};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::time::timeout;
 
 use crate::clients::{self, Headers};
 use crate::fixture::Fixture;
 use crate::models::{add_cluster, backend, bind, key, route};
+
+/// Longer than any response takes.
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(crate) struct Gateway {
     pub(crate) fixture: Fixture,
@@ -58,7 +62,7 @@ impl Gateway {
 
     /// Repeats a request until its response is as expected. Envoy acknowledges Secrets and endpoints before its workers have them.
     pub(crate) async fn eventually(&self, path: &str, is_expected: impl Fn(&Response<Vec<u8>>) -> bool) {
-        let deadline = Instant::now() + Duration::from_secs(20);
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let response = self.get(path, &[]).await;
             if is_expected(&response) {
@@ -82,7 +86,7 @@ impl Gateway {
         let (mut stream, mut head) = (clients::tcp(self.listener.port).await, String::new());
         stream.write_all(request.as_bytes()).await.unwrap();
         while !head.ends_with("\r\n\r\n") {
-            head.push(stream.read_u8().await.unwrap().into());
+            head.push(timeout(TIMEOUT, stream.read_u8()).await.expect(request).unwrap().into());
         }
         (head.split(' ').nth(1).unwrap().parse().unwrap(), head, stream)
     }

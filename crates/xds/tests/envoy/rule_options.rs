@@ -144,7 +144,7 @@ async fn connect_is_served_only_by_a_rule_that_allows_it() {
 
 /// The two hostnames share a route table.
 #[tokio::test]
-async fn connect_for_another_listeners_host_is_misdirected() {
+async fn connect_for_another_listeners_host_is_refused() {
     let Some(mut gateway) = Gateway::start().await else { return };
     let (ca, port) = (TestCa::default(), gateway.listener.port);
     let certificates = vec![ca.issue(&[HOST]).to_model(origin("Secret", "web"))];
@@ -157,7 +157,7 @@ async fn connect_for_another_listeners_host_is_misdirected() {
     let address = BindAddress::tcp(Ipv4Addr::LOCALHOST.into(), port);
     gateway.model.ports.insert(address, Arc::new(Port { listeners: listeners.to_vec().into() }));
     gateway.fixture.apply(&gateway.model).await;
-    for (host, expected) in [(HOST, "HTTP/1.1 200"), ("other17.test", "HTTP/1.1 421")] {
+    for (host, expected) in [(HOST, "HTTP/1.1 200"), ("other17.test", "HTTP/1.1 403")] {
         let (mut stream, mut start) = (clients::tls(port, &ca, b"http/1.1").await, [0; 12]);
         stream
             .write_all(format!("CONNECT {host}:443 HTTP/1.1\r\nhost: {host}:443\r\n\r\n").as_bytes())
