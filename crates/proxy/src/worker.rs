@@ -17,7 +17,7 @@ use crate::tables::ExportChannel;
 use crate::timer::{Timer, Wheel};
 use crate::tls::ClientAuth;
 use crate::tunnel::Splicer;
-use crate::upstream::Pools;
+use crate::upstream::{EndpointPicker, LocalTarget, Pools, ProtocolRequirement};
 use crate::view::{ConfigSnapshot, View};
 
 /// The state that a worker's tasks share.
@@ -96,6 +96,22 @@ impl Worker {
         }
         client.revoke();
         tokio::time::sleep(self.shared.options.limits.revoked_client_time).await;
+    }
+
+    /// Opens, in the background, the connections that a cluster's policy wants ahead of demand.
+    #[inline(never)]
+    pub(crate) fn preconnect(
+        self: &Rc<Worker>,
+        picker: &EndpointPicker,
+        endpoint: &Rc<LocalTarget>,
+        requirement: ProtocolRequirement,
+    ) {
+        for planned in self.pools.plan_preconnections(picker, endpoint) {
+            let (worker, timeout) = (Rc::clone(self), picker.connect_timeout());
+            tokio::task::spawn_local(async move {
+                worker.pools.preconnect(planned, requirement, &worker.timer(), timeout).await;
+            });
+        }
     }
 
     pub(crate) fn draining(&self) -> bool {

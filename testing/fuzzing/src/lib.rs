@@ -19,6 +19,7 @@ mod flows;
 mod heads;
 mod http2_targets;
 mod http3;
+mod load_reports;
 mod multiplexed;
 mod resolve;
 mod routing;
@@ -34,7 +35,7 @@ pub struct Target {
 }
 
 /// Every fuzz target.
-pub const TARGETS: [Target; 12] = [
+pub const TARGETS: [Target; 13] = [
     Target { name: "assembly", body: assembly::run },
     Target { name: "chunks", body: chunks::run },
     Target { name: "client_hello", body: client_hello::run },
@@ -43,6 +44,7 @@ pub const TARGETS: [Target; 12] = [
     Target { name: "heads", body: heads::run },
     Target { name: "http2_targets", body: http2_targets::run },
     Target { name: "http3", body: http3::run },
+    Target { name: "load_reports", body: load_reports::run },
     Target { name: "multiplexed", body: multiplexed::run },
     Target { name: "resolve", body: resolve::run },
     Target { name: "routing", body: routing::run },

@@ -111,19 +111,6 @@ impl<'r> Attempts<'r> {
         ctx.worker.pools.pool_for(endpoint, request, (ctx.client.address, ctx.client.destination))
     }
 
-    /// Counts the attempt at its endpoint, and opens the connections that the cluster's policy wants ahead of demand.
-    #[inline(never)]
-    pub(super) fn start_under_policy(&self, ctx: &ConnectionContext<'_>, endpoint: &Rc<LocalTarget>) {
-        self.picker.policy().inspect(|policy| policy.start_attempt(endpoint));
-        let (requirement, timeout) = (self.requirement, self.picker.connect_timeout());
-        for planned in ctx.worker.pools.plan_preconnections(&self.picker, endpoint) {
-            let worker = Rc::clone(ctx.worker);
-            tokio::task::spawn_local(async move {
-                worker.pools.preconnect(planned, requirement, &worker.timer(), timeout).await;
-            });
-        }
-    }
-
     /// Adds what the cluster's policy and the backend's session persistence tell the client.
     #[inline]
     pub(super) fn on_final_response(&self, ctx: &ConnectionContext<'_>, response: &mut ResponseHead) {

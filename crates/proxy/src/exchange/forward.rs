@@ -118,8 +118,9 @@ async fn attempt<D: Downstream>(
     } else {
         reuse(ctx, &target, attempts.requirement)
     };
-    if attempts.picker.policy().is_some() {
-        attempts.start_under_policy(ctx, &target);
+    if let Some(policy) = attempts.picker.policy() {
+        policy.start_attempt(&target);
+        ctx.worker.preconnect(&attempts.picker, &target, attempts.requirement);
     }
     let connected = match reused {
         Some(pooled) => {

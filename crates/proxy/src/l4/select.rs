@@ -10,7 +10,9 @@ use crate::reason::Reason;
 use crate::tables::rule::CompiledTarget;
 use crate::telemetry::SessionRecord;
 use crate::timer::Timer;
-use crate::upstream::{BalancerInput, Cluster, DatagramSocket, EndpointPicker, LocalTarget, UpstreamStream};
+use crate::upstream::{
+    BalancerInput, Cluster, DatagramSocket, EndpointPicker, LocalTarget, ProtocolRequirement, UpstreamStream,
+};
 use crate::worker::Worker;
 
 /// Selects the route by server name and then a weighted backend, and stores both in the record.
@@ -66,7 +68,7 @@ pub(crate) async fn datagrams(
 
 /// Connects to an endpoint of the backend. As for HTTP, a failure is retried once on another endpoint.
 pub(crate) async fn connect(
-    worker: &Worker,
+    worker: &Rc<Worker>,
     cluster: &Cluster,
     (client, timer): (&Client, &Timer),
     record: &mut SessionRecord,
@@ -84,6 +86,7 @@ pub(crate) async fn connect(
         match worker.pools.dial(&picker, (client.address, client.destination), timer).await {
             Ok(stream) => {
                 endpoint.target.health.connected();
+                worker.preconnect(&picker, endpoint, ProtocolRequirement::Any);
                 return Ok(stream);
             }
             Err(error) => {

@@ -60,6 +60,16 @@ impl UpstreamStream {
         }
     }
 
+    /// Whether it has data to read, or else has not been closed. Checks with the kernel.
+    pub(super) fn is_open(&self) -> bool {
+        let socket = match self {
+            UpstreamStream::Plaintext(socket) => socket,
+            UpstreamStream::Tls(stream) => stream.get_ref().0,
+            UpstreamStream::Tunnel(_) => return false,
+        };
+        matches!(socket.recv(&mut [0u8; 1], RecvFlags::PEEK), Ok(1..) | Err(rustix::io::Errno::AGAIN))
+    }
+
     /// Closes the connection, with a reset if its transport has one.
     pub(crate) fn reset(mut self) {
         match &mut self {

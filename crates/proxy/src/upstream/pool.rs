@@ -381,6 +381,9 @@ impl Pools {
         timer: &Timer,
     ) -> Result<UpstreamStream, ProxyError> {
         let endpoint = picker.endpoint().ok_or(connect::failed(Reason::NoEndpoint))?;
+        if let Some(stream) = endpoint.take_preconnected() {
+            return Ok(stream);
+        }
         let permit = endpoint.try_reserve(picker.policy().map(Rc::as_ref))?;
         let client = Some(&ClientAddresses { source, destination });
         let request = ConnectRequest { requirement: ProtocolRequirement::Any, client, permit };

@@ -1,10 +1,11 @@
-//! Preconnecting: opening HTTP connections before requests need them. Each worker does so for its own requests.
+//! Preconnecting: opening connections before requests need them. Each worker does so for its own requests.
 
 use std::rc::Rc;
 use std::time::Duration;
 
 use super::{Connected, LocalTarget, Pools, ProtocolRequirement};
 use crate::timer::Timer;
+use crate::upstream::connection::UpstreamStream;
 use crate::upstream::picker::EndpointPicker;
 use crate::upstream::policy::ConnectionPermit;
 
@@ -26,6 +27,9 @@ impl Pools {
     ) -> Vec<Preconnection> {
         let Some(request) = picker.policy() else { return Vec::new() };
         let config = request.traffic().connection.preconnect;
+        if request.traffic().connection.proxy_protocol.is_some() && endpoint.client.is_none() {
+            return Vec::new(); // the header needs a client
+        }
         let spares = |active: usize, percent: Option<u32>| {
             (active * percent.unwrap_or(0) as usize).div_ceil(100).saturating_sub(active)
         };
@@ -63,6 +67,12 @@ impl Pools {
 }
 
 impl LocalTarget {
+    /// A connection that was opened ahead for an L4 client. It may have data already: in some protocols the server is first.
+    pub(super) fn take_preconnected(&self) -> Option<UpstreamStream> {
+        let mut idle = self.idle.borrow_mut();
+        std::iter::from_fn(|| idle.pop()).map(|idle| idle.stream).find(UpstreamStream::is_open)
+    }
+
     /// How many more requests would find a connection, open or opening.
     fn spares(&self) -> usize {
         self.idle.borrow().len() + self.preconnecting.get() + self.h2_pool.free_streams()

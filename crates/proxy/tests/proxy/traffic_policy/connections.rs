@@ -147,3 +147,18 @@ fn connections_are_opened_ahead_of_demand() {
         });
     }
 }
+
+#[test]
+fn a_tcp_client_gets_a_connection_that_was_opened_ahead_and_its_greeting() {
+    let backend = Backend::scripted(|connection| {
+        connection.write(connection.number.to_string());
+        connection.read_rest();
+    });
+    let preconnect = Preconnect { per_endpoint_percent: Some(200), predictive_percent: None };
+    let policy = connecting(UpstreamConnectionOptions { preconnect, ..Default::default() });
+    let (running, _) = start_with_clock(&tcp(&[backend.address]), &policy);
+    let mut first = running.client();
+    assert_eq!(first.read_exactly(1), "0");
+    eventually(|| (backend.connections() == 2).then_some(()));
+    assert_eq!(running.client().read_exactly(1), "1");
+}
