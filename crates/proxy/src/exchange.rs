@@ -288,9 +288,10 @@ fn prepare(
     Ok(client_options::check_path(ctx, options, head)?)
 }
 
-fn start_logging(ctx: &ConnectionContext<'_>, head: &RequestHead, record: &mut Record) {
+fn start_logging(ctx: &ConnectionContext<'_>, head: &mut RequestHead, record: &mut Record) {
     if let Some(logs) = ctx.served.and_then(|served| served.logs.as_ref()) {
         record.log_context = Some(Box::new(LogContext::new(logs, head, ctx.client, ctx.worker)));
+        record.refresh_request_id(head);
     }
 }
 

@@ -68,3 +68,4 @@ pub use reason::Reason;
 pub use shared::ClusterSync;
 pub use telemetry::endpoints::{EndpointsReport, ReportedBackend, ReportedEndpoint};
 pub use upstream::orca_weight;
+pub use tls::x509_v1::x509_v1_is_valid;

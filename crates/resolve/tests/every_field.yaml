@@ -233,7 +233,7 @@ rows:
   native: "telemetry: metrics_exposition_follows_its_settings"
   envoy: "telemetry: metrics_exposition_follows_its_settings"
 - fields: [telemetry.requestID]
-  native: PC0352
+  native: "tuning: both engines use request IDs for tracing"
   envoy: "telemetry: request_ids_mark_and_decide_tracing"
 - fields: [telemetry.tracing.provider, telemetry.tracing.customTags, telemetry.tracing.spanName, telemetry.tracing.tags]
   native: "open telemetry: spans_have_the_configured_attributes"

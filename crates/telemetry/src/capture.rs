@@ -105,7 +105,7 @@ impl<C> RequestCapture<C> {
     /// Captures a request head and starts its trace. `random` supplies IDs and sampling decisions.
     pub fn new(
         plan: &Arc<CapturePlan<C>>,
-        head: &RequestHead,
+        head: &mut RequestHead,
         scheme: &str,
         server_name: Option<Arc<str>>,
         random: impl Fn() -> u64,
@@ -122,7 +122,7 @@ impl<C> RequestCapture<C> {
     pub fn apply_rule(
         &mut self,
         rule: &Arc<RuleTracer>,
-        head: &RequestHead,
+        head: &mut RequestHead,
         scheme: &str,
         random: &dyn Fn() -> u64,
     ) {
@@ -133,6 +133,9 @@ impl<C> RequestCapture<C> {
             (capture.peer, capture.fingerprints) = (self.peer, self.fingerprints.clone());
             Box::new(RuleTrace { tracer: Arc::clone(rule), capture })
         });
+        if let Ok(index) = self.plan.request.binary_search_by(|name| (**name).cmp("x-request-id")) {
+            self.store(index, head.fields.get(b"x-request-id")); // its mark may have changed
+        }
     }
 
     /// Captures the response head.

@@ -1,6 +1,7 @@
 //! Tracing: a server span for each request, with a child span for each upstream attempt.
 
 mod context;
+mod request_id;
 mod rule;
 mod tracer;
 
@@ -11,6 +12,7 @@ use portcullis_http1::RequestHead;
 
 pub(crate) use context::SpanContext;
 use context::TRACEPARENT;
+use request_id::TraceableId;
 pub(crate) use rule::RuleTrace;
 pub use rule::RuleTracer;
 pub(crate) use tracer::Tracer;
@@ -20,6 +22,8 @@ pub struct Trace {
     pub(crate) server_span: SpanContext,
     /// The client's span, if it sent one.
     parent: Option<u64>,
+    /// The request ID, before it was marked.
+    request_id: Option<TraceableId>,
     attempts: Vec<Attempt>,
     /// The overrides of the matched rule, if the request is sampled.
     pub(crate) rule: Option<Box<RuleTrace>>,

@@ -1,8 +1,9 @@
 //! ClientHello parsing: segmentation does not change the result, and the SNI equals the one that rustls reads, so
-//! that a connection is never routed by one name and terminated under another.
+//! that a connection is never routed by one name and terminated under another. Every complete message has fingerprints.
 //!
 //! The first two bytes of the input give the split positions.
 
+use portcullis_model::{ClientTlsOptions, Transport};
 use portcullis_proxy::{ClientHello, ClientHelloReader, NoClientHello};
 use rustls::server::Acceptor;
 
@@ -13,7 +14,14 @@ const MAX_MESSAGE_BYTES: usize = 0xffff;
 
 pub(crate) fn run(input: &[u8]) {
     let [a, b, input @ ..] = input else { return };
-    let whole = ClientHelloReader::default().read(input);
+    let mut reader = ClientHelloReader::default();
+    let whole = reader.read(input);
+    let options = ClientTlsOptions { ja3: true, ja4: true, ..ClientTlsOptions::default() };
+    let fingerprints = reader.fingerprints(&options, Transport::Tcp);
+    if matches!(whole, Ok(ClientHello::Whole(_))) {
+        let lengths = fingerprints.map(|found| [found.ja3, found.ja4].map(|text| text.map(|text| text.len())));
+        assert_eq!(lengths, Some([Some(32), Some(36)]));
+    }
     let cuts = [usize::from(*a), usize::from(*a) + usize::from(*b) * 8];
     assert_eq!(read_in_pieces(input, cuts), whole);
     if let Some(name) = name_for_rustls(input) {

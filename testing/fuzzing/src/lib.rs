@@ -23,6 +23,7 @@ mod load_reports;
 mod multiplexed;
 mod resolve;
 mod routing;
+mod x509_v1;
 mod yaml;
 
 /// A fuzz target.
@@ -48,6 +49,7 @@ pub const TARGETS: [Target; 13] = [
     Target { name: "multiplexed", body: multiplexed::run },
     Target { name: "resolve", body: resolve::run },
     Target { name: "routing", body: routing::run },
+    Target { name: "x509_v1", body: x509_v1::run },
     Target { name: "yaml", body: yaml::run },
 ];
 

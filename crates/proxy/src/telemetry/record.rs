@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Instant;
 
-use portcullis_http1::{RequestHead, ResponseHead, Version};
+use portcullis_http1::{Known, RequestHead, ResponseHead, Version};
 use portcullis_model::Listener;
 use portcullis_routing::Entry;
 use portcullis_telemetry::{RequestCapture, RequestEntry, RequestSummary, Trace, WorkerMetrics};
@@ -56,7 +56,7 @@ impl LogContext {
     /// Captures the request headers and starts the trace.
     pub(crate) fn new(
         plan: &Arc<PortLogs>,
-        head: &RequestHead,
+        head: &mut RequestHead,
         client: &Client,
         worker: &Worker,
     ) -> LogContext {
@@ -109,13 +109,21 @@ impl Record {
     pub(crate) fn apply_rule(
         &mut self,
         telemetry: &RuleTelemetry,
-        head: &RequestHead,
+        head: &mut RequestHead,
         client: &Client,
         worker: &Worker,
     ) {
         self.has_operators |= telemetry.has_operators;
         if let (Some(tracer), Some(log_context)) = (&telemetry.tracer, &mut self.log_context) {
             log_context.capture.apply_rule(tracer, head, client.scheme.as_str(), &|| worker.random());
+            self.refresh_request_id(head);
+        }
+    }
+
+    /// Copies the request ID again, if it is logged, because tracing may have marked it.
+    pub(crate) fn refresh_request_id(&mut self, head: &RequestHead) {
+        if let Some(id) = head.fields.known_value(Known::XRequestId).filter(|_| !self.request_id.is_empty()) {
+            id.clone_into(&mut self.request_id);
         }
     }
 

@@ -5,7 +5,9 @@
 //! signature is checked against the original bytes.
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::{CertificateError, Error, OtherError, RootCertStore};
 use rustls_pki_types::{
     AlgorithmIdentifier, CertificateDer, InvalidSignature, SignatureVerificationAlgorithm, UnixTime,
@@ -73,6 +75,17 @@ impl V1Certificate {
     }
 }
 
+/// Whether a certificate is a valid client certificate of a CA at `now`, for fuzzing. `None` if it is not X.509 v1, or the
+/// CA is malformed.
+#[must_use]
+pub fn x509_v1_is_valid(leaf: &[u8], ca: &[u8], now: Duration) -> Option<bool> {
+    let mut roots = RootCertStore::empty();
+    roots.add(ca.into()).ok()?;
+    let algorithms = default_provider().signature_verification_algorithms.all;
+    let verified = V1Certificate::parse(leaf)?.verify_client(&roots, &[], UnixTime::since_unix_epoch(now), algorithms, None);
+    Some(verified.is_ok())
+}
+
 /// Converts a webpki error. The variant decides which alert the client gets.
 fn invalid(error: webpki::Error) -> Error {
     Error::InvalidCertificate(match error {
@@ -119,11 +132,8 @@ impl SignatureVerificationAlgorithm for OverOriginal<'_> {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use base64::prelude::{BASE64_STANDARD, Engine as _};
     use portcullis_testkit::CertAndKey;
-    use rustls::crypto::aws_lc_rs::default_provider;
 
     use super::*;
 

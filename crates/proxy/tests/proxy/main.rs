@@ -30,6 +30,7 @@ mod layers;
 mod listener_filters;
 mod mirror;
 mod paths;
+mod request_ids;
 mod retry;
 mod shares;
 mod smuggling;

@@ -31,7 +31,6 @@ const ENVOY_PROCESS_FIELDS: &[&str] = &[
     "telemetry.metrics.enableRequestResponseSizesStats",
     "telemetry.metrics.enableVirtualHostStats",
     "telemetry.metrics.matches",
-    "telemetry.requestID",
 ];
 
 /// Fields that both engines support and that apply to a whole process.
@@ -39,6 +38,7 @@ const PROCESS_FIELDS: &[&str] = &[
     "filterOrder",
     "telemetry.metrics.prometheus",
     "telemetry.metrics.sinks",
+    "telemetry.requestID",
     "telemetry.tracing.clientSamplingFraction",
     "telemetry.tracing.customTags",
     "telemetry.tracing.overallSamplingFraction",

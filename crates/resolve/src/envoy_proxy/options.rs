@@ -28,8 +28,10 @@ pub(super) fn resolve(view: &View<'_>, gateway: &ObjectKey, config: &ProxyConfig
     if takes_effect("filterOrder") {
         listener_options.filter_order = filter_order::resolve(spec);
     }
-    if takes_effect("telemetry.requestID") {
+    if takes_effect("telemetry.metrics.enableGRPCStats") {
         listener_options.statistics = statistics(spec);
+    }
+    if takes_effect("telemetry.requestID") {
         listener_options.request_id = request_id(spec).unwrap_or_default();
     }
     if takes_effect("telemetry.metrics.sinks") {

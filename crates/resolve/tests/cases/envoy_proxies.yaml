@@ -91,7 +91,7 @@ given:
     mergeBackends: {}
     provider: {type: Kubernetes, kubernetes: {envoyService: {type: NodePort}}}
     shutdown: {drainTimeout: 30s}
-    telemetry: {requestID: {tracing: Pack}, tracing: {provider: {type: Zipkin, host: zipkin, port: 9411}}}
+    telemetry: {metrics: {enableGRPCStats: true}, tracing: {provider: {type: Zipkin, host: zipkin, port: 9411}}}
 expect:
   EnvoyProxy/p:
     ancestors: [{ref: tuned, Accepted: True/Accepted, Warning: True/DeprecatedField ~ spec.telemetry.tracing.provider.host}]

@@ -79,6 +79,15 @@ then:
   - given: [{EnvoyProxy: p, telemetry: {metrics: {clusterStatName: "%ROUTE_NAME%"}, healthCheckLog: {}}}]
     expect: {EnvoyProxy/p: {findings: [PC0352]}, model: {tuning: {}}}
 ---
+name: both engines use request IDs for tracing
+given:
+  - {EnvoyProxy: p, telemetry: {requestID: {tracing: Sample}}}
+  - {GatewayClass: tuned, parametersRef: {group: gateway.envoyproxy.io, kind: EnvoyProxy, namespace: default, name: p}}
+  - {Gateway: gw, gatewayClassName: tuned, listeners: [{name: web, port: 80, protocol: HTTP}]}
+expect:
+  EnvoyProxy/p: {findings: []}
+  model: {tuning: {gw/web: {requestId: {packs: false, samples: true}}}}
+---
 name: metrics go to the first backend of each sink that can be used
 engine: [envoy]
 given:

@@ -8,9 +8,10 @@ use opentelemetry_proto::tonic::trace::v1::span::SpanKind;
 use opentelemetry_proto::tonic::trace::v1::status::StatusCode;
 use opentelemetry_proto::tonic::trace::v1::{Span, Status};
 use portcullis_http1::RequestHead;
-use portcullis_model::{FormatString, Listener, Part, Reason, RuleTracing, Sampler, SpanNames, Tag, Tracing};
+use portcullis_model::{FormatString, Listener, Part, Reason, RequestIdUse, RuleTracing, Sampler, SpanNames, Tag, Tracing};
 
 use super::context::{SpanContext, TRACEPARENT};
+use super::request_id::{CLIENT_TRACE_ID, TraceableId};
 use super::{RuleTracer, Trace};
 use crate::access_log::Values;
 use crate::access_log::format::{ABSENT, render};
@@ -36,6 +37,7 @@ pub(crate) struct Tracer<C> {
     collector: Arc<Collector<C>>,
     config: Tracing,
     sampler: Option<Sampler>,
+    request_id: RequestIdUse,
     names: SpanNames,
     attributes: Vec<Attribute>,
 }
@@ -74,6 +76,7 @@ impl<C> Tracer<C> {
             names: config.span_names.clone().unwrap_or(default_names),
             config,
             sampler,
+            request_id: listener.tuning.request_id,
             attributes,
         })
     }
@@ -84,18 +87,28 @@ impl<C> Tracer<C> {
         formats.chain([&self.names.request, &self.names.attempt]).flat_map(FormatString::parts)
     }
 
-    /// Continues the request's trace, or starts a new one.
-    pub(crate) fn begin(&self, head: &RequestHead, random: impl Fn() -> u64) -> Trace {
+    /// Continues the request's trace, or starts a new one. It may mark the request's ID as traced.
+    pub(crate) fn begin(&self, head: &mut RequestHead, random: impl Fn() -> u64) -> Trace {
         let parent = head.fields.get(TRACEPARENT).and_then(SpanContext::read);
         let trace = parent
             .map_or_else(|| u128::from(random()) << 64 | u128::from(random().max(1)), |parent| parent.trace);
+        let request_id = TraceableId::of(head);
         let sampled = match (&self.sampler, parent) {
             (Some(sampler), _) => samples(sampler, trace, parent),
             (None, Some(parent)) => parent.sampled,
-            (None, None) => self.samples_by_share(None, head, &random),
+            (None, None) => self.samples_by_share(None, request_id, head, &random),
         };
         let server_span = SpanContext { trace, span: random().max(1), sampled };
-        Trace { server_span, parent: parent.map(|parent| parent.span), attempts: Vec::new(), rule: None }
+        let parent = parent.map(|parent| parent.span);
+        let trace = Trace { server_span, parent, request_id, attempts: Vec::new(), rule: None };
+        self.mark_request_id(&trace, head);
+        trace
+    }
+
+    fn mark_request_id(&self, trace: &Trace, head: &mut RequestHead) {
+        if let Some(id) = trace.request_id.filter(|_| self.request_id.packs) {
+            id.write(trace.server_span.sampled, head);
+        }
     }
 
     /// Decides again whether a new trace is sampled, if the matched rule has fractions of its own.
@@ -103,27 +116,32 @@ impl<C> Tracer<C> {
         &self,
         trace: &mut Trace,
         rule: &RuleTracer,
-        head: &RequestHead,
+        head: &mut RequestHead,
         random: impl Fn() -> u64,
     ) {
         let rule = &rule.config;
         let has_shares = rule.client_share.or(rule.random_share).or(rule.overall_share).is_some();
         if has_shares && self.sampler.is_none() && trace.parent.is_none() {
-            trace.server_span.sampled = self.samples_by_share(Some(rule), head, random);
+            trace.server_span.sampled = self.samples_by_share(Some(rule), trace.request_id, head, random);
+            self.mark_request_id(trace, head);
         }
     }
 
     fn samples_by_share(
         &self,
         rule: Option<&RuleTracing>,
+        id: Option<TraceableId>,
         head: &RequestHead,
         random: impl Fn() -> u64,
     ) -> bool {
         let client_share = rule.and_then(|rule| rule.client_share).unwrap_or(self.config.client_share);
         let random_share = rule.and_then(|rule| rule.random_share).unwrap_or(self.config.random_share);
         let overall_share = rule.and_then(|rule| rule.overall_share).unwrap_or(self.config.overall_share);
-        let is_forced = head.fields.get(b"x-client-trace-id").is_some() && client_share.samples(random());
-        (is_forced || random_share.samples(random())) && overall_share.samples(random())
+        let is_forced = head.fields.get(CLIENT_TRACE_ID).is_some() && client_share.samples(random());
+        let id = id.filter(|_| self.request_id.samples);
+        let [first, second] = id.map_or_else(|| [random(), random()], |id| id.draws);
+        let is_marked = id.is_some_and(|id| id.is_marked());
+        (is_forced || is_marked || random_share.samples(first)) && overall_share.samples(second)
     }
 
     /// Queues the spans of a finished request.

@@ -14,10 +14,11 @@ use rcgen::{
 use rustls::client::{ClientConfig, Resumption};
 use sha2::{Digest, Sha256};
 
+use super::SHORT;
 use crate::support::http3::{Http3, request};
-use crate::support::model::origin;
+use crate::support::model::{origin, tcp_route};
 use crate::support::tls::{Ca, connect};
-use crate::support::{Backend, Gateway, Rules, TestProxy, header_values};
+use crate::support::{Backend, Gateway, Rules, TestProxy, eventually, header_values};
 
 /// A CA that also revokes certificates.
 struct ClientCa(CertifiedIssuer<'static, KeyPair>);
@@ -99,11 +100,13 @@ struct Fixture {
 
 impl Fixture {
     fn new() -> Fixture {
-        let running = TestProxy::unconfigured(TestProxy::options());
+        let mut options = TestProxy::options();
+        options.limits.revoked_client_time = SHORT * 20;
+        let running = TestProxy::unconfigured(options);
         Fixture { ca: ClientCa::root(), server_ca: Ca::new(), backend: Backend::named("web"), running }
     }
 
-    fn gateway(&self, mode: ClientMode, checks: CertificateChecks) -> Gateway {
+    fn server(&self, mode: ClientMode, checks: CertificateChecks) -> Option<Arc<TlsServer>> {
         let bundle = CaBundle::parse(origin("ConfigMap", "ca"), self.ca.0.pem().as_bytes()).unwrap();
         let authorities = Arc::new(CaSet::new(vec![Arc::new(bundle)]).unwrap());
         let server = TlsServer {
@@ -111,7 +114,11 @@ impl Fixture {
             options: TlsOptions::default(),
             clients: Some(Arc::new(ClientValidation { mode, authorities, checks: Arc::new(checks) })),
         };
-        let protocol = ListenerProtocol::Http3(Some(Arc::new(server)));
+        Some(Arc::new(server))
+    }
+
+    fn gateway(&self, mode: ClientMode, checks: CertificateChecks) -> Gateway {
+        let protocol = ListenerProtocol::Http3(self.server(mode, checks));
         Gateway::new()
             .listener("a.test", protocol, Rules::new().to("/", "web"))
             .backend("web", &[self.backend.address])
@@ -269,6 +276,25 @@ fn neither_an_open_connection_nor_a_session_outlives_a_revocation() {
     assert_eq!(fixture.forwarded(config), None);
     fixture.validate(ClientMode::RequireAny, CertificateChecks::default());
     assert_eq!(anonymous.get("a.test", "/").status, 421);
+}
+
+#[test]
+fn a_tls_routes_connection_is_closed_after_a_revocation() {
+    let mut fixture = Fixture::new();
+    let client = fixture.ca.issue(2, |_| {});
+    let [before, after] = [&[][..], &[2]].map(|serials| {
+        let checks = CertificateChecks { crls: vec![fixture.ca.crl(serials, 4000)], ..CertificateChecks::default() };
+        let server = fixture.server(ClientMode::AllowValidOnly, checks);
+        let protocol = ListenerProtocol::TlsTerminate(server, vec![tcp_route(&[("web", 1)])]);
+        Gateway::new().l4_listener("a.test", protocol).backend("web", &[fixture.backend.address]).model()
+    });
+    fixture.running.apply(&before);
+    let mut open = connect(fixture.running.address(), "a.test", fixture.config("http/1.1", Some(&client))).unwrap();
+    assert_eq!(open.get("a.test", "/").status, 200);
+    fixture.running.apply(&after);
+    assert_eq!(open.read_rest(), "");
+    let ended = |line: &str| line.contains("protocol=\"tls\"") && line.ends_with("reason=\"client_certificate\"} 1");
+    eventually(|| fixture.running.metrics().lines().any(ended).then_some(()));
 }
 
 #[test]

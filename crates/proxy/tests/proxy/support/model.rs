@@ -243,6 +243,12 @@ impl Gateway {
         self
     }
 
+    /// Sets the last listener's metrics and tracing.
+    pub(crate) fn listener_options(mut self, options: portcullis_model::ListenerOptions) -> Gateway {
+        Arc::make_mut(self.listeners.last_mut().unwrap()).tuning = Arc::new(options);
+        self
+    }
+
     /// Makes the last listener log to a file in this text format.
     pub(crate) fn access_log(mut self, path: &std::path::Path, format: &str) -> Gateway {
         let log = portcullis_model::AccessLog {
