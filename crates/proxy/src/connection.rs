@@ -23,7 +23,7 @@ use crate::buffers::InBuf;
 use crate::exchange::Client;
 use crate::l4;
 use crate::limits::Limits;
-use crate::listen::proxy_protocol::{self, Header};
+use crate::listen::proxy_protocol::{self, Addresses, Header};
 use crate::listen::{OpenPort, socket_options};
 use crate::options::ProxyOptions;
 use crate::reason::Reason;
@@ -206,12 +206,12 @@ impl Connection {
                 return Err(Reason::UntrustedProxy);
             }
             match proxy_protocol::parse(input.filled()) {
-                Header::Complete { len, client } => {
+                Header::Complete { len, addresses } => {
                     input.consume(len);
-                    if let Some(client) = client {
-                        let trusted = self.worker.shared.options.trusts(client.ip());
+                    if let Some(Addresses { source, destination }) = addresses {
+                        let trusted = self.worker.shared.options.trusts(source.ip());
                         self.client =
-                            Client { peer: self.client.peer, ..self.client.with_address(client, trusted) };
+                            Client { peer: self.client.peer, destination, ..Client::new(source, trusted) };
                     }
                     return Ok(());
                 }

@@ -67,5 +67,5 @@ pub use quic::{DrainingRelays, HandoverError, HandoverState, Identity};
 pub use reason::Reason;
 pub use shared::ClusterSync;
 pub use telemetry::endpoints::{EndpointsReport, ReportedBackend, ReportedEndpoint};
-pub use upstream::orca_weight;
 pub use tls::x509_v1::x509_v1_is_valid;
+pub use upstream::orca_weight;

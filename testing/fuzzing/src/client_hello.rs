@@ -19,7 +19,8 @@ pub(crate) fn run(input: &[u8]) {
     let options = ClientTlsOptions { ja3: true, ja4: true, ..ClientTlsOptions::default() };
     let fingerprints = reader.fingerprints(&options, Transport::Tcp);
     if matches!(whole, Ok(ClientHello::Whole(_))) {
-        let lengths = fingerprints.map(|found| [found.ja3, found.ja4].map(|text| text.map(|text| text.len())));
+        let lengths =
+            fingerprints.map(|found| [found.ja3, found.ja4].map(|text| text.map(|text| text.len())));
         assert_eq!(lengths, Some([Some(32), Some(36)]));
     }
     let cuts = [usize::from(*a), usize::from(*a) + usize::from(*b) * 8];

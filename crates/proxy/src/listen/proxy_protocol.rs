@@ -19,8 +19,15 @@ pub(crate) enum Header {
     Partial,
     /// The input does not start with a valid header.
     Invalid,
-    /// A header of `len` bytes. `client` is `None` for the load balancer's own connections, such as health checks.
-    Complete { len: usize, client: Option<SocketAddr> },
+    /// A header of `len` bytes. `addresses` is `None` for the load balancer's own connections, such as health checks.
+    Complete { len: usize, addresses: Option<Addresses> },
+}
+
+/// The ends of the client's connection to the load balancer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Addresses {
+    pub(crate) source: SocketAddr,
+    pub(crate) destination: SocketAddr,
 }
 
 /// Reads a header from the beginning of a connection.
@@ -46,14 +53,14 @@ fn parse_v1(input: &[u8]) -> Header {
         return if input.len() < V1_MAX { Header::Partial } else { Header::Invalid };
     };
     let line = input.get(start.len()..end).and_then(|line| line.strip_suffix(b"\r"));
-    match line.and_then(|line| std::str::from_utf8(line).ok()).map(v1_client) {
-        Some(Some(client)) => Header::Complete { len: end + 1, client },
+    match line.and_then(|line| std::str::from_utf8(line).ok()).map(v1_addresses) {
+        Some(Some(addresses)) => Header::Complete { len: end + 1, addresses },
         _ => Header::Invalid,
     }
 }
 
 /// Parses what follows `PROXY `. The outer `None` is an error, the inner one an unknown client.
-fn v1_client(line: &str) -> Option<Option<SocketAddr>> {
+fn v1_addresses(line: &str) -> Option<Option<Addresses>> {
     let mut words = line.split(' ');
     let family = words.next()?;
     if family == "UNKNOWN" {
@@ -64,13 +71,15 @@ fn v1_client(line: &str) -> Option<Option<SocketAddr>> {
     if words.next().is_some() {
         return None;
     }
-    destination_port.parse::<u16>().ok()?;
-    let (source, _): (IpAddr, IpAddr) = match family {
+    let (source, destination): (IpAddr, IpAddr) = match family {
         "TCP4" => (source.parse::<Ipv4Addr>().ok()?.into(), destination.parse::<Ipv4Addr>().ok()?.into()),
         "TCP6" => (source.parse::<Ipv6Addr>().ok()?.into(), destination.parse::<Ipv6Addr>().ok()?.into()),
         _ => return None,
     };
-    Some(Some(SocketAddr::new(source, source_port.parse().ok()?)))
+    Some(Some(Addresses {
+        source: SocketAddr::new(source, source_port.parse().ok()?),
+        destination: SocketAddr::new(destination, destination_port.parse().ok()?),
+    }))
 }
 
 fn parse_v2(input: &[u8]) -> Header {
@@ -85,58 +94,63 @@ fn parse_v2(input: &[u8]) -> Header {
     }
     let Some(body) = rest.get(..len) else { return Header::Partial };
     let len = V2_SIGNATURE.len() + 4 + len;
+    let complete = |addresses| Header::Complete { len, addresses: Some(addresses) };
     // Commands: 0 is LOCAL, 1 is PROXY. Families: 0x11 is TCP over IPv4, 0x21 is TCP over IPv6.
     match (version_command & 0xf, family) {
-        (0, _) => Header::Complete { len, client: None },
-        (1, 0x11) => v2_client::<4>(body).map_or(Header::Invalid, |(ip, port)| Header::Complete {
-            len,
-            client: Some(SocketAddr::new(Ipv4Addr::from(ip).into(), port)),
-        }),
-        (1, 0x21) => v2_client::<16>(body).map_or(Header::Invalid, |(ip, port)| Header::Complete {
-            len,
-            client: Some(SocketAddr::new(Ipv6Addr::from(ip).into(), port)),
-        }),
-        (1, _) => Header::Complete { len, client: None },
+        (0, _) => Header::Complete { len, addresses: None },
+        (1, 0x11) => v2_addresses::<4>(body).map_or(Header::Invalid, complete),
+        (1, 0x21) => v2_addresses::<16>(body).map_or(Header::Invalid, complete),
+        (1, _) => Header::Complete { len, addresses: None },
         _ => Header::Invalid,
     }
 }
 
-/// Source address and port of an address block whose addresses have `N` bytes.
-fn v2_client<const N: usize>(body: &[u8]) -> Option<([u8; N], u16)> {
+/// Parses an address block whose addresses have `N` bytes.
+fn v2_addresses<const N: usize>(body: &[u8]) -> Option<Addresses>
+where
+    IpAddr: From<[u8; N]>,
+{
     let (source, rest) = body.split_first_chunk::<N>()?;
-    let (_destination, rest) = rest.split_first_chunk::<N>()?;
-    let (port, rest) = rest.split_first_chunk::<2>()?;
-    (rest.len() >= 2).then(|| (*source, u16::from_be_bytes(*port)))
+    let (destination, rest) = rest.split_first_chunk::<N>()?;
+    let (source_port, rest) = rest.split_first_chunk()?;
+    let address =
+        |ip: &[u8; N], port: &[u8; 2]| SocketAddr::new(IpAddr::from(*ip), u16::from_be_bytes(*port));
+    Some(Addresses {
+        source: address(source, source_port),
+        destination: address(destination, rest.first_chunk()?),
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn complete(len: usize, client: &str) -> Header {
-        Header::Complete { len, client: Some(client.parse().unwrap()) }
+    fn complete(len: usize, source: &str, destination: &str) -> Header {
+        let addresses =
+            Addresses { source: source.parse().unwrap(), destination: destination.parse().unwrap() };
+        Header::Complete { len, addresses: Some(addresses) }
     }
 
     #[test]
     fn version_1_names_the_client() {
         let text = b"PROXY TCP4 192.0.2.1 198.51.100.1 56324 443\r\nGET";
-        assert_eq!(parse(text), complete(45, "192.0.2.1:56324"));
+        assert_eq!(parse(text), complete(45, "192.0.2.1:56324", "198.51.100.1:443"));
         let text = b"PROXY TCP6 2001:db8::1 2001:db8::2 1 2\r\n";
-        assert_eq!(parse(text), complete(text.len(), "[2001:db8::1]:1"));
-        assert_eq!(parse(b"PROXY UNKNOWN ff\r\n"), Header::Complete { len: 18, client: None });
+        assert_eq!(parse(text), complete(text.len(), "[2001:db8::1]:1", "[2001:db8::2]:2"));
+        assert_eq!(parse(b"PROXY UNKNOWN ff\r\n"), Header::Complete { len: 18, addresses: None });
     }
 
     #[test]
     fn version_2_names_the_client() {
         let mut text = V2_SIGNATURE.to_vec();
         text.extend_from_slice(&[0x21, 0x11, 0, 12, 192, 0, 2, 1, 198, 51, 100, 1, 0xdc, 4, 1, 0xbb]);
-        assert_eq!(parse(&text), complete(28, "192.0.2.1:56324"));
+        assert_eq!(parse(&text), complete(28, "192.0.2.1:56324", "198.51.100.1:443"));
         for cut in 1..text.len() {
             assert_eq!(parse(&text[..cut]), Header::Partial, "{cut}");
         }
         let mut local = V2_SIGNATURE.to_vec();
         local.extend_from_slice(&[0x20, 0, 0, 0]);
-        assert_eq!(parse(&local), Header::Complete { len: 16, client: None });
+        assert_eq!(parse(&local), Header::Complete { len: 16, addresses: None });
     }
 
     #[test]

@@ -82,7 +82,13 @@ pub fn x509_v1_is_valid(leaf: &[u8], ca: &[u8], now: Duration) -> Option<bool> {
     let mut roots = RootCertStore::empty();
     roots.add(ca.into()).ok()?;
     let algorithms = default_provider().signature_verification_algorithms.all;
-    let verified = V1Certificate::parse(leaf)?.verify_client(&roots, &[], UnixTime::since_unix_epoch(now), algorithms, None);
+    let verified = V1Certificate::parse(leaf)?.verify_client(
+        &roots,
+        &[],
+        UnixTime::since_unix_epoch(now),
+        algorithms,
+        None,
+    );
     Some(verified.is_ok())
 }
 
@@ -169,6 +175,12 @@ mod tests {
         assert_eq!(verify(&leaf(), VALID_AT), Some(Ok(())));
         assert_eq!(verify(&leaf(), VALID_AT + 30 * DAY), Some(Err(CertificateError::Expired.into())));
         assert_eq!(verify(&leaf(), VALID_AT - 2 * DAY), Some(Err(CertificateError::NotValidYet.into())));
+    }
+
+    #[test]
+    fn a_v1_ca_is_valid_as_its_own_client() {
+        let ca = BASE64_STANDARD.decode(CA).unwrap();
+        assert_eq!(x509_v1_is_valid(&ca, &ca, Duration::from_secs(VALID_AT)), Some(true));
     }
 
     #[test]

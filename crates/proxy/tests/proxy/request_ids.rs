@@ -15,7 +15,11 @@ const HIGH_MARKED: &str = "80000000-0000-9000-8000-000000000000";
 fn tracing(percent: u32) -> Tracing {
     Tracing {
         collector: cluster_key("collector-h2c", UpstreamProtocol::Http2),
-        tracer: Tracer::OpenTelemetry { headers: Default::default(), attributes: Default::default(), sampler: None },
+        tracer: Tracer::OpenTelemetry {
+            headers: Default::default(),
+            attributes: Default::default(),
+            sampler: None,
+        },
         service_name: "gateway".into(),
         client_share: SamplingFraction::ALL,
         random_share: SamplingFraction::new(percent, 100).unwrap(),
@@ -38,7 +42,8 @@ fn the_id_decides_and_records_sampling_as_configured() {
         (false, false, 0, HIGH_MARKED, false, HIGH_MARKED),
     ] {
         let request_id = RequestIdUse { packs, samples };
-        let options = ListenerOptions { tracing: Some(tracing(percent)), request_id, ..ListenerOptions::default() };
+        let options =
+            ListenerOptions { tracing: Some(tracing(percent)), request_id, ..ListenerOptions::default() };
         let gateway = Gateway::to(backend.address)
             .backend("collector-h2c", &[])
             .listener_options(options)
@@ -46,7 +51,11 @@ fn the_id_decides_and_records_sampling_as_configured() {
         let request = format!("GET / HTTP/1.1\r\nHost: a\r\nX-Request-ID: {id}\r\n\r\n");
         assert_eq!(TestProxy::start(&gateway).send(&request).status, 200);
         let head = backend.head();
-        assert_eq!(header_values(&head, "traceparent")[0].ends_with("-01"), is_sampled, "{request_id:?} {id}");
+        assert_eq!(
+            header_values(&head, "traceparent")[0].ends_with("-01"),
+            is_sampled,
+            "{request_id:?} {id}"
+        );
         assert_eq!(header_values(&head, "x-request-id"), [forwarded_id], "{request_id:?} {id}");
     }
 }

@@ -39,7 +39,8 @@ impl TraceableId {
     /// Writes the ID into the head, with a mark if the request is sampled. An earlier proxy's mark is kept.
     pub(super) fn write(mut self, is_sampled: bool, head: &mut RequestHead) {
         if is_sampled && !self.is_marked() {
-            self.text[MARK] = if head.fields.get(CLIENT_TRACE_ID).is_some() { CLIENT_FORCED } else { SAMPLED };
+            self.text[MARK] =
+                if head.fields.get(CLIENT_TRACE_ID).is_some() { CLIENT_FORCED } else { SAMPLED };
         }
         head.fields.set(Known::XRequestId.name().as_bytes(), &self.text);
     }

@@ -8,7 +8,9 @@ use opentelemetry_proto::tonic::trace::v1::span::SpanKind;
 use opentelemetry_proto::tonic::trace::v1::status::StatusCode;
 use opentelemetry_proto::tonic::trace::v1::{Span, Status};
 use portcullis_http1::RequestHead;
-use portcullis_model::{FormatString, Listener, Part, Reason, RequestIdUse, RuleTracing, Sampler, SpanNames, Tag, Tracing};
+use portcullis_model::{
+    FormatString, Listener, Part, Reason, RequestIdUse, RuleTracing, Sampler, SpanNames, Tag, Tracing,
+};
 
 use super::context::{SpanContext, TRACEPARENT};
 use super::request_id::{CLIENT_TRACE_ID, TraceableId};

@@ -283,17 +283,20 @@ fn a_tls_routes_connection_is_closed_after_a_revocation() {
     let mut fixture = Fixture::new();
     let client = fixture.ca.issue(2, |_| {});
     let [before, after] = [&[][..], &[2]].map(|serials| {
-        let checks = CertificateChecks { crls: vec![fixture.ca.crl(serials, 4000)], ..CertificateChecks::default() };
+        let checks =
+            CertificateChecks { crls: vec![fixture.ca.crl(serials, 4000)], ..CertificateChecks::default() };
         let server = fixture.server(ClientMode::AllowValidOnly, checks);
         let protocol = ListenerProtocol::TlsTerminate(server, vec![tcp_route(&[("web", 1)])]);
         Gateway::new().l4_listener("a.test", protocol).backend("web", &[fixture.backend.address]).model()
     });
     fixture.running.apply(&before);
-    let mut open = connect(fixture.running.address(), "a.test", fixture.config("http/1.1", Some(&client))).unwrap();
+    let mut open =
+        connect(fixture.running.address(), "a.test", fixture.config("http/1.1", Some(&client))).unwrap();
     assert_eq!(open.get("a.test", "/").status, 200);
     fixture.running.apply(&after);
     assert_eq!(open.read_rest(), "");
-    let ended = |line: &str| line.contains("protocol=\"tls\"") && line.ends_with("reason=\"client_certificate\"} 1");
+    let ended =
+        |line: &str| line.contains("protocol=\"tls\"") && line.ends_with("reason=\"client_certificate\"} 1");
     eventually(|| fixture.running.metrics().lines().any(ended).then_some(()));
 }
 

@@ -116,6 +116,21 @@ fn a_connection_with_a_proxy_header_serves_only_that_client() {
 }
 
 #[test]
+fn a_received_proxy_header_is_passed_on_with_its_destination() {
+    let backend = Backend::scripted(|connection| {
+        let header = connection.read_until("\r\n");
+        connection.write(header);
+    });
+    let gateway = tcp(&[backend.address]).client_options(|options| {
+        options.socket.proxy_protocol = Some(portcullis_model::ProxyProtocolMode::Required)
+    });
+    let running = start(&gateway, &with_proxy_protocol(ProxyProtocolVersion::V1));
+    let (mut client, header) = (running.client(), "PROXY TCP4 192.0.2.1 192.0.2.2 1000 443\r\n");
+    client.send(header);
+    assert_eq!(client.read_until("\r\n"), header);
+}
+
+#[test]
 fn a_tcp_connection_starts_with_a_binary_proxy_header() {
     let backend = Backend::scripted(|connection| {
         let header = connection.read_bytes(28);
