@@ -213,8 +213,7 @@ impl Kind {
             UdpRoute, XBackend,
         };
         match self {
-            Self::BackendTlsPolicy => &[Service, Backend],
-            Self::XBackendTrafficPolicy => &[Service, Backend, XBackend],
+            Self::BackendTlsPolicy | Self::XBackendTrafficPolicy => &[Service, Backend, XBackend],
             Self::XTelemetryPolicy => &[Gateway],
             Self::ClientTrafficPolicy => &[Gateway, ListenerSet],
             Self::EnvoyPatchPolicy => &[Gateway, GatewayClass],

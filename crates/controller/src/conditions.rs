@@ -48,6 +48,7 @@ pub(crate) fn status_json(status: &Status) -> Value {
         Status::ListenerSet(status) => serde_json::to_value(status),
         Status::Route(status) => serde_json::to_value(status),
         Status::Policy(status) => serde_json::to_value(status),
+        Status::Backend(status) => serde_json::to_value(status),
         Status::EnvoyProxy(status) => serde_json::to_value(status),
     };
     json.unwrap_or_default()

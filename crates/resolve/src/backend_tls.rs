@@ -1,4 +1,4 @@
-//! TLS to backends, as a BackendTLSPolicy or a Backend's `spec.tls` requires it. [`policies`](crate::policies) decides
+//! TLS to backends, as a BackendTLSPolicy or the `spec.tls` of a Backend or XBackend requires it. [`policies`](crate::policies) decides
 //! which policy applies.
 //!
 //! A policy that cannot be enforced still applies: its backend then gets no traffic, and never plaintext.
@@ -7,7 +7,9 @@ mod effective;
 mod inline;
 mod policy;
 mod status;
+mod xbackend;
 
 pub(crate) use effective::BackendTls;
 pub(crate) use inline::InlineTlsOf;
 pub(crate) use status::outcome;
+pub(crate) use xbackend::XBackendTlsOf;

@@ -7,6 +7,8 @@ mod protocols;
 mod routing;
 mod services;
 mod slices;
+mod traffic_policy;
+mod xbackend;
 
 use std::sync::Arc;
 
@@ -14,11 +16,14 @@ use portcullis_api::port::PortNumber;
 use portcullis_api::references::BackendRef;
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::{
-    Cluster, ClusterKey, EndpointsKey, FailureReason, Origin, UpstreamProtocol, UpstreamTls,
+    Cluster, ClusterKey, EndpointsKey, FailureReason, Origin, SessionPersistence, TrafficPolicy,
+    UpstreamProtocol, UpstreamTls,
 };
 
 use crate::backend_tls::BackendTls;
-use crate::causes::{Cause, REF_NOT_PERMITTED, UNSUPPORTED_BACKEND_KIND};
+use crate::causes::{
+    BACKEND_NOT_FOUND, Cause, DYNAMIC_RESOLVER_MISUSED, REF_NOT_PERMITTED, UNSUPPORTED_BACKEND_KIND,
+};
 use crate::grants::{Referrer, permits};
 use crate::memo::Query;
 use crate::origin::{namespace_or, origin};
@@ -28,6 +33,20 @@ pub(crate) use external::backend_outcome;
 pub(crate) use protocols::RouteProtocol;
 pub(crate) use routing::{Routing, rate_limit_cluster, with_routing};
 pub(crate) use slices::slice_outcome;
+pub(crate) use traffic_policy::traffic_policy_outcome;
+pub(crate) use xbackend::xbackend_outcome;
+
+/// The kinds that a backendRef may name.
+const BACKEND_KINDS: [Kind; 3] = [Kind::Service, Kind::Backend, Kind::XBackend];
+
+/// A usable backend, with the settings that belong to the rules that use it rather than to its cluster.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct ResolvedBackend {
+    pub(crate) cluster: ClusterKey,
+    pub(crate) is_fallback: bool,
+    pub(crate) is_dynamic_resolver: bool,
+    pub(crate) session: Option<Arc<SessionPersistence>>,
+}
 
 /// Why a backendRef cannot be used. Its share of the traffic fails.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,7 +57,7 @@ pub(crate) struct UnresolvedBackend {
 }
 
 impl UnresolvedBackend {
-    fn new(cause: &'static Cause, message: String) -> UnresolvedBackend {
+    pub(crate) fn new(cause: &'static Cause, message: String) -> UnresolvedBackend {
         UnresolvedBackend { cause, reason: FailureReason::BackendInvalid, message: message.into() }
     }
 
@@ -48,9 +67,16 @@ impl UnresolvedBackend {
     }
 }
 
-/// Resolves a route's backendRef. Returns the referenced object, even if it does not exist, and its cluster.
-///
-/// The ReferenceGrant is checked first, so that an unpermitted reference reveals nothing about its target.
+/// The error for a Backend or XBackend that the store does not have.
+fn missing(view: &View<'_>, key: &ObjectKey) -> UnresolvedBackend {
+    let problem = if view.admission_error(key).is_some() { "is invalid" } else { "does not exist" };
+    UnresolvedBackend::new(
+        &BACKEND_NOT_FOUND,
+        format!("{} {}/{} {problem}", key.kind, key.namespace, key.name),
+    )
+}
+
+/// Resolves a filter's backendRef. Returns the referenced object, even if it does not exist, and its cluster.
 pub(crate) fn resolve(
     view: &View<'_>,
     route: &ObjectKey,
@@ -66,6 +92,26 @@ pub(crate) fn resolve_as(
     reference: &BackendRef,
     route_protocol: RouteProtocol,
 ) -> (Origin, Result<ClusterKey, UnresolvedBackend>) {
+    let (origin, resolved) = resolve_backend(view, route, reference, route_protocol);
+    // A client must not choose the host of an authorization service, a mirror or a collector.
+    let cluster = resolved.and_then(|backend| match backend.is_dynamic_resolver {
+        true => {
+            Err(UnresolvedBackend::new(&DYNAMIC_RESOLVER_MISUSED, format!("{origin} is a DynamicResolver")))
+        }
+        false => Ok(backend.cluster),
+    });
+    (origin, cluster)
+}
+
+/// Resolves a rule's backendRef. Returns the referenced object, even if it does not exist, and the backend.
+///
+/// The ReferenceGrant is checked first, so that an unpermitted reference reveals nothing about its target.
+pub(crate) fn resolve_backend(
+    view: &View<'_>,
+    route: &ObjectKey,
+    reference: &BackendRef,
+    route_protocol: RouteProtocol,
+) -> (Origin, Result<ResolvedBackend, UnresolvedBackend>) {
     let namespace = namespace_or(reference.namespace.as_ref(), &route.namespace);
     let (group, kind, name) = (reference.group.as_str(), reference.kind.as_str(), reference.name.as_str());
     let backend_origin = Origin {
@@ -78,20 +124,19 @@ pub(crate) fn resolve_as(
             format!("the reference to {kind} {namespace}/{name} is not permitted by a ReferenceGrant");
         return (backend_origin, Err(UnresolvedBackend::new(&REF_NOT_PERMITTED, message)));
     }
-    let backend_kind = Kind::of(group, kind).filter(|kind| matches!(kind, Kind::Service | Kind::Backend));
+    let backend_kind = Kind::of(group, kind).filter(|kind| BACKEND_KINDS.contains(kind));
     let Some(backend_kind) = backend_kind else {
         let message = format!("{kind} {namespace}/{name} {}", unknown_kind(group, kind));
         return (backend_origin, Err(UnresolvedBackend::new(&UNSUPPORTED_BACKEND_KIND, message)));
     };
     let object = ObjectKey::new(backend_kind, namespace, reference.name.shared());
     let port = reference.port.map(PortNumber::get);
-    (backend_origin, (*view.get(&BackendClusterKey { object, port, route_protocol })).clone())
+    (backend_origin, (*view.get(&ResolvedBackendOf { object, port, route_protocol })).clone())
 }
 
 /// Explains why a group and kind are not a backend, with a fix if they look like a supported kind.
 fn unknown_kind(group: &str, kind: &str) -> String {
-    let intended =
-        [Kind::Service, Kind::Backend].into_iter().find(|known| known.as_str().eq_ignore_ascii_case(kind));
+    let intended = BACKEND_KINDS.into_iter().find(|known| known.as_str().eq_ignore_ascii_case(kind));
     match intended {
         None => "is not a supported kind of backend".to_owned(),
         Some(intended) if intended.group() == group => format!("has a misspelt kind: write kind: {intended}"),
@@ -107,26 +152,35 @@ fn unknown_kind(group: &str, kind: &str) -> String {
     }
 }
 
-/// Query: the cluster of a backend's port for a route protocol.
+/// Query: a backend's port, resolved for a route protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct BackendClusterKey {
+struct ResolvedBackendOf {
     object: ObjectKey,
     port: Option<u16>,
     route_protocol: RouteProtocol,
 }
 
-impl Query for BackendClusterKey {
-    type Value = Result<ClusterKey, UnresolvedBackend>;
+impl Query for ResolvedBackendOf {
+    type Value = Result<ResolvedBackend, UnresolvedBackend>;
 
-    fn compute(&self, view: &View<'_>) -> Result<ClusterKey, UnresolvedBackend> {
-        let (port, protocol) = match self.object.kind {
-            Kind::Service => services::resolve(view, &self.object, self.port, self.route_protocol)?,
-            // A Backend's endpoints carry their own ports.
-            _ => (0, external::resolve(view, &self.object, self.route_protocol)?),
+    fn compute(&self, view: &View<'_>) -> Result<ResolvedBackend, UnresolvedBackend> {
+        let ResolvedBackendOf { object, port, route_protocol } = self;
+        // Only a Service has a choice of ports. The endpoints of the other kinds carry their own.
+        let (port, (protocol, session)) = match object.kind {
+            Kind::Service => {
+                let (port, protocol) = services::resolve(view, object, *port, *route_protocol)?;
+                (port, (protocol, None))
+            }
+            Kind::XBackend => (0, xbackend::resolve(view, object, *route_protocol)?),
+            _ => (0, (external::resolve(view, object, *route_protocol)?, None)),
         };
-        let endpoints =
-            EndpointsKey { origin: origin(&self.object), port, transport: self.route_protocol.transport() };
-        Ok(ClusterKey { endpoints, protocol, variant: None })
+        let endpoints = EndpointsKey { origin: origin(object), port, transport: route_protocol.transport() };
+        Ok(ResolvedBackend {
+            cluster: ClusterKey::new(endpoints, protocol),
+            is_fallback: view.backend(object).is_some_and(|backend| backend.spec.fallback == Some(true)),
+            is_dynamic_resolver: external::is_dynamic_resolver(view, object),
+            session: session.or_else(|| traffic_policy::policy_of(view, object)?.session.clone()),
+        })
     }
 }
 
@@ -147,27 +201,39 @@ impl Query for ClusterOf {
                 ..Cluster::clone(&view.get(&ClusterOf { key: plain }))
             });
         }
-        Arc::new(Cluster::new(self.key.clone(), tls(view, &self.key)))
+        let mut cluster = Cluster::new(self.key.clone(), None);
+        let Some(backend) = backend_key(&self.key.endpoints.origin) else { return Arc::new(cluster) };
+        cluster.tls = tls(view, &self.key, backend.clone());
+        cluster.is_dynamic_resolver = external::is_dynamic_resolver(view, &backend);
+        if matches!(self.key.protocol, UpstreamProtocol::Http1 | UpstreamProtocol::Http2)
+            && let Some(budget) =
+                traffic_policy::policy_of(view, &backend).and_then(|policy| policy.retry_budget)
+        {
+            cluster.policy =
+                Arc::new(TrafficPolicy { retry_budget: Some(budget), ..TrafficPolicy::default() });
+        }
+        Arc::new(cluster)
     }
 }
 
+/// The object that a plain cluster belongs to.
+fn backend_key(Origin { kind, namespace, name }: &Origin) -> Option<ObjectKey> {
+    let kind = BACKEND_KINDS.into_iter().find(|known| known.as_str() == &**kind)?;
+    Some(ObjectKey::new(kind, namespace, Arc::clone(name)))
+}
+
 /// The TLS settings of a cluster. A backend whose required TLS cannot be used never becomes a cluster.
-fn tls(view: &View<'_>, key: &ClusterKey) -> Option<Arc<UpstreamTls>> {
+fn tls(view: &View<'_>, key: &ClusterKey, backend: ObjectKey) -> Option<Arc<UpstreamTls>> {
     let ClusterKey { endpoints, protocol, .. } = key;
     if matches!(protocol, UpstreamProtocol::Tls | UpstreamProtocol::Udp) {
         return None; // backend TLS does not apply (`RouteProtocol::allows_backend_tls`)
     }
-    let Origin { kind, namespace, name } = &endpoints.origin;
-    let object = |kind| ObjectKey::new(kind, namespace, Arc::clone(name));
-    let query = match &**kind {
-        "Service" => {
-            let backend = object(Kind::Service);
-            let service = view.service(&backend)?;
-            let port = services::find_port(&service, endpoints.port, endpoints.transport)?;
-            BackendTls { port: Some(port.name.as_deref().unwrap_or_default().into()), backend }
-        }
-        "Backend" => BackendTls { backend: object(Kind::Backend), port: None },
-        _ => return None,
+    let query = if backend.kind == Kind::Service {
+        let service = view.service(&backend)?;
+        let port = services::find_port(&service, endpoints.port, endpoints.transport)?;
+        BackendTls { port: Some(port.name.as_deref().unwrap_or_default().into()), backend }
+    } else {
+        BackendTls { backend, port: None }
     };
     view.get(&query).as_ref().as_ref().and_then(|tls| tls.as_ref().ok()).cloned()
 }

@@ -236,9 +236,9 @@ causes! {
     UNSUPPORTED_EXTENSION_REF = "PC0412" Error "InvalidKind",
         "a filter of the rule refers to an unsupported kind",
         "remove the filter, or refer to a kind that this controller supports";
-    RULE_SESSION_NO_EFFECT = "PC0414" Info "",
-        "session persistence is not supported yet",
-        "no action needed";
+    SESSION_FIELD_NO_EFFECT = "PC0414" Warning "",
+        "a session persistence setting has no effect on this engine",
+        "use a cookie, or the native engine";
     RULE_NO_BACKENDS = "PC0415" Warning "",
         "the rule has no backend and responds with 500",
         "add backendRefs, or a RequestRedirect filter";
@@ -258,8 +258,8 @@ causes! {
         "a filter modifies a hop-by-hop or framing header, which has no effect",
         "remove Connection, Content-Length, Keep-Alive, Proxy-Connection, TE, Transfer-Encoding and Upgrade from the filter";
     RULE_FILTER_UNUSED_BY_REDIRECT = "PC0421" Info "",
-        "a redirecting rule sends no request to a backend, so request header modifiers and mirrors have no effect",
-        "remove RequestHeaderModifier and RequestMirror from the rule";
+        "a rule with a redirect or direct response sends no request to a backend, so its request filters have no effect",
+        "remove header modifiers, mirrors, rewrites and credential injection from the rule";
     PATTERN_BUDGET_EXCEEDED = "PC0422" Error "UnsupportedValue",
         "the regular expressions of the namespace need too much memory, so the rule responds with 500",
         "write + or * in place of large counted repetitions such as {1,1000}, here or in other routes of the namespace";
@@ -282,6 +282,43 @@ causes! {
     RATE_LIMIT_SERVICE_MISSING = "PC0455" Error "Invalid",
         "a global rate limit needs a rate limit service, so the policy's targets get no traffic",
         "run Envoy's rate limit service and give its address with --rate-limit-service, or use rateLimit.local";
+    // HTTPRouteFilters, session persistence and experimental backends.
+    ROUTE_FILTER_NOT_FOUND = "PC0470" Error "BackendNotFound",
+        "the HTTPRouteFilter does not exist, so the requests that it applies to fail",
+        "create it in the route's namespace, or correct the name in extensionRef";
+    ROUTE_FILTER_UNUSABLE = "PC0471" Error "UnsupportedValue",
+        "the HTTPRouteFilter is invalid, so the requests that it applies to fail",
+        "correct the HTTPRouteFilter as the message says";
+    ROUTE_FILTER_INVALID = "PC0472" Error "",
+        "a value or reference of the HTTPRouteFilter cannot be used",
+        "correct or remove the value named in the message";
+    ROUTE_FILTER_FIELD_IGNORED = "PC0473" Warning "",
+        "a setting of the HTTPRouteFilter has no effect",
+        "change or remove the setting named in the message";
+    SESSION_INVALID = "PC0474" Error "UnsupportedValue",
+        "the session's cookie or header cannot be used",
+        "correct the path or name in sessionPersistence";
+    DYNAMIC_RESOLVER_MISUSED = "PC0475" Error "UnsupportedValue",
+        "a DynamicResolver Backend can only be the sole backend of an HTTPRoute or GRPCRoute rule",
+        "give it a rule of its own, or use a Backend with endpoints";
+    DYNAMIC_RESOLVER_UNRESTRICTED = "PC0476" Warning "",
+        "a DynamicResolver Backend lets clients reach any host that its routes match",
+        "restrict the routes' hostnames, or require authentication";
+    FALLBACK_LIMITED = "PC0477" Warning "",
+        "the engine cannot apply session persistence or a backend's own filters to fallback backends",
+        "move the filters to the rule, remove the session persistence, or use the native engine";
+    XBACKEND_INVALID = "PC0478" Error "UnsupportedValue",
+        "the XBackend is invalid, so it gets no traffic",
+        "correct the value named in the message; for an IP address, use a Backend";
+    XBACKEND_NO_SERVICE = "PC0479" Error "BackendNotFound",
+        "the XBackend's pods are unknown, because no Service in its namespace has the same selector",
+        "create a headless Service whose selector equals endpointSelector.matchLabels; it needs no ports";
+    BACKEND_POLICY_NO_TARGET = "PC0480" Warning "TargetNotFound",
+        "a target of the XBackendTrafficPolicy does not exist",
+        "refer to a Service, Backend or XBackend in the policy's namespace";
+    BACKEND_POLICY_CONFLICTED = "PC0481" Warning "Conflicted",
+        "another XBackendTrafficPolicy takes precedence for the target, because it is older or first by name",
+        "merge the two policies";
     // Backends and grants.
     BACKEND_NOT_FOUND = "PC0501" Error "BackendNotFound",
         "the backend does not exist",
@@ -307,9 +344,9 @@ causes! {
     BACKEND_ENDPOINT_IGNORED = "PC0508" Warning "",
         "an endpoint of the backend cannot be used",
         "correct the endpoint's address and port";
-    BACKEND_FALLBACK_NO_EFFECT = "PC0509" Info "",
-        "fallback backends are not supported yet",
-        "no action needed";
+    BACKEND_FALLBACK_NO_EFFECT = "PC0509" Warning "",
+        "fallback applies to HTTPRoutes and GRPCRoutes only, so the Backend gets its share of this route's traffic",
+        "remove the Backend from the route, or give it weight 0 until it is needed";
     POLICY_INVALID = "PC0510" Error "Invalid",
         "the policy cannot be enforced, so its targets get no traffic",
         "correct or remove the value named in the message";

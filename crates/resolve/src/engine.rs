@@ -108,6 +108,10 @@ pub struct Capabilities {
     pub omits_alpn: bool,
     /// Whether it checks what a DNS name resolves to against [`Engine::upstreams`] for L4 routes, as for HTTP.
     pub checks_l4_addresses: bool,
+    /// Whether a session that is kept in a header can have an absolute timeout.
+    pub expires_header_sessions: bool,
+    /// Whether a fallback backend has its own filters, and can hold sessions.
+    pub filters_fallback_backends: bool,
     /// The supported Gateway API features, for `GatewayClass.status.supportedFeatures`.
     pub features: BTreeSet<&'static str>,
     /// The supported types of access log.
@@ -215,6 +219,8 @@ impl Capabilities {
             endpoint_names: true,
             omits_alpn: true,
             checks_l4_addresses: true,
+            expires_header_sessions: true,
+            filters_fallback_backends: true,
             features: NATIVE_FEATURES.iter().copied().collect(),
             log_subjects: BTreeSet::from([LogSubject::Everything, LogSubject::Requests]),
             envoy_log_operators: false,
@@ -237,6 +243,8 @@ impl Capabilities {
         envoy.endpoint_names = false;
         envoy.omits_alpn = false;
         envoy.checks_l4_addresses = false;
+        envoy.expires_header_sessions = false;
+        envoy.filters_fallback_backends = false;
         envoy.log_subjects.extend([LogSubject::Connections, LogSubject::Attempts]);
         envoy.envoy_log_operators = true;
         envoy.every_telemetry_format = true;

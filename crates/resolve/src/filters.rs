@@ -3,6 +3,7 @@
 //! Each filter has a module with a [`FilterDefinition`] and one line in [`Filters::resolve_one`]. What all filters have
 //! in common is checked here: that the filter is allowed where it is used, and that the engine supports it.
 
+mod combination;
 mod cors;
 pub(crate) mod extension_ref;
 pub(crate) mod external_auth;
@@ -12,16 +13,21 @@ mod redirect;
 mod url_rewrite;
 
 use std::fmt::Display;
+use std::sync::Arc;
 
 use portcullis_api::http_filter::{HttpFilter, HttpFilterType};
 use portcullis_api::{FieldPath, ObjectKey};
-use portcullis_model::{FailureReason, Filter, FilterKind, PathRewrite, Redirect};
+use portcullis_model::{
+    CookieMatch, CustomResponse, FailureReason, Filter, FilterKind, PathRewrite, Redirect,
+};
 
 use crate::backends::UnresolvedBackend;
-use crate::causes::{Cause, INCOMPATIBLE_RULE_FILTERS, UNSUPPORTED_EXTENSION_REF, UNSUPPORTED_RULE_VALUE};
+use crate::causes::{Cause, INCOMPATIBLE_RULE_FILTERS, UNSUPPORTED_RULE_VALUE};
 use crate::engine::Capabilities;
 use crate::finding::Finding;
+use crate::route_filters::RouteFilter;
 use crate::view::View;
+pub(crate) use combination::rewrite_conflict;
 
 /// Where in a route a list of filters is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,6 +50,8 @@ enum Step {
     Filter(Filter),
     /// A redirect is the rule's action and not part of its filter chain.
     Redirect(Redirect),
+    /// An HTTPRouteFilter, which may have several parts.
+    RouteFilter(Arc<RouteFilter>),
 }
 
 /// Why a filter cannot be used. The variant decides what happens to the traffic.
@@ -53,8 +61,8 @@ pub(crate) enum FilterError {
     #[error("{1}")]
     Invalid(&'static Cause, String),
     /// It refers to an object that cannot be resolved. Its requests fail.
-    #[error("{0}")]
-    Unresolved(String),
+    #[error("{1}")]
+    Unresolved(&'static Cause, String),
     /// A backend that it depends on cannot be used. Its requests fail.
     #[error("{}", .0.message)]
     RequiredBackend(UnresolvedBackend),
@@ -131,6 +139,10 @@ pub(crate) fn check_supported(
 pub(crate) struct Filters {
     pub(crate) filters: Vec<Filter>,
     pub(crate) redirect: Option<Redirect>,
+    /// The direct responses. A valid rule has at most one.
+    pub(crate) responses: Vec<CustomResponse>,
+    /// The `matches` of each HTTPRouteFilter that has any. A valid rule has at most one such filter.
+    pub(crate) cookie_matches: Vec<Vec<Vec<CookieMatch>>>,
     /// Errors that make the rule invalid.
     pub(crate) invalid: Vec<Finding>,
     /// Filters that refer to an object that cannot be resolved.
@@ -161,7 +173,10 @@ impl Filters {
             let Context { path, field, .. } = ctx;
             resolved.record(result, path, field);
         }
-        resolved.check_combination(path);
+        let conflicts = combination::conflicts(&resolved);
+        resolved
+            .invalid
+            .extend(conflicts.map(|why| Finding::new(&INCOMPATIBLE_RULE_FILTERS, path.clone(), why)));
         resolved
     }
 
@@ -190,11 +205,12 @@ impl Filters {
         match result {
             Ok(Step::Filter(filter)) => self.filters.push(filter),
             Ok(Step::Redirect(redirect)) => self.redirect = Some(redirect),
+            Ok(Step::RouteFilter(filter)) => self.add_route_filter(&filter),
             Err(FilterError::Invalid(cause, message)) => {
                 self.invalid.push(Finding::new(cause, path, message));
             }
-            Err(FilterError::Unresolved(message)) => {
-                self.unresolved.push(Finding::new(&UNSUPPORTED_EXTENSION_REF, path, message));
+            Err(FilterError::Unresolved(cause, message)) => {
+                self.unresolved.push(Finding::new(cause, path, message));
             }
             Err(FilterError::RequiredBackend(UnresolvedBackend { cause, reason, message })) => {
                 self.unavailable.push((Finding::new(cause, backend_ref(), message), reason));
@@ -205,15 +221,12 @@ impl Filters {
         }
     }
 
-    fn check_combination(&mut self, path: &FieldPath) {
-        let rewrites = self.filters.iter().any(|filter| matches!(filter, Filter::Rewrite(_)));
-        if rewrites && self.redirect.is_some() {
-            let message = "URLRewrite and RequestRedirect cannot be combined";
-            self.invalid.push(Finding::new(&INCOMPATIBLE_RULE_FILTERS, path.clone(), message));
-        }
-        if self.filters.iter().filter_map(Filter::host).count() > 1 {
-            let message = "URLRewrite and RequestHeaderModifier both set Host";
-            self.invalid.push(Finding::new(&INCOMPATIBLE_RULE_FILTERS, path.clone(), message));
+    fn add_route_filter(&mut self, filter: &RouteFilter) {
+        self.filters.extend(filter.rewrite.clone().map(Box::new).map(Filter::DynamicRewrite));
+        self.filters.extend(filter.credential.clone().map(Filter::Credential));
+        self.responses.extend(filter.response.clone());
+        if !filter.matches.is_empty() {
+            self.cookie_matches.push(filter.matches.clone());
         }
     }
 

@@ -1,5 +1,6 @@
 //! Resolves HTTPRoutes, independently of where they attach.
 
+mod backend_refs;
 pub(crate) mod matches;
 mod rules;
 mod widening;

@@ -10,7 +10,7 @@ use portcullis_model::{Failure, L4Route, Target, WeightedBackend};
 
 use crate::age::age;
 use crate::backends::{self, RouteProtocol, UnresolvedBackend};
-use crate::causes::{L4_RULE_IGNORED, L4_ZERO_WEIGHT};
+use crate::causes::{BACKEND_FALLBACK_NO_EFFECT, L4_RULE_IGNORED, L4_ZERO_WEIGHT};
 use crate::finding::Finding;
 use crate::origin::origin;
 use crate::routes::{Blocked, CommonRouteSpec, ResolvedRoute, ServedRoute};
@@ -67,9 +67,16 @@ impl Reader<'_> {
         let (mut unresolved, mut findings) = (Vec::new(), Vec::new());
         let mut backends = Vec::with_capacity(self.references.len());
         for (index, reference) in self.references.iter().enumerate() {
-            let (origin, resolved) = backends::resolve_as(self.view, self.key, reference, route_protocol);
+            let (origin, resolved) =
+                backends::resolve_backend(self.view, self.key, reference, route_protocol);
             let target = match resolved {
-                Ok(cluster) => self.failure.clone().map_or(Target::Cluster(cluster), Target::Fail),
+                Ok(backend) => {
+                    if backend.is_fallback && self.references.len() > 1 {
+                        findings
+                            .push(Finding::from_cause(&BACKEND_FALLBACK_NO_EFFECT, self.path.index(index)));
+                    }
+                    self.failure.clone().map_or(Target::Cluster(backend.cluster), Target::Fail)
+                }
                 Err(UnresolvedBackend { cause, reason, message }) => {
                     let finding = Finding::new(cause, self.path.index(index), message.clone());
                     // Only a cause with a condition reason affects ResolvedRefs.

@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use portcullis_api::backend::BackendStatus;
 use portcullis_api::envoy_proxy::EnvoyProxyStatus;
 use portcullis_api::gateway::GatewayStatus;
 use portcullis_api::gateway_class::GatewayClassStatus;
@@ -24,11 +25,13 @@ pub enum Status {
     ListenerSet(ListenerSetStatus),
     /// Of a route of any kind, with an entry for each managed parent.
     Route(RouteStatus),
-    /// Of a policy, with an entry for each managed ancestor.
+    /// Of a policy or an XBackend, with an entry for each managed ancestor.
     Policy(PolicyStatus),
     /// Of an EnvoyProxy, with an entry for each managed GatewayClass and Gateway that uses it. An entry without
     /// conditions is stale and must be removed.
     EnvoyProxy(EnvoyProxyStatus),
+    /// Of a Backend that a managed Gateway uses.
+    Backend(BackendStatus),
 }
 
 /// The status and diagnostics of an object.

@@ -34,7 +34,7 @@ use crate::outcome::Outcome;
 use crate::view::View;
 use crate::{backend_traffic, client_traffic};
 pub(crate) use ancestor_limit::{UnappliedPolicies, enforced_status};
-pub(crate) use ancestors::reference as ancestor_reference;
+pub(crate) use ancestors::{is_backend_used, reference as ancestor_reference, xbackend_status};
 pub(crate) use blocks::{PolicyBlock, blocks_on, blocks_on_listener, report_blocks};
 pub(crate) use hierarchy::{AppliedPolicy, AttachedPolicy, any_exists, listener_policies, section_policies};
 pub use ignored_fields::IgnoredField;

@@ -33,7 +33,11 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         Kind::GatewayClass => gateway_class(view, error),
         Kind::Gateway => gateway(view, error),
         Kind::ListenerSet => listener_set(view, key, error),
-        Kind::BackendTlsPolicy => {
+        Kind::XBackend => {
+            let conditions = rejection_conditions(error, &[(condition::ACCEPTED, "Invalid")]);
+            Some(Status::Policy(policies::xbackend_status(view, key, &conditions)))
+        }
+        Kind::BackendTlsPolicy | Kind::XBackendTrafficPolicy | Kind::XTelemetryPolicy => {
             let conditions = rejection_conditions(error, &[(condition::ACCEPTED, "Invalid")]);
             let status = policies::enforced_status(view, key, &conditions);
             (!status.ancestors.is_empty()).then_some(Status::Policy(status))

@@ -35,6 +35,7 @@ fn message_bytes(status: &Status) -> usize {
         |all: &[ListenerStatus]| all.iter().map(|one| bytes_in(&one.conditions)).sum::<usize>();
     match status {
         Status::GatewayClass(class) => bytes_in(&class.conditions),
+        Status::Backend(backend) => bytes_in(&backend.conditions),
         Status::Gateway(gateway) => bytes_in(&gateway.conditions) + bytes_in_listeners(&gateway.listeners),
         Status::ListenerSet(set) => bytes_in(&set.conditions) + bytes_in_listeners(&set.listeners),
         Status::Route(route) => route.parents.iter().map(|parent| bytes_in(&parent.conditions)).sum(),
@@ -69,6 +70,7 @@ fn for_each_message(status: &mut Status, mut visit: impl FnMut(&mut Arc<str>)) {
         |conditions: &mut [Condition]| conditions.iter_mut().for_each(|one| visit(&mut one.message));
     match status {
         Status::GatewayClass(class) => all(&mut class.conditions),
+        Status::Backend(backend) => all(&mut backend.conditions),
         Status::Gateway(gateway) => {
             all(&mut gateway.conditions);
             gateway.listeners.iter_mut().for_each(|listener| all(&mut listener.conditions));

@@ -11,6 +11,7 @@ use portcullis_api::gateway::Gateway;
 use portcullis_api::gateway_class::GatewayClass;
 use portcullis_api::grpc_route::GrpcRoute;
 use portcullis_api::http_route::HttpRoute;
+use portcullis_api::http_route_filter::HttpRouteFilter;
 use portcullis_api::k8s_openapi::api::certificates::v1::ClusterTrustBundle;
 use portcullis_api::k8s_openapi::api::core::v1::{ConfigMap, Namespace, Service};
 use portcullis_api::k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -18,6 +19,8 @@ use portcullis_api::listener_set::ListenerSet;
 use portcullis_api::policy::BackendTrafficPolicy;
 use portcullis_api::reference_grant::ReferenceGrant;
 use portcullis_api::secret::Secret;
+use portcullis_api::xbackend::XBackend;
+use portcullis_api::xbackend_traffic_policy::XBackendTrafficPolicy;
 use portcullis_api::{Kind, Object, ObjectKey};
 use portcullis_model::BindAddress;
 use portcullis_store::{
@@ -112,6 +115,9 @@ impl<'a> View<'a> {
         backend_tls_policy: BackendTlsPolicy;
         backend_traffic_policy: BackendTrafficPolicy;
         backend: Backend;
+        xbackend: XBackend;
+        xbackend_traffic_policy: XBackendTrafficPolicy;
+        http_route_filter: HttpRouteFilter;
         envoy_proxy: EnvoyProxy;
         service: Service;
         endpoint_slice: EndpointSlice;

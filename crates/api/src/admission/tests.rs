@@ -230,7 +230,7 @@ fn unsupported_kinds_are_distinguished_from_typos() {
     }
     assert!(unsupported_kind_message("gateway.networking.x-k8s.io/v1alpha1", "XMesh").starts_with("PC0202 "));
     assert!(
-        unsupported_kind_message("gateway.envoyproxy.io/v1alpha1", "HTTPRouteFilter").starts_with("PC0202 ")
+        unsupported_kind_message("gateway.envoyproxy.io/v1alpha1", "EnvoyGateway").starts_with("PC0202 ")
     );
     assert!(
         unsupported_kind_message("gateway.envoyproxy.io/v1alpha1", "SecurityPolcy")

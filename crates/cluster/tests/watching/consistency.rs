@@ -1,7 +1,7 @@
 //! Watches of different kinds are not ordered, but changes must still be delivered in dependency order.
 
 use crate::fake::FakeApiServer;
-use crate::objects::{class, gateway, namespace, route, service, slice};
+use crate::objects::{class, gateway, namespace, route, secret, service, slice};
 use crate::watcher::{Watcher, key};
 use portcullis_api::{Kind, Object};
 use serde_json::json;
@@ -202,6 +202,32 @@ async fn a_route_comes_no_earlier_than_the_tls_policy_of_its_new_service() {
             "BackendTLSPolicy/default/p",
             "-Ancestors(BackendTLSPolicy/default/p)",
             "HTTPRoute/default/r"
+        ]
+    );
+}
+
+/// The policy waits for its CA; meanwhile the Gateway would accept clients without a certificate.
+#[tokio::test(start_paused = true)]
+async fn a_new_gateway_comes_no_earlier_than_its_client_policy_and_that_policys_ca() {
+    let fake = FakeApiServer::new();
+    fake.serve("gateway.envoyproxy.io", "clienttrafficpolicies", &["v1alpha1"]);
+    fake.put(class());
+    let mut watcher = Watcher::synced(&fake).await;
+    fake.state().paused_watches.insert("clienttrafficpolicies".to_owned());
+    let target = json!({"group": "gateway.networking.k8s.io", "kind": "Gateway", "name": "web"});
+    fake.put(secret("ca", "b25l"));
+    fake.put(json!({"apiVersion": "gateway.envoyproxy.io/v1alpha1", "kind": "ClientTrafficPolicy",
+        "metadata": {"name": "p", "namespace": "default"},
+        "spec": {"targetRefs": [target], "tls": {"clientValidation": {"caCertificateRefs": [{"name": "ca"}]}}}}));
+    fake.put(gateway("web", 80, &[]));
+    watcher.until(|watcher| watcher.has(&key(Kind::Gateway, "web"))).await;
+    assert_eq!(
+        watcher.changes,
+        [
+            "Secret/default/ca",
+            "ClientTrafficPolicy/default/p",
+            "-Ancestors(ClientTrafficPolicy/default/p)",
+            "Gateway/default/web"
         ]
     );
 }

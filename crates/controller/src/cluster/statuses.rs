@@ -94,7 +94,11 @@ fn awaits_the_proxy(status: &Status) -> bool {
         Status::ListenerSet(status) if is_unknown(&status.conditions) => return true,
         Status::Gateway(status) => &status.listeners,
         Status::ListenerSet(status) => &status.listeners,
-        Status::GatewayClass(_) | Status::Route(_) | Status::Policy(_) | Status::EnvoyProxy(_) => {
+        Status::GatewayClass(_)
+        | Status::Route(_)
+        | Status::Policy(_)
+        | Status::EnvoyProxy(_)
+        | Status::Backend(_) => {
             return false;
         }
     };

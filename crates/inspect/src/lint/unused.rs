@@ -12,10 +12,18 @@ use super::rules::{NO_ENDPOINTS, UNUSED_BACKEND, UNUSED_CERTIFICATE, UNUSED_LIST
 /// The kinds that refer to backends.
 const ROUTES: [Kind; 5] = [Kind::HttpRoute, Kind::GrpcRoute, Kind::TlsRoute, Kind::TcpRoute, Kind::UdpRoute];
 /// The kinds that refer to certificates.
-const TLS_USERS: [Kind; 4] = [Kind::Gateway, Kind::ListenerSet, Kind::Backend, Kind::EnvoyProxy];
+const TLS_USERS: [Kind; 6] = [
+    Kind::Gateway,
+    Kind::ListenerSet,
+    Kind::Backend,
+    Kind::XBackend,
+    Kind::ClientTrafficPolicy,
+    Kind::EnvoyProxy,
+];
 
 pub(super) fn lint(store: &Store, resolved: &Resolved) -> Vec<Diagnostic> {
-    let backends = store.list(Kind::Service).chain(store.list(Kind::Backend));
+    let backends =
+        [Kind::Service, Kind::Backend, Kind::XBackend].into_iter().flat_map(|kind| store.list(kind));
     let mut found: Vec<Diagnostic> =
         backends.filter_map(|object| unused_backend(store, &object.key())).collect();
     found.extend(store.list(Kind::Secret).filter_map(|object| unused_secret(store, object)));
@@ -29,10 +37,25 @@ fn is_referred_to(store: &Store, key: &ObjectKey, by: &[Kind]) -> bool {
 }
 
 fn unused_backend(store: &Store, key: &ObjectKey) -> Option<Diagnostic> {
-    let unused = !is_referred_to(store, key, &ROUTES) && !is_referred_to(store, key, &[Kind::EnvoyProxy]);
+    let unused = !is_referred_to(store, key, &ROUTES)
+        && !is_referred_to(store, key, &[Kind::EnvoyProxy, Kind::XTelemetryPolicy])
+        && !serves_xbackend(store, key);
     unused.then(|| {
         let message = format!("no route refers to {key}");
         Diagnostic::new(&UNUSED_BACKEND, FieldPath::ROOT, message).about(key.clone())
+    })
+}
+
+/// Whether this is a Service whose selector is that of an XBackend, which takes its endpoints from it.
+fn serves_xbackend(store: &Store, key: &ObjectKey) -> bool {
+    let Some(Object::Service(service)) = store.get(key) else { return false };
+    let labels = || service.spec.iter().flat_map(|spec| spec.selector.iter().flatten());
+    store.bucket(&Bucket::in_namespace(Kind::XBackend, key.namespace.clone())).any(|object| {
+        let Object::XBackend(backend) = object else { return false };
+        backend.spec.endpoint_selector.as_ref().is_some_and(|selector| {
+            let wanted = selector.match_labels.iter().map(|(name, value)| (&**name, value.as_str()));
+            wanted.eq(labels().map(|(name, value)| (name.as_str(), value.as_str())))
+        })
     })
 }
 
@@ -56,7 +79,11 @@ fn unused_listeners(resolved: &Resolved) -> Vec<Diagnostic> {
         let listeners = match &**status {
             Status::Gateway(status) => &status.listeners,
             Status::ListenerSet(status) => &status.listeners,
-            Status::GatewayClass(_) | Status::Route(_) | Status::Policy(_) | Status::EnvoyProxy(_) => {
+            Status::GatewayClass(_)
+            | Status::Route(_)
+            | Status::Policy(_)
+            | Status::EnvoyProxy(_)
+            | Status::Backend(_) => {
                 continue;
             }
         };

@@ -7,6 +7,7 @@ use portcullis_model::UpstreamTls;
 
 use super::inline::InlineTlsOf;
 use super::policy::PolicyTlsOf;
+use super::xbackend::XBackendTlsOf;
 use crate::memo::Query;
 use crate::policies::{Target, effective_policy, mistargeted_policy};
 use crate::view::View;
@@ -29,6 +30,22 @@ impl Query for BackendTls {
         {
             return Some(inline.tls.clone().ok_or_else(|| unusable(backend)));
         }
+        let of_policy = self.of_policy(view);
+        if backend.kind != Kind::XBackend {
+            return of_policy;
+        }
+        let own = view.get(&XBackendTlsOf { backend: backend.clone() });
+        if !own.errors.is_empty() {
+            return Some(Err(unusable(backend)));
+        }
+        of_policy.transpose().map(|of_policy| own.with_policy(of_policy)).transpose()
+    }
+}
+
+impl BackendTls {
+    /// The settings of the BackendTLSPolicy that applies.
+    fn of_policy(&self, view: &View<'_>) -> <Self as Query>::Value {
+        let backend = &self.backend;
         let target = Target::new(backend.clone(), self.port.clone().filter(|port| !port.is_empty()));
         let Some(policy) = effective_policy(view, Kind::BackendTlsPolicy, target) else {
             // A policy whose targetRef is wrong may have been meant for any port, so ports without a policy get no

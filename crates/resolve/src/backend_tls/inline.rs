@@ -46,8 +46,7 @@ impl Query for InlineTlsOf {
 
     fn compute(&self, view: &View<'_>) -> Option<InlineTls> {
         let backend = view.backend(&self.backend)?;
-        let tls =
-            backend.spec.tls.as_ref().filter(|_| backend.spec.backend_type == BackendType::Endpoints)?;
+        let tls = backend.spec.tls.as_ref()?;
         let path = FieldPath::of("spec").field("tls");
         let mut reader =
             InlineTlsReader { view, key: &self.backend, path, failed: false, findings: Vec::new() };
@@ -149,6 +148,9 @@ impl InlineTlsReader<'_> {
     fn server_name(&mut self, backend: &Backend, tls: &BackendTls) -> Option<UpstreamName> {
         if let Some(sni) = &tls.sni {
             return Hostname::new(sni.as_str()).map(UpstreamName::Given);
+        }
+        if backend.spec.backend_type == BackendType::DynamicResolver {
+            return Some(UpstreamName::OfRequest);
         }
         let auto_sni = tls.auto_sni_from_endpoint_hostname == Some(true);
         if !auto_sni && !tls.insecure_skip_verify {

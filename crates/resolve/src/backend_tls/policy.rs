@@ -1,9 +1,10 @@
 //! Resolves the TLS settings of a BackendTLSPolicy.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use portcullis_api::backend_tls_policy::{
-    BackendTlsPolicySpec, BackendTlsValidation, SubjectAltName, SubjectAltNameType, WellKnownCaCertificates,
+    BackendTlsValidation, SubjectAltName, SubjectAltNameType, WellKnownCaCertificates,
 };
 use portcullis_api::references::LocalObjectRef;
 use portcullis_api::{FieldPath, ObjectKey};
@@ -45,13 +46,22 @@ impl Query for PolicyTlsOf {
 
     fn compute(&self, view: &View<'_>) -> PolicyTls {
         let Some(policy) = view.backend_tls_policy(&self.policy) else { return PolicyTls::default() };
-        let mut reader = PolicyReader { view, policy: &self.policy, resolved: PolicyTls::default() };
-        let tls = reader.read(&policy.spec);
-        let mut resolved = reader.resolved;
-        resolved.tls = tls.filter(|_| resolved.errors.is_empty()).map(Arc::new);
-        resolved
+        let path = FieldPath::of("spec").field("validation");
+        PolicyReader::resolve(view, &self.policy, &policy.spec.validation, &policy.spec.options, &path)
     }
 }
+
+/// Resolves a `validation` block that another kind has at `path`, as if it were a policy without options.
+pub(super) fn read_validation(
+    view: &View<'_>,
+    owner: &ObjectKey,
+    validation: &BackendTlsValidation,
+    path: &FieldPath,
+) -> PolicyTls {
+    PolicyReader::resolve(view, owner, validation, &Options::new(), path)
+}
+
+type Options = BTreeMap<Arc<str>, Arc<str>>;
 
 struct PolicyReader<'a> {
     view: &'a View<'a>,
@@ -60,12 +70,29 @@ struct PolicyReader<'a> {
 }
 
 impl PolicyReader<'_> {
-    fn read(&mut self, spec: &BackendTlsPolicySpec) -> Option<UpstreamTls> {
-        let path = FieldPath::of("spec").field("validation");
-        let validation = &spec.validation;
-        let trust = self.trust(validation, &path);
+    fn resolve(
+        view: &View<'_>,
+        policy: &ObjectKey,
+        validation: &BackendTlsValidation,
+        options: &Options,
+        path: &FieldPath,
+    ) -> PolicyTls {
+        let mut reader = PolicyReader { view, policy, resolved: PolicyTls::default() };
+        let tls = reader.read(validation, options, path);
+        let mut resolved = reader.resolved;
+        resolved.tls = tls.filter(|_| resolved.errors.is_empty()).map(Arc::new);
+        resolved
+    }
+
+    fn read(
+        &mut self,
+        validation: &BackendTlsValidation,
+        raw_options: &Options,
+        path: &FieldPath,
+    ) -> Option<UpstreamTls> {
+        let trust = self.trust(validation, path);
         let names = self.names(&validation.subject_alt_names, &path.field("subjectAltNames"));
-        let options = self.options(spec);
+        let options = self.options(raw_options);
         let hostname = Hostname::new(validation.hostname.as_str());
         let origin = origin(self.policy);
         Some(UpstreamTls {
@@ -74,7 +101,7 @@ impl PolicyReader<'_> {
             names,
             trust: trust?,
             options: options?,
-            inherits: tls_options::of_backend::inherited(&spec.options),
+            inherits: tls_options::of_backend::inherited(raw_options),
             alpn: None,
             identity: None,
         })
@@ -121,10 +148,10 @@ impl PolicyReader<'_> {
         read
     }
 
-    fn options(&mut self, spec: &BackendTlsPolicySpec) -> Option<portcullis_model::TlsOptions> {
+    fn options(&mut self, raw_options: &Options) -> Option<portcullis_model::TlsOptions> {
         let path = FieldPath::of("spec").field("options");
         let notes = &mut self.resolved.notes;
-        match tls_options::parse_for_backends(&spec.options, &self.view.engine().capabilities) {
+        match tls_options::parse_for_backends(raw_options, &self.view.engine().capabilities) {
             Ok(options) => {
                 for key in &options.other_vendor_keys {
                     let message =

@@ -1,14 +1,17 @@
-//! The endpoints of backends. They depend only on Services, EndpointSlices and Backends, so an endpoint change does
+//! The endpoints of backends. They depend only on the backend objects and EndpointSlices, so an endpoint change does
 //! not translate any route again.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use portcullis_api::backend::BackendEndpoint;
+use portcullis_api::intern::intern;
 use portcullis_api::k8s_openapi::api::core::v1::Service;
 use portcullis_api::k8s_openapi::api::discovery::v1::{EndpointConditions, EndpointSlice};
 use portcullis_api::{Kind, ObjectKey};
-use portcullis_model::{Endpoint, EndpointAddress, EndpointState, Endpoints, EndpointsKey, Transport};
+use portcullis_model::{
+    Endpoint, EndpointAddress, EndpointState, Endpoints, EndpointsKey, Hostname, Transport,
+};
 
 use super::hints::Distribution;
 use super::routing::{RATE_LIMIT_SERVICE, Routing};
@@ -40,6 +43,7 @@ impl Query for EndpointsOf {
             return Arc::new(Endpoints { key: self.key.clone(), endpoints: endpoints.collect() });
         }
         let mut endpoints = match &*origin.kind {
+            "XBackend" => super::xbackend::endpoints(view, &object(Kind::XBackend)),
             "Backend" => backend_endpoints(view, &object(Kind::Backend)),
             _ => Routing::of(view, &self.key).map_or_else(Vec::new, |routing| {
                 service_endpoints(view, &object(Kind::Service), &self.key, routing)
@@ -110,7 +114,18 @@ fn slice_endpoints(
         .filter(|port| port.name.as_deref().unwrap_or_default() == name)
         .filter(|port| uses_transport(port.protocol.as_deref(), transport))
         .filter_map(|port| u16::try_from(port.port?).ok().filter(|port| *port != 0));
-    let Some(number) = numbers.next() else { return Vec::new() };
+    numbers.next().map_or_else(Vec::new, |number| slice_endpoints_at(slice, service, number))
+}
+
+/// The addresses in a Service's EndpointSlices, all at one port, whichever ports the slices list.
+pub(super) fn endpoints_at_port(view: &View<'_>, key: &ObjectKey, port: u16) -> Vec<Endpoint> {
+    let Some(service) = view.service(key) else { return Vec::new() };
+    let slices = view.attached(Kind::EndpointSlice, key);
+    let slices = slices.iter().filter_map(|slice| view.endpoint_slice(slice));
+    slices.flat_map(|slice| slice_endpoints_at(&slice, &service, port)).collect()
+}
+
+fn slice_endpoints_at(slice: &EndpointSlice, service: &Service, number: u16) -> Vec<Endpoint> {
     let distribution = Distribution::of(service);
     let mut endpoints = Vec::new();
     for endpoint in slice.endpoints.iter().flatten() {
@@ -121,7 +136,7 @@ fn slice_endpoints(
             address,
             state,
             hints: hints.clone(),
-            zone: None,
+            zone: endpoint.zone.as_deref().filter(|zone| !zone.is_empty()).map(intern),
             hostname: None,
         }));
     }
@@ -169,8 +184,14 @@ fn state(conditions: Option<&EndpointConditions>) -> Option<EndpointState> {
 
 fn backend_endpoints(view: &View<'_>, key: &ObjectKey) -> Vec<Endpoint> {
     let Some(backend) = view.backend(key) else { return Vec::new() };
-    let addresses = backend.spec.endpoints.iter().filter_map(address);
-    addresses.map(Endpoint::ready).collect()
+    let endpoint = |source: &BackendEndpoint| {
+        Some(Endpoint {
+            zone: source.zone.clone().filter(|zone| !zone.is_empty()),
+            hostname: source.hostname.as_ref().and_then(|hostname| Hostname::new(hostname.as_str())),
+            ..Endpoint::ready(address(source)?)
+        })
+    };
+    backend.spec.endpoints.iter().filter_map(endpoint).collect()
 }
 
 /// The address of a Backend's endpoint. `None` if its address or port is invalid.

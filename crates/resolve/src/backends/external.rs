@@ -1,19 +1,20 @@
 //! `Backend` objects of gateway.envoyproxy.io.
 
-use portcullis_api::backend::{AppProtocol, Backend, BackendType};
-use portcullis_api::{FieldPath, ObjectKey};
+use portcullis_api::backend::{AppProtocol, Backend, BackendStatus, BackendType};
+use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{EndpointAddress, UpstreamProtocol};
 
 use super::endpoints::{address, is_address_allowed};
-use super::{RouteProtocol, UnresolvedBackend, protocols};
+use super::{RouteProtocol, UnresolvedBackend, missing, protocols};
 use crate::backend_tls::{BackendTls, InlineTlsOf};
 use crate::causes::{
-    BACKEND_ADDRESS_BLOCKED, BACKEND_ENDPOINT_IGNORED, BACKEND_FALLBACK_NO_EFFECT, BACKEND_LOOPBACK,
-    BACKEND_NOT_FOUND, BACKEND_TLS_UNUSABLE, BACKEND_WSS_NO_EFFECT, UNSUPPORTED_BACKEND_PROTOCOL,
-    UNSUPPORTED_BACKEND_TYPE,
+    BACKEND_ADDRESS_BLOCKED, BACKEND_ENDPOINT_IGNORED, BACKEND_LOOPBACK, BACKEND_TLS_INVALID,
+    BACKEND_TLS_UNUSABLE, BACKEND_WSS_NO_EFFECT, DYNAMIC_RESOLVER_MISUSED, DYNAMIC_RESOLVER_UNRESTRICTED,
+    UNSUPPORTED_BACKEND_PROTOCOL,
 };
-use crate::finding::Finding;
-use crate::outcome::Outcome;
+use crate::finding::{Conditions, Finding, condition, messages};
+use crate::outcome::{Outcome, Status};
+use crate::policies::is_backend_used;
 use crate::view::View;
 
 /// The upstream protocol of a Backend, or why it cannot be used.
@@ -24,11 +25,13 @@ pub(super) fn resolve(
 ) -> Result<UpstreamProtocol, UnresolvedBackend> {
     let name = format!("Backend {}/{}", key.namespace, key.name);
     let Some(backend) = view.backend(key) else {
-        return Err(UnresolvedBackend::new(&BACKEND_NOT_FOUND, format!("{name} does not exist")));
+        return Err(missing(view, key));
     };
-    if backend.spec.backend_type != BackendType::Endpoints {
-        let message = format!("{name} is of type {}, which is not supported", backend.spec.backend_type);
-        return Err(UnresolvedBackend::new(&UNSUPPORTED_BACKEND_TYPE, message));
+    if backend.spec.backend_type == BackendType::DynamicResolver && !route_protocol.is_http() {
+        return Err(UnresolvedBackend::new(
+            &DYNAMIC_RESOLVER_MISUSED,
+            format!("{name} is a DynamicResolver"),
+        ));
     }
     let tls = view.get(&BackendTls { backend: key.clone(), port: None });
     if route_protocol.allows_backend_tls()
@@ -36,8 +39,7 @@ pub(super) fn resolve(
     {
         return Err(UnresolvedBackend::unusable_tls(&BACKEND_TLS_UNUSABLE, why));
     }
-    let mut addresses = backend.spec.endpoints.iter().filter_map(address).peekable();
-    if addresses.peek().is_some() && addresses.all(|address| !is_address_allowed(view, &address)) {
+    if has_only_blocked_addresses(view, &backend) {
         let message = format!("{name} has only blocked addresses");
         return Err(UnresolvedBackend::new(&BACKEND_ADDRESS_BLOCKED, message));
     }
@@ -53,13 +55,19 @@ pub(super) fn resolve(
     })
 }
 
-/// The diagnostics of a Backend. We write no status: in a cluster it belongs to another controller.
+pub(super) fn is_dynamic_resolver(view: &View<'_>, key: &ObjectKey) -> bool {
+    key.kind == Kind::Backend
+        && view.backend(key).is_some_and(|backend| backend.spec.backend_type == BackendType::DynamicResolver)
+}
+
+/// The diagnostics of a Backend. It has a status only while a managed Gateway uses it, because the status does not say
+/// which controller wrote it.
 pub(crate) fn backend_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     let Some(backend) = view.backend(key) else { return Outcome::default() };
     let mut findings = Vec::new();
     let spec = FieldPath::of("spec");
-    if backend.spec.fallback == Some(true) {
-        findings.push(Finding::from_cause(&BACKEND_FALLBACK_NO_EFFECT, spec.field("fallback")));
+    if backend.spec.backend_type == BackendType::DynamicResolver {
+        findings.push(Finding::from_cause(&DYNAMIC_RESOLVER_UNRESTRICTED, spec.field("type")));
     }
     findings.extend(endpoint_findings(view, &backend, &spec.field("endpoints")));
     if backend.spec.app_protocols.contains(&AppProtocol::Wss)
@@ -70,7 +78,29 @@ pub(crate) fn backend_outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
     }
     let inline_tls = view.get(&InlineTlsOf { backend: key.clone() });
     findings.extend(inline_tls.iter().flat_map(|inline_tls| inline_tls.findings.iter().cloned()));
-    Outcome::new(key, None, &findings)
+    let status = is_backend_used(view, key).then(|| Status::Backend(status(view, &backend, &findings)));
+    Outcome::new(key, status, &findings)
+}
+
+/// A Backend is accepted unless its TLS settings cannot be used, or all of its addresses are blocked.
+fn status(view: &View<'_>, backend: &Backend, findings: &[Finding]) -> BackendStatus {
+    let is_blocked = has_only_blocked_addresses(view, backend);
+    let is_fatal = |finding: &&Finding| {
+        finding.cause == &BACKEND_TLS_INVALID || is_blocked && finding.cause == &BACKEND_ADDRESS_BLOCKED
+    };
+    let mut conditions = Conditions::for_generation(backend.metadata.generation.unwrap_or(1));
+    match messages(findings.iter().filter(is_fatal)) {
+        errors if errors.is_empty() => {
+            conditions.set_true(condition::ACCEPTED, "Accepted", "the backend is accepted")
+        }
+        errors => conditions.set_false(condition::ACCEPTED, "Invalid", errors),
+    }
+    BackendStatus { conditions: conditions.finish() }
+}
+
+fn has_only_blocked_addresses(view: &View<'_>, backend: &Backend) -> bool {
+    let mut addresses = backend.spec.endpoints.iter().filter_map(address).peekable();
+    addresses.peek().is_some() && addresses.all(|address| !is_address_allowed(view, &address))
 }
 
 fn endpoint_findings(view: &View<'_>, backend: &Backend, path: &FieldPath) -> Vec<Finding> {

@@ -2,6 +2,7 @@
 
 use portcullis_api::Kind;
 use portcullis_api::backend::AppProtocol;
+use portcullis_api::xbackend::XBackendProtocol;
 use portcullis_model::{Transport, UpstreamProtocol};
 
 /// The kind of traffic that a route carries, which limits the possible upstream protocols.
@@ -21,7 +22,7 @@ pub(crate) enum RouteProtocol {
 
 impl RouteProtocol {
     /// The protocol of a route kind. For a TLSRoute, the protocol after TLS termination.
-    pub(super) fn of(route: Kind) -> RouteProtocol {
+    pub(crate) fn of(route: Kind) -> RouteProtocol {
         match route {
             Kind::GrpcRoute => RouteProtocol::Grpc,
             Kind::TlsRoute | Kind::TcpRoute => RouteProtocol::Stream,
@@ -100,4 +101,23 @@ pub(super) fn for_backend(
         AppProtocol::Wss | AppProtocol::Other(_) => None,
     });
     usable.ok_or(first)
+}
+
+/// The upstream protocol for an XBackend's `protocol`. The error is a protocol that the route cannot use.
+pub(super) fn for_xbackend(
+    protocol: Option<&XBackendProtocol>,
+    route_protocol: RouteProtocol,
+) -> Result<UpstreamProtocol, &XBackendProtocol> {
+    use XBackendProtocol::{Grpc, H2c, Http, Http2, Http11, Mcp, Other, Tcp, Wss};
+    let Some(protocol) = protocol else { return Ok(route_protocol.default_upstream()) };
+    let upstream = match protocol {
+        // Every protocol of an XBackend runs over TCP.
+        _ if route_protocol == RouteProtocol::Datagrams => None,
+        _ if !route_protocol.is_http() => Some(route_protocol.default_upstream()),
+        Tcp | Http => Some(route_protocol.default_upstream()),
+        Http2 | H2c | Grpc => Some(UpstreamProtocol::Http2),
+        Http11 | Mcp | Wss => (route_protocol == RouteProtocol::Http).then_some(UpstreamProtocol::Http1),
+        Other(_) => None,
+    };
+    upstream.ok_or(protocol)
 }

@@ -75,10 +75,13 @@ pub(super) fn resolve(
 
 /// Whether an L4 route to the Service could reach a blocked address through a DNS name.
 fn has_unchecked_names(view: &View<'_>, service: &ObjectKey) -> bool {
+    cannot_check_l4_names(view) && *view.get(&HasFqdnSlice { service: service.clone() })
+}
+
+/// Whether some addresses are blocked, but the engine cannot check those of DNS names for L4 routes.
+pub(super) fn cannot_check_l4_names(view: &View<'_>) -> bool {
     let engine = view.engine();
-    !engine.capabilities.checks_l4_addresses
-        && !engine.upstreams.admits_every_address()
-        && *view.get(&HasFqdnSlice { service: service.clone() })
+    !engine.capabilities.checks_l4_addresses && !engine.upstreams.admits_every_address()
 }
 
 pub(super) fn is_external_name(service: &Service) -> bool {

@@ -7,28 +7,28 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use portcullis_api::duration::Duration as ApiDuration;
-use portcullis_api::http_route::{HttpBackendRef, HttpRouteRetry, HttpRouteRule, HttpRouteTimeouts};
+use portcullis_api::http_route::{HttpRouteRetry, HttpRouteRule, HttpRouteTimeouts};
 use portcullis_api::names::SectionName;
-use portcullis_api::port::PortNumber;
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{
-    self as model, Action, CallMatch, Failure, FailureReason, Filter, Forward, Match, PathMatch, Rule,
-    RuleId, Target, Timeouts, WeightedBackend,
+    self as model, Action, CallMatch, CookieMatch, Failure, FailureReason, Filter, Forward, Match, PathMatch,
+    Rule, RuleId, Timeouts, WeightedBackend,
 };
 
+use super::backend_refs::BackendReader;
 use super::matches;
 use super::widening::Widen;
-use crate::backends::{self, UnresolvedBackend};
 use crate::causes::{
-    RULE_FILTER_UNUSED_BY_REDIRECT, RULE_NO_BACKENDS, RULE_SESSION_NO_EFFECT, RULE_ZERO_WEIGHT,
+    INCOMPATIBLE_RULE_FILTERS, RULE_FILTER_UNUSED_BY_REDIRECT, RULE_NO_BACKENDS, RULE_ZERO_WEIGHT,
     UNSUPPORTED_RULE_VALUE,
 };
-use crate::filters::{Filters, Scope, may_protect, replaces_prefix};
+use crate::filters::{Filters, Scope, may_protect, replaces_prefix, rewrite_conflict};
 use crate::finding::{Finding, messages};
 use crate::grpc_routes;
 use crate::origin::origin;
 use crate::pattern_budget::PatternCompiler;
 use crate::routes::Blocked;
+use crate::sessions;
 use crate::view::View;
 
 /// Identifies one rule of an HTTPRoute or GRPCRoute.
@@ -97,15 +97,11 @@ impl RuleRef<'_> {
         let mut filters =
             Filters::resolve(view, self.route, &rule.filters, Scope::Rule, &path.field("filters"));
         resolved_rule.invalid.extend_from_slice(&filters.invalid);
-        let reader = BackendReader { view, route: self.route, path: path.field("backendRefs") };
-        let backends = reader.read(&rule.backend_refs, &mut resolved_rule);
+        let reader = BackendReader { view, route: self.route, rule, path: path.field("backendRefs") };
+        let backends = reader.read(&mut resolved_rule);
+        filters.filters.extend(self.session(view, rule, &path, &mut resolved_rule));
+        resolved_rule.check_rewrites(&filters, &backends, &matches, &path);
         resolved_rule.add_notes(rule, &filters, &path);
-        let prefix =
-            filters.replaces_prefix() || backends.iter().any(|backend| replaces_prefix(&backend.filters));
-        if prefix && !matches.iter().all(|one| matches!(one.path, PathMatch::Prefix(_))) {
-            let message = "ReplacePrefixMatch requires matches of type PathPrefix";
-            resolved_rule.invalid.push(Finding::new(&UNSUPPORTED_RULE_VALUE, path.clone(), message));
-        }
         let action = match self.blocked.and_then(|blocked| blocked.failure(rule.name.as_ref())) {
             Some(failure) => {
                 filters.filters.clear();
@@ -125,7 +121,7 @@ impl RuleRef<'_> {
             let name = rule.name.as_ref().map(SectionName::shared);
             resolved_rule.rule = Some(Arc::new(Rule {
                 id: RuleId { route: origin(self.route), index: self.index, name },
-                matches,
+                matches: with_cookies(matches, filters.cookie_matches.first()),
                 filters: filters.filters,
                 action,
                 timeouts: timeouts(rule.timeouts.as_deref()),
@@ -134,6 +130,30 @@ impl RuleRef<'_> {
             }));
         }
         resolved_rule
+    }
+
+    /// The rule's own session persistence, if it forwards requests.
+    fn session(
+        &self,
+        view: &View<'_>,
+        rule: &HttpRouteRule,
+        path: &FieldPath,
+        resolved_rule: &mut ResolvedRule,
+    ) -> Option<Filter> {
+        let source = rule.session_persistence.as_ref().filter(|_| !rule.backend_refs.is_empty())?;
+        let owner = format!(
+            "{}/{}",
+            self.route,
+            rule.name.as_ref().map_or_else(|| self.index.to_string(), ToString::to_string)
+        );
+        let session = sessions::resolve(
+            view,
+            source,
+            &owner,
+            &path.field("sessionPersistence"),
+            &mut resolved_rule.notes,
+        );
+        session.map(Filter::Session).map_err(|error| resolved_rule.invalid.push(error)).ok()
     }
 }
 
@@ -168,20 +188,45 @@ impl ResolvedRule {
     }
 
     /// Records an unusable backendRef. It affects ResolvedRefs only if its cause has a condition reason.
-    fn record_backend_error(&mut self, finding: Finding) {
+    pub(super) fn record_backend_error(&mut self, finding: Finding) {
         let list = if finding.cause.reason.is_empty() { &mut self.notes } else { &mut self.unresolved };
         list.push(finding);
     }
 
-    fn add_notes(&mut self, rule: &HttpRouteRule, filters: &Filters, path: &FieldPath) {
-        if rule.session_persistence.is_some() {
-            self.notes.push(Finding::from_cause(&RULE_SESSION_NO_EFFECT, path.field("sessionPersistence")));
+    /// Checks the rewrites of the rule and its backends against each other, and against the matches.
+    fn check_rewrites(
+        &mut self,
+        filters: &Filters,
+        backends: &[WeightedBackend],
+        matches: &[Match],
+        path: &FieldPath,
+    ) {
+        let prefix =
+            filters.replaces_prefix() || backends.iter().any(|backend| replaces_prefix(&backend.filters));
+        if prefix && !matches.iter().all(|one| matches!(one.path, PathMatch::Prefix(_))) {
+            let message = "ReplacePrefixMatch requires matches of type PathPrefix";
+            self.invalid.push(Finding::new(&UNSUPPORTED_RULE_VALUE, path.clone(), message));
         }
+        if let Some(message) =
+            backends.iter().find_map(|backend| rewrite_conflict(&filters.filters, &backend.filters))
+        {
+            self.invalid.push(Finding::new(&INCOMPATIBLE_RULE_FILTERS, path.clone(), message));
+        }
+    }
+
+    fn add_notes(&mut self, rule: &HttpRouteRule, filters: &Filters, path: &FieldPath) {
         if !self.invalid.is_empty() || !filters.unresolved.is_empty() {
             // The rule fails anyway, so the notes below would only add noise.
-        } else if filters.redirect.is_some() {
-            let needs_backend_request =
-                |filter: &Filter| matches!(filter, Filter::RequestHeaders(_) | Filter::Mirror(_));
+        } else if filters.redirect.is_some() || !filters.responses.is_empty() {
+            let needs_backend_request = |filter: &Filter| {
+                matches!(
+                    filter,
+                    Filter::RequestHeaders(_)
+                        | Filter::Mirror(_)
+                        | Filter::Credential(_)
+                        | Filter::DynamicRewrite(_)
+                )
+            };
             if filters.filters.iter().any(needs_backend_request) {
                 self.notes.push(Finding::from_cause(&RULE_FILTER_UNUSED_BY_REDIRECT, path.field("filters")));
             }
@@ -205,6 +250,8 @@ impl ResolvedRule {
             fail(500, *reason, finding.message.to_string())
         } else if let Some(redirect) = &filters.redirect {
             Action::Redirect(redirect.clone())
+        } else if let Some(response) = filters.responses.first() {
+            Action::Respond(Box::new(response.clone()))
         } else if backends.is_empty() {
             fail(500, FailureReason::NoBackends, RULE_NO_BACKENDS.rule.summary.to_owned())
         } else if backends.iter().all(|backend| backend.weight == 0) {
@@ -227,51 +274,13 @@ fn path_only_match(path: PathMatch) -> Match {
     Match { path, method: None, headers: Vec::new(), query: Vec::new(), cookies: Vec::new() }
 }
 
-struct BackendReader<'a> {
-    view: &'a View<'a>,
-    route: &'a ObjectKey,
-    path: FieldPath,
-}
-
-impl BackendReader<'_> {
-    fn read(&self, references: &[HttpBackendRef], resolved_rule: &mut ResolvedRule) -> Vec<WeightedBackend> {
-        let mut backends = Vec::with_capacity(references.len());
-        for (index, reference) in references.iter().enumerate() {
-            let path = self.path.index(index);
-            let filters = Filters::resolve(
-                self.view,
-                self.route,
-                &reference.filters,
-                Scope::Backend,
-                &path.field("filters"),
-            );
-            let (origin, resolved) = backends::resolve(self.view, self.route, &reference.into());
-            let target = match resolved {
-                Ok(cluster) if filters.unresolved.is_empty() => Target::Cluster(cluster),
-                Ok(_) => Target::Fail(Failure {
-                    status: 500,
-                    reason: FailureReason::FilterUnresolved,
-                    message: messages(&filters.unresolved).into(),
-                }),
-                Err(UnresolvedBackend { cause, reason, message }) => {
-                    resolved_rule.record_backend_error(Finding::new(cause, path, message.clone()));
-                    Target::Fail(Failure { status: 500, reason, message })
-                }
-            };
-            resolved_rule.invalid.extend(filters.invalid);
-            resolved_rule.unresolved.extend(filters.unresolved);
-            resolved_rule.notes.extend(filters.notes);
-            backends.push(WeightedBackend {
-                origin,
-                port: reference.port.map(PortNumber::get),
-                weight: reference.weight,
-                target,
-                filters: filters.filters,
-                is_fallback: false,
-            });
-        }
-        backends
-    }
+/// Each match of a rule combined with each alternative of its HTTPRouteFilter's `matches`.
+fn with_cookies(matches: Vec<Match>, alternatives: Option<&Vec<Vec<CookieMatch>>>) -> Vec<Match> {
+    let Some(alternatives) = alternatives else { return matches };
+    let combine = |one: Match| {
+        alternatives.iter().map(move |cookies| Match { cookies: cookies.clone(), ..one.clone() })
+    };
+    matches.into_iter().flat_map(combine).collect()
 }
 
 /// Source: HTTPRouteTimeouts; zero is no limit.

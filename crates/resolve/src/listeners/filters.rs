@@ -161,7 +161,7 @@ impl Reader<'_> {
                 None
             }
             // Reported by `errors`.
-            Err(FilterError::Invalid(..) | FilterError::Unresolved(_)) => None,
+            Err(FilterError::Invalid(..) | FilterError::Unresolved(..)) => None,
             Err(FilterError::RequiredBackend(backend) | FilterError::OptionalBackend(backend)) => {
                 let UnresolvedBackend { cause, message, .. } = backend;
                 let path = path.fields("externalAuth.backendRef");

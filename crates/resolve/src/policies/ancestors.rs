@@ -8,6 +8,7 @@ use std::sync::Arc;
 use portcullis_api::names::{Group, KindName, Namespace, ObjectName, SectionName};
 use portcullis_api::references::ParentRef;
 use portcullis_api::status::{Condition, ControllerName, MAX_ANCESTORS, PolicyAncestorStatus, PolicyStatus};
+use portcullis_api::xbackend::MAX_BACKEND_ANCESTORS;
 use portcullis_api::{Kind, ObjectKey};
 
 use super::Target;
@@ -57,7 +58,7 @@ impl Ancestor {
 /// parentRef's section), or else the target itself.
 pub(super) fn ancestors_of(view: &View<'_>, Target { object, section }: &Target) -> Vec<Ancestor> {
     match object.kind {
-        Kind::Service | Kind::Backend => {
+        Kind::Service | Kind::Backend | Kind::XBackend => {
             let gateways = view.get(&GatewaysUsing { backend: object.clone() });
             gateways
                 .iter()
@@ -90,11 +91,12 @@ fn route_parents(view: &View<'_>, key: &ObjectKey) -> Vec<Ancestor> {
     parents.collect()
 }
 
-/// The number of entries that other controllers leave free in a policy's status.
+/// The number of entries that other controllers leave free in the status of a policy or XBackend.
 pub(super) fn capacity(view: &View<'_>, policy: &ObjectKey) -> usize {
     let other_controllers_entries =
         view.ancestors(policy).iter().filter(|entry| !view.engine().owns(&entry.controller));
-    MAX_ANCESTORS.saturating_sub(other_controllers_entries.count())
+    let max = if policy.kind == Kind::XBackend { MAX_BACKEND_ANCESTORS } else { MAX_ANCESTORS };
+    max.saturating_sub(other_controllers_entries.count())
 }
 
 /// A status with the same conditions for each ancestor.
@@ -105,6 +107,21 @@ pub(super) fn status<'a>(
     PolicyStatus {
         ancestors: ancestors.into_iter().map(|ancestor| ancestor.status(conditions.to_vec())).collect(),
     }
+}
+
+/// The status of an XBackend, which has the shape of a policy's: the same conditions for each Gateway that uses it.
+pub(crate) fn xbackend_status(
+    view: &View<'_>,
+    backend: &ObjectKey,
+    conditions: &[Condition],
+) -> PolicyStatus {
+    let ancestors = ancestors_of(view, &Target::new(backend.clone(), None));
+    status(ancestors.iter().take(capacity(view, backend)), conditions)
+}
+
+/// Whether a managed Gateway uses a backend.
+pub(crate) fn is_backend_used(view: &View<'_>, backend: &ObjectKey) -> bool {
+    !view.get(&GatewaysUsing { backend: backend.clone() }).is_empty()
 }
 
 /// The `ancestorRef` that names a Gateway API object.

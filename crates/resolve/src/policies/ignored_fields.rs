@@ -69,7 +69,14 @@ pub(crate) const IGNORED_BY_NATIVE: &[IgnoredField] = &[
 ];
 
 /// The fields that Envoy ignores.
-pub(crate) const IGNORED_BY_ENVOY: &[IgnoredField] = &[CLIENT_IDLE_PING];
+pub(crate) const IGNORED_BY_ENVOY: &[IgnoredField] = &[
+    CLIENT_IDLE_PING,
+    IgnoredField::new(
+        Kind::XBackendTrafficPolicy,
+        "retryConstraint.minRetryRate.interval",
+        "Envoy limits concurrent retries, and returns the backend's response rather than 503 when it refuses one",
+    ),
+];
 
 /// Reports the fields of `settings`, which is at `base`, that the engine ignores in policies of a kind.
 pub(crate) fn ignored_fields(

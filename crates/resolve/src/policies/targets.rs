@@ -9,7 +9,7 @@ use std::sync::Arc;
 use portcullis_api::listener::Listener;
 use portcullis_api::names::SectionName;
 use portcullis_api::policy::PolicySpec;
-use portcullis_api::references::PolicyTargetRef;
+use portcullis_api::references::{LocalObjectRef, PolicyTargetRef};
 use portcullis_api::{Kind, Object, ObjectKey};
 
 use super::protection::Protection;
@@ -25,15 +25,22 @@ pub(crate) struct Target {
 }
 
 impl Target {
-    /// A `Backend` has no named ports, so any section of it means the whole object.
+    /// A Backend or XBackend has no named ports, so any section of it means the whole object.
     pub(crate) fn new(object: ObjectKey, section: Option<Arc<str>>) -> Target {
-        Target { section: section.filter(|_| object.kind != Kind::Backend), object }
+        Target { section: section.filter(|_| !matches!(object.kind, Kind::Backend | Kind::XBackend)), object }
     }
 
     /// The target of a reference whose group and kind name, exactly, a kind that the policy can target.
     pub(crate) fn exact(policy: &ObjectKey, reference: &PolicyTargetRef) -> Option<Target> {
         let kind = Kind::of(reference.group.as_str(), reference.kind.as_str())?;
         policy.kind.target_kinds().contains(&kind).then(|| Target::of_kind(kind, policy, reference))
+    }
+
+    /// Like [`Target::exact`], for a reference that has no section.
+    pub(crate) fn local(policy: &ObjectKey, reference: &LocalObjectRef) -> Option<Target> {
+        let kind = Kind::of(reference.group.as_str(), reference.kind.as_str())?;
+        let object = ObjectKey::new(kind, &policy.namespace, reference.name.shared());
+        policy.kind.target_kinds().contains(&kind).then(|| Target::new(object, None))
     }
 
     /// Like [`Target::exact`], but tolerates a typo in the group or kind.
@@ -82,10 +89,19 @@ impl PolicyVersion {
 /// The admitted version of a policy, then the rejected one. With files both can exist, because the last valid version
 /// is kept. A rejected version still attaches: its author wanted the targets protected.
 pub(super) fn versions(view: &View<'_>, key: &ObjectKey) -> impl Iterator<Item = PolicyVersion> + use<> {
-    let (admitted, rejected) = if key.kind == Kind::BackendTlsPolicy {
-        let admitted = view.backend_tls_policy(key).map(|policy| {
-            PolicyVersion::named(policy.spec.target_refs.iter().filter_map(|one| Target::exact(key, one)))
-        });
+    let is_of_gateway_api = !key.kind.is_envoy_gateway_policy();
+    let (admitted, rejected) = if is_of_gateway_api {
+        let local = |references: &[LocalObjectRef]| {
+            PolicyVersion::named(references.iter().filter_map(|one| Target::local(key, one)))
+        };
+        let admitted = match view.object(key) {
+            Some(Object::BackendTlsPolicy(policy)) => Some(PolicyVersion::named(
+                policy.spec.target_refs.iter().filter_map(|one| Target::exact(key, one)),
+            )),
+            Some(Object::XBackendTrafficPolicy(policy)) => Some(local(&policy.spec.target_refs)),
+            Some(Object::XTelemetryPolicy(policy)) => Some(local(&policy.spec.target_refs)),
+            _ => None,
+        };
         let rejected = view.admission_error(key).map(|rejection| {
             let targets = rejection.targets(key).into_iter();
             PolicyVersion::named(targets.map(|(object, section)| Target::new(object, section)))

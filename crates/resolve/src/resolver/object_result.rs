@@ -12,7 +12,8 @@ use crate::outcome::Outcome;
 use crate::status_size;
 use crate::view::View;
 use crate::{
-    backend_tls, backends, envoy_proxy, gateway_classes, gateways, listener_sets, policies, rejected, routes,
+    backend_tls, backends, envoy_proxy, gateway_classes, gateways, listener_sets, policies, rejected,
+    route_filters, routes,
 };
 
 /// Whether admission accepted an object.
@@ -32,7 +33,7 @@ impl Admission {
 }
 
 /// The kinds that get a status or diagnostics.
-pub(super) const REPORTED_KINDS: [Kind; 18] = [
+pub(super) const REPORTED_KINDS: [Kind; 21] = [
     Kind::GatewayClass,
     Kind::Gateway,
     Kind::ListenerSet,
@@ -43,6 +44,9 @@ pub(super) const REPORTED_KINDS: [Kind; 18] = [
     Kind::UdpRoute,
     Kind::BackendTlsPolicy,
     Kind::Backend,
+    Kind::XBackend,
+    Kind::XBackendTrafficPolicy,
+    Kind::HttpRouteFilter,
     Kind::EnvoyProxy,
     Kind::EndpointSlice,
     Kind::SecurityPolicy,
@@ -92,6 +96,9 @@ fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         Kind::ListenerSet => listener_sets::outcome(view, key),
         Kind::BackendTlsPolicy => backend_tls::outcome(view, key),
         Kind::Backend => backends::backend_outcome(view, key),
+        Kind::XBackend => backends::xbackend_outcome(view, key),
+        Kind::XBackendTrafficPolicy => backends::traffic_policy_outcome(view, key),
+        Kind::HttpRouteFilter => route_filters::outcome(view, key),
         Kind::EnvoyProxy => envoy_proxy::outcome(view, key),
         Kind::EndpointSlice => backends::slice_outcome(view, key),
         kind if kind.is_envoy_gateway_policy() => policies::outcome(view, key),

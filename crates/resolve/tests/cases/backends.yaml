@@ -26,12 +26,10 @@ given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {HTTPRoute: unknown, parentRefs: [{name: gw}], rules: [{backendRefs: [{group: unknownkind.example.com, kind: NonExistent, name: app, port: 80}]}]}
   - {HTTPRoute: import, parentRefs: [{name: gw}], rules: [{backendRefs: [{group: multicluster.x-k8s.io, kind: ServiceImport, name: app, port: 80}]}]}
-  - {HTTPRoute: xbackend, parentRefs: [{name: gw}], rules: [{backendRefs: [{group: gateway.networking.x-k8s.io, kind: XBackend, name: app}]}]}
 expect:
   HTTPRoute/unknown: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: False/InvalidKind}]}
   HTTPRoute/import: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: False/InvalidKind}]}
-  HTTPRoute/xbackend: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: False/InvalidKind}]}
-  model: {rules: {unknown: ["500 backend_invalid 1"], import: ["500 backend_invalid 1"], xbackend: ["500 backend_invalid 1"]}}
+  model: {rules: {unknown: ["500 backend_invalid 1"], import: ["500 backend_invalid 1"]}}
 ---
 name: a Service of another namespace without grant is RefNotPermitted, with the same message whether or not it exists
 given:
@@ -332,7 +330,7 @@ expect:
   HTTPRoute/missing: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: False/BackendNotFound}]}
   model: {rules: {r: [out 1], named: [named 1], missing: ["500 backend_invalid 1"]}, endpoints: {out: ["10.2.0.1:3000", "10.2.0.2:3001"], named: ["api.test:8080"]}}
 ---
-name: a Backend's loopback endpoints, missing ports and fallback are reported, and nothing else
+name: a Backend's loopback endpoints and missing ports are reported, and nothing else
 given:
   - Backend: local
     endpoints: [{ip: {address: 127.0.0.1, port: 3000}}, {ip: {address: 10.2.0.1, port: 3000}}, {ip: {address: 127.0.0.2, port: 1}}]
@@ -344,7 +342,7 @@ expect:
   Backend/local: {status: none, findings: [PC0507]}
   Backend/portless: {status: none, findings: [PC0508]}
   Backend/named: {status: none, findings: [PC0508]}
-  Backend/spare: {status: none, findings: [PC0509]}
+  Backend/spare: {status: none, findings: []}
   Backend/plain: {status: none, findings: []}
 ---
 name: a Backend may use WebSocket or h2c; other protocols are UnsupportedProtocol
@@ -407,7 +405,7 @@ given:
 expect:
   HTTPRoute/r: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: True/ResolvedRefs}]}
   GRPCRoute/g: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: True/ResolvedRefs}]}
-  Backend/chat: {status: none, findings: [PC0521]}
+  Backend/chat: {Accepted: True/Accepted, findings: [PC0521]}
 ---
 name: a reference with the wrong group or a misspelt kind gets a suggestion
 given:

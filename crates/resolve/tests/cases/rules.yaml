@@ -97,15 +97,6 @@ expect:
   HTTPRoute/r: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: True/ResolvedRefs}]}
   model: {rules: {r: ["app:80 1"]}, filters: {r: [["auth by auth, sees [cookie] and 0 bytes, by gRPC over Http2"]]}}
 ---
-name: session persistence has no effect yet, which weakens nothing, and a finding says so
-given:
-  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
-  - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}
-  - {HTTPRoute: session, parentRefs: [{name: gw}], rules: [{sessionPersistence: {type: Cookie, cookie: {name: s}}, backendRefs: [{name: app, port: 80}]}]}
-expect:
-  HTTPRoute/session: {parents: [{ref: gw, Accepted: True/Accepted}], findings: [PC0414]}
-  model: {rules: {session: ["app:80 1"]}}
----
 name: redirects with 301, 302, 303, 307, 308, and their parts (HTTPRequestRedirectFilter)
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}

@@ -103,7 +103,7 @@ fn unexpected(resolved: &Resolved, expected: &Value) -> Vec<String> {
         .collect();
     let output = resolved.statuses.iter().filter(|(key, status)| {
         let empty = match &***status {
-            Status::GatewayClass(_) => true,
+            Status::GatewayClass(_) | Status::Backend(_) => true,
             Status::Route(status) => status.parents.is_empty(),
             Status::Policy(status) => status.ancestors.is_empty(),
             Status::EnvoyProxy(status) => status.ancestors.is_empty(),

@@ -15,8 +15,9 @@ pub(crate) fn violations(resolved: &Resolved, store: &Store) -> Vec<String> {
         let generation = store.get(key).and_then(|object| object.metadata().generation).unwrap_or(1);
         for (part, conditions, required_types) in parts(status) {
             let mut report = |what: String| violations.push(format!("{key} {part}: {what}"));
-            // Rejected and unenforced objects have no ResolvedRefs.
-            let needs_all_conditions = store.get(key).is_some() && !key.kind.is_envoy_gateway_policy();
+            // Rejected objects and most policies have no ResolvedRefs.
+            let needs_all_conditions = store.get(key).is_some()
+                && (!key.kind.is_policy() || key.kind == portcullis_api::Kind::BackendTlsPolicy);
             for condition_type in
                 required_types.iter().filter(|name| needs_all_conditions || **name == "Accepted")
             {
@@ -107,6 +108,7 @@ fn parts(status: &Status) -> Vec<Part<'_>> {
         Status::ListenerSet(status) => {
             (("set".into(), &status.conditions, &["Accepted", "Programmed"]), Some(&status.listeners))
         }
+        Status::Backend(status) => (("backend".into(), &status.conditions, &["Accepted"]), None),
         Status::Route(status) => {
             let parents = status.parents.iter();
             return parents.map(|one| (one.parent_ref.name.to_string(), &*one.conditions, ROUTE)).collect();

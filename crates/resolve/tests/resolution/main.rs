@@ -36,6 +36,7 @@ mod policy_fields;
 #[cfg(test)]
 mod reached;
 #[cfg(test)]
+mod route_filter_effects;
 mod served;
 #[cfg(test)]
 mod sharing;

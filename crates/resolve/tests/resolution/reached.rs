@@ -59,6 +59,7 @@ impl Coverage {
         for (key, status) in &resolved.statuses {
             match &**status {
                 Status::GatewayClass(status) => self.conditions("GatewayClass", &status.conditions),
+                Status::Backend(status) => self.conditions("Backend", &status.conditions),
                 Status::Gateway(status) => {
                     self.conditions("Gateway", &status.conditions);
                     for listener in &status.listeners {

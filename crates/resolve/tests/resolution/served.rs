@@ -12,7 +12,7 @@ use portcullis_model::{
 use serde_json::{Map, Value, json};
 
 use super::expect::expect_equal;
-use super::{policy_effects, tuned};
+use super::{policy_effects, route_filter_effects, tuned};
 
 /// The parts of the model of which cases list only some entries.
 const PARTIAL_PARTS: [&str; 3] = ["options", "tuning", "backend options"];
@@ -29,6 +29,10 @@ pub(crate) fn check(expected: &Value, model: &Model, failures: &mut Vec<String>)
             "hostnames" => hostnames(model),
             "matches" => matches(model),
             "filters" => filters(model),
+            "backend filters" => route_filter_effects::backend_filters(model),
+            "responses" => route_filter_effects::responses(model),
+            "backend settings" => route_filter_effects::backend_settings(model),
+            "endpoint details" => route_filter_effects::endpoint_details(model),
             "listener filters" => listener_filters(model),
             "timeouts" => timeouts(model),
             "retries" => retries(model),
@@ -173,6 +177,9 @@ fn one_match(one: &Match) -> String {
     for parameter in &one.query {
         add(format!("query:{}{}", parameter.name, value(&parameter.value)));
     }
+    for cookie in &one.cookies {
+        add(format!("cookie:{}{}", cookie.name, value(&cookie.value)));
+    }
     text
 }
 
@@ -191,7 +198,7 @@ fn filters(model: &Model) -> Map<String, Value> {
     })
 }
 
-fn filter(filter: &Filter) -> String {
+pub(super) fn filter(filter: &Filter) -> String {
     match filter {
         Filter::RequestHeaders(headers) => format!("request headers {}", modifier(headers)),
         Filter::ResponseHeaders(headers) => format!("response headers {}", modifier(headers)),
@@ -205,13 +212,13 @@ fn filter(filter: &Filter) -> String {
         Filter::Compression(compression) => format!("compress {:?}", compression.compressors),
         Filter::ResponseOverride(_)
         | Filter::Fault(_)
-        | Filter::Session(_)
         | Filter::RequestBuffer(_)
         | Filter::LocalRateLimit(_)
         | Filter::GlobalRateLimit(_)
-        | Filter::BandwidthLimit(_)
-        | Filter::Credential(_)
-        | Filter::DynamicRewrite(_) => filter.kind().to_string(),
+        | Filter::BandwidthLimit(_) => filter.kind().to_string(),
+        Filter::Session(session) => route_filter_effects::session(session),
+        Filter::Credential(injection) => route_filter_effects::credential(injection),
+        Filter::DynamicRewrite(rewrite) => route_filter_effects::rewrite(rewrite),
         Filter::Mirror(Mirror { cluster, share, .. }) => {
             let MirrorShare { numerator, denominator } = share;
             format!("mirror {numerator}/{denominator} to {}", cluster.endpoints.origin.name)
@@ -381,7 +388,8 @@ fn backends(backends: &[WeightedBackend]) -> String {
                 UpstreamProtocol::Http2 => " http2",
                 _ => "",
             };
-            format!("{}{protocol} {}", named_backend(&key.endpoints), backend.weight)
+            let fallback = if backend.is_fallback { " fallback" } else { "" };
+            format!("{}{protocol}{fallback} {}", named_backend(&key.endpoints), backend.weight)
         }
         portcullis_model::Target::Fail(failure) => {
             format!("{} {} {}", failure.status, failure.reason.as_str(), backend.weight)

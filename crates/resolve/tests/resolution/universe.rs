@@ -3,6 +3,7 @@
 //! An edit is an object's name and a list of picks. A pick of 0, or a missing one, selects the simplest option, so
 //! that a failure shrinks to simple objects.
 
+mod extensions;
 mod gateways;
 mod others;
 mod policies;
@@ -94,6 +95,14 @@ const SUBJECTS: &[Subject] = &[
     Subject { key: "BackendTrafficPolicy/wide", make: policies::on_listeners, weight: 5 },
     Subject { key: "BackendTrafficPolicy/own", make: policies::on_routes, weight: 5 },
     Subject { key: "BackendTrafficPolicy/more", make: policies::on_routes, weight: 3 },
+    Subject { key: "HTTPRoute/x", make: extensions::http_route, weight: 5 },
+    Subject { key: "TCPRoute/x", make: extensions::tcp_route, weight: 1 },
+    Subject { key: "Backend/spare", make: extensions::spare_backend, weight: 1 },
+    Subject { key: "HTTPRouteFilter/f", make: extensions::route_filter, weight: 2 },
+    Subject { key: "XBackend/xb", make: extensions::xbackend, weight: 2 },
+    Subject { key: "Service/pods", make: extensions::selecting_service, weight: 1 },
+    Subject { key: "XBackendTrafficPolicy/one", make: extensions::backend_policy, weight: 1 },
+    Subject { key: "XBackendTrafficPolicy/two", make: extensions::backend_policy, weight: 1 },
     Subject { key: "HTTPRoute/s", make: policies::rejected_route, weight: 1 },
     Subject { key: "ListenerSet/b", make: policies::rejected_set, weight: 1 },
     Subject { key: "report", make: others::report, weight: 4 },
@@ -120,6 +129,7 @@ pub(crate) fn initial_objects() -> Vec<Change> {
         "Service/app",
         "Secret/cert",
         "Backend/ext",
+        "Backend/spare",
         "GatewayClass/vendor",
     ];
     for subject in SUBJECTS.iter().filter(|subject| plain.contains(&subject.key)) {

@@ -65,9 +65,23 @@ fn a_policy_keeps_the_targets_that_can_be_read() {
     assert_eq!(targets(Kind::SecurityPolicy, json!({"targetRefz": admin})), ["HTTPRoute/default/admin -"]);
     assert_eq!(
         targets(Kind::BackendTlsPolicy, json!({"targetRef": {"name": "app", "sectionName": "https"}})),
-        ["Service/default/app https", "Backend/default/app https"]
+        ["Service/default/app https", "Backend/default/app https", "XBackend/default/app https"]
     );
     assert_eq!(targets(Kind::SecurityPolicy, json!({"targetRefs": [{"kind": "Gateway"}]})), [""; 0]);
+}
+
+#[test]
+fn a_traffic_policy_keeps_its_targets_and_no_settings() {
+    let target = json!({"group": "gateway.networking.k8s.io", "kind": "Gateway", "name": "web"});
+    let written = json!({"spec": {"targetRefs": [target], "timeout": {"http": 5}}});
+    for kind in [Kind::BackendTrafficPolicy, Kind::ClientTrafficPolicy] {
+        let spec = match salvage(&key(kind), &written) {
+            Some(Object::BackendTrafficPolicy(policy)) => json!(policy.spec),
+            Some(Object::ClientTrafficPolicy(policy)) => json!(policy.spec),
+            other => panic!("{kind} is salvaged as {other:?}"),
+        };
+        assert_eq!(spec, json!({"targetRefs": [target]}), "{kind}");
+    }
 }
 
 #[test]

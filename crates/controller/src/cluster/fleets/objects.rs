@@ -27,8 +27,14 @@ use crate::reconciler::Reconciler;
 /// The kinds that determine which fleets exist and how they are deployed.
 const FLEET_KINDS: [Kind; 4] = [Kind::Gateway, Kind::GatewayClass, Kind::ListenerSet, Kind::EnvoyProxy];
 /// The kinds that determine metric sinks, which are part of Envoy's bootstrap.
-const METRIC_SINK_KINDS: [Kind; 5] =
-    [Kind::Service, Kind::Backend, Kind::ReferenceGrant, Kind::BackendTlsPolicy, Kind::ConfigMap];
+const METRIC_SINK_KINDS: [Kind; 6] = [
+    Kind::Service,
+    Kind::Backend,
+    Kind::XBackend,
+    Kind::ReferenceGrant,
+    Kind::BackendTlsPolicy,
+    Kind::ConfigMap,
+];
 
 /// Keeps the objects of all fleets up to date.
 pub(in crate::cluster) struct FleetObjects {

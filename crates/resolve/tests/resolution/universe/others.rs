@@ -201,7 +201,7 @@ pub(super) fn envoy_proxy(name: &'static str, picks: &mut Picks<'_>) -> Value {
         ),
         (5, "concurrency", json!([2])),
         (5, "mergeBackends", json!([{}])),
-        (6, "mergeGateways", json!([true])),
+        (3, "mergeGateways", json!([true])),
         (4, "routingType", json!(["Pod", "Service"])),
         (3, "telemetry", telemetry()),
     ] {

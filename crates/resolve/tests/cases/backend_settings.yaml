@@ -1,0 +1,82 @@
+# The status, endpoint details, fallback and dynamic resolution of Backends.
+name: a Backend has a status while a Gateway uses it
+given:
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {Backend: good, endpoints: [{ip: {address: 10.2.0.1, port: 80}}]}
+  - {Backend: bad, endpoints: [{ip: {address: 10.2.0.1, port: 80}}], tls: {sni: a.test, caCertificateRefs: [{group: "", kind: ConfigMap, name: missing}]}}
+  - {HTTPRoute: r, parentRefs: [{name: gw}], rules: [{backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: good}, {group: gateway.envoyproxy.io, kind: Backend, name: bad}]}]}
+expect:
+  Backend/good: {Accepted: True/Accepted}
+  Backend/bad: {Accepted: False/Invalid ~ no CA certificate}
+then:
+  - remove: [HTTPRoute/r]
+    expect: {Backend/good: {status: none}}
+---
+name: endpoints have the zones of their Backend or EndpointSlice, and a Backend's hostnames
+given:
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {Backend: ext, endpoints: [{ip: {address: 10.2.0.1, port: 80}, zone: a, hostname: one.test}, {ip: {address: 10.2.0.2, port: 80}}]}
+  - {Service: app, ports: [80]}
+  - {EndpointSlice: app-1, labels: {kubernetes.io/service-name: app}, addressType: IPv4, ports: [{port: 80}], endpoints: [{addresses: [10.1.0.1], zone: b}]}
+  - {HTTPRoute: r, parentRefs: [{name: gw}], rules: [{backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: ext}, {name: app, port: 80}]}]}
+expect:
+  model: {endpoint details: {ext: ["10.2.0.1:80 in a named one.test", "10.2.0.2:80"], "app:80": ["10.1.0.1:80 in b"]}}
+---
+name: a Backend is a fallback only beside another backend, and only for requests
+given:
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}, {name: raw, port: 90, protocol: TCP}]}
+  - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}
+  - {Backend: spare, fallback: true, endpoints: [{ip: {address: 10.2.0.1, port: 80}}]}
+  - HTTPRoute: r
+    parentRefs: [{name: gw}]
+    rules:
+      - backendRefs: [{name: app, port: 80}, {group: gateway.envoyproxy.io, kind: Backend, name: spare}]
+      - backendRefs: [{name: app, port: 80, weight: 0}, {group: gateway.envoyproxy.io, kind: Backend, name: spare}]
+  - {TCPRoute: t, parentRefs: [{name: gw}], rules: [{backendRefs: [{name: app, port: 80}, {group: gateway.envoyproxy.io, kind: Backend, name: spare}]}]}
+expect:
+  HTTPRoute/r: {findings: []}
+  TCPRoute/t: {findings: [PC0509]}
+  model: {rules: {r: ["app:80 1, spare fallback 1", "app:80 0, spare 1"]}}
+---
+name: on Envoy a fallback has no sessions and no filters of its own
+engine: [envoy]
+given:
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}
+  - {Backend: spare, fallback: true, endpoints: [{ip: {address: 10.2.0.1, port: 80}}]}
+  - {HTTPRoute: plain, parentRefs: [{name: gw}], rules: [{backendRefs: [{name: app, port: 80}, {group: gateway.envoyproxy.io, kind: Backend, name: spare}]}]}
+  - {HTTPRoute: sticky, parentRefs: [{name: gw}], rules: [{sessionPersistence: {cookie: {}}, backendRefs: [{name: app, port: 80}, {group: gateway.envoyproxy.io, kind: Backend, name: spare}]}]}
+  - HTTPRoute: filtered
+    parentRefs: [{name: gw}]
+    rules: [{backendRefs: [{name: app, port: 80, filters: [{type: URLRewrite, urlRewrite: {hostname: a.test}}]}, {group: gateway.envoyproxy.io, kind: Backend, name: spare}]}]
+expect:
+  HTTPRoute/plain: {findings: []}
+  HTTPRoute/sticky: {findings: [PC0477]}
+  HTTPRoute/filtered: {findings: [PC0477]}
+---
+name: a DynamicResolver connects to the requested host, and verifies its certificate for that name
+given:
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {Backend: any, type: DynamicResolver, tls: {wellKnownCACertificates: System}}
+  - {HTTPRoute: r, parentRefs: [{name: gw}], rules: [{backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: any}]}]}
+expect:
+  HTTPRoute/r: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: True/ResolvedRefs}]}
+  Backend/any: {Accepted: True/Accepted, findings: [PC0476]}
+  model: {rules: {r: [any 1]}, backend settings: {any: [dynamic resolver]}, tls: {any: [the requested host, from System]}}
+---
+name: a DynamicResolver cannot share a rule, authorize, be a mirror or take connections
+given:
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}, {name: raw, port: 90, protocol: TCP}]}
+  - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}
+  - {Backend: any, type: DynamicResolver}
+  - HTTPRoute: r
+    parentRefs: [{name: gw}]
+    rules:
+      - backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: any}, {name: app, port: 80}]
+      - {filters: [{type: ExternalAuth, externalAuth: {protocol: HTTP, http: {}, backendRef: {group: gateway.envoyproxy.io, kind: Backend, name: any}}}], backendRefs: [{name: app, port: 80}]}
+      - {filters: [{type: RequestMirror, requestMirror: {backendRef: {group: gateway.envoyproxy.io, kind: Backend, name: any}}}], backendRefs: [{name: app, port: 80}]}
+  - {TCPRoute: t, parentRefs: [{name: gw}], rules: [{backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: any}]}]}
+expect:
+  HTTPRoute/r: {parents: [{ref: gw, ResolvedRefs: False/UnsupportedValue}], findings: [PC0475]}
+  TCPRoute/t: {findings: [PC0475]}
+  model: {rules: {r: ["500 backend_invalid 1, app:80 1", 500 backend_invalid, "app:80 1"]}, filters: {r: [[], [], []]}, backend settings: {}}

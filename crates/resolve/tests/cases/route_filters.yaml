@@ -1,0 +1,129 @@
+# Envoy Gateway's HTTPRouteFilter.
+name: rewrites of the path and the host
+given:
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}
+  - {HTTPRouteFilter: path, urlRewrite: {path: {type: ReplaceRegexMatch, replaceRegexMatch: {pattern: "^/a/(.*)", substitution: '/b/\1'}}}}
+  - {HTTPRouteFilter: header, urlRewrite: {hostname: {type: Header, header: X-Host}}}
+  - {HTTPRouteFilter: endpoint, urlRewrite: {hostname: {type: Backend}, appendXForwardedHost: false}}
+  - {HTTPRouteFilter: tenant, urlRewrite: {hostname: {type: PathRegex, pathRegex: {pattern: "^/(.*)", substitution: '\1.test'}}}}
+  - HTTPRoute: r
+    parentRefs: [{name: gw}]
+    rules:
+      - {filters: [{type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: path}}, {type: URLRewrite, urlRewrite: {hostname: b.test}}], backendRefs: [{name: app, port: 80}]}
+      - {filters: [{type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: header}}], backendRefs: [{name: app, port: 80}]}
+      - {filters: [{type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: endpoint}}], backendRefs: [{name: app, port: 80}]}
+      - {filters: [{type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: tenant}}], backendRefs: [{name: app, port: 80}]}
+expect:
+  HTTPRoute/r: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: True/ResolvedRefs}], findings: []}
+  HTTPRouteFilter/path: {status: none, findings: []}
+  model:
+    filters:
+      r:
+        - ['rewrite path ^/a/(.*) -> /b/\1', rewrite host b.test]
+        - ["rewrite host from header x-host, forwarded"]
+        - [rewrite host from endpoint]
+        - ['rewrite host from path ^/(.*) -> \1.test, forwarded']
+---
+name: a direct response needs no backend, and follows its ConfigMap
+given:
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {ConfigMap: page, data: {a: other, response.body: gone}}
+  - HTTPRouteFilter: gone
+    directResponse: {statusCode: 410, contentType: text/plain, body: {type: ValueRef, valueRef: {group: "", kind: ConfigMap, name: page}}}
+  - {HTTPRoute: r, parentRefs: [{name: gw}], rules: [{filters: [{type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: gone}}]}]}
+expect:
+  HTTPRoute/r: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: True/ResolvedRefs}], findings: []}
+  model: {rules: {r: [respond 410]}, responses: {r: [{status: 410, contentType: text/plain, headers: {}, body: {text: gone}}]}}
+then:
+  - remove: [ConfigMap/page]
+    expect:
+      HTTPRoute/r: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: False/UnsupportedValue ~ ConfigMap/default/page does not exist}], findings: [PC0471]}
+      HTTPRouteFilter/gone: {findings: [PC0472]}
+      model: {rules: {r: [500 filter_unresolved]}}
+  - remove: [HTTPRouteFilter/gone]
+    expect:
+      HTTPRoute/r: {parents: [{ref: gw, Accepted: True/Accepted, ResolvedRefs: False/BackendNotFound}], findings: [PC0470]}
+      model: {rules: {r: [500 filter_unresolved]}}
+---
+name: a credential is injected on a rule, a backend or a gRPC rule, without its trailing line break
+given:
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}
+  - {Secret: token, stringData: {credential: "Bearer a\n"}}
+  - {HTTPRouteFilter: plain, credentialInjection: {credential: {valueRef: {name: token}}}}
+  - {HTTPRouteFilter: key, credentialInjection: {header: X-Key, overwrite: true, credential: {valueRef: {name: token}}}}
+  - {HTTPRoute: r, parentRefs: [{name: gw}], hostnames: [a.test], rules: [{filters: [{type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: plain}}], backendRefs: [{name: app, port: 80, filters: [{type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: key}}]}]}]}
+  - {GRPCRoute: g, parentRefs: [{name: gw}], hostnames: [b.test], rules: [{filters: [{type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: key}}], backendRefs: [{name: app, port: 80}]}]}
+expect:
+  model:
+    filters: {r: [[inject authorization=Bearer a from token]], g: [[overwrite x-key=Bearer a from token]]}
+    backend filters: {r: [[overwrite x-key=Bearer a from token]], g: [[]]}
+---
+name: a credential in another namespace needs a ReferenceGrant, and only its backend's share fails without one
+given:
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}
+  - {Secret: other/token, stringData: {credential: a}}
+  - {HTTPRouteFilter: f, credentialInjection: {credential: {valueRef: {name: token, namespace: other}}}}
+  - {HTTPRoute: r, parentRefs: [{name: gw}], rules: [{backendRefs: [{name: app, port: 80, filters: [{type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: f}}]}, {name: app, port: 80}]}]}
+expect:
+  HTTPRoute/r: {parents: [{ref: gw, ResolvedRefs: False/UnsupportedValue ~ not permitted by a ReferenceGrant}]}
+  model: {rules: {r: ["500 filter_unresolved 1, app:80 1"]}}
+then:
+  - given: [{ReferenceGrant: other/g, from: [{group: gateway.envoyproxy.io, kind: HTTPRouteFilter, namespace: default}], to: [{group: "", kind: Secret}]}]
+    expect: {model: {rules: {r: ["app:80 1, app:80 1"]}}}
+---
+name: each cookie match is combined with each of the rule's matches
+given:
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}
+  - HTTPRouteFilter: beta
+    matches: [{cookies: [{name: a, value: "1"}, {name: b, value: "2"}]}, {cookies: [{type: RegularExpression, name: c, value: "x.*"}]}]
+  - {HTTPRoute: r, parentRefs: [{name: gw}], rules: [{matches: [{path: {type: Exact, value: /a}}, {path: {type: Exact, value: /b}}], filters: [{type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: beta}}], backendRefs: [{name: app, port: 80}]}]}
+expect:
+  model:
+    matches: {r: [["Exact /a cookie:a=1 cookie:b=2", "Exact /a cookie:c~x.*", "Exact /b cookie:a=1 cookie:b=2", "Exact /b cookie:c~x.*"]]}
+---
+name: filters that contradict each other make their rule invalid
+given:
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}
+  - {Secret: token, stringData: {credential: a}}
+  - {HTTPRouteFilter: host, urlRewrite: {hostname: {type: Backend}}}
+  - {HTTPRouteFilter: path, urlRewrite: {path: {type: ReplaceRegexMatch, replaceRegexMatch: {pattern: a, substitution: b}}}}
+  - {HTTPRouteFilter: ok, directResponse: {}}
+  - {HTTPRouteFilter: beta, matches: [{cookies: [{name: a, value: "1"}]}]}
+  - {HTTPRouteFilter: key, credentialInjection: {credential: {valueRef: {name: token}}}}
+  - HTTPRoute: r
+    parentRefs: [{name: gw}]
+    rules:
+      - {filters: [{type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: host}}, {type: URLRewrite, urlRewrite: {hostname: b.test}}], backendRefs: [{name: app, port: 80}]}
+      - {filters: [{type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: path}}], backendRefs: [{name: app, port: 80, filters: [{type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: path}}]}]}
+      - {filters: [{type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: ok}}, {type: RequestRedirect, requestRedirect: {scheme: https}}]}
+      - {filters: [{type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: beta}}, {type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: beta}}], backendRefs: [{name: app, port: 80}]}
+      - {filters: [{type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: key}}, {type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: key}}], backendRefs: [{name: app, port: 80}]}
+      - {backendRefs: [{name: app, port: 80, filters: [{type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: ok}}]}]}
+      - {filters: [{type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: host}}, {type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: path}}], backendRefs: [{name: app, port: 80}]}
+expect:
+  model: {rules: {r: [500 rule_invalid, 500 rule_invalid, 500 rule_invalid, 500 rule_invalid, 500 rule_invalid, 500 rule_invalid, "app:80 1"]}}
+---
+name: an invalid or rejected filter fails its rules, and one without effect is reported
+given:
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}
+  - {HTTPRouteFilter: group, urlRewrite: {path: {type: ReplaceRegexMatch, replaceRegexMatch: {pattern: a, substitution: '\1'}}}}
+  - {HTTPRouteFilter: status, directResponse: {statusCode: 99}}
+  - {HTTPRouteFilter: typo, match: [], rejected: alone}
+  - {HTTPRouteFilter: idle, urlRewrite: {appendXForwardedHost: true}}
+  - HTTPRoute: r
+    parentRefs: [{name: gw}]
+    rules:
+      - {filters: [{type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: group}}], backendRefs: [{name: app, port: 80}]}
+      - {filters: [{type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: status}}]}
+      - {filters: [{type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: typo}}], backendRefs: [{name: app, port: 80}]}
+      - {filters: [{type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: idle}}], backendRefs: [{name: app, port: 80}]}
+expect:
+  HTTPRoute/r: {parents: [{ref: gw, ResolvedRefs: False/UnsupportedValue ~ has no group 1 ~ between 200 and 599 ~ the object is invalid}]}
+  HTTPRouteFilter/idle: {findings: [PC0473]}
+  model: {rules: {r: [500 filter_unresolved, 500 filter_unresolved, 500 filter_unresolved, "app:80 1"]}}
