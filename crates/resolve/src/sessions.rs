@@ -64,7 +64,7 @@ fn cookie(
     }
     let name = source
         .and_then(|cookie| cookie.name.as_ref())
-        .map_or_else(|| cookie_name(owner), |name| name.shared());
+        .map_or_else(|| cookie_name(owner), portcullis_api::header::HeaderName::shared);
     let permanent = expires && source.is_some_and(|cookie| cookie.lifetime_type == CookieLifetime::Permanent);
     Ok(SessionCarrier::Cookie { name, path, permanent })
 }

@@ -22,6 +22,8 @@ sites:
   - spec.listeners[0].filters.requests[0].externalAuth.backendRef
   ListenerSet:
   - spec.listeners[0].filters.requests[0].externalAuth.backendRef
+  XTelemetryPolicy:
+  - spec.tracing.provider.backendRef
 cases:
 - rule: Must have port for Service reference
   bad: {name: svc}

@@ -1,6 +1,8 @@
 sites:
   BackendTLSPolicy:
   - spec
+  XBackend:
+  - spec.tls
 cases:
 - rule: &specified sectionName must be specified when targetRefs includes 2 or more references to the same target
   at: .targetRefs

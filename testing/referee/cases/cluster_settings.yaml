@@ -11,6 +11,16 @@ cases:
 - rule: *prediction
   bad: {connection: *predicts, loadBalancer: {type: LeastRequest}}
   good: {connection: *predicts, loadBalancer: {type: RoundRobin}}
+---
+sites:
+  EnvoyProxy:
+  - spec.telemetry.accessLog.settings[0].sinks[0].als.backendSettings
+  - spec.telemetry.accessLog.settings[0].sinks[1].openTelemetry.backendSettings
+  - spec.telemetry.metrics.sinks[0].openTelemetry.backendSettings
+  - spec.telemetry.tracing.provider.backendSettings
+  BackendTrafficPolicy:
+  - spec
+cases:
 - rule: numerator must be less than or equal to denominator
   at: .circuitBreaker.retryBudget.percent
   bad: {numerator: 3, denominator: 2}

@@ -3,6 +3,10 @@ sites:
   - spec.rules[0].sessionPersistence
   GRPCRoute:
   - spec.rules[0].sessionPersistence
+  XBackend:
+  - spec.sessionPersistence
+  XBackendTrafficPolicy:
+  - spec.sessionPersistence
 cases:
 - rule: AbsoluteTimeout must be specified when cookie lifetimeType is Permanent
   bad: {cookie: {lifetimeType: Permanent}}

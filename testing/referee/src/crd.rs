@@ -49,6 +49,8 @@ pub enum Limit {
     MinItems(u64),
     /// The maximum number of list entries.
     MaxItems(u64),
+    /// An object or map must not be empty.
+    NotEmpty,
     /// The maximum number of map keys.
     MaxProperties(u64),
     /// The minimum value.
@@ -164,11 +166,21 @@ fn is_at_or_below(path: &str, other: &str) -> bool {
     path.strip_prefix(other).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[', '{']))
 }
 
+/// Rules that reject a property in other words than `!has(self.name)`, each with that property's relative path.
+const FORBIDDING_RULES: [(&str, &str); 4] = [
+    ("self.all(r, !has(r.cost) || !has(r.cost.response))", "[].cost.response"),
+    ("self.all(r, !has(r.limit.fromMetadata))", "[].limit.fromMetadata"),
+    ("!has(self.remove) || size(self.remove) == 0", ".remove"),
+    ("self.type == 'ReplaceFullPath'", ".replacePrefixMatch"),
+];
+
 /// The properties that a rule always rejects. No constraint below them can be satisfied.
 fn forbidden(schema: &Value) -> Vec<String> {
     let mut found = Vec::new();
     for (path, schema) in properties(schema) {
         for rule in rules_of(schema).filter_map(|rule| rule["rule"].as_str()) {
+            let indirect = FORBIDDING_RULES.iter().find(|(known, _)| *known == rule);
+            found.extend(indirect.map(|(_, below)| format!("{path}{below}")));
             let name = rule.strip_prefix("!has(self.").and_then(|rest| rest.strip_suffix(')'));
             let is_name = |name: &&str| name.chars().all(char::is_alphanumeric);
             found.extend(name.filter(is_name).map(|name| format!("{path}.{name}")));
@@ -207,6 +219,7 @@ fn limits_of(schema: &Value) -> Vec<Limit> {
     limits.extend(size("maxLength").map(Limit::MaxLength));
     limits.extend(size("minItems").map(Limit::MinItems));
     limits.extend(size("maxItems").map(Limit::MaxItems));
+    limits.extend(size("minProperties").map(|_| Limit::NotEmpty));
     limits.extend(size("maxProperties").map(Limit::MaxProperties));
     limits.extend(number("minimum").map(Limit::Minimum));
     limits.extend(number("maximum").map(Limit::Maximum));
@@ -278,7 +291,7 @@ impl Limit {
             Self::Pattern => mentions("in body should match"),
             Self::MinLength(_) => mentions("chars long"),
             Self::MaxLength(_) => is("FieldValueTooLong"),
-            Self::MinItems(_) => mentions("should have at least"),
+            Self::MinItems(_) | Self::NotEmpty => mentions("should have at least"),
             Self::MaxItems(_) | Self::MaxProperties(_) => is("FieldValueTooMany"),
             Self::Minimum(_) => mentions("greater than or equal"),
             Self::Maximum(_) => mentions("less than or equal"),

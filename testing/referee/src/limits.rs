@@ -147,6 +147,7 @@ fn values(value: &Value, limit: &Limit) -> (Vec<Value>, Vec<Value>) {
         }
         Limit::MinItems(min) => (lists_of_length(value, *min - 1), lists_of_length(value, *min)),
         Limit::MaxItems(max) => (lists_of_length(value, *max + 1), lists_of_length(value, *max)),
+        Limit::NotEmpty => (vec![json!({})], Vec::new()),
         Limit::MaxProperties(max) => (vec![map(value, *max + 1)], vec![map(value, *max)]),
         Limit::Minimum(min) => (vec![json!(min - 1)], vec![json!(min)]),
         Limit::Maximum(max) => (vec![json!(max + 1)], vec![json!(max)]),

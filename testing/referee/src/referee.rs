@@ -71,6 +71,10 @@ const KINDS: [&str; 10] = [
     "udproutes",
 ];
 
+const EXPERIMENTAL_KINDS: [&str; 3] = ["xbackends", "xbackendtrafficpolicies", "xtelemetrypolicies"];
+const ENVOY_GATEWAY_KINDS: [&str; 5] =
+    ["backends", "backendtrafficpolicies", "clienttrafficpolicies", "envoyproxies", "httproutefilters"];
+
 impl Referee {
     /// The referee with the experimental channel's CRDs, which include all standard fields. `None` if Go is not
     /// installed.
@@ -83,8 +87,11 @@ impl Referee {
             .iter()
             .map(|plural| experimental.join(format!("gateway.networking.k8s.io_{plural}.yaml")))
             .collect();
-        let of_envoy_gateway = ["backends", "envoyproxies"];
-        crds.extend(of_envoy_gateway.map(|plural| go::Module::envoy_gateway_crd(plural).unwrap()));
+        crds.extend(
+            EXPERIMENTAL_KINDS
+                .map(|plural| experimental.join(format!("gateway.networking.x-k8s.io_{plural}.yaml"))),
+        );
+        crds.extend(ENVOY_GATEWAY_KINDS.map(|plural| go::Module::envoy_gateway_crd(plural).unwrap()));
         Some(Self { program: go::build_referee(), crds })
     }
 

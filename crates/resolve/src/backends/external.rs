@@ -91,7 +91,7 @@ fn status(view: &View<'_>, backend: &Backend, findings: &[Finding]) -> BackendSt
     let mut conditions = Conditions::for_generation(backend.metadata.generation.unwrap_or(1));
     match messages(findings.iter().filter(is_fatal)) {
         errors if errors.is_empty() => {
-            conditions.set_true(condition::ACCEPTED, "Accepted", "the backend is accepted")
+            conditions.set_true(condition::ACCEPTED, "Accepted", "the backend is accepted");
         }
         errors => conditions.set_false(condition::ACCEPTED, "Invalid", errors),
     }

@@ -3,7 +3,7 @@
 use portcullis_api::http_route::{HttpBackendRef, HttpRouteRule};
 use portcullis_api::port::PortNumber;
 use portcullis_api::{FieldPath, ObjectKey};
-use portcullis_model::{Failure, FailureReason, Filter, SessionPersistence, Target, WeightedBackend};
+use portcullis_model::{Failure, FailureReason, Filter, Target, WeightedBackend};
 
 use super::rules::ResolvedRule;
 use crate::backends::{self, RouteProtocol, UnresolvedBackend};
@@ -61,7 +61,7 @@ impl BackendReader<'_> {
             Ok(backend) if filters.unresolved.is_empty() => {
                 // The rule's own session persistence takes precedence.
                 let session = backend.session.as_deref().filter(|_| self.rule.session_persistence.is_none());
-                filters.filters.extend(session.map(SessionPersistence::clone).map(Filter::Session));
+                filters.filters.extend(session.cloned().map(Filter::Session));
                 Target::Cluster(backend.cluster)
             }
             Ok(_) => Target::Fail(Failure {

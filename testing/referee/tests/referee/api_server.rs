@@ -23,17 +23,15 @@ use validate::{ApiServer, object_for_version};
 /// sends all.
 const ONE_IN: usize = 8;
 
-/// The CRDs that are not part of the Gateway API.
-const ENVOY_GATEWAY_CRDS: [&str; 2] =
-    ["gateway.envoyproxy.io_backends.yaml", "gateway.envoyproxy.io_envoyproxies.yaml"];
-
 #[tokio::test]
 async fn admission_agrees_with_a_real_api_server() {
     let Some(referee) = Referee::find().filter(|_| is_possible()) else { return };
     let versions = crd::versions(&referee);
     let cluster = Cluster::start(Options::default()).await.unwrap();
-    for name in ENVOY_GATEWAY_CRDS {
-        let definition = referee.crds().iter().find(|file| file.ends_with(name)).unwrap();
+    // The cluster already has the CRDs of the Gateway API.
+    for definition in
+        referee.crds().iter().filter(|file| file.to_string_lossy().contains("gateway.envoyproxy.io_"))
+    {
         cluster.apply(&fs::read_to_string(definition).unwrap()).unwrap();
     }
     cluster.wait_for_crds().unwrap();

@@ -65,13 +65,16 @@ fn is_compared(path: &str) -> bool {
     path.starts_with("spec") || path.starts_with("status")
 }
 
-/// What Envoy Gateway has added to its EnvoyProxy since the release that is compared with.
+/// What Envoy Gateway has added since the release that is compared with.
 fn is_newer_than_crd(version: &Version, line: &Line) -> bool {
     const LUA_OR_LUA_VALIDATION: &str = "\"fb9142f9\"";
     let (path, keyword, value) = line;
     let is_rule = *keyword == "x-kubernetes-validations" && value == LUA_OR_LUA_VALIDATION;
-    version.kind == "EnvoyProxy"
-        && (path == "spec.lua" || path.starts_with("spec.lua.") || path == "spec" && is_rule)
+    match version.kind.as_str() {
+        "EnvoyProxy" => path == "spec.lua" || path.starts_with("spec.lua.") || path == "spec" && is_rule,
+        "ClientTrafficPolicy" => path == "spec.headers.maxRequestHeaderLimit",
+        _ => false,
+    }
 }
 
 fn crd_constraints(version: &Version) -> BTreeSet<Line> {
@@ -97,7 +100,7 @@ fn add_required(lines: &mut BTreeSet<Line>, path: String, schema: &Value, name: 
 }
 
 fn add_constraints(lines: &mut BTreeSet<Line>, path: &str, schema: &Value) {
-    const COMPARED_KEYWORDS: [&str; 12] = [
+    const COMPARED_KEYWORDS: [&str; 13] = [
         "type",
         "default",
         "x-kubernetes-int-or-string",
@@ -106,6 +109,7 @@ fn add_constraints(lines: &mut BTreeSet<Line>, path: &str, schema: &Value) {
         "maxLength",
         "minItems",
         "maxItems",
+        "minProperties",
         "maxProperties",
         "minimum",
         "maximum",
@@ -146,5 +150,5 @@ fn serialised(value: &Value) -> String {
 
 /// Whether a keyword's value constrains anything: no length is below 0, and every integer is an int64.
 fn is_constraining(keyword: &str, value: &Value) -> bool {
-    !(matches!(keyword, "minLength" | "minItems") && *value == 0 || *value == "int64")
+    !(matches!(keyword, "minLength" | "minItems" | "minProperties") && *value == 0 || *value == "int64")
 }

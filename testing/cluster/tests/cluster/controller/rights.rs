@@ -13,18 +13,23 @@ use crate::controller::{
 
 /// Resources that the controller does not request in this test: kinds that the cluster does not serve or lets
 /// everyone read, and the statuses of kinds without objects.
-const NOT_REQUESTED: [&str; 11] = [
+const NOT_REQUESTED: [&str; 16] = [
     "backends",
+    "backends/status",
     "backendtlspolicies/status",
     "clustertrustbundles",
     "envoyproxies",
     "envoyproxies/status",
     "gatewayclasses/status",
     "grpcroutes/status",
+    "httproutefilters",
     "listenersets/status",
     "tcproutes/status",
     "tlsroutes/status",
     "udproutes/status",
+    "xbackends/status",
+    "xbackendtrafficpolicies/status",
+    "xtelemetrypolicies/status",
 ];
 
 /// With the RBAC in `deploy/`, no request is forbidden. Without one permission the controller keeps running and

@@ -24,7 +24,7 @@ const LEADER: &str = "portcullis-leader";
 const DISCOVERY_BINDING: &str = "system:cluster-trust-bundle-discovery";
 
 /// The objects in `verbs.yaml` that refer to the Service or the Gateway.
-const REFERRERS: [(&str, &str); 7] = [
+const REFERRERS: [(&str, &str); 9] = [
     ("HTTPRoute", "http"),
     ("GRPCRoute", "grpc"),
     ("TLSRoute", "tls"),
@@ -32,6 +32,8 @@ const REFERRERS: [(&str, &str); 7] = [
     ("UDPRoute", "udp"),
     ("ListenerSet", "more"),
     ("BackendTLSPolicy", "to-echo"),
+    ("XBackendTrafficPolicy", "budget"),
+    ("XTelemetryPolicy", "traces"),
 ];
 
 /// Present in a status that we wrote, but not in the API server's default status.
@@ -42,7 +44,7 @@ const WRITTEN_STATUS_MARKER: &str = "observedGeneration";
 #[tokio::test(flavor = "multi_thread")]
 async fn every_permission_is_used_and_reported_when_missing() {
     let Some(mut fixture) = Fixture::start_dedicated("verbs").await else { return };
-    for plural in ["backends", "envoyproxies"] {
+    for plural in ["backends", "envoyproxies", "httproutefilters"] {
         let definition = Module::envoy_gateway_crd(plural).unwrap();
         fixture.cluster.apply(&fs::read_to_string(definition).unwrap()).unwrap();
     }
@@ -88,7 +90,8 @@ async fn every_permission_is_used_and_reported_when_missing() {
 }
 
 /// The permissions that this test cannot exercise. A namespace is only read in a race, when its watch event arrives
-/// after that of its first route. Route kinds that are not served get no status.
+/// after that of its first route. A traffic policy is only read when its ConfigMap or Secret is deleted, which cannot be
+/// seen without `get`. Route kinds that are not served get no status.
 async fn exempt(fixture: &Fixture) -> impl Fn(&Permission) -> bool + use<> {
     let class = fixture.objects("v1", "GatewayClass", "").get(PORTCULLIS).await.unwrap();
     let features = status(&class)["supportedFeatures"].as_array().unwrap();
@@ -97,7 +100,9 @@ async fn exempt(fixture: &Fixture) -> impl Fn(&Permission) -> bool + use<> {
     move |permission| {
         let route = permission.resource.strip_suffix("s/status").filter(|kind| kind.ends_with("route"));
         let is_unserved = route.is_some_and(|kind| !features.iter().any(|feature| feature == kind));
-        is_unserved || permission.to_string() == "get namespaces"
+        is_unserved
+            || ["get namespaces", "get backendtrafficpolicies", "get clienttrafficpolicies"]
+                .contains(&&*format!("{} {}", permission.verb, permission.resource))
     }
 }
 

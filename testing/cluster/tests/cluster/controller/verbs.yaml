@@ -10,6 +10,34 @@ spec:
     - backendRefs: [{name: echo, port: 80}]
     - backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: outside}, {name: echo, namespace: site, port: 80}]
       matches: [{path: {value: /outside}}]
+    - matches: [{path: {value: /external}}]
+      filters: [{type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: absent}}]
+      backendRefs:
+        - {group: gateway.envoyproxy.io, kind: Backend, name: external}
+        - {group: gateway.networking.x-k8s.io, kind: XBackend, name: external}
+        - {group: gateway.networking.x-k8s.io, kind: XBackend, name: absent}
+---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: Backend
+metadata: {namespace: NAMESPACE, name: external}
+spec: {endpoints: [{ip: {address: 192.0.2.1, port: 80}}]}
+---
+apiVersion: gateway.networking.x-k8s.io/v1alpha1
+kind: XBackend
+metadata: {namespace: NAMESPACE, name: external}
+spec: {type: EndpointSelector, endpointSelector: {matchLabels: {app: echo}}, port: {number: 80}}
+---
+apiVersion: gateway.networking.x-k8s.io/v1alpha1
+kind: XBackendTrafficPolicy
+metadata: {namespace: NAMESPACE, name: budget}
+spec: {targetRefs: [{group: '', kind: Service, name: echo}], retryConstraint: {}}
+---
+apiVersion: gateway.networking.x-k8s.io/v1alpha1
+kind: XTelemetryPolicy
+metadata: {namespace: NAMESPACE, name: traces}
+spec:
+  targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: web}]
+  tracing: {mode: Enabled, provider: {backendRef: {name: echo, port: 80}}}
 ---
 apiVersion: gateway.networking.k8s.io/v1
 kind: GRPCRoute

@@ -39,3 +39,38 @@ spec: {from: [{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: oth
 {apiVersion: gateway.envoyproxy.io/v1alpha1, kind: Backend, metadata: {namespace: default, name: stored}, spec: {endpoints: [{ip: {address: 192.0.2.1, port: 80}}]}}
 ---
 {apiVersion: gateway.envoyproxy.io/v1alpha1, kind: EnvoyProxy, metadata: {namespace: default, name: stored}, spec: {}}
+---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: BackendTrafficPolicy
+metadata: {namespace: default, name: stored}
+spec: {targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: a}]}
+---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: ClientTrafficPolicy
+metadata: {namespace: default, name: stored}
+spec: {targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: a}]}
+---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: HTTPRouteFilter
+metadata: {namespace: default, name: stored}
+spec: {}
+---
+apiVersion: gateway.networking.x-k8s.io/v1alpha1
+kind: XBackend
+metadata: {namespace: default, name: stored}
+spec:
+  type: ExternalHostname
+  externalHostname: {hostname: a.test}
+  port: {number: 1}
+---
+apiVersion: gateway.networking.x-k8s.io/v1alpha1
+kind: XBackendTrafficPolicy
+metadata: {namespace: default, name: stored}
+spec: {targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: a}]}
+---
+apiVersion: gateway.networking.x-k8s.io/v1alpha1
+kind: XTelemetryPolicy
+metadata: {namespace: default, name: stored}
+spec:
+  targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: a}]
+  tracing: {}

@@ -1,0 +1,40 @@
+sites:
+  BackendTrafficPolicy:
+  - spec
+  ClientTrafficPolicy:
+  - spec
+cases:
+- rule: either targetRef or targetRefs must be used
+  bad: {}
+  good: {targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: a}]}
+- rule: either targetRef or targetRefs must be used
+  bad: {targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: a}], targetRef: {group: gateway.networking.k8s.io, kind: Gateway, name: a}}
+  good: {targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: a}], targetRef: {group: gateway.networking.k8s.io, kind: Gateway, name: a}, targetSelectors: [{kind: Gateway}]}
+- rule: this policy can only have a targetRef.group of gateway.networking.k8s.io
+  bad: {targetRef: {group: a, kind: Gateway, name: a}}
+  good: {targetRef: {group: gateway.networking.k8s.io, kind: Gateway, name: a}}
+- rule: this policy can only have a targetRefs[*].group of gateway.networking.k8s.io
+  bad: {targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: a}, {group: a, kind: Gateway, name: a}]}
+  good: {targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: a}]}
+- rule: this policy can only have a targetRef.kind of Gateway or ListenerSet
+  bad: {targetRef: {group: gateway.networking.k8s.io, kind: HTTPRoute, name: a}}
+  good: {targetRef: {group: gateway.networking.k8s.io, kind: ListenerSet, name: a}}
+- rule: this policy can only have a targetRefs[*].kind of Gateway or ListenerSet
+  bad: {targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: a}]}
+  good: {targetRefs: [{group: gateway.networking.k8s.io, kind: ListenerSet, name: a}]}
+- rule: this policy can only have a targetRef.kind of Gateway/ListenerSet/HTTPRoute/GRPCRoute/TCPRoute/UDPRoute/TLSRoute
+  bad: {targetRef: {group: gateway.networking.k8s.io, kind: Service, name: a}}
+  good: {targetRef: {group: gateway.networking.k8s.io, kind: UDPRoute, name: a}}
+- rule: this policy can only have a targetRefs[*].kind of Gateway/ListenerSet/HTTPRoute/GRPCRoute/TCPRoute/UDPRoute/TLSRoute
+  bad: {targetRefs: [{group: gateway.networking.k8s.io, kind: Service, name: a}]}
+  good: {targetRefs: [{group: gateway.networking.k8s.io, kind: TLSRoute, name: a}]}
+- rule: group must be gateway.networking.k8s.io
+  at: .targetSelectors
+  cause: '[0]'
+  bad: [{kind: Gateway, group: a}]
+  good: [{kind: Gateway}]
+- rule: selector must be specified when from is Selector
+  at: .targetSelectors
+  cause: '[0].namespaces'
+  bad: [{kind: Gateway, namespaces: {from: Selector}}]
+  good: [{kind: Gateway, namespaces: {from: Selector, selector: {}}}]

@@ -1,0 +1,51 @@
+sites:
+  BackendTrafficPolicy:
+  - spec.responseOverride[0].response
+  HTTPRouteFilter:
+  - spec.directResponse
+cases:
+- rule: inline must be set for type Inline
+  at: .body
+  bad: {}
+  good: {inline: ''}
+- rule: valueRef must be set for type ValueRef
+  at: .body
+  bad: {type: ValueRef}
+  good: {type: ValueRef, valueRef: {group: '', kind: ConfigMap, name: a}}
+- rule: only ConfigMap is supported for ValueRef
+  at: .body
+  bad: {type: ValueRef, valueRef: {group: '', kind: Secret, name: a}}
+  good: {type: ValueRef, valueRef: {group: '', kind: ConfigMap, name: a}}
+- rule: Remove is not supported for header in CustomResponse
+  at: .header
+  bad: {remove: [a]}
+  good: {remove: []}
+- rule: header.remove is not supported for DirectResponse
+  at: .header
+  bad: {remove: [a]}
+  good: {remove: []}
+---
+sites:
+  HTTPRouteFilter:
+  - spec.urlRewrite
+cases:
+- rule: header must be nil if the type is not Header
+  at: .hostname
+  bad: {type: Backend, header: a}
+  good: {type: Backend}
+- rule: header must be specified for Header type
+  at: .hostname
+  bad: {type: Header}
+  good: {type: Header, header: a}
+- rule: pathRegex must be nil if the type is not PathRegex
+  at: .hostname
+  bad: {type: Backend, pathRegex: {pattern: a, substitution: a}}
+  good: {type: Backend}
+- rule: pathRegex must be specified for PathRegex type
+  at: .hostname
+  bad: {type: PathRegex}
+  good: {type: PathRegex, pathRegex: {pattern: a, substitution: a}}
+- rule: If HTTPPathModifier type is ReplaceRegexMatch, replaceRegexMatch field needs to be set.
+  at: .path
+  bad: {type: ReplaceRegexMatch}
+  good: {type: ReplaceRegexMatch, replaceRegexMatch: {pattern: a, substitution: ''}}
