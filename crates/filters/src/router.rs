@@ -10,7 +10,7 @@ mod rewrite;
 use portcullis_http1::{Known, Method, RequestHead, ResponseHead};
 use portcullis_model::{CredentialInjection, DynamicRewrite, Filter, MirrorShare, RewriteUrl};
 
-pub use self::dynamic_rewrite::InvalidRewrite;
+pub use self::dynamic_rewrite::{InvalidRewrite, replace_host};
 use self::dynamic_rewrite::{rewrite_host, rewrite_path};
 use self::headers::HeaderOps;
 pub use self::redirect::CompiledRedirect;

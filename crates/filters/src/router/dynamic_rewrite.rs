@@ -18,9 +18,16 @@ pub(super) fn rewrite_host(rewrite: &DynamicRewrite, head: &mut RequestHead) {
         Some(HostSource::Path(substitution)) => substitution.apply(head.path(), MAX_REWRITE_BYTES),
         Some(HostSource::Endpoint) | None => None, // the proxy sets an endpoint's hostname for each attempt
     };
-    let Some(host) = host.filter(|host| !host.is_empty()) else { return };
+    if let Some(host) = host.filter(|host| !host.is_empty()) {
+        replace_host(head, &host, rewrite.append_forwarded_host);
+    }
+}
+
+/// Replaces the Host, unless the value is no authority. The replaced one may be appended to `X-Forwarded-Host`, if it is not
+/// the last there already.
+pub fn replace_host(head: &mut RequestHead, host: &[u8], append_forwarded_host: bool) {
     let original = head.authority().unwrap_or_default().to_vec();
-    if head.set_authority(&host).is_ok() && rewrite.append_forwarded_host && !original.is_empty() {
+    if head.set_authority(host).is_ok() && append_forwarded_host && !original.is_empty() {
         let listed =
             head.fields.known_values(Known::XForwardedHost).flat_map(|list| list.split(|byte| *byte == b','));
         if listed.last().map(<[u8]>::trim_ascii) != Some(&original[..]) {

@@ -78,6 +78,9 @@ pub(super) async fn forward<D: Downstream>(
                 next.map_err(|error| attempts.final_error(error))?
             }
         };
+        if let Some(options) = &attempts.options {
+            options.restore_host(&mut scratch.request);
+        }
         match next {
             Next::Reconnect => {
                 record.attempts -= 1;
@@ -107,6 +110,9 @@ async fn attempt<D: Downstream>(
         scratch.outgoing.keep_for_replay();
     }
     let target = attempts.target(ctx, &scratch.request)?;
+    if let Some(options) = &attempts.options {
+        options.rewrite_host(&mut scratch.request, &target.target);
+    }
     record.endpoint = Some(Rc::clone(&target));
     record.attempts += 1;
     if let Some(trace) = record.trace() {

@@ -1,15 +1,18 @@
-//! A request's state under its backend's options: stream timeouts and session persistence.
+//! A request's state under its backend's options: stream timeouts, session persistence and Host rewrites.
 
 use std::cell::RefCell;
 use std::time::{Duration, Instant};
 
-use portcullis_http1::RequestHead;
+use portcullis_filters::replace_host;
+use portcullis_http1::{Known, RequestHead};
+use portcullis_model::DynamicRewrite;
 
 use super::ConnectionContext;
 use super::deadlines::IdleTimeout;
 use super::session::Session;
 use crate::tables::BackendOptions;
 use crate::tunnel::TunnelTimeouts;
+use crate::upstream::Target;
 
 /// Changes whenever data passes: the progress of the client, of the request, and of the response.
 type Progress = (u64, (u64, usize), u64);
@@ -21,6 +24,8 @@ pub(super) struct StreamOptions<'r> {
     /// The end of the maximum stream duration.
     pub(super) deadline: Option<Instant>,
     pub(super) session: Option<Session<'r>>,
+    /// The rewrite to an endpoint's hostname, and the Host before it.
+    host_rewrite: Option<(&'r DynamicRewrite, Vec<u8>)>,
 }
 
 impl<'r> StreamOptions<'r> {
@@ -36,6 +41,24 @@ impl<'r> StreamOptions<'r> {
             idle: RefCell::new(IdleTimeout::new(config.stream_idle_timeout.unwrap_or_default(), None)),
             deadline: config.max_stream_duration.and_then(|duration| started.checked_add(duration)),
             session: config.session.as_ref().map(read),
+            host_rewrite: config
+                .host_rewrite
+                .as_ref()
+                .and_then(|rewrite| Some((rewrite, request.fields.known_value(Known::Host)?.to_vec()))),
+        }
+    }
+
+    /// Sets the Host for an attempt. An endpoint without a hostname gets the request's own.
+    pub(super) fn rewrite_host(&self, request: &mut RequestHead, target: &Target) {
+        if let Some(((rewrite, _), hostname)) = self.host_rewrite.as_ref().zip(target.hostname.as_ref()) {
+            replace_host(request, hostname.as_str().as_bytes(), rewrite.append_forwarded_host);
+        }
+    }
+
+    /// Undoes that before the next endpoint is selected.
+    pub(super) fn restore_host(&self, request: &mut RequestHead) {
+        if let Some((_, original)) = &self.host_rewrite {
+            replace_host(request, original, false);
         }
     }
 

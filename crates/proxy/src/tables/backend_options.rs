@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use portcullis_model::{Filter, Listener, Rule, SessionPersistence, WeightedBackend};
+use portcullis_model::{
+    DynamicRewrite, Filter, HostSource, Listener, Rule, SessionPersistence, WeightedBackend,
+};
 
 use super::rule::WeightedBackends;
 
@@ -15,6 +17,8 @@ pub(crate) struct BackendOptions {
     /// Never zero.
     pub(crate) max_stream_duration: Option<Duration>,
     pub(crate) session: Option<SessionPersistence>,
+    /// A rewrite of the Host to the hostname of each attempt's endpoint.
+    pub(crate) host_rewrite: Option<DynamicRewrite>,
     /// The rule's fallback backends, unless this is one of them.
     pub(crate) fallback: Option<Arc<WeightedBackends>>,
 }
@@ -31,6 +35,7 @@ impl BackendOptions {
                 .or(inherited.timeouts.stream_idle),
             max_stream_duration: max_stream_duration.filter(|duration| !duration.is_zero()),
             session: session(&rule.filters),
+            host_rewrite: host_rewrite(&rule.filters),
             fallback: None,
         }
     }
@@ -38,10 +43,20 @@ impl BackendOptions {
     /// These and the backend's own. `None` if nothing is set.
     pub(super) fn for_backend(&self, backend: &WeightedBackend) -> Option<Box<BackendOptions>> {
         let session = session(&backend.filters).or_else(|| self.session.clone());
+        let host_rewrite = host_rewrite(&backend.filters).or_else(|| self.host_rewrite.clone());
         let has_timeout = self.stream_idle_timeout.is_some() || self.max_stream_duration.is_some();
-        (has_timeout || session.is_some() || self.fallback.is_some())
-            .then(|| Box::new(BackendOptions { session, ..self.clone() }))
+        (has_timeout || session.is_some() || host_rewrite.is_some() || self.fallback.is_some())
+            .then(|| Box::new(BackendOptions { session, host_rewrite, ..self.clone() }))
     }
+}
+
+fn host_rewrite(filters: &[Filter]) -> Option<DynamicRewrite> {
+    filters.iter().find_map(|filter| match filter {
+        Filter::DynamicRewrite(rewrite) if rewrite.host == Some(HostSource::Endpoint) => {
+            Some(DynamicRewrite::clone(rewrite))
+        }
+        _ => None,
+    })
 }
 
 fn session(filters: &[Filter]) -> Option<SessionPersistence> {

@@ -4,6 +4,7 @@ mod balancing;
 mod connections;
 mod dynamic_resolver;
 mod health_checks;
+mod host_rewrite;
 mod http2;
 mod outliers;
 mod overload;
