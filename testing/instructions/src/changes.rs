@@ -1,6 +1,7 @@
 //! The cost of changing one object among many.
 
 use portcullis_api::Object;
+use portcullis_model::Filter;
 use portcullis_store::Change;
 
 use crate::counter::{self, ensure};
@@ -21,8 +22,7 @@ type Make<'m> = &'m dyn Fn(usize, usize) -> Outcome<Object>;
 pub(crate) fn measure_routes(layout: Layout, size: usize) -> Outcome {
     let route = |number, generation| objects::route(layout, number, generation);
     let slice = |number, generation| objects::slice(number, PORT + generation);
-    let (services, layout_name) =
-        if layout == Layout::Hosts { (size, "a host each") } else { (1, "one host") };
+    let (services, layout_name) = services_and_name(layout, size);
     let mut all = (0..size).map(|number| route(number, 1)).collect::<Outcome<Vec<_>>>()?;
     for number in 0..services {
         all.extend([objects::service(number)?, slice(number, 1)?]);
@@ -41,6 +41,35 @@ pub(crate) fn measure_routes(layout: Layout, size: usize) -> Outcome {
         product.count("endpoint of a Service replaced", endpoint_edits)?;
     }
     exit_now()
+}
+
+/// Every route has a BackendTrafficPolicy of its own.
+pub(crate) fn measure_policies(layout: Layout, size: usize) -> Outcome {
+    let (services, layout_name) = services_and_name(layout, size);
+    let mut all = Vec::new();
+    for number in 0..size {
+        all.extend([objects::route(layout, number, 1)?, objects::policy(number, 1)?]);
+    }
+    for number in 0..services {
+        all.extend([objects::service(number)?, objects::slice(number, PORT)?]);
+    }
+    let edited = edits(size, &objects::policy)?;
+    let mut product = Product::start(all, None)?;
+    let listeners = product.model().ports.values().flat_map(|port| &port.listeners);
+    let rules = listeners.flat_map(|listener| &listener.routes).flat_map(|route| &route.rules);
+    let filters = rules.flat_map(|rule| &rule.filters);
+    ensure(
+        filters.filter(|filter| matches!(filter, Filter::LocalRateLimit(_))).count() == size,
+        "not all policies apply",
+    )?;
+    counter::begin()?;
+    product.count(&format!("route's policy edited, {layout_name}"), edited)?;
+    exit_now()
+}
+
+/// The number of Services that `size` routes have, and the layout's name in reports.
+fn services_and_name(layout: Layout, size: usize) -> (usize, &'static str) {
+    if layout == Layout::Hosts { (size, "a host each") } else { (1, "one host") }
 }
 
 pub(crate) fn measure_listener_sets(size: usize) -> Outcome {

@@ -30,6 +30,8 @@ fn main() -> Outcome {
         "requests" => requests::run(),
         "paths" => changes::measure_routes(Layout::Paths, size),
         "hosts" => changes::measure_routes(Layout::Hosts, size),
+        "policies-paths" => changes::measure_policies(Layout::Paths, size),
+        "policies-hosts" => changes::measure_policies(Layout::Hosts, size),
         "sets" => changes::measure_listener_sets(size),
         other => Err(format!("there is no scenario {other}").into()),
     }

@@ -73,6 +73,20 @@ pub(crate) fn route(layout: Layout, number: usize, generation: usize) -> Outcome
     object("HTTPRoute", &name(number), generation, &spec)
 }
 
+/// The BackendTrafficPolicy of a route. Each generation changes a filter of its rule and a setting of its cluster.
+pub(crate) fn policy(number: usize, generation: usize) -> Outcome<Object> {
+    let limit = 10_000 + generation;
+    admitted(json!({
+        "apiVersion": "gateway.envoyproxy.io/v1alpha1", "kind": "BackendTrafficPolicy",
+        "metadata": {"name": name(number), "generation": generation},
+        "spec": {
+            "targetRefs": [{"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "name": name(number)}],
+            "rateLimit": {"local": {"rules": [{"limit": {"requests": limit, "unit": "Second"}}]}},
+            "circuitBreaker": {"maxParallelRequests": limit},
+        },
+    }))
+}
+
 pub(crate) fn service(number: usize) -> Outcome<Object> {
     let spec = json!({"ports": [{"name": "http", "port": 80}]});
     admitted(json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": name(number)}, "spec": spec}))
