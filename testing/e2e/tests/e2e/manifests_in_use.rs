@@ -121,6 +121,8 @@ spec:
         let _running = folder.run(engine.as_ref());
         let response = http::get(loopback(port), "a.test", "/").unwrap();
         assert_eq!((response.status, response.header("x-policy")), (200, Some("a;  b")), "{engine:?}");
+        let cookie = response.header("set-cookie").and_then(|cookie| cookie.split_once('='));
+        assert_eq!(cookie.map(|(name, _)| name), Some("cart"), "{engine:?}");
     }
 }
 

@@ -1,16 +1,18 @@
-//! Cases in which Envoy's defaults differ from the native proxy, each run on both engines.
+//! Cases that are each run on both engines: where Envoy's defaults differ from the native proxy, and [`policies`].
 //!
 //! Where Envoy cannot be configured to agree, a test asserts both results, so that docs/tasks/envoy.md stays true.
 
 mod backend;
 mod forwarding;
 mod local_replies;
+mod policies;
 mod silence;
 mod upgrades;
 mod uploads;
 
 use std::fs;
 use std::net::{Ipv4Addr, TcpStream};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use portcullis_e2e::http::{Connection, Response};
@@ -31,7 +33,7 @@ const TO_BACKEND: &str = "backendRefs: [{name: a, port: 80}]";
 struct Engines {
     port: u16,
     _processes: [Portcullis; 2],
-    _folder: TempDir,
+    folder: TempDir,
 }
 
 impl Engines {
@@ -61,7 +63,12 @@ impl Engines {
                 )
             },
         );
-        Some(Engines { port, _processes: processes, _folder: folder })
+        Some(Engines { port, _processes: processes, folder })
+    }
+
+    /// The file of manifests that an engine serves.
+    fn file(&self, engine: Ipv4Addr) -> PathBuf {
+        self.folder.path().join(format!("{engine}.yaml"))
     }
 
     fn connect(&self, engine: Ipv4Addr) -> TcpStream {

@@ -12,6 +12,7 @@ use rustls::{ClientConnection, StreamOwned};
 use crate::differential::expected::Expected;
 use crate::differential::http2::Http2Connection;
 use crate::differential::outcome::Outcome;
+use crate::differential::policies::Policies;
 use crate::differential::requests::Request;
 use crate::differential::resources::{Fixture, marker};
 
@@ -38,11 +39,18 @@ pub(crate) struct Client<'s> {
 
 impl<'s> Client<'s> {
     /// Returns once the resources of a round are served at both ports.
-    pub(crate) fn for_round(ip: Ipv4Addr, fixture: &'s Fixture, round: usize) -> Client<'s> {
+    pub(crate) fn for_round(
+        ip: Ipv4Addr,
+        fixture: &'s Fixture,
+        round: usize,
+        policies: &Policies,
+    ) -> Client<'s> {
         let mut client = Client { ip, fixture, connections: HashMap::new() };
         let end = Instant::now() + TIMEOUT;
         for request in [false, true].map(|uses_tls| Request::of(&marker(round), uses_tls)) {
-            let served = Expected::Rule { name: "marker/0".to_owned(), may_fail: false };
+            // Envoy gets a ClientTrafficPolicy with its listeners, which may change later than its routes.
+            let client_policy = policies.gateway_client_policy().map(|policy| policy.marker.clone());
+            let served = Expected::Rule { name: "marker/0".to_owned(), client_policy, may_fail: false };
             while let Some(other) = Some(client.send(&request)).filter(|outcome| !outcome.is(&served)) {
                 assert!(Instant::now() < end, "{ip} does not serve round {round}: {other:?}");
                 client.connections.clear();

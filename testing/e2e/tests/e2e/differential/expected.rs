@@ -7,7 +7,9 @@ use portcullis_e2e::files;
 use portcullis_model::{Action, Listener, Model, Rule, Target, canonical_path, path_variants};
 
 use crate::differential::oracle::{self, TestRequest as OracleRequest};
+use crate::differential::policies::Policies;
 use crate::differential::requests::Request;
+use crate::differential::route_filters::DIRECT_STATUS;
 
 /// The expected result of a request.
 #[derive(Debug)]
@@ -19,23 +21,34 @@ pub(crate) enum Expected {
     /// This rule matches.
     Rule {
         name: String,
+        /// The marker of the listener's ClientTrafficPolicy, if it has one.
+        client_policy: Option<String>,
         /// Whether it may end in an error response, which does not identify the rule.
+        may_fail: bool,
+    },
+    /// A rule matches, and its policy or its HTTPRouteFilter responds with this status.
+    LocalReply {
+        status: u16,
+        /// Whether it may end in another error response first.
         may_fail: bool,
     },
 }
 
-/// The resolved resources.
-pub(crate) struct Resolved(Arc<Model>);
+/// The resolved resources, and their policies as they were generated.
+pub(crate) struct Resolved {
+    model: Arc<Model>,
+    policies: Policies,
+}
 
 impl Resolved {
-    pub(crate) fn of(resources: &str) -> Resolved {
-        Resolved(files::model(resources))
+    pub(crate) fn of(resources: &str, policies: Policies) -> Resolved {
+        Resolved { model: files::model(resources), policies }
     }
 
     /// `None` if rules are matched on a different request: the one that a preflight announces, or one modified by a
     /// listener filter.
     pub(crate) fn expected(&self, request: &Request) -> Option<Expected> {
-        let oracle_request = oracle_request(request);
+        let mut oracle_request = oracle_request(request);
         let listener = self.listener(&oracle_request.host, request.server_name.is_some());
         if let Some(name) = &request.server_name {
             let Some(connected) = self.listener(name, true) else { return Some(Expected::Closed) };
@@ -47,10 +60,15 @@ impl Resolved {
         if request.is_preflight() || !listener.filters.is_empty() {
             return None;
         }
+        let client_policy = self.policies.client_policy(&listener.id.name);
+        if let Some((name, value)) = client_policy.and_then(|policy| policy.request_header) {
+            oracle_request.headers.retain(|(other, _)| other != name);
+            oracle_request.headers.push((name.to_owned(), value.to_owned()));
+        }
         let grpc_listener = Listener { routes: listener.grpc_routes.clone(), ..listener.clone() };
         let rule_for = |path: String| {
             let mut listeners = request.is_grpc().then_some(&grpc_listener).into_iter().chain([listener]);
-            let oracle_request = OracleRequest { path, ..self::oracle_request(request) };
+            let oracle_request = OracleRequest { path, ..oracle_request.clone() };
             listeners.find_map(|listener| best(listener, &oracle_request))
         };
         let Some(rule) = rule_for(oracle_request.path.clone()) else { return Some(Expected::Status(404)) };
@@ -58,12 +76,27 @@ impl Resolved {
         if variant_rules.any(|other| rule.lacks_protection_of(other)) {
             return Some(Expected::Status(400));
         }
+        if let Some(status) = self.local_reply(listener, rule, request) {
+            return Some(Expected::LocalReply { status, may_fail: may_fail(rule) });
+        }
         let name = format!("{}/{}", rule.id.route.name, rule.id.index);
-        Some(Expected::Rule { name, may_fail: may_fail(rule) })
+        let client_policy = client_policy.map(|policy| policy.marker.clone());
+        Some(Expected::Rule { name, client_policy, may_fail: may_fail(rule) })
+    }
+
+    /// The status with which the rule's BackendTrafficPolicy or HTTPRouteFilter responds, if one does.
+    fn local_reply(&self, listener: &Listener, rule: &Rule, request: &Request) -> Option<u16> {
+        let policy = self.policies.backend_policy(&listener.id.name, &rule.id.route.name, rule.id.index);
+        match &rule.action {
+            _ if policy.is_invalid => Some(500),
+            Action::Respond(_) => Some(DIRECT_STATUS),
+            Action::Forward(_) => policy.rejection(request),
+            Action::Redirect(_) | Action::Fail(_) => None,
+        }
     }
 
     fn listener(&self, host: &str, uses_tls: bool) -> Option<&Listener> {
-        let all = self.0.ports.values().flat_map(|port| &port.listeners).map(Arc::as_ref);
+        let all = self.model.ports.values().flat_map(|port| &port.listeners).map(Arc::as_ref);
         all.filter(|one| one.protocol.tls().is_some() == uses_tls && oracle::host_fits(&one.hostname, host))
             .max_by_key(|listener| listener.hostname.rank())
     }

@@ -6,13 +6,15 @@ use portcullis_e2e::http::Response;
 use serde_json::Value;
 
 use crate::differential::expected::Expected;
+use crate::differential::policies::CLIENT_POLICY_HEADER;
 use crate::differential::requests::Request;
 
 /// Request headers that are connection-specific or random.
 const IGNORED_REQUEST_HEADERS: [&str; 2] = ["x-request-id", "x-forwarded-for"];
 /// Response headers on which the engines must agree.
-const COMPARED_HEADERS: [&str; 11] = [
+const COMPARED_HEADERS: [&str; 12] = [
     "x-rule",
+    CLIENT_POLICY_HEADER,
     "www-authenticate",
     "location",
     "access-control-allow-origin",
@@ -62,11 +64,16 @@ impl Outcome {
 
     pub(crate) fn is(&self, expected: &Expected) -> bool {
         let has = |status: u16| self.status == status || self.status == as_grpc(status);
-        match (expected, self.headers.get("x-rule")) {
+        let has_failed = [401, 500, 503].into_iter().any(has);
+        let header = |name: &str| self.headers.get(name).map(|values| values.join(","));
+        match (expected, header("x-rule")) {
             (Expected::Closed, _) => self.status == 0,
             (Expected::Status(status), _) => has(*status),
-            (Expected::Rule { name, .. }, Some(headers)) => headers.join(",") == *name,
-            (Expected::Rule { may_fail, .. }, None) => *may_fail && [401, 500, 503].into_iter().any(has),
+            (Expected::Rule { name, client_policy, .. }, Some(rule)) => {
+                rule == *name && header(CLIENT_POLICY_HEADER) == *client_policy
+            }
+            (Expected::Rule { may_fail, .. }, None) => *may_fail && has_failed,
+            (Expected::LocalReply { status, may_fail }, _) => has(*status) || *may_fail && has_failed,
         }
     }
 }
@@ -77,7 +84,8 @@ fn as_grpc(status: u16) -> u16 {
         400 => 13,
         401 => 16,
         404 => 12,
-        421 | 500 | 503 => 14,
+        // 430 to 433 replace a 429, which a gRPC call gets as a status that no response override matches.
+        421 | 429..=433 | 500 | 503 => 14,
         _ => 2,
     }
 }

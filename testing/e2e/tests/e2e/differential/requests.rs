@@ -3,6 +3,7 @@
 use fastrand::Rng;
 use http::Version;
 
+use crate::differential::policies::{LEVELS, LIMIT_HEADER};
 use crate::differential::resources::choose;
 
 /// The server names that TLS clients use.
@@ -66,14 +67,16 @@ const QUERIES: [&str; 16] = [
     "?q=a{|}^[`]",
 ];
 const METHODS: [&str; 6] = ["GET", "GET", "GET", "POST", "PUT", "OPTIONS"];
-const HEADERS: [(&str, &str); 6] = [
+const HEADERS: [(&str, &str); 7] = [
     ("x-want", "1"),
     ("x-want", "12"),
     ("x-want", "abc"),
     ("x-want", "b"),
     ("x-in", "client"),
     ("x-seen", "claimed"),
+    ("x-credential", "client"),
 ];
+const COOKIES: [&str; 4] = ["tier=gold", "a=b; tier=gold", "tier=golden", "tier=none; tier=gold"];
 const ORIGINS: [&str; 4] =
     ["https://app.test", "http://sub.test", "https://evil.example", "http://x.test:81"];
 
@@ -158,6 +161,12 @@ pub(crate) fn generate(random: &mut Rng) -> Request {
             request.headers.push(("content-type", choose(random, &GRPC_CONTENT_TYPES)));
         }
         _ => {}
+    }
+    if random.u8(..4) == 0 {
+        request.headers.push((LIMIT_HEADER, choose(random, &LEVELS)));
+    }
+    if random.u8(..4) == 0 {
+        request.headers.push(("cookie", choose(random, &COOKIES)));
     }
     request
 }

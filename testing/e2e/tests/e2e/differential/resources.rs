@@ -4,8 +4,9 @@ use fastrand::Rng;
 use portcullis_e2e::{TestCa, manifests, ports};
 use serde_json::{Value, json};
 
+use crate::differential::policies::Policies;
 use crate::differential::requests::SERVER_NAMES;
-use crate::differential::{auth_service, rules};
+use crate::differential::{auth_service, route_filters, rules};
 
 /// Hostnames of listeners and routes, each of which covers some of the others.
 const HOSTNAMES: [&str; 6] = ["*.test", "*.a.test", "a.test", "x.a.test", "y.x.a.test", "*.x.a.test"];
@@ -15,7 +16,7 @@ pub(crate) struct Fixture {
     pub(crate) plaintext_port: u16,
     pub(crate) tls_port: u16,
     pub(crate) ca: TestCa,
-    /// The certificate and the authorization service.
+    /// The certificate, the authorization service and the HTTPRouteFilters.
     constant: String,
 }
 
@@ -28,12 +29,13 @@ impl Fixture {
     pub(crate) fn new() -> Fixture {
         let ca = TestCa::default();
         let secret = ca.issue(&[&SERVER_NAMES[..], &["*.marker.example"]].concat()).secret("all");
-        let constant = secret + &manifests::service("auth", auth_service::start());
+        let constant =
+            secret + &manifests::service("auth", auth_service::start()) + &route_filters::manifests();
         Fixture { plaintext_port: ports::free(), tls_port: ports::free(), ca, constant }
     }
 
-    /// Generates a set of resources.
-    pub(crate) fn generate(&self, random: &mut Rng, round: usize) -> String {
+    /// Generates a set of resources. Returns their manifests, and the policies among them.
+    pub(crate) fn generate(&self, random: &mut Rng, round: usize) -> (String, Policies) {
         let mut items = Vec::from(class(random));
         let mut listeners = Vec::new();
         let tls = json!({ "certificateRefs": [{ "name": "all" }] });
@@ -44,9 +46,15 @@ impl Fixture {
             add_listeners(random, round, &template, &mut listeners);
         }
         items.push(object("Gateway", "web", &json!({ "gatewayClassName": "any", "listeners": listeners })));
-        items.push(plain_route("marker", &[marker(round)], ["/".to_owned()]));
+        items.push(marker_route(round));
         items.extend(rules::SERVICES.map(service));
-        items.extend((0..random.usize(2..12)).map(|number| route(random, number, listeners.len())));
+        let mut routes: Vec<Value> =
+            (0..random.usize(2..12)).map(|number| route(random, number, listeners.len())).collect();
+        if route_filters::has_cookie_matches(round) {
+            route_filters::add_cookie_matches(random, &mut routes);
+        }
+        let policies = Policies::generate(random, round, &listeners, &routes);
+        items.extend(routes.into_iter().chain(policies.objects.iter().cloned()));
         // The Envoy translation uses a different matcher for hosts with many routes.
         for from in [0, 16, 32].into_iter().filter(|_| round % 2 == 1) {
             let paths = (from..from + 16).map(|number| format!("/a/b/c/{number}"));
@@ -58,7 +66,7 @@ impl Fixture {
                 (0..16).map(|number| format!("{}.{parent}", label(number))).collect();
             items.push(plain_route(&format!("hosts-{parent}"), &hostnames, ["/a/b".to_owned()]));
         }
-        items.iter().fold(self.constant.clone(), |all, item| format!("{all}---\n{item}\n"))
+        (items.iter().fold(self.constant.clone(), |all, item| format!("{all}---\n{item}\n")), policies)
     }
 }
 
@@ -68,10 +76,12 @@ fn label(number: u8) -> String {
     format!("{}{letter}", ["", "a", "b", "*."][usize::from(number / 4)])
 }
 
-fn object(kind: &str, name: &str, spec: &Value) -> Value {
+pub(crate) fn object(kind: &str, name: &str, spec: &Value) -> Value {
     let version = match kind {
         "Service" => "v1",
-        "EnvoyProxy" => "gateway.envoyproxy.io/v1alpha1",
+        "EnvoyProxy" | "BackendTrafficPolicy" | "ClientTrafficPolicy" | "HTTPRouteFilter" => {
+            "gateway.envoyproxy.io/v1alpha1"
+        }
         _ => "gateway.networking.k8s.io/v1",
     };
     json!({ "apiVersion": version, "kind": kind, "metadata": { "name": name }, "spec": spec })
@@ -116,8 +126,11 @@ fn route(random: &mut Rng, number: usize, listeners: usize) -> Value {
     let name = format!("r{number}");
     let is_grpc = random.u8(..4) == 0;
     let rule = if is_grpc { rules::grpc_rule } else { rules::http_rule };
-    let rules: Vec<Value> =
+    let mut rules: Vec<Value> =
         (0..random.usize(1..5)).map(|index| rule(random, &format!("{name}/{index}"))).collect();
+    for (index, rule) in rules.iter_mut().enumerate() {
+        rule["name"] = format!("rule-{index}").into();
+    }
     let mut parent = json!({ "name": "web" });
     if random.u8(..4) == 0 {
         parent["sectionName"] = format!("l{}", random.usize(..listeners)).into();
@@ -126,6 +139,13 @@ fn route(random: &mut Rng, number: usize, listeners: usize) -> Value {
     let spec = json!({ "parentRefs": [parent], "hostnames": hostnames, "rules": rules });
     let mut route = object(if is_grpc { "GRPCRoute" } else { "HTTPRoute" }, &name, &spec);
     route["metadata"]["creationTimestamp"] = format!("202{}-01-01T00:00:00Z", random.u8(..3)).into();
+    route
+}
+
+/// The route of [`marker`]. It injects a credential, so it is served only once Envoy has that Secret.
+fn marker_route(round: usize) -> Value {
+    let mut route = plain_route("marker", &[marker(round)], ["/".to_owned()]);
+    route["spec"]["rules"][0]["filters"].as_array_mut().unwrap().push(route_filters::reference("credential"));
     route
 }
 

@@ -3,8 +3,8 @@
 use fastrand::Rng;
 use serde_json::{Value, json};
 
-use crate::differential::auth_service;
 use crate::differential::resources::choose;
+use crate::differential::{auth_service, route_filters};
 
 const EXACT: [&str; 7] = ["/", "/a", "/a/", "/a/b", "/ab", "/a/b/c", "/%61/x"];
 const PREFIXES: [&str; 6] = ["/", "/a", "/a/", "/a/b", "/b", "/a/b/c/"];
@@ -66,14 +66,22 @@ pub(crate) fn http_rule(random: &mut Rng, name: &str) -> Value {
     }
     // A prefix can only be replaced if the rule has exactly one match, of type PathPrefix.
     let by_prefix = matches.len() == 1 && matches[0]["path"]["type"] == "PathPrefix";
-    match random.u8(..6) {
-        0 => {
+    match random.u8(..14) {
+        0..2 => {
             filters
                 .push(json!({ "type": "RequestRedirect", "requestRedirect": redirect(random, by_prefix) }));
             return json!({ "matches": matches, "filters": filters });
         }
-        1 => filters.push(json!({ "type": "URLRewrite", "urlRewrite": rewrite(random, by_prefix) })),
+        2..4 => filters.push(json!({ "type": "URLRewrite", "urlRewrite": rewrite(random, by_prefix) })),
+        4 => filters.push(route_filters::reference("regex-rewrite")),
+        5 => {
+            filters.push(route_filters::reference("direct-response"));
+            return json!({ "matches": matches, "filters": filters });
+        }
         _ => {}
+    }
+    if random.u8(..8) == 0 {
+        filters.push(route_filters::reference(choose(random, &["credential", "overwriting-credential"])));
     }
     json!({ "matches": matches, "filters": filters, "backendRefs": backends(random) })
 }

@@ -36,6 +36,8 @@ const METRICS: &str = "PC0352 spec.telemetry.metrics";
 const TRACING: &str = "PC0352 spec.telemetry.tracing";
 /// `host` and the like, which Envoy Gateway has deprecated itself.
 const DEPRECATED_FIELD: &str = "PC0357 spec.telemetry";
+/// A policy's `targetRef`, which Envoy Gateway has deprecated too.
+const DEPRECATED_TARGET_REF: &str = "PC0453 spec.targetRef";
 const ENVOY_GATEWAY_CONFIG: &str = "PC0202 EnvoyGateway of group gateway.envoyproxy.io is not read";
 /// The policy's target fails closed.
 const SECURITY_POLICY: &str = "PC0253 SecurityPolicy is not enforced yet";
@@ -80,7 +82,7 @@ pub(crate) const EXAMPLES: &[Example] = &[
     on_quick_start("kubernetes/accesslog/text-accesslog.yaml", &[]),
     Example {
         probes: &[Http(80, "example.com", "/", "default/backend-service"), QUICK_START_PROBE],
-        ..on_quick_start("kubernetes/admission-control.yaml", &[])
+        ..on_quick_start("kubernetes/admission-control.yaml", &[DEPRECATED_TARGET_REF])
     },
     on_quick_start("kubernetes/application.yaml", &[]),
     Example {
