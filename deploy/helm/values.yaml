@@ -39,6 +39,18 @@ embedded:
   # CIDRs from which each Gateway gets its own address, such as [192.0.2.0/28]. Defaults to the node's addresses.
   addressPool: []
 
+# Global rate limits, which are counted by an instance of Envoy's rate limit service that you run.
+rateLimit:
+  # Its gRPC address, as HOST:PORT. Without one, policies with a global rate limit are invalid.
+  service: ""
+  # How long a request waits for it. Defaults to 20ms.
+  timeout: ""
+  # Responds with 500 when it fails, instead of letting the request pass.
+  failClosed: false
+  # The port on which it gets its configuration from the controllers, in plaintext: on the release's xDS Service for
+  # fleets, and on all addresses of the node in embedded mode. 0 opens no port.
+  xdsPort: 0
+
 # Additional arguments for `portcullis controller`.
 extraArgs: []
 extraEnv: []

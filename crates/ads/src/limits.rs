@@ -39,3 +39,6 @@ pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Disconnected Envoys whose NACKs are remembered.
 pub(crate) const MAX_NACK_HISTORY: usize = 1024;
+
+/// The characters of a rate limit service's NACK that are logged. Its clients are not authenticated.
+pub(crate) const MAX_LOGGED_NACK_CHARS: usize = 500;

@@ -11,6 +11,7 @@ mod nack_candidates;
 mod nack_history;
 mod peer;
 mod published;
+mod rate_limit_config;
 mod references;
 mod service;
 mod session;
@@ -35,6 +36,7 @@ use tonic::transport::server::Connected;
 pub use event::{DroppedRule, Event, Generation, NackReason, Node};
 pub use peer::{NodeAuthorizer, Peer};
 pub use published::{Audience, Variants};
+pub use rate_limit_config::RateLimitConfigServer;
 
 use crate::limits;
 use crate::resource::Snapshot;

@@ -20,11 +20,11 @@ use portcullis_store::{Change, ChangeSet, Store};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
-use crate::FatalError;
 use crate::envoy::bootstrap;
 use crate::native;
 use crate::reconciler::{ApplyResult, DataPlane, Reconciler};
 use crate::signals::{SignalAction, Signals};
+use crate::{FatalError, GlobalRateLimits};
 pub use config::{AddressConfig, FleetConfig, NamespacedName};
 pub use fleets::FleetEngine;
 use fleets::{FleetObjects, Fleets};
@@ -38,6 +38,8 @@ pub struct ClusterController {
     pub access: ConnectOptions,
     /// The Lease and identity for leader election.
     pub candidate: Candidate,
+    /// The settings of global rate limits.
+    pub rate_limits: GlobalRateLimits,
     /// Where the addresses of Gateways come from.
     pub addresses: AddressConfig,
 }
@@ -72,6 +74,7 @@ impl ClusterController {
         let (proxy, reports) = native::start(options, Inherited::default())?;
         let (feed, election) = self.start_feed_and_election(&client, &proxy);
         let data_plane = Arc::clone(&proxy) as Arc<dyn DataPlane>;
+        let (engine, data_plane) = self.rate_limits.attach(engine, data_plane, false)?;
         let zone_lookup = spawn_zone_lookup(locality, &client, &proxy);
         let mut control_loop =
             ControlLoop::new(&self.addresses, false, engine, data_plane, client, feed, election.leading());
@@ -107,6 +110,7 @@ impl ClusterController {
         let controllers = engine.controllers();
         let objects = fleets.serve(config, controllers, client.clone(), election.leading()).await?;
         let data_plane = Arc::clone(&fleets) as Arc<dyn DataPlane>;
+        let (engine, data_plane) = self.rate_limits.attach(engine, data_plane, false)?;
         let mut control_loop =
             ControlLoop::new(&self.addresses, true, engine, data_plane, client, feed, election.leading());
         control_loop.objects = Some(objects);

@@ -19,6 +19,7 @@ mod mtls;
 mod nacks;
 mod native;
 mod overrides;
+mod rate_limits;
 mod reconciler;
 mod remote_proxy;
 
@@ -35,6 +36,8 @@ pub use envoy::{bootstrap, metric_sinks};
 pub use error::FatalError;
 pub use nacks::object_key;
 pub use overrides::{MAX_WORKERS, ProcessOverrides};
+pub use portcullis_resolve::RateLimitService;
+pub use rate_limits::GlobalRateLimits;
 pub use remote_proxy::RemoteProxy;
 pub use signals::runtime;
 pub use standalone::{Manifests, Standalone, Startup};

@@ -20,7 +20,7 @@ pub(crate) use bind_errors::{cause, message as bind_message};
 use change_log::{ChangeLog, should_log};
 
 /// An engine that serves the model.
-pub(crate) trait DataPlane {
+pub(crate) trait DataPlane: Send + Sync {
     /// Starts to serve `model`. Bind results are reported later ([`Reconciler::apply_bind_reports`]).
     fn apply(&self, model: &Arc<Model>);
 }

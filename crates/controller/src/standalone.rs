@@ -27,7 +27,7 @@ use crate::reconciler::{DataPlane, Reconciler};
 use crate::signals::{SignalAction, Signals};
 use crate::systemd;
 use crate::takeover::{self, Predecessor, TakeoverListener};
-use crate::{FatalError, ProcessOverrides};
+use crate::{FatalError, GlobalRateLimits, ProcessOverrides};
 use files::Files;
 
 /// A gateway on one machine, configured from files.
@@ -45,6 +45,8 @@ pub struct Standalone {
     pub proxy_protocol_ports: Vec<u16>,
     /// Settings that take precedence over an EnvoyProxy.
     pub overrides: ProcessOverrides,
+    /// The settings of global rate limits.
+    pub rate_limits: GlobalRateLimits,
 }
 
 /// The manifests as they were at startup, and the watcher for later changes.
@@ -150,6 +152,7 @@ impl Standalone {
         data_plane: Arc<dyn DataPlane>,
         mut loaded: LoadResult,
     ) -> Result<Reconciler, FatalError> {
+        let (engine, data_plane) = self.rate_limits.attach(engine, data_plane, self.takeover.is_some())?;
         let echo_backends = self.echo.map(EchoBackends::new);
         let objects = loaded.take_changes();
         let mut reconciler =

@@ -34,9 +34,6 @@ pub enum CompileError {
     /// A backend has a filter that must run before the backend is selected.
     #[error("a backend cannot have a {0} filter")]
     NotForBackends(FilterKind),
-    /// TODO(17): goes with the stand-in for global rate limits.
-    #[error("not implemented")]
-    Unsupported,
 }
 
 impl Chain {

@@ -107,7 +107,13 @@ impl ExternalAuthFilter {
             AuthProtocol::Grpc => grpc::check_request(request, client, allowed, &body),
         };
         let (head, body) = built.map_err(|_| Stop::Error { status: 400, reason: Reason::BadRequest })?;
-        let subrequest = Subrequest { service: self.service, head, body, failure_reason: Reason::AuthFailed };
+        let subrequest = Subrequest {
+            service: self.service,
+            head,
+            body,
+            timeout: None,
+            failure_reason: Reason::AuthFailed,
+        };
         let response = host.send(subrequest).await?;
         let decision = match &self.protocol {
             AuthProtocol::Http { response_headers, .. } => Some(http::decision(response, response_headers)),

@@ -60,7 +60,13 @@ pub trait Host {
     /// # Errors
     /// When the service does not respond in time, or the client disconnects.
     async fn send(&mut self, subrequest: Subrequest) -> Result<Subresponse, Stop>;
+
+    /// Prepares a request to a service that may be sent after the client's request has ended.
+    fn defer(&self, subrequest: Subrequest) -> DeferredSubrequest;
 }
+
+/// Sends a [`Subrequest`] in the background when it is called. The response is discarded.
+pub type DeferredSubrequest = Box<dyn FnOnce()>;
 
 /// Wakes a request's task.
 pub trait Timer {
@@ -87,6 +93,8 @@ pub struct Subrequest {
     pub head: RequestHead,
     /// Its whole body.
     pub body: Bytes,
+    /// The time allowed for the response. `None` is the proxy's limit for authorization services.
+    pub timeout: Option<Duration>,
     /// The reason code of the client's request if the service does not respond.
     pub failure_reason: Reason,
 }

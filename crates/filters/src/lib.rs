@@ -44,7 +44,7 @@ pub use custom_response::CompiledResponse;
 pub use filter::{BodyChunk, LocalReply, ResponseContext, Stop};
 pub use grpc_web::is_grpc_web;
 pub use header_mutations::ExpandedMutations;
-pub use host::{Formatter, Host, ServiceId, Subrequest, Subresponse, Timer};
+pub use host::{DeferredSubrequest, Formatter, Host, ServiceId, Subrequest, Subresponse, Timer};
 pub use response_override::InternalRedirect;
 pub use router::{CompiledRedirect, InvalidRewrite, RouterStep, replace_host, rewritten};
 pub use state::{SharedState, StateKey, StateRegistry};

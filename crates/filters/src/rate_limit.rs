@@ -1,12 +1,14 @@
 //! What local and global rate limits share: selecting requests, and telling clients their quota.
 
 mod buckets;
+mod global;
 mod local;
 mod selector;
 
 use portcullis_http1::RequestHead;
 use portcullis_model::{Listener, RateLimitRule, Reason};
 
+pub(crate) use self::global::GlobalRateLimitFilter;
 pub(crate) use self::local::LocalRateLimitFilter;
 use crate::filter::{LocalReply, Stop};
 use crate::header_edits::HeaderAction::Set;
@@ -26,14 +28,14 @@ struct Quota {
 }
 
 impl Quota {
-    /// Source: draft-polli-ratelimit-headers-03, with Envoy's `x-` prefix.
-    fn add_headers(self, response_edits: &mut HeaderEdits) {
+    /// Source: draft-polli-ratelimit-headers-03, with Envoy's `x-` prefix. `policies` is appended to the limit.
+    fn add_headers(self, policies: &str, response_edits: &mut HeaderEdits) {
         for (name, value) in [
-            ("x-ratelimit-limit", self.limit.into()),
-            ("x-ratelimit-remaining", self.remaining.into()),
-            ("x-ratelimit-reset", self.reset),
+            ("x-ratelimit-limit", format!("{}{policies}", self.limit)),
+            ("x-ratelimit-remaining", self.remaining.to_string()),
+            ("x-ratelimit-reset", self.reset.to_string()),
         ] {
-            response_edits.push(Set, name.as_bytes(), u64::to_string(&value).as_bytes());
+            response_edits.push(Set, name.as_bytes(), value.as_bytes());
         }
     }
 }

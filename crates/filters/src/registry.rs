@@ -22,7 +22,6 @@ macro_rules! register {
             pub(crate) fn compile(filter: &Filter, context: &mut CompileContext<'_>) -> Result<Option<Self>, CompileError> {
                 Ok(Some(match filter {
                     $(Filter::$variant(config) => Self::$variant(Box::new(<$filter>::compile(config, context)?)),)*
-                    Filter::GlobalRateLimit(_) => return Err(CompileError::Unsupported), // TODO(17)
                     Filter::RequestHeaders(_)
                     | Filter::ResponseHeaders(_)
                     | Filter::Rewrite(_)
@@ -109,6 +108,7 @@ register! {
         Cors(crate::cors::CorsFilter),
         Credential(crate::credential::CredentialFilter),
         Fault(crate::fault::FaultFilter),
+        GlobalRateLimit(crate::rate_limit::GlobalRateLimitFilter),
         LocalRateLimit(crate::rate_limit::LocalRateLimitFilter),
         RequestBuffer(crate::request_buffer::RequestBufferFilter),
         ResponseOverride(crate::response_override::ResponseOverrideFilter),

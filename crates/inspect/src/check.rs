@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use jiff::Timestamp;
 use portcullis_api::{Diagnostic, Severity};
 use portcullis_controller::{FatalError, bootstrap};
+use portcullis_resolve::RateLimitService;
 
 use crate::lint;
 use crate::offline::{ForCluster, Offline};
@@ -21,9 +22,10 @@ pub struct Report {
 
 impl Report {
     /// Checks manifests for `portcullis run`; for Envoy if `envoy` is set or a GatewayClass selects it.
-    pub fn for_files(paths: &[PathBuf], envoy: bool) -> Self {
+    pub fn for_files(paths: &[PathBuf], envoy: bool, rate_limit_service: Option<RateLimitService>) -> Self {
         let offline =
             if envoy { Offline::read_for(bootstrap::engine(), paths) } else { Offline::read(paths) };
+        let offline = offline.with_rate_limit_service(rate_limit_service);
         Self::new(findings(&offline, Timestamp::now().as_second()), &offline)
     }
 
@@ -31,8 +33,13 @@ impl Report {
     ///
     /// # Errors
     /// If no placeholder certificate can be generated.
-    pub fn for_cluster(paths: &[PathBuf], envoy: bool) -> Result<Self, FatalError> {
-        let cluster = ForCluster::read(paths, envoy)?;
+    pub fn for_cluster(
+        paths: &[PathBuf],
+        envoy: bool,
+        rate_limit_service: Option<RateLimitService>,
+    ) -> Result<Self, FatalError> {
+        let mut cluster = ForCluster::read(paths, envoy)?;
+        cluster.offline = cluster.offline.with_rate_limit_service(rate_limit_service);
         let found = cluster.adjust(findings(&cluster.offline, Timestamp::now().as_second()));
         Ok(Self::new(sorted(found), &cluster.offline))
     }

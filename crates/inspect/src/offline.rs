@@ -18,7 +18,7 @@ use portcullis_cluster::ConnectOptions;
 use portcullis_controller::{FatalError, bootstrap};
 use portcullis_files::SourceMap;
 use portcullis_files::limits::MAX_DIAGNOSTICS_PER_RULE;
-use portcullis_resolve::{ENVOY_CONTROLLER, Engine, Resolver};
+use portcullis_resolve::{ENVOY_CONTROLLER, Engine, RateLimitService, Resolver};
 use portcullis_store::Store;
 
 use consequences::without_consequences;
@@ -65,6 +65,16 @@ impl Offline {
         store.apply(loaded.take_changes());
         let resolver = Resolver::new(engine(&store).assuming_bound(), &store);
         Self { store, sources: loaded.sources, admission: loaded.diagnostics, resolver }
+    }
+
+    /// The same objects, resolved for an engine that has this rate limit service.
+    #[must_use]
+    pub fn with_rate_limit_service(mut self, service: Option<RateLimitService>) -> Self {
+        if service.is_some() {
+            let engine = Engine { rate_limit_service: service, ..self.resolver.engine().clone() };
+            self.resolver = Resolver::new(engine, &self.store);
+        }
+        self
     }
 
     /// Reads a manifest through a temporary file, whose path is returned.

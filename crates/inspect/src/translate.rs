@@ -9,22 +9,29 @@ use portcullis_ads::{JsonError, ResourceType, Snapshot};
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_controller::{FatalError, bootstrap, metric_sinks};
 use portcullis_fleet::bootstrap::MetricSink;
-use portcullis_resolve::{Engine, process_metric_collectors, process_settings};
+use portcullis_resolve::{Engine, RateLimitService, process_metric_collectors, process_settings};
 use portcullis_xds::{Settings, Translator};
 use serde_json::{Map, Value, json};
 
 use crate::{Offline, render};
 
 /// The engine-neutral model.
-pub fn to_model(paths: &[PathBuf]) -> Result<(Value, Offline), FatalError> {
-    let offline = Offline::read_for(Engine::native_from_files(), paths);
+pub fn to_model(
+    paths: &[PathBuf],
+    rate_limit_service: Option<RateLimitService>,
+) -> Result<(Value, Offline), FatalError> {
+    let offline = Offline::read_for(Engine { rate_limit_service, ..Engine::native_from_files() }, paths);
     let json = serde_json::to_value(&*offline.resolver.resolved().model);
     Ok((json.map_err(|error| FatalError::new(error.to_string()))?, offline))
 }
 
 /// Envoy's xDS resources, with `port_offset` added to every listener port.
-pub fn to_xds(paths: &[PathBuf], port_offset: u16) -> Result<(Value, Offline), FatalError> {
-    let offline = Offline::read_for(bootstrap::engine(), paths);
+pub fn to_xds(
+    paths: &[PathBuf],
+    port_offset: u16,
+    rate_limit_service: Option<RateLimitService>,
+) -> Result<(Value, Offline), FatalError> {
+    let offline = Offline::read_for(Engine { rate_limit_service, ..bootstrap::engine() }, paths);
     let mut translator = Translator::new(Settings { port_offset, ..Settings::default() });
     let json = xds(translator.update(&offline.resolver.resolved().model));
     Ok((json.map_err(|error| FatalError::new(error.to_string()))?, offline))

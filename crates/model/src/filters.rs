@@ -14,6 +14,7 @@ mod kind;
 mod listener;
 mod mirror;
 mod rate_limit;
+mod rate_limit_descriptor;
 mod redirect;
 mod rewrite;
 mod session;
@@ -39,6 +40,7 @@ pub use rate_limit::{
     ClientSelector, GlobalRateLimit, GlobalRateLimitRule, Invertible, LocalRateLimit, MetadataKey,
     RateLimitCost, RateLimitRule, RateLimitUnit, SourceSelector, ValueSelector,
 };
+pub use rate_limit_descriptor::{DescriptorEntry, EntrySource, RATE_LIMIT_DOMAIN};
 pub use redirect::{Redirect, RedirectPortTooHigh, RedirectTarget};
 pub use rewrite::{PathRewrite, RewriteUrl};
 pub use session::{SessionCarrier, SessionPersistence};

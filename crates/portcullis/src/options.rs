@@ -4,6 +4,7 @@ mod cluster;
 mod data_plane;
 mod fleet;
 mod locality;
+mod rate_limit;
 mod upstreams;
 pub(crate) mod values;
 
@@ -11,4 +12,5 @@ pub(crate) use cluster::AccessOptions;
 pub(crate) use data_plane::DataPlaneOptions;
 pub(crate) use fleet::{DataPlaneMode, EngineName, FleetOptions};
 pub(crate) use locality::LocalityOptions;
+pub(crate) use rate_limit::{RateLimitOptions, RateLimitServingOptions};
 pub(crate) use upstreams::UpstreamOptions;

@@ -41,7 +41,7 @@ pub struct Engine {
 /// An instance of Envoy's rate limit service, reached by gRPC in plaintext.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RateLimitService {
-    /// Where it listens. The operator chooses it, so [`Engine::upstreams`] does not restrict it.
+    /// Where it listens. The operator chooses it, so resolution does not check it against [`Engine::upstreams`].
     pub address: EndpointAddress,
     /// The time allowed for its response.
     pub timeout: Duration,

@@ -47,15 +47,12 @@ fn translator(filter: &Filter) -> Box<dyn Translate + '_> {
         Filter::Session(session) => Box::new(session),
         Filter::RequestBuffer(buffer) => Box::new(buffer),
         Filter::LocalRateLimit(limit) => Box::new(limit),
-        Filter::GlobalRateLimit(_) => Box::new(()),
+        Filter::GlobalRateLimit(limit) => Box::new(&**limit),
         Filter::BandwidthLimit(limit) => Box::new(limit),
         Filter::Credential(injection) => Box::new(injection),
         Filter::DynamicRewrite(rewrite) => Box::new(&**rewrite),
     }
 }
-
-// TODO(17): global rate limits
-impl Translate for () {}
 
 /// How one filter is configured in Envoy. A filter implements the methods that it needs.
 trait Translate {

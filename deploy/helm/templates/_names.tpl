@@ -72,6 +72,12 @@ subjects:
 {{- end }}
 {{- $arguments = append $arguments "--node=$(NODE_NAME)" }}
 {{- end }}
+{{- with .Values.rateLimit }}
+{{- with .service }}{{ $arguments = append $arguments (printf "--rate-limit-service=%s" .) }}{{ end }}
+{{- with .timeout }}{{ $arguments = append $arguments (printf "--rate-limit-timeout=%s" .) }}{{ end }}
+{{- if .failClosed }}{{ $arguments = append $arguments "--rate-limit-fail-closed" }}{{ end }}
+{{- with .xdsPort }}{{ $arguments = append $arguments (printf "--rate-limit-xds-listen=[::]:%d" (int .)) }}{{ end }}
+{{- end }}
 {{- if ne $name "portcullis" }}{{ $arguments = append $arguments (printf "--lease=$(POD_NAMESPACE)/%s" $name) }}{{ end }}
 {{- toYaml (concat $arguments .Values.extraArgs) }}
 {{- end }}

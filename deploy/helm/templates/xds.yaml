@@ -14,6 +14,10 @@ spec:
   ports:
     - name: xds
       port: {{ .Values.fleet.xdsPort }}
+    {{- with (.Values.rateLimit).xdsPort }}
+    - name: rate-limit-xds
+      port: {{ . }}
+    {{- end }}
 {{- if .Values.podDisruptionBudget.create }}
 ---
 apiVersion: policy/v1

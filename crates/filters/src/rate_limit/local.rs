@@ -86,7 +86,7 @@ impl HttpFilter for LocalRateLimitFilter {
         let client = host.client_address().ip();
         let decision = self.count(host.request(), client, Instant::now());
         if let Some(quota) = decision.reported {
-            quota.add_headers(response_edits);
+            quota.add_headers("", response_edits);
         }
         match decision.is_rejected {
             true => Err(too_many_requests(host.request(), "local_rate_limited")),

@@ -9,6 +9,7 @@ use portcullis_inspect::check::Report;
 use portcullis_inspect::render::{Paint, diagnostics_json, sarif};
 
 use crate::exit::Outcome;
+use crate::options::RateLimitOptions;
 use crate::output;
 
 /// Validate manifests: report what an API server would reject, what would not take effect, and likely mistakes
@@ -35,6 +36,8 @@ pub(crate) struct Check {
     /// Where the manifests will be used
     #[arg(long = "for", value_name = "TARGET", default_value = "files")]
     target: Target,
+    #[command(flatten)]
+    rate_limits: RateLimitOptions,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -56,8 +59,8 @@ enum Format {
 impl Check {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
         let report = match self.target {
-            Target::Files => Report::for_files(&self.paths, self.envoy),
-            Target::Cluster => Report::for_cluster(&self.paths, self.envoy)?,
+            Target::Files => Report::for_files(&self.paths, self.envoy, self.rate_limits.service()),
+            Target::Cluster => Report::for_cluster(&self.paths, self.envoy, self.rate_limits.service())?,
         };
         match self.output {
             Format::Text => output::print(&report.text(self.notes, Paint::stdout()))?,

@@ -13,7 +13,8 @@ use portcullis_proxy::ProxyOptions;
 use crate::exit::Outcome;
 use crate::logs::LogOptions;
 use crate::options::{
-    AccessOptions, DataPlaneMode, DataPlaneOptions, EngineName, FleetOptions, UpstreamOptions, values,
+    AccessOptions, DataPlaneMode, DataPlaneOptions, EngineName, FleetOptions, RateLimitServingOptions,
+    UpstreamOptions, values,
 };
 
 /// Run as a Kubernetes controller: serve the cluster's Gateways, in this process or with fleets of proxies, and
@@ -53,6 +54,8 @@ pub(crate) struct Controller {
     #[command(flatten)]
     data_plane: DataPlaneOptions,
     #[command(flatten)]
+    rate_limits: RateLimitServingOptions,
+    #[command(flatten)]
     logs: LogOptions,
 }
 
@@ -64,8 +67,12 @@ impl Controller {
             publish_service: self.publish_service.clone(),
             node: self.node_address.clone(),
         };
-        let controller =
-            ClusterController { access: self.access.access(), candidate: self.candidate(), addresses };
+        let controller = ClusterController {
+            access: self.access.access(),
+            candidate: self.candidate(),
+            rate_limits: self.rate_limits.settings(),
+            addresses,
+        };
         match self.mode {
             DataPlaneMode::Embedded => {
                 let drain = self.data_plane.overrides().drain(None);

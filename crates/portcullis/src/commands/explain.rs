@@ -9,7 +9,7 @@ use portcullis_inspect::explain::{ConnectionQuery, Query, RequestQuery};
 use portcullis_inspect::render::Paint;
 
 use crate::exit::{self, Outcome};
-use crate::options::{AccessOptions, LocalityOptions};
+use crate::options::{AccessOptions, LocalityOptions, RateLimitOptions};
 use crate::output::{self, Output};
 
 /// Show the listener, route, rule, filters and endpoints that a request would reach, and why other rules lose
@@ -50,6 +50,8 @@ pub(crate) struct Explain {
     /// Output format
     #[arg(short, long, value_name = "FORMAT", default_value = "text")]
     output: Output,
+    #[command(flatten)]
+    rate_limits: RateLimitOptions,
 }
 
 impl Explain {
@@ -58,7 +60,8 @@ impl Explain {
         let query = self.query(method, url)?;
         let paths: Vec<PathBuf> =
             self.from.iter().cloned().chain(extra_paths.iter().map(PathBuf::from)).collect();
-        let offline = self.access.read_cluster_or(&paths)?;
+        let offline =
+            self.access.read_cluster_or(&paths)?.with_rate_limit_service(self.rate_limits.service());
         let report = query.explain(&offline, self.admin)?;
         match self.output {
             Output::Text => output::print(&report.text(Paint::stdout()))?,

@@ -14,7 +14,7 @@ use portcullis_xds::Settings;
 
 use crate::exit::Outcome;
 use crate::logs::{self, LogOptions};
-use crate::options::{DataPlaneOptions, values};
+use crate::options::{DataPlaneOptions, RateLimitServingOptions, values};
 use crate::output;
 
 /// Serve Gateways from manifest files, and reload them when they change
@@ -47,6 +47,8 @@ pub(crate) struct Run {
     envoy: Option<PathBuf>,
     #[command(flatten)]
     data_plane: DataPlaneOptions,
+    #[command(flatten)]
+    rate_limits: RateLimitServingOptions,
     #[command(flatten)]
     logs: LogOptions,
 }
@@ -88,6 +90,7 @@ impl Run {
             takeover: self.takeover.clone(),
             proxy_protocol_ports: self.data_plane.proxy_protocol_ports().to_vec(),
             overrides: self.data_plane.overrides(),
+            rate_limits: self.rate_limits.settings(),
         }
     }
 

@@ -7,7 +7,7 @@ use portcullis_controller::{FatalError, conditions};
 use portcullis_inspect::render::{Paint, statuses_json, statuses_text};
 
 use crate::exit::{self, Outcome};
-use crate::options::AccessOptions;
+use crate::options::{AccessOptions, RateLimitOptions};
 use crate::output;
 
 /// Show the status that each object would get in a cluster, assuming that every port can be bound
@@ -25,6 +25,8 @@ pub(crate) struct Status {
     /// Output format
     #[arg(short, long, value_name = "FORMAT", default_value = "text")]
     output: Format,
+    #[command(flatten)]
+    rate_limits: RateLimitOptions,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -36,7 +38,8 @@ enum Format {
 
 impl Status {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
-        let offline = self.access.read_cluster_or(&self.paths)?;
+        let offline =
+            self.access.read_cluster_or(&self.paths)?.with_rate_limit_service(self.rate_limits.service());
         let items = conditions::snapshot(offline.resolver.resolved());
         match self.output {
             Format::Text => output::print(&statuses_text(&items, Paint::stdout()))?,

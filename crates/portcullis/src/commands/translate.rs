@@ -7,7 +7,7 @@ use portcullis_controller::FatalError;
 use portcullis_inspect::translate;
 
 use crate::exit::{self, Outcome};
-use crate::options::values;
+use crate::options::{RateLimitOptions, values};
 use crate::output;
 
 /// Print the configuration that a data plane would receive, with private keys redacted
@@ -31,6 +31,8 @@ pub(crate) struct Translate {
     /// Output format
     #[arg(short, long, value_name = "FORMAT", default_value = "yaml")]
     output: Format,
+    #[command(flatten)]
+    rate_limits: RateLimitOptions,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -50,8 +52,8 @@ impl Translate {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
         let (json, offline) = match self.to {
             Form::Bootstrap => translate::to_bootstrap(&self.paths)?,
-            Form::Model => translate::to_model(&self.paths)?,
-            Form::Xds => translate::to_xds(&self.paths, self.port_offset)?,
+            Form::Model => translate::to_model(&self.paths, self.rate_limits.service())?,
+            Form::Xds => translate::to_xds(&self.paths, self.port_offset, self.rate_limits.service())?,
         };
         match self.output {
             Format::Yaml => output::print_yaml(&json)?,

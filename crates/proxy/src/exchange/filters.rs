@@ -3,14 +3,18 @@
 use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::pin::pin;
+use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use portcullis_filters::{ActiveFilters, Host, Stop, Subrequest, Subresponse, is_grpc_web};
+use portcullis_filters::{
+    ActiveFilters, DeferredSubrequest, Host, Stop, Subrequest, Subresponse, is_grpc_web,
+};
 use portcullis_http1::{Fields, Framing, Known, RequestHead, ResponseHead, Version};
 
 use super::attempts::DISCONNECT_POLL;
+use super::call::call;
 use super::client_options::{receive_deadline, receive_timeout, until};
 use super::forward::forward;
 use super::response::{LocalResponse, send_local};
@@ -220,6 +224,19 @@ impl<D: Downstream> Host for FilterHost<'_, D> {
             if error.is_client_fault() { self.client_failed(error) } else { Stop::Error { status, reason } }
         })
     }
+
+    fn defer(&self, subrequest: Subrequest) -> DeferredSubrequest {
+        let Subrequest { service, head, body, timeout, failure_reason } = subrequest;
+        let (worker, backend) = (Rc::clone(self.ctx.worker), self.hooks.bound.service(service).cloned());
+        let timeout = timeout.unwrap_or(worker.shared.options.limits.auth_timeout);
+        let send = async move {
+            let Some(backend) = backend else { return };
+            if let Err(error) = call(&worker, &backend, (head, body), timeout).await {
+                tracing::debug!(reason = failure_reason.as_str(), error, "a call after the response failed");
+            }
+        };
+        Box::new(move || drop(tokio::task::spawn_local(send)))
+    }
 }
 
 impl portcullis_filters::Timer for Timer {
@@ -236,7 +253,7 @@ impl<D: Downstream> FilterHost<'_, D> {
     }
 
     async fn forward_subrequest(&mut self, subrequest: Subrequest) -> Result<Subresponse, RequestError> {
-        let Subrequest { service, head, body, failure_reason } = subrequest;
+        let Subrequest { service, head, body, timeout, failure_reason } = subrequest;
         let backend = self.hooks.bound.service(service).ok_or(ProxyError::internal(Stage::Route))?;
         let worker = self.ctx.worker;
         let limits = &worker.shared.options.limits;
@@ -249,7 +266,7 @@ impl<D: Downstream> FilterHost<'_, D> {
         record.started = self.record.started;
         let policy = RoutePolicy { request_timeout: self.hooks.request_timeout, ..RoutePolicy::default() };
         let filters = &mut RequestFilters::default();
-        deadline.set(limits.auth_timeout);
+        deadline.set(timeout.unwrap_or(limits.auth_timeout));
         let forwarding =
             forward(&ctx, &mut scratch, &mut client, &mut record, filters, (&policy, backend), None);
         let Some(forwarded) = with_timeout(&deadline, forwarding).await else {

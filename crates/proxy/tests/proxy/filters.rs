@@ -5,6 +5,7 @@ mod credential;
 mod direct_response;
 mod dynamic_rewrite;
 mod fault;
+mod global_rate_limit;
 mod grpc_web;
 mod header_mutations;
 mod rate_limit;

@@ -21,6 +21,9 @@ use crate::causes::RATE_LIMIT_SERVICE_MISSING;
 use crate::origin::origin;
 use crate::policies::Validator;
 
+/// The highest cost that Envoy accepts.
+const MAX_COST: u64 = 1_000_000_000;
+
 /// A rule of the combined spec, with the policy that it is written in and its index there. Those name its counters.
 struct WrittenRule<'s> {
     source: &'s api::RateLimitRule,
@@ -178,7 +181,7 @@ fn cost(
         CostSource::Number => {
             let path = path.field("number");
             let number = validator.required(&path, source.number)?;
-            validator.integer(&path, number, 0..=u64::from(u32::MAX)).map(RateLimitCost::Number)
+            validator.integer(&path, number, 0..=MAX_COST).map(RateLimitCost::Number)
         }
         CostSource::Metadata => {
             let entry = validator.required(&path.field("metadata"), source.metadata.as_ref())?;

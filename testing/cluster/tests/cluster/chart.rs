@@ -115,6 +115,29 @@ fn two_releases_do_not_conflict() {
     }
 }
 
+#[test]
+fn rate_limit_values_become_options_and_a_port() {
+    if !portcullis_golang::is_usable() {
+        return;
+    }
+    let values =
+        "rateLimit: {service: 'limits.example:8081', timeout: 50ms, failClosed: true, xdsPort: 18001}";
+    let objects = rendered("portcullis", "portcullis", values);
+    let container = &objects["\"Deployment\" \"portcullis\""]["spec"]["template"]["spec"]["containers"][0];
+    let arguments = container["args"].as_array().unwrap().iter().map(|argument| argument.as_str().unwrap());
+    let expected = [
+        "--rate-limit-service=limits.example:8081",
+        "--rate-limit-timeout=50ms",
+        "--rate-limit-fail-closed",
+        "--rate-limit-xds-listen=[::]:18001",
+    ];
+    assert_eq!(
+        arguments.filter(|argument| argument.starts_with("--rate-limit")).collect::<Vec<_>>(),
+        expected
+    );
+    assert_eq!(objects["\"Service\" \"portcullis-xds\""]["spec"]["ports"][1]["port"], 18_001);
+}
+
 /// Values that set every option.
 const VALUES: &str = "
 image: {repository: registry.example/portcullis, tag: 9.9.9, pullPolicy: Always}

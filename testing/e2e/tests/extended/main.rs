@@ -14,6 +14,7 @@ mod attacks;
 mod chromium;
 mod dns;
 mod envoy_gateway;
+mod global_rate_limits;
 mod grpc_go;
 mod h2spec;
 mod http3;

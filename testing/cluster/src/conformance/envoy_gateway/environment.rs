@@ -117,17 +117,23 @@ async fn start_controller(cluster: &mut Cluster, engine: Engine, program: &Path)
             cluster.fleet_controller_command(CONTROLLER, engine_name, program, &kubeconfig)
         }
     };
-    // TODO(17): pass `--rate-limit-service ratelimit.envoy-gateway-system.svc.cluster.local:8081`, and serve its
-    // configuration on `RATE_LIMIT_XDS_PORT`.
+    command.arg(format!("--rate-limit-service=ratelimit.{NAMESPACE}.svc.cluster.local:8081"));
+    command.arg(format!("--rate-limit-xds-listen={}", rate_limit_xds_address(cluster)));
+    // A call that times out is not counted, and a busy test machine exceeds the default.
+    command.arg("--rate-limit-timeout=5s");
     cluster.run(CONTROLLER, &mut command)?;
     cluster.await_class(CONTROLLER, "envoy-gateway").await
+}
+
+fn rate_limit_xds_address(cluster: &Cluster) -> SocketAddr {
+    SocketAddr::new(cluster.network().address_for_pods(), RATE_LIMIT_XDS_PORT)
 }
 
 /// Starts the service once Redis is ready, because it exits if it cannot connect.
 fn start_rate_limit_service(cluster: &Cluster) -> Result<(), Error> {
     let wait_for = |deployment| cluster.wait(&["--namespace", NAMESPACE, deployment], "condition=Available");
     wait_for("deployment/redis")?;
-    let xds_address = SocketAddr::new(cluster.network().address_for_pods(), RATE_LIMIT_XDS_PORT);
+    let xds_address = rate_limit_xds_address(cluster);
     cluster.apply(&RATE_LIMIT_SERVICE.replace("$XDS_ADDRESS", &xds_address.to_string()))?;
     wait_for("deployment/ratelimit")
 }

@@ -1,0 +1,97 @@
+//! The descriptors of rate limit rules.
+//!
+//! A descriptor is the list of keys and values that names a counter in Envoy's rate limit service. The native proxy,
+//! Envoy's configuration and the service's configuration are all derived from [`ClientSelector::descriptor`], so both
+//! engines count in the same counters.
+
+use std::sync::Arc;
+
+use super::{ClientSelector, GlobalRateLimitRule, Invertible, SourceSelector, ValueSelector};
+use crate::{HeaderName, ListenerId, PathMatch, RuleId};
+
+/// The domain of all descriptors in the rate limit service.
+pub const RATE_LIMIT_DOMAIN: &str = "portcullis";
+
+/// One entry of a rule's descriptor. A request has the descriptor only if it has all its entries.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DescriptorEntry<'r> {
+    /// Its key.
+    pub key: String,
+    /// What it is derived from.
+    pub source: EntrySource<'r>,
+}
+
+/// What a [`DescriptorEntry`] is derived from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EntrySource<'r> {
+    /// The name that tells the rule from others.
+    Name(&'r str),
+    /// A condition on a header.
+    Header(&'r HeaderName, &'r ValueSelector),
+    /// A condition on a query parameter.
+    Query(&'r Arc<str>, &'r ValueSelector),
+    /// The conditions on the method. They are one entry, so that all methods share a counter.
+    Methods(&'r [Invertible<Arc<str>>]),
+    /// The condition on the path.
+    Path(&'r Invertible<PathMatch>),
+    /// The condition on the client's address.
+    Network(&'r SourceSelector),
+    /// The client's address.
+    ClientAddress,
+}
+
+impl<'r> DescriptorEntry<'r> {
+    /// Its value. `None` if that is taken from the request, with a counter for each value.
+    #[must_use]
+    pub fn value(&self) -> Option<&'r str> {
+        match self.source {
+            EntrySource::Name(name) => Some(name),
+            EntrySource::Header(_, ValueSelector::Distinct)
+            | EntrySource::Query(_, ValueSelector::Distinct)
+            | EntrySource::ClientAddress => None,
+            EntrySource::Header(_, ValueSelector::Match(_))
+            | EntrySource::Query(_, ValueSelector::Match(_))
+            | EntrySource::Methods(_)
+            | EntrySource::Path(_)
+            | EntrySource::Network(_) => Some("matched"),
+        }
+    }
+}
+
+impl ClientSelector {
+    /// The descriptor of the rule with this name: the name, then headers, query parameters, methods, path and address.
+    #[must_use]
+    pub fn descriptor<'r>(&'r self, name: &'r str) -> Vec<DescriptorEntry<'r>> {
+        let mut sources = vec![EntrySource::Name(name)];
+        sources.extend(self.headers.iter().map(|(name, value)| EntrySource::Header(name, value)));
+        sources.extend(self.query.iter().map(|(name, value)| EntrySource::Query(name, value)));
+        sources.extend((!self.methods.is_empty()).then_some(EntrySource::Methods(&self.methods)));
+        sources.extend(self.path.as_ref().map(EntrySource::Path));
+        sources.extend(self.source.as_ref().map(EntrySource::Network));
+        sources.extend(self.source.filter(|source| source.distinct).map(|_| EntrySource::ClientAddress));
+        let entry = |(index, source)| {
+            let key = match source {
+                EntrySource::Name(_) => "rule".to_owned(),
+                EntrySource::ClientAddress => "remote_address".to_owned(), // Envoy allows no other key
+                _ => format!("condition-{index}"),
+            };
+            DescriptorEntry { key, source }
+        };
+        sources.into_iter().enumerate().map(entry).collect()
+    }
+}
+
+impl GlobalRateLimitRule {
+    /// The name in its descriptor, for the requests of a listener and a route rule. A `shared` rule has the same everywhere.
+    #[must_use]
+    pub fn counter_name(&self, listener: &ListenerId, route_rule: Option<&RuleId>) -> String {
+        let own = format!("{}/{}", self.limit.policy, self.limit.index);
+        match route_rule {
+            _ if self.shared => own,
+            // A rule with a name keeps its counters when other rules are inserted before it.
+            Some(RuleId { route, name: Some(name), .. }) => format!("{own}/{listener}/{route}/name/{name}"),
+            Some(RuleId { route, index, .. }) => format!("{own}/{listener}/{route}/{index}"),
+            None => format!("{own}/{listener}"),
+        }
+    }
+}

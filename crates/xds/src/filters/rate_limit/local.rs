@@ -1,0 +1,130 @@
+//! Local rate limits, as Envoy's `local_ratelimit` filter.
+//!
+//! A rule has one set of buckets in each virtual host. They are part of the route table, so Envoy refills them whenever
+//! it receives a new version of that table.
+
+use std::time::Duration;
+
+use envoy_types::pb::envoy::config::route::v3::RateLimit;
+use envoy_types::pb::envoy::config::route::v3::rate_limit::XRateLimitOption;
+use envoy_types::pb::envoy::extensions::common::ratelimit::v3::rate_limit_descriptor::Entry;
+use envoy_types::pb::envoy::extensions::common::ratelimit::v3::{
+    LocalRateLimitDescriptor, XRateLimitHeadersRfcVersion,
+};
+use envoy_types::pb::envoy::extensions::filters::http::local_ratelimit::v3::LocalRateLimit as RateLimitFilter;
+use envoy_types::pb::envoy::r#type::v3::TokenBucket;
+use envoy_types::pb::envoy::r#type::v3::fractional_percent::DenominatorType;
+use portcullis_model::{Action, LocalRateLimit, RateLimitRule, Rule};
+
+use super::selector;
+use crate::filters::Translate;
+use crate::filters::chain::{EnvoyFilter, rule_key};
+use crate::limits::DISTINCT_BUCKETS;
+use crate::routes::{RuleContext, fraction};
+use crate::values::{any, boolean, duration, number};
+
+/// The prefix of the statistics, as in Envoy Gateway.
+const STAT_PREFIX: &str = "http_local_rate_limiter";
+
+impl Translate for &LocalRateLimit {
+    /// Envoy stops at the first empty bucket, so a rule in shadow mode could hide an enforced one. Each mode has its
+    /// own filter, in which the rules of the other mode are unlimited.
+    fn http_filters(&self, _index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+        if !matches!(rule.action, Action::Forward(_)) {
+            return Vec::new();
+        }
+        let has_mode = |shadow_mode: bool| self.rules.iter().any(|limit| limit.shadow_mode == shadow_mode);
+        let filter = |(kind, shadow_mode)| {
+            let buckets = Buckets {
+                rules: &self.rules,
+                shadow_mode,
+                // Two filters would send each header twice.
+                may_send_headers: !(shadow_mode && has_mode(false)),
+                listener_sends_headers: !context.listener.client.headers.omit_rate_limit_headers,
+            };
+            EnvoyFilter::with_settings(kind, &rule_key(rule), any(&idle()), any(&buckets.config()), context)
+        };
+        let modes = [("local_ratelimit/0-shadow", true), ("local_ratelimit/1-enforced", false)];
+        modes.into_iter().filter(|(_, shadow_mode)| has_mode(*shadow_mode)).map(filter).collect()
+    }
+}
+
+fn idle() -> RateLimitFilter {
+    RateLimitFilter { stat_prefix: STAT_PREFIX.to_owned(), ..RateLimitFilter::default() }
+}
+
+/// The buckets of the rules that are in one mode.
+struct Buckets<'r> {
+    rules: &'r [RateLimitRule],
+    shadow_mode: bool,
+    may_send_headers: bool,
+    listener_sends_headers: bool,
+}
+
+impl Buckets<'_> {
+    fn config(&self) -> RateLimitFilter {
+        let default_rule = self.rules.iter().find(|rule| rule.selector.is_empty());
+        let selective = self.rules.iter().enumerate().filter(|(_, rule)| !rule.selector.is_empty());
+        let (rate_limits, descriptors) = selective.map(|(index, rule)| self.descriptor(index, rule)).unzip();
+        let headers = if self.sends_headers(default_rule) {
+            XRateLimitHeadersRfcVersion::DraftVersion03
+        } else {
+            XRateLimitHeadersRfcVersion::Off
+        };
+        RateLimitFilter {
+            token_bucket: Some(self.bucket(default_rule)),
+            always_consume_default_token_bucket: Some(boolean(false)),
+            filter_enabled: Some(fraction(100, DenominatorType::Hundred)),
+            filter_enforced: (!self.shadow_mode).then(|| fraction(100, DenominatorType::Hundred)),
+            enable_x_ratelimit_headers: headers.into(),
+            max_dynamic_descriptors: Some(number(DISTINCT_BUCKETS)),
+            rate_limits,
+            descriptors,
+            ..idle()
+        }
+    }
+
+    /// How a request's descriptor for a rule is generated, and the bucket that it selects.
+    fn descriptor(&self, index: usize, rule: &RateLimitRule) -> (RateLimit, LocalRateLimitDescriptor) {
+        let name = index.to_string();
+        let descriptor = rule.selector.descriptor(&name);
+        let actions = descriptor.iter().map(selector::action).collect();
+        // An empty value stands for any, with a bucket for each.
+        let entries = descriptor
+            .into_iter()
+            .map(|entry| Entry { value: entry.value().unwrap_or_default().to_owned(), key: entry.key })
+            .collect();
+        let headers = if self.sends_headers(Some(rule)) {
+            XRateLimitOption::DraftVersion03
+        } else {
+            XRateLimitOption::Off
+        };
+        (
+            RateLimit { actions, x_ratelimit_option: headers.into(), ..RateLimit::default() },
+            LocalRateLimitDescriptor {
+                entries,
+                token_bucket: Some(self.bucket(Some(rule))),
+                shadow_mode: false,
+            },
+        )
+    }
+
+    fn sends_headers(&self, rule: Option<&RateLimitRule>) -> bool {
+        self.may_send_headers
+            && rule.and_then(|rule| rule.response_headers).unwrap_or(self.listener_sends_headers)
+    }
+
+    /// A rule's bucket. Envoy requires one even where there is no limit; that one never runs out.
+    fn bucket(&self, rule: Option<&RateLimitRule>) -> TokenBucket {
+        let (requests, period) = match rule.filter(|rule| rule.shadow_mode == self.shadow_mode) {
+            Some(rule) => (rule.requests, rule.unit.duration()),
+            None => (u32::MAX, Duration::from_secs(1)),
+        };
+        TokenBucket {
+            max_tokens: requests,
+            // Envoy rejects a fill of zero. A bucket without capacity stays empty anyway.
+            tokens_per_fill: Some(number(requests.max(1))),
+            fill_interval: Some(duration(period)),
+        }
+    }
+}
