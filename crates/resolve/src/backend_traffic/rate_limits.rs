@@ -109,7 +109,9 @@ fn local(validator: &mut Validator<'_>, path: &FieldPath, written: &[WrittenRule
     (!rules.is_empty()).then_some(Filter::LocalRateLimit(LocalRateLimit { rules }))
 }
 
-fn global(validator: &mut Validator<'_>, path: &FieldPath, written: &[WrittenRule<'_>]) -> Option<Filter> {
+/// One filter for each policy, the inherited first. As in Envoy Gateway, the `x-ratelimit-*` headers then describe the
+/// rules of one policy.
+fn global(validator: &mut Validator<'_>, path: &FieldPath, written: &[WrittenRule<'_>]) -> Vec<Filter> {
     let rules = validator.each(&path.field("rules"), written, |validator, path, written| {
         let source = written.source;
         let mut cost_of = |field, source: Option<&api::CostSpecifier>| {
@@ -135,11 +137,14 @@ fn global(validator: &mut Validator<'_>, path: &FieldPath, written: &[WrittenRul
             path,
             "no rate limit service is configured (--rate-limit-service)",
         );
-        return None;
+        return Vec::new();
     };
     let (timeout, fail_closed) = (service.timeout, service.fail_closed);
-    let limit = GlobalRateLimit { cluster: rate_limit_cluster(), timeout, fail_closed, rules };
-    (!limit.rules.is_empty()).then(|| Filter::GlobalRateLimit(Box::new(limit)))
+    let filter = |rules: &[GlobalRateLimitRule]| {
+        let (cluster, rules) = (rate_limit_cluster(), rules.to_vec());
+        Filter::GlobalRateLimit(Box::new(GlobalRateLimit { cluster, timeout, fail_closed, rules }))
+    };
+    rules.chunk_by(|one, next| one.limit.policy == next.limit.policy).map(filter).collect()
 }
 
 fn rule(validator: &mut Validator<'_>, path: &FieldPath, written: &WrittenRule<'_>) -> Option<RateLimitRule> {

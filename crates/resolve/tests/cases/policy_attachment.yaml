@@ -176,6 +176,10 @@ expect:
               timeout: 20ms
               rules:
                 - {shared: true, requestCost: {number: 1}, limit: {policy: BackendTrafficPolicy/default/gateway, index: 0, requests: 1, unit: hour}}
+          - globalRateLimit:
+              cluster: http2:RateLimitService/default
+              timeout: 20ms
+              rules:
                 - {shared: true, requestCost: {number: 1}, limit: {policy: BackendTrafficPolicy/other/own, index: 0, requests: 1, unit: hour}}
     endpoints: {"app:80": [], default: ["limits.test:8081"]}
 ---

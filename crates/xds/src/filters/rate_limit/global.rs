@@ -25,7 +25,7 @@ use crate::routes::RuleContext;
 use crate::values::{any, positive_duration};
 
 impl Translate for &GlobalRateLimit {
-    fn http_filters(&self, _index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+    fn http_filters(&self, index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
         if !matches!(rule.action, Action::Forward(_)) {
             return Vec::new();
         }
@@ -33,7 +33,8 @@ impl Translate for &GlobalRateLimit {
             self.rules.iter().flat_map(|limit| rate_limits(limit, rule, context.listener)).collect();
         let settings = RateLimitPerRoute { rate_limits, ..RateLimitPerRoute::default() };
         let filter = filter(self, context.cluster(&self.cluster));
-        vec![EnvoyFilter::with_settings("ratelimit", &rule_key(rule), any(&filter), any(&settings), context)]
+        let kind = format!("ratelimit/{index}");
+        vec![EnvoyFilter::with_settings(&kind, &rule_key(rule), any(&filter), any(&settings), context)]
     }
 }
 
