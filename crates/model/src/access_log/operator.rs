@@ -288,8 +288,8 @@ impl Operator {
             Field::new(argument).ok_or_else(|| FormatError::Argument(name, argument.to_owned()))
         };
         match name {
-            "REQ" => field("REQ").map(Operator::Request),
-            "RESP" => field("RESP").map(Operator::Response),
+            "REQ" | "REQUEST_HEADER" => field("REQ").map(Operator::Request),
+            "RESP" | "RESPONSE_HEADER" => field("RESP").map(Operator::Response),
             "START_TIME" => Ok(StartTime::new(argument.unwrap_or_default())
                 .map_or(Operator::EnvoyOnly("START_TIME"), Operator::StartTime)),
             _ => {
