@@ -15,6 +15,3 @@
 - kind: BackendTrafficPolicy
   reason: The input misspells backOff as backoff. Go's parser ignores case, but an API server prunes the field.
   files: [backendtrafficpolicy-with-retries]
-- kind: BackendTrafficPolicy
-  reason: Format strings know %REQ(…)%, but not its newer name %REQUEST_HEADER(…)%.
-  files: [backendtrafficpolicy-tracing]

@@ -4,6 +4,7 @@
 //! that a failure shrinks to simple objects.
 
 mod extensions;
+mod combinations;
 mod gateways;
 mod others;
 mod policies;
@@ -105,6 +106,9 @@ const SUBJECTS: &[Subject] = &[
     Subject { key: "XBackendTrafficPolicy/two", make: extensions::backend_policy, weight: 1 },
     Subject { key: "HTTPRoute/s", make: policies::rejected_route, weight: 1 },
     Subject { key: "ListenerSet/b", make: policies::rejected_set, weight: 1 },
+    Subject { key: "EnvoyProxy/p", make: combinations::proxy_of_class, weight: 2 },
+    Subject { key: "EnvoyProxy/q", make: combinations::proxy_of_gateway, weight: 2 },
+    Subject { key: "BackendTLSPolicy/tls", make: combinations::policy_with_full_status, weight: 1 },
     Subject { key: "report", make: others::report, weight: 4 },
     Subject { key: "report", make: others::bundle_versions, weight: 1 },
     Subject { key: "report", make: others::ancestors, weight: 2 },
@@ -161,6 +165,9 @@ impl Edit {
         match self.short_form() {
             None => given::changes(&Value::Null, &Value::Null, &[self.subject().key.to_owned()]).ok(),
             Some(report) if self.subject().key == "report" => given::changes(&Value::Null, &report, &[]).ok(),
+            Some(step) if step.get("given").is_some() => {
+                given::changes(&step["given"], &step["reports"], &[]).ok()
+            }
             Some(object) => given::changes(&json!([object]), &Value::Null, &[]).ok(),
         }
     }

@@ -45,7 +45,7 @@ pub(super) fn client_traffic(name: &'static str, picks: &mut Picks<'_>) -> Value
     policy["ClientTrafficPolicy"] = json!(name);
     policy["targetRefs"] = picks.value(json!([
         [{"group": GROUP, "kind": "Gateway", "name": "gw"}],
-        [{"group": GROUP, "kind": "Gateway", "name": "gw", "sectionName": "web"}],
+        [{"group": GROUP, "kind": "Gateway", "name": "gw", "sectionName": "l0"}],
         [{"group": GROUP, "kind": "ListenerSet", "name": "a"}],
     ]));
     policy
@@ -94,7 +94,7 @@ fn backend_traffic(name: &str, targets: &[(&str, &str)], section: &str, picks: &
         "all" => policy["targetRefs"] = targets.iter().map(target).collect(),
         "section" => {
             policy["targetRefs"] = json!([target(&targets[0])]);
-            policy["targetRefs"][0]["sectionName"] = json!(section);
+            policy["targetRefs"][0]["sectionName"] = json!(picks.of(&[section, section, "missing"]));
         }
         _ => {
             policy["targetSelectors"] = json!([{"kind": picks.of(targets).0, "namespaces": {"from": "All"}}]);
