@@ -2,8 +2,10 @@
 - kind: Backend
   reason: It has no status yet.
 - kind: BackendTrafficPolicy
-  reason: We also warn that retryBudget replaces maxParallelRetries, and several warnings have the reason Warnings.
-  files: [backendtrafficpolicy-with-circuitbreakers]
+  reason: >-
+    We also warn of fields without effect (maxParallelRetries beside retryBudget, HTTP settings on TCP and UDP routes),
+    and several warnings have the reason Warnings.
+  files: [backendtrafficpolicy-with-circuitbreakers, backendtrafficpolicy-with-tcp-udp-listeners-apply-on-route]
 - kind: BackendTrafficPolicy
   reason: When it truncates the ancestors, Envoy Gateway's output has no Accepted condition in the overridden entry.
   files: [backendtrafficpolicy-status-conditions-truncated]
@@ -15,3 +17,21 @@
 - kind: BackendTrafficPolicy
   reason: The input misspells backOff as backoff. Go's parser ignores case, but an API server prunes the field.
   files: [backendtrafficpolicy-with-retries]
+- kind: ClientTrafficPolicy
+  reason: We also warn that a keepalive's idleInterval has no effect, and several warnings have the reason Warnings.
+  files: [clienttrafficpolicy-http2-keepalive]
+- kind: ClientTrafficPolicy
+  reason: The inputs name curves and signature algorithms that do not exist. Envoy Gateway leaves it to Envoy to reject them.
+  files: [clienttrafficpolicy-for-tcp-listeners, clienttrafficpolicy-tls-settings]
+- kind: ClientTrafficPolicy
+  reason: If no default host can be chosen for HTTP/1.0, we warn. Otherwise adding a route could close the listener.
+  files: [clienttrafficpolicy-http10]
+- kind: ClientTrafficPolicy
+  reason: Envoy Gateway turns HTTP/3 off beside client validation, and warns. We keep it, with the same validation.
+  files: [clienttrafficpolicy-http3-client-validation, clienttrafficpolicy-http3-client-validation-multiple-warnings]
+- kind: ClientTrafficPolicy
+  reason: A policy that targets both a Gateway and its ListenerSet does not override itself here.
+  files: [clienttrafficpolicy-listenerset-mixed-targetrefs, clienttrafficpolicy-listenerset-selector-and-gateway-selector]
+- kind: ClientTrafficPolicy
+  reason: Resolution reads no clock, so it does not know that a CRL has expired.
+  files: [clienttrafficpolicy-mtls-client-verification-expired-crl]

@@ -9,6 +9,7 @@ mod resolution {
     pub(crate) mod agreement;
     pub(crate) mod expect;
     pub(crate) mod given;
+    pub(crate) mod policy_effects;
     pub(crate) mod served;
     pub(crate) mod tuned;
     pub(crate) mod universe;

@@ -101,7 +101,9 @@ impl Query for ClientPolicyOf {
             let is_inherited =
                 self.owner.kind == Kind::ListenerSet && policies.first()?.target.object != self.owner;
             applied.block = Some(PolicyBlock::for_invalid(&applied.policy, is_inherited, fails_handshakes));
-            let of_gateway = policies.iter().find(|attached| attached.target.object.kind == Kind::Gateway);
+            let of_gateway = policies.last().filter(|widest| {
+                widest.target.object.kind == Kind::Gateway && widest.target.section.is_none()
+            });
             applied.options = Arc::new(valid_options(view, of_gateway));
         }
         Some(Arc::new(applied))

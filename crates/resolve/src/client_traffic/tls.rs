@@ -80,7 +80,7 @@ fn client_validation(
     policy: &ObjectKey,
     source: &ClientCertificateValidation,
 ) -> Option<Arc<ClientValidation>> {
-    if source.optional.is_some() {
+    if source.optional == Some(true) {
         validator.deprecated(&path.field("optional"), "mode");
     }
     let mode = match &source.mode {

@@ -39,7 +39,7 @@ samples:
     earlyRequestHeaders: &mutations
       {add: &one [{name: a, value: b}], set: *one, addIfAbsent: *one, remove: [c], removeOnMatch: [&match {type: Prefix, value: x-d}]}
     lateResponseHeaders: *mutations
-- headers: {preserveXRequestID: true}
+- headers: {preserveXRequestID: true, maxRequestHeaderLimit: 8Ki}
 - http1:
     disableSafeMaxConnectionDuration: true
     enableTrailers: true
@@ -51,7 +51,7 @@ samples:
     initialConnectionWindowSize: 1Mi
     initialStreamWindowSize: 1Mi
     maxConcurrentStreams: 1
-    onInvalidMessage: TerminateStream
+    onInvalidMessage: TerminateConnection
 - path: {disableMergeSlashes: true, escapedSlashesAction: RejectRequest}
 - timeout:
     http: {idleTimeout: 1s, requestHeadersReceivedTimeout: 1s, requestReceivedTimeout: 1s, streamIdleTimeout: 1s}
