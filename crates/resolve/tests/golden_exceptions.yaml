@@ -1,6 +1,4 @@
 # Where our statuses differ from those in Envoy Gateway's golden files, and why. See `resolution/golden_files.rs`.
-- kind: Backend
-  reason: It has no status yet.
 - kind: BackendTrafficPolicy
   reason: >-
     We also warn of fields without effect (maxParallelRetries beside retryBudget, HTTP settings on TCP and UDP routes),

@@ -10,6 +10,7 @@ mod resolution {
     pub(crate) mod expect;
     pub(crate) mod given;
     pub(crate) mod policy_effects;
+    pub(crate) mod route_filter_effects;
     pub(crate) mod served;
     pub(crate) mod tuned;
     pub(crate) mod universe;

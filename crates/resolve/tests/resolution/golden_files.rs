@@ -135,6 +135,7 @@ fn found_conditions(resolved: &Resolved, kind: Kind) -> BTreeSet<String> {
     let statuses = resolved.statuses.iter().filter(|(key, _)| key.kind == kind);
     let as_json = |status: &Status| match status {
         Status::Policy(status) => json!(status),
+        Status::Backend(status) => json!(status),
         _ => Value::Null,
     };
     statuses.flat_map(|(key, status)| conditions(key, &as_json(status))).collect()

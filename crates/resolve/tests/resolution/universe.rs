@@ -3,8 +3,8 @@
 //! An edit is an object's name and a list of picks. A pick of 0, or a missing one, selects the simplest option, so
 //! that a failure shrinks to simple objects.
 
-mod extensions;
 mod combinations;
+mod extensions;
 mod gateways;
 mod others;
 mod policies;
