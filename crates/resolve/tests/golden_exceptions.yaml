@@ -33,3 +33,34 @@
 - kind: ClientTrafficPolicy
   reason: Resolution reads no clock, so it does not know that a CRL has expired.
   files: [clienttrafficpolicy-mtls-client-verification-expired-crl]
+- kind: Backend
+  reason: A Backend has a status only while a route or listener of a managed Gateway uses it, since the status names no controller.
+  files:
+  - backend-with-localhost-host-infra
+  - envoyextensionpolicy-failopen
+  - envoyextensionpolicy-with-extproc-with-mixed-backendrefs
+  - envoyextensionpolicy-with-extproc-with-multiple-backendrefs
+  - envoyextensionpolicy-with-extproc-with-retries
+  - envoyextensionpolicy-with-extproc-with-traffic-features
+  - envoyproxy-otel-backend-custom-ca
+  - envoyproxy-otel-backend-tls
+  - envoyproxy-otel-backend-tls-per-resource-secret
+  - envoyproxy-otel-backendtlspolicy
+  - envoyproxy-priority-backend
+  - envoyproxy-tracing-backend-uds
+  - securitypolicy-with-extauth-backend
+  - securitypolicy-with-extauth-body
+  - securitypolicy-with-extauth-recomputation
+  - securitypolicy-with-jwt-backendcluster
+  - securitypolicy-with-merge-needs-fieldowner
+  - securitypolicy-with-oidc-backendcluster
+  - securitypolicy-with-oidc-backendrefs
+- kind: Backend
+  reason: Backends need no switch here.
+  files: [backend-invalid-feature-disabled]
+- kind: Backend
+  reason: Whether a backend may be on loopback depends on --allow-backend, and this test allows every address.
+  files: [httproute-attaching-to-listener-with-backend-backendref]
+- kind: Backend
+  reason: Its TLS settings have no name to verify. Envoy Gateway then takes the request's Host, which we do not.
+  files: [backend-system-truststore-per-resource-secret, backend-system-truststore-shared-secret]

@@ -46,9 +46,12 @@ pub(super) fn variant(proxy: &ObjectKey, settings: &ClusterSettings) -> Arc<str>
 /// The clusters that a Gateway's telemetry goes to.
 pub(crate) fn collector_clusters(view: &View<'_>, gateway: &ObjectKey) -> Vec<Arc<Cluster>> {
     let config = view.get(&ProxyConfigOf { gateway: gateway.clone() });
-    let Ok(Some(config)) = config.as_ref() else { return Vec::new() };
-    let settings = view.get(&SettingsOf { gateway: gateway.clone() });
-    settings.collectors().map(|key| collector_cluster(view, config, key)).collect()
+    let cluster = |key: &ClusterKey| match config.as_ref() {
+        Ok(Some(config)) => collector_cluster(view, config, key),
+        // An XTelemetryPolicy needs no EnvoyProxy.
+        _ => Arc::clone(&*view.get(&ClusterOf { key: key.clone() })),
+    };
+    view.get(&SettingsOf { gateway: gateway.clone() }).collectors().map(cluster).collect()
 }
 
 /// The cluster of one of the collectors of a configuration.

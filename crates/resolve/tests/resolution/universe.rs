@@ -93,6 +93,7 @@ const SUBJECTS: &[Subject] = &[
     Subject { key: "SecurityPolicy/other/auth", make: policies::security, weight: 1 },
     Subject { key: "ClientTrafficPolicy/other", make: policies::client_traffic, weight: 1 },
     Subject { key: "ClientTrafficPolicy/tls", make: policies::client_traffic, weight: 1 },
+    Subject { key: "EnvoyPatchPolicy/patch", make: policies::envoy_patch, weight: 1 },
     Subject { key: "BackendTrafficPolicy/wide", make: policies::on_listeners, weight: 5 },
     Subject { key: "BackendTrafficPolicy/own", make: policies::on_routes, weight: 5 },
     Subject { key: "BackendTrafficPolicy/more", make: policies::on_routes, weight: 3 },

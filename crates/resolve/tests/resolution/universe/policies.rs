@@ -51,6 +51,11 @@ pub(super) fn client_traffic(name: &'static str, picks: &mut Picks<'_>) -> Value
     policy
 }
 
+pub(super) fn envoy_patch(name: &'static str, picks: &mut Picks<'_>) -> Value {
+    let target = json!({"group": GROUP, "kind": "Gateway", "name": picks.of(&["gw", "gx"])});
+    json!({"EnvoyPatchPolicy": name, "type": "JSONPatch", "targetRef": target})
+}
+
 /// A BackendTrafficPolicy on a Gateway, a ListenerSet or their listeners.
 pub(super) fn on_listeners(name: &'static str, picks: &mut Picks<'_>) -> Value {
     let targets = [("Gateway", "gw"), ("ListenerSet", "a"), ("Gateway", "gx")];
