@@ -8,7 +8,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::serial::is_default;
-use crate::{Hints, Hostname, Origin, TrafficPolicy, Transport, UpstreamTls};
+use crate::{Hints, Hostname, Locality, Origin, TrafficPolicy, Transport, UpstreamTls};
 
 /// Identifies a [`Cluster`]: a backend and the protocol used to reach it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -113,13 +113,23 @@ pub struct Cluster {
     /// Whether it has no endpoints, and connects to the host and port of each request instead (a forward proxy).
     #[serde(skip_serializing_if = "is_default")]
     pub is_dynamic_resolver: bool,
+    /// Where the proxy runs, according to its controller. Set only on remote native proxies, for backends with
+    /// zone-aware routing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub proxy_locality: Option<Arc<Locality>>,
 }
 
 impl Cluster {
     /// A cluster with the default traffic policy.
     #[must_use]
     pub fn new(key: ClusterKey, tls: Option<Arc<UpstreamTls>>) -> Cluster {
-        Cluster { key, tls, policy: TrafficPolicy::shared_default(), is_dynamic_resolver: false }
+        Cluster {
+            key,
+            tls,
+            policy: TrafficPolicy::shared_default(),
+            is_dynamic_resolver: false,
+            proxy_locality: None,
+        }
     }
 }
 

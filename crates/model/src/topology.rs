@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::{Endpoint, EndpointState, Endpoints};
 
 /// Where a proxy runs.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub struct Locality {
     /// The zone, as nodes are labelled with it (`topology.kubernetes.io/zone`); none if it is not known.
     pub zone: Option<Arc<str>>,

@@ -215,15 +215,18 @@ impl ClusterEntry {
         self.update_tls(&definition)?;
         let tls = self.tls.as_ref().map(|(_, client)| Arc::clone(client));
         let template = TargetTemplate { protocol: self.protocol, tls, settings: self.settings.clone() };
+        let from_controller =
+            definition.proxy_locality.as_deref().filter(|_| context.locality == Locality::default());
+        let locality = from_controller.unwrap_or(&context.locality);
         let mut targets = if definition.is_dynamic_resolver {
             ClusterTargets::dynamic(&template)
         } else {
             shared.set.configure(&definition.policy);
-            shared.set.update(self.endpoints.as_ref()?, &context.locality);
+            shared.set.update(self.endpoints.as_ref()?, locality);
             context.targets.intern(&shared.set, &template)
         };
         let Some(counters) = counters else { return Some(targets) };
-        let endpoints = (&targets.used[..], context.locality.zone.as_deref());
+        let endpoints = (&targets.used[..], locality.zone.as_deref());
         targets.policy =
             Some(Arc::new(ClusterPolicy::new(&definition, endpoints, &counters, &mut context.retry_windows)));
         targets.monitors = shared.update_monitors(&definition, &targets, context);

@@ -84,6 +84,7 @@ impl<'a> Upstreams<'a> {
                 tls,
                 policy: body.policy.clone(),
                 is_dynamic_resolver: body.is_dynamic_resolver,
+                proxy_locality: body.proxy_locality.clone(),
             },
         )))
     }

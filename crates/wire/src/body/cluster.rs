@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use portcullis_model::{
-    Alpn, BackendTlsDefaults, Cluster, ClusterKey, InheritedTls, Origin, SubjectName, TlsOptions,
+    Alpn, BackendTlsDefaults, Cluster, ClusterKey, InheritedTls, Locality, Origin, SubjectName, TlsOptions,
     TrafficPolicy, Trust, UpstreamName, UpstreamTls,
 };
 use serde::{Deserialize, Serialize};
@@ -23,6 +23,9 @@ pub(crate) struct ClusterBody {
     pub(crate) policy: Arc<TrafficPolicy>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_dynamic_resolver: bool,
+    /// Proxies of the first release ignore it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) proxy_locality: Option<Arc<Locality>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -62,6 +65,7 @@ impl ClusterBody {
             key: cluster.key.clone(),
             policy: Arc::clone(&cluster.policy),
             is_dynamic_resolver: cluster.is_dynamic_resolver,
+            proxy_locality: cluster.proxy_locality.clone(),
             tls: cluster.tls.as_deref().map(|tls| UpstreamTlsBody::from_model(tls, defaults)),
         }
     }

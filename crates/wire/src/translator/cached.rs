@@ -7,7 +7,7 @@ use portcullis_ads::Resource;
 /// An encoded resource and what it was built from.
 pub(super) struct CachedResource<S, B> {
     pub(super) source: Arc<S>,
-    body: B,
+    pub(super) body: B,
     resource: Arc<Resource>,
 }
 

@@ -1,16 +1,36 @@
 //! The resources that depend on a proxy's locality, for proxies that share all other resources.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use portcullis_ads::Resource;
-use portcullis_model::{Endpoint, EndpointState, Endpoints, Locality, Selection};
+use portcullis_model::{Endpoint, EndpointState, Endpoints, EndpointsKey, Locality, Selection};
 
-use super::{NativeTranslator, encode_endpoints};
+use super::{NativeTranslator, encode_cluster, encode_endpoints};
+use crate::body::ClusterBody;
 
 impl NativeTranslator {
-    /// The endpoints that the last update sent.
+    /// The endpoints that the last update sent, except those with zone-aware routing, of which each proxy needs all.
     pub fn endpoints(&self) -> impl Iterator<Item = &Arc<Endpoints>> {
-        self.endpoints.values().map(|cached| &cached.source)
+        let zone_aware = self.zone_aware_backends();
+        self.endpoints.values().map(|cached| &cached.source).filter(move |all| !zone_aware.contains(&all.key))
+    }
+
+    /// The clusters of the backends with zone-aware routing, for a proxy in this locality. They tell the proxy where
+    /// it runs, so that it can divide traffic among zones, or follow topology hints in the backend's other clusters.
+    #[must_use]
+    pub fn clusters_in(&self, locality: &Locality) -> Vec<Arc<Resource>> {
+        let (zone_aware, locality) = (self.zone_aware_backends(), Arc::new(locality.clone()));
+        let clusters =
+            self.clusters.values().filter(|cached| zone_aware.contains(&cached.source.key.endpoints));
+        let located =
+            |body: &ClusterBody| ClusterBody { proxy_locality: Some(Arc::clone(&locality)), ..body.clone() };
+        clusters.map(|cached| encode_cluster(&cached.source, &located(&cached.body))).collect()
+    }
+
+    fn zone_aware_backends(&self) -> BTreeSet<&EndpointsKey> {
+        let clusters = self.clusters.iter().filter(|(_, cached)| cached.source.policy.zones.is_some());
+        clusters.map(|(key, _)| &key.endpoints).collect()
     }
 
     /// The resource for a proxy in this locality, without the ready endpoints that it would not select. The proxy

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use portcullis_ads::ResourceType;
 use portcullis_model::{
-    Certificate, Cluster, HashKey, HeaderName, LoadBalancer, Model, Route, Rule, TrafficPolicy,
+    Certificate, Cluster, HashKey, HeaderName, LoadBalancer, Locality, Model, Route, Rule, TrafficPolicy,
+    ZoneAwareness,
 };
 use portcullis_wire::{ModelAssembler, NativeTranslator};
 
@@ -148,8 +149,40 @@ fn a_traffic_policy_arrives_unchanged() {
         load_balancer,
         ..TrafficPolicy::default()
     });
-    let cluster = Arc::new(Cluster { key: key.clone(), tls: None, policy, is_dynamic_resolver: false });
+    let cluster = Arc::new(Cluster {
+        key: key.clone(),
+        tls: None,
+        policy,
+        is_dynamic_resolver: false,
+        proxy_locality: None,
+    });
     Arc::make_mut(&mut model.clusters).insert(key.clone(), Arc::clone(&cluster));
     let received = assembler_with(&encoded(&Arc::new(model))).model().unwrap();
     assert_eq!(received.clusters.get(&key), Some(&cluster));
+}
+
+#[test]
+fn a_zone_aware_backend_keeps_all_endpoints_and_tells_the_proxy_its_locality() {
+    let locality = Locality { zone: Some("east".into()), node: Some("n1".into()) };
+    let mut model = Model::clone(&example("quickstart"));
+    let key = used_clusters(&model)[0].clone();
+    let mut translator = NativeTranslator::new();
+    translator.update(&Arc::new(model.clone()));
+    assert!(translator.clusters_in(&locality).is_empty());
+    assert!(translator.endpoints().any(|all| all.key == key.endpoints));
+
+    let zones = Some(ZoneAwareness::PreferLocal { min_endpoints: 1, percent: 100, force_from: None });
+    let policy = Arc::new(TrafficPolicy { zones, ..TrafficPolicy::default() });
+    let cluster = Cluster { policy, ..Cluster::new(key.clone(), None) };
+    Arc::make_mut(&mut model.clusters).insert(key.clone(), Arc::new(cluster));
+    let mut assembler = assembler_with(&all_resources(translator.update(&Arc::new(model))));
+    assert!(translator.endpoints().all(|all| all.key != key.endpoints), "they are not filtered by hints");
+    assert_eq!(assembler.model().unwrap().clusters.get(&key).unwrap().proxy_locality, None);
+
+    let located = translator.clusters_in(&locality).iter().map(|resource| (&**resource).into()).collect();
+    assert_eq!(assembler.apply(ResourceType::NativeCluster, located, &[]), []);
+    assert_eq!(
+        assembler.model().unwrap().clusters.get(&key).unwrap().proxy_locality.as_deref(),
+        Some(&locality)
+    );
 }

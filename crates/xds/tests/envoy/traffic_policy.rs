@@ -40,7 +40,7 @@ fn hashed(key: ClusterKey, by: HashKey) -> Cluster {
         load_balancer: LoadBalancer::ConsistentHash(portcullis_model::ConsistentHash::by(by)),
         ..TrafficPolicy::default()
     };
-    Cluster { key, tls: None, policy: Arc::new(policy), is_dynamic_resolver: false }
+    Cluster { key, tls: None, policy: Arc::new(policy), is_dynamic_resolver: false, proxy_locality: None }
 }
 
 fn backends() -> [Backend; 3] {
@@ -140,6 +140,7 @@ async fn the_connect_timeout_ends_an_attempt() {
         tls: Some(Arc::new(tls)),
         policy: Arc::new(policy),
         is_dynamic_resolver: false,
+        proxy_locality: None,
     };
     fixture.apply(&model(port, cluster, &[silent.local_addr().unwrap()])).await;
     let started = Instant::now();

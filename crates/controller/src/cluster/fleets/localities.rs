@@ -46,7 +46,7 @@ impl LocalSnapshots {
                         translator.endpoints_type(),
                         endpoints.chain(translator.cluster_endpoints_in(&locality)).collect(),
                     ),
-                    (ResourceType::Cluster, translator.inline_clusters_in(model, &locality)),
+                    (translator.clusters_type(), translator.clusters_in(model, &locality)),
                 ];
                 with_replaced(common, replacements).map(Arc::new)
             });

@@ -62,7 +62,15 @@ impl FleetTranslator {
         }
     }
 
-    /// The endpoints that have a resource of their own in the latest snapshot.
+    /// The type of the resources that hold clusters.
+    pub(super) fn clusters_type(&self) -> ResourceType {
+        match self {
+            Self::Envoy(_) => ResourceType::Cluster,
+            Self::Native(_) => ResourceType::NativeCluster,
+        }
+    }
+
+    /// The endpoints that have a resource of their own in the latest snapshot, and follow topology hints.
     pub(super) fn endpoints(&self) -> Box<dyn Iterator<Item = &Arc<Endpoints>> + '_> {
         match self {
             Self::Envoy(translator) => Box::new(translator.endpoints()),
@@ -86,11 +94,11 @@ impl FleetTranslator {
         }
     }
 
-    /// The Envoy clusters of the latest model that contain their endpoints, for a proxy in this locality.
-    pub(super) fn inline_clusters_in(&self, model: &Model, locality: &Locality) -> Vec<Arc<Resource>> {
+    /// The clusters of the latest model that depend on the locality, for a proxy in this one.
+    pub(super) fn clusters_in(&self, model: &Model, locality: &Locality) -> Vec<Arc<Resource>> {
         match self {
             Self::Envoy(translator) => translator.inline_clusters_in(model, locality),
-            Self::Native(_) => Vec::new(),
+            Self::Native(translator) => translator.clusters_in(locality),
         }
     }
 

@@ -114,6 +114,25 @@ fn zone_shares(local_zone: &str, zones: ZoneAwareness, requests: usize) -> [usiz
 }
 
 #[test]
+fn the_zone_from_the_controller_applies_unless_the_proxy_knows_its_own() {
+    let backends = NAMES.map(Backend::named);
+    let endpoints = backends.iter().zip(["east", "west", "west"]).map(|(backend, zone)| Endpoint {
+        zone: Some(zone.into()),
+        ..Endpoint::ready(EndpointAddress::Socket(backend.address))
+    });
+    let in_zone = |zone: &str| Locality { zone: Some(zone.into()), node: None };
+    let zones = ZoneAwareness::PreferLocal { min_endpoints: 1, percent: 100, force_from: Some(1) };
+    let model = model_with(&http(&[]).instances("web", endpoints.collect()), |cluster| {
+        cluster.policy = Arc::new(TrafficPolicy { zones: Some(zones.clone()), ..TrafficPolicy::default() });
+        cluster.proxy_locality = Some(Arc::new(in_zone("east")));
+    });
+    let running = start_model(&model, options(1));
+    assert_eq!(shares(&running, 10), [10, 0, 0]);
+    running.proxy.locate(in_zone("west"));
+    assert_eq!(shares(&running, 10), [0, 5, 5]);
+}
+
+#[test]
 fn the_local_zone_gets_the_requests_that_it_has_endpoints_for() {
     let prefer = |min_endpoints, percent, force_from| ZoneAwareness::PreferLocal {
         min_endpoints,
