@@ -11,15 +11,16 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("portcullis-api", &[]),
     ("portcullis-model", &[]),
     ("portcullis-http1", &[]),
+    ("portcullis-cel", &[]),
     ("portcullis-http-server", &[]),
     ("portcullis-store", &["portcullis-api"]),
     ("portcullis-files", &["portcullis-api", "portcullis-store"]),
     ("portcullis-fleet", &["portcullis-api"]),
     // `fleet` only builds a fleet's objects as values; `cluster` writes them, like every other object.
     ("portcullis-cluster", &["portcullis-api", "portcullis-store", "portcullis-fleet"]),
-    ("portcullis-resolve", &["portcullis-api", "portcullis-store", "portcullis-model"]),
+    ("portcullis-resolve", &["portcullis-cel", "portcullis-api", "portcullis-store", "portcullis-model"]),
     ("portcullis-routing", &["portcullis-model"]),
-    ("portcullis-telemetry", &["portcullis-model", "portcullis-http1"]),
+    ("portcullis-telemetry", &["portcullis-cel", "portcullis-model", "portcullis-http1"]),
     ("portcullis-filters", &["portcullis-model", "portcullis-routing", "portcullis-http1"]),
     (
         "portcullis-proxy",

@@ -154,7 +154,7 @@ rows:
   native: *disabled
   envoy: "access logs: envoy_logs_only_matching_requests"
 - fields: ["telemetry.accessLog.settings[].matches"]
-  native: PC0352
+  native: "access logs: only_matching_requests_are_logged"
   envoy: "access logs: envoy_logs_only_matching_requests"
 - fields: ["telemetry.accessLog.settings[].sinks[].als"]
   native: PC0352

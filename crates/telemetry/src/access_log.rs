@@ -2,6 +2,7 @@
 
 mod builtin;
 mod builtin_l4;
+pub(crate) mod conditions;
 mod configured;
 pub(crate) mod format;
 mod values;

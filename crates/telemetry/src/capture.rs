@@ -1,4 +1,4 @@
-//! Copies of the request and response headers that log formats and span tags refer to. They are taken while the heads
+//! Copies of the request and response headers that log formats, log conditions and span tags refer to. They are taken while the heads
 //! exist, because lines and spans are written after the request has ended.
 
 use std::collections::BTreeSet;
@@ -9,6 +9,7 @@ use std::sync::Arc;
 use portcullis_http1::{RequestHead, ResponseHead};
 use portcullis_model::{AccessLog, Field, FormatString, LogService, LogServiceKind, Operator, Part, Port};
 
+use crate::access_log::conditions::header_operators;
 use crate::entry::TlsFingerprints;
 use crate::in_flight::request_header;
 use crate::otlp::OpenChannel;
@@ -36,23 +37,35 @@ impl<C> CapturePlan<C> {
         let exported =
             logs.iter().flat_map(|log| &log.services).flat_map(formats).flat_map(FormatString::parts);
         let parts = logs.iter().flat_map(|log| log.format.parts()).chain(exported);
-        let headers =
-            CapturePlan::for_parts(&parts.chain(tracer.iter().flat_map(Tracer::parts)).collect::<Vec<_>>());
+        let of_conditions: Vec<Operator> = logs.iter().copied().flat_map(header_operators).collect();
+        let operators = parts.chain(tracer.iter().flat_map(Tracer::parts)).filter_map(operator);
+        let headers = CapturePlan::for_operators(&operators.chain(&of_conditions).collect::<Vec<_>>());
         let logs: Box<[AccessLog]> = logs.into_iter().cloned().collect();
         (!logs.is_empty() || tracer.is_some()).then(|| Arc::new(CapturePlan { logs, tracer, ..headers }))
     }
 
     /// A plan that only captures the headers that these parts refer to.
     pub(crate) fn for_parts(parts: &[&Part]) -> CapturePlan<C> {
-        let request = parts.iter().filter_map(|part| match part {
-            Part::Operator { operator: Operator::Request(field), .. } => Some(field),
+        CapturePlan::for_operators(&parts.iter().copied().filter_map(operator).collect::<Vec<_>>())
+    }
+
+    fn for_operators(operators: &[&Operator]) -> CapturePlan<C> {
+        let request = operators.iter().filter_map(|operator| match operator {
+            Operator::Request(field) => Some(field),
             _ => None,
         });
-        let response = parts.iter().filter_map(|part| match part {
-            Part::Operator { operator: Operator::Response(field), .. } => Some(field),
+        let response = operators.iter().filter_map(|operator| match operator {
+            Operator::Response(field) => Some(field),
             _ => None,
         });
         CapturePlan { request: names(request), response: names(response), logs: Box::default(), tracer: None }
+    }
+}
+
+fn operator(part: &Part) -> Option<&Operator> {
+    match part {
+        Part::Operator { operator, .. } => Some(operator),
+        Part::Literal(_) => None,
     }
 }
 
@@ -81,6 +94,8 @@ pub struct RequestCapture<C> {
     server_name: Option<Arc<str>>,
     /// The connection's peer. Without one, the client is logged in its place.
     pub peer: Option<SocketAddr>,
+    /// The address that the client connected to.
+    pub destination: Option<SocketAddr>,
     /// The fingerprints of the TLS handshake.
     pub fingerprints: Option<Arc<TlsFingerprints>>,
     /// The request's spans, if the port has tracing.
@@ -97,6 +112,7 @@ impl<C> RequestCapture<C> {
             ranges,
             server_name: None,
             peer: None,
+            destination: None,
             fingerprints: None,
             trace: None,
         }
@@ -174,6 +190,7 @@ impl<C> RequestCapture<C> {
             ranges: &self.ranges,
             server_name: self.server_name.as_deref(),
             peer: self.peer,
+            destination: self.destination,
             fingerprints: self.fingerprints.as_deref(),
             span: self.trace.as_ref().map(|trace| trace.server_span),
         }
@@ -188,6 +205,7 @@ pub(crate) struct CapturedValues<'c> {
     ranges: &'c [Option<Range<usize>>],
     pub(crate) server_name: Option<&'c str>,
     pub(crate) peer: Option<SocketAddr>,
+    pub(crate) destination: Option<SocketAddr>,
     pub(crate) fingerprints: Option<&'c TlsFingerprints>,
     pub(crate) span: Option<SpanContext>,
 }

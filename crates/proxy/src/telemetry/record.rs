@@ -65,6 +65,7 @@ impl LogContext {
                 worker.random()
             });
         (capture.peer, capture.fingerprints) = (Some(client.peer), client.fingerprints.clone());
+        capture.destination = Some(client.destination);
         LogContext { capture }
     }
 }

@@ -4,6 +4,7 @@ mod certificates;
 mod client_ip;
 mod connections;
 mod http2;
+mod log_conditions;
 mod requests;
 mod tls;
 

@@ -8,6 +8,7 @@ use portcullis_api::envoy_proxy::telemetry::access_log::{
     self, AccessLogSetting, Format, FormatType, LogType, Sink,
 };
 use portcullis_api::{FieldPath, ObjectKey};
+use portcullis_cel::Condition;
 use portcullis_model::{AccessLog, FormatError, FormatString, LogFormat, LogSubject, Operator, Part};
 
 use super::log_services;
@@ -102,6 +103,7 @@ fn setting_findings(
 ) -> Vec<Finding> {
     let mut findings = format_findings(setting.format.as_ref(), &base_path.field("format"), engine);
     findings.extend(log_services::findings(setting, base_path));
+    findings.extend(condition_findings(&setting.matches, &base_path.field("matches"), engine));
     let path = base_path.field("type");
     match subject(setting.log_type.as_ref()) {
         None => {
@@ -115,6 +117,19 @@ fn setting_findings(
         Some(_) => {}
     }
     findings
+}
+
+/// Reports the conditions that the native proxy cannot evaluate. Envoy validates its own.
+fn condition_findings(conditions: &[Arc<str>], base_path: &FieldPath, engine: &Capabilities) -> Vec<Finding> {
+    if engine.envoy_log_operators {
+        return Vec::new();
+    }
+    let finding = |(index, source): (usize, &Arc<str>)| {
+        let (error, path) = (Condition::new(source).err()?, base_path.index(index));
+        let message = format!("{path}: {error}, so this engine writes every line");
+        Some(Finding::new(&FIELD_NOT_SUPPORTED_YET, path, message))
+    };
+    conditions.iter().enumerate().filter_map(finding).collect()
 }
 
 fn format_findings(format: Option<&Format>, base_path: &FieldPath, engine: &Capabilities) -> Vec<Finding> {

@@ -58,6 +58,7 @@ pub(crate) fn native() -> BTreeMap<&'static str, FieldEffect> {
         | "preserveRouteOrder"
         | "telemetry.accessLog.disable"
         | "telemetry.accessLog.settings[].format"
+        | "telemetry.accessLog.settings[].matches"
         | "telemetry.accessLog.settings[].sinks[].file"
         | "telemetry.accessLog.settings[].sinks[].openTelemetry"
         | "telemetry.accessLog.settings[].type"
@@ -87,9 +88,7 @@ pub(crate) fn envoy() -> BTreeMap<&'static str, FieldEffect> {
                 FieldEffect::Takes
             }
             (_, FieldEffect::OtherEngine) => FieldEffect::NotYet,
-            ("telemetry.accessLog.settings[].matches" | "telemetry.accessLog.settings[].sinks[].als", _) => {
-                FieldEffect::Takes
-            }
+            ("telemetry.accessLog.settings[].sinks[].als", _) => FieldEffect::Takes,
             (_, effect) => effect,
         };
     }

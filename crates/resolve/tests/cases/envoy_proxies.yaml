@@ -335,7 +335,7 @@ given:
       accessLog:
         settings:
           - format: {type: Text, text: "%UPSTREAM_TLS_VERSION% %PROTOCOL%"}
-            matches: ["response.code >= 400"]
+            matches: ["response.code >= 400", "connection.mtls"]
             sinks: [{type: File, file: {}}]
           - {type: Upstream, sinks: [{type: File, file: {path: /tmp/upstream}}]}
           - {sinks: [{type: OpenTelemetry, openTelemetry: {backendRefs: [{name: otel, port: 4317}]}}]}
@@ -347,7 +347,7 @@ expect:
     ancestors: [{ref: gw, Accepted: False/InvalidParameters ~ NO_SUCH}]
     findings: [PC0358]
   Gateway/gw: {Accepted: False/InvalidParameters ~ NO_SUCH}
-  EnvoyProxy/q: {ancestors: [{ref: gx, Accepted: True/Accepted}], findings: [PC0352, PC0361, PC0352, PC0362]}
+  EnvoyProxy/q: {ancestors: [{ref: gx, Accepted: True/Accepted}], findings: [PC0361, PC0352, PC0352, PC0362]}
   model:
     access logs: {gx/web: [everything text > /dev/stdout, attempts json > /tmp/upstream]}
 ---

@@ -10,6 +10,7 @@ use std::time::Instant;
 use arc_swap::ArcSwap;
 use portcullis_model::{AccessLog, Listener};
 
+use super::conditions::LogConditions;
 use super::{Values, format};
 use crate::capture::RequestCapture;
 use crate::entry::{RequestEntry, SessionEntry};
@@ -19,6 +20,7 @@ use crate::writer::LogWriter;
 /// The open access log files, by path.
 pub struct ConfiguredLogs {
     files: ArcSwap<HashMap<Arc<str>, Arc<LogWriter>>>,
+    conditions: LogConditions,
     /// The queue size of each file, in bytes.
     queue_bytes: usize,
     lost: Arc<AtomicU64>,
@@ -28,7 +30,12 @@ impl ConfiguredLogs {
     /// `queue_bytes` bounds the queue of each file.
     #[must_use]
     pub fn new(queue_bytes: usize) -> ConfiguredLogs {
-        ConfiguredLogs { files: ArcSwap::default(), queue_bytes, lost: Arc::default() }
+        ConfiguredLogs {
+            files: ArcSwap::default(),
+            conditions: LogConditions::default(),
+            queue_bytes,
+            lost: Arc::default(),
+        }
     }
 
     /// Starts the writer of an access log. `None` is standard output.
@@ -36,11 +43,13 @@ impl ConfiguredLogs {
         LogWriter::access_log(path, self.queue_bytes, &self.lost)
     }
 
-    /// Opens the files that these listeners log to, and closes all others.
+    /// Opens the files that these listeners log to, closes all others, and compiles the conditions.
     pub fn open<'l>(&self, listeners: impl Iterator<Item = &'l Arc<Listener>>) {
+        let logs: Vec<&AccessLog> = listeners.flat_map(|listener| &*listener.access_logs).collect();
+        self.conditions.update(&logs);
         let before = self.files.load();
         let mut files = HashMap::new();
-        for path in listeners.flat_map(|listener| &*listener.access_logs).flat_map(|log| &log.files) {
+        for path in logs.iter().flat_map(|log| &log.files) {
             if !files.contains_key(path) {
                 let writer = before.get(path).cloned().or_else(|| self.start(path));
                 files.extend(writer.map(|writer| (Arc::clone(path), writer)));
@@ -106,7 +115,9 @@ impl ConfiguredLogs {
 
     fn write_lines<C>(&self, logs: &[AccessLog], values: &Values<'_>, exporter: &Exporter<'_, C>) {
         let files = self.files.load();
-        for log in logs.iter().filter(|log| log.subject.covers_requests()) {
+        for log in
+            logs.iter().filter(|log| log.subject.covers_requests() && self.conditions.accepts(log, values))
+        {
             log.services.iter().for_each(|service| exporter.log(service, values));
             for writer in log.files.iter().filter_map(|path| files.get(path)) {
                 writer.write(format::line(&log.format, values));

@@ -96,3 +96,18 @@ fn envoy_logs_only_matching_requests() {
     assert_eq!(written("attempts", 1), ["/x at http1:Service/default/app:80"]);
     assert_eq!(written("failures", 1), ["/none 404"]);
 }
+
+/// A line is written if any of the setting's `matches` is true.
+#[test]
+fn only_matching_requests_are_logged() {
+    let folder = tempfile::tempdir().unwrap();
+    let port = ports::free();
+    let file = folder.path().join("all.yaml");
+    let resources =
+        include_str!("access_logs/chosen.yaml").replace("FOLDER", folder.path().to_str().unwrap());
+    fs::write(&file, resources.replace("LISTENED_AT", &port.to_string())).unwrap();
+    let _running = Portcullis::run(&file, ["--echo"]);
+    let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+    assert_eq!(["/x", "/none"].map(|path| get_status(address, "a.test", path)), [200, 404]);
+    assert_eq!(lines(&folder.path().join("failures"), 1), ["/none 404"]);
+}

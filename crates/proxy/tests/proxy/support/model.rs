@@ -262,6 +262,13 @@ impl Gateway {
         self
     }
 
+    /// Sets the conditions of the last listener's access log.
+    pub(crate) fn log_conditions(mut self, conditions: &[&str]) -> Gateway {
+        let logs = &mut Arc::make_mut(self.listeners.last_mut().unwrap()).access_logs;
+        Arc::make_mut(logs)[0].conditions = conditions.iter().copied().map(Arc::from).collect();
+        self
+    }
+
     /// Sets the last listener's client certificate for backends.
     pub(crate) fn client_certificate(mut self, certificate: Arc<Certificate>) -> Gateway {
         let last = Arc::make_mut(self.listeners.last_mut().unwrap());

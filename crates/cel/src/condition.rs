@@ -1,0 +1,120 @@
+//! A compiled condition, and its evaluation.
+
+use std::sync::{Arc, LazyLock};
+
+use cel::{Context, Env, IdedExpr, Value};
+use regex::Regex;
+
+use crate::compiler::{self, MAX_BYTES, MAX_DEPTH};
+use crate::{Attribute, AttributeValue};
+
+/// The standard functions, without macros.
+pub(crate) static ENVIRONMENT: LazyLock<Arc<Env>> = LazyLock::new(|| Arc::new(Env::default().with_stdlib()));
+
+/// Why an expression cannot be used.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ConditionError {
+    /// It exceeds the size limit.
+    #[error("the expression is longer than {MAX_BYTES} bytes")]
+    TooLong,
+    /// Its operators or calls exceed the depth limit.
+    #[error("the expression is more than {MAX_DEPTH} operations deep")]
+    TooDeep,
+    /// It is not CEL, or its brackets are nested too deeply. Holds the parser's first message.
+    #[error("the expression cannot be parsed: {0}")]
+    Syntax(String),
+    /// The parser's thread could not be started, or did not finish.
+    #[error("the parser could not be run")]
+    ParserFailed,
+    /// It names an attribute that is not an [`Attribute`].
+    #[error("the attribute {0} is not supported")]
+    Attribute(String),
+    /// It calls an unknown function, or a known one in an unsupported form.
+    #[error("this use of {0}() is not supported")]
+    Function(String),
+    /// It uses a header map other than to look up a literal name.
+    #[error("{0} can only be used with a literal header name")]
+    HeaderMap(String),
+    /// It constructs or selects from a map or message.
+    #[error("maps and messages are not supported")]
+    Aggregate,
+    /// A pattern is invalid or too large.
+    #[error("the pattern {0:?} is invalid or too large")]
+    Pattern(String),
+    /// A duration is invalid or too large.
+    #[error("the duration {0:?} is invalid")]
+    Duration(String),
+}
+
+/// A CEL expression that is true or false for a request or connection.
+#[derive(Debug)]
+pub struct Condition {
+    /// The expression, with a variable in place of each use of an attribute.
+    pub(crate) expression: IdedExpr,
+    pub(crate) variables: Vec<Variable>,
+}
+
+/// One use of an attribute.
+#[derive(Debug)]
+pub(crate) struct Variable {
+    pub(crate) name: String,
+    pub(crate) attribute: Attribute,
+    pub(crate) usage: Usage,
+}
+
+/// What a variable holds.
+#[derive(Debug)]
+pub(crate) enum Usage {
+    /// The attribute's value.
+    Value,
+    /// Whether the attribute has a value.
+    Presence,
+    /// Whether the value contains a match.
+    Matches(Regex),
+}
+
+impl Condition {
+    /// Compiles an expression.
+    ///
+    /// # Errors
+    /// If it is invalid, exceeds a limit, or uses an attribute or function that is not supported.
+    pub fn new(source: &str) -> Result<Condition, ConditionError> {
+        compiler::compile(source)
+    }
+
+    /// The attributes that it reads, possibly with repetitions.
+    pub fn attributes(&self) -> impl Iterator<Item = &Attribute> {
+        self.variables.iter().map(|variable| &variable.attribute)
+    }
+
+    /// Whether it is true. As in Envoy, it is not if its evaluation fails, as when it needs an attribute without a value.
+    pub fn holds(&self, value_of: impl Fn(&Attribute) -> Option<AttributeValue>) -> bool {
+        let mut context = Context::with_env(Arc::clone(&ENVIRONMENT));
+        for Variable { name, attribute, usage } in &self.variables {
+            if let Some(value) = usage.apply(value_of(attribute)) {
+                context.add_variable_from_value(name, value);
+            }
+        }
+        matches!(context.resolve(&self.expression), Ok(Value::Bool(true)))
+    }
+}
+
+impl Usage {
+    fn apply(&self, value: Option<AttributeValue>) -> Option<Value> {
+        match (self, value) {
+            (Usage::Presence, value) => Some(Value::Bool(value.is_some())),
+            (Usage::Value, Some(AttributeValue::Text(text))) => Some(text.into()),
+            (Usage::Value, Some(AttributeValue::Number(number))) => Some(Value::Int(number)),
+            (Usage::Value, Some(AttributeValue::Duration(duration))) => {
+                duration.as_nanos().try_into().ok().map(Value::Int)
+            }
+            (Usage::Matches(pattern), Some(AttributeValue::Text(text))) => {
+                Some(Value::Bool(pattern.is_match(&text)))
+            }
+            (Usage::Value, None) | (Usage::Matches(_), _) => None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;
