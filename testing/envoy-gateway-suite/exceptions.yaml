@@ -113,7 +113,7 @@ skipped:
   - DynamicResolverBackend/route_to_external_service_with_app_protocol
   - DynamicResolverBackendWithTLS/SystemCA
 
-# Run, and must fail.
+# Run, and must fail. `native` is the native proxy wherever it runs; `embedded` leaves out its fleets.
 failing:
 - reason: Expects `%UPSTREAM_HOST%` to be expanded in a ResponseHeaderModifier. In Gateway API's own filters, `%` is text.
   engines: [native, envoy]
@@ -129,3 +129,8 @@ failing:
   engines: [native]
   tests:
   - ClientMTLS/Client_TLS_Settings_Enforced
+
+- reason: Expects merged Gateways to report the same address. Without a fleet's Service, each has its own, and all are served on each.
+  engines: [embedded]
+  tests:
+  - BasicMergeGateways

@@ -30,11 +30,16 @@ import (
 	"sigs.k8s.io/gateway-api/pkg/features"
 )
 
-// The GatewayClasses that the suite's manifests name.
-const (
-	defaultClass = "envoy-gateway"
-	mergedClass  = "merge-gateways"
-)
+// defaultClass is the GatewayClass of the base manifests and of most tests.
+const defaultClass = "envoy-gateway"
+
+// testsByClass holds the tests that Envoy Gateway's own drivers run with another GatewayClass.
+// None of them is parallel.
+var testsByClass = map[string][]suite.ConformanceTest{
+	"internet":       tests.InternetGCTests,
+	"private":        tests.PrivateGCTests,
+	"merge-gateways": tests.MergeGatewaysTests,
+}
 
 var (
 	listTests     = flag.Bool("list-tests", false, "Print the name of every test and exit.")
@@ -60,29 +65,30 @@ func TestEnvoyGateway(t *testing.T) {
 	selected := strings.Split(*selectedTests, ",")
 	for _, test := range allTests() {
 		if slices.Contains(selected, test.ShortName) {
+			// The applier overwrites the class of every Gateway in a manifest.
+			s.GatewayClassName = classOf(test)
+			s.Applier.GatewayClass = s.GatewayClassName
 			t.Run(test.ShortName, func(t *testing.T) { test.Run(t, s) })
 		}
 	}
+	// Parallel tests apply their manifests after this function has returned.
+	s.GatewayClassName, s.Applier.GatewayClass = defaultClass, defaultClass
 }
 
 // allTests returns the tests of all of Envoy Gateway's own drivers.
 func allTests() []suite.ConformanceTest {
-	all := slices.Concat(tests.ConformanceTests, tests.InternetGCTests, tests.PrivateGCTests)
-	for _, test := range tests.MergeGatewaysTests {
-		all = append(all, withClass(test, mergedClass))
-	}
+	all := slices.Concat(tests.ConformanceTests, tests.InternetGCTests, tests.PrivateGCTests, tests.MergeGatewaysTests)
 	return append(all, tests.EnvoyShutdownTest, tests.EGUpgradeTest)
 }
 
-// withClass makes a test create its Gateways in another class. The test must not be parallel.
-func withClass(test suite.ConformanceTest, class string) suite.ConformanceTest {
-	run := test.Test
-	test.Test = func(t *testing.T, s *suite.ConformanceTestSuite) {
-		s.GatewayClassName = class
-		defer func() { s.GatewayClassName = defaultClass }()
-		run(t, s)
+func classOf(test suite.ConformanceTest) string {
+	isTest := func(other suite.ConformanceTest) bool { return other.ShortName == test.ShortName }
+	for class, classTests := range testsByClass {
+		if slices.ContainsFunc(classTests, isTest) {
+			return class
+		}
 	}
-	return test
+	return defaultClass
 }
 
 func newSuite(t *testing.T) *suite.ConformanceTestSuite {

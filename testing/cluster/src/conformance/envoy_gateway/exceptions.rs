@@ -52,8 +52,21 @@ struct FailingTests {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum EngineName {
+    /// The native proxy, wherever it runs.
     Native,
+    /// The native proxy in the controller, but not in fleets.
+    Embedded,
     Envoy,
+}
+
+impl EngineName {
+    fn includes(self, engine: Engine) -> bool {
+        match self {
+            Self::Native => engine != Engine::Envoy,
+            Self::Embedded => engine == Engine::Native,
+            Self::Envoy => engine == Engine::Envoy,
+        }
+    }
 }
 
 /// A test or subtest that must fail.
@@ -98,11 +111,8 @@ impl Exceptions {
     }
 
     pub(super) fn failing_on(&self, engine: Engine) -> Vec<ExpectedFailure<'_>> {
-        let name = match engine {
-            Engine::Native | Engine::NativeFleet => EngineName::Native,
-            Engine::Envoy => EngineName::Envoy,
-        };
-        let groups = self.failing.iter().filter(|group| group.engines.contains(&name));
+        let groups =
+            self.failing.iter().filter(|group| group.engines.iter().any(|name| name.includes(engine)));
         groups
             .flat_map(|group| group.tests.iter().map(|test| ExpectedFailure { test, reason: &group.reason }))
             .collect()
@@ -182,5 +192,8 @@ failing: [{reason: old TLS, engines: [native], tests: [Mtls/settings]}]";
         assert_eq!(exceptions.failing_on(Engine::Native), expected);
         assert_eq!(exceptions.failing_on(Engine::NativeFleet), expected);
         assert_eq!(exceptions.failing_on(Engine::Envoy), []);
+        let exceptions: Exceptions = serde_saphyr::from_str(&FILE.replace("native", "embedded")).unwrap();
+        assert_eq!(exceptions.failing_on(Engine::Native), expected);
+        assert_eq!(exceptions.failing_on(Engine::NativeFleet), []);
     }
 }
