@@ -113,7 +113,7 @@ skipped:
   - DynamicResolverBackend/route_to_external_service_with_app_protocol
   - DynamicResolverBackendWithTLS/SystemCA
 
-# Run, and must fail. `native` is the native proxy wherever it runs; `embedded` leaves out its fleets.
+# Run, and must fail. `native` is the native proxy wherever it runs; `embedded` and `fleet` name one place.
 failing:
 - reason: Expects `%UPSTREAM_HOST%` to be expanded in a ResponseHeaderModifier. In Gateway API's own filters, `%` is text.
   engines: [native, envoy]
@@ -134,3 +134,10 @@ failing:
   engines: [embedded]
   tests:
   - BasicMergeGateways
+
+- reason: >-
+    Expects Envoy Gateway's own `Accepted=False/NoReadyListeners` on a route whose listener is conflicted. Here a route
+    attaches whatever the state of its listener, and is accepted.
+  engines: [fleet, envoy]
+  tests:
+  - BasicMergeGateways/apply_a_gateway_with_conflicted_listener_and_a_httproute

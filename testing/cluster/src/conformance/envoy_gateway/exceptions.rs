@@ -54,8 +54,10 @@ struct FailingTests {
 enum EngineName {
     /// The native proxy, wherever it runs.
     Native,
-    /// The native proxy in the controller, but not in fleets.
+    /// The native proxy in the controller.
     Embedded,
+    /// The native proxy in pods.
+    Fleet,
     Envoy,
 }
 
@@ -64,6 +66,7 @@ impl EngineName {
         match self {
             Self::Native => engine != Engine::Envoy,
             Self::Embedded => engine == Engine::Native,
+            Self::Fleet => engine == Engine::NativeFleet,
             Self::Envoy => engine == Engine::Envoy,
         }
     }
