@@ -17,6 +17,10 @@ replicas: 2
 # Sets no user or group IDs on the controller's and the fleets' pods, for platforms that assign them, such as OpenShift.
 platformUIDs: false
 
+# Also serves existing GatewayClasses with this controllerName, such as gateway.envoyproxy.io/gatewayclass-controller.
+# Stop the controller that served them first.
+controllerName: ""
+
 # The GatewayClass to create.
 gatewayClass:
   create: true

@@ -42,6 +42,8 @@ pub struct ClusterController {
     pub rate_limits: GlobalRateLimits,
     /// Where the addresses of Gateways come from.
     pub addresses: AddressConfig,
+    /// The `controllerName`s of other GatewayClasses to serve, besides the engine's own.
+    pub controller_names: Vec<Arc<str>>,
 }
 
 /// Creates a client for the API server: the in-cluster one if `access` names none.
@@ -67,7 +69,7 @@ impl ClusterController {
     /// # Errors
     /// If there is no cluster to connect to, or the proxy cannot start.
     pub async fn run_embedded(&self, options: ProxyOptions, drain: Drain) -> Result<(), FatalError> {
-        let engine = Engine::native_in_cluster(options.upstreams.clone());
+        let engine = Engine::native_in_cluster(options.upstreams.clone()).with_controller_names(&self.controller_names);
         let locality = options.locality.clone();
         let client = connect(&self.access).await?;
         let mut signals = Signals::listen()?;
@@ -105,6 +107,7 @@ impl ClusterController {
             }
             FleetEngine::Native => Engine::native_fleets(config.upstreams.clone()),
         };
+        let engine = engine.with_controller_names(&self.controller_names);
         let (fleets, changes) = Fleets::new(config.engine.clone());
         fleets.share_nacks(config, client.clone(), self.candidate.identity.clone(), election.leading());
         let controllers = engine.controllers();

@@ -44,7 +44,15 @@ impl Offline {
     /// # Errors
     /// If the cluster cannot be reached, or listed within 30 seconds.
     pub fn read_cluster(access: &ConnectOptions) -> Result<Self, FatalError> {
-        cluster::read(access)
+        cluster::read(access, &[])
+    }
+
+    /// Like [`Offline::read_cluster`], for a controller that also serves the classes with these `controllerName`s.
+    ///
+    /// # Errors
+    /// As [`Offline::read_cluster`].
+    pub fn read_cluster_with_controllers(access: &ConnectOptions, names: &[std::sync::Arc<str>]) -> Result<Self, FatalError> {
+        cluster::read(access, names)
     }
 
     /// Reads files and directories, for the engine that their GatewayClasses select.

@@ -318,6 +318,16 @@ impl Engine {
         }
     }
 
+    /// Also manages the classes with these `controllerName`s, which another controller served before. From files, every
+    /// class is managed already.
+    #[must_use]
+    pub fn with_controller_names(mut self, names: &[Arc<str>]) -> Engine {
+        if let Source::Cluster(managed) = &mut self.source {
+            managed.extend(names.iter().cloned());
+        }
+        self
+    }
+
     /// Whether it is Envoy, the only engine that has all of Envoy's log operators.
     #[must_use]
     pub fn is_envoy(&self) -> bool {

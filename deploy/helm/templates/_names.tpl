@@ -79,5 +79,6 @@ subjects:
 {{- with .xdsPort }}{{ $arguments = append $arguments (printf "--rate-limit-xds-listen=[::]:%d" (int .)) }}{{ end }}
 {{- end }}
 {{- if ne $name "portcullis" }}{{ $arguments = append $arguments (printf "--lease=$(POD_NAMESPACE)/%s" $name) }}{{ end }}
+{{- with .Values.controllerName }}{{ $arguments = append $arguments (printf "--controller-name=%s" .) }}{{ end }}
 {{- toYaml (concat $arguments .Values.extraArgs) }}
 {{- end }}

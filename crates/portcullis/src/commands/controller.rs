@@ -72,6 +72,7 @@ impl Controller {
             candidate: self.candidate(),
             rate_limits: self.rate_limits.settings(),
             addresses,
+            controller_names: self.access.controller_names(),
         };
         match self.mode {
             DataPlaneMode::Embedded => {

@@ -1,8 +1,10 @@
 //! The options that select a cluster.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use clap::Args;
+use portcullis_api::status::ControllerName;
 use portcullis_cluster::ConnectOptions;
 use portcullis_controller::FatalError;
 use portcullis_inspect::Offline;
@@ -16,6 +18,14 @@ pub(crate) struct AccessOptions {
     /// The kubeconfig context (default: the current context)
     #[arg(long, value_name = "NAME")]
     pub(crate) context: Option<String>,
+    /// Also take the cluster's GatewayClasses with this controllerName, such as
+    /// gateway.envoyproxy.io/gatewayclass-controller (repeatable)
+    #[arg(long, value_name = "NAME", value_parser = controller_name)]
+    controller_name: Vec<ControllerName>,
+}
+
+fn controller_name(text: &str) -> Result<ControllerName, String> {
+    ControllerName::new(text).map_err(|_| "expected a domain and a path, such as example.com/gateway-controller".to_owned())
 }
 
 impl AccessOptions {
@@ -23,10 +33,14 @@ impl AccessOptions {
         ConnectOptions { kubeconfig: self.kubeconfig.clone(), context: self.context.clone() }
     }
 
+    pub(crate) fn controller_names(&self) -> Vec<Arc<str>> {
+        self.controller_name.iter().map(ControllerName::shared).collect()
+    }
+
     /// Reads the cluster if an option names one, and `paths` otherwise.
     pub(crate) fn read_cluster_or(&self, paths: &[PathBuf]) -> Result<Offline, FatalError> {
         match self.kubeconfig.is_some() || self.context.is_some() {
-            true => Offline::read_cluster(&self.access()),
+            true => Offline::read_cluster_with_controllers(&self.access(), &self.controller_names()),
             false => Ok(Offline::read(paths)),
         }
     }

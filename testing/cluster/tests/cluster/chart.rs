@@ -144,6 +144,7 @@ image: {repository: registry.example/portcullis, tag: 9.9.9, pullPolicy: Always}
 imagePullSecrets: [{name: pull}]
 replicas: 3
 fleet: {envoyImage: 'registry.example/envoy:1', xdsPort: 18100, xdsAddress: 'proxies.example:1'}
+controllerName: example.com/previous
 extraArgs: [--log-format=json]
 extraEnv: [{name: A, value: b}]
 serviceAccount: {annotations: {a: b}}
@@ -200,6 +201,7 @@ fn values_have_their_effect() {
         "--envoy-image=registry.example/envoy:1",
         "--xds-listen=[::]:18100",
         "--xds-address=proxies.example:1",
+        "--controller-name=example.com/previous",
         "--log-format=json",
     ];
     assert_eq!(arguments(&objects, "portcullis"), expected);
