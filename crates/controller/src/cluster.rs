@@ -69,7 +69,8 @@ impl ClusterController {
     /// # Errors
     /// If there is no cluster to connect to, or the proxy cannot start.
     pub async fn run_embedded(&self, options: ProxyOptions, drain: Drain) -> Result<(), FatalError> {
-        let engine = Engine::native_in_cluster(options.upstreams.clone()).with_controller_names(&self.controller_names);
+        let engine = Engine::native_in_cluster(options.upstreams.clone())
+            .with_controller_names(&self.controller_names);
         let locality = options.locality.clone();
         let client = connect(&self.access).await?;
         let mut signals = Signals::listen()?;

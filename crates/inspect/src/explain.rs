@@ -3,17 +3,20 @@
 //! Nothing is decided here: listeners and rules are looked up in the proxy's own tables, the filter order is the
 //! model's, and redirects and rewrites are computed by the proxy's own functions.
 //!
-//! Read in this order: `report` (the entry point), `query` (the request), `listeners` (port and listener), `action`
+//! Read in this order: `report` (the entry point), `query` (the request), `listeners` (port and listener), `client_options`
+//! (what the listener does before routing), `action`
 //! (filters and backends), `candidates` (the other rules), `nearest` (near misses), `admin` (live endpoint states),
 //! `text` (rendering), and `l4` (the same for connections and datagrams).
 
 mod action;
 mod admin;
 mod candidates;
+mod client_options;
 mod explanation;
 mod l4;
 mod listeners;
 mod nearest;
+mod policy_filters;
 mod query;
 mod report;
 #[cfg(test)]
@@ -24,6 +27,7 @@ use portcullis_model::{Action, ListenerFilters, Model};
 use portcullis_proxy::Reason;
 use portcullis_routing::{AmbiguousPath, ListenerTable, Matched, Preflight, Request, Scheme};
 
+use crate::effective_policies::PolicyView;
 use explanation::{Explanation, Rejection};
 pub use l4::ConnectionQuery;
 use listeners::ReachedPort;
@@ -53,11 +57,15 @@ fn trace(model: &Model, query: &RequestQuery, explanation: &mut Explanation) -> 
     explanation.address = Some(reached_port.address.to_string());
     let connection = reached_port.connect(query, explanation)?;
     let host = query.host()?;
-    let path = query.canonical_path()?;
-    explanation.request.path = path.clone().into_owned();
+    explanation.request.path = query.canonical_path()?.into_owned();
     let table = reached_port.listener(query, connection.as_deref(), &host, explanation)?;
     let listener = table.listener();
     explanation.set_listener(listener);
+    let options = reached_port.plaintext_options.as_ref().filter(|_| query.scheme == Scheme::Http);
+    let options = options.unwrap_or(&listener.client);
+    explanation.policies.extend(options.effective_policy.as_deref().map(PolicyView::new));
+    let Some(query) = &client_options::apply(options, query, explanation)? else { return Ok(()) };
+    let path = query.canonical_path()?;
     let filtered;
     let query = match &listener.filters {
         ListenerFilters::Fail(failure) => {

@@ -9,6 +9,7 @@
 
 pub mod banner;
 pub mod check;
+mod effective_policies;
 pub mod explain;
 mod lint;
 mod offline;
@@ -16,4 +17,5 @@ pub mod render;
 pub mod rules;
 pub mod translate;
 
+pub use effective_policies::EffectivePolicies;
 pub use offline::Offline;

@@ -51,7 +51,10 @@ impl Offline {
     ///
     /// # Errors
     /// As [`Offline::read_cluster`].
-    pub fn read_cluster_with_controllers(access: &ConnectOptions, names: &[std::sync::Arc<str>]) -> Result<Self, FatalError> {
+    pub fn read_cluster_with_controllers(
+        access: &ConnectOptions,
+        names: &[std::sync::Arc<str>],
+    ) -> Result<Self, FatalError> {
         cluster::read(access, names)
     }
 

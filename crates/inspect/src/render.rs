@@ -9,5 +9,5 @@ mod yaml;
 pub use diagnostics::{diagnostics_json, diagnostics_text, tally};
 pub use paint::{Paint, Painted};
 pub use sarif::sarif;
-pub use statuses::{statuses_json, statuses_text};
+pub use statuses::{statuses_json, statuses_json_with_policies, statuses_text, statuses_text_with_policies};
 pub use yaml::yaml;

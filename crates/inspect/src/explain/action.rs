@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use portcullis_model::{
-    Action, AuthProtocol, Cors, Endpoint, EndpointState, Endpoints, ExternalAuth, Failure, Filter,
-    FilterChain, HeaderModifier, Listed, Listener, Locality, Model, Origins, PathRewrite, Redirect,
-    RedirectPortTooHigh, Retry, RewriteUrl, Rule, Selection, Target, Timeouts, WeightedBackend,
+    Action, AuthProtocol, Cors, DynamicRewrite, Endpoint, EndpointState, Endpoints, ExternalAuth, Failure,
+    Filter, FilterChain, HeaderModifier, HostSource, Listed, Listener, Locality, Model, Origins, PathRewrite,
+    Redirect, RedirectPortTooHigh, Retry, Rule, Selection, Substitution, Target, Timeouts, WeightedBackend,
 };
 use portcullis_proxy::{CompiledRedirect, Reason, rewritten};
 use portcullis_routing::{HeaderSource, Matched, Request};
@@ -14,7 +14,9 @@ use super::explanation::{
     BackendView, Change, CorsView, EndpointView, Explanation, FilterView, HeadersView, Object, Outcome,
     RetryView, TimeoutsView, TopologyHint,
 };
+use super::policy_filters;
 use super::query::RequestQuery;
+use crate::effective_policies::PolicyView;
 
 /// The host and path of a request, before filters.
 struct Url<'r> {
@@ -38,11 +40,20 @@ pub(super) fn record<H: HeaderSource + ?Sized>(
     explanation.filters = url.views(&listener.filter_chain(rule, None).rule, query);
     explanation.timeouts = timeouts(&rule.timeouts);
     explanation.retry = rule.retry.as_ref().map(retry);
+    let policy = rule.options.as_ref().and_then(|options| options.effective_policy.as_deref());
+    explanation.policies.extend(policy.map(PolicyView::new));
     match &rule.action {
         Action::Fail(failure) => {
             respond(explanation, failure.status, failure.reason.as_str(), &failure.message);
         }
-        Action::Respond(_) => {} // TODO(17)
+        Action::Respond(response) => {
+            respond(
+                explanation,
+                response.status.unwrap_or(200),
+                Reason::DirectResponse.as_str(),
+                "the rule has a direct response",
+            );
+        }
         Action::Redirect(redirect) => {
             let location = match url.location(redirect, listener, query) {
                 Ok(location) => location,
@@ -56,7 +67,12 @@ pub(super) fn record<H: HeaderSource + ?Sized>(
                 (Outcome::Redirect, Some(status), Some(location));
         }
         Action::Forward(forward) => {
-            let total: u64 = forward.backends.iter().map(|backend| u64::from(backend.weight)).sum();
+            let total: u64 = forward
+                .backends
+                .iter()
+                .filter(|backend| !backend.is_fallback)
+                .map(|backend| u64::from(backend.weight))
+                .sum();
             let views = forward
                 .backends
                 .iter()
@@ -88,7 +104,7 @@ pub(super) fn record_preflight(query: &RequestQuery, rule: &Rule, explanation: &
     explanation.backends.clear();
 }
 
-fn respond(explanation: &mut Explanation, status: u16, reason: &'static str, message: &str) {
+pub(super) fn respond(explanation: &mut Explanation, status: u16, reason: &'static str, message: &str) {
     explanation.outcome = Outcome::Respond;
     (explanation.status, explanation.reason, explanation.message) =
         (Some(status), Some(reason), Some(message.to_owned()));
@@ -126,6 +142,11 @@ fn view(
         Target::Fail(Failure { status, reason, message }) => {
             Some((*status, reason.as_str(), message.as_ref().to_owned()))
         }
+        Target::Cluster(key)
+            if model.clusters.get(key).is_some_and(|cluster| cluster.is_dynamic_resolver) =>
+        {
+            None
+        }
         Target::Cluster(_) if !endpoints.iter().any(|endpoint| endpoint.used) => {
             Some((503, Reason::NoEndpoint.as_str(), "it has no available endpoint".to_owned()))
         }
@@ -134,12 +155,17 @@ fn view(
     let (status, reason, message) = local_reply
         .map_or((None, None, None), |(status, reason, message)| (Some(status), Some(reason), Some(message)));
     let chain = listener.filter_chain(rule, Some(backend));
-    let (host, path) = url.forwarded(&chain);
+    let (host, path) = url.forwarded(&chain, query);
     BackendView {
         object: Object::of(&backend.origin),
         port: backend.port,
         weight: backend.weight,
-        share: f64::from(backend.weight) * 100.0 / (total.max(1) as f64),
+        fallback: backend.is_fallback,
+        share: if backend.is_fallback {
+            0.0
+        } else {
+            f64::from(backend.weight) * 100.0 / (total.max(1) as f64)
+        },
         filters: url.views(&chain.backend, query),
         host,
         path,
@@ -202,16 +228,32 @@ impl Url<'_> {
                     .collect(),
                 min_length: compression.compressors.iter().map(|offer| offer.min_length).min().unwrap_or(0),
             },
-            // TODO(17)
-            Filter::ResponseOverride(_)
-            | Filter::Fault(_)
-            | Filter::Session(_)
-            | Filter::RequestBuffer(_)
-            | Filter::LocalRateLimit(_)
-            | Filter::GlobalRateLimit(_)
-            | Filter::BandwidthLimit(_)
-            | Filter::Credential(_)
-            | Filter::DynamicRewrite(_) => FilterView::Compression { codings: Vec::new(), min_length: 0 },
+            Filter::DynamicRewrite(rewrite) => FilterView::UrlRewrite {
+                host: self
+                    .dynamic_host(rewrite, query)
+                    .map(|after| Change { before: self.authority.to_owned(), after }),
+                path: self.dynamic_path(rewrite).map(|after| Change { before: self.path.to_owned(), after }),
+            },
+            Filter::ResponseOverride(filter) => {
+                FilterView::ResponseOverride { summary: policy_filters::response_override(filter) }
+            }
+            Filter::Fault(filter) => FilterView::FaultInjection { summary: policy_filters::fault(filter) },
+            Filter::Session(filter) => {
+                FilterView::SessionPersistence { summary: policy_filters::session(filter) }
+            }
+            Filter::RequestBuffer(filter) => FilterView::RequestBuffer { limit: filter.limit },
+            Filter::LocalRateLimit(filter) => FilterView::LocalRateLimit {
+                summary: policy_filters::rate_limit("local", filter.rules.iter()),
+            },
+            Filter::GlobalRateLimit(filter) => FilterView::GlobalRateLimit {
+                summary: policy_filters::rate_limit("global", filter.rules.iter().map(|rule| &rule.limit)),
+            },
+            Filter::BandwidthLimit(filter) => {
+                FilterView::BandwidthLimit { summary: policy_filters::bandwidth(filter) }
+            }
+            Filter::Credential(filter) => {
+                FilterView::CredentialInjection { summary: policy_filters::credential(filter) }
+            }
         }
     }
 
@@ -229,11 +271,39 @@ impl Url<'_> {
 
     /// The host and path that a backend receives. Each rewrite applies to the original request, so the last one in
     /// the chain wins.
-    fn forwarded(&self, chain: &FilterChain<'_>) -> (String, String) {
+    fn forwarded(&self, chain: &FilterChain<'_>, query: &RequestQuery) -> (String, String) {
         let filters = || chain.rule.iter().chain(&chain.backend).rev().copied();
-        let host = filters().find_map(Filter::host).unwrap_or(self.authority);
-        let path = filters().filter_map(rewrite).find_map(|rewrite| rewrite.path.as_ref());
-        (host.to_owned(), path.map_or_else(|| self.path.to_owned(), |change| self.rewritten(change)))
+        let host = filters().find_map(|filter| match filter {
+            Filter::DynamicRewrite(rewrite) => self.dynamic_host(rewrite, query),
+            other => other.host().map(str::to_owned),
+        });
+        let path = filters().find_map(|filter| match self.view(filter, query) {
+            FilterView::UrlRewrite { path, .. } => path.map(|change| change.after),
+            _ => None,
+        });
+        (host.unwrap_or_else(|| self.authority.to_owned()), path.unwrap_or_else(|| self.path.to_owned()))
+    }
+
+    fn dynamic_path(&self, rewrite: &DynamicRewrite) -> Option<String> {
+        self.substituted(rewrite.path.as_ref()?)
+    }
+
+    fn dynamic_host(&self, rewrite: &DynamicRewrite, query: &RequestQuery) -> Option<String> {
+        match rewrite.host.as_ref()? {
+            HostSource::Header(header) => {
+                let (_, value) = query.headers.iter().find(|(name, _)| name == header)?;
+                Some(String::from_utf8_lossy(value.as_bytes()).into_owned())
+            }
+            HostSource::Endpoint => Some("<endpoint hostname>".to_owned()),
+            HostSource::Path(substitution) => self.substituted(substitution),
+        }
+    }
+
+    fn substituted(&self, substitution: &Substitution) -> Option<String> {
+        /// The default of the `head-bytes` limit.
+        const MAX_BYTES: usize = 64 * 1024;
+        let result = substitution.apply(self.path.as_bytes(), MAX_BYTES)?;
+        Some(String::from_utf8_lossy(&result).into_owned())
     }
 
     fn location(
@@ -246,13 +316,6 @@ impl Url<'_> {
         let query = query.query.as_deref();
         let location = compiled.location(self.host(), self.path, query.map(str::as_bytes), self.prefix_len);
         Ok(location.unwrap_or_default()) // a query always has a host
-    }
-}
-
-fn rewrite(filter: &Filter) -> Option<&RewriteUrl> {
-    match filter {
-        Filter::Rewrite(rewrite) => Some(rewrite),
-        _ => None, // TODO(17)
     }
 }
 
@@ -308,7 +371,7 @@ fn timeouts(timeouts: &Timeouts) -> Option<TimeoutsView> {
 }
 
 /// Formats a Gateway API duration (GEP-2257), in milliseconds unless it is whole seconds.
-fn duration(duration: Duration) -> String {
+pub(super) fn duration(duration: Duration) -> String {
     match duration.subsec_millis() {
         0 => format!("{}s", duration.as_secs()),
         _ => format!("{}ms", duration.as_millis()),

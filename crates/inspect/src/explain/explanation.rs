@@ -8,6 +8,7 @@ use serde::Serialize;
 use super::candidates::{Candidate, MatchView};
 use super::query::RequestQuery;
 use super::scheme_name;
+use crate::effective_policies::PolicyView;
 use crate::offline::UnservedRoute;
 
 /// What happens to a request, and why. Fields that do not apply are omitted.
@@ -56,6 +57,9 @@ pub(crate) struct Explanation {
     pub(crate) timeouts: Option<TimeoutsView>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) retry: Option<RetryView>,
+    /// The policies in effect: the listener's, then the rule's.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) policies: Vec<PolicyView>,
     pub(crate) backends: Vec<BackendView>,
     /// Every other rule whose hostname matches, in order of precedence.
     pub(crate) candidates: Vec<Candidate>,
@@ -197,6 +201,31 @@ pub(crate) enum FilterView {
     },
     #[serde(rename = "CORS")]
     Cors(CorsView),
+    RequestBuffer {
+        /// In bytes.
+        limit: u32,
+    },
+    ResponseOverride {
+        summary: String,
+    },
+    FaultInjection {
+        summary: String,
+    },
+    SessionPersistence {
+        summary: String,
+    },
+    LocalRateLimit {
+        summary: String,
+    },
+    GlobalRateLimit {
+        summary: String,
+    },
+    BandwidthLimit {
+        summary: String,
+    },
+    CredentialInjection {
+        summary: String,
+    },
 }
 
 /// A CORS policy.
@@ -263,6 +292,9 @@ pub(crate) struct BackendView {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) port: Option<u16>,
     pub(crate) weight: u32,
+    /// Whether it gets requests only while the other backends are unhealthy.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) fallback: bool,
     /// Its percentage of the requests.
     pub(crate) share: f64,
     pub(crate) filters: Vec<FilterView>,
@@ -370,6 +402,7 @@ impl Explanation {
             filters: Vec::new(),
             timeouts: None,
             retry: None,
+            policies: Vec::new(),
             backends: Vec::new(),
             candidates: Vec::new(),
             nearest: Vec::new(),

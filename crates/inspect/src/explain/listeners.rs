@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use portcullis_model::{BindAddress, Certificate, HostPattern, Listener, Model, Transport};
+use portcullis_model::{BindAddress, Certificate, ClientOptions, HostPattern, Listener, Model, Transport};
 use portcullis_proxy::Reason;
 use portcullis_routing::{ListenerTable, PortTable, Scheme};
 
@@ -17,6 +17,8 @@ use super::query::RequestQuery;
 pub(super) struct ReachedPort {
     pub(super) address: SocketAddr,
     table: PortTable<()>,
+    /// The options of its plaintext HTTP connections.
+    pub(super) plaintext_options: Option<Arc<ClientOptions>>,
 }
 
 impl ReachedPort {
@@ -32,6 +34,7 @@ impl ReachedPort {
             model.ports.iter().filter(|(bind, _)| reached(bind)).map(|(bind, port)| ReachedPort {
                 address: SocketAddr::new(bind.ip, bind.port),
                 table: PortTable::build(port, |_, _, _| ()),
+                plaintext_options: port.plaintext_options().cloned(),
             });
         let matches_host = |reached_port: &ReachedPort| {
             let host = query.host().ok();

@@ -9,6 +9,7 @@ use super::explanation::{
     BackendView, Change, CorsView, EndpointView, Explanation, FilterView, HeadersView, ListenerView,
     LosingListener, Object, Outcome, RetryView, RuleView, Tls, TopologyHint,
 };
+use crate::effective_policies::PolicyView;
 use crate::render::{Paint, Painted};
 
 /// Width of the column of labels.
@@ -43,6 +44,7 @@ pub(super) fn text(explanation: &Explanation, paint: Paint) -> String {
     page.list("filters", explanation.filters.iter().map(filter));
     page.list("timeouts", timeouts(explanation));
     page.list("retries", explanation.retry.iter().map(retry));
+    page.list("policies", explanation.policies.iter().flat_map(PolicyView::lines));
     page.list("backends", explanation.backends.iter().flat_map(backend));
     page.list("not chosen", explanation.candidates.iter().map(candidate));
     page.list("not served", explanation.not_served.iter().map(ToString::to_string));
@@ -186,6 +188,14 @@ fn filter(filter: &FilterView) -> String {
             }
         }
         FilterView::Cors(cors) => cors_text(cors),
+        FilterView::RequestBuffer { limit } => format!("buffer the request body, up to {limit} bytes"),
+        FilterView::ResponseOverride { summary }
+        | FilterView::FaultInjection { summary }
+        | FilterView::SessionPersistence { summary }
+        | FilterView::LocalRateLimit { summary }
+        | FilterView::GlobalRateLimit { summary }
+        | FilterView::BandwidthLimit { summary }
+        | FilterView::CredentialInjection { summary } => summary.clone(),
         FilterView::Compression { codings, min_length } => {
             format!("compress responses of {min_length} bytes or more with {}", codings.join(", "))
         }
@@ -236,7 +246,8 @@ fn backend(backend: &BackendView) -> Vec<String> {
     let port = backend.port.map(|port| format!(":{port}")).unwrap_or_default();
     let share = (backend.share * 10.0).round() / 10.0;
     let target = format!("as {}{}", backend.host, backend.path);
-    let mut lines = vec![format!("{share}% {}{port} {target}", object(&backend.object))];
+    let share = if backend.fallback { "fallback".to_owned() } else { format!("{share}%") };
+    let mut lines = vec![format!("{share} {}{port} {target}", object(&backend.object))];
     lines.extend(backend.filters.iter().map(|one| format!("  {}", filter(one))));
     for endpoint in &backend.endpoints {
         lines.push(format!("  {} {}{}", endpoint.address, endpoint.state, endpoint_note(endpoint)));

@@ -19,12 +19,16 @@ use super::{Offline, selects_envoy};
 const SYNC_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Reads a cluster once.
-pub(super) fn read(access: &ConnectOptions, controller_names: &[std::sync::Arc<str>]) -> Result<Offline, FatalError> {
+pub(super) fn read(
+    access: &ConnectOptions,
+    controller_names: &[std::sync::Arc<str>],
+) -> Result<Offline, FatalError> {
     let batch = runtime()?.block_on(initial_sync(access))?;
     let mut store = Store::new();
     store.apply(batch.changes);
     store.apply(batch.seen.iter().filter_map(allocated_addresses));
-    let resolver = Resolver::new(engine(&store).with_controller_names(controller_names).assuming_bound(), &store);
+    let resolver =
+        Resolver::new(engine(&store).with_controller_names(controller_names).assuming_bound(), &store);
     Ok(Offline { store, sources: SourceMap::default(), admission: Vec::new(), resolver })
 }
 

@@ -7,9 +7,15 @@ use portcullis_telemetry::escape;
 use serde_json::{Value, json};
 
 use super::Paint;
+use crate::EffectivePolicies;
 
 /// Renders statuses as a JSON list of objects.
 pub fn statuses_json(items: &[ObjectStatus]) -> Value {
+    statuses_json_with_policies(items, &EffectivePolicies::default())
+}
+
+/// Like [`statuses_json`], with `effectivePolicies` beside the status of each object that has any.
+pub fn statuses_json_with_policies(items: &[ObjectStatus], policies: &EffectivePolicies) -> Value {
     let items: Vec<Value> = items
         .iter()
         .map(|ObjectStatus { object, status }| {
@@ -17,12 +23,16 @@ pub fn statuses_json(items: &[ObjectStatus]) -> Value {
                 true => json!({"name": object.name}),
                 false => json!({"namespace": object.namespace, "name": object.name}),
             };
-            json!({
+            let mut item = json!({
                 "apiVersion": object.kind.api_version(),
                 "kind": object.kind.as_str(),
                 "metadata": metadata,
                 "status": status,
-            })
+            });
+            if let (Some(fields), scopes @ [_, ..]) = (item.as_object_mut(), policies.on(object)) {
+                fields.insert("effectivePolicies".to_owned(), json!(scopes));
+            }
+            item
         })
         .collect();
     json!({ "items": items })
@@ -30,6 +40,15 @@ pub fn statuses_json(items: &[ObjectStatus]) -> Value {
 
 /// Renders statuses as text: a block per object and a line per condition, with the message if it is unhealthy.
 pub fn statuses_text(items: &[ObjectStatus], paint: Paint) -> String {
+    statuses_text_with_policies(items, &EffectivePolicies::default(), paint)
+}
+
+/// Like [`statuses_text`], with the effective policies of each object.
+pub fn statuses_text_with_policies(
+    items: &[ObjectStatus],
+    policies: &EffectivePolicies,
+    paint: Paint,
+) -> String {
     let mut text = String::new();
     for ObjectStatus { object, status } in items {
         let _ = writeln!(text, "{}", paint.strong(object));
@@ -45,6 +64,12 @@ pub fn statuses_text(items: &[ObjectStatus], paint: Paint) -> String {
                 let parent = entry.get(reference).map(reference_text).unwrap_or_default();
                 let _ = writeln!(text, "  {} {}", paint.faint("under"), escape::line(&parent));
                 write_conditions(&mut text, entry, "    ", paint);
+            }
+        }
+        for scope in policies.on(object) {
+            let _ = writeln!(text, "  {} {}", paint.faint("policy"), escape::line(&scope.place()));
+            for line in scope.policy.lines() {
+                let _ = writeln!(text, "    {}", escape::line(&line));
             }
         }
     }
@@ -66,7 +91,7 @@ fn write_conditions(text: &mut String, holder: &Value, indent: &str, paint: Pain
         let good = is_healthy(kind, status);
         let painted = if good { paint.good(status) } else { paint.error(status) };
         let _ = write!(text, "{indent}{kind:<22} {painted:<8} {reason}");
-        if !good && !message.is_empty() {
+        if (!good || matches!(kind, "Overridden" | "Merged" | "Warning")) && !message.is_empty() {
             let _ = write!(text, ": {}", escape::line(message));
         }
         text.push('\n');

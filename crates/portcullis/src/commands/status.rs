@@ -4,7 +4,8 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 use portcullis_controller::{FatalError, conditions};
-use portcullis_inspect::render::{Paint, statuses_json, statuses_text};
+use portcullis_inspect::EffectivePolicies;
+use portcullis_inspect::render::{Paint, statuses_json_with_policies, statuses_text_with_policies};
 
 use crate::exit::{self, Outcome};
 use crate::options::{AccessOptions, RateLimitOptions};
@@ -41,10 +42,11 @@ impl Status {
         let offline =
             self.access.read_cluster_or(&self.paths)?.with_rate_limit_service(self.rate_limits.service());
         let items = conditions::snapshot(offline.resolver.resolved());
+        let policies = EffectivePolicies::of(&offline.resolver.resolved().model);
         match self.output {
-            Format::Text => output::print(&statuses_text(&items, Paint::stdout()))?,
-            Format::Json => output::print_json(&statuses_json(&items))?,
-            Format::Yaml => output::print_yaml(&statuses_json(&items))?,
+            Format::Text => output::print(&statuses_text_with_policies(&items, &policies, Paint::stdout()))?,
+            Format::Json => output::print_json(&statuses_json_with_policies(&items, &policies))?,
+            Format::Yaml => output::print_yaml(&statuses_json_with_policies(&items, &policies))?,
         }
         Ok(exit::report_rejected(offline))
     }

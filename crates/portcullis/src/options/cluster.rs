@@ -25,7 +25,8 @@ pub(crate) struct AccessOptions {
 }
 
 fn controller_name(text: &str) -> Result<ControllerName, String> {
-    ControllerName::new(text).map_err(|_| "expected a domain and a path, such as example.com/gateway-controller".to_owned())
+    ControllerName::new(text)
+        .map_err(|_| "expected a domain and a path, such as example.com/gateway-controller".to_owned())
 }
 
 impl AccessOptions {

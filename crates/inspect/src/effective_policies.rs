@@ -1,0 +1,196 @@
+//! The policies in effect on listeners and rules, field by field, for `explain` and `status`.
+
+use std::collections::BTreeMap;
+
+use portcullis_model::{EffectiveField, EffectivePolicy, Model, Origin};
+use serde::Serialize;
+use serde_json::Value;
+
+/// An effective policy. Its JSON keys are a stable interface.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct PolicyView {
+    /// The policy that applies, then the one that it is merged into.
+    policies: Vec<Origin>,
+    fields: Vec<FieldView>,
+    /// Policies that cover this traffic but have no effect on it.
+    overridden: Vec<Origin>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+struct FieldView {
+    /// The path below `spec`.
+    path: String,
+    value: Value,
+    /// The policy that set it.
+    from: Origin,
+    /// The policies whose value it replaces.
+    overrides: Vec<Origin>,
+}
+
+impl PolicyView {
+    pub(crate) fn new(policy: &EffectivePolicy) -> PolicyView {
+        let field = |field: &EffectiveField| FieldView {
+            path: field.path.to_string(),
+            value: serde_json::from_str(&field.value).unwrap_or_default(),
+            from: field.origin.clone(),
+            overrides: field.overrides.clone(),
+        };
+        let fields = policy.fields.iter().map(field).collect();
+        PolicyView { policies: policy.policies.clone(), fields, overridden: policy.overridden.clone() }
+    }
+
+    /// A heading, and an indented line for each field.
+    pub(crate) fn lines(&self) -> Vec<String> {
+        let mut heading = join(&self.policies, " merged into ");
+        if !self.overridden.is_empty() {
+            heading = format!("{heading}, in place of {}", join(&self.overridden, ", "));
+        }
+        let line = |FieldView { path, value, from, overrides }: &FieldView| {
+            let source = (self.policies.len() > 1).then(|| format!("from {from}"));
+            let replaced = (!overrides.is_empty()).then(|| format!("overrides {}", join(overrides, ", ")));
+            let notes: Vec<String> = source.into_iter().chain(replaced).collect();
+            if notes.is_empty() {
+                format!("  {path}: {value}")
+            } else {
+                format!("  {path}: {value} ({})", notes.join("; "))
+            }
+        };
+        std::iter::once(heading).chain(self.fields.iter().map(line)).collect()
+    }
+}
+
+fn join(objects: &[Origin], separator: &str) -> String {
+    objects.iter().map(ToString::to_string).collect::<Vec<_>>().join(separator)
+}
+
+/// A policy, and the listeners and rules of one object on which it is in effect.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct PolicyScope {
+    /// The rules, by index. Empty for a policy on listeners.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    rules: Vec<usize>,
+    listeners: Vec<String>,
+    #[serde(flatten)]
+    pub(crate) policy: PolicyView,
+}
+
+impl PolicyScope {
+    /// Where it applies, in words.
+    pub(crate) fn place(&self) -> String {
+        let listeners = self.listeners.join(", ");
+        match self.rules.as_slice() {
+            [] => format!("on {listeners}"),
+            rules => format!(
+                "for rule {} on {listeners}",
+                rules.iter().map(usize::to_string).collect::<Vec<_>>().join(", ")
+            ),
+        }
+    }
+}
+
+/// The effective policies of a model, by the Gateway, ListenerSet or route that they affect.
+#[derive(Debug, Default)]
+pub struct EffectivePolicies(BTreeMap<Origin, Vec<PolicyScope>>);
+
+impl EffectivePolicies {
+    /// Collects them from a model.
+    #[must_use]
+    pub fn of(model: &Model) -> EffectivePolicies {
+        let ports = model.ports.values().chain(model.fleets.values().flat_map(|ports| ports.values()));
+        let listeners: BTreeMap<_, _> =
+            ports.flat_map(|port| &port.listeners).map(|listener| (&listener.id, listener)).collect();
+        let mut found = EffectivePolicies::default();
+        for (id, listener) in listeners {
+            if let Some(policy) = &listener.client.effective_policy {
+                found.add(&id.owner, PolicyView::new(policy), Vec::new(), id.to_string());
+            }
+            for route in listener.routes.iter().chain(&listener.grpc_routes) {
+                let policies = route.rules.iter().filter_map(|rule| {
+                    Some((rule.id.index, rule.options.as_ref()?.effective_policy.as_ref()?))
+                });
+                let policies: Vec<_> = policies.collect();
+                for same in policies.chunk_by(|(_, one), (_, next)| one == next) {
+                    let Some((_, policy)) = same.first() else { continue };
+                    let rules = same.iter().map(|(index, _)| *index).collect();
+                    found.add(&route.origin, PolicyView::new(policy), rules, id.to_string());
+                }
+            }
+        }
+        found
+    }
+
+    fn add(&mut self, object: &Origin, policy: PolicyView, rules: Vec<usize>, listener: String) {
+        let scopes = self.0.entry(object.clone()).or_default();
+        match scopes.iter_mut().find(|scope| scope.policy == policy && scope.rules == rules) {
+            Some(scope) => scope.listeners.push(listener),
+            None => scopes.push(PolicyScope { rules, listeners: vec![listener], policy }),
+        }
+    }
+
+    pub(crate) fn on(&self, object: &portcullis_api::ObjectKey) -> &[PolicyScope] {
+        let origin = Origin {
+            kind: object.kind.as_str().into(),
+            namespace: object.namespace.clone(),
+            name: object.name.clone(),
+        };
+        self.0.get(&origin).map_or(&[], Vec::as_slice)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use portcullis_controller::conditions;
+
+    use super::*;
+    use crate::explain::{Query, RequestQuery};
+    use crate::offline::sample;
+    use crate::render::{Paint, statuses_text_with_policies};
+
+    /// A Gateway's policy, and a route's that is merged into it.
+    const MERGED: &str = "\
+apiVersion: gateway.networking.k8s.io/v1
+kind: HTTPRoute
+metadata: {name: shop}
+spec: {parentRefs: [{name: web}], rules: [{filters: [{type: RequestRedirect, requestRedirect: {scheme: https}}]}]}
+---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: BackendTrafficPolicy
+metadata: {name: wide}
+spec:
+  targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: web}]
+  timeout: {http: {requestTimeout: 5s}, tcp: {connectTimeout: 1s}}
+---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: BackendTrafficPolicy
+metadata: {name: shop}
+spec:
+  targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: shop}]
+  mergeType: StrategicMerge
+  timeout: {http: {requestTimeout: 9s}}
+";
+
+    #[test]
+    fn explain_and_status_attribute_each_field_to_its_policy() {
+        let folder = tempfile::tempdir().unwrap();
+        let manifests = sample::gateway("{name: http, port: 80, protocol: HTTP}") + MERGED;
+        std::fs::write(folder.path().join("all.yaml"), manifests).unwrap();
+        let offline = crate::Offline::read(&[folder.path().to_owned()]);
+        let resolved = offline.resolver.resolved();
+        let query = Query::Request(RequestQuery::new("GET", "a.test/", &[]).unwrap());
+        let explained = query.explain(&offline, None).unwrap().text(Paint::PLAIN);
+        let status = statuses_text_with_policies(
+            &conditions::snapshot(resolved),
+            &EffectivePolicies::of(&resolved.model),
+            Paint::PLAIN,
+        );
+        for line in [
+            "BackendTrafficPolicy/default/shop merged into BackendTrafficPolicy/default/wide\n",
+            "timeout.http.requestTimeout: \"9s\" (from BackendTrafficPolicy/default/shop; overrides BackendTrafficPolicy/default/wide)\n",
+            "timeout.tcp.connectTimeout: \"1s\" (from BackendTrafficPolicy/default/wide)\n",
+        ] {
+            assert!(explained.contains(line), "{explained}");
+            assert!(status.contains(line), "{status}");
+        }
+        assert!(status.contains("policy for rule 0 on Gateway/default/web/http\n"), "{status}");
+    }
+}

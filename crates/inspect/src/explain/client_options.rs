@@ -1,0 +1,68 @@
+//! What a listener's ClientTrafficPolicy does to a request before route matching.
+
+use portcullis_model::{
+    ClientOptions, FormatString, HeaderMutations, HeaderName, HeaderValue, NormalizedPath, UnderscoreAction,
+};
+use portcullis_proxy::Reason;
+
+use super::action::respond;
+use super::explanation::{Explanation, Outcome, Rejection};
+use super::query::RequestQuery;
+
+/// The request as it goes on to route matching. `None` if the listener responds itself, which is recorded.
+pub(super) fn apply(
+    options: &ClientOptions,
+    query: &RequestQuery,
+    explanation: &mut Explanation,
+) -> Result<Option<RequestQuery>, Rejection> {
+    let bad_request = |message: &str| Rejection::with(400, Reason::BadRequest, message.to_owned());
+    let mut query = query.clone();
+    let has_underscore = |(name, _): &(HeaderName, HeaderValue)| name.as_str().contains('_');
+    match options.headers.underscores {
+        UnderscoreAction::RejectRequest if query.headers.iter().any(has_underscore) => {
+            return Err(bad_request("the listener rejects header names with an underscore"));
+        }
+        UnderscoreAction::DropHeader => query.headers.retain(|header| !has_underscore(header)),
+        UnderscoreAction::Allow | UnderscoreAction::RejectRequest => {}
+    }
+    mutate(&options.headers.early_request, &mut query.headers);
+    let path = match options.path.normalize(&query.path).map_err(|error| bad_request(&error.to_string()))? {
+        NormalizedPath::Forward(path) => path.into_owned(),
+        NormalizedPath::Redirect(path) if !query.is_grpc() => {
+            let location =
+                query.query.as_ref().map_or_else(|| path.clone(), |query| format!("{path}?{query}"));
+            (explanation.outcome, explanation.status, explanation.location) =
+                (Outcome::Redirect, Some(307), Some(location));
+            return Ok(None);
+        }
+        NormalizedPath::Redirect(_) | NormalizedPath::Reject => {
+            return Err(bad_request("the listener rejects escaped slashes"));
+        }
+    };
+    explanation.request.path.clone_from(&path);
+    if query.query.is_none() && options.health_check_path.as_deref() == Some(&path) {
+        respond(explanation, 200, Reason::HealthCheck.as_str(), "this is the listener's health check path");
+        return Ok(None);
+    }
+    query.path = path;
+    Ok(Some(query))
+}
+
+/// Applies header mutations. Command operators stay as written, since there is no connection to take their values from.
+fn mutate(mutations: &HeaderMutations, headers: &mut Vec<(HeaderName, HeaderValue)>) {
+    let header = |(name, value): &(HeaderName, FormatString)| {
+        Some((name.clone(), HeaderValue::new(value.as_str().as_bytes())?))
+    };
+    headers.extend(mutations.add.iter().filter_map(header));
+    headers.retain(|(name, _)| mutations.set.iter().all(|(replaced, _)| replaced != name));
+    headers.extend(mutations.set.iter().filter_map(header));
+    for added in mutations.add_if_absent.iter().filter_map(header) {
+        if headers.iter().all(|(name, _)| *name != added.0) {
+            headers.push(added);
+        }
+    }
+    headers.retain(|(name, _)| {
+        !mutations.remove.contains(name)
+            && !mutations.remove_matching.iter().any(|matcher| matcher.matches(name.as_str().as_bytes()))
+    });
+}
