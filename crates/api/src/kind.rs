@@ -150,6 +150,15 @@ impl fmt::Display for Kind {
     }
 }
 
+impl Kind {
+    /// The kind that a reference names. Unlike [`Kind::of`], it takes a ClusterTrustBundle without a group, as Envoy
+    /// Gateway's documentation writes it.
+    pub fn of_reference(group: &str, kind: &str) -> Option<Self> {
+        let is_trust_bundle = group.is_empty() && kind == Self::ClusterTrustBundle.as_str();
+        if is_trust_bundle { Some(Self::ClusterTrustBundle) } else { Self::of(group, kind) }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -53,7 +53,7 @@ impl Offline {
     /// As [`Offline::read_cluster`].
     pub fn read_cluster_with_controllers(
         access: &ConnectOptions,
-        names: &[std::sync::Arc<str>],
+        names: &[Arc<str>],
     ) -> Result<Self, FatalError> {
         cluster::read(access, names)
     }

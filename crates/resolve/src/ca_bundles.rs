@@ -14,7 +14,7 @@ const CA_KEY: &str = "ca.crt";
 
 /// The kind with this group and name, if it can hold CA certificates and the cluster serves it.
 pub(crate) fn kind_of(view: &View<'_>, group: &str, kind: &str) -> Option<Kind> {
-    let known = Kind::of(group, kind)?;
+    let known = Kind::of_reference(group, kind)?;
     let can_hold_cas = matches!(known, Kind::ConfigMap | Kind::Secret | Kind::ClusterTrustBundle);
     (can_hold_cas && view.is_served(known)).then_some(known)
 }

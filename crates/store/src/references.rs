@@ -60,7 +60,7 @@ references!(
 references!(local LocalObjectRef);
 
 fn key(group: &str, kind: &str, namespace: &str, name: &str) -> Option<ObjectKey> {
-    Some(ObjectKey::new(Kind::of(group, kind)?, namespace, name))
+    Some(ObjectKey::new(Kind::of_reference(group, kind)?, namespace, name))
 }
 
 /// Passes the target of each reference to `visit`. `own_namespace` is that of the referring object.

@@ -36,7 +36,7 @@ pub struct Target {
 }
 
 /// Every fuzz target.
-pub const TARGETS: [Target; 13] = [
+pub const TARGETS: [Target; 14] = [
     Target { name: "assembly", body: assembly::run },
     Target { name: "chunks", body: chunks::run },
     Target { name: "client_hello", body: client_hello::run },

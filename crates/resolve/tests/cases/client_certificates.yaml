@@ -48,7 +48,7 @@ given:
         default: {validation: {caCertificateRefs: [{group: "", kind: ConfigMap, name: ca}]}}
         perPort:
           - {port: 8443, tls: {}}
-          - {port: 8444, tls: {validation: {mode: AllowInsecureFallback, caCertificateRefs: [{group: certificates.k8s.io, kind: ClusterTrustBundle, name: bundle}]}}}
+          - {port: 8444, tls: {validation: {mode: AllowInsecureFallback, caCertificateRefs: [{group: "", kind: ClusterTrustBundle, name: bundle}]}}}
     listeners:
       - {name: guarded, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: cert}]}}
       - {name: open, port: 8443, protocol: HTTPS, tls: {certificateRefs: [{name: cert}]}}

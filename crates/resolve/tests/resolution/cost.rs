@@ -158,16 +158,15 @@ fn cost_of_policy_edit(routes: usize, others: OtherPolicies) -> (u64, Duration) 
     [series(), series(), series()].into_iter().min().unwrap()
 }
 
-/// The same queries run among 10,000 routes as among 10, and none of them takes time in proportion to the routes.
+/// What those queries cost is bounded by the instruction counts (`cargo xtask instructions`).
 #[test]
-fn editing_a_policy_among_10000_routes_costs_at_most_twice_as_much_as_among_10() {
+fn editing_a_policy_reruns_the_same_queries_among_10000_routes_as_among_10() {
     for (on_every_route, on_gateway) in [(false, false), (false, true), (true, true)] {
         let others = OtherPolicies { on_every_route, on_gateway };
         let [(few_runs, few_time), (runs, time)] =
             [10, ROUTES].map(|routes| cost_of_policy_edit(routes, others));
         println!("{others:?}: {runs} queries in {time:?}; among 10 routes, {few_runs} in {few_time:?}");
         assert_eq!(runs, few_runs, "{others:?}");
-        assert!(time <= 2 * few_time, "{others:?}: {time:?}, and among 10 routes {few_time:?}");
     }
 }
 

@@ -88,8 +88,7 @@ pub(crate) fn preflight_matches(conditions: &Match) -> Vec<RouteMatch> {
 }
 
 fn preflight(conditions: &Match, method: &Option<Arc<str>>) -> RouteMatch {
-    // A preflight request carries no cookies.
-    let mut preflight = route_match(&Match { method: None, cookies: Vec::new(), ..conditions.clone() });
+    let mut preflight = route_match(&Match { method: None, ..conditions.clone() });
     let requested = match method {
         Some(method) => header(REQUEST_METHOD, exact(method)),
         None => is_present(REQUEST_METHOD),

@@ -84,9 +84,6 @@ fn both_engines_behave_identically() {
         let resolved = Resolved::of(&resources, policies);
         for _ in 0..REQUESTS {
             let request = requests::generate(&mut random);
-            if request.is_preflight() && route_filters::has_cookie_matches(round) {
-                continue;
-            }
             let [native, envoy] = clients.each_mut().map(|client| client.send(&request));
             assert_eq!(native, envoy, "seed {seed}, round {round}: {request:?}\n{resources}");
             if let Some(expected) = resolved.expected(&request) {

@@ -122,7 +122,7 @@ fn a_received_proxy_header_is_passed_on_with_its_destination() {
         connection.write(header);
     });
     let gateway = tcp(&[backend.address]).client_options(|options| {
-        options.socket.proxy_protocol = Some(portcullis_model::ProxyProtocolMode::Required)
+        options.socket.proxy_protocol = Some(portcullis_model::ProxyProtocolMode::Required);
     });
     let running = start(&gateway, &with_proxy_protocol(ProxyProtocolVersion::V1));
     let (mut client, header) = (running.client(), "PROXY TCP4 192.0.2.1 192.0.2.2 1000 443\r\n");

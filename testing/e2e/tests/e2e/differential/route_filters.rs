@@ -29,8 +29,7 @@ pub(crate) fn manifests() -> String {
     filters.map(|(name, spec)| format!("---\n{}\n", object("HTTPRouteFilter", name, &spec))).concat() + SECRET
 }
 
-/// Whether the rules of this round may match on cookies. Preflight requests are then not compared: they have no
-/// cookies, so natively they do not match such a rule, while Envoy ignores its cookie matches.
+/// Whether the rules of this round may match on cookies.
 pub(crate) fn has_cookie_matches(round: usize) -> bool {
     round.is_multiple_of(7)
 }
