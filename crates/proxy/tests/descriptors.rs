@@ -68,6 +68,7 @@ fn ticks(stat: &File) -> u64 {
     let mut text = [0; 1024];
     let read = stat.read_at(&mut text, 0).unwrap();
     let (_, fields) = std::str::from_utf8(&text[..read]).unwrap().rsplit_once(") ").unwrap();
+    // `utime` and `stime` in proc_pid_stat(5).
     fields.split(' ').skip(11).take(2).map(|field| field.parse::<u64>().unwrap()).sum()
 }
 

@@ -1,11 +1,13 @@
 //! Looks up the current version of clusters and endpoints from the previous model.
+//!
+//! Successive models share the `Arc` of whatever is unchanged.
 
 use std::collections::HashSet;
 use std::sync::Arc;
 
 use portcullis_model::{Cluster, Endpoints, EndpointsKey, Model};
 
-/// A model's clusters and endpoints. Unchanged ones are recognised by their address, because looking up thousands
+/// A model's clusters and endpoints. Unchanged ones are recognised by their pointer, because looking up thousands
 /// by name took half the time of an update.
 pub(crate) struct Backends<'m> {
     pub(crate) model: &'m Model,

@@ -1,5 +1,8 @@
 //! The resources that a proxy has accepted. Their versions are reported when a stream opens, and they are saved to
 //! a file so that the proxy can start without a controller.
+//!
+//! The file is a format line, a SHA-256 checksum of the rest, the name of the fleet (the proxies that share one
+//! configuration), and one length-delimited `DeltaDiscoveryResponse` per type.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;

@@ -54,6 +54,7 @@ impl Client {
             async move { stream.ok_or(io::ErrorKind::NotConnected).map_err(io::Error::from) }
         });
         let (interval, keepalive_timeout) = limits::CLIENT_KEEPALIVE;
+        // The URI is a placeholder: the connector returns the stream that is already open.
         let endpoint = Endpoint::from_static("http://portcullis.dev");
         let endpoint = endpoint.http2_keep_alive_interval(interval).keep_alive_timeout(keepalive_timeout);
         Ok(endpoint.connect_with_connector(connector).await?)

@@ -1,4 +1,7 @@
 //! Chooses what replaces a listener or cluster that Envoy rejected.
+//!
+//! Normally Envoy keeps its last accepted version. That is unsafe if the rejected version protects more, for
+//! example by adding backend TLS: then the resource is removed, or replaced by one that refuses the traffic.
 
 use std::sync::Arc;
 

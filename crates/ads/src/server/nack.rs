@@ -51,6 +51,7 @@ pub(crate) fn parse_rejected(message: &str, resources: &[Arc<Resource>]) -> Vec<
     found.sort_by_key(|(start, _)| *start);
     let ends: Vec<usize> = found.iter().skip(1).map(|(start, _)| *start).chain([list.len()]).collect();
     let error_of = |start: usize, end: usize, name: &str| {
+        // An entry is `NAME: ERROR`; the 2 skips the colon and the space.
         let error_text = list.get(start + name.len() + 2..end).unwrap_or_default();
         error_text.trim_matches(|c: char| c.is_whitespace() || c == ',').to_owned()
     };

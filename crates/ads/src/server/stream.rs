@@ -79,6 +79,7 @@ impl Stream {
         let mut published = self.shared.published.subscribe();
         forward_snapshot(&mut published, node, session)?;
         handle_request(session, first)?;
+        // Set while the session has nothing to send, until a request, a snapshot or a timeout may change that.
         let mut idle = false;
         loop {
             for session_event in session.take_pending_events() {

@@ -1,4 +1,7 @@
 //! One proxy's subscription to one type: what it wants, what it was sent, and how it replied.
+//!
+//! A name that may need an update is pending until the session asks for the next response, and then unacknowledged
+//! until the proxy replies. A rejected version is quarantined: a fallback is served in its place.
 
 mod acks;
 mod sending;
@@ -23,7 +26,7 @@ pub(crate) enum Lookup {
     Found(Arc<Resource>),
     /// It does not exist.
     Absent,
-    /// It exists only from the next round on.
+    /// It exists only in a newer snapshot than the one being sent (the current round).
     NextRound,
 }
 

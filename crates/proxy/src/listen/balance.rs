@@ -111,6 +111,7 @@ mod tests {
         let balance = WorkerBalancer::new(2);
         let _eighty_each: Vec<_> = (0..160).map(|number| balance.assign(number % 2)).collect();
         let more: Vec<_> = (0..20).filter_map(|_| balance.assign(0)).collect();
+        // Worker 0 keeps connections until it has more than 80 + 80/8 = 90, so the twelfth is the first to move.
         assert_eq!(more.iter().position(|assignment| assignment.worker() == 1), Some(11));
     }
 }

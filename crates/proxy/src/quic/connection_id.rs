@@ -1,4 +1,6 @@
 //! Connection IDs that encode the owning process and worker, readable only with our key.
+//!
+//! An ID is a random nonce, the owner XORed with a mask derived from that nonce, and a tag over nonce and owner.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;

@@ -141,6 +141,7 @@ mod tests {
             draining = DrainingRelays::default();
         }
         assert!(draining.0.is_empty());
+        // Each handover passes one socket for every worker of every earlier process.
         assert_eq!(lengths, [2, 2 + 1, 2 + 1 + 3]);
     }
 }

@@ -166,6 +166,7 @@ fn parse(header: &[u8; HEADER_BYTES], length: usize) -> Option<RecvMeta> {
     Some(RecvMeta { addr, len: length, stride, ecn: EcnCodepoint::from_bits(*ecn), dst_ip: ip(local) })
 }
 
+/// Encodes an address: its family (4, 6, or 0 for none), then its 16 bytes as IPv6.
 fn address(ip: Option<IpAddr>) -> [u8; ADDRESS_BYTES] {
     let (family, octets) = match ip {
         None => (0, [0; 16]),

@@ -31,6 +31,7 @@ fn order_matters(representatives: &Port) -> bool {
     logging.map(|representative| kind(representative).2).collect::<BTreeSet<_>>().len() > 1
 }
 
+/// The previous representatives with these changes applied. `None` if they add a kind or remove a representative.
 fn updated(previous: &Port, changes: &[ListenerChange]) -> Option<Port> {
     let mut listeners = previous.listeners.clone();
     for ListenerChange { old, new } in changes {

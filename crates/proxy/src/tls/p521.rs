@@ -62,6 +62,7 @@ mod tests {
         let complete = |share: &[u8]| {
             Secp521r1.start().unwrap().complete(share).map(|secret| secret.secret_bytes().len())
         };
+        // A coordinate has 66 bytes, and an uncompressed point 133: the form byte, x and y.
         let valid = Secp521r1.start().unwrap().pub_key().to_vec();
         assert_eq!(complete(&valid), Ok(66));
         let compressed = [&[2], &valid[1..67]].concat();

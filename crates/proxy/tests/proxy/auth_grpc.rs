@@ -107,6 +107,7 @@ fn service(message: Vec<u8>, status: &'static str) -> (Http2Backend, Arc<Mutex<V
     (backend, check_request)
 }
 
+/// A backend that echoes the request's head and body.
 fn web() -> Backend {
     Backend::scripted(|connection| {
         while let Some(head) = connection.request() {
@@ -273,6 +274,7 @@ fn an_ok_response_with_an_invalid_header_is_an_error() {
 /// `DeniedHttpResponse` is returned to the client; without one the status is 403.
 #[test]
 fn a_denial_is_returned_to_the_client() {
+    // 61 is not an HTTP status. Below, `0x91, 3` is the varint 401, and code 7 is PERMISSION_DENIED.
     let denied = [field(1, &number(1, 61)), field(2, &header("www-authenticate", "Basic", false))].concat();
     for (denied, expected) in [
         (

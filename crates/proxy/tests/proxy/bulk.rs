@@ -148,6 +148,7 @@ fn request_for_20_000() -> Vec<u8> {
 fn a_response_that_fills_the_window_exactly_ends() {
     let backend = sized_backend();
     let running = TestProxy::start(&Gateway::to(backend.address));
+    // Setting 4 is SETTINGS_INITIAL_WINDOW_SIZE.
     let mut client = RawHttp2::connect(running.address(), &[&[0, 4][..], &20_000_u32.to_be_bytes()].concat());
     client.send(&request_for_20_000());
     assert!(client.read_until(&[0, 1, 0, 0, 0, 1]), "DATA with END_STREAM");

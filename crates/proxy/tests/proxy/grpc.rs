@@ -1,4 +1,7 @@
 //! gRPC: routing, metadata, trailers and error statuses.
+//!
+//! A backend whose name ends in `-h2c` is reached over HTTP/2. The gRPC statuses of local errors are 4
+//! DEADLINE_EXCEEDED, 8 RESOURCE_EXHAUSTED, 12 UNIMPLEMENTED and 14 UNAVAILABLE.
 
 use std::time::Duration;
 

@@ -1,4 +1,6 @@
 //! The Host that backends and mirrors receive: the client's, unless a filter changes it.
+//!
+//! A backend whose name ends in `-h2c` is reached over HTTP/2.
 
 use std::sync::mpsc::Receiver;
 

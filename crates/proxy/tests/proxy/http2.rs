@@ -156,13 +156,13 @@ fn an_authority_unequal_to_host_is_400() {
     });
 }
 
-/// RFC 9113 §8.3.1: a request translated from HTTP/1 may have Host instead of `:ca`.
+/// RFC 9113 §8.3.1: a request translated from HTTP/1 may have Host instead of `:authority`.
 #[test]
 fn host_is_used_when_authority_is_absent() {
     let backend = Backend::named("web");
     let running = TestProxy::start(&Gateway::to(backend.address));
     let mut bytes = preface();
-    bytes.extend(frame(1, 5, 1, b"\x82\x86\x84\x66\x01b")); // GET / and host: b, without indexing
+    bytes.extend(frame(1, 5, 1, b"\x82\x86\x84\x66\x01b")); // GET / with host: b and no :authority
     bytes.extend(frame(7, 0, 0, &[0; 8]));
     let received = send_raw(running.address(), &bytes);
     assert!(received.windows(3).any(|window| window == b"web"), "{received:?}");

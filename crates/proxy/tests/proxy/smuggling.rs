@@ -132,6 +132,7 @@ const MINIMUM: (usize, usize) = (300, 100);
 #[test]
 fn the_corpus_has_its_minimum_size() {
     let (valid, refused) = (valid::exchanges().len(), refused::exchanges().len());
+    // The HTTP/2 cases run over HTTP/3 too.
     let others = responses::cases().len() + http2::cases().len() * 2;
     println!("{valid} valid and {refused} refused exchanges, {others} of backends and of HTTP/2 and 3");
     assert!(valid >= MINIMUM.1 && valid + refused + others >= MINIMUM.0);

@@ -235,6 +235,7 @@ fn a_single_alpn_protocol_is_enforced_for_clients_without_alpn() {
         let mut client = connect(running.address(), "a.test", ca.client(&[])).unwrap();
         client.send("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0");
         let response = client.stream.sock.peek(&mut [0]).map(|_| client.read_exactly(9));
+        // An HTTP/2 server starts with SETTINGS: type 4, in the fourth byte of the frame header.
         let http2 = response.is_ok_and(|frame| frame.as_bytes()[3] == 4);
         assert_eq!(http2, !serves_http1, "{alpn:?}");
     }
@@ -363,6 +364,7 @@ fn a_stalled_handshake_times_out() {
         limits.head_timeout = std::time::Duration::from_millis(100);
     });
     let mut client: Client = running.client();
+    // The first three bytes of a TLS handshake record.
     client.send(b"\x16\x03\x01");
     assert_eq!(client.read_rest(), "");
 }

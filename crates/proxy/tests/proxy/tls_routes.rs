@@ -101,6 +101,7 @@ fn tls_is_passed_through_by_server_name() {
 fn a_fragmented_hello_arrives_as_it_was_sent() {
     let ca = Ca::new();
     let whole = hello(&ca, "a.test");
+    // Replaces the 5-byte record header by one for every 40 bytes: type 22 (handshake), version and length.
     let fragments: Vec<u8> = whole[5..]
         .chunks(40)
         .flat_map(|part| [&[22, 3, 1, 0, u8::try_from(part.len()).unwrap()][..], part].concat())
@@ -310,6 +311,7 @@ fn an_invalid_or_late_client_hello_is_closed() {
     });
     assert_closed_after(&running, b"GET / HTTP/1.1\r\nHost: a.test\r\n\r\n");
     assert_closed_after(&running, &hello(&ca, "a.test")[..100]);
+    // A record of 4 KiB that starts a ClientHello of 8 KiB, both over the limit.
     let endless: Vec<u8> = [&[22, 3, 1, 0x10, 0, 1, 0, 0x20, 0][..], &[0; 4000]].concat();
     assert_closed_after(&running, &endless);
     let refused = |reason: &str| {

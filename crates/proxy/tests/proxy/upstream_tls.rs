@@ -1,4 +1,6 @@
 //! Backend TLS: server verification, client certificates, and no fallback to plaintext.
+//!
+//! A backend whose name ends in `-h2c` is reached over HTTP/2.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};

@@ -1,4 +1,6 @@
 //! WebSockets to HTTP/2-only backends.
+//!
+//! A backend whose name ends in `-h2c` is reached over HTTP/2.
 
 use std::time::Duration;
 

@@ -1,4 +1,7 @@
 //! RequestMirror.
+//!
+//! Envoy changes `X-Forwarded-For` on the copy. The route's mirror policy saves the header under another name, and an
+//! upstream filter of the mirror's cluster restores it.
 
 use envoy_types::pb::envoy::config::common::mutation_rules::v3::{
     HeaderMutation as Mutation, header_mutation::Action,

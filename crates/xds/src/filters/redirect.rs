@@ -72,6 +72,7 @@ fn host(hostname: Option<&Hostname>, pattern: &HostPattern, has_port: bool) -> H
     }
 }
 
+/// Removes `:80` from an `http` Location and `:443` from an `https` one.
 fn location_without_default_port() -> HeaderValueOption {
     const LOCATION: &str = concat!(
         "%CEL(re.extract(response.headers['location'], ",

@@ -26,6 +26,7 @@ pub(super) fn config() -> LocalReplyConfig {
         mapper([status(Op::Eq, 503), any_flag(&["UC", "UR"])], 502),
         // An ExternalAuth denial must not look like success.
         mapper([status(Op::Le, 299), any_flag(&["UAEX"])], 403),
+        // CONNECT matches no route, and is reported as not implemented.
         mapper([status(Op::Eq, 404), request(header(":method", exact("CONNECT")))], 501),
         authority::bad_request(),
     ];

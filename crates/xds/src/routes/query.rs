@@ -22,6 +22,7 @@ pub(super) fn expression(query_match: &QueryMatch) -> Option<String> {
         }
     };
     let (earlier_name, name) = (other_names(name), for_literal(name, NAME_DELIMITERS));
+    // The path, any parameters with other names, this parameter, and the rest of the query.
     Some(format!(r"[^?]*\?(?:(?:{earlier_name})(?:=[^&]*)?&)*{name}{value}(?:&.*)?"))
 }
 

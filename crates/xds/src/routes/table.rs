@@ -1,4 +1,6 @@
 //! Route tables: one for all plaintext listeners of a port, and a fixed number that its TLS listeners share.
+//!
+//! A request for the hostname of another TLS listener than the one that accepted its connection gets 421.
 
 use std::sync::Arc;
 

@@ -75,7 +75,7 @@ impl SnapshotBuilder {
     }
 }
 
-/// A port that refuses connections.
+/// A loopback port that is free now.
 pub(crate) fn free_port() -> u16 {
     TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
 }

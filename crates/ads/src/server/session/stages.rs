@@ -1,4 +1,7 @@
 //! The order in which a round's changes are sent.
+//!
+//! A round brings a proxy to one snapshot. Dependencies are added before their users and removed after them (make
+//! before break).
 
 use crate::resource::ResourceType::{
     Cluster, Endpoints, Listener, NativeCluster, NativeEndpoints, NativeListener, NativePort, NativeRoute,

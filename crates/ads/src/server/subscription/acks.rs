@@ -1,4 +1,7 @@
 //! Handles ACKs and NACKs.
+//!
+//! A rejected version is quarantined: a fallback takes its place, and only a failed bind is retried. If a NACK names no
+//! resource, the response is bisected to find the one at fault.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -57,7 +57,7 @@ impl Subscription {
         self.pending.extend(all.keys().cloned());
     }
 
-    /// On the `is_first_request` request, a resource that the proxy reports having needs no response.
+    /// On the first request, a resource that the proxy reports having needs no response.
     fn subscribe_to(&mut self, name: Arc<str>, is_first_request: bool) {
         self.pending.insert(Arc::clone(&name));
         if !(is_first_request && self.sent_versions.contains_key(&name)) {

@@ -187,6 +187,7 @@ mod tests {
     const SETTINGS: u8 = 0x4;
     const PING: u8 = 0x6;
 
+    /// A frame on stream 0, without flags.
     fn frame(kind: u8, payload: &[u8]) -> Vec<u8> {
         let mut frame = vec![0, 0, u8::try_from(payload.len()).unwrap(), kind, 0, 0, 0, 0, 0];
         frame.extend_from_slice(payload);

@@ -276,6 +276,7 @@ mod tests {
 
     /// Parses a stream that arrives in pieces of this size, merging adjacent data.
     fn parts(stream: &[u8], piece_size: usize) -> Result<(Vec<Part>, bool), ReceiveError> {
+        // Field sections may have 16 bytes, and three empty or unknown frames are allowed.
         let mut frames = Frames::new(16, Rc::new(FloodLimit::new(3)));
         let mut parts = Vec::new();
         for piece in stream.chunks(piece_size) {

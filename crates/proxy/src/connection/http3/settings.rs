@@ -59,6 +59,7 @@ mod tests {
 
     #[test]
     fn duplicate_reserved_and_invalid_settings_are_rejected() {
+        // 6 and 8 are the two settings above; `0x1f * N + 0x21` is reserved, and ignored (RFC 9114 §7.2.4.1).
         assert_eq!(read(&pairs(&[(6, 4096), (0x1f * 3 + 0x21, 9), (8, 1)])), Ok(Some(4096)));
         assert_eq!(read(b""), Ok(None));
         for invalid in

@@ -63,6 +63,7 @@ impl ReplayBuffer {
 
     pub(super) fn push(&mut self, data: Bytes) {
         if !self.enabled || data.is_empty() {
+            // Bytes that pass before the buffer is enabled are missing from a replay.
             self.complete &= self.enabled || data.is_empty();
         } else if self.complete
             && self.reservation.reserved() + data.len() <= self.allowed

@@ -93,6 +93,7 @@ mod tests {
         assert_eq!(ejected.at(29_999, 10_000), ejected);
         let back = ejected.at(30_000, 10_000);
         assert_eq!(back, HealthState::SlowStart { since: 30_000 });
+        // Rounded down, so the initial share, just under a tenth, is 0.
         let tenths = |now| (back.share(now, 10_000) * 10) >> 32;
         assert_eq!([30_000, 35_000, 39_999].map(tenths), [0, 5, 9]);
         assert_eq!(back.share(30_000, 10_000), INITIAL_SHARE);

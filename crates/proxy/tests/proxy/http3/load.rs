@@ -1,4 +1,6 @@
 //! Limits on abusive HTTP/3 clients.
+//!
+//! Frame type 0x21 is reserved (grease). Error code 0x100 is H3_NO_ERROR and 0x10c H3_REQUEST_CANCELLED.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -152,6 +154,7 @@ fn a_body_in_the_smallest_of_frames_arrives_whole() {
     let client = connect(&running, &ca);
     let content_length = length.to_string();
     let post = section(&[(":method", "POST"), GET[1], GET[2], GET[3], ("content-length", &content_length)]);
+    // Each frame is type 0 (DATA), length 1 and one byte.
     let frames = body.as_bytes().iter().flat_map(|byte| [0, 1, *byte]);
     let mut stream = client.open_stream(&[frame(HEADERS, &post), frames.collect()].concat());
     stream.send.finish().unwrap();

@@ -217,6 +217,7 @@ fn a_request_with_trailers_ends_with_its_stream() {
 fn an_oversized_head_gets_431_without_being_buffered() {
     let fixture = Fixture::start();
     let client = fixture.client();
+    // QPACK: the name `:status` from the static table, and a literal of three bytes.
     let status_431 = [0x5f, 0x09, 3, b'4', b'3', b'1'];
     let long = "x".repeat(100_000);
     let large = frame(HEADERS, &section(&[&GET[..], &[("x-long", &long)]].concat()));
@@ -285,6 +286,7 @@ fn a_body_of_another_length_than_declared_gets_400() {
         let post = [(":method", "POST"), GET[1], GET[2], GET[3], ("content-length", declared)];
         let received =
             client.send_raw(&[frame(HEADERS, &section(&post)), frame(DATA, b"xy")].concat()).unwrap();
+        // QPACK: entry 67 of the static table, `:status: 400`, as an integer with a 6-bit prefix.
         let status_400 = [0xff, 67 - 63];
         assert!(received.get(4..6) == Some(&status_400), "{declared}: {received:?}");
     }

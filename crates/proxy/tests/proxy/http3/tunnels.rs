@@ -172,6 +172,7 @@ fn only_websockets_become_tunnels() {
         assert_eq!(stream.head().0, 400, "{fields:?}");
     }
     let ended = client.send_raw(&frame(HEADERS, &section(&extended_connect("websocket", "/")))).unwrap();
+    // After the frame header and the QPACK prefix, `0xff, 4` is the static entry `:status: 400`.
     assert_eq!(ended[4..6], [0xff, 4], "400: nothing can follow");
 }
 

@@ -64,7 +64,7 @@ impl Connection {
         super::eventually(|| self.client.stream.take_error().unwrap());
     }
 
-    /// Resets the connection.
+    /// Makes the connection end with a reset when the script returns.
     pub(crate) fn reset(&self) {
         let socket = socket2::SockRef::from(&self.client.stream);
         socket.set_linger(Some(std::time::Duration::ZERO)).unwrap();

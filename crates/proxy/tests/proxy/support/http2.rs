@@ -119,7 +119,7 @@ pub(crate) async fn read_full(response: Response<RecvStream>) -> Result<TestResp
     Ok(TestResponse { head: Response::from_parts(parts, ()), body: body.into(), trailers })
 }
 
-/// A frame: type, flags, stream, payload.
+/// A frame: type, flags, stream, payload. The types here are 4 SETTINGS, 6 PING and 7 GOAWAY (RFC 9113 §6).
 pub(crate) fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     let mut frame = u32::try_from(payload.len()).unwrap().to_be_bytes()[1..].to_vec();
     frame.extend_from_slice(&[kind, flags]);

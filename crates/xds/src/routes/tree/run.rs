@@ -1,4 +1,7 @@
 //! Consecutive routes that one lookup can search.
+//!
+//! Routes arrive in order of precedence. A run of exact paths or of prefixes becomes one prefix map of Envoy's match
+//! tree, and ends where a lookup could change which route wins.
 
 use std::collections::BTreeMap;
 

@@ -265,6 +265,7 @@ fn a_listener_that_cannot_bind_is_tried_again() {
     client.receive();
     let message = "Error adding/updating listener(s) a: cannot bind '0.0.0.0:80': Address already in use\n";
     client.request(Listener, |request| {
+        // Nonces count responses: the first had the clusters, the second the listener.
         request.response_nonce = "2".to_owned();
         request.error_detail =
             Some(envoy_types::pb::google::rpc::Status { message: message.to_owned(), ..Default::default() });

@@ -22,6 +22,7 @@ enum Name<'a> {
 
 impl<'a> Representation<'a> {
     fn read(reader: &mut Reader<'a>) -> Result<Representation<'a>, Malformed> {
+        // The high bits select the form: 1 indexed, 01 literal with indexing, 001 size update, else other literals.
         let (bits, is_inserted) = match reader.first() {
             0x80.. => return Ok(Representation::Indexed(reader.integer(7)?.1)),
             0x40.. => (6, true),
@@ -41,6 +42,7 @@ impl Name<'_> {
     /// table; if one did, `h2` would get its target unchanged.
     fn is_path(self) -> bool {
         match self {
+            // The two `:path` entries of the static table (RFC 7541 Appendix A).
             Name::Indexed(index) => matches!(index, 4 | 5),
             Name::Literal(name) => {
                 let mut decoded = Vec::new();

@@ -1,4 +1,6 @@
 //! Which endpoints are ejected, for how long, and that enough remain.
+//!
+//! With the default limits, five consecutive failures eject an endpoint for 30 seconds, doubling up to 300.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
