@@ -225,10 +225,11 @@ async fn handle<D: Downstream>(
     }
     let route::RouteMatch { entry, prefix_len, preflight } = route::route(ctx, &mut scratch.request, record)?;
     let CompiledRule { policy, action, .. } = entry.compiled();
-    if let Some(protocols) = scratch.request.upgrade() {
-        upgrades::check_upgrade(entry.rule(), protocols)?;
-    } else if scratch.request.form() == TargetForm::Authority {
+    // CONNECT is checked first, so that an Upgrade header cannot take it past a rule that does not allow it.
+    if scratch.request.form() == TargetForm::Authority {
         filters.terminates_connect = upgrades::check_connect(entry.rule(), &mut scratch.request)?;
+    } else if let Some(protocols) = scratch.request.upgrade() {
+        upgrades::check_upgrade(entry.rule(), protocols)?;
     }
     if let Some(bound) = policy.filters.request_hooks() {
         let hooks = RequestHooks { bound, request_timeout: policy.request_timeout, is_preflight: preflight };

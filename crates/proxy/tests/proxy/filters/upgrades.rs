@@ -88,6 +88,7 @@ fn connect_is_refused_without_a_rule_that_allows_it_and_with_a_body() {
     for (rules, rest, status) in [
         (Rules::new(), "\r\n", 501),
         (allowing(None), "\r\n", 501),
+        (allowing(None), "Connection: upgrade\r\nUpgrade: websocket\r\n\r\n", 501),
         (allowing(Some(vec![Upgrade::Protocol("websocket".into())])), "\r\n", 501),
         (allowing(Some(vec![Upgrade::Connect { terminate: true }])), "Content-Length: 1\r\n\r\nx", 400),
     ] {
