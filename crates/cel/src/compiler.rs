@@ -19,7 +19,8 @@ pub(crate) const MAX_BYTES: usize = 2048;
 pub(crate) const MAX_DEPTH: usize = 16;
 /// The parser's recursion limit, which nested brackets and calls count against.
 const MAX_NESTING: u16 = 12;
-/// The stack to parse on. At [`MAX_NESTING`], an unoptimized parser needs up to 4 MiB, more than a thread has by default.
+/// The stack to parse on. At [`MAX_NESTING`], an unoptimized parser needs up to 4 MiB, more than a thread has by
+/// default.
 const PARSER_STACK_BYTES: usize = 16 << 20;
 /// The largest compiled pattern.
 const MAX_PATTERN_BYTES: usize = 1 << 20;

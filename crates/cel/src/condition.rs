@@ -87,7 +87,8 @@ impl Condition {
         self.variables.iter().map(|variable| &variable.attribute)
     }
 
-    /// Whether it is true. As in Envoy, it is not if its evaluation fails, as when it needs an attribute without a value.
+    /// Whether it is true. As in Envoy, it is not if its evaluation fails, as when it needs an attribute without a
+    /// value.
     pub fn holds(&self, value_of: impl Fn(&Attribute) -> Option<AttributeValue>) -> bool {
         let mut context = Context::with_env(Arc::clone(&ENVIRONMENT));
         for Variable { name, attribute, usage } in &self.variables {

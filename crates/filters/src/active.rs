@@ -12,8 +12,8 @@ use crate::response_override::InternalRedirect;
 
 /// The state of the filters for one request. Create it with the request; dropping it runs the completion hooks.
 ///
-/// A response passes, in this order: the header edits that filters decided on the request path, the router's step, and the
-/// response hooks in reverse chain order.
+/// A response passes, in this order: the header edits that filters decided on the request path, the router's step, and
+/// the response hooks in reverse chain order.
 #[derive(Default)]
 pub struct ActiveFilters(Option<Box<FilterStates>>);
 
@@ -24,7 +24,8 @@ pub(crate) struct FilterStates {
     entries: Vec<Entry>,
     /// How many entries, from the last, are done with the current head or chunk.
     done: usize,
-    /// A response hook has ended the request. The reply that follows bypasses the hooks, or it could be replaced forever.
+    /// A response hook has ended the request. The reply that follows bypasses the hooks, or it could be replaced
+    /// forever.
     stopped: bool,
     status: Option<u16>,
     /// The request as it entered a chain that may redirect it.
@@ -67,7 +68,7 @@ impl ActiveFilters {
         self.0.as_ref().is_some_and(|states| states.redirect.is_some())
     }
 
-    /// Ready when the request body may be sent to the backend as far as it was `received`, in bytes.
+    /// Ready when the first `received` bytes of the request body may be sent to the backend.
     #[inline]
     pub fn poll_request_progress(&mut self, cx: &mut Context<'_>, received: u64) -> Poll<()> {
         match &mut self.0 {
@@ -123,7 +124,8 @@ impl ActiveFilters {
         }
     }
 
-    /// Whether the body has to pass [`poll_response_body`](ActiveFilters::poll_response_body). Known once the head has passed.
+    /// Whether the body has to pass [`poll_response_body`](ActiveFilters::poll_response_body). Known once the head has
+    /// passed.
     #[inline]
     #[must_use]
     pub fn filters_response_body(&self) -> bool {

@@ -1,4 +1,7 @@
 //! The bandwidth limit filter: holds back each part of a body until its direction's limit has room for it.
+//!
+//! All requests of a rule share one schedule per direction. A part reserves the next free time in it and waits for
+//! that.
 
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
@@ -137,8 +140,8 @@ impl PacedBody {
         self.limiter.key().bytes_per_second / (1000 / u64::from(BANDWIDTH_INTERVAL.subsec_millis()))
     }
 
-    /// Ready when the first `total` bytes of the body may pass. They are scheduled an interval's worth at a time, so that
-    /// concurrent bodies take turns, and one that is cancelled leaves no long gap.
+    /// Ready when the first `total` bytes of the body may pass. They are scheduled an interval's worth at a time, so
+    /// that concurrent bodies take turns, and one that is cancelled leaves no long gap.
     fn poll_pass(&mut self, cx: &mut Context<'_>, total: u64) -> Poll<()> {
         while self.passed < total {
             let (now, (scheduled, at)) = (Instant::now(), self.scheduled);

@@ -58,7 +58,8 @@ impl Chain {
         Ok(Chain { filters: compiled.into(), router, services: context.services, redirects_internally })
     }
 
-    /// Compiles the filters of a backend. It is selected after the request hooks have run, so all are of the router's step.
+    /// Compiles the filters of a backend. It is selected after the request hooks have run, so all are of the router's
+    /// step.
     ///
     /// # Errors
     /// When any filter needs a hook.

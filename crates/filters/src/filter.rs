@@ -57,7 +57,8 @@ pub(crate) enum Next<S> {
     Continue,
     /// With the next filter; this state's hooks are called for the response.
     ContinueWith(S),
-    /// With this filter's body hook, once the body has arrived. A body of more than this many bytes is rejected with 413.
+    /// With this filter's body hook, once the body has arrived. A body of more than this many bytes is rejected with
+    /// 413.
     BufferBody(usize),
 }
 
@@ -65,23 +66,26 @@ pub(crate) enum Next<S> {
 ///
 /// A hook that returns `Pending` is called again with the same value when its task is woken.
 pub(crate) trait ResponseHooks {
-    /// Called before request body bytes are sent to the backend, with the number received so far. `Pending` holds them back.
+    /// Called before request body bytes are sent to the backend, with the number received so far. `Pending` holds them
+    /// back.
     fn poll_request_progress(&mut self, _: &mut Context<'_>, _received: u64) -> Poll<()> {
         Poll::Ready(())
     }
 
-    /// Called with the final response head. It is called a second time if that response cannot be sent and an error replaces it.
+    /// Called with the final response head. It is called a second time if that response cannot be sent and an error
+    /// replaces it.
     fn poll_response_head(&mut self, _: &mut Context<'_>, _: &mut Response<'_>) -> Poll<Result<(), Stop>> {
         Poll::Ready(Ok(()))
     }
 
-    /// Called with each chunk of the body after [`Response::filter_body`] or [`Response::pace_body`]. The head has been sent, so
-    /// an error resets the stream.
+    /// Called with each chunk of the body after [`Response::filter_body`] or [`Response::pace_body`]. The head has been
+    /// sent, so an error resets the stream.
     fn poll_response_body(&mut self, _: &mut Context<'_>, _: &mut BodyChunk) -> Poll<Result<(), Stop>> {
         Poll::Ready(Ok(()))
     }
 
-    /// Called once when the request ends, even if it is cancelled. `status` is that of the last head that passed the chain.
+    /// Called once when the request ends, even if it is cancelled. `status` is that of the last head that passed the
+    /// chain.
     fn on_complete(&mut self, _status: Option<u16>) {}
 }
 
@@ -124,8 +128,8 @@ impl Response<'_> {
         }
     }
 
-    /// Passes the body through this filter's body hook, which only delays it. The proxy reads it from the backend in chunks
-    /// of at most this many bytes. Has no effect without a body.
+    /// Passes the body through this filter's body hook, which only delays it. The proxy reads it from the backend in
+    /// chunks of at most this many bytes. Has no effect without a body.
     pub(crate) fn pace_body(&mut self, chunk_bytes: usize) {
         if self.has_body() {
             *self.chunk_limit = Some(chunk_bytes);

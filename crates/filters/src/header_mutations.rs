@@ -6,8 +6,8 @@ use portcullis_model::{HeaderMutations, HeaderName, HeaderValue, StringMatch};
 use crate::header_edits::{HeaderAction, HeaderEdits};
 use crate::host::Formatter;
 
-/// [`HeaderMutations`] with their values expanded for one request. Expanding reads the headers that applying changes, so
-/// they are two steps.
+/// [`HeaderMutations`] with their values expanded for one request. Expanding reads the headers that applying changes,
+/// so they are two steps.
 #[derive(Debug)]
 pub struct ExpandedMutations<'m> {
     edits: HeaderEdits,
@@ -15,7 +15,8 @@ pub struct ExpandedMutations<'m> {
 }
 
 impl<'m> ExpandedMutations<'m> {
-    /// Expands the values. As in Envoy, a header whose value turns out empty is skipped; so is one whose value is invalid.
+    /// Expands the values. As in Envoy, a header whose value turns out empty is skipped; so is one whose value is
+    /// invalid.
     #[must_use]
     pub fn new(
         mutations: &'m HeaderMutations,

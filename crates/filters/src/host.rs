@@ -76,7 +76,8 @@ pub trait Timer {
 
 /// Expands the command operators of access log formats for a request in progress.
 pub trait Formatter {
-    /// The expanded text. `%RESPONSE_CODE%` and `%RESP()%` refer to `response`. Operators without a value give `absent`.
+    /// The expanded text. `%RESPONSE_CODE%` and `%RESP()%` refer to `response`. Operators without a value give
+    /// `absent`.
     fn expand(&self, format: &FormatString, response: Option<&ResponseHead>, absent: &str) -> String;
 }
 

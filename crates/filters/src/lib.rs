@@ -1,9 +1,9 @@
 //! The HTTP filter chain of the native proxy, with one module per filter.
 //!
-//! No sockets and no runtime: whatever a filter needs from the outside goes through [`Host`], which the proxy implements.
-//! A [`Chain`] is compiled when the configuration changes. [`ActiveFilters`] is its state for one request, and allocates
-//! nothing unless a filter has something to do with the response. State that must survive a change of the configuration is
-//! in a [`StateRegistry`].
+//! No sockets and no runtime: whatever a filter needs from the outside goes through [`Host`], which the proxy
+//! implements. A [`Chain`] is compiled when the configuration changes. [`ActiveFilters`] is its state for one request,
+//! and allocates nothing unless a filter has something to do with the response. State that must survive a change of the
+//! configuration is in a [`StateRegistry`].
 //!
 //! Read in this order: `filter` (the hooks), `registry` (the list of filters), [`Chain`] (the request path),
 //! [`ActiveFilters`] (the response path), [`RouterStep`] (header modifiers, rewrites, mirrors), then any filter.

@@ -11,8 +11,8 @@ use crate::filter::{BodyChunk, HttpFilter, Next, Response, ResponseHooks, Stop};
 use crate::host::Host;
 
 /// Generates `CompiledFilter`, `FilterState` and their dispatch. Takes `Variant(Implementation)` for each variant
-/// of [`Filter`] that runs before the router's step, then for each filter that a listener's options enable. The lists follow
-/// the macro.
+/// of [`Filter`] that runs before the router's step, then for each filter that a listener's options enable. The lists
+/// follow the macro.
 macro_rules! register {
     (model: { $($variant:ident($filter:ty),)* } options: { $($other:ident($other_filter:ty),)* }) => {
         register!(dispatch: $($variant($filter),)* $($other($other_filter),)*);

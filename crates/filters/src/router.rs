@@ -55,8 +55,9 @@ impl RouterStep {
         Ok(())
     }
 
-    /// Modifies a request for its backend, with the rule's step before the backend's. `prefix_len` is the length in bytes of
-    /// the matched path prefix. If both rewrite the path, the backend's wins: both refer to the path that the rule matched.
+    /// Modifies a request for its backend, with the rule's step before the backend's. `prefix_len` is the length in
+    /// bytes of the matched path prefix. If both rewrite the path, the backend's wins: both refer to the path that the
+    /// rule matched.
     ///
     /// # Errors
     /// When a regular expression rewrites the path to one that must not be forwarded.

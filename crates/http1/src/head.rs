@@ -175,8 +175,8 @@ impl RequestHead {
         self.upgrade.map(|u| u.slice(&self.fields.text))
     }
 
-    /// Removes protocols from the [`upgrade`](RequestHead::upgrade) offer of an HTTP/1.1 request. With none left, it is a
-    /// plain request.
+    /// Removes protocols from the [`upgrade`](RequestHead::upgrade) offer of an HTTP/1.1 request. With none left, it is
+    /// a plain request.
     pub fn remove_upgrades(&mut self, is_removed: impl Fn(&[u8]) -> bool) {
         let Some(offered) = self.upgrade().filter(|_| self.version == Version::Http11) else { return };
         let kept: Vec<&[u8]> =

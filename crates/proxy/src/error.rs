@@ -108,7 +108,8 @@ impl ProxyError {
         }
     }
 
-    /// Whether it is a reset, timeout or protocol error after connecting. Only a policy's outlier detection counts those.
+    /// Whether it is a reset, timeout or protocol error after connecting. Only a policy's outlier detection counts
+    /// those.
     pub(crate) const fn is_local_origin(&self) -> bool {
         use Reason::{BackendTimeout, RequestTimeout, SendTimeout, UpstreamProtocol, UpstreamReset};
         matches!((self.source_of_fault, self.replay), (Source::Upstream, Replay::Never))

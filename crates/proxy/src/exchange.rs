@@ -2,8 +2,8 @@
 //!
 //! Read in this order: [`client_options`] (the listener's settings), [`identity`] (forwarding headers),
 //! [`route`] (route matching), [`filters`] (the request hooks),
-//! [`forward`] (the backend), [`attempts`] (retries), [`endpoint`] (the upstream protocol), [`relay`] (both bodies, in one task),
-//! [`response`] (sending responses and local replies), [`mirror`] (mirrored requests).
+//! [`forward`] (the backend), [`attempts`] (retries), [`endpoint`] (the upstream protocol), [`relay`] (both bodies, in
+//! one task), [`response`] (sending responses and local replies), [`mirror`] (mirrored requests).
 
 mod attempts;
 mod call;
@@ -128,7 +128,8 @@ pub(crate) struct ConnectionContext<'a> {
 }
 
 impl<'a> ConnectionContext<'a> {
-    /// The current client options of the connection's listener. `None` if it has none, and for the proxy's own requests.
+    /// The current client options of the connection's listener. `None` if it has none, and for the proxy's own
+    /// requests.
     #[inline]
     pub(crate) fn options(&self) -> Option<&'a ClientOptions> {
         let clients = &self.served?.clients;
@@ -298,8 +299,8 @@ fn start_logging(ctx: &ConnectionContext<'_>, head: &mut RequestHead, record: &m
 
 /// The filters of the request's listener, if it has any.
 ///
-/// Source: `Gateway.spec.listeners.filters.requests`: they run in list order, and rules are matched once, on the result. They
-/// cannot change the host, so the listener stays the same.
+/// Source: `Gateway.spec.listeners.filters.requests`: they run in list order, and rules are matched once, on the
+/// result. They cannot change the host, so the listener stays the same.
 fn listener_chain<'s>(
     ctx: &ConnectionContext<'s>,
     scratch: &mut Scratch,

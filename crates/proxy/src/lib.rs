@@ -1,7 +1,8 @@
 //! The native data plane: serves a [`portcullis_model::Model`] over HTTP/1, HTTP/2, HTTP/3, TLS, TCP and UDP.
 //!
 //! There is one worker thread per core, each with its own runtime, sockets and upstream connections. The request path
-//! takes no locks, except briefly for limits that count over all workers. A configuration is compiled once, off that path, and swapped in without affecting open connections.
+//! takes no locks, except briefly for limits that count over all workers. A configuration is compiled once, off that
+//! path, and swapped in without affecting open connections.
 //!
 //! Start with [`Proxy`] and [`ProxyHandle`]; [`Limits`] lists every limit and timeout. The modules form layers, and a
 //! module imports only from its own layer and lower ones (checked by `tests/proxy/layers.rs`):

@@ -1,8 +1,8 @@
 //! Backends: load balancing, health checks, circuit breakers and connection pools.
 //!
-//! Read in this order: [`cluster`] (a backend's endpoints), [`pool`] (a worker's connections), [`picker`] (the endpoints
-//! of one request), [`health`] (outlier detection). A cluster without a traffic policy uses nothing else. One with a
-//! policy adds [`policy`], [`balancer`], [`settings`] and [`monitor`] (active health checks).
+//! Read in this order: [`cluster`] (a backend's endpoints), [`pool`] (a worker's connections), [`picker`] (the
+//! endpoints of one request), [`health`] (outlier detection). A cluster without a traffic policy uses nothing else. One
+//! with a policy adds [`policy`], [`balancer`], [`settings`] and [`monitor`] (active health checks).
 
 mod balancer;
 mod cluster;

@@ -1,5 +1,5 @@
-//! Copies of the request and response headers that log formats, log conditions and span tags refer to. They are taken while the heads
-//! exist, because lines and spans are written after the request has ended.
+//! Copies of the request and response headers that log formats, log conditions and span tags refer to. They are taken
+//! while the heads exist, because lines and spans are written after the request has ended.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

@@ -61,8 +61,8 @@ impl LogWriter {
         LogWriter::start(Output::new(destination), losses, LogWriter::PROCESS_LOG_BYTES)
     }
 
-    /// A writer for an access log, which queues at most `capacity` bytes and adds its losses to `lost`. A file is opened by
-    /// `reopen`, or else for the first line.
+    /// A writer for an access log, which queues at most `capacity` bytes and adds its losses to `lost`. A file is
+    /// opened by `reopen`, or else for the first line.
     ///
     /// Fails if the thread cannot be started.
     pub fn access_log(path: Option<&Path>, capacity: usize, lost: &Arc<AtomicU64>) -> io::Result<LogWriter> {

@@ -1,7 +1,8 @@
 //! Token buckets with continuous refill.
 //!
-//! A bucket is one number, the time at which it will be full again (the generic cell rate algorithm). Times are counted in
-//! ticks of `1 / requests` nanoseconds, so that a token takes a whole number of ticks and nothing is lost to rounding.
+//! A bucket is one number, the time at which it will be full again (the generic cell rate algorithm). Times are counted
+//! in ticks of `1 / requests` nanoseconds, so that a token takes a whole number of ticks and nothing is lost to
+//! rounding.
 
 use std::collections::{BTreeSet, HashMap};
 use std::hash::{BuildHasher, Hash, RandomState};
@@ -24,7 +25,7 @@ pub(crate) struct TokenBuckets {
     used: Mutex<UsedBuckets>,
 }
 
-/// The buckets that are not known to be full. Any other is.
+/// The buckets that tokens were taken from, by the hash of their values. A bucket that is not listed is full.
 #[derive(Default)]
 struct UsedBuckets {
     full_at: HashMap<u64, Ticks>,
@@ -39,6 +40,7 @@ impl TokenBuckets {
 
     /// Takes a token from the bucket of these values, if it has one.
     pub(super) fn take(&self, values: &impl Hash, now: Instant) -> Quota {
+        // A token takes `unit / requests` to refill, which in ticks is the unit's nanoseconds.
         let (requests, token) = (Ticks::from(self.requests), self.unit.as_nanos());
         if requests == 0 {
             return Quota { limit: 0, remaining: 0, reset: self.unit.as_secs(), is_exceeded: true };
@@ -76,8 +78,8 @@ impl UsedBuckets {
         self.by_fullness.insert((full_at, key));
     }
 
-    /// Drops the fullest buckets, if they are full or there are too many. A flood of new values thus cannot reset the bucket
-    /// of a client that is being limited. Two at a time let the table shrink without holding the lock for long.
+    /// Drops the fullest buckets, if they are full or there are too many. A flood of new values thus cannot reset the
+    /// bucket of a client that is being limited. Two at a time let the table shrink without holding the lock for long.
     fn evict(&mut self, now: Ticks) {
         for _ in 0..2 {
             let Some(&(full_at, key)) = self.by_fullness.first() else { return };
@@ -100,6 +102,7 @@ mod tests {
     fn a_bucket_starts_full_and_is_refilled_continuously_up_to_its_size() {
         let start = Instant::now();
         let buckets = TokenBuckets::new(3, MINUTE, start);
+        // One token is added every 20 seconds.
         for (millis, remaining, reset, is_exceeded) in [
             (0, 2, 0, false),
             (0, 1, 0, false),

@@ -69,6 +69,7 @@ impl HttpFilter for LocalRateLimitFilter {
     fn compile(config: &LocalRateLimit, context: &mut CompileContext<'_>) -> Result<Self, CompileError> {
         let (default, mut selective): (Vec<&RateLimitRule>, _) =
             config.rules.iter().partition(|rule| rule.selector.is_empty());
+        // By rate, as a fixed-point number with 64 fractional bits.
         selective.sort_by_key(|rule| (u128::from(rule.requests) << 64) / rule.unit.duration().as_millis());
         let compile = |rule: &&RateLimitRule| CompiledLimit::new(rule, context.scope);
         Ok(LocalRateLimitFilter {
@@ -96,8 +97,8 @@ impl HttpFilter for LocalRateLimitFilter {
 }
 
 impl LocalRateLimitFilter {
-    /// Takes a token from each rule that selects the request, until one rejects it. That rule is reported, or else the one
-    /// with the lowest rate.
+    /// Takes a token from each rule that selects the request, until one rejects it. That rule is reported, or else the
+    /// one with the lowest rate.
     fn count(&self, request: &RequestHead, client: IpAddr, now: Instant) -> Decision {
         let mut first = None;
         for limit in &self.selective {

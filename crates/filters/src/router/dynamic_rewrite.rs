@@ -23,8 +23,8 @@ pub(super) fn rewrite_host(rewrite: &DynamicRewrite, head: &mut RequestHead) {
     }
 }
 
-/// Replaces the Host, unless the value is no authority. The replaced one may be appended to `X-Forwarded-Host`, if it is not
-/// the last there already.
+/// Replaces the Host, unless the value is no authority. The replaced one may be appended to `X-Forwarded-Host`, if it
+/// is not the last there already.
 pub fn replace_host(head: &mut RequestHead, host: &[u8], append_forwarded_host: bool) {
     let original = head.authority().unwrap_or_default().to_vec();
     if head.set_authority(host).is_ok() && append_forwarded_host && !original.is_empty() {

@@ -1,4 +1,4 @@
-//! What a listener's client options mean for one connection. A connection keeps the ones that it was accepted with.
+//! One connection's limits under its listener's ClientTrafficPolicy. A reload does not change them.
 
 use std::cell::Cell;
 use std::rc::Rc;

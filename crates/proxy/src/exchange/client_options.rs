@@ -1,4 +1,4 @@
-//! A listener's client options, as far as they apply to a request before filters and route matching.
+//! The parts of a listener's ClientTrafficPolicy that apply to a request before filters and route matching.
 
 use std::borrow::Cow;
 use std::net::SocketAddr;

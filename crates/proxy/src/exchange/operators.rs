@@ -1,4 +1,6 @@
 //! Command operators in configured headers and bodies, and the listener's early and late header changes.
+//!
+//! Command operators are the placeholders of Envoy's access log formats, such as `%REQ(user-agent)%`.
 
 use portcullis_filters::{ExpandedMutations, Formatter};
 use portcullis_http1::{RequestHead, ResponseHead};
@@ -47,7 +49,8 @@ pub(super) fn mutate_request(
     }
 }
 
-/// Sets the forwarding headers again for which `earlyRequestHeaders` has a fixed value. They were removed as the client's.
+/// Restores the forwarding headers that `earlyRequestHeaders` sets to a constant. `set_forwarding_headers` cannot tell
+/// them from a client's own, and has removed or replaced them.
 #[inline(never)]
 pub(super) fn restore_forwarding_headers(mutations: &HeaderMutations, request: &mut RequestHead) {
     for (name, format) in &mutations.set {

@@ -55,7 +55,7 @@ impl<'r> StreamOptions<'r> {
         }
     }
 
-    /// Undoes that before the next endpoint is selected.
+    /// Undoes `rewrite_host` before the next endpoint is selected.
     pub(super) fn restore_host(&self, request: &mut RequestHead) {
         if let Some((_, original)) = &self.host_rewrite {
             replace_host(request, original, false);

@@ -12,7 +12,8 @@ use super::rule::WeightedBackends;
 /// Settings of the requests to one backend of a rule.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct BackendOptions {
-    /// How long a request may pass no data. If set, it replaces `body-timeout` and `upstream-send-timeout`; zero disables it.
+    /// How long a request may pass no data. If set, it replaces `body-timeout` and `upstream-send-timeout`; zero
+    /// disables it.
     pub(crate) stream_idle_timeout: Option<Duration>,
     /// Never zero.
     pub(crate) max_stream_duration: Option<Duration>,

@@ -1,4 +1,4 @@
-//! The client options of a port's listeners, with the process-wide limits as their defaults.
+//! The client options (ClientTrafficPolicy) of a port's listeners, with the process-wide limits as their defaults.
 
 use std::sync::Arc;
 

@@ -1,6 +1,7 @@
 //! Fallback backends: they get the share of requests that a rule's other backends lack healthy endpoints for.
 //!
-//! Source: Envoy's priority levels.
+//! Source: Envoy's priority levels. There are two here: the primary backends, and the fallbacks. A level's capacity is
+//! the share of requests that it can take, from 0 to 1.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -34,6 +35,7 @@ impl Failover {
         }
         let fallbacks = effective_weights(&self.fallback);
         let (primary_capacity, fallback_capacity) = (capacity(&primaries), capacity(&fallbacks));
+        // Each request gets a position within the total capacity. The primaries take the lower part.
         let step = self.requests.fetch_add(1, Ordering::Relaxed).wrapping_mul(GOLDEN);
         let total = (primary_capacity + fallback_capacity).min(1.0);
         let position = f64::from(step) / (f64::from(u32::MAX) + 1.0) * total;

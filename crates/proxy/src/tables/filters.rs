@@ -11,7 +11,8 @@ use super::rule::{Backend, DirectResponse};
 use crate::reason::Reason;
 use crate::upstream::GatewayTls;
 
-/// The filters of a listener, rule or backend. Boxed because most have none, and among thousands of rules every cache line is a miss.
+/// The filters of a listener, rule or backend. Boxed because most have none, and among thousands of rules every cache
+/// line is a miss.
 #[derive(Debug, Default)]
 pub(crate) struct Filters(Option<Box<BoundChain>>);
 

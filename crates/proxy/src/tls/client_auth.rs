@@ -26,6 +26,7 @@ pub(crate) struct ClientAuth {
     revoked: Cell<bool>,
 }
 
+/// An `x-forwarded-client-cert` element, and the certificate details that it was written with.
 struct DetailedElement {
     details: Vec<CertificateDetail>,
     text: Rc<[u8]>,
@@ -85,8 +86,8 @@ impl ClientAuth {
         Some(Rc::clone(&element.text))
     }
 
-    /// Whether a request may be served now that the listener has the settings `current`. The chain is verified again only
-    /// if they have changed.
+    /// Whether a request may be served now that the listener has the settings `current`. The chain is verified again
+    /// only if they have changed.
     pub(crate) fn is_admitted_by(&self, current: &Arc<ClientValidation>, port: &TlsPort) -> bool {
         let mut admitted_by = self.admitted_by.borrow_mut();
         if !self.is_revoked() && !Arc::ptr_eq(&admitted_by, current) {

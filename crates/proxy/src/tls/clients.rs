@@ -108,6 +108,7 @@ impl Verifier {
         let ClientValidation { authorities, checks, .. } = &*self.validation;
         let Some(chain) = &self.chain else { return Err(CertificateError::UnknownIssuer.into()) };
         if checks.allow_expired {
+            // webpki always checks expiry, so the chain is verified at a time when it had not expired.
             now = before_expiry([&**leaf].into_iter().chain(intermediates.iter().map(|der| &**der)), now);
         }
         match V1Certificate::parse(leaf) {

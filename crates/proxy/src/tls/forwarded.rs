@@ -14,8 +14,8 @@ use super::subject::distinguished_name;
 /// The bytes that one line of PEM encodes (RFC 7468 §2).
 const PEM_LINE_BYTES: usize = 48;
 
-/// The default element of `x-forwarded-client-cert`: `Hash`, the SHA-256 of the certificate; `Subject`; and each `URI` and
-/// `DNS` of its subjectAltName. The keys and their quoting are Envoy's, which backends know.
+/// The default element of `x-forwarded-client-cert`: `Hash`, the SHA-256 of the certificate; `Subject`; and each `URI`
+/// and `DNS` of its subjectAltName. The keys and their quoting are Envoy's, which backends know.
 pub(super) fn element(leaf: &[u8]) -> Vec<u8> {
     let mut pairs = vec![hash(leaf)];
     if let Ok((_, parsed)) = X509Certificate::from_der(leaf) {

@@ -2,8 +2,8 @@
 //! with the same options and client validation.
 //!
 //! A ticket that worked on another listener would bypass its client validation. So each listener has its own ticket
-//! keys and session cache per address. They are shared by workers and kept across configurations, until the listener is removed or
-//! its options or client validation change.
+//! keys and session cache per address. They are shared by workers and kept across configurations, until the listener is
+//! removed or its options or client validation change.
 
 use std::sync::Arc;
 

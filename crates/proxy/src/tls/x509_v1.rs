@@ -75,8 +75,8 @@ impl V1Certificate {
     }
 }
 
-/// Whether a certificate is a valid client certificate of a CA at `now`, for fuzzing. `None` if it is not X.509 v1, or the
-/// CA is malformed.
+/// Whether a certificate is a valid client certificate of a CA at `now`, for fuzzing. `None` if it is not X.509 v1, or
+/// the CA is malformed.
 #[must_use]
 pub fn x509_v1_is_valid(leaf: &[u8], ca: &[u8], now: Duration) -> Option<bool> {
     let mut roots = RootCertStore::empty();

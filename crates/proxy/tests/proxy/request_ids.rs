@@ -7,6 +7,7 @@ use portcullis_model::{
 use crate::support::model::cluster_key;
 use crate::support::{Backend, Gateway, TestProxy, header_values};
 
+// At 50 %, an ID is sampled if its first eight digits are below 80000000. A 9 as the UUID version marks it as traced.
 const LOW: &str = "7fffffff-0000-4000-8000-000000000000";
 const LOW_MARKED: &str = "7fffffff-0000-9000-8000-000000000000";
 const HIGH: &str = "80000000-0000-4000-8000-000000000000";

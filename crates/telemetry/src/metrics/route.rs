@@ -21,7 +21,8 @@ impl RouteCounters {
 }
 
 impl MetricFamily {
-    /// The responses of named rules, with a series for each status class that has occurred. `None` if there is no series.
+    /// The responses of named rules, with a series for each status class that has occurred. `None` if there is no
+    /// series.
     pub fn route_responses<'r>(
         routes: impl Iterator<Item = (&'r str, &'r RouteCounters)>,
     ) -> Option<MetricFamily> {

@@ -17,7 +17,7 @@ const CLIENT_FORCED: u8 = b'b';
 #[derive(Clone, Copy)]
 pub(super) struct TraceableId {
     text: [u8; 36],
-    /// Two uniformly distributed numbers, from its first and last eight digits.
+    /// The random numbers for the random and the overall sampling fraction, from its first and last eight digits.
     pub(super) draws: [u64; 2],
 }
 

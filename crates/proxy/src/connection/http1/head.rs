@@ -55,7 +55,8 @@ pub(super) async fn next(
     first: bool,
     may_be_http2: bool,
 ) -> Next {
-    // The first head's timeout starts at accept. With the listener's own timeouts, a new connection is idle, as in Envoy.
+    // The first head's timeout starts at accept. With the listener's own timeouts, a new connection is idle, as in
+    // Envoy.
     let head_started = first && !has_own_timeouts(connection);
     if !head_started {
         let idle = connection.limits().idle_timeout;

@@ -154,6 +154,7 @@ mod tests {
         [&u16::try_from(content.len()).unwrap().to_be_bytes(), content].concat()
     }
 
+    /// A ClientHello's body with a random of zeros, no session ID and no compression.
     fn body(version: u16, suites: &[u16], extensions: &[(u16, Vec<u8>)]) -> Vec<u8> {
         let extensions: Vec<u8> = extensions
             .iter()

@@ -229,6 +229,7 @@ fn every_checked_issuer_needs_a_current_crl_that_does_not_list_the_certificate()
     let issuer = fixture.ca.intermediate(2);
     let client = issuer.issue(3, |_| {});
     let root = &fixture.ca;
+    // The issuer has serial number 2 and the client 3. Lists that are valid until the year 4000 are current.
     let cases = [
         ("nothing is revoked", vec![root.crl(&[], 4000), issuer.crl(&[9], 4000)], false, true),
         ("the leaf is revoked", vec![root.crl(&[], 4000), issuer.crl(&[3], 4000)], true, false),
@@ -307,6 +308,7 @@ fn the_client_certificate_header_follows_its_mode() {
         params.distinguished_name.push(DnType::OrganizationName, "Org");
         params.subject_alt_names = vec![SanType::DnsName("c.test".try_into().unwrap())];
     });
+    // Each request also carries a header of its own, with the value `given`.
     let unverified = ClientCa::root().issue(2, |_| {});
     let hash: String = client.hash.map(|byte| format!("{byte:02x}")).concat();
     let element = format!("By=spiffe://test/gateway;Hash={hash};Subject=\"O=Org,CN=client\";DNS=c.test");

@@ -144,6 +144,7 @@ fn http3_connections_follow_the_listeners_limits() {
         let running = TestProxy::start(&gateway.backend("web", &[backend.address]).client_options(edit));
         let client = Http3::connect(running.quic(), "a.test", ca.client(&["h3"])).unwrap();
         assert_eq!(client.get("a.test", "/").status, 200);
+        // It must close with H3_NO_ERROR, 0x100.
         let closed = client.run(client.quic.closed());
         assert!(
             matches!(&closed, quinn::ConnectionError::ApplicationClosed(close) if close.error_code.into_inner() == 0x100),

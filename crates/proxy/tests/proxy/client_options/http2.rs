@@ -5,6 +5,7 @@ use portcullis_model::{ClientOptions, Http2Keepalive};
 use super::{SHORT, start};
 use crate::support::http2::{GET, RawHttp2, frame, goaway, preface, send_raw};
 
+// Frame types (RFC 9113 §6).
 const HEADERS: u8 = 1;
 const PING: u8 = 6;
 const GOAWAY: u8 = 7;
@@ -50,6 +51,7 @@ fn a_connection_gets_goaway_at_its_last_request_its_maximum_age_or_when_idle() {
         let mut client = RawHttp2::connect(running.address(), b"");
         client.send(&frame(HEADERS, COMPLETE, 1, GET));
         assert!(client.read_until_after(0, b"web"));
+        // A graceful GOAWAY: the highest stream ID, and NO_ERROR.
         assert!(client.read_until_after(0, &frame(GOAWAY, 0, 0, &[0x7f, 0xff, 0xff, 0xff, 0, 0, 0, 0])));
     }
 }
@@ -58,6 +60,7 @@ fn a_connection_gets_goaway_at_its_last_request_its_maximum_age_or_when_idle() {
 fn a_malformed_request_closes_the_connection_only_if_the_listener_says_so() {
     let connection_header = [GET, b"\x00\x0aconnection\x05close"].concat();
     let other_host = [GET, b"\x00\x04host\x01b"].concat();
+    // The GOAWAY codes are ENHANCE_YOUR_CALM (11) and PROTOCOL_ERROR (1).
     for (block, code) in [(connection_header, 11), (other_host, 1)] {
         let malformed = frame(HEADERS, COMPLETE, 1, &block);
         let (running, _backend) = start(|options| options.http2.close_on_invalid_message = Some(true));

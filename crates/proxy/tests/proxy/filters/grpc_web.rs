@@ -60,6 +60,7 @@ fn a_text_call_is_base64_in_both_directions() {
     let running = start(backend.address, true);
     let response = call(&running, "application/grpc-web-text", "AAAAAAI=aGk=").read_response();
     assert_eq!(response.header("content-type"), Some("application/grpc-web-text+proto"));
+    // The base64 of MESSAGE, then that of the trailers frame with `grpc-status:0`.
     assert_eq!(response.body, "AAAAAAJoaQ==gAAAAA9ncnBjLXN0YXR1czowDQo=");
 
     let invalid = call(&running, "application/grpc-web-text", "no base64").read_response();

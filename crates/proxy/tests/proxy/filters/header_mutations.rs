@@ -11,6 +11,7 @@ use crate::auth::responding;
 use crate::support::model::prefix;
 use crate::support::{Backend, Rules, TestProxy, header_values};
 
+/// Headers that are named after what `mutations` does to them.
 const SENT: &str = "Added: old\r\nSet: old\r\nPresent: old\r\nRemoved: old\r\nX-Internal-A: old\r\n";
 
 fn mutations() -> HeaderMutations {

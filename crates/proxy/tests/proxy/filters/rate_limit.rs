@@ -122,6 +122,7 @@ fn a_rule_counts_only_the_requests_that_it_selects() {
     ] {
         let running = TestProxy::start(&filtered(vec![filter(vec![limit(1, selector.clone())])], &web));
         let quotas = [selected, selected, other].map(|(start, headers)| quota(&running, start, headers));
+        // As in Envoy, a request that no rule selects reports a limit of `u32::MAX`.
         assert_eq!(quotas, ["200 1/0", "429 1/0", "200 4294967295/4294967294"], "{selector:?}");
     }
 }
