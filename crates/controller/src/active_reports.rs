@@ -1,4 +1,6 @@
 //! A set of reports that is replaced as a whole.
+//!
+//! A report is a fact that the store holds besides objects, such as the result of binding a port.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! The echo backend, which responds with the request as JSON: on its own ([`run`]), or in place of Services without endpoints.
+//! The echo backend, which responds with the request as JSON: on its own ([`run`]), or in place of Services without
+//! endpoints.
 
 mod backends;
 mod handler;

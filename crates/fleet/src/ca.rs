@@ -57,9 +57,9 @@ pub struct CertificateAuthority {
     previous: Vec<String>,
 }
 
-/// The keys in the Secret.
+/// The key of the trust bundle in the Secret.
 const BUNDLE: &str = "ca.crt";
-/// The certificate and private key of the current signer, and of the next one.
+/// The keys in the Secret for the certificate and private key of the current signer, and of the next one.
 const SIGNER: (&str, &str) = ("signer.crt", "signer.key");
 const NEXT: (&str, &str) = ("next.crt", "next.key");
 

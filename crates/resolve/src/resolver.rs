@@ -1,4 +1,7 @@
 //! The entry points: full resolution and incremental updates.
+//!
+//! Resolution turns the objects in the store into the model that proxies serve, plus statuses and diagnostics. Each
+//! result is a memoised query that is *pinned*, so an update reruns only those that a change can affect.
 
 mod backends;
 mod object_result;

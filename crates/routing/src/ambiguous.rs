@@ -1,4 +1,7 @@
 //! Detects paths that a backend may normalise to the path of a protected rule.
+//!
+//! A rule is *protected* if it restricts which requests reach its backends, for example with ExternalAuth. The
+//! *variants* of a path are the other paths that a backend may read it as.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The matches that share one key.
+//! The route matches that share one path, gRPC service or gRPC method, and differ only in predicates or precedence.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The regular expressions of a host.
+//! The regular expression path matches of one hostname, indexed by their literals so that a lookup evaluates few.
 
 use std::sync::Arc;
 

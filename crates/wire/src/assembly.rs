@@ -1,4 +1,6 @@
 //! Builds a model from resources, on the proxy's side.
+//!
+//! The resources arrive from the controller over xDS. The model is the whole configuration that a native proxy serves.
 
 mod build;
 mod routes;

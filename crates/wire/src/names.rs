@@ -10,7 +10,7 @@ pub(crate) fn authorities(origin: &Origin) -> Arc<str> {
     format!("authorities:{origin}").into()
 }
 
-/// A route. It may differ between listeners; `variant` counts its versions from 0.
+/// A route. One object may resolve differently on different listeners; `variant` numbers these forms from 0.
 pub(crate) fn route(origin: &Origin, variant: usize) -> Arc<str> {
     if variant == 0 { origin.to_string().into() } else { format!("{origin}?form={variant}").into() }
 }

@@ -14,6 +14,7 @@ pub fn node_addresses() -> Vec<IpAddr> {
     PROBE_TARGETS.into_iter().filter_map(source_address_for).collect()
 }
 
+/// Connecting a UDP socket only selects a route and a source address. The port (9, discard) does not matter.
 fn source_address_for(target: IpAddr) -> Option<IpAddr> {
     let any: IpAddr =
         if target.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };

@@ -1,4 +1,7 @@
 //! Pending reads, and the objects that wait for them.
+//!
+//! Watches of different kinds are not ordered, so an object may arrive before one that it refers to. It is then
+//! *deferred* (held back from the store) while that dependency is read directly, and *delivered* afterwards.
 
 use super::{Command, SyncStage, WatchCache};
 use crate::batch::ProblemSubject;

@@ -1,4 +1,7 @@
 //! Secrets and ConfigMaps: only referenced ones are read and kept.
+//!
+//! Their watches carry only metadata. The content is read when the first reference appears, and again whenever the
+//! watch shows a newer version.
 
 use super::WatchCache;
 use crate::batch::ProblemSubject;

@@ -1,4 +1,4 @@
-//! The live objects of fleets.
+//! The live objects of fleets (sets of proxy pods), and the Nodes, EndpointSlices and Events that their status needs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

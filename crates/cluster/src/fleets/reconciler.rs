@@ -1,4 +1,7 @@
-//! The reconcile loop for fleets.
+//! The reconcile loop for fleets, each the proxy pods of one owner: a Gateway or a GatewayClass.
+//!
+//! After every change it compares desired and live objects, runs one write task per owner if this controller is the
+//! leader, and reports the statuses that changed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! A fleet's addresses and readiness.
+//! The addresses and readiness of a fleet (a set of proxy pods), from its live Service and Deployment or DaemonSet.
 
 use std::sync::Arc;
 

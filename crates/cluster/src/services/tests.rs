@@ -53,7 +53,8 @@ impl Fixture {
         }));
     }
 
-    /// Reconciles, feeds the results back as a watch would, and returns the new writes.
+    /// Reconciles, feeds the results back as a watch would, and returns the new writes. Every ListenerSet counts as
+    /// accepted, except one named `refused`.
     async fn settle(&mut self) -> Vec<String> {
         let before = self.cluster.writes().len();
         for _ in 0..3 {

@@ -1,4 +1,4 @@
-//! [`WriteCounts`].
+//! [`WriteCounts`]: how many status writes succeeded, conflicted, failed or are pending.
 
 /// The counters of a [`StatusWriter`](super::StatusWriter) since it started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -54,6 +54,7 @@ async fn one_forbidden_kind_is_stale_but_not_a_disconnection() {
     let fake = FakeApiServer::new();
     let mut watcher = Watcher::synced(&fake).await;
     watcher.until_quiet_for(Duration::from_secs(10)).await;
+    // Access is checked only when a watch opens, so a brief outage makes them all reconnect.
     fake.state().forbidden.insert("services".to_owned());
     fake.set_down(true);
     fake.set_down(false);

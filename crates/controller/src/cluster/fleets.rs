@@ -1,4 +1,7 @@
 //! Fleets of proxies: each fleet gets its own configuration, over xDS with mTLS.
+//!
+//! A fleet is the set of proxy pods of one Gateway, or of a GatewayClass that merges its Gateways. Its name is the
+//! `node.cluster` of its proxies. Their ACKs and NACKs come back as reports, from which statuses are derived.
 
 mod acks;
 mod certificates;

@@ -1,4 +1,6 @@
 //! The metric sinks in Envoy's bootstrap.
+//!
+//! Each OTLP collector gets a static cluster, because Envoy looks up the clusters of sinks at startup.
 
 use portcullis_ads::JsonError;
 use portcullis_fleet::bootstrap::MetricSink;

@@ -11,6 +11,7 @@ use super::descriptors;
 /// The largest payload, in bytes: several times what a thousand workers on a hundred ports need.
 const MAX_PAYLOAD_BYTES: u32 = 64 << 20;
 
+/// Sends the sockets, then the payload.
 pub(super) async fn send(stream: &mut UnixStream, payload: &[u8], sockets: &[OwnedFd]) -> io::Result<()> {
     descriptors::send(stream, sockets).await?;
     write(stream, payload).await
@@ -22,6 +23,7 @@ pub(super) async fn receive(stream: &mut UnixStream) -> io::Result<(Vec<u8>, Vec
     Ok((read(stream).await?, sockets))
 }
 
+/// Writes a payload without sockets, after its length as a big-endian `u32`.
 pub(super) async fn write(stream: &mut UnixStream, payload: &[u8]) -> io::Result<()> {
     let length = u32::try_from(payload.len()).map_err(io::Error::other)?;
     stream.write_u32(length).await?;

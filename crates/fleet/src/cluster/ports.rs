@@ -1,4 +1,4 @@
-//! Listener ports.
+//! The ports that a Gateway's listeners need, as its Service exposes them.
 
 use portcullis_api::listener::{Listener, Protocol};
 

@@ -64,6 +64,7 @@ fn tied() {
     unreachable!("{error}");
 }
 
+/// No process is its own parent, so passing this one's ID looks like a parent that has exited.
 #[test]
 fn the_program_does_not_start_if_its_parent_is_gone() {
     let error = exec_with_parent_death_signal(id(), "true".as_ref(), [""; 0]);

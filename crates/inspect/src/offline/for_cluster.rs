@@ -27,10 +27,15 @@ use external::External;
 
 /// The parent of a ListenerSet or of a route does not exist.
 const PARENT_MISSING: [&str; 2] = ["PC0344", "PC0404"];
+/// The Gateway does not allow ListenerSets from this namespace.
 const SET_NOT_ALLOWED: &str = "PC0340";
+/// No listener allows the route.
 const ROUTE_NOT_ALLOWED: &str = "PC0402";
+/// None of the listeners that the route is attached to is served.
 const ROUTE_NOT_SERVED: &str = "PC0405";
+/// A policy's target, or the section that it names, does not exist.
 const POLICY_TARGET_MISSING: &str = "PC0451";
+/// The listener's TLS options exclude the certificate's key.
 const KEY_EXCLUDED: &str = "PC0608";
 
 /// Manifests resolved for a cluster.

@@ -2,6 +2,8 @@
 //!
 //! Dropping the match would hand its requests to a broader, unprotected rule. Instead only the invalid conditions
 //! are dropped, and the rule responds with 500 to whatever the rest matches.
+//!
+//! A rule is *protected* if it restricts which requests reach its backends, for example with ExternalAuth.
 
 use std::sync::Arc;
 

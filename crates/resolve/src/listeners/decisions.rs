@@ -1,4 +1,7 @@
 //! Which listeners of an object are accepted.
+//!
+//! Conflicts are decided per port within a *group*: the Gateways that share addresses or are merged. `group_key` is
+//! the key of its oldest Gateway.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,6 @@
 //! Which listeners of a group of Gateways overlap others in TLS names.
+//!
+//! This decides the `OverlappingTLSConfig` condition. A group is the Gateways that share addresses or are merged.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::slice;

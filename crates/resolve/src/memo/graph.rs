@@ -1,4 +1,7 @@
 //! The dependency graph and the staleness of its nodes.
+//!
+//! A node is an input or a query, and its *readers* are the queries that read it. A *pinned* node is a result that
+//! the resolver uses. Any other node is dropped once it has no readers.
 
 mod invalidation;
 mod node;
@@ -140,6 +143,7 @@ impl Graph {
         }
     }
 
+    /// Drops the nodes that are neither read nor pinned, and then those that only they read.
     pub(super) fn collect(&mut self) {
         while let Some(id) = self.orphans.pop() {
             let is_unread = |node: &mut Node| node.readers.is_empty() && !node.pinned;

@@ -1,4 +1,4 @@
-//! Envoy accepts the configuration of every case.
+//! Envoy accepts the configuration of every YAML test case in `tests/cases/`.
 
 use std::collections::HashSet;
 use std::sync::Arc;

@@ -1,4 +1,6 @@
 //! Cluster-specific behaviour: class ownership, blocked backend addresses, and objects that admission rejects.
+//!
+//! Objects are in the short form of `tests/cases/README.md`: `{"Gateway": "gw", …}` is the Gateway `gw` with its spec.
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
 use portcullis_api::{Diagnostic, FieldPath, Kind, ObjectKey, Rule, Severity};
@@ -27,6 +29,7 @@ fn store(entries: &[Value]) -> Store {
     store
 }
 
+/// The report that admission rejected the object `Kind/name`, which has this spec and generation 7.
 fn rejection(kind: &str, spec: &Value) -> Change {
     let key = key_of(kind).unwrap();
     let path = FieldPath::of("spec").field("x");
@@ -238,6 +241,8 @@ fn loopback_and_link_local_backends_are_dropped_unless_allowed() {
     }
 }
 
+/// Each outcome lists the endpoints, then the diagnostics: PC0511 is a blocked address, and PC0523 an FQDN slice that
+/// an L4 route cannot use on Envoy.
 #[test]
 fn an_fqdn_slice_is_used_only_where_its_addresses_are_checked_or_none_is_blocked() {
     let rules = json!([{"backendRefs": [{"name": "a", "port": 80}]}]);

@@ -39,6 +39,7 @@ fn large(tag: usize, count: usize) -> impl Iterator<Item = String> {
     (0..count).map(move |index| format!("/{tag:03}/{index:02}/x{{7000}}"))
 }
 
+/// The routes that are reported as over the budget (PC0422).
 fn over_budget(resolved: &Resolved) -> Vec<String> {
     let over = resolved.diagnostics.iter().filter(|(_, found)| found.iter().any(|d| d.rule.code == "PC0422"));
     over.map(|(key, _)| format!("{}/{}", key.namespace, key.name)).collect()
@@ -48,6 +49,8 @@ fn engine() -> Engine {
     Engine::native_from_files().assuming_bound()
 }
 
+/// Six routes of 64 large expressions fit, so of `r0` (the newest) to `r7` two do not. `same` repeats the expressions
+/// of `r7` and costs nothing more. `modest/late` is in another namespace, which has its own share.
 #[test]
 fn the_newest_routes_of_the_largest_namespace_exceed_the_budget() {
     let fitting = PATTERN_BUDGET_BYTES / (64 * Pattern::repetition_bytes("x{7000}"));

@@ -1,4 +1,7 @@
 //! Enough matches on one path, or regular expressions on one host, that they are indexed and not scanned.
+//!
+//! The oracle is a naive implementation that tries every match. A header value that starts with `~` is a regular
+//! expression.
 
 use std::cell::Cell;
 use std::sync::Arc;

@@ -103,6 +103,7 @@ mod tests {
     #[test]
     fn p521_reaches_current_proxies_and_is_hidden_from_those_of_the_first_release() {
         let with_schemes = |signature_schemes| TlsOptions { signature_schemes, ..TlsOptions::default() };
+        // The first nine default schemes are those of the first release, which lacks P-521.
         let first_default = with_schemes(TlsOptions::default().signature_schemes[..9].to_vec());
         let with_curves = |curves| TlsOptions { curves, ..first_default.clone() };
         for (options, first_release) in [

@@ -30,7 +30,7 @@ impl Fixture {
         self.store.apply([Change::Put(admitted.object.unwrap())]);
     }
 
-    /// Adds a Gateway created on `day`, with these values in `spec.addresses`.
+    /// Adds a Gateway created on `day`, with these values in `spec.addresses`. `""` is an entry without a value.
     fn gateway(&mut self, name: &str, class: &str, day: u8, addresses: &[&str]) {
         let addresses: Vec<Value> = addresses
             .iter()

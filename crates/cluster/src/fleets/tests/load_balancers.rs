@@ -3,6 +3,7 @@
 use super::*;
 
 /// The errors, given the Service's status and its events, oldest first, as `TYPE REASON COMPONENT UID`.
+/// The fleet's Service has the uid `1`.
 fn errors(status: &Value, events: &[&str]) -> Option<String> {
     let (mut observed, desired) = with_service(&json!({"type": "LoadBalancer"}), status);
     for (index, event) in events.iter().enumerate() {

@@ -1,4 +1,7 @@
 //! Derives bind and readiness reports from the ACKs and NACKs of each fleet's proxies.
+//!
+//! A fleet is the set of proxy pods of a Gateway or GatewayClass. Reports are the facts in the store from which
+//! statuses are derived: here, which ports are bound and whether a fleet has no proxy.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;

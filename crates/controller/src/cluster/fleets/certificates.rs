@@ -1,4 +1,4 @@
-//! The Secrets with the client certificate of each fleet.
+//! The Secrets with the client certificate that the proxies of each fleet present to the xDS server.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

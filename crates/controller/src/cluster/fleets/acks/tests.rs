@@ -70,6 +70,7 @@ impl Fixture {
     }
 }
 
+/// Starts after the grace period that follows a controller's startup, so a new fleet is reported absent at once.
 fn fixture() -> Fixture {
     let started = Instant::now();
     Fixture { acks: FleetAckState::new(started), now: started + RECONNECT_GRACE }
