@@ -51,6 +51,8 @@ fn the_quick_start_runs_from_the_unpacked_archive() {
     let directory = tempfile::tempdir().unwrap();
     let unpacked = unpack(directory.path());
     let offset = ports::free_offset(&[80, 443]);
+    // Move the README's port offset of 18000, and the ports derived from it, to free ones. Two passes keep a new port
+    // from being replaced again.
     let mut readme = fs::read_to_string(unpacked.join("README.md")).unwrap();
     for port in [0, 80, 443] {
         readme = readme.replace(&(18_000 + port).to_string(), &format!("<{port}>"));

@@ -29,7 +29,7 @@ pub enum Channel {
 }
 
 impl Default for Bundle {
-    /// The release that is implemented, experimental channel.
+    /// The release that Portcullis implements, experimental channel.
     fn default() -> Self {
         Self { version: "v1.7.0".to_owned(), channel: Channel::default(), safe_upgrades: true }
     }

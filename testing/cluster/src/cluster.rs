@@ -1,4 +1,4 @@
-//! A running cluster.
+//! The handle to a running test cluster: its clients, kubectl, and the processes in its network namespace.
 
 mod addons;
 mod faults;
@@ -38,7 +38,7 @@ pub struct Options {
 }
 
 impl Default for Options {
-    /// Named after this process, with the CRDs of the release that is implemented.
+    /// Named after this process, with the CRDs of the release that Portcullis implements.
     fn default() -> Self {
         Self { name: format!("process-{}", std::process::id()), bundle: Some(Bundle::default()) }
     }

@@ -58,7 +58,7 @@ impl Engine {
         }
     }
 
-    /// The `controllerName` of its GatewayClass and its `--engine` value; `None` in embedded mode.
+    /// For proxies in pods (a fleet): the class's `controllerName` and the `--engine` value. `None` in embedded mode.
     pub(crate) fn fleets(self) -> Option<(&'static str, &'static str)> {
         match self {
             Self::Native => None,
@@ -197,6 +197,7 @@ fn may_be_unused(permission: &Permission) -> bool {
     }
 }
 
+/// Status resources that a full run need not update.
 const UNTESTED_STATUS_RESOURCES: [&str; 5] = [
     "backendtlspolicies/status",
     "grpcroutes/status",

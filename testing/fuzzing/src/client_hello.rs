@@ -21,6 +21,7 @@ pub(crate) fn run(input: &[u8]) {
     if matches!(whole, Ok(ClientHello::Whole(_))) {
         let lengths =
             fingerprints.map(|found| [found.ja3, found.ja4].map(|text| text.map(|text| text.len())));
+        // A JA3 fingerprint has 32 characters, and a JA4 fingerprint has 36.
         assert_eq!(lengths, Some([Some(32), Some(36)]));
     }
     let cuts = [usize::from(*a), usize::from(*a) + usize::from(*b) * 8];

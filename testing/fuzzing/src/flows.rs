@@ -44,6 +44,7 @@ pub(crate) fn run(input: &[u8]) {
     let mut created: Vec<(u8, Rc<Flow>)> = Vec::new();
     for event in events {
         let client = event >> 4;
+        // 0 and 1 start a flow, 2 records a response, and 3 removes a flow.
         match event & 3 {
             0 | 1 => {
                 let make = || Rc::new(Flow { number: created.len(), has_response: Cell::new(false) });

@@ -123,6 +123,7 @@ fn response(flags: &Flags, mut values: Values<'_>) {
     if status == 101 {
         return; // HTTP/2 has no 101 (RFC 9113 §8.6)
     }
+    // For a response, the tunnel flag says that the request was HEAD.
     let method = if flags.is_tunnel() { Method::Head } else { Method::Get };
     let mut head = ResponseHead::new();
     head.start(Version::Http2, status);

@@ -18,7 +18,7 @@ pub const GATEWAY_API: Module = Module::new("sigs.k8s.io/gateway-api", "v1.7.0",
 /// The conformance suite: its manifests.
 pub const CONFORMANCE: Module = Module::new("sigs.k8s.io/gateway-api/conformance", "v1.7.0", "go1.27.3");
 
-/// Envoy Gateway: the CRD of its `Backend`.
+/// Envoy Gateway: CRDs and examples.
 pub const ENVOY_GATEWAY: Module = Module::new("github.com/envoyproxy/gateway", "v1.9.1", "auto");
 
 impl Module {

@@ -1,4 +1,4 @@
-//! The cost of changing one object among many.
+//! The instruction count of changing one object among many.
 
 use portcullis_api::Object;
 use portcullis_model::Filter;

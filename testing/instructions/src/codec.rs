@@ -1,4 +1,4 @@
-//! Reading and writing HTTP/1.
+//! The instruction counts of parsing and writing HTTP/1.
 
 use std::hint::black_box;
 

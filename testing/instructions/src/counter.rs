@@ -1,4 +1,6 @@
 //! Controls callgrind without unsafe code: it is configured with the names of two of these functions.
+//!
+//! `toggled` is its `--toggle-collect` function, and `report` its `--dump-before` function.
 
 use std::hint::black_box;
 use std::process::{Command, Stdio};

@@ -1,4 +1,4 @@
-//! Finding the listener and the rule of a request.
+//! The instruction count of finding the listener and the rule of a request.
 
 use std::hint::black_box;
 

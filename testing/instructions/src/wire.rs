@@ -1,4 +1,4 @@
-//! Messages, and reading them from sockets.
+//! The HTTP/1.1 messages that the scenarios send, and reading them from sockets.
 
 use std::io::Read;
 use std::net::TcpStream;

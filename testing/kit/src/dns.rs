@@ -96,6 +96,7 @@ impl Zone {
         });
         let data: Vec<Vec<u8>> = data.collect();
         let mut response = query[..2].to_vec();
+        // The header after the ID: flags (QR, RD, RA) with the response code, one question, and the number of answers.
         response.extend([0x81, 0x80 | code, 0, 1, 0, u8::try_from(data.len()).unwrap(), 0, 0, 0, 0]);
         response.extend(&query[HEADER_BYTES..question_end]);
         for octets in data {

@@ -1,4 +1,6 @@
 //! Lists every constraint in the CRDs that can reject an object.
+//!
+//! A constraint on one field is also called a site. The referee runs the API server's own validation code.
 
 use std::fmt;
 

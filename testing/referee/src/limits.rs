@@ -1,5 +1,8 @@
 //! Objects generated from the schemas: for each structural constraint, a populated object with the constrained
 //! field changed. Several values are tried, because only some violate nothing else.
+//!
+//! A site is the index of a constraint in its CRD version. A populated object is one of the examples in `objects/`,
+//! which together set every field.
 
 use serde_json::{Map, Value, json};
 

@@ -1,4 +1,4 @@
-//! Runs the referee to validate objects and to parse YAML files.
+//! Runs the referee, a Go program with the API server's validation code, to validate objects and to parse YAML.
 
 use std::{
     collections::HashMap,

@@ -1,5 +1,7 @@
 //! Baseline CPU cost of each peer on each machine type. A peer far from its baseline is misconfigured or was
 //! disturbed, which invalidates the comparison.
+//!
+//! A peer is a proxy that Portcullis is compared with: nginx, HAProxy or Envoy.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -27,6 +29,7 @@ impl Baselines {
         write(source(FILE), serde_json::to_string_pretty(&self.0).map_err(Failure::other)? + "\n").map(drop)
     }
 
+    /// Takes the peers' figures in this run as their baselines.
     pub(super) fn learn(&mut self, run: &Outcome) {
         for case in &run.cases {
             for (peer, cpu) in peer_cpu(case) {

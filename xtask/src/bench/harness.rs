@@ -34,6 +34,7 @@ pub(super) struct ServerSlot {
     keep: bool,
 }
 
+/// A CPU core. The discriminant is its number for `taskset`.
 #[derive(Clone, Copy)]
 pub(super) enum Core {
     Proxy,

@@ -1,4 +1,4 @@
-//! Renders a site as manifests for Portcullis.
+//! Renders a site (a benchmark's proxy-independent configuration) as manifests for Portcullis.
 
 mod routes;
 

@@ -1,4 +1,4 @@
-//! What is measured.
+//! The figures that a benchmark run can report.
 
 use std::collections::BTreeMap;
 

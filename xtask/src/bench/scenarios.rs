@@ -1,4 +1,4 @@
-//! The scenarios and their targets.
+//! The benchmark scenarios. Each is a list of cases, whose targets are upper limits on the measured figures.
 
 mod connections;
 mod lifecycle;

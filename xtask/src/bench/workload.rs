@@ -1,4 +1,4 @@
-//! The workloads.
+//! The kinds of load that a benchmark case puts on a proxy, and how each is prepared and run.
 
 mod churn;
 mod client;

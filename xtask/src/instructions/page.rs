@@ -1,4 +1,4 @@
-//! docs/internals/instructions.md.
+//! Renders the recorded instruction counts as docs/internals/instructions.md.
 
 use std::collections::BTreeMap;
 

@@ -23,7 +23,7 @@ const PAUSE: Duration = Duration::from_micros(500);
 /// The result of one request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Observation {
-    /// A backend's letter.
+    /// The one-byte body that identifies the backend.
     Letter(u8),
     /// Another response, or an error.
     Wrong(String),

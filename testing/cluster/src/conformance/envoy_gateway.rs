@@ -2,6 +2,8 @@
 //!
 //! Read in this order: [`exceptions`] (which tests are skipped or expected to fail), [`environment`] (the cluster that
 //! the tests expect), [`results`] (reading the driver's output), [`summary`] (results against exceptions).
+//!
+//! The driver is the Go test binary built from `testing/envoy-gateway-suite`, which runs those tests unchanged.
 
 mod environment;
 mod exceptions;

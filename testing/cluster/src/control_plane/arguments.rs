@@ -1,4 +1,4 @@
-//! Command lines. Ports are fixed: each cluster has a network namespace of its own.
+//! The control plane's command lines. Ports are fixed: each cluster has a network namespace of its own.
 
 use std::path::Path;
 

@@ -22,7 +22,7 @@ use super::{
     tools::{self, ToolError},
 };
 
-/// Mounts the overlay and the volumes and prints `is_mounted`, then waits for a line on stdin before it execs the
+/// Mounts the overlay and the volumes and prints `laid`, then waits for a line on stdin before it execs the
 /// program, so that the node can read its PID while it is certain to be alive. Mount paths are resolved inside the
 /// overlay, so that a symlink cannot escape it.
 const OVERLAY_SCRIPT: &str = r#"

@@ -14,7 +14,7 @@ use tokio::sync::{Mutex, OwnedMutexGuard};
 
 type Slot = Option<(Cluster, Baseline)>;
 
-/// The exclusive use of the machine.
+/// The lock that keeps other tests from using a cluster. It holds the shared cluster, if one is running.
 pub(crate) struct Exclusive(OwnedMutexGuard<Slot>);
 
 /// Waits until no other test uses a cluster.

@@ -1,4 +1,7 @@
 //! Access logs configured by EnvoyProxy: both engines write the same lines, each Gateway to its own files.
+//!
+//! The formats and conditions that explain the expected lines are in `access_logs/resources.yaml` and
+//! `access_logs/chosen.yaml`.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
@@ -58,6 +61,7 @@ fn check(arguments: &[&str]) {
     let expected = json!({"code": 200, "path": "/x", "none": null, "both": "HTTP/1.1 -", "host": "b.test"});
     assert_eq!(json_lines.iter().map(|line| parse_json(line)).collect::<Vec<_>>(), [expected]);
     let standard = parse_json(&lines(&folder.path().join("standard"), 1)[0]);
+    // The default JSON format has 24 fields.
     assert_eq!(standard.as_object().unwrap().len(), 24);
     assert_eq!(standard["method"], "GET");
     assert_eq!(standard["x-request-id"].as_str().unwrap().len(), 36);

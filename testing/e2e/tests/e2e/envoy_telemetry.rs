@@ -106,7 +106,7 @@ fn metrics_exposition_follows_its_settings() {
     }
 }
 
-/// Zipkin's JSON protocol, with the configured ID width and a separate span per attempt.
+/// Zipkin's JSON protocol, with 128-bit trace IDs and no shared spans.
 #[test]
 fn spans_go_to_zipkin() {
     let collector = Collector::http();
@@ -134,7 +134,7 @@ fn spans_go_to_datadog() {
     assert!(calls.last().unwrap().contains("shop"));
 }
 
-/// `translate` can print this configuration.
+/// `translate --to xds` prints every telemetry extension that these settings configure.
 #[test]
 fn telemetry_configuration_can_be_printed() {
     let folder = tempfile::tempdir().unwrap();
@@ -180,6 +180,7 @@ fn a_missing_collector_breaks_nothing() {
 /// the ID. Otherwise every request is traced.
 #[test]
 fn request_ids_mark_and_decide_tracing() {
+    // Envoy replaces the UUID's version digit, 4, by 9 in a sampled request.
     for (setting, mark) in [("PackAndSample", '9'), ("Sample", '4'), ("Pack", '4'), ("Disable", '4')] {
         let response = get_with_tracing(setting, "", None);
         let Some(response) = response else { return };

@@ -57,7 +57,8 @@ impl Decoder for Raw {
     }
 }
 
-/// The service `test.Echo`.
+/// The service `test.Echo`. `Each` echoes messages, `Sum` returns their total length, `Many` returns as many as
+/// requested, and `Metadata` returns the value of the named metadata key.
 #[derive(Clone)]
 struct Echo;
 

@@ -162,6 +162,7 @@ impl Client {
     pub(crate) fn close(&mut self) {
         if let Some(Connected { endpoint, requests }) = self.connected.take() {
             drop(requests);
+            // 0x100 is H3_NO_ERROR.
             endpoint.close(quinn::VarInt::from_u32(0x100), b"");
         }
     }

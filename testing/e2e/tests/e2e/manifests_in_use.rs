@@ -90,6 +90,7 @@ fn secret(chain: &str, key: &str) -> String {
     )
 }
 
+/// `sessionName` is how earlier Gateway API releases named the session cookie.
 #[test]
 fn an_earlier_session_shape_and_a_backend_with_ws_and_wss_are_served() {
     let backend = Backend::named("a");

@@ -146,6 +146,7 @@ fn access_logs_are_sent_as_records() {
         assert_sink_settings(&call, "logs.v1.LogsService");
         assert_eq!(Message::of(&call).attributes(RESOURCE)["log_name"], "default/p");
         assert_eq!(records[0].text(LOG_BODY), "asked for /none");
+        // Field 6 of a `LogRecord` is its attributes.
         assert_eq!(records[0].attributes(&[6])["outcome"], "stranger got 404");
     }
 }
@@ -153,6 +154,7 @@ fn access_logs_are_sent_as_records() {
 /// Sends ten requests, and one more after those are exported.
 #[test]
 fn metrics_are_exported_as_cumulative_or_delta() {
+    // In OTLP's AggregationTemporality, 1 is delta and 2 is cumulative.
     for (deltas, temporality, expected) in [(false, 2, 11), (true, 1, 1)] {
         let settings = format!(
             "{{telemetry: {{metrics: {{sinks: [{{type: OpenTelemetry, openTelemetry: {{{COLLECTOR_REFS}, {SINK_SETTINGS}, \
@@ -222,6 +224,7 @@ fn a_proxy_flushes_on_shutdown() {
     assert_eq!(until(&collector, |_| true).1[0].text(LOG_BODY), "asked for /x/last");
 }
 
+/// The key is the `X-Key` header sent to the collector. It changes while a request waits for its body.
 #[test]
 fn a_request_that_outlasts_a_key_is_exported_with_the_new_one() {
     let collector = Collector::grpc();

@@ -99,6 +99,7 @@ fn check_finds_no_error_in_any_example() {
     for path in paths {
         let output = program::output(["check".as_ref(), path.as_os_str()]);
         let stdout = String::from_utf8_lossy(&output.stdout);
+        // That example deliberately has a reference that no ReferenceGrant allows.
         let expected = if path.ends_with("reference-grant.yaml") { 1 } else { 0 };
         assert_eq!(output.status.code(), Some(expected), "{}: {stdout}", path.display());
     }

@@ -89,6 +89,7 @@ fn a_file_that_grows_past_a_budget_keeps_its_last_good_version() {
     let (port, file) = (ports::free(), folder.path().join("all.yaml"));
     fs::write(&file, manifests::served(port)).unwrap();
     let running = Portcullis::run(folder.path(), ["--echo"]);
+    // Two files that exceed the limits on input: nested YAML aliases that expand enormously, and one very long list.
     let aliased_list =
         |name: &str, node: &str, aliases| format!("[&{name} {node}{}]", format!(",*{name}").repeat(aliases));
     let matches = aliased_list("m", &format!("{{headers: {}}}", aliased_list("h", "{bad: 1}", 15)), 63);

@@ -27,6 +27,7 @@ fn the_xds_secret_opens_whole_and_its_rotation_completes() {
     assert_eq!(ca.data(), stored);
 
     let day = Duration::from_secs(86_400);
+    // 252 days after 2026-01-01, when the next key has been trusted for longer than the overlap of one day.
     let later = SystemTime::UNIX_EPOCH + Duration::from_secs(1_767_225_600) + day * 252;
     let rotated = ca.renewed(later, day).unwrap().unwrap().data();
     assert_eq!(rotated["signer.key"], stored["next.key"]);

@@ -1,4 +1,4 @@
-//! A new process takes over HTTP/3 listeners, while the old one keeps its existing connections.
+//! Hot restart: a new process takes over HTTP/3 listeners, while the old one keeps its existing connections.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};

@@ -132,6 +132,7 @@ fn both_engines_count_in_the_same_counters() {
         assert_eq!(limit, "3, 3;w=31536000");
     }
 
+    // Sends four requests, to each engine in turn. Each result is the status and the remaining quota.
     let alternating = |paths: [&str; 4], header: &str| -> Vec<String> {
         let gateways = [&native, &envoy].into_iter().cycle();
         gateways.zip(paths).map(|(gateway, path)| gateway.quota(path, header)).collect()

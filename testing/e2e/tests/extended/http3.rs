@@ -192,6 +192,7 @@ fn quic_go(fixture: &Fixture) -> Option<Command> {
     })
 }
 
+/// The checks of the client in `testing/http3`, which prints the name of each one that passes.
 const QUIC_GO: [&str; 7] = ["get", "head", "body", "many at once", "websocket", "cancelled", "migration"];
 
 #[test]
@@ -234,6 +235,7 @@ fn aioquic(fixture: &Fixture) -> Option<Command> {
     Some(command)
 }
 
+/// The checks of `testing/http3/client.py`, which prints the name of each one that passes.
 const AIOQUIC: [&str; 8] = [
     "get",
     "body",

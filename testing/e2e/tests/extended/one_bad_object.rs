@@ -165,6 +165,7 @@ impl Fixture {
             self.over_tls("victim.test").is_err(),
             "a listener without a usable certificate serves nobody"
         );
+        // `refused` still serves its last accepted version or, after the restart, the corrected one.
         let expected = [
             ("regex", "/regex", 500),
             ("regex", "/beside", 200),

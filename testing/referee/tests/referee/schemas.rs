@@ -65,8 +65,9 @@ fn is_compared(path: &str) -> bool {
     path.starts_with("spec") || path.starts_with("status")
 }
 
-/// What Envoy Gateway has added since the release that is compared with.
+/// Whether our types have this constraint from a later Envoy Gateway release than the one whose CRDs are compared.
 fn is_newer_than_crd(version: &Version, line: &Line) -> bool {
+    // A CEL rule is identified by the first four bytes of the SHA-256 of its text.
     const LUA_OR_LUA_VALIDATION: &str = "\"fb9142f9\"";
     let (path, keyword, value) = line;
     let is_rule = *keyword == "x-kubernetes-validations" && value == LUA_OR_LUA_VALIDATION;

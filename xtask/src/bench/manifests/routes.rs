@@ -1,4 +1,4 @@
-//! The routes of a site.
+//! Renders the routes of a site (a benchmark's proxy-independent configuration) as manifests.
 
 use super::{object, service};
 use crate::bench::site::{HOST, Protocol, ROUTES_PER_SET, Routes, Site, each, expression, host, prefix};

@@ -31,6 +31,7 @@ pub(super) fn http1() -> Scenario {
     Scenario { name: "http1", description, cases }
 }
 
+/// An h2load case whose target is at most 0.4 times the CPU cost of Envoy.
 fn streams(name: &str, site: Site) -> Case {
     Case::new(name, site, Workload::H2load).with_peers().at_most_times(Cpu, 0.4, ENVOY)
 }

@@ -1,4 +1,6 @@
-//! The objects that change, and their expected final state.
+//! The objects that the load benchmark changes, and their expected final state.
+//!
+//! Each of the two backends responds with one byte, `0` or `1`: its "letter".
 
 use std::{
     net::SocketAddrV4,

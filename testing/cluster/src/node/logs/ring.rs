@@ -1,4 +1,4 @@
-//! The last lines of one run's output.
+//! The last lines that one run of a container printed.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,4 @@
-//! Continuous changes.
+//! The controller under continuous route changes: no status is starved, and no memory leaks.
 
 use std::{
     sync::{

@@ -1,4 +1,4 @@
-//! Clients of Gateways.
+//! HTTP, WebSocket and TCP clients that tests point at a Gateway, and an echo backend.
 
 use std::{
     sync::{

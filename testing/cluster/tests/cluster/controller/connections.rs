@@ -117,7 +117,7 @@ async fn staleness(admin: SocketAddrV4) -> u64 {
 }
 
 /// The leader is cut off entirely. The standby's open connections freeze, but new ones work, as after a NAT gateway
-/// has lost its table. A third controller, which has no access to its Lease, is left alone.
+/// has lost its table. A third controller, which connects directly and has no access to its Lease, must see no fault.
 #[tokio::test(flavor = "multi_thread")]
 async fn silent_connections_are_noticed_and_nobody_leads_with_stale_objects() {
     let Some(mut fixture) = Fixture::shared().await else { return };
@@ -132,6 +132,7 @@ async fn silent_connections_are_noticed_and_nobody_leads_with_stale_objects() {
     relays[1].freeze(relays[1].accepted());
     let frozen = Instant::now();
     fixture.cluster.apply(&service("echo", fixture.cluster.network().address(), 3001)).unwrap();
+    // The Service has just moved to port 3001, so only a controller with working watches lists that port.
     let has_new_endpoint = async |admin| admin_get(admin, "/endpoints").await.contains(":3001");
     let takeover = async {
         wait_for_async("the standby leads", async || fixture.log("standby").contains("became the leader"))

@@ -1,4 +1,4 @@
-//! Envoy fleets in pods, behind a load balancer.
+//! Envoy fleets (the proxy pods deployed for a Gateway) behind a load balancer, and the setup of other fleet tests.
 
 use std::fs;
 

@@ -1,6 +1,8 @@
 //! How clients reach fleets, and fleets their backends: IP families, node ports, load balancers and zones.
 //!
 //! Each test needs a cluster of its own, which is slow to start, so each covers several rules.
+//!
+//! A fleet is the proxy pods that the controller deploys for a Gateway. The submodules add their checks to `Fixture`.
 
 mod families;
 mod load_balancers;
@@ -25,7 +27,7 @@ use crate::controller::{
 /// Each engine, and the class that its controller serves.
 const ENGINES: [(&str, &str); 2] = [("native", CLASS), ("envoy", ENVOY_CLASS)];
 
-/// Prints the status of a request to a host and port.
+/// A Python script that prints the status of a GET request. Its arguments are the host, port and path.
 const GET: &str = "import http.client, sys
 connection = http.client.HTTPConnection(sys.argv[1], int(sys.argv[2]), timeout=5)
 connection.request('GET', sys.argv[3])
@@ -123,6 +125,7 @@ ports: [{{port: 3000}}]
         let route = self.accepted(SITE, "long").await;
         let resolved = condition(our_parent(status(&route)).unwrap(), "ResolvedRefs").unwrap();
         let message = resolved["message"].as_str().unwrap();
+        // 32,768 is the API's maximum length of a condition message.
         assert_eq!((message.len(), message.ends_with("(truncated)")), (32_768, true));
     }
 }
@@ -178,6 +181,7 @@ async fn gateways_list_what_serves_them_in_a_dual_stack_cluster() {
     let _backends = fixture.start_zoned_backends().await;
     fixture.add_nodes().await;
     for (engine, class) in ENGINES {
+        // Switching engines needs a restart, which also tests a controller on a kernel without IPv6.
         if engine == "envoy" {
             fixture.restart_without_ipv6(engine).await;
         }

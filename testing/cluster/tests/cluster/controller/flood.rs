@@ -40,6 +40,7 @@ async fn a_burst_of_route_changes_converges_without_affecting_other_routes() {
     let (failures, successes) = traffic.stop().await;
     eprintln!("{successes} correct responses meanwhile");
     assert_eq!((failures, successes > 20), (Vec::new(), true));
+    // 1,000 created, less 400 deleted, plus the bystander route.
     assert_eq!(remaining, 601);
     assert!(settled <= SETTLE_DEADLINE, "{settled:?}");
     for (host, expected) in [

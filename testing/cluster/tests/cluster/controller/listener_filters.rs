@@ -139,6 +139,7 @@ async fn listener_external_auth_runs_before_route_matching() {
     fixture.cluster.apply(GATEWAY_WITH_AUTH).unwrap();
     let address = fixture.address("default", "guarded").await;
 
+    // The auth service is echo-basic: it returns the header that `X-Echo-Set-Header` names, and `/status/N` gives N.
     let gold = "X-Echo-Set-Header: X-Tenant:gold\r\n";
     fixture.wait_for_response(&address, "/app", gold, (200, "\"pod\": \"gold\"")).await;
     fixture.wait_for_response(&address, "/app", "", (200, "\"pod\": \"plain\"")).await;

@@ -1,4 +1,4 @@
-//! Many routes at once.
+//! Bulk changes to routes for other tests. Route N serves the host `N.example`.
 
 use futures::{StreamExt, TryStreamExt, stream};
 use kube::{

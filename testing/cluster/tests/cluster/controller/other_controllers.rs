@@ -96,6 +96,7 @@ async fn assert_policy_needs_room_in_ancestors(fixture: &Fixture, address: &str)
     };
     // It targets nothing at first, so that we add no entry before the list is full.
     fixture.cluster.apply(&policy("nothing")).unwrap();
+    // 16 is the most ancestors that the API allows.
     fill(16).await;
     fixture.cluster.apply(&policy("echo")).unwrap();
     let is_reported =

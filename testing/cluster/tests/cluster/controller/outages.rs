@@ -41,6 +41,7 @@ async fn an_api_server_outage_affects_no_traffic_and_causes_no_redundant_writes(
         let (failures, successes) = traffic.stop().await;
         assert_eq!((failures, successes > 20), (Vec::new(), true), "{successes} correct responses");
         fixture.wait_for_attached_routes(2 + usize::from(compact)).await;
+        // Only the new route's status and the Gateway's count of attached routes have changed.
         let written = audit.writes(&fixture.cluster);
         let mut written: Vec<String> = written
             .into_iter()

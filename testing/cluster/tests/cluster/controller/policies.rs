@@ -15,7 +15,7 @@ use crate::controller::{
     site::{BYSTANDER, SITE, route, service},
 };
 
-/// The kinds and their plurals.
+/// Envoy Gateway's policy kinds and their plurals.
 pub(crate) const POLICIES: [(&str, &str); 5] = [
     ("SecurityPolicy", "securitypolicies"),
     ("ClientTrafficPolicy", "clienttrafficpolicies"),
@@ -24,6 +24,7 @@ pub(crate) const POLICIES: [(&str, &str); 5] = [
     ("EnvoyPatchPolicy", "envoypatchpolicies"),
 ];
 
+/// The condition type by which a route reports a policy that is not applied.
 const NOT_APPLIED: &str = "portcullis.dev/PolicyNotApplied";
 
 impl Fixture {

@@ -1,4 +1,4 @@
-//! The load balancer substitute.
+//! The test node's load balancer reaches every endpoint, through its own address and through a node port.
 
 use std::{collections::BTreeSet, time::Duration};
 

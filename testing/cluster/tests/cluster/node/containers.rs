@@ -1,4 +1,4 @@
-//! Containers: environment, arguments, order and restarts.
+//! The test node's containers: environment, arguments, order and restarts.
 
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::{Api, api::PostParams};
@@ -76,6 +76,7 @@ pub(crate) async fn the_restart_policy_is_honoured(namespace: &TestNamespace<'_>
     namespace.create_pod("never", spec("Never", "exit 3")).await;
     namespace.create_pod("on-failure", spec("OnFailure", "echo over")).await;
     namespace.create_pod("always", spec("Always", "echo run; exit 0")).await;
+    // Kubernetes expands `$$$$` to `$$`, the shell's own PID.
     namespace.create_pod("killed", spec("Never", "kill -9 $$$$")).await;
 
     let pod = namespace.wait_for_pod("never", "failed", |pod| phase(pod) == "Failed").await;

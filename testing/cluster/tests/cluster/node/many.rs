@@ -1,4 +1,4 @@
-//! Many pods at once.
+//! The test node starts and stops many pods in time.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! Probes.
+//! The test node runs startup, readiness and liveness probes as a kubelet does.
 
 use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Value, json};
@@ -37,6 +37,8 @@ async fn unready(namespace: &TestNamespace<'_>) {
     assert_eq!(condition(&pod, "Ready"), Some(expected));
 }
 
+/// The first run creates `/tmp/sick` and fails its probe. The second finds `/kept/once` in its volume and stays
+/// healthy.
 async fn liveness(namespace: &TestNamespace<'_>) {
     let mut main = shell(
         "main",

@@ -1,4 +1,4 @@
-//! Pod termination.
+//! The test node stops a pod with SIGTERM, and kills it after its grace period.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,4 @@
-//! Volumes.
+//! The test node mounts and updates volumes as a kubelet does.
 
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret};
 use kube::{

@@ -155,9 +155,11 @@ fn each_gateway_uses_its_own_settings(arguments: &[&str], without_alpn: &str) {
     fs::write(&file, setup.resources([&new, &old])).unwrap();
     let _running = Portcullis::run(&file, arguments);
     let used = ["1.3 secp384r1", "1.2 TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256", "1.3 X25519MLKEM768"];
+    // Indexes into `GATEWAYS`. Each is used again after the others, when their connections are in the pool.
     for gateway in [2, 0, 1, 2, 1, 0] {
         let [http, tcp] = setup.ports[gateway];
         assert_eq!([get(http, "/all"), get(tcp, "/tcp")], [200, 200], "{}", GATEWAYS[gateway]);
+        // Four requests arrive: the forwarded one, its mirror, its auth check, and the one through the TCP listener.
         let mut seen = BTreeMap::<Report, usize>::new();
         (0..4).for_each(|_| *seen.entry(reports.recv_timeout(TIMEOUT).unwrap()).or_default() += 1);
         let alpn = if gateway == 0 { without_alpn } else { "http/1.1" };
@@ -173,6 +175,7 @@ fn each_gateway_uses_its_own_settings(arguments: &[&str], without_alpn: &str) {
     }
 }
 
+/// The backend has only TLS 1.2, so only the Gateway that requires 1.3 fails.
 fn a_minimum_version_holds_beside_other_gateways(arguments: &[&str]) {
     let (test_ca, folder) = (TestCa::default(), tempfile::tempdir().unwrap());
     let (backend, _reports) = backend(&test_ca, &[&TLS12]);

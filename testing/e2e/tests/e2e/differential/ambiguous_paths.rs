@@ -1,5 +1,8 @@
 //! A path that a backend may read as a protected one does not reach it through another rule: on both engines, over every
 //! version of HTTP, and in `explain`.
+//!
+//! A variant of a path is what a backend may normalise it to, as `/admin` for `//admin`. A request gets 400 if a
+//! variant matches a rule whose protection the matched rule lacks. 401 means that the request reached ExternalAuth.
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};

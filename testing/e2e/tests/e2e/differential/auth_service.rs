@@ -1,4 +1,6 @@
 //! A mock authorization service, and ExternalAuth filters that use it.
+//!
+//! A filter calls it at `/OWNER/silent` or `/OWNER/verbose`. A denial names OWNER in `www-authenticate`.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};

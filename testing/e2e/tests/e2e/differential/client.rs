@@ -1,4 +1,4 @@
-//! A client of one engine.
+//! Sends the differential test's requests to one engine. Each round serves a new set of generated resources.
 
 use std::collections::HashMap;
 use std::io::{Read, Write};

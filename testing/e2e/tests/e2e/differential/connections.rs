@@ -40,6 +40,7 @@ fn many_requests_are_retried_at_once() {
     fs::write(directory.path().join("all.yaml"), retrying + &service).unwrap();
     let _engines = engines(directory.path(), &envoy, &[]);
     std::thread::spawn(move || {
+        // For each engine: collect all first attempts and fail them together, then serve the retries.
         for status in [500, 200, 500, 200] {
             for mut stream in backend.incoming().flatten().take(REQUESTS).collect::<Vec<_>>() {
                 assert_ne!(stream.read(&mut [0; 4096]).unwrap(), 0);
@@ -64,6 +65,7 @@ fn a_failed_connect_tries_another_endpoint_unless_attempts_is_zero() {
     let (directory, port, backend) = (tempfile::tempdir().unwrap(), ports::free(), Backend::named("a"));
     let once =
         "  - {matches: [{path: {value: /once}}], retry: {attempts: 0}, backendRefs: [{name: a, port: 80}]}\n";
+    // Nothing listens at the second endpoint, 127.0.0.9.
     let two_endpoints =
         manifests::service("a", backend.address.port()).replace("\"]}]", "\"]}, {addresses: [127.0.0.9]}]");
     fs::write(directory.path().join("all.yaml"), manifests::http(port) + once + &two_endpoints).unwrap();

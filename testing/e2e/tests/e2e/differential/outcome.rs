@@ -1,4 +1,6 @@
 //! The parts of a request's result on which the engines must agree.
+//!
+//! Every generated rule names itself in the response header `x-rule`, and the backend echoes the request as JSON.
 
 use std::collections::BTreeMap;
 

@@ -77,6 +77,7 @@ fn a_connection_from_before_mtls_gets_421() {
 #[test]
 fn a_backend_gets_the_grpc_services_header_or_no_request() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
+    // Encodes a length-delimited protobuf field shorter than 128 bytes.
     let field = |number: u8, content: &[u8]| [&[number << 3 | 2, content.len() as u8], content].concat();
     for (value, expected) in [("ann", json!("ann")), ("ann\r\nx-admin: 1", Value::Null)] {
         let header = [field(1, b"x-user"), field(2, value.as_bytes())].concat();

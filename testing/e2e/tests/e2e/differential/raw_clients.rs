@@ -36,6 +36,7 @@ impl<'a> RawRequest<'a> {
         };
         let block: Vec<u8> = self.fields("http").flat_map(literal).collect();
         let preface_and_settings = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
+        // A HEADERS frame (type 1) with END_STREAM and END_HEADERS (flags 5) on stream 1.
         let headers = [&(block.len() as u32).to_be_bytes()[1..], b"\x01\x05\0\0\0\x01", &block].concat();
         let mut stream = TcpStream::connect(server).unwrap();
         stream.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
@@ -60,6 +61,7 @@ impl<'a> RawRequest<'a> {
             [&prefix, name.as_bytes(), &[value.len() as u8], value].concat()
         };
         let section: Vec<u8> = [0, 0].into_iter().chain(self.fields("https").flat_map(literal)).collect();
+        // A HEADERS frame (type 1), with its length as a two-byte variable-length integer.
         let headers = [&[0x1][..], &(0x4000 | section.len() as u16).to_be_bytes(), &section].concat();
         let config =
             quinn::ClientConfig::new(Arc::new(QuicClientConfig::try_from(ca.client(&[b"h3"])).unwrap()));

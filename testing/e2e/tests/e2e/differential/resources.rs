@@ -87,6 +87,7 @@ pub(crate) fn object(kind: &str, name: &str, spec: &Value) -> Value {
     json!({ "apiVersion": version, "kind": kind, "metadata": { "name": name }, "spec": spec })
 }
 
+/// The GatewayClass and its EnvoyProxy.
 fn class(random: &mut Rng) -> [Value; 2] {
     let parameters = json!({ "group": "gateway.envoyproxy.io", "kind": "EnvoyProxy", "name": "p" });
     let class = json!({ "controllerName": "portcullis.dev/gateway-controller", "parametersRef": parameters });

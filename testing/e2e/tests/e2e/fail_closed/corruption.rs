@@ -138,6 +138,7 @@ impl fmt::Display for Corruption {
     }
 }
 
+/// The JSON pointers of everything below `value`, which is at the pointer `at`.
 fn pointers(value: &Value, at: &str) -> Vec<String> {
     let children: Vec<(String, &Value)> = match value {
         Value::Object(fields) => {

@@ -1,4 +1,7 @@
 //! A sample of the corruptions, through running engines and real reloads.
+//!
+//! A corruption is one mistake in the object that protects a request. That "covered" request must still not reach the
+//! backend.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};

@@ -1,4 +1,7 @@
 //! Follows a request through the model that a text resolves to.
+//!
+//! This is the oracle of the fail-closed tests: it decides without a running proxy whether a request is served
+//! unprotected.
 
 use std::net::Ipv4Addr;
 use std::path::Path;

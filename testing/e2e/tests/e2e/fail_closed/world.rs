@@ -220,11 +220,13 @@ impl Scenario {
         }
     }
 
+    /// Adds the protection as a field of an existing document, and records where it is.
     fn set(&mut self, document: usize, parent: &str, field: &str, value: Value, references: &[usize]) {
         self.documents[document].pointer_mut(parent).unwrap()[field] = value;
         (self.protection, self.references) = ((document, format!("{parent}/{field}")), references.to_vec());
     }
 
+    /// Adds the protection as a document of its own, and records where it is.
     fn add_policy(&mut self, group: &str, kind: &str, spec: &Value, references: &[usize]) {
         let policy = self.add(group, kind, "guard", json!({"spec": spec}));
         (self.protection, self.references) = ((policy, String::new()), references.to_vec());

@@ -11,6 +11,7 @@ pub(crate) struct Message(Vec<u8>);
 impl Message {
     /// The message of a gRPC call; empty while it is incomplete.
     pub(crate) fn of(call: &CollectedRequest) -> Message {
+        // A gRPC message follows a compression flag and a four-byte length.
         let whole = call.body.split_first_chunk::<5>();
         let whole =
             whole.filter(|([_, length @ ..], rest)| u32::from_be_bytes(*length) as usize == rest.len());
@@ -23,6 +24,7 @@ impl Message {
         let (mut rest, mut found) = (&self.0[..], Vec::new());
         while !rest.is_empty() {
             let key = varint(&mut rest);
+            // The wire type: varint, 64 bits, 32 bits, or else length-delimited.
             let value = match key & 7 {
                 0 => varint(&mut rest).to_le_bytes().to_vec(),
                 1 => rest.split_off(..8).unwrap().to_vec(),

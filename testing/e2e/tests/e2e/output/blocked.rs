@@ -117,6 +117,7 @@ fn an_access_log_that_is_not_read_queues_no_more_than_its_limit() {
     });
     let agent = format!("User-Agent: {}\r\n", "x".repeat(60_000));
     (0..400).for_each(|_| assert_eq!(get(port, "/", &agent).status, 200));
+    // The queue holds 16 MiB, and each line has a 60,000-byte User-Agent.
     let most_queued = (16 << 20) / 60_000;
     wait_for("the losses", || (process.metric(ACCESS_LOG_LOST) >= 400 - most_queued).then_some(()));
     process.wait_for_log("access log lines were lost path=/dev/stdout lost=1 cause=\"the queue is full\"");

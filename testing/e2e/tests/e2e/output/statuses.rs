@@ -1,4 +1,7 @@
 //! A status is never too large for an API server.
+//!
+//! A condition message has at most 32,768 bytes, and all messages of one status share 131,072. Condition 0 is Accepted,
+//! and condition 1 is ResolvedRefs.
 
 use std::fs;
 

@@ -1,4 +1,6 @@
 //! What backends and mirrors receive.
+//!
+//! Each case runs on both engines. The backend responds with the request that it received.
 
 use std::io::{BufReader, Write};
 use std::sync::{Arc, mpsc};

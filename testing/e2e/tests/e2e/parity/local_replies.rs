@@ -1,4 +1,7 @@
 //! Responses that the proxy generates: errors, timeouts and redirects.
+//!
+//! Each case runs on both engines. The path selects what the backend does (`/close`, `/hang`, `/stall`, `/status/N`):
+//! see `backend.rs`.
 
 use std::io::{BufReader, ErrorKind, Write};
 use std::sync::Mutex;

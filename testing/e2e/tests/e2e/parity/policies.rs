@@ -123,7 +123,7 @@ fn response(status: u16, headers: &str, body: &str) -> String {
     format!("HTTP/1.1 {status} X\r\n{headers}content-length: {}\r\n\r\n{body}", body.len())
 }
 
-/// The settings of round robin with an HTTP health check that one failure fails.
+/// Round robin, with an HTTP health check that marks an endpoint unhealthy after one failure.
 fn health_check(interval: &str, healthy_threshold: u32) -> String {
     format!(
         "loadBalancer: {{type: RoundRobin}}, healthCheck: {{panicThreshold: 0, active: {{type: HTTP, \

@@ -1,4 +1,7 @@
 //! Protocol upgrades (RFC 9110 §7.8).
+//!
+//! Each case runs on both engines. The backend accepts an upgrade under `/tunnel`, and otherwise responds with the
+//! request that it received.
 
 use std::io::{BufReader, Read, Write};
 use std::net::{Ipv4Addr, TcpStream};

@@ -1,4 +1,7 @@
 //! Interim responses, responses that come before the end of the request, and half-closed clients.
+//!
+//! Each case runs on both engines. The path selects what the backend does (`/reject`, `/hints`, `/late`): see
+//! `backend.rs`.
 
 use std::io::Write;
 use std::net::Shutdown;

@@ -1,5 +1,7 @@
 //! What only Envoy has: TLS 1.0 and 1.1, and suites with CBC or RSA key exchange. Each is negotiated when it is named,
 //! and never by default.
+//!
+//! A `Case` is a listener's `tls.options`, with the `openssl s_client` arguments that it must accept or reject.
 
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -45,6 +47,7 @@ fn listeners_negotiate_each_suite_that_is_named() {
 #[test]
 fn listeners_negotiate_exactly_the_versions_in_their_range() {
     let with_cbc = || Case::default().with("ciphers", "ECDHE-ECDSA-AES128-SHA");
+    // The ranges are indexes into `VERSIONS`. By default only TLS 1.2 is accepted among them.
     let mut ranges = vec![(with_cbc(), 2..=2)];
     for (min, (min_name, ..)) in VERSIONS.into_iter().enumerate() {
         for (max, (max_name, ..)) in VERSIONS.into_iter().enumerate().skip(min) {

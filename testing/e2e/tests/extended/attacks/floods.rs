@@ -111,6 +111,7 @@ fn header_bomb() {
                 block.extend([0x40, 1, b'x', 0x7f, 0xa1, 0x1e]);
                 block.extend([b'v'; 4000]);
             }
+            // 62 is the first index of the dynamic table.
             block.extend([0x80 | 62; 1000]);
             frame(HEADERS, END_STREAM | END_HEADERS, stream(number), &block)
         })

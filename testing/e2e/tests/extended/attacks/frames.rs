@@ -23,6 +23,7 @@ pub(crate) fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8>
 /// The fields of a request, in HPACK: `:method`, `:scheme: http`, `:path`, `:authority: a`.
 pub(crate) fn request(method: &str, path: &str) -> Vec<u8> {
     let mut block = literal(2, method);
+    // `:scheme: http` is entry 6 of the static table.
     block.push(0x86);
     block.extend(literal(4, path));
     block.extend(literal(1, "a"));

@@ -47,6 +47,7 @@ fn readers() {
 #[test]
 fn windows() {
     fn with_stream_window(window: u32, connection: &[u8]) -> Client {
+        // Setting 4 is SETTINGS_INITIAL_WINDOW_SIZE.
         let settings = frame(SETTINGS, 0, 0, &[&[0, 4], &window.to_be_bytes()[..]].concat());
         let get =
             |number: u32| frame(HEADERS, END_STREAM | END_HEADERS, 2 * number + 1, &request("GET", "/long"));

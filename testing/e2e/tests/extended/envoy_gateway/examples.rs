@@ -1,6 +1,8 @@
 //! The expected result for each example of Envoy Gateway v1.9.1.
 //!
 //! Requests are written as [`Probe`] variants, such as `Http(port, host, path, expected Service)`.
+//!
+//! Codes such as `PC0352` are diagnostics of `portcullis check`.
 
 use crate::envoy_gateway::asked::Probe::{self, Backend, Grpc, Http, Status, Tcp, Tls, Udp};
 

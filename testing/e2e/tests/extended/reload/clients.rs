@@ -1,4 +1,7 @@
 //! Connections that send requests and verify the responses for the whole test.
+//!
+//! A response shows the version of its route in `x-route`, and its endpoint in the body. Both must have been current at
+//! some time between the request and the response.
 
 use std::io;
 use std::net::SocketAddr;

@@ -25,6 +25,7 @@ fn a_routes_policy_replaces_the_gateways_unless_it_has_a_merge_type() {
         backend_policy("HTTPRoute", "json", &format!("mergeType: JSONMerge, {}", not_found_page("route"))),
     ];
     let Some(engines) = Engines::with_policies(&manifests.concat()) else { return };
+    // For each route: the rate limit in effect, and whose 404 page is served.
     let expected = [(Some("5"), "gateway"), (None, "route"), (Some("7"), "gateway"), (Some("5"), "route")];
     for engine in ENGINES {
         for (route, expected) in routes.into_iter().zip(expected) {

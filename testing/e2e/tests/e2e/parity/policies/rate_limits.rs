@@ -1,4 +1,4 @@
-//! Local rate limits.
+//! BackendTrafficPolicy's local rate limits, on both engines.
 
 use super::backend_policy;
 use crate::parity::{ENGINES, Engines};

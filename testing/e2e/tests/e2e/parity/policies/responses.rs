@@ -1,4 +1,4 @@
-//! Compression and error pages.
+//! BackendTrafficPolicy's compression and error pages (`responseOverride`), on both engines.
 
 use std::io::{BufRead, BufReader, Read, Write};
 

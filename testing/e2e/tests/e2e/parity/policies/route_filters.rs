@@ -1,4 +1,6 @@
 //! HTTPRouteFilters: direct responses, regex rewrites and credential injection.
+//!
+//! Each case runs on both engines. The backend responds with the request that it received.
 
 use std::fs;
 
