@@ -93,5 +93,5 @@ fn text(validator: &mut Validator<'_>, path: &FieldPath, text: &str) -> Option<R
         );
         return Some(ResponseBody::Binary(text.as_bytes().to_vec()));
     }
-    validator.format_string(path, text).map(ResponseBody::Text)
+    validator.message_format(path, text).map(ResponseBody::Text)
 }

@@ -12,6 +12,7 @@ use portcullis_api::{FieldPath, Severity};
 use portcullis_model::{FormatString, HeaderName, HeaderValue, Pattern, StringMatch};
 
 use crate::causes::{Cause, POLICY_DEPRECATED_FIELD, POLICY_FIELD_IGNORED, POLICY_INVALID};
+use crate::engine::Source;
 use crate::envoy_proxy::envoy_only_operators;
 use crate::finding::Finding;
 use crate::view::View;
@@ -129,7 +130,19 @@ impl<'a> Validator<'a> {
         }
         let (path, value) = (path.field("value"), value.trim_ascii());
         self.header_value(&path, value)?;
-        Some((name, self.format_string(&path, value)?))
+        Some((name, self.message_format(&path, value)?))
+    }
+
+    /// Text with command operators for a header or a body. In a cluster it may not read Envoy's environment, which can
+    /// hold secrets that are not the author's. `COALESCE` can wrap any other operator.
+    pub(crate) fn message_format(&mut self, path: &FieldPath, text: &str) -> Option<FormatString> {
+        let format = self.format_string(path, text)?;
+        let operators = envoy_only_operators(&format);
+        let reads_environment = operators.contains("ENVIRONMENT") || operators.contains("COALESCE");
+        if reads_environment && self.view.engine().is_envoy() && self.view.engine().source != Source::Files {
+            return self.invalid(path, "in a cluster, headers and bodies may not use %ENVIRONMENT% or %COALESCE%");
+        }
+        Some(format)
     }
 
     /// Text with command operators. Those that the engine lacks are reported.
