@@ -50,7 +50,8 @@ async fn tcp(mut stream: UpstreamStream, send: &[u8], expected: &[u8]) -> Result
     stream.write_all(send).await?;
     stream.flush().await?;
     let mut received = Vec::new();
-    while !contains(&received, expected) {
+    let mut searched = 0;
+    while !contains(&received, expected, &mut searched) {
         if !read_more(&mut stream, &mut received).await? {
             return Err(ProbeError::Payload);
         }
@@ -80,7 +81,8 @@ async fn http1(mut stream: UpstreamStream, probe: &HttpProbe, host: &str) -> Res
     check_status(probe, head.status())?;
     let (mut decoder, mut body) = (BodyDecoder::for_responses(ChunkLimits::default()), Vec::new());
     decoder.start(head.framing());
-    while !contains(&body, &probe.expected_body) {
+    let mut searched = 0;
+    while !contains(&body, &probe.expected_body, &mut searched) {
         let (used, piece) = decoder.decode(&input).map_err(|_| ProbeError::Malformed)?;
         let needs_input = matches!(piece, Piece::More);
         match piece {
@@ -122,7 +124,8 @@ async fn http2(
     client::send_http2(stream, request, async |mut response| {
         check_status(probe, response.status().as_u16())?;
         let mut body = Vec::new();
-        while !contains(&body, &probe.expected_body) {
+        let mut searched = 0;
+        while !contains(&body, &probe.expected_body, &mut searched) {
             if body.len() >= MAX_RESPONSE_BYTES || !client::read_data(response.body_mut(), &mut body).await? {
                 return Err(ProbeError::Payload);
             }
@@ -164,6 +167,10 @@ async fn read_more(stream: &mut UpstreamStream, into: &mut Vec<u8>) -> Result<bo
     Ok(into.len() < MAX_RESPONSE_BYTES && stream.read_buf(into).await? > 0)
 }
 
-fn contains(received: &[u8], expected: &[u8]) -> bool {
-    expected.is_empty() || received.windows(expected.len()).any(|window| window == expected)
+/// Searches only what has arrived since the last call, when there were `searched` bytes. Otherwise a response in tiny
+/// pieces would take quadratic time on the thread that all checks share.
+fn contains(received: &[u8], expected: &[u8], searched: &mut usize) -> bool {
+    let start = std::mem::replace(searched, received.len()).saturating_sub(expected.len());
+    let recent = received.get(start..).unwrap_or_default();
+    expected.is_empty() || recent.windows(expected.len()).any(|window| window == expected)
 }
