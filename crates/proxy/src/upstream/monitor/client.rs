@@ -96,7 +96,9 @@ pub(super) async fn send_http2<T>(
     request: Request<Bytes>,
     read: impl AsyncFnOnce(Response<RecvStream>) -> Result<T, ProbeError>,
 ) -> Result<T, ProbeError> {
-    let (mut sender, connection) = h2::client::handshake(stream).await?;
+    let mut builder = h2::client::Builder::new();
+    builder.enable_push(false).max_header_list_size(u32::try_from(MAX_RESPONSE_BYTES).unwrap_or(u32::MAX));
+    let (mut sender, connection) = builder.handshake::<_, Bytes>(stream).await?;
     let (head, body) = request.into_parts();
     let (response, mut stream) = sender.send_request(Request::from_parts(head, ()), body.is_empty())?;
     if !body.is_empty() {
