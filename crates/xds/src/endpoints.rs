@@ -111,7 +111,7 @@ pub(crate) fn assignment(cluster: &Cluster, all: &Endpoints, locality: &Locality
     }
 }
 
-/// A closed UDP port, which `is_checked` clusters must not probe.
+/// An endpoint at a closed UDP port, for traffic to drop. If its cluster `is_checked`, it is exempt from health checks.
 pub(crate) fn closed_port(is_checked: bool) -> LbEndpoint {
     let closed_address = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
     let unchecked = HealthCheckConfig { disable_active_health_check: true, ..HealthCheckConfig::default() };

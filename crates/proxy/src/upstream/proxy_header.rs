@@ -7,8 +7,10 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use portcullis_model::ProxyProtocolVersion;
 
 const V2_SIGNATURE: &[u8] = b"\r\n\r\n\0\r\nQUIT\n";
+// The byte with the version and the command.
 const V2_LOCAL: u8 = 0x20;
 const V2_PROXY: u8 = 0x21;
+// The byte with the address family and the transport. The length of the addresses follows, in two bytes.
 const V2_TCP4: u8 = 0x11;
 const V2_TCP6: u8 = 0x21;
 

@@ -31,12 +31,15 @@ use crate::support::client::TestResponse;
 use crate::support::model::tcp_route;
 use crate::support::{Backend, Client, Gateway, Rules, TEST_TIMEOUT, TestProxy, eventually};
 
+/// The names of the backends, which they send as their response bodies.
 const NAMES: [&str; 3] = ["a", "b", "c"];
 
+/// An HTTP listener that forwards everything to the backend `web` at these addresses.
 fn http(addresses: &[SocketAddr]) -> Gateway {
     Gateway::new().http("", Rules::new().to("/", "web")).backend("web", addresses)
 }
 
+/// The same with a TCP listener.
 fn tcp(addresses: &[SocketAddr]) -> Gateway {
     Gateway::new()
         .l4_listener("", ListenerProtocol::Tcp(vec![tcp_route(&[("web", 1)])]))
@@ -99,7 +102,7 @@ fn with_status(name: &'static str, status: u16) -> (Backend, Arc<AtomicU16>) {
     (backend, status)
 }
 
-/// How many of so many requests on one connection each of [`NAMES`] responds to.
+/// Sends requests on one connection, and counts the responses from each of [`NAMES`].
 fn shares(running: &TestProxy, requests: usize) -> [usize; 3] {
     let mut client = running.client();
     let names: Vec<String> = (0..requests).map(|_| client.get("a", "/").body).collect();

@@ -140,7 +140,8 @@ impl<'a> Validator<'a> {
         let operators = envoy_only_operators(&format);
         let reads_environment = operators.contains("ENVIRONMENT") || operators.contains("COALESCE");
         if reads_environment && self.view.engine().is_envoy() && self.view.engine().source != Source::Files {
-            return self.invalid(path, "in a cluster, headers and bodies may not use %ENVIRONMENT% or %COALESCE%");
+            return self
+                .invalid(path, "in a cluster, headers and bodies may not use %ENVIRONMENT% or %COALESCE%");
         }
         Some(format)
     }

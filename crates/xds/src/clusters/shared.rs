@@ -27,6 +27,7 @@ pub(crate) fn resource(
     // A route's policy is the same for all its backends.
     let first = backends.iter().find_map(|backend| model.clusters.get(backend.cluster()?));
     let policy = first.map_or_else(TrafficPolicy::shared_default, |first| Arc::clone(&first.policy));
+    // Envoy needs distinct localities, so each backend's index serves as its zone.
     let localities = backends.iter().enumerate().map(|(index, backend)| {
         let groups = endpoints_of(backend).map(|all| EndpointLayout::of(&policy).groups(all, locality));
         let mut lb_endpoints: Vec<_> = groups.into_iter().flatten().flat_map(weighted_members).collect();

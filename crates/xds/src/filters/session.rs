@@ -56,6 +56,7 @@ fn session_of(backend: &WeightedBackend) -> Option<&SessionPersistence> {
         .find_map(|filter| if let Filter::Session(session) = filter { Some(session) } else { None })
 }
 
+/// The filter for all backends of a rule. It is disabled until the selected backend configures it.
 fn backends_filter(context: &RuleContext<'_>) -> EnvoyFilter {
     session_filter("backends", Override::Disabled(true), context)
 }

@@ -12,6 +12,7 @@ pub(super) fn before(terminal: Filter, listener: &Listener) -> Vec<Filter> {
     let options = &listener.client.connection;
     let limit = options.max_connections.map(|value| ConnectionLimit {
         stat_prefix: format!("port_{}", listener.port),
+        // Envoy rejects zero.
         max_connections: Some(UInt64Value { value: value.max(1) }),
         delay: options.close_delay.map(duration),
         runtime_enabled: None,

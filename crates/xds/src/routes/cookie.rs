@@ -15,6 +15,7 @@ pub(super) fn expression(cookie: &CookieMatcher) -> Option<String> {
         _ => return None,
     };
     let (earlier_name, name) = (other_names(&cookie.name), escaped(cookie.name.as_bytes()));
+    // RE2 has no lookahead, so the earlier cookies are spelled out: those without `=`, and those with another name.
     Some(format!(r#"(?:(?:[^=;]*| *{earlier_name}=[^;]*);)* *{name}=(?:{value}|"{value}")(?:;.*)?"#))
 }
 

@@ -80,6 +80,7 @@ fn cluster(
     context.backend_cluster(key, rule, ClusterExtension { credentials, members })
 }
 
+/// The members of the cluster that combines a primary with its fallbacks.
 fn members(
     rule: &Rule,
     primary: &ClusterKey,

@@ -84,6 +84,7 @@ fn matches_root(path: &PathMatch) -> bool {
     }
 }
 
+/// Makes a route match CONNECT requests in place of its path.
 fn for_connect(mut route: Route, context: &RuleContext<'_>) -> Route {
     if let Some(matched) = &mut route.r#match {
         matched.path_specifier = Some(PathSpecifier::ConnectMatcher(ConnectMatcher {}));

@@ -89,6 +89,7 @@ async fn get(port: u16, client: &Arc<ClientConfig>) -> RawResponse {
     exchange(&mut connect(port, client, HOST).await, &request("/", &format!("{XFCC}: own\r\n"))).await
 }
 
+/// Whether the client is rejected or, if it is served, whether the backend is told its certificate.
 async fn outcome(port: u16, client: &Arc<ClientConfig>) -> &'static str {
     let response = get(port, client).await;
     match (response.status(), response.forwarded(XFCC)) {
@@ -103,6 +104,7 @@ fn requiring(kind: SanKind, value: StringMatch) -> CertificateChecks {
     CertificateChecks { subject_alt_names: vec![SanMatch { kind, value }], ..CertificateChecks::default() }
 }
 
+/// Accepts only certificates with this DNS name.
 fn only(name: &str) -> CertificateChecks {
     requiring(SanKind::Dns, StringMatch::Exact(name.into()))
 }

@@ -22,6 +22,7 @@ use crate::models::{add_cluster, backend, bind, key, route};
 /// Longer than any response takes.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
+/// A running Envoy, with the model and the listener that `serve` sends to it.
 pub(crate) struct Gateway {
     pub(crate) fixture: Fixture,
     pub(crate) model: Model,

@@ -39,6 +39,7 @@ impl WeightCache {
             true => weight * health.slow_start_factor(now),
             false => 0.0,
         });
+        // Successive turns land evenly over the weights, so no schedule has to be stored.
         pick_weighted(weights, fraction((turn as u64).wrapping_mul(GOLDEN)))
     }
 }

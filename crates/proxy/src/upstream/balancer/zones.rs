@@ -10,7 +10,7 @@ use super::{EndpointGroup, PickContext, pick_weighted};
 use crate::upstream::cluster::{Target, capacity};
 use crate::upstream::hash::mix;
 
-/// A cluster's endpoints by zone. Those without a zone form one more.
+/// A cluster's endpoints by zone. Those without a zone count as one further zone.
 #[derive(Debug)]
 pub(super) struct Zones(Vec<Zone>);
 

@@ -18,7 +18,7 @@ const MIN_REQUEST_VOLUME: u32 = 50;
 pub(super) struct OutlierCounters {
     consecutive_5xx: AtomicU32,
     consecutive_gateway_errors: AtomicU32,
-    /// The number of the interval that the next two count.
+    /// The number of the interval that `requests` and `failures` count.
     interval: AtomicU64,
     requests: AtomicU32,
     failures: AtomicU32,
@@ -81,7 +81,7 @@ fn ends_series(count: &AtomicU32, is_failure: bool, threshold: u32) -> bool {
     is_reached
 }
 
-/// The most endpoints of so many that may be ejected at once.
+/// How many of a backend's `endpoints` may be ejected at once.
 pub(super) fn max_ejected(config: &OutlierDetection, endpoints: usize) -> usize {
     (endpoints * usize::from(config.max_ejection_percent) / 100).max(usize::from(config.always_eject_one))
 }

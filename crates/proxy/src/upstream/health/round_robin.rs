@@ -47,7 +47,7 @@ impl<H: Deref<Target: AsRef<Health>>> RoundRobin<'_, H> {
         !health.is_unhealthy() && position < health.state(now).share(now, health.slow_start())
     }
 
-    /// Whether it is ejected or fails its health check. The other methods treat the two alike.
+    /// Whether it is ejected or fails its health check. In this file, "ejected" covers both.
     pub(in crate::upstream) fn is_unavailable(&self, index: usize, now: u64) -> bool {
         self.endpoints.get(index).is_some_and(|one| !(**one).as_ref().is_available(now))
     }

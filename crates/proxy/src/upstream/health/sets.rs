@@ -13,7 +13,7 @@ use crate::limits::Limits;
 
 type Map<K, V> = HashMap<K, V, foldhash::fast::RandomState>;
 
-/// A backend, and the variant of its clusters.
+/// A backend, and the variant of its clusters: a backend has one for each traffic policy that applies to it.
 type SetKey = (EndpointsKey, Option<Arc<str>>);
 
 /// The endpoint sets of all backends. The request path never takes its lock.

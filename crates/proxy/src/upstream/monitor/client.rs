@@ -81,7 +81,7 @@ pub(super) fn grpc_call(
     path: &str,
     message: &impl prost::Message,
 ) -> Result<Request<Bytes>, ProbeError> {
-    let address = if target.label.contains('/') { "localhost" } else { &target.label }; // a Unix socket has none
+    let address = if target.label.contains('/') { "localhost" } else { &target.label }; // a Unix socket's path
     let authority = authority.or(target.hostname.as_ref().map(Hostname::as_str)).unwrap_or(address);
     let head = request(target, "POST", authority, path);
     Ok(head

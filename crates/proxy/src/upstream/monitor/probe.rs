@@ -26,6 +26,7 @@ struct HealthCheckResponse {
     status: i32,
 }
 
+/// The `status` of a healthy service.
 const SERVING: i32 = 1;
 
 /// Succeeds if the endpoint is healthy.

@@ -49,7 +49,7 @@ impl RetryWindow {
         self.recent().requests.add(now, budget.interval);
     }
 
-    /// Counts a retry if the budget allows it. Its share is that of all attempts, itself included.
+    /// Counts a retry if retries then stay within their percentage of all attempts, or are below the minimum rate.
     pub(super) fn try_retry(&self, budget: &RetryBudget, now: u64) -> bool {
         let mut recent = self.recent();
         let retries = recent.retries.get(now, budget.interval) + 1;

@@ -1,7 +1,7 @@
 //! How the pools keep to a circuit breaker's limits on connections.
 //!
-//! Connections are counted over all workers, but each belongs to one. So while a request waits at the limit, no worker
-//! keeps an idle connection of that cluster.
+//! Connections are counted over all workers, but only the worker that opened one can use it. So while a request waits
+//! at the limit, every worker closes its idle connections of that cluster to make room.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -18,7 +18,7 @@ use crate::upstream::proxy_header::ClientAddresses;
 /// Names that mean this machine, whether or not they resolve here.
 const LOOPBACK_NAMES: [&str; 4] = ["localhost", "localhost.localdomain", "ip6-localhost", "ip6-loopback"];
 
-/// What tells such pools apart.
+/// The key of a pool: the selected endpoint's ID, a dynamic resolver's host, and the client that a PROXY header names.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(super) struct PoolKey {
     target: u64,

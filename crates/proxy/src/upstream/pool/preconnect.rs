@@ -9,7 +9,7 @@ use crate::upstream::connection::UpstreamStream;
 use crate::upstream::picker::EndpointPicker;
 use crate::upstream::policy::ConnectionPermit;
 
-/// The most connections that one request opens ahead, for each of the two settings. The same as Envoy's.
+/// The most connections that one request opens ahead to its own endpoint, and again to others. The same as Envoy's.
 const MAX_PER_REQUEST: usize = 3;
 
 /// A connection that is being opened ahead of demand.
@@ -30,6 +30,7 @@ impl Pools {
         if request.traffic().connection.proxy_protocol.is_some() && endpoint.client.is_none() {
             return Vec::new(); // the header needs a client
         }
+        // At 150 %, two active requests call for one spare connection.
         let spares = |active: usize, percent: Option<u32>| {
             (active * percent.unwrap_or(0) as usize).div_ceil(100).saturating_sub(active)
         };

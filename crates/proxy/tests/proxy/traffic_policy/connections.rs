@@ -11,7 +11,7 @@ pub(super) fn connecting(connection: UpstreamConnectionOptions) -> TrafficPolicy
     TrafficPolicy { connection, ..TrafficPolicy::default() }
 }
 
-/// Responds with the number of the connection.
+/// Responds with the number of the connection, from 0. So the bodies "0011" mean two requests on each of two.
 fn numbering() -> Backend {
     Backend::scripted(|connection| {
         while connection.request().is_some() {

@@ -24,6 +24,7 @@ fn each_host_is_connected_to_and_pooled_within_the_limit() {
     let hosts = [format!("LocalHost:{}", a.address.port()), b.address.to_string()];
     let mut client = running.client();
     assert_eq!([0, 1, 0, 1].map(|index| client.get(&hosts[index], "/").body).concat(), "abab");
+    // Only the first host got a pool, so the second needed a connection for each request.
     assert_eq!((a.connections(), b.connections()), (1, 2));
 }
 

@@ -75,6 +75,7 @@ fn the_window_sizes_are_announced() {
     assert_eq!(running.send(REQUEST).status, 200);
     let initial_window_size = [&[0, 4][..], &70_000u32.to_be_bytes()].concat();
     assert!(next_frame(&frames, SETTINGS).chunks(6).any(|setting| setting == initial_window_size));
+    // A connection starts with a window of 65,535 bytes.
     assert_eq!(next_frame(&frames, WINDOW_UPDATE), 100_000u32.to_be_bytes());
 }
 

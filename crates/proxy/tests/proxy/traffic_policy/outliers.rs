@@ -76,6 +76,7 @@ fn local_failures_count_as_503_unless_they_have_their_own_threshold() {
 
 #[test]
 fn the_failure_percentage_of_an_interval_ejects_an_endpoint() {
+    // Half of the requests to `b` fail, and it takes 50 to be judged. The first one of the next interval ejects it.
     for (percentage, requests, expected) in [(50, 50, 1), (51, 50, 5), (50, 48, 5)] {
         let (a, (b, status)) = (Backend::named("a"), with_status("b", 500));
         let detection = OutlierDetection { failure_percentage: Some(percentage), ..DETECTION };

@@ -88,6 +88,7 @@ fn the_retry_budget_counts_over_all_workers_and_over_reloads() {
         running.apply(&model(&gateway, &policy));
         running.client().get("a", "/").status
     };
+    // The minimum rate allows the first retry. The sixth request has the second: 2 of 8 attempts are 25 %.
     assert_eq!([(); 7].map(|()| next_status()), [500, 503, 503, 503, 503, 500, 503]);
     clock.advance(min_interval);
     assert_eq!([(); 2].map(|()| next_status()), [500, 503]);

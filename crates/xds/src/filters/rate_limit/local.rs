@@ -49,6 +49,7 @@ impl Translate for &LocalRateLimit {
     }
 }
 
+/// The filter's own configuration, which limits nothing. The buckets are in a per-route configuration.
 fn idle() -> RateLimitFilter {
     RateLimitFilter { stat_prefix: STAT_PREFIX.to_owned(), ..RateLimitFilter::default() }
 }
@@ -63,6 +64,7 @@ struct Buckets<'r> {
 
 impl Buckets<'_> {
     fn config(&self) -> RateLimitFilter {
+        // The rule without a selector is the default bucket, for the requests that no other rule selects.
         let default_rule = self.rules.iter().find(|rule| rule.selector.is_empty());
         let selective = self.rules.iter().enumerate().filter(|(_, rule)| !rule.selector.is_empty());
         let (rate_limits, descriptors) = selective.map(|(index, rule)| self.descriptor(index, rule)).unzip();

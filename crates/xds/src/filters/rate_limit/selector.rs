@@ -57,7 +57,7 @@ pub(super) fn action(entry: &DescriptorEntry<'_>) -> Action {
     Action { action_specifier: Some(specifier) }
 }
 
-/// The entry that an action yields if its condition holds.
+/// The descriptor entry that an action yields if its condition holds. Each method builds the action for one condition.
 struct Yielded {
     key: String,
     value: String,
