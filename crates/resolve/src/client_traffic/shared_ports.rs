@@ -3,7 +3,8 @@
 //! Socket settings, such as the PROXY protocol, govern the whole port. All other settings of a plaintext HTTP listener
 //! govern the port's plaintext connections. Engines take both from the first listener. Where listeners disagree:
 //!
-//! - a ListenerSet's policy is invalid, since it must not change the listeners of its Gateway or of other sets;
+//! - a ListenerSet's policy is invalid, since it must not change the listeners of its Gateway or of other sets,
+//!   unless it agrees with a first listener that is a Gateway's own;
 //! - a Gateway's policy is invalid if it disagrees on plaintext settings with the first listener or with one of the
 //!   Gateway's own, and otherwise gets a warning for socket settings that lose.
 
@@ -124,6 +125,7 @@ fn socket_findings<'m>(members: &[&'m PortMember]) -> Vec<(&'m PortMember, Findi
     let finding = |member: &&'m PortMember| {
         let (cause, consequence) = match member.policy_target? {
             _ if member.socket == SocketOptions::default() => return None,
+            _ if member.socket == first.socket && first.owner.kind == Kind::Gateway => return None,
             Kind::ListenerSet => (&POLICY_INVALID, "which the ListenerSet shares with other listeners"),
             _ if member.socket == first.socket => return None,
             _ => (&POLICY_FIELD_IGNORED, "so those of its first listener are used"),
@@ -145,9 +147,12 @@ fn plaintext_findings<'m>(members: &[&'m PortMember]) -> Vec<(&'m PortMember, Fi
     if differing.is_empty() {
         return Vec::new();
     }
+    // Whether the first listener's settings stay in effect, so that a ListenerSet that has the same changes nothing.
+    let first_prevails =
+        first.owner.kind == Kind::Gateway && differing.iter().all(|other| other.owner != first.owner);
     let is_invalid = |member: &&PortMember| match member.policy_target {
         None => false,
-        Some(Kind::ListenerSet) => true,
+        Some(Kind::ListenerSet) => !first_prevails || member.plaintext != first.plaintext,
         Some(_) if member.plaintext == Some(ClientOptions::default()) => false,
         // A first listener with a ListenerSet's policy is invalid, and falls back to its Gateway's options.
         Some(_) if member.plaintext != first.plaintext => first.policy_target != Some(Kind::ListenerSet),
