@@ -69,6 +69,8 @@ pub(crate) const IGNORED_BY_NATIVE: &[IgnoredField] = &[
         "the native proxy has no dynamic metadata, so requests and unit apply",
     ),
     CLIENT_IDLE_PING,
+    IgnoredField::new(CLIENT_TRAFFIC, "http1.preserveHeaderCase", "the native proxy always keeps the case")
+        .except("true"),
     IgnoredField::new(
         CLIENT_TRAFFIC,
         "headers.enableEnvoyHeaders",
