@@ -47,7 +47,8 @@ pub use session::{SessionCarrier, SessionPersistence};
 
 use crate::{ClusterKey, Hostname};
 
-/// A filter of a rule or of a backend. A rule has at most one of each kind that comes from a policy.
+/// A filter of a rule or of a backend. A rule has at most one of each kind that comes from a policy, except that
+/// merged policies each add a global rate limit.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Filter {

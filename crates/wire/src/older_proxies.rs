@@ -2,7 +2,8 @@
 //!
 //! A proxy announces its filter kinds. Those of the first release announce none, and know no traffic policies: they
 //! ignore unknown fields, but cannot decode unknown enum values or cluster variants. They keep serving without the policies,
-//! as they did before the controller was upgraded. Whatever protects requests or changes their meaning responds 500 instead.
+//! as they did before the controller was upgraded, and so without rate limits. A rule that needs ExternalAuth, an
+//! HTTPRouteFilter or another filter that changes a request's meaning responds 500 instead.
 
 use std::sync::Arc;
 
@@ -19,7 +20,7 @@ pub(crate) fn knows_policies(supported: FilterKinds) -> bool {
     supported.contains(FilterKind::LocalRateLimit)
 }
 
-/// Whether a rule may be served without a filter of this kind: it neither protects requests nor changes their meaning.
+/// Whether a rule may be served without a filter of this kind: it neither authorizes nor modifies requests.
 fn is_optional(kind: FilterKind) -> bool {
     match kind {
         FilterKind::Compression

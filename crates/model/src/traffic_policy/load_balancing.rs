@@ -29,13 +29,13 @@ pub enum LoadBalancer {
     DynamicModule(Box<LoadBalancerModule>),
 }
 
-/// Consistent hashing with Maglev.
+/// Consistent hashing: Maglev in Envoy, rendezvous hashing in the native proxy.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ConsistentHash {
     /// What is hashed. Those that a request has are combined.
     pub keys: Vec<HashKey>,
-    /// The size of the lookup table, a prime.
+    /// The size of Maglev's lookup table, a prime.
     pub table_size: u32,
 }
 

@@ -1,4 +1,4 @@
-//! Fault injection, request buffering, bandwidth limits and compression.
+//! Converts a BackendTrafficPolicy's fault injection, request buffering, bandwidth limits and compression to filters.
 
 use portcullis_api::FieldPath;
 use portcullis_api::backend_traffic_policy::bandwidth_limit::{

@@ -1,4 +1,4 @@
-//! Local and global rate limits.
+//! Converts a BackendTrafficPolicy's `rateLimit` to local and global rate limit filters.
 
 mod selectors;
 

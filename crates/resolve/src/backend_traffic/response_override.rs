@@ -1,4 +1,4 @@
-//! Response overrides, such as error pages.
+//! Converts a BackendTrafficPolicy's `responseOverride`, which replaces responses, for example with error pages.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The retry policy, for rules that have none of their own.
+//! Converts a BackendTrafficPolicy's `retry`, which applies to rules that have none of their own.
 
 use std::time::Duration;
 

@@ -82,7 +82,7 @@ impl RouteVariants {
     }
 }
 
-/// What the policies of a route depend on, of one of its listeners.
+/// What applying policies to a route needs to know about one of its listeners.
 struct ListenerContext {
     policies: Arc<Vec<AttachedPolicy>>,
     gateway: ObjectKey,
@@ -201,7 +201,7 @@ impl PolicyApplier<'_> {
         }
     }
 
-    /// Only the first rule of such a route is served. The valid policies that the winner overrides fill its gaps.
+    /// Only the first rule of an L4 route is served. The valid policies that the winner overrides fill its gaps.
     fn l4_route(&mut self, route: &Arc<L4Route>, listener: &ListenerContext) -> Arc<L4Route> {
         let rule = self.view.object(self.key).and_then(|route| sections(route).into_iter().next().flatten());
         let Some(applied) = self.applied(rule.as_ref(), listener) else { return Arc::clone(route) };
@@ -241,7 +241,8 @@ impl PolicyApplier<'_> {
     }
 }
 
-/// As in Envoy Gateway, only forwarded requests are rate limited. An error response can only be overridden.
+/// Whether a policy's filter runs on a rule with this action. As in Envoy Gateway, only forwarded requests are rate
+/// limited. An error response can only be overridden.
 fn runs_before(filter: &Filter, action: &Action) -> bool {
     match action {
         Action::Forward(_) => true,

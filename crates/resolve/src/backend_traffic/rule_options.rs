@@ -1,4 +1,4 @@
-//! Stream timeouts, upgrades and telemetry.
+//! Converts a BackendTrafficPolicy's stream timeouts, upgrades and telemetry to the options of a rule.
 
 use std::sync::Arc;
 

@@ -25,7 +25,9 @@ pub(super) struct PolicyStack {
 /// The spec of a stack, and the policies that were merged to make it.
 pub(super) struct CombinedSpec<'s> {
     pub(super) spec: BackendTrafficPolicySpec,
+    /// The most specific policy.
     pub(super) own: (&'s ObjectKey, Arc<BackendTrafficPolicy>),
+    /// The policy that `own` is merged into.
     pub(super) parent: Option<(&'s ObjectKey, Arc<BackendTrafficPolicy>)>,
 }
 
@@ -69,6 +71,7 @@ impl PolicyStack {
     }
 }
 
+/// Takes each block of settings that `own` lacks from a wider policy. Blocks for HTTP only are left out.
 fn fill(own: &mut ClusterSettings, wider: ClusterSettings) {
     own.circuit_breaker = own.circuit_breaker.take().or(wider.circuit_breaker);
     own.connection = own.connection.take().or(wider.connection);

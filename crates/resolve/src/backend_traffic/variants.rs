@@ -1,4 +1,5 @@
-//! Cluster variants: a backend's cluster with the traffic policy of a [`PolicyStack`].
+//! Cluster variants: a backend's cluster with the traffic policy of a [`PolicyStack`]. The cluster without those
+//! settings is called the plain one.
 //!
 //! A variant's name spells out everything that its settings depend on, so equal keys mean equal clusters, and editing
 //! a policy keeps its keys. Rules share a variant unless a setting counts per rule or depends on the route.

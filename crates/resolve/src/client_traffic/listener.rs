@@ -30,7 +30,7 @@ pub(crate) struct ListenerClientPolicy {
     pub(crate) tls_options: Option<TlsOptions>,
     /// The validation of client certificates.
     pub(crate) clients: Option<Arc<ClientValidation>>,
-    /// Set if the policy is invalid, here or anywhere.
+    /// Set if the policy is invalid, in itself or for this listener.
     pub(crate) block: Option<PolicyBlock>,
     /// The findings that depend on this listener.
     pub(super) findings: Vec<Finding>,
@@ -65,6 +65,7 @@ pub(super) fn valid_options(view: &View<'_>, attached: Option<&AttachedPolicy>) 
     settings.map(|settings| settings.options.clone()).unwrap_or_default()
 }
 
+/// Query: the policy of the listener with this index in a Gateway or ListenerSet.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct ClientPolicyOf {
     owner: ObjectKey,

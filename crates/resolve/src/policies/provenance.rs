@@ -37,7 +37,7 @@ pub(crate) fn provenance(
             fields.iter().find(|(other, _)| *other == path).map(|(_, value)| (*policy, *value))
         });
         let (first, own_value) = setters.next()?;
-        // A list that differs from the winner's has entries of the policy that it was merged into.
+        // A list that differs from the winner's includes the parent policy's entries, so it does not override those.
         let replaced = setters.filter(|(policy, _)| own_value == value || !in_effect.contains(policy));
         Some(EffectiveField {
             overrides: replaced.map(|(policy, _)| origin(policy)).collect(),

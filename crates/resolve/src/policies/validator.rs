@@ -24,6 +24,7 @@ const MAX_REPETITION_BYTES: usize = 4 * 1024 * 1024;
 pub(crate) struct Validator<'a> {
     pub(crate) view: &'a View<'a>,
     findings: Vec<Finding>,
+    /// How much of `MAX_REPETITION_BYTES` is used.
     repetition_bytes: usize,
 }
 
