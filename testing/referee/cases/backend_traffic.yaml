@@ -113,6 +113,31 @@ cases:
   besides: ['']
   bad: {type: ReplacePrefixMatch}
   good: {type: ReplaceFullPath, replaceFullPath: /}
+# A value beyond these limits violates a CEL rule too.
+- limit: Minimum(0)
+  at: .admissionControl
+  cause: .maxRejectionPercent
+  besides: [""]
+  bad: {maxRejectionPercent: -1}
+  good: {maxRejectionPercent: 0}
+- limit: Maximum(100)
+  at: .admissionControl
+  cause: .maxRejectionPercent
+  besides: [""]
+  bad: {maxRejectionPercent: 101}
+  good: {maxRejectionPercent: 100}
+- limit: Minimum(1)
+  at: .admissionControl
+  cause: .minSuccessRate
+  besides: [""]
+  bad: {minSuccessRate: 0}
+  good: {minSuccessRate: 1}
+- limit: Maximum(100)
+  at: .admissionControl
+  cause: .minSuccessRate
+  besides: [""]
+  bad: {minSuccessRate: 101}
+  good: {minSuccessRate: 100}
 ---
 sites:
   BackendTrafficPolicy:

@@ -38,3 +38,40 @@ cases:
   cause: '[0].namespaces'
   bad: [{kind: Gateway, namespaces: {from: Selector}}]
   good: [{kind: Gateway, namespaces: {from: Selector, selector: {}}}]
+# A value beyond these limits violates a CEL rule too.
+- limit: Pattern
+  cause: .targetRef.group
+  besides: [""]
+  bad: {targetRef: {group: A, kind: Gateway, name: a}}
+  good: {targetRef: {group: gateway.networking.k8s.io, kind: Gateway, name: a}}
+- limit: Pattern
+  cause: .targetRef.kind
+  besides: [""]
+  bad: {targetRef: {group: gateway.networking.k8s.io, kind: a_, name: a}}
+  good: {targetRef: {group: gateway.networking.k8s.io, kind: Gateway, name: a}}
+- limit: MinLength(1)
+  cause: .targetRef.kind
+  besides: ["", ".targetRef.kind"]
+  bad: {targetRef: {group: gateway.networking.k8s.io, kind: "", name: a}}
+  good: {targetRef: {group: gateway.networking.k8s.io, kind: Gateway, name: a}}
+- limit: Pattern
+  cause: .targetRefs[0].group
+  besides: [""]
+  bad: {targetRefs: [{group: A, kind: Gateway, name: a}]}
+  good: {targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: a}]}
+- limit: Pattern
+  cause: .targetRefs[0].kind
+  besides: [""]
+  bad: {targetRefs: [{group: gateway.networking.k8s.io, kind: a_, name: a}]}
+  good: {targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: a}]}
+- limit: MinLength(1)
+  cause: .targetRefs[0].kind
+  besides: ["", ".targetRefs[0].kind"]
+  bad: {targetRefs: [{group: gateway.networking.k8s.io, kind: "", name: a}]}
+  good: {targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: a}]}
+- limit: Pattern
+  at: .targetSelectors
+  cause: "[0].group"
+  besides: ["[0]"]
+  bad: [{group: A, kind: Gateway}]
+  good: [{kind: Gateway}]

@@ -24,6 +24,19 @@ cases:
   at: .header
   bad: {remove: [a]}
   good: {remove: []}
+# A value beyond these limits violates a CEL rule too.
+- limit: Pattern
+  at: .body
+  cause: .valueRef.kind
+  besides: [""]
+  bad: {type: ValueRef, valueRef: {group: "", kind: a_, name: a}}
+  good: {type: ValueRef, valueRef: {group: "", kind: ConfigMap, name: a}}
+- limit: MinLength(1)
+  at: .body
+  cause: .valueRef.kind
+  besides: ["", .valueRef.kind]
+  bad: {type: ValueRef, valueRef: {group: "", kind: "", name: a}}
+  good: {type: ValueRef, valueRef: {group: "", kind: ConfigMap, name: a}}
 ---
 sites:
   HTTPRouteFilter:

@@ -4,6 +4,7 @@
 //! A site is the index of a constraint in its CRD version. A populated object is one of the examples in `objects/`,
 //! which together set every field.
 
+use portcullis_api::admission::MAX_DIAGNOSTICS_PER_RULE;
 use serde_json::{Map, Value, json};
 
 use crate::{
@@ -229,8 +230,13 @@ fn lists_of_length(value: &Value, length: u64) -> Vec<Value> {
     let length = usize::try_from(length).unwrap();
     let Some(first) = value.as_array().and_then(|list| list.first()) else { return Vec::new() };
     let vary: [&[&str]; 6] = [&[], &["name"], &["type"], &["port"], &["name", "port"], &["zone"]];
-    let mut candidates: Vec<Value> =
-        vary.iter().map(|fields| (0..length).map(|number| varied(first, fields, number)).collect()).collect();
+    // A varied `type` is invalid in every entry, and admission lists only so many errors.
+    let is_comparable = |fields: &&&[&str]| length <= MAX_DIAGNOSTICS_PER_RULE || !fields.contains(&"type");
+    let mut candidates: Vec<Value> = vary
+        .iter()
+        .filter(is_comparable)
+        .map(|fields| (0..length).map(|number| varied(first, fields, number)).collect())
+        .collect();
     let methods = ["GET", "HEAD", "POST", "PUT", "DELETE", "CONNECT", "OPTIONS", "TRACE", "PATCH", "*"];
     candidates.extend((length <= methods.len()).then(|| json!(methods[..length])));
     candidates

@@ -226,6 +226,8 @@ fn validate_address(value: &Value, ctx: &mut ValidationContext) {
     if let Some(value) = value.get("value").and_then(Value::as_str)
         && !is_ip_address(value)
     {
+        // To an API server this is a type error, after which it skips the CEL rules.
+        ctx.block_cel = true;
         ctx.within(Step::Field("value".into()), |ctx| {
             ctx.report(&PATTERN, format!("{value:?} is not an IP address"));
         });

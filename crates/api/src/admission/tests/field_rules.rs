@@ -319,6 +319,18 @@ fn envoy_proxies() -> Vec<Case> {
     ]
 }
 
+fn traffic_policies() -> Vec<Case> {
+    let target = |kind| json!([{"group": "gateway.networking.k8s.io", "kind": kind, "name": "a"}]);
+    vec![
+        (Kind::ClientTrafficPolicy, json!({"targetRefs": target("HTTPRoute")}), &["PC0290 spec"]),
+        (
+            Kind::BackendTrafficPolicy,
+            json!({"targetRefs": target("HTTPRoute"), "mergeType": "Replace"}),
+            &["PC0291 spec.mergeType"],
+        ),
+    ]
+}
+
 /// A removed field, a policy of another implementation and an Ingress.
 fn check_unsupported(codes: &mut BTreeSet<&'static str>) {
     let session = rule(&json!({"sessionPersistence": {"idleTimeout": "1m"}}));
@@ -344,6 +356,7 @@ fn each_field_rule_has_a_violating_case() {
     check(gateways(), &mut codes);
     check(backends(), &mut codes);
     check(envoy_proxies(), &mut codes);
+    check(traffic_policies(), &mut codes);
     check_unsupported(&mut codes);
     // These codes are covered by other test modules.
     codes.extend(["PC0224", "PC0247", "PC0254"]);

@@ -26,6 +26,7 @@ const TEXTS: &[&str] = &[
     "TCP",
     "x.test/y",
     "192.0.2.1",
+    "192.0.2.0/24",
     "::1",
     "Hostname",
     "IPAddress",
@@ -142,6 +143,12 @@ fn written(object: &Object) -> Option<Value> {
         Object::BackendTlsPolicy(object) => serde_json::to_value(&**object),
         Object::Backend(object) => serde_json::to_value(&**object),
         Object::EnvoyProxy(object) => serde_json::to_value(&**object),
+        Object::ClientTrafficPolicy(object) => serde_json::to_value(&**object),
+        Object::BackendTrafficPolicy(object) => serde_json::to_value(&**object),
+        Object::HttpRouteFilter(object) => serde_json::to_value(&**object),
+        Object::XBackend(object) => serde_json::to_value(&**object),
+        Object::XBackendTrafficPolicy(object) => serde_json::to_value(&**object),
+        Object::XTelemetryPolicy(object) => serde_json::to_value(&**object),
         _ => return None,
     }
     .ok()
