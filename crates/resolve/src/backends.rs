@@ -32,6 +32,7 @@ pub(crate) use endpoints::{EndpointsOf, address};
 pub(crate) use external::backend_outcome;
 pub(crate) use protocols::RouteProtocol;
 pub(crate) use routing::{Routing, rate_limit_cluster, with_routing};
+pub(crate) use services::cannot_check_l4_names;
 pub(crate) use slices::slice_outcome;
 pub(crate) use traffic_policy::traffic_policy_outcome;
 pub(crate) use xbackend::xbackend_outcome;

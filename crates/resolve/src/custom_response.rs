@@ -10,12 +10,7 @@ use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{CustomResponse, FormatString, HeaderMutations, ResponseBody};
 
 use crate::causes::POLICY_FIELD_IGNORED;
-use crate::engine::Source;
-use crate::envoy_proxy::envoy_only_operators;
 use crate::policies::Validator;
-
-/// The operators that can read Envoy's environment variables. `COALESCE` can contain any other operator.
-const ENVIRONMENT_OPERATORS: [&str; 2] = ["ENVIRONMENT", "COALESCE"];
 
 /// A ConfigMap that the response refers to is in `namespace`.
 pub(crate) fn custom_response(
@@ -32,7 +27,7 @@ pub(crate) fn custom_response(
         set: validator.each(&path.fields("header.set"), &headers.set, header),
         ..HeaderMutations::default()
     });
-    let response = CustomResponse {
+    CustomResponse {
         status: source
             .status_code
             .and_then(|status| validator.integer(&path.field("statusCode"), status, 200..=599)),
@@ -42,24 +37,6 @@ pub(crate) fn custom_response(
             .and_then(|value| validator.header_value(&path.field("contentType"), value)),
         headers: headers.unwrap_or_default(),
         body: source.body.as_ref().and_then(|source| body(validator, &path.field("body"), namespace, source)),
-    };
-    forbid_environment(validator, path, &response);
-    response
-}
-
-/// In a cluster, the owner of a route must not read the environment of a shared Envoy, which may hold secrets.
-fn forbid_environment(validator: &mut Validator<'_>, path: &FieldPath, response: &CustomResponse) {
-    if validator.view.engine().source == Source::Files || !validator.view.engine().is_envoy() {
-        return;
-    }
-    let body = match &response.body {
-        Some(ResponseBody::Text(format)) => Some(format),
-        Some(ResponseBody::Binary(_)) | None => None,
-    };
-    let headers = response.headers.add.iter().chain(&response.headers.set).map(|(_, value)| value);
-    let mut operators = headers.chain(body).flat_map(envoy_only_operators);
-    if let Some(name) = operators.find(|name| ENVIRONMENT_OPERATORS.contains(name)) {
-        validator.invalid::<()>(path, format_args!("in a cluster, a response may not use %{name}%"));
     }
 }
 

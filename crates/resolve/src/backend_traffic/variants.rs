@@ -7,12 +7,14 @@
 use std::fmt;
 use std::sync::Arc;
 
-use portcullis_api::{FieldPath, ObjectKey};
-use portcullis_model::{Cluster, ClusterKey, HealthCheckLog, LoadBalancer, Probe, TrafficPolicy};
+use portcullis_api::{FieldPath, Kind, ObjectKey};
+use portcullis_model::{
+    Cluster, ClusterKey, EndpointsKey, HealthCheckLog, LoadBalancer, Probe, TrafficPolicy,
+};
 
 use super::settings::{Settings, SettingsOf};
 use super::stack::PolicyStack;
-use crate::backends::{ClusterOf, with_routing};
+use crate::backends::{ClusterOf, EndpointsOf, cannot_check_l4_names, with_routing};
 use crate::causes::POLICY_INVALID;
 use crate::cluster_settings::{for_protocol, health_check_log, set_default_host};
 use crate::envoy_proxy::ProxyConfigOf;
@@ -115,6 +117,7 @@ impl Query for VariantCluster {
         if plain.is_dynamic_resolver {
             (policy.load_balancer, policy.zones, policy.slow_start, policy.health_check) = Default::default();
         }
+        policy.health_check.take_if(|_| may_reach_blocked_addresses(view, &base.endpoints));
         policy.retry_budget = plain.policy.retry_budget;
         set_default_host(
             &mut policy,
@@ -131,6 +134,18 @@ impl Query for VariantCluster {
         let key = ClusterKey { variant: Some(variant.to_string().into()), ..base.clone() };
         Arc::new(Cluster { key, policy: Arc::new(policy), ..Cluster::clone(&plain) })
     }
+}
+
+/// Whether health checks could reach a blocked address through a DNS name, which Envoy does not check for them. As with
+/// L4 routes, only a Backend may have such names.
+fn may_reach_blocked_addresses(view: &View<'_>, key: &EndpointsKey) -> bool {
+    let has_names = || {
+        view.get(&EndpointsOf { key: key.clone() })
+            .endpoints
+            .iter()
+            .any(|endpoint| endpoint.address.dns_name().is_some())
+    };
+    cannot_check_l4_names(view) && &*key.origin.kind != Kind::Backend.as_str() && has_names()
 }
 
 /// The `telemetry.healthCheckLog` of a Gateway's EnvoyProxy.

@@ -79,7 +79,7 @@ fn has_unchecked_names(view: &View<'_>, service: &ObjectKey) -> bool {
 }
 
 /// Whether some addresses are blocked, but the engine cannot check those of DNS names for L4 routes.
-pub(super) fn cannot_check_l4_names(view: &View<'_>) -> bool {
+pub(crate) fn cannot_check_l4_names(view: &View<'_>) -> bool {
     let engine = view.engine();
     !engine.capabilities.checks_l4_addresses && !engine.upstreams.admits_every_address()
 }

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use portcullis_api::xbackend::{EndpointSelector, XBackendSpec};
+use portcullis_api::xbackend::{EndpointSelector, XBackendProtocol, XBackendSpec};
 use portcullis_api::{FieldPath, Kind, ObjectKey};
 use portcullis_model::{Endpoint, EndpointAddress, SessionPersistence, UpstreamProtocol};
 
@@ -151,10 +151,15 @@ pub(super) fn resolve(
         let message = format!("{name} has DNS names, whose addresses the engine cannot check for this route");
         return Err(UnresolvedBackend::new(&BACKEND_ADDRESS_BLOCKED, message));
     }
-    if route_protocol.allows_backend_tls()
-        && let Some(Err(why)) = view.get(&BackendTls { backend: key.clone(), port: None }).as_ref()
-    {
-        return Err(UnresolvedBackend::unusable_tls(&BACKEND_TLS_UNUSABLE, why));
+    if route_protocol.allows_backend_tls() {
+        match view.get(&BackendTls { backend: key.clone(), port: None }).as_ref() {
+            Some(Err(why)) => return Err(UnresolvedBackend::unusable_tls(&BACKEND_TLS_UNUSABLE, why)),
+            None if backend.spec.protocol == Some(XBackendProtocol::Wss) => {
+                let message = format!("{name} has protocol WSS, which needs spec.tls");
+                return Err(UnresolvedBackend::new(&UNSUPPORTED_BACKEND_PROTOCOL, message));
+            }
+            _ => {}
+        }
     }
     let protocol =
         protocols::for_xbackend(backend.spec.protocol.as_ref(), route_protocol).map_err(|protocol| {
