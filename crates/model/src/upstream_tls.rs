@@ -43,7 +43,7 @@ pub enum UpstreamName {
     Given(Hostname),
     /// A name per endpoint. An endpoint without one gets no SNI and cannot be verified by name.
     OfEndpoints(BTreeMap<EndpointAddress, Hostname>),
-    /// The host of each request. Only for a dynamic resolver.
+    /// The host of each request, as filters have left it. Only for HTTP.
     OfRequest,
 }
 

@@ -259,8 +259,8 @@ limits! {
     upstream_idle_connections: usize = 256, "upstream-idle-connections",
         "Idle pooled connections per endpoint and worker. Further ones are closed after their request.";
     upstream_on_demand_pools: usize = 1024, "upstream-on-demand-pools",
-        "Connection pools per worker for the hosts of dynamic resolvers and for the clients of backends that use the \
-         PROXY protocol. Beyond it, a connection is closed after its request.";
+        "Connection pools per worker for requested hosts (dynamic resolvers, SNI from the Host) and for the clients of \
+         backends that use the PROXY protocol. Beyond it, a connection is closed after its request.";
     pinned_connections: usize = 8, "pinned-connections",
         "Idle backend connections pinned to one client connection because they carried NTLM or Negotiate \
          credentials. Beyond it the oldest is closed. More than a browser's parallel requests.";

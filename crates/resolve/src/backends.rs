@@ -94,12 +94,16 @@ pub(crate) fn resolve_as(
     route_protocol: RouteProtocol,
 ) -> (Origin, Result<ClusterKey, UnresolvedBackend>) {
     let (origin, resolved) = resolve_backend(view, route, reference, route_protocol);
-    // A client must not choose the host of an authorization service, a mirror or a collector.
-    let cluster = resolved.and_then(|backend| match backend.is_dynamic_resolver {
-        true => {
-            Err(UnresolvedBackend::new(&DYNAMIC_RESOLVER_MISUSED, format!("{origin} is a DynamicResolver")))
+    // A client must choose neither the host nor the verified name of an authorization service, a mirror or a collector.
+    let cluster = resolved.and_then(|backend| {
+        if backend.is_dynamic_resolver {
+            let message = format!("{origin} is a DynamicResolver");
+            return Err(UnresolvedBackend::new(&DYNAMIC_RESOLVER_MISUSED, message));
         }
-        false => Ok(backend.cluster),
+        if let Some(key) = backend_key(&origin) {
+            external::require_server_name(view, &key)?;
+        }
+        Ok(backend.cluster)
     });
     (origin, cluster)
 }

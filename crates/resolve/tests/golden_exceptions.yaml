@@ -61,6 +61,3 @@
 - kind: Backend
   reason: Whether a backend may be on loopback depends on --allow-backend, and this test allows every address.
   files: [httproute-attaching-to-listener-with-backend-backendref]
-- kind: Backend
-  reason: Its TLS settings have no name to verify. Envoy Gateway then takes the request's Host, which we do not.
-  files: [backend-system-truststore-per-resource-secret, backend-system-truststore-shared-secret]

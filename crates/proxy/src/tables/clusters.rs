@@ -206,7 +206,7 @@ impl ClusterEntry {
     /// `None` if TLS cannot be set up.
     fn targets(&mut self, shared: &mut VariantState, context: &mut TargetContext) -> Option<ClusterTargets> {
         let definition = Arc::clone(self.definition.as_ref()?);
-        let has_policy = definition.is_dynamic_resolver || !definition.policy.is_default();
+        let has_policy = ConnectionSettings::depend_on_host(&definition) || !definition.policy.is_default();
         let counters = has_policy.then(|| Arc::clone(shared.counters.get_or_insert_default()));
         let previous = self.settings.take();
         self.settings = counters

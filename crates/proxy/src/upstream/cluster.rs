@@ -92,6 +92,8 @@ pub(crate) struct Target {
     pub(crate) settings: Option<Arc<ConnectionSettings>>,
     /// The endpoint's own name, or else the DNS name that is its address.
     pub(crate) hostname: Option<Hostname>,
+    /// The host that TLS asks for and verifies in place of the endpoint's address.
+    pub(super) requested_host: Option<EndpointAddress>,
     pub(super) zone: Option<Arc<str>>,
     address_hash: u64,
     /// Why the last connect failed, for the log.
@@ -111,6 +113,7 @@ impl Target {
             tls: template.tls.clone(),
             settings: template.settings.clone(),
             hostname: dns_hostname(&health.address).cloned(),
+            requested_host: None,
             zone: None,
             connect_error: ArcSwapOption::empty(),
         }
@@ -120,9 +123,12 @@ impl Target {
         TargetTemplate { protocol: self.protocol, tls: self.tls.clone(), settings: self.settings.clone() }
     }
 
-    /// A target of a dynamic resolver.
-    pub(super) fn for_host(&self, address: &EndpointAddress) -> Target {
-        Target::new(&Health::standalone(address), &self.template())
+    /// The target for requests to a host: that host for a dynamic resolver, and else this endpoint with it as the SNI.
+    pub(super) fn for_host(&self, host: &EndpointAddress) -> Target {
+        if self.is_dynamic_resolver() {
+            return Target::new(&Health::standalone(host), &self.template());
+        }
+        Target { requested_host: Some(host.clone()), ..self.at_port(None) }
     }
 
     /// The same endpoint, reached at another port if one is given.

@@ -116,7 +116,7 @@ pub(super) async fn connect(
     };
     let socket = socket.map_err(record_error)?;
     let Some(tls) = &target.tls else { return Ok(UpstreamStream::Plaintext(socket)) };
-    tls.connect(socket, &target.health.address, requirement)
+    tls.connect(socket, target.requested_host.as_ref().unwrap_or(&target.health.address), requirement)
         .await
         .map(UpstreamStream::Tls)
         .map_err(record_error)

@@ -4,7 +4,9 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use portcullis_model::{DnsOptions, Http2Options, SocketOptions, TrafficPolicy, UpstreamConnectionOptions};
+use portcullis_model::{
+    DnsOptions, Http2Options, SocketOptions, TrafficPolicy, UpstreamConnectionOptions, UpstreamName,
+};
 use socket2::SockRef;
 use tokio::net::TcpStream;
 
@@ -24,9 +26,17 @@ pub(crate) struct ConnectionSettings {
     pub(super) counters: Option<Arc<CircuitCounters>>,
     /// Clients choose the endpoints.
     pub(super) is_dynamic_resolver: bool,
+    /// Each host that clients request has its own connections.
+    pub(super) is_per_host: bool,
 }
 
 impl ConnectionSettings {
+    /// Whether the host of a request decides the address or the SNI of a cluster's connections.
+    pub(crate) fn depend_on_host(cluster: &portcullis_model::Cluster) -> bool {
+        cluster.is_dynamic_resolver
+            || cluster.tls.as_ref().is_some_and(|tls| tls.server_name == UpstreamName::OfRequest)
+    }
+
     /// The settings of a cluster: `previous` if they are unchanged, so that its connections are kept. `None` for the defaults.
     pub(crate) fn update(
         previous: Option<Arc<ConnectionSettings>>,
@@ -35,12 +45,13 @@ impl ConnectionSettings {
     ) -> Option<Arc<ConnectionSettings>> {
         let TrafficPolicy { connection, http2, dns, circuit_breaker, .. } = *cluster.policy;
         let is_dynamic_resolver = cluster.is_dynamic_resolver;
-        let wanted = (connection, http2, dns, circuit_breaker.is_some(), is_dynamic_resolver);
+        let is_per_host = ConnectionSettings::depend_on_host(cluster);
+        let wanted = (connection, http2, dns, circuit_breaker.is_some(), is_dynamic_resolver, is_per_host);
         if wanted == Default::default() {
             return None;
         }
         let is_unchanged = |old: &Arc<ConnectionSettings>| {
-            (old.options, old.http2, old.dns, old.counters.is_some(), old.is_dynamic_resolver) == wanted
+            (old.options, old.http2, old.dns, old.counters.is_some(), old.is_dynamic_resolver, old.is_per_host) == wanted
         };
         Some(previous.filter(is_unchanged).unwrap_or_else(|| {
             Arc::new(ConnectionSettings {
@@ -50,6 +61,7 @@ impl ConnectionSettings {
                 dns,
                 counters: circuit_breaker.map(|_| Arc::clone(counters)),
                 is_dynamic_resolver,
+                is_per_host,
             })
         }))
     }
@@ -94,7 +106,7 @@ mod tests {
         };
         let (http2, dns) = Default::default();
         let settings =
-            ConnectionSettings { id: 0, options, http2, dns, counters: None, is_dynamic_resolver: false };
+            ConnectionSettings { id: 0, options, http2, dns, counters: None, is_dynamic_resolver: false, is_per_host: false };
         settings.configure(&stream).unwrap();
         let socket = SockRef::from(&stream);
         assert!(socket.keepalive().unwrap());

@@ -470,6 +470,19 @@ fn each_endpoint_may_have_a_name_of_its_own() {
     assert_eq!(get(&proxy_for(&nameless, own)).0, 503);
 }
 
+/// A Backend without a server name. A connection that was verified for one host serves no other.
+#[test]
+fn the_host_of_each_request_is_sent_as_sni_and_verified() {
+    let ca = Ca::new();
+    let backend = TlsBackend::named("web", &ca.server(&["a.test"]));
+    let of_request = UpstreamTls { server_name: UpstreamName::OfRequest, ..tls(&ca, "unused.test") };
+    let running = proxy_for(&backend, of_request);
+    let mut client = running.client();
+    assert_eq!(client.get("a.test", "/").status, 200);
+    assert_eq!(backend.handshake().server_name.as_deref(), Some("a.test"));
+    assert_eq!(client.get("b.test", "/").status, 503);
+}
+
 /// A Backend's `clientCertificateRef` takes precedence over the Gateway's.
 #[test]
 fn a_backends_client_certificate_overrides_the_gateways() {

@@ -149,13 +149,10 @@ impl InlineTlsReader<'_> {
         if let Some(sni) = &tls.sni {
             return Hostname::new(sni.as_str()).map(UpstreamName::Given);
         }
-        if backend.spec.backend_type == BackendType::DynamicResolver {
-            return Some(UpstreamName::OfRequest);
-        }
         let auto_sni = tls.auto_sni_from_endpoint_hostname == Some(true);
-        if !auto_sni && !tls.insecure_skip_verify {
-            self.fail("sni", "there is no name to verify: the request's Host is not used as SNI");
-            return None;
+        let lacks_name = !auto_sni && !tls.insecure_skip_verify;
+        if lacks_name || backend.spec.backend_type == BackendType::DynamicResolver {
+            return Some(UpstreamName::OfRequest);
         }
         let mut names = BTreeMap::new();
         for endpoint in &backend.spec.endpoints {

@@ -2,7 +2,7 @@
 
 use portcullis_api::backend::{AppProtocol, Backend, BackendStatus, BackendType};
 use portcullis_api::{FieldPath, Kind, ObjectKey};
-use portcullis_model::{EndpointAddress, UpstreamProtocol};
+use portcullis_model::{EndpointAddress, UpstreamName, UpstreamProtocol};
 
 use super::endpoints::{address, is_address_allowed};
 use super::{RouteProtocol, UnresolvedBackend, missing, protocols};
@@ -39,6 +39,9 @@ pub(super) fn resolve(
     {
         return Err(UnresolvedBackend::unusable_tls(&BACKEND_TLS_UNUSABLE, why));
     }
+    if route_protocol.allows_backend_tls() && !route_protocol.is_http() {
+        require_server_name(view, key)?;
+    }
     if has_only_blocked_addresses(view, &backend) {
         let message = format!("{name} has only blocked addresses");
         return Err(UnresolvedBackend::new(&BACKEND_ADDRESS_BLOCKED, message));
@@ -53,6 +56,21 @@ pub(super) fn resolve(
         let message = format!("{name} has appProtocol {protocol}, which this route cannot use{remedy}");
         UnresolvedBackend::new(&UNSUPPORTED_BACKEND_PROTOCOL, message)
     })
+}
+
+/// Fails for a Backend whose certificate is verified for the host of each request.
+pub(super) fn require_server_name(view: &View<'_>, key: &ObjectKey) -> Result<(), UnresolvedBackend> {
+    if key.kind != Kind::Backend {
+        return Ok(());
+    }
+    let tls = view.get(&BackendTls { backend: key.clone(), port: None });
+    if let Some(Ok(tls)) = tls.as_ref()
+        && tls.server_name == UpstreamName::OfRequest
+    {
+        let message = format!("{key} has no server name to verify: set its spec.tls.sni");
+        return Err(UnresolvedBackend::unusable_tls(&BACKEND_TLS_UNUSABLE, &message));
+    }
+    Ok(())
 }
 
 pub(super) fn is_dynamic_resolver(view: &View<'_>, key: &ObjectKey) -> bool {

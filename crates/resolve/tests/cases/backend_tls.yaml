@@ -333,18 +333,27 @@ expect:
   Backend/out: {findings: []}
   model: {rules: {r: ["out 1"]}, tls: {out: ["a.test at a.test:443", "own.test at b.test:443", from System]}}
 ---
-name: without a server name nothing can be verified, so no traffic is sent
+name: without a server name the host of each request is verified
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Backend: out, endpoints: [{ip: {address: 10.2.0.1, port: 443}}], tls: {wellKnownCACertificates: System}}
   - {HTTPRoute: r, parentRefs: [{name: gw}], rules: [{backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: out}]}]}
 expect:
-  Backend/out: {findings: [PC0518]}
-  HTTPRoute/r: {parents: [{ref: gw, Accepted: True/Accepted}], findings: [PC0506]}
-  model: {rules: {r: ["500 backend_guarded 1"]}, endpoints: {}}
+  Backend/out: {findings: []}
+  HTTPRoute/r: {parents: [{ref: gw, Accepted: True/Accepted}], findings: []}
+  model: {rules: {r: ["out 1"]}, tls: {out: [the requested host, from System]}}
 then:
   - given: [{Backend: out, endpoints: [{ip: {address: 10.2.0.1, port: 443}}], tls: {sni: out.test}}]
     expect: {Backend/out: {findings: [PC0518]}, model: {rules: {r: ["500 backend_guarded 1"]}}}
+---
+name: a TCPRoute has no host to verify, so its Backend needs a server name
+given:
+  - {Gateway: gw, listeners: [{name: db, port: 5432, protocol: TCP}]}
+  - {Backend: out, endpoints: [{ip: {address: 10.2.0.1, port: 443}}], tls: {wellKnownCACertificates: System}}
+  - {TCPRoute: r, parentRefs: [{name: gw}], rules: [{backendRefs: [{group: gateway.envoyproxy.io, kind: Backend, name: out}]}]}
+expect:
+  TCPRoute/r: {parents: [{ref: gw, Accepted: True/Accepted}], findings: [PC0506]}
+  model: {endpoints: {}}
 ---
 name: insecureSkipVerify turns verification off, with a warning
 given:

@@ -1,5 +1,5 @@
-//! Pools that requests create: for the hosts of a dynamic resolver, and for each client of a cluster that uses the PROXY
-//! protocol. Clients decide how many there are, so their number is limited.
+//! Pools that requests create: for each host that is a dynamic resolver's address or a backend's SNI, and for each client
+//! of a cluster that uses the PROXY protocol. Clients decide how many there are, so their number is limited.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::rc::Rc;
@@ -12,13 +12,14 @@ use portcullis_routing::Authority;
 use super::{LocalTarget, Pools};
 use crate::error::{ProxyError, Stage};
 use crate::reason::Reason;
+use crate::upstream::cluster::Target;
 use crate::upstream::connect;
 use crate::upstream::proxy_header::ClientAddresses;
 
 /// Names that mean this machine, whether or not they resolve here.
 const LOOPBACK_NAMES: [&str; 4] = ["localhost", "localhost.localdomain", "ip6-localhost", "ip6-loopback"];
 
-/// The key of a pool: the selected endpoint's ID, a dynamic resolver's host, and the client that a PROXY header names.
+/// The key of a pool: the selected endpoint's ID, the requested host, and the client that a PROXY header names.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(super) struct PoolKey {
     target: u64,
@@ -38,8 +39,7 @@ impl Pools {
         let Some(settings) = &endpoint.target.settings else { return Ok(endpoint) };
         let has_client = settings.options.proxy_protocol.is_some() && !source.ip().is_unspecified();
         let client = has_client.then_some(ClientAddresses { source, destination });
-        let host =
-            settings.is_dynamic_resolver.then(|| self.requested_host(request, endpoint.target.is_secure()));
+        let host = settings.is_per_host.then(|| self.requested_host(request, &endpoint.target));
         let key = PoolKey { target: endpoint.target.id, host: host.transpose()?, client };
         if key.host.is_none() && key.client.is_none() {
             return Ok(endpoint);
@@ -61,16 +61,16 @@ impl Pools {
     }
 
     /// The address in the request's Host, as filters have left it.
-    fn requested_host(&self, request: &RequestHead, is_secure: bool) -> Result<EndpointAddress, ProxyError> {
+    fn requested_host(&self, request: &RequestHead, target: &Target) -> Result<EndpointAddress, ProxyError> {
         let invalid = ProxyError::downstream(Stage::Route, Reason::BadRequest);
         let text = request.fields.known_value(Known::Host).and_then(|host| std::str::from_utf8(host).ok());
         let Authority { host, port } = Authority::parse(text.ok_or(invalid)?).map_err(|_| invalid)?;
-        let port = port.unwrap_or(if is_secure { 443 } else { 80 });
+        let port = port.unwrap_or(if target.is_secure() { 443 } else { 80 });
         if let Ok(ip) = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>() {
             return Ok(EndpointAddress::Socket(SocketAddr::new(ip, port)));
         }
         let scope = self.services.addresses.for_dynamic_resolver().scope;
-        if LOOPBACK_NAMES.contains(&&*host) && !scope.admits(Ipv4Addr::LOCALHOST.into()) {
+        if target.is_dynamic_resolver() && LOOPBACK_NAMES.contains(&&*host) && !scope.admits(Ipv4Addr::LOCALHOST.into()) {
             return Err(connect::failed(Reason::EndpointForbidden));
         }
         EndpointAddress::from_dns_name(&host, port).ok_or(invalid)

@@ -83,7 +83,7 @@ impl LocalTarget {
     fn has_own_pool(&self) -> bool {
         let settings = self.target.settings.as_ref();
         settings
-            .is_none_or(|settings| !settings.is_dynamic_resolver && settings.options.proxy_protocol.is_none())
+            .is_none_or(|settings| !settings.is_per_host && settings.options.proxy_protocol.is_none())
     }
 }
 

@@ -15,7 +15,7 @@ const NAMELESS: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
 pub(super) enum Names {
     Same(ServerName<'static>),
     OfEndpoints(HashMap<EndpointAddress, ServerName<'static>, foldhash::fast::RandomState>),
-    /// The address is the host of a request, as in a dynamic resolver.
+    /// The name in the address: the host of a request, or for a health check the endpoint's own address.
     OfAddress,
 }
 
