@@ -106,6 +106,11 @@ impl Verifier {
         mut now: UnixTime,
     ) -> Result<(), Error> {
         let ClientValidation { authorities, checks, .. } = &*self.validation;
+        // A configured certificate is trusted as it is. With CRLs it needs a chain, because they are checked along one.
+        let is_pinned = i64::try_from(now.as_secs()).is_ok_and(|now| authorities.is_pinned(leaf, now));
+        if is_pinned && checks.crls.is_empty() {
+            return Ok(check_leaf(checks, leaf)?);
+        }
         let Some(chain) = &self.chain else { return Err(CertificateError::UnknownIssuer.into()) };
         if checks.allow_expired {
             // webpki always checks expiry, so the chain is verified at a time when it had not expired.

@@ -68,6 +68,17 @@ fn only_certificates_from_the_trusted_cas_are_accepted() {
 }
 
 #[test]
+fn a_self_signed_certificate_is_trusted_but_not_those_that_it_signs() {
+    let backend = Backend::named("web");
+    let (server, own, other) = (Ca::new(), Ca::self_signed("c.test"), Ca::self_signed("c.test"));
+    let listener = mtls_listener(&server.server(&["a.test"]), ClientMode::AllowValidOnly, &[&own]);
+    let running = TestProxy::start(&gateway(listener, &backend));
+    assert_eq!(status(client(&running, &server, Some(own.certificate()))), Some(200));
+    assert_eq!(status(client(&running, &server, Some(other.certificate()))), None);
+    assert_eq!(status(client(&running, &server, Some(&own.client_certificate("c")))), None);
+}
+
+#[test]
 fn insecure_fallback_accepts_all_clients_and_forwards_only_valid_certificates() {
     let backend = Backend::named("web");
     let (server, one, other) = (Ca::new(), Ca::new(), Ca::new());
