@@ -72,7 +72,10 @@ impl HttpFilter for CompressionFilter {
         host: &mut impl Host,
         _: &mut HeaderEdits,
     ) -> Result<Next<Compressor>, Stop> {
-        let coding = accept_encoding::negotiate(&host.request().fields, &self.codings);
+        let headers = &mut host.request().fields;
+        let coding = accept_encoding::negotiate(headers, &self.codings);
+        // As in Envoy Gateway, the policy alone decides the coding, so the backend is not asked to compress.
+        headers.remove_known(Known::AcceptEncoding);
         let selected = self.config.compressors.iter().find(|compressor| Some(compressor.coding) == coding);
         let min_length = selected.map_or(Compression::DEFAULT_MIN_LENGTH, |compressor| compressor.min_length);
         Ok(Next::ContinueWith(Compressor { coding, min_length: min_length.into(), encoder: None }))

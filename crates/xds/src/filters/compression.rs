@@ -34,7 +34,7 @@ impl Translate for &Compression {
             // Envoy negotiates among all compressors of a request, so a disabled one of another rule could be chosen.
             scope: Scope::Route,
             config: SwitchedConfig {
-                config: any(&compressor(offer.coding, offer.min_length, rank == 0)),
+                config: any(&compressor(offer.coding, offer.min_length, rank, self.compressors.len())),
                 per_route: Some(per_route(Override::Overrides(enabled.clone()))),
                 per_host: Some(per_route(Override::Disabled(true))),
             },
@@ -43,7 +43,8 @@ impl Translate for &Compression {
     }
 }
 
-fn compressor(coding: ContentCoding, min_length: u32, is_preferred: bool) -> Compressor {
+/// The filter at position `rank`, from 0, of a rule's `count` compressors.
+fn compressor(coding: ContentCoding, min_length: u32, rank: usize, count: usize) -> Compressor {
     let (name, library) = match coding {
         ContentCoding::Gzip => ("gzip", any(&Gzip::default())),
         ContentCoding::Brotli => ("brotli", any(&Brotli::default())),
@@ -60,9 +61,11 @@ fn compressor(coding: ContentCoding, min_length: u32, is_preferred: bool) -> Com
         }),
         response_direction_config: Some(ResponseDirectionConfig {
             common_config: Some(common),
+            // The backend is not asked to compress. Each filter reads the header, so only the last may remove it.
+            remove_accept_encoding_header: rank + 1 == count,
             ..ResponseDirectionConfig::default()
         }),
-        choose_first: is_preferred,
+        choose_first: rank == 0,
         ..Compressor::default()
     }
 }
