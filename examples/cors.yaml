@@ -3,7 +3,7 @@
 #   portcullis run examples/cors.yaml --echo --port-offset 18000
 #
 #   $ curl -si -X OPTIONS http://localhost:18080/ -H 'Origin: https://app.example.com' -H 'Access-Control-Request-Method: PUT' | grep -i 'HTTP/\|allow-methods'
-#   HTTP/1.1 204 No Content
+#   HTTP/1.1 200 OK
 #   access-control-allow-methods: GET, PUT
 #   $ curl -si http://localhost:18080/ -H 'Origin: https://app.example.com' | grep -i allow-origin
 #   access-control-allow-origin: https://app.example.com

@@ -77,7 +77,7 @@ impl HttpFilter for CorsFilter {
         if allowed_origin.is_some() {
             self.add_preflight_headers(request, response_edits);
         }
-        Err(LocalReply::new(204, Reason::Preflight).into())
+        Err(LocalReply::new(200, Reason::Preflight).into())
     }
 }
 

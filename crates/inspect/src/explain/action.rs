@@ -100,7 +100,7 @@ pub(super) fn view_of_auth(auth: &ExternalAuth, path: &str) -> FilterView {
 pub(super) fn record_preflight(query: &RequestQuery, rule: &Rule, explanation: &mut Explanation) {
     let allowed = rule.cors().is_some_and(|cors| origin(query).is_some_and(|origin| cors.allows(origin)));
     let message = if allowed { "the origin is allowed" } else { "the origin is not allowed" };
-    respond(explanation, 204, Reason::Preflight.as_str(), message);
+    respond(explanation, 200, Reason::Preflight.as_str(), message);
     explanation.backends.clear();
 }
 

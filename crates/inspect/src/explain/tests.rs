@@ -246,7 +246,7 @@ fn a_preflight_is_matched_by_the_method_it_announces() {
     };
     let explanation = preflight("https://a.b.test", "access-control-request-method");
     assert_eq!((&explanation["rule"]["index"], &explanation["outcome"]), (&json!(0), &json!("respond")));
-    assert_eq!((&explanation["status"], &explanation["reason"]), (&json!(204), &json!("cors_preflight")));
+    assert_eq!((&explanation["status"], &explanation["reason"]), (&json!(200), &json!("cors_preflight")));
     assert_eq!(explanation["filters"][0]["originAllowed"], json!(true));
     assert_eq!(explanation["filters"][0]["allowOrigins"], json!(["https://*.b.test:443"]));
     let explanation = preflight("https://b.test", "access-control-request-method");

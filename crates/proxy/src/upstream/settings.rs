@@ -51,7 +51,14 @@ impl ConnectionSettings {
             return None;
         }
         let is_unchanged = |old: &Arc<ConnectionSettings>| {
-            (old.options, old.http2, old.dns, old.counters.is_some(), old.is_dynamic_resolver, old.is_per_host) == wanted
+            (
+                old.options,
+                old.http2,
+                old.dns,
+                old.counters.is_some(),
+                old.is_dynamic_resolver,
+                old.is_per_host,
+            ) == wanted
         };
         Some(previous.filter(is_unchanged).unwrap_or_else(|| {
             Arc::new(ConnectionSettings {
@@ -105,8 +112,15 @@ mod tests {
             ..UpstreamConnectionOptions::default()
         };
         let (http2, dns) = Default::default();
-        let settings =
-            ConnectionSettings { id: 0, options, http2, dns, counters: None, is_dynamic_resolver: false, is_per_host: false };
+        let settings = ConnectionSettings {
+            id: 0,
+            options,
+            http2,
+            dns,
+            counters: None,
+            is_dynamic_resolver: false,
+            is_per_host: false,
+        };
         settings.configure(&stream).unwrap();
         let socket = SockRef::from(&stream);
         assert!(socket.keepalive().unwrap());

@@ -242,7 +242,7 @@ fn a_preflight_request_skips_authorization() {
     let running = TestProxy::start(&gateway_with(filters, &web, service.address));
     let preflight =
         "OPTIONS / HTTP/1.1\r\nHost: a\r\nOrigin: https://b\r\nAccess-Control-Request-Method: GET\r\n\r\n";
-    assert_eq!(running.send(preflight).status, 204);
+    assert_eq!(running.send(preflight).status, 200);
     assert!(service.no_more_heads());
     let response = running.send("GET / HTTP/1.1\r\nHost: a\r\nOrigin: https://b\r\n\r\n");
     assert_eq!((response.status, response.header("access-control-allow-origin")), (401, Some("*")));

@@ -309,8 +309,10 @@ fn an_event_stream_is_not_compressed_and_each_event_is_forwarded_at_once() {
 #[test]
 fn the_backend_is_not_asked_to_compress() {
     let backend = Backend::scripted(|connection| {
-        let is_asked = connection.request().is_some_and(|head| head.to_lowercase().contains("accept-encoding"));
-        connection.write(format!("HTTP/1.1 {} OK\r\nContent-Length: 0\r\n\r\n", if is_asked { 400 } else { 200 }));
+        let is_asked =
+            connection.request().is_some_and(|head| head.to_lowercase().contains("accept-encoding"));
+        connection
+            .write(format!("HTTP/1.1 {} OK\r\nContent-Length: 0\r\n\r\n", if is_asked { 400 } else { 200 }));
     });
     let setup = Setup::new("web", backend.address);
     let response = setup.running.send("GET / HTTP/1.1\r\nHost: a.test\r\nAccept-Encoding: gzip\r\n\r\n");

@@ -63,7 +63,7 @@ fn a_preflight_request_gets_what_the_filter_lists() {
         &running,
         "Origin: https://a.b.bar.test\r\nAccess-Control-Request-Method: PUT\r\nAccess-Control-Request-Headers: x-9\r\n",
     );
-    assert_eq!(response.status, 204);
+    assert_eq!(response.status, 200);
     assert_eq!(
         cors_headers(&response),
         [
@@ -86,7 +86,7 @@ fn a_disallowed_origin_gets_no_cors_headers() {
     for origin in ["https://foo.test", "http://www.foo.test", "null", "https://www.foo.test\r\nOrigin: x"] {
         let response =
             preflight(&running, &format!("Origin: {origin}\r\nAccess-Control-Request-Method: GET\r\n"));
-        assert_eq!((response.status, cors_headers(&response)), (204, vec![("vary", "Origin")]), "{origin}");
+        assert_eq!((response.status, cors_headers(&response)), (200, vec![("vary", "Origin")]), "{origin}");
     }
     assert!(backend.no_more_heads());
 }
@@ -190,9 +190,9 @@ fn a_preflight_request_is_handled_by_the_rule_that_it_announces() {
     let announced = "Access-Control-Request-Headers: X-Version\r\n";
     assert_eq!(
         send_request(&format!("Access-Control-Request-Method: PUT\r\n{announced}")),
-        (204, "1".into())
+        (200, "1".into())
     );
-    assert_eq!(send_request("Access-Control-Request-Method: GET\r\n"), (204, "2".into()));
+    assert_eq!(send_request("Access-Control-Request-Method: GET\r\n"), (200, "2".into()));
     assert_eq!(send_request("Access-Control-Request-Method: PUT\r\n"), (404, String::new()));
     assert_eq!(send_request(""), (404, String::new()));
 }

@@ -51,10 +51,10 @@ fn moving_a_filter_changes_which_requests_and_replies_it_sees() {
     };
     let (get, preflight) =
         ("GET / HTTP/1.1\r\n", "OPTIONS / HTTP/1.1\r\nAccess-Control-Request-Method: GET\r\n");
-    assert_eq!([head(&running, get), head(&running, preflight)], [(401, false), (204, false)]);
+    assert_eq!([head(&running, get), head(&running, preflight)], [(401, false), (200, false)]);
 
     running.apply(&with_filter_moved(&model, "compressor", "ext_authz"));
-    assert_eq!([head(&running, get), head(&running, preflight)], [(401, true), (204, false)]);
+    assert_eq!([head(&running, get), head(&running, preflight)], [(401, true), (200, false)]);
 
     running.apply(&with_filter_moved(&model, "ext_authz", "cors"));
     assert_eq!([head(&running, get), head(&running, preflight)], [(401, false), (401, false)]);

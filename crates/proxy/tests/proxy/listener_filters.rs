@@ -138,7 +138,7 @@ fn filters_run_on_every_request_and_those_of_rules_again() {
     client.send(
         "OPTIONS /cors HTTP/1.1\r\nHost: a\r\nOrigin: https://b\r\nAccess-Control-Request-Method: GET\r\n\r\n",
     );
-    assert_eq!(client.read_response().status, 204);
+    assert_eq!(client.read_response().status, 200);
     assert!(service.head().starts_with("OPTIONS /cors "));
     assert!(service.no_more_heads());
 }

@@ -40,7 +40,7 @@ pub(crate) fn preflights(cors: &Cors, conditions: &Match, name: &str) -> Vec<Rou
     let responses = preflight_matches(conditions).into_iter().map(|conditions| Route {
         name: name.to_owned(),
         r#match: Some(conditions),
-        action: Some(Action::DirectResponse(DirectResponseAction { status: 204, ..Default::default() })),
+        action: Some(Action::DirectResponse(DirectResponseAction { status: 200, ..Default::default() })),
         ..Route::default()
     });
     let route_pairs = responses.flat_map(|denied| {

@@ -70,7 +70,10 @@ impl Pools {
             return Ok(EndpointAddress::Socket(SocketAddr::new(ip, port)));
         }
         let scope = self.services.addresses.for_dynamic_resolver().scope;
-        if target.is_dynamic_resolver() && LOOPBACK_NAMES.contains(&&*host) && !scope.admits(Ipv4Addr::LOCALHOST.into()) {
+        if target.is_dynamic_resolver()
+            && LOOPBACK_NAMES.contains(&&*host)
+            && !scope.admits(Ipv4Addr::LOCALHOST.into())
+        {
             return Err(connect::failed(Reason::EndpointForbidden));
         }
         EndpointAddress::from_dns_name(&host, port).ok_or(invalid)

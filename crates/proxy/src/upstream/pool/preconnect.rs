@@ -82,8 +82,7 @@ impl LocalTarget {
     /// Whether its requests use its own connections, and not those of a pool that they create.
     fn has_own_pool(&self) -> bool {
         let settings = self.target.settings.as_ref();
-        settings
-            .is_none_or(|settings| !settings.is_per_host && settings.options.proxy_protocol.is_none())
+        settings.is_none_or(|settings| !settings.is_per_host && settings.options.proxy_protocol.is_none())
     }
 }
 

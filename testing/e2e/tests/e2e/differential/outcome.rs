@@ -48,7 +48,9 @@ impl Outcome {
             None => response.status,
         };
         // Envoy also applies header modifiers to its local replies (docs/tasks/envoy.md).
-        let is_local_error = forwarded.is_none() && response.header("location").is_none() && status != 204;
+        let is_answered_preflight = request.is_preflight() && status == 200;
+        let is_local_error =
+            forwarded.is_none() && response.header("location").is_none() && !is_answered_preflight;
         let is_before_rules =
             response.header("www-authenticate") == Some("listener") || [400, as_grpc(400)].contains(&status);
         let is_compared = |name: &&str| {
