@@ -106,6 +106,11 @@ skipped:
   - HTTPRouteDualStack
   - ZoneAwareRouting
 
+- reason: The certificates in its manifests expired in 2026, so it fails with any implementation.
+  tests:
+  - BackendTLSSettings
+  - ClientMTLSClusterTrustBundle
+
 - reason: Sends requests for hosts on the internet.
   tests:
   - BackendTLS/with_a_backend_TLS_Policy_using_Truststore

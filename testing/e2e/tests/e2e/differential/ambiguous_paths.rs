@@ -233,8 +233,9 @@ fn a_preflight_is_checked_only_if_it_would_be_forwarded() {
     let _engines = engines(directory.path(), &envoy, &[]);
     let fields = "Host: a.test\r\nOrigin: https://app.test\r\nAccess-Control-Request-Method: GET";
     for ip in [NATIVE, ENVOY] {
-        let status = |target| over_http1((ip, port).into(), "OPTIONS", target, fields).0;
-        assert_eq!(["/admin/a%2Fb", "//admin", "//open"].map(status), [200, 400, 200], "{ip}");
+        let outcome = |target| over_http1((ip, port).into(), "OPTIONS", target, fields);
+        let expected = [(200, None), (400, None), (200, Some("//open".to_owned()))];
+        assert_eq!(["/admin/a%2Fb", "//admin", "//open"].map(outcome), expected, "{ip}");
     }
 }
 
