@@ -58,7 +58,8 @@ impl TokenBuckets {
         }
         drop(used);
 
-        let reset = token.saturating_sub(level).div_ceil(requests * Duration::from_secs(1).as_nanos());
+        // Rounded down, as in Envoy.
+        let reset = token.saturating_sub(level) / (requests * Duration::from_secs(1).as_nanos());
         Quota {
             limit: self.requests,
             remaining: u32::try_from(level / token).unwrap_or(u32::MAX),
@@ -107,8 +108,8 @@ mod tests {
             (0, 2, 0, false),
             (0, 1, 0, false),
             (0, 0, 20, false),
-            (5_500, 0, 15, true),
-            (19_999, 0, 1, true),
+            (5_500, 0, 14, true),
+            (19_999, 0, 0, true),
             (20_000, 0, 20, false),
             (70_000, 1, 0, false),
             (9_000_000, 2, 0, false),
