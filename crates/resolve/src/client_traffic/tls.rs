@@ -39,10 +39,12 @@ pub(super) struct TlsSettings {
 }
 
 pub(super) fn options(_: &mut Validator<'_>, _: &FieldPath, source: &ClientTls) -> ClientTlsOptions {
+    // The CRD's default is no resumption, and it applies once `tls` is present.
+    let kinds = source.session.as_ref().and_then(|session| session.resumption.as_ref());
     ClientTlsOptions {
-        resumption: source.session.as_ref().map(|session| SessionResumption {
-            stateful: session.resumption.as_ref().is_some_and(|kinds| kinds.stateful.is_some()),
-            stateless: session.resumption.as_ref().is_some_and(|kinds| kinds.stateless.is_some()),
+        resumption: Some(SessionResumption {
+            stateful: kinds.is_some_and(|kinds| kinds.stateful.is_some()),
+            stateless: kinds.is_some_and(|kinds| kinds.stateless.is_some()),
         }),
         ja3: source.fingerprints.contains(&TlsFingerprint::Ja3),
         ja4: source.fingerprints.contains(&TlsFingerprint::Ja4),
