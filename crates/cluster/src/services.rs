@@ -69,7 +69,7 @@ impl ServiceWriter {
     #[must_use]
     pub fn is_affected_by(&self, changes: &ChangeSet) -> bool {
         let object = |key: &ObjectKey| match key.kind {
-            Kind::Gateway | Kind::GatewayClass | Kind::ListenerSet => true,
+            Kind::Gateway | Kind::GatewayClass | Kind::ListenerSet | Kind::ClientTrafficPolicy => true,
             Kind::Service | Kind::EndpointSlice => self.desired.contains(key) || self.sent.contains_key(key),
             _ => false,
         };
@@ -82,13 +82,24 @@ impl ServiceWriter {
     /// Call it with a synced store, after each change that affects it and after each change of leadership.
     /// `accepted` says whether a ListenerSet is accepted; only the ports of accepted ones are exposed.
     pub fn update(&mut self, store: &Store, accepted: &dyn Fn(&ObjectKey) -> bool) {
+        self.update_with_http3(store, accepted, &|_| Vec::new());
+    }
+
+    /// Like [`update`](Self::update). `http3_ports` returns the ports of a Gateway or ListenerSet on which a policy asks
+    /// for HTTP/3, which are exposed for UDP too.
+    pub fn update_with_http3(
+        &mut self,
+        store: &Store,
+        accepted: &dyn Fn(&ObjectKey) -> bool,
+        http3_ports: &dyn Fn(&ObjectKey) -> Vec<u16>,
+    ) {
         if !*self.leading.borrow_and_update() {
             self.tasks.abort();
             self.sent.clear();
             return;
         }
         let (desired, sent) = (&mut self.desired, &mut self.sent);
-        let actions = diff::actions(store, &self.controllers, accepted, desired, sent);
+        let actions = diff::actions(store, &self.controllers, accepted, http3_ports, desired, sent);
         self.tasks.retain(|key| sent.contains_key(key));
         for action in actions {
             self.tasks.spawn(action.key().clone(), |cancellation| {

@@ -196,6 +196,11 @@ impl Reconciler {
         self.resolver.fleet_settings(&self.store, gateway)
     }
 
+    /// The ports of a Gateway or ListenerSet on which a ClientTrafficPolicy asks for HTTP/3.
+    pub(crate) fn http3_ports(&self, owner: &ObjectKey) -> Vec<u16> {
+        self.resolver.http3_ports(&self.store, owner)
+    }
+
     pub(crate) fn model(&self) -> Arc<Model> {
         Arc::clone(&self.resolver.resolved().model)
     }

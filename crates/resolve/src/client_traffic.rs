@@ -19,7 +19,7 @@ use crate::listeners::DeclaredListeners;
 use crate::outcome::Outcome;
 use crate::policies::{PolicyUse, policy_outcome};
 use crate::view::View;
-pub(crate) use listener::{client_policy, enables_http3};
+pub(crate) use listener::{client_policy, enables_http3, http3_ports};
 use settings::ClientSettingsOf;
 
 /// The status and diagnostics of a policy.

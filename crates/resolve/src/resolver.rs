@@ -16,6 +16,7 @@ use portcullis_model::{EndpointsKey, Model};
 use portcullis_store::{Bucket, Change, ChangeSet, ReportKey, Store};
 
 use crate::backends::EndpointsOf;
+use crate::client_traffic;
 use crate::engine::Engine;
 use crate::gateway_classes;
 use crate::gateways::{FleetSettings, FleetSettingsOf};
@@ -116,6 +117,13 @@ impl Resolver {
         let view = View::new(store, &self.engine, &self.memo);
         let fleet_settings = view.get(&FleetSettingsOf { gateway: gateway.clone() });
         (*fleet_settings).clone()
+    }
+
+    /// The ports of a Gateway or ListenerSet on which a ClientTrafficPolicy asks for HTTP/3. `store` must be the one
+    /// last resolved.
+    #[must_use]
+    pub fn http3_ports(&self, store: &Store, owner: &ObjectKey) -> Vec<u16> {
+        client_traffic::http3_ports(&View::new(store, &self.engine, &self.memo), owner)
     }
 
     /// Store changes that record each GatewayClass's valid parameters, so that its Gateways keep these settings

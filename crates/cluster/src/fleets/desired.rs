@@ -7,7 +7,7 @@ use std::sync::Arc;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_api::gateway::{Gateway, GatewayAddress};
 use portcullis_api::{Kind, Object, ObjectKey};
-use portcullis_fleet::cluster::{Fleet, PodInputs, Port, objects};
+use portcullis_fleet::cluster::{Fleet, PodInputs, Port, Transport, objects};
 use portcullis_store::{Bucket, Store};
 
 use super::DesiredFleet;
@@ -40,6 +40,16 @@ pub struct FleetInputs<'a> {
 impl FleetInputs<'_> {
     /// The desired state of each fleet. `pod_inputs` provides what its pods need from the controller.
     pub fn desired(&self, pod_inputs: &dyn Fn(&Fleet) -> PodInputs) -> BTreeMap<ObjectKey, DesiredFleet> {
+        self.desired_with_http3(&|_| Vec::new(), pod_inputs)
+    }
+
+    /// Like [`desired`](Self::desired). `http3_ports` returns the ports of a Gateway or ListenerSet on which a policy
+    /// asks for HTTP/3, which are opened for UDP too.
+    pub fn desired_with_http3(
+        &self,
+        http3_ports: &dyn Fn(&ObjectKey) -> Vec<u16>,
+        pod_inputs: &dyn Fn(&Fleet) -> PodInputs,
+    ) -> BTreeMap<ObjectKey, DesiredFleet> {
         let mut unchanged: BTreeMap<ObjectKey, DesiredFleet> = BTreeMap::new();
         let mut fleets: BTreeMap<ObjectKey, Fleet> = BTreeMap::new();
         for object in self.store.list(Kind::Gateway) {
@@ -64,7 +74,9 @@ impl FleetInputs<'_> {
                     let fleet = fleets
                         .entry(owner.clone())
                         .or_insert_with(|| self.fleet(owner, uid, gateway, settings));
-                    fleet.ports.extend(self.ports(&object.key(), gateway));
+                    let ports =
+                        declared_ports(self.store, &object.key(), gateway, self.accepted, http3_ports);
+                    fleet.ports.extend(ports);
                 }
             }
         }
@@ -110,11 +122,6 @@ impl FleetInputs<'_> {
     fn uid(&self, owner: &ObjectKey) -> Option<Arc<str>> {
         self.store.get(owner)?.metadata().uid.as_deref().map(Arc::from)
     }
-
-    /// The ports that a Gateway and its ListenerSets listen on.
-    fn ports(&self, key: &ObjectKey, gateway: &Gateway) -> BTreeSet<Port> {
-        declared_ports(self.store, key, gateway, self.accepted)
-    }
 }
 
 /// The ports that a Gateway and its accepted ListenerSets listen on.
@@ -123,13 +130,17 @@ pub(crate) fn declared_ports(
     key: &ObjectKey,
     gateway: &Gateway,
     accepted: &dyn Fn(&ObjectKey) -> bool,
+    http3_ports: &dyn Fn(&ObjectKey) -> Vec<u16>,
 ) -> BTreeSet<Port> {
+    let udp = |number: u16| Port { number, transport: Transport::Udp };
     let mut ports: BTreeSet<Port> = gateway.spec.listeners.iter().flat_map(Port::of).collect();
+    ports.extend(http3_ports(key).into_iter().map(udp));
     for set in store.bucket(&Bucket::attached(Kind::ListenerSet, key.clone())) {
         if let Object::ListenerSet(listeners) = set
             && accepted(&set.key())
         {
             ports.extend(listeners.spec.listeners.iter().flat_map(Port::of));
+            ports.extend(http3_ports(&set.key()).into_iter().map(udp));
         }
     }
     ports

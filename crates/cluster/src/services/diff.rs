@@ -52,6 +52,7 @@ pub(super) fn actions(
     store: &Store,
     controllers: &[Arc<str>],
     accepted: &dyn Fn(&ObjectKey) -> bool,
+    http3_ports: &dyn Fn(&ObjectKey) -> Vec<u16>,
     desired_keys: &mut HashSet<ObjectKey>,
     sent: &mut HashMap<ObjectKey, SentAction>,
 ) -> Vec<Action> {
@@ -62,7 +63,7 @@ pub(super) fn actions(
         if !is_ours(store, gateway, controllers) {
             continue;
         }
-        let desired = desired(store, &object.key(), gateway, accepted);
+        let desired = desired(store, &object.key(), gateway, accepted, http3_ports);
         let Some(service) = service_name(store, gateway) else { continue };
         for (key, body) in desired.objects(&service) {
             pending_actions.extend(apply(store, gateway, &key, body));
@@ -87,8 +88,9 @@ fn desired<'a>(
     key: &ObjectKey,
     gateway: &'a Gateway,
     accepted: &dyn Fn(&ObjectKey) -> bool,
+    http3_ports: &dyn Fn(&ObjectKey) -> Vec<u16>,
 ) -> DesiredObjects<'a> {
-    let ports = declared_ports(store, key, gateway, accepted);
+    let ports = declared_ports(store, key, gateway, accepted, http3_ports);
     DesiredObjects { gateway, ports, addresses: addresses(store, key, gateway) }
 }
 

@@ -120,6 +120,18 @@ async fn a_gateway_has_a_service_and_slices_and_they_are_written_once() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_port_with_http3_from_a_policy_is_exposed_for_udp_too() {
+    let mut fixture = Fixture::new();
+    fixture.gateway("web", "portcullis", &json!({"labels": {"team": "edge"}}));
+    fixture.writer.update_with_http3(&fixture.store, &|_| true, &|_| vec![80]);
+    sleep(Duration::from_secs(1)).await;
+    let service = fixture.service("web-portcullis").unwrap();
+    let ports =
+        service["spec"]["ports"].as_array().unwrap().iter().map(|port| port["name"].as_str().unwrap());
+    assert_eq!(ports.collect::<Vec<_>>(), ["tcp-80", "udp-80", "tcp-443", "udp-443"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_restart_writes_nothing_and_drift_is_corrected() {
     let mut fixture = Fixture::new();
     fixture.gateway("web", "portcullis", &json!({"labels": {"team": "edge"}}));

@@ -105,7 +105,8 @@ impl Gateways {
         if let Some(services) =
             self.services.as_mut().filter(|services| resync || services.is_affected_by(changes))
         {
-            services.update(reconciler.store(), &|set| is_accepted(reconciler, set));
+            let http3_ports = |owner: &ObjectKey| reconciler.http3_ports(owner);
+            services.update_with_http3(reconciler.store(), &|set| is_accepted(reconciler, set), &http3_ports);
         }
     }
 }

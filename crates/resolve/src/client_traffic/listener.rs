@@ -58,6 +58,27 @@ pub(crate) fn enables_http3(view: &View<'_>, owner: &ObjectKey, name: &Arc<str>)
     })
 }
 
+/// The ports of the HTTPS listeners of a Gateway or ListenerSet whose policy has `http3`, whether or not it is valid.
+pub(crate) fn http3_ports(view: &View<'_>, owner: &ObjectKey) -> Vec<u16> {
+    if !any_exists(view, Kind::ClientTrafficPolicy) {
+        return Vec::new();
+    }
+    let has_http3 = |attached: &AttachedPolicy| {
+        let Some(Object::ClientTrafficPolicy(policy)) = view.object(&attached.policy) else { return false };
+        policy.spec.http3.is_some()
+    };
+    let mut ports = Vec::new();
+    let declared = view.get(&DeclaredListeners { owner: owner.clone() });
+    for listener in declared.iter() {
+        let policies = listener_policies(view, Kind::ClientTrafficPolicy, owner, &listener.name.shared());
+        let is_https = matches!(listener.protocol, Some(Protocol::Https | Protocol::Http3));
+        if is_https && policies.first().is_some_and(has_http3) {
+            ports.push(listener.port);
+        }
+    }
+    ports
+}
+
 /// The options of a policy that do not depend on the listener. An invalid policy has none.
 pub(super) fn valid_options(view: &View<'_>, attached: Option<&AttachedPolicy>) -> ClientOptions {
     let settings = attached.map(|attached| view.get(&ClientSettingsOf { policy: attached.policy.clone() }));

@@ -25,7 +25,8 @@ use crate::envoy::metric_sinks;
 use crate::reconciler::Reconciler;
 
 /// The kinds that determine which fleets exist and how they are deployed.
-const FLEET_KINDS: [Kind; 4] = [Kind::Gateway, Kind::GatewayClass, Kind::ListenerSet, Kind::EnvoyProxy];
+const FLEET_KINDS: [Kind; 5] =
+    [Kind::Gateway, Kind::GatewayClass, Kind::ListenerSet, Kind::EnvoyProxy, Kind::ClientTrafficPolicy];
 /// The kinds that determine metric sinks, which are part of Envoy's bootstrap.
 const METRIC_SINK_KINDS: [Kind; 6] = [
     Kind::Service,
@@ -126,7 +127,8 @@ impl FleetObjects {
             namespace: &self.namespace,
         };
         let desired_secrets = RefCell::new(DesiredSecrets::new());
-        let desired_fleets = fleets.desired(&|fleet| {
+        let http3_ports = |owner: &ObjectKey| reconciler.http3_ports(owner);
+        let desired_fleets = fleets.desired_with_http3(&http3_ports, &|fleet| {
             let pod_inputs = self
                 .pod_settings
                 .pod_inputs(fleet, sinks.borrow_mut().remove(&fleet.owner).unwrap_or_default());
