@@ -39,6 +39,9 @@ pub(super) fn dns(options: &DnsOptions) -> ClusterDiscoveryType {
 
 /// The type of a cluster that resolves the host of each request. It needs no filter in the connection manager.
 pub(super) fn dynamic_resolver(options: &DnsOptions, scope: &UpstreamScope) -> ClusterDiscoveryType {
+    // Clients choose the hosts, so local addresses are blocked even where other backends may have any address.
+    let restricted = UpstreamScope::Network { allowed: [].into(), unix: false };
+    let scope = if matches!(scope, UpstreamScope::Anywhere) { &restricted } else { scope };
     // A cache always uses the TTL, but not below a minimum, which must be a second or more.
     let fixed_rate = options.refresh_rate.filter(|_| options.ignore_ttl);
     let cache = DnsCacheConfig {

@@ -13,9 +13,13 @@ use envoy_types::pb::envoy::extensions::filters::network::http_connection_manage
 };
 
 use super::authority;
+use crate::access_log::expression;
 use crate::routes::is_grpc_call;
 use crate::routes::matching::header;
 use crate::values::{exact, number};
+
+/// A CEL condition: all addresses of a dynamic resolver's host are blocked.
+const ADDRESS_DENIED: &str = "response.code_details == 'dns_resolution_failure{address_denied}'";
 
 /// The mappers, of which the first that matches applies.
 pub(super) fn config() -> LocalReplyConfig {
@@ -28,6 +32,7 @@ pub(super) fn config() -> LocalReplyConfig {
         mapper([status(Op::Le, 299), any_flag(&["UAEX"])], 403),
         // CONNECT matches no route, and is reported as not implemented.
         mapper([status(Op::Eq, 404), request(header(":method", exact("CONNECT")))], 501),
+        mapper([status(Op::Eq, 503), expression(ADDRESS_DENIED)], 403),
         authority::bad_request(),
     ];
     LocalReplyConfig { mappers, body_format: None }

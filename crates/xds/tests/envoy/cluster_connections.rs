@@ -312,7 +312,7 @@ fn serve_resolver(model: &mut Model, tls: Option<UpstreamTls>) -> u16 {
 #[tokio::test]
 async fn a_dynamic_resolver_reaches_the_requests_host_unless_its_address_is_blocked() {
     let backend = Backend::named("reached");
-    for (allowed, status) in [("127.0.0.1/32", 200), ("127.0.0.2/32", 503)] {
+    for (allowed, status) in [("127.0.0.1/32", 200), ("127.0.0.2/32", 403)] {
         let Some(mut fixture) = Fixture::start().await else { return };
         let upstreams = UpstreamScope::Network { allowed: [allowed.parse().unwrap()].into(), unix: false };
         fixture.translator = Translator::new(Settings { upstreams, ..Settings::default() });
@@ -326,10 +326,21 @@ async fn a_dynamic_resolver_reaches_the_requests_host_unless_its_address_is_bloc
     }
 }
 
+#[tokio::test]
+async fn a_dynamic_resolver_blocks_loopback_where_other_backends_may_have_any_address() {
+    let Some(mut fixture) = Fixture::start().await else { return };
+    let (mut model, backend) = (Model::default(), Backend::named("reached"));
+    let port = serve_resolver(&mut model, None);
+    fixture.apply(&model).await;
+    assert_eq!(get_from(port, "127.0.0.1", backend.address.port()).await.status(), 403);
+}
+
 /// The TLS backend is another listener of the same Envoy.
 #[tokio::test]
 async fn a_dynamic_resolver_verifies_the_requests_host() {
     let Some(mut fixture) = Fixture::start().await else { return };
+    let upstreams = UpstreamScope::Network { allowed: ["127.0.0.1/32".parse().unwrap()].into(), unix: false };
+    fixture.translator = Translator::new(Settings { upstreams, ..Settings::default() });
     let (mut model, ca) = (echo::model(), TestCa::default());
     let certificates = vec![ca.issue(&["localhost"]).to_model(origin("Secret", "backend"))];
     let server = TlsServer { certificates, options: TlsOptions::default(), clients: None };

@@ -7,8 +7,9 @@ use portcullis_model::{
     AbortStatus, Action, BandwidthLimit, Cluster, Compression, Compressor, ContentCoding, CookieMatch,
     CustomResponse, DynamicRewrite, Endpoint, EndpointAddress, Endpoints, FaultAbort, FaultDelay,
     FaultInjection, Filter, HeaderMutations, HeaderValue, HostSource, Hostname, Pattern, RequestBuffer,
-    ResponseBody, SamplingFraction, Substitution, ValueMatch,
+    ResponseBody, SamplingFraction, Substitution, UpstreamScope, ValueMatch,
 };
+use portcullis_xds::{Settings, Translator};
 
 use crate::gateway::{
     Gateway, body, cluster, echo, edited, filtered, name, padding, received, split, values,
@@ -155,6 +156,8 @@ async fn dynamic_rewrites_change_the_path_and_the_host() {
 #[tokio::test]
 async fn a_dynamic_resolver_connects_to_the_rewritten_host() {
     let Some(mut gateway) = Gateway::start().await else { return };
+    let upstreams = UpstreamScope::Network { allowed: ["127.0.0.0/8".parse().unwrap()].into(), unix: false };
+    gateway.fixture.translator = Translator::new(Settings { upstreams, ..Settings::default() });
     add_cluster(
         &mut gateway.model,
         Cluster { is_dynamic_resolver: true, ..Cluster::new(cluster("app"), None) },
