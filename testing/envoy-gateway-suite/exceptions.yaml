@@ -135,6 +135,11 @@ failing:
   tests:
   - ClientMTLS/Client_TLS_Settings_Enforced
 
+- reason: "Expects `x-ratelimit-reset: 0` when the next token is a third of a second away. Envoy 1.40 rounds that up."
+  engines: [envoy]
+  tests:
+  - LocalRateLimitQueryParameters/query_parameters_should_be_rate_limited-withHeader
+
 - reason: Expects merged Gateways to report the same address. Without a fleet's Service, each has its own, and all are served on each.
   engines: [embedded]
   tests:

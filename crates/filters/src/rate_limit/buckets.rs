@@ -58,7 +58,7 @@ impl TokenBuckets {
         }
         drop(used);
 
-        // Rounded down, as in Envoy.
+        // Rounded down, as Envoy Gateway's tests expect. Envoy 1.40 rounds up.
         let reset = token.saturating_sub(level) / (requests * Duration::from_secs(1).as_nanos());
         Quota {
             limit: self.requests,
