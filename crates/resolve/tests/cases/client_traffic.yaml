@@ -100,3 +100,13 @@ given:
   - {Secret: cert, certificate: [a.test]}
   - {ClientTrafficPolicy: p, http3: {}, targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: gw}]}
 expect: {model: {ports: {"10.0.0.1:443": [gw/tls], "10.0.0.1:443/udp": [gw/tls]}}}
+---
+name: in a cluster, a policy cannot send Envoy's environment to clients
+engine: [envoy, cluster]
+given:
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - ClientTrafficPolicy: p
+    headers: {lateResponseHeaders: {set: [{name: x-a, value: "%ENVIRONMENT(TOKEN)%"}]}}
+    targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: gw}]
+expect:
+  ClientTrafficPolicy/p: {ancestors: [{ref: gw, Accepted: False/Invalid ~ ENVIRONMENT}]}

@@ -334,10 +334,10 @@ given:
     telemetry:
       accessLog:
         settings:
+          - {type: Upstream, sinks: [{type: File, file: {path: /tmp/upstream}}]}
           - format: {type: Text, text: "%UPSTREAM_TLS_VERSION% %PROTOCOL%"}
             matches: ["response.code >= 400", "connection.mtls"]
             sinks: [{type: File, file: {}}]
-          - {type: Upstream, sinks: [{type: File, file: {path: /tmp/upstream}}]}
           - {sinks: [{type: OpenTelemetry, openTelemetry: {backendRefs: [{name: otel, port: 4317}]}}]}
   - Gateway: gx
     infrastructure: {parametersRef: {group: gateway.envoyproxy.io, kind: EnvoyProxy, name: q}}
@@ -347,9 +347,9 @@ expect:
     ancestors: [{ref: gw, Accepted: False/InvalidParameters ~ NO_SUCH}]
     findings: [PC0358]
   Gateway/gw: {Accepted: False/InvalidParameters ~ NO_SUCH}
-  EnvoyProxy/q: {ancestors: [{ref: gx, Accepted: True/Accepted}], findings: [PC0361, PC0352, PC0352, PC0362]}
+  EnvoyProxy/q: {ancestors: [{ref: gx, Accepted: True/Accepted}], findings: [PC0352, PC0361, PC0352, PC0362]}
   model:
-    access logs: {gx/web: [everything text > /dev/stdout, attempts json > /tmp/upstream]}
+    access logs: {gx/web: [attempts json > /tmp/upstream, everything text > /dev/stdout]}
 ---
 name: an argument that Portcullis sets itself is InvalidParameters, with its name
 engine: [envoy]
