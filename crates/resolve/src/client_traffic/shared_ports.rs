@@ -115,6 +115,7 @@ impl Query for Disagreements {
     }
 }
 
+/// The findings about one port's socket settings. `members` are in order of precedence, so the first one's apply.
 fn socket_findings<'m>(members: &[&'m PortMember]) -> Vec<(&'m PortMember, Finding)> {
     let Some(first) = members.first() else { return Vec::new() };
     if members.iter().all(|member| member.socket == first.socket) {
@@ -138,6 +139,7 @@ fn socket_findings<'m>(members: &[&'m PortMember]) -> Vec<(&'m PortMember, Findi
     members.iter().filter_map(finding).collect()
 }
 
+/// The findings about one port's plaintext HTTP listeners, if their settings differ from those of the first.
 fn plaintext_findings<'m>(members: &[&'m PortMember]) -> Vec<(&'m PortMember, Finding)> {
     let members: Vec<&PortMember> =
         members.iter().copied().filter(|member| member.plaintext.is_some()).collect();

@@ -49,7 +49,9 @@ pub(crate) struct AcceptedListeners<'a> {
     relation: &'a dyn Fn(GatewayIndex, GatewayIndex) -> Relation,
     /// A hostname that no listener has, used to find the conflicts that do not depend on hostnames.
     unused_hostname: HostPattern,
+    /// The protocol and Gateway of the accepted listeners, by hostname.
     by_host: HashMap<HostPattern, Vec<(Protocol, GatewayIndex)>, FixedState>,
+    /// The Gateways that have an accepted listener of each protocol.
     by_protocol: HashMap<Protocol, Vec<GatewayIndex>, FixedState>,
 }
 

@@ -1,5 +1,14 @@
 //! Finds the ListenerSets that need a conflict check on a port. A set can be skipped if no other listener claims
 //! its hostnames and all protocols can share the port.
+//!
+//! The types, from smallest to largest:
+//!
+//! - `Claim`: the port, protocol and hostname of one listener.
+//! - `Candidate`: one listener, with its name and its `Claim`. Fields named `entries` are lists of these.
+//! - `PortClaim`: all candidates of one ListenerSet on one port, as stored in the index `PortClaims`.
+//! - `Claimant`: the same for a Gateway or a ListenerSet, in the form that the conflict check takes.
+//!
+//! A *contender* is a ListenerSet that cannot be skipped. The index is updated one set at a time.
 
 #[cfg(test)]
 mod tests;
@@ -49,6 +58,7 @@ pub(super) fn contenders(view: &View<'_>, group: &Group, port: u16, gateways: &[
 /// A ListenerSet's listeners on one port.
 #[derive(PartialEq, Eq)]
 struct PortClaim {
+    /// Identifies the set and its Gateway, and orders sets by precedence.
     rank: Arc<Rank>,
     entries: Vec<Candidate>,
 }
@@ -73,7 +83,8 @@ impl Query for PortClaimsOf {
     }
 }
 
-/// Port claims, keyed once for each of their listeners.
+/// The listeners that claim one hostname. The key is the rank of a listener's ListenerSet and the listener's name.
+/// The value is that set's whole `PortClaim`.
 type ByEntry = SharedMap<(Arc<Rank>, Arc<str>), Arc<PortClaim>>;
 
 /// All ListenerSets' claims on a port.
@@ -87,6 +98,8 @@ struct PortClaims {
 }
 
 impl PortClaims {
+    /// The sets that may conflict, in order of precedence. If all protocols on the port can share it, only equal
+    /// hostnames conflict, so these are the sets with a contested hostname or a Gateway's. Otherwise it is all sets.
     fn contenders(&self, gateways: &[Claimant]) -> Vec<&Arc<PortClaim>> {
         let gateway_claims =
             || gateways.iter().flat_map(|gateway| &gateway.entries).map(|entry| &entry.claim);

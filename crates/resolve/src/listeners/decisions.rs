@@ -90,6 +90,7 @@ pub(super) struct Losses {
     pub(super) for_listener_sets: bool,
 }
 
+/// Keyed by the listener's Gateway or ListenerSet and the listener's name.
 type LossesByListener = HashMap<(ObjectKey, Arc<str>), Loss, FixedState>;
 
 impl Query for Losses {
@@ -111,6 +112,7 @@ impl Query for Losses {
         let gateway_claims = view.get(&Claims { group_key: self.group_key.clone() });
         let gateway_claims = gateway_claims.get(&self.port).map(Vec::as_slice).unwrap_or_default();
         let mut accepted = AcceptedListeners::new(&relation);
+        // Needed for ListenerSets too: it records the Gateways' accepted listeners, which the sets can lose to.
         let losses = accepted.evaluate(gateway_claims);
         if !self.for_listener_sets {
             return by_listener(gateway_claims, losses);

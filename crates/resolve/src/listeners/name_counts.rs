@@ -42,6 +42,7 @@ struct ListenerCounts {
 }
 
 impl ListenerCounts {
+    /// Whether one listener has exactly this name and another has it too, or has a name that it matches.
     fn overlaps(self) -> bool {
         self.exact > 0 && self.covered > 1
     }

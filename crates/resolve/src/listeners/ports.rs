@@ -46,6 +46,7 @@ impl Query for ServedListenersOf {
 #[derive(Clone, Default)]
 pub(super) struct MergedPort {
     pub(super) port: Arc<Port>,
+    /// Sorted and parallel to `port.listeners`, so a search here gives the index there.
     positions: SharedList<Position>,
 }
 

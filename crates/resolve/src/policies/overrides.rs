@@ -24,6 +24,7 @@ const ROUTE_POLICY_KINDS: [Kind; 1] = [Kind::BackendTrafficPolicy];
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct TargetList {
     listed: Vec<Target>,
+    /// The number of all targets, listed or not.
     count: usize,
 }
 
@@ -66,6 +67,7 @@ pub(super) struct Overrides {
 }
 
 impl Overrides {
+    /// The overrides of the policy `wider`. For a whole Gateway, these include those in its ListenerSets.
     pub(super) fn of(view: &View<'_>, wider: &AttachedPolicy) -> Overrides {
         let Target { object, section } = &wider.target;
         let mut overrides =
@@ -145,6 +147,7 @@ impl Query for RelationsOf {
     type Value = RouteRelations;
 
     fn compute(&self, view: &View<'_>) -> RouteRelations {
+        // For each listener owner and listener policy: whether the route merges into that policy.
         let mut relations: BTreeMap<(ObjectKey, AttachedPolicy), bool> = BTreeMap::new();
         for kind in ROUTE_POLICY_KINDS {
             let own: Vec<ObjectKey> = policies_on(view, kind, &self.route).map(|own| own.policy).collect();
@@ -154,6 +157,7 @@ impl Query for RelationsOf {
             let merges = own.iter().any(|policy| has_merge_type(view, policy));
             for attachment in view.get(&Attachments { route: self.route.clone() }).iter() {
                 for name in attachment.listeners.iter().flatten() {
+                    // The first is the policy in effect on the listener. A route can merge only into that one.
                     let wider = listener_policies(view, kind, &attachment.parent, name);
                     for (index, wider) in
                         wider.iter().enumerate().filter(|(_, wider)| !own.contains(&wider.policy))

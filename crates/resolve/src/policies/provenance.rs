@@ -36,6 +36,7 @@ pub(crate) fn provenance(
         let mut setters = written.iter().filter_map(|(policy, fields)| {
             fields.iter().find(|(other, _)| *other == path).map(|(_, value)| (*policy, *value))
         });
+        // The most specific policy that sets the field wins. The remaining setters may be overridden.
         let (first, own_value) = setters.next()?;
         // A list that differs from the winner's includes the parent policy's entries, so it does not override those.
         let replaced = setters.filter(|(policy, _)| own_value == value || !in_effect.contains(policy));

@@ -14,7 +14,9 @@ use crate::view::Input;
 /// The nodes that invalidation has reached.
 #[derive(Default)]
 pub(super) struct Invalidation {
+    /// The pinned queries that may be out of date.
     pinned: Vec<NodeId>,
+    /// The queries at which propagation has paused, in the order in which they are refreshed.
     barriers: BTreeSet<(Barrier, NodeId)>,
     /// For each query, the dependencies that may have changed.
     maybe_dirty: BTreeMap<NodeId, Vec<NodeId>>,
@@ -24,7 +26,9 @@ pub(super) struct Invalidation {
 
 #[derive(Default)]
 struct PendingChanges {
+    /// The dependencies whose results have changed.
     queries: Vec<NodeId>,
+    /// The objects that were attached to or detached from a parent whose children the query reads.
     moved: Vec<ObjectKey>,
 }
 
@@ -41,6 +45,7 @@ impl Invalidation {
 }
 
 impl Graph {
+    /// Marks the readers of every changed input dirty. Nothing is recomputed yet.
     pub(crate) fn invalidate(&mut self, changes: &ChangeSet) {
         let objects = changes.objects.iter().cloned().map(Input::Object);
         let buckets = changes.buckets.iter().cloned().map(Input::Bucket);
@@ -95,6 +100,7 @@ impl Graph {
         self.find_input(input).map_or_else(Vec::new, |id| self.readers(id))
     }
 
+    /// Marks a query dirty and its transitive readers maybe dirty, without going past a barrier.
     fn make_dirty(&mut self, id: NodeId) {
         if self.node_mut(id).map(|node| mem::replace(&mut node.state, State::Dirty)) != Some(State::Clean) {
             return; // its readers are already marked

@@ -40,10 +40,13 @@ pub(super) struct Node {
     pub(super) kind: NodeKind,
     pub(super) digest: Digest,
     pub(super) state: State,
+    /// Whether the node is kept even if nothing reads it.
     pub(super) pinned: bool,
+    /// Whether the query can update its last result from a list of changes.
     pub(super) is_incremental: bool,
     /// Whether an input that it read has changed since it last ran.
     pub(super) input_changed: bool,
+    /// The queries that depend on this node.
     pub(super) readers: Readers,
 }
 
