@@ -74,6 +74,7 @@ fn build() -> Result<PathBuf, Failure> {
     program.ok_or_else(|| Failure::Other("cargo built no binary".into()))
 }
 
+/// Runs each scenario under callgrind, in a thread of its own. `all_sizes` adds the sizes that only the page shows.
 fn count(program: &Path, all_sizes: bool) -> Result<Counts, Failure> {
     let count_scenario = |(scenario, checked_sizes, extra_sizes): (&str, &[u64], &[u64])| {
         let mut counts = Counts::new();

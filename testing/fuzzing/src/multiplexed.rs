@@ -13,10 +13,12 @@ use portcullis_http1::{
 struct Flags(u8);
 
 impl Flags {
+    /// Whether the stream ends with the head, so that no body follows.
     fn ended(&self) -> bool {
         self.0 & 1 != 0
     }
 
+    /// Whether the request is an extended CONNECT (RFC 8441).
     fn is_tunnel(&self) -> bool {
         self.0 & 2 != 0
     }
@@ -25,6 +27,7 @@ impl Flags {
         self.0 & 4 != 0
     }
 
+    /// Whether a pseudo-header is present: 0 is `:scheme`, 1 is `:authority`, 2 is `:path`.
     fn has(&self, pseudo: u8) -> bool {
         self.0 & (8 << pseudo) != 0
     }
@@ -54,6 +57,7 @@ pub(crate) fn run(input: &[u8]) {
     }
 }
 
+/// Builds and validates a request head from the input. An error means that the head is rejected.
 fn request(flags: &Flags, values: &mut Values<'_>) -> Result<RequestHead, HeadError> {
     let mut value = || values.next().unwrap_or_default();
     let method = value();

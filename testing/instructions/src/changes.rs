@@ -19,6 +19,7 @@ const PORT: usize = 20_000;
 /// Builds an object from its number and generation.
 type Make<'m> = &'m dyn Fn(usize, usize) -> Outcome<Object>;
 
+/// Counts a lookup, route changes and endpoint changes among `size` routes. The changes are built before counting.
 pub(crate) fn measure_routes(layout: Layout, size: usize) -> Outcome {
     let route = |number, generation| objects::route(layout, number, generation);
     let slice = |number, generation| objects::slice(number, PORT + generation);
@@ -72,6 +73,7 @@ fn services_and_name(layout: Layout, size: usize) -> (usize, &'static str) {
     if layout == Layout::Hosts { (size, "a host each") } else { (1, "one host") }
 }
 
+/// Counts changes among `size` HTTPS ListenerSets on one port, each with its own certificate and route.
 pub(crate) fn measure_listener_sets(size: usize) -> Outcome {
     let (reserved, port) = listen()?;
     let route = |number, generation| objects::route(Layout::Sets, number, generation);
@@ -100,6 +102,7 @@ fn exit_now() -> ! {
     std::process::exit(0)
 }
 
+/// `TIMES` updates spread over `size` objects, each with a new generation so that it differs from what is stored.
 fn edits(size: usize, make: Make<'_>) -> Outcome<Vec<Change>> {
     (1..=TIMES).map(|step| make(step * STRIDE % size, step + 1).map(Change::Put)).collect()
 }

@@ -129,11 +129,13 @@ fn join_diagnostics(diagnostics: &[&Diagnostic]) -> String {
     diagnostics.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
 }
 
+/// A cause's type and message without its path, so that the same cause at different fields is grouped.
 fn kind_of(cause: &Cause) -> String {
     let words = cause.message.replace(&cause.path, "");
     format!("{} {words}", cause.kind).chars().take(90).collect()
 }
 
+/// A disagreement if the fields that we warn about differ from those that the referee reports as unknown.
 fn unknown_fields(notes: &[&Diagnostic], verdict: &Verdict) -> Option<String> {
     let warnings = notes.iter().filter(|note| note.severity() >= Severity::Warning);
     let mut ours: Vec<String> = warnings.map(|note| canonical(&note.path.to_string())).collect();
@@ -154,6 +156,7 @@ fn is_within(path: &str, other: &str) -> bool {
     path.strip_prefix(&other).is_some_and(|rest| rest.is_empty() || other.is_empty() || rest.starts_with('.'))
 }
 
+/// Rewrites `a[b]` as `a.b`.
 fn canonical(path: &str) -> String {
     path.replace('[', ".").replace(']', "")
 }

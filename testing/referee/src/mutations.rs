@@ -33,6 +33,7 @@ pub fn seeds(referee: &Referee, versions: &[Version]) -> Vec<(String, Value)> {
         .collect()
 }
 
+/// The index in `versions` of the object's CRD version.
 fn version_of(object: &Value, versions: &[Version]) -> Option<usize> {
     versions.iter().position(|version| {
         object["kind"] == version.kind.as_str() && object["apiVersion"] == version.api_version.as_str()
@@ -105,6 +106,8 @@ impl SampleValues {
     }
 }
 
+/// Makes one random change in `spec` or `status`: removes a value, replaces it (with an unexpected one, one from
+/// elsewhere in the object, or a sample), repeats a list entry, misspells a field name, or sets a known field.
 fn mutate(object: &mut Value, version: &Version, samples: &SampleValues, random: &mut Random) {
     let mut places = Vec::new();
     for part in ["spec", "status"] {
@@ -140,6 +143,7 @@ fn mutate(object: &mut Value, version: &Version, samples: &SampleValues, random:
     }
 }
 
+/// Adds to `found` the path of `value`, which is `steps`, and the path of everything inside it.
 fn all_places(value: &Value, steps: Vec<Step>, found: &mut Vec<Vec<Step>>) {
     match value {
         Value::Object(fields) => {

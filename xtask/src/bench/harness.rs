@@ -21,9 +21,11 @@ const OPEN_FILES: &str = "--nofile=20000:";
 pub(super) struct Harness {
     /// The build that is measured.
     pub(super) portcullis: PathBuf,
+    /// The load generator, built from `testing/bench/load`.
     load: PathBuf,
     folder: PathBuf,
     next_port: AtomicU16,
+    /// `--keep`: print commands and leave the servers' folders in place.
     keep: bool,
 }
 
@@ -60,6 +62,7 @@ impl Harness {
         })
     }
 
+    /// The next port that is free for both TCP and UDP.
     pub(super) fn port(&self) -> Result<u16, Failure> {
         let is_free =
             |&port: &u16| TcpListener::bind(local(port)).is_ok() && UdpSocket::bind(local(port)).is_ok();

@@ -19,6 +19,7 @@ pub(super) struct Outcome {
     pub(super) cases: Vec<CaseOutcome>,
 }
 
+/// The result of one case. Its subject is the proxy that the targets apply to; the others are for comparison.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct CaseOutcome {
     pub(super) name: String,
@@ -44,6 +45,7 @@ pub(super) enum Validity {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Row {
     pub(super) label: String,
+    /// Whether this is a third-party proxy, whose figures are checked against a recorded baseline.
     pub(super) peer: bool,
     pub(super) runs: usize,
     pub(super) figures: BTreeMap<Metric, Summary>,
@@ -55,8 +57,10 @@ pub(super) struct Row {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct TargetResult {
     pub(super) metric: Metric,
+    /// The label of another row, if `limit` and `measured` are ratios to that row. Otherwise they are absolute.
     pub(super) compared_with: Option<String>,
     pub(super) limit: f64,
+    /// `None` if there is no such figure, which counts as a miss.
     pub(super) measured: Option<f64>,
     pub(super) met: bool,
 }
@@ -84,6 +88,7 @@ impl CaseOutcome {
 }
 
 impl Row {
+    /// `subject` holds the subject's runs, for the ratios. It is empty for the subject's own row.
     fn new(under_test: &ProxyUnderTest, samples: &[Sample], subject: &[Sample]) -> Row {
         let (mut figures, mut ratios) = (BTreeMap::new(), BTreeMap::new());
         for &metric in samples.iter().take(1).flat_map(Sample::keys) {

@@ -51,6 +51,7 @@ pub(super) fn case(case: &CaseOutcome) -> String {
     parts.join("\n")
 }
 
+/// A row per proxy, the subject (the proxy being judged) first, then its ratios to each of the others.
 fn figures(case: &CaseOutcome) -> String {
     let Some((subject, others)) = case.rows.split_first() else { return String::new() };
     let metrics = || subject.figures.keys().copied();
@@ -66,6 +67,7 @@ fn figures(case: &CaseOutcome) -> String {
     table(&rows, 1)
 }
 
+/// A figure with its spread over the runs. The spread is left out for worst-case metrics and where it rounds to 0%.
 pub(super) fn cell(metric: Metric, summary: Summary) -> String {
     let (figure, percent) = (number(metric.representative(summary)), (summary.spread() * 100.0).round());
     if metric.is_worst_case() || percent == 0.0 { figure } else { format!("{figure} ±{percent}%") }
@@ -82,6 +84,7 @@ pub(super) fn cells(
     [figure, limit.to_string(), measured.unwrap_or_else(|| "–".to_owned())]
 }
 
+/// `met` says whether the target was met. A failed or invalid case overrides it.
 fn verdict(case: &CaseOutcome, met: bool) -> &'static str {
     match case.validity {
         Validity::Failed(_) => "**failed**",

@@ -34,6 +34,7 @@ impl Server {
         Server::start(harness.log_command(&mut peers::backend(harness, site, &slot)?), slot, None)
     }
 
+    /// Starts the proxy under test, forwarding to the loopback port `backend`.
     pub(super) fn proxy(
         harness: &Harness,
         under_test: &ProxyUnderTest,

@@ -78,6 +78,7 @@ impl Suite {
         }
     }
 
+    /// The scenario with only the cases that the options select, or `None` if none is selected.
     fn choose(&self, mut scenario: Scenario) -> Option<Scenario> {
         let named = self.names.is_empty() || self.names.iter().any(|name| name == scenario.name);
         scenario.cases.retain(|case| match &self.case {

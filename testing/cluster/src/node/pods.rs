@@ -80,6 +80,7 @@ impl Pods {
         }
     }
 
+    /// Passes the new version of a pod to its task, or starts the task if the pod is new.
     fn run(&mut self, pod: Pod) {
         let uid = pod.metadata.uid.clone().unwrap_or_default();
         let pod = Arc::new(pod);

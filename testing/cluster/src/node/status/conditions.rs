@@ -47,6 +47,7 @@ fn find<'a>(conditions: &'a [PodCondition], kind: &str) -> Option<&'a PodConditi
     conditions.iter().find(|condition| condition.type_ == kind)
 }
 
+/// True once the pod's preparation, such as writing its volumes, is done and it has an address.
 fn prepared(state: &State) -> Verdict {
     match &state.preparation {
         Preparation::Waiting(message) => Err(("ContainerCreating", message.clone())),
@@ -89,6 +90,7 @@ fn gates_open(pod: &Pod, spec: &PodSpec) -> Verdict {
     Ok(())
 }
 
+/// The names of the containers that have a record in `state` and that `chosen` selects.
 fn names<'a>(
     containers: &'a [Container],
     state: &'a State,

@@ -31,7 +31,9 @@ struct ProjectedVolume {
     name: String,
     parts: Vec<super::Projection>,
     folder: PathBuf,
+    /// The files last written, so that unchanged content is not written again.
     written: Option<Files>,
+    /// Counts the writes, giving each version of the files its own number.
     generation: u64,
 }
 
@@ -116,6 +118,7 @@ fn fs_group(pod: &Pod) -> Option<u32> {
 }
 
 impl ProjectedVolume {
+    /// Computes the files from the pod and the API objects in `inputs`, and writes them if they changed.
     fn update(&mut self, pod: &Pod, inputs: &Inputs) -> Result<(), VolumeError> {
         let mut files = files(&self.parts, pod, inputs)
             .map_err(|cause| VolumeError::MissingInput { volume: self.name.clone(), cause })?;
