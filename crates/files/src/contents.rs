@@ -118,6 +118,7 @@ struct DocumentCollector<'a> {
     parse_errors: CappedDiagnostics,
     /// The protecting policies, kept in case the file turns out to be unusable.
     policies: Vec<(Definition, Node)>,
+    /// The YAML nodes in the rejected objects so far. Past `MAX_REJECTED_NODES`, no more objects are read.
     rejected_nodes: usize,
     /// Whether the previous document was an object of a supported kind.
     follows_object: bool,
@@ -201,6 +202,7 @@ impl<'a> DocumentCollector<'a> {
         }
     }
 
+    /// Validates one object and records its definitions and diagnostics, whether it is accepted or rejected.
     fn object(&mut self, node: &Node) {
         let nodes = node.count();
         if nodes > MAX_OBJECT_NODES {
@@ -250,6 +252,7 @@ fn admit_object(file: &Path, node: &Node, namespace: Option<&str>) -> Admitted {
     let document = admitted.diagnostics.first().and_then(|first| first.document.clone());
     let cause = sops::encrypted(file, node, admitted.key.as_ref().map(|key| key.kind))
         .or_else(|| explain::invisible_name(node, &admitted.diagnostics));
+    // With a root cause, found here or in a template, the object is rejected below. Without one, admission stands.
     match cause {
         Some(cause) => admitted.diagnostics = vec![cause],
         None if templates::replace_errors(file, node, &mut admitted.diagnostics) => {}

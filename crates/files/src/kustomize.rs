@@ -52,6 +52,7 @@ impl Kustomization {
             Diagnostic::new(&KUSTOMIZATION, FieldPath::ROOT, message)
         };
         let files = patches().filter_map(|patch| text(patch, "path").or(patch.as_str()));
+        // A string with a line break is an inline patch, not a file name.
         let patches = files.filter(|name| !name.contains('\n')).map(PathBuf::from).collect();
         Some(Self { diagnostic: diagnostic.with_hint(hint(file)), patches })
     }
@@ -139,6 +140,8 @@ impl Patches {
             patched.extend(keys);
             files.insert(file);
         }
+        // In patch files, drop what an incomplete object causes. Elsewhere, drop only the duplicate that a patch seems
+        // to be of the object it patches.
         diagnostics.retain(|diagnostic| {
             let in_patch =
                 diagnostic.position.as_ref().is_some_and(|position| files.contains(&position.file));

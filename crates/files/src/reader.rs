@@ -21,6 +21,7 @@ use std::sync::Arc;
 /// The path that means standard input.
 pub(crate) const STDIN: &str = "-";
 
+/// Joins the tree, which knows which files exist and have changed, to the catalog, which holds their objects.
 pub(crate) struct Reader {
     pub(crate) tree: Tree,
     catalog: Catalog,

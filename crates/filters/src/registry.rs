@@ -118,6 +118,8 @@ register! {
     }
 }
 
+/// Runs a filter's head hook and, if that asks for the body, its body hook. A state that either returns is wrapped by
+/// `variant` and kept for the response hooks.
 async fn run_request_hooks<F: HttpFilter>(
     filter: &F,
     host: &mut impl Host,

@@ -84,6 +84,7 @@ async fn starts_with_preface(stream: &TcpStream) -> io::Result<bool> {
     let mut seen = 0;
     loop {
         let length = stream.peek(&mut first).await?;
+        // Not HTTP/2 if the bytes differ from the preface, or if no more have arrived since the last peek.
         if length == seen || first.get(..length) != PREFACE.get(..length) {
             return Ok(false);
         }

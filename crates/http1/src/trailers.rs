@@ -65,6 +65,7 @@ pub fn is_forbidden_trailer(name: &[u8]) -> bool {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct TrailerParser {
     lines: Lines,
+    /// The bytes received so far. `fields` holds offsets into them, and takes them over once the section is complete.
     text: Vec<u8>,
     fields: Fields,
     /// A line ended with a bare LF.

@@ -61,6 +61,8 @@ impl Standalone {
         systemd::serving();
         self.follow(&mut reconciler, &mut reports_rx, &mut files, &mut signals, &running).await?;
         systemd::stopping();
+        // The EnvoyProxy's delay passes before the drain starts. Whatever the effective delay adds to it is the drain's
+        // minimum duration.
         let drain = self.overrides.drain(settings.as_deref());
         let delay = settings.map_or(Duration::ZERO, |settings| DrainConfig::of(Some(&settings)).delay);
         let at_least = drain.delay.saturating_sub(delay);

@@ -13,9 +13,12 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+/// Walks paths, records what it finds in the tree, and lists the files that must be read. It reads none itself.
 pub(super) struct Scan<'a> {
     tree: &'a mut Tree,
+    /// Whether a file is being written. Such a file counts as present but is not read.
     busy: &'a dyn Fn(&Path) -> bool,
+    /// Called for each directory before it is listed, so that no change is missed.
     watch: Watch<'a>,
     cause: ScanCause,
     /// The tree's canonical directories, collected when the first directory is reached.
@@ -24,6 +27,7 @@ pub(super) struct Scan<'a> {
     /// preferred.
     deferred: VecDeque<(PathBuf, usize)>,
     pub(super) result: ScanResult,
+    /// The files that this scan found, changed or not.
     pub(super) present: BTreeSet<PathBuf>,
     /// Paths that cannot be scanned. What was known under them is kept.
     pub(super) kept: Vec<PathBuf>,
@@ -106,6 +110,7 @@ impl<'a> Scan<'a> {
         }
     }
 
+    /// Visits a directory's entries, unless it was already reached by another path or is too deep.
     fn folder(&mut self, path: &Path, depth: usize) {
         if self.tree.folders.contains_key(path) {
             return; // a root inside another root
@@ -147,6 +152,7 @@ impl<'a> Scan<'a> {
         self.visited.get_or_insert_with(|| self.tree.folders.values().cloned().collect())
     }
 
+    /// Lists a file as changed, unless it is being written or its fingerprint shows that it is unchanged.
     fn file(&mut self, path: &Path, metadata: &Metadata) {
         if !self.present.insert(path.to_owned()) || (self.busy)(path) {
             return;
@@ -161,6 +167,7 @@ impl<'a> Scan<'a> {
             self.result.still_being_written.push(path.to_owned());
             return;
         }
+        // `racy`: it had just been modified when last seen, so a further write may have left the same fingerprint.
         let is_unchanged = known.is_some_and(|known| known.fingerprint == fingerprint && !known.racy);
         if is_unchanged && self.cause != ScanCause::EventsLost {
             return;

@@ -25,6 +25,8 @@ pub(super) enum Message {
     Stop,
 }
 
+/// Collects the paths that events name into a batch, and rescans them when the batch ends. A file that is being written
+/// is left out until it is complete or has been idle for a while.
 pub(super) struct Reloader {
     reader: Reader,
     notifier: Notifier,
@@ -39,18 +41,23 @@ pub(super) struct Reloader {
     /// The tracker IDs of renames whose second event has not arrived yet.
     pending_renames: HashSet<usize>,
     last_scan: Instant,
+    /// Those last reported, so that an update that changes nothing is not sent.
     last_diagnostics: Vec<Diagnostic>,
 }
 
 /// Events that will be processed together.
 struct Batch {
+    /// When the first event arrived.
     first: Instant,
+    /// When the latest event arrived.
     last: Instant,
     /// Whether one of them is a removal, which may be half of a replacement.
     removal: bool,
 }
 
 impl Batch {
+    /// When to process the batch: once events pause, or at the end of the window. After a removal it waits for the
+    /// whole window, or for the timeout of an unfinished rename, since the file may come back.
     fn end(&self, pending_renames: bool) -> Instant {
         let latest = self.first + COALESCE_WINDOW;
         match self.removal {
@@ -158,6 +165,7 @@ impl Reloader {
         }
     }
 
+    /// Marks a path as being written, or schedules its scan.
     fn apply_effect(&mut self, path: PathBuf, effect: Effect) {
         match effect {
             Effect::FileCreated if is_complete(&path) => self.schedule_scan(path, ScanCause::Changed),
@@ -244,6 +252,7 @@ impl Reloader {
         self.send_update()
     }
 
+    /// Sends an update if objects or diagnostics changed. Returns false if the receiver was dropped.
     fn send_update(&mut self) -> bool {
         let changes = self.reader.take_changes();
         let diagnostics = self.diagnostics();

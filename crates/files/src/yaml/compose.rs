@@ -75,6 +75,7 @@ const CORE: &str = "tag:yaml.org,2002:";
 /// A collection that is still being parsed.
 struct OpenCollection {
     location: Location,
+    /// The parser's ID of its anchor; 0 if it has none.
     anchor: usize,
     size: Size,
     /// The part of `size` that is in the items of a `List`, each of which has its own limit.
@@ -98,16 +99,21 @@ impl FinishedNode {
     }
 }
 
+/// The children of an open collection. In a mapping, `key` is a key whose value has not been parsed yet.
 enum Items {
     Sequence(Vec<Node>),
     Mapping { pairs: Vec<mapping::Pair>, key: Option<mapping::Key> },
 }
 
+/// Builds one document from its events, with a stack of open collections instead of recursion.
 struct Composer<'b> {
     start: Location,
     budget: &'b mut Budget,
+    /// The anchored nodes so far, by the parser's anchor ID.
     anchors: HashMap<usize, FinishedNode>,
+    /// The collections around the current event, outermost first.
     open: Vec<OpenCollection>,
+    /// Errors that make the document invalid but do not stop its parsing.
     parse_errors: Vec<ParseError>,
 }
 
@@ -117,6 +123,7 @@ impl<'b> Composer<'b> {
     }
 
     /// Reads one document up to its end.
+    /// The outer error ends parsing early; the inner one is a document that was read to its end but is invalid.
     fn document<'a>(mut self, parser: &mut Parser<'a, StrInput<'a>>) -> Result<Document, FatalError> {
         while let Some(event) = parser.next_event() {
             let (event, span) = event.map_err(|error| syntax_error(&error, self.start))?;
@@ -194,6 +201,7 @@ impl<'b> Composer<'b> {
         self.finish(anchored, 0, false)
     }
 
+    /// Records the error of an alias without a usable anchor, and puts a null in its place.
     fn unresolved(&mut self, location: Location, message: String) -> Result<Option<Node>, FatalError> {
         self.parse_errors.push(ParseError::new(location, message));
         self.finish(FinishedNode::scalar(Node { location, content: Content::null() }, 0), 0, false)
@@ -239,6 +247,7 @@ impl<'b> Composer<'b> {
     }
 
     /// Adds a finished node to its parent. `merge` says whether, as a key, it is the merge key.
+    /// Returns the node if it has no parent, which makes it the root.
     fn finish(
         &mut self,
         finished: FinishedNode,

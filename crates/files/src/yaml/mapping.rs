@@ -129,6 +129,7 @@ fn replace(entries: &mut [Entry], at: usize, entry: Entry) {
 }
 
 /// A key as a JSON string, even if YAML resolves it to a boolean (`on:` is `true`) or a number.
+/// The error is a message and an optional hint.
 fn text(node: &Node) -> Result<Rc<str>, (String, Option<&'static str>)> {
     let Content::Scalar(Scalar { text, value }) = &node.content else {
         return Err(("a key must be a scalar".into(), Some(TEMPLATE_HINT)));

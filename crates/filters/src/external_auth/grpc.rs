@@ -147,6 +147,7 @@ fn action(option: &HeaderValueOption, default: HeaderAction) -> HeaderAction {
     match (option.append.as_ref().map(|append| append.value), option.append_action()) {
         (Some(true), _) => HeaderAction::Append,
         (Some(false), _) | (None, HeaderAppendAction::OverwriteIfExistsOrAdd) => HeaderAction::Set,
+        // This is the enum's zero value, so it cannot be told from an unset field.
         (None, HeaderAppendAction::AppendIfExistsOrAdd) => default,
         (None, HeaderAppendAction::AddIfAbsent) => HeaderAction::AddIfAbsent,
         (None, HeaderAppendAction::OverwriteIfExists) => HeaderAction::SetIfPresent,

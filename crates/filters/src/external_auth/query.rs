@@ -33,6 +33,7 @@ impl QueryChanges {
         };
         for (name, value) in &self.set {
             let mut new = Some(format!("{}={}", escaped(name, "="), escaped(value, "")));
+            // The first parameter of this name takes the new value and later ones are dropped. With none, append it.
             parts.retain_mut(|part| match has_name(part, name) {
                 true => new.take().map(|new| *part = new).is_some(),
                 false => true,

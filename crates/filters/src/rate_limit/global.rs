@@ -36,6 +36,7 @@ const FAILED: Stop = Stop::Error { status: 500, reason: Reason::RateLimitFailed 
 pub(crate) struct GlobalRateLimitFilter {
     service: ServiceId,
     timeout: Duration,
+    /// Whether a request gets a 500 when the service fails, instead of passing.
     fail_closed: bool,
     rules: Box<[CompiledRule]>,
 }
@@ -45,8 +46,11 @@ struct CompiledRule {
     selector: ClientSelector,
     /// The keys and values of its descriptor. The values that are `None` come from the request.
     entries: Box<[(String, Option<String>)]>,
+    /// The hits added to the counter when the request is checked.
     request_cost: u64,
+    /// The hits added by a second call, once the response has ended.
     response_cost: Option<u64>,
+    /// Whether responses report this rule's quota in rate limit headers.
     sends_headers: bool,
 }
 

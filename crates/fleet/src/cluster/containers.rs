@@ -116,6 +116,7 @@ fn image<'a>(fleet: &'a Fleet, program: &'a Program) -> Cow<'a, str> {
     match (&settings.image, &settings.image_repository) {
         (Some(image), _) => (&**image).into(),
         (None, Some(repository)) => {
+            // Keep the default's tag or digest. Look after the last slash, since a registry's port also has a colon.
             let name = defaults.rfind('/').map_or(0, |slash| slash + 1);
             let version = defaults.get(name..).and_then(|name| name.get(name.find(['@', ':'])?..));
             format!("{repository}{}", version.unwrap_or_default()).into()
@@ -124,6 +125,7 @@ fn image<'a>(fleet: &'a Fleet, program: &'a Program) -> Cow<'a, str> {
     }
 }
 
+/// An HTTP probe that runs every `period` seconds and fails after `failures` consecutive failures.
 fn probe(fleet: &Fleet, path: &str, period: u32, failures: u32) -> Value {
     json!({
         "httpGet": {"path": path, "port": fleet.metrics_port(), "scheme": "HTTP"},

@@ -33,12 +33,15 @@ pub(crate) struct Supervisor {
 /// A process and the task that forwards its log.
 struct Process {
     child: Child,
+    /// Yields the last errors that Envoy logged, once its standard error closes.
     log: JoinHandle<Vec<String>>,
 }
 
 /// Why the supervisor stopped waiting for a process.
 enum WaitOutcome {
+    /// With the exit status and the last logged errors.
     Exited(String),
+    /// `None` if the `Envoy` handle was dropped: the process is then killed without a drain.
     ShutdownRequested(Option<ShutdownTimeouts>),
 }
 
@@ -130,6 +133,7 @@ impl Supervisor {
         let status = tokio::select! {
             status = process.child.wait() => status,
             timeouts = drain => return WaitOutcome::ShutdownRequested(timeouts.ok()),
+            // Never taken: `ready` is polled only to report readiness, and does not complete.
             () = ready => return WaitOutcome::ShutdownRequested(None),
         };
         let exit_status =
@@ -156,6 +160,7 @@ impl Supervisor {
     }
 }
 
+/// Sends SIGTERM and waits a limited time for the process to exit.
 async fn terminate(child: &mut Child) {
     let pid = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
     if let Some(pid) = pid {

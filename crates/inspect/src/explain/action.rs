@@ -23,6 +23,7 @@ struct Url<'r> {
     /// The Host header as sent, with port and case, which is what backends receive.
     authority: &'r str,
     path: &'r str,
+    /// The length of the matched path prefix, which a prefix rewrite replaces.
     prefix_len: Option<usize>,
 }
 
@@ -125,6 +126,8 @@ fn record_if_no_backend_serves(explanation: &mut Explanation) {
     }
 }
 
+/// Describes one backend: its share of the `total` weight, its endpoints, the host and path that it receives, and the
+/// local reply if it cannot serve.
 fn view(
     model: &Model,
     (listener, rule): (&Listener, &Rule),

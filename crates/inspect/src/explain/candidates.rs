@@ -85,6 +85,7 @@ pub(super) fn collect(
 ) -> Vec<Candidate> {
     let shadows = shadowed(table.listener());
     let winner = traced.matched.map(|matched| Arc::as_ptr(matched.entry()));
+    // A trace can have several entries for a rule. Keep the closest, in the order in which rules were first tried.
     let mut rules: Vec<&Tried<'_, ()>> = Vec::new();
     let mut indexes = std::collections::HashMap::new();
     for tried in traced.tried.iter().filter(|tried| winner != Some(Arc::as_ptr(tried.entry))) {
@@ -175,6 +176,7 @@ fn loss_reason(criterion: Criterion) -> String {
     format!("matches too, but {why}")
 }
 
+/// The values of `Candidate::by` and `Candidate::detail` for a match that failed.
 fn describe_mismatch(
     mismatch: Mismatch<'_>,
     view: &MatchView,

@@ -35,6 +35,7 @@ pub(super) fn explain(model: &Model, query: &ConnectionQuery) -> Explanation {
     explanation
 }
 
+/// Follows the proxy's steps (port, listener, TLS handshake, route, backends) and records each in `explanation`.
 fn trace(model: &Model, query: &ConnectionQuery, explanation: &mut Explanation) -> Result<(), Rejection> {
     let (address, port) = reached_port(model, query)?;
     explanation.address = Some(address.to_string());
@@ -105,6 +106,7 @@ fn forwards_everything(listener: &Listener) -> bool {
     matches!(listener.protocol, ListenerProtocol::Tcp(_) | ListenerProtocol::Udp(_))
 }
 
+/// Like `find_listener`, but also records the less specific listeners that lost, and says why if none matches.
 fn listener<'p>(
     port: &'p Port,
     query: &ConnectionQuery,
@@ -182,6 +184,7 @@ fn loss_reason(route: &L4Route, winner: Option<&L4Route>, server_name: Option<&s
             .filter(|host| server_name.map_or(**host == HostPattern::Any, |name| host.matches(name)));
         matching.max_by_key(|host| host.rank()).cloned()
     };
+    // The most specific matching hostname of this route, and that of the winner.
     match (best(route), winner.and_then(best)) {
         (None, _) => "none of its hostnames matches the server name".to_owned(),
         (Some(hostname), Some(other)) if hostname != other => {

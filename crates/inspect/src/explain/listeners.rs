@@ -88,6 +88,7 @@ impl ReachedPort {
     }
 
     /// The listener that handles the request.
+    /// `connection` is the listener that the SNI selected; `None` for plaintext.
     pub(super) fn listener(
         &self,
         query: &RequestQuery,

@@ -52,6 +52,7 @@ pub(super) fn text(explanation: &Explanation, paint: Paint) -> String {
     page.text
 }
 
+/// Text in two columns: a label and its value.
 pub(super) struct Page {
     pub(super) text: String,
     paint: Paint,

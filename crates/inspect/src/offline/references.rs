@@ -62,6 +62,7 @@ impl<'a> References<'a> {
         }
         let hint = match self.store.get(target) {
             None => self.suggest_similar(target),
+            // The parent exists, so the `sectionName` may be what is wrong.
             Some(found) if finding.rule.code == "PC0401" => section_hint(found, section.as_deref()),
             Some(Object::Service(service)) if port.is_some() => ports_hint(service),
             Some(_) => None,
@@ -132,6 +133,7 @@ fn value_at<'a>(object: &'a Value, path: &FieldPath) -> Option<&'a Value> {
     })
 }
 
+/// `kind` and the namespace of `owner` are the defaults. A bare string, like `gatewayClassName`, has no namespace.
 fn parse_reference(reference_json: &Value, kind: Kind, owner: &ObjectKey) -> Option<Reference> {
     if let Some(name) = reference_json.as_str() {
         return Some(Reference { target: ObjectKey::new(kind, "", name), section: None, port: None });

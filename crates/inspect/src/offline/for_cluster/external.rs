@@ -17,6 +17,7 @@ const MAX_COMPARED_NAMES: usize = 200;
 /// The missing objects and their references.
 pub(super) struct External(BTreeMap<ObjectKey, Uses>);
 
+/// How the manifests refer to one missing object.
 struct Uses {
     /// The first reference.
     referrer: ObjectKey,
@@ -27,6 +28,7 @@ struct Uses {
 }
 
 impl External {
+    /// Collects the targets of all references that the store lacks, or holds only as an empty Secret or ConfigMap.
     pub(super) fn find(store: &Store) -> Self {
         let mut absent = BTreeMap::<ObjectKey, Uses>::new();
         let mut objects: Vec<&Object> = store.objects().collect();
