@@ -83,6 +83,7 @@ struct Compiler {
 }
 
 impl Compiler {
+    /// Replaces attributes in the tree with variables, and fails on any node that is not supported.
     fn rewrite(&mut self, node: &mut IdedExpr, depth: usize) -> Result<(), ConditionError> {
         if depth > MAX_DEPTH {
             return Err(ConditionError::TooDeep);
@@ -124,6 +125,7 @@ impl Compiler {
         Ok(attribute.map(|attribute| self.variable(attribute, usage)))
     }
 
+    /// Declares a variable for one use of an attribute. Its name starts with `@`, which no CEL identifier can.
     fn variable(&mut self, attribute: Attribute, usage: Usage) -> Expr {
         let name = format!("@{}", self.variables.len());
         self.variables.push(Variable { name: name.clone(), attribute, usage });

@@ -61,6 +61,7 @@ struct SentVersion {
     /// The accepted resource, unless it was accepted on an earlier stream.
     last_good: Option<Arc<Resource>>,
     /// The unacknowledged update: a resource or its removal.
+    /// The inner `None` is a removal; the nonce is that of the response that carries the update.
     sent: Option<(Nonce, Option<Arc<Resource>>)>,
 }
 
@@ -77,10 +78,13 @@ impl SentVersion {
 /// One type on one stream.
 #[derive(Default)]
 pub(crate) struct Subscription {
+    /// Whether the proxy has sent a request for this type.
     started: bool,
+    /// Whether it subscribes to every resource of the type.
     wildcard: bool,
     /// Whether a response is due even if it is empty, because a starting proxy waits for it.
     response_due: bool,
+    /// The names that it subscribes to explicitly.
     names: HashSet<Arc<str>>,
     /// Names to send even if unchanged, because a proxy that subscribes again may have discarded them.
     resend: HashSet<Arc<str>>,
@@ -90,6 +94,7 @@ pub(crate) struct Subscription {
     /// The names in each response that has no reply yet.
     unacked: BTreeMap<Nonce, Vec<Arc<str>>>,
     quarantined: Quarantined,
+    /// The names being bisected after a NACK that named no resource.
     candidates: NackCandidates,
     /// The search for rejected rules in each route table.
     tables: Tables,

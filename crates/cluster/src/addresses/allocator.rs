@@ -91,6 +91,7 @@ impl AddressAllocator {
 
     /// Computes the allocation: Gateways keep their current addresses, oldest first, and the rest get free ones.
     fn allocate(&self, requests: &AddressRequests, is_leader: bool) -> BTreeMap<ObjectKey, Arc<[IpAddr]>> {
+        // First, what each Gateway keeps: the leader's own allocation, else the addresses in its status.
         let mut used = BTreeSet::new();
         let mut kept = Vec::new();
         for gateway in &requests.needing_address {
@@ -107,6 +108,7 @@ impl AddressAllocator {
             let retained = current.filter(|ip| used.insert(*ip));
             kept.push((gateway, first_of_each_family(&retained.collect::<Vec<_>>())));
         }
+        // Then the leader fills each missing IP family with an address that is neither kept nor named in a spec.
         used.extend(requests.spec_addresses.values().flatten());
         let families: Vec<Family> = Family::ALL.into_iter().filter(|family| self.pool.has(*family)).collect();
         let mut free: Vec<_> = families.iter().map(|family| self.pool.hosts(*family)).collect();

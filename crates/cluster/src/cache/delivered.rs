@@ -14,10 +14,14 @@ use std::sync::Arc;
 /// A delivered object.
 #[derive(Debug)]
 pub(super) struct DeliveredObject {
+    /// The API version it was read in, such as `v1`.
     version: &'static str,
     pub(super) resource_version: ResourceVersion,
+    /// A hash of its content. A new version with the same hash is not delivered again.
     fingerprint: u64,
+    /// Whether it failed admission, so that the store has its error instead of the object.
     is_rejected: bool,
+    /// The objects that it refers to, sorted.
     pub(super) targets: Arc<[ObjectKey]>,
     /// For an EndpointSlice, its Service.
     service: Option<ObjectKey>,
@@ -40,6 +44,7 @@ impl WatchCache {
         if self.tombstones.predates_deletion(&key, &resource_version) {
             return;
         }
+        // The same resource version counts as an update if it was read in another API version.
         let is_update = |old_resource_version: &ResourceVersion, old_version: Option<&str>| {
             resource_version.is_newer_than(old_resource_version)
                 || (resource_version == *old_resource_version

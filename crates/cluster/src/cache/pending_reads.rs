@@ -20,7 +20,9 @@ pub(super) struct PendingRead {
     task_id: Option<u64>,
     /// Whether the object changed since the read began, in which case a "not found" may be stale.
     is_outdated: bool,
+    /// The deferred objects that this read releases.
     waiters: Vec<ObjectKey>,
+    /// Those that arrived after it began, and wait for the next read.
     next_waiters: Vec<ObjectKey>,
 }
 
@@ -124,6 +126,7 @@ impl WatchCache {
         let is_outdated = std::mem::take(&mut pending.is_outdated);
         let next = std::mem::take(&mut pending.next_waiters);
         let is_deferred = matches!(dependency, Dependency::Object(key) if self.deferred.contains_key(key));
+        // The waiters stay: until the object that was read is delivered, or until it has been read again.
         if is_deferred || is_outdated {
             pending.waiters.extend(next);
             if !is_deferred {

@@ -57,11 +57,13 @@ pub(super) struct Reconciler {
     observed: ObservedState,
     /// Keyed by the owner's uid.
     started: BTreeMap<Arc<str>, StartedActions>,
+    /// The latest write error of each fleet, by the owner's uid.
     failures: BTreeMap<Arc<str>, Arc<str>>,
     /// The last reported status of each fleet.
     statuses: BTreeMap<ObjectKey, FleetStatus>,
     tasks: WriteTasks<Arc<str>>,
     watches: JoinSet<()>,
+    /// Whether the watches of Nodes and EndpointSlices have been started.
     watches_nodes: bool,
 }
 
@@ -165,6 +167,7 @@ impl Reconciler {
         }
     }
 
+    /// Starts a write task for each owner whose objects differ, unless the same actions were already started.
     fn write(&mut self, desired: &DesiredFleets) {
         let mut pending_actions: BTreeMap<Arc<str>, Vec<Action>> = BTreeMap::new();
         for desired_fleet in desired.values() {

@@ -76,6 +76,7 @@ pub(super) fn actions(
             .extend(stale.filter(|object| !desired_keys.contains(&object.key())).filter_map(delete));
     }
     sent.retain(|key, _| desired_keys.contains(key) || store.get(key).is_some());
+    // Skip an action if the same one was already sent for the same state of its object.
     pending_actions.retain(|action| {
         let current = SentAction { action: action.clone(), observed: store.get(action.key()).cloned() };
         sent.insert(action.key().clone(), current.clone()).as_ref() != Some(&current)

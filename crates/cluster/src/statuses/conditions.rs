@@ -27,6 +27,7 @@ impl Merger<'_> {
         };
         let others_count = live.iter().filter(|condition| !is_ours(condition)).count();
         let capacity = MAX_CONDITIONS.saturating_sub(others_count);
+        // Each of ours is taken out when it replaces a live condition. What remains is new.
         let mut unmerged: Vec<Option<&Value>> = desired.iter().take(capacity).map(Some).collect();
         let mut updated = Vec::with_capacity(live.len().max(unmerged.len()));
         for condition in live {

@@ -77,6 +77,7 @@ impl Merger<'_> {
         };
         let others_count = live.iter().filter(|entry| !is_ours(entry)).count();
         let capacity = entries.max.saturating_sub(others_count);
+        // Each of ours is taken out when it replaces a live entry. What remains is new.
         let mut unmerged: Vec<Option<&Value>> = desired.iter().take(capacity).map(Some).collect();
         let mut merged = Vec::with_capacity(others_count + unmerged.len());
         for entry in live {

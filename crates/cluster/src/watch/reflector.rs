@@ -42,6 +42,7 @@ pub(super) struct Reflector<K, T, W> {
     resource_version: Option<String>,
     /// Cleared once a paginated list succeeds where a streaming one has failed.
     streams_lists: bool,
+    /// Whether a failure was reported, and no complete list or reopened watch has been reported since.
     has_failed: bool,
 }
 
@@ -120,6 +121,7 @@ where
     }
 
     /// Lists by streaming, which is cheaper for both sides and leaves a watch open, or after any error in pages.
+    /// Returns the open watch, or `None` after a paginated list.
     async fn list(&mut self) -> Result<Option<WatchStream<K>>, Interruption> {
         if self.streams_lists {
             match self.list_streaming().await {

@@ -112,6 +112,7 @@ impl Entry {
 
     /// Records a conflict: the object is read again, unless a newer version arrives first. Consecutive conflicts
     /// back off.
+    /// Returns the delay before the retry, or `None` to retry at once.
     pub(super) fn record_conflict(&mut self) -> Option<Duration> {
         self.stale = self.sent_version
             == self.observed.as_ref().map(|observed| Arc::clone(&observed.resource_version));

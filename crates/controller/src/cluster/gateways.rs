@@ -16,8 +16,11 @@ use crate::reconciler::Reconciler;
 
 /// Allocates addresses and maintains the Services.
 pub(super) struct Gateways {
+    /// `None` without an address pool.
     allocator: Option<AddressAllocator>,
+    /// The addresses of the Service that is published for all Gateways, if one is configured.
     published: Option<watch::Receiver<Option<Report>>>,
+    /// The addresses that Gateways have by default: those of this node.
     node: Vec<std::net::IpAddr>,
     in_cluster: ClusterIpTracker,
     /// `None` in fleet mode, where each fleet has its own Service.
@@ -86,6 +89,7 @@ impl Gateways {
     }
 
     /// The changes in address allocation, by this controller or by the cluster.
+    /// `resync` recomputes it even if `changes` do not affect it.
     pub(super) fn allocate(&mut self, store: &Store, changes: &ChangeSet, resync: bool) -> Vec<Change> {
         let is_leader = *self.leading.borrow();
         let mut allocated = match &mut self.allocator {

@@ -133,6 +133,7 @@ impl Subscription {
             self.pending.extend(removed);
         }
         let mut nacks = nack::parse_rejected(message, &resources);
+        // The NACK names nothing, but the response held only one resource, so that one is at fault.
         if let ([], [only], false) = (&nacks[..], &resources[..], superseded) {
             match self.isolate_rules(only, message) {
                 NackOutcome::Continue => {
@@ -155,6 +156,7 @@ impl Subscription {
     /// or was already reported.
     fn fall_back(&mut self, mut nack: Nack, now: Instant) -> Option<Nack> {
         let sent = Arc::clone(&nack.resource);
+        // If `sent` was itself a fallback, the NACK is attributed to the version that it stood in for.
         let previous_fallback = self
             .quarantine_for_fallback(&sent)
             .map(|entry| (Arc::clone(&entry.rejected), entry.fallback.clone()));
@@ -169,6 +171,7 @@ impl Subscription {
             .get(name)
             .is_some_and(|sent_versions| sent_versions.accepted_version.is_some());
         let quarantine = self.quarantined.get_mut(name)?;
+        // Even the version that refuses the traffic was rejected, so only removal is safe.
         if let Some(Fallback::Closed(_)) = previous_fallback {
             quarantine.fallback = Fallback::Removed;
             return None;
@@ -222,6 +225,7 @@ impl Subscription {
         (self.handle_ack(nonce).0, nacks)
     }
 
+    /// Records the rejected version, with the last accepted one as its fallback.
     fn quarantine(&mut self, nack: &Nack, now: Instant) {
         let name = &nack.resource.name;
         // A version that was accepted once but is rejected now must not be resent forever.

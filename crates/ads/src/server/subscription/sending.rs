@@ -14,7 +14,9 @@ const UNKNOWN: &str = "";
 
 /// What to send for a name.
 enum PendingUpdate {
+    /// The proxy needs no update.
     Nothing,
+    /// The resource is only in a newer snapshot than the one being sent, so the name stays pending.
     NextRound,
     Send(Arc<Resource>),
     /// The proxy subscribed to a name that does not exist.
@@ -39,6 +41,7 @@ impl Subscription {
                 self.pending.insert(name);
             }
         }
+        // Candidates for an unexplained NACK are sent alone, so that the reply is about their group only.
         while batch.is_empty() && change_kind != ChangeKind::Removals {
             let Some(group) = self.candidates.next_group(nonce) else { break };
             for name in group {
@@ -125,6 +128,7 @@ impl Subscription {
         variant
     }
 
+    /// Compares what the proxy has or was sent with what it should have: the resource, or its fallback if rejected.
     fn pending_update(&self, name: &str, found: Lookup) -> PendingUpdate {
         let latest = self.sent_versions.get(name).and_then(SentVersion::latest);
         let resend = self.resend.contains(name);
@@ -148,11 +152,13 @@ impl Subscription {
         match resource {
             Some(resource) if latest == Some(&resource.version) && !resend => PendingUpdate::Nothing,
             Some(resource) => PendingUpdate::Send(resource),
+            // Rejected, and there is no fallback to send: the proxy keeps what it has.
             None if latest.is_some() => PendingUpdate::Nothing,
             None => absent,
         }
     }
 
+    /// Marks the batch as in flight until the proxy replies to `nonce`.
     fn record_sent(&mut self, nonce: Nonce, batch: &Batch) {
         let sent = batch.resources.iter().map(|resource| (&resource.name, Some(Arc::clone(resource))));
         let removed = batch.removed.iter().map(|name| (name, None));

@@ -98,6 +98,7 @@ fn http_path(written: &Value) -> (Value, bool) {
             return (whole, true);
         }
     }
+    // The match is invalid: keep the leading segments of its path that still form a valid prefix.
     let end = rooted.find(['?', '#', '%', ' ']).unwrap_or(rooted.len());
     let mut valid = prefix("/");
     let mut path = String::new();

@@ -36,11 +36,13 @@ pub(super) struct FleetAckState {
     unpublished: HashMap<Arc<str>, HashMap<Arc<str>, Proxy>>,
 }
 
+/// One published fleet: the listeners that it should have, and what its proxies replied.
 struct Fleet {
     owner: ObjectKey,
     generation: Generation,
     /// The listener versions that its proxies should have.
     desired: Versions,
+    /// The proxies connected to this controller, by `node.id`.
     proxies: HashMap<Arc<str>, Proxy>,
     /// When the fleet is reported absent if it still has no proxy.
     absent_after: Instant,
@@ -56,7 +58,9 @@ type Versions = BTreeMap<Arc<str>, Arc<str>>;
 struct Proxy {
     /// The number of open streams. A new one may start before the old one's end is noticed.
     streams: usize,
+    /// The listener versions that it acknowledged.
     applied: Versions,
+    /// Its latest NACK of each listener, by name.
     rejected: BTreeMap<Arc<str>, Nack>,
 }
 
@@ -241,6 +245,7 @@ impl Fleet {
             true if self.pod_readiness == Some(None) => {
                 self.desired.keys().filter_map(|name| self.bound(name)).collect()
             }
+            // Proxies may still reconnect, so the earlier reports stand.
             true if now < self.absent_after && !self.is_reported_absent() => return Vec::new(),
             true => {
                 let reason = self.pod_readiness.clone().flatten().unwrap_or_else(|| NO_PROXY.into());

@@ -76,6 +76,7 @@ impl Certificates {
     ) -> Result<(), String> {
         let now = SystemTime::now();
         let cached = self.cached.get(fleet).map(|(_, issued)| issued.clone());
+        // `for_fleet` returns the existing certificate unless it has to be replaced.
         let is_still_valid = |existing: &IssuedCertificate| {
             issuer.for_fleet(fleet, Some(existing.clone()), now).is_ok_and(|one| one == *existing)
         };

@@ -21,7 +21,9 @@ type Cache = HashMap<CacheKey, (Arc<Endpoints>, Arc<Resource>)>;
 /// Derives the snapshots of one fleet's pods. Unchanged endpoints are not encoded again.
 #[derive(Default)]
 pub(super) struct LocalSnapshots {
+    /// During an update: the last update's resources. Those still needed move to `current`, the rest are dropped.
     previous: Cache,
+    /// The resources that the latest update used.
     current: Cache,
 }
 
@@ -35,6 +37,7 @@ impl LocalSnapshots {
     ) -> Variants {
         self.previous = std::mem::take(&mut self.current);
         let hinted: Vec<&Arc<Endpoints>> = translator.endpoints().filter(|all| has_hints(all)).collect();
+        // Pods in the same location share a snapshot. `None` means that `common` suits them.
         let mut by_location: HashMap<&PodLocation, Option<Arc<Snapshot>>> = HashMap::new();
         let mut variants = Variants::new();
         for (pod, location) in pods {

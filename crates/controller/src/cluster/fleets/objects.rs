@@ -107,6 +107,7 @@ impl FleetObjects {
     pub(in crate::cluster) fn update(&self, reconciler: &Reconciler) {
         let accepted = |set: &ObjectKey| is_accepted(reconciler, set);
         self.sends_metrics.set(false);
+        // The two callbacks below also collect each fleet's metric sinks and its certificate Secret.
         let sinks: RefCell<BTreeMap<ObjectKey, Vec<MetricSink>>> = RefCell::default();
         let effective_settings = |gateway: &ObjectKey| {
             let fleet_settings = reconciler.fleet_settings(gateway)?;

@@ -49,6 +49,7 @@ impl PeerNackStore {
         let mut observed = self.secret.watch();
         loop {
             let state = observed.borrow_and_update().clone();
+            // The outer `None` means that the Secret has not been read yet; the inner one, that it does not exist.
             if let Some(state) = state {
                 on_update(self.exchange(state.as_ref()).await);
             }
@@ -63,9 +64,11 @@ impl PeerNackStore {
         }
     }
 
+    /// Writes this controller's entry if it changed or is due for renewal. Returns the other controllers' NACKs.
     async fn exchange(&self, observed: Option<&ObservedSecret>) -> Vec<NackMessages> {
         let read = observed.and_then(|observed| serde_json::from_slice(observed.data().get(KEY)?).ok());
         let read: Entries = read.unwrap_or_default();
+        // The leader reports its own NACKs directly, so it shares none.
         let max_objects = if *self.leading.borrow() { 0 } else { MAX_OBJECTS };
         let own_nacks = self.local_messages.borrow().clone().into_iter().take(max_objects).collect();
         let mut entries = renewed(read.clone(), &self.identity, own_nacks, Timestamp::now());
