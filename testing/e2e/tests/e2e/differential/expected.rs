@@ -95,6 +95,7 @@ impl Resolved {
         }
     }
 
+    /// The TLS or plaintext listener with the most specific hostname that matches `host`.
     fn listener(&self, host: &str, uses_tls: bool) -> Option<&Listener> {
         let all = self.model.ports.values().flat_map(|port| &port.listeners).map(Arc::as_ref);
         all.filter(|one| one.protocol.tls().is_some() == uses_tls && oracle::host_fits(&one.hostname, host))
@@ -108,6 +109,7 @@ fn best<'l>(listener: &'l Listener, oracle_request: &OracleRequest) -> Option<&'
     Some(&route.rules[index])
 }
 
+/// Whether the rule can end in an error response: it has external auth, or its action or a backend is invalid.
 fn may_fail(rule: &Rule) -> bool {
     rule.auths().next().is_some()
         || match &rule.action {

@@ -63,14 +63,18 @@ const SCOPE: [&str; 20] = [
     "/spec/targetSelectors/*/group",
 ];
 
+/// One mistake, applied to a scenario.
 pub(crate) struct Corruption {
     pub(crate) mistake: Mistake,
     /// The whole configuration with the mistake.
     pub(crate) text: String,
+    /// The kind of the changed or removed object.
     kind: String,
+    /// The JSON pointer to the mistake in that object. Empty if the object was removed.
     pointer: String,
     /// The new value.
     new_value: String,
+    /// Whether the original value is a regular expression.
     is_regex: bool,
 }
 
@@ -84,6 +88,7 @@ impl Corruption {
         }
     }
 
+    /// Tries a random mistake at a random place. `None` if it does not apply there.
     fn attempt(scenario: &Scenario, rng: &mut Rng) -> Option<Corruption> {
         let mut documents = scenario.documents.clone();
         let mistake = rng.choice(Mistake::ALL)?;

@@ -28,6 +28,7 @@ const SAMPLE: u64 = 40;
 pub(crate) struct Running {
     pub(crate) site: SharedFixture,
     folder: TempDir,
+    /// A request that is redirected to `v{version}.test`, which shows that a reload has taken effect.
     marker: Probe,
     version: u32,
     _process: Portcullis,

@@ -57,6 +57,7 @@ fn mistakes() -> [(&'static str, String, &'static str); 7] {
     ]
 }
 
+/// Adds and removes each mistake: its path must get 500 rather than reach the open route, which keeps working.
 fn added_by_a_reload(envoy: Option<&Path>) {
     let (mut running, backend, port) = (Running::start(envoy), Backend::named("app"), ports::free());
     running.serve(&site(port, &backend));

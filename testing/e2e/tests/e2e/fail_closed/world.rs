@@ -64,6 +64,7 @@ pub(crate) struct Probe {
     pub(crate) needs_backend_tls13: bool,
 }
 
+/// A valid configuration with one protection, and the requests that probe it.
 pub(crate) struct Scenario {
     pub(crate) guard: Guard,
     pub(crate) documents: Vec<Value>,
@@ -71,6 +72,7 @@ pub(crate) struct Scenario {
     pub(crate) protection: (usize, String),
     /// Documents that the protection refers to.
     pub(crate) references: Vec<usize>,
+    /// The request that the protection applies to.
     pub(crate) covered: Probe,
     /// A request that nothing covers.
     pub(crate) open: Probe,
@@ -114,6 +116,7 @@ impl Scenario {
         text(&self.documents)
     }
 
+    /// The configuration with the protection removed. An empty pointer means the whole document.
     pub(crate) fn unguarded_text(&self) -> String {
         let (mut documents, (document, pointer)) = (self.documents.clone(), &self.protection);
         match pointer.as_str() {
@@ -123,6 +126,7 @@ impl Scenario {
         text(&documents)
     }
 
+    /// Adds a document and returns its index.
     fn add(&mut self, group: &str, kind: &str, name: &str, body: Value) -> usize {
         let version = match group {
             "" => "v1".to_owned(),
@@ -139,6 +143,7 @@ impl Scenario {
         self.documents.len() - 1
     }
 
+    /// Adds the unprotected site. Its catch-all routes would take the covered request if `admin` were dropped.
     fn add_open_objects(&mut self, site: &SharedFixture, rng: &mut Rng, [http, https]: [u16; 2]) {
         let class = self.namespace.clone();
         let controller =
@@ -168,6 +173,7 @@ impl Scenario {
         }
     }
 
+    /// Adds the protection that `self.guard` names.
     fn add_guard(&mut self, rng: &mut Rng) {
         let ca = json!([{"group": "", "kind": "ConfigMap", "name": "ca"}]);
         let auth = json!({"protocol": "HTTP", "backendRef": backend("auth"), "http": {"allowedHeaders": ["x-user"]}});
@@ -232,6 +238,7 @@ impl Scenario {
         (self.protection, self.references) = ((policy, String::new()), references.to_vec());
     }
 
+    /// Adds a listener for the covered request to the Gateway or ListenerSet at index `owner`.
     fn add_admin_listener(&mut self, owner: usize) {
         let mut admin = listener("admin", self.covered.port, self.covered.is_tls);
         admin["hostname"] = json!("admin.test");

@@ -71,6 +71,7 @@ impl Running {
 struct LoadConnection {
     client: Client,
     stream: Option<TcpStream>,
+    /// The number of the next action, which restarts at 0 on each new connection.
     number: u32,
     /// The bytes not yet written.
     unsent: Vec<u8>,

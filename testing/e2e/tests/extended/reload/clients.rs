@@ -57,7 +57,9 @@ pub(crate) struct Load {
 
 struct Response {
     status: u16,
+    /// The route's version, from `x-route`.
     route: Option<usize>,
+    /// The backend's number, from the body.
     endpoint: Option<usize>,
 }
 
@@ -117,6 +119,7 @@ impl Load {
     }
 }
 
+/// Sends requests on one connection until the load stops. Signals `opened` after the first response.
 async fn connection(
     protocol: Protocol,
     address: SocketAddr,

@@ -59,6 +59,7 @@ pub(crate) struct Fixture {
     http: u16,
     https: u16,
     has_extra_listener: bool,
+    /// The connection on which a change is polled until it is served.
     probe: Option<Connection<TcpStream>>,
     _program: Option<Portcullis>,
 }
@@ -120,6 +121,8 @@ impl Fixture {
         }
     }
 
+    /// Writes the next version of the route or endpoint and waits until it is served. `history` records both events,
+    /// so that the clients can tell which versions a response may show.
     fn change(&mut self, aspect: Aspect, file: &str, text: impl Fn(&Fixture, usize) -> String) -> Duration {
         let version = self.history.write(aspect);
         let text = text(self, version);
