@@ -36,6 +36,7 @@ pub(crate) trait Aggregate: Clone + Eq + Hash + Debug + Send + Sync + 'static {
 
     fn part(object: ObjectKey) -> Self::Part;
 
+    /// The inverse of `part`.
     fn object(part: &Self::Part) -> &ObjectKey;
 
     /// Replaces an object's old contribution with its new one. The result must not depend on the order of objects.
@@ -53,6 +54,7 @@ pub(crate) struct AggregateOf<T>(pub(crate) T);
 
 pub(crate) struct Aggregated<T: Aggregate> {
     pub(crate) combined: T::Combined,
+    /// Each object's last contribution, kept so that it can be taken out of `combined` again.
     contributions: SharedMap<ObjectKey, Arc<Contribution<T>>>,
 }
 
@@ -64,6 +66,7 @@ impl<T: Aggregate> PartialEq for Aggregated<T> {
 }
 
 impl<T: Aggregate> AggregateOf<T> {
+    /// Replaces an object's contribution, or removes it if `None`.
     fn set(
         &self,
         Aggregated { combined, contributions }: &mut Aggregated<T>,
@@ -104,6 +107,7 @@ impl<T: Aggregate> Query for AggregateOf<T> {
             Aggregated { combined: old.combined.clone(), contributions: old.contributions.clone() };
         let edited_objects = changed.only::<T::Part>()?.into_iter().map(|part| (T::object(part), true));
         let is_child = |object| self.0.parents().iter().any(|parent| view.is_child(object, parent));
+        // The flag says whether the object contributes now.
         let mut changed_objects: BTreeMap<&ObjectKey, bool> = edited_objects.collect();
         // `moved` lists objects that may have joined or left a parent.
         changed_objects.extend(changed.moved.iter().map(|object| (object, is_child(object))));

@@ -91,6 +91,7 @@ struct PatternCostOf(ObjectKey);
 #[derive(Debug, PartialEq)]
 struct PatternCost {
     age: Age,
+    /// The estimated bytes of each large expression, by its text.
     charges: BTreeMap<Arc<str>, usize>,
 }
 
@@ -130,6 +131,7 @@ impl Query for RoutesWithinBudget {
             }
         }
         let mut namespaces: Vec<_> = by_namespace.into_values().collect();
+        // Smallest first, so that what a namespace leaves of its equal share goes to the larger ones.
         namespaces.sort_by_cached_key(|routes| total(routes));
         let (mut left, mut within) = (PATTERN_BUDGET_BYTES, BTreeSet::new());
         let count = namespaces.len();

@@ -85,6 +85,7 @@ impl Aggregate for RoutesOf {
         old: Option<&AttachedRoute>,
         new: Option<&AttachedRoute>,
     ) {
+        // Remove the route from the listeners that it has left, then insert or replace it on its current ones.
         let stays_attached =
             |name| new.is_some_and(|new| new.listeners(&self.parent).any(|other| other == name));
         for (attached_route, is_attached) in [(old, false), (new, true)] {

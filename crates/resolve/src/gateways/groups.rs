@@ -155,6 +155,7 @@ fn pool_addresses(members: &mut [Member]) {
 /// served.
 fn components(members: Vec<Member>) -> Vec<Vec<Member>> {
     let mut sets = DisjointSets((0..members.len()).collect());
+    // Each fleet is a network of its own. For each address in it, the index of the first member that has it.
     let mut by_network: BTreeMap<Option<ObjectKey>, BTreeMap<IpAddr, usize>> = BTreeMap::new();
     for (index, member) in members.iter().enumerate() {
         let by_address = by_network.entry(member.fleet.clone()).or_default();
@@ -162,6 +163,7 @@ fn components(members: Vec<Member>) -> Vec<Vec<Member>> {
             sets.join(*by_address.entry(*address).or_insert(index), index);
         }
     }
+    // A wildcard address overlaps every address of its family.
     for by_address in by_network.values() {
         for (address, wildcard_index) in by_address.iter().filter(|(address, _)| address.is_unspecified()) {
             for (_, index) in by_address.iter().filter(|(other, _)| other.is_ipv4() == address.is_ipv4()) {

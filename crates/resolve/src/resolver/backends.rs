@@ -10,7 +10,9 @@ use portcullis_model::{Cluster, ClusterKey, Endpoints, EndpointsKey, Model, Shar
 /// The clusters and endpoint sets in use, each with its reference count.
 #[derive(Default)]
 pub(super) struct Backends {
+    /// Each cluster with the number of references to it from objects.
     clusters: BTreeMap<ClusterKey, (Arc<Cluster>, usize)>,
+    /// The number of clusters that use each endpoint set.
     endpoints: HashMap<EndpointsKey, usize, FixedState>,
     endpoint_changes: EndpointChanges,
     /// Changes since the model was last published. `None` means removed.
@@ -28,6 +30,7 @@ pub(super) struct EndpointChanges {
 impl Backends {
     /// Replaces the clusters that an object uses.
     pub(super) fn replace_clusters(&mut self, old: &[Arc<Cluster>], new: &[Arc<Cluster>]) {
+        // Acquire first, so that a cluster in both lists never drops to zero references.
         for cluster in new {
             self.acquire(cluster);
         }

@@ -13,9 +13,11 @@ const MAX_DATAGRAM: usize = 2048;
 pub(crate) struct UdpRelay {
     /// What the client connects to.
     pub(crate) address: SocketAddr,
+    /// Adds to the number of client datagrams that may pass. While that is zero, they go to `held` instead.
     allowance: Sender<usize>,
     passed: Receiver<Vec<u8>>,
     held: Receiver<Vec<u8>>,
+    /// The relay's socket towards the server, which sees it as the client.
     server: Arc<UdpSocket>,
 }
 

@@ -94,6 +94,7 @@ pub(crate) struct RawStream<'c> {
     client: &'c Bare,
     pub(crate) send: quinn::SendStream,
     pub(crate) receive: quinn::RecvStream,
+    /// Bytes read but not yet returned as a frame.
     received: Vec<u8>,
 }
 
@@ -147,6 +148,7 @@ impl RawStream<'_> {
 /// Splits a frame's type and length from the bytes that follow.
 fn header(bytes: &[u8]) -> Option<(u8, usize, &[u8])> {
     let (kind, rest) = bytes.split_first()?;
+    // The length is a QUIC varint: its top two bits give its size, of 1, 2, 4 or 8 bytes (RFC 9000 §16).
     let size = 1 << (rest.first()? >> 6);
     let (length, rest) = rest.split_at_checked(size)?;
     let length = length.iter().enumerate().fold(0, |length, (index, byte)| {
@@ -157,6 +159,7 @@ fn header(bytes: &[u8]) -> Option<(u8, usize, &[u8])> {
 
 /// The status with which a field section begins (RFC 9204 §A, and a literal for what is not in there).
 fn status(section: &[u8]) -> u16 {
+    // Skip the two-byte prefix of the section. The patterns are QPACK references to the static table.
     match section[2..] {
         [0xd9, ..] => 200,
         [0xff, 4, ..] => 400,
@@ -175,6 +178,7 @@ pub(crate) fn frame(kind: u8, payload: &[u8]) -> Vec<u8> {
     frame
 }
 
+/// Appends a QUIC varint, always in its four-byte form (RFC 9000 §16).
 fn push_varint(into: &mut Vec<u8>, number: usize) {
     into.extend((u32::try_from(number).unwrap() | 0x8000_0000).to_be_bytes());
 }
