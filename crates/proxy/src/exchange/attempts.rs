@@ -155,6 +155,7 @@ impl<'r> Attempts<'r> {
         if is_final || error.is_client_fault() || self.expired() || !outgoing.can_rewind() {
             return Err(error);
         }
+        // At most one reconnect per request: from then on the pool is bypassed.
         if self.is_stale_connection(&error, outgoing) && !std::mem::replace(&mut self.bypass_pool, true) {
             if error.replay == Replay::Unprocessed {
                 self.picker.next(false); // another endpoint may accept what this one refused
@@ -203,6 +204,7 @@ impl<'r> Attempts<'r> {
     }
 
     /// Counts a retry, and selects an endpoint that has not been tried if there is one.
+    /// `unreachable`: the last connect failed, so ejected endpoints are a last resort.
     pub(super) fn next_retry(&mut self, unreachable: bool) -> Next {
         self.retries += 1;
         self.picker.next(unreachable);
@@ -236,6 +238,7 @@ impl<'r> Attempts<'r> {
 
     /// Moves on to a fallback backend if the retry policy's attempts per priority are used up. The request already has
     /// the first backend's filters applied, so neither backend may have any.
+    /// `None` if the backend stays the same.
     pub(super) fn fail_over(
         &mut self,
         ctx: &ConnectionContext<'_>,

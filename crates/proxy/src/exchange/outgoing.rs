@@ -1,4 +1,8 @@
 //! A request on its way to the endpoint.
+//!
+//! The client's side adds body bytes, and the endpoint's side takes them: serialized for HTTP/1, as frames for
+//! HTTP/2. Mirrors and the replay buffer get copies. Each attempt begins with `rewind`, which picks the protocol and
+//! queues the request from its start.
 
 mod frames;
 mod replay;
@@ -35,11 +39,13 @@ pub(crate) struct Outgoing {
     /// The mirrors that get copies of the body.
     mirrors: Vec<MirrorSender>,
     framing: Framing,
+    /// The client has sent the whole body.
     ended: bool,
     /// The body was buffered before forwarding.
     buffered: bool,
     /// `out` still holds the request from its start.
     holds_whole_request: bool,
+    /// Body bytes received from the client so far.
     body: u64,
     body_limit: u64,
 }
@@ -209,6 +215,7 @@ impl Outgoing {
         self.body >= READ_BUFFER_BYTES as u64 / 2 && !self.is_shared()
     }
 
+    /// Whether body chunks are retained, by HTTP/2 frames, the replay buffer or a mirror, and so must be `Bytes`.
     fn is_shared(&self) -> bool {
         self.wire == Wire::Http2 || self.replay.is_replayable() || !self.mirrors.is_empty()
     }
@@ -267,6 +274,7 @@ impl Outgoing {
         }
     }
 
+    /// Empties `out` once all of it is written, to make room for more of the body.
     fn forget_written(&mut self) {
         if self.out.pending() == 0 && self.framing != Framing::None {
             self.out.clear();

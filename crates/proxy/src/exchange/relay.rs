@@ -1,4 +1,7 @@
 //! Relays a request and its response concurrently, in one task and without channels.
+//!
+//! Each poll moves the request as far as it can, then the response. Both report what they wait for, and that decides
+//! which idle timeouts run.
 
 use std::task::{Context, Poll, ready};
 use std::time::Instant;
@@ -25,7 +28,9 @@ use crate::telemetry::Record;
 pub(super) struct Relay<'a, D, E> {
     ctx: &'a ConnectionContext<'a>,
     scratch: &'a mut Scratch,
+    /// The client's side.
     down: &'a mut D,
+    /// What logs and metrics report about the request.
     record: &'a mut Record,
     filters: &'a mut RequestFilters,
     head: HeadOptions<'a>,
@@ -36,12 +41,14 @@ pub(super) struct Relay<'a, D, E> {
     deadlines: Deadlines,
     /// Runs while the client neither sends nor reads what is due.
     client_idle: IdleTimeout<u64>,
-    /// Runs while the endpoint neither reads the request nor responds.
+    /// Runs while the endpoint neither reads the request nor responds. It watches `Outgoing::progress` and
+    /// `Endpoint::received` for changes.
     endpoint_idle: IdleTimeout<((u64, usize), u64)>,
     state: State,
     /// The endpoint accepts no more of the request. It may still respond.
     send_failed: bool,
     request_sent: bool,
+    /// The 1xx responses so far.
     interim_count: usize,
     /// The request is a gRPC call. Its client may be idle indefinitely, as streaming calls are.
     is_grpc_call: bool,
@@ -57,14 +64,20 @@ pub(super) struct RelayOutcome {
     pub(super) request_complete: bool,
 }
 
+/// How far the response has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
+    /// Reading heads from the endpoint, until the final one.
     Head,
+    /// Passing the final head through the filters to the client.
     SendHead,
     Body,
     FilteredBody,
+    /// The body has ended, and what is buffered is being written to the client.
     Flush,
+    /// Like `Flush`, for a head that starts a tunnel.
     Switch,
+    /// The response is discarded for another attempt.
     Retry,
     /// A filter replaces the response. The rest of it is not read.
     Replaced,
@@ -138,6 +151,7 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
         self.endpoint.abandon(self.request_sent);
     }
 
+    /// Advances both directions. Ready when the response is finished, retried or replaced, or on a failure.
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ProxyError>> {
         let sending = self.poll_request(cx)?;
         let receiving = match self.poll_response(cx) {
@@ -162,6 +176,7 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
                 return self.poll_client(cx, Waiting::Response);
             }
             match self.endpoint.poll_send(cx, self.scratch)? {
+                // All is sent so far. Without a retry left, the copy for a replay may no longer be needed.
                 Poll::Ready(true) if self.attempts.policy().is_none() => {
                     self.scratch.outgoing.commit_if_written();
                 }

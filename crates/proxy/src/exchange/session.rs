@@ -47,10 +47,12 @@ impl<'r> Session<'r> {
             SessionCarrier::Cookie { .. } => cookie_values(headers, name).take(MAX_TOKENS).collect(),
             SessionCarrier::Header(_) => headers.get_all(name.as_bytes()).take(MAX_TOKENS).collect(),
         };
+        // The first token that a key decrypts, and whether that key is an old one. The current key comes first.
         let opened = tokens.into_iter().find_map(|token| {
             let token = URL_SAFE_NO_PAD.decode(token).ok()?;
             keys.iter().enumerate().find_map(|(age, key)| Some((age > 0, key.open(name, &token)?)))
         });
+        // The plaintext is three big-endian `u64`s per entry.
         let (needs_renewal, plaintext) = opened.unwrap_or_default();
         let words = plaintext.as_chunks().0.iter().map(|word| u64::from_be_bytes(*word)).collect::<Vec<_>>();
         let entries = words.as_chunks().0.iter().map(|&[backend, endpoint, started]| SessionEntry {

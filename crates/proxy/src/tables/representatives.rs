@@ -1,5 +1,8 @@
 //! Representative listeners: a few that stand in for the thousands of a port, to find its protocols and access
 //! logs.
+//!
+//! Listeners that agree in protocol, access logs and client certificate are of one kind, and one of them represents
+//! it. The representatives are kept as a `Port` of their own, so that an edit rarely visits all listeners.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,10 +14,14 @@ fn kind(listener: &Listener) -> (&str, &Arc<[AccessLog]>, Option<*const Certific
     (listener.protocol.as_str(), &listener.access_logs, listener.client_certificate.as_ref().map(Arc::as_ptr))
 }
 
-/// A port with one listener of each kind, starting with its first. All listeners are visited only if the changes
-/// add a kind or remove a representative.
+/// One listener of each kind in `port`, starting with its first. `previous` is this function's last result, not the
+/// whole previous port, and `changes` are the port's changes since then.
+///
+/// All listeners are visited only if the changes add a kind or remove a representative, or if the order is in doubt.
 pub(super) fn representatives(port: &Port, previous: &Port, changes: &[ListenerChange]) -> Port {
     let first = |port: &Port| port.listeners.first().map(Arc::as_ptr);
+    // An update does not track the port's order. It is kept only if it still starts with the port's first listener,
+    // and the order of the others has no effect.
     updated(previous, changes)
         .filter(|representatives| first(representatives) == first(port) && !order_matters(representatives))
         .unwrap_or_else(|| {
@@ -35,17 +42,22 @@ fn order_matters(representatives: &Port) -> bool {
 fn updated(previous: &Port, changes: &[ListenerChange]) -> Option<Port> {
     let mut listeners = previous.listeners.clone();
     for ListenerChange { old, new } in changes {
+        // `Some` if the old listener is a representative.
         let old_index = old
             .as_ref()
             .and_then(|old| listeners.iter().position(|representative| Arc::ptr_eq(representative, old)));
+        // `Some` if there is a new listener, with the position of its kind's representative if there is one.
         let new_index = new
             .as_ref()
             .map(|new| (listeners.iter().position(|representative| kind(representative) == kind(new)), new));
         match (old_index, new_index) {
+            // A representative was edited and kept its kind.
             (Some(old_index), Some((Some(new_index), new))) if old_index == new_index => {
                 listeners.replace(new_index, Arc::clone(new));
             }
+            // No representative is affected, and the new listener, if any, is of a known kind.
             (None, None | Some((Some(_), _))) => {}
+            // A representative was removed or changed its kind, or a new kind appeared.
             _ => return None,
         }
     }

@@ -17,17 +17,21 @@ use crate::reason::Reason;
 
 /// A stream and the state of its exchange.
 pub(super) struct Http2 {
+    /// Sends response heads.
     respond: SendResponse<Bytes>,
+    /// The request body.
     body: RecvStream,
     /// The response body, once the head was sent. `None` if there is no body.
     send_stream: Option<SendStream<Bytes>>,
     response_started: bool,
+    /// The end of the response has been handed to `h2`.
     ended: bool,
     /// The latest bytes, held back so that END_STREAM can be sent with them.
     last: Option<Bytes>,
     method: Method,
     /// The request is an extended CONNECT (RFC 8441).
     connect: bool,
+    /// Body bytes in both directions. Idle timeouts watch it for progress.
     bytes_transferred: u64,
 }
 

@@ -1,4 +1,7 @@
-//! Upstream HTTP/1.
+//! The endpoint's side of an exchange over HTTP/1: writes the request to a connection and parses the response.
+//!
+//! The buffers, the head parser and the body decoder are in `Scratch`. A failure on a reused connection before any
+//! response byte is marked (`Replay`), because the endpoint may only have closed an idle connection.
 
 use std::io::ErrorKind;
 use std::task::{Context, Poll, ready};
@@ -16,6 +19,7 @@ use crate::upstream::Upstream;
 /// A connection that one exchange uses exclusively.
 pub(in crate::exchange) struct Http1 {
     pub(in crate::exchange) upstream: Upstream,
+    /// The size limit of a response head.
     head_bytes: usize,
     /// Bytes of the response, including its head.
     received: u64,
@@ -51,6 +55,7 @@ impl Http1 {
 impl Endpoint for Http1 {
     const WIRE: Wire = Wire::Http1;
 
+    /// Ready with false if a write fails: the endpoint may have responded early, so the response is still read.
     fn poll_send(&mut self, cx: &mut Context<'_>, scratch: &mut Scratch) -> Poll<Result<bool, ProxyError>> {
         match ready!(scratch.outgoing.poll_write(cx, &mut self.upstream.stream)) {
             Ok(()) => Poll::Ready(Ok(true)),
@@ -105,6 +110,7 @@ impl Endpoint for Http1 {
         let needs_input = matches!(piece, Piece::More);
         scratch.input.consume(used);
         scratch.input.release();
+        // The body is large and the client keeps up, so read it in larger pieces.
         if needs_input && capacity >= BULK_BUFFER_BYTES && self.received >= READ_BUFFER_BYTES as u64 {
             scratch.input.expect_bulk();
         }

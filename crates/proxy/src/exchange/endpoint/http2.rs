@@ -1,4 +1,8 @@
-//! Upstream HTTP/2.
+//! The endpoint's side of an exchange over HTTP/2: one request and its response, on one `h2` stream.
+//!
+//! The first `poll_send` opens the stream with the request head; the body follows as flow control allows. The response
+//! head is converted into `Scratch`, the exchange's buffers, in the form that HTTP/1 uses too. Response data is
+//! released to flow control only as it is passed on, so a slow client slows the endpoint.
 
 mod request;
 
@@ -24,13 +28,16 @@ use crate::upstream::{self, LocalTarget, PolicyRequest, StreamSlot, UpstreamStre
 
 /// A stream on a shared connection.
 pub(in crate::exchange) struct Http2 {
+    /// This stream's place on a pooled connection.
     slot: StreamSlot,
     target: Rc<LocalTarget>,
     /// Set if the cluster has a traffic policy, which may read the trailers.
     policy: Option<Rc<PolicyRequest>>,
     /// For the response head.
     limits: HeadLimits,
+    /// The sending half. `None` until the request head is sent.
     stream: Option<SendStream<Bytes>>,
+    /// The end of the request has been sent.
     sent: bool,
     response: ResponseState,
     /// Increases whenever something is received.
@@ -40,6 +47,7 @@ pub(in crate::exchange) struct Http2 {
 enum ResponseState {
     /// The request has not been sent.
     None,
+    /// The final response head has not arrived.
     Head(ResponseFuture),
     /// With the data that waits for room at the client.
     Body(RecvStream, Bytes),
@@ -78,13 +86,14 @@ impl Http2 {
         self.slot.record_activity();
     }
 
+    /// Converts a stream error, and reports it to the connection.
     fn failed(&self, error: &h2::Error, stage: Stage) -> ProxyError {
         let error = upstream::stream_error(error, stage, self.received > 0, self.slot.reused);
         self.slot.on_error(&error);
         error
     }
 
-    /// Converts a response head into the scratch.
+    /// Converts a response head into `scratch.response`, and returns its body's framing. `ended`: no body follows.
     fn read(&self, parts: &Parts, ended: bool, scratch: &mut Scratch) -> Result<Framing, ProxyError> {
         let malformed = malformed(Stage::ReceiveResponse);
         let status = parts.status.as_u16();
@@ -118,6 +127,7 @@ fn is_too_large(headers: &HeaderMap, limits: HeadLimits) -> bool {
 impl Endpoint for Http2 {
     const WIRE: Wire = Wire::Http2;
 
+    /// Ready with true when nothing is left to send for now, and with false when the stream accepts no more data.
     fn poll_send(&mut self, cx: &mut Context<'_>, scratch: &mut Scratch) -> Poll<Result<bool, ProxyError>> {
         let Scratch { request, outgoing, .. } = scratch;
         if outgoing.is_withheld() {
@@ -128,6 +138,7 @@ impl Endpoint for Http2 {
             None => {
                 // The data after a tunnel's head is not a request body.
                 let tunnel = websocket::upgrade_protocol(request).is_some();
+                // The request has no body, so it ends with its head.
                 let ended = request.framing() == Framing::None;
                 let (response, stream) =
                     self.slot.send(request::head(request, &self.target.target)?, ended && !tunnel)?;
@@ -135,6 +146,7 @@ impl Endpoint for Http2 {
                 self.stream.insert(stream)
             }
         };
+        // The client has sent the whole body, although part of it may still be queued in `frames`.
         let ended = outgoing.ended();
         let frames = outgoing.frames();
         while frames.pending() > 0 {
@@ -150,6 +162,7 @@ impl Endpoint for Http2 {
             }
             self.sent = last;
         }
+        // No DATA frame has carried END_STREAM, so the trailers or an empty frame must.
         if ended && !std::mem::replace(&mut self.sent, true) {
             let sent = match frames.trailers() {
                 Some(trailers) => stream.send_trailers(trailers.clone()),
@@ -166,6 +179,7 @@ impl Endpoint for Http2 {
         scratch: &mut Scratch,
     ) -> Poll<Result<Framing, ProxyError>> {
         let ResponseState::Head(future) = &mut self.response else { return Poll::Pending };
+        // Interim (1xx) heads come first, one per call. `None` means that the final head is next.
         let informational = future.poll_informational(cx);
         let parts = match informational {
             Poll::Ready(Some(Ok(response))) => {

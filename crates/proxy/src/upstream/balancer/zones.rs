@@ -60,6 +60,9 @@ impl Zones {
 
     /// Keeps as many requests local as leaves all endpoints evenly loaded, assuming that each zone has an equal share of
     /// the proxies. The rest go to the zones that have more than an equal share of the endpoints.
+    ///
+    /// Returns a zone's index, chosen by `position` (0 to below 1). `None` if no local endpoint is available, or fewer
+    /// than `min_endpoints` in all. With at least `force_from` local endpoints, every request stays local.
     fn prefer_local(
         &self,
         min_endpoints: u64,

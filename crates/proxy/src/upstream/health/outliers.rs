@@ -48,6 +48,7 @@ impl Health {
     /// Records a failed connection, a reset or a timeout.
     pub(super) fn record_local_failure(&self, config: &OutlierDetection) {
         match config.consecutive_local_failures {
+            // Without a threshold of their own, local failures count as 503 responses.
             None => self.record_response(config, 503),
             Some(threshold) if ends_series(&self.failures, true, threshold) => self.eject(),
             Some(_) => {}
@@ -55,6 +56,7 @@ impl Health {
     }
 
     /// Counts a result. The first one after an interval has ended evaluates that interval.
+    /// True if that interval's failures call for an ejection.
     fn exceeds_failure_percentage(&self, config: &OutlierDetection, is_error: bool) -> bool {
         let Some(percentage) = config.failure_percentage else { return false };
         let Some(set) = self.set.upgrade() else { return false };
@@ -73,6 +75,7 @@ impl Health {
 }
 
 /// Counts consecutive failures, and starts again when they reach the threshold. A threshold of zero is never reached.
+/// True if this failure reaches it.
 fn ends_series(count: &AtomicU32, is_failure: bool, threshold: u32) -> bool {
     let is_reached = is_failure && threshold > 0 && count.fetch_add(1, Ordering::Relaxed) >= threshold - 1;
     if (is_reached || !is_failure) && count.load(Ordering::Relaxed) != 0 {

@@ -1,4 +1,8 @@
 //! Finds and rewrites `:path` in a header block (RFC 7541 §6).
+//!
+//! `h2` rejects some bytes in a target, so they are percent-encoded before it sees the block. Once the client indexes
+//! such a target, its HPACK table would differ from that of `h2`. From then on new entries go into a `DynamicTable`
+//! here, and references to them are written out as literals.
 
 use super::table::{DynamicTable, Entry, EntryName, Location, MAX_TABLE_SIZE, locate};
 use crate::connection::hpack::{self, CodedString, Malformed, Reader};
