@@ -47,7 +47,7 @@ pub fn logs_to_stdout(model: &Model) -> bool {
 }
 
 /// The text that `run` prints at startup.
-pub fn banner(startup: &Startup, paint: Paint) -> String {
+pub fn banner(startup: &Startup, is_native: bool, paint: Paint) -> String {
     let (model, is_bound) = (&*startup.model, |address| startup.bound.contains(&address));
     let progress = if has_routes(model, is_bound) {
         Progress::Routes
@@ -62,9 +62,18 @@ pub fn banner(startup: &Startup, paint: Paint) -> String {
         samples(model, startup.port_offset, is_bound),
         progress,
         startup.echo_backends,
-        startup.admin,
+        startup.admin.map(|admin| admin_urls(admin, is_native)),
         paint,
     )
+}
+
+/// The line with the admin URLs. Only the native proxy serves `/endpoints`.
+fn admin_urls(admin: SocketAddr, is_native: bool) -> String {
+    if is_native {
+        format!("Metrics, health, endpoints: http://{admin}/metrics /readyz /livez /endpoints")
+    } else {
+        format!("Metrics, health: http://{admin}/metrics /readyz /livez")
+    }
 }
 
 /// Formats the samples, ready to paste into a shell, and the admin URLs.
@@ -72,7 +81,7 @@ fn announcement(
     samples: impl IntoIterator<Item = Sample>,
     progress: Progress,
     echo_backends: usize,
-    admin: Option<SocketAddr>,
+    admin_line: Option<String>,
     paint: Paint,
 ) -> String {
     let mut samples = samples.into_iter();
@@ -98,9 +107,9 @@ fn announcement(
         let _ =
             writeln!(text, "{echo_backends} echo backend{plural} for Services without endpoints (--echo)");
     }
-    if let Some(admin) = admin {
-        let _ =
-            writeln!(text, "Metrics, health, endpoints: http://{admin}/metrics /readyz /livez /endpoints");
+    if let Some(line) = admin_line {
+        text.push_str(&line);
+        text.push('\n');
     }
     text
 }
@@ -110,8 +119,16 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_banner_of_envoy_does_not_list_endpoints() {
+        assert_eq!(
+            admin_urls("127.0.0.1:9975".parse().unwrap(), false),
+            "Metrics, health: http://127.0.0.1:9975/metrics /readyz /livez"
+        );
+    }
+
+    #[test]
     fn without_samples_the_banner_says_where_to_look() {
-        let admin = Some("127.0.0.1:9975".parse().unwrap());
+        let admin = Some(admin_urls("127.0.0.1:9975".parse().unwrap(), true));
         assert_eq!(
             announcement([], Progress::PortUnbound, 0, admin, Paint::PLAIN),
             format!(

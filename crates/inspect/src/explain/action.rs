@@ -192,7 +192,15 @@ pub(super) fn endpoint_views(endpoints: &Endpoints, locality: &Locality) -> Vec<
         };
         let address = endpoint.address.to_string();
         let nearer = nearer.filter(|_| !used);
-        EndpointView { address, state, used, nearer, ejected_for_seconds: None, slow_start: false }
+        EndpointView {
+            address,
+            state,
+            used,
+            nearer,
+            ejected_for_seconds: None,
+            slow_start: false,
+            unhealthy: false,
+        }
     };
     endpoints.endpoints.iter().map(view).collect()
 }

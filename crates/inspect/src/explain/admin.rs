@@ -12,16 +12,16 @@ use super::explanation::{EndpointView, Object};
 /// The connect and read timeout. The proxy responds from memory.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
+const ADDRESS_HINT: &str = "use the --admin address of a running native proxy; Envoy has no /endpoints";
+
 /// Fetches `/endpoints`.
 pub(super) fn fetch(admin: SocketAddr) -> Result<EndpointsReport, FatalError> {
     let response = exchange(admin).map_err(|error| {
-        FatalError::new(format!("cannot query the proxy at {admin}: {error}"))
-            .hint("use the address that the proxy was started with (--admin)")
+        FatalError::new(format!("cannot query the proxy at {admin}: {error}")).hint(ADDRESS_HINT)
     })?;
     let parts = response.split_once("\r\n\r\n").filter(|(head, _)| head.starts_with("HTTP/1.1 200 "));
     parts.and_then(|(_, body)| serde_json::from_str(body).ok()).ok_or_else(|| {
-        FatalError::new(format!("{admin} is not a Portcullis admin endpoint"))
-            .hint("use the address that the proxy was started with (--admin)")
+        FatalError::new(format!("{admin} is not the admin endpoint of a native proxy")).hint(ADDRESS_HINT)
     })
 }
 
@@ -29,7 +29,8 @@ pub(super) fn fetch(admin: SocketAddr) -> Result<EndpointsReport, FatalError> {
 fn exchange(admin: SocketAddr) -> io::Result<String> {
     let mut stream = TcpStream::connect_timeout(&admin, TIMEOUT)?;
     stream.set_read_timeout(Some(TIMEOUT))?;
-    stream.write_all(format!("GET /endpoints HTTP/1.1\r\nHost: {admin}\r\n\r\n").as_bytes())?;
+    let request = format!("GET /endpoints HTTP/1.1\r\nHost: {admin}\r\nConnection: close\r\n\r\n");
+    stream.write_all(request.as_bytes())?;
     let mut response = String::new();
     stream.read_to_string(&mut response)?;
     Ok(response)
@@ -53,6 +54,7 @@ pub(super) fn overlay<'a>(
                 endpoint.used = reported.used;
                 endpoint.ejected_for_seconds = reported.ejected_for_seconds;
                 endpoint.slow_start = reported.slow_start;
+                endpoint.unhealthy = reported.unhealthy;
             }
         }
     }

@@ -329,6 +329,9 @@ pub(crate) struct EndpointView {
     /// Whether a running proxy has it in slow start.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) slow_start: bool,
+    /// Whether it fails an active health check on a running proxy, or waits for its first.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) unhealthy: bool,
 }
 
 /// The topology hint by which other endpoints are preferred.

@@ -336,6 +336,20 @@ fn live_state_shows_ejected_endpoints() {
     }
 }
 
+#[test]
+fn live_state_shows_failed_health_checks() {
+    let model = http_model(vec![route("r", &[], vec![rule(prefix("/"), forward_to(&[("a", 1)]))])]);
+    let report = json!({"backends": [
+        {"kind": "Service", "namespace": "default", "name": "a", "port": 80, "protocol": "TCP", "endpoints": [
+            {"address": "10.0.0.1:8080", "state": "ready", "used": false, "unhealthy": true},
+        ]},
+    ]});
+    let mut explanation = explain(&model, &RequestQuery::new("GET", "http://a/", &[]).unwrap());
+    overlay(&serde_json::from_value(report).unwrap(), "TCP", explanation.endpoints());
+    let text = text(&explanation, Paint::PLAIN);
+    assert!(text.contains("10.0.0.1:8080 ready, not passing its active health check"), "{text}");
+}
+
 /// The gateway replies locally if the configuration requires it or there is no endpoint. Only the former is the
 /// outcome `respond`, because missing endpoints are transient.
 #[test]

@@ -263,6 +263,7 @@ fn backend(backend: &BackendView) -> Vec<String> {
 pub(super) fn endpoint_note(endpoint: &EndpointView) -> String {
     let text = match (endpoint.ejected_for_seconds, endpoint.nearer) {
         (Some(seconds), _) => return format!(", ejected for {seconds}s after consecutive failures"),
+        _ if endpoint.unhealthy => ", not passing its active health check",
         _ if endpoint.used && endpoint.slow_start => ", in slow start",
         _ if endpoint.used => "",
         (None, Some(TopologyHint::Node)) => {

@@ -96,11 +96,12 @@ impl Run {
 
     /// Prints to standard output, unless a machine-readable access log goes there.
     fn print_banner(&self, startup: &Startup) -> Result<(), FatalError> {
+        let is_native = self.envoy.is_none();
         if self.data_plane.logs_json_to_stdout() || logs_to_stdout(&startup.model) {
-            self.logs.announce(|paint| banner(startup, paint));
+            self.logs.announce(|paint| banner(startup, is_native, paint));
             return Ok(());
         }
-        logs::print(&banner(startup, Paint::stdout()))
+        logs::print(&banner(startup, is_native, Paint::stdout()))
             .map_err(|error| FatalError::new(format!("cannot start a thread: {error}")))
     }
 }

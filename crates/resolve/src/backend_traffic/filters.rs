@@ -98,7 +98,7 @@ fn kibibytes_per_second(
 }
 
 /// `compressor` replaces the deprecated `compression`. Only in the former does an entry need its settings, such as
-/// `gzip: {}`, to be enabled: an entry without them turns off an inherited coding.
+/// `gzip: {}`, to be enabled: with `JSONMerge`, an entry without them turns off an inherited coding.
 pub(super) fn compression(
     validator: &mut Validator<'_>,
     path: &FieldPath,
