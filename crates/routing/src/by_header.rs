@@ -34,6 +34,7 @@ impl<T> ByHeader<T> {
         self.linear.is_empty() && self.headers.is_empty()
     }
 
+    /// The best match for a request, from the linear list and, for each indexed header, the list for its value.
     pub(crate) fn find<H: HeaderSource + ?Sized>(&self, request: &Request<'_, H>) -> Option<&Candidate<T>> {
         let best_in =
             |best, list| ranked::best_match(best, list, |one: &Candidate<T>| one.matches_predicates(request));
@@ -45,6 +46,7 @@ impl<T> ByHeader<T> {
         })
     }
 
+    /// Adds a match to the linear list, or once that is full, under its rarest exact header value if it has one.
     pub(crate) fn insert(&mut self, candidate: Candidate<T>) {
         let matched = candidate.matched().filter(|_| self.linear.len() >= MAX_LINEAR_SCAN);
         let rarest = matched

@@ -86,6 +86,8 @@ impl<V: Clone> HostMap<V> {
         self.any.as_ref().and_then(find)
     }
 
+    /// The wildcard entries that match a host, longest first: `a.b.c` probes `b.c`, then `c`. A suffix is skipped
+    /// if no entry has its number of labels.
     fn suffixes_of<'t, 'h>(
         &'t self,
         host: &'h str,

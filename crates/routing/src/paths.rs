@@ -67,6 +67,8 @@ impl<'m> PathKey<'m> {
 }
 
 impl<T> PathTable<T> {
+    /// The best prefix match. Probes the path cut at each segment boundary, longest first, skipping depths at which
+    /// the table has no prefix.
     fn find_prefix<'t, H: HeaderSource + ?Sized>(
         &'t self,
         request: &Request<'_, H>,

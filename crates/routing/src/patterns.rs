@@ -21,6 +21,7 @@ pub(crate) struct Patterns<T> {
     by_ngram: Buckets<Arc<Filtered<T>>>,
 }
 
+/// A match with its regular expression and the cheap literal test that runs before it.
 struct Filtered<T> {
     prefilter: Prefilter,
     pattern: Pattern,
@@ -50,6 +51,7 @@ impl<T> Clone for Patterns<T> {
 }
 
 impl<T> Patterns<T> {
+    /// The best match for a request, from the linear list and the lists for its path's n-grams (4-byte substrings).
     pub(crate) fn find<'t, H: HeaderSource + ?Sized>(
         &'t self,
         request: &Request<'_, H>,

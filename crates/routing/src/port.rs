@@ -94,6 +94,7 @@ impl<T> PortTable<T> {
             table.iter().for_each(|table| next.add_listener(table));
             next.tables.set(id, table);
         }
+        // Removing one of two conflicting listeners empties the slot that the other needs, so index all again.
         if next.has_conflict {
             (next.hosts, next.has_conflict) = (HostMap::default(), false);
             let in_order: Vec<_> = next.listeners().into_iter().cloned().collect();

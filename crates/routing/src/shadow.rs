@@ -43,10 +43,12 @@ pub fn shadowed(listener: &Arc<Listener>) -> Vec<Shadowed> {
     all
 }
 
-/// What has been found so far, by rule and match.
+/// Results so far, keyed by the rule's address and the match's index. A match may be in both collections.
 #[derive(Default)]
 struct Findings {
+    /// Matches that are shadowed under at least one hostname.
     covered: HashMap<(*const Rule, u32), Shadowed, RandomState>,
+    /// Matches that are not shadowed under at least one hostname. These are not reported.
     reached: HashSet<(*const Rule, u32), RandomState>,
 }
 
@@ -88,6 +90,7 @@ struct HigherRanked<'t> {
 }
 
 impl<'t> HigherRanked<'t> {
+    /// An earlier match of another rule that takes all of this one's requests.
     fn find_shadowing(&self, candidate: &Candidate<()>) -> Option<&'t Candidate<()>> {
         let matched = candidate.matched()?;
         let equal = || self.equal.get(&MatchKey::new(matched)).copied();
@@ -126,8 +129,10 @@ fn covers((literal, candidate): &(&str, &Candidate<()>), matched: &Match) -> boo
 /// A normalised match. Equivalent matches have equal keys.
 #[derive(PartialEq, Eq, Hash)]
 struct MatchKey {
+    /// A number for the kind of path match, and its canonical text.
     path: (u8, String),
     method: Option<Arc<str>>,
+    /// Sorted `(name, is_regex, value)` triples, as are `cookies` and `query`.
     headers: Vec<(String, bool, String)>,
     cookies: Vec<(String, bool, String)>,
     query: Vec<(String, bool, String)>,

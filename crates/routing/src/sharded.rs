@@ -24,6 +24,7 @@ const SHARD_VALUES: usize = 64;
 /// A map of values by their keys.
 pub(crate) struct Shards<V> {
     hasher: RandomState,
+    /// The shards, in two copy-on-write levels, so that an update does not copy a pointer to every shard.
     rows: Arc<[Arc<[Shard<V>]>]>,
     /// The number of shards: a power of four.
     count: usize,
@@ -106,6 +107,7 @@ impl<V: Keyed + Clone> Shards<V> {
         (shard / SHARDS_PER_ROW, shard % SHARDS_PER_ROW, (hash & 0xffff_ffff) as u32)
     }
 
+    /// A key's shard and its hash within it. Copies the row and the list of rows if another version shares them.
     fn shard_mut(&mut self, key: &V::Key) -> Option<(&mut Shard<V>, u32)> {
         let (row, place, hash) = self.locate(key);
         let row = Arc::make_mut(Arc::make_mut(&mut self.rows).get_mut(row)?);
@@ -119,6 +121,8 @@ impl<V: Keyed + Clone> Shards<V> {
         }
     }
 
+    /// Rebuilds the map with four times or a quarter as many shards, if `len` values call for it. Shrinking waits
+    /// until the smaller map would be under a quarter full, so that it does not grow again at once.
     fn reshard_for(&mut self, len: usize) {
         let max_len =
             |count| count * if count < MAX_CACHED_SHARDS { SMALL_SHARD_VALUES } else { SHARD_VALUES };

@@ -31,6 +31,7 @@ pub struct ModelAssembler {
     /// Whether the model has to be rebuilt.
     changed: bool,
     complete: Option<CompleteModel>,
+    /// What the last rebuild lacked. While it is set, `complete` is older than the store.
     missing: Option<Missing>,
 }
 
@@ -40,6 +41,7 @@ struct CompleteModel {
     model: Arc<Model>,
     listeners: HashMap<Reference, Arc<Listener>>,
     routes: HashMap<Reference, AttachedRoute>,
+    /// The clusters and endpoints that the model depends on, by resource name.
     looked_up: LookedUp,
 }
 
@@ -81,6 +83,7 @@ impl ModelAssembler {
         changed: Vec<ReceivedResource>,
         removed: &[String],
     ) -> Vec<RejectedResource> {
+        // A change can be applied in place only to a model that reflects everything received before it.
         let is_current = !self.changed && self.missing.is_none() && !self.store.is_partly_outdated();
         let names: Vec<String> = changed.iter().map(|one| &one.name).chain(removed).cloned().collect();
         let rejected = self.store.apply(kind, changed, removed);

@@ -69,7 +69,8 @@ impl NativeTranslator {
         }
     }
 
-    /// Updates the used clusters and their endpoints. Each variant comes with the plain cluster, which older proxies use.
+    /// Updates the used clusters and their endpoints. A variant (a cluster with policy settings) is accompanied by
+    /// the plain cluster without them, which proxies of older releases use.
     fn update_upstreams(&mut self, model: &Model) {
         let (mut clusters, mut endpoints) = (BTreeMap::new(), BTreeMap::new());
         for key in self.frontends.clusters() {

@@ -71,6 +71,7 @@ impl<C> Default for ExportQueue<C> {
 }
 
 impl<C> ExportQueue<C> {
+    /// Adds an item to the collector's newest batch. If that is full, wakes the sending task and starts another.
     pub(crate) fn push(&self, collector: &Arc<Collector<C>>, item: impl Item) {
         let bytes = item.encoded_len();
         let mut batches = self.batches.borrow_mut();

@@ -20,6 +20,7 @@ pub(super) struct Builder<'a> {
     previous: Option<&'a CompleteModel>,
     upstreams: Upstreams<'a>,
     routes: Routes<'a>,
+    /// The listeners built so far, by resource name. Several ports may share one.
     listeners: HashMap<Reference, Arc<Listener>>,
 }
 
@@ -50,6 +51,7 @@ impl<'a> Builder<'a> {
         self.store.check_all_types_received()?;
         let attached = routes_by_listener(self.store);
         let mut ports = Ports::new();
+        // Addresses with the same list of listeners share one `Port`.
         let mut equal_ports: HashMap<&[Reference], Arc<Port>> = HashMap::new();
         for (_, (address, body)) in self.store.ports.iter() {
             let port = match equal_ports.get(body.listeners.as_slice()) {
@@ -94,6 +96,7 @@ impl<'a> Builder<'a> {
         }
     }
 
+    /// Builds a port's listeners, leaving out rejected ones. `attached` has the route names for each listener name.
     fn port(
         &mut self,
         body: &PortBody,
@@ -194,6 +197,7 @@ impl<'a> Builder<'a> {
         Ok(Some(reuse(previous, TlsServer { certificates, options: body.options.to_model(), clients })))
     }
 
+    /// A listener's filters, or a 500 response in their place if one of them needs an unusable cluster.
     fn filters(&mut self, filters: &ListenerFilters) -> Result<ListenerFilters, Missing> {
         for cluster in filters.clusters() {
             if self.upstreams.cluster(cluster)?.is_none() {

@@ -153,6 +153,7 @@ impl<T: PartialEq> TypeStore<T> {
         outdated: bool,
         read: fn(&str, &[u8]) -> Result<T, String>,
     ) -> Vec<RejectedResource> {
+        // `outdated` says whether a resource of any type is outdated, and so may still refer to a removed one.
         self.received = true;
         for name in removed {
             self.outdated.remove(&**name);
@@ -165,6 +166,7 @@ impl<T: PartialEq> TypeStore<T> {
         changed.into_iter().filter_map(|received| self.decode_and_insert(received, read)).collect()
     }
 
+    /// Stores a resource, or returns its rejection if `read` cannot decode it. An earlier version then stays in use.
     fn decode_and_insert(
         &mut self,
         received: ReceivedResource,

@@ -117,6 +117,7 @@ impl<'a> Upstreams<'a> {
             TrustBody::Unchecked => Some(Trust::Unchecked),
             TrustBody::Given(names) => self.ca_set(names, existing)?.map(Trust::Given),
         };
+        // `Some(None)`: no client certificate is configured. `None`: one is configured but unusable.
         let identity = match &body.identity {
             None => Some(None),
             Some(name) => self.certificate(name)?.map(Some),

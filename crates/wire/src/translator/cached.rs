@@ -6,7 +6,9 @@ use portcullis_ads::Resource;
 
 /// An encoded resource and what it was built from.
 pub(super) struct CachedResource<S, B> {
+    /// The part of the model. If the next one is the same allocation, nothing is recomputed.
     pub(super) source: Arc<S>,
+    /// What was derived from `source` and encoded. If the next one is equal, `resource` is kept.
     pub(super) body: B,
     resource: Arc<Resource>,
 }

@@ -103,6 +103,7 @@ fn routes(
     listeners: &BTreeMap<ListenerId, CachedResource<Listener, ListenerBody>>,
     mut previous: BTreeMap<Reference, CachedRoute>,
 ) -> BTreeMap<Reference, CachedRoute> {
+    // For each route object: its distinct variants, each with the names of the listeners that have it.
     let mut variants: HashMap<Origin, Vec<(AnyRoute, Vec<Reference>)>> = HashMap::new();
     for listener in listeners.values() {
         for any_route in AnyRoute::attached_to(&listener.source) {

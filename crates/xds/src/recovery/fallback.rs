@@ -42,6 +42,9 @@ impl ListenerRecovery for ListenerSource {
         self.rebuild_with(without_file).or_else(|| self.rebuild_with(without_any))
     }
 
+    /// What to serve when this listener is rejected: the `accepted` version, with those of its Gateway listeners
+    /// closed that the rejected one makes stricter. If that version is unknown, the listener is removed if its TLS
+    /// settings are stricter than the defaults.
     fn fallback(&self, accepted: Option<&Resource>) -> Fallback {
         let Some(last_good) = accepted.and_then(Resource::listener_recovery::<ListenerSource>) else {
             let default_tls =
@@ -80,6 +83,7 @@ fn is_stricter(server: &TlsServer, earlier: &TlsServer) -> bool {
         || server.options.min_version > earlier.options.min_version
 }
 
+/// The same protocol without TLS settings or L4 routes, so that it serves no connection. Plain HTTP is unchanged.
 fn without_connections(protocol: &ListenerProtocol) -> ListenerProtocol {
     match protocol {
         ListenerProtocol::Http => ListenerProtocol::Http, // its route table protects it
@@ -136,6 +140,7 @@ fn failing_listener(listener: &Listener) -> Listener {
     Listener { filters: ListenerFilters::Fail(failure), routes, grpc_routes, ..listener.clone() }
 }
 
+/// Whether a listener has new or changed filters, or a rule that protects more than its `earlier` version.
 fn listener_protects_more(listener: &Listener, earlier: Option<&Listener>) -> bool {
     if !listener.filters.is_empty() && earlier.is_none_or(|earlier| earlier.filters != listener.filters) {
         return true;

@@ -59,6 +59,7 @@ impl<'i> Layout<'i> {
     }
 }
 
+/// Groups hostnames as the module describes. If few matches are inherited in total, each hostname stays alone.
 fn grouped(mut hosts: Vec<Host<'_>>) -> Vec<HostGroup<'_>> {
     if hosts.iter().map(Host::inherited_matches).sum::<usize>() <= INHERITED_PER_LISTENER {
         return hosts.into_iter().map(HostGroup::new).collect();

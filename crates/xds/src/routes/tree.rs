@@ -110,6 +110,7 @@ impl Step {
 /// Tries these steps until one finds a route. They form one flat list, because Envoy limits message nesting to 100.
 fn first_of(steps: impl IntoIterator<Item = Step>) -> Option<OnMatch> {
     let mut steps: Vec<Step> = steps.into_iter().collect();
+    // An unconditional action always finds a route, so the steps after it are unreachable.
     let is_final =
         |step: &Step| step.when.is_none() && matches!(step.then.on_match, Some(OnMatchKind::Action(_)));
     if let Some(at) = steps.iter().position(is_final) {
@@ -156,6 +157,7 @@ impl Entry {
 fn entries(routes: &[Route]) -> impl Iterator<Item = Entry> {
     let has_fraction =
         |route: &Route| route.r#match.as_ref().is_some_and(|matched| matched.runtime_fraction.is_some());
+    // A weighted split is one entry: its routes with a threshold, and the next route, which has none.
     routes.chunk_by(move |one, _| has_fraction(one)).map(|group| {
         match group.first().and_then(|route| Conditions::new(route.r#match.as_ref()?)) {
             Some(conditions) => Entry { conditions, action: action(group) },

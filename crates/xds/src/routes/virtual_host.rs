@@ -24,6 +24,7 @@ use crate::values::{matcher, regex};
 pub(super) fn build(group: &HostGroup<'_>, context: &RuleContext<'_>, widened: &WidenedRules) -> VirtualHost {
     let listener = context.listener;
     let rules = group.routes.iter().flat_map(|host| host.routes()).flat_map(|route| &route.rules);
+    // A tree has to serve matches that it cannot express: those are widened, and respond 500.
     let needs_list = !group.is_list && group.routes.iter().any(|host| host.needs_list);
     let widened_matches = WidenedMatches::new(rules, |rule, matched| {
         widened.contains(&rule.id) || (needs_list && !tree::can_express(matched))
@@ -61,7 +62,8 @@ fn rank_matches<'r>(
     ranked.into_iter().map(|ranked| widened_matches.apply(ranked)).collect()
 }
 
-/// The list of routes, or the tree.
+/// The virtual host's route list or its match tree; the other is empty. `all` has the matches of `hosts` in
+/// precedence order.
 fn routing(
     group: &HostGroup<'_>,
     hosts: &[HostMatches<'_>],

@@ -34,6 +34,8 @@ pub(super) fn step(hosts: &[HostMatches<'_>], context: &RuleContext<'_>) -> Opti
             host.http.iter().filter(|one| paths.overlaps(one.matched)).collect();
         let key = hostnames::reversed(host.hostname);
         if let Some(then) = respond_if_cors(&relevant, context) {
+            // More specific hostnames have precedence, so their matches without CORS suppress this response.
+            // Keys are reversed hostnames: theirs begin with this one's.
             let narrower = non_cors_by_host.range::<String, _>((Bound::Excluded(&key), Bound::Unbounded));
             let narrower = narrower.take_while(|(other, _)| other.starts_with(&key));
             let narrower = narrower.map(|(_, found)| found.clone());

@@ -21,6 +21,8 @@ pub(super) fn build<T>(mut items: Vec<(String, T)>) -> Vec<Node<T>> {
     nodes
 }
 
+/// Divides sorted items by the first byte after their common prefix, and appends each part to `nodes`: as leaves if
+/// it is tiny or its keys end there, divided again if it is too large for a branch, and otherwise as a branch.
 fn split<T>(items: Vec<(String, T)>, max_branch_size: usize, nodes: &mut Vec<Node<T>>) {
     if items.len() <= MAX_LEAVES {
         return nodes.extend(leaves(items));
