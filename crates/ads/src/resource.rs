@@ -266,6 +266,7 @@ impl Snapshot {
         let previous = self.resources.get(&kind);
         let named = resources.into_iter().map(|resource| (Arc::clone(&resource.name), resource));
         let mut resources: ResourceMap = named.collect();
+        // Walk both maps in name order. `same` stays true while every resource is found unchanged.
         let (mut previous_entries, mut same) =
             (previous.into_iter().flat_map(|previous| previous.iter()).peekable(), true);
         for (name, resource) in &mut resources {

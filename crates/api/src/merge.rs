@@ -168,6 +168,7 @@ impl Merge {
         Ok(Some(Value::Object(fields)))
     }
 
+    /// The merged value of one field, or `None` if the patch removes it. `target` is `None` if the field is new.
     fn merge_field(
         self,
         name: &str,
@@ -186,6 +187,7 @@ impl Merge {
         }
     }
 
+    /// Merges one patch entry into the list entry with the same key, or appends it if there is none.
     fn merge_entry(
         self,
         list: &str,

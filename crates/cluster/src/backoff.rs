@@ -8,7 +8,9 @@ use std::time::Duration;
 /// Exponential backoff, with jitter so that clients that fail together do not retry together.
 pub(crate) struct Backoff {
     initial_delay: Duration,
+    /// The delays while the API server responds, but with errors.
     after_response: ExponentialBackoff,
+    /// The delays while it does not respond at all.
     while_unreachable: ExponentialBackoff,
 }
 

@@ -30,10 +30,12 @@ pub(crate) async fn run(client: Client, messages: Sender<FeedMessage>, refresh: 
     tokio::join!(crd_watch, poll(client, &messages, &refresh));
 }
 
+/// Requests discovery periodically and on `refresh`. Reports a result if it is new or follows a failure.
 async fn poll(client: Client, messages: &Sender<FeedMessage>, refresh: &Notify) {
     let mut reported: Option<ServedKinds> = None;
     let mut has_failed = false;
     let mut backoff = Backoff::new(INITIAL_BACKOFF);
+    // Discovery may lag behind a CRD change, so a refresh starts a series of requests with these delays.
     let mut delays_after_change = [].iter();
     loop {
         let mut failed = None;

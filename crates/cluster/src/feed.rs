@@ -30,7 +30,9 @@ pub struct Feed {
     freshness: Freshness,
     sender: Sender<FeedMessage>,
     messages: Receiver<FeedMessage>,
+    /// Triggers API discovery.
     refresh: Arc<Notify>,
+    /// Limits concurrent reads.
     permits: Arc<Semaphore>,
     tasks: JoinSet<()>,
     watches: HashMap<Kind, AbortHandle>,

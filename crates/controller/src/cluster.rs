@@ -300,6 +300,7 @@ impl ControlLoop {
         Ok(())
     }
 
+    /// Updates the statuses, the Services and the fleets' objects after a reconcile step.
     fn publish(&mut self, result: ApplyResult, resync: bool) {
         if self.buffered.is_some() {
             return;

@@ -36,7 +36,9 @@ pub(crate) struct Reconciler {
     store: Store,
     resolver: Resolver,
     data_plane: Arc<dyn DataPlane>,
+    /// Added to each listener's port when it is bound.
     port_offset: u16,
+    /// The positions of objects in their files, for logged diagnostics.
     sources: SourceMap,
     statuses: ConditionTracker,
     echo_backends: Option<EchoBackends>,
@@ -105,6 +107,7 @@ impl Reconciler {
             set.merge(self.store.apply(adjusted));
         }
         let mut result = ApplyResult::default();
+        // Resolving can produce reports, which change the store again. Repeat until nothing changes.
         while !set.is_empty() || !self.started {
             let changed = self.resolver.update(&self.store, &set);
             result.changed_objects.extend(changed.objects);

@@ -231,6 +231,8 @@ impl Session {
         }
     }
 
+    /// Finds the round's next step, by going through its stages from the first. A stage with ACKs outstanding
+    /// holds back the later ones.
     fn step(&mut self, now: Instant) -> Step {
         for &(changes, awaited_types) in stages::for_engine(self.subscriptions.engine()) {
             for &(kind, change_kind) in changes {
@@ -305,6 +307,7 @@ impl Session {
         }
     }
 
+    /// Makes the newest snapshot the target, and marks what differs from the previous one as pending.
     fn next_round(&mut self) {
         for (kind, subscription) in self.subscriptions.iter_mut() {
             subscription.mark_changed(self.target.changes(&self.newest, kind));
@@ -313,6 +316,7 @@ impl Session {
         self.reset_ack_wait();
     }
 
+    /// Reports the target's generation as settled, once.
     fn settle(&mut self) {
         if self.subscriptions.has_initial_subscriptions() && self.settled < self.target.generation {
             self.settled = self.target.generation;

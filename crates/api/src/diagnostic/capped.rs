@@ -15,6 +15,7 @@ pub struct CappedDiagnostics {
 }
 
 #[derive(Debug)]
+/// How many diagnostics of one rule were kept, and where the rest are counted.
 struct Count {
     rule: &'static Rule,
     shown: usize,

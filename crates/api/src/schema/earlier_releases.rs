@@ -81,6 +81,7 @@ fn relax_patterns(schema: &mut Schema) {
     }
 }
 
+/// Replaces the field at `path` with a changed copy.
 fn change(schema: &mut Schema, path: &[&str], change: impl FnOnce(Field) -> Field) {
     let field = schema.field_mut(path);
     debug_assert!(field.is_some(), "{path:?}");

@@ -43,6 +43,7 @@ enum Source {
 struct CachedCredential {
     result: Result<Arc<Credential>, String>,
     fetched: Instant,
+    /// Whether the API server responded 401 to it.
     is_rejected: bool,
 }
 
@@ -87,6 +88,7 @@ impl Credentials {
 }
 
 impl CachedCredential {
+    /// Whether to fetch it again: it is rejected, missing or expiring, and was not fetched just now.
     fn is_due(&self) -> bool {
         let is_expiring = |expiry: Timestamp| Timestamp::now() + CREDENTIAL_EXPIRY_MARGIN >= expiry;
         let is_good =

@@ -71,6 +71,7 @@ impl Transport {
         Ok(response.map(|body| with_silence_timeout(body, Arc::clone(&pool))))
     }
 
+    /// The current pool. It is replaced first if it is suspect or the client certificate has changed.
     fn pool(&self, credential: &Credential) -> Result<Arc<Pool>, kube::Error> {
         let mut pool = self.pool.lock().unwrap_or_else(PoisonError::into_inner);
         if pool.is_suspect.load(Ordering::Relaxed) || pool.certificate != credential.certificate {
@@ -98,6 +99,7 @@ impl Pool {
 /// Marks the pool as suspect if a request ends without a response after a long wait, whoever timed it out.
 struct PendingRequest<'p> {
     pool: &'p Pool,
+    /// When the request was sent. `None` once its response has arrived.
     since: Option<Instant>,
 }
 

@@ -93,6 +93,7 @@ impl CrdWatch {
         }
     }
 
+    /// Records the bundle version of a Gateway API CRD. Returns whether the CRD defines one of our kinds.
     fn record(&mut self, crd: &CrdMetadata) -> bool {
         let Some(kind) = kind_of(crd) else { return false };
         if kind.group() == GROUP {

@@ -26,6 +26,7 @@ const DEV_NULL: &str = "/dev/null";
 /// The relays of one Envoy. They all run until it exits, because Envoy never closes a log.
 #[derive(Default)]
 pub(crate) struct LogRelays {
+    /// The relay of each configured destination.
     by_path: HashMap<Arc<str>, Relay>,
     /// The listeners of the last model, each with its replacement. Reusing the same allocation avoids translating
     /// it again.
@@ -67,6 +68,7 @@ impl LogRelays {
         Arc::new(Model { ports, ..Model::clone(model) })
     }
 
+    /// The listener with its log files redirected, or the same allocation if none needs a relay.
     fn listener(&mut self, listener: &Arc<Listener>) -> Arc<Listener> {
         let mut relayed = |log: &AccessLog| AccessLog {
             files: log.files.iter().map(|path| self.path(path)).collect(),
@@ -80,6 +82,7 @@ impl LogRelays {
     }
 
     /// Envoy's arguments, with `--log-path` replaced by a path that it can open without blocking.
+    /// The path may be the next argument, or follow a space within the same one.
     pub(crate) fn arguments(&mut self, arguments: &[Arc<str>]) -> Vec<String> {
         let mut is_path = false;
         let each = arguments.iter().map(|argument| {

@@ -99,7 +99,9 @@ impl<'de> Deserializer<'de> for TrackingDeserializer<'de, '_> {
 /// The entries of an object, for a struct or a map.
 struct Entries<'de, 'f> {
     entries: map::Iter<'de>,
+    /// The entry whose key was just read, and whose value is read next.
     next: Option<(&'de str, &'de Value)>,
+    /// Makes the path step for a key: a field for a struct, a key for a map.
     step: fn(std::sync::Arc<str>) -> Step,
     ctx: &'f mut ValidationContext,
 }
