@@ -67,8 +67,9 @@ struct Driver {
     ending: bool,
     /// The connection ended gracefully.
     closed_gracefully: bool,
-    /// What the timer was set for, and when.
+    /// What the timer was set for.
     timer_state: Option<Waiting>,
+    /// When `timer_state` last changed.
     since: Instant,
 }
 
@@ -169,6 +170,7 @@ fn builder(limits: &Limits, policy: &ConnectionPolicy) -> Builder {
 }
 
 impl Driver {
+    /// Starts a task for each new stream, and enforces limits and timeouts. Ready when the connection has ended.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let worker = &self.shared.worker;
         if worker.draining()
@@ -223,6 +225,7 @@ impl Driver {
         }
     }
 
+    /// Sends a GOAWAY with an error, once, and counts the reason.
     fn end(&mut self, reason: Reason) {
         self.end_with(reason, Http2Reason::ENHANCE_YOUR_CALM);
     }

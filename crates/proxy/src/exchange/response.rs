@@ -27,7 +27,9 @@ pub(super) struct HeadOptions<'a> {
     pub(super) framing: Framing,
     /// The router's steps that still have to be applied, the rule's first. `None` once the head has been edited.
     pub(super) routers: Option<[Option<&'a RouterStep>; 2]>,
+    /// The proxy generated the response.
     pub(super) is_local: bool,
+    /// The whole request has been read. Otherwise an HTTP/1 connection closes after the response.
     pub(super) request_ended: bool,
 }
 
@@ -213,6 +215,7 @@ pub(super) struct BodyWriter {
     phase: Phase,
 }
 
+/// Where the current chunk is: not yet received, in the filters, or on its way to the client.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum Phase {
     #[default]

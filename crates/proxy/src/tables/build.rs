@@ -77,7 +77,7 @@ impl Builder {
         self.clusters.take_updated()
     }
 
-    /// Compiles a port, reusing its previous version.
+    /// Compiles a port. `old` is the port in the last model, and `previous` is what was compiled from it.
     fn port(
         &self,
         port: &Arc<Port>,

@@ -1,4 +1,7 @@
 //! The cluster registry. Rules hold the clusters, and their endpoints are updated in place.
+//!
+//! It has three levels: a backend, its variants (one per traffic policy), and each variant's entries (one per protocol
+//! and Gateway TLS settings). An entry refers to its cluster weakly, and is swept once the cluster is dropped.
 
 use std::cell::RefCell;
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -23,7 +26,7 @@ pub(crate) struct Clusters {
     context: RefCell<TargetContext>,
     /// Updated clusters that the workers have not received yet.
     updated: Vec<Arc<Cluster>>,
-    /// Clusters that are no longer used.
+    /// Each cluster sends its key here when it is dropped, and `sweep` receives it.
     dropped: (Sender<ClusterKey>, Receiver<ClusterKey>),
     model: Arc<Model>,
 }
@@ -46,9 +49,11 @@ struct ClusterVariant {
 
 /// What those clusters share. It is kept when the policy is edited.
 struct VariantState {
+    /// The endpoints and their health.
     set: Arc<EndpointSet>,
     /// Created for the first policy that is not the default.
     counters: Option<Arc<ClusterState>>,
+    /// The active health checks, which the clusters' targets keep alive.
     monitors: Weak<Monitors>,
 }
 
@@ -60,6 +65,7 @@ struct ClusterEntry {
     definition: Option<Arc<portcullis_model::Cluster>>,
     endpoints: Option<Arc<Endpoints>>,
     gateway: GatewayTls,
+    /// The backend's TLS configuration and the client built from it, which is reused while that is unchanged.
     tls: Option<(Arc<UpstreamTls>, Arc<TlsClient>)>,
     settings: Option<Arc<ConnectionSettings>>,
 }
@@ -215,6 +221,7 @@ impl ClusterEntry {
         self.update_tls(&definition)?;
         let tls = self.tls.as_ref().map(|(_, client)| Arc::clone(client));
         let template = TargetTemplate { protocol: self.protocol, tls, settings: self.settings.clone() };
+        // The controller's value applies only if the proxy does not know its own locality.
         let from_controller =
             definition.proxy_locality.as_deref().filter(|_| context.locality == Locality::default());
         let locality = from_controller.unwrap_or(&context.locality);

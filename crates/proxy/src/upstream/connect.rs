@@ -1,4 +1,6 @@
-//! Connecting to an endpoint.
+//! Connecting to an endpoint: DNS, the socket, a PROXY header and TLS, in that order.
+//!
+//! Addresses are checked against the `AddressPolicy` here, after DNS, so that a name cannot lead to a forbidden one.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -122,6 +124,7 @@ pub(super) async fn connect(
         .map_err(record_error)
 }
 
+/// A socket under a cluster's connection settings. It holds the permit, and has sent the PROXY header if one is due.
 async fn managed_socket(
     address: &EndpointAddress,
     settings: &Arc<ConnectionSettings>,

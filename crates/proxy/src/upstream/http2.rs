@@ -1,4 +1,7 @@
 //! Multiplexed HTTP/2 connections to endpoints, using the `h2` crate.
+//!
+//! A worker has one `Http2Pool` per endpoint. A request holds a `StreamSlot`, which counts against its connection's
+//! stream limit until it is dropped. Each connection's I/O runs in a task of its own, the driver.
 
 mod driver;
 mod opening;
@@ -33,12 +36,15 @@ const SEND_BUFFER: usize = 64 * 1024;
 /// The settings of upstream HTTP/2 connections.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Settings {
+    /// The most concurrent streams on a connection.
     streams: usize,
     window: u32,
     connection_window: u32,
+    /// The limit of `h2` on a response's header list, in bytes.
     head: u32,
     send_buffer: usize,
     pub(super) idle_timeout: Duration,
+    /// The keepalive interval.
     ping: Duration,
     ping_timeout: Duration,
     /// PINGs are sent even without open streams.
@@ -55,7 +61,9 @@ pub(super) struct Http2Pool {
 /// One HTTP/2 connection.
 pub(crate) struct Http2Connection {
     send: SendRequest<Bytes>,
+    /// Our limit on concurrent streams. The endpoint may set a lower one.
     limit: usize,
+    /// The slots that are held.
     streams: Cell<usize>,
     broken: Cell<bool>,
     /// It has served a request before, so the endpoint may be about to close it.
@@ -77,6 +85,7 @@ struct ManagedState {
     requests: Cell<u32>,
     /// It is being used again after a long pause, so a PING is due.
     needs_ping: Cell<bool>,
+    /// Aborting the driver's task closes the connection.
     driver: OnceCell<AbortHandle>,
 }
 

@@ -1,4 +1,7 @@
 //! A worker's connection pools and load balancing state.
+//!
+//! All workers share each `Cluster` and each `Target` (an endpoint). A worker keeps its own `LocalCluster` and
+//! `LocalTarget` for them, created on first use, so pooled connections need no locks.
 
 mod limits;
 mod on_demand;
@@ -39,8 +42,11 @@ const FORGET_AFTER: Duration = Duration::from_secs(60);
 
 /// A worker's pools for the clusters that it has used.
 pub(crate) struct Pools {
+    /// By cluster ID.
     clusters: RefCell<Map<Rc<LocalCluster>>>,
+    /// By target ID, so that clusters with the same target share its connections.
     endpoints: RefCell<Map<Weak<LocalTarget>>>,
+    /// Pools for one requested host, or for one client that a PROXY header names.
     on_demand: RefCell<Map<Rc<LocalTarget>, PoolKey>>,
     services: Arc<UpstreamServices>,
     random: Random,
@@ -55,20 +61,25 @@ pub(crate) struct Pools {
 
 /// A cluster's state on one worker.
 pub(super) struct LocalCluster {
+    /// The version of the cluster that was last copied here. `u64::MAX` before the first copy.
     version: Cell<u64>,
     pub(super) targets: RefCell<Rc<[Rc<LocalTarget>]>>,
     /// Endpoints that take no new requests, but that sessions have led to.
     resumed: RefCell<Vec<Rc<LocalTarget>>>,
     policy: RefCell<Option<Arc<ClusterPolicy>>>,
     pub(super) connect_timeout: Cell<Duration>,
+    /// The round robin counter.
     next_index: Cell<usize>,
+    /// The requests in progress.
     pub(super) requests: Cell<usize>,
+    /// When it was last seen in use, for `FORGET_AFTER`.
     used: Cell<Instant>,
 }
 
 /// An endpoint's connections on one worker.
 pub(crate) struct LocalTarget {
     pub(crate) target: Arc<Target>,
+    /// Idle connections other than HTTP/2 ones, oldest first.
     idle: RefCell<Vec<Idle>>,
     h2_pool: Http2Pool,
     /// ALPN last selected HTTP/1, so requests open their own connections instead of waiting for a shared one.
@@ -266,6 +277,7 @@ impl Pools {
         }
     }
 
+    /// This worker's state for a cluster, created or brought up to date.
     fn cluster(&self, cluster: &Cluster) -> Rc<LocalCluster> {
         let mut clusters = self.clusters.borrow_mut();
         let local = clusters.entry(cluster.id).or_insert_with(|| {
@@ -460,6 +472,7 @@ impl Pools {
         if slot.supports_extended_connect() { Ok(Connected::Http2(slot)) } else { Err(unsupported) }
     }
 
+    /// Opens a connection that may be shared, and remembers whether it turned out to be HTTP/1.
     async fn open_shared(
         &self,
         endpoint: &LocalTarget,

@@ -29,24 +29,29 @@ pub(super) struct Http3<'s> {
     send: SendStream,
     receiver: RequestReceiver,
     shared: &'s SharedConnectionState,
+    /// Resolves when the client stops the response or has acknowledged all of it.
     stopped: Stopped,
     /// The client has stopped reading.
     client_closed: bool,
     /// Frames that wait for flow control.
     out: VecDeque<Bytes>,
     response_started: bool,
+    /// Nothing more will be added to `out`.
     ended: bool,
+    /// The sending side is closed, by FIN or by a reset.
     finished: bool,
     /// The stream was reset, so no acknowledgement will come.
     was_reset: bool,
     method: Method,
     /// The request is an extended CONNECT (RFC 9220).
     connect: bool,
+    /// The request's trailers, held until its stream ends.
     trailers: Fields,
     /// The bytes still missing from the request's Content-Length.
     remaining_body: Option<u64>,
     /// The client's protocol violation, for which the connection must be closed.
     connection_error: Option<Code>,
+    /// Body bytes in both directions. Idle timeouts watch it for progress.
     bytes_transferred: u64,
 }
 

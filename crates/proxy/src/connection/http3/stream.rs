@@ -1,4 +1,4 @@
-//! One request of a connection.
+//! One HTTP/3 request stream: reads the head, runs the exchange, and waits until the response is acknowledged.
 
 use std::future::poll_fn;
 use std::rc::Rc;
@@ -87,6 +87,7 @@ async fn serve(shared: &Rc<SharedConnectionState>, send: SendStream, receive: Re
             return http3.reset(code);
         }
         Some(Err(HeadFailure::Connection(code))) => return shared.fail(code),
+        // The head timeout expired.
         None => {
             worker.metrics.refused(Reason::ClientTimeout);
             return http3.reset(Code::RequestCancelled);
@@ -145,8 +146,11 @@ fn fail(shared: &SharedConnectionState, http3: &mut Http3<'_>, error: &ProxyErro
 
 /// Why no request could be read.
 enum HeadFailure {
+    /// The client gets an error response with this status.
     Response(u16, Reason),
+    /// The stream is reset.
     Reset(Code),
+    /// The whole connection is closed.
     Connection(Code),
 }
 

@@ -27,6 +27,7 @@ pub(super) struct Entry {
     pub(super) last_used: Instant,
     /// Rotates the addresses, to spread connections over them.
     rotation: usize,
+    /// The addresses that could not be reached, and when.
     failures: Vec<(SocketAddr, Instant)>,
     /// The ports on which some address has replied to a UDP flow.
     pub(super) replying_ports: Vec<u16>,
@@ -106,6 +107,7 @@ impl Entry {
     pub(super) fn addresses(&mut self, port: u16, now: Instant) -> Result<Vec<SocketAddr>, LookupError> {
         self.failures.retain(|(_, failed_at)| now < *failed_at + FAILURE_MEMORY);
         let answer = self.usable(now).ok_or_else(|| self.error.clone().unwrap_or(LookupError::NotFound))?;
+        // The sort key puts failed addresses last. Equal ranks within each family then pair up, IPv4 first.
         let mut ranked = Vec::with_capacity(answer.addresses.len());
         for (has_failed, is_ipv6) in [(false, false), (false, true), (true, false), (true, true)] {
             let all = answer.addresses.iter().map(|ip| SocketAddr::new(*ip, port));
