@@ -137,6 +137,8 @@ impl TakeoverListener {
         }
     }
 
+    /// The old process's side of the protocol. An error leaves this process serving: nothing is released until the new
+    /// one has reported that it serves.
     async fn hand_over(&self, mut stream: UnixStream, proxy: &Arc<ProxyHandle>) -> io::Result<()> {
         let user = rustix::process::geteuid().as_raw();
         if !matches!(stream.peer_cred()?.uid(), peer if peer == user || peer == 0) {

@@ -27,9 +27,11 @@ pub(crate) struct Catalog {
     defined_in: HashMap<ObjectKey, Vec<Arc<Path>>>,
     /// The diagnostics from each file's last read. Files without any are absent.
     diagnostics: BTreeMap<Arc<Path>, Vec<Diagnostic>>,
+    /// The version of each object that was last passed on: the current one, or else the last good one.
     served: HashMap<ObjectKey, Object>,
     rejections: rejections::Rejections,
     sources: SourceMap,
+    /// The diagnostics for each object's definitions after the first.
     duplicates: BTreeMap<ObjectKey, Vec<Diagnostic>>,
     namespaces: namespaces::Namespaces,
     /// Objects whose definitions changed since the last [`Catalog::take_changes`].
@@ -69,6 +71,8 @@ impl Catalog {
         file.file_id = file_id;
         let Contents { mut definitions, diagnostics, has_unidentified, .. } = match contents {
             Ok(contents) => contents,
+            // The old definitions stay. Policies that have none become substitutes: rejected stand-ins that keep their
+            // targets from being served unprotected. Substitutes from an earlier read are dropped.
             Err(UnusableFile { diagnostics, mut policies }) => {
                 policies
                     .retain(|new| definitions_of(&file.definitions, &new.key).all(|old| old.is_substitute));
@@ -78,6 +82,7 @@ impl Catalog {
                 Contents { definitions: policies, diagnostics, has_unidentified: true, ..Contents::default() }
             }
         };
+        // An unidentified document may be any object that is now missing, so those keep their old definitions.
         if has_unidentified {
             let defined_keys: HashSet<ObjectKey> =
                 definitions.iter().map(|definition| definition.key.clone()).collect();
@@ -153,6 +158,7 @@ impl Catalog {
         changes
     }
 
+    /// Serves, keeps or removes an object, according to its first definition.
     fn update_object(&mut self, key: &ObjectKey, changes: &mut Vec<Change>) {
         let duplicates = self.duplicates_of(key);
         if duplicates.is_empty() {

@@ -53,6 +53,7 @@ pub(crate) fn at(file: &Arc<PathBuf>, location: Location) -> Position {
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Layout {
     fields: Box<[Field]>,
+    /// The keys of all fields, concatenated.
     names: Box<str>,
 }
 
@@ -83,6 +84,7 @@ impl Layout {
         {
             let merged: Vec<Step> =
                 std::iter::once(Step::Field("stringData".into())).chain(rest.iter().cloned()).collect();
+            // Use whichever of `data` and `stringData` matches more steps of the path.
             let in_string_data = self.descend(&merged);
             if in_string_data.0 > found.0 {
                 found = in_string_data;

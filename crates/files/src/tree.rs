@@ -148,6 +148,7 @@ impl Tree {
         }
         let duplicate_paths = self.duplicate_paths.len();
         let mut result = self.scan_paths(&[path.to_owned()], cause, busy, watch);
+        // The scan found a second path to a directory, so the preferred one must be chosen again.
         if self.duplicate_paths.len() > duplicate_paths {
             let rescan = self.scan_roots(cause, busy, watch);
             result.changed.extend(rescan.changed);
@@ -169,6 +170,7 @@ impl Tree {
         self.scan_paths(&roots, cause, busy, watch)
     }
 
+    /// Forgets the structure under the paths and walks them again. Known files that the walk misses are deleted.
     fn scan_paths(
         &mut self,
         paths: &[PathBuf],

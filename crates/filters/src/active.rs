@@ -27,6 +27,7 @@ pub(crate) struct FilterStates {
     /// A response hook has ended the request. The reply that follows bypasses the hooks, or it could be replaced
     /// forever.
     stopped: bool,
+    /// The status of the response once its head has passed the hooks, for the completion hooks.
     status: Option<u16>,
     /// The request as it entered a chain that may redirect it.
     pub(crate) original_request: Option<Box<RequestHead>>,

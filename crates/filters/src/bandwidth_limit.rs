@@ -149,6 +149,7 @@ impl PacedBody {
                 ready!(self.timer.poll_until(cx, at));
             }
             self.transfer.get_or_insert((now, now)).1 = now;
+            // Everything scheduled so far is now due. If that is not enough, reserve the next part and wait again.
             if scheduled >= total {
                 self.passed = total;
             } else {

@@ -87,6 +87,7 @@ impl Known {
 
     /// As [`Known::from_name`], for a name that is a token.
     pub(crate) fn from_token(name: &[u8]) -> Option<Self> {
+        // The length and the lower-case first letter leave at most two names to compare.
         let first = name.first()? | 0x20;
         let candidates: &[Self] = match (name.len(), first) {
             (2, b't') => &[Self::Te],

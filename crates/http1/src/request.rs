@@ -58,6 +58,7 @@ impl RequestParser {
         result
     }
 
+    /// Consumes the complete lines so far. At the empty line, copies the text into `head` and validates it.
     fn advance(&mut self, input: &[u8], head: &mut RequestHead) -> Result<Option<usize>, HeadError> {
         let limit = self.limits.block_bytes();
         loop {

@@ -26,6 +26,7 @@ pub struct Exchange<'a> {
 pub struct ResponseParser {
     limits: HeadLimits,
     lines: Lines,
+    /// The status line has been read.
     in_fields: bool,
     /// A line of this head ended with a bare LF.
     has_bare_lf: bool,
@@ -110,6 +111,7 @@ impl ResponseParser {
     }
 }
 
+/// Derives the framing, connection options and upgrade from a complete head, and checks a 101 against the request.
 fn finish(exchange: Exchange<'_>, head: &mut ResponseHead) -> Result<(), HeadError> {
     let (framing, was_repaired) =
         framing::response(&mut head.fields, head.version, head.status, exchange.method)?;

@@ -119,6 +119,7 @@ impl EffectivePolicies {
         found
     }
 
+    /// Records a policy on a listener. Listeners with the same policy and rules share one scope.
     fn add(&mut self, object: &Origin, policy: PolicyView, rules: Vec<usize>, listener: String) {
         let scopes = self.0.entry(object.clone()).or_default();
         match scopes.iter_mut().find(|scope| scope.policy == policy && scope.rules == rules) {

@@ -64,6 +64,7 @@ fn trace(model: &Model, query: &RequestQuery, explanation: &mut Explanation) -> 
     let options = reached_port.plaintext_options.as_ref().filter(|_| query.scheme == Scheme::Http);
     let options = options.unwrap_or(&listener.client);
     explanation.policies.extend(options.effective_policy.as_deref().map(PolicyView::new));
+    // From here on, `query` is the request as the listener's options leave it. `None`: it is not routed.
     let Some(query) = &client_options::apply(options, query, explanation)? else { return Ok(()) };
     let path = query.canonical_path()?;
     let filtered;

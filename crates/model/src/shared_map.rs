@@ -76,6 +76,7 @@ impl<K: Ord, V> SharedMap<K, Arc<V>> {
     #[must_use]
     pub fn changed_since(&self, earlier: &Self) -> Vec<Arc<(K, Arc<V>)>> {
         let Difference { gone, mut new } = self.0.since(&earlier.0);
+        // Both lists are sorted by key, so walk them together. Drop entries that were put back with the same value.
         let mut gone = gone.iter().peekable();
         new.retain(|entry| {
             let same = |old: &&Arc<(K, Arc<V>)>| Arc::ptr_eq(&old.1, &entry.1) && old.0 == entry.0;

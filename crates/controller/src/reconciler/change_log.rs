@@ -18,7 +18,9 @@ const SUMMARY_REASONS: [&str; 3] = ["ListenersNotValid", "ListenersNotResolved",
 /// Counts the lines of one change by category.
 #[derive(Debug, Default)]
 pub(super) struct ChangeLog {
+    /// Warnings by category: a diagnostic's code, or the conditions as `format_conditions` writes them.
     problems: BTreeMap<String, usize>,
+    /// Lines about resolved problems, likewise.
     recoveries: BTreeMap<String, usize>,
 }
 
@@ -30,6 +32,7 @@ impl ChangeLog {
         let is_bad = |transition: &Transition| {
             transition.status != "Unknown" && !is_healthy(&transition.condition, &transition.status)
         };
+        // A part is an entry of the status with its own conditions, such as a listener; empty for the object itself.
         let parts_are_bad =
             transitions.iter().any(|transition| is_bad(transition) && !transition.part.is_empty());
         let is_redundant = |transition: &Transition| {
@@ -90,6 +93,7 @@ fn count_line(counts: &mut BTreeMap<String, usize>, category: &str) -> bool {
     *count <= MAX_LINES
 }
 
+/// The included conditions as `Type=Status/Reason`, separated by spaces. `None` if there are none.
 fn format_conditions(transitions: &[Transition], include: impl Fn(&Transition) -> bool) -> Option<String> {
     let included = transitions.iter().filter(|transition| include(transition));
     let formatted = included

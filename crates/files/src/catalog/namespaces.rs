@@ -13,6 +13,7 @@ pub(crate) struct Namespaces {
     object_counts: HashMap<Arc<str>, usize>,
     /// The Namespaces that we created implicitly.
     implicit: BTreeSet<Arc<str>>,
+    /// The namespaces to reconsider in the next `take_changes`.
     dirty: BTreeSet<Arc<str>>,
 }
 

@@ -48,6 +48,7 @@ impl Definition {
             is_substitute,
             source: source.clone(),
         };
+        // Only one of the two definitions carries the error: the substitute, if there is one.
         let under_own_key =
             key.map(|key| definition(key, admission_error.clone().filter(|_| substitute.is_none()), false));
         under_own_key

@@ -72,6 +72,7 @@ pub(super) fn replace_errors(file: &Path, object: &Node, diagnostics: &mut Vec<D
         first = first.take().or(cause);
         is_kept
     });
+    // Three levels reach the deepest value of a target: `targetSelectors[i].matchLabels.key`.
     let unrendered_target = || {
         let spec = object.get("spec")?;
         let mut written = TARGETS.into_iter().filter_map(|field| Some((field, spec.get(field)?)));

@@ -18,7 +18,7 @@ pub(super) struct Scan<'a> {
     tree: &'a mut Tree,
     /// Whether a file is being written. Such a file counts as present but is not read.
     busy: &'a dyn Fn(&Path) -> bool,
-    /// Called for each directory before it is listed, so that no change is missed.
+    /// Starts watching a directory before it is listed, so that no change is missed.
     watch: Watch<'a>,
     cause: ScanCause,
     /// The tree's canonical directories, collected when the first directory is reached.

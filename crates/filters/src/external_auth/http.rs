@@ -90,6 +90,7 @@ pub(super) fn decision(Subresponse { head, body, .. }: Subresponse, listed: &[He
     Decision::Allow(Mutations { removed_headers, request_headers: copied, ..Mutations::default() })
 }
 
+/// Whether a header of the service's response is copied to the request.
 fn is_copied(name: &HeaderName, known: Option<Known>, listed: &[HeaderName]) -> bool {
     let is_in = |set: KnownSet| known.is_some_and(|known| set.contains(known));
     match listed {
@@ -98,6 +99,7 @@ fn is_copied(name: &HeaderName, known: Option<Known>, listed: &[HeaderName]) -> 
     }
 }
 
+/// Whether listing a header has an effect. Hop-by-hop headers, Host and Content-Length are never copied.
 fn is_listable(known: Option<Known>) -> bool {
     !known.is_some_and(|known| KnownSet::NOT_FORWARDED.union(PROTECTED).contains(known))
 }

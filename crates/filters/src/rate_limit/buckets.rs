@@ -49,6 +49,7 @@ impl TokenBuckets {
         let now = now.saturating_duration_since(self.epoch).as_nanos() * requests;
 
         let mut used = lock(&self.used);
+        // `missing` and `level` are amounts of tokens, measured in the ticks that they take to refill.
         let missing = used.full_at.get(&key).map_or(0, |full_at| full_at.saturating_sub(now));
         let mut level = capacity.saturating_sub(missing);
         let is_exceeded = level < token;

@@ -36,6 +36,7 @@ pub(crate) struct LocalRateLimitFilter {
 #[derive(Debug)]
 struct CompiledLimit {
     selector: ClientSelector,
+    /// Whether requests over the limit pass anyway.
     shadow_mode: bool,
     sends_headers: bool,
     buckets: Arc<SharedState<BucketKey>>,

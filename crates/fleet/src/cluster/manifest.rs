@@ -175,6 +175,8 @@ impl ManifestBuilder {
         self.errors.push(SettingsError { path: format!("spec.{}", path.into()), message: message.into() });
     }
 
+    /// Applies the user's patch. If it fails, changes the object's identity or makes it invalid, records an error and
+    /// returns the object unpatched.
     fn patched(
         &mut self,
         fleet: &Fleet,

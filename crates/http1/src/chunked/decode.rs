@@ -40,10 +40,14 @@ enum State {
     Size(u8),
     /// After white space (`BWS`, RFC 9110 §5.6.3), which must be followed by an extension.
     BeforeExtension,
+    /// In the extensions, after a `;`.
     Extension,
+    /// Expecting the LF of the size line.
     LineLf,
     Data,
+    /// Expecting the CR after a chunk's data.
     DataCr,
+    /// Expecting the LF after that CR.
     DataLf,
     Trailers,
     End,
@@ -182,6 +186,7 @@ impl ChunkDecoder {
         Ok(State::Size(digits + 1))
     }
 
+    /// Counts a byte after the size against the limits on extensions, and moves to `next`.
     fn extension_byte(&mut self, next: State) -> Result<State, BodyError> {
         self.extensions += 1;
         self.total_extensions += 1;
@@ -191,6 +196,7 @@ impl ChunkDecoder {
         Ok(next)
     }
 
+    /// The state after a size line. Size 0 is the last chunk, which the trailers follow.
     fn after_line(&mut self) -> State {
         self.extensions = 0;
         if self.remaining == 0 { State::Trailers } else { State::Data }

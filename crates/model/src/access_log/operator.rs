@@ -236,6 +236,7 @@ const ENVOY_ONLY: &[(&str, ArgumentRule)] = {
 };
 
 /// The operators without an argument that both engines implement.
+/// The string is the operator's canonical name.
 fn without_argument(name: &str) -> Option<(&'static str, Operator)> {
     Some(match name {
         "DURATION" => ("DURATION", Operator::Duration),

@@ -90,6 +90,7 @@ impl Substitution {
 fn parse_replacement(replacement: &str, groups: usize) -> Result<Vec<Piece>, PatternError> {
     let (mut pieces, mut bytes) = (Vec::new(), replacement.bytes());
     while let Some(byte) = bytes.next() {
+        // `None` is an ordinary byte. `Some` is a backslash, with the byte after it if there is one.
         pieces.push(match (byte == b'\\').then(|| bytes.next()) {
             None => Piece::Byte(byte),
             Some(Some(b'\\')) => Piece::Byte(b'\\'),

@@ -8,6 +8,7 @@ use super::node::{Node, WIDTH};
 /// The items of a [`SharedList`] in order.
 pub struct Items<'l, T> {
     root: Option<&'l Node<T>>,
+    /// The rest of the current leaf. When it runs out, the next leaf is looked up from the root.
     leaf: std::slice::Iter<'l, Arc<T>>,
     /// The index of the first item after that leaf.
     next: usize,
@@ -67,6 +68,7 @@ impl<T> From<Vec<Arc<T>>> for SharedList<T> {
     }
 }
 
+/// Builds one level of the tree: a node for every `WIDTH` parts.
 fn group_into_nodes<P, T>(
     parts: impl IntoIterator<Item = P>,
     node: fn(Vec<P>) -> Node<T>,

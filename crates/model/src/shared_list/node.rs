@@ -63,6 +63,8 @@ impl<T> Node<T> {
         }
     }
 
+    /// Binary search; the index is within this subtree. Descends into the last child that does not start after the
+    /// target.
     pub(super) fn search(&self, order: &impl Fn(&T) -> Ordering) -> Result<usize, usize> {
         let children = self.children();
         let later = children.get(1..).unwrap_or_default();
