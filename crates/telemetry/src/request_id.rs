@@ -11,6 +11,7 @@ impl RequestId {
     #[inline]
     #[must_use]
     pub fn new(high: u64, low: u64) -> RequestId {
+        // Six bits are fixed: version 4 and the variant `10`.
         let high = (high & !0xf000) | 0x4000;
         let low = (low & !(3 << 62)) | (2 << 62);
         let mut digits = (u128::from(high) << 64) | u128::from(low);

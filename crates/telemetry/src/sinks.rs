@@ -9,6 +9,7 @@ use crate::otlp::{Collector, EXPORT_LOGS, EXPORT_METRICS, ExportTarget, OpenChan
 
 /// Where logs and metrics go, apart from files.
 pub struct Sinks<C> {
+    /// `None` for a service that is not OpenTelemetry, or whose collector is unusable.
     logs: BTreeMap<LogService, Option<Arc<Collector<C>>>>,
     pub(crate) metrics: Vec<(MetricSink, Arc<Collector<C>>)>,
     /// How the Prometheus endpoint is configured.

@@ -180,6 +180,7 @@ impl Translator {
         let assignment = with_same_endpoints
             .filter(has_same_layout)
             .map_or_else(assign, |previous| previous.assignment.clone());
+        // A cluster that uses EDS does not contain its endpoints, so it can be reused when only they change.
         let still_uses_eds =
             previous.filter(|previous| previous.assignment.is_some() && assignment.is_some());
         let resource =

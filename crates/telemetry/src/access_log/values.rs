@@ -14,8 +14,11 @@ use crate::in_flight::InFlightRequest;
 
 /// The subject of a log line, span, or configured header or body.
 pub(crate) enum Values<'r> {
+    /// A finished request, with the headers that were copied from it.
     Request(&'r RequestEntry<'r>, CapturedValues<'r>),
+    /// A request in progress, whose headers are read directly.
     InFlight(&'r InFlightRequest<'r>),
+    /// A finished L4 connection or UDP flow.
     Session(&'r SessionEntry<'r>),
 }
 
@@ -38,6 +41,8 @@ impl Values<'_> {
     }
 }
 
+/// Appends a value of a finished request. Like every function below that returns `bool`, it returns whether the
+/// operator has a value.
 fn captured_value(
     entry: &RequestEntry<'_>,
     captured: &CapturedValues<'_>,

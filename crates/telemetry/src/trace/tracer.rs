@@ -95,6 +95,7 @@ impl<C> Tracer<C> {
         let trace = parent
             .map_or_else(|| u128::from(random()) << 64 | u128::from(random().max(1)), |parent| parent.trace);
         let request_id = TraceableId::of(head);
+        // A configured sampler decides first, then the client's `traceparent`, and otherwise the sampling fractions.
         let sampled = match (&self.sampler, parent) {
             (Some(sampler), _) => samples(sampler, trace, parent),
             (None, Some(parent)) => parent.sampled,
@@ -129,6 +130,8 @@ impl<C> Tracer<C> {
         }
     }
 
+    /// Whether a new trace is sampled. It must be forced by the client, marked by an earlier proxy or picked at
+    /// random, and then also fall within the overall fraction. A rule's fractions override the listener's.
     fn samples_by_share(
         &self,
         rule: Option<&RuleTracing>,

@@ -66,6 +66,8 @@ fn prefer_local(sizes: &[usize], local: Option<usize>, fraction: f64, force_from
     let Some((local, &local_size)) = local.and_then(|index| Some((index, sizes.get(index)?))) else {
         return even_shares().map(weight).collect();
     };
+    // `proxy_share` is each zone's share of the proxies, and so of the requests. `kept` is the fraction of the local
+    // requests that stays in the zone. `spare` is how far a share of the endpoints exceeds `proxy_share`.
     let proxy_share = 1.0 / sizes.len() as f64;
     let is_forced = force_from.is_some_and(|min| local_size as u64 >= u64::from(min));
     let kept = if is_forced { 1.0 } else { (local_size as f64 / total / proxy_share).min(1.0) };

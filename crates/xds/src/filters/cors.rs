@@ -74,6 +74,7 @@ fn apply_to_denials(mut route: Route) -> Route {
 /// Matches the preflights for a match. Its required headers may be listed in `Access-Control-Request-Headers`, or
 /// be present.
 pub(crate) fn preflight_matches(conditions: &Match) -> Vec<RouteMatch> {
+    // The first result is for preflights that list the required headers, the second for those that carry them.
     let preflight_match = preflight(&Match { headers: Vec::new(), ..conditions.clone() }, &conditions.method);
     let names = conditions.headers.iter().map(|header_match| lists_request_header(&header_match.name));
     let preflight_matches = RouteMatch {

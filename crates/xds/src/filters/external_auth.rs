@@ -55,6 +55,8 @@ fn filters(auth: &ExternalAuth, index: usize, owner: Owner, context: &RuleContex
     let pooled = check::config(auth, context.cluster(&auth.cluster), owner);
     let digest = Sha256::digest(any(&pooled).value);
     let hex: String = digest.iter().take(NAME_BYTES).map(|byte| format!("{byte:02x}")).collect();
+    // NTLM and Negotiate credentials need a second `ext_authz` filter, whose connections are not reused, and a
+    // `detection` filter that selects one of the two.
     let (detection, checks) = if single_use::is_needed(auth) {
         let unpooled = check::config(auth, context.single_use_cluster(&auth.cluster), owner);
         (Some(single_use::detection()), single_use::split(pooled, unpooled).into())

@@ -27,6 +27,7 @@ fn rewrite(change: &PathRewrite, path_match: &PathMatch) -> Option<RegexMatchAnd
         (PathRewrite::Prefix(replacement), PathMatch::Prefix(path)) => {
             let (normalized_prefix, replacement) = (normalized_prefix(path), replacement.as_str());
             let trimmed = replacement.strip_suffix('/').unwrap_or(replacement);
+            // The cases: (the prefix is the root, the replacement has no trailing slash).
             Some(match (normalized_prefix.is_empty(), trimmed.len() == replacement.len()) {
                 // The capture is never empty, because a path starts with a slash.
                 (true, _) => substitute(r"^(/.*)$".to_owned(), format!(r"{trimmed}\1")),

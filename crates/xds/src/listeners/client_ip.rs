@@ -100,6 +100,7 @@ pub(super) fn early_mutations(options: &ClientOptions) -> Vec<Action> {
         ClientIpSource::Header { name, .. } => name.as_str() != FORWARDED_FOR,
         ClientIpSource::Peer | ClientIpSource::TrustedHops(_) => true,
     };
+    // The cases: (the received header is kept, the peer's address is not added here).
     let forwarded_for = match (trusts_a_proxy(source), *skip_xff_append || !may_append) {
         (false, false) => Some(set(FORWARDED_FOR, PEER)),
         (false, true) => Some(remove(FORWARDED_FOR)),

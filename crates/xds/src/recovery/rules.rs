@@ -38,6 +38,7 @@ pub(crate) struct RuleSearch {
     dropped: DroppedRules,
     /// Rules that another Envoy rejected. They are tried once this one is serving without them.
     untried: Vec<RuleId>,
+    /// The bisection in progress, if any.
     search: Option<Bisection<RuleId>>,
     /// The rule last found faulty, while its replacements are being tried.
     being_replaced: Option<RuleId>,
@@ -115,6 +116,7 @@ impl RuleSearch {
         let Some(search) = &self.search else { return (replacements, widened) };
         let (accepted_rules, desired_rules) =
             (self.accepted.as_ref().map(Variant::rules).unwrap_or_default(), source.rules());
+        // An undecided rule keeps its accepted version. If the new one protects more, it responds 500 instead.
         let mut defer = |id: &RuleId| {
             let accepted = accepted_rules.get(id).cloned().unwrap_or_default();
             let newly_protected = desired_rules.get(id).filter(|desired| {
@@ -231,16 +233,20 @@ impl RuleIsolation for RuleSearch {
         };
         self.accepted = Some(sent.clone());
         match (self.being_replaced.take(), &mut self.search) {
+            // The candidates under test are valid, which may prove another one faulty.
             (None, Some(search)) => {
                 let faulty = search.record_result(false);
                 self.drop_rule(faulty);
             }
+            // Envoy serves the table without the rules that another Envoy rejected. Now test those.
             (None, None) if !self.untried.is_empty() => {
                 let untried = mem::take(&mut self.untried);
                 untried.iter().for_each(|id| drop(self.dropped.remove(id)));
                 self.search = Some(Bisection::new(untried));
             }
+            // No search is in progress, so there is no further variant to send.
             (None, None) => return false,
+            // Envoy accepted a faulty rule's replacement. The search resumes, if candidates remain.
             (Some(_), _) => {}
         }
         self.search.take_if(|search| search.is_finished());

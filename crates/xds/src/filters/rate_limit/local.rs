@@ -57,8 +57,11 @@ fn idle() -> RateLimitFilter {
 /// The buckets of the rules that are in one mode.
 struct Buckets<'r> {
     rules: &'r [RateLimitRule],
+    /// This filter's mode. In shadow mode, requests are counted but never denied.
     shadow_mode: bool,
+    /// False if the other mode's filter sends the `X-RateLimit-*` headers.
     may_send_headers: bool,
+    /// Whether they are sent for a rule that does not say.
     listener_sends_headers: bool,
 }
 

@@ -48,6 +48,7 @@ pub(super) struct Site {
     backends: [SocketAddrV4; 2],
     /// The letters of the backends that [`TOGGLED_ROUTE`] and [`MOVED_SERVICE`] point to.
     letters: [u8; 2],
+    /// The newest certificate, which every proxy must end up presenting.
     certificate: CertificateDer<'static>,
 }
 
@@ -89,6 +90,7 @@ impl Site {
 
     /// Makes one change: to a route, endpoints, a certificate or the listeners, in rotation.
     pub(super) async fn change(&mut self, number: usize) -> Result<(), Error> {
+        // Each round of four changes switches to the other backend, starting with backend 1.
         let backend_index = (number / 4 + 1) % 2;
         let letter = if backend_index == 0 { b'0' } else { b'1' };
         match number % 4 {

@@ -17,6 +17,7 @@ use crate::node::network::rotation;
 pub(super) struct Allocator {
     addresses: IpNet,
     allocated: BTreeMap<String, IpAddr>,
+    /// The address assigned last. The search for a free one continues after it.
     last: IpAddr,
 }
 
@@ -58,6 +59,8 @@ impl Allocator {
         changes
     }
 
+    /// A Service's address: the one it has, else its `loadBalancerIP`, else the next free one. `None` if the
+    /// requested address is unavailable or the range is full.
     fn allocate(&mut self, service: &Service) -> Option<IpAddr> {
         let uid = service.uid()?;
         let requested = self.requested_ip(service);

@@ -68,6 +68,8 @@ fn round_robin(endpoints: &Endpoints, counter: &mut usize) -> Vec<SocketAddr> {
     [after, before].concat()
 }
 
+/// Gives each client address a session: a socket connected to one endpoint, with a task that relays its responses.
+/// The session is removed when that task ends.
 async fn forward_udp(frontend: Frontend, endpoints: &Endpoints) -> io::Result<()> {
     let listener = Arc::new(UdpSocket::bind(frontend.address).await?);
     let mut sessions: HashMap<SocketAddr, Arc<UdpSocket>> = HashMap::new();
