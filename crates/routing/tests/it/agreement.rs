@@ -22,6 +22,7 @@ pub(crate) enum VerdictKind {
     Unmatched,
 }
 
+/// The verdicts that follow from the oracle's list: all matches, best first, each with whether the request fits it.
 fn expected_verdicts(ranked: &[(Rank, bool)]) -> Vec<(Id, VerdictKind)> {
     let winner = ranked.iter().find(|(_, fits)| *fits).map(|(rank, _)| rank);
     let kind = |rank: &Rank, fits: bool| match winner {
@@ -70,6 +71,7 @@ pub(crate) fn lookup(table: &ListenerTable<()>, requested: &TestRequest) -> Opti
     with_request(requested, |request| table.lookup(request).as_ref().map(matched_id))
 }
 
+/// The winner of the table's trace, and its verdict on every match.
 pub(crate) fn verdicts(
     table: &ListenerTable<()>,
     requested: &TestRequest,

@@ -63,6 +63,7 @@ proptest! {
         let hosts = ["a.com", "b.com", "c.com", "d.com"];
         let (mut listeners, mut updated) = (vec![None; 5], PortTable::default());
         for edits in versions {
+            // Each edit replaces the listener in slot `at`. Protocol 3 does not exist, and empties the slot.
             for (at, protocol, host) in edits {
                 let name = format!("l{}", 5 - at);
                 listeners[at] = protocols.get(protocol).map(|it| listener_of(&name, it.clone(), hosts[host], vec![]));

@@ -98,6 +98,7 @@ proptest! {
         });
         for (which, operation) in steps {
             let (kind, one) = which.get(&backends).clone();
+            // 0 removes the resource, 1 sends it with a corrupt body, and the rest send it intact.
             let (changed, removed) = match operation {
                 0 => (vec![], vec![one.name]),
                 1 => (vec![ReceivedResource { body: Vec::new(), ..one }], vec![]),

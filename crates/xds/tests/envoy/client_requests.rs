@@ -44,6 +44,7 @@ async fn the_client_is_the_address_that_a_trusted_proxy_names() {
     let Some(mut fixture) = Fixture::start().await else { return };
     let mut model = echo::model();
     let cases = [
+        // Each case: the source, `skip_xff_append`, the detected client, and the X-Forwarded-For that the backend gets.
         (Peer, false, "127.0.0.2", "127.0.0.2"),
         (TrustedHops(1), false, "10.0.0.1", APPENDED),
         (TrustedHops(3), false, "192.0.2.1", APPENDED),

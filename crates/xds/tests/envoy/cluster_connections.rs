@@ -162,6 +162,7 @@ async fn variants_divide_traffic_among_zones_each_their_own_way() {
     let weighted = |a, b| Some(ZoneAwareness::Weighted([("a".into(), a), ("b".into(), b)].into()));
     let local =
         |min_endpoints| Some(ZoneAwareness::PreferLocal { min_endpoints, percent: 100, force_from: None });
+    // Each case: the zone settings, and how many of 60 requests go to the proxy's own zone, `a`.
     let cases = [(None, 30), (weighted(3, 1), 45), (weighted(0, 1), 0), (local(2), 60), (local(3), 30)];
     let cases = cases.map(|(zones, in_a)| {
         let key = ClusterKey {

@@ -49,6 +49,7 @@ async fn a_credential_that_the_fallback_must_not_get_fails_the_rule() {
 #[tokio::test]
 async fn retries_move_to_the_fallback_after_the_attempts_per_priority() {
     let Some(mut gateway) = Gateway::start().await else { return };
+    // Each case: the path, the number of retries, the attempts per priority, and the backend of the last attempt.
     let cases = [
         ("/never", 2, 0, "app"),
         ("/not-yet", 1, 2, "app"),

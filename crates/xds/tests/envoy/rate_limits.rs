@@ -75,6 +75,7 @@ async fn selectors_select_by_header_query_method_path_and_address() {
         source: Some(SourceSelector { network: network.parse().unwrap(), invert, distinct: false }),
         ..none()
     };
+    // Each case: a selector, and two requests as (method, rest of the target, headers, expected status).
     let cases = [
         (user(equals("john", true)), [("GET", "", "x-user: john\r\n", 200), ("GET", "", "", 429)]),
         (query(false), [("GET", "?q=a%20b", "", 429), ("GET", "?q=c", "", 200)]),
