@@ -32,10 +32,14 @@ pub(super) fn config() -> LocalReplyConfig {
         mapper([status(Op::Le, 299), any_flag(&["UAEX"])], 403),
         // CONNECT matches no route, and is reported as not implemented.
         mapper([status(Op::Eq, 404), request(header(":method", exact("CONNECT")))], 501),
-        mapper([status(Op::Eq, 503), expression(ADDRESS_DENIED)], 403),
         authority::bad_request(),
     ];
     LocalReplyConfig { mappers, body_format: None }
+}
+
+/// Responds 403 if a dynamic resolver's host is blocked. It is not in [`config`], which every filter chain repeats.
+pub(super) fn blocked_dynamic_host() -> ResponseMapper {
+    mapper([status(Op::Eq, 503), expression(ADDRESS_DENIED)], 403)
 }
 
 /// Replaces the status of replies that meet both conditions.
