@@ -1,4 +1,7 @@
 //! [`ReceivedObject`]: an object from the API server, after admission.
+//!
+//! Watches of different kinds are not ordered, so a route may arrive before the Service that it names. The cache defers
+//! objects of such kinds (`is_deferrable`) until it has seen what they refer to. This module lists those references.
 
 use crate::PackedJson;
 use crate::batch::ObservedObject;
@@ -27,7 +30,7 @@ pub(super) struct ReceivedObject {
     /// Its live state, for kinds whose status we write.
     pub(super) observed: ObservedObject,
     pub(super) admission: Admission,
-    /// Its explicit and implicit references, sorted and deduplicated.
+    /// The objects that it is deferred for, sorted and deduplicated. Empty for kinds that are never deferred.
     pub(super) targets: Arc<[ObjectKey]>,
 }
 
@@ -63,6 +66,7 @@ fn admission(key: &ObjectKey, version: &str, mut content: Value) -> Admission {
         fields.insert("apiVersion".to_owned(), key.kind.api_version_of(version).into());
         fields.insert("kind".to_owned(), key.kind.as_str().into());
     }
+    // Deferrable kinds have a status and may fail closed, and both need the text of a rejected object.
     let copy = if is_deferrable(key.kind) { content.clone() } else { Value::Null };
     let admitted = admit(content);
     match admitted.object {
@@ -73,10 +77,11 @@ fn admission(key: &ObjectKey, version: &str, mut content: Value) -> Admission {
     }
 }
 
+/// The objects that must be known before this one is delivered: its parents, what it refers to, and its class or namespace.
 fn targets(key: &ObjectKey, object: &Object) -> Arc<[ObjectKey]> {
     let mut targets = Vec::new();
     if key.kind.is_envoy_gateway_policy() {
-        // A policy does not wait for what it attaches to, so that this is never served unprotected.
+        // Not the objects that it attaches to: they could be served without the policy while it is deferred.
         each_reference(object, &mut |target| targets.push(target));
     } else {
         each_target(object, &mut |target| targets.push(target));

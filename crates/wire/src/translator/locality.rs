@@ -1,4 +1,7 @@
-//! The resources that depend on a proxy's locality, for proxies that share all other resources.
+//! The resources that differ between the proxies of one fleet, by the node and zone that each runs in.
+//!
+//! There are two mechanisms. For topology hints, the controller selects the endpoints itself (`endpoints_in`). A
+//! zone-aware policy needs all endpoints in the proxy, so there the proxy is told its locality instead (`clusters_in`).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,7 +13,7 @@ use super::{NativeTranslator, encode_cluster, encode_endpoints};
 use crate::body::ClusterBody;
 
 impl NativeTranslator {
-    /// The endpoints that the last update sent, except those with zone-aware routing, of which each proxy needs all.
+    /// The endpoint sets of the last update that may be narrowed by topology hints: all but those of zone-aware backends.
     pub fn endpoints(&self) -> impl Iterator<Item = &Arc<Endpoints>> {
         let zone_aware = self.zone_aware_backends();
         self.endpoints.values().map(|cached| &cached.source).filter(move |all| !zone_aware.contains(&all.key))
