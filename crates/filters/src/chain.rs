@@ -38,6 +38,9 @@ pub enum CompileError {
     /// A backend has a filter that must run before the backend is selected.
     #[error("a backend cannot have a {0} filter")]
     NotForBackends(FilterKind),
+    /// The native proxy does not implement the filter.
+    #[error("only the Envoy engine has the {0} filter")]
+    EnvoyOnly(FilterKind),
 }
 
 impl Chain {

@@ -12,13 +12,18 @@
 #![forbid(unsafe_code)]
 
 mod active;
+mod api_key_auth;
+mod authorization;
 mod bandwidth_limit;
+mod basic_auth;
 mod chain;
 mod compression;
 mod context;
 mod cors;
 mod credential;
+mod csrf;
 mod custom_response;
+mod ext_proc;
 mod external_auth;
 mod fault;
 mod filter;
@@ -27,7 +32,10 @@ mod grpc_web;
 mod header_edits;
 mod header_mutations;
 mod host;
+mod jwt;
 mod limits;
+mod lua;
+mod oidc;
 mod rate_limit;
 mod registry;
 mod request_buffer;

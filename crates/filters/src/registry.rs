@@ -28,6 +28,7 @@ macro_rules! register {
                     | Filter::DynamicRewrite(_)
                     | Filter::Mirror(_)
                     | Filter::Session(_) => return Ok(None),
+                    Filter::Wasm(_) | Filter::DynamicModule(_) => return Err(CompileError::EnvoyOnly(filter.kind())),
                 }))
             }
         }
@@ -102,14 +103,22 @@ macro_rules! register {
 
 register! {
     model: {
+        ApiKeyAuth(crate::api_key_auth::ApiKeyAuthFilter),
         Auth(crate::external_auth::ExternalAuthFilter),
+        Authorization(crate::authorization::AuthorizationFilter),
         BandwidthLimit(crate::bandwidth_limit::BandwidthFilter),
+        BasicAuth(crate::basic_auth::BasicAuthFilter),
         Compression(crate::compression::CompressionFilter),
         Cors(crate::cors::CorsFilter),
         Credential(crate::credential::CredentialFilter),
+        Csrf(crate::csrf::CsrfFilter),
+        ExtProc(crate::ext_proc::ExtProcFilter),
         Fault(crate::fault::FaultFilter),
         GlobalRateLimit(crate::rate_limit::GlobalRateLimitFilter),
+        Jwt(crate::jwt::JwtFilter),
         LocalRateLimit(crate::rate_limit::LocalRateLimitFilter),
+        Lua(crate::lua::LuaFilter),
+        Oidc(crate::oidc::OidcFilter),
         RequestBuffer(crate::request_buffer::RequestBufferFilter),
         ResponseOverride(crate::response_override::ResponseOverrideFilter),
     }

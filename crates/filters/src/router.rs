@@ -50,7 +50,17 @@ impl RouterStep {
             | Filter::GlobalRateLimit(_)
             | Filter::LocalRateLimit(_)
             | Filter::RequestBuffer(_)
-            | Filter::ResponseOverride(_) => return Err(CompileError::NotForBackends(filter.kind())),
+            | Filter::ResponseOverride(_)
+            | Filter::Csrf(_)
+            | Filter::ApiKeyAuth(_)
+            | Filter::BasicAuth(_)
+            | Filter::Oidc(_)
+            | Filter::Jwt(_)
+            | Filter::Lua(_)
+            | Filter::ExtProc(_)
+            | Filter::Wasm(_)
+            | Filter::DynamicModule(_)
+            | Filter::Authorization(_) => return Err(CompileError::NotForBackends(filter.kind())),
         }
         Ok(())
     }

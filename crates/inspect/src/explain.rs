@@ -13,12 +13,14 @@ mod admin;
 mod candidates;
 mod client_options;
 mod explanation;
+mod extension_filters;
 mod l4;
 mod listeners;
 mod nearest;
 mod policy_filters;
 mod query;
 mod report;
+mod security_filters;
 #[cfg(test)]
 mod tests;
 mod text;

@@ -1,41 +1,62 @@
 //! HTTP filters: one module per filter, and the order in which they run ([`FilterChain`]).
 
+mod api_key_auth;
+mod authorization;
+mod basic_auth;
 mod body_limits;
 mod chain;
 mod compression;
 mod cors;
 mod credential;
+mod csrf;
 mod custom_response;
+mod dynamic_module;
 mod dynamic_rewrite;
+mod ext_proc;
 mod external_auth;
 mod fault;
 mod headers;
+mod jwt;
 mod kind;
 mod listener;
+mod lua;
 mod mirror;
+mod oidc;
 mod rate_limit;
 mod rate_limit_descriptor;
 mod redirect;
 mod rewrite;
 mod session;
+mod wasm;
+
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+pub use api_key_auth::ApiKeyAuthentication;
+pub use authorization::AuthorizationRules;
+pub use basic_auth::BasicAuthentication;
 pub use body_limits::{BandwidthLimit, RequestBuffer};
 pub use chain::{FilterChain, FilterMove, FilterOrder, FilterPlace};
 pub use compression::{Compression, Compressor, ContentCoding};
 pub use cors::{Cors, Listed, OriginPattern, Origins};
 pub use credential::{Credential, CredentialInjection};
+pub use csrf::CsrfProtection;
 pub use custom_response::{
     CustomResponse, OverrideAction, OverrideRule, ResponseBody, ResponseOverride, ResponseSource,
 };
+pub use dynamic_module::DynamicModuleFilter;
 pub use dynamic_rewrite::{DynamicRewrite, HostSource};
+pub use ext_proc::ExternalProcessor;
 pub use external_auth::{AuthProtocol, ExternalAuth};
 pub use fault::{AbortStatus, FaultAbort, FaultDelay, FaultInjection};
 pub use headers::HeaderModifier;
+pub use jwt::JwtAuthentication;
 pub use kind::{FilterKind, FilterKinds};
 pub use listener::ListenerFilters;
+pub use lua::LuaScript;
 pub use mirror::{Mirror, MirrorShare};
+pub use oidc::OidcAuthentication;
 pub use rate_limit::{
     ClientSelector, GlobalRateLimit, GlobalRateLimitRule, Invertible, LocalRateLimit, MetadataKey,
     RateLimitCost, RateLimitRule, RateLimitUnit, SourceSelector, ValueSelector,
@@ -44,11 +65,12 @@ pub use rate_limit_descriptor::{DescriptorEntry, EntrySource, RATE_LIMIT_DOMAIN}
 pub use redirect::{Redirect, RedirectPortTooHigh, RedirectTarget};
 pub use rewrite::{PathRewrite, RewriteUrl};
 pub use session::{SessionCarrier, SessionPersistence};
+pub use wasm::WasmModule;
 
 use crate::{ClusterKey, Hostname};
 
 /// A filter of a rule or of a backend. A rule has at most one of each kind that comes from a policy, except that
-/// merged policies each add a global rate limit.
+/// merged policies each add a global rate limit, and that extensions are lists.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Filter {
@@ -84,6 +106,26 @@ pub enum Filter {
     Credential(CredentialInjection),
     /// Rewrites the request's host and path, depending on the request.
     DynamicRewrite(Box<DynamicRewrite>),
+    /// Rejects mutating requests from other origins.
+    Csrf(Arc<CsrfProtection>),
+    /// Requires an API key.
+    ApiKeyAuth(Arc<ApiKeyAuthentication>),
+    /// Requires a user name and password.
+    BasicAuth(Arc<BasicAuthentication>),
+    /// Requires a login with an OpenID Connect provider.
+    Oidc(Arc<OidcAuthentication>),
+    /// Requires a JSON Web Token.
+    Jwt(Arc<JwtAuthentication>),
+    /// Runs a Lua script.
+    Lua(Arc<LuaScript>),
+    /// Has an external service process the request and response.
+    ExtProc(Arc<ExternalProcessor>),
+    /// Runs a Wasm module.
+    Wasm(Arc<WasmModule>),
+    /// Runs a filter of one of Envoy's dynamic modules.
+    DynamicModule(Arc<DynamicModuleFilter>),
+    /// Allows or denies the request by rules.
+    Authorization(Arc<AuthorizationRules>),
 }
 
 impl Filter {
@@ -107,16 +149,29 @@ impl Filter {
             Filter::BandwidthLimit(_) => FilterKind::BandwidthLimit,
             Filter::Credential(_) => FilterKind::Credential,
             Filter::DynamicRewrite(_) => FilterKind::DynamicRewrite,
+            Filter::Csrf(_) => FilterKind::Csrf,
+            Filter::ApiKeyAuth(_) => FilterKind::ApiKeyAuth,
+            Filter::BasicAuth(_) => FilterKind::BasicAuth,
+            Filter::Oidc(_) => FilterKind::Oidc,
+            Filter::Jwt(_) => FilterKind::Jwt,
+            Filter::Lua(_) => FilterKind::Lua,
+            Filter::ExtProc(_) => FilterKind::ExtProc,
+            Filter::Wasm(_) => FilterKind::Wasm,
+            Filter::DynamicModule(_) => FilterKind::DynamicModule,
+            Filter::Authorization(_) => FilterKind::Authorization,
         }
     }
 
-    /// The cluster that the filter itself sends requests to, if any.
+    /// The clusters that the filter itself sends requests to.
     #[must_use]
-    pub const fn cluster(&self) -> Option<&ClusterKey> {
+    pub fn clusters(&self) -> Vec<&ClusterKey> {
         match self {
-            Filter::Mirror(mirror) => Some(&mirror.cluster),
-            Filter::Auth(auth) => Some(&auth.cluster),
-            Filter::GlobalRateLimit(limit) => Some(&limit.cluster),
+            Filter::Mirror(mirror) => vec![&mirror.cluster],
+            Filter::Auth(auth) => vec![&auth.cluster],
+            Filter::GlobalRateLimit(limit) => vec![&limit.cluster],
+            Filter::Oidc(oidc) => oidc.clusters().collect(),
+            Filter::Jwt(jwt) => jwt.clusters().collect(),
+            Filter::ExtProc(processor) => processor.clusters().collect(),
             Filter::RequestHeaders(_)
             | Filter::ResponseHeaders(_)
             | Filter::Rewrite(_)
@@ -129,7 +184,14 @@ impl Filter {
             | Filter::LocalRateLimit(_)
             | Filter::BandwidthLimit(_)
             | Filter::Credential(_)
-            | Filter::DynamicRewrite(_) => None,
+            | Filter::DynamicRewrite(_)
+            | Filter::Csrf(_)
+            | Filter::ApiKeyAuth(_)
+            | Filter::BasicAuth(_)
+            | Filter::Lua(_)
+            | Filter::Wasm(_)
+            | Filter::DynamicModule(_)
+            | Filter::Authorization(_) => Vec::new(),
         }
     }
 
@@ -155,7 +217,17 @@ impl Filter {
             | Filter::GlobalRateLimit(_)
             | Filter::BandwidthLimit(_)
             | Filter::Credential(_)
-            | Filter::DynamicRewrite(_) => None,
+            | Filter::DynamicRewrite(_)
+            | Filter::Csrf(_)
+            | Filter::ApiKeyAuth(_)
+            | Filter::BasicAuth(_)
+            | Filter::Oidc(_)
+            | Filter::Jwt(_)
+            | Filter::Lua(_)
+            | Filter::ExtProc(_)
+            | Filter::Wasm(_)
+            | Filter::DynamicModule(_)
+            | Filter::Authorization(_) => None,
         }
     }
 }

@@ -73,17 +73,7 @@ pub use cluster::{
 pub use connection_options::{Http2Keepalive, Http2Options, TcpKeepalive};
 pub use deprecated::*;
 pub use effective_policy::{EffectiveField, EffectivePolicy};
-pub use filters::{
-    AbortStatus, AuthProtocol, BandwidthLimit, ClientSelector, Compression, Compressor, ContentCoding, Cors,
-    Credential, CredentialInjection, CustomResponse, DescriptorEntry, DynamicRewrite, EntrySource,
-    ExternalAuth, FaultAbort, FaultDelay, FaultInjection, Filter, FilterChain, FilterKind, FilterKinds,
-    FilterMove, FilterOrder, FilterPlace, GlobalRateLimit, GlobalRateLimitRule, HeaderModifier, HostSource,
-    Invertible, Listed, ListenerFilters, LocalRateLimit, MetadataKey, Mirror, MirrorShare, OriginPattern,
-    Origins, OverrideAction, OverrideRule, PathRewrite, RATE_LIMIT_DOMAIN, RateLimitCost, RateLimitRule,
-    RateLimitUnit, Redirect, RedirectPortTooHigh, RedirectTarget, RequestBuffer, ResponseBody,
-    ResponseOverride, ResponseSource, RewriteUrl, SessionCarrier, SessionPersistence, SourceSelector,
-    ValueSelector,
-};
+pub use filters::*;
 pub use header::{HeaderName, HeaderValue};
 pub use header_mutations::HeaderMutations;
 pub use hostname::{HostPattern, HostRank, Hostname};

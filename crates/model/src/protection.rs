@@ -62,7 +62,17 @@ impl Rule {
             | Filter::GlobalRateLimit(_)
             | Filter::BandwidthLimit(_)
             | Filter::Credential(_)
-            | Filter::DynamicRewrite(_) => None,
+            | Filter::DynamicRewrite(_)
+            | Filter::Csrf(_)
+            | Filter::ApiKeyAuth(_)
+            | Filter::BasicAuth(_)
+            | Filter::Oidc(_)
+            | Filter::Jwt(_)
+            | Filter::Lua(_)
+            | Filter::ExtProc(_)
+            | Filter::Wasm(_)
+            | Filter::DynamicModule(_)
+            | Filter::Authorization(_) => None,
         });
         self.denies_every_request().then_some(Protection::Closed).into_iter().chain(from_filters)
     }

@@ -84,7 +84,7 @@ impl Rule {
         let backends = self.backends();
         // A rule that fails every request neither authorizes nor mirrors.
         let serves = !matches!(self.action, Action::Fail(_));
-        let filter_clusters = self.filters.iter().filter_map(Filter::cluster);
+        let filter_clusters = self.filters.iter().flat_map(Filter::clusters);
         backends.iter().filter_map(WeightedBackend::cluster).chain(filter_clusters.filter(move |_| serves))
     }
 

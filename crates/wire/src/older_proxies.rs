@@ -40,7 +40,17 @@ fn is_optional(kind: FilterKind) -> bool {
         | FilterKind::Mirror
         | FilterKind::Auth
         | FilterKind::Credential
-        | FilterKind::DynamicRewrite => false,
+        | FilterKind::DynamicRewrite
+        | FilterKind::Csrf
+        | FilterKind::ApiKeyAuth
+        | FilterKind::BasicAuth
+        | FilterKind::Oidc
+        | FilterKind::Jwt
+        | FilterKind::Lua
+        | FilterKind::ExtProc
+        | FilterKind::Wasm
+        | FilterKind::DynamicModule
+        | FilterKind::Authorization => false,
     }
 }
 

@@ -6,22 +6,32 @@
 //! - settings of the router ([`RouterSettings`]);
 //! - additional routes.
 
+mod api_key_auth;
+mod authorization;
+mod basic_auth;
 mod body_limits;
 pub(crate) mod chain;
 mod compression;
 pub(crate) mod cors;
 pub(crate) mod credential;
+mod csrf;
 pub(crate) mod custom_response;
+mod dynamic_module;
 pub(crate) mod dynamic_rewrite;
+mod ext_proc;
 mod external_auth;
 mod fault;
 mod headers;
+mod jwt;
+mod lua;
 pub(crate) mod mirror;
+mod oidc;
 mod rate_limit;
 pub(crate) mod redirect;
 mod response_override;
 mod rewrite;
 pub(crate) mod session;
+mod wasm;
 
 use envoy_types::pb::envoy::config::route::v3::route_action::{HostRewriteSpecifier, RequestMirrorPolicy};
 use envoy_types::pb::envoy::r#type::matcher::v3::RegexMatchAndSubstitute;
@@ -51,6 +61,16 @@ fn translator(filter: &Filter) -> Box<dyn Translate + '_> {
         Filter::BandwidthLimit(limit) => Box::new(limit),
         Filter::Credential(injection) => Box::new(injection),
         Filter::DynamicRewrite(rewrite) => Box::new(&**rewrite),
+        Filter::Csrf(filter) => Box::new(&**filter),
+        Filter::ApiKeyAuth(filter) => Box::new(&**filter),
+        Filter::BasicAuth(filter) => Box::new(&**filter),
+        Filter::Oidc(filter) => Box::new(&**filter),
+        Filter::Jwt(filter) => Box::new(&**filter),
+        Filter::Lua(filter) => Box::new(&**filter),
+        Filter::ExtProc(filter) => Box::new(&**filter),
+        Filter::Wasm(filter) => Box::new(&**filter),
+        Filter::DynamicModule(filter) => Box::new(&**filter),
+        Filter::Authorization(filter) => Box::new(&**filter),
     }
 }
 

@@ -14,8 +14,8 @@ use super::explanation::{
     BackendView, Change, CorsView, EndpointView, Explanation, FilterView, HeadersView, Object, Outcome,
     RetryView, TimeoutsView, TopologyHint,
 };
-use super::policy_filters;
 use super::query::RequestQuery;
+use super::{extension_filters, policy_filters, security_filters};
 use crate::effective_policies::PolicyView;
 
 /// The host and path of a request, before filters.
@@ -264,6 +264,24 @@ impl Url<'_> {
             }
             Filter::Credential(filter) => {
                 FilterView::CredentialInjection { summary: policy_filters::credential(filter) }
+            }
+            Filter::Csrf(filter) => FilterView::Csrf { summary: security_filters::csrf(filter) },
+            Filter::ApiKeyAuth(filter) => {
+                FilterView::ApiKeyAuth { summary: security_filters::api_key_auth(filter) }
+            }
+            Filter::BasicAuth(filter) => {
+                FilterView::BasicAuth { summary: security_filters::basic_auth(filter) }
+            }
+            Filter::Oidc(filter) => FilterView::Oidc { summary: security_filters::oidc(filter) },
+            Filter::Jwt(filter) => FilterView::Jwt { summary: security_filters::jwt(filter) },
+            Filter::Authorization(filter) => {
+                FilterView::Authorization { summary: security_filters::authorization(filter) }
+            }
+            Filter::Lua(filter) => FilterView::Lua { summary: extension_filters::lua(filter) },
+            Filter::ExtProc(filter) => FilterView::ExtProc { summary: extension_filters::ext_proc(filter) },
+            Filter::Wasm(filter) => FilterView::Wasm { summary: extension_filters::wasm(filter) },
+            Filter::DynamicModule(filter) => {
+                FilterView::DynamicModule { summary: extension_filters::dynamic_module(filter) }
             }
         }
     }

@@ -226,6 +226,36 @@ pub(crate) enum FilterView {
     CredentialInjection {
         summary: String,
     },
+    Csrf {
+        summary: String,
+    },
+    ApiKeyAuth {
+        summary: String,
+    },
+    BasicAuth {
+        summary: String,
+    },
+    Oidc {
+        summary: String,
+    },
+    Jwt {
+        summary: String,
+    },
+    Lua {
+        summary: String,
+    },
+    ExtProc {
+        summary: String,
+    },
+    Wasm {
+        summary: String,
+    },
+    DynamicModule {
+        summary: String,
+    },
+    Authorization {
+        summary: String,
+    },
 }
 
 /// A CORS policy.

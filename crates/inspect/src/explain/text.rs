@@ -196,7 +196,17 @@ fn filter(filter: &FilterView) -> String {
         | FilterView::LocalRateLimit { summary }
         | FilterView::GlobalRateLimit { summary }
         | FilterView::BandwidthLimit { summary }
-        | FilterView::CredentialInjection { summary } => summary.clone(),
+        | FilterView::CredentialInjection { summary }
+        | FilterView::Csrf { summary }
+        | FilterView::ApiKeyAuth { summary }
+        | FilterView::BasicAuth { summary }
+        | FilterView::Oidc { summary }
+        | FilterView::Jwt { summary }
+        | FilterView::Lua { summary }
+        | FilterView::ExtProc { summary }
+        | FilterView::Wasm { summary }
+        | FilterView::DynamicModule { summary }
+        | FilterView::Authorization { summary } => summary.clone(),
         FilterView::Compression { codings, min_length } => {
             format!("compress responses of {min_length} bytes or more with {}", codings.join(", "))
         }

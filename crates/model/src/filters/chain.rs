@@ -9,13 +9,23 @@ use crate::{Filter, FilterKind, Listener, ListenerFilters, Rule, WeightedBackend
 /// The default order of the filters that run before the router, which is the last step of every chain.
 ///
 /// Source: `EnvoyProxy.spec.filterOrder` field documentation.
-const DEFAULT_ORDER: [FilterKind; 11] = [
+const DEFAULT_ORDER: [FilterKind; 21] = [
     FilterKind::ResponseOverride,
     FilterKind::Fault,
     FilterKind::Cors,
+    FilterKind::Csrf,
     FilterKind::Auth,
+    FilterKind::ApiKeyAuth,
+    FilterKind::BasicAuth,
+    FilterKind::Oidc,
+    FilterKind::Jwt,
     FilterKind::Session,
     FilterKind::RequestBuffer,
+    FilterKind::Lua,
+    FilterKind::ExtProc,
+    FilterKind::Wasm,
+    FilterKind::DynamicModule,
+    FilterKind::Authorization,
     FilterKind::LocalRateLimit,
     FilterKind::GlobalRateLimit,
     FilterKind::BandwidthLimit,
@@ -162,7 +172,7 @@ mod tests {
 
     #[test]
     fn a_move_that_names_an_absent_filter_has_no_effect() {
-        for ignored in [("cors", "after", "lua"), ("lua", "before", "cors"), ("cors", "after", "cors")] {
+        for ignored in [("cors", "after", "other"), ("other", "before", "cors"), ("cors", "after", "cors")] {
             assert_eq!(order(&[ignored]), [Cors, Auth, Compression]);
         }
     }

@@ -39,11 +39,31 @@ pub enum FilterKind {
     Credential,
     /// HTTPRouteFilter's rewrites.
     DynamicRewrite,
+    /// CSRF protection.
+    Csrf,
+    /// API key authentication.
+    ApiKeyAuth,
+    /// Basic authentication.
+    BasicAuth,
+    /// OIDC authentication.
+    Oidc,
+    /// JWT authentication.
+    Jwt,
+    /// Lua scripts.
+    Lua,
+    /// External processing.
+    ExtProc,
+    /// Wasm modules.
+    Wasm,
+    /// Dynamic modules.
+    DynamicModule,
+    /// Authorization rules.
+    Authorization,
 }
 
 impl FilterKind {
     /// Every kind.
-    pub const ALL: [FilterKind; 16] = [
+    pub const ALL: [FilterKind; 26] = [
         FilterKind::RequestHeaders,
         FilterKind::ResponseHeaders,
         FilterKind::Rewrite,
@@ -60,6 +80,16 @@ impl FilterKind {
         FilterKind::BandwidthLimit,
         FilterKind::Credential,
         FilterKind::DynamicRewrite,
+        FilterKind::Csrf,
+        FilterKind::ApiKeyAuth,
+        FilterKind::BasicAuth,
+        FilterKind::Oidc,
+        FilterKind::Jwt,
+        FilterKind::Lua,
+        FilterKind::ExtProc,
+        FilterKind::Wasm,
+        FilterKind::DynamicModule,
+        FilterKind::Authorization,
     ];
 
     /// The name of the [`Filter`](crate::Filter) variant on the wire. It never changes.
@@ -82,6 +112,16 @@ impl FilterKind {
             FilterKind::BandwidthLimit => "bandwidthLimit",
             FilterKind::Credential => "credential",
             FilterKind::DynamicRewrite => "dynamicRewrite",
+            FilterKind::Csrf => "csrf",
+            FilterKind::ApiKeyAuth => "apiKeyAuth",
+            FilterKind::BasicAuth => "basicAuth",
+            FilterKind::Oidc => "oidc",
+            FilterKind::Jwt => "jwt",
+            FilterKind::Lua => "lua",
+            FilterKind::ExtProc => "extProc",
+            FilterKind::Wasm => "wasm",
+            FilterKind::DynamicModule => "dynamicModule",
+            FilterKind::Authorization => "authorization",
         }
     }
 
@@ -107,6 +147,16 @@ impl FilterKind {
             FilterKind::GlobalRateLimit => Some("envoy.filters.http.ratelimit"),
             FilterKind::BandwidthLimit => Some("envoy.filters.http.bandwidth_limit"),
             FilterKind::Credential => Some("envoy.filters.http.credential_injector"),
+            FilterKind::Csrf => Some("envoy.filters.http.csrf"),
+            FilterKind::ApiKeyAuth => Some("envoy.filters.http.api_key_auth"),
+            FilterKind::BasicAuth => Some("envoy.filters.http.basic_auth"),
+            FilterKind::Oidc => Some("envoy.filters.http.oauth2"),
+            FilterKind::Jwt => Some("envoy.filters.http.jwt_authn"),
+            FilterKind::Lua => Some("envoy.filters.http.lua"),
+            FilterKind::ExtProc => Some("envoy.filters.http.ext_proc"),
+            FilterKind::Wasm => Some("envoy.filters.http.wasm"),
+            FilterKind::DynamicModule => Some("envoy.filters.http.dynamic_modules"),
+            FilterKind::Authorization => Some("envoy.filters.http.rbac"),
             FilterKind::RequestHeaders
             | FilterKind::ResponseHeaders
             | FilterKind::Rewrite

@@ -114,7 +114,7 @@ impl CompiledRule {
         }
         // A rule that fails every request calls no service, but its other filters still apply to the error response.
         let without_services = || {
-            let local = chain.iter().copied().filter(|filter| filter.cluster().is_none());
+            let local = chain.iter().copied().filter(|filter| filter.clusters().is_empty());
             Filters::compile(local, scope, clusters, &gateway).unwrap_or_default()
         };
         let action = match &rule.action {

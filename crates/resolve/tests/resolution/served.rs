@@ -215,7 +215,17 @@ pub(super) fn filter(filter: &Filter) -> String {
         | Filter::RequestBuffer(_)
         | Filter::LocalRateLimit(_)
         | Filter::GlobalRateLimit(_)
-        | Filter::BandwidthLimit(_) => filter.kind().to_string(),
+        | Filter::BandwidthLimit(_)
+        | Filter::Csrf(_)
+        | Filter::ApiKeyAuth(_)
+        | Filter::BasicAuth(_)
+        | Filter::Oidc(_)
+        | Filter::Jwt(_)
+        | Filter::Lua(_)
+        | Filter::ExtProc(_)
+        | Filter::Wasm(_)
+        | Filter::DynamicModule(_)
+        | Filter::Authorization(_) => filter.kind().to_string(),
         Filter::Session(session) => route_filter_effects::session(session),
         Filter::Credential(injection) => route_filter_effects::credential(injection),
         Filter::DynamicRewrite(rewrite) => route_filter_effects::rewrite(rewrite),

@@ -139,7 +139,7 @@ fn rule(rule: &Arc<Rule>, upstreams: &mut Upstreams<'_>) -> Result<Arc<Rule>, Mi
     if all_usable {
         return Ok(Arc::clone(rule));
     }
-    for cluster in rule.filters.iter().filter_map(Filter::cluster) {
+    for cluster in rule.filters.iter().flat_map(Filter::clusters) {
         if upstreams.cluster(cluster)?.is_none() {
             let action = Action::Fail(failure());
             return Ok(Arc::new(Rule { filters: Vec::new(), action, ..(**rule).clone() }));

@@ -1,0 +1,31 @@
+//! Basic authentication.
+
+use std::convert::Infallible;
+
+use portcullis_model::{BasicAuthentication, Reason};
+
+use crate::chain::CompileError;
+use crate::context::CompileContext;
+use crate::filter::{HttpFilter, Next, Stop};
+use crate::header_edits::HeaderEdits;
+use crate::host::Host;
+
+#[derive(Debug)]
+pub(crate) struct BasicAuthFilter;
+
+impl HttpFilter for BasicAuthFilter {
+    type Config = BasicAuthentication;
+    type State = Infallible;
+
+    fn compile(_: &BasicAuthentication, _: &mut CompileContext<'_>) -> Result<Self, CompileError> {
+        Ok(BasicAuthFilter)
+    }
+
+    async fn on_request_head(
+        &self,
+        _: &mut impl Host,
+        _: &mut HeaderEdits,
+    ) -> Result<Next<Infallible>, Stop> {
+        Err(Stop::Error { status: 500, reason: Reason::FilterUnresolved })
+    }
+}

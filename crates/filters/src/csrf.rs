@@ -1,0 +1,31 @@
+//! CSRF protection.
+
+use std::convert::Infallible;
+
+use portcullis_model::{CsrfProtection, Reason};
+
+use crate::chain::CompileError;
+use crate::context::CompileContext;
+use crate::filter::{HttpFilter, Next, Stop};
+use crate::header_edits::HeaderEdits;
+use crate::host::Host;
+
+#[derive(Debug)]
+pub(crate) struct CsrfFilter;
+
+impl HttpFilter for CsrfFilter {
+    type Config = CsrfProtection;
+    type State = Infallible;
+
+    fn compile(_: &CsrfProtection, _: &mut CompileContext<'_>) -> Result<Self, CompileError> {
+        Ok(CsrfFilter)
+    }
+
+    async fn on_request_head(
+        &self,
+        _: &mut impl Host,
+        _: &mut HeaderEdits,
+    ) -> Result<Next<Infallible>, Stop> {
+        Err(Stop::Error { status: 500, reason: Reason::FilterUnresolved })
+    }
+}

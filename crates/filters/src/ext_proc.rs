@@ -1,0 +1,31 @@
+//! External processing.
+
+use std::convert::Infallible;
+
+use portcullis_model::{ExternalProcessor, Reason};
+
+use crate::chain::CompileError;
+use crate::context::CompileContext;
+use crate::filter::{HttpFilter, Next, Stop};
+use crate::header_edits::HeaderEdits;
+use crate::host::Host;
+
+#[derive(Debug)]
+pub(crate) struct ExtProcFilter;
+
+impl HttpFilter for ExtProcFilter {
+    type Config = ExternalProcessor;
+    type State = Infallible;
+
+    fn compile(_: &ExternalProcessor, _: &mut CompileContext<'_>) -> Result<Self, CompileError> {
+        Ok(ExtProcFilter)
+    }
+
+    async fn on_request_head(
+        &self,
+        _: &mut impl Host,
+        _: &mut HeaderEdits,
+    ) -> Result<Next<Infallible>, Stop> {
+        Err(Stop::Error { status: 500, reason: Reason::FilterUnresolved })
+    }
+}

@@ -1,0 +1,31 @@
+//! OIDC authentication.
+
+use std::convert::Infallible;
+
+use portcullis_model::{OidcAuthentication, Reason};
+
+use crate::chain::CompileError;
+use crate::context::CompileContext;
+use crate::filter::{HttpFilter, Next, Stop};
+use crate::header_edits::HeaderEdits;
+use crate::host::Host;
+
+#[derive(Debug)]
+pub(crate) struct OidcFilter;
+
+impl HttpFilter for OidcFilter {
+    type Config = OidcAuthentication;
+    type State = Infallible;
+
+    fn compile(_: &OidcAuthentication, _: &mut CompileContext<'_>) -> Result<Self, CompileError> {
+        Ok(OidcFilter)
+    }
+
+    async fn on_request_head(
+        &self,
+        _: &mut impl Host,
+        _: &mut HeaderEdits,
+    ) -> Result<Next<Infallible>, Stop> {
+        Err(Stop::Error { status: 500, reason: Reason::FilterUnresolved })
+    }
+}

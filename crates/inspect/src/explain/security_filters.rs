@@ -1,0 +1,25 @@
+//! Describes the filters that come from SecurityPolicies. The effective policy lists their settings in full.
+
+pub(super) fn csrf(_filter: &portcullis_model::CsrfProtection) -> String {
+    "rejects mutating requests from other origins".to_owned()
+}
+
+pub(super) fn api_key_auth(_filter: &portcullis_model::ApiKeyAuthentication) -> String {
+    "requires an API key".to_owned()
+}
+
+pub(super) fn basic_auth(_filter: &portcullis_model::BasicAuthentication) -> String {
+    "requires a user name and password".to_owned()
+}
+
+pub(super) fn oidc(_filter: &portcullis_model::OidcAuthentication) -> String {
+    "requires a login with an OpenID Connect provider".to_owned()
+}
+
+pub(super) fn jwt(_filter: &portcullis_model::JwtAuthentication) -> String {
+    "requires a JSON Web Token".to_owned()
+}
+
+pub(super) fn authorization(_filter: &portcullis_model::AuthorizationRules) -> String {
+    "allows or denies the request by rules".to_owned()
+}

@@ -1,0 +1,7 @@
+//! API key authentication, as Envoy's `api_key_auth` filter.
+
+use portcullis_model::ApiKeyAuthentication;
+
+use super::Translate;
+
+impl Translate for &ApiKeyAuthentication {}
