@@ -3,7 +3,7 @@
 use std::task::{Context, Poll, ready};
 
 use portcullis_http1::{Framing, Known, RequestHead, ResponseHead};
-use portcullis_model::Reason;
+use portcullis_model::{Filter, Reason};
 
 use crate::filter::{BodyChunk, Response, ResponseContext, ResponseHooks, Stop};
 use crate::header_edits::HeaderEdits;
@@ -31,6 +31,8 @@ pub(crate) struct FilterStates {
     status: Option<u16>,
     /// The request as it entered a chain that may redirect it.
     pub(crate) original_request: Option<Box<RequestHead>>,
+    /// The filters that the request passed before its route changed. They do not run again.
+    pub(crate) passed: Vec<Filter>,
     /// The `responseOverride` redirect, followed inside the proxy, that led to this request.
     redirect: Option<Box<InternalRedirect>>,
 }

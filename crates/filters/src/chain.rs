@@ -18,6 +18,8 @@ use crate::router::RouterStep;
 #[derive(Debug, Default)]
 pub struct Chain {
     filters: Box<[CompiledFilter]>,
+    /// The configuration of each of a rule's `filters`, to recognize it in the chain of a recomputed route.
+    configs: Box<[Filter]>,
     router: RouterStep,
     services: Services,
     redirects_internally: bool,
@@ -53,16 +55,25 @@ impl Chain {
         filters: impl IntoIterator<Item = &'m Filter>,
         scope: ChainScope<'_>,
     ) -> Result<Chain, CompileError> {
-        let (mut compiled, mut router) = (Vec::new(), RouterStep::default());
+        let (mut compiled, mut configs, mut router) = (Vec::new(), Vec::new(), RouterStep::default());
         let mut context = CompileContext { scope, services: Services::default() };
         for filter in filters {
             match CompiledFilter::compile(filter, &mut context)? {
-                Some(filter) => compiled.push(filter),
+                Some(hooks) => {
+                    compiled.push(hooks);
+                    configs.push(filter.clone());
+                }
                 None => router.add(filter, &mut context.services)?,
             }
         }
         let redirects_internally = compiled.iter().any(CompiledFilter::redirects_internally);
-        Ok(Chain { filters: compiled.into(), router, services: context.services, redirects_internally })
+        Ok(Chain {
+            filters: compiled.into(),
+            configs: configs.into(),
+            router,
+            services: context.services,
+            redirects_internally,
+        })
     }
 
     /// Compiles the filters of a backend. It is selected after the request hooks have run, so all are of the router's
@@ -108,18 +119,26 @@ impl Chain {
         &self.router
     }
 
-    /// Runs the request hooks in order, adding the filters' state for this request to `active`.
+    /// Runs the request hooks in order, adding the filters' state for this request to `active`. Stops early if a filter
+    /// changes the route.
     ///
     /// # Errors
     /// When a filter ends the request. The local reply still has to pass `active`.
     pub async fn on_request(&self, host: &mut impl Host, active: &mut ActiveFilters) -> Result<(), Stop> {
         let states = active.states();
-        if self.redirects_internally {
+        if self.redirects_internally && states.original_request.is_none() {
             // Before any filter adds a credential, which is not meant for the redirect's backend.
             states.original_request = Some(Box::new(host.request().clone()));
         }
-        for filter in &self.filters {
+        for (index, filter) in self.filters.iter().enumerate() {
+            if states.passed.iter().any(|passed| self.configs.get(index) == Some(passed)) {
+                continue;
+            }
             filter.on_request(host, states).await?;
+            if host.has_route_changed()? {
+                states.passed.extend(self.configs.iter().take(index + 1).cloned());
+                break;
+            }
         }
         Ok(())
     }

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use portcullis_http1::{Fields, RequestHead, ResponseHead};
 use portcullis_model::{FormatString, Reason};
 
-use crate::Stop;
+use crate::{DynamicMetadata, Stop};
 
 /// The proxy's side of one request, as the request hooks see it.
 #[expect(async_fn_in_trait, reason = "a request stays on its worker thread, so the futures need not be Send")]
@@ -26,6 +26,18 @@ pub trait Host {
     /// `Access-Control-Request-Method` and `Access-Control-Request-Headers`.
     fn is_preflight(&self) -> bool;
 
+    /// The request's dynamic metadata.
+    fn metadata(&mut self) -> DynamicMetadata;
+
+    /// Has the request matched again once this filter is done with it, like Envoy's clearing of the route cache.
+    fn recompute_route(&mut self);
+
+    /// Whether the request now belongs to another rule. For the chain, which calls it after each filter.
+    ///
+    /// # Errors
+    /// When the recomputed route is invalid, or there is none.
+    fn has_route_changed(&mut self) -> Result<bool, Stop>;
+
     /// A uniformly distributed number, for sampling.
     fn random(&self) -> u64;
 
@@ -37,6 +49,22 @@ pub trait Host {
     /// # Errors
     /// When the client disconnects meanwhile.
     async fn sleep(&mut self, duration: Duration) -> Result<(), Stop>;
+
+    /// Waits for a future.
+    ///
+    /// # Errors
+    /// When the client disconnects meanwhile.
+    async fn wait_for<T>(&mut self, future: impl Future<Output = T>) -> Result<T, Stop>;
+
+    /// Does slow work on another thread, so that it does not delay the worker's other requests. The caller limits how
+    /// much of it runs at once.
+    ///
+    /// # Errors
+    /// When the client disconnects meanwhile. The work still runs to its end.
+    async fn run_blocking<T: Send + 'static>(
+        &mut self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Stop>;
 
     /// Waits until the whole request body is buffered. It is still sent to the backend afterwards.
     ///

@@ -48,6 +48,8 @@ reasons! {
     RuleInvalid = "rule_invalid",
     /// A filter of the rule or of its listener cannot run, or has an unusable reference.
     FilterUnresolved = "filter_unresolved",
+    /// The route that a filter had recomputed is on another listener, or changed a second time.
+    RouteRecomputation = "route_recomputation",
     /// The selected backend does not exist, is not permitted, or has no supported protocol.
     BackendInvalid = "backend_invalid",
     /// The selected backend has a protection that cannot be enforced.

@@ -3,7 +3,7 @@
 //! Its heads, parsers and buffers are in a `Scratch`, which comes from the worker's pool to avoid allocations.
 //!
 //! Read in this order: [`client_options`] (the listener's settings), [`identity`] (forwarding headers),
-//! [`route`] (route matching), [`filters`] (the request hooks),
+//! [`route`] (route matching), [`filters`] (the request hooks), [`reroute`] (recomputed routes),
 //! [`forward`] (the backend), [`attempts`] (retries), [`endpoint`] (the upstream protocol), [`relay`] (both bodies, in
 //! one task), [`response`] (sending responses and local replies), [`mirror`] (mirrored requests).
 
@@ -19,6 +19,7 @@ mod mirror;
 mod operators;
 mod outgoing;
 mod relay;
+mod reroute;
 mod response;
 mod retry_triggers;
 mod route;
@@ -41,7 +42,7 @@ pub(crate) use call::call;
 pub(crate) use identity::Client;
 pub(crate) use outgoing::Outgoing;
 
-use self::filters::{RequestFilters, RequestHooks, run_request_hooks};
+use self::filters::{HooksOutcome, RequestFilters, RequestHooks, run_request_hooks};
 use self::response::{LocalResponse, send_local};
 use crate::error::{ProxyError, Stage};
 use crate::reason::Reason;
@@ -221,25 +222,27 @@ async fn handle<D: Downstream>(
     }
     // The hooks' futures are boxed, so that they do not enlarge the task of every connection.
     if let Some(bound) = listener_chain(ctx, scratch, record)? {
-        let hooks = RequestHooks { bound, request_timeout: None, is_preflight: false };
-        if !Box::pin(run_request_hooks(ctx, scratch, down, record, filters, hooks)).await? {
+        let hooks = RequestHooks { bound, matched: None };
+        if let HooksOutcome::Replied =
+            Box::pin(run_request_hooks(ctx, scratch, down, record, filters, hooks)).await?
+        {
             return Ok(Ended::Responded);
         }
     }
-    let route::RouteMatch { entry, prefix_len, preflight } = route::route(ctx, &mut scratch.request, record)?;
-    let CompiledRule { policy, action, .. } = entry.compiled();
+    let matched = route::route(ctx, &mut scratch.request, record)?;
+    let route::RouteMatch { mut entry, mut prefix_len, .. } = matched;
     // CONNECT is checked first, so that an Upgrade header cannot take it past a rule that does not allow it.
     if scratch.request.form() == TargetForm::Authority {
         filters.terminates_connect = upgrades::check_connect(entry.rule(), &mut scratch.request)?;
     } else if let Some(protocols) = scratch.request.upgrade() {
         upgrades::check_upgrade(entry.rule(), protocols)?;
     }
-    if let Some(bound) = policy.filters.request_hooks() {
-        let hooks = RequestHooks { bound, request_timeout: policy.request_timeout, is_preflight: preflight };
-        if !Box::pin(run_request_hooks(ctx, scratch, down, record, filters, hooks)).await? {
-            return Ok(Ended::Responded);
-        }
+    if entry.compiled().policy.filters.request_hooks().is_some() {
+        let hooks = Box::pin(reroute::run_rule_hooks(ctx, scratch, down, record, filters, matched));
+        let Some(last) = hooks.await? else { return Ok(Ended::Responded) };
+        (entry, prefix_len) = (last.entry, last.prefix_len);
     }
+    let CompiledRule { policy, action, .. } = entry.compiled();
     let router = policy.filters.router();
     let local = match action {
         CompiledAction::Fail(response) => return Err(response.into()),

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use portcullis_filters::{
-    ActiveFilters, DeferredSubrequest, Host, Stop, Subrequest, Subresponse, is_grpc_web,
+    ActiveFilters, DeferredSubrequest, DynamicMetadata, Host, Stop, Subrequest, Subresponse, is_grpc_web,
 };
 use portcullis_http1::{Fields, Framing, Known, RequestHead, ResponseHead, Version};
 
@@ -17,7 +17,9 @@ use super::attempts::DISCONNECT_POLL;
 use super::call::call;
 use super::client_options::{receive_deadline, receive_timeout, until};
 use super::forward::forward;
+use super::reroute::rematch;
 use super::response::{LocalResponse, send_local};
+use super::route::RouteMatch;
 use super::subrequest::SubrequestClient;
 use super::{ConnectionContext, Downstream, RequestError};
 use crate::error::{ProxyError, Stage};
@@ -34,6 +36,7 @@ const TOO_LARGE: ProxyError = ProxyError::downstream(Stage::ReceiveBody, Reason:
 #[derive(Default)]
 pub(super) struct RequestFilters {
     pub(super) active: ActiveFilters,
+    metadata: Option<DynamicMetadata>,
     /// The decision of a response hook that ended the request.
     stop: Option<Stop>,
     /// The request is a CONNECT that the proxy responds to itself. Only the payload goes to the backend.
@@ -74,6 +77,7 @@ impl RequestFilters {
     pub(super) fn follow_redirect(&mut self, scratch: &mut Scratch, record: &mut Record) {
         if let Some(Stop::Redirect(redirect)) = self.stop.take() {
             self.active.follow_redirect(redirect, &mut scratch.request);
+            self.metadata = None;
             scratch.outgoing.reset();
             record.restart();
         }
@@ -83,45 +87,60 @@ impl RequestFilters {
 /// A chain, and what its request hooks need to know about the route.
 pub(super) struct RequestHooks<'a> {
     pub(super) bound: &'a BoundChain,
-    /// The rule's `timeouts.request`, which includes the time of subrequests.
-    pub(super) request_timeout: Option<Duration>,
-    pub(super) is_preflight: bool,
+    /// `None` unless the chain is a rule's.
+    pub(super) matched: Option<RouteMatch<'a>>,
 }
 
-impl RequestHooks<'_> {
+/// How a request leaves the request hooks of a chain.
+pub(super) enum HooksOutcome<'a> {
+    Passed,
+    /// A filter's reply has been sent.
+    Replied,
+    /// A filter had the route recomputed, with this result.
+    Rerouted(RouteMatch<'a>),
+}
+
+impl<'a> RequestHooks<'a> {
+    /// The hooks of a rule, if it has any.
+    pub(super) fn of_rule(matched: RouteMatch<'a>) -> Option<RequestHooks<'a>> {
+        let bound = matched.entry.compiled().policy.filters.request_hooks()?;
+        Some(RequestHooks { bound, matched: Some(matched) })
+    }
+
     /// The hooks that translate a gRPC-Web call, if this is one and the listener has them. They never reply.
     #[inline]
     pub(super) fn grpc_web(
         ctx: &ConnectionContext<'_>,
         request: &RequestHead,
     ) -> Option<RequestHooks<'static>> {
-        (ctx.options()?.grpc_web && is_grpc_web(request)).then(|| RequestHooks {
-            bound: BoundChain::grpc_web(),
-            request_timeout: None,
-            is_preflight: false,
-        })
+        (ctx.options()?.grpc_web && is_grpc_web(request))
+            .then(|| RequestHooks { bound: BoundChain::grpc_web(), matched: None })
     }
 }
 
-/// Runs the request hooks of a chain. Returns false if a filter has replied.
-pub(super) async fn run_request_hooks<D: Downstream>(
-    ctx: &ConnectionContext<'_>,
+/// Runs the request hooks of a chain.
+pub(super) async fn run_request_hooks<'a, D: Downstream>(
+    ctx: &'a ConnectionContext<'a>,
     scratch: &mut Scratch,
     down: &mut D,
     record: &mut Record,
     filters: &mut RequestFilters,
-    hooks: RequestHooks<'_>,
-) -> Result<bool, RequestError> {
+    hooks: RequestHooks<'a>,
+) -> Result<HooksOutcome<'a>, RequestError> {
     let chain = &hooks.bound.chain;
     let deadline = receive_deadline(ctx, record);
-    let mut host = FilterHost { ctx, scratch, down, record, hooks, client_error: None };
+    let (metadata, route) = (&mut filters.metadata, RouteState::Unchanged);
+    let mut host = FilterHost { ctx, scratch, down, record, metadata, hooks, route, client_error: None };
     let outcome = until(ctx, deadline, pin!(chain.on_request(&mut host, &mut filters.active))).await;
     let Some(outcome) = outcome else { return Err(receive_timeout(scratch).into()) };
     match outcome {
-        Ok(()) => Ok(true),
+        Ok(()) => match host.route {
+            RouteState::Changed(matched) => Ok(HooksOutcome::Rerouted(matched)),
+            RouteState::Unchanged | RouteState::Stale => Ok(HooksOutcome::Passed),
+        },
         Err(Stop::Reply(reply)) => {
             send_local(ctx, scratch, down, record, filters, LocalResponse::Reply(reply)).await?;
-            Ok(false)
+            Ok(HooksOutcome::Replied)
         }
         Err(Stop::Error { status, reason }) => {
             Err(RequestError { status, error: ProxyError::configuration(reason) })
@@ -132,17 +151,26 @@ pub(super) async fn run_request_hooks<D: Downstream>(
     }
 }
 
-struct FilterHost<'a, D> {
+enum RouteState<'a> {
+    Unchanged,
+    /// A filter has asked for it to be recomputed.
+    Stale,
+    Changed(RouteMatch<'a>),
+}
+
+struct FilterHost<'a, 'r, D> {
     ctx: &'a ConnectionContext<'a>,
-    scratch: &'a mut Scratch,
-    down: &'a mut D,
-    record: &'a mut Record,
+    scratch: &'r mut Scratch,
+    down: &'r mut D,
+    record: &'r mut Record,
+    metadata: &'r mut Option<DynamicMetadata>,
     hooks: RequestHooks<'a>,
+    route: RouteState<'a>,
     /// The details of [`Stop::ClientFailed`].
     client_error: Option<ProxyError>,
 }
 
-impl<D: Downstream> Host for FilterHost<'_, D> {
+impl<D: Downstream> Host for FilterHost<'_, '_, D> {
     fn request(&mut self) -> &mut RequestHead {
         &mut self.scratch.request
     }
@@ -152,7 +180,23 @@ impl<D: Downstream> Host for FilterHost<'_, D> {
     }
 
     fn is_preflight(&self) -> bool {
-        self.hooks.is_preflight
+        self.hooks.matched.is_some_and(|matched| matched.preflight)
+    }
+
+    fn metadata(&mut self) -> DynamicMetadata {
+        self.metadata.get_or_insert_default().clone()
+    }
+
+    fn recompute_route(&mut self) {
+        self.route = RouteState::Stale;
+    }
+
+    fn has_route_changed(&mut self) -> Result<bool, Stop> {
+        let (RouteState::Stale, Some(earlier)) = (&self.route, self.hooks.matched) else { return Ok(false) };
+        let changed = rematch(self.ctx, &mut self.scratch.request, self.record, earlier)
+            .map_err(|RequestError { error, status }| Stop::Error { status, reason: error.reason })?;
+        self.route = changed.map_or(RouteState::Unchanged, RouteState::Changed);
+        Ok(changed.is_some())
     }
 
     fn random(&self) -> u64 {
@@ -164,20 +208,34 @@ impl<D: Downstream> Host for FilterHost<'_, D> {
     }
 
     async fn sleep(&mut self, duration: Duration) -> Result<(), Stop> {
-        let (timer, started) = (self.ctx.worker.timer(), Instant::now());
-        let slept = poll_fn(|cx| {
+        let timer = self.ctx.worker.timer();
+        timer.set(duration);
+        self.wait_for(poll_fn(|cx| timer.poll_expired(cx))).await
+    }
+
+    async fn wait_for<T>(&mut self, future: impl Future<Output = T>) -> Result<T, Stop> {
+        let (mut future, timer) = (pin!(future), self.ctx.worker.timer());
+        let output = poll_fn(|cx| {
             loop {
                 if let Poll::Ready(client_closed) = self.down.poll_disconnected(cx) {
                     return Poll::Ready(Err(client_closed));
                 }
-                match duration.saturating_sub(started.elapsed()) {
-                    Duration::ZERO => return Poll::Ready(Ok(())),
-                    left => timer.set(left.min(DISCONNECT_POLL)),
+                if let Poll::Ready(output) = future.as_mut().poll(cx) {
+                    return Poll::Ready(Ok(output));
                 }
+                timer.set(DISCONNECT_POLL);
                 ready!(timer.poll_expired(cx));
             }
         });
-        slept.await.map_err(|error| self.client_failed(error))
+        output.await.map_err(|error| self.client_failed(error))
+    }
+
+    async fn run_blocking<T: Send + 'static>(
+        &mut self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Stop> {
+        let output = self.wait_for(tokio::task::spawn_blocking(work)).await?;
+        output.map_err(|_| Stop::Error { status: 500, reason: Reason::Internal })
     }
 
     async fn receive_body(&mut self, limit: usize) -> Result<(), Stop> {
@@ -246,7 +304,7 @@ impl portcullis_filters::Timer for Timer {
     }
 }
 
-impl<D: Downstream> FilterHost<'_, D> {
+impl<D: Downstream> FilterHost<'_, '_, D> {
     fn client_failed(&mut self, error: ProxyError) -> Stop {
         self.client_error = Some(error);
         Stop::ClientFailed
@@ -264,7 +322,10 @@ impl<D: Downstream> FilterHost<'_, D> {
         let ctx = ConnectionContext { worker, timer: &timer, client: self.ctx.client, served: None };
         let mut record = Record::new(self.record.client, Version::Http11);
         record.started = self.record.started;
-        let policy = RoutePolicy { request_timeout: self.hooks.request_timeout, ..RoutePolicy::default() };
+        // The rule's `timeouts.request` includes the time of subrequests.
+        let request_timeout =
+            self.hooks.matched.and_then(|matched| matched.entry.compiled().policy.request_timeout);
+        let policy = RoutePolicy { request_timeout, ..RoutePolicy::default() };
         let filters = &mut RequestFilters::default();
         deadline.set(timeout.unwrap_or(limits.auth_timeout));
         let forwarding =

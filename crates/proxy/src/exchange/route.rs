@@ -24,7 +24,9 @@ use crate::telemetry::Record;
 use crate::tls::requires_certificate;
 
 /// The rule that matches a request.
+#[derive(Clone, Copy)]
 pub(super) struct RouteMatch<'s> {
+    pub(super) listener: &'s Arc<Listener>,
     pub(super) entry: &'s Arc<Entry<CompiledRule>>,
     /// The length in bytes of the matched path prefix.
     pub(super) prefix_len: Option<usize>,
@@ -148,7 +150,7 @@ fn lookup<'s>(
             matched
         }
     };
-    let routed = RouteMatch { entry: matched.entry(), prefix_len: matched.prefix_len(), preflight };
+    let routed = RouteMatch { listener, entry: matched.entry(), prefix_len: matched.prefix_len(), preflight };
     Ok((routed, changed_path(path)))
 }
 

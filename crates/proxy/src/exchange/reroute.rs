@@ -1,0 +1,62 @@
+//! Runs the request hooks of a rule, and those of another rule if a filter has the route recomputed.
+//!
+//! The other rule's chain runs from its start, so that none of its protections is skipped. Only the filters that the
+//! request has already passed are left out.
+
+use std::sync::Arc;
+
+use portcullis_http1::{RequestHead, TargetForm};
+
+use super::filters::{HooksOutcome, RequestFilters, RequestHooks, run_request_hooks};
+use super::route::{RouteMatch, route};
+use super::{ConnectionContext, Downstream, RequestError, upgrades};
+use crate::error::ProxyError;
+use crate::reason::Reason;
+use crate::scratch::Scratch;
+use crate::telemetry::Record;
+
+const INVALID_CHANGE: ProxyError = ProxyError::configuration(Reason::RouteRecomputation);
+
+/// Returns the rule that the request ends up with, or `None` if a filter has replied. The rule may change once.
+pub(super) async fn run_rule_hooks<'s, D: Downstream>(
+    ctx: &'s ConnectionContext<'s>,
+    scratch: &mut Scratch,
+    down: &mut D,
+    record: &mut Record,
+    filters: &mut RequestFilters,
+    mut matched: RouteMatch<'s>,
+) -> Result<Option<RouteMatch<'s>>, RequestError> {
+    for _ in 0..2 {
+        let Some(hooks) = RequestHooks::of_rule(matched) else { return Ok(Some(matched)) };
+        match run_request_hooks(ctx, scratch, down, record, filters, hooks).await? {
+            HooksOutcome::Passed => return Ok(Some(matched)),
+            HooksOutcome::Replied => return Ok(None),
+            HooksOutcome::Rerouted(other) => matched = other,
+        }
+    }
+    Err(INVALID_CHANGE.into())
+}
+
+/// Matches the request again. `None` if it still has the same match.
+///
+/// It may not move to another listener, whose filters and client settings it has not passed. A CONNECT request may not
+/// move at all, because its rule has already decided what the request is.
+pub(super) fn rematch<'s>(
+    ctx: &ConnectionContext<'s>,
+    head: &mut RequestHead,
+    record: &mut Record,
+    earlier: RouteMatch<'s>,
+) -> Result<Option<RouteMatch<'s>>, RequestError> {
+    record.rule = None;
+    let matched = route(ctx, head, record)?;
+    if Arc::ptr_eq(matched.entry, earlier.entry) && matched.prefix_len == earlier.prefix_len {
+        return Ok(None);
+    }
+    if !Arc::ptr_eq(matched.listener, earlier.listener) || head.form() == TargetForm::Authority {
+        return Err(INVALID_CHANGE.into());
+    }
+    if let Some(protocols) = head.upgrade() {
+        upgrades::check_upgrade(matched.entry.rule(), protocols)?;
+    }
+    Ok(Some(matched))
+}
