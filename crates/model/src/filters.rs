@@ -21,6 +21,7 @@ mod kind;
 mod listener;
 mod lua;
 mod mirror;
+mod module_code;
 mod oidc;
 mod rate_limit;
 mod rate_limit_descriptor;
@@ -45,7 +46,7 @@ pub use csrf::CsrfProtection;
 pub use custom_response::{
     CustomResponse, OverrideAction, OverrideRule, ResponseBody, ResponseOverride, ResponseSource,
 };
-pub use dynamic_module::DynamicModuleFilter;
+pub use dynamic_module::{DynamicModuleFilter, SharedLibrary};
 pub use dynamic_rewrite::{DynamicRewrite, HostSource};
 pub use ext_proc::ExternalProcessor;
 pub use external_auth::{AuthProtocol, ExternalAuth};
@@ -56,6 +57,7 @@ pub use kind::{FilterKind, FilterKinds};
 pub use listener::ListenerFilters;
 pub use lua::LuaScript;
 pub use mirror::{Mirror, MirrorShare};
+pub use module_code::ModuleCode;
 pub use oidc::OidcAuthentication;
 pub use rate_limit::{
     ClientSelector, GlobalRateLimit, GlobalRateLimitRule, Invertible, LocalRateLimit, MetadataKey,

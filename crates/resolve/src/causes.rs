@@ -331,6 +331,16 @@ causes! {
     CREDENTIAL_NOT_REDACTED = "PC0482" Warning "",
         "Envoy shows an injected credential wherever a format names its header, unless that is Authorization",
         "keep the header out of access logs, span tags and custom responses, or inject Authorization";
+    // Downloads.
+    DOWNLOAD_FAILED = "PC0492" Error "Invalid",
+        "the controller cannot download something that the policy needs, and keeps trying",
+        "check the URL, the checksum and the credentials, and that the controller can reach the server";
+    DOWNLOAD_PENDING = "PC0493" Error "Pending",
+        "the controller is still downloading something that the policy needs",
+        "no action needed: the policy takes effect when the download ends";
+    DOWNLOAD_SKIPPED = "PC0494" Info "",
+        "this command sends no requests, so it has not checked something that the policy downloads",
+        "no action needed: run and controller download it, and report a failure in the policy's status";
     // Backends and grants.
     BACKEND_NOT_FOUND = "PC0501" Error "BackendNotFound",
         "the backend does not exist",

@@ -31,8 +31,8 @@ pub struct Engine {
     pub upstreams: UpstreamScope,
     /// Where it runs.
     pub placement: Placement,
-    /// Whether ports count as bound without a report from the engine. For commands that show statuses without
-    /// serving.
+    /// Whether ports count as bound without a report from the engine, and downloads as skipped. For commands that show
+    /// statuses without serving.
     pub assume_bound: bool,
     /// The service that counts global rate limits. Without one, a policy that has such a limit is invalid.
     pub rate_limit_service: Option<RateLimitService>,

@@ -25,6 +25,7 @@ mod client_validation;
 mod cluster_settings;
 mod custom_response;
 mod deprecated;
+mod downloads;
 mod engine;
 mod engine_rejections;
 mod envoy_proxy;

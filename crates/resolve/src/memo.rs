@@ -13,12 +13,13 @@ mod graph;
 
 use std::any::Any;
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::hash::Hash;
 use std::sync::Arc;
 
 use portcullis_api::ObjectKey;
-use portcullis_store::ChangeSet;
+use portcullis_store::{ChangeSet, DownloadKey};
 
 use crate::view::{Input, View};
 use graph::Graph;
@@ -216,6 +217,11 @@ impl Memo {
     /// Drops the results that no pinned query depends on.
     pub(crate) fn collect(&self) {
         self.graph.borrow_mut().collect();
+    }
+
+    /// The downloads whose results some query reads.
+    pub(crate) fn downloads(&self) -> Arc<BTreeSet<DownloadKey>> {
+        Arc::clone(&self.graph.borrow().downloads)
     }
 
     /// The total number of query executions.

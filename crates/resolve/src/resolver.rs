@@ -13,7 +13,7 @@ use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use portcullis_api::{Diagnostic, ObjectKey};
 use portcullis_model::{EndpointsKey, Model};
-use portcullis_store::{Bucket, Change, ChangeSet, ReportKey, Store};
+use portcullis_store::{Bucket, Change, ChangeSet, DownloadKey, ReportKey, Store};
 
 use crate::backends::EndpointsOf;
 use crate::client_traffic;
@@ -132,6 +132,13 @@ impl Resolver {
     pub fn last_good_parameters(&self, store: &Store, changes: &ChangeSet) -> Vec<Change> {
         let view = View::new(store, &self.engine, &self.memo);
         gateway_classes::last_good_parameters(&view, changes)
+    }
+
+    /// The downloads that the current result depends on. The set keeps its allocation until it changes. Report each
+    /// one to the store as a [`Report::Download`](portcullis_store::Report::Download).
+    #[must_use]
+    pub fn downloads(&self) -> Arc<BTreeSet<DownloadKey>> {
+        self.memo.downloads()
     }
 
     /// The total number of query executions: a machine-independent measure of what changes cost.

@@ -24,8 +24,8 @@ use portcullis_api::xbackend_traffic_policy::XBackendTrafficPolicy;
 use portcullis_api::{Kind, Object, ObjectKey};
 use portcullis_model::BindAddress;
 use portcullis_store::{
-    AdmissionError, AncestorEntry, BindOutcome, BindPoint, Bucket, By, PublishedAddress, ReportKey, Store,
-    Transport,
+    AdmissionError, AncestorEntry, BindOutcome, BindPoint, Bucket, By, DownloadKey, DownloadOutcome,
+    PublishedAddress, ReportKey, Store, Transport,
 };
 
 use crate::engine::Engine;
@@ -285,6 +285,12 @@ impl<'a> View<'a> {
     pub(crate) fn cluster_ips(&self, gateway: &ObjectKey) -> Option<&'a [IpAddr]> {
         self.memo.record_input(Input::Report(ReportKey::InCluster(gateway.clone())));
         self.store.cluster_ips(gateway)
+    }
+
+    /// The result of a download, or `None` while there is none. Reading it asks for the download.
+    pub(crate) fn download(&self, key: &DownloadKey) -> Option<&'a DownloadOutcome> {
+        self.memo.record_input(Input::Report(ReportKey::Download(Arc::clone(key))));
+        self.store.download(key)
     }
 
     /// Whether the cluster serves a kind.

@@ -13,6 +13,7 @@
 mod bucket;
 mod change;
 mod deprecated;
+mod download;
 mod index;
 mod references;
 mod regular_expressions;
@@ -24,6 +25,10 @@ mod tests;
 pub use bucket::{Bucket, By};
 pub use change::{Change, ChangeSet};
 pub use deprecated::*;
+pub use download::{
+    Content, DownloadKey, DownloadOutcome, DownloadRequest, DownloadSource, ImageReference, RegistryLogin,
+    ServerTrust,
+};
 pub use references::{
     CONTROLLER_ANNOTATION, PARAMETERS_NAMESPACE, SERVICE_NAME, any_default_gateway, each_reference,
     each_target,

@@ -1,6 +1,7 @@
 //! Feedback from engines (the native proxy or Envoy) and sources (a cluster or files), so that statuses reflect what
 //! is actually served. A *fleet* is the set of proxy pods that serve one Gateway, or the merged Gateways of a class.
 
+use crate::{DownloadKey, DownloadOutcome};
 use portcullis_api::admission::salvage::salvage_targets;
 use portcullis_api::envoy_proxy::EnvoyProxy;
 use portcullis_api::kind::GATEWAY_API;
@@ -41,6 +42,8 @@ pub enum Report {
     /// The external addresses of Gateways on the default addresses, when a Service in front of this machine
     /// forwards their traffic (`--publish-service`). Without this report, the bound addresses are published.
     Published(Arc<[PublishedAddress]>),
+    /// The result of a download. Without this report, the first attempt has not ended.
+    Download(DownloadKey, DownloadOutcome),
     /// The kinds that the cluster's API server does not serve, so no such object can exist. Files may hold every
     /// kind.
     Unserved(Arc<[Kind]>),
@@ -103,6 +106,8 @@ pub enum ReportKey {
     InCluster(ObjectKey),
     /// The published addresses.
     Published,
+    /// A download.
+    Download(DownloadKey),
     /// The kinds that are not served.
     Unserved,
     /// The bundle versions of CRDs.
@@ -217,6 +222,7 @@ impl Report {
             Self::Taken(gateway, _) => ReportKey::Taken(gateway.clone()),
             Self::InCluster(gateway, _) => ReportKey::InCluster(gateway.clone()),
             Self::Published(_) => ReportKey::Published,
+            Self::Download(key, _) => ReportKey::Download(Arc::clone(key)),
             Self::Unserved(_) => ReportKey::Unserved,
             Self::BundleVersions(_) => ReportKey::BundleVersions,
             Self::Ancestors(policy, _) => ReportKey::Ancestors(policy.clone()),

@@ -5,8 +5,8 @@
 use crate::bucket::By;
 use crate::index::{Index, RejectedObject, Versions};
 use crate::{
-    AdmissionError, AncestorEntry, BindOutcome, BindPoint, Bucket, Change, ChangeSet, PublishedAddress,
-    Report, ReportKey,
+    AdmissionError, AncestorEntry, BindOutcome, BindPoint, Bucket, Change, ChangeSet, DownloadKey,
+    DownloadOutcome, PublishedAddress, Report, ReportKey,
 };
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
@@ -172,6 +172,14 @@ impl Store {
     pub fn cluster_ips(&self, gateway: &ObjectKey) -> Option<&[IpAddr]> {
         match self.report(&ReportKey::InCluster(gateway.clone())) {
             Some(Report::InCluster(_, addresses)) => Some(addresses),
+            _ => None,
+        }
+    }
+
+    /// The result of a download, or `None` if its first attempt has not ended.
+    pub fn download(&self, key: &DownloadKey) -> Option<&DownloadOutcome> {
+        match self.report(&ReportKey::Download(Arc::clone(key))) {
+            Some(Report::Download(_, outcome)) => Some(outcome),
             _ => None,
         }
     }

@@ -10,9 +10,11 @@ mod readers;
 mod reads;
 
 use std::any::TypeId;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hashbrown::HashTable;
+use portcullis_store::{DownloadKey, ReportKey};
 use smallvec::SmallVec;
 
 use self::node::{Digest, Node, NodeKind, QueryEntry, State};
@@ -31,6 +33,8 @@ pub(crate) struct Graph {
     /// Nodes that have lost their last reader.
     orphans: Vec<NodeId>,
     invalidation: invalidation::Invalidation,
+    /// The downloads among the inputs.
+    pub(super) downloads: Arc<BTreeSet<DownloadKey>>,
 }
 
 impl Graph {
@@ -59,6 +63,9 @@ impl Graph {
 
     pub(super) fn input_node(&mut self, input: Input) -> NodeId {
         self.find_input(&input).unwrap_or_else(|| {
+            if let Input::Report(ReportKey::Download(key)) = &input {
+                Arc::make_mut(&mut self.downloads).insert(Arc::clone(key));
+            }
             let digest = Digest::of(&input);
             self.add(NodeKind::Input(input), digest)
         })
@@ -151,6 +158,9 @@ impl Graph {
             self.invalidation.forget(id);
             if let Ok(entry) = self.by_key.find_entry(node.digest.hash(), |other| *other == id) {
                 entry.remove();
+            }
+            if let NodeKind::Input(Input::Report(ReportKey::Download(key))) = &node.kind {
+                Arc::make_mut(&mut self.downloads).remove(key);
             }
             let NodeKind::Query(query_entry) = node.kind else { continue };
             for read in query_entry.reads {

@@ -36,6 +36,11 @@ impl<'a> Validator<'a> {
         Validator { view, findings: Vec::new(), objects }
     }
 
+    /// The namespace that the settings come from. Empty if they have no object.
+    pub(crate) fn namespace(&self) -> Arc<str> {
+        self.objects.first().map(|object| Arc::clone(&object.namespace)).unwrap_or_default()
+    }
+
     /// Whether any finding is an error.
     pub(crate) fn has_errors(&self) -> bool {
         self.findings.iter().any(|finding| finding.cause.rule.severity == Severity::Error)
