@@ -2,9 +2,11 @@
 
 use std::task::{Context, Poll, ready};
 
-use portcullis_http1::{Framing, Known, RequestHead, ResponseHead};
+use bytes::Bytes;
+use portcullis_http1::{Fields, Framing, Known, RequestHead, ResponseHead};
 use portcullis_model::{Filter, Reason};
 
+use crate::body::{BodyFilters, BodySource};
 use crate::filter::{BodyChunk, Response, ResponseContext, ResponseHooks, Stop};
 use crate::header_edits::HeaderEdits;
 use crate::registry::FilterState;
@@ -13,7 +15,8 @@ use crate::response_override::InternalRedirect;
 /// The state of the filters for one request. Create it with the request; dropping it runs the completion hooks.
 ///
 /// A response passes, in this order: the header edits that filters decided on the request path, the router's step, and
-/// the response hooks in reverse chain order.
+/// the response hooks in reverse chain order. Its body is pulled through the filters: when they need more,
+/// [`wants_response_body`](ActiveFilters::wants_response_body) tells the proxy to read from the backend.
 #[derive(Default)]
 pub struct ActiveFilters(Option<Box<FilterStates>>);
 
@@ -22,8 +25,10 @@ pub(crate) struct FilterStates {
     pub(crate) response_edits: HeaderEdits,
     /// In chain order.
     entries: Vec<Entry>,
-    /// How many entries, from the last, are done with the current head or chunk.
+    /// How many entries, from the last, are done with the current head.
     done: usize,
+    holds_response: bool,
+    received: ReceivedBody,
     /// A response hook has ended the request. The reply that follows bypasses the hooks, or it could be replaced
     /// forever.
     stopped: bool,
@@ -39,8 +44,32 @@ pub(crate) struct FilterStates {
 
 struct Entry {
     state: FilterState,
+    body: BodyStage,
+}
+
+/// What one filter does with the response body.
+#[derive(Default)]
+struct BodyStage {
+    filters: BodyFilters,
     /// The largest chunk that its body hook wants, in bytes. `None` if that hook is not called.
     chunk_limit: Option<usize>,
+    /// The chunk for which that hook returned `Pending`.
+    pending: Option<BodyChunk>,
+}
+
+/// The part of the response body that the proxy has read and no filter has taken.
+#[derive(Default)]
+struct ReceivedBody {
+    chunk: Option<BodyChunk>,
+    is_ended: bool,
+    /// A filter waits for the next chunk.
+    is_wanted: bool,
+}
+
+/// The response body after it has passed these entries.
+struct ResponseBody<'b> {
+    entries: &'b mut [Entry],
+    received: &'b mut ReceivedBody,
 }
 
 impl ActiveFilters {
@@ -99,10 +128,11 @@ impl ActiveFilters {
     ) -> Poll<Result<(), Stop>> {
         let Some(states) = &mut self.0 else { return Poll::Ready(Ok(())) };
         let follows_redirect = states.redirect.is_some();
-        ready!(states.poll_each(|Entry { state, chunk_limit }| {
+        ready!(states.poll_each(|Entry { state, body: stage }, body| {
+            let BodyStage { filters: body_filters, chunk_limit, .. } = stage;
             state.poll_response_head(
                 cx,
-                &mut Response { head, context, follows_redirect, framing, chunk_limit },
+                &mut Response { head, context, follows_redirect, framing, chunk_limit, body, body_filters },
             )
         }))?;
         if let Some(redirect) = &states.redirect {
@@ -121,9 +151,9 @@ impl ActiveFilters {
     /// Forgets a response that was not sent, before an error response takes its place.
     pub fn discard_response(&mut self) {
         let Some(states) = &mut self.0 else { return };
-        states.done = 0;
+        (states.done, states.received) = (0, ReceivedBody::default());
         for entry in &mut states.entries {
-            entry.chunk_limit = None;
+            entry.body = BodyStage::default();
         }
     }
 
@@ -132,33 +162,58 @@ impl ActiveFilters {
     #[inline]
     #[must_use]
     pub fn filters_response_body(&self) -> bool {
-        self.0.as_ref().is_some_and(|states| states.entries.iter().any(|entry| entry.chunk_limit.is_some()))
+        self.0.as_deref().is_some_and(FilterStates::filters_response_body)
     }
 
     /// The most bytes of the body that should be read from the backend at once.
     #[must_use]
     pub fn response_chunk_limit(&self) -> usize {
         let entries = self.0.iter().flat_map(|states| &states.entries);
-        entries.filter_map(|entry| entry.chunk_limit).min().unwrap_or(usize::MAX)
+        entries.filter_map(|entry| entry.body.chunk_limit).min().unwrap_or(usize::MAX)
     }
 
-    /// Runs the response body hooks on a chunk. After `Pending`, call it again with the same chunk.
-    pub fn poll_response_body(
-        &mut self,
-        cx: &mut Context<'_>,
-        chunk: &mut BodyChunk,
-    ) -> Poll<Result<(), Stop>> {
-        let Some(states) = &mut self.0 else { return Poll::Ready(Ok(())) };
-        states.poll_each(|entry| match entry.chunk_limit {
-            Some(_) => entry.state.poll_response_body(cx, chunk),
-            None => Poll::Ready(Ok(())),
-        })
+    /// Whether a hook that returned `Pending` waits for more of the response body.
+    #[must_use]
+    pub fn wants_response_body(&self) -> bool {
+        self.0.as_ref().is_some_and(|states| states.received.is_wanted)
+    }
+
+    /// Supplies the next bytes of the response body, after the filters have taken the previous ones.
+    pub fn receive_response_data(&mut self, data: Bytes) {
+        let received = &mut self.states().received;
+        (received.chunk, received.is_wanted) = (Some(BodyChunk { data, ..BodyChunk::default() }), false);
+    }
+
+    /// Supplies the end of the response body. It may directly follow the last bytes.
+    pub fn receive_response_end(&mut self, trailers: Option<&Fields>) {
+        let received = &mut self.states().received;
+        let last = received.chunk.get_or_insert_default();
+        (last.is_last, last.trailers) = (true, trailers.cloned());
+        (received.is_ended, received.is_wanted) = (true, false);
+    }
+
+    /// Whether the end of the response body has been supplied. Filters that replace a body do not wait for it.
+    #[must_use]
+    pub fn has_response_end(&self) -> bool {
+        self.0.as_ref().is_some_and(|states| states.received.is_ended)
+    }
+
+    /// Whether a hook is holding a response head back, so that the request can no longer be retried.
+    #[must_use]
+    pub fn holds_response(&self) -> bool {
+        self.0.as_ref().is_some_and(|states| states.holds_response)
+    }
+
+    /// Takes the next chunk of the response body, as the filters change it.
+    pub fn poll_response_body(&mut self, cx: &mut Context<'_>) -> Poll<Result<BodyChunk, Stop>> {
+        let FilterStates { entries, received, .. } = self.states();
+        ResponseBody { entries, received }.poll_chunk(cx)
     }
 }
 
 impl FilterStates {
     pub(crate) fn push(&mut self, state: FilterState) {
-        self.entries.push(Entry { state, chunk_limit: None });
+        self.entries.push(Entry { state, body: BodyStage::default() });
     }
 
     fn poll_request_progress(&mut self, cx: &mut Context<'_>, received: u64) -> Poll<()> {
@@ -168,20 +223,56 @@ impl FilterStates {
         Poll::Ready(())
     }
 
-    /// Calls a hook of each entry in reverse order, resuming at the one that last returned `Pending`.
+    fn filters_response_body(&self) -> bool {
+        self.entries.iter().any(|Entry { body, .. }| body.chunk_limit.is_some() || !body.filters.is_empty())
+    }
+
+    /// Calls the head hook of each entry in reverse order, resuming at the one that last returned `Pending`.
     fn poll_each(
         &mut self,
-        mut hook: impl FnMut(&mut Entry) -> Poll<Result<(), Stop>>,
+        mut hook: impl FnMut(&mut Entry, &mut dyn BodySource) -> Poll<Result<(), Stop>>,
     ) -> Poll<Result<(), Stop>> {
         if self.stopped {
             return Poll::Ready(Ok(()));
         }
-        for entry in self.entries.iter_mut().rev().skip(self.done) {
-            ready!(hook(entry)).inspect_err(|_| self.stopped = true)?;
+        while let Some(index) = self.entries.len().checked_sub(self.done + 1)
+            && let Some([entry, entries @ ..]) = self.entries.get_mut(index..)
+        {
+            let outcome = hook(entry, &mut ResponseBody { entries, received: &mut self.received });
+            self.holds_response |= outcome.is_pending();
+            ready!(outcome).inspect_err(|_| self.stopped = true)?;
             self.done += 1;
         }
         self.done = 0;
         Poll::Ready(Ok(()))
+    }
+}
+
+impl BodySource for ResponseBody<'_> {
+    fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Result<BodyChunk, Stop>> {
+        let [Entry { state, body: stage }, entries @ ..] = &mut *self.entries else {
+            return self.received.poll_chunk(cx);
+        };
+        let mut chunk = match stage.pending.take() {
+            Some(chunk) => chunk,
+            None => {
+                ready!(stage.filters.poll_chunk(cx, &mut ResponseBody { entries, received: self.received }))?
+            }
+        };
+        if stage.chunk_limit.is_some() && state.poll_response_body(cx, &mut chunk)?.is_pending() {
+            stage.pending = Some(chunk);
+            return Poll::Pending;
+        }
+        Poll::Ready(Ok(chunk))
+    }
+}
+
+/// `Pending` registers no waker: the proxy sees `is_wanted`, and waits for the backend.
+impl BodySource for ReceivedBody {
+    fn poll_chunk(&mut self, _: &mut Context<'_>) -> Poll<Result<BodyChunk, Stop>> {
+        let chunk = self.chunk.take().or_else(|| self.is_ended.then(|| BodyChunk::last(Bytes::new())));
+        self.is_wanted = chunk.is_none();
+        chunk.map_or(Poll::Pending, |chunk| Poll::Ready(Ok(chunk)))
     }
 }
 

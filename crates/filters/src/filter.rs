@@ -8,6 +8,7 @@ use portcullis_http1::{Fields, Framing, Known, RequestHead, ResponseHead};
 use portcullis_model::Reason;
 use portcullis_routing::is_grpc;
 
+use crate::body::{BodyFilter, BodyFilters, BodySource};
 use crate::chain::CompileError;
 use crate::context::CompileContext;
 use crate::grpc;
@@ -74,7 +75,7 @@ pub(crate) trait ResponseHooks {
     }
 
     /// Called with the final response head. It is called a second time if that response cannot be sent and an error
-    /// replaces it.
+    /// replaces it. While it returns `Pending` the head is held back, and it may take the body from the [`Response`].
     fn poll_response_head(&mut self, _: &mut Context<'_>, _: &mut Response<'_>) -> Poll<Result<(), Stop>> {
         Poll::Ready(Ok(()))
     }
@@ -112,6 +113,20 @@ pub(crate) struct Response<'r> {
     pub(crate) framing: &'r mut Framing,
     /// The largest chunk that this filter's body hook wants, in bytes. `None` if the hook is not called.
     pub(crate) chunk_limit: &'r mut Option<usize>,
+    /// The body, as the filters nearer to the backend leave it.
+    pub(crate) body: &'r mut dyn BodySource,
+    /// What this filter does to it.
+    pub(crate) body_filters: &'r mut BodyFilters,
+}
+
+/// What a hook takes, it must put back with [`Response::set_body`] or send from a [`BodyFilter`].
+impl BodySource for Response<'_> {
+    fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Result<BodyChunk, Stop>> {
+        if !self.has_body() {
+            return Poll::Ready(Ok(BodyChunk::last(Bytes::new())));
+        }
+        self.body_filters.poll_chunk(cx, self.body)
+    }
 }
 
 impl Response<'_> {
@@ -123,9 +138,33 @@ impl Response<'_> {
     /// Passes the body through this filter's body hook, which may change its length. Has no effect without a body.
     pub(crate) fn filter_body(&mut self) {
         if self.has_body() {
-            self.head.fields.remove_known(Known::ContentLength);
-            *self.framing = Framing::Chunked;
+            self.remove_length();
             self.chunk_limit.get_or_insert(usize::MAX);
+        }
+    }
+
+    /// Puts a chunk before what is left of the body. A last chunk is the whole body. Has no effect without a body.
+    pub(crate) fn set_body(&mut self, chunk: BodyChunk) {
+        if !self.has_body() {
+            return;
+        }
+        match chunk.whole_length() {
+            Some(length) => {
+                self.head.fields.set(b"content-length", length.to_string().as_bytes());
+                *self.framing = Framing::Length(length);
+            }
+            None => self.remove_length(),
+        }
+        self.body_filters.prepend(chunk);
+    }
+
+    /// Passes what is left of the body through a filter. Has no effect without a body.
+    pub(crate) fn stream_body(&mut self, filter: Box<dyn BodyFilter>) {
+        if self.has_body() {
+            if !filter.keeps_length() {
+                self.remove_length();
+            }
+            self.body_filters.push(filter);
         }
     }
 
@@ -137,13 +176,19 @@ impl Response<'_> {
         }
     }
 
-    fn has_body(&self) -> bool {
+    /// Whether it can have a body, which may be empty.
+    pub(crate) fn has_body(&self) -> bool {
         !matches!(self.framing(), Framing::None | Framing::Tunnel)
+    }
+
+    fn remove_length(&mut self) {
+        self.head.fields.remove_known(Known::ContentLength);
+        *self.framing = Framing::Chunked;
     }
 }
 
-/// A part of a response body.
-#[derive(Debug, Default)]
+/// A part of a body.
+#[derive(Clone, Debug, Default)]
 pub struct BodyChunk {
     /// Its bytes, possibly none.
     pub data: Bytes,
@@ -151,6 +196,21 @@ pub struct BodyChunk {
     pub is_last: bool,
     /// The trailers that follow the last chunk.
     pub trailers: Option<Fields>,
+}
+
+impl BodyChunk {
+    /// A chunk that ends a body without trailers.
+    #[must_use]
+    pub fn last(data: Bytes) -> BodyChunk {
+        BodyChunk { data, is_last: true, trailers: None }
+    }
+
+    /// The Content-Length of a body that starts with this chunk. `None` if more follows, be it only trailers.
+    #[must_use]
+    pub fn whole_length(&self) -> Option<u64> {
+        (self.is_last && self.trailers.as_ref().is_none_or(Fields::is_empty))
+            .then_some(self.data.len() as u64)
+    }
 }
 
 /// Why a request does not continue along the chain.

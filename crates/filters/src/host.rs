@@ -11,11 +11,14 @@ use bytes::Bytes;
 use portcullis_http1::{Fields, RequestHead, ResponseHead};
 use portcullis_model::{FormatString, Reason};
 
-use crate::{DynamicMetadata, Stop};
+use crate::{BodyChunk, BodyFilter, BodySource, DynamicMetadata, Stop};
 
 /// The proxy's side of one request, as the request hooks see it.
+///
+/// As a [`BodySource`] it yields the request body. What a hook takes, it must put back with
+/// [`set_body`](Host::set_body) or send from a [`BodyFilter`].
 #[expect(async_fn_in_trait, reason = "a request stays on its worker thread, so the futures need not be Send")]
-pub trait Host {
+pub trait Host: BodySource {
     /// The request head. Its path is canonical.
     fn request(&mut self) -> &mut RequestHead;
 
@@ -79,7 +82,34 @@ pub trait Host {
     ///
     /// # Errors
     /// When the proxy has no room for it.
-    fn replace_body(&mut self, body: Bytes) -> Result<(), Stop>;
+    fn replace_body(&mut self, body: Bytes) -> Result<(), Stop> {
+        self.set_body(BodyChunk::last(body))
+    }
+
+    /// Puts a chunk before what is left of the request body. A last chunk is the whole body.
+    ///
+    /// # Errors
+    /// When the proxy has no room for it.
+    fn set_body(&mut self, chunk: BodyChunk) -> Result<(), Stop>;
+
+    /// Passes what is left of the request body through a filter, as later filters or the backend read it. Has no
+    /// effect without a body.
+    ///
+    /// # Errors
+    /// When the body's declared length exceeds the proxy's limit.
+    fn stream_body(&mut self, filter: Box<dyn BodyFilter>) -> Result<(), Stop>;
+
+    /// The bytes of a body that a filter may buffer, unless it has a limit of its own.
+    fn buffer_limit(&self) -> usize;
+
+    /// An empty reservation.
+    fn reservation(&self) -> Box<dyn Reservation>;
+
+    /// Ready when the client has disconnected. Poll it before the request body, of which it may read ahead.
+    fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<Stop>;
+
+    /// Prepares a gRPC call to a service. It starts when its first message is sent.
+    fn streaming_call(&self, service: ServiceId, head: RequestHead) -> Box<dyn StreamingCall>;
 
     /// Like [`receive_body`](Host::receive_body), and returns the body in one piece.
     ///
@@ -99,6 +129,31 @@ pub trait Host {
 
 /// Sends a [`Subrequest`] in the background when it is called. The response is discarded.
 pub type DeferredSubrequest = Box<dyn FnOnce()>;
+
+/// A bidirectional streaming gRPC call. Dropping it ends the proxy's side, after what has been sent.
+pub trait StreamingCall {
+    /// Ready when the service has taken most of what was sent, or the call has ended.
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<()>;
+
+    /// Queues framed messages.
+    fn send(&mut self, data: Bytes);
+
+    /// The next bytes of the service's messages. `None` once it has ended the call with status OK.
+    fn poll_receive(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Bytes>, CallFailed>>;
+
+    /// Resets the call, and logs that as a failure of the service.
+    fn abort(self: Box<Self>, reason: Reason);
+}
+
+/// A service could not be reached, or did not end a call with status OK.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CallFailed;
+
+/// A part of a worker's budget for buffered bodies. It is released on drop.
+pub trait Reservation {
+    /// Reserves more bytes. False if the budget has too few left.
+    fn grow(&mut self, bytes: usize) -> bool;
+}
 
 /// Wakes a request's task.
 pub trait Timer {

@@ -16,6 +16,7 @@ mod api_key_auth;
 mod authorization;
 mod bandwidth_limit;
 mod basic_auth;
+mod body;
 mod chain;
 mod compression;
 mod context;
@@ -47,6 +48,7 @@ mod state;
 mod tests;
 
 pub use active::ActiveFilters;
+pub use body::{BodyBuffer, BodyFilter, BodyFilters, BodySource};
 pub use chain::{Chain, CompileError};
 pub use context::ChainScope;
 pub use credential::with_redacted_credentials;
@@ -54,7 +56,10 @@ pub use custom_response::CompiledResponse;
 pub use filter::{BodyChunk, LocalReply, ResponseContext, Stop};
 pub use grpc_web::is_grpc_web;
 pub use header_mutations::ExpandedMutations;
-pub use host::{DeferredSubrequest, Formatter, Host, ServiceId, Subrequest, Subresponse, Timer};
+pub use host::{
+    CallFailed, DeferredSubrequest, Formatter, Host, Reservation, ServiceId, StreamingCall, Subrequest,
+    Subresponse, Timer,
+};
 pub use metadata::DynamicMetadata;
 pub use response_override::InternalRedirect;
 pub use router::{CompiledRedirect, InvalidRewrite, RouterStep, replace_host, rewritten};

@@ -88,7 +88,7 @@ fn poll_head(active: &mut ActiveFilters, status: u16, framing: &mut Framing) -> 
 }
 
 fn poll_body(active: &mut ActiveFilters) -> Poll<Result<(), Stop>> {
-    active.poll_response_body(&mut Context::from_waker(Waker::noop()), &mut BodyChunk::default())
+    active.poll_response_body(&mut Context::from_waker(Waker::noop())).map_ok(drop)
 }
 
 #[test]
@@ -100,6 +100,7 @@ fn response_hooks_run_in_reverse_order_and_resume_at_the_filter_that_waits() {
     assert_eq!(calls.take(), ["c head", "b head", "b head", "a head"]);
     assert_eq!(framing, Framing::Chunked);
 
+    active.receive_response_end(None);
     assert!(poll_body(&mut active).is_pending());
     assert!(matches!(poll_body(&mut active), Poll::Ready(Ok(()))));
     assert_eq!(calls.take(), ["c body", "b body", "b body"]);

@@ -200,6 +200,12 @@ impl RequestHead {
         self.fields.set(b"content-length", bytes.to_string().as_bytes());
     }
 
+    /// Declares that the body has an unknown length, and may have trailers.
+    pub fn set_chunked_body(&mut self) {
+        self.framing = Framing::Chunked;
+        self.fields.remove_known(Known::ContentLength);
+    }
+
     /// Makes it a request that has no body and asks for no upgrade.
     pub fn remove_body(&mut self) {
         (self.framing, self.upgrade, self.has_empty_body) = (Framing::None, None, false);

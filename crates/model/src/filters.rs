@@ -48,7 +48,7 @@ pub use custom_response::{
 };
 pub use dynamic_module::{DynamicModuleFilter, SharedLibrary};
 pub use dynamic_rewrite::{DynamicRewrite, HostSource};
-pub use ext_proc::ExternalProcessor;
+pub use ext_proc::{BodySendMode, ExternalProcessor, ProcessingOptions};
 pub use external_auth::{AuthProtocol, ExternalAuth};
 pub use fault::{AbortStatus, FaultAbort, FaultDelay, FaultInjection};
 pub use headers::HeaderModifier;

@@ -152,6 +152,12 @@ reasons! {
     ClientIpUnknown = "client_ip_unknown",
     /// The request or connection reached its maximum duration.
     MaxDuration = "max_duration",
+    /// An external processor responded in place of the backend.
+    ExtProcResponse = "ext_proc_response",
+    /// An external processor could not be reached, failed, or sent an invalid message.
+    ExtProcFailed = "ext_proc_failed",
+    /// An external processor did not respond to a message in time (504).
+    ExtProcTimeout = "ext_proc_timeout",
 }
 
 impl From<crate::FailureReason> for Reason {

@@ -144,14 +144,16 @@ impl<'r> Attempts<'r> {
         }
     }
 
-    /// What follows a failure, or the error that ends the request.
+    /// What follows a failure, or the error that ends the request. `has_response`: a response head has reached the
+    /// client or a filter, so no other may follow.
     pub(super) fn after_failure(
         &mut self,
         error: ProxyError,
         outgoing: &Outgoing,
+        has_response: bool,
     ) -> Result<Next, ProxyError> {
         self.picker.policy().inspect(|policy| policy.on_failure(&error));
-        let is_final = matches!(error.reason, Reason::UpstreamOverflow | Reason::Idle);
+        let is_final = has_response || matches!(error.reason, Reason::UpstreamOverflow | Reason::Idle);
         if is_final || error.is_client_fault() || self.expired() || !outgoing.can_rewind() {
             return Err(error);
         }

@@ -9,19 +9,23 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use portcullis_filters::{
-    ActiveFilters, DeferredSubrequest, DynamicMetadata, Host, Stop, Subrequest, Subresponse, is_grpc_web,
+    ActiveFilters, BodyBuffer, BodyChunk, BodyFilter, BodySource, DeferredSubrequest, DynamicMetadata, Host,
+    ServiceId, Stop, StreamingCall, Subrequest, Subresponse, is_grpc_web,
 };
-use portcullis_http1::{Fields, Framing, Known, RequestHead, ResponseHead, Version};
+use portcullis_http1::{Framing, Known, RequestHead, ResponseHead, Version};
 
 use super::attempts::DISCONNECT_POLL;
 use super::call::call;
 use super::client_options::{receive_deadline, receive_timeout, until};
 use super::forward::forward;
+use super::request_body::FilteredRequestBody;
 use super::reroute::rematch;
 use super::response::{LocalResponse, send_local};
 use super::route::RouteMatch;
+use super::streaming_call::CallHandle;
 use super::subrequest::SubrequestClient;
 use super::{ConnectionContext, Downstream, RequestError};
+use crate::budget::Reservation;
 use crate::error::{ProxyError, Stage};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
@@ -32,12 +36,17 @@ use crate::timer::{Timer, with_timeout};
 
 const TOO_LARGE: ProxyError = ProxyError::downstream(Stage::ReceiveBody, Reason::BodyTooLarge);
 
+/// The bytes of a body that a filter may buffer, unless `connection.bufferLimit` is set. It is Envoy's default.
+const DEFAULT_BUFFER_LIMIT: usize = 1 << 20;
+
 /// The filters' state for one request.
 #[derive(Default)]
 pub(super) struct RequestFilters {
     pub(super) active: ActiveFilters,
     metadata: Option<DynamicMetadata>,
-    /// The decision of a response hook that ended the request.
+    /// Only if a filter has taken a part of the request body, or changes it while it streams.
+    pub(super) request_body: Option<Box<FilteredRequestBody>>,
+    /// The decision of a response hook or a body filter that ended the request.
     stop: Option<Stop>,
     /// The request is a CONNECT that the proxy responds to itself. Only the payload goes to the backend.
     pub(super) terminates_connect: bool,
@@ -77,7 +86,7 @@ impl RequestFilters {
     pub(super) fn follow_redirect(&mut self, scratch: &mut Scratch, record: &mut Record) {
         if let Some(Stop::Redirect(redirect)) = self.stop.take() {
             self.active.follow_redirect(redirect, &mut scratch.request);
-            self.metadata = None;
+            (self.metadata, self.request_body) = (None, None);
             scratch.outgoing.reset();
             record.restart();
         }
@@ -129,8 +138,9 @@ pub(super) async fn run_request_hooks<'a, D: Downstream>(
 ) -> Result<HooksOutcome<'a>, RequestError> {
     let chain = &hooks.bound.chain;
     let deadline = receive_deadline(ctx, record);
-    let (metadata, route) = (&mut filters.metadata, RouteState::Unchanged);
-    let mut host = FilterHost { ctx, scratch, down, record, metadata, hooks, route, client_error: None };
+    let (metadata, body, route) = (&mut filters.metadata, &mut filters.request_body, RouteState::Unchanged);
+    let mut host =
+        FilterHost { ctx, scratch, down, record, metadata, body, hooks, route, client_error: None };
     let outcome = until(ctx, deadline, pin!(chain.on_request(&mut host, &mut filters.active))).await;
     let Some(outcome) = outcome else { return Err(receive_timeout(scratch).into()) };
     match outcome {
@@ -164,6 +174,7 @@ struct FilterHost<'a, 'r, D> {
     down: &'r mut D,
     record: &'r mut Record,
     metadata: &'r mut Option<DynamicMetadata>,
+    body: &'r mut Option<Box<FilteredRequestBody>>,
     hooks: RequestHooks<'a>,
     route: RouteState<'a>,
     /// The details of [`Stop::ClientFailed`].
@@ -209,7 +220,7 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
 
     async fn sleep(&mut self, duration: Duration) -> Result<(), Stop> {
         let timer = self.ctx.worker.timer();
-        timer.set(duration);
+        timer.set(duration.max(Duration::from_nanos(1))); // zero would be no deadline
         self.wait_for(poll_fn(|cx| timer.poll_expired(cx))).await
     }
 
@@ -242,7 +253,15 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
         if self.scratch.request.framing() == Framing::None {
             return Ok(());
         }
-        if !self.scratch.outgoing.is_buffered() {
+        if self.body.is_some() {
+            let mut collected = BodyBuffer::with_limit(&*self, limit);
+            let body = poll_fn(|cx| collected.poll_fill(cx, self)).await?;
+            drop(collected);
+            if !body.is_last {
+                return Err(self.client_failed(TOO_LARGE));
+            }
+            self.set_body(body)?;
+        } else if !self.scratch.outgoing.is_buffered() {
             let buffered = buffer(self.ctx, self.scratch, self.down, limit).await;
             self.record.received = self.scratch.outgoing.body_bytes();
             buffered.map_err(|error| self.client_failed(error))?;
@@ -257,14 +276,54 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
         self.scratch.outgoing.declare_length(&mut self.scratch.request);
     }
 
-    fn replace_body(&mut self, body: Bytes) -> Result<(), Stop> {
+    fn set_body(&mut self, chunk: BodyChunk) -> Result<(), Stop> {
+        if !chunk.is_last {
+            self.filtered_body()?.filters.prepend(chunk);
+            self.scratch.request.set_chunked_body();
+            return Ok(());
+        }
+        *self.body = None;
         let Scratch { request, outgoing, .. } = &mut *self.scratch;
-        request.set_body_length(body.len() as u64);
-        let replaced =
-            outgoing.start_buffering(request, body.len()).and_then(|()| outgoing.shared_data(body));
-        outgoing.end(&Fields::new());
+        request.fields.remove_known(Known::Expect);
+        match chunk.whole_length() {
+            Some(0) if request.framing() == Framing::None => return Ok(()),
+            Some(length) => request.set_body_length(length),
+            None => request.set_chunked_body(),
+        }
+        let replaced = outgoing
+            .start_buffering(request, chunk.data.len())
+            .and_then(|()| outgoing.shared_data(chunk.data));
+        outgoing.end(&chunk.trailers.unwrap_or_default());
         let replaced = if outgoing.can_rewind() { replaced } else { Err(TOO_LARGE) };
         replaced.map_err(|error| self.client_failed(error))
+    }
+
+    fn stream_body(&mut self, filter: Box<dyn BodyFilter>) -> Result<(), Stop> {
+        if self.scratch.request.framing() != Framing::None {
+            let keeps_length = filter.keeps_length();
+            self.filtered_body()?.filters.push(filter);
+            if !keeps_length {
+                self.scratch.request.set_chunked_body();
+            }
+        }
+        Ok(())
+    }
+
+    fn buffer_limit(&self) -> usize {
+        let configured = self.ctx.served.and_then(|served| served.clients.socket.buffer_bytes);
+        configured.map_or(DEFAULT_BUFFER_LIMIT, |bytes| bytes as usize)
+    }
+
+    fn reservation(&self) -> Box<dyn portcullis_filters::Reservation> {
+        Box::new(Reservation::new(&self.ctx.worker.body_budget))
+    }
+
+    fn poll_disconnected(&mut self, cx: &mut Context<'_>) -> Poll<Stop> {
+        self.down.poll_disconnected(cx).map(|error| self.client_failed(error))
+    }
+
+    fn streaming_call(&self, service: ServiceId, head: RequestHead) -> Box<dyn StreamingCall> {
+        Box::new(CallHandle::new(self.ctx.worker, self.hooks.bound.service(service), head))
     }
 
     async fn buffer_body(&mut self, limit: usize) -> Result<Bytes, Stop> {
@@ -297,6 +356,38 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
     }
 }
 
+impl<D: Downstream> BodySource for FilterHost<'_, '_, D> {
+    fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Result<BodyChunk, Stop>> {
+        let progress = self.down.progress();
+        send_continue(self.scratch, self.down);
+        if let Poll::Ready(Err(error)) = self.down.poll_flush(cx) {
+            return Poll::Ready(Err(self.client_failed(error)));
+        }
+        self.filtered_body()?;
+        let Some(body) = self.body.as_mut() else { return Poll::Ready(Ok(BodyChunk::last(Bytes::new()))) };
+        let was_waiting = body.waits_for_client();
+        let chunk = body.poll_chunk(cx, self.down, self.record);
+        self.client_error = self.client_error.or(body.client_error());
+        if chunk.is_ready() || !body.waits_for_client() {
+            self.ctx.timer.clear();
+            return chunk;
+        }
+        if !was_waiting || progress != self.down.progress() {
+            self.ctx.timer.set(self.ctx.worker.shared.options.limits.body_timeout);
+        }
+        ready!(self.ctx.timer.poll_expired(cx));
+        Poll::Ready(
+            Err(self.client_failed(ProxyError::downstream(Stage::ReceiveBody, Reason::ClientTimeout))),
+        )
+    }
+}
+
+impl portcullis_filters::Reservation for Reservation {
+    fn grow(&mut self, bytes: usize) -> bool {
+        Reservation::grow(self, bytes)
+    }
+}
+
 impl portcullis_filters::Timer for Timer {
     fn poll_until(&self, cx: &mut Context<'_>, at: Instant) -> Poll<()> {
         self.set_at(at);
@@ -308,6 +399,19 @@ impl<D: Downstream> FilterHost<'_, '_, D> {
     fn client_failed(&mut self, error: ProxyError) -> Stop {
         self.client_error = Some(error);
         Stop::ClientFailed
+    }
+
+    /// The request body, which filters handle from now on.
+    fn filtered_body(&mut self) -> Result<&mut FilteredRequestBody, Stop> {
+        let body = match self.body.take() {
+            Some(body) => body,
+            None => {
+                FilteredRequestBody::new(self.ctx.worker, &self.scratch.request, &mut self.scratch.outgoing)
+                    .map(Box::new)
+                    .map_err(|error| self.client_failed(error))?
+            }
+        };
+        Ok(self.body.insert(body))
     }
 
     async fn forward_subrequest(&mut self, subrequest: Subrequest) -> Result<Subresponse, RequestError> {
@@ -354,12 +458,7 @@ async fn buffer<D: Downstream>(
         return Err(TOO_LARGE);
     }
     scratch.outgoing.start_buffering(&scratch.request, limit)?;
-    if scratch.request.expects_continue() {
-        let mut interim = ResponseHead::new();
-        interim.start(Version::Http11, 100);
-        down.send_interim(&interim);
-        scratch.request.fields.remove_known(Known::Expect);
-    }
+    send_continue(scratch, down);
     let idle_timeout = ctx.worker.shared.options.limits.body_timeout;
     ctx.timer.set(idle_timeout);
     let mut progress = down.progress();
@@ -373,6 +472,16 @@ async fn buffer<D: Downstream>(
     let buffered = buffered.await;
     ctx.timer.clear();
     buffered
+}
+
+/// Asks for the body, if the client waits for that.
+fn send_continue(scratch: &mut Scratch, down: &mut impl Downstream) {
+    if scratch.request.expects_continue() {
+        let mut interim = ResponseHead::new();
+        interim.start(Version::Http11, 100);
+        down.send_interim(&interim);
+        scratch.request.fields.remove_known(Known::Expect);
+    }
 }
 
 fn poll_buffer<D: Downstream>(

@@ -73,7 +73,8 @@ pub(super) async fn forward<D: Downstream>(
             Ok(Some(ended)) => return Ok(ended),
             Ok(None) => attempts.next_retry(false),
             Err(error) => {
-                let next = attempts.after_failure(error, &scratch.outgoing);
+                let has_response = down.response_started() || filters.active.holds_response();
+                let next = attempts.after_failure(error, &scratch.outgoing, has_response);
                 // A stale pooled connection is not a failure of the backend.
                 if !matches!(next, Ok(Next::Reconnect)) {
                     let target = record.endpoint.as_ref().map(|endpoint| &*endpoint.target);

@@ -13,6 +13,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
+use portcullis_filters::BodyChunk;
 use portcullis_http1::{
     ConnectionField, Fields, Framing, RequestHead, write_chunk, write_last_chunk, write_request,
 };
@@ -24,6 +25,7 @@ use super::mirror::MirrorSender;
 use crate::budget::Budget;
 use crate::buffers::{Buffers, OutBuf, READ_BUFFER_BYTES};
 use crate::error::{ProxyError, Stage};
+use crate::http2;
 use crate::limits::Limits;
 use crate::reason::Reason;
 
@@ -113,6 +115,37 @@ impl Outgoing {
         self.replay.enable_up_to(bytes);
         (self.buffered, self.wire) = (true, Wire::Http2); // frames share their memory with the replay buffer
         Ok(())
+    }
+
+    /// Starts a request whose body goes to filters, by [`Self::take_chunk`], instead of an endpoint.
+    pub(super) fn start_chunks(&mut self, head: &RequestHead) -> Result<(), ProxyError> {
+        self.wire = Wire::Http2;
+        self.start(head)
+    }
+
+    /// Takes what has been received since the last call.
+    pub(super) fn take_chunk(&mut self) -> BodyChunk {
+        let mut data = self.frames.take(usize::MAX).unwrap_or_default();
+        while let Some(more) = self.frames.take(usize::MAX) {
+            data = [data, more].concat().into();
+        }
+        let trailers = self.frames.trailers().map(|trailers| http2::trailers(Some(trailers)));
+        BodyChunk { data, is_last: self.ended, trailers }
+    }
+
+    /// Takes the buffered body, if there is one. The request then has to be started again.
+    pub(super) fn take_buffered(&mut self) -> Option<BodyChunk> {
+        let data = self.buffered()?;
+        let trailers =
+            self.replay.body().map(|(_, trailers)| trailers).filter(|trailers| !trailers.is_empty());
+        let whole = BodyChunk { data, is_last: true, trailers: trailers.cloned() };
+        self.clear();
+        Some(whole)
+    }
+
+    /// Sets the limit of bodies, in bytes, and returns the previous one.
+    pub(super) fn replace_body_limit(&mut self, bytes: u64) -> u64 {
+        std::mem::replace(&mut self.body_limit, bytes)
     }
 
     /// Whether the request was started with a buffered body.

@@ -75,6 +75,8 @@ enum State {
     FilteredBody,
     /// The body has ended, and what is buffered is being written to the client.
     Flush,
+    /// Like `Flush`, for a body that a filter has replaced without reading it.
+    FlushReplacement,
     /// Like `Flush`, for a head that starts a tunnel.
     Switch,
     /// The response is discarded for another attempt.
@@ -141,7 +143,9 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
         let outcome = RelayOutcome {
             retry: self.state == State::Retry,
             switched: self.state == State::Switch,
-            request_complete: self.request_sent && !self.send_failed && self.state != State::Replaced,
+            request_complete: self.request_sent
+                && !self.send_failed
+                && !matches!(self.state, State::Replaced | State::FlushReplacement),
         };
         (self.endpoint, outcome)
     }
@@ -153,7 +157,10 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
 
     /// Advances both directions. Ready when the response is finished, retried or replaced, or on a failure.
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ProxyError>> {
-        let sending = self.poll_request(cx)?;
+        let sending = match self.poll_request(cx) {
+            Ok(waiting) => waiting,
+            Err(error) => return Poll::Ready(self.on_request_error(error)),
+        };
         let receiving = match self.poll_response(cx) {
             Ok(None) => return Poll::Ready(Ok(())),
             Ok(Some(waiting)) => waiting,
@@ -161,6 +168,16 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
         };
         let client = (sending == WaitingFor::Client && !self.is_grpc_call) || receiving == WaitingFor::Client;
         self.poll_deadlines(cx, client, sending == WaitingFor::Endpoint)
+    }
+
+    /// If a filter of the request body has ended the request, its response replaces the endpoint's.
+    #[cold]
+    fn on_request_error(&mut self, error: ProxyError) -> Result<(), ProxyError> {
+        if !self.filters.is_stopped() || self.down.response_started() {
+            return Err(error);
+        }
+        self.state = State::Replaced;
+        Ok(())
     }
 
     /// Sends the part of the request that has arrived.
@@ -192,6 +209,9 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
                 break;
             }
             if self.poll_request_body(cx)?.is_pending() {
+                if self.filters.request_body.as_ref().is_some_and(|body| !body.waits_for_client()) {
+                    break;
+                }
                 return Ok(WaitingFor::Client);
             }
         }
@@ -199,9 +219,25 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
     }
 
     fn poll_request_body(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ProxyError>> {
+        if self.filters.request_body.is_some() {
+            return self.poll_filtered_request_body(cx);
+        }
         let moved = self.down.poll_body(cx, &mut self.scratch.outgoing);
         self.record.received = self.scratch.outgoing.body_bytes();
         moved
+    }
+
+    #[inline(never)]
+    fn poll_filtered_request_body(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), ProxyError>> {
+        let Some(body) = &mut self.filters.request_body else { return Poll::Pending };
+        let chunk = ready!(body.poll_chunk(cx, self.down, self.record));
+        let client_error = body.client_error();
+        let chunk = chunk.map_err(|stop| client_error.unwrap_or_else(|| self.filters.stop(stop)))?;
+        self.scratch.outgoing.shared_data(chunk.data)?;
+        if chunk.is_last {
+            self.scratch.outgoing.end(&chunk.trailers.unwrap_or_default());
+        }
+        Poll::Ready(Ok(()))
     }
 
     /// While waiting for the endpoint, a client's disconnect cancels the request.
@@ -221,7 +257,7 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
                 State::Body => self.poll_body(cx)?,
                 State::FilteredBody => self.poll_filtered_body(cx)?,
                 State::Retry | State::Replaced => return Ok(None),
-                State::Flush | State::Switch => match self.down.poll_flush(cx)? {
+                State::Flush | State::FlushReplacement | State::Switch => match self.down.poll_flush(cx)? {
                     Poll::Ready(()) => return Ok(None),
                     Poll::Pending => return Ok(Some(WaitingFor::Client)),
                 },
@@ -288,7 +324,7 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
         self.head.request_ended = self.request_sent;
         match poll_send_head(cx, self.ctx, self.scratch, self.down, self.record, self.filters, &mut self.head)
         {
-            Poll::Pending => return Ok(Some(WaitingFor::Response)),
+            Poll::Pending => return self.poll_body_for_filters(cx),
             // This is no failure of the endpoint, so it must be neither retried nor logged.
             Poll::Ready(Err(_)) if self.filters.is_stopped() => {
                 self.state = State::Replaced;
@@ -331,14 +367,26 @@ impl<'a, D: Downstream, E: Endpoint> Relay<'a, D, E> {
     fn poll_filtered_body(&mut self, cx: &mut Context<'_>) -> Result<Option<WaitingFor>, ProxyError> {
         let body = &mut **self.body.get_or_insert_default();
         if body.poll_write(cx, self.down, self.record, self.filters)?.is_pending() {
-            return Ok(Some(if body.is_filtering() { WaitingFor::Response } else { WaitingFor::Client }));
+            return if body.is_filtering() {
+                self.poll_body_for_filters(cx)
+            } else {
+                Ok(Some(WaitingFor::Client))
+            };
         }
-        if body.is_ended() {
-            self.state = State::Flush;
-            return Ok(None);
+        self.state =
+            if self.filters.active.has_response_end() { State::Flush } else { State::FlushReplacement };
+        Ok(None)
+    }
+
+    /// Reads a chunk of the response body, if that is what the filters wait for.
+    #[inline(never)]
+    fn poll_body_for_filters(&mut self, cx: &mut Context<'_>) -> Result<Option<WaitingFor>, ProxyError> {
+        let active = &mut self.filters.active;
+        if !active.wants_response_body() {
+            return Ok(Some(WaitingFor::Response));
         }
-        let capacity = READ_BUFFER_BYTES.min(self.filters.active.response_chunk_limit());
-        let received = self.endpoint.poll_body(cx, self.scratch, capacity, body)?;
+        let capacity = READ_BUFFER_BYTES.min(active.response_chunk_limit());
+        let received = self.endpoint.poll_body(cx, self.scratch, capacity, active)?;
         Ok(received.is_pending().then_some(WaitingFor::Response))
     }
 

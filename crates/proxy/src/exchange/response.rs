@@ -5,7 +5,8 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use portcullis_filters::{
-    BodyChunk, CompiledRedirect, CompiledResponse, LocalReply, ResponseContext, RouterStep, Stop, grpc,
+    ActiveFilters, BodyChunk, CompiledRedirect, CompiledResponse, LocalReply, ResponseContext, RouterStep,
+    Stop, grpc,
 };
 use portcullis_http1::{Fields, Framing, Known, ResponseHead, Version};
 use portcullis_model::ListenerProtocol;
@@ -185,8 +186,8 @@ pub(super) async fn send_local<D: Downstream>(
             is_local: true,
             request_ended: scratch.request.framing() == Framing::None || scratch.outgoing.ended(),
         };
-        let mut body = BodyWriter::whole(if has_body { data } else { Bytes::new() });
         filters.active.discard_response();
+        let mut body = BodyWriter::local(if has_body { data } else { Bytes::new() }, &mut filters.active);
         ctx.timer.set(ctx.worker.shared.options.limits.body_timeout);
         let send = poll_fn(|cx| {
             if !down.response_started() {
@@ -215,31 +216,32 @@ pub(super) struct BodyWriter {
     phase: Phase,
 }
 
-/// Where the current chunk is: not yet received, in the filters, or on its way to the client.
+/// Where the current chunk is: in the filters, or on its way to the client.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum Phase {
     #[default]
-    Empty,
     Filtering,
     Writing,
     Ended,
 }
 
 impl BodyWriter {
-    fn whole(data: Bytes) -> BodyWriter {
-        BodyWriter { chunk: BodyChunk { data, is_last: true, trailers: None }, phase: Phase::Filtering }
+    /// For the whole body of a local response.
+    fn local(data: Bytes, active: &mut ActiveFilters) -> BodyWriter {
+        if active.is_empty() {
+            return BodyWriter { chunk: BodyChunk::last(data), phase: Phase::Writing };
+        }
+        active.receive_response_data(data);
+        active.receive_response_end(None);
+        BodyWriter::default()
     }
 
-    /// Whether it waits for a filter rather than for the client.
+    /// Whether it waits for the filters rather than for the client.
     pub(super) fn is_filtering(&self) -> bool {
         self.phase == Phase::Filtering
     }
 
-    pub(super) fn is_ended(&self) -> bool {
-        self.phase == Phase::Ended
-    }
-
-    /// Ready when the client's side has taken the current chunk, so that the next may follow.
+    /// Ready when the client's side has taken the whole body.
     pub(super) fn poll_write<D: Downstream>(
         &mut self,
         cx: &mut Context<'_>,
@@ -247,41 +249,40 @@ impl BodyWriter {
         record: &mut Record,
         filters: &mut RequestFilters,
     ) -> Poll<Result<(), ProxyError>> {
-        if self.phase == Phase::Filtering {
-            ready!(filters.active.poll_response_body(cx, &mut self.chunk))
-                .map_err(|stop| filters.stop(stop))?;
-            self.phase = Phase::Writing;
-        }
-        if self.phase != Phase::Writing {
-            return Poll::Ready(Ok(()));
-        }
-        while !self.chunk.data.is_empty() {
-            let capacity = ready!(down.poll_capacity(cx))?.min(self.chunk.data.len());
-            record.sent += capacity as u64;
-            down.shared_data(self.chunk.data.split_to(capacity))?;
-        }
-        self.phase = Phase::Empty;
-        if self.chunk.is_last {
-            self.phase = Phase::Ended;
-            down.end(self.chunk.trailers.as_ref())?;
+        while self.phase != Phase::Ended {
+            if self.phase == Phase::Filtering {
+                self.chunk =
+                    ready!(filters.active.poll_response_body(cx)).map_err(|stop| filters.stop(stop))?;
+                self.phase = Phase::Writing;
+            }
+            while !self.chunk.data.is_empty() {
+                let capacity = ready!(down.poll_capacity(cx))?.min(self.chunk.data.len());
+                record.sent += capacity as u64;
+                down.shared_data(self.chunk.data.split_to(capacity))?;
+            }
+            self.phase = Phase::Filtering;
+            if self.chunk.is_last {
+                self.phase = Phase::Ended;
+                down.end(self.chunk.trailers.as_ref())?;
+            }
         }
         Poll::Ready(Ok(()))
     }
 }
 
-/// Takes one chunk after [`BodyWriter::poll_write`] was ready.
-impl BodySink for BodyWriter {
+/// Takes one chunk whenever [`ActiveFilters::wants_response_body`].
+impl BodySink for ActiveFilters {
     fn write(&mut self, _: &mut Context<'_>, data: &[u8]) -> Result<(), ProxyError> {
         self.write_shared(Bytes::copy_from_slice(data))
     }
 
     fn write_shared(&mut self, data: Bytes) -> Result<(), ProxyError> {
-        (self.chunk.data, self.phase) = (data, Phase::Filtering);
+        self.receive_response_data(data);
         Ok(())
     }
 
     fn finish(&mut self, trailers: Option<&Fields>) -> Result<(), ProxyError> {
-        (self.chunk.is_last, self.chunk.trailers, self.phase) = (true, trailers.cloned(), Phase::Filtering);
+        self.receive_response_end(trailers);
         Ok(())
     }
 }

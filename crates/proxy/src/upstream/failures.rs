@@ -7,7 +7,7 @@ use crate::clock::millis;
 use crate::options::ProxyOptions;
 use crate::reason::Reason;
 
-const _: () = assert!(Reason::ALL.len() <= u64::BITS as usize, "each reason has a bit of `logged`");
+const WORD_BITS: usize = u64::BITS as usize;
 
 /// The rate limiter of one backend, shared by all workers. A race at the end of an interval costs at most an extra
 /// line.
@@ -16,7 +16,7 @@ pub(super) struct FailureLog {
     /// When the interval ends, in the clock's milliseconds.
     until: AtomicU64,
     /// A bit for each reason that was logged in the interval.
-    logged: AtomicU64,
+    logged: [AtomicU64; Reason::ALL.len().div_ceil(WORD_BITS)],
     /// Failures since the last line.
     suppressed: AtomicU64,
 }
@@ -26,10 +26,10 @@ impl FailureLog {
     fn admit(&self, reason: Reason, now: u64, interval: u64) -> Option<u64> {
         let renew = |until| (now >= until).then(|| now.saturating_add(interval));
         if self.until.fetch_update(Ordering::Relaxed, Ordering::Relaxed, renew).is_ok() {
-            self.logged.store(0, Ordering::Relaxed);
+            self.logged.iter().for_each(|word| word.store(0, Ordering::Relaxed));
         }
-        let bit = 1 << reason as u8;
-        if self.logged.fetch_or(bit, Ordering::Relaxed) & bit != 0 {
+        let (word, bit) = (self.logged.get(reason as usize / WORD_BITS)?, 1 << (reason as usize % WORD_BITS));
+        if word.fetch_or(bit, Ordering::Relaxed) & bit != 0 {
             self.suppressed.fetch_add(1, Ordering::Relaxed);
             return None;
         }
@@ -74,6 +74,8 @@ fn summary(reason: Reason) -> Option<&'static str> {
         Reason::SendTimeout => "timeout while sending the request",
         Reason::RequestTimeout | Reason::BackendTimeout => "timeout while waiting for the response",
         Reason::AuthFailed => "timeout while waiting for the authorization service",
+        Reason::ExtProcFailed => "the external processor returned an error or an invalid message",
+        Reason::ExtProcTimeout => "timeout while waiting for the external processor",
         _ => return None,
     })
 }

@@ -1,0 +1,153 @@
+//! Bodies as filters see them, in either direction: a sequence of chunks that the consumer pulls.
+//!
+//! A head hook may take chunks from a [`BodySource`], usually into a [`BodyBuffer`], and put them back changed. To
+//! change a body after its head has been sent, it installs a [`BodyFilter`].
+
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use portcullis_model::Reason;
+
+use crate::filter::{BodyChunk, Stop};
+use crate::host::{Host, Reservation};
+
+/// A body, as the filters before this one have left it.
+pub trait BodySource {
+    /// Takes the next chunk. After the last one, every further chunk is empty and the last.
+    fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Result<BodyChunk, Stop>>;
+}
+
+/// Changes a body while it streams. Its chunks need not correspond to those of its source.
+pub trait BodyFilter {
+    /// The next chunk of the changed body. An error resets the stream if the response has started.
+    fn poll_chunk(
+        &mut self,
+        cx: &mut Context<'_>,
+        source: &mut dyn BodySource,
+    ) -> Poll<Result<BodyChunk, Stop>>;
+
+    /// Whether the body is sure to keep its length, and so its Content-Length.
+    fn keeps_length(&self) -> bool {
+        false
+    }
+}
+
+/// The filters that a body passes, in order.
+#[derive(Default)]
+pub struct BodyFilters(Vec<Box<dyn BodyFilter>>);
+
+impl BodyFilters {
+    /// Adds a filter after the others.
+    pub fn push(&mut self, filter: Box<dyn BodyFilter>) {
+        self.0.push(filter);
+    }
+
+    /// Puts a chunk before what is left of the body. A last chunk replaces that.
+    pub fn prepend(&mut self, chunk: BodyChunk) {
+        self.push(Box::new(BodyPrefix { ends_body: chunk.is_last, chunk: Some(chunk) }));
+    }
+
+    /// Takes the next chunk of `source`, as the filters change it.
+    pub fn poll_chunk(
+        &mut self,
+        cx: &mut Context<'_>,
+        source: &mut dyn BodySource,
+    ) -> Poll<Result<BodyChunk, Stop>> {
+        FilteredBody { filters: &mut self.0, source }.poll_chunk(cx)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+struct FilteredBody<'b> {
+    filters: &'b mut [Box<dyn BodyFilter>],
+    source: &'b mut dyn BodySource,
+}
+
+impl BodySource for FilteredBody<'_> {
+    fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Result<BodyChunk, Stop>> {
+        match self.filters.split_last_mut() {
+            Some((last, filters)) => last.poll_chunk(cx, &mut FilteredBody { filters, source: self.source }),
+            None => self.source.poll_chunk(cx),
+        }
+    }
+}
+
+struct BodyPrefix {
+    chunk: Option<BodyChunk>,
+    ends_body: bool,
+}
+
+impl BodyFilter for BodyPrefix {
+    fn poll_chunk(
+        &mut self,
+        cx: &mut Context<'_>,
+        source: &mut dyn BodySource,
+    ) -> Poll<Result<BodyChunk, Stop>> {
+        match self.chunk.take() {
+            Some(chunk) => Poll::Ready(Ok(chunk)),
+            None if self.ends_body => Poll::Ready(Ok(BodyChunk::last(Bytes::new()))),
+            None => source.poll_chunk(cx),
+        }
+    }
+}
+
+/// Collects a body, up to a limit. Its bytes count against the worker's budget until it is dropped.
+pub struct BodyBuffer {
+    data: Vec<u8>,
+    /// In bytes.
+    limit: usize,
+    reservation: Box<dyn Reservation>,
+}
+
+impl BodyBuffer {
+    /// A buffer of [`Host::buffer_limit`] bytes.
+    #[must_use]
+    pub fn new(host: &impl Host) -> BodyBuffer {
+        BodyBuffer::with_limit(host, host.buffer_limit())
+    }
+
+    /// A buffer of this many bytes.
+    #[must_use]
+    pub fn with_limit(host: &impl Host, limit: usize) -> BodyBuffer {
+        BodyBuffer { data: Vec::new(), limit, reservation: host.reservation() }
+    }
+
+    /// Its limit, in bytes.
+    #[must_use]
+    pub fn limit(&self) -> usize {
+        self.limit
+    }
+
+    /// Takes chunks until the body ends or exceeds the limit, and returns them as one. That is the last chunk if it is
+    /// the whole body. It may exceed the limit by what the final chunk added.
+    ///
+    /// # Errors
+    /// Those of the source, and 503 when the worker's budget is spent.
+    pub fn poll_fill(
+        &mut self,
+        cx: &mut Context<'_>,
+        source: &mut dyn BodySource,
+    ) -> Poll<Result<BodyChunk, Stop>> {
+        loop {
+            let chunk = ready!(source.poll_chunk(cx))?;
+            if !self.reservation.grow(chunk.data.len()) {
+                return Poll::Ready(Err(Stop::Error { status: 503, reason: Reason::BodyTooLarge }));
+            }
+            if chunk.is_last && self.data.is_empty() {
+                return Poll::Ready(Ok(chunk));
+            }
+            self.data.extend_from_slice(&chunk.data);
+            if chunk.is_last || self.data.len() > self.limit {
+                return Poll::Ready(Ok(BodyChunk { data: std::mem::take(&mut self.data).into(), ..chunk }));
+            }
+        }
+    }
+
+    /// Forgets what it has collected, as when an error replaces the response.
+    pub fn clear(&mut self) {
+        self.data = Vec::new();
+    }
+}

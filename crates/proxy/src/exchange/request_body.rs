@@ -1,0 +1,95 @@
+//! A request body that filters take chunks from, or change while it streams. Other bodies go straight from the client
+//! to [`Outgoing`].
+
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use portcullis_filters::{BodyChunk, BodyFilters, BodySource, Stop};
+use portcullis_http1::{Framing, RequestHead};
+
+use super::{Downstream, Outgoing};
+use crate::error::ProxyError;
+use crate::telemetry::Record;
+use crate::worker::Worker;
+
+/// The body between the client and the endpoint's [`Outgoing`].
+pub(super) struct FilteredRequestBody {
+    pub(super) filters: BodyFilters,
+    client: ClientBody,
+}
+
+struct ClientBody {
+    /// What the client's side has delivered and no filter has taken. `None` after the last chunk.
+    received: Option<Outgoing>,
+    /// The details of [`Stop::ClientFailed`].
+    error: Option<ProxyError>,
+    /// The last poll found no data.
+    is_awaited: bool,
+}
+
+struct ClientSource<'c> {
+    body: &'c mut ClientBody,
+    down: &'c mut dyn Downstream,
+    record: &'c mut Record,
+}
+
+impl FilteredRequestBody {
+    /// Takes over the body of `request`. If it is already buffered in `outgoing`, it is moved out of there.
+    pub(super) fn new(
+        worker: &Worker,
+        request: &RequestHead,
+        outgoing: &mut Outgoing,
+    ) -> Result<FilteredRequestBody, ProxyError> {
+        let (mut filters, mut received) = (BodyFilters::default(), None);
+        if let Some(whole) = outgoing.take_buffered() {
+            filters.prepend(whole);
+        } else if request.framing() != Framing::None {
+            let limits = &worker.shared.options.limits;
+            received
+                .insert(Outgoing::new(&worker.buffers, &worker.body_budget, limits))
+                .start_chunks(request)?;
+        }
+        Ok(FilteredRequestBody { filters, client: ClientBody { received, error: None, is_awaited: false } })
+    }
+
+    /// Takes the next chunk, as the filters change it. After [`Stop::ClientFailed`], see [`Self::client_error`].
+    pub(super) fn poll_chunk(
+        &mut self,
+        cx: &mut Context<'_>,
+        down: &mut dyn Downstream,
+        record: &mut Record,
+    ) -> Poll<Result<BodyChunk, Stop>> {
+        self.client.is_awaited = false;
+        self.filters.poll_chunk(cx, &mut ClientSource { body: &mut self.client, down, record })
+    }
+
+    /// Whether the last `Pending` was for the client rather than for a filter.
+    pub(super) fn waits_for_client(&self) -> bool {
+        self.client.is_awaited
+    }
+
+    /// How the client failed to send the body, if it did.
+    pub(super) fn client_error(&self) -> Option<ProxyError> {
+        self.client.error
+    }
+}
+
+impl BodySource for ClientSource<'_> {
+    fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Result<BodyChunk, Stop>> {
+        let Some(received) = &mut self.body.received else {
+            return Poll::Ready(Ok(BodyChunk::last(Bytes::new())));
+        };
+        let moved = self.down.poll_body(cx, received);
+        self.body.is_awaited = moved.is_pending();
+        self.record.received = received.body_bytes();
+        if let Err(error) = ready!(moved) {
+            self.body.error = Some(error);
+            return Poll::Ready(Err(Stop::ClientFailed));
+        }
+        let chunk = received.take_chunk();
+        if chunk.is_last {
+            self.body.received = None;
+        }
+        Poll::Ready(Ok(chunk))
+    }
+}

@@ -1,0 +1,260 @@
+//! Bidirectional streaming gRPC calls of filters.
+//!
+//! A call outlives the hook that starts it, and must make progress while the request waits for something else. So it
+//! is forwarded by a task of its own, which shares two bounded queues with the request's task.
+
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::pin::pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+use bytes::Bytes;
+use portcullis_filters::{CallFailed, StreamingCall};
+use portcullis_http1::{Fields, Framing, Known, RequestHead, ResponseHead, Version};
+
+use super::filters::RequestFilters;
+use super::forward::forward;
+use super::{Client, ConnectionContext, Downstream, Outgoing};
+use crate::error::ProxyError;
+use crate::reason::Reason;
+use crate::tables::rule::{Backend, CompiledTarget, RoutePolicy};
+use crate::telemetry::Record;
+use crate::worker::Worker;
+
+/// The bytes in a queue at which its writer has to wait.
+const HIGH_WATER: usize = 64 << 10;
+
+/// How long a service has to end a call after the proxy has. It is the default `deferred_close_timeout` of Envoy's
+/// `ext_proc` filter.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The request's side of a call. Dropping it half-closes the call.
+pub(super) struct CallHandle {
+    state: Rc<RefCell<CallState>>,
+    /// What the task starts with. `None` once it has.
+    start: Option<(Rc<Worker>, Arc<Backend>, RequestHead)>,
+}
+
+#[derive(Default)]
+struct CallState {
+    to_service: ChunkQueue,
+    from_service: ChunkQueue,
+    /// The handle was dropped.
+    is_closed: bool,
+    /// Why the request gave up on the service.
+    aborted: Option<Reason>,
+    /// Set when the service has ended the call, or cannot be reached.
+    outcome: Option<Result<(), CallFailed>>,
+    request_waker: Option<Waker>,
+    task_waker: Option<Waker>,
+}
+
+#[derive(Default)]
+struct ChunkQueue {
+    chunks: VecDeque<Bytes>,
+    bytes: usize,
+}
+
+impl ChunkQueue {
+    fn push(&mut self, data: Bytes) {
+        self.bytes += data.len();
+        self.chunks.push_back(data);
+    }
+
+    fn pop(&mut self) -> Option<Bytes> {
+        self.chunks.pop_front().inspect(|data| self.bytes -= data.len())
+    }
+
+    fn is_full(&self) -> bool {
+        self.bytes >= HIGH_WATER
+    }
+}
+
+fn wake(waker: &mut Option<Waker>) {
+    if let Some(waker) = waker.take() {
+        waker.wake();
+    }
+}
+
+impl CallHandle {
+    /// A call that starts with its first message. Without a backend it has already failed.
+    pub(super) fn new(worker: &Rc<Worker>, backend: Option<&Arc<Backend>>, head: RequestHead) -> CallHandle {
+        let state =
+            CallState { outcome: backend.is_none().then_some(Err(CallFailed)), ..CallState::default() };
+        let start = backend.map(|backend| (Rc::clone(worker), Arc::clone(backend), head));
+        CallHandle { state: Rc::new(RefCell::new(state)), start }
+    }
+}
+
+impl StreamingCall for CallHandle {
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        let mut state = self.state.borrow_mut();
+        if state.outcome.is_some() || !state.to_service.is_full() {
+            return Poll::Ready(());
+        }
+        state.request_waker = Some(cx.waker().clone());
+        Poll::Pending
+    }
+
+    fn send(&mut self, data: Bytes) {
+        let mut state = self.state.borrow_mut();
+        if state.outcome.is_none() {
+            state.to_service.push(data);
+            wake(&mut state.task_waker);
+        }
+        if let Some((worker, backend, head)) = self.start.take() {
+            let state = Rc::clone(&self.state);
+            tokio::task::spawn_local(async move { run(&worker, &backend, head, &state).await });
+        }
+    }
+
+    fn poll_receive(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Bytes>, CallFailed>> {
+        let mut state = self.state.borrow_mut();
+        if state.from_service.is_full() {
+            wake(&mut state.task_waker);
+        }
+        match (state.from_service.pop(), state.outcome) {
+            (Some(data), _) => Poll::Ready(Ok(Some(data))),
+            (None, Some(outcome)) => Poll::Ready(outcome.map(|()| None)),
+            (None, None) => {
+                state.request_waker = Some(cx.waker().clone());
+                Poll::Pending
+            }
+        }
+    }
+
+    fn abort(self: Box<Self>, reason: Reason) {
+        self.state.borrow_mut().aborted = Some(reason);
+    }
+}
+
+impl Drop for CallHandle {
+    fn drop(&mut self) {
+        let mut state = self.state.borrow_mut();
+        (state.is_closed, state.from_service) = (true, ChunkQueue::default());
+        wake(&mut state.task_waker);
+    }
+}
+
+/// Forwards a call until it ends, is aborted, or outlasts its handle by [`CLOSE_TIMEOUT`].
+async fn run(worker: &Rc<Worker>, backend: &Backend, head: RequestHead, state: &RefCell<CallState>) {
+    let (timer, close_timer, client) = (worker.timer(), worker.timer(), Client::internal());
+    let ctx = ConnectionContext { worker, timer: &timer, client: &client, served: None };
+    let mut scratch = worker.scratches.take();
+    scratch.request = head;
+    let body_limit = scratch.outgoing.replace_body_limit(u64::MAX); // a call may carry two bodies
+    let mut caller = CallClient { state, head: None, progress: 0 };
+    let mut record = Record::new(client.address, Version::Http2);
+    let (policy, mut filters) = (RoutePolicy::default(), RequestFilters::default());
+    let is_forwarded = {
+        let route = (&policy, backend);
+        let mut forwarding =
+            pin!(forward(&ctx, &mut scratch, &mut caller, &mut record, &mut filters, route, None));
+        let mut is_closing = false;
+        let ended = poll_fn(|cx| {
+            let mut state = state.borrow_mut();
+            state.task_waker = Some(cx.waker().clone());
+            if state.is_closed && !std::mem::replace(&mut is_closing, true) {
+                close_timer.set(CLOSE_TIMEOUT);
+            }
+            if state.aborted.is_some() || (is_closing && close_timer.poll_expired(cx).is_ready()) {
+                return Poll::Ready(false);
+            }
+            drop(state);
+            forwarding.as_mut().poll(cx).map(|forwarded| forwarded.is_ok())
+        });
+        ended.await
+    };
+    let mut state = state.borrow_mut();
+    let outcome = *state.outcome.get_or_insert(Err(CallFailed));
+    wake(&mut state.request_waker);
+    // Failures to reach the service have been logged by `forward`.
+    let failure = state.aborted.or((is_forwarded && outcome.is_err()).then_some(Reason::ExtProcFailed));
+    if let (Some(reason), CompiledTarget::Cluster(cluster)) = (failure, &backend.target) {
+        let target = record.endpoint.as_ref().map(|endpoint| &*endpoint.target);
+        cluster.log_failure(target, reason, &worker.shared.options);
+    }
+    if is_forwarded {
+        scratch.outgoing.replace_body_limit(body_limit);
+        worker.scratches.give_back(scratch);
+    }
+}
+
+/// The client's side of a call's exchange. `run` has registered the task's waker before any of this is polled.
+struct CallClient<'s> {
+    state: &'s RefCell<CallState>,
+    head: Option<ResponseHead>,
+    progress: u64,
+}
+
+impl Downstream for CallClient<'_> {
+    fn poll_body(&mut self, _: &mut Context<'_>, into: &mut Outgoing) -> Poll<Result<(), ProxyError>> {
+        let mut state = self.state.borrow_mut();
+        if state.to_service.is_full() {
+            wake(&mut state.request_waker);
+        }
+        match state.to_service.pop() {
+            Some(data) => into.shared_data(data)?,
+            None if state.is_closed => into.end(&Fields::new()),
+            None => return Poll::Pending,
+        }
+        self.progress += 1;
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_disconnected(&mut self, _: &mut Context<'_>) -> Poll<ProxyError> {
+        Poll::Pending
+    }
+
+    fn reads_paused(&self) -> bool {
+        false
+    }
+
+    fn send_interim(&mut self, _: &ResponseHead) {}
+
+    fn send_head(&mut self, head: &ResponseHead, _: Framing, _: bool) -> Result<(), ProxyError> {
+        self.head = Some(head.clone());
+        Ok(())
+    }
+
+    fn poll_capacity(&mut self, _: &mut Context<'_>) -> Poll<Result<usize, ProxyError>> {
+        if self.state.borrow().from_service.is_full() { Poll::Pending } else { Poll::Ready(Ok(HIGH_WATER)) }
+    }
+
+    fn data(&mut self, data: &[u8]) -> Result<(), ProxyError> {
+        self.shared_data(Bytes::copy_from_slice(data))
+    }
+
+    fn shared_data(&mut self, data: Bytes) -> Result<(), ProxyError> {
+        let mut state = self.state.borrow_mut();
+        self.progress += 1;
+        if !state.is_closed && self.head.as_ref().is_some_and(|head| head.status() == 200) {
+            state.from_service.push(data);
+            wake(&mut state.request_waker);
+        }
+        Ok(())
+    }
+
+    fn end(&mut self, trailers: Option<&Fields>) -> Result<(), ProxyError> {
+        let head = self.head.as_ref().filter(|head| head.status() == 200);
+        let status = head.and_then(|head| trailers.unwrap_or(&head.fields).known_value(Known::GrpcStatus));
+        self.state.borrow_mut().outcome = Some(if status == Some(b"0") { Ok(()) } else { Err(CallFailed) });
+        Ok(())
+    }
+
+    fn poll_flush(&mut self, _: &mut Context<'_>) -> Poll<Result<(), ProxyError>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn response_started(&self) -> bool {
+        self.head.is_some()
+    }
+
+    fn progress(&self) -> u64 {
+        self.progress
+    }
+}
