@@ -13,15 +13,19 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("portcullis-http1", &[]),
     ("portcullis-cel", &[]),
     ("portcullis-http-server", &[]),
+    ("portcullis-lua", &["portcullis-model"]),
     ("portcullis-store", &["portcullis-api"]),
     ("portcullis-files", &["portcullis-api", "portcullis-store"]),
     ("portcullis-fleet", &["portcullis-api"]),
     // `fleet` only builds a fleet's objects as values; `cluster` writes them, like every other object.
     ("portcullis-cluster", &["portcullis-api", "portcullis-store", "portcullis-fleet"]),
-    ("portcullis-resolve", &["portcullis-cel", "portcullis-api", "portcullis-store", "portcullis-model"]),
+    (
+        "portcullis-resolve",
+        &["portcullis-cel", "portcullis-lua", "portcullis-api", "portcullis-store", "portcullis-model"],
+    ),
     ("portcullis-routing", &["portcullis-model"]),
     ("portcullis-telemetry", &["portcullis-cel", "portcullis-model", "portcullis-http1"]),
-    ("portcullis-filters", &["portcullis-model", "portcullis-routing", "portcullis-http1"]),
+    ("portcullis-filters", &["portcullis-lua", "portcullis-model", "portcullis-routing", "portcullis-http1"]),
     (
         "portcullis-proxy",
         &[
@@ -36,7 +40,10 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ("portcullis-ads", &["portcullis-model"]),
     ("portcullis-wire", &["portcullis-model", "portcullis-ads"]),
     // `wire` only for the deprecated re-exports.
-    ("portcullis-xds", &["portcullis-model", "portcullis-routing", "portcullis-ads", "portcullis-wire"]),
+    (
+        "portcullis-xds",
+        &["portcullis-lua", "portcullis-model", "portcullis-routing", "portcullis-ads", "portcullis-wire"],
+    ),
     (
         "portcullis-controller",
         &[

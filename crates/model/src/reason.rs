@@ -138,6 +138,10 @@ reasons! {
     DirectResponse = "direct_response",
     /// The listener responded to a request for its health check path.
     HealthCheck = "health_check",
+    /// A Lua script responded.
+    LuaResponse = "lua_response",
+    /// A Lua script raised an error or exceeded a limit (500).
+    LuaFailed = "lua_failed",
     /// Fault injection aborted the request.
     FaultAbort = "fault_abort",
     /// A rate limit was exceeded (429).

@@ -6,13 +6,15 @@ use crate::process::{self, Failure};
 const MACOS: &str = "aarch64-apple-darwin";
 
 /// Type-checks and lints the binary for macOS. Nothing is linked, so the C libraries are not needed: `true` stands in
-/// for the C compiler and the archiver, which would need Apple's SDK.
+/// for the C compiler and the archiver, which would need Apple's SDK. LuaJIT's build runs a program that it compiles, so
+/// the build script of the crate that links it is overridden instead.
 pub(super) fn check_macos() -> Result<(), Failure> {
     let installed = process::output(&mut process::command("rustup", &["target", "list", "--installed"]))?;
     if !installed.lines().any(|target| target == MACOS) {
         process::run(&mut process::command("rustup", &["target", "add", MACOS]))?;
     }
     let mut clippy = process::cargo(&["clippy", "--locked", "--package", "portcullis", "--target", MACOS]);
+    clippy.args(["--config", &format!("target.{MACOS}.lua.rustc-link-lib=[]")]);
     for tool in ["CC", "CXX", "AR"] {
         clippy.env(format!("{tool}_{}", MACOS.replace('-', "_")), "true");
     }

@@ -9,29 +9,90 @@ use crate::{Filter, FilterKind, Listener, ListenerFilters, Rule, WeightedBackend
 /// The default order of the filters that run before the router, which is the last step of every chain.
 ///
 /// Source: `EnvoyProxy.spec.filterOrder` field documentation.
-const DEFAULT_ORDER: [FilterKind; 21] = [
-    FilterKind::ResponseOverride,
-    FilterKind::Fault,
-    FilterKind::Cors,
-    FilterKind::Csrf,
-    FilterKind::Auth,
-    FilterKind::ApiKeyAuth,
-    FilterKind::BasicAuth,
-    FilterKind::Oidc,
-    FilterKind::Jwt,
-    FilterKind::Session,
-    FilterKind::RequestBuffer,
-    FilterKind::Lua,
-    FilterKind::ExtProc,
-    FilterKind::Wasm,
-    FilterKind::DynamicModule,
-    FilterKind::Authorization,
-    FilterKind::LocalRateLimit,
-    FilterKind::GlobalRateLimit,
-    FilterKind::BandwidthLimit,
-    FilterKind::Credential,
-    FilterKind::Compression,
+const DEFAULT_ORDER: [Slot; 27] = [
+    Slot::Kind(FilterKind::ResponseOverride),
+    Slot::Implied(ImpliedFilter::HealthCheck),
+    Slot::Kind(FilterKind::Fault),
+    Slot::Kind(FilterKind::Cors),
+    Slot::Kind(FilterKind::Csrf),
+    Slot::Implied(ImpliedFilter::HeaderMutation),
+    Slot::Kind(FilterKind::Auth),
+    Slot::Kind(FilterKind::ApiKeyAuth),
+    Slot::Kind(FilterKind::BasicAuth),
+    Slot::Kind(FilterKind::Oidc),
+    Slot::Kind(FilterKind::Jwt),
+    Slot::Kind(FilterKind::Session),
+    Slot::Kind(FilterKind::RequestBuffer),
+    Slot::Kind(FilterKind::Lua),
+    Slot::Kind(FilterKind::ExtProc),
+    Slot::Kind(FilterKind::Wasm),
+    Slot::Kind(FilterKind::DynamicModule),
+    Slot::Implied(ImpliedFilter::GeoIp),
+    Slot::Kind(FilterKind::Authorization),
+    Slot::Kind(FilterKind::LocalRateLimit),
+    Slot::Kind(FilterKind::GlobalRateLimit),
+    Slot::Kind(FilterKind::BandwidthLimit),
+    Slot::Implied(ImpliedFilter::GrpcWeb),
+    Slot::Implied(ImpliedFilter::GrpcStats),
+    Slot::Kind(FilterKind::Credential),
+    Slot::Kind(FilterKind::Compression),
+    Slot::Implied(ImpliedFilter::DynamicForwardProxy),
 ];
+
+/// A filter that `filterOrder` can name, but that is not a [`Filter`] of a rule: other settings imply it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum ImpliedFilter {
+    /// Responds to a listener's health check path. Unless it is named, it precedes route matching.
+    HealthCheck,
+    /// Applies a listener's late response headers. Unless it is named, it is the last to see a response.
+    HeaderMutation,
+    /// Looks up the client's location for authorization, and so never follows that.
+    GeoIp,
+    /// Translates gRPC-Web. Unless it is named, it follows the rule's filters.
+    GrpcWeb,
+    /// Counts gRPC calls. Unless it is named, it follows the rule's filters.
+    GrpcStats,
+    /// Resolves the host for a dynamic resolver. Unless it is named, the router does that.
+    DynamicForwardProxy,
+}
+
+impl ImpliedFilter {
+    /// The name that `EnvoyProxy.filterOrder` uses for it.
+    #[must_use]
+    pub const fn envoy_name(self) -> &'static str {
+        match self {
+            ImpliedFilter::HealthCheck => "envoy.filters.http.health_check",
+            ImpliedFilter::HeaderMutation => "envoy.filters.http.header_mutation",
+            ImpliedFilter::GeoIp => "envoy.filters.http.geoip",
+            ImpliedFilter::GrpcWeb => "envoy.filters.http.grpc_web",
+            ImpliedFilter::GrpcStats => "envoy.filters.http.grpc_stats",
+            ImpliedFilter::DynamicForwardProxy => "envoy.filters.http.dynamic_forward_proxy",
+        }
+    }
+
+    /// Whether one of these moves names it, as the filter to move or as its neighbour. It then runs among the filters
+    /// of each rule, at its [`position`](FilterOrder::implied_position).
+    #[must_use]
+    pub fn is_named_in(self, moves: &[FilterMove]) -> bool {
+        moves.iter().any(|entry| [&*entry.filter, entry.place.neighbour()].contains(&self.envoy_name()))
+    }
+}
+
+/// An element of the order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Slot {
+    Kind(FilterKind),
+    Implied(ImpliedFilter),
+}
+
+impl Slot {
+    fn envoy_name(self) -> Option<&'static str> {
+        match self {
+            Slot::Kind(kind) => kind.envoy_name(),
+            Slot::Implied(filter) => Some(filter.envoy_name()),
+        }
+    }
+}
 
 /// The filters that a request passes, in order. The response passes them in reverse.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,7 +127,7 @@ impl Listener {
 ///
 /// Header modifiers, rewrites, redirects and mirrors are the router's step. It cannot be moved, so it always follows authorization.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct FilterOrder([FilterKind; DEFAULT_ORDER.len()]);
+pub struct FilterOrder([Slot; DEFAULT_ORDER.len()]);
 
 impl Default for FilterOrder {
     fn default() -> FilterOrder {
@@ -86,8 +147,8 @@ impl FilterOrder {
     }
 
     fn apply(&mut self, filter_move: &FilterMove) {
-        let (FilterPlace::Before(anchor) | FilterPlace::After(anchor)) = &filter_move.place;
-        let index = |name: &str| self.0.iter().position(|kind| kind.envoy_name() == Some(name));
+        let anchor = filter_move.place.neighbour();
+        let index = |name: &str| self.0.iter().position(|slot| slot.envoy_name() == Some(name));
         let (Some(from), Some(anchor)) = (index(&filter_move.filter), index(anchor)) else { return };
         let after = usize::from(matches!(filter_move.place, FilterPlace::After(_)));
         if from < anchor {
@@ -99,14 +160,32 @@ impl FilterOrder {
 
     /// The kinds that run before the router's step, in order.
     #[must_use]
-    pub fn kinds(&self) -> &[FilterKind] {
-        &self.0
+    pub fn kinds(&self) -> Vec<FilterKind> {
+        let kind = |slot: &Slot| match slot {
+            Slot::Kind(kind) => Some(*kind),
+            Slot::Implied(_) => None,
+        };
+        self.0.iter().filter_map(kind).collect()
     }
 
     /// The position of a kind in the chain. All kinds of the router's step share the last one.
     #[must_use]
     pub fn position(&self, kind: FilterKind) -> usize {
-        self.0.iter().position(|other| *other == kind).unwrap_or(self.0.len())
+        self.index(Slot::Kind(kind))
+    }
+
+    /// The position of an implied filter, which is comparable with that of a kind.
+    #[must_use]
+    pub fn implied_position(&self, filter: ImpliedFilter) -> usize {
+        let position = self.index(Slot::Implied(filter));
+        match filter {
+            ImpliedFilter::GeoIp => position.min(self.position(FilterKind::Authorization)),
+            _ => position,
+        }
+    }
+
+    fn index(&self, slot: Slot) -> usize {
+        self.0.iter().position(|other| *other == slot).unwrap_or(self.0.len())
     }
 
     /// The filters in the order in which they run. Filters with the same position keep their written order.
@@ -118,7 +197,7 @@ impl FilterOrder {
     }
 }
 
-/// An entry of `filterOrder`. It has no effect if it names a filter that is not in the chain.
+/// An entry of `filterOrder`. It has no effect if it names a filter that this release does not know.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct FilterMove {
@@ -138,13 +217,20 @@ pub enum FilterPlace {
     After(Arc<str>),
 }
 
+impl FilterPlace {
+    /// The filter that it is relative to.
+    fn neighbour(&self) -> &str {
+        let (FilterPlace::Before(name) | FilterPlace::After(name)) = self;
+        name
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::FilterKind::{Auth, Compression, Cors};
     use super::*;
 
-    /// The order of three filters after these moves.
-    fn order(moves: &[(&str, &str, &str)]) -> Vec<FilterKind> {
+    fn moves(moves: &[(&str, &str, &str)]) -> Vec<FilterMove> {
         let name = |short: &str| Arc::from(format!("envoy.filters.http.{short}"));
         let moves = moves.iter().map(|(filter, place, anchor)| FilterMove {
             filter: name(filter),
@@ -153,7 +239,12 @@ mod tests {
                 _ => FilterPlace::After(name(anchor)),
             },
         });
-        let mut kinds = FilterOrder::new(&moves.collect::<Vec<_>>()).kinds().to_vec();
+        moves.collect()
+    }
+
+    /// The order of three filters after these moves.
+    fn order(entries: &[(&str, &str, &str)]) -> Vec<FilterKind> {
+        let mut kinds = FilterOrder::new(&moves(entries)).kinds();
         kinds.retain(|kind| [Cors, Auth, Compression].contains(kind));
         kinds
     }
@@ -171,16 +262,32 @@ mod tests {
     }
 
     #[test]
-    fn a_move_that_names_an_absent_filter_has_no_effect() {
-        for ignored in [("cors", "after", "other"), ("other", "before", "cors"), ("cors", "after", "cors")] {
+    fn a_move_that_names_an_unknown_filter_has_no_effect() {
+        for ignored in [("cors", "after", "tap"), ("tap", "before", "cors"), ("cors", "after", "cors")] {
             assert_eq!(order(&[ignored]), [Cors, Auth, Compression]);
         }
     }
 
     #[test]
+    fn a_filter_can_be_moved_next_to_an_implied_one() {
+        assert_eq!(order(&[("cors", "after", "grpc_web")]), [Auth, Cors, Compression]);
+        assert_eq!(order(&[("compressor", "before", "health_check")]), [Compression, Cors, Auth]);
+        let entries = moves(&[("grpc_web", "before", "health_check")]);
+        let filters = [ImpliedFilter::GrpcWeb, ImpliedFilter::HealthCheck, ImpliedFilter::GrpcStats];
+        assert_eq!(filters.map(|filter| filter.is_named_in(&entries)), [true, true, false]);
+        assert_eq!(filters.map(|filter| FilterOrder::new(&entries).implied_position(filter)), [1, 2, 23]);
+    }
+
+    #[test]
+    fn the_location_is_never_looked_up_after_authorization() {
+        let order = FilterOrder::new(&moves(&[("rbac", "before", "fault")]));
+        assert_eq!(order.implied_position(ImpliedFilter::GeoIp), order.position(FilterKind::Authorization));
+    }
+
+    #[test]
     fn every_kind_outside_the_router_has_a_default_position() {
         for kind in FilterKind::ALL {
-            assert_eq!(DEFAULT_ORDER.contains(&kind), kind.envoy_name().is_some(), "{kind}");
+            assert_eq!(DEFAULT_ORDER.contains(&Slot::Kind(kind)), kind.envoy_name().is_some(), "{kind}");
         }
     }
 }

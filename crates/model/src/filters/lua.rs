@@ -1,8 +1,40 @@
 //! Lua scripts.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
-/// Runs a Lua script.
+/// Runs a script that is written for Envoy's Lua filter. A rule runs its scripts in order.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct LuaScript {}
+pub struct LuaScript {
+    /// `namespace/policy/index`. Scripts with different names share no variables.
+    pub name: Arc<str>,
+    /// Its source code.
+    pub source: Arc<str>,
+    /// What `filterContext()` returns: a JSON object.
+    pub context: Option<Arc<str>>,
+    /// What it may access on Envoy. The native proxy grants no access.
+    pub access: ScriptAccess,
+}
+
+/// What a script may access besides its request.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum ScriptAccess {
+    /// It runs in a sandbox, with these exceptions.
+    Sandboxed {
+        /// The files at and below these paths.
+        paths: Vec<Arc<str>>,
+        /// These environment variables.
+        variables: Vec<Arc<str>>,
+    },
+    /// Everything that the proxy's process may.
+    Unrestricted,
+}
+
+impl Default for ScriptAccess {
+    fn default() -> ScriptAccess {
+        ScriptAccess::Sandboxed { paths: Vec::new(), variables: Vec::new() }
+    }
+}

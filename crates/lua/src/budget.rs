@@ -1,0 +1,64 @@
+//! What remains of a call's steps, time and stack.
+//!
+//! A hook charges the instructions. LuaJIT calls no hook from compiled code, so the JIT compiler is never started. Nor
+//! does it from library functions, so `lua/library.lua` replaces those whose time the memory limit does not bound. The
+//! error for a limit cannot be caught: see `lua/sandbox.lua`.
+
+use std::time::{Duration, Instant};
+
+use crate::limits::MAX_STACK_BYTES;
+use crate::{Limits, ScriptError};
+
+/// The budget of one call. Its clock runs between [`start`](Budget::start) and [`pause`](Budget::pause).
+#[derive(Clone, Copy)]
+pub(crate) struct Budget {
+    limits: Limits,
+    steps_left: u64,
+    time_left: Duration,
+    started: Instant,
+    stack_base: usize,
+}
+
+impl Budget {
+    pub(crate) fn new(limits: Limits) -> Budget {
+        Budget {
+            limits,
+            steps_left: limits.steps,
+            time_left: limits.time,
+            started: Instant::now(),
+            stack_base: stack_position(),
+        }
+    }
+
+    pub(crate) fn start(self) -> Budget {
+        Budget { started: Instant::now(), stack_base: stack_position(), ..self }
+    }
+
+    pub(crate) fn pause(self) -> Budget {
+        Budget { time_left: self.time_left.saturating_sub(self.started.elapsed()), ..self }
+    }
+
+    pub(crate) fn steps_left(&self) -> u64 {
+        self.steps_left
+    }
+
+    /// Takes steps from the budget, and checks all its limits.
+    pub(crate) fn charge(&mut self, steps: u64) -> Result<(), ScriptError> {
+        self.steps_left = self.steps_left.saturating_sub(steps);
+        if self.steps_left == 0 {
+            Err(ScriptError::Steps(self.limits.steps))
+        } else if self.started.elapsed() > self.time_left {
+            Err(ScriptError::Time(self.limits.time))
+        } else if self.stack_base.abs_diff(stack_position()) > MAX_STACK_BYTES {
+            Err(ScriptError::Stack)
+        } else {
+            Ok(())
+        }
+    }
+}
+
+/// An address near the top of the thread's stack.
+fn stack_position() -> usize {
+    let marker = 0u8;
+    std::ptr::from_ref(std::hint::black_box(&marker)).addr()
+}

@@ -1,0 +1,59 @@
+//! The source code that Envoy is given for a script.
+
+use std::sync::Arc;
+
+use portcullis_model::{LuaScript, ScriptAccess};
+
+use crate::{Limits, SANDBOX};
+
+const WRAPPER: &str = include_str!("lua/envoy.lua");
+
+/// Source code for Envoy's Lua filter that runs the script with its [`access`](LuaScript::access), and responds with
+/// 500 if it fails. Envoy accepts it even if the script is invalid.
+#[must_use]
+pub fn for_envoy(script: &LuaScript) -> String {
+    let sandbox = match &script.access {
+        ScriptAccess::Sandboxed { paths, variables } => {
+            format!(
+                "paths = {}, variables = {}, max_steps = {}",
+                list(paths),
+                list(variables),
+                Limits::DEFAULT.steps
+            )
+        }
+        ScriptAccess::Unrestricted => String::new(),
+    };
+    let (name, source) = (quoted(&script.name), quoted(&script.source));
+    format!(
+        "local SCRIPT = {{ name = {name}, source = {source}, {sandbox} }}\n\
+         local function sandbox(...)\n{SANDBOX}end\n{WRAPPER}"
+    )
+}
+
+fn list(items: &[Arc<str>]) -> String {
+    format!("{{ {} }}", items.iter().map(|item| quoted(item)).collect::<Vec<_>>().join(", "))
+}
+
+/// A Lua string literal.
+fn quoted(text: &str) -> String {
+    let mut literal = String::from('"');
+    for character in text.chars() {
+        match character {
+            '\n' => literal.push_str("\\n"),
+            '"' | '\\' | '\0'..='\x1f' => literal.push_str(&format!("\\{:03}", u32::from(character))),
+            _ => literal.push(character),
+        }
+    }
+    literal + "\""
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_text_can_end_its_literal() {
+        let text = "\"]]\\\"\n\r\0 1\x1b2 é --";
+        assert_eq!(mlua::Lua::new().load(format!("return {}", quoted(text))).eval::<String>().unwrap(), text);
+    }
+}

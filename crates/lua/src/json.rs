@@ -1,0 +1,82 @@
+//! Conversion between JSON and Lua values, for dynamic metadata and the filter context.
+
+use mlua::{Lua, LuaString, Table, Value as LuaValue};
+use serde_json::{Map, Value};
+
+use crate::limits::{ENTRY_OVERHEAD_BYTES, MAX_METADATA_DEPTH, MAX_WRITTEN_BYTES};
+
+pub(crate) fn to_lua(lua: &Lua, value: &Value) -> mlua::Result<LuaValue> {
+    Ok(match value {
+        Value::Null => LuaValue::Nil,
+        Value::Bool(value) => LuaValue::Boolean(*value),
+        Value::Number(number) => LuaValue::Number(number.as_f64().unwrap_or_default()),
+        Value::String(text) => LuaValue::String(lua.create_string(text)?),
+        Value::Array(items) => {
+            let table = lua.create_table()?;
+            for (index, item) in (1..).zip(items) {
+                table.raw_seti(index, to_lua(lua, item)?)?;
+            }
+            LuaValue::Table(table)
+        }
+        Value::Object(fields) => {
+            let table = lua.create_table()?;
+            for (key, field) in fields {
+                table.raw_set(key.as_str(), to_lua(lua, field)?)?;
+            }
+            LuaValue::Table(table)
+        }
+    })
+}
+
+/// Converts the values that one call writes to the metadata, and limits their total size. A small table that refers
+/// to another several times can stand for a huge value.
+#[derive(Default)]
+pub(crate) struct JsonWriter {
+    written_bytes: usize,
+}
+
+impl JsonWriter {
+    pub(crate) fn text(&mut self, text: &LuaString) -> mlua::Result<String> {
+        self.count(text.as_bytes().len())?;
+        Ok(text.to_string_lossy())
+    }
+
+    pub(crate) fn value(&mut self, value: &LuaValue, depth: usize) -> mlua::Result<Value> {
+        self.count(ENTRY_OVERHEAD_BYTES)?;
+        Ok(match value {
+            LuaValue::Nil => Value::Null,
+            LuaValue::Boolean(value) => (*value).into(),
+            LuaValue::Integer(number) => (*number).into(),
+            LuaValue::Number(number) => (*number).into(),
+            LuaValue::String(text) => self.text(text)?.into(),
+            LuaValue::Table(table) if depth < MAX_METADATA_DEPTH => self.table(table, depth + 1)?,
+            LuaValue::Table(_) => return Err(mlua::Error::runtime("the metadata is nested too deeply")),
+            other => {
+                return Err(mlua::Error::runtime(format!("metadata cannot hold a {}", other.type_name())));
+            }
+        })
+    }
+
+    /// As in Envoy, a table with a first element is a list.
+    fn table(&mut self, table: &Table, depth: usize) -> mlua::Result<Value> {
+        if table.raw_len() > 0 {
+            return (1..=table.raw_len()).map(|index| self.value(&table.raw_get(index)?, depth)).collect();
+        }
+        let mut fields = Map::new();
+        table.for_each(|key: LuaString, field: LuaValue| {
+            fields.insert(self.text(&key)?, self.value(&field, depth)?);
+            Ok(())
+        })?;
+        Ok(fields.into())
+    }
+
+    fn count(&mut self, bytes: usize) -> mlua::Result<()> {
+        self.written_bytes += bytes;
+        if self.written_bytes > MAX_WRITTEN_BYTES {
+            return Err(mlua::Error::runtime(format!(
+                "the script set more than {MAX_WRITTEN_BYTES} bytes of metadata"
+            )));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,41 @@
+//! Runs scripts that are written for Envoy's Lua filter, in a sandbox and within limits.
+//!
+//! No I/O except logging. The native proxy runs a script in an [`Interpreter`], one [`Call`] for each message. The
+//! controller [`validate`]s it in the same way. Envoy gets the script inside the same sandbox ([`for_envoy`]).
+//!
+//! Read in this order: `lua/sandbox.lua` (what a script sees), `lua/stream_handle.lua` (Envoy's API), `interpreter`,
+//! `budget` (how limits are enforced), `host` (what the API is built on), `pattern`.
+#![forbid(unsafe_code)]
+
+mod budget;
+mod envoy;
+mod error;
+mod header_map;
+mod host;
+mod interpreter;
+mod json;
+mod limits;
+mod pattern;
+mod stream;
+#[cfg(test)]
+mod tests;
+mod validation;
+
+pub use envoy::for_envoy;
+pub use error::ScriptError;
+pub use header_map::HeaderMap;
+pub use interpreter::{Call, Interpreter, Progress};
+pub use limits::Limits;
+pub use stream::{Body, Metadata, Phase, Reply, Stream, StreamInfo};
+pub use validation::{check_syntax, validate};
+
+/// The sandbox, which both engines run.
+const SANDBOX: &str = include_str!("lua/sandbox.lua");
+
+// By default LuaJIT raises its errors with the system's unwinder. With `panic = "abort"`, one that passes a Rust
+// function aborts the process, so any script could. `.cargo/config.toml` sets the flag for LuaJIT's Makefile.
+#[cfg(panic = "abort")]
+const _: () = assert!(
+    option_env!("TARGET_FLAGS").is_some(),
+    "with panic = \"abort\", build with TARGET_FLAGS=-DLUAJIT_UNWIND_INTERNAL in the environment"
+);

@@ -1,0 +1,47 @@
+//! The limits of a script.
+
+use std::time::Duration;
+
+/// What a script may use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Limits {
+    /// Steps for each call, and for the script's top level. A step is an instruction, or a byte that a pattern tries.
+    pub steps: u64,
+    /// The time for the same, without the time that it waits for a body. It stops scripts whose instructions are
+    /// few but slow, such as comparisons of long strings.
+    pub time: Duration,
+    /// Bytes for each interpreter, including garbage and the calls that wait for a body.
+    pub memory_bytes: usize,
+}
+
+impl Limits {
+    /// The steps suffice for a few passes over a body of 1 MiB. The time is far above what they take, so that a proxy
+    /// that is short of CPU does not fail requests.
+    pub const DEFAULT: Limits =
+        Limits { steps: 10_000_000, time: Duration::from_secs(1), memory_bytes: 32 << 20 };
+}
+
+/// Instructions between two checks of the limits.
+pub(crate) const HOOK_INTERVAL: u32 = 100;
+
+/// The bytes of the thread's stack that a call may use. LuaJIT does not limit recursion through its C functions, such
+/// as a `__tostring` that calls `string.format`.
+pub(crate) const MAX_STACK_BYTES: usize = 256 << 10;
+
+/// The bytes that a call may write to one set of headers, and to the dynamic metadata.
+pub(crate) const MAX_WRITTEN_BYTES: usize = 128 << 10;
+
+/// What each header line and each metadata value counts for besides its text, in bytes.
+pub(crate) const ENTRY_OVERHEAD_BYTES: usize = 32;
+
+/// The deepest nesting of tables in the dynamic metadata that a script sets.
+pub(crate) const MAX_METADATA_DEPTH: usize = 32;
+
+/// The longest body that a script may set, in bytes.
+pub(crate) const MAX_BODY_BYTES: usize = 8 << 20;
+
+/// Log messages and errors are cut to this many bytes.
+pub(crate) const MAX_MESSAGE_BYTES: usize = 4 << 10;
+
+/// The steps that a log message costs, so that one call cannot flood the log.
+pub(crate) const LOG_STEPS: u64 = 10_000;

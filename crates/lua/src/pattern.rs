@@ -1,0 +1,288 @@
+//! Lua's patterns, with a limit on backtracking. LuaJIT's own matcher cannot be interrupted, and takes hours for a
+//! pattern such as `.-.-.-.-x` and a short text.
+//!
+//! Source: Lua 5.1 Reference Manual §5.4.1. A test compares the results with LuaJIT's.
+
+use std::ops::{Range, RangeInclusive};
+
+/// As in LuaJIT.
+const MAX_CAPTURES: usize = 32;
+const MAX_DEPTH: usize = 200;
+
+/// Why matching did not finish.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PatternError {
+    /// With LuaJIT's message.
+    Malformed(&'static str),
+    OutOfSteps,
+}
+
+/// A match. Offsets count from 0.
+pub(crate) struct Match {
+    pub(crate) range: Range<usize>,
+    pub(crate) captures: Vec<Capture>,
+}
+
+/// What a pair of parentheses captured.
+pub(crate) enum Capture {
+    Text(Range<usize>),
+    /// `()`.
+    Position(usize),
+}
+
+/// Where the match ends, if there is one.
+type Outcome = Result<Option<usize>, PatternError>;
+
+pub(crate) fn has_special_characters(pattern: &[u8]) -> bool {
+    pattern.iter().any(|byte| b"^$*+?.([%-".contains(byte))
+}
+
+/// The first occurrence of a text from `start` on. It takes linear time.
+pub(crate) fn find_plain(subject: &[u8], text: &[u8], start: usize) -> Option<Match> {
+    let start = start + memchr::memmem::find(subject.get(start..)?, text)?;
+    Some(Match { range: start..start + text.len(), captures: Vec::new() })
+}
+
+/// The first match from `start` on.
+pub(crate) fn find(
+    subject: &[u8],
+    pattern: &[u8],
+    start: usize,
+    steps_left: &mut u64,
+) -> Result<Option<Match>, PatternError> {
+    let (pattern, last_start) =
+        pattern.strip_prefix(b"^").map_or((pattern, subject.len()), |rest| (rest, start));
+    let mut matcher = Matcher { subject, captures: Vec::new(), open: Vec::new(), depth: 0, steps_left };
+    for start in start..=last_start {
+        if let Some(end) = matcher.descend(start, pattern)? {
+            if !matcher.open.is_empty() {
+                return Err(PatternError::Malformed("unfinished capture"));
+            }
+            return Ok(Some(Match { range: start..end, captures: matcher.captures }));
+        }
+    }
+    Ok(None)
+}
+
+struct Matcher<'m> {
+    subject: &'m [u8],
+    captures: Vec<Capture>,
+    /// The indexes of the captures that have not been closed.
+    open: Vec<usize>,
+    depth: usize,
+    steps_left: &'m mut u64,
+}
+
+impl Matcher<'_> {
+    fn charge(&mut self, steps: usize) -> Result<(), PatternError> {
+        *self.steps_left = self.steps_left.saturating_sub(steps as u64);
+        if *self.steps_left == 0 { Err(PatternError::OutOfSteps) } else { Ok(()) }
+    }
+
+    /// Matches the rest of a pattern at an offset. The captures are unchanged if it does not match.
+    fn descend(&mut self, at: usize, pattern: &[u8]) -> Outcome {
+        self.charge(1)?;
+        if self.depth == MAX_DEPTH {
+            return Err(PatternError::Malformed("pattern too complex"));
+        }
+        self.depth += 1;
+        let outcome = self.sequence(at, pattern);
+        self.depth -= 1;
+        outcome
+    }
+
+    fn sequence(&mut self, mut at: usize, mut pattern: &[u8]) -> Outcome {
+        loop {
+            let (end, rest) = match pattern {
+                [] => return Ok(Some(at)),
+                [b'$'] => return Ok((at == self.subject.len()).then_some(at)),
+                [b'(', b')', rest @ ..] => return self.open_capture(Capture::Position(at), at, rest),
+                [b'(', rest @ ..] => return self.open_capture(Capture::Text(at..at), at, rest),
+                [b')', rest @ ..] => return self.close_capture(at, rest),
+                [b'%', b'b', open, close, rest @ ..] => (self.balanced(at, *open, *close)?, rest),
+                [b'%', b'b', ..] => return Err(PatternError::Malformed("unbalanced pattern")),
+                [b'%', b'f', rest @ ..] => self.frontier(at, rest)?,
+                [b'%', digit @ b'0'..=b'9', rest @ ..] => (self.back_reference(at, *digit)?, rest),
+                _ => match split_class(pattern)? {
+                    (class, [b'*', rest @ ..]) => return self.longest(at, class, 0..=usize::MAX, rest),
+                    (class, [b'+', rest @ ..]) => return self.longest(at, class, 1..=usize::MAX, rest),
+                    (class, [b'?', rest @ ..]) => return self.longest(at, class, 0..=1, rest),
+                    (class, [b'-', rest @ ..]) => return self.shortest(at, class, rest),
+                    (class, rest) => (self.is_in_class(at, class)?.then_some(at + 1), rest),
+                },
+            };
+            let Some(end) = end else { return Ok(None) };
+            (at, pattern) = (end, rest);
+        }
+    }
+
+    fn is_in_class(&mut self, at: usize, class: &[u8]) -> Result<bool, PatternError> {
+        self.charge(class.len().div_ceil(8))?;
+        Ok(self.subject.get(at).is_some_and(|byte| class_contains(class, *byte)))
+    }
+
+    fn longest(&mut self, at: usize, class: &[u8], counts: RangeInclusive<usize>, rest: &[u8]) -> Outcome {
+        let mut longest = 0;
+        while longest < *counts.end() && self.is_in_class(at + longest, class)? {
+            longest += 1;
+        }
+        for count in (*counts.start()..=longest).rev() {
+            if let Some(end) = self.descend(at + count, rest)? {
+                return Ok(Some(end));
+            }
+        }
+        Ok(None)
+    }
+
+    fn shortest(&mut self, mut at: usize, class: &[u8], rest: &[u8]) -> Outcome {
+        self.charge(class.len() / 8)?; // for finding its end
+        loop {
+            let end = self.descend(at, rest)?;
+            if end.is_some() || !self.is_in_class(at, class)? {
+                return Ok(end);
+            }
+            at += 1;
+        }
+    }
+
+    fn open_capture(&mut self, capture: Capture, at: usize, rest: &[u8]) -> Outcome {
+        let (index, open) = (self.captures.len(), self.open.len());
+        if index == MAX_CAPTURES {
+            return Err(PatternError::Malformed("too many captures"));
+        }
+        if matches!(capture, Capture::Text(_)) {
+            self.open.push(index);
+        }
+        self.captures.push(capture);
+        let end = self.descend(at, rest)?;
+        if end.is_none() {
+            self.captures.truncate(index);
+            self.open.truncate(open);
+        }
+        Ok(end)
+    }
+
+    fn close_capture(&mut self, at: usize, rest: &[u8]) -> Outcome {
+        let index = self.open.pop().ok_or(PatternError::Malformed("invalid pattern capture"))?;
+        if let Some(Capture::Text(range)) = self.captures.get_mut(index) {
+            range.end = at;
+        }
+        let end = self.descend(at, rest)?;
+        if end.is_none() {
+            self.open.push(index);
+        }
+        Ok(end)
+    }
+
+    /// `%bxy`.
+    fn balanced(&mut self, at: usize, open: u8, close: u8) -> Outcome {
+        if self.subject.get(at) != Some(&open) {
+            return Ok(None);
+        }
+        let mut depth = 1usize;
+        for (index, byte) in (at + 1..).zip(self.subject.get(at + 1..).unwrap_or_default()) {
+            self.charge(1)?;
+            depth = if *byte == close { depth - 1 } else { depth + usize::from(*byte == open) };
+            if depth == 0 {
+                return Ok(Some(index + 1));
+            }
+        }
+        Ok(None)
+    }
+
+    /// `%f[set]`. Also returns the pattern after the set.
+    fn frontier<'p>(
+        &mut self,
+        at: usize,
+        pattern: &'p [u8],
+    ) -> Result<(Option<usize>, &'p [u8]), PatternError> {
+        if !pattern.starts_with(b"[") {
+            return Err(PatternError::Malformed("missing '[' after '%f' in pattern"));
+        }
+        let (set, rest) = split_class(pattern)?;
+        self.charge(set.len())?;
+        // The subject begins and ends as if with a zero.
+        let contains = |index| class_contains(set, self.subject.get(index).copied().unwrap_or(0));
+        Ok(((!contains(at.wrapping_sub(1)) && contains(at)).then_some(at), rest))
+    }
+
+    /// `%1` to `%9`.
+    fn back_reference(&mut self, at: usize, digit: u8) -> Outcome {
+        let index = usize::from(digit).wrapping_sub(usize::from(b'1'));
+        let text = match self.captures.get(index).filter(|_| !self.open.contains(&index)) {
+            Some(Capture::Text(range)) => self.subject.get(range.clone()).unwrap_or_default(),
+            Some(Capture::Position(_)) => return Ok(None),
+            None => return Err(PatternError::Malformed("invalid capture index")),
+        };
+        self.charge(1 + text.len() / 8)?;
+        Ok(self.subject.get(at..).is_some_and(|rest| rest.starts_with(text)).then_some(at + text.len()))
+    }
+}
+
+/// Splits a pattern after its first character class: a byte, `%x` or `[set]`.
+fn split_class(pattern: &[u8]) -> Result<(&[u8], &[u8]), PatternError> {
+    let length = match pattern {
+        [b'%'] => return Err(PatternError::Malformed("malformed pattern (ends with '%')")),
+        [b'%', ..] => 2,
+        [b'[', ..] => {
+            set_length(pattern).ok_or(PatternError::Malformed("malformed pattern (missing ']')"))?
+        }
+        _ => 1,
+    };
+    Ok(pattern.split_at_checked(length).unwrap_or((pattern, &[])))
+}
+
+/// The first member of a set may be `]`.
+fn set_length(pattern: &[u8]) -> Option<usize> {
+    let mut index = if pattern.starts_with(b"[^") { 2 } else { 1 };
+    loop {
+        index += if *pattern.get(index)? == b'%' { 2 } else { 1 };
+        if *pattern.get(index)? == b']' {
+            return Some(index + 1);
+        }
+    }
+}
+
+fn class_contains(class: &[u8], byte: u8) -> bool {
+    match class {
+        [b'.'] => true,
+        [b'%', letter] => named_class_contains(*letter, byte),
+        [b'[', b'^', members @ .., b']'] => !set_contains(members, byte),
+        [b'[', members @ .., b']'] => set_contains(members, byte),
+        literal => literal == [byte],
+    }
+}
+
+fn set_contains(mut members: &[u8], byte: u8) -> bool {
+    loop {
+        let (contains, rest) = match members {
+            [] => return false,
+            [b'%', letter, rest @ ..] => (named_class_contains(*letter, byte), rest),
+            [first, b'-', last, rest @ ..] => ((*first..=*last).contains(&byte), rest),
+            [member, rest @ ..] => (*member == byte, rest),
+        };
+        if contains {
+            return true;
+        }
+        members = rest;
+    }
+}
+
+/// `%a` and the like. An upper-case letter names the complement, and any other character itself.
+fn named_class_contains(letter: u8, byte: u8) -> bool {
+    let contains = match letter.to_ascii_lowercase() {
+        b'a' => byte.is_ascii_alphabetic(),
+        b'c' => byte.is_ascii_control(),
+        b'd' => byte.is_ascii_digit(),
+        b'g' => byte.is_ascii_graphic(),
+        b'l' => byte.is_ascii_lowercase(),
+        b'p' => byte.is_ascii_punctuation(),
+        b's' => matches!(byte, b' ' | b'\t'..=b'\r'),
+        b'u' => byte.is_ascii_uppercase(),
+        b'w' => byte.is_ascii_alphanumeric(),
+        b'x' => byte.is_ascii_hexdigit(),
+        b'z' => byte == 0,
+        _ => return letter == byte,
+    };
+    contains != letter.is_ascii_uppercase()
+}

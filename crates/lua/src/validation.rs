@@ -1,0 +1,91 @@
+//! Finds the errors of a script before it gets traffic.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::rc::Rc;
+
+use mlua::{Lua, LuaOptions, StdLib};
+use portcullis_model::LuaScript;
+use serde_json::{Map, Value};
+
+use crate::interpreter::compile;
+use crate::{Body, Interpreter, Limits, Metadata, Phase, Progress, ScriptError, Stream, StreamInfo};
+
+/// Compiles a script without running it.
+///
+/// # Errors
+/// When it is not Lua source code, or does not mention a function that a proxy calls.
+pub fn check_syntax(source: &str) -> Result<(), ScriptError> {
+    let lua = Lua::new_with(StdLib::NONE, LuaOptions::default())?;
+    compile(&lua, source, lua.create_table()?)?;
+    let is_mentioned = |phase: Phase| source.contains(phase.entry_point());
+    [Phase::Request, Phase::Response]
+        .into_iter()
+        .any(is_mentioned)
+        .then_some(())
+        .ok_or(ScriptError::NoEntryPoint)
+}
+
+/// Runs a script in the sandbox with a sample request and response. Its log messages are discarded.
+///
+/// An error that follows a read of the sample is not reported, because real requests may have what the sample lacks.
+/// Nor is a call that only Envoy has, if `is_for_envoy`. Both end the trial of that function.
+///
+/// # Errors
+/// When the script fails otherwise.
+pub fn validate(script: &LuaScript, is_for_envoy: bool) -> Result<(), ScriptError> {
+    let is_allowed = |error: &ScriptError| is_for_envoy && matches!(error, ScriptError::EnvoyOnly(_));
+    let interpreter = match Interpreter::load_with_log(script, Limits::DEFAULT, None) {
+        Err(error) if is_allowed(&error) => return check_syntax(&script.source),
+        loaded => loaded?,
+    };
+    for phase in [Phase::Request, Phase::Response].into_iter().filter(|phase| interpreter.handles(*phase)) {
+        let mut call = interpreter.call(phase, sample(phase))?;
+        let mut outcome = call.resume();
+        if outcome == Ok(Progress::NeedsBody) {
+            call.set_body(Body { data: "{}".into(), ..Body::default() });
+            outcome = call.resume();
+        }
+        match outcome {
+            Err(ScriptError::Runtime(_)) if call.has_read_message() => {}
+            Err(error) if !is_allowed(&error) => return Err(error),
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+pub(crate) fn sample(phase: Phase) -> Stream {
+    let headers: &[(&str, &str)] = match phase {
+        Phase::Request => {
+            &[(":authority", "example.com"), (":path", "/"), (":method", "GET"), (":scheme", "http")]
+        }
+        Phase::Response => &[(":status", "200")],
+    };
+    let address = SocketAddr::from((Ipv4Addr::new(192, 0, 2, 1), 80));
+    let info = StreamInfo {
+        protocol: "HTTP/1.1",
+        route_name: "".into(),
+        server_name: None,
+        client_address: address,
+        peer_address: address,
+        is_tls: false,
+        is_mutual_tls: false,
+        metadata: Box::new(NoMetadata),
+    };
+    let headers = headers.iter().map(|(name, value)| (name.as_bytes(), value.as_bytes())).collect();
+    Stream { headers, body: None, info: Rc::new(info) }
+}
+
+struct NoMetadata;
+
+impl Metadata for NoMetadata {
+    fn namespace(&self, _: &str) -> Option<Value> {
+        None
+    }
+
+    fn all(&self) -> Value {
+        Map::new().into()
+    }
+
+    fn insert(&self, _: &str, _: &str, _: Value) {}
+}
