@@ -52,7 +52,11 @@ pub use ext_proc::{BodySendMode, ExternalProcessor, ProcessingOptions};
 pub use external_auth::{AuthProtocol, ExternalAuth};
 pub use fault::{AbortStatus, FaultAbort, FaultDelay, FaultInjection};
 pub use headers::HeaderModifier;
-pub use jwt::JwtAuthentication;
+pub use jwt::{
+    ClaimHeader, EllipticCurve, JWT_METADATA_NAMESPACE, JWT_SCOPE_CLAIMS, JsonWebKey, JwksSource,
+    JwtAuthentication, JwtProvider, JwtRequirement, KeyMaterial, KeySet, KeySetError, RemoteJwks,
+    SignatureAlgorithm, TokenLocation,
+};
 pub use kind::{FilterKind, FilterKinds};
 pub use listener::ListenerFilters;
 pub use lua::{LuaScript, ScriptAccess};
@@ -195,6 +199,12 @@ impl Filter {
             | Filter::DynamicModule(_)
             | Filter::Authorization(_) => Vec::new(),
         }
+    }
+
+    /// Whether rules are matched again after it, because they may match on headers that it sets.
+    #[must_use]
+    pub fn recomputes_route(&self) -> bool {
+        matches!(self, Filter::Jwt(jwt) if jwt.recomputes_route())
     }
 
     /// The fixed Host that the filter sets on requests, if any.

@@ -162,6 +162,12 @@ reasons! {
     ExtProcFailed = "ext_proc_failed",
     /// An external processor did not respond to a message in time (504).
     ExtProcTimeout = "ext_proc_timeout",
+    /// The request has no JSON Web Token (401).
+    JwtMissing = "jwt_missing",
+    /// The request's JSON Web Token is not valid (401), or is for another audience (403).
+    JwtInvalid = "jwt_invalid",
+    /// The keys of the token's provider have not been fetched (401).
+    JwksUnavailable = "jwks_unavailable",
 }
 
 impl From<crate::FailureReason> for Reason {

@@ -10,7 +10,7 @@ use crate::serial::is_default;
 ///
 /// Source: HTTPRouteRetry, GEP-1731. Connection failures and requests that a backend refuses to process are always
 /// retried, unless [`RetryOptions::triggers`] is set.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Retry {
     /// The response statuses to retry, 400 to 599, for any method.
@@ -26,7 +26,7 @@ pub struct Retry {
 }
 
 /// Retry settings that only Envoy Gateway's `retry` has.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RetryOptions {
     /// The failures that are retried, besides the statuses in `codes`. They replace those that are otherwise always retried.
@@ -41,7 +41,7 @@ pub struct RetryOptions {
 /// A kind of failure that is retried.
 ///
 /// Source: Envoy's `x-envoy-retry-on` and `x-envoy-retry-grpc-on`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum RetryTrigger {
     /// Any 5xx status, or no response.

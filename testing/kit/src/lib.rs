@@ -5,6 +5,7 @@
 //! - [`wait`]: polling for a condition that has no event to await.
 //! - [`backend`]: mock backends on loopback.
 //! - [`dns`]: a DNS server with fault injection.
+//! - [`jwt`]: keys that sign JSON Web Tokens, and a JWKS server.
 //! - [`passthrough`]: a client and a backend for TLS passthrough to a dynamic resolver.
 //! - [`ports`]: free ports that no other test process is given.
 //! - [`workspace`]: the workspace's root and target directory.
@@ -23,6 +24,7 @@
 pub mod backend;
 pub mod certificates;
 pub mod dns;
+pub mod jwt;
 pub mod model;
 pub mod passthrough;
 pub mod ports;
