@@ -4,13 +4,13 @@
 //! Header modifiers, URL rewrites and mirrors need no hooks: they form the `RouterStep`, which applies after all other
 //! filters, when the request is forwarded or redirected.
 
-use portcullis_model::{ClusterKey, Filter, FilterKind, PathError};
+use portcullis_model::{ClusterKey, Filter, FilterKind, PathError, Retry};
 
 use crate::active::ActiveFilters;
 use crate::context::{ChainScope, CompileContext, Services};
 use crate::filter::Stop;
 use crate::grpc_web::GrpcWebFilter;
-use crate::host::Host;
+use crate::host::{Host, ServiceId};
 use crate::registry::CompiledFilter;
 use crate::router::RouterStep;
 
@@ -93,10 +93,16 @@ impl Chain {
         Chain { filters: [CompiledFilter::GrpcWeb(Box::new(GrpcWebFilter))].into(), ..Chain::default() }
     }
 
-    /// The clusters that its filters send requests to, indexed by [`ServiceId`](crate::ServiceId).
+    /// The clusters that its filters send requests to, indexed by [`ServiceId`].
     #[must_use]
     pub fn services(&self) -> &[ClusterKey] {
-        &self.services.0
+        &self.services.clusters
+    }
+
+    /// The retry policy of requests to one of its services.
+    #[must_use]
+    pub fn retry(&self, service: ServiceId) -> Option<&Retry> {
+        self.services.retries.iter().find(|(other, _)| *other == service).map(|(_, retry)| retry)
     }
 
     /// Whether [`on_request`](Chain::on_request) has anything to do.

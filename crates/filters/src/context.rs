@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use portcullis_model::{ClusterKey, Listener, ListenerId, Origin, RuleId};
+use portcullis_model::{ClusterKey, Listener, ListenerId, Origin, Retry, RuleId};
 
 use crate::host::ServiceId;
 use crate::state::StateRegistry;
@@ -50,11 +50,22 @@ pub(crate) struct CompileContext<'c> {
 
 /// The clusters that the filters of a chain send requests to.
 #[derive(Debug, Default)]
-pub(crate) struct Services(pub(crate) Vec<ClusterKey>);
+pub(crate) struct Services {
+    pub(crate) clusters: Vec<ClusterKey>,
+    /// The retry policies of the few that have one.
+    pub(crate) retries: Vec<(ServiceId, Retry)>,
+}
 
 impl Services {
     pub(crate) fn add(&mut self, cluster: &ClusterKey) -> ServiceId {
-        self.0.push(cluster.clone());
-        ServiceId(self.0.len() - 1)
+        self.clusters.push(cluster.clone());
+        ServiceId(self.clusters.len() - 1)
+    }
+
+    /// Adds a service whose failed requests [`Host::send`](crate::Host::send) retries.
+    pub(crate) fn add_with_retry(&mut self, cluster: &ClusterKey, retry: Option<&Retry>) -> ServiceId {
+        let service = self.add(cluster);
+        self.retries.extend(retry.map(|retry| (service, retry.clone())));
+        service
     }
 }

@@ -28,7 +28,7 @@ pub(crate) struct CorsFilter {
     request_headers: AllowList,
     /// Empty if no header is exposed.
     exposed_headers: Box<[u8]>,
-    max_age: Box<[u8]>,
+    max_age: Option<Box<[u8]>>,
 }
 
 /// The methods or headers that a preflight response allows.
@@ -57,7 +57,7 @@ impl HttpFilter for CorsFilter {
             methods: AllowList::new(&config.methods, |method| method),
             request_headers: AllowList::new(&config.request_headers, HeaderName::as_str),
             exposed_headers,
-            max_age: config.max_age.to_string().into_bytes().into(),
+            max_age: config.max_age.map(|seconds| seconds.to_string().into_bytes().into()),
             config: config.clone(),
         })
     }
@@ -113,7 +113,9 @@ impl CorsFilter {
                 edits.push(Join, name, value);
             }
         }
-        edits.push(Join, MAX_AGE, &self.max_age);
+        if let Some(max_age) = &self.max_age {
+            edits.push(Join, MAX_AGE, max_age);
+        }
     }
 }
 

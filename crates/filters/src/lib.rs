@@ -41,6 +41,7 @@ mod oidc;
 mod rate_limit;
 mod registry;
 mod request_buffer;
+mod request_values;
 mod response_override;
 mod router;
 mod state;

@@ -34,14 +34,14 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-pub use api_key_auth::ApiKeyAuthentication;
+pub use api_key_auth::{ApiKey, ApiKeyAuthentication, ApiKeySource};
 pub use authorization::AuthorizationRules;
-pub use basic_auth::BasicAuthentication;
+pub use basic_auth::{BasicAuthUser, BasicAuthentication, PasswordHash};
 pub use body_limits::{BandwidthLimit, RequestBuffer};
 pub use chain::{FilterChain, FilterMove, FilterOrder, FilterPlace, ImpliedFilter};
 pub use compression::{Compression, Compressor, ContentCoding};
-pub use cors::{Cors, Listed, OriginPattern, Origins};
-pub use credential::{Credential, CredentialInjection};
+pub use cors::{Cors, Listed, OriginGlob, OriginPattern, Origins};
+pub use credential::{Credential, CredentialInjection, SecretText};
 pub use csrf::CsrfProtection;
 pub use custom_response::{
     CustomResponse, OverrideAction, OverrideRule, ResponseBody, ResponseOverride, ResponseSource,
@@ -49,7 +49,7 @@ pub use custom_response::{
 pub use dynamic_module::{DynamicModuleFilter, SharedLibrary};
 pub use dynamic_rewrite::{DynamicRewrite, HostSource};
 pub use ext_proc::{BodySendMode, ExternalProcessor, ProcessingOptions};
-pub use external_auth::{AuthProtocol, ExternalAuth};
+pub use external_auth::{AuthProtocol, ContextValue, ExtAuthOptions, ExternalAuth, RouteMetadata};
 pub use fault::{AbortStatus, FaultAbort, FaultDelay, FaultInjection};
 pub use headers::HeaderModifier;
 pub use jwt::{

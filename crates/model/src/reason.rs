@@ -168,6 +168,14 @@ reasons! {
     JwtInvalid = "jwt_invalid",
     /// The keys of the token's provider have not been fetched (401).
     JwksUnavailable = "jwks_unavailable",
+    /// A mutating request comes from an origin that is not allowed (403).
+    CsrfDenied = "csrf_denied",
+    /// The request has no valid API key (401).
+    ApiKeyDenied = "api_key_denied",
+    /// The request has no valid user name and password (401).
+    BasicAuthDenied = "basic_auth_denied",
+    /// Too many passwords are waiting to be verified (503).
+    BasicAuthOverflow = "basic_auth_overflow",
 }
 
 impl From<crate::FailureReason> for Reason {

@@ -19,10 +19,7 @@ impl Response {
     /// The value of a header, if it is there.
     #[must_use]
     pub fn header(&self, name: &str) -> Option<&str> {
-        self.head.lines().skip(1).find_map(|line| {
-            let (key, value) = line.split_once(':')?;
-            key.eq_ignore_ascii_case(name).then(|| value.trim())
-        })
+        header_values(&self.head, name).next()
     }
 
     /// The body as text.
@@ -30,6 +27,17 @@ impl Response {
     pub fn text(&self) -> String {
         String::from_utf8_lossy(&self.body).into_owned()
     }
+}
+
+fn header_values<'h>(head: &'h str, name: &str) -> impl Iterator<Item = &'h str> {
+    let fields = head.lines().skip(1).filter_map(|line| line.split_once(':'));
+    fields.filter(move |(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, value)| value.trim())
+}
+
+/// The values of a header in a request or response head, joined by commas.
+pub(crate) fn joined_header(head: &str, name: &str) -> Option<String> {
+    let values: Vec<&str> = header_values(head, name).collect();
+    (!values.is_empty()).then(|| values.join(","))
 }
 
 /// Sends a GET request on a new connection.
@@ -88,6 +96,25 @@ impl<S: Read + Write> Connection<S> {
     /// # Errors
     /// If the connection closes or times out before the response is complete.
     pub fn receive(&mut self, method: &str) -> io::Result<Response> {
+        let head = self.head()?;
+        let status = head.get(9..12).and_then(|code| code.parse().ok()).ok_or_else(|| malformed(&head))?;
+        let mut response = Response { status, head, body: Vec::new() };
+        response.body = self.body(&response, method)?;
+        Ok(response)
+    }
+
+    /// Reads a request's head and body, as a server.
+    pub(crate) fn receive_request(&mut self) -> io::Result<(String, Vec<u8>)> {
+        let head = self.head()?;
+        let body = match joined_header(&head, "content-length") {
+            Some(length) => self.take(length.parse().map_err(|_| malformed(&length))?)?,
+            None if joined_header(&head, "transfer-encoding").is_some() => self.chunks()?,
+            None => Vec::new(),
+        };
+        Ok((head, body))
+    }
+
+    fn head(&mut self) -> io::Result<String> {
         let end = loop {
             match find(&self.buffer, b"\r\n\r\n") {
                 Some(at) => break at,
@@ -96,10 +123,7 @@ impl<S: Read + Write> Connection<S> {
         };
         let head = String::from_utf8_lossy(&self.buffer[..end]).into_owned();
         self.buffer.drain(..end + 4);
-        let status = head.get(9..12).and_then(|code| code.parse().ok()).ok_or_else(|| malformed(&head))?;
-        let mut response = Response { status, head, body: Vec::new() };
-        response.body = self.body(&response, method)?;
-        Ok(response)
+        Ok(head)
     }
 
     fn body(&mut self, response: &Response, method: &str) -> io::Result<Vec<u8>> {

@@ -1,4 +1,5 @@
 //! Fixtures for end-to-end tests: the `portcullis` process, manifests, an HTTP client and a telemetry collector.
+//! [`Engines`] runs a table of [`Case`]s against the same manifests on both engines.
 //!
 //! All traffic stays on loopback and uses free ports. A process is killed when the value that started it is
 //! dropped.
@@ -11,9 +12,12 @@
     reason = "a test fails by panicking"
 )]
 
+mod case;
 pub mod collector;
 pub mod configured_gateway;
 mod deprecated;
+pub mod echo;
+mod engines;
 pub mod files;
 pub mod http;
 pub mod manifests;
@@ -22,8 +26,10 @@ pub mod transcript;
 pub mod translated;
 pub mod verdict;
 
+pub use case::Case;
 pub use collector::{CollectedRequest, Collector};
 pub use deprecated::*;
+pub use engines::{Engine, Engines};
 pub use portcullis_testkit::{Backend, CertAndKey, TestCa, ports};
 pub use program::Portcullis;
 pub use verdict::Verdict;

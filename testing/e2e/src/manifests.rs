@@ -23,7 +23,7 @@ spec:
 /// A Gateway with one listener, its route and no Service.
 #[must_use]
 pub fn http(port: u16) -> String {
-    format!("{}{ROUTE}", gateway(&format!("{{name: http, protocol: HTTP, port: {port}}}")))
+    http_gateway(port) + ROUTE
 }
 
 /// A Gateway with one listener, its route and the route's Service.
@@ -85,4 +85,59 @@ spec:
 "
     );
     route + &service(name, port)
+}
+
+/// A GatewayClass and the Gateway, with the one listener `http`.
+#[must_use]
+pub fn http_gateway(port: u16) -> String {
+    gateway(&format!("{{name: http, protocol: HTTP, port: {port}}}"))
+}
+
+/// An HTTPRoute of the Gateway. `rules` is the content of a YAML flow sequence.
+#[must_use]
+pub fn route_with_rules(name: &str, rules: &str) -> String {
+    format!(
+        "---\napiVersion: gateway.networking.k8s.io/v1\nkind: HTTPRoute\nmetadata: {{name: {name}}}\n\
+         spec: {{parentRefs: [{{name: web}}], rules: [{rules}]}}\n"
+    )
+}
+
+/// An HTTPRoute that sends the prefix `/name` to the Service `app`. `fields` are further fields of its rule, in YAML flow style.
+#[must_use]
+pub fn route(name: &str, fields: &str) -> String {
+    let rule = format!("matches: [{{path: {{value: /{name}}}}}], backendRefs: [{{name: app, port: 80}}]");
+    route_with_rules(name, &format!("{{{rule}, {fields}}}"))
+}
+
+/// One of Envoy Gateway's policies, with the name of its target. `settings` is the content of a YAML flow mapping.
+#[must_use]
+pub fn policy(kind: &str, target_kind: &str, target: &str, settings: &str) -> String {
+    let reference = format!("{{group: gateway.networking.k8s.io, kind: {target_kind}, name: {target}}}");
+    format!(
+        "---\napiVersion: gateway.envoyproxy.io/v1alpha1\nkind: {kind}\nmetadata: {{name: {target}}}\n\
+         spec: {{targetRefs: [{reference}], {settings}}}\n"
+    )
+}
+
+/// A [`route`] and its SecurityPolicy.
+#[must_use]
+pub fn secured_route(name: &str, settings: &str) -> String {
+    route(name, "") + &policy("SecurityPolicy", "HTTPRoute", name, settings)
+}
+
+/// A Secret with these keys and values.
+#[must_use]
+pub fn secret(name: &str, entries: &[(&str, &str)]) -> String {
+    with_data("Secret", name, "stringData", entries)
+}
+
+/// A ConfigMap with these keys and values.
+#[must_use]
+pub fn config_map(name: &str, entries: &[(&str, &str)]) -> String {
+    with_data("ConfigMap", name, "data", entries)
+}
+
+fn with_data(kind: &str, name: &str, field: &str, entries: &[(&str, &str)]) -> String {
+    let data: serde_json::Value = entries.iter().copied().collect();
+    format!("---\napiVersion: v1\nkind: {kind}\nmetadata: {{name: {name}}}\n{field}: {data}\n")
 }

@@ -37,6 +37,7 @@ fn auth() -> ExternalAuth {
         protocol,
         request_headers: Vec::new(),
         body_limit: 0,
+        options: None,
     }
 }
 

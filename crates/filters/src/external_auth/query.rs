@@ -3,6 +3,8 @@
 use portcullis_http1::RequestHead;
 use portcullis_routing::decoded;
 
+use crate::request_values::parameter_name;
+
 /// Changes to a query: parameters are set first, then removed.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct QueryChanges {
@@ -46,8 +48,7 @@ impl QueryChanges {
 }
 
 fn has_name(part: &str, name: &str) -> bool {
-    let raw = part.split_once('=').map_or(part, |(raw, _)| raw);
-    decoded(raw).eq(decoded(name))
+    parameter_name(part).eq(decoded(name))
 }
 
 /// Percent-encodes whatever is invalid in a query (RFC 3986 §3.4) or would end it or a parameter, plus the

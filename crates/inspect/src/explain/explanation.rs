@@ -268,7 +268,7 @@ pub(crate) struct CorsView {
     pub(crate) allow_headers: Vec<String>,
     pub(crate) expose_headers: Vec<String>,
     /// In seconds.
-    pub(crate) max_age: u32,
+    pub(crate) max_age: Option<u32>,
     /// Whether the request's Origin is allowed; absent if it has none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) origin_allowed: Option<bool>,

@@ -233,7 +233,7 @@ fn a_preflight_is_matched_by_the_method_it_announces() {
         methods: Listed::All,
         request_headers: Listed::Only(vec![]),
         exposed_headers: Listed::Only(vec![]),
-        max_age: 5,
+        max_age: Some(5),
     })];
     let model =
         http_model(vec![route("r", &[], vec![announced, rule(prefix("/"), forward_to(&[("a", 1)]))])]);
@@ -589,6 +589,7 @@ fn rules_match_the_request_after_listener_filters() {
         protocol: AuthProtocol::Http { path_prefix: "/check".into(), response_headers: vec![] },
         request_headers: vec![],
         body_limit: 0,
+        options: None,
     };
     let listed = AuthProtocol::Http {
         path_prefix: "".into(),
@@ -653,6 +654,7 @@ fn filters_are_listed_in_the_order_in_which_they_run() {
             protocol: AuthProtocol::Grpc,
             request_headers: vec![],
             body_limit: 0,
+            options: None,
         }),
         Filter::Cors(Cors {
             origins: Origins::Any,
@@ -660,7 +662,7 @@ fn filters_are_listed_in_the_order_in_which_they_run() {
             methods: Listed::All,
             request_headers: Listed::All,
             exposed_headers: Listed::All,
-            max_age: 5,
+            max_age: Some(5),
         }),
     ];
     let mut web = listener("web", 80, "", ListenerProtocol::Http, vec![route("r", &[], vec![protected])]);

@@ -2,7 +2,38 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Requires a user name and password.
+use crate::{HeaderName, Origin, SecretText};
+
+/// Requires a user name and password (RFC 7617).
+///
+/// Source: `SecurityPolicy.spec.basicAuth`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct BasicAuthentication {}
+pub struct BasicAuthentication {
+    /// The Secret that holds the htpasswd file.
+    pub secret: Origin,
+    /// The file's entries, sorted by name. Never empty, and no name is repeated.
+    pub users: Vec<BasicAuthUser>,
+    /// The header that tells the backend the user's name.
+    pub username_header: Option<HeaderName>,
+}
+
+/// An entry of an htpasswd file.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct BasicAuthUser {
+    /// The user's name: a valid header value without a colon.
+    pub name: SecretText,
+    /// The hash of the password.
+    pub hash: PasswordHash,
+}
+
+/// The hash of a password.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum PasswordHash {
+    /// Unsalted SHA-1 in base64, without the `{SHA}` prefix.
+    Sha1(SecretText),
+    /// bcrypt as written, such as `$2y$05$…`. Only the native proxy verifies it.
+    Bcrypt(SecretText),
+}

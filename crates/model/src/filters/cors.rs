@@ -9,7 +9,7 @@ use crate::HeaderName;
 
 /// Which cross-origin requests browsers may make.
 ///
-/// Source: HTTPCORSFilter field documentation, GEP-1767; the protocol is that of the Fetch standard.
+/// Source: HTTPCORSFilter field documentation, GEP-1767, and `SecurityPolicy.spec.cors`; the protocol is that of the Fetch standard.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Cors {
@@ -24,8 +24,8 @@ pub struct Cors {
     pub request_headers: Listed<HeaderName>,
     /// The response headers that scripts may read.
     pub exposed_headers: Listed<HeaderName>,
-    /// How long browsers may cache a preflight response, in seconds.
-    pub max_age: u32,
+    /// How long browsers may cache a preflight response, in seconds. `None` leaves that to them.
+    pub max_age: Option<u32>,
 }
 
 /// A list, or the wildcard.
@@ -46,6 +46,35 @@ pub enum Origins {
     Any,
     /// Those that match one of these patterns.
     Matching(Vec<OriginPattern>),
+    /// Those that match one of a SecurityPolicy's globs. Responses name the request's origin, even for the glob `*`.
+    Globs(Vec<OriginGlob>),
+}
+
+/// An origin as a SecurityPolicy writes it. It is compared as text, in which one `*` stands for anything without a comma.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+pub struct OriginGlob(Arc<str>);
+
+impl OriginGlob {
+    /// The glob with this text. Only the first `*` is a wildcard.
+    #[must_use]
+    pub fn new(text: &str) -> OriginGlob {
+        OriginGlob(text.into())
+    }
+
+    /// Its text.
+    #[must_use]
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+
+    /// Whether it matches an origin. Commas are excluded because they join repeated headers.
+    #[must_use]
+    pub fn matches(&self, origin: &[u8]) -> bool {
+        let Some((prefix, suffix)) = self.0.split_once('*') else { return origin == self.0.as_bytes() };
+        let middle =
+            origin.strip_prefix(prefix.as_bytes()).and_then(|rest| rest.strip_suffix(suffix.as_bytes()));
+        middle.is_some_and(|middle| !middle.contains(&b','))
+    }
 }
 
 /// A scheme, host and port of origins; the host may begin with a wildcard.
@@ -71,6 +100,7 @@ impl Cors {
     pub fn allows(&self, origin: &[u8]) -> bool {
         match &self.origins {
             Origins::Any => true,
+            Origins::Globs(globs) => globs.iter().any(|glob| glob.matches(origin)),
             Origins::Matching(patterns) => {
                 let parts = std::str::from_utf8(origin).ok().and_then(split_origin);
                 parts.is_some_and(|parts| patterns.iter().any(|pattern| pattern.matches(parts)))
@@ -145,7 +175,7 @@ mod tests {
         let none = || Listed::Only(Vec::new());
         let (methods, request_headers, exposed_headers) = (no_methods(), none(), none());
         let cors =
-            Cors { origins, credentials: false, methods, request_headers, exposed_headers, max_age: 5 };
+            Cors { origins, credentials: false, methods, request_headers, exposed_headers, max_age: Some(5) };
         cors.allows(origin.as_bytes())
     }
 
@@ -177,6 +207,22 @@ mod tests {
         assert!(!allows("https://a.test", "https://a.test:8443"));
         assert!(!allows("https://*", "https://a.test:8443"));
         assert!(!allows("https://a.test", "https://a.test:x"));
+    }
+
+    #[test]
+    fn a_glob_is_compared_as_text() {
+        for (glob, origin, expected) in [
+            ("*", "null", true),
+            ("*", "https://a.test,https://b.test", false),
+            ("https://*", "https://a.test:8443", true),
+            ("https://*.a.test", "https://x.y.a.test", true),
+            ("https://*.a.test", "https://a.test", false),
+            ("https://*.a.test", "https://x.a.test.b.test", false),
+            ("moz-extension://a", "moz-extension://a", true),
+            ("https://a.test", "https://a.test:443", false),
+        ] {
+            assert_eq!(OriginGlob::new(glob).matches(origin.as_bytes()), expected, "{glob} {origin}");
+        }
     }
 
     #[test]

@@ -1,6 +1,7 @@
-//! Credential injection.
+//! Credential injection, and the types that keep secrets from being printed.
 
 use std::fmt;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize, Serializer};
 
@@ -50,5 +51,38 @@ impl fmt::Debug for Credential {
 impl Serialize for Credential {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         if to.is_human_readable() { to.serialize_str(REDACTED) } else { self.0.serialize(to) }
+    }
+}
+
+/// Text from a Secret. Debug output and human-readable serialization redact it.
+///
+/// `==` takes variable time. It is for comparing configurations, never for checking what a client sent.
+#[derive(Clone, PartialEq, Eq, Hash, Deserialize)]
+pub struct SecretText(Arc<str>);
+
+impl SecretText {
+    /// Marks a text as secret.
+    #[must_use]
+    pub fn new(text: &str) -> SecretText {
+        SecretText(text.into())
+    }
+
+    /// The text. Never log or print it.
+    #[must_use]
+    pub fn expose(&self) -> &str {
+        &self.0
+    }
+}
+
+impl fmt::Debug for SecretText {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(REDACTED)
+    }
+}
+
+impl Serialize for SecretText {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        let text = if to.is_human_readable() { REDACTED } else { self.expose() };
+        to.serialize_str(text)
     }
 }

@@ -1,8 +1,25 @@
-//! CSRF protection.
+//! Protection against cross-site request forgery (CSRF).
 
 use serde::{Deserialize, Serialize};
 
-/// Rejects mutating requests from other origins.
+use crate::{OriginGlob, SamplingFraction};
+
+/// Rejects POST, PUT, DELETE and PATCH requests unless their Origin, or else their Referer, has the request's own host and port.
+///
+/// Source: `SecurityPolicy.spec.csrf`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct CsrfProtection {}
+pub struct CsrfProtection {
+    /// Further allowed origins, without their schemes.
+    pub additional_origins: Vec<OriginGlob>,
+    /// The fraction of requests that pass whatever their origin.
+    pub shadow_share: SamplingFraction,
+}
+
+impl CsrfProtection {
+    /// Whether it may reject a request.
+    #[must_use]
+    pub fn is_enforced(&self) -> bool {
+        self.shadow_share.percent() < 100.0
+    }
+}

@@ -1,10 +1,13 @@
-//! The ExternalAuth filter.
+//! External authorization: the ExternalAuth filter, and `extAuth` of a SecurityPolicy.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{ClusterKey, HeaderName, Origin};
+use crate::serial::is_default;
+use crate::{ClusterKey, HeaderName, Origin, Retry, SecretText};
 
 /// A service that authorizes every request. No request passes unless the service allows it.
 ///
@@ -26,6 +29,96 @@ pub struct ExternalAuth {
     /// The largest body sent to the service, in bytes; requests with a larger one are rejected. With 0, no body is
     /// sent and any size passes.
     pub body_limit: u32,
+    /// Further settings, if it comes from a SecurityPolicy.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub options: Option<Arc<ExtAuthOptions>>,
+}
+
+impl ExternalAuth {
+    /// Whether all headers of an HTTP service's response are copied to the request. An ExternalAuth filter does so if it lists
+    /// none; a policy copies only those that it lists.
+    #[must_use]
+    pub fn copies_all_headers(&self) -> bool {
+        let lists_none = matches!(&self.protocol, AuthProtocol::Http { response_headers, .. } if response_headers.is_empty());
+        lists_none && self.options.is_none()
+    }
+
+    /// Whether rules are matched again after the service has modified the request.
+    #[must_use]
+    pub fn recomputes_route(&self) -> bool {
+        self.options.as_ref().is_some_and(|options| options.recompute_route)
+    }
+}
+
+/// The settings of external authorization that only a SecurityPolicy has.
+///
+/// Source: `SecurityPolicy.spec.extAuth`.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ExtAuthOptions {
+    /// The time allowed for the check, including retries. Never zero.
+    #[serde(with = "crate::serial::time")]
+    pub timeout: Duration,
+    /// Whether a request passes if the check fails: the service is unreachable or late, responds with 5xx over HTTP, or fails the
+    /// gRPC call.
+    pub fail_open: bool,
+    /// The status of a request whose check fails, unless `fail_open` is set.
+    pub status_on_error: u16,
+    /// Whether rules are matched again after the service has modified the request.
+    pub recompute_route: bool,
+    /// Over HTTP: the path and query of every check request, in place of the client's.
+    pub path_override: Option<Arc<str>>,
+    /// Over gRPC: the `:authority` of the call.
+    pub authority: Arc<str>,
+    /// Over gRPC: the check request's `context_extensions`.
+    pub context_extensions: BTreeMap<Arc<str>, ContextValue>,
+    /// Over gRPC: the check request's `route_metadata_context`.
+    pub route_metadata: Option<RouteMetadata>,
+    /// Which failed checks are sent again.
+    pub retry: Option<Retry>,
+}
+
+/// The value of a context extension.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub enum ContextValue {
+    /// From the policy or a ConfigMap.
+    Text(Arc<str>),
+    /// From a Secret. Its name and key tell values apart where they are redacted.
+    Secret {
+        /// The Secret.
+        secret: Origin,
+        /// The key within it.
+        key: Arc<str>,
+        /// The value.
+        value: SecretText,
+    },
+}
+
+impl ContextValue {
+    /// The text. Never log or print it.
+    #[must_use]
+    pub fn expose(&self) -> &str {
+        match self {
+            ContextValue::Text(text) => text,
+            ContextValue::Secret { value, .. } => value.expose(),
+        }
+    }
+}
+
+/// What Envoy Gateway's route metadata says about a rule.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RouteMetadata {
+    /// The route's `kind`, `namespace` and `name`, and the rule's name as `sectionName`.
+    pub fields: BTreeMap<Arc<str>, Arc<str>>,
+    /// The route's annotations under `gateway.envoyproxy.io/`, without that prefix.
+    pub annotations: BTreeMap<Arc<str>, Arc<str>>,
+}
+
+impl RouteMetadata {
+    /// Its namespace in Envoy's metadata.
+    pub const NAMESPACE: &str = "envoy-gateway";
 }
 
 /// The protocol of an authorization service.
@@ -36,8 +129,8 @@ pub enum AuthProtocol {
     Http {
         /// Prepended to the request's path: empty, or a path without a trailing slash.
         path_prefix: Arc<str>,
-        /// The headers of the service's response that are copied to the request. Empty means all, except those that
-        /// describe that response itself.
+        /// The headers of the service's response that are copied to the request. For an empty list, see
+        /// [`ExternalAuth::copies_all_headers`].
         response_headers: Vec<HeaderName>,
     },
     /// `envoy.service.auth.v3.Authorization/Check`.

@@ -429,7 +429,8 @@ impl<D: Downstream> FilterHost<'_, '_, D> {
         // The rule's `timeouts.request` includes the time of subrequests.
         let request_timeout =
             self.hooks.matched.and_then(|matched| matched.entry.compiled().policy.request_timeout);
-        let policy = RoutePolicy { request_timeout, ..RoutePolicy::default() };
+        let retry = self.hooks.bound.chain.retry(service).cloned().map(Box::new);
+        let policy = RoutePolicy { request_timeout, retry, ..RoutePolicy::default() };
         let filters = &mut RequestFilters::default();
         deadline.set(timeout.unwrap_or(limits.auth_timeout));
         let forwarding =

@@ -27,6 +27,7 @@ pub(crate) fn auth() -> ExternalAuth {
         protocol: http_protocol("", &[]),
         request_headers: Vec::new(),
         body_limit: 0,
+        options: None,
     }
 }
 
@@ -236,7 +237,7 @@ fn a_preflight_request_skips_authorization() {
         methods: Listed::All,
         request_headers: Listed::All,
         exposed_headers: Listed::All,
-        max_age: 5,
+        max_age: Some(5),
     };
     let filters = vec![Filter::Auth(auth()), Filter::Cors(cors)];
     let running = TestProxy::start(&gateway_with(filters, &web, service.address));

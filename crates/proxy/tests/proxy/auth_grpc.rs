@@ -127,6 +127,7 @@ fn start(allowed_headers: &[&str], body_limit: u32, web: &Backend, service: &Htt
         protocol: AuthProtocol::Grpc,
         request_headers: allowed_headers.iter().map(|name| HeaderName::new(name).unwrap()).collect(),
         body_limit,
+        options: None,
     });
     let rules = Rules::new().to("/", "web").filters(vec![filter]);
     let gateway = Gateway::new().http("", rules).backend("web", &[web.address]);

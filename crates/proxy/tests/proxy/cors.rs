@@ -27,7 +27,7 @@ fn cors() -> Cors {
         methods: none(),
         request_headers: none(),
         exposed_headers: none(),
-        max_age: 5,
+        max_age: Some(5),
     }
 }
 
@@ -56,7 +56,7 @@ fn a_preflight_request_gets_what_the_filter_lists() {
         methods: Listed::Only(vec!["GET".into(), "OPTIONS".into()]),
         request_headers: names(&["x-1", "x-2"]),
         exposed_headers: names(&["x-3", "x-4"]),
-        max_age: 3600,
+        max_age: Some(3600),
         ..cors()
     });
     let response = preflight(
@@ -100,7 +100,7 @@ fn with_credentials_the_requested_value_is_echoed() {
         methods: Listed::All,
         request_headers: Listed::All,
         exposed_headers: Listed::All,
-        max_age: 5,
+        max_age: Some(5),
     };
     let request_fields = "Origin: https://x.test:1234\r\nAccess-Control-Request-Method: PUT\r\n";
     let headers = "Access-Control-Request-Headers: x-1, authorization\r\n";
@@ -178,7 +178,7 @@ fn a_preflight_request_is_handled_by_the_rule_that_it_announces() {
     put.headers = vec![HeaderMatch { name, value: ValueMatch::Exact("2".into()) }];
     let mut get = prefix("/");
     get.method = Some("GET".into());
-    let max_age = |max_age| vec![Filter::Cors(Cors { max_age, ..cors() })];
+    let max_age = |max_age| vec![Filter::Cors(Cors { max_age: Some(max_age), ..cors() })];
     let rules = Rules::new().rule("/", forward(&[("web", 1)])).matching(vec![put]).filters(max_age(1));
     let rules = rules.rule("/", forward(&[("web", 1)])).matching(vec![get]).filters(max_age(2));
     let running = TestProxy::start(&Gateway::new().http("", rules).backend("web", &[backend.address]));

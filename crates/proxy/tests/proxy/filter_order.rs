@@ -36,7 +36,7 @@ fn moving_a_filter_changes_which_requests_and_replies_it_sees() {
         methods: Listed::All,
         request_headers: Listed::All,
         exposed_headers: Listed::All,
-        max_age: 5,
+        max_age: Some(5),
     });
     let rules = Rules::new().to("/", "web").filters(vec![compression(), Filter::Auth(auth()), cors]);
     let gateway =

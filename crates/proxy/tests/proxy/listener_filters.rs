@@ -125,7 +125,7 @@ fn filters_run_on_every_request_and_those_of_rules_again() {
         methods: Listed::All,
         request_headers: Listed::All,
         exposed_headers: Listed::All,
-        max_age: 5,
+        max_age: Some(5),
     };
     let rules = Rules::new().to("/twice", "web").filters(vec![Filter::Auth(auth_filter("auth"))]);
     let rules = rules.to("/cors", "web").filters(vec![Filter::Cors(cors)]);

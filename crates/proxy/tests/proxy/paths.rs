@@ -25,6 +25,7 @@ fn one_canonical_path_is_matched_authorized_and_forwarded() {
         protocol: AuthProtocol::Http { path_prefix: "".into(), response_headers: Vec::new() },
         request_headers: Vec::new(),
         body_limit: 0,
+        options: None,
     };
     let rules = Rules::new().to("/pub", "web").to("/adm", "admin").filters(vec![Filter::Auth(auth)]);
     let gateway = Gateway::new()

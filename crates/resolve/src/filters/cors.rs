@@ -20,7 +20,7 @@ fn resolve(_: &mut Context<'_>, source: &Cors) -> Result<Step, FilterError> {
         methods: methods(&source.allow_methods)?,
         request_headers: headers(&source.allow_headers)?,
         exposed_headers: headers(&source.expose_headers)?,
-        max_age: source.max_age,
+        max_age: Some(source.max_age),
     })))
 }
 

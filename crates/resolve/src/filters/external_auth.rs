@@ -64,6 +64,7 @@ pub(crate) fn resolve(
         protocol,
         request_headers,
         body_limit: source.forward_body.as_ref().and_then(|body| body.max_size).unwrap_or(0),
+        options: None,
     })
 }
 

@@ -267,6 +267,7 @@ fn listener_filters(model: &Model) -> Map<String, Value> {
 fn cors_text(cors: &Cors) -> String {
     let origins = match &cors.origins {
         Origins::Any => "*".to_owned(),
+        Origins::Globs(globs) => listed(&Listed::Only(globs.clone()), |glob| glob.as_str().to_owned()),
         Origins::Matching(patterns) => listed(&Listed::Only(patterns.clone()), ToString::to_string),
     };
     let credentials = if cors.credentials { "with" } else { "without" };
@@ -275,7 +276,7 @@ fn cors_text(cors: &Cors) -> String {
     let exposed = listed(&cors.exposed_headers, |name| name.as_str().to_owned());
     format!(
         "{origins} {credentials} credentials, methods {methods}, headers {headers}, exposed {exposed}, {}s",
-        cors.max_age
+        cors.max_age.map_or("none".to_owned(), |seconds| seconds.to_string())
     )
 }
 

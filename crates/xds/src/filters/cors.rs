@@ -12,7 +12,7 @@ use std::sync::Arc;
 use envoy_types::pb::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
 use envoy_types::pb::envoy::config::route::v3::{DirectResponseAction, HeaderMatcher, RouteMatch};
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
-use portcullis_model::{Cors, HeaderName, Listed, Match, OriginPattern, Origins};
+use portcullis_model::{Cors, HeaderName, Listed, Match, OriginGlob, OriginPattern, Origins};
 
 use super::Translate;
 use super::external_auth::denials;
@@ -114,10 +114,20 @@ fn is_present(name: &str) -> HeaderMatcher {
 /// Matches an allowed Origin. Repeated Origin headers are joined with commas and never match.
 fn allowed_origin(cors: &Cors) -> HeaderMatcher {
     let expression = match &cors.origins {
-        Origins::Any => "[^,]*".to_owned(),
-        Origins::Matching(patterns) => patterns.iter().map(expression).collect::<Vec<_>>().join("|"),
+        Origins::Any => "(?i)(?:[^,]*)".to_owned(),
+        Origins::Matching(patterns) => {
+            format!("(?i)(?:{})", patterns.iter().map(expression).collect::<Vec<_>>().join("|"))
+        }
+        // An empty expression would match an empty Origin.
+        Origins::Globs(globs) if globs.is_empty() => r"\b\B".to_owned(),
+        Origins::Globs(globs) => globs.iter().map(glob_expression).collect::<Vec<_>>().join("|"),
     };
-    header(ORIGIN, matcher(MatchPattern::SafeRegex(regex(format!("(?i)(?:{expression})")))))
+    header(ORIGIN, matcher(MatchPattern::SafeRegex(regex(expression))))
+}
+
+/// An origin glob as a regular expression.
+pub(super) fn glob_expression(glob: &OriginGlob) -> String {
+    regex_escape(glob.as_str()).replacen(r"\*", "[^,]*", 1)
 }
 
 /// An origin pattern as a regular expression. The scheme's default port is optional.
@@ -190,7 +200,9 @@ fn add_preflight_headers(cors: &Cors, route: &mut Route) {
             add.push(header_with_operators(name, &value));
         }
     }
-    add.push(header_with_operators("access-control-max-age", &cors.max_age.to_string()));
+    add.extend(
+        cors.max_age.map(|seconds| header_with_operators("access-control-max-age", &seconds.to_string())),
+    );
 }
 
 fn joined<T>(list: &[T], text: impl Fn(&T) -> &str) -> String {

@@ -161,6 +161,7 @@ async fn filter_order_moves_compression_before_external_auth() {
             protocol: AuthProtocol::Http { path_prefix: "".into(), response_headers: Vec::new() },
             request_headers: Vec::new(),
             body_limit: 0,
+            options: None,
         });
         let mut listener = listener(port, vec![route("", vec![compress(&[Gzip]), auth], &app())]).build();
         // `tuning` holds the listener's options.

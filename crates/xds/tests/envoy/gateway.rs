@@ -140,6 +140,7 @@ pub(crate) fn external_auth() -> ExternalAuth {
         protocol: AuthProtocol::Http { path_prefix: "".into(), response_headers: Vec::new() },
         request_headers: Vec::new(),
         body_limit: 0,
+        options: None,
     }
 }
 

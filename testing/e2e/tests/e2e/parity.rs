@@ -10,17 +10,16 @@ mod silence;
 mod upgrades;
 mod uploads;
 
-use std::fs;
 use std::net::{Ipv4Addr, TcpStream};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use portcullis_e2e::Engine;
 use portcullis_e2e::http::{Connection, Response};
-use portcullis_e2e::{Portcullis, manifests, ports};
-use tempfile::TempDir;
+use portcullis_e2e::manifests::{self, http_gateway as http_listener};
 
-const NATIVE: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 1);
-const ENVOY: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
+const NATIVE: Ipv4Addr = Engine::Native.ip();
+const ENVOY: Ipv4Addr = Engine::Envoy.ip();
 const ENGINES: [Ipv4Addr; 2] = [NATIVE, ENVOY];
 
 /// Longer than any awaited event takes.
@@ -32,8 +31,7 @@ const TO_BACKEND: &str = "backendRefs: [{name: a, port: 80}]";
 /// Both engines, serving the same manifests on one port of their own addresses.
 struct Engines {
     port: u16,
-    _processes: [Portcullis; 2],
-    folder: TempDir,
+    running: portcullis_e2e::Engines,
 }
 
 impl Engines {
@@ -50,25 +48,16 @@ impl Engines {
 
     /// Like [`Self::start`], with manifests for each engine, and options for the native proxy.
     fn start_each(options: &[&str], manifests: impl Fn(Ipv4Addr, u16) -> String) -> Option<Engines> {
-        let envoy = portcullis_envoy::for_test()?;
-        let (folder, port) = (tempfile::tempdir().unwrap(), ports::free());
-        let processes = [(NATIVE, options), (ENVOY, &["--envoy", envoy.to_str().unwrap()])].map(
-            |(engine, engine_options)| {
-                let file = folder.path().join(format!("{engine}.yaml"));
-                fs::write(&file, manifests(engine, port)).unwrap();
-                Portcullis::run_on(
-                    engine,
-                    &file,
-                    [&["--workers", "1", "--log", "error"], engine_options].concat(),
-                )
-            },
-        );
-        Some(Engines { port, _processes: processes, folder })
+        let options = |engine: Engine| if engine == Engine::Native { options.to_vec() } else { Vec::new() };
+        let running = portcullis_e2e::Engines::start_each(&Engine::ALL, options, |engine, port| {
+            manifests(engine.ip(), port)
+        })?;
+        Some(Engines { port: running.port, running })
     }
 
     /// The file of manifests that an engine serves.
     fn file(&self, engine: Ipv4Addr) -> PathBuf {
-        self.folder.path().join(format!("{engine}.yaml"))
+        self.running.file(if engine == NATIVE { Engine::Native } else { Engine::Envoy })
     }
 
     fn connect(&self, engine: Ipv4Addr) -> TcpStream {
@@ -94,22 +83,14 @@ fn head(method_and_target: &str, headers: &str) -> String {
     format!("{method_and_target} HTTP/1.1\r\nhost: a.test\r\n{headers}\r\n")
 }
 
-fn http_listener(port: u16) -> String {
-    manifests::gateway(&format!("{{name: http, protocol: HTTP, port: {port}}}"))
-}
-
 /// An HTTPRoute. `rules` is the content of a YAML flow sequence.
 fn route(rules: &str) -> String {
-    format!(
-        "---\napiVersion: gateway.networking.k8s.io/v1\nkind: HTTPRoute\nmetadata: {{name: r}}\n\
-         spec: {{parentRefs: [{{name: web}}], rules: [{rules}]}}\n"
-    )
+    manifests::route_with_rules("r", rules)
 }
 
 /// The ConfigMap `ca`.
 fn ca_config_map(ca: &portcullis_e2e::TestCa) -> String {
-    let data = serde_json::json!({ "ca.crt": ca.pem() });
-    format!("---\napiVersion: v1\nkind: ConfigMap\nmetadata: {{name: ca}}\ndata: {data}\n")
+    manifests::config_map("ca", &[("ca.crt", &ca.pem())])
 }
 
 /// An ExternalAuth filter that asks the [`backend`] at this path prefix.

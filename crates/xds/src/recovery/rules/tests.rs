@@ -130,6 +130,7 @@ fn rule(position: usize, kind: RuleKind) -> Option<Arc<Rule>> {
         protocol: AuthProtocol::Grpc,
         request_headers: Vec::new(),
         body_limit: 0,
+        options: None,
     };
     let filters = (kind == RuleKind::Protected).then_some(Filter::Auth(auth)).into_iter().collect();
     Some(Arc::new(Rule { id: id(position), matches, filters, action, timeouts, retry: None, options: None }))

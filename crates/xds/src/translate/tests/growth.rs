@@ -45,7 +45,7 @@ fn with_cors(rule: &mut Rule) {
         methods: Listed::All,
         request_headers: Listed::All,
         exposed_headers: Listed::All,
-        max_age: 5,
+        max_age: Some(5),
     }));
 }
 

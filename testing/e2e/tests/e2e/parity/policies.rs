@@ -14,7 +14,8 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use portcullis_e2e::manifests;
+use portcullis_e2e::echo::response;
+use portcullis_e2e::manifests::{self, policy};
 
 use super::backend::read_head;
 use super::{Engines, TO_BACKEND};
@@ -27,15 +28,6 @@ fn backend_policy(target_kind: &str, target: &str, settings: &str) -> String {
 /// A ClientTrafficPolicy for the Gateway.
 fn client_policy(settings: &str) -> String {
     policy("ClientTrafficPolicy", "Gateway", "web", settings)
-}
-
-/// A policy with the name of its target.
-fn policy(kind: &str, target_kind: &str, target: &str, settings: &str) -> String {
-    let reference = format!("{{group: gateway.networking.k8s.io, kind: {target_kind}, name: {target}}}");
-    format!(
-        "---\napiVersion: gateway.envoyproxy.io/v1alpha1\nkind: {kind}\nmetadata: {{name: {target}}}\n\
-         spec: {{targetRefs: [{reference}], {settings}}}\n"
-    )
 }
 
 /// The setting of a local rate limit for all requests.
@@ -116,11 +108,6 @@ fn spawn_backend(respond: impl Fn(&str) -> String + Send + Sync + 'static) -> u1
         }
     });
     address.port()
-}
-
-/// The bytes of a response. Each line of `headers` ends in CRLF.
-fn response(status: u16, headers: &str, body: &str) -> String {
-    format!("HTTP/1.1 {status} X\r\n{headers}content-length: {}\r\n\r\n{body}", body.len())
 }
 
 /// Round robin, with an HTTP health check that marks an endpoint unhealthy after one failure.

@@ -1,0 +1,1 @@
+//! CORS from a SecurityPolicy.

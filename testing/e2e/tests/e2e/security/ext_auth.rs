@@ -1,0 +1,1 @@
+//! External authorization from a SecurityPolicy.

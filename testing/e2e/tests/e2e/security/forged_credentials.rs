@@ -1,0 +1,1 @@
+//! Forged credentials, which both engines refuse.
