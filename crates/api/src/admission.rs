@@ -14,6 +14,7 @@ mod corrections;
 mod defaults;
 mod earlier_releases;
 mod identify;
+mod later_releases;
 mod metadata;
 mod policies;
 mod protections;

@@ -3,12 +3,14 @@
 //! They run after defaulting, on JSON rather than on our types, because the API server runs them even if a pattern
 //! or length is violated, and then reports both.
 
+mod backend_clusters;
 pub(crate) mod backend_traffic;
 pub(crate) mod backends;
 pub(crate) mod client_traffic;
 pub(crate) mod cluster_settings;
 pub(crate) mod envoy_proxies;
 pub(crate) mod experimental;
+pub(crate) mod extensions;
 pub(crate) mod filters;
 pub(crate) mod gateways;
 pub(crate) mod grpc;
@@ -20,6 +22,7 @@ pub(crate) mod policy_targets;
 pub(crate) mod references;
 pub(crate) mod route_filters;
 pub(crate) mod routes;
+pub(crate) mod security;
 pub(crate) mod sessions;
 pub(crate) mod telemetry;
 

@@ -117,8 +117,8 @@ patterns! {
         "an IPv4 address such as 192.0.2.1";
     CIDR = r"((25[0-5]|2[0-4][0-9]|[01]?[0-9][0-9]?)\.(25[0-5]|2[0-4][0-9]|[01]?[0-9][0-9]?)\.(25[0-5]|2[0-4][0-9]|[01]?[0-9][0-9]?)\.(25[0-5]|2[0-4][0-9]|[01]?[0-9][0-9]?)\/([0-9]+))|((([0-9a-fA-F]{1,4}:){7,7}[0-9a-fA-F]{1,4}|([0-9a-fA-F]{1,4}:){1,7}:|([0-9a-fA-F]{1,4}:){1,6}:[0-9a-fA-F]{1,4}|([0-9a-fA-F]{1,4}:){1,5}(:[0-9a-fA-F]{1,4}){1,2}|([0-9a-fA-F]{1,4}:){1,4}(:[0-9a-fA-F]{1,4}){1,3}|([0-9a-fA-F]{1,4}:){1,3}(:[0-9a-fA-F]{1,4}){1,4}|([0-9a-fA-F]{1,4}:){1,2}(:[0-9a-fA-F]{1,4}){1,5}|[0-9a-fA-F]{1,4}:((:[0-9a-fA-F]{1,4}){1,6})|:((:[0-9a-fA-F]{1,4}){1,7}|:)|fe80:(:[0-9a-fA-F]{0,4}){0,4}%[0-9a-zA-Z]{1,}|::(ffff(:0{1,4}){0,1}:){0,1}((25[0-5]|(2[0-4]|1{0,1}[0-9]){0,1}[0-9])\.){3,3}(25[0-5]|(2[0-4]|1{0,1}[0-9]){0,1}[0-9])|([0-9a-fA-F]{1,4}:){1,4}:((25[0-5]|(2[0-4]|1{0,1}[0-9]){0,1}[0-9])\.){3,3}(25[0-5]|(2[0-4]|1{0,1}[0-9]){0,1}[0-9]))\/([0-9]+))",
         "a CIDR such as 192.0.2.0/24 or 2001:db8::/32";
-    PLAIN_HEADER_NAME = r"^[A-Za-z0-9-]+$",
-        "a header name such as X-Real-IP: letters, digits and -";
+    LETTERS_DIGITS_HYPHENS = r"^[A-Za-z0-9-]+$",
+        "letters, digits and -";
     SINGLE_LINE = r"^[^\r\n\x00]*$",
         "text without line breaks or NUL characters";
     TELEMETRY_NAME = r"^[a-zA-Z0-9_.:/-]+$",
@@ -127,6 +127,16 @@ patterns! {
         "words of letters, digits, _, ., :, / and -, separated by single spaces";
     ATTRIBUTE_KEY = r"^[a-z0-9_.-]+$",
         "an attribute key such as http.request.method";
+    POLICY_ORIGIN = r"^(\*|[A-Za-z][A-Za-z0-9+.-]*:\/\/(\*|(\*\.)?(([\w-]+\.?)+)?[\w-]+)(:\d{1,5})?)$",
+        "* or an origin without a path, such as https://app.example.com or https://*.example.com:8443";
+    ISSUER = r"^https://[^/?#@]+(/[^?#]*)?$",
+        "an https URL without user information, query or fragment, such as https://login.example.com/realms/shop";
+    COUNTRY_CODE = r"^[A-Za-z]{2}$",
+        "a country code of two letters, such as DE";
+    ENVOY_ATTRIBUTE = r"^(connection\.|source\.|destination\.|request\.|response\.|upstream\.|xds\.route_)[a-z_1-9]*$",
+        "an attribute of connection, source, destination, request, response or upstream, such as request.path, or of xds.route_";
+    WASM_URL = r"^((https?:)(\/\/\/?)([\w]*(?::[\w]*)?@)?([\d\w\.-]+)(?::(\d+))?)?([\/\\\w\.()-]*)?(?:([?][^#]*)?(#.*)?)*",
+        "the URL of a module, such as https://example.com/filter.wasm";
     GRPC_SERVICE = r"^(?i)\.?[a-z_][a-z_0-9]*(\.[a-z_][a-z_0-9]*)*$",
         "a gRPC service such as shop.v1.Cart";
     GRPC_METHOD = r"^[A-Za-z_][A-Za-z_0-9]*$",

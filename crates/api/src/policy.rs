@@ -1,24 +1,26 @@
 //! Envoy Gateway's policies and their targets.
 //!
-//! ClientTrafficPolicy and BackendTrafficPolicy have typed specs. The settings of the other three kinds have no
-//! effect and are kept as written. Source of the field names: Envoy Gateway v1.9.1.
+//! Source of the field names: Envoy Gateway v1.9.1.
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use serde_json::{Map, Value, json};
 
 use crate::{
-    backend_traffic_policy::BackendTrafficPolicySpec,
+    backend_traffic_policy::{BackendTrafficPolicySpec, PolicyMergeType},
     cel::policy_targets as rules,
     client_traffic_policy::ClientTrafficPolicySpec,
+    extension_policy::EnvoyExtensionPolicySpec,
     kind::{GATEWAY_API, Kind},
     label_selector::{LabelRequirement, LabelSelector},
     listener::RouteNamespaces,
+    merge::{Merge, MergeKeys},
     names::{Group, KindName},
     object::Object,
     references::PolicyTargetRef,
     resource::resource,
     schema::{Field, ObjectType, ReadError, Schema, SchemaType, object, read_field, write_field},
+    security_policy::SecurityPolicySpec,
     status::PolicyStatus,
 };
 
@@ -28,7 +30,7 @@ use crate::{
 resource! {
     /// Authentication, authorization and CORS for routes or listeners.
     pub struct SecurityPolicy: SecurityPolicy {
-        spec: PolicySpec,
+        spec: SecurityPolicySpec,
         status: PolicyStatus,
     }
 }
@@ -52,7 +54,7 @@ resource! {
 resource! {
     /// External processors, Lua, Wasm and dynamic modules for routes or listeners.
     pub struct EnvoyExtensionPolicy: EnvoyExtensionPolicy {
-        spec: PolicySpec,
+        spec: EnvoyExtensionPolicySpec,
         status: PolicyStatus,
     }
 }
@@ -125,6 +127,26 @@ impl PolicySpec {
     }
 }
 
+/// A route's spec merged over its parent's. The targets are those of `own`.
+pub(crate) fn merge_specs<T: SchemaType + Clone>(
+    own: &T,
+    parent: &T,
+    merge_type: Option<&PolicyMergeType>,
+    strategic_keys: MergeKeys,
+) -> Result<T, ReadError> {
+    let keys = match merge_type {
+        None => return Ok(own.clone()),
+        Some(PolicyMergeType::JsonMerge) => &[],
+        Some(PolicyMergeType::StrategicMerge) => strategic_keys,
+        Some(PolicyMergeType::Other(other)) => {
+            let message = format!("mergeType must be StrategicMerge or JSONMerge, not {other:?}");
+            return Err(ReadError::new(message));
+        }
+    };
+    let merged = Merge::specs(keys).apply(PolicySpec::settings_of(parent), &own.write().unwrap_or_default());
+    T::read(merged.map_err(ReadError::new)?)
+}
+
 impl ObjectType for PolicySpec {
     fn take(fields: &mut Map<String, Value>) -> Result<Self, ReadError> {
         Ok(Self {
@@ -166,10 +188,10 @@ impl Object {
     /// The targets, if this is one of Envoy Gateway's policies.
     pub fn policy(&self) -> Option<&PolicySpec> {
         match self {
-            Self::SecurityPolicy(policy) => Some(&policy.spec),
+            Self::SecurityPolicy(policy) => Some(&policy.spec.targets),
             Self::ClientTrafficPolicy(policy) => Some(&policy.spec.targets),
             Self::BackendTrafficPolicy(policy) => Some(&policy.spec.targets),
-            Self::EnvoyExtensionPolicy(policy) => Some(&policy.spec),
+            Self::EnvoyExtensionPolicy(policy) => Some(&policy.spec.targets),
             Self::EnvoyPatchPolicy(policy) => Some(&policy.spec),
             _ => None,
         }

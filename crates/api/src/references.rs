@@ -1,5 +1,7 @@
 //! References from one object to others.
 
+use std::sync::Arc;
+
 use crate::{
     cel::references,
     names::{Group, KindName, Namespace, ObjectName, SectionName},
@@ -123,6 +125,21 @@ object! {
         pub kind: KindName,
         /// The name of the object.
         pub name: ObjectName,
+    }
+}
+
+object! {
+    /// A key of a Secret or ConfigMap in the namespace of the referring object.
+    #[derive(Eq)]
+    pub struct LocalObjectKeyRef {
+        /// The group of the object.
+        pub group: Group,
+        /// The kind of the object.
+        pub kind: KindName,
+        /// The name of the object.
+        pub name: ObjectName,
+        /// The key in its data.
+        pub key: Arc<str>,
     }
 }
 

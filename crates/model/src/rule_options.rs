@@ -31,6 +31,16 @@ pub struct RuleOptions {
     /// Which policies the rule's settings came from.
     #[serde(skip_serializing_if = "is_default")]
     pub effective_policy: Option<Arc<EffectivePolicy>>,
+    /// The same for its SecurityPolicy and its EnvoyExtensionPolicy, each of which only adds filters.
+    #[serde(skip_serializing_if = "is_default")]
+    pub filter_policies: Vec<Arc<EffectivePolicy>>,
+}
+
+impl RuleOptions {
+    /// The policies in effect on the rule, one entry for each kind.
+    pub fn effective_policies(&self) -> impl Iterator<Item = &Arc<EffectivePolicy>> {
+        self.filter_policies.iter().chain(&self.effective_policy)
+    }
 }
 
 /// A way to turn a request into a tunnel.

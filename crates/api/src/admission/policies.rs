@@ -1,4 +1,4 @@
-//! Admission of SecurityPolicy, EnvoyExtensionPolicy and EnvoyPatchPolicy.
+//! Admission of EnvoyPatchPolicy.
 //!
 //! Portcullis does not implement the settings of these Envoy Gateway policies, so they have no typed spec. Their
 //! targets are fully validated; of their other fields, only the names are.
@@ -13,32 +13,20 @@ use crate::{
     field_path::FieldPath,
     kind::Kind,
     object::Object,
-    policy::{EnvoyExtensionPolicy, EnvoyPatchPolicy, SecurityPolicy, TARGET_FIELDS},
+    policy::{EnvoyPatchPolicy, TARGET_FIELDS},
     schema::{Field, ServedVersion, Shape},
 };
 
 // The spec fields of each policy kind other than its targets, separated by spaces.
-const SECURITY_FIELDS: &str = "apiKeyAuth authorization basicAuth cors csrf extAuth jwt mergeType oidc";
-const EXTENSION_FIELDS: &str = "dynamicModule extProc lua mergeType wasm";
 const PATCH_FIELDS: &str = "jsonPatches priority type";
 
 /// The schema and decoder of such a policy kind, or `None` for other kinds.
 pub(super) fn served(kind: Kind) -> Option<&'static ServedVersion> {
-    static SERVED: LazyLock<[ServedVersion; 3]> = LazyLock::new(|| {
-        [
-            with_settings(
-                ServedVersion::of::<SecurityPolicy>(Kind::SecurityPolicy, "v1alpha1"),
-                settings(SECURITY_FIELDS),
-            ),
-            with_settings(
-                ServedVersion::of::<EnvoyExtensionPolicy>(Kind::EnvoyExtensionPolicy, "v1alpha1"),
-                settings(EXTENSION_FIELDS),
-            ),
-            with_settings(
-                ServedVersion::of::<EnvoyPatchPolicy>(Kind::EnvoyPatchPolicy, "v1alpha1"),
-                settings(PATCH_FIELDS),
-            ),
-        ]
+    static SERVED: LazyLock<[ServedVersion; 1]> = LazyLock::new(|| {
+        [with_settings(
+            ServedVersion::of::<EnvoyPatchPolicy>(Kind::EnvoyPatchPolicy, "v1alpha1"),
+            settings(PATCH_FIELDS),
+        )]
     });
     kind.is_envoy_gateway_policy().then(|| SERVED.iter().find(|served| served.kind == kind))?
 }

@@ -132,6 +132,7 @@ mod tests {
             let target = json!({"group": "gateway.networking.k8s.io", "kind": "Gateway", "name": "g"});
             (kind, json!({"targetRefs": [target], field: value}))
         };
+        let wasm = json!({"type": "Image", "image": {"url": "a.test/filter"}});
         let cors = json!({"type": "CORS", "cors": {}, "note": 1});
         let auth = json!([{"type": "ExtensionRef", "extensionRef": {"group": "a.test", "kind": "Auth", "name": "a"}}]);
         let protected = |field: &str, value: Value| {
@@ -160,6 +161,18 @@ mod tests {
             ((Kind::EnvoyProxy, json!({"backendTLS": {"min": "1.3"}})), "PC0254 spec.backendTLS.min"),
             ((Kind::EnvoyProxy, json!({"filterOrdr": []})), "PC0204 spec.filterOrdr"),
             (policy(Kind::SecurityPolicy, "colour", json!(1)), "PC0254 spec.colour"),
+            (
+                policy(Kind::SecurityPolicy, "cors", json!({"allowOriginRegexes": []})),
+                "PC0254 spec.cors.allowOriginRegexes",
+            ),
+            (
+                policy(
+                    Kind::EnvoyExtensionPolicy,
+                    "wasm",
+                    json!([{"code": wasm, "vmSharingScope": "Policy"}]),
+                ),
+                "PC0204 spec.wasm[0].vmSharingScope",
+            ),
             (policy(Kind::BackendTrafficPolicy, "colour", json!(1)), "PC0204 spec.colour"),
             (policy(Kind::ClientTrafficPolicy, "colour", json!(1)), "PC0204 spec.colour"),
             (policy(Kind::ClientTrafficPolicy, "tsl", json!({})), "PC0254 spec.tsl"),
@@ -168,7 +181,7 @@ mod tests {
                 policy(Kind::ClientTrafficPolicy, "tls", json!({"minVersion": 1.3})),
                 "PC0206 spec.tls.minVersion",
             ),
-            ((Kind::SecurityPolicy, json!({"jwt": {}})), "PC0251 spec"),
+            ((Kind::SecurityPolicy, json!({"cors": {}})), "PC0251 spec"),
             ((Kind::BackendTrafficPolicy, json!({"retry": {}})), "PC0251 spec"),
             ((Kind::EnvoyPatchPolicy, json!({"priority": 1})), "PC0202 spec"),
             ((Kind::HttpRouteFilter, json!({"match": []})), "PC0254 spec.match"),

@@ -3,8 +3,8 @@
 use serde_json::{Map, Value};
 
 use super::{
-    ValidationContext,
-    protections::UnknownField,
+    ValidationContext, later_releases,
+    protections::{Role, UnknownField},
     rules::{UNKNOWN_FIELD, UNKNOWN_FIELD_IN_PROTECTION},
 };
 use crate::{
@@ -74,6 +74,12 @@ pub(super) fn remove_unknown(
         values.keys().filter(|name| !names.contains(&name.as_str())).cloned().collect();
     for name in unknown {
         let value = values.remove(&name).unwrap_or_default();
+        if ctx.role == Role::ProtectingPolicy
+            && let Some(diagnostic) = later_releases::diagnostic(&ctx.path.field(&name))
+        {
+            ctx.push(diagnostic);
+            continue;
+        }
         let intended = nearest(&name, names.iter().copied());
         let field = UnknownField { parent: &ctx.path, name: &name, intended, value: &value };
         let is_error = field.could_hide_protection(ctx.role);

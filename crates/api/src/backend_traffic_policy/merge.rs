@@ -4,9 +4,9 @@
 
 use super::{BackendTrafficPolicySpec, PolicyMergeType};
 use crate::{
-    merge::{Merge, MergeKey, MergeKeys},
-    policy::PolicySpec,
-    schema::{ReadError, SchemaType},
+    merge::{MergeKey, MergeKeys},
+    policy::{PolicySpec, merge_specs},
+    schema::ReadError,
 };
 
 const STRATEGIC_KEYS: MergeKeys = &[
@@ -27,23 +27,13 @@ impl BackendTrafficPolicySpec {
     /// If `mergeType` has an unknown value.
     pub fn merged_over(&self, parent: &Self) -> Result<Self, ReadError> {
         let mut parent = parent.clone();
-        let keys = match &self.merge_type {
-            None => return Ok(self.clone()),
-            Some(PolicyMergeType::JsonMerge) => &[],
-            Some(PolicyMergeType::StrategicMerge) => STRATEGIC_KEYS,
-            Some(PolicyMergeType::Other(other)) => {
-                let message = format!("mergeType must be StrategicMerge or JSONMerge, not {other:?}");
-                return Err(ReadError::new(message));
-            }
-        };
-        if !keys.is_empty()
+        if self.merge_type == Some(PolicyMergeType::StrategicMerge)
             && self.rate_limit.as_ref().is_some_and(|limit| limit.local.is_some())
             && let Some(local) = parent.rate_limit.as_mut().and_then(|limit| limit.local.as_mut())
         {
             local.rules.retain(|rule| !rule.client_selectors.is_empty());
         }
-        let merged = Merge::specs(keys).apply(parent.settings(), &self.settings()).map_err(ReadError::new)?;
-        Ok(Self { targets: self.targets.clone(), merge_type: self.merge_type.clone(), ..Self::read(merged)? })
+        merge_specs(self, &parent, self.merge_type.as_ref(), STRATEGIC_KEYS)
     }
 
     /// The spec as a JSON object, without its targets and `mergeType`.
@@ -57,6 +47,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::schema::SchemaType;
 
     fn merged(parent: &Value, merge_type: &str, child: &Value) -> Result<Value, ReadError> {
         let read = |spec: &Value| BackendTrafficPolicySpec::read(spec.clone()).unwrap();

@@ -26,21 +26,21 @@ const ALL_KINDS: &[&str] =
 const ROUTE_KINDS: &[&str] = &["HTTPRoute", "GRPCRoute", "TCPRoute", "TLSRoute", "UDPRoute"];
 const HTTP_KINDS: &[&str] = &["Gateway", "ListenerSet", "HTTPRoute", "GRPCRoute"];
 
-static REF_KIND: CelRule = CelRule {
+pub(super) static REF_KIND: CelRule = CelRule {
     rule: &TARGET_KIND,
     message: "the kind of targetRef must be Gateway, ListenerSet, HTTPRoute, GRPCRoute, TCPRoute, TLSRoute or UDPRoute",
     expression_hash: "bd9e4d92",
     holds: |spec| kinds_within(spec, &["targetRef"], ALL_KINDS),
 };
 
-static REFS_KIND: CelRule = CelRule {
+pub(super) static REFS_KIND: CelRule = CelRule {
     rule: &TARGET_KIND,
     message: "each kind in targetRefs must be Gateway, ListenerSet, HTTPRoute, GRPCRoute, TCPRoute, TLSRoute or UDPRoute",
     expression_hash: "cf83172b",
     holds: |spec| kinds_within(spec, &["targetRefs"], ALL_KINDS),
 };
 
-static ONLY_ROUTES_MERGE: CelRule = CelRule {
+pub(super) static ONLY_ROUTES_MERGE: CelRule = CelRule {
     rule: &TARGET_KIND,
     message: "mergeType needs all targets to be routes",
     expression_hash: "5d2f827d",

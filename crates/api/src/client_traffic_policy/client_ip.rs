@@ -3,7 +3,7 @@
 use crate::{
     cel::client_traffic as rules,
     envoy_proxy::telemetry::metrics::NoSettings,
-    patterns::{CIDR, PLAIN_HEADER_NAME},
+    patterns::{CIDR, LETTERS_DIGITS_HYPHENS},
     schema::object,
     text::text,
 };
@@ -46,7 +46,7 @@ object! {
 
 text! {
     /// The name of a header that holds the client's address.
-    pub struct IpHeaderName { min_length: 1, max_length: 255, pattern: &PLAIN_HEADER_NAME }
+    pub struct IpHeaderName { min_length: 1, max_length: 255, pattern: &LETTERS_DIGITS_HYPHENS }
 }
 
 object! {

@@ -19,7 +19,7 @@ use crate::{
     l4_route::{TcpRoute, UdpRoute},
     listener_set::ListenerSet,
     object::Object,
-    policy::{BackendTrafficPolicy, ClientTrafficPolicy},
+    policy::{BackendTrafficPolicy, ClientTrafficPolicy, EnvoyExtensionPolicy, SecurityPolicy},
     reference_grant::ReferenceGrant,
     route::MAX_RULES,
     tls_route::{MAX_SERVER_NAMES, TlsRoute},
@@ -88,8 +88,10 @@ fn build_served_version(kind: Kind, version: &'static str) -> Option<ServedVersi
         Kind::XBackend => ServedVersion::of::<XBackend>,
         Kind::XBackendTrafficPolicy => ServedVersion::of::<XBackendTrafficPolicy>,
         Kind::XTelemetryPolicy => ServedVersion::of::<XTelemetryPolicy>,
-        // These policies have only a partial schema, which is in `admission::policies`.
-        Kind::SecurityPolicy | Kind::EnvoyExtensionPolicy | Kind::EnvoyPatchPolicy => return None,
+        Kind::SecurityPolicy => ServedVersion::of::<SecurityPolicy>,
+        Kind::EnvoyExtensionPolicy => ServedVersion::of::<EnvoyExtensionPolicy>,
+        // This policy has only a partial schema, which is in `admission::policies`.
+        Kind::EnvoyPatchPolicy => return None,
         Kind::Service
         | Kind::EndpointSlice
         | Kind::Secret

@@ -34,6 +34,7 @@ pub(super) fn rule_options(
         tracing: tracing_source.map(|source| tracing(validator, &path.fields("telemetry.tracing"), source)),
         stat_name: stat_name.filter(|name| !name.is_empty()),
         effective_policy: None,
+        filter_policies: Vec::new(),
     }
 }
 

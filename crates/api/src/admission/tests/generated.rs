@@ -145,6 +145,8 @@ fn written(object: &Object) -> Option<Value> {
         Object::EnvoyProxy(object) => serde_json::to_value(&**object),
         Object::ClientTrafficPolicy(object) => serde_json::to_value(&**object),
         Object::BackendTrafficPolicy(object) => serde_json::to_value(&**object),
+        Object::SecurityPolicy(object) => serde_json::to_value(&**object),
+        Object::EnvoyExtensionPolicy(object) => serde_json::to_value(&**object),
         Object::HttpRouteFilter(object) => serde_json::to_value(&**object),
         Object::XBackend(object) => serde_json::to_value(&**object),
         Object::XBackendTrafficPolicy(object) => serde_json::to_value(&**object),

@@ -1,0 +1,57 @@
+//! CRD validation rules for the services that filters call.
+//!
+//! Each `CelRule` implements one CEL rule of the CRDs; `expression_hash` identifies the original (see `cel.rs`).
+
+use super::{CelRule, backend_traffic::NOT_ALLOWED_HERE, node::Node};
+use crate::admission::rules::REQUIRED_TOGETHER;
+
+fn all_backends(service: Node<'_>, field: &str, allowed: [&str; 3]) -> bool {
+    service.items_of("backendRefs").all(|backend| allowed.contains(&backend.text_of(field)))
+}
+
+fn retry_has(service: Node<'_>, block: &str, field: &str) -> bool {
+    let block = service.get("backendSettings").and_then(|settings| settings.get("retry")?.get(block));
+    block.is_some_and(|block| block.has(field))
+}
+
+pub(super) static SOME_BACKEND: CelRule = CelRule {
+    rule: &REQUIRED_TOGETHER,
+    message: "backendRefs must name at least one backend",
+    expression_hash: "4438d06f",
+    holds: |service| service.has("backendRef") || service.size_of("backendRefs") > 0,
+};
+
+pub(super) static NO_SINGLE_BACKEND_REF: CelRule = CelRule {
+    rule: &NOT_ALLOWED_HERE,
+    message: "backendRef is not supported; use backendRefs",
+    expression_hash: "fa38b29e",
+    holds: |service| !service.has("backendRef"),
+};
+
+pub(super) static BACKEND_KINDS: CelRule = CelRule {
+    rule: &NOT_ALLOWED_HERE,
+    message: "backendRefs must name objects of kind Service, ServiceImport or Backend",
+    expression_hash: "60395136",
+    holds: |service| all_backends(service, "kind", ["Service", "ServiceImport", "Backend"]),
+};
+
+pub(super) static BACKEND_GROUPS: CelRule = CelRule {
+    rule: &NOT_ALLOWED_HERE,
+    message: "backendRefs must name objects of the core group, multicluster.x-k8s.io or gateway.envoyproxy.io",
+    expression_hash: "dcea0050",
+    holds: |service| all_backends(service, "group", ["", "multicluster.x-k8s.io", "gateway.envoyproxy.io"]),
+};
+
+pub(super) static NO_RETRY_TIMEOUT: CelRule = CelRule {
+    rule: &NOT_ALLOWED_HERE,
+    message: "backendSettings.retry.perRetry.timeout is not supported",
+    expression_hash: "3606cc08",
+    holds: |service| !retry_has(service, "perRetry", "timeout"),
+};
+
+pub(super) static NO_RETRY_STATUSES: CelRule = CelRule {
+    rule: &NOT_ALLOWED_HERE,
+    message: "backendSettings.retry.retryOn.httpStatusCodes is not supported",
+    expression_hash: "baf7de6e",
+    holds: |service| !retry_has(service, "retryOn", "httpStatusCodes"),
+};

@@ -1,0 +1,84 @@
+//! CRD validation rules for EnvoyExtensionPolicies.
+//!
+//! Each `CelRule` implements one CEL rule of the CRDs; `expression_hash` identifies the original (see `cel.rs`).
+
+use super::{
+    CelRule,
+    backend_clusters::{BACKEND_GROUPS, BACKEND_KINDS, NO_SINGLE_BACKEND_REF},
+    backend_traffic::{NOT_ALLOWED_HERE, ONLY_ROUTES_MERGE, REF_KIND, REFS_KIND},
+    cluster_settings::field_iff_type,
+    filters::MUTUALLY_EXCLUSIVE,
+    node::Node,
+    policy_targets::{BACKEND_REFS_GROUP, CLIENT_REF_GROUP, SOME_TARGET},
+};
+
+/// The rules of the whole spec.
+pub(crate) static EXTENSION_POLICY: &[&CelRule] =
+    &[&SOME_TARGET, &CLIENT_REF_GROUP, &REF_KIND, &BACKEND_REFS_GROUP, &REFS_KIND, &ONLY_ROUTES_MERGE];
+
+/// The body modes of an external processor, for the request and the response.
+fn body_modes(processor: Node<'_>) -> impl Iterator<Item = &str> {
+    let mode = move |direction| Some(processor.get("processingMode")?.get(direction)?.get("body")?.text());
+    ["request", "response"].into_iter().filter_map(mode)
+}
+
+static FULL_DUPLEX_FAILS_CLOSED: CelRule = CelRule {
+    rule: &MUTUALLY_EXCLUSIVE,
+    message: "failOpen cannot be used with the body mode FullDuplexStreamed",
+    expression_hash: "285d51de",
+    holds: |processor| {
+        !processor.is_set("failOpen") || body_modes(processor).all(|mode| mode != "FullDuplexStreamed")
+    },
+};
+
+static SHADOW_MODE_STREAMS: CelRule = CelRule {
+    rule: &MUTUALLY_EXCLUSIVE,
+    message: "shadowMode allows only the body mode Streamed",
+    expression_hash: "1eb2a82b",
+    holds: |processor| {
+        !processor.is_set("shadowMode") || body_modes(processor).all(|mode| mode == "Streamed")
+    },
+};
+
+/// The rules of an external processor.
+pub(crate) static EXT_PROC: &[&CelRule] = &[
+    &NO_SINGLE_BACKEND_REF,
+    &BACKEND_KINDS,
+    &BACKEND_GROUPS,
+    &FULL_DUPLEX_FAILS_CLOSED,
+    &SHADOW_MODE_STREAMS,
+];
+
+/// An external processor cannot write the metadata of Envoy's own filters.
+pub(crate) static NO_FILTER_NAMESPACES: CelRule = CelRule {
+    rule: &NOT_ALLOWED_HERE,
+    message: "no namespace may begin with envoy.filters.http",
+    expression_hash: "c20c13df",
+    holds: |namespaces| {
+        !namespaces.items().any(|namespace| namespace.text().starts_with("envoy.filters.http"))
+    },
+};
+
+/// A script refers to a ConfigMap.
+pub(crate) static SCRIPT_IN_CONFIG_MAP: CelRule = CelRule {
+    rule: &NOT_ALLOWED_HERE,
+    message: "must refer to a ConfigMap",
+    expression_hash: "32ca88d1",
+    holds: |reference| {
+        reference.text_of("kind") == "ConfigMap" && matches!(reference.text_of("group"), "" | "v1")
+    },
+};
+
+field_iff_type!("http", "HTTP", HTTP_CODE "2f60d7c9");
+field_iff_type!("image", "Image", IMAGE_CODE "4df128cb");
+
+/// The rules of the source of a WebAssembly module.
+pub(crate) static WASM_CODE: &[&CelRule] = &[&HTTP_CODE, &IMAGE_CODE];
+
+/// Registry credentials are in a Secret.
+pub(crate) static PULL_SECRET_KIND: CelRule = CelRule {
+    rule: &NOT_ALLOWED_HERE,
+    message: "must refer to a Secret",
+    expression_hash: "9943585d",
+    holds: |reference| reference.text_of("kind") == "Secret",
+};

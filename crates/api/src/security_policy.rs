@@ -1,0 +1,70 @@
+//! The spec of Envoy Gateway's SecurityPolicy: authentication, authorization, CORS and CSRF, with one module for each.
+
+pub mod api_key_auth;
+pub mod authorization;
+pub mod basic_auth;
+pub mod cors;
+pub mod csrf;
+pub mod ext_auth;
+pub mod jwt;
+pub mod oidc;
+
+use crate::{
+    backend_traffic_policy::PolicyMergeType,
+    cel::{backend_traffic::NOT_REPLACE, security as rules},
+    merge::{MergeKey, MergeKeys},
+    policy::{PolicySpec, merge_specs},
+    schema::ReadError,
+    schema::object,
+};
+
+// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
+// lists the CRD's constraints, `= value` is the default, `rules` names the object's CEL rules.
+
+object! {
+    /// The spec of a SecurityPolicy.
+    pub struct SecurityPolicySpec {
+        /// How a route's policy is merged over its parent's. If absent, it replaces the parent's.
+        pub merge_type as "mergeType": Option<PolicyMergeType> [.rules(&[&NOT_REPLACE])],
+        /// Authentication by API key.
+        pub api_key_auth as "apiKeyAuth": Option<api_key_auth::ApiKeyAuth>,
+        /// Rules that allow or deny requests.
+        pub authorization: Option<authorization::Authorization>,
+        /// Authentication by user name and password.
+        pub basic_auth as "basicAuth": Option<basic_auth::BasicAuth>,
+        /// Cross-origin resource sharing.
+        pub cors: Option<cors::Cors>,
+        /// Protection against cross-site request forgery.
+        pub csrf: Option<csrf::Csrf>,
+        /// Authorization by an external service.
+        pub ext_auth as "extAuth": Option<ext_auth::ExtAuth>,
+        /// Authentication by JSON Web Token.
+        pub jwt: Option<jwt::Jwt>,
+        /// Login with an OpenID Connect provider.
+        pub oidc: Option<oidc::Oidc>,
+    }
+    inline {
+        /// What the policy applies to.
+        pub targets: PolicySpec,
+    }
+    rules rules::SECURITY_POLICY
+}
+
+/// Source: the `patchMergeKey` tags of the Go types.
+const STRATEGIC_KEYS: MergeKeys = &[("contextExtensions", MergeKey::Field("name"))];
+
+impl SecurityPolicySpec {
+    /// This spec merged over its parent's, as its `mergeType` says. The targets and `mergeType` are this spec's. As in
+    /// Envoy Gateway, the result is not validated again: it may have both of two fields that exclude each other.
+    ///
+    /// # Errors
+    /// If `mergeType` has an unknown value.
+    pub fn merged_over(&self, parent: &Self) -> Result<Self, ReadError> {
+        merge_specs(self, parent, self.merge_type.as_ref(), STRATEGIC_KEYS)
+    }
+
+    /// The spec as a JSON object, without its targets and `mergeType`.
+    pub fn settings(&self) -> serde_json::Value {
+        PolicySpec::settings_of(self)
+    }
+}

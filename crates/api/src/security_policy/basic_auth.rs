@@ -1,0 +1,19 @@
+//! HTTP Basic authentication.
+
+use std::sync::Arc;
+
+use crate::{references::SecretObjectRef, schema::object};
+
+// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
+// lists the CRD's constraints, `= value` is the default, `rules` names the object's CEL rules.
+
+object! {
+    /// HTTP Basic authentication.
+    #[derive(Eq)]
+    pub struct BasicAuth {
+        /// A Secret with an htpasswd file under the key `.htpasswd`.
+        pub users: SecretObjectRef,
+        /// A header that tells the backend the user name.
+        pub forward_username_header as "forwardUsernameHeader": Option<Arc<str>>,
+    }
+}

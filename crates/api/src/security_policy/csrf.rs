@@ -1,0 +1,17 @@
+//! Protection against cross-site request forgery (CSRF).
+
+use crate::{http_filter::Fraction, schema::object, security_policy::cors::Origin};
+
+// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
+// lists the CRD's constraints, `= value` is the default, `rules` names the object's CEL rules.
+
+object! {
+    /// Requires mutating requests to come from an allowed origin.
+    #[derive(Eq)]
+    pub struct Csrf {
+        /// The origins that are allowed besides the request's own host.
+        pub additional_origins as "additionalOrigins": Vec<Origin> [.max_items(16)],
+        /// The fraction of requests that are checked but never rejected.
+        pub shadow_fraction as "shadowFraction": Option<Fraction>,
+    }
+}

@@ -1,0 +1,159 @@
+//! Login with an OpenID Connect (OIDC) provider.
+
+use std::sync::Arc;
+
+use serde_json::json;
+
+use crate::{
+    backend_cluster::BackendCluster,
+    cel::security as rules,
+    duration::Duration,
+    envoy_proxy::telemetry::metrics::StringMatchType,
+    header::HeaderName,
+    patterns::{DNS_SUBDOMAIN, ISSUER},
+    references::SecretObjectRef,
+    schema::{RequiredField, object, open_enum},
+    text::text,
+};
+
+// `object!` defines a struct and its CRD schema (see `schema/object.rs`): `as "x"` gives the JSON name, `[..]`
+// lists the CRD's constraints, `= value` is the default, `rules` names the object's CEL rules.
+
+object! {
+    /// Login by the authorization code flow. Exactly one of `clientID` and `clientIDRef` is set.
+    pub struct Oidc {
+        /// The provider.
+        pub provider: OidcProvider,
+        /// The client ID.
+        pub client_id as "clientID": Option<Arc<str>> [.min_length(1)],
+        /// A Secret with the client ID under the key `client-id`.
+        pub client_id_ref as "clientIDRef": Option<SecretObjectRef>,
+        /// A Secret with the client secret under the key `client-secret`.
+        pub client_secret as "clientSecret": SecretObjectRef,
+        /// The names of the token cookies.
+        pub cookie_names as "cookieNames": Option<OidcCookieNames>,
+        /// The attributes of all cookies.
+        pub cookie_config as "cookieConfig": Option<OidcCookieConfig>,
+        /// The `Domain` of the cookies, which shares a login among subdomains.
+        pub cookie_domain as "cookieDomain": Option<CookieDomain>,
+        /// The scopes to request besides `openid`.
+        pub scopes: Vec<Arc<str>>,
+        /// The resource indicators to request (RFC 8707).
+        pub resources: Vec<Arc<str>>,
+        /// Where the provider sends the browser back; `/oauth2/callback` on the request's host if absent.
+        pub redirect_url as "redirectURL": Option<Arc<str>>,
+        /// Requests that get 401 rather than a redirect to the provider.
+        pub deny_redirect as "denyRedirect": Option<OidcDenyRedirect>,
+        /// The path that logs out; `/logout` if absent.
+        pub logout_path as "logoutPath": Option<Arc<str>>,
+        /// Whether the backend gets the access token in `Authorization`.
+        pub forward_access_token as "forwardAccessToken": Option<bool>,
+        /// Sends the ID token to the backend.
+        pub forward_id_token as "forwardIDToken": Option<OidcTokenForwarding>,
+        /// The lifetime of tokens for which the provider gives none.
+        pub default_token_ttl as "defaultTokenTTL": Option<Duration>,
+        /// Whether expired tokens are renewed with the refresh token.
+        pub refresh_token as "refreshToken": Option<bool> = json!(true),
+        /// The lifetime of a refresh token without an `exp` claim; a week if absent.
+        pub default_refresh_token_ttl as "defaultRefreshTokenTTL": Option<Duration>,
+        /// The time in which a login must be completed; 10 minutes if absent.
+        pub csrf_token_ttl as "csrfTokenTTL": Option<Duration>,
+        /// Whether cookies hold the tokens unencrypted.
+        pub disable_token_encryption as "disableTokenEncryption": Option<bool>,
+        /// Whether requests with a header that the policy's `jwt` reads skip the login.
+        pub pass_through_auth_header as "passThroughAuthHeader": Option<bool>,
+    }
+    rules rules::OIDC
+}
+
+object! {
+    /// An OpenID Connect provider. Endpoints that are not given are discovered from the issuer.
+    pub struct OidcProvider {
+        /// Its issuer URL.
+        pub issuer: IssuerUrl,
+        /// The URL of its login page.
+        pub authorization_endpoint as "authorizationEndpoint": Option<Arc<str>>,
+        /// The URL that issues tokens.
+        pub token_endpoint as "tokenEndpoint": Option<Arc<str>>,
+        /// The URL that ends its session.
+        pub end_session_endpoint as "endSessionEndpoint": Option<Arc<str>>,
+    }
+    inline {
+        /// The server, if it is not the URL's host.
+        pub backend: BackendCluster,
+    }
+    rules rules::IDENTITY_SERVICE
+}
+
+text! {
+    /// An `https` URL without user information, query or fragment.
+    pub struct IssuerUrl { pattern: &ISSUER }
+}
+
+text! {
+    /// The `Domain` attribute of a cookie.
+    pub struct CookieDomain { pattern: &DNS_SUBDOMAIN }
+}
+
+object! {
+    /// The names of the token cookies.
+    #[derive(Eq)]
+    pub struct OidcCookieNames {
+        /// That of the access token.
+        pub access_token as "accessToken": Option<Arc<str>>,
+        /// That of the ID token.
+        pub id_token as "idToken": Option<Arc<str>>,
+    }
+}
+
+object! {
+    /// The attributes of cookies.
+    #[derive(Eq)]
+    pub struct OidcCookieConfig {
+        /// The `SameSite` attribute; none if absent.
+        pub same_site as "sameSite": Option<SameSite>,
+    }
+}
+
+open_enum! {
+    /// With which cross-site requests a browser sends a cookie.
+    pub enum SameSite {
+        /// Top-level navigations only.
+        Lax = "Lax",
+        /// None.
+        Strict = "Strict",
+        /// All.
+        None = "None",
+    }
+}
+
+object! {
+    /// Requests that are never redirected to the provider, such as those of scripts.
+    #[derive(Eq)]
+    pub struct OidcDenyRedirect {
+        /// Any one of these must match.
+        pub headers: Vec<OidcDenyRedirectHeader> [.items(1, 16)] = RequiredField,
+    }
+}
+
+object! {
+    /// A match of a request header.
+    #[derive(Eq)]
+    pub struct OidcDenyRedirectHeader {
+        /// Its name.
+        pub name: Arc<str> [.min_length(1)],
+        /// How its value is compared.
+        pub match_type as "type": Option<StringMatchType> = json!("Exact"),
+        /// The string, prefix, suffix or regular expression.
+        pub value: Arc<str> [.lengths(1, 1024)],
+    }
+}
+
+object! {
+    /// How a token is sent to the backend.
+    #[derive(Eq)]
+    pub struct OidcTokenForwarding {
+        /// The header. In `Authorization` the token follows `Bearer `.
+        pub header: HeaderName [.rules(&[&rules::NOT_HOST])],
+    }
+}
