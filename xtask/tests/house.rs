@@ -9,7 +9,7 @@ use std::process::Command;
 /// The workspace crates that each crate may depend on.
 const MAY_USE: &[(&str, &[&str])] = &[
     ("portcullis-api", &[]),
-    ("portcullis-model", &[]),
+    ("portcullis-model", &["portcullis-cel"]),
     ("portcullis-http1", &[]),
     ("portcullis-cel", &[]),
     ("portcullis-http-server", &[]),
@@ -25,7 +25,10 @@ const MAY_USE: &[(&str, &[&str])] = &[
     ),
     ("portcullis-routing", &["portcullis-model"]),
     ("portcullis-telemetry", &["portcullis-cel", "portcullis-model", "portcullis-http1"]),
-    ("portcullis-filters", &["portcullis-lua", "portcullis-model", "portcullis-routing", "portcullis-http1"]),
+    (
+        "portcullis-filters",
+        &["portcullis-cel", "portcullis-lua", "portcullis-model", "portcullis-routing", "portcullis-http1"],
+    ),
     (
         "portcullis-proxy",
         &[
@@ -42,7 +45,14 @@ const MAY_USE: &[(&str, &[&str])] = &[
     // `wire` only for the deprecated re-exports.
     (
         "portcullis-xds",
-        &["portcullis-lua", "portcullis-model", "portcullis-routing", "portcullis-ads", "portcullis-wire"],
+        &[
+            "portcullis-cel",
+            "portcullis-lua",
+            "portcullis-model",
+            "portcullis-routing",
+            "portcullis-ads",
+            "portcullis-wire",
+        ],
     ),
     (
         "portcullis-controller",

@@ -5,6 +5,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::compiler::Phase;
+
+/// The map of the request's dynamic metadata, by namespace.
+pub(crate) const METADATA: &str = "metadata.filter_metadata";
+
 /// A property of a request or connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Attribute {
@@ -38,6 +43,8 @@ pub enum Attribute {
     DestinationPort,
     /// `connection.requested_server_name`: the SNI name.
     ServerName,
+    /// `connection.mtls`: whether the client presented a certificate.
+    MutualTls,
     /// `connection.termination_details`.
     TerminationDetails,
     /// `upstream.address`, with the port.
@@ -52,11 +59,14 @@ pub enum Attribute {
     ClusterName,
     /// `xds.route_name`.
     RouteName,
+    /// An entry of `metadata.filter_metadata`: this namespace of the request's dynamic metadata.
+    Metadata(Arc<str>),
 }
 
 impl Attribute {
     /// The attribute with this name, such as `response.code`.
-    pub(crate) fn named(name: &str) -> Option<Attribute> {
+    #[must_use]
+    pub fn named(name: &str) -> Option<Attribute> {
         let header = |name: &str| Attribute::RequestHeader(name.into());
         Some(match name {
             "request.path" => header(":path"),
@@ -79,6 +89,7 @@ impl Attribute {
             "destination.address" => Attribute::DestinationAddress,
             "destination.port" => Attribute::DestinationPort,
             "connection.requested_server_name" => Attribute::ServerName,
+            "connection.mtls" => Attribute::MutualTls,
             "connection.termination_details" => Attribute::TerminationDetails,
             "upstream.address" => Attribute::UpstreamAddress,
             "upstream.port" => Attribute::UpstreamPort,
@@ -90,13 +101,29 @@ impl Attribute {
         })
     }
 
-    /// An entry of `request.headers` or `response.headers`. `None` for any other `map`.
-    pub(crate) fn header(map: &str, name: &str) -> Option<Attribute> {
-        let name = name.to_ascii_lowercase().into();
+    /// An entry of `request.headers`, `response.headers` or `metadata.filter_metadata`. `None` for any other `map`.
+    pub(crate) fn entry(map: &str, key: &str) -> Option<Attribute> {
         match map {
-            "request.headers" => Some(Attribute::RequestHeader(name)),
-            "response.headers" => Some(Attribute::ResponseHeader(name)),
+            "request.headers" => Some(Attribute::RequestHeader(key.to_ascii_lowercase().into())),
+            "response.headers" => Some(Attribute::ResponseHeader(key.to_ascii_lowercase().into())),
+            METADATA => Some(Attribute::Metadata(key.into())),
             _ => None,
+        }
+    }
+
+    /// Whether the native proxy supplies it in this phase.
+    pub(crate) fn is_available(&self, phase: Phase) -> bool {
+        match self {
+            Attribute::RequestHeader(_)
+            | Attribute::UrlPath
+            | Attribute::Query
+            | Attribute::Protocol
+            | Attribute::SourceAddress
+            | Attribute::SourcePort
+            | Attribute::DestinationPort
+            | Attribute::ServerName => true,
+            Attribute::MutualTls | Attribute::Metadata(_) => phase == Phase::Request,
+            _ => phase == Phase::Log,
         }
     }
 }
@@ -110,4 +137,6 @@ pub enum AttributeValue {
     Number(i64),
     /// A duration.
     Duration(Duration),
+    /// A boolean, or structured metadata.
+    Json(serde_json::Value),
 }

@@ -6,10 +6,11 @@
 use std::thread;
 
 use cel::IdedExpr;
-use cel::common::ast::{CallExpr, Expr, LiteralValue, operators};
+use cel::common::ast::{CallExpr, Expr, LiteralValue, SelectExpr, operators};
 use jiff::SignedDuration;
 use regex::RegexBuilder;
 
+use crate::attribute::METADATA;
 use crate::condition::{ENVIRONMENT, Usage, Variable};
 use crate::{Attribute, Condition, ConditionError};
 
@@ -26,7 +27,7 @@ const PARSER_STACK_BYTES: usize = 16 << 20;
 const MAX_PATTERN_BYTES: usize = 1 << 20;
 
 /// The operators and functions that the library evaluates.
-const FUNCTIONS: &[&str] = &[
+pub(crate) const FUNCTIONS: &[&str] = &[
     operators::CONDITIONAL,
     operators::LOGICAL_AND,
     operators::LOGICAL_OR,
@@ -55,30 +56,46 @@ const FUNCTIONS: &[&str] = &[
     "string",
 ];
 
-pub(crate) fn compile(source: &str) -> Result<Condition, ConditionError> {
+/// When a condition is evaluated, which decides the attributes that it can read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Phase {
+    /// Before the request is forwarded.
+    Request,
+    /// When it is logged.
+    Log,
+}
+
+/// Parses an expression and passes its tree to `then`. Both run on a stack that is large enough for any tree.
+pub(crate) fn parse<T: Send>(
+    source: &str,
+    then: impl FnOnce(IdedExpr) -> Result<T, ConditionError> + Send,
+) -> Result<T, ConditionError> {
     if source.len() > MAX_BYTES {
         return Err(ConditionError::TooLong);
     }
     thread::scope(|scope| {
         let builder = thread::Builder::new().name("cel-parser".to_owned()).stack_size(PARSER_STACK_BYTES);
-        builder.spawn_scoped(scope, || parse_and_rewrite(source)).ok()?.join().ok()
+        builder.spawn_scoped(scope, || parse_on_this_thread(source).and_then(then)).ok()?.join().ok()
     })
     .unwrap_or(Err(ConditionError::ParserFailed))
 }
 
-fn parse_and_rewrite(source: &str) -> Result<Condition, ConditionError> {
+fn parse_on_this_thread(source: &str) -> Result<IdedExpr, ConditionError> {
     let parser = ENVIRONMENT.parser().enable_optional_syntax(false).max_recursion_depth(MAX_NESTING);
-    let mut expression = parser.parse(source).map_err(|failure| {
+    parser.parse(source).map_err(|failure| {
         let message = failure.errors.first().and_then(|error| error.msg.lines().next());
         ConditionError::Syntax(message.unwrap_or_default().to_owned())
-    })?;
-    let mut compiler = Compiler::default();
+    })
+}
+
+pub(crate) fn compile(mut expression: IdedExpr, phase: Phase) -> Result<Condition, ConditionError> {
+    let mut compiler = Compiler { phase, variables: Vec::new() };
     compiler.rewrite(&mut expression, 0)?;
     Ok(Condition { expression, variables: compiler.variables })
 }
 
-#[derive(Default)]
 struct Compiler {
+    phase: Phase,
     variables: Vec<Variable>,
 }
 
@@ -92,10 +109,13 @@ impl Compiler {
             node.expr = replacement;
             return Ok(());
         }
-        let rewrite = |child: &mut IdedExpr| self.rewrite(child, depth + 1);
+        expand_has(node);
+        let has_maps = self.phase == Phase::Request;
+        let mut rewrite = |child: &mut IdedExpr| self.rewrite(child, depth + 1);
         match &mut node.expr {
             Expr::Literal(_) => Ok(()),
             Expr::List(list) => list.elements.iter_mut().try_for_each(rewrite),
+            Expr::Select(select) if has_maps => rewrite(&mut select.operand),
             Expr::Call(call) if FUNCTIONS.contains(&call.func_name.as_str()) => {
                 call.target.as_deref_mut().into_iter().chain(&mut call.args).try_for_each(rewrite)
             }
@@ -106,19 +126,19 @@ impl Compiler {
 
     /// What replaces a use of an attribute, or a duration. `None` for other nodes.
     fn replacement(&mut self, node: &IdedExpr) -> Result<Option<Expr>, ConditionError> {
-        if let Some(attribute) = attribute(node)? {
+        if let Some(attribute) = attribute(node, self.phase)? {
             return Ok(Some(self.variable(attribute, Usage::Value)));
         }
         let Expr::Call(CallExpr { func_name, target, args }) = &node.expr else { return Ok(None) };
         let (attribute, usage) = match (func_name.as_str(), target.as_deref(), args.as_slice()) {
             ("duration", None, [text]) => return literal(text).map(nanoseconds).transpose(),
-            ("has", None, [field]) => (attribute(field)?, Usage::Presence),
-            (operators::IN, None, [name, map]) => (header(map, name), Usage::Presence),
+            ("has", None, [field]) => (attribute(field, self.phase)?, Usage::Presence),
+            (operators::IN, None, [name, map]) => (entry(map, name, self.phase), Usage::Presence),
             ("matches", Some(subject), [pattern]) | ("matches", None, [subject, pattern]) => {
                 let Some(pattern) = literal(pattern) else { return Ok(None) };
                 let compiled = RegexBuilder::new(pattern).size_limit(MAX_PATTERN_BYTES).build();
                 let compiled = compiled.map_err(|_| ConditionError::Pattern(pattern.to_owned()))?;
-                (attribute(subject)?, Usage::Matches(compiled))
+                (attribute(subject, self.phase)?, Usage::Matches(compiled))
             }
             _ => return Ok(None),
         };
@@ -133,24 +153,40 @@ impl Compiler {
     }
 }
 
-/// The attribute that a node names. `None` if it is neither a name nor a header lookup.
-fn attribute(node: &IdedExpr) -> Result<Option<Attribute>, ConditionError> {
-    if let Expr::Call(call) = &node.expr
-        && let (operators::INDEX, [map, name]) = (call.func_name.as_str(), call.args.as_slice())
+/// Replaces `has(a.b)` with a presence test, as the macro of that name does.
+fn expand_has(node: &mut IdedExpr) {
+    if let Expr::Call(CallExpr { func_name, target: None, args }) = &node.expr
+        && let ("has", [IdedExpr { expr: Expr::Select(select), .. }]) = (func_name.as_str(), args.as_slice())
     {
-        return Ok(header(map, name));
-    }
-    let Some(name) = qualified_name(node) else { return Ok(None) };
-    let as_header = || name.rsplit_once('.').and_then(|(map, field)| Attribute::header(map, field));
-    match Attribute::named(&name).or_else(as_header) {
-        None if Attribute::header(&name, "").is_some() => Err(ConditionError::HeaderMap(name)),
-        None => Err(ConditionError::Attribute(name)),
-        found => Ok(found),
+        node.expr = Expr::Select(SelectExpr { test: true, ..select.clone() });
     }
 }
 
-fn header(map: &IdedExpr, name: &IdedExpr) -> Option<Attribute> {
-    Attribute::header(&qualified_name(map)?, literal(name)?)
+/// The attribute that a node names. `None` if it is neither a name nor a lookup in a map of attributes, or if it selects
+/// from a namespace of the metadata.
+fn attribute(node: &IdedExpr, phase: Phase) -> Result<Option<Attribute>, ConditionError> {
+    if let Expr::Call(call) = &node.expr
+        && let (operators::INDEX, [map, key]) = (call.func_name.as_str(), call.args.as_slice())
+    {
+        return Ok(entry(map, key, phase));
+    }
+    let Some(name) = qualified_name(node) else { return Ok(None) };
+    let as_entry = || name.rsplit_once('.').and_then(|(map, field)| Attribute::entry(map, field));
+    let is_below_metadata = name.strip_prefix(METADATA).is_some_and(|rest| rest.starts_with('.'));
+    match Attribute::named(&name).or_else(as_entry) {
+        Some(found) if found.is_available(phase) => Ok(Some(found)),
+        None if is_below_metadata && phase == Phase::Request => Ok(None),
+        None if name != METADATA
+            && Attribute::entry(&name, "").is_some_and(|any| any.is_available(phase)) =>
+        {
+            Err(ConditionError::HeaderMap(name))
+        }
+        _ => Err(ConditionError::Attribute(name)),
+    }
+}
+
+fn entry(map: &IdedExpr, key: &IdedExpr, phase: Phase) -> Option<Attribute> {
+    Attribute::entry(&qualified_name(map)?, literal(key)?).filter(|found| found.is_available(phase))
 }
 
 /// A name such as `request.path`.

@@ -1,11 +1,13 @@
 //! A compiled condition, and its evaluation.
 
+use std::collections::HashMap;
 use std::sync::{Arc, LazyLock};
 
 use cel::{Context, Env, IdedExpr, Value};
 use regex::Regex;
+use serde_json::Value as Json;
 
-use crate::compiler::{self, MAX_BYTES, MAX_DEPTH};
+use crate::compiler::{self, MAX_BYTES, MAX_DEPTH, Phase};
 use crate::{Attribute, AttributeValue};
 
 /// The standard functions, without macros.
@@ -74,12 +76,12 @@ pub(crate) enum Usage {
 }
 
 impl Condition {
-    /// Compiles an expression.
+    /// Compiles an expression that is evaluated when a request or connection is logged.
     ///
     /// # Errors
     /// If it is invalid, exceeds a limit, or uses an attribute or function that is not supported.
     pub fn new(source: &str) -> Result<Condition, ConditionError> {
-        compiler::compile(source)
+        compiler::parse(source, |tree| compiler::compile(tree, Phase::Log))
     }
 
     /// The attributes that it reads, possibly with repetitions.
@@ -90,13 +92,21 @@ impl Condition {
     /// Whether it is true. As in Envoy, it is not if its evaluation fails, as when it needs an attribute without a
     /// value.
     pub fn holds(&self, value_of: impl Fn(&Attribute) -> Option<AttributeValue>) -> bool {
+        self.evaluate(value_of) == Some(true)
+    }
+
+    /// Its value. `None` if its evaluation fails or does not give a boolean.
+    pub fn evaluate(&self, mut value_of: impl FnMut(&Attribute) -> Option<AttributeValue>) -> Option<bool> {
         let mut context = Context::with_env(Arc::clone(&ENVIRONMENT));
         for Variable { name, attribute, usage } in &self.variables {
             if let Some(value) = usage.apply(value_of(attribute)) {
                 context.add_variable_from_value(name, value);
             }
         }
-        matches!(context.resolve(&self.expression), Ok(Value::Bool(true)))
+        match context.resolve(&self.expression) {
+            Ok(Value::Bool(value)) => Some(value),
+            _ => None,
+        }
     }
 }
 
@@ -109,10 +119,25 @@ impl Usage {
             (Usage::Value, Some(AttributeValue::Duration(duration))) => {
                 duration.as_nanos().try_into().ok().map(Value::Int)
             }
+            (Usage::Value, Some(AttributeValue::Json(json))) => Some(from_json(json)),
             (Usage::Matches(pattern), Some(AttributeValue::Text(text))) => {
                 Some(Value::Bool(pattern.is_match(&text)))
             }
             (Usage::Value, None) | (Usage::Matches(_), _) => None,
+        }
+    }
+}
+
+/// As in a protobuf `Struct`, every number is a double.
+fn from_json(json: Json) -> Value {
+    match json {
+        Json::Null => Value::Null,
+        Json::Bool(value) => Value::Bool(value),
+        Json::Number(number) => number.as_f64().map_or(Value::Null, Value::Float),
+        Json::String(text) => text.into(),
+        Json::Array(items) => Value::List(Arc::new(items.into_iter().map(from_json).collect())),
+        Json::Object(fields) => {
+            fields.into_iter().map(|(key, value)| (key, from_json(value))).collect::<HashMap<_, _>>().into()
         }
     }
 }

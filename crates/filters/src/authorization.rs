@@ -1,31 +1,126 @@
-//! Authorization rules.
+//! The authorization filter: the first rule that matches a request allows it or denies it with 403.
+
+mod geo_ip;
 
 use std::convert::Infallible;
+use std::sync::Arc;
 
-use portcullis_model::{AuthorizationRules, Reason};
+use portcullis_http1::RequestHead;
+use portcullis_model::{
+    AuthorizationAction, AuthorizationRule, AuthorizationRules, ClaimCondition, JWT_METADATA_NAMESPACE,
+    JwtPrincipal, Reason,
+};
+use serde_json::Value;
 
+use self::geo_ip::{GeoIp, GeoRecords};
+use crate::attributes;
 use crate::chain::CompileError;
 use crate::context::CompileContext;
-use crate::filter::{HttpFilter, Next, Stop};
+use crate::filter::{HttpFilter, LocalReply, Next, Stop};
 use crate::header_edits::HeaderEdits;
 use crate::host::Host;
 
+/// The body that Envoy sends.
+const MESSAGE: &str = "RBAC: access denied";
+/// Where Envoy records the decision for later filters.
+const METADATA_NAMESPACE: &str = "envoy.filters.http.rbac";
+
 #[derive(Debug)]
-pub(crate) struct AuthorizationFilter;
+pub(crate) struct AuthorizationFilter {
+    config: Arc<AuthorizationRules>,
+    geo_ip: GeoIp,
+}
 
 impl HttpFilter for AuthorizationFilter {
-    type Config = AuthorizationRules;
+    type Config = Arc<AuthorizationRules>;
     type State = Infallible;
 
-    fn compile(_: &AuthorizationRules, _: &mut CompileContext<'_>) -> Result<Self, CompileError> {
-        Ok(AuthorizationFilter)
+    fn compile(config: &Self::Config, context: &mut CompileContext<'_>) -> Result<Self, CompileError> {
+        Ok(AuthorizationFilter {
+            config: Arc::clone(config),
+            geo_ip: GeoIp::new(config, context.scope.registry),
+        })
     }
 
     async fn on_request_head(
         &self,
-        _: &mut impl Host,
+        host: &mut impl Host,
         _: &mut HeaderEdits,
     ) -> Result<Next<Infallible>, Stop> {
-        Err(Stop::Error { status: 500, reason: Reason::FilterUnresolved })
+        let records = self.geo_ip.records(host).await?;
+        let mut action = self.config.default_action;
+        for rule in &self.config.rules {
+            if matches(rule, host) && is_in_locations(rule, &records)? {
+                action = rule.action;
+                break;
+            }
+        }
+        let is_allowed = action == AuthorizationAction::Allow;
+        let result = if is_allowed { "allowed" } else { "denied" };
+        host.metadata().set(METADATA_NAMESPACE, "enforced_engine_result", result.into());
+        if is_allowed {
+            return Ok(Next::Continue);
+        }
+        Err(LocalReply::error(host.request(), 403, Reason::AccessDenied, MESSAGE).into())
     }
+}
+
+/// Whether all conditions but the locations hold. The cheap ones come first.
+fn matches(rule: &AuthorizationRule, host: &mut impl Host) -> bool {
+    rule.matches_client(host.client_address().ip())
+        && matches_head(rule, host.request())
+        && rule.jwt.iter().all(|principal| matches_token(principal, host))
+        && rule.cel.iter().all(|expression| {
+            let condition = expression.compiled().ok();
+            let value = condition.and_then(|it| it.evaluate(|attribute| attributes::value(host, attribute)));
+            value.unwrap_or(rule.action == AuthorizationAction::Deny)
+        })
+}
+
+fn matches_head(rule: &AuthorizationRule, request: &RequestHead) -> bool {
+    let is_method = |method: &Arc<str>| method.as_bytes().eq_ignore_ascii_case(request.method_name());
+    let path = String::from_utf8_lossy(request.path());
+    let query = String::from_utf8_lossy(request.query().unwrap_or_default());
+    (rule.methods.is_empty() || rule.methods.iter().any(is_method))
+        && rule.matches_path(&path, &query)
+        && rule.headers.iter().all(|principal| {
+            let header = attributes::header(request, principal.name.as_str());
+            header.is_some_and(|header| principal.matches(&header, rule.action))
+        })
+}
+
+fn matches_token(principal: &JwtPrincipal, host: &mut impl Host) -> bool {
+    host.metadata().read(|namespaces| {
+        let payloads = namespaces.get(JWT_METADATA_NAMESPACE);
+        let Some(payload) = payloads.and_then(|payloads| payloads.get(&*principal.provider)) else {
+            return false;
+        };
+        let has_scope = |scope: &Arc<str>| {
+            let mut lists = JwtPrincipal::SCOPE_CLAIMS.iter().filter_map(|claim| payload.get(claim));
+            lists.any(|list| has_item(list, scope))
+        };
+        principal.scopes.iter().all(has_scope)
+            && principal.claims.iter().all(|claim| has_claim(payload, claim))
+    })
+}
+
+fn has_claim(payload: &Value, condition: &ClaimCondition) -> bool {
+    let Some(claim) = condition.path.iter().try_fold(payload, |object, key| object.get(&**key)) else {
+        return false;
+    };
+    let mut values = condition.values.iter();
+    values.any(|value| if condition.is_list { has_item(claim, value) } else { claim.as_str() == Some(value) })
+}
+
+fn has_item(list: &Value, text: &str) -> bool {
+    list.as_array().is_some_and(|items| items.iter().any(|item| item.as_str() == Some(text)))
+}
+
+fn is_in_locations(rule: &AuthorizationRule, records: &GeoRecords<'_>) -> Result<bool, Stop> {
+    for location in &rule.locations {
+        if records.is_in(location)? {
+            return Ok(true);
+        }
+    }
+    Ok(rule.locations.is_empty())
 }

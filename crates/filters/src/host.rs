@@ -25,6 +25,9 @@ pub trait Host: BodySource {
     /// The client's address.
     fn client_address(&self) -> SocketAddr;
 
+    /// The client's connection.
+    fn connection(&self) -> ConnectionInfo<'_>;
+
     /// Whether this is a CORS preflight request that was routed as the actual request would be: by
     /// `Access-Control-Request-Method` and `Access-Control-Request-Headers`.
     fn is_preflight(&self) -> bool;
@@ -125,6 +128,19 @@ pub trait Host: BodySource {
 
     /// Prepares a request to a service that may be sent after the client's request has ended.
     fn defer(&self, subrequest: Subrequest) -> DeferredSubrequest;
+}
+
+/// The properties of a client's connection.
+#[derive(Clone, Copy, Debug)]
+pub struct ConnectionInfo<'c> {
+    /// The port that the client connected to.
+    pub port: u16,
+    /// Whether it has TLS.
+    pub is_tls: bool,
+    /// The SNI of its handshake.
+    pub server_name: Option<&'c str>,
+    /// Whether the client presented a certificate that was verified.
+    pub is_mutual_tls: bool,
 }
 
 /// Sends a [`Subrequest`] in the background when it is called. The response is discarded.

@@ -13,6 +13,7 @@
 
 mod active;
 mod api_key_auth;
+mod attributes;
 mod authorization;
 mod bandwidth_limit;
 mod basic_auth;
@@ -58,8 +59,8 @@ pub use filter::{BodyChunk, LocalReply, ResponseContext, Stop};
 pub use grpc_web::is_grpc_web;
 pub use header_mutations::ExpandedMutations;
 pub use host::{
-    CallFailed, DeferredSubrequest, Formatter, Host, Reservation, ServiceId, StreamingCall, Subrequest,
-    Subresponse, Timer,
+    CallFailed, ConnectionInfo, DeferredSubrequest, Formatter, Host, Reservation, ServiceId, StreamingCall,
+    Subrequest, Subresponse, Timer,
 };
 pub use metadata::DynamicMetadata;
 pub use response_override::InternalRedirect;

@@ -15,3 +15,9 @@ pub(crate) const MAX_GRPC_WEB_TEXT_BYTES: usize = 6 << 20;
 
 /// How often a bandwidth limit releases a part of a body. It is the default `fill_interval` of Envoy's filter.
 pub(crate) const BANDWIDTH_INTERVAL: Duration = Duration::from_millis(50);
+
+/// How often a GeoIP database's file is checked for a new version, while requests use it.
+pub(crate) const GEO_IP_CHECK_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The largest GeoIP database, in bytes. It is held in memory.
+pub(crate) const MAX_GEO_IP_BYTES: u64 = 1 << 30;

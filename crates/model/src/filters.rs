@@ -35,7 +35,10 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 pub use api_key_auth::{ApiKey, ApiKeyAuthentication, ApiKeySource};
-pub use authorization::AuthorizationRules;
+pub use authorization::{
+    AuthorizationAction, AuthorizationRule, AuthorizationRules, CelCondition, ClaimCondition, ClientNetworks,
+    GeoCondition, GeoDatabase, GeoField, GeoIpDatabases, GeoLocation, HeaderPrincipal, JwtPrincipal,
+};
 pub use basic_auth::{BasicAuthUser, BasicAuthentication, PasswordHash};
 pub use body_limits::{BandwidthLimit, RequestBuffer};
 pub use chain::{FilterChain, FilterMove, FilterOrder, FilterPlace, ImpliedFilter};

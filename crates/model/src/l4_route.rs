@@ -2,11 +2,15 @@
 
 use std::cmp::Ordering;
 use std::fmt;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use serde::Serialize;
 
-use crate::{Age, ClusterKey, EffectivePolicy, HostPattern, Origin, WeightedBackend};
+use crate::{
+    Age, AuthorizationAction, AuthorizationRules, ClusterKey, EffectivePolicy, HostPattern, Origin,
+    WeightedBackend,
+};
 
 /// The transport protocol of a listener or an endpoint. TCP and UDP ports are independent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -44,6 +48,9 @@ pub struct L4Route {
     /// In the order of `backendRefs`, without filters. If all weights are 0, connections are closed and datagrams
     /// dropped.
     pub backends: Vec<WeightedBackend>,
+    /// Which clients may connect. Its rules have no conditions but networks.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub authorization: Option<Arc<AuthorizationRules>>,
     /// Which policies the settings of its clusters came from.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub effective_policy: Option<Arc<EffectivePolicy>>,
@@ -56,6 +63,12 @@ impl L4Route {
     /// The clusters that it forwards to, possibly with duplicates.
     pub fn clusters(&self) -> impl Iterator<Item = &ClusterKey> {
         self.backends.iter().filter_map(WeightedBackend::cluster)
+    }
+
+    /// Whether its authorization rules, if it has any, allow a client.
+    #[must_use]
+    pub fn allows(&self, client: IpAddr) -> bool {
+        self.authorization.iter().all(|rules| rules.action_for_client(client) == AuthorizationAction::Allow)
     }
 
     /// Which of two routes serves a hostname that both name: the older, then the first by `namespace/name`.

@@ -1,11 +1,13 @@
 //! Which rules have a protection (access control or a rate limit), and of which kind.
 //!
 //! This serves the check against path normalization bypasses: a request is rejected if a backend may read its path as
-//! that of a rule with a protection that the request's own rule lacks ([`Rule::lacks_protection_of`]). The recovery
+//! that of a rule with a protection that the request's own rule lacks ([`Rule::lacks_protection_of`]), or as one
+//! that its own rule's authorization is stricter for ([`AuthorizationRules::is_stricter_for`]). The recovery
 //! from rules that Envoy rejects also asks whether they have access control.
 
 use crate::{
-    Action, ExternalAuth, FailureReason, Filter, Invertible, Listener, PathMatch, RateLimitRule, Rule,
+    Action, AuthorizationRules, ExternalAuth, FailureReason, Filter, Invertible, Listener, PathMatch,
+    RateLimitRule, Rule,
 };
 
 /// Something that restricts which of a rule's requests reach its backends.
@@ -15,6 +17,9 @@ pub enum Protection<'r> {
     Closed,
     /// This service authorizes each request. Filters that differ in any setting are different protections.
     ExternalAuth(&'r ExternalAuth),
+    /// A filter of a SecurityPolicy, or an extension, which may be a guard too. Filters that differ in any setting are
+    /// different protections.
+    Filter(&'r Filter),
     /// A local or global rate limit that is enforced. It is the same protection on all rules under its policy.
     RateLimit {
         /// The limit.
@@ -29,9 +34,10 @@ impl Protection<'_> {
     fn covers(&self, path: &str) -> bool {
         match self {
             Protection::RateLimit { paths: Some(paths), .. } => paths.condition.matches(path) != paths.invert,
-            Protection::RateLimit { paths: None, .. } | Protection::Closed | Protection::ExternalAuth(_) => {
-                true
-            }
+            Protection::RateLimit { paths: None, .. }
+            | Protection::Closed
+            | Protection::ExternalAuth(_)
+            | Protection::Filter(_) => true,
         }
     }
 }
@@ -62,17 +68,19 @@ impl Rule {
             | Filter::GlobalRateLimit(_)
             | Filter::BandwidthLimit(_)
             | Filter::Credential(_)
-            | Filter::DynamicRewrite(_)
-            | Filter::Csrf(_)
-            | Filter::ApiKeyAuth(_)
+            | Filter::DynamicRewrite(_) => None,
+            Filter::Authorization(rules) => {
+                (!rules.allows_everything()).then_some(Protection::Filter(filter))
+            }
+            Filter::Csrf(csrf) => csrf.is_enforced().then_some(Protection::Filter(filter)),
+            Filter::ApiKeyAuth(_)
             | Filter::BasicAuth(_)
             | Filter::Oidc(_)
             | Filter::Jwt(_)
             | Filter::Lua(_)
             | Filter::ExtProc(_)
             | Filter::Wasm(_)
-            | Filter::DynamicModule(_)
-            | Filter::Authorization(_) => None,
+            | Filter::DynamicModule(_) => Some(Protection::Filter(filter)),
         });
         self.denies_every_request().then_some(Protection::Closed).into_iter().chain(from_filters)
     }
@@ -100,6 +108,15 @@ impl Rule {
         let is_present =
             |required: Protection<'_>| required.covers(path) && self.protections().any(|own| own == required);
         !self.denies_every_request() && !other.protections().filter(is_required).all(is_present)
+    }
+
+    /// Its authorization rules, which may treat the paths of this one rule differently.
+    #[must_use]
+    pub fn authorization(&self) -> Option<&AuthorizationRules> {
+        self.filters.iter().find_map(|filter| match filter {
+            Filter::Authorization(rules) if !rules.allows_everything() => Some(&**rules),
+            _ => None,
+        })
     }
 
     fn denies_every_request(&self) -> bool {

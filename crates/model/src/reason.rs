@@ -36,6 +36,10 @@ reasons! {
     AuthDenied = "auth_denied",
     /// The authorization service gave no valid response.
     AuthFailed = "auth_failed",
+    /// An authorization rule, or the default action, denied the request or connection.
+    AccessDenied = "access_denied",
+    /// A GeoIP database that an authorization rule needs cannot be read (500).
+    GeoIpFailed = "geoip_failed",
     /// No listener of the port matches the host.
     NoListener = "no_listener",
     /// The listener has no rule for the request.

@@ -11,9 +11,9 @@ use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
 
 use crate::{
-    Age, Alpn, BindAddress, CaBundle, CaSet, Certificate, CipherSuite, ClusterKey, Curve, EndpointAddress,
-    EndpointsKey, FormatString, HeaderValue, HostPattern, ListenerId, LogSubject, Model, Named, Origin,
-    OriginPattern, Pattern, Ports, SignatureScheme, Transport,
+    Age, Alpn, BindAddress, CaBundle, CaSet, CelCondition, Certificate, CipherSuite, ClusterKey, Curve,
+    EndpointAddress, EndpointsKey, FormatString, HeaderValue, HostPattern, ListenerId, LogSubject, Model,
+    Named, Origin, OriginPattern, Pattern, Ports, SignatureScheme, Transport,
 };
 
 /// The placeholder for a private key or a credential.
@@ -55,7 +55,7 @@ macro_rules! as_text {
     )*};
 }
 
-as_text!(Pattern, FormatString, Alpn, CipherSuite, Curve, SignatureScheme);
+as_text!(CelCondition, Pattern, FormatString, Alpn, CipherSuite, Curve, SignatureScheme);
 
 impl Serialize for HeaderValue {
     /// The human-readable form is lossy UTF-8.

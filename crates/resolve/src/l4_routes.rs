@@ -129,6 +129,7 @@ impl Reader<'_> {
             age: age(self.common.metadata),
             hostnames: self.common.hostnames(),
             backends,
+            authorization: None,
             effective_policy: None,
         };
         (Arc::new(route), unresolved, findings)

@@ -1,7 +1,7 @@
 //! Detects paths that a backend may normalise to the path of a protected rule. For example, `//admin` matches the
 //! rule for `/` instead of the one for `/admin`, but a backend may read it as `/admin`.
 //!
-//! A rule is *protected* if it restricts which requests reach its backends, for example with ExternalAuth or a
+//! A rule is *protected* if it restricts which requests reach its backends, for example with authentication or a
 //! rate limit. The *variants* of a path are the other paths that a backend may read it as.
 
 use std::sync::Arc;
@@ -23,6 +23,12 @@ pub enum AmbiguousPath {
         /// The rule that it matches.
         rule: Arc<Rule>,
     },
+    /// The authorization rules of the request's rule may be stricter for a variant of the path.
+    #[error("a backend may read the path as {variant}, which the authorization rules may treat differently")]
+    Authorization {
+        /// The variant.
+        variant: String,
+    },
     /// Not all variants can be checked.
     #[error(transparent)]
     TooManyVariants(#[from] TooManyVariants),
@@ -33,7 +39,8 @@ impl<T> ListenerTable<T> {
     /// for it. Costs one comparison on a listener without protected rules.
     ///
     /// # Errors
-    /// When one of the [`path_variants`] matches a rule with a protection that `matched` lacks, or there are too many.
+    /// When one of the [`path_variants`] matches a rule with a protection that `matched` lacks, or may be
+    /// denied by the authorization rules of `matched`, or there are too many.
     #[inline]
     pub fn check_path<H: HeaderSource + ?Sized>(
         &self,
@@ -59,6 +66,13 @@ impl<T> ListenerTable<T> {
                 other.filter(|other| matched.lacks_protection_of(request.path, other, &variant))
             {
                 return Err(AmbiguousPath::Protected { variant, rule: Arc::clone(rule) });
+            }
+            // Whichever rule the variant matches, it is this rule's backend that would serve it.
+            if matched
+                .authorization()
+                .is_some_and(|rules| rules.is_stricter_for(&variant, request.path, request.query))
+            {
+                return Err(AmbiguousPath::Authorization { variant });
             }
         }
         Ok(())

@@ -77,6 +77,7 @@ mod tests {
             age: Age::created_at(age),
             hostnames: hostnames.iter().map(|name| HostPattern::parse(name)).collect(),
             backends: Vec::new(),
+            authorization: None,
             effective_policy: None,
         })
     }

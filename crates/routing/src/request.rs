@@ -47,7 +47,7 @@ pub struct Request<'r, H: ?Sized> {
     pub headers: &'r H,
     /// The headers that a preflight request announces. They match any value, because theirs is not known yet.
     announced_headers: AnnouncedHeaders<'r>,
-    query: &'r str,
+    pub(crate) query: &'r str,
     parameters: OnceCell<Parameters<'r>>,
 }
 

@@ -1,11 +1,12 @@
-//! Stops requests from bypassing a *protected* rule (one with ExternalAuth or a rate limit, or that fails closed)
+//! Stops requests from bypassing a *protected* rule (one with access control or a rate limit, or that fails closed)
 //! with a path that the backend normalizes. For example, `//admin` does not match a protected `/admin` rule, but a
 //! backend may read it as `/admin`. Such a request gets 400. This is `ListenerTable::check_path` of
 //! `portcullis-routing` as Envoy filters.
 //!
 //! The *variants* of a path are the other paths that a backend may read it as. Routes list their protections in their
 //! metadata. The script `check.lua` matches routes again with each variant, and rejects the request if that route has
-//! a protection that its own lacks. A Lua filter can match routes again only once, so there is one filter for each
+//! a protection that its own lacks, or if its own authorization rules are stricter for the variant.
+//! A Lua filter can match routes again only once, so there is one filter for each
 //! variant. They share one name, and with it the one script (and Lua VM) of the route table.
 //!
 //! The filters run after a Gateway listener's ExternalAuth filters, which may change what matches, and before a
@@ -124,18 +125,22 @@ fn filters(name: &'static str) -> impl Iterator<Item = TypedExtensionConfig> {
     })
 }
 
-/// The metadata of a rule's routes: its protections, and whether it responds without a backend. None if neither.
+/// The metadata of a rule's routes: its protections, the paths that its authorization rules are stricter for, and
+/// whether it responds without a backend. None if there is nothing to say.
 pub(crate) fn rule_metadata(rule: &Rule, listener: &Listener) -> Option<Metadata> {
     let protections = rule.protections().map(|protection| match protection {
         Protection::Closed => flag("closed"),
         Protection::ExternalAuth(auth) => flag(format!("auth/{}", names::digest(auth))),
+        Protection::Filter(filter) => flag(format!("{}/{}", filter.kind(), names::digest(filter))),
         Protection::RateLimit { limit, paths } => {
             let name = format!("limit/{}", names::digest(&(limit, paths)));
             (name, paths.map_or(Kind::BoolValue(true), path_condition::encode))
         }
     });
     let is_local = !matches!(rule.action, Action::Forward(_));
-    let fields: Vec<_> = protections.chain(is_local.then(|| flag("local"))).collect();
+    let restricted = rule.authorization().and_then(path_condition::restricted_paths);
+    let restricted = restricted.map(|conditions| ("restricted".to_owned(), conditions));
+    let fields: Vec<_> = protections.chain(restricted).chain(is_local.then(|| flag("local"))).collect();
     (!fields.is_empty()).then(|| Metadata::default().with(filter_name(listener), fields))
 }
 

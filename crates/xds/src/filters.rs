@@ -7,7 +7,7 @@
 //! - additional routes.
 
 mod api_key_auth;
-mod authorization;
+pub(crate) mod authorization;
 mod basic_auth;
 mod body_limits;
 pub(crate) mod chain;

@@ -1,6 +1,7 @@
 //! Envoy Listeners, with a filter chain for each server name.
 
 mod authority;
+mod authorization;
 mod chains;
 mod client_certificate;
 mod client_filters;

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use envoy_types::pb::envoy::config::core::v3::{
-    Address, AggregatedConfigSource, ConfigSource, DataSource, Pipe, SocketAddress, TransportSocket,
-    TypedExtensionConfig, address, config_source, data_source, socket_address, transport_socket,
+    Address, AggregatedConfigSource, CidrRange, ConfigSource, DataSource, Pipe, SocketAddress,
+    TransportSocket, TypedExtensionConfig, address, config_source, data_source, socket_address,
+    transport_socket,
 };
 use envoy_types::pb::envoy::extensions::filters::network::http_connection_manager::v3::{
     HttpFilter, http_filter,
@@ -14,6 +15,7 @@ use envoy_types::pb::envoy::extensions::filters::network::http_connection_manage
 use envoy_types::pb::envoy::r#type::matcher::v3::{RegexMatcher, StringMatcher, string_matcher};
 use envoy_types::pb::envoy::r#type::v3::Percent;
 use envoy_types::pb::google::protobuf::{self, Any};
+use ipnet::IpNet;
 use portcullis_ads::Resource;
 use portcullis_model::{Origin, Pattern, StringMatch, ValueMatch};
 use prost::{Message, Name};
@@ -110,6 +112,13 @@ pub(crate) fn host_port(host: String, port: u16, protocol: socket_address::Proto
             port_specifier: Some(socket_address::PortSpecifier::PortValue(port.into())),
             ..SocketAddress::default()
         })),
+    }
+}
+
+pub(crate) fn cidr_range(network: &IpNet) -> CidrRange {
+    CidrRange {
+        address_prefix: network.network().to_string(),
+        prefix_len: Some(number(network.prefix_len().into())),
     }
 }
 

@@ -6,6 +6,7 @@
 //! - [`backend`]: mock backends on loopback.
 //! - [`dns`]: a DNS server with fault injection.
 //! - [`jwt`]: keys that sign JSON Web Tokens, and a JWKS server.
+//! - [`geo_ip`]: small MaxMind databases.
 //! - [`passthrough`]: a client and a backend for TLS passthrough to a dynamic resolver.
 //! - [`ports`]: free ports that no other test process is given.
 //! - [`workspace`]: the workspace's root and target directory.
@@ -24,6 +25,7 @@
 pub mod backend;
 pub mod certificates;
 pub mod dns;
+pub mod geo_ip;
 pub mod jwt;
 pub mod model;
 pub mod passthrough;

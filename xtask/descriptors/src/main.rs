@@ -24,6 +24,9 @@ const ROOTS: [&str; 7] = [
 /// included.
 const FOLDERS: [&str; 3] = ["envoy/config", "envoy/extensions", "envoy/type"];
 
+/// A file in our own `proto` folder.
+const CEL_MATCHER: &str = "xds/type/matcher/v3/cel.proto";
+
 /// Packages that files refer to by a relative name, each with its parent. protox, unlike protoc, resolves such a name to
 /// a nearer package that starts alike, such as `envoy.extensions.filters.common`.
 const RELATIVE_PACKAGES: [(&str, &str); 6] = [
@@ -75,9 +78,10 @@ fn main() -> Result<(), Box<dyn Error>> {
     for root in ROOTS {
         files.add(IncludeFileResolver::new(protos.join(root)));
     }
+    files.add(IncludeFileResolver::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("proto")));
     files.add(GoogleFileResolver::new());
     let mut compiler = protox::Compiler::with_file_resolver(files);
-    let mut names = Vec::new();
+    let mut names = vec![PathBuf::from(CEL_MATCHER)];
     for folder in FOLDERS {
         list_files(&protos.join("data-plane-api"), Path::new(folder), &mut names)?;
     }

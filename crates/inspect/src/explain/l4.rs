@@ -20,6 +20,7 @@ use portcullis_routing::{L4Table, PortTable};
 use super::action::endpoint_views;
 use super::explanation::{ListenerView, LosingListener, Object, Outcome, Rejection, Tls};
 use super::listeners::{binds, certificate};
+use super::security_filters;
 use crate::effective_policies::PolicyView;
 pub(super) use explanation::Explanation;
 use explanation::{BackendView, LosingRoute, TlsMode};
@@ -69,6 +70,7 @@ fn trace(model: &Model, query: &ConnectionQuery, explanation: &mut Explanation) 
     let route = route.ok_or_else(|| no_route(listener))?;
     explanation.route = Some(Object::of(&route.origin));
     explanation.policies.extend(route.effective_policy.as_deref().map(PolicyView::new));
+    explanation.authorization = route.authorization.as_deref().map(security_filters::authorization);
     explanation.outcome = Outcome::Forward;
     record_backends(model, route, &query.locality, explanation)
 }

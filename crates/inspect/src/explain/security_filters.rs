@@ -20,6 +20,14 @@ pub(super) fn jwt(_filter: &portcullis_model::JwtAuthentication) -> String {
     "requires a JSON Web Token".to_owned()
 }
 
-pub(super) fn authorization(_filter: &portcullis_model::AuthorizationRules) -> String {
-    "allows or denies the request by rules".to_owned()
+pub(super) fn authorization(filter: &portcullis_model::AuthorizationRules) -> String {
+    let verb =
+        |action| if action == portcullis_model::AuthorizationAction::Allow { "allows" } else { "denies" };
+    let rules: Vec<_> =
+        filter.rules.iter().map(|rule| format!("{} {}", rule.name, verb(rule.action))).collect();
+    let default = verb(filter.default_action);
+    if rules.is_empty() {
+        return format!("{default} every client");
+    }
+    format!("authorizes by the first rule that matches ({}), and otherwise {default}", rules.join(", "))
 }

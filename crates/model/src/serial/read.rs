@@ -9,9 +9,9 @@ use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::{
-    Age, Alpn, CipherSuite, ClusterKey, Curve, EndpointAddress, EndpointsKey, FormatString, HeaderName,
-    HeaderValue, HostPattern, Hostname, LogSubject, Named, Origin, OriginPattern, Pattern, ReplacementPath,
-    SignatureScheme, Transport, UpstreamProtocol,
+    Age, Alpn, CelCondition, CipherSuite, ClusterKey, Curve, EndpointAddress, EndpointsKey, FormatString,
+    HeaderName, HeaderValue, HostPattern, Hostname, LogSubject, Named, Origin, OriginPattern, Pattern,
+    ReplacementPath, SignatureScheme, Transport, UpstreamProtocol,
 };
 
 /// Deserializes a type from a string, with a function that returns the value or an error message.
@@ -35,6 +35,7 @@ from_text! {
     ReplacementPath: |text| ReplacementPath::new(text).ok_or_else(|| invalid("path", text));
     OriginPattern: |text| OriginPattern::new(text).ok_or_else(|| invalid("origin", text));
     Pattern: |text| Pattern::new(text).map_err(|error| error.to_string());
+    CelCondition: |text| CelCondition::new(text).map_err(|error| error.to_string());
     FormatString: |text| FormatString::new(text).map_err(|error| error.to_string());
     Origin: |text| Origin::parse(text).ok_or_else(|| invalid("object", text));
     EndpointsKey: |text| EndpointsKey::parse(text).ok_or_else(|| invalid("backend", text));

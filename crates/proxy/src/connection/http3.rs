@@ -152,6 +152,7 @@ async fn run(
     client.scheme = Scheme::Https;
     client.tls_listener = Some(selection.listener);
     client.client_auth = client_auth.clone();
+    client.server_name = selection.server_name;
     client.fingerprints = selection.fingerprints;
     let shared = Rc::new(SharedConnectionState {
         worker: Rc::clone(worker),

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use portcullis_filters::{
-    ActiveFilters, BodyBuffer, BodyChunk, BodyFilter, BodySource, DeferredSubrequest, DynamicMetadata, Host,
-    ServiceId, Stop, StreamingCall, Subrequest, Subresponse, is_grpc_web,
+    ActiveFilters, BodyBuffer, BodyChunk, BodyFilter, BodySource, ConnectionInfo, DeferredSubrequest,
+    DynamicMetadata, Host, ServiceId, Stop, StreamingCall, Subrequest, Subresponse, is_grpc_web,
 };
 use portcullis_http1::{Framing, Known, RequestHead, ResponseHead, Version};
 
@@ -188,6 +188,16 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
 
     fn client_address(&self) -> SocketAddr {
         self.record.client
+    }
+
+    fn connection(&self) -> ConnectionInfo<'_> {
+        let client = self.ctx.client;
+        ConnectionInfo {
+            port: client.destination.port(),
+            is_tls: client.tls_listener.is_some(),
+            server_name: client.server_name.as_deref(),
+            is_mutual_tls: client.client_auth.as_ref().is_some_and(|auth| auth.is_verified()),
+        }
     }
 
     fn is_preflight(&self) -> bool {

@@ -15,7 +15,7 @@ use crate::upstream::{
 };
 use crate::worker::Worker;
 
-/// Selects the route by server name and then a weighted backend, and stores both in the record.
+/// Selects the route by server name and, if it allows the client, a weighted backend. Stores both in the record.
 pub(crate) fn backend(
     listener: &L4Listener,
     server_name: Option<&str>,
@@ -24,6 +24,9 @@ pub(crate) fn backend(
 ) -> Result<Arc<Cluster>, Reason> {
     let entry = listener.route(server_name).ok_or(Reason::NoRule)?;
     record.route = Some(Arc::clone(&entry.route));
+    if !entry.route.allows(record.client.ip()) {
+        return Err(Reason::AccessDenied);
+    }
     let backend = entry.compiled.next(worker.index);
     let no_backend_reason =
         if entry.route.backends.is_empty() { Reason::NoBackends } else { Reason::ZeroWeight };

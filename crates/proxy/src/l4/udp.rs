@@ -109,7 +109,7 @@ impl Flows {
     fn dispatch(self: &Rc<Flows>, peer: Peer, batch: Batch<'_>) {
         let existing = self.flows.borrow().get(&peer).cloned();
         if let Some(flow) = existing {
-            if self.still_serves(&flow) && flow.forward(self, batch) {
+            if self.still_serves(&flow, &peer) && flow.forward(self, batch) {
                 return;
             }
             self.forget(&peer, &flow);
@@ -122,13 +122,16 @@ impl Flows {
         }
     }
 
-    /// Whether the current configuration still allows the flow's endpoint. If not, the flow is ended.
-    fn still_serves(&self, flow: &Flow) -> bool {
+    /// Whether the current configuration still allows the flow's client and endpoint. If not, the flow is ended.
+    fn still_serves(&self, flow: &Flow, peer: &Peer) -> bool {
         let generation = self.worker.shared.generation();
         if flow.generation.replace(generation) == generation {
             return true;
         }
-        let serves = self.listener().is_some_and(|listener| flow.is_routed_by(&listener));
+        let serves = self.listener().is_some_and(|listener| {
+            flow.is_routed_by(&listener)
+                && listener.route(None).is_none_or(|entry| entry.route.allows(peer.client.ip()))
+        });
         if !serves {
             flow.end(Reason::Rerouted);
         }

@@ -76,6 +76,7 @@ impl Crypto {
         let config = self.shared.config();
         let served = config.ports.get(&self.address).ok_or(Reason::NoListener)?;
         let mut selection = choose(&served.table, &served.tls, &accepted.client_hello())?;
+        selection.server_name = accepted.client_hello().server_name().map(Arc::from);
         // The body follows the message's type and 24-bit length.
         let body = hello.get(4..).unwrap_or_default();
         selection.fingerprints =

@@ -67,6 +67,8 @@ pub(crate) struct Selection {
     pub(crate) tls: Arc<TlsListener>,
     /// The listener's configuration for the negotiated group.
     pub(crate) config: Arc<ServerConfig>,
+    /// The SNI, which only QUIC takes from here.
+    pub(crate) server_name: Option<Arc<str>>,
     /// The fingerprints of the ClientHello, which only the caller has in its raw form.
     pub(crate) fingerprints: Option<Arc<TlsFingerprints>>,
 }
@@ -84,7 +86,7 @@ pub(crate) fn choose<R>(
     let listener = Arc::clone(listener.listener());
     let tls = Arc::clone(port.listener(&listener.id).ok_or(Reason::NoCertificate)?);
     let config = Arc::clone(tls.config(hello).ok_or(Reason::NoCertificate)?);
-    Ok(Selection { listener, tls, config, fingerprints: None })
+    Ok(Selection { listener, tls, config, server_name: None, fingerprints: None })
 }
 
 fn reason(error: &io::Error) -> Reason {

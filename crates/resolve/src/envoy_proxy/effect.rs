@@ -52,7 +52,8 @@ const PROCESS_FIELDS: &[&str] = &[
 /// The effects on the native engine when it runs in the controller's process.
 pub(crate) fn native() -> BTreeMap<&'static str, FieldEffect> {
     let effect = |path: &str| match path {
-        "ipFamily"
+        "geoIP"
+        | "ipFamily"
         | "mergeGateways"
         | "mergeType"
         | "preserveRouteOrder"
@@ -68,7 +69,6 @@ pub(crate) fn native() -> BTreeMap<&'static str, FieldEffect> {
         "routingType" => FieldEffect::OfProcess,
         path if path.starts_with("backendTLS.") => FieldEffect::Takes,
         path if PROCESS_FIELDS.contains(&path) => FieldEffect::OfProcess,
-        "geoIP" => FieldEffect::ForPolicies,
         "mergeBackends" => FieldEffect::Always,
         "concurrency" | "logging.level" | "provider.host" | "provider.kubernetes" => FieldEffect::ForFleets,
         path if path.starts_with("shutdown.") => FieldEffect::ForFleets,

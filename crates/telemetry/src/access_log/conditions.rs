@@ -106,5 +106,6 @@ fn value(attribute: &Attribute, values: &Values<'_>) -> Option<AttributeValue> {
         Attribute::UpstreamAttempts => number(Operator::UpstreamAttempts),
         Attribute::ClusterName => text(Operator::UpstreamCluster),
         Attribute::RouteName => text(Operator::RouteName),
+        Attribute::MutualTls | Attribute::Metadata(_) => None, // a log's condition cannot name them
     }
 }

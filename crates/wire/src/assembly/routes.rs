@@ -82,10 +82,13 @@ impl<'a> Routes<'a> {
             }
             RouteTraffic::Connections(backends) => {
                 let previous = previous.and_then(AttachedRoute::as_l4);
+                let authorization = body.authorized.as_ref().map(|authorized| Arc::clone(&authorized.rules));
+                let backends = body.authorized.as_ref().map_or(backends, |authorized| &authorized.backends);
                 let backends = fail_unusable_backends(backends, upstreams)?;
                 let (origin, hostnames) = (body.origin.clone(), body.hostnames.clone());
                 let effective_policy = body.effective_policy.clone();
-                let route = L4Route { origin, age: body.age, hostnames, backends, effective_policy };
+                let route =
+                    L4Route { origin, age: body.age, hostnames, backends, authorization, effective_policy };
                 AttachedRoute::L4(reuse(previous, route))
             }
         };

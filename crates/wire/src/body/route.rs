@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use portcullis_model::{Age, EffectivePolicy, HostPattern, L4Route, Origin, Route, WeightedBackend};
+use portcullis_model::{
+    Age, AuthorizationRules, EffectivePolicy, HostPattern, L4Route, Origin, Route, WeightedBackend,
+};
 use serde::{Deserialize, Serialize};
 
 use super::Reference;
@@ -19,6 +21,18 @@ pub(crate) struct RouteBody {
     /// For L4 routes only. Other routes have it in their rules.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) effective_policy: Option<Arc<EffectivePolicy>>,
+    /// For an L4 route with authorization rules, whose `carries` then has no backends.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) authorized: Option<AuthorizedBackends>,
+}
+
+/// The backends of an L4 route, with the rules that guard them. A proxy that is too old for the rules does not see the
+/// backends either, and closes every connection. That also holds for a cache file that it reads after a rollback.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct AuthorizedBackends {
+    pub(crate) rules: Arc<AuthorizationRules>,
+    pub(crate) backends: Vec<WeightedBackend>,
 }
 
 /// The kind of traffic that a route handles.
@@ -44,17 +58,24 @@ impl RouteBody {
             hostnames: route.hostnames.clone(),
             carries: if is_grpc { RouteTraffic::Calls(rules) } else { RouteTraffic::Requests(rules) },
             effective_policy: None,
+            authorized: None,
         }
     }
 
     pub(crate) fn from_l4_route(route: &L4Route, listeners: Vec<Reference>) -> RouteBody {
+        let backends = route.backends.clone();
+        let (unguarded, authorized) = match route.authorization.clone() {
+            None => (backends, None),
+            Some(rules) => (Vec::new(), Some(AuthorizedBackends { rules, backends })),
+        };
         RouteBody {
             listeners,
             origin: route.origin.clone(),
             age: route.age,
             hostnames: route.hostnames.clone(),
-            carries: RouteTraffic::Connections(route.backends.clone()),
+            carries: RouteTraffic::Connections(unguarded),
             effective_policy: route.effective_policy.clone(),
+            authorized,
         }
     }
 }

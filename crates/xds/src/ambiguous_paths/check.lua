@@ -60,12 +60,21 @@ local function covers(condition, path)
 end
 
 -- Mirrors Rule::lacks_protection_of. A route that responds locally needs no rate limit.
+local NOT_PROTECTIONS = { exempt = true, ["local"] = true, restricted = true }
 local function lacks_protection(own, path, other, variant)
   for name, condition in pairs(other) do
-    local is_required = name ~= "exempt" and name ~= "local" and not (name:find("^limit/") and own:get("local"))
+    local is_required = not NOT_PROTECTIONS[name] and not (name:find("^limit/") and own:get("local"))
     if is_required and covers(condition, variant) ~= false and not (own:get(name) and covers(condition, path)) then
       return true
     end
+  end
+  return false
+end
+
+-- Mirrors AuthorizationRules::is_stricter_for.
+local function is_stricter(restricted, path, variant)
+  for _, condition in ipairs(restricted or {}) do
+    if covers(condition, variant) ~= false and not covers(condition, path) then return true end
   end
   return false
 end
@@ -85,6 +94,7 @@ local function is_safe(handle)
   if not last_variants then return false end
   local variant = last_variants[tonumber(handle:filterContext():get("n"))]
   if not variant then return true end
+  if is_stricter(own:get("restricted"), path, variant) then return false end
 
   -- The backend would get a CORS preflight request as a plain OPTIONS request.
   local announced = headers:get(PREFLIGHT)

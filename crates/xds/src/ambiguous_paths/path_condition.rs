@@ -1,11 +1,11 @@
-//! Encodes the path condition of a rate limit for route metadata, where `check.lua` reads it.
+//! Encodes the path conditions of rate limits and authorization rules for route metadata, where `check.lua` reads it.
 //!
 //! That script rejects paths such as `//login`, which avoid a limit on `/login` although a backend may read them as
 //! that path. A limit may cover only some of a rule's paths, so the script needs to know which.
 
 use envoy_types::pb::google::protobuf::value::Kind;
 use envoy_types::pb::google::protobuf::{ListValue, Value};
-use portcullis_model::{Invertible, PathMatch, Pattern};
+use portcullis_model::{AuthorizationRule, AuthorizationRules, Invertible, PathMatch, Pattern};
 use regex_syntax::ParserBuilder;
 use regex_syntax::hir::literal::Extractor;
 
@@ -19,11 +19,30 @@ pub(super) fn encode(paths: Invertible<&PathMatch>) -> Kind {
         PathMatch::Regex(pattern) => ("regex", literal_prefix(pattern).unwrap_or_default()),
         PathMatch::Call(_) => ("regex", String::new()),
     };
-    let items = [Kind::StringValue(kind.to_owned()), Kind::StringValue(text), Kind::BoolValue(paths.invert)];
-    Kind::ListValue(ListValue { values: items.map(|kind| Value { kind: Some(kind) }).into() })
+    condition(kind, text, paths.invert)
+}
+
+/// The list of the conditions that authorization rules are stricter for. `None` if they treat all paths alike.
+pub(super) fn restricted_paths(authorization: &AuthorizationRules) -> Option<Kind> {
+    // To the script, a CEL expression is like a regular expression that any path may match.
+    let expression = authorization.has_path_expression().then(|| condition("regex", String::new(), false));
+    let paths = authorization.rules.iter().filter_map(AuthorizationRule::restricted_paths);
+    let conditions: Vec<Kind> = paths.map(encode).chain(expression).collect();
+    (!conditions.is_empty()).then(|| list(conditions))
+}
+
+fn condition(kind: &str, text: String, invert: bool) -> Kind {
+    list([Kind::StringValue(kind.to_owned()), Kind::StringValue(text), Kind::BoolValue(invert)])
+}
+
+fn list(items: impl IntoIterator<Item = Kind>) -> Kind {
+    Kind::ListValue(ListValue { values: items.into_iter().map(|kind| Value { kind: Some(kind) }).collect() })
 }
 
 fn literal_prefix(pattern: &Pattern) -> Option<String> {
     let hir = ParserBuilder::new().unicode(false).utf8(false).build().parse(pattern.as_str()).ok()?;
-    String::from_utf8(Extractor::new().extract(&hir).longest_common_prefix()?.to_vec()).ok()
+    let literals = Extractor::new().extract(&hir);
+    // An authorization rule's expression may go on into the query, which the script does not compare.
+    let path = literals.longest_common_prefix()?.split(|byte| *byte == b'?').next()?;
+    String::from_utf8(path.to_vec()).ok()
 }

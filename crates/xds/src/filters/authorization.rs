@@ -1,7 +1,131 @@
-//! Authorization rules, as Envoy's `rbac` filter.
+//! Authorization rules, as Envoy's `rbac` filter. Each rule is one entry of a matcher, in which the first match decides.
 
-use portcullis_model::AuthorizationRules;
+mod cel;
+mod geo_ip;
+pub(crate) mod predicate;
 
+use std::sync::Arc;
+
+use envoy_types::pb::envoy::config::rbac::v3::{Action, rbac};
+use envoy_types::pb::envoy::extensions::filters::http::rbac::v3::{Rbac, RbacPerRoute};
+use envoy_types::pb::google::protobuf::Any;
+use envoy_types::pb::xds::r#type::matcher::v3::Matcher;
+use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::{FieldMatcher, Predicate};
+use envoy_types::pb::xds::r#type::matcher::v3::matcher::{MatcherList, MatcherType};
+use portcullis_model::{
+    AuthorizationAction, AuthorizationRule, AuthorizationRules, HeaderPrincipal, Invertible,
+    JWT_METADATA_NAMESPACE, JwtPrincipal, PathMatch, Rule,
+};
+
+use self::predicate::{all, any_of, header_equals, header_matches, header_starts_with, negated_if};
 use super::Translate;
+use super::chain::{EnvoyFilter, Scope, SwitchedConfig};
+use crate::header_matcher;
+use crate::routes::RuleContext;
+use crate::routes::matching::{header_name, normalized_path, normalized_prefix, path_regex, regex_escape};
+use crate::values::any;
 
-impl Translate for &AuthorizationRules {}
+/// The filter's name. It sorts between those of the [`geo_ip`] filters.
+const NAME: &str = "rule/authorization/2/rbac";
+const PATH: &str = ":path";
+
+impl Translate for &AuthorizationRules {
+    fn http_filters(&self, _: usize, _: &Rule, _: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+        let rbac = Rbac { matcher: Some(matcher(self, rbac_action)), ..Rbac::default() };
+        let per_route = Some(any(&RbacPerRoute { rbac: Some(rbac) }));
+        let config = SwitchedConfig { config: any(&Rbac::default()), per_route, per_host: None };
+        let mut filters = geo_ip::filters(&self.geo_ip);
+        filters.push(EnvoyFilter { name: NAME.to_owned(), scope: Scope::VirtualHost, config });
+        filters
+    }
+}
+
+/// A matcher for the rules. `action` gives the configuration of an action, from the name of its rule.
+pub(crate) fn matcher(
+    config: &AuthorizationRules,
+    action: impl Fn(&str, AuthorizationAction) -> Any,
+) -> Matcher {
+    let entry = |rule: &AuthorizationRule| FieldMatcher {
+        predicate: Some(conditions(rule)),
+        on_match: Some(header_matcher::action(action(&rule.name, rule.action))),
+    };
+    let matchers: Vec<FieldMatcher> = config.rules.iter().map(entry).collect();
+    Matcher {
+        matcher_type: (!matchers.is_empty()).then_some(MatcherType::MatcherList(MatcherList { matchers })),
+        on_no_match: Some(Box::new(header_matcher::action(action("default", config.default_action)))),
+    }
+}
+
+/// Access logs show the name in `%RESPONSE_CODE_DETAILS%`. The prefix keeps it apart from those that local reply
+/// mappers look for.
+fn rbac_action(name: &str, action: AuthorizationAction) -> Any {
+    let action = match action {
+        AuthorizationAction::Allow => rbac::Action::Allow,
+        AuthorizationAction::Deny => rbac::Action::Deny,
+    };
+    any(&Action { name: format!("authorization/{name}"), action: action.into() })
+}
+
+fn conditions(rule: &AuthorizationRule) -> Predicate {
+    let allows = rule.action == AuthorizationAction::Allow;
+    let networks = rule.client_networks.iter().map(|networks| predicate::client_in(networks.as_slice()));
+    let methods = any_of(rule.methods.iter().map(|method| header_equals(":method", method, true)));
+    let path = rule.restricted_paths().map(|paths| negated_if(allows, is_restricted(paths)));
+    let headers = rule.headers.iter().filter_map(|principal| has_header(principal, rule.action));
+    let token = rule.jwt.iter().flat_map(token_conditions);
+    let locations = geo_ip::is_in_any(&rule.locations);
+    let expression = rule.cel.iter().map(|expression| cel::predicate(expression.syntax(), rule.action));
+    let conditions = networks.chain(methods).chain(path).chain(headers).chain(token).chain(locations);
+    all(conditions.chain(expression)).unwrap_or_else(predicate::always)
+}
+
+/// Mirrors `HeaderPrincipal::matches`. Envoy joins repeated headers by commas, and only `\C` matches any byte.
+fn has_header(principal: &HeaderPrincipal, action: AuthorizationAction) -> Option<Predicate> {
+    let (name, values) = (header_name(&principal.name), principal.values.iter());
+    if action == AuthorizationAction::Allow {
+        return any_of(values.map(|value| header_equals(name, value, false)));
+    }
+    let values = values.map(|value| regex_escape(value)).collect::<Vec<_>>().join("|");
+    Some(header_matches(name, format!(r"(?:\C*,)?\s*(?:{values})\s*(?:,\C*)?")))
+}
+
+/// Whether `:path`, which includes the query, is among a rule's restricted paths.
+fn is_restricted(paths: Invertible<&PathMatch>) -> Predicate {
+    let is_exactly =
+        |path: &str| [header_equals(PATH, path, false), header_starts_with(PATH, &format!("{path}?"))];
+    let alternatives: Vec<Predicate> = match paths.condition {
+        PathMatch::Exact(path) => is_exactly(&normalized_path(path)).into(),
+        PathMatch::Prefix(prefix) => match normalized_prefix(prefix) {
+            root if root.is_empty() => vec![predicate::always()],
+            path => {
+                is_exactly(&path).into_iter().chain([header_starts_with(PATH, &format!("{path}/"))]).collect()
+            }
+        },
+        PathMatch::Regex(pattern) => {
+            let on_target = header_matches(PATH, pattern.as_str().to_owned());
+            let Some(on_path) = path_regex(pattern.as_str()) else {
+                // The expression cannot be kept from matching into the query, so any query is restricted.
+                let has_query = header_matches(PATH, r"\C*\?\C*".to_owned());
+                return predicate::either(has_query, negated_if(paths.invert, on_target));
+            };
+            let on_path = header_matches(PATH, format!(r"{on_path}(?:\?\C*)?"));
+            if paths.invert { vec![on_path] } else { vec![on_path, on_target] }
+        }
+        PathMatch::Call(_) => return predicate::always(), // authorization rules have none
+    };
+    negated_if(paths.invert, any_of(alternatives).unwrap_or_else(predicate::always))
+}
+
+fn token_conditions(principal: &JwtPrincipal) -> impl Iterator<Item = Predicate> {
+    let claim_has = |path: &[Arc<str>], value: &str, is_list| {
+        let path = std::iter::once(&principal.provider).chain(path);
+        predicate::metadata_has(JWT_METADATA_NAMESPACE, path, value, is_list)
+    };
+    let scopes = principal.scopes.iter().filter_map(move |scope| {
+        any_of(JwtPrincipal::SCOPE_CLAIMS.map(|claim| claim_has(&[claim.into()], scope, true)))
+    });
+    let claims = principal.claims.iter().filter_map(move |claim| {
+        any_of(claim.values.iter().map(|value| claim_has(&claim.path, value, claim.is_list)))
+    });
+    scopes.chain(claims)
+}

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use envoy_types::pb::envoy::config::listener::v3::{FilterChain, FilterChainMatch};
 use portcullis_model::{BindAddress, HostPattern, L4Routes, Listener, ListenerProtocol, Port, TlsServer};
 
+use super::authorization::split_by_client;
 use super::http::{self, Downstream};
 use super::{l4, plaintext};
 use crate::connection_options::unless_zero;
@@ -86,11 +87,12 @@ impl PortContext<'_> {
             ListenerProtocol::Tcp(routes) => {
                 let table = l4::table(routes);
                 let route = l4::select_route(&table, &HostPattern::Any);
-                vec![FilterChain {
+                let chain = FilterChain {
                     name: names::listener_id(&listener.id),
                     filters: l4::network_filters(listener, route, self.upstreams, self.settings),
                     ..FilterChain::default()
-                }]
+                };
+                split_by_client(chain, route.map(Arc::as_ref))
             }
         }
     }
@@ -119,15 +121,18 @@ impl PortContext<'_> {
         let table = l4::table(routes);
         let chain = |pattern: &HostPattern| {
             let name = format!("{}/{}", names::listener_id(&listener.id), domain(pattern)?);
-            let filters = l4::network_filters(
-                listener,
-                l4::select_route(&table, pattern),
-                self.upstreams,
-                self.settings,
-            );
-            Some(finish(FilterChain { filters, ..sni_chain(name, pattern) }))
+            let route = l4::select_route(&table, pattern);
+            let filters = l4::network_filters(listener, route, self.upstreams, self.settings);
+            Some(split_by_client(
+                finish(FilterChain { filters, ..sni_chain(name, pattern) }),
+                route.map(Arc::as_ref),
+            ))
         };
-        routable_hostnames(listener, hostnames, &self.server_names).into_iter().filter_map(chain).collect()
+        routable_hostnames(listener, hostnames, &self.server_names)
+            .into_iter()
+            .filter_map(chain)
+            .flatten()
+            .collect()
     }
 }
 

@@ -8,11 +8,10 @@ use envoy_types::pb::envoy::extensions::filters::network::http_connection_manage
 use envoy_types::pb::envoy::extensions::http::original_ip_detection::custom_header::v3::CustomHeaderConfig;
 use envoy_types::pb::envoy::extensions::http::original_ip_detection::xff::v3::{XffConfig, XffTrustedCidrs};
 use envoy_types::pb::envoy::r#type::v3::{HttpStatus, StatusCode};
-use ipnet::IpNet;
 use portcullis_model::{ClientIpDetection, ClientIpSource, ClientOptions, RequestIdMode};
 
 use super::header_mutations::{add, remove, set};
-use crate::values::{boolean, extension, number};
+use crate::values::{boolean, cidr_range, extension, number};
 
 const FORWARDED_FOR: &str = "x-forwarded-for";
 const FORWARDED_HOST: &str = "x-forwarded-host";
@@ -57,7 +56,7 @@ fn detection_extension(detection: &ClientIpDetection) -> Option<TypedExtensionCo
         ClientIpSource::TrustedCidrs(networks) if networks.is_empty() => None,
         ClientIpSource::TrustedCidrs(networks) => {
             let config = XffConfig {
-                xff_trusted_cidrs: Some(XffTrustedCidrs { cidrs: networks.iter().map(range).collect() }),
+                xff_trusted_cidrs: Some(XffTrustedCidrs { cidrs: networks.iter().map(cidr_range).collect() }),
                 // The extension appends an untrusted peer regardless, so it has to append the others too.
                 skip_xff_append: Some(boolean(detection.skip_xff_append)),
                 ..XffConfig::default()
@@ -72,13 +71,6 @@ fn detection_extension(detection: &ClientIpDetection) -> Option<TypedExtensionCo
             };
             Some(extension("envoy.http.original_ip_detection.custom_header", &config))
         }
-    }
-}
-
-fn range(network: &IpNet) -> CidrRange {
-    CidrRange {
-        address_prefix: network.network().to_string(),
-        prefix_len: Some(number(network.prefix_len().into())),
     }
 }
 

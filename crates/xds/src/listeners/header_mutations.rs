@@ -58,7 +58,7 @@ pub(crate) fn set(name: &str, value: &str) -> Action {
     Action::Append(header_with_operators(name, value))
 }
 
-pub(super) fn remove(name: &str) -> Action {
+pub(crate) fn remove(name: &str) -> Action {
     Action::Remove(name.to_owned())
 }
 

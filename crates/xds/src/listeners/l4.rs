@@ -107,6 +107,7 @@ mod tests {
             age: Age::UNKNOWN,
             hostnames: hostnames.iter().map(|name| HostPattern::parse(name)).collect(),
             backends: Vec::new(),
+            authorization: None,
             effective_policy: None,
         })
     }

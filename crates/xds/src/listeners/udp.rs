@@ -13,10 +13,13 @@ use envoy_types::pb::google::protobuf::UInt64Value;
 use envoy_types::pb::xds::core::v3::TypedExtensionConfig;
 use envoy_types::pb::xds::r#type::matcher::v3::Matcher;
 use envoy_types::pb::xds::r#type::matcher::v3::matcher::{OnMatch, on_match};
-use portcullis_model::{HostPattern, L4Route, Listener, ListenerProtocol, Port, Target};
+use portcullis_model::{
+    AuthorizationAction, AuthorizationRules, HostPattern, L4Route, Listener, ListenerProtocol, Port, Target,
+};
 
 use super::{filter, l4};
 use crate::access_log::{self, LogPoint};
+use crate::filters::authorization;
 use crate::names;
 use crate::routes::UpstreamRecorder;
 use crate::settings::Settings;
@@ -37,11 +40,13 @@ pub(super) fn listener(
         ListenerProtocol::Udp(routes) => {
             let table = l4::table(routes);
             let route = l4::select_route(&table, &HostPattern::Any)?;
-            Some((cluster(listener, route, upstreams), upstreams.any_hashes_source_address(&route.backends)))
+            let matcher = routing(cluster(listener, route, upstreams), route.authorization.as_deref());
+            Some((matcher, upstreams.any_hashes_source_address(&route.backends)))
         }
         _ => None,
     });
-    let (cluster, is_hashed) = target.unwrap_or_else(|| (names::MISSING_CLUSTER.to_owned(), false));
+    let (matcher, is_hashed) =
+        target.unwrap_or_else(|| (routing(names::MISSING_CLUSTER.to_owned(), None), false));
     let by_address = HashPolicy { policy_specifier: Some(PolicySpecifier::SourceIp(true)) };
     let proxy = UdpProxyConfig {
         hash_policies: is_hashed.then_some(by_address).into_iter().collect(),
@@ -53,7 +58,7 @@ pub(super) fn listener(
         ),
         idle_timeout: Some(duration(settings.udp_idle_timeout)),
         upstream_socket_config: Some(socket_config()),
-        route_specifier: Some(RouteSpecifier::Matcher(always(cluster))),
+        route_specifier: Some(RouteSpecifier::Matcher(matcher)),
         ..UdpProxyConfig::default()
     };
     EnvoyListener {
@@ -89,8 +94,14 @@ pub(super) fn socket_config() -> UdpSocketConfig {
     }
 }
 
-/// A matcher that sends every datagram to one cluster.
-fn always(cluster: String) -> Matcher {
+/// A matcher that sends datagrams to one cluster. Those of denied clients go to the missing one, which drops them.
+fn routing(cluster: String, rules: Option<&AuthorizationRules>) -> Matcher {
+    if let Some(rules) = rules {
+        return authorization::matcher(rules, |_, action| match action {
+            AuthorizationAction::Allow => any(&Route { cluster: cluster.clone() }),
+            AuthorizationAction::Deny => any(&Route { cluster: names::MISSING_CLUSTER.to_owned() }),
+        });
+    }
     let action =
         TypedExtensionConfig { name: "route".to_owned(), typed_config: Some(any(&Route { cluster })) };
     let on_match = OnMatch { on_match: Some(on_match::OnMatch::Action(action)), ..OnMatch::default() };

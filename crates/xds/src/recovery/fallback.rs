@@ -66,13 +66,16 @@ impl ListenerRecovery for ListenerSource {
     }
 }
 
-/// Whether a listener may close connections that its earlier version serves, because of TLS settings or a failing
-/// L4 route.
+/// Whether a listener may close connections that its earlier version serves, because of TLS settings, or an L4
+/// route that fails or has authorization rules.
 fn rejects_more_connections(protocol: &ListenerProtocol, earlier: &ListenerProtocol) -> bool {
     let by_tls = |earlier: &Arc<TlsServer>| protocol.tls().is_none_or(|server| is_stricter(server, earlier));
     let mut changed = protocol.l4_routes().iter().filter(|route| !earlier.l4_routes().contains(route));
     earlier.tls().is_some_and(by_tls)
-        || changed.any(|route| route.backends.iter().all(|backend| matches!(backend.target, Target::Fail(_))))
+        || changed.any(|route| {
+            route.authorization.is_some()
+                || route.backends.iter().all(|backend| matches!(backend.target, Target::Fail(_)))
+        })
 }
 
 /// Whether a TLS server may reject clients that an earlier one accepts, by certificate or TLS version.
@@ -97,7 +100,7 @@ fn without_connections(protocol: &ListenerProtocol) -> ListenerProtocol {
 }
 
 /// The table that Envoy last accepted, with the port's current hostnames, and with 500 for every listener on which
-/// the rejected table adds protection (ExternalAuth, or a rule that fails closed). `None` if that is no change.
+/// the rejected table adds protection (access control, or a rule that fails closed). `None` if that is no change.
 pub(crate) fn table(rejected: &TableSource, last_good: Option<&TableSource>) -> Option<TableSource> {
     let previous_listeners = last_good
         .iter()
@@ -156,7 +159,7 @@ fn listener_protects_more(listener: &Listener, earlier: Option<&Listener>) -> bo
     })
 }
 
-/// Whether a rule has access control (ExternalAuth, or it fails closed), and its earlier version lets requests through
+/// Whether a rule has access control (a filter, or it fails closed), and its earlier version lets requests through
 /// that it would not. Rate limits do not count: under a Gateway's, one rejected rule would close all the others.
 pub(crate) fn protects_more(rule: &Rule, earlier: Option<&Rule>) -> bool {
     let fails = |rule: &Rule| matches!(rule.action, Action::Fail(_));

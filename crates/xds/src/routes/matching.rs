@@ -129,7 +129,12 @@ fn path(spec: &PathMatch) -> PathSpecifier {
 
 /// A path pattern as a regular expression for `:path`, including the query. `None` if it cannot be expressed.
 pub(crate) fn path_regex_with_query(pattern: &str) -> Option<String> {
-    Some(with_query(&expression::for_whole_path(pattern)?))
+    Some(with_query(&path_regex(pattern)?))
+}
+
+/// Like [`path_regex_with_query`], for the caller to append an expression for the query.
+pub(crate) fn path_regex(pattern: &str) -> Option<String> {
+    expression::for_whole_path(pattern)
 }
 
 fn with_query(path: &str) -> String {

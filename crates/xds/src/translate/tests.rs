@@ -191,6 +191,7 @@ fn a_tcp_listener_follows_the_load_balancer_of_its_cluster() {
         age: Age::UNKNOWN,
         hostnames: vec![HostPattern::Any],
         backends,
+        authorization: None,
         effective_policy: None,
     };
     let tcp = Listener {

@@ -29,6 +29,7 @@ fn serve_tcp(model: &mut Model, edit: impl FnOnce(&mut ClientOptions)) -> u16 {
         age: Age::UNKNOWN,
         hostnames: vec![HostPattern::Any],
         backends,
+        authorization: None,
         effective_policy: None,
     };
     add_cluster(model, Cluster::new(key, None), &[echo::start()]);

@@ -215,6 +215,7 @@ async fn the_backends_of_a_udp_route_follow_its_policy() {
         age: Age::UNKNOWN,
         hostnames: vec![HostPattern::Any],
         backends,
+        authorization: None,
         effective_policy: None,
     };
     let protocol = ListenerProtocol::Udp(vec![Arc::new(route)]);
@@ -361,6 +362,7 @@ async fn a_dynamic_resolver_passes_tls_through_to_the_server_name_unless_it_is_b
             age: Age::UNKNOWN,
             hostnames: vec![HostPattern::Any],
             backends: vec![models::backend(&plain.key)],
+            authorization: None,
             effective_policy: None,
         };
         let protocol = ListenerProtocol::TlsPassthrough(vec![Arc::new(route)]);

@@ -27,6 +27,7 @@ fn model(port: u16, cluster: Cluster, endpoints: &[SocketAddr]) -> Model {
         age: Age::UNKNOWN,
         hostnames: vec![HostPattern::Any],
         backends,
+        authorization: None,
         effective_policy: None,
     })];
     let listener = match cluster.key.protocol {

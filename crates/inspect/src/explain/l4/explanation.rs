@@ -40,6 +40,9 @@ pub(in crate::explain) struct Explanation {
     /// The policies in effect: the listener's, then the route's.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) policies: Vec<PolicyView>,
+    /// A summary of the route's authorization rules.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) authorization: Option<String>,
     pub(super) backends: Vec<BackendView>,
     /// The listener's other routes, the oldest first.
     #[serde(rename = "candidates")]
@@ -112,6 +115,7 @@ impl Explanation {
             rival_listeners: Vec::new(),
             route: None,
             policies: Vec::new(),
+            authorization: None,
             backends: Vec::new(),
             losers: Vec::new(),
             not_served: Vec::new(),

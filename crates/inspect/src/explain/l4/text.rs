@@ -24,6 +24,7 @@ pub(in crate::explain) fn text(explanation: &Explanation, paint: Paint) -> Strin
     page.listener(explanation.listener.as_ref(), explanation.gateway.as_ref(), &explanation.rival_listeners);
     explanation.route.iter().for_each(|route| page.row("route", &object(route)));
     page.list("policies", explanation.policies.iter().flat_map(PolicyView::lines));
+    explanation.authorization.iter().for_each(|summary| page.row("clients", summary));
     page.list("backends", explanation.backends.iter().flat_map(backend));
     let losers = explanation.losers.iter().map(|loser| format!("{}: {}", object(&loser.route), loser.detail));
     page.list("not chosen", losers);

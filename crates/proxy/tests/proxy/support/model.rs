@@ -60,6 +60,7 @@ pub(crate) fn l4_route(
         age: Age::UNKNOWN,
         hostnames: hostnames.iter().map(|name| HostPattern::parse(name)).collect(),
         backends: backends.iter().map(|backend| weighted(backend, protocol)).collect(),
+        authorization: None,
         effective_policy: None,
     })
 }

@@ -1,0 +1,129 @@
+//! A condition on a request that has not been forwarded yet, in the forms that the two engines need.
+
+use std::fmt;
+
+use crate::compiler::{self, Phase};
+use crate::{Condition, ConditionError, SyntaxNode};
+
+/// A CEL expression that decides about a request. Two are equal if their source is.
+pub struct RequestCondition {
+    source: Box<str>,
+    syntax: SyntaxNode,
+    compiled: Result<Condition, ConditionError>,
+}
+
+impl RequestCondition {
+    /// Parses and compiles an expression. It may name any attribute: see [`compiled`](Self::compiled).
+    ///
+    /// # Errors
+    /// If it is invalid, exceeds a limit, or uses a function that neither engine has.
+    pub fn new(source: &str) -> Result<RequestCondition, ConditionError> {
+        compiler::parse(source, |tree| {
+            let syntax = SyntaxNode::new(&tree, 0)?;
+            Ok(RequestCondition {
+                source: source.into(),
+                syntax,
+                compiled: compiler::compile(tree, Phase::Request),
+            })
+        })
+    }
+
+    /// The expression as written.
+    #[must_use]
+    pub fn as_str(&self) -> &str {
+        &self.source
+    }
+
+    /// The form for Envoy.
+    #[must_use]
+    pub fn syntax(&self) -> &SyntaxNode {
+        &self.syntax
+    }
+
+    /// The form for the native proxy.
+    ///
+    /// # Errors
+    /// If only Envoy has one of its attributes or functions.
+    pub fn compiled(&self) -> Result<&Condition, &ConditionError> {
+        self.compiled.as_ref()
+    }
+
+    /// Whether its value may depend on the request's path.
+    #[must_use]
+    pub fn reads_path(&self) -> bool {
+        self.syntax.reads_path()
+    }
+}
+
+impl PartialEq for RequestCondition {
+    fn eq(&self, other: &RequestCondition) -> bool {
+        self.source == other.source
+    }
+}
+
+impl Eq for RequestCondition {}
+
+impl fmt::Debug for RequestCondition {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(&self.source, f)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::{Attribute, AttributeValue};
+
+    #[test]
+    fn every_way_to_read_the_path_is_recognized() {
+        for (source, expected) in [
+            ("request.path.startsWith('/a')", true),
+            ("'/a' in [request['url_path']]", true),
+            ("request.headers[':PATH'] == '/a'", true),
+            ("request.headers[':pa' + 'th'] == '/a'", true),
+            ("request['pa' + 'th'] == '/a'", true),
+            ("request.path in request.headers", true),
+            ("'a' in request.headers && request.headers['a'] == request.query", false),
+            ("has(request.headers.path) || request.method == 'path'", false),
+        ] {
+            assert_eq!(RequestCondition::new(source).unwrap().reads_path(), expected, "{source}");
+        }
+    }
+
+    #[test]
+    fn metadata_is_read_by_namespace_and_a_missing_key_is_an_error() {
+        let value_of = |attribute: &Attribute| {
+            let is_set = *attribute == Attribute::Metadata("n".into());
+            is_set.then(|| AttributeValue::Json(json!({"user": {"age": 30, "roles": ["a"]}})))
+        };
+        for (source, expected) in [
+            ("'a' in metadata.filter_metadata['n'].user['roles']", Some(true)),
+            ("metadata.filter_metadata.n.user.age > 40", Some(false)),
+            ("has(metadata.filter_metadata.n.user.name)", Some(false)),
+            ("'other' in metadata.filter_metadata", Some(false)),
+            ("metadata.filter_metadata.n.user.name == 'a'", None),
+            ("metadata.filter_metadata.other.user == 'a'", None),
+            ("metadata.filter_metadata.n.user.age.years == 1", None),
+            ("metadata.filter_metadata.n.user", None),
+        ] {
+            let condition = RequestCondition::new(source).unwrap();
+            assert_eq!(condition.compiled().unwrap().evaluate(value_of), expected, "{source}");
+        }
+    }
+
+    #[test]
+    fn an_attribute_that_the_native_proxy_lacks_is_left_to_envoy() {
+        for (source, name) in
+            [("response.code == 200", "response.code"), ("xds.node.id == 'a'", "xds.node.id")]
+        {
+            let condition = RequestCondition::new(source).unwrap();
+            assert_eq!(condition.compiled().unwrap_err(), &ConditionError::Attribute(name.to_owned()));
+        }
+        assert_eq!(
+            RequestCondition::new("[1].all(x, x > 0)"),
+            Err(ConditionError::Function("all".to_owned()))
+        );
+    }
+}

@@ -1,0 +1,62 @@
+//! The values of Envoy's attributes while a request passes the chain.
+//!
+//! Source: Envoy's documentation, "Attributes".
+
+use std::borrow::Cow;
+
+use portcullis_cel::{Attribute, AttributeValue};
+use portcullis_http1::{RequestHead, Version};
+
+use crate::host::Host;
+
+/// The value of an attribute. `None` if the request lacks it, or if it is not known before the request is forwarded.
+pub(crate) fn value(host: &mut impl Host, attribute: &Attribute) -> Option<AttributeValue> {
+    let text = |bytes: &[u8]| AttributeValue::Text(String::from_utf8_lossy(bytes).into_owned());
+    let mut client = host.client_address();
+    client.set_ip(client.ip().to_canonical());
+    Some(match attribute {
+        Attribute::RequestHeader(name) if &**name == ":scheme" => {
+            text(if host.connection().is_tls { b"https" } else { b"http" })
+        }
+        Attribute::RequestHeader(name) => text(&header(host.request(), name)?),
+        Attribute::UrlPath => text(host.request().path()),
+        Attribute::Query => text(host.request().query().unwrap_or_default()),
+        Attribute::Protocol => text(protocol(host.request().version()).as_bytes()),
+        Attribute::SourceAddress => AttributeValue::Text(client.to_string()),
+        Attribute::SourcePort => AttributeValue::Number(client.port().into()),
+        Attribute::DestinationPort => AttributeValue::Number(host.connection().port.into()),
+        Attribute::ServerName => text(host.connection().server_name.unwrap_or_default().as_bytes()),
+        Attribute::MutualTls => AttributeValue::Json(host.connection().is_mutual_tls.into()),
+        Attribute::Metadata(namespace) => AttributeValue::Json(host.metadata().get([&**namespace])?),
+        _ => return None,
+    })
+}
+
+/// A header, `:method`, `:authority` or `:path`, by its name in lower case. Repeated headers are joined by commas.
+pub(crate) fn header<'r>(request: &'r RequestHead, name: &str) -> Option<Cow<'r, [u8]>> {
+    match (name, request.query()) {
+        (":method", _) => Some(request.method_name().into()),
+        (":authority" | "host", _) => request.authority().map(Cow::Borrowed),
+        (":path", None) => Some(request.path().into()),
+        (":path", Some(query)) => Some([request.path(), b"?", query].concat().into()),
+        // It is hop-by-hop, and so no longer among the fields.
+        ("upgrade", _) => request.upgrade().map(Cow::Borrowed),
+        _ => {
+            let mut values = request.fields.get_all(name.as_bytes());
+            let first = Cow::Borrowed(values.next()?);
+            Some(values.fold(first, |mut list, next| {
+                list.to_mut().extend(b",".iter().chain(next));
+                list
+            }))
+        }
+    }
+}
+
+fn protocol(version: Version) -> &'static str {
+    match version {
+        Version::Http10 => "HTTP/1.0",
+        Version::Http11 => "HTTP/1.1",
+        Version::Http2 => "HTTP/2",
+        Version::Http3 => "HTTP/3",
+    }
+}

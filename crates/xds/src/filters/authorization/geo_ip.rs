@@ -1,0 +1,89 @@
+//! Conditions on the client's location. Envoy's `geoip` filter writes the fields of its record to request headers, which
+//! the `rbac` filter then matches.
+//!
+//! That filter keeps a client's header for any field that the record lacks, so the headers are removed before it. They
+//! are removed again before the request is forwarded. It has no per-route configuration, so all three filters run for
+//! the whole virtual host.
+
+use envoy_types::pb::envoy::extensions::filters::http::geoip::v3::Geoip;
+use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::{HeaderMutation, Mutations};
+use envoy_types::pb::envoy::extensions::geoip_providers::common::v3::CommonGeoipProviderConfig;
+use envoy_types::pb::envoy::extensions::geoip_providers::common::v3::common_geoip_provider_config::GeolocationFieldKeys;
+use envoy_types::pb::envoy::extensions::geoip_providers::maxmind::v3::MaxMindConfig;
+use envoy_types::pb::xds::r#type::matcher::v3::matcher::matcher_list::Predicate;
+use portcullis_model::{GeoCondition, GeoDatabase, GeoField, GeoIpDatabases, GeoLocation};
+
+use super::predicate::{all, any_of, header_equals, negated_if};
+use crate::filters::chain::{EnvoyFilter, Scope, SwitchedConfig};
+use crate::listeners::header_mutations;
+use crate::names;
+use crate::values::{any, extension};
+
+/// The filters around the `rbac` filter. None without databases.
+pub(super) fn filters(databases: &GeoIpDatabases) -> Vec<EnvoyFilter> {
+    if databases.is_empty() {
+        return Vec::new();
+    }
+    let removals = GeoField::ALL.map(|field| header_mutations::remove(&header(field)));
+    let mutations = Mutations { request_mutations: header_mutations::list(removals), ..Mutations::default() };
+    let removal = any(&HeaderMutation { mutations: Some(mutations), ..HeaderMutation::default() });
+    let filters = [
+        ("0/geoip-remove".to_owned(), removal.clone()),
+        (format!("1/geoip/{}", names::digest(databases)), any(&lookup(databases))),
+        ("3/remove".to_owned(), removal),
+    ];
+    let filter = |(name, config)| EnvoyFilter {
+        name: format!("rule/authorization/{name}"),
+        scope: Scope::VirtualHost,
+        config: SwitchedConfig { config, per_route: None, per_host: None },
+    };
+    filters.map(filter).into()
+}
+
+/// Without settings for `X-Forwarded-For`, the filter takes the address that the connection manager has detected.
+fn lookup(databases: &GeoIpDatabases) -> Geoip {
+    let path = |database| databases.get(&database).map(ToString::to_string).unwrap_or_default();
+    let key = |field: GeoField| field.source(databases).map(|_| header(field)).unwrap_or_default();
+    let keys = GeolocationFieldKeys {
+        country: key(GeoField::Country),
+        region: key(GeoField::Region),
+        city: key(GeoField::City),
+        asn: key(GeoField::Asn),
+        isp: key(GeoField::Isp),
+        anon: key(GeoField::Anonymous),
+        anon_vpn: key(GeoField::Vpn),
+        anon_hosting: key(GeoField::Hosting),
+        anon_tor: key(GeoField::Tor),
+        anon_proxy: key(GeoField::Proxy),
+        ..GeolocationFieldKeys::default()
+    };
+    let common =
+        CommonGeoipProviderConfig { geo_field_keys: Some(keys), ..CommonGeoipProviderConfig::default() };
+    let provider = MaxMindConfig {
+        city_db_path: path(GeoDatabase::City),
+        country_db_path: path(GeoDatabase::Country),
+        asn_db_path: path(GeoDatabase::Asn),
+        isp_db_path: path(GeoDatabase::Isp),
+        anon_db_path: path(GeoDatabase::AnonymousIp),
+        common_provider_config: Some(common),
+    };
+    Geoip { provider: Some(extension("envoy.geoip_providers.maxmind", &provider)), ..Geoip::default() }
+}
+
+/// The client is in one of these locations. `None` if there are none.
+pub(super) fn is_in_any(locations: &[GeoLocation]) -> Option<Predicate> {
+    any_of(locations.iter().filter_map(|location| all(location.iter().map(holds))))
+}
+
+fn holds(condition: &GeoCondition) -> Predicate {
+    match condition {
+        GeoCondition::Equals(field, value) => header_equals(&header(*field), value, true),
+        GeoCondition::Flag(field, is_set) => {
+            negated_if(!is_set, header_equals(&header(*field), "true", false))
+        }
+    }
+}
+
+fn header(field: GeoField) -> String {
+    format!("x-portcullis-geoip-{field:?}").to_ascii_lowercase()
+}

@@ -1,0 +1,45 @@
+//! The authorization rules of a TCP or TLS route, as filter chains that match the client's address.
+//!
+//! Envoy's network `rbac` filter decides only when the client first sends data. By then `tcp_proxy` has connected, and a
+//! denied client has received the greeting of a server that speaks first, such as SSH or MySQL.
+
+use std::collections::BTreeSet;
+
+use envoy_types::pb::envoy::config::listener::v3::{FilterChain, FilterChainMatch};
+use ipnet::IpNet;
+use portcullis_model::{AuthorizationAction, AuthorizationRule, AuthorizationRules, ClientNetworks, L4Route};
+
+use crate::filters::authorization::predicate::all_networks;
+use crate::values::cidr_range;
+
+/// Splits a route's chain into one for allowed clients, and one without filters, which closes connections.
+pub(super) fn split_by_client(chain: FilterChain, route: Option<&L4Route>) -> Vec<FilterChain> {
+    let Some(config) = route.and_then(|route| route.authorization.as_deref()) else { return vec![chain] };
+    let named = config.rules.iter().flat_map(|rule| &rule.client_networks).flat_map(ClientNetworks::as_slice);
+    let networks: BTreeSet<IpNet> = named.copied().chain(all_networks()).collect();
+    let (allowed, denied): (Vec<IpNet>, Vec<IpNet>) =
+        networks.into_iter().partition(|network| action(config, *network) == AuthorizationAction::Allow);
+    let closing = FilterChain {
+        name: format!("{}/denied", chain.name),
+        filter_chain_match: chain.filter_chain_match.clone(),
+        ..FilterChain::default()
+    };
+    let chains =
+        [(chain, allowed), (closing, denied)].into_iter().filter(|(_, networks)| !networks.is_empty());
+    chains.map(|(chain, networks)| for_clients(chain, &networks)).collect()
+}
+
+/// The action for the clients for which `network` is the longest match, by which Envoy selects a chain. Any other network
+/// that has such a client contains all of this one.
+fn action(config: &AuthorizationRules, network: IpNet) -> AuthorizationAction {
+    let matches =
+        |rule: &&AuthorizationRule| rule.client_networks.iter().all(|own| own.contains_network(network));
+    config.rules.iter().find(matches).map_or(config.default_action, |rule| rule.action)
+}
+
+fn for_clients(chain: FilterChain, networks: &[IpNet]) -> FilterChain {
+    let source_prefix_ranges = networks.iter().map(cidr_range).collect();
+    let matched =
+        FilterChainMatch { source_prefix_ranges, ..chain.filter_chain_match.clone().unwrap_or_default() };
+    FilterChain { filter_chain_match: Some(matched), ..chain }
+}
