@@ -65,7 +65,7 @@ pub use listener::ListenerFilters;
 pub use lua::{LuaScript, ScriptAccess};
 pub use mirror::{Mirror, MirrorShare};
 pub use module_code::ModuleCode;
-pub use oidc::OidcAuthentication;
+pub use oidc::{OidcAuthentication, OidcCookieNames, OidcCookies, OidcProvider, SameSite};
 pub use rate_limit::{
     ClientSelector, GlobalRateLimit, GlobalRateLimitRule, Invertible, LocalRateLimit, MetadataKey,
     RateLimitCost, RateLimitRule, RateLimitUnit, SourceSelector, ValueSelector,

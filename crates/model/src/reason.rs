@@ -40,6 +40,18 @@ reasons! {
     AccessDenied = "access_denied",
     /// A GeoIP database that an authorization rule needs cannot be read (500).
     GeoIpFailed = "geoip_failed",
+    /// The request has no OIDC session. It is redirected to the provider, or gets 401 if `denyRedirect` matches.
+    OidcLoginRequired = "oidc_login_required",
+    /// An OIDC login succeeded, and the browser is redirected to the URL that it first requested.
+    OidcLogin = "oidc_login",
+    /// An OIDC session was ended.
+    OidcLogout = "oidc_logout",
+    /// The OIDC callback reports an error, or does not belong to a current login of this browser (401).
+    OidcBadCallback = "oidc_bad_callback",
+    /// The OIDC provider is unreachable or refused to issue tokens (401).
+    OidcProviderFailed = "oidc_provider_failed",
+    /// The OIDC provider's tokens are unusable, or not for this client and login (401).
+    OidcInvalidToken = "oidc_invalid_token",
     /// No listener of the port matches the host.
     NoListener = "no_listener",
     /// The listener has no rule for the request.

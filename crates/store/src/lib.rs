@@ -35,8 +35,8 @@ pub use references::{
 };
 pub use regular_expressions::each_regular_expression;
 pub use report::{
-    AdmissionError, AncestorEntry, BindFailure, BindOutcome, BindPoint, PublishedAddress, Report, ReportKey,
-    Transport,
+    AdmissionError, AncestorEntry, BindFailure, BindOutcome, BindPoint, OidcKey, PublishedAddress, Report,
+    ReportKey, Transport,
 };
 pub use store::Store;
 

@@ -58,6 +58,18 @@ pub enum Report {
     Refused(ObjectKey, Arc<AdmissionError>),
     /// The last usable version of a GatewayClass's EnvoyProxy.
     LastGoodParameters(ObjectKey, Arc<EnvoyProxy>),
+    /// The key for the cookies of OIDC sessions, or why there is none. It is reported once a policy needs it.
+    OidcKey(Result<OidcKey, Arc<str>>),
+}
+
+/// The random key that all replicas share, and from which each policy's own key is derived. Debug output omits it.
+#[derive(Clone, PartialEq, Eq)]
+pub struct OidcKey(pub [u8; 32]);
+
+impl std::fmt::Debug for OidcKey {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("OidcKey").finish_non_exhaustive()
+    }
 }
 
 /// Why admission rejected an object.
@@ -118,6 +130,8 @@ pub enum ReportKey {
     Refused(ObjectKey),
     /// The last good parameters of a GatewayClass.
     LastGoodParameters(ObjectKey),
+    /// The key for OIDC cookies.
+    OidcKey,
 }
 
 /// An entry of `status.ancestors`: one controller's status of a policy for one ancestor.
@@ -221,6 +235,7 @@ impl Report {
             Self::Allotted(gateway, _) => ReportKey::Allotted(gateway.clone()),
             Self::Taken(gateway, _) => ReportKey::Taken(gateway.clone()),
             Self::InCluster(gateway, _) => ReportKey::InCluster(gateway.clone()),
+            Self::OidcKey(_) => ReportKey::OidcKey,
             Self::Published(_) => ReportKey::Published,
             Self::Download(key, _) => ReportKey::Download(Arc::clone(key)),
             Self::Unserved(_) => ReportKey::Unserved,

@@ -152,6 +152,14 @@ impl Store {
         }
     }
 
+    /// The key for OIDC cookies, or why there is none. `None` until it is reported.
+    pub fn oidc_key(&self) -> Option<&Result<crate::OidcKey, Arc<str>>> {
+        match self.report(&ReportKey::OidcKey) {
+            Some(Report::OidcKey(key)) => Some(key),
+            _ => None,
+        }
+    }
+
     /// The addresses allocated to a Gateway.
     pub fn allocated_addresses(&self, gateway: &ObjectKey) -> Option<&[IpAddr]> {
         match self.report(&ReportKey::Allotted(gateway.clone())) {

@@ -25,7 +25,7 @@ pub struct CredentialInjection {
 }
 
 /// A secret header value. Debug output and human-readable serialization redact it.
-#[derive(Clone, PartialEq, Eq, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Hash, Deserialize)]
 pub struct Credential(HeaderValue);
 
 impl Credential {

@@ -1,17 +1,170 @@
-//! OIDC authentication.
+//! Login with OpenID Connect.
+
+use std::sync::Arc;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::ClusterKey;
+use crate::{ClusterKey, Credential, FormatString, HeaderName, Origin, Retry, StringMatch};
 
-/// Requires a login with an OpenID Connect provider.
+/// Sends browsers without a session to an OpenID provider, and keeps the tokens that it issues in cookies.
+///
+/// Source: `SecurityPolicy.spec.oidc`; OpenID Connect Core 1.0 §3.1.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct OidcAuthentication {}
+pub struct OidcAuthentication {
+    /// The policy that configures it.
+    pub policy: Origin,
+    /// The provider.
+    pub provider: OidcProvider,
+    /// The gateway's client ID at the provider.
+    pub client_id: Arc<str>,
+    /// Its client secret.
+    pub client_secret: Credential,
+    /// The scopes to request, including `openid`.
+    pub scopes: Vec<Arc<str>>,
+    /// The resource indicators to request (RFC 8707).
+    pub resources: Vec<Arc<str>>,
+    /// Where the provider sends the browser after a login. Its only operator is `%REQ()%`.
+    pub redirect_url: FormatString,
+    /// The path of `redirect_url`, in canonical form.
+    pub callback_path: Arc<str>,
+    /// The path that ends a session, in canonical form.
+    pub logout_path: Arc<str>,
+    /// The cookies.
+    pub cookies: OidcCookies,
+    /// The lifetime of an access token for which the provider states none. Without it, such a token is refused.
+    #[serde(with = "crate::serial::time::optional")]
+    pub default_token_ttl: Option<Duration>,
+    /// The lifetime of a refresh token that is not a JWT with an expiry. `None` if sessions are not refreshed.
+    #[serde(with = "crate::serial::time::optional")]
+    pub refresh_token_ttl: Option<Duration>,
+    /// How long a login may take.
+    #[serde(with = "crate::serial::time")]
+    pub login_ttl: Duration,
+    /// Whether the backend receives the access token in `Authorization`.
+    pub forward_access_token: bool,
+    /// The header in which the backend receives the ID token. In `Authorization` it is a bearer token.
+    pub id_token_header: Option<HeaderName>,
+    /// A request without a session that matches any of these gets 401 instead of a redirect.
+    pub deny_redirect: Vec<(HeaderName, StringMatch)>,
+    /// A request that matches any of these needs no session. The rule's JWT filter verifies it.
+    pub pass_through: Vec<(HeaderName, StringMatch)>,
+}
+
+/// An OpenID provider's endpoints, and how to reach it.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct OidcProvider {
+    /// The issuer that its discovery document names. `None` if the endpoints are configured, or if it varies by tenant.
+    pub issuer: Option<Arc<str>>,
+    /// The URL at which users log in. It may have a query.
+    pub authorization_endpoint: Arc<str>,
+    /// The URL that issues tokens.
+    pub token_endpoint: Arc<str>,
+    /// The URL at which users log out.
+    pub end_session_endpoint: Option<Arc<str>>,
+    /// The cluster of the token endpoint.
+    pub cluster: ClusterKey,
+    /// The time allowed for a token request.
+    #[serde(with = "crate::serial::time")]
+    pub timeout: Duration,
+    /// Which token requests are retried.
+    pub retry: Option<Retry>,
+}
+
+/// The cookies of one policy's logins and sessions.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct OidcCookies {
+    /// The secret that encrypts and signs them. No other policy has it.
+    pub key: Credential,
+    /// Their names.
+    pub names: OidcCookieNames,
+    /// Their `Domain` attribute. Without it, a session belongs to one host.
+    pub domain: Option<Arc<str>>,
+    /// Their `SameSite` attribute.
+    pub same_site: Option<SameSite>,
+    /// Whether the access token and the ID token are encrypted.
+    pub encrypt_tokens: bool,
+}
+
+/// The names of the cookies.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct OidcCookieNames {
+    /// Holds the access token.
+    pub access_token: Arc<str>,
+    /// Holds the ID token.
+    pub id_token: Arc<str>,
+    /// Holds the refresh token.
+    pub refresh_token: Arc<str>,
+    /// Holds the time at which the session expires.
+    pub expires: Arc<str>,
+    /// Holds the signature of the session.
+    pub hmac: Arc<str>,
+    /// Ties a login in progress to the browser that started it.
+    pub nonce: Arc<str>,
+    /// Holds the PKCE code verifier of a login in progress.
+    pub code_verifier: Arc<str>,
+}
+
+/// A value of the `SameSite` cookie attribute.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum SameSite {
+    /// Sent with same-site requests and top-level navigations.
+    Lax,
+    /// Sent only with same-site requests.
+    Strict,
+    /// Sent with all requests.
+    None,
+}
 
 impl OidcAuthentication {
     /// The clusters that it sends requests to.
     pub fn clusters(&self) -> impl Iterator<Item = &ClusterKey> {
-        std::iter::empty()
+        std::iter::once(&self.provider.cluster)
+    }
+
+    /// Whether the filter sets `Authorization`, so that the client's is removed.
+    #[must_use]
+    pub fn sets_authorization(&self) -> bool {
+        self.forward_access_token
+            || self.id_token_header.as_ref().is_some_and(|name| name.as_str() == "authorization")
+    }
+
+    /// The request headers in which the backend receives tokens.
+    pub fn token_headers(&self) -> impl Iterator<Item = &str> {
+        let access_token = self.forward_access_token.then_some("authorization");
+        ["cookie"]
+            .into_iter()
+            .chain(access_token)
+            .chain(self.id_token_header.as_ref().map(HeaderName::as_str))
+    }
+}
+
+impl OidcCookieNames {
+    /// Envoy Gateway's default names, which end in a suffix that is distinct for each policy.
+    #[must_use]
+    pub fn with_suffix(suffix: &str) -> OidcCookieNames {
+        let name = |base: &str| Arc::from(format!("{base}-{suffix}"));
+        OidcCookieNames {
+            access_token: name("AccessToken"),
+            id_token: name("IdToken"),
+            refresh_token: name("RefreshToken"),
+            expires: name("OauthExpires"),
+            hmac: name("OauthHMAC"),
+            nonce: name("OauthNonce"),
+            code_verifier: name("CodeVerifier"),
+        }
+    }
+
+    /// All of them.
+    #[must_use]
+    pub fn all(&self) -> [&str; 7] {
+        let OidcCookieNames { access_token, id_token, refresh_token, expires, hmac, nonce, code_verifier } =
+            self;
+        [access_token, id_token, refresh_token, expires, hmac, nonce, code_verifier].map(|name| &**name)
     }
 }
