@@ -23,6 +23,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
         "portcullis-resolve",
         &["portcullis-cel", "portcullis-lua", "portcullis-api", "portcullis-store", "portcullis-model"],
     ),
+    ("portcullis-downloads", &["portcullis-store", "portcullis-model"]),
     ("portcullis-routing", &["portcullis-model"]),
     ("portcullis-telemetry", &["portcullis-cel", "portcullis-model", "portcullis-http1"]),
     (
@@ -60,6 +61,7 @@ const MAY_USE: &[(&str, &[&str])] = &[
             "portcullis-ads",
             "portcullis-api",
             "portcullis-cluster",
+            "portcullis-downloads",
             "portcullis-files",
             "portcullis-fleet",
             "portcullis-http-server",

@@ -273,6 +273,7 @@ impl ControlLoop {
                         engines.mark_ready();
                     }
                 }
+                changes = self.reconciler.downloaded() => self.reconcile(changes, false).await?,
                 overdue = self.statuses.overdue() => self.statuses.update_desired(&self.reconciler, overdue),
                 // A new leader must recheck everything.
                 Ok(()) = self.leading.changed() => self.reconcile(Vec::new(), true).await?,

@@ -8,10 +8,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use portcullis_api::{Diagnostic, ObjectKey};
+use portcullis_downloads::Downloader;
+use portcullis_downloads::limits::STARTUP_WAIT;
 use portcullis_files::SourceMap;
 use portcullis_model::{BindAddress, Model};
 use portcullis_resolve::{Engine, FleetSettings, Resolver, Status};
 use portcullis_store::{BindOutcome, BindPoint, Change, ChangeSet, Report, ReportKey, Store, Transport};
+use tokio::time::Instant;
 
 use crate::FatalError;
 use crate::conditions::ConditionTracker;
@@ -36,6 +39,7 @@ pub(crate) struct Reconciler {
     store: Store,
     resolver: Resolver,
     data_plane: Arc<dyn DataPlane>,
+    downloader: Downloader,
     /// Added to each listener's port when it is bound.
     port_offset: u16,
     /// The positions of objects in their files, for logged diagnostics.
@@ -70,11 +74,13 @@ impl Reconciler {
         sources: SourceMap,
     ) -> Self {
         let store = Store::new();
+        let downloader = Downloader::new(engine.upstreams.clone());
         let resolver = Resolver::new(engine, &store);
         Self {
             store,
             resolver,
             data_plane,
+            downloader,
             port_offset,
             sources,
             statuses: ConditionTracker::default(),
@@ -107,19 +113,40 @@ impl Reconciler {
             set.merge(self.store.apply(adjusted));
         }
         let mut result = ApplyResult::default();
+        let mut is_unpublished = !self.started;
+        let startup_deadline = (!self.started).then(|| Instant::now() + STARTUP_WAIT);
         // Resolving can produce reports, which change the store again. Repeat until nothing changes.
-        while !set.is_empty() || !self.started {
+        while !set.is_empty() || is_unpublished {
             let changed = self.resolver.update(&self.store, &set);
             result.changed_objects.extend(changed.objects);
             let mut reports = self.resolver.last_good_parameters(&self.store, &set);
             result.changes.merge(set);
-            if changed.model || !self.started {
+            is_unpublished |= changed.model;
+            let downloads = self.sync_downloads(startup_deadline).await;
+            // With results at hand, this model may close rules that the next one serves.
+            if downloads.is_empty() && std::mem::take(&mut is_unpublished) {
                 reports.extend(self.update_data_plane());
             }
+            reports.extend(downloads);
             set = self.store.apply(reports);
         }
         self.log_changes(&result.changed_objects);
         Ok(result)
+    }
+
+    /// Starts the downloads that resolution asks for, and returns the results at hand. At startup it waits for them: proxies
+    /// may be serving what an earlier process downloaded, and would respond 500 until this one has it too.
+    async fn sync_downloads(&mut self, startup_deadline: Option<Instant>) -> Vec<Change> {
+        let mut changes = self.downloader.sync(self.resolver.downloads());
+        if let Some(deadline) = startup_deadline {
+            changes.extend(self.downloader.first_results(deadline).await);
+        }
+        changes
+    }
+
+    /// Waits for the results of downloads, which the caller must apply. Safe to cancel.
+    pub(crate) async fn downloaded(&mut self) -> Vec<Change> {
+        self.downloader.next().await
     }
 
     /// Logs a summary of changes from files, and applies them.

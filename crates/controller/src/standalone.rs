@@ -139,6 +139,7 @@ impl Standalone {
                 () = &mut wait_for_takeover => break Drain { delay: Duration::ZERO, ..self.overrides.drain(settings.as_deref()) },
                 Some(report) = reports.recv() => drop(reconciler.apply_bind_reports(vec![report]).await?),
                 changes = files.next() => drop(reconciler.reload(changes).await?),
+                changes = reconciler.downloaded() => drop(reconciler.apply(changes).await?),
             }
         };
         native::shutdown(&proxy, drain, &mut signals).await;

@@ -12,6 +12,7 @@
 )]
 
 mod assembly;
+mod challenges;
 mod chunks;
 mod client_hello;
 mod edits;
@@ -36,8 +37,9 @@ pub struct Target {
 }
 
 /// Every fuzz target.
-pub const TARGETS: [Target; 14] = [
+pub const TARGETS: [Target; 15] = [
     Target { name: "assembly", body: assembly::run },
+    Target { name: "challenges", body: challenges::run },
     Target { name: "chunks", body: chunks::run },
     Target { name: "client_hello", body: client_hello::run },
     Target { name: "edits", body: edits::run },

@@ -7,6 +7,7 @@
 //! - [`dns`]: a DNS server with fault injection.
 //! - [`jwt`]: keys that sign JSON Web Tokens, and a JWKS server.
 //! - [`geo_ip`]: small MaxMind databases.
+//! - [`file_server`]: a mock file server and OCI registry.
 //! - [`passthrough`]: a client and a backend for TLS passthrough to a dynamic resolver.
 //! - [`ports`]: free ports that no other test process is given.
 //! - [`workspace`]: the workspace's root and target directory.
@@ -27,6 +28,7 @@ pub mod certificates;
 pub mod dns;
 pub mod geo_ip;
 pub mod jwt;
+pub mod file_server;
 pub mod model;
 pub mod passthrough;
 pub mod ports;

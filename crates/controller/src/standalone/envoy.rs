@@ -89,6 +89,7 @@ impl Standalone {
                 Some(report) = reports_rx.reports.recv() => drop(reconciler.apply_bind_reports(vec![report]).await?),
                 Some(changes) = reports_rx.nacks.recv() => drop(reconciler.apply(changes).await?),
                 changes = files.next() => drop(reconciler.reload(changes).await?),
+                changes = reconciler.downloaded() => drop(reconciler.apply(changes).await?),
             }
         }
     }

@@ -1,0 +1,168 @@
+//! An HTTP/1.1 client for GET requests, with one connection for each.
+//!
+//! It resolves names itself and connects to the addresses that it has checked, also after a redirect. So neither DNS nor
+//! a server can lead it to an address that backends may not have.
+
+use std::io;
+use std::net::SocketAddr;
+use std::pin::pin;
+
+use bytes::Bytes;
+use http::header::{ACCEPT, AUTHORIZATION, HOST, LOCATION, USER_AGENT};
+use http::{HeaderValue, Request, Response, StatusCode};
+use http_body_util::{BodyExt, Empty};
+use hyper::body::{Body, Incoming};
+use hyper_util::rt::TokioIo;
+use portcullis_model::UpstreamScope;
+use portcullis_store::ServerTrust;
+use rustls::pki_types::ServerName;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpStream, lookup_host};
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+use url::{Position, Url};
+
+use crate::error::DownloadError;
+use crate::limits::{CONNECT_TIMEOUT, MAX_REDIRECTS};
+use crate::tls;
+
+/// Where a download may connect to, and whom it trusts.
+pub(crate) struct Client<'a> {
+    pub(crate) scope: &'a UpstreamScope,
+    pub(crate) trust: &'a ServerTrust,
+}
+
+/// A GET request.
+pub(crate) struct GetRequest {
+    pub(crate) url: Url,
+    pub(crate) accept: &'static str,
+    /// Sent only to the origin of `url`.
+    pub(crate) authorization: Option<HeaderValue>,
+    /// The size limit of the response's body.
+    pub(crate) max_bytes: usize,
+}
+
+impl GetRequest {
+    /// A request without credentials, for any media type.
+    pub(crate) fn new(url: &str, max_bytes: usize) -> Result<GetRequest, DownloadError> {
+        let url = Url::parse(url).map_err(|_| DownloadError::InvalidUrl)?;
+        Ok(GetRequest { url, accept: "*/*", authorization: None, max_bytes })
+    }
+
+    /// The request for `url`, which is its own or the target of a redirect.
+    fn to_http(&self, url: &Url) -> Result<Request<Empty<Bytes>>, DownloadError> {
+        let mut request = Request::get(&url[Position::BeforePath..Position::AfterQuery])
+            .header(HOST, &url[Position::BeforeHost..Position::AfterPort])
+            .header(USER_AGENT, concat!("portcullis/", env!("CARGO_PKG_VERSION")))
+            .header(ACCEPT, self.accept);
+        if let Some(authorization) = self.authorization.as_ref().filter(|_| url.origin() == self.url.origin()) {
+            request = request.header(AUTHORIZATION, authorization);
+        }
+        request.body(Empty::new()).map_err(|_| DownloadError::InvalidUrl)
+    }
+}
+
+impl Client<'_> {
+    /// The body of a 200 response.
+    pub(crate) async fn get(&self, request: &GetRequest) -> Result<Vec<u8>, DownloadError> {
+        body_of_ok(self.send(request).await?.1)
+    }
+
+    /// Follows redirects. Returns the last URL and its response, whose body is read only if the status is 200.
+    pub(crate) async fn send(&self, request: &GetRequest) -> Result<(Url, Response<Vec<u8>>), DownloadError> {
+        let mut url = request.url.clone();
+        for _ in 0..=MAX_REDIRECTS {
+            let response = self.send_once(&url, request).await?;
+            let location = response.headers().get(LOCATION).and_then(|value| value.to_str().ok());
+            match location.filter(|_| response.status().is_redirection()) {
+                Some(location) => url = follow(&url, location)?,
+                None => return Ok((url, response)),
+            }
+        }
+        Err(DownloadError::TooManyRedirects)
+    }
+
+    async fn send_once(&self, url: &Url, request: &GetRequest) -> Result<Response<Vec<u8>>, DownloadError> {
+        let (Some(host), Some(port), "http" | "https") = (url.host_str(), url.port_or_known_default(), url.scheme())
+        else {
+            return Err(DownloadError::InvalidUrl);
+        };
+        let host = host.trim_matches(['[', ']']);
+        let (message, stream) = (request.to_http(url)?, self.connect(host, port).await?);
+        if url.scheme() == "http" {
+            return exchange(stream, message, request.max_bytes).await;
+        }
+        let name = ServerName::try_from(host.to_owned()).map_err(|_| DownloadError::InvalidUrl)?;
+        let config = tls::config(self.trust).map_err(|error| DownloadError::Handshake(io::Error::other(error)))?;
+        let stream = TlsConnector::from(config).connect(name, stream).await.map_err(DownloadError::Handshake)?;
+        exchange(stream, message, request.max_bytes).await
+    }
+
+    /// Connects to the first allowed address of a host that accepts.
+    async fn connect(&self, host: &str, port: u16) -> Result<TcpStream, DownloadError> {
+        let addresses = lookup_host((host, port)).await.map_err(DownloadError::Dns)?;
+        let (allowed, blocked): (Vec<SocketAddr>, Vec<_>) =
+            addresses.partition(|address| self.scope.admits(address.ip()));
+        let mut error = match blocked.iter().map(SocketAddr::ip).min() {
+            Some(address) => DownloadError::Blocked(address),
+            None => DownloadError::Dns(io::ErrorKind::NotFound.into()),
+        };
+        for address in allowed {
+            let connected = timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await;
+            match connected.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+                Ok(stream) => return Ok(stream),
+                Err(cause) => error = DownloadError::Connect(cause),
+            }
+        }
+        Err(error)
+    }
+}
+
+/// The body of a response, if its status is 200.
+pub(crate) fn body_of_ok(response: Response<Vec<u8>>) -> Result<Vec<u8>, DownloadError> {
+    match response.status() {
+        StatusCode::OK => Ok(response.into_body()),
+        status => Err(DownloadError::Status(status)),
+    }
+}
+
+/// Resolves a reference that the server at `base` has sent. It may not lead from HTTPS to HTTP.
+pub(crate) fn follow(base: &Url, reference: &str) -> Result<Url, DownloadError> {
+    let url = base.join(reference).map_err(|_| DownloadError::InvalidUrl)?;
+    if base.scheme() == "https" && url.scheme() == "http" { Err(DownloadError::Downgrade) } else { Ok(url) }
+}
+
+/// Sends one request on a new connection, and closes that.
+async fn exchange(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    request: Request<Empty<Bytes>>,
+    max_bytes: usize,
+) -> Result<Response<Vec<u8>>, DownloadError> {
+    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
+    let mut response = pin!(async move {
+        let (head, body) = sender.send_request(request).await?.into_parts();
+        let body = if head.status == StatusCode::OK { read_body(body, max_bytes).await? } else { Vec::new() };
+        Ok::<_, DownloadError>(Response::from_parts(head, body))
+    });
+    tokio::select! {
+        response = &mut response => return response,
+        // The connection passes its errors on to the response, and may end before the body is read.
+        _ = connection => {}
+    }
+    response.await
+}
+
+async fn read_body(mut body: Incoming, max_bytes: usize) -> Result<Vec<u8>, DownloadError> {
+    if body.size_hint().lower() > max_bytes as u64 {
+        return Err(DownloadError::TooLarge(max_bytes));
+    }
+    let mut bytes = Vec::new();
+    while let Some(frame) = body.frame().await {
+        let Ok(data) = frame?.into_data() else { continue };
+        if bytes.len() + data.len() > max_bytes {
+            return Err(DownloadError::TooLarge(max_bytes));
+        }
+        bytes.extend_from_slice(&data);
+    }
+    Ok(bytes)
+}

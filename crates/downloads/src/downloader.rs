@@ -1,0 +1,205 @@
+//! Runs one task for each download that resolution asks for, and turns their results into changes of the store.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+
+use backon::{BackoffBuilder, ExponentialBuilder};
+use portcullis_model::UpstreamScope;
+use portcullis_store::{Change, Content, DownloadKey, DownloadOutcome, DownloadSource, Report, ReportKey};
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use crate::error::DownloadError;
+use crate::fetch::fetch;
+use crate::limits::{
+    DOCUMENT_REFRESH, FIRST_RETRY_DELAY, MAX_CONCURRENT, MAX_CONCURRENT_PER_NAMESPACE, MAX_NAMESPACE_BYTES,
+    MAX_RETRY_DELAY,
+};
+
+/// The downloads of one controller. Dropping it cancels them.
+pub struct Downloader {
+    scope: UpstreamScope,
+    wanted: Arc<BTreeSet<DownloadKey>>,
+    entries: BTreeMap<DownloadKey, Entry>,
+    attempts: Arc<Semaphore>,
+    quotas: HashMap<Arc<str>, Arc<NamespaceQuota>>,
+    sender: UnboundedSender<AttemptResult>,
+    results: UnboundedReceiver<AttemptResult>,
+}
+
+type AttemptResult = (DownloadKey, Result<StoredContent, DownloadError>);
+
+/// The state of one download.
+struct Entry {
+    /// The last good result.
+    stored: Option<StoredContent>,
+    /// The error of the last attempt, if it failed.
+    error: Option<Arc<str>>,
+    /// Aborts the task when dropped.
+    _task: JoinSet<()>,
+}
+
+/// Content that counts against its namespace's quota.
+#[derive(Clone)]
+struct StoredContent {
+    content: Content,
+    _bytes: Arc<OwnedSemaphorePermit>,
+}
+
+struct NamespaceQuota {
+    attempts: Semaphore,
+    bytes: Arc<Semaphore>,
+}
+
+impl Downloader {
+    /// A downloader that connects only to addresses in `scope`.
+    #[must_use]
+    pub fn new(scope: UpstreamScope) -> Downloader {
+        let (sender, results) = unbounded_channel();
+        Downloader {
+            scope,
+            wanted: Arc::default(),
+            entries: BTreeMap::new(),
+            attempts: Arc::new(Semaphore::new(MAX_CONCURRENT)),
+            quotas: HashMap::new(),
+            sender,
+            results,
+        }
+    }
+
+    /// Starts the downloads that are new in `wanted`, on the current runtime, and drops those that it lacks.
+    ///
+    /// A download that replaces one of the same content starts with that one's result. So a new pull secret, CA or revision
+    /// does not interrupt traffic.
+    pub fn sync(&mut self, wanted: Arc<BTreeSet<DownloadKey>>) -> Vec<Change> {
+        if Arc::ptr_eq(&wanted, &self.wanted) {
+            return Vec::new();
+        }
+        let dropped: Vec<_> = self.entries.extract_if(.., |key, _| !wanted.contains(key)).collect();
+        let mut changes: Vec<Change> =
+            dropped.iter().map(|(key, _)| Change::Retract(ReportKey::Download(Arc::clone(key)))).collect();
+        let added: Vec<_> = wanted.iter().filter(|key| !self.entries.contains_key(*key)).collect();
+        for key in added {
+            let mut replaced = dropped.iter().filter(|(old, _)| is_same_content(old, key));
+            let stored = replaced.find_map(|(_, entry)| entry.stored.clone());
+            changes.extend(stored.iter().map(|stored| report(key, DownloadOutcome::Done(stored.content.clone()))));
+            let entry = Entry { stored, error: None, _task: self.spawn(key) };
+            self.entries.insert(Arc::clone(key), entry);
+        }
+        let namespaces: BTreeSet<_> = wanted.iter().map(|key| &key.namespace).collect();
+        self.quotas.retain(|namespace, _| namespaces.contains(namespace));
+        self.wanted = wanted;
+        changes
+    }
+
+    /// Waits for results. Safe to cancel.
+    pub async fn next(&mut self) -> Vec<Change> {
+        // The channel cannot close, since `self` has a sender.
+        let first = self.results.recv().await;
+        let results: Vec<_> = first.into_iter().chain(std::iter::from_fn(|| self.results.try_recv().ok())).collect();
+        results.into_iter().filter_map(|result| self.record(result)).collect()
+    }
+
+    /// Waits until every download has succeeded or failed once, or until the deadline.
+    pub async fn first_results(&mut self, deadline: Instant) -> Vec<Change> {
+        let mut changes = Vec::new();
+        while self.entries.values().any(|entry| entry.stored.is_none() && entry.error.is_none())
+            && let Ok(results) = timeout_at(deadline, self.next()).await
+        {
+            changes.extend(results);
+        }
+        changes
+    }
+
+    /// Records the result of an attempt. A failure is reported only if there is no good result to keep.
+    fn record(&mut self, (key, result): AttemptResult) -> Option<Change> {
+        let entry = self.entries.get_mut(&key)?;
+        let (namespace, source) = (&key.namespace, &key.source);
+        match result {
+            Ok(stored) => {
+                let content = stored.content.clone();
+                if entry.stored.as_ref().is_none_or(|previous| previous.content != content) {
+                    tracing::info!(%namespace, %source, sha256 = %content.sha256(), "downloaded");
+                }
+                (entry.stored, entry.error) = (Some(stored), None);
+                Some(report(&key, DownloadOutcome::Done(content)))
+            }
+            Err(error) => {
+                let error: Arc<str> = error.to_string().into();
+                if entry.error.replace(Arc::clone(&error)).as_ref() == Some(&error) {
+                    return None;
+                }
+                if entry.stored.is_some() {
+                    tracing::warn!(%namespace, %source, %error, "cannot download again; keeping the last good result");
+                    return None;
+                }
+                Some(report(&key, DownloadOutcome::Failed(error)))
+            }
+        }
+    }
+
+    fn spawn(&mut self, key: &DownloadKey) -> JoinSet<()> {
+        let quota = self.quotas.entry(Arc::clone(&key.namespace)).or_insert_with(|| {
+            let attempts = Semaphore::new(MAX_CONCURRENT_PER_NAMESPACE);
+            Arc::new(NamespaceQuota { attempts, bytes: Arc::new(Semaphore::new(MAX_NAMESPACE_BYTES)) })
+        });
+        let task = DownloadTask {
+            key: Arc::clone(key),
+            scope: self.scope.clone(),
+            attempts: Arc::clone(&self.attempts),
+            quota: Arc::clone(quota),
+            results: self.sender.clone(),
+        };
+        let mut tasks = JoinSet::new();
+        tasks.spawn(task.run());
+        tasks
+    }
+}
+
+fn is_same_content(one: &DownloadKey, other: &DownloadKey) -> bool {
+    (&one.namespace, &one.source, &one.sha256) == (&other.namespace, &other.source, &other.sha256)
+}
+
+fn report(key: &DownloadKey, outcome: DownloadOutcome) -> Change {
+    Change::Report(Report::Download(Arc::clone(key), outcome))
+}
+
+/// Tries a download until it succeeds, and repeats that periodically for a document.
+struct DownloadTask {
+    key: DownloadKey,
+    scope: UpstreamScope,
+    attempts: Arc<Semaphore>,
+    quota: Arc<NamespaceQuota>,
+    results: UnboundedSender<AttemptResult>,
+}
+
+impl DownloadTask {
+    async fn run(self) {
+        let backoff = ExponentialBuilder::new().with_min_delay(FIRST_RETRY_DELAY).with_max_delay(MAX_RETRY_DELAY);
+        let backoff = backoff.with_jitter().without_max_times();
+        let mut delays = backoff.build();
+        loop {
+            let result = self.attempt().await;
+            let is_done = result.is_ok();
+            let _ = self.results.send((Arc::clone(&self.key), result));
+            if !is_done {
+                sleep(delays.next().unwrap_or(MAX_RETRY_DELAY)).await;
+            } else if matches!(self.key.source, DownloadSource::Document(_)) {
+                delays = backoff.build();
+                sleep(DOCUMENT_REFRESH).await;
+            } else {
+                return;
+            }
+        }
+    }
+
+    async fn attempt(&self) -> Result<StoredContent, DownloadError> {
+        let _permits = (self.quota.attempts.acquire().await, self.attempts.acquire().await);
+        let content = fetch(&self.key, &self.scope).await?;
+        let size = u32::try_from(content.bytes().len()).unwrap_or(u32::MAX);
+        let bytes = Arc::clone(&self.quota.bytes).try_acquire_many_owned(size);
+        Ok(StoredContent { content, _bytes: Arc::new(bytes.map_err(|_| DownloadError::OverQuota)?) })
+    }
+}

@@ -1,0 +1,45 @@
+//! Why an attempt failed.
+
+use std::io;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::StatusCode;
+
+use crate::limits::{MAX_NAMESPACE_BYTES, MAX_REDIRECTS};
+
+/// Why an attempt failed. The message goes into a policy's status, so it quotes no body, token or redirect target.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum DownloadError {
+    #[error("the URL is not a valid http or https URL")]
+    InvalidUrl,
+    #[error("cannot resolve the host: {0}")]
+    Dns(io::Error),
+    #[error("{0} is blocked, unless --allow-backend allows it")]
+    Blocked(IpAddr),
+    #[error("cannot connect: {0}")]
+    Connect(io::Error),
+    #[error("the TLS handshake failed: {0}")]
+    Handshake(io::Error),
+    #[error("the request failed: {0}")]
+    Http(#[from] hyper::Error),
+    #[error("the server responded with {0}")]
+    Status(StatusCode),
+    #[error("more than {MAX_REDIRECTS} redirects")]
+    TooManyRedirects,
+    #[error("an https server refers to an http URL")]
+    Downgrade,
+    #[error("timed out after {} s", .0.as_secs())]
+    TimedOut(Duration),
+    #[error("it is larger than {} MiB", .0 >> 20)]
+    TooLarge(usize),
+    #[error("the namespace's downloads would exceed {} MiB", MAX_NAMESPACE_BYTES >> 20)]
+    OverQuota,
+    #[error("its SHA-256 digest is {actual}, not {expected}")]
+    DigestMismatch { expected: Arc<str>, actual: Arc<str> },
+    #[error("{0}")]
+    Malformed(&'static str),
+    #[error("the controller is shutting down")]
+    Cancelled,
+}

@@ -1,0 +1,23 @@
+//! Downloads what policies name by URL: OIDC discovery documents, Wasm modules and shared libraries.
+//!
+//! Resolution lists the downloads that it needs, and reads their results from the store. Nothing that a server sends is
+//! trusted: time, size and redirects are bounded ([`limits`]), and digests are verified.
+//!
+//! Read in this order: [`Downloader`] (which downloads run, retries and quotas), `fetch` (one attempt), `client` (HTTP and
+//! the rules for addresses), `registry` (OCI images) and `wasm` (archives).
+#![forbid(unsafe_code)]
+
+mod challenge;
+mod client;
+mod downloader;
+mod error;
+mod fetch;
+pub mod limits;
+mod registry;
+#[cfg(test)]
+mod tests;
+mod tls;
+mod wasm;
+
+pub use challenge::Challenge;
+pub use downloader::Downloader;

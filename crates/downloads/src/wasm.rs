@@ -1,0 +1,75 @@
+//! Takes a Wasm module out of a gzip or tar archive.
+
+use std::ffi::OsStr;
+use std::io::{BufRead, BufReader, Read};
+use std::path::Path;
+
+use flate2::read::GzDecoder;
+use memchr::memmem;
+use portcullis_store::Content;
+
+use crate::error::DownloadError;
+use crate::limits::{MAX_ARCHIVE_BYTES, MAX_MODULE_BYTES};
+
+/// The magic number and the version of a core module (WebAssembly specification §5.5.16).
+const WASM_HEADER: &[u8] = b"\0asm\x01\0\0\0";
+const GZIP_HEADER: &[u8] = b"\x1f\x8b";
+/// Every Proxy-Wasm module exports a function whose name starts like this.
+const ABI_MARKER: &[u8] = b"proxy_abi_version_";
+
+const NOT_A_MODULE: DownloadError = DownloadError::Malformed("it is neither a Wasm module nor an archive that has one");
+
+/// Whether a file of an image is its module.
+pub(crate) fn is_plugin(path: &Path) -> bool {
+    path.file_name() == Some(OsStr::new("plugin.wasm"))
+}
+
+/// Whether a file of any other archive is a module.
+pub(crate) fn has_wasm_extension(path: &Path) -> bool {
+    path.extension() == Some(OsStr::new("wasm"))
+}
+
+/// The module in a download. Of a tar archive, it is the first file whose path satisfies `is_module`.
+pub(crate) fn unpack(download: &Content, is_module: fn(&Path) -> bool) -> Result<Content, DownloadError> {
+    let bytes: &[u8] = download.bytes();
+    let module = match bytes {
+        _ if bytes.starts_with(WASM_HEADER) => download.clone(),
+        _ if bytes.starts_with(GZIP_HEADER) => Content::new(extract(GzDecoder::new(bytes), is_module)?),
+        _ => Content::new(extract(bytes, is_module)?),
+    };
+    // Envoy would reject these too, but only after it has accepted the routes that use them.
+    if !module.bytes().starts_with(WASM_HEADER) {
+        return Err(NOT_A_MODULE);
+    }
+    match memmem::find(module.bytes(), ABI_MARKER) {
+        Some(_) => Ok(module),
+        None => Err(DownloadError::Malformed("the module does not implement the Proxy-Wasm ABI")),
+    }
+}
+
+/// The module in a stream that is either the module itself or a tar archive.
+fn extract(stream: impl Read, is_module: fn(&Path) -> bool) -> Result<Vec<u8>, DownloadError> {
+    let mut stream = BufReader::new(stream).take(MAX_ARCHIVE_BYTES as u64);
+    if stream.fill_buf().is_ok_and(|start| start.starts_with(WASM_HEADER)) {
+        return read_module(stream);
+    }
+    let module = find_in_tar(&mut stream, is_module);
+    if stream.limit() == 0 { Err(DownloadError::TooLarge(MAX_ARCHIVE_BYTES)) } else { module }
+}
+
+fn find_in_tar(stream: impl Read, is_module: fn(&Path) -> bool) -> Result<Vec<u8>, DownloadError> {
+    let mut archive = tar::Archive::new(stream);
+    for entry in archive.entries().map_err(|_| NOT_A_MODULE)? {
+        let entry = entry.map_err(|_| NOT_A_MODULE)?;
+        if entry.header().entry_type().is_file() && entry.path().is_ok_and(|path| is_module(&path)) {
+            return read_module(entry);
+        }
+    }
+    Err(NOT_A_MODULE)
+}
+
+fn read_module(stream: impl Read) -> Result<Vec<u8>, DownloadError> {
+    let mut module = Vec::new();
+    stream.take(MAX_MODULE_BYTES as u64 + 1).read_to_end(&mut module).map_err(|_| NOT_A_MODULE)?;
+    if module.len() > MAX_MODULE_BYTES { Err(DownloadError::TooLarge(MAX_MODULE_BYTES)) } else { Ok(module) }
+}
