@@ -21,7 +21,7 @@ pub use client::{CacheFileError, Client, ResourceCache, Update, UpdateHandler, V
 pub use features::FIRST_RELEASE_FILTERS;
 pub use json::{JsonError, REDACTED, check_json, descriptor};
 pub use received::{ReceivedResource, RejectedResource, nack_message};
-pub use resource::{Downgrade, Resource, ResourceMap, ResourceType, Snapshot};
+pub use resource::{Downgrade, ModuleMap, Resource, ResourceMap, ResourceType, Snapshot};
 pub use server::{
     Audience, DroppedRule, Event, Generation, NackReason, Node, NodeAuthorizer, Peer, RateLimitConfigServer,
     ServeError, Server, Variants,

@@ -48,3 +48,10 @@ pub(crate) const MAX_RATE_LIMIT_CONNECTIONS: usize = 64;
 
 /// Maximum size of a rate limit service's request in bytes. It holds only a node and perhaps an error message.
 pub(crate) const MAX_RATE_LIMIT_REQUEST_BYTES: usize = 64 << 10;
+
+/// Modules in flight to the proxies of one fleet. Envoy fetches a new module once for each route that uses it, and would
+/// otherwise buffer all those copies at once.
+pub(crate) const MAX_MODULE_TRANSFERS: usize = 8;
+
+/// The delay before a rule is sent again that Envoy rejected because it is still fetching the rule's module.
+pub(crate) const MODULE_RETRY: Duration = Duration::from_secs(1);

@@ -5,6 +5,9 @@ use std::sync::Arc;
 
 use portcullis_model::{BindAddress, EndpointsKey, ListenerId, Origin, Transport};
 
+/// The first segment of the paths at which the server has the code of modules. The second is a module's digest.
+pub const MODULE_SERVICE: &str = "portcullis.v1.Modules";
+
 /// The name of the resource for a bound address.
 #[must_use]
 pub fn listener(address: &BindAddress) -> Arc<str> {

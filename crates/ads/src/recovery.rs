@@ -57,8 +57,18 @@ pub trait RuleIsolation: Send {
     /// Whether any rule is dropped.
     fn has_dropped_rules(&self) -> bool;
 
+    /// Restores the rules that were dropped for a reason that [passes](is_temporary). Returns whether there is another
+    /// variant to send.
+    fn retry(&mut self) -> bool;
+
     /// Continues on a new stream, on which Envoy reports that it has this version.
     fn resume(&mut self, accepted: Option<&str>);
+}
+
+/// Whether Envoy rejected a rule only because it is still fetching the rule's dynamic module.
+#[must_use]
+pub fn is_temporary(nack_message: &str) -> bool {
+    nack_message.contains("Remote module not cached; background fetch in progress")
 }
 
 /// The result of a NACK of a route table.

@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use envoy_types::pb::google::protobuf::Any;
-use portcullis_model::{FilterKinds, Origin};
+use portcullis_model::{FilterKinds, ModuleCode, Origin};
 use prost::{Message, Name};
 use sha2::{Digest, Sha256};
 
@@ -231,10 +231,15 @@ impl fmt::Debug for Resource {
 /// The resources of one type, by name.
 pub type ResourceMap = BTreeMap<Arc<str>, Arc<Resource>>;
 
+/// The code of Wasm and dynamic modules, by digest.
+pub type ModuleMap = BTreeMap<Arc<str>, ModuleCode>;
+
 /// The complete configuration of a proxy. Successive snapshots share the allocations of unchanged resources.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Snapshot {
     resources: BTreeMap<ResourceType, Arc<ResourceMap>>,
+    /// The modules that the resources refer to, which proxies fetch from the server.
+    modules: ModuleMap,
 }
 
 impl Snapshot {
@@ -253,6 +258,17 @@ impl Snapshot {
     #[must_use]
     pub fn all(&self, kind: ResourceType) -> Option<&Arc<ResourceMap>> {
         self.resources.get(&kind)
+    }
+
+    /// A module by its digest.
+    #[must_use]
+    pub fn module(&self, sha256: &str) -> Option<&ModuleCode> {
+        self.modules.get(sha256)
+    }
+
+    /// Replaces the modules.
+    pub fn put_modules(&mut self, modules: ModuleMap) {
+        self.modules = modules;
     }
 
     /// Replaces the resources of a type.

@@ -6,6 +6,7 @@
 
 mod event;
 mod fallback;
+mod modules;
 mod nack;
 mod nack_candidates;
 mod nack_history;
@@ -41,6 +42,7 @@ pub use rate_limit_config::RateLimitConfigServer;
 
 use crate::limits;
 use crate::resource::Snapshot;
+use modules::ModuleService;
 use nack_history::NackHistory;
 use published::PublishedSnapshots;
 use service::Service;
@@ -148,7 +150,8 @@ impl Server {
         let mut server = tonic::transport::Server::builder()
             .http2_keepalive_interval(Some(interval))
             .http2_keepalive_timeout(Some(keepalive_timeout));
-        let router = server.add_service(self.service(authorizer));
+        let modules = ModuleService::new(Arc::clone(&self.shared), Arc::clone(&authorizer));
+        let router = server.add_service(self.service(authorizer)).add_service(modules);
         router.serve_with_incoming_shutdown(connections, self.closed()).await?;
         Ok(())
     }

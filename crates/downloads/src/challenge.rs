@@ -63,8 +63,14 @@ mod tests {
             Some(Challenge::Bearer { realm: realm.to_owned(), service: service.map(str::to_owned) })
         };
         for (header, expected) in [
-            (r#"Bearer realm="https://a.test/token",service="a.test""#, bearer("https://a.test/token", Some("a.test"))),
-            (r#"bearer scope="repository:a:pull,push" , Service = b, realm="/t\"""#, bearer("/t\"", Some("b"))),
+            (
+                r#"Bearer realm="https://a.test/token",service="a.test""#,
+                bearer("https://a.test/token", Some("a.test")),
+            ),
+            (
+                r#"bearer scope="repository:a:pull,push" , Service = b, realm="/t\"""#,
+                bearer("/t\"", Some("b")),
+            ),
             ("Bearer realm=/token", bearer("/token", None)),
             (r#"Basic realm="registry""#, Some(Challenge::Basic)),
             (r#"Bearer service="a.test""#, None),

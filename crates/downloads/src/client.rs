@@ -55,7 +55,8 @@ impl GetRequest {
             .header(HOST, &url[Position::BeforeHost..Position::AfterPort])
             .header(USER_AGENT, concat!("portcullis/", env!("CARGO_PKG_VERSION")))
             .header(ACCEPT, self.accept);
-        if let Some(authorization) = self.authorization.as_ref().filter(|_| url.origin() == self.url.origin()) {
+        if let Some(authorization) = self.authorization.as_ref().filter(|_| url.origin() == self.url.origin())
+        {
             request = request.header(AUTHORIZATION, authorization);
         }
         request.body(Empty::new()).map_err(|_| DownloadError::InvalidUrl)
@@ -83,7 +84,8 @@ impl Client<'_> {
     }
 
     async fn send_once(&self, url: &Url, request: &GetRequest) -> Result<Response<Vec<u8>>, DownloadError> {
-        let (Some(host), Some(port), "http" | "https") = (url.host_str(), url.port_or_known_default(), url.scheme())
+        let (Some(host), Some(port), "http" | "https") =
+            (url.host_str(), url.port_or_known_default(), url.scheme())
         else {
             return Err(DownloadError::InvalidUrl);
         };
@@ -93,8 +95,10 @@ impl Client<'_> {
             return exchange(stream, message, request.max_bytes).await;
         }
         let name = ServerName::try_from(host.to_owned()).map_err(|_| DownloadError::InvalidUrl)?;
-        let config = tls::config(self.trust).map_err(|error| DownloadError::Handshake(io::Error::other(error)))?;
-        let stream = TlsConnector::from(config).connect(name, stream).await.map_err(DownloadError::Handshake)?;
+        let config =
+            tls::config(self.trust).map_err(|error| DownloadError::Handshake(io::Error::other(error)))?;
+        let stream =
+            TlsConnector::from(config).connect(name, stream).await.map_err(DownloadError::Handshake)?;
         exchange(stream, message, request.max_bytes).await
     }
 

@@ -84,7 +84,9 @@ impl Downloader {
         for key in added {
             let mut replaced = dropped.iter().filter(|(old, _)| is_same_content(old, key));
             let stored = replaced.find_map(|(_, entry)| entry.stored.clone());
-            changes.extend(stored.iter().map(|stored| report(key, DownloadOutcome::Done(stored.content.clone()))));
+            changes.extend(
+                stored.iter().map(|stored| report(key, DownloadOutcome::Done(stored.content.clone()))),
+            );
             let entry = Entry { stored, error: None, _task: self.spawn(key) };
             self.entries.insert(Arc::clone(key), entry);
         }
@@ -98,7 +100,8 @@ impl Downloader {
     pub async fn next(&mut self) -> Vec<Change> {
         // The channel cannot close, since `self` has a sender.
         let first = self.results.recv().await;
-        let results: Vec<_> = first.into_iter().chain(std::iter::from_fn(|| self.results.try_recv().ok())).collect();
+        let results: Vec<_> =
+            first.into_iter().chain(std::iter::from_fn(|| self.results.try_recv().ok())).collect();
         results.into_iter().filter_map(|result| self.record(result)).collect()
     }
 
@@ -177,7 +180,8 @@ struct DownloadTask {
 
 impl DownloadTask {
     async fn run(self) {
-        let backoff = ExponentialBuilder::new().with_min_delay(FIRST_RETRY_DELAY).with_max_delay(MAX_RETRY_DELAY);
+        let backoff =
+            ExponentialBuilder::new().with_min_delay(FIRST_RETRY_DELAY).with_max_delay(MAX_RETRY_DELAY);
         let backoff = backoff.with_jitter().without_max_times();
         let mut delays = backoff.build();
         loop {

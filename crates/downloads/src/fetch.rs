@@ -12,7 +12,10 @@ use crate::limits::{DOCUMENT_TIMEOUT, MAX_DOCUMENT_BYTES, MAX_MODULE_BYTES, MODU
 use crate::{registry, wasm};
 
 /// Downloads, verifies and unpacks content, within the time limit for its kind.
-pub(crate) async fn fetch(request: &DownloadRequest, scope: &UpstreamScope) -> Result<Content, DownloadError> {
+pub(crate) async fn fetch(
+    request: &DownloadRequest,
+    scope: &UpstreamScope,
+) -> Result<Content, DownloadError> {
     let is_document = matches!(request.source, DownloadSource::Document(_));
     let limit = if is_document { DOCUMENT_TIMEOUT } else { MODULE_TIMEOUT };
     let client = Client { scope, trust: &request.trust };
@@ -59,12 +62,16 @@ pub(crate) async fn hashed(bytes: Vec<u8>) -> Result<Content, DownloadError> {
 /// Checks the content against a SHA-256 digest in hexadecimal, if there is one.
 pub(crate) fn verify(content: &Content, expected: Option<&str>) -> Result<(), DownloadError> {
     match expected.filter(|expected| !expected.eq_ignore_ascii_case(content.sha256())) {
-        Some(expected) => Err(DownloadError::DigestMismatch { expected: expected.into(), actual: content.sha256().clone() }),
+        Some(expected) => {
+            Err(DownloadError::DigestMismatch { expected: expected.into(), actual: content.sha256().clone() })
+        }
         None => Ok(()),
     }
 }
 
 /// Runs work on another thread, because the control loop shares this one.
-async fn off_runtime<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, DownloadError> {
+async fn off_runtime<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, DownloadError> {
     spawn_blocking(work).await.map_err(|_| DownloadError::Cancelled)
 }

@@ -54,7 +54,8 @@ pub(crate) async fn wasm_layer(
     image: &ImageReference,
     request: &DownloadRequest,
 ) -> Result<Content, DownloadError> {
-    let mut session = Session { client, image, login: request.login.as_ref(), scheme: "https", authorization: None };
+    let mut session =
+        Session { client, image, login: request.login.as_ref(), scheme: "https", authorization: None };
     let (first, mut manifest) = match session.manifest(&image.version).await {
         Err(error) if may_use_plaintext(&error, image, &request.trust) => {
             session.scheme = "http";
@@ -68,8 +69,10 @@ pub(crate) async fn wasm_layer(
         (selected, manifest) = session.manifest(&digest).await?;
     }
     verify(&selected, request.sha256.as_deref()).or_else(|_| verify(&first, request.sha256.as_deref()))?;
-    let sha256 = manifest.layer_with_module().ok_or(DownloadError::Malformed("the image has no layers"))?.sha256()?;
-    let layer = hashed(session.get(&format!("blobs/sha256:{sha256}"), "*/*", MAX_MODULE_BYTES).await?).await?;
+    let sha256 =
+        manifest.layer_with_module().ok_or(DownloadError::Malformed("the image has no layers"))?.sha256()?;
+    let layer =
+        hashed(session.get(&format!("blobs/sha256:{sha256}"), "*/*", MAX_MODULE_BYTES).await?).await?;
     verify(&layer, Some(sha256))?;
     Ok(layer)
 }
@@ -104,7 +107,9 @@ impl Manifest {
     }
 
     fn layer_with_module(&self) -> Option<&Descriptor> {
-        let is_module = |layer: &&Descriptor| layer.media_type.ends_with("+wasm") || layer.media_type == "application/wasm";
+        let is_module = |layer: &&Descriptor| {
+            layer.media_type.ends_with("+wasm") || layer.media_type == "application/wasm"
+        };
         self.layers.iter().find(is_module).or_else(|| self.layers.last())
     }
 }
@@ -130,20 +135,32 @@ struct Session<'a> {
 impl Session<'_> {
     /// The manifest with a tag or digest, both as sent and parsed.
     async fn manifest(&mut self, version: &str) -> Result<(Content, Manifest), DownloadError> {
-        let content = hashed(self.get(&format!("manifests/{version}"), MANIFEST_TYPES, MAX_DOCUMENT_BYTES).await?).await?;
+        let content =
+            hashed(self.get(&format!("manifests/{version}"), MANIFEST_TYPES, MAX_DOCUMENT_BYTES).await?)
+                .await?;
         verify(&content, version.strip_prefix("sha256:"))?;
         let manifest = serde_json::from_slice(content.bytes());
         Ok((content, manifest.map_err(|_| DownloadError::Malformed("the image's manifest is not valid"))?))
     }
 
     /// Gets a path within the repository, and authenticates if the registry asks for it.
-    async fn get(&mut self, path: &str, accept: &'static str, max_bytes: usize) -> Result<Vec<u8>, DownloadError> {
+    async fn get(
+        &mut self,
+        path: &str,
+        accept: &'static str,
+        max_bytes: usize,
+    ) -> Result<Vec<u8>, DownloadError> {
         let ImageReference { registry, repository, .. } = self.image;
         let url = format!("{}://{registry}/v2/{repository}/{path}", self.scheme);
-        let mut request = GetRequest { accept, authorization: self.authorization.clone(), ..GetRequest::new(&url, max_bytes)? };
+        let mut request = GetRequest {
+            accept,
+            authorization: self.authorization.clone(),
+            ..GetRequest::new(&url, max_bytes)?
+        };
         let (responder, response) = self.client.send(&request).await?;
         // Only the registry may say where the credentials go, and not a server that it redirects to.
-        let is_challenge = response.status() == StatusCode::UNAUTHORIZED && responder.origin() == request.url.origin();
+        let is_challenge =
+            response.status() == StatusCode::UNAUTHORIZED && responder.origin() == request.url.origin();
         let mut challenges = response.headers().get_all(WWW_AUTHENTICATE).iter();
         let challenge = challenges.find_map(|value| Challenge::parse(value.to_str().ok()?));
         let Some(challenge) = challenge.filter(|_| is_challenge) else { return body_of_ok(response) };
@@ -153,7 +170,11 @@ impl Session<'_> {
     }
 
     /// The `Authorization` that meets a challenge for `url`.
-    async fn authenticate(&self, url: &Url, challenge: Challenge) -> Result<Option<HeaderValue>, DownloadError> {
+    async fn authenticate(
+        &self,
+        url: &Url,
+        challenge: Challenge,
+    ) -> Result<Option<HeaderValue>, DownloadError> {
         let basic = match self.login {
             Some(RegistryLogin::Bearer(token)) => return authorization("Bearer", token).map(Some),
             Some(RegistryLogin::Basic(credentials)) => Some(authorization("Basic", credentials)?),
@@ -164,10 +185,16 @@ impl Session<'_> {
         url.query_pairs_mut()
             .extend_pairs(service.map(|service| ("service", service)))
             .append_pair("scope", &format!("repository:{}:pull", self.image.repository));
-        let request = GetRequest { url, accept: "application/json", authorization: basic, max_bytes: MAX_DOCUMENT_BYTES };
+        let request = GetRequest {
+            url,
+            accept: "application/json",
+            authorization: basic,
+            max_bytes: MAX_DOCUMENT_BYTES,
+        };
         let response = serde_json::from_slice::<TokenResponse>(&self.client.get(&request).await?).ok();
         let token = response.and_then(|response| response.token.or(response.access_token));
-        authorization("Bearer", &token.ok_or(DownloadError::Malformed("the token server sent no token"))?).map(Some)
+        authorization("Bearer", &token.ok_or(DownloadError::Malformed("the token server sent no token"))?)
+            .map(Some)
     }
 }
 

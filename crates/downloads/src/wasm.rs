@@ -17,7 +17,8 @@ const GZIP_HEADER: &[u8] = b"\x1f\x8b";
 /// Every Proxy-Wasm module exports a function whose name starts like this.
 const ABI_MARKER: &[u8] = b"proxy_abi_version_";
 
-const NOT_A_MODULE: DownloadError = DownloadError::Malformed("it is neither a Wasm module nor an archive that has one");
+const NOT_A_MODULE: DownloadError =
+    DownloadError::Malformed("it is neither a Wasm module nor an archive that has one");
 
 /// Whether a file of an image is its module.
 pub(crate) fn is_plugin(path: &Path) -> bool {

@@ -25,13 +25,15 @@ mod headers;
 mod jwt;
 mod lua;
 pub(crate) mod mirror;
+mod module_source;
 mod oidc;
 mod rate_limit;
 pub(crate) mod redirect;
 mod response_override;
 mod rewrite;
+mod route_guard;
 pub(crate) mod session;
-mod wasm;
+pub(crate) mod wasm;
 
 use envoy_types::pb::envoy::config::route::v3::route_action::{HostRewriteSpecifier, RequestMirrorPolicy};
 use envoy_types::pb::envoy::r#type::matcher::v3::RegexMatchAndSubstitute;

@@ -33,10 +33,10 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use portcullis_ads::Resource;
+use portcullis_ads::{ModuleMap, Resource};
 use portcullis_model::{
     BackendTlsDefaults, Certificate, ClientValidation, Cluster, ClusterKey, CredentialInjection, DnsOptions,
-    HostPattern, Listener, LoadBalancer, Locality, Origin, Rule, Statistics, UpstreamProtocol,
+    HostPattern, Listener, LoadBalancer, Locality, ModuleCode, Origin, Rule, Statistics, UpstreamProtocol,
     WeightedBackend,
 };
 
@@ -155,6 +155,7 @@ pub(crate) struct UpstreamRecorder<'m> {
     used: RefCell<UsedClusters>,
     udp_clusters: RefCell<Vec<Arc<Resource>>>,
     credentials: RefCell<UsedCredentials>,
+    modules: RefCell<ModuleMap>,
     /// The client validation Secrets, each with its input.
     validations: RefCell<Vec<(Arc<ClientValidation>, Arc<Resource>)>>,
     /// Whether a cluster was looked up that does not exist.
@@ -175,6 +176,7 @@ impl<'m> UpstreamRecorder<'m> {
             used: RefCell::default(),
             udp_clusters: RefCell::default(),
             credentials: RefCell::default(),
+            modules: RefCell::default(),
             validations: RefCell::default(),
             has_missing: Cell::default(),
         }
@@ -225,6 +227,16 @@ impl<'m> UpstreamRecorder<'m> {
     /// The credentials used so far.
     pub(crate) fn credentials(&self) -> UsedCredentials {
         self.credentials.borrow().clone()
+    }
+
+    /// Records a module as used.
+    pub(crate) fn use_module(&self, code: &ModuleCode) {
+        self.modules.borrow_mut().insert(Arc::clone(code.sha256()), code.clone());
+    }
+
+    /// The modules used so far.
+    pub(crate) fn modules(&self) -> ModuleMap {
+        self.modules.borrow().clone()
     }
 
     /// Whether any of these backends is balanced by a hash of the client's address.

@@ -92,6 +92,7 @@ impl Translator {
         for (kind, resources) in resources {
             self.snapshot.renew(kind, resources);
         }
+        self.snapshot.put_modules(tables.values().flat_map(|cached| cached.modules.clone()).collect());
         self.previous = Cache { listeners, tables, secrets, clusters };
         &self.snapshot
     }

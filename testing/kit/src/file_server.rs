@@ -54,7 +54,8 @@ impl FileServer {
     #[must_use]
     pub fn start_tls(identity: &CertAndKey) -> FileServer {
         let config = ServerConfig::builder().with_no_client_auth();
-        let config = Arc::new(config.with_single_cert(vec![identity.der.clone()], identity.private_key()).unwrap());
+        let config =
+            Arc::new(config.with_single_cert(vec![identity.der.clone()], identity.private_key()).unwrap());
         let state = Arc::<Mutex<State>>::default();
         let shared = Arc::clone(&state);
         let address = backend::spawn(move |stream| {
@@ -120,7 +121,8 @@ impl FileServer {
 }
 
 fn response(status: u16, headers: &str, body: &[u8]) -> Vec<u8> {
-    [format!("HTTP/1.1 {status} \r\n{headers}content-length: {}\r\n\r\n", body.len()).as_bytes(), body].concat()
+    [format!("HTTP/1.1 {status} \r\n{headers}content-length: {}\r\n\r\n", body.len()).as_bytes(), body]
+        .concat()
 }
 
 fn serve(stream: impl Read + Write, state: &Mutex<State>) {
@@ -128,7 +130,8 @@ fn serve(stream: impl Read + Write, state: &Mutex<State>) {
     if !stream.fill_buf().is_ok_and(|start| start.first().is_some_and(|byte| *byte != TLS_HANDSHAKE)) {
         return;
     }
-    let head: Vec<String> = (&mut stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
+    let head: Vec<String> =
+        (&mut stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
     let target = head[0].split(' ').nth(1).unwrap();
     let authorization = head.iter().find_map(|line| line.strip_prefix("authorization: ")).unwrap_or_default();
     let response = state.lock().unwrap().respond(target, authorization);
@@ -141,7 +144,8 @@ fn serve(stream: impl Read + Write, state: &Mutex<State>) {
 impl State {
     fn respond(&mut self, target: &str, authorization: &str) -> Option<Vec<u8>> {
         self.requests.push(format!("{target} {authorization}").trim_end().to_owned());
-        let denies = |guard: &&AuthGuard| target.starts_with(&guard.prefix) && guard.authorization != authorization;
+        let denies =
+            |guard: &&AuthGuard| target.starts_with(&guard.prefix) && guard.authorization != authorization;
         if let Some(guard) = self.guards.iter().find(denies) {
             return Some(response(401, &format!("www-authenticate: {}\r\n", guard.challenge), b""));
         }

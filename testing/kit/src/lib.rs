@@ -26,9 +26,9 @@
 pub mod backend;
 pub mod certificates;
 pub mod dns;
+pub mod file_server;
 pub mod geo_ip;
 pub mod jwt;
-pub mod file_server;
 pub mod model;
 pub mod passthrough;
 pub mod ports;

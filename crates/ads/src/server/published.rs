@@ -7,6 +7,8 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use portcullis_model::ModuleCode;
+
 use super::event::{Generation, Node};
 use super::version::VersionedSnapshot;
 use crate::resource::Snapshot;
@@ -46,6 +48,15 @@ impl PublishedSnapshots {
 
     pub(crate) fn remove(&mut self, audience: &Audience) {
         self.snapshots.remove(audience);
+    }
+
+    /// The audiences whose snapshot has the module with this digest.
+    pub(crate) fn with_module<'a>(
+        &'a self,
+        sha256: &'a str,
+    ) -> impl Iterator<Item = (&'a Audience, &'a ModuleCode)> {
+        let snapshots = self.snapshots.iter();
+        snapshots.filter_map(move |(audience, (common, _))| Some((audience, common.snapshot.module(sha256)?)))
     }
 
     /// The most specific snapshot for a node: its own, its cluster's, or everyone's.

@@ -9,6 +9,7 @@ mod subscribe;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
+use std::time::Instant;
 
 use super::nack_candidates::NackCandidates;
 use crate::limits;
@@ -98,6 +99,8 @@ pub(crate) struct Subscription {
     candidates: NackCandidates,
     /// The search for rejected rules in each route table.
     tables: Tables,
+    /// When to retry the rules that were dropped for a temporary reason.
+    rule_retry: Option<Instant>,
     /// Tables whose dropped rules have changed.
     reports: Vec<(Arc<str>, DroppedRulesReport)>,
 }

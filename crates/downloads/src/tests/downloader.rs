@@ -57,7 +57,10 @@ async fn a_new_revision_starts_with_the_result_of_its_own_namespace() {
     want(&mut downloader, [first.clone()]);
     downloader.next().await;
     server.file("/a", br#"{"v":2}"#);
-    assert_eq!(want(&mut downloader, [DownloadRequest { revision: Some("2".into()), ..first.clone() }]), ["dropped", r#"{"v":1}"#]);
+    assert_eq!(
+        want(&mut downloader, [DownloadRequest { revision: Some("2".into()), ..first.clone() }]),
+        ["dropped", r#"{"v":1}"#]
+    );
     assert_eq!(described(downloader.next().await), [r#"{"v":2}"#]);
     assert_eq!(want(&mut downloader, [DownloadRequest { namespace: "other".into(), ..first }]), ["dropped"]);
 }

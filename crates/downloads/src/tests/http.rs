@@ -19,7 +19,10 @@ async fn a_document_is_a_json_object_of_bounded_size_after_few_redirects() {
         (server.redirect("/file", "file:///object"), "the URL is not a valid http or https URL"),
         (server.url("/absent"), "the server responded with 404 Not Found"),
         (server.file("/page", b"<html>"), "it is not a JSON object"),
-        (server.raw("/declared", b"HTTP/1.1 200 OK\r\ncontent-length: 1048577\r\n\r\n"), "it is larger than 1 MiB"),
+        (
+            server.raw("/declared", b"HTTP/1.1 200 OK\r\ncontent-length: 1048577\r\n\r\n"),
+            "it is larger than 1 MiB",
+        ),
         (server.raw("/undeclared", &unsized_body), "it is larger than 1 MiB"),
     ] {
         assert_eq!(outcome(&document(&url)).await, expected, "{url}");
@@ -48,7 +51,8 @@ async fn addresses_are_checked_after_dns_and_after_a_redirect() {
 #[tokio::test]
 async fn an_https_server_is_verified_and_cannot_redirect_to_http() {
     let (ca, plaintext) = (TestCa::default(), FileServer::start());
-    let (server, misnamed) = (FileServer::start_tls(&ca.issue(&["127.0.0.1"])), FileServer::start_tls(&ca.issue(&["a.test"])));
+    let (server, misnamed) =
+        (FileServer::start_tls(&ca.issue(&["127.0.0.1"])), FileServer::start_tls(&ca.issue(&["a.test"])));
     let given = |ca: &TestCa| ServerTrust::Given(vec![ca.certificate().der.to_vec()]);
     let invalid = "the TLS handshake failed: invalid peer certificate";
     for (url, trust, expected) in [
@@ -57,7 +61,11 @@ async fn an_https_server_is_verified_and_cannot_redirect_to_http() {
         (server.url("/object"), ServerTrust::System, invalid),
         (misnamed.file("/object", b"{}"), given(&ca), invalid),
         (misnamed.url("/object"), ServerTrust::Unchecked, "{}"),
-        (server.redirect("/down", &plaintext.file("/object", b"{}")), given(&ca), "an https server refers to an http URL"),
+        (
+            server.redirect("/down", &plaintext.file("/object", b"{}")),
+            given(&ca),
+            "an https server refers to an http URL",
+        ),
     ] {
         let outcome = outcome(&DownloadRequest { trust, ..document(&url) }).await;
         assert!(outcome.starts_with(expected), "{url}: {outcome}");

@@ -12,17 +12,28 @@ const DENIED: &str = "the server responded with 401 Unauthorized";
 
 fn image(registry: &FileServer, repository: &str, version: &str) -> DownloadRequest {
     let registry = registry.address.to_string().into();
-    request(DownloadSource::WasmImage(ImageReference { registry, repository: repository.into(), version: version.into() }))
+    request(DownloadSource::WasmImage(ImageReference {
+        registry,
+        repository: repository.into(),
+        version: version.into(),
+    }))
 }
 
 #[tokio::test]
 async fn both_image_formats_are_pulled_and_every_digest_is_verified() {
     let (registry, module) = (FileServer::start(), MODULE.as_bytes());
     let artifact = registry.image("a/b", "artifact", WASM_LAYER, module);
-    registry.image("a/b", "compat", TAR_LAYER, &gzip(&tar(&[("other.wasm", "text"), ("./plugin.wasm", MODULE)])));
+    registry.image(
+        "a/b",
+        "compat",
+        TAR_LAYER,
+        &gzip(&tar(&[("other.wasm", "text"), ("./plugin.wasm", MODULE)])),
+    );
     registry.image("a/b", "empty", TAR_LAYER, &gzip(&tar(&[("other.wasm", MODULE)])));
     let other = sha256(b"other");
-    let entry = |digest: &str, platform: &str| format!(r#"{{"digest":"sha256:{digest}","platform":{{"architecture":"{platform}"}}}}"#);
+    let entry = |digest: &str, platform: &str| {
+        format!(r#"{{"digest":"sha256:{digest}","platform":{{"architecture":"{platform}"}}}}"#)
+    };
     let index = format!(r#"{{"manifests":[{},{}]}}"#, entry(&other, "unknown"), entry(&artifact, "wasm"));
     let index = registry.manifest("a/b", "index", &index);
     registry.manifest("a/b", "traversal", r#"{"layers":[{"digest":"sha256:../../x"}]}"#);
@@ -43,7 +54,11 @@ async fn both_image_formats_are_pulled_and_every_digest_is_verified() {
         ("traversal", None, "the manifest has a digest that is not SHA-256"),
     ] {
         let sha256 = checksum.map(|checksum| checksum.as_str().into());
-        assert_eq!(outcome(&DownloadRequest { sha256, ..image(&registry, "a/b", version) }).await, expected, "{version}");
+        assert_eq!(
+            outcome(&DownloadRequest { sha256, ..image(&registry, "a/b", version) }).await,
+            expected,
+            "{version}"
+        );
     }
 }
 
@@ -67,7 +82,11 @@ async fn a_login_is_sent_as_the_registry_asks() {
         ("token", basic("wrong"), DENIED),
         ("token", None, DENIED),
     ] {
-        assert_eq!(outcome(&DownloadRequest { login, ..image(&registry, repository, "v1") }).await, expected, "{repository}");
+        assert_eq!(
+            outcome(&DownloadRequest { login, ..image(&registry, repository, "v1") }).await,
+            expected,
+            "{repository}"
+        );
     }
 }
 
@@ -78,7 +97,8 @@ async fn credentials_do_not_follow_a_redirect_to_another_server() {
     registry.require("/v2/", "Basic right", "Basic");
     let blob = storage.file("/blob", MODULE.as_bytes());
     registry.redirect(&format!("/v2/a/blobs/sha256:{}", sha256(MODULE.as_bytes())), &blob);
-    let request = DownloadRequest { login: Some(RegistryLogin::Basic("right".into())), ..image(&registry, "a", "v1") };
+    let request =
+        DownloadRequest { login: Some(RegistryLogin::Basic("right".into())), ..image(&registry, "a", "v1") };
     assert_eq!(outcome(&request).await, MODULE);
 
     storage.require("/blob", "Bearer any", &format!(r#"Bearer realm="{}""#, storage.url("/auth")));
@@ -98,5 +118,8 @@ async fn plaintext_is_not_tried_with_a_ca_or_after_a_bad_certificate() {
     assert_eq!(outcome(&with_ca(&secure)).await, MODULE);
     assert!(outcome(&with_ca(&plaintext)).await.starts_with("the TLS handshake failed"));
     assert_eq!(plaintext.requests(), [""; 0]);
-    assert_eq!(outcome(&image(&secure, "a", "v1")).await, "the TLS handshake failed: invalid peer certificate: UnknownIssuer");
+    assert_eq!(
+        outcome(&image(&secure, "a", "v1")).await,
+        "the TLS handshake failed: invalid peer certificate: UnknownIssuer"
+    );
 }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::arguments::{self, DrainConfig, PROGRAM};
 use super::manifest::ManifestBuilder;
-use super::program::{BOOTSTRAP, CERTIFICATES, Program, STATE_FOLDER};
+use super::program::{BOOTSTRAP, CERTIFICATES, Program, RUN_FOLDER, STATE_FOLDER};
 use super::{Fleet, PodInputs, pods};
 
 /// The proxy container.
@@ -32,7 +32,7 @@ pub(super) fn proxy(fleet: &Fleet, inputs: &PodInputs, builder: &mut ManifestBui
                 builder,
                 fleet,
                 "env",
-                identity_env(),
+                identity_env().into_iter().chain(module_cache_env(fleet)).collect(),
                 &to_json(settings.map(|settings| &*settings.env)),
             ),
         ),
@@ -109,6 +109,13 @@ fn identity_env() -> Vec<Value> {
     fields.map(variable).to_vec()
 }
 
+/// Envoy writes the dynamic modules that it fetches to `TMPDIR`, and the root file system is read-only.
+fn module_cache_env(fleet: &Fleet) -> Option<Value> {
+    let modules = &fleet.settings.as_deref()?.dynamic_modules;
+    let fetches_modules = modules.iter().any(|module| module.source.remote.is_some());
+    fetches_modules.then(|| json!({"name": "TMPDIR", "value": RUN_FOLDER}))
+}
+
 /// The configured image, or else our default, in the configured repository if there is one.
 fn image<'a>(fleet: &'a Fleet, program: &'a Program) -> Cow<'a, str> {
     let defaults = program.image();
@@ -155,7 +162,7 @@ fn mounts(program: &Program) -> Vec<Value> {
         Program::Envoy(_) => vec![
             json!({"name": pods::BOOTSTRAP_VOLUME, "mountPath": BOOTSTRAP.0, "readOnly": true}),
             json!({"name": pods::PROGRAM_VOLUME, "mountPath": PROGRAM.0, "readOnly": true}),
-            json!({"name": pods::RUN_VOLUME, "mountPath": "/run/portcullis"}),
+            json!({"name": pods::RUN_VOLUME, "mountPath": RUN_FOLDER}),
         ],
         Program::Native(_) => vec![json!({"name": pods::STATE_VOLUME, "mountPath": STATE_FOLDER})],
     });

@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 pub const CERTIFICATES: &str = "/etc/portcullis/xds";
 /// The Unix socket of Envoy's admin endpoint in its pod.
 pub const ADMIN_SOCKET: &str = "/run/portcullis/admin.sock";
+/// The only directory that Envoy can write to.
+pub(super) const RUN_FOLDER: &str = "/run/portcullis";
 /// The directory in which the native proxy saves its last configuration.
 pub const STATE_FOLDER: &str = "/var/lib/portcullis";
 /// The directory of Envoy's bootstrap.

@@ -23,7 +23,7 @@ use envoy_types::pb::envoy::extensions::filters::network::http_connection_manage
 use envoy_types::pb::google::protobuf::Any;
 use portcullis_model::{Action, FilterKind, FilterOrder, ListenerFilters, Rule};
 
-use super::{dynamic_rewrite, external_auth, session, translator};
+use super::{dynamic_rewrite, external_auth, route_guard, session, translator};
 use crate::ambiguous_paths;
 use crate::routes::RuleContext;
 use crate::values::any;
@@ -124,7 +124,9 @@ pub(crate) fn for_virtual_host<'r>(
     }
     let rule_filters: BTreeMap<_, _> = rules.flat_map(|rule| filters_in_order(rule, context)).collect();
     for filter in rule_filters.into_values() {
-        if filter.scope == Scope::VirtualHost {
+        if filter.name == route_guard::MARKER {
+            chain.insert(0, filter.extension());
+        } else if filter.scope == Scope::VirtualHost {
             chain.push(filter.extension());
         }
         configs.extend(filter.config.per_host.map(|config| (filter.name, config)));

@@ -1,7 +1,48 @@
 //! Dynamic modules, as Envoy's `dynamic_modules` filter.
 
-use portcullis_model::DynamicModuleFilter;
+use std::path::Path;
 
-use super::Translate;
+use envoy_types::pb::envoy::config::core::v3::AsyncDataSource;
+use envoy_types::pb::envoy::config::core::v3::async_data_source::Specifier;
+use envoy_types::pb::envoy::extensions::dynamic_modules::v3::DynamicModuleConfig;
+use envoy_types::pb::envoy::extensions::filters::http::dynamic_modules::v3 as envoy;
+use envoy_types::pb::google::protobuf::StringValue;
+use portcullis_model::{DynamicModuleFilter, Rule, SharedLibrary};
 
-impl Translate for &DynamicModuleFilter {}
+use super::chain::EnvoyFilter;
+use super::{Translate, module_source, route_guard};
+use crate::names;
+use crate::routes::RuleContext;
+use crate::values::{any, file};
+
+impl Translate for &DynamicModuleFilter {
+    fn http_filters(&self, index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+        let source = match &self.library {
+            SharedLibrary::File(path) => {
+                AsyncDataSource { specifier: Some(Specifier::Local(file(Path::new(&**path)))) }
+            }
+            SharedLibrary::Downloaded(code) => module_source::from_controller(code, context),
+        };
+        let module = DynamicModuleConfig {
+            module: Some(source),
+            do_not_close: self.do_not_close,
+            load_globally: self.load_globally,
+            // Otherwise Envoy would serve without the filter if it cannot fetch or load the module. This way it rejects
+            // the rule, which is sent again until Envoy has the module.
+            nack_on_cache_miss: matches!(self.library, SharedLibrary::Downloaded(_)),
+            ..DynamicModuleConfig::default()
+        };
+        let filter = envoy::DynamicModuleFilter {
+            dynamic_module_config: Some(module),
+            filter_name: self.filter_name.to_string(),
+            filter_config: self.config.as_ref().map(|json| any(&StringValue { value: json.to_string() })),
+            terminal_filter: self.is_terminal,
+        };
+        route_guard::guarded(
+            &format!("dynamic_modules/{index:02}/{}", names::digest(self)),
+            any(&filter),
+            rule,
+            context,
+        )
+    }
+}

@@ -1,7 +1,55 @@
 //! Wasm modules, as Envoy's `wasm` filter.
+//!
+//! Envoy keeps its previous route table until it has fetched the modules of a new one. It acknowledges the table first,
+//! so a module that then fails to load causes no NACK: its routes respond 503, unless it fails open. But from then on the
+//! module is in Envoy's cache, and Envoy rejects every table that has it ([`is_rejected`]).
 
-use portcullis_model::WasmModule;
+mod capabilities;
+mod proto;
 
-use super::Translate;
+use envoy_types::pb::envoy::extensions::wasm::v3::{EnvironmentVariables, FailurePolicy};
+use envoy_types::pb::google::protobuf::StringValue;
+use portcullis_model::{Rule, WasmModule};
 
-impl Translate for &WasmModule {}
+use super::chain::EnvoyFilter;
+use super::{Translate, module_source, route_guard};
+use crate::names;
+use crate::routes::RuleContext;
+use crate::values::any;
+use proto::{PluginConfig, VmConfig, Wasm};
+
+/// What precedes the plugin's name in Envoy's NACK.
+const LOAD_ERROR: &str = "Unable to create Wasm plugin ";
+
+impl Translate for &WasmModule {
+    fn http_filters(&self, index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+        let id = names::digest(self);
+        let host_env_keys: Vec<String> = self.host_env_keys.iter().map(ToString::to_string).collect();
+        let vm_config = VmConfig {
+            // The routes of one policy share a VM on each worker. Others must not see its memory or its shared data.
+            vm_id: id.clone(),
+            runtime: "envoy.wasm.runtime.v8".to_owned(),
+            code: Some(module_source::from_controller(&self.code, context)),
+            environment_variables: (!host_env_keys.is_empty())
+                .then(|| EnvironmentVariables { host_env_keys, ..EnvironmentVariables::default() }),
+            capability_restriction_config: self.is_isolated.then(capabilities::isolated),
+        };
+        // `FailReload` fails closed too, but replaces a VM that has crashed, so that one request cannot disable it for good.
+        let failure_policy = if self.fail_open { FailurePolicy::FailOpen } else { FailurePolicy::FailReload };
+        let plugin = PluginConfig {
+            name: format!("{id}/{}", self.name),
+            root_id: self.root_id.to_string(),
+            vm_config: Some(vm_config),
+            configuration: Some(any(&StringValue { value: self.config.to_string() })),
+            failure_policy: failure_policy.into(),
+        };
+        let config = any(&Wasm { config: Some(plugin) });
+        route_guard::guarded(&format!("wasm/{index:02}/{id}"), config, rule, context)
+    }
+}
+
+/// Whether a NACK says that Envoy cannot load this module. The digest comes first in its name, so that the part which a
+/// policy chooses can neither imitate another module nor push the digest out of a truncated message.
+pub(crate) fn is_rejected(module: &WasmModule, nack_message: &str) -> bool {
+    nack_message.split_once(LOAD_ERROR).is_some_and(|(_, name)| name.starts_with(&names::digest(module)))
+}

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use portcullis_model::{CallMatch, Match, PathMatch, Rule, ValueMatch};
+use portcullis_model::{CallMatch, Filter, Match, PathMatch, Rule, ValueMatch};
 
+use crate::filters::wasm;
 use crate::routes::{RuleVersions, as_failing_rule, path_regex_with_query, widened};
 
 /// A rejected rule. It is dropped on all listeners of its table, until it changes on one of them.
@@ -22,6 +23,8 @@ pub(crate) struct RejectedRule {
 /// Source: `docs/reference/semantics.md`, on failing closed: the requests of a dropped rule do not reach a broader route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Replacement {
+    /// Serves without its Wasm modules that fail open. Only if Envoy could not load one of those.
+    WithoutOptionalWasm,
     /// Responds 500 for all its matches.
     Failing,
     /// Responds 500 for its matches, widened to have none of its regular expressions.
@@ -32,7 +35,15 @@ pub(crate) enum Replacement {
 
 impl RejectedRule {
     pub(crate) fn new(versions: RuleVersions, message: &Arc<str>) -> RejectedRule {
-        RejectedRule { versions, replacement: Replacement::Failing, message: Arc::clone(message) }
+        let is_cause = |filter: &Filter| is_optional_wasm(filter) && is_unloadable(filter, message);
+        let (replacement, message) = match versions.iter().flat_map(|rule| &rule.filters).any(is_cause) {
+            true => (
+                Replacement::WithoutOptionalWasm,
+                format!("{message}; it is served without its failOpen modules").into(),
+            ),
+            false => (Replacement::Failing, Arc::clone(message)),
+        };
+        RejectedRule { versions, replacement, message }
     }
 
     /// Whether these are the versions that were rejected, whichever listeners have them.
@@ -50,6 +61,7 @@ impl RejectedRule {
     /// The replacement to try if the current one is rejected too.
     pub(crate) fn next_replacement(&self) -> Option<Replacement> {
         match self.replacement {
+            Replacement::WithoutOptionalWasm => Some(Replacement::Failing),
             Replacement::Failing => Some(Replacement::Widened),
             Replacement::Widened if !self.has_access_control() => Some(Replacement::Nothing),
             Replacement::Widened | Replacement::Nothing => None,
@@ -64,6 +76,10 @@ impl RejectedRule {
     fn replace(&self, rejected: &Rule) -> Option<Rule> {
         let mut rule = as_failing_rule(rejected, Arc::clone(&self.message));
         match self.replacement {
+            Replacement::WithoutOptionalWasm => {
+                rule = rejected.clone();
+                rule.filters.retain(|filter| !is_optional_wasm(filter));
+            }
             // Without access control, skip a match that would make the whole host respond 500 once widened.
             Replacement::Widened if !self.has_access_control() => {
                 rule.matches.retain(|one| !widens_to_all(one));
@@ -73,6 +89,15 @@ impl RejectedRule {
         }
         (!rule.matches.is_empty()).then_some(rule)
     }
+}
+
+fn is_optional_wasm(filter: &Filter) -> bool {
+    matches!(filter, Filter::Wasm(module) if module.fail_open)
+}
+
+/// Whether an error message says that the filter is a Wasm module that Envoy cannot load.
+pub(crate) fn is_unloadable(filter: &Filter, error_message: &str) -> bool {
+    matches!(filter, Filter::Wasm(module) if wasm::is_rejected(module, error_message))
 }
 
 /// Whether widening removes all conditions of a match. `PathMatch::Call` matches a gRPC service and method.

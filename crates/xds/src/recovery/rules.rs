@@ -12,12 +12,14 @@ use std::collections::{BTreeMap, HashMap};
 use std::mem;
 use std::sync::Arc;
 
-use portcullis_ads::recovery::{DroppedRulesReport, NackOutcome, RouteTableRecovery, RuleIsolation};
+use portcullis_ads::recovery::{
+    DroppedRulesReport, NackOutcome, RouteTableRecovery, RuleIsolation, is_temporary,
+};
 use portcullis_ads::{DroppedRule, Resource};
 use portcullis_model::{Origin, Rule, RuleId};
 
 use super::bisection::Bisection;
-use super::dropped::{RejectedRule, Replacement, is_equivalent, quotes_regex_of};
+use super::dropped::{RejectedRule, Replacement, is_equivalent, is_unloadable, quotes_regex_of};
 use super::fallback;
 use crate::routes::{
     Replacements, RuleVersions, TableSource, VirtualHostCache, WidenedRules, as_failing_rule,
@@ -149,6 +151,30 @@ impl RuleSearch {
         self.dropped.contains_key(id)
     }
 
+    /// Drops the rules with a Wasm module that a NACK names. False if there are none.
+    ///
+    /// Bisection could not find them: Envoy accepts such a rule at first, and rejects it with the next change of any other.
+    fn drop_unloadable_modules(&mut self, source: &TableSource, message: &str) -> bool {
+        let has_module = |versions: &RuleVersions| {
+            versions.iter().flat_map(|rule| &rule.filters).any(|filter| is_unloadable(filter, message))
+        };
+        let mut has_changed = false;
+        for (id, versions) in source.rules().into_iter().filter(|(_, versions)| has_module(versions)) {
+            let rejected = RejectedRule::new(versions, &message.into());
+            let is_served =
+                |old: &RejectedRule| old.replacement == Replacement::WithoutOptionalWasm && *old != rejected;
+            if self.dropped.get(id).is_none_or(is_served) {
+                self.dropped.insert(id.clone(), rejected);
+                has_changed = true;
+            }
+        }
+        if has_changed {
+            // The NACK says nothing about the candidates of a search in progress.
+            (self.search, self.being_replaced) = (None, None);
+        }
+        has_changed
+    }
+
     /// Records that a tested rule is faulty. False if there are no candidates.
     fn record_failure(&mut self, source: &TableSource, message: &str) -> bool {
         self.error_message = message.into();
@@ -262,10 +288,11 @@ impl RuleIsolation for RuleSearch {
             return NackOutcome::Continue; // the NACK is for an earlier variant
         }
         let (complete, source) = (Arc::clone(complete), Arc::clone(&sent.source));
-        let can_continue = match self.being_replaced.clone() {
-            Some(id) => self.try_next_replacement(&id),
-            None => self.record_failure(&source, message),
-        };
+        let can_continue = self.drop_unloadable_modules(&source, message)
+            || match self.being_replaced.clone() {
+                Some(id) => self.try_next_replacement(&id),
+                None => self.record_failure(&source, message),
+            };
         self.sent = None;
         if can_continue {
             return NackOutcome::Continue;
@@ -302,6 +329,17 @@ impl RuleIsolation for RuleSearch {
 
     fn has_dropped_rules(&self) -> bool {
         !self.dropped.is_empty()
+    }
+
+    fn retry(&mut self) -> bool {
+        let before = self.dropped.len();
+        self.dropped.retain(|_, dropped| !is_temporary(&dropped.message));
+        let has_changed = self.dropped.len() < before;
+        if has_changed {
+            self.untried.retain(|id| self.dropped.contains_key(id));
+            (self.search, self.being_replaced, self.sent) = (None, None, None);
+        }
+        has_changed
     }
 
     fn resume(&mut self, version: Option<&str>) {

@@ -3,6 +3,7 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
+use portcullis_ads::ModuleMap;
 use portcullis_model::{HostPattern, Listener, ListenerId, ListenerProtocol, Route};
 use prost::bytes::Bytes;
 
@@ -38,6 +39,7 @@ struct CachedHost {
     routes: Vec<Arc<Route>>,
     used: UsedClusters,
     credentials: UsedCredentials,
+    modules: ModuleMap,
     encoded: Bytes,
 }
 
@@ -89,6 +91,7 @@ impl CacheUpdate<'_> {
             && refresh_clusters(&mut cached.used, upstreams.backends)
         {
             upstreams.record(&cached.used, Vec::new(), &cached.credentials);
+            cached.modules.values().for_each(|code| upstreams.use_module(code));
             let encoded = cached.encoded.clone();
             self.hosts.insert(pattern.clone(), cached);
             return encoded;
@@ -97,6 +100,8 @@ impl CacheUpdate<'_> {
         HOSTS_BUILT.with(|count| count.set(count.get() + 1));
         let host_upstreams = upstreams.empty_copy();
         let encoded = make(&host_upstreams);
+        let modules = host_upstreams.modules();
+        modules.values().for_each(|code| upstreams.use_module(code));
         let (has_missing, credentials) = (host_upstreams.has_missing(), host_upstreams.credentials());
         let (used, udp_clusters) = host_upstreams.into_used();
         // Not cached if a missing cluster may appear later, or if a generated cluster holds endpoints.
@@ -107,6 +112,7 @@ impl CacheUpdate<'_> {
                 routes: routes(group).cloned().collect(),
                 used: used.clone(),
                 credentials: credentials.clone(),
+                modules,
                 encoded: encoded.clone(),
             };
             self.hosts.insert(pattern.clone(), entry);

@@ -11,7 +11,7 @@
 
 use std::sync::Arc;
 
-use portcullis_ads::Resource;
+use portcullis_ads::{ModuleMap, Resource};
 use portcullis_model::{HostPattern, Listener, Locality};
 
 use crate::backends::Backends;
@@ -28,6 +28,8 @@ pub(super) struct CachedResource {
     pub(super) udp_clusters: Vec<Arc<Resource>>,
     /// The credentials that a route table injects.
     pub(super) credentials: UsedCredentials,
+    /// The modules that a route table runs.
+    pub(super) modules: ModuleMap,
     /// A listener's client validation Secrets.
     pub(super) validations: Vec<Arc<Resource>>,
     /// The encoded virtual hosts of a route table. When the table is rebuilt, the unchanged ones are reused.
@@ -64,8 +66,9 @@ impl CachedResource {
         let upstreams = UpstreamRecorder::new(backends, locality, statistics.unwrap_or_default());
         let resource = build(&input, &upstreams, &mut hosts)?;
         let (validations, credentials) = (upstreams.validations(), upstreams.credentials());
+        let modules = upstreams.modules();
         let (used, udp_clusters) = upstreams.into_used();
-        Some(CachedResource { input, resource, used, udp_clusters, credentials, validations, hosts })
+        Some(CachedResource { input, resource, used, udp_clusters, credentials, modules, validations, hosts })
     }
 
     /// Checks the module's three conditions, in order. If they hold, `used` now has the clusters of the new model.

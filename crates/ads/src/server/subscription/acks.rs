@@ -1,6 +1,6 @@
 //! Handles ACKs and NACKs.
 //!
-//! A rejected version is quarantined: a fallback takes its place, and only a failed bind is retried. If a NACK names no
+//! A rejected version is quarantined: a fallback takes its place, and only a failed bind or a missing module is retried. If a NACK names no
 //! resource, the response is bisected to find the one at fault.
 
 use std::collections::HashMap;
@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use super::{Nonce, Subscription};
 use crate::limits;
-use crate::recovery::{Fallback, NackOutcome};
+use crate::recovery::{Fallback, NackOutcome, is_temporary};
 use crate::resource::Resource;
 use crate::server::event::NackReason;
 use crate::server::fallback;
@@ -118,6 +118,9 @@ impl Subscription {
     /// variant is sent if a single rule may be the cause.
     pub(crate) fn handle_nack(&mut self, nonce: Nonce, message: &str, now: Instant) -> Vec<Nack> {
         self.candidates.record_reply(nonce);
+        if is_temporary(message) {
+            self.rule_retry = Some(now + limits::MODULE_RETRY);
+        }
         let (mut resources, mut removed, mut superseded) = (Vec::new(), Vec::new(), false);
         for name in self.unacked.remove(&nonce).unwrap_or_default() {
             match self.take_in_flight(&name, nonce) {
@@ -246,6 +249,11 @@ impl Subscription {
         if self.candidates.deadline().is_some_and(|deadline| deadline <= now) {
             self.end_bisection_test();
         }
+        if self.rule_retry.take_if(|at| *at <= now).is_some() {
+            let retried =
+                self.tables.iter_mut().filter_map(|(name, rules)| rules.retry().then(|| Arc::clone(name)));
+            self.pending.extend(retried);
+        }
         let pending = &mut self.pending;
         self.quarantined.retain(|name, quarantine| {
             let is_still_quarantined = quarantine.retry.is_none_or(|at| at > now);
@@ -262,6 +270,7 @@ impl Subscription {
             .values()
             .filter_map(|quarantine| quarantine.retry)
             .chain(self.candidates.deadline())
+            .chain(self.rule_retry)
             .min()
     }
 }

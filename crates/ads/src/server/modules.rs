@@ -1,0 +1,104 @@
+//! Serves the code of Wasm and dynamic modules by HTTP, on the connection that carries ADS.
+//!
+//! A route table names a module by its digest, and Envoy fetches and caches it. So a module of many megabytes is not part
+//! of every update, and needs no port or certificate of its own. A proxy gets only the modules of its own snapshot.
+
+use std::collections::HashMap;
+use std::convert::Infallible;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Context, Poll};
+
+use http::{Request, Response, StatusCode};
+use http_body_util::Full;
+use prost::bytes::Bytes;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tonic::body::Body;
+use tonic::codegen::BoxFuture;
+use tonic::server::NamedService;
+
+use super::ServerState;
+use super::event::Node;
+use super::peer::{NodeAuthorizer, Peer};
+use super::published::Audience;
+use crate::limits::MAX_MODULE_TRANSFERS;
+use crate::names::MODULE_SERVICE;
+
+/// Responds to `GET /MODULE_SERVICE/DIGEST`.
+#[derive(Clone)]
+pub(super) struct ModuleService {
+    shared: Arc<ServerState>,
+    authorizer: NodeAuthorizer,
+    /// Limits the responses in flight, for each audience that has any.
+    transfers: Arc<Mutex<HashMap<Audience, Arc<Semaphore>>>>,
+}
+
+/// A response's body, which holds its permit until the last byte is sent.
+struct Transfer {
+    code: Arc<[u8]>,
+    _permit: Option<OwnedSemaphorePermit>,
+}
+
+impl AsRef<[u8]> for Transfer {
+    fn as_ref(&self) -> &[u8] {
+        &self.code
+    }
+}
+
+impl ModuleService {
+    pub(super) fn new(shared: Arc<ServerState>, authorizer: NodeAuthorizer) -> ModuleService {
+        ModuleService { shared, authorizer, transfers: Arc::default() }
+    }
+
+    /// The module with this digest in a snapshot that the peer may have, and that snapshot's audience.
+    fn find(&self, peer: &Peer, sha256: &str) -> Option<(Audience, Arc<[u8]>)> {
+        let published = self.shared.published.borrow();
+        let (audience, code) = published.with_module(sha256).find(|(audience, _)| {
+            let (id, cluster) = match audience {
+                Audience::Everyone => ("", ""),
+                Audience::Cluster(cluster) => ("", &**cluster),
+                Audience::Node(id) => (&**id, ""),
+            };
+            (self.authorizer)(peer, &Node { id: id.into(), cluster: cluster.into(), version: "".into() })
+        })?;
+        Some((audience.clone(), Arc::clone(code.bytes())))
+    }
+
+    fn transfers_of(&self, audience: Audience) -> Arc<Semaphore> {
+        let mut transfers = self.transfers.lock().unwrap_or_else(PoisonError::into_inner);
+        transfers.retain(|_, permits| Arc::strong_count(permits) > 1);
+        Arc::clone(
+            transfers.entry(audience).or_insert_with(|| Arc::new(Semaphore::new(MAX_MODULE_TRANSFERS))),
+        )
+    }
+}
+
+impl NamedService for ModuleService {
+    const NAME: &'static str = MODULE_SERVICE;
+}
+
+impl tower::Service<Request<Body>> for ModuleService {
+    type Response = Response<Full<Bytes>>;
+    type Error = Infallible;
+    type Future = BoxFuture<Self::Response, Infallible>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: Request<Body>) -> Self::Future {
+        let peer = request.extensions().get::<Peer>().unwrap_or(&Peer::Local);
+        let found = self.find(peer, request.uri().path().rsplit('/').next().unwrap_or_default());
+        let found = found.map(|(audience, code)| (self.transfers_of(audience), code));
+        Box::pin(async move {
+            let mut response = Response::default();
+            match found {
+                Some((transfers, code)) => {
+                    let transfer = Transfer { code, _permit: transfers.acquire_owned().await.ok() };
+                    *response.body_mut() = Full::new(Bytes::from_owner(transfer));
+                }
+                None => *response.status_mut() = StatusCode::NOT_FOUND,
+            }
+            Ok(response)
+        })
+    }
+}

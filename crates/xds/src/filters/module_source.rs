@@ -1,0 +1,47 @@
+//! Where Envoy gets the code of a module: from the ADS server, by its digest.
+
+use std::time::Duration;
+
+use envoy_types::pb::envoy::config::core::v3::async_data_source::Specifier;
+use envoy_types::pb::envoy::config::core::v3::http_uri::HttpUpstreamType;
+use envoy_types::pb::envoy::config::core::v3::{
+    AsyncDataSource, BackoffStrategy, HttpUri, RemoteDataSource, RetryPolicy,
+};
+use portcullis_ads::names::MODULE_SERVICE;
+use portcullis_model::ModuleCode;
+
+use crate::routes::RuleContext;
+use crate::values::{duration, number};
+
+/// The bootstrap's cluster for the ADS server.
+const DISCOVERY_CLUSTER: &str = "portcullis_discovery";
+/// The time for one fetch, which may wait behind those of other routes.
+const TIMEOUT: Duration = Duration::from_secs(120);
+/// A fetch fails if it reaches a controller replica that has not downloaded the module yet.
+const RETRIES: u32 = 20;
+const RETRY_DELAYS: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(5));
+
+/// The source of a module. Records that the server must have it.
+pub(super) fn from_controller(code: &ModuleCode, context: &RuleContext<'_>) -> AsyncDataSource {
+    context.upstreams.use_module(code);
+    let uri = HttpUri {
+        uri: format!("http://controller/{MODULE_SERVICE}/{}", code.sha256()),
+        timeout: Some(duration(TIMEOUT)),
+        http_upstream_type: Some(HttpUpstreamType::Cluster(DISCOVERY_CLUSTER.to_owned())),
+    };
+    let backoff = BackoffStrategy {
+        base_interval: Some(duration(RETRY_DELAYS.0)),
+        max_interval: Some(duration(RETRY_DELAYS.1)),
+    };
+    let retries = RetryPolicy {
+        num_retries: Some(number(RETRIES)),
+        retry_back_off: Some(backoff),
+        ..RetryPolicy::default()
+    };
+    let remote = RemoteDataSource {
+        http_uri: Some(uri),
+        sha256: code.sha256().to_string(),
+        retry_policy: Some(retries),
+    };
+    AsyncDataSource { specifier: Some(Specifier::Remote(remote)) }
+}
