@@ -7,6 +7,7 @@ use crate::{
     cluster_settings::ClusterSettings,
     names::{Group, KindName, Namespace, ObjectName},
     port::PortNumber,
+    references::BackendRef,
     schema::object,
 };
 
@@ -70,3 +71,17 @@ pub(crate) const ERROR_STATUSES: &[i64] = &[
     400, 401, 402, 403, 404, 405, 406, 407, 408, 409, 410, 411, 412, 413, 414, 415, 416, 417, 421, 422, 423,
     424, 426, 428, 429, 431, 500, 501, 502, 503, 504, 505, 506, 507, 508, 510, 511,
 ];
+
+impl From<&ClusterBackendRef> for BackendRef {
+    fn from(backend: &ClusterBackendRef) -> Self {
+        let ClusterBackendRef { group, kind, name, namespace, port, weight, .. } = backend.clone();
+        Self { group, kind, name, namespace, port, weight }
+    }
+}
+
+impl From<&SingleBackendRef> for BackendRef {
+    fn from(backend: &SingleBackendRef) -> Self {
+        let SingleBackendRef { group, kind, name, namespace, port } = backend.clone();
+        Self { group, kind, name, namespace, port, weight: 1 }
+    }
+}

@@ -111,10 +111,14 @@ impl EffectivePolicies {
                 }
             }
             for route in listener.routes.iter().chain(&listener.grpc_routes) {
-                let policies = route.rules.iter().filter_map(|rule| {
-                    Some((rule.id.index, rule.options.as_ref()?.effective_policy.as_ref()?))
-                });
-                let policies: Vec<_> = policies.collect();
+                let of_rules =
+                    route.rules.iter().filter_map(|rule| Some((rule.id.index, rule.options.as_ref()?)));
+                let mut policies: Vec<_> = of_rules
+                    .flat_map(|(index, options)| {
+                        options.effective_policies().map(move |policy| (index, policy))
+                    })
+                    .collect();
+                policies.sort_by_key(|(_, policy)| policy.policies.first().map(|first| &first.kind));
                 for same in policies.chunk_by(|(_, one), (_, next)| one == next) {
                     let Some((_, policy)) = same.first() else { continue };
                     let rules = same.iter().map(|(index, _)| *index).collect();

@@ -1,9 +1,10 @@
 //! BackendTrafficPolicy: its settings, their effect on routes and clusters, and its status.
 //!
-//! Read in this order: [`stack`] (the policies that combine on a rule), [`settings`] (what they mean), [`routes`] (how
+//! Read in this order: [`combined_spec`] (how the policies of a rule combine), [`settings`] (what they mean), [`routes`] (how
 //! they change a route on each listener) and [`variants`] (the clusters that they call for).
 
 mod applicability;
+mod combined_spec;
 mod filters;
 mod rate_limits;
 mod response_override;
@@ -12,18 +13,18 @@ mod routes;
 mod rule_options;
 mod settings;
 mod skipped_checks;
-mod stack;
 mod variants;
 
 use portcullis_api::ObjectKey;
 
 use crate::listeners::parent_of;
 use crate::outcome::Outcome;
-use crate::policies::{PolicyUse, policy_outcome};
+use crate::policies::{PolicyStack, PolicyUse, policy_outcome};
 use crate::view::View;
-pub(crate) use routes::RouteVariants;
+pub(crate) use retry::retry;
+pub(crate) use routes::TrafficApplier;
 use settings::SettingsOf;
-use stack::PolicyStack;
+pub(crate) use variants::may_reach_blocked_addresses;
 
 /// The status and diagnostics of a policy.
 pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {

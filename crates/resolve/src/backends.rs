@@ -8,6 +8,7 @@ mod routing;
 mod services;
 mod slices;
 mod traffic_policy;
+mod url_hosts;
 mod xbackend;
 
 use std::sync::Arc;
@@ -35,6 +36,7 @@ pub(crate) use routing::{Routing, rate_limit_cluster, with_routing};
 pub(crate) use services::cannot_check_l4_names;
 pub(crate) use slices::slice_outcome;
 pub(crate) use traffic_policy::traffic_policy_outcome;
+pub(crate) use url_hosts::url_cluster;
 pub(crate) use xbackend::xbackend_outcome;
 
 /// The kinds that a backendRef may name.
@@ -206,7 +208,7 @@ impl Query for ClusterOf {
                 ..Cluster::clone(&view.get(&ClusterOf { key: plain }))
             });
         }
-        let mut cluster = Cluster::new(self.key.clone(), None);
+        let mut cluster = Cluster::new(self.key.clone(), url_hosts::tls(&self.key.endpoints.origin));
         let Some(backend) = backend_key(&self.key.endpoints.origin) else { return Arc::new(cluster) };
         cluster.tls = tls(view, &self.key, backend.clone());
         cluster.is_dynamic_resolver = external::is_dynamic_resolver(view, &backend);

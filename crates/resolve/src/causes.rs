@@ -32,9 +32,9 @@ macro_rules! causes {
 
 causes! {
     // This code is in admission's range, and stays there because codes never change.
-    POLICY_NOT_ENFORCED = "PC0253" Error "NotEnforced",
-        "a security-relevant policy is not enforced yet, so the traffic of its targets is blocked",
-        "use an ExternalAuth filter, the Gateway's spec.tls.frontend or the listener option portcullis.dev/minimumVersion instead, and remove the setting from the policy";
+    POLICY_NOT_ENFORCED = "PC0253" Error "Invalid",
+        "a security-relevant setting cannot be enforced on the policy's target, so the target's traffic is blocked",
+        "for TLS, TCP and UDP, keep only a SecurityPolicy's authorization by clientCIDRs";
     // Gateway classes and Gateways.
     INVALID_CLASS_PARAMETERS = "PC0301" Error "InvalidParameters",
         "the class's parametersRef cannot be used",
@@ -331,6 +331,13 @@ causes! {
     CREDENTIAL_NOT_REDACTED = "PC0482" Warning "",
         "Envoy shows an injected credential wherever a format names its header, unless that is Authorization",
         "keep the header out of access logs, span tags and custom responses, or inject Authorization";
+    // SecurityPolicies and EnvoyExtensionPolicies.
+    POLICY_REMOVES_PROTECTION = "PC0483" Warning "",
+        "a SecurityPolicy replaces a wider one, whose authentication or authorization is then not enforced on its targets",
+        "to keep both, set mergeType: StrategicMerge on a route's policy, or repeat the settings";
+    POLICY_PARTLY_FOR_HTTP = "PC0484" Warning "",
+        "the policy's target has TLS, TCP or UDP listeners, on which only authorization by client address can be enforced",
+        "limit the policy to the HTTP listeners with sectionName, and give the others a policy of their own";
     // Downloads.
     DOWNLOAD_FAILED = "PC0492" Error "Invalid",
         "the controller cannot download something that the policy needs, and keeps trying",

@@ -7,6 +7,7 @@ mod connections;
 mod health_checks;
 mod load_balancing;
 mod overload;
+pub(crate) mod service_settings;
 
 use portcullis_api::FieldPath;
 use portcullis_api::cluster_settings::ClusterSettings;

@@ -23,12 +23,13 @@ use crate::view::View;
 pub const PATTERN_BUDGET_BYTES: usize = 128 << 20;
 
 /// The kinds whose expressions share the budget.
-const KINDS: [Kind; 5] = [
+const KINDS: [Kind; 6] = [
     Kind::HttpRoute,
     Kind::GrpcRoute,
     Kind::HttpRouteFilter,
     Kind::BackendTrafficPolicy,
     Kind::ClientTrafficPolicy,
+    Kind::SecurityPolicy,
 ];
 
 /// The most that one expression is charged, since compilation stops at its own size limit.

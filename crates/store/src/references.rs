@@ -2,16 +2,19 @@
 //!
 //! References to unknown kinds are skipped, since the store cannot hold their targets.
 
+use portcullis_api::backend_cluster::{BackendCluster, ClusterBackendRef, SingleBackendRef};
 use portcullis_api::custom_response::CustomResponse;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
-use portcullis_api::envoy_proxy::telemetry::sinks::SinkBackend;
+use portcullis_api::extension_policy::EnvoyExtensionPolicySpec;
 use portcullis_api::gateway::Gateway;
 use portcullis_api::grpc_route::GrpcFilter;
 use portcullis_api::http_filter::HttpFilter;
 use portcullis_api::listener::Listener;
 use portcullis_api::references::{
-    BackendObjectRef, BackendRef, LocalObjectRef, ObjectRef, ParentRef, PolicyTargetRef, SecretObjectRef,
+    BackendObjectRef, BackendRef, LocalObjectKeyRef, LocalObjectRef, ObjectRef, ParentRef, PolicyTargetRef,
+    SecretObjectRef,
 };
+use portcullis_api::security_policy::SecurityPolicySpec;
 use portcullis_api::{Kind, Object, ObjectKey};
 
 /// The annotation in which a generated object has the `controllerName` of the controller that maintains it.
@@ -55,12 +58,13 @@ references!(
     BackendObjectRef,
     SecretObjectRef,
     ObjectRef,
-    SinkBackend,
+    ClusterBackendRef,
+    SingleBackendRef,
     portcullis_api::references::ParentGatewayRef,
     portcullis_api::http_route::HttpBackendRef,
     portcullis_api::grpc_route::GrpcBackendRef
 );
-references!(local LocalObjectRef);
+references!(local LocalObjectRef, LocalObjectKeyRef);
 
 fn key(group: &str, kind: &str, namespace: &str, name: &str) -> Option<ObjectKey> {
     Some(ObjectKey::new(Kind::of_reference(group, kind)?, namespace, name))
@@ -191,6 +195,8 @@ fn visit_settings(object: &Object, targets: &mut Targets<'_>) {
             let responses = policy.spec.response_override.iter().filter_map(|entry| entry.response.as_ref());
             targets.visit_all(responses.filter_map(body_reference));
         }
+        Object::SecurityPolicy(policy) => visit_security_policy(&policy.spec, targets),
+        Object::EnvoyExtensionPolicy(policy) => visit_extension_policy(&policy.spec, targets),
         Object::HttpRouteFilter(filter) => {
             targets.visit_all(filter.spec.direct_response.as_ref().and_then(body_reference));
             targets.visit_all(
@@ -208,6 +214,40 @@ fn visit_settings(object: &Object, targets: &mut Targets<'_>) {
         }
         _ => {}
     }
+}
+
+fn visit_security_policy(spec: &SecurityPolicySpec, targets: &mut Targets<'_>) {
+    targets.visit_all(spec.api_key_auth.iter().flat_map(|auth| &auth.credential_refs));
+    targets.visit_all(spec.basic_auth.iter().map(|auth| &auth.users));
+    if let Some(auth) = &spec.ext_auth {
+        auth.grpc.iter().for_each(|service| visit_service(&service.backend, targets));
+        auth.http.iter().for_each(|service| visit_service(&service.backend, targets));
+        targets.visit_all(auth.context_extensions.iter().flat_map(|extension| &extension.value_ref));
+    }
+    for provider in spec.jwt.iter().flat_map(|jwt| &jwt.providers) {
+        provider.remote_jwks.iter().for_each(|jwks| visit_service(&jwks.backend, targets));
+        targets.visit_all(provider.local_jwks.iter().flat_map(|jwks| &jwks.value_ref));
+    }
+    if let Some(oidc) = &spec.oidc {
+        visit_service(&oidc.provider.backend, targets);
+        targets.visit_all(oidc.client_id_ref.iter().chain([&oidc.client_secret]));
+    }
+}
+
+fn visit_extension_policy(spec: &EnvoyExtensionPolicySpec, targets: &mut Targets<'_>) {
+    spec.ext_proc.iter().for_each(|processor| visit_service(&processor.backend, targets));
+    targets.visit_all(spec.lua.iter().flat_map(|script| &script.value_ref));
+    for code in spec.wasm.iter().map(|module| &module.code) {
+        let tls =
+            code.http.iter().flat_map(|http| &http.tls).chain(code.image.iter().flat_map(|image| &image.tls));
+        targets.visit_all(tls.map(|tls| &tls.ca_certificate_ref));
+        targets.visit_all(code.image.iter().flat_map(|image| &image.pull_secret_ref));
+    }
+}
+
+fn visit_service(service: &BackendCluster, targets: &mut Targets<'_>) {
+    targets.visit_all(&service.backend_ref);
+    targets.visit_all(&service.backend_refs);
 }
 
 fn body_reference(response: &CustomResponse) -> Option<&LocalObjectRef> {

@@ -8,9 +8,10 @@ use portcullis_api::envoy_proxy::telemetry::metrics::{StringMatch, StringMatchTy
 use portcullis_api::grpc_route::GrpcRouteMatch;
 use portcullis_api::http_route::{HttpRouteMatch, PathMatchType, ValueMatchType};
 use portcullis_api::http_route_filter::HttpRouteFilterSpec;
+use portcullis_api::security_policy::SecurityPolicySpec;
 
-/// Calls `visit` with each regular expression of an HTTPRoute, GRPCRoute, HTTPRouteFilter, BackendTrafficPolicy or
-/// ClientTrafficPolicy. Other objects have none that the control plane compiles.
+/// Calls `visit` with each regular expression of an HTTPRoute, GRPCRoute, HTTPRouteFilter, BackendTrafficPolicy,
+/// ClientTrafficPolicy or SecurityPolicy. Other objects have none that the control plane compiles.
 pub fn each_regular_expression<'a>(object: &'a Object, visit: &mut impl FnMut(&'a str)) {
     match object {
         Object::HttpRoute(route) => {
@@ -32,6 +33,7 @@ pub fn each_regular_expression<'a>(object: &'a Object, visit: &mut impl FnMut(&'
         Object::HttpRouteFilter(filter) => visit_route_filter(&filter.spec, visit),
         Object::BackendTrafficPolicy(policy) => visit_backend_policy(&policy.spec, visit),
         Object::ClientTrafficPolicy(policy) => visit_client_policy(&policy.spec, visit),
+        Object::SecurityPolicy(policy) => visit_security_policy(&policy.spec, visit),
         _ => {}
     }
 }
@@ -91,6 +93,17 @@ fn visit_client_policy<'a>(spec: &'a ClientTrafficPolicySpec, visit: &mut impl F
         let others = others.filter(|name| name.match_type == Some(StringMatchType::RegularExpression));
         others.for_each(|name| visit(&name.value));
     }
+}
+
+fn visit_security_policy<'a>(spec: &'a SecurityPolicySpec, visit: &mut impl FnMut(&'a str)) {
+    let rules = spec.authorization.iter().flat_map(|authorization| &authorization.rules);
+    let paths = rules.filter_map(|rule| rule.operation.as_ref()?.path.as_ref());
+    paths
+        .filter(|path| path.match_type == PathMatchType::RegularExpression)
+        .for_each(|path| visit(&path.value));
+    let headers = spec.oidc.iter().flat_map(|oidc| &oidc.deny_redirect).flat_map(|deny| &deny.headers);
+    let headers = headers.filter(|header| header.match_type == Some(StringMatchType::RegularExpression));
+    headers.for_each(|header| visit(&header.value));
 }
 
 fn visit_strings<'a>(matches: impl Iterator<Item = &'a StringMatch>, visit: &mut impl FnMut(&'a str)) {

@@ -41,8 +41,8 @@ pub(super) fn record<H: HeaderSource + ?Sized>(
     explanation.filters = url.views(&listener.filter_chain(rule, None).rule, query);
     explanation.timeouts = timeouts(&rule.timeouts);
     explanation.retry = rule.retry.as_ref().map(retry);
-    let policy = rule.options.as_ref().and_then(|options| options.effective_policy.as_deref());
-    explanation.policies.extend(policy.map(PolicyView::new));
+    let policies = rule.options.iter().flat_map(|options| options.effective_policies());
+    explanation.policies.extend(policies.map(|policy| PolicyView::new(policy)));
     match &rule.action {
         Action::Fail(failure) => {
             respond(explanation, failure.status, failure.reason.as_str(), &failure.message);

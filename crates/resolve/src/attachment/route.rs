@@ -5,8 +5,8 @@ use std::sync::Arc;
 use portcullis_api::ObjectKey;
 
 use super::{Attachment, Attachments};
-use crate::backend_traffic::RouteVariants;
 use crate::memo::Query;
+use crate::policies::RouteVariants;
 use crate::routes::{ResolvedRoute, ResolvedRouteOf, ServedRoute};
 use crate::view::View;
 
@@ -20,7 +20,7 @@ pub(crate) struct AttachedRouteOf {
 pub(crate) struct AttachedRoute {
     pub(crate) resolved_route: Arc<Option<ResolvedRoute>>,
     pub(crate) attachments: Vec<Attachment>,
-    /// What each listener serves in place of the resolved route, if a BackendTrafficPolicy governs it on any.
+    /// What each listener serves in place of the resolved route, if a policy governs it on any.
     pub(crate) variants: Option<Box<RouteVariants>>,
 }
 

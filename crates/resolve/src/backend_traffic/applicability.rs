@@ -9,9 +9,8 @@ use serde_json::{Map, Value};
 
 use crate::finding::Finding;
 use crate::json_paths::matching_values;
-use crate::listeners::{DeclaredListeners, Protocol};
 use crate::memo::Query;
-use crate::policies::{Target, Validator, listener_owners, settings};
+use crate::policies::{Target, Validator, l4_route_kind, settings};
 use crate::routes;
 use crate::view::View;
 
@@ -86,22 +85,6 @@ pub(super) fn findings(view: &View<'_>, policy: &ObjectKey, target: &Target) -> 
         }
     }
     validator.finish()
-}
-
-/// If a target has only L4 listeners: the kind of route among theirs that uses the most fields.
-fn l4_route_kind(view: &View<'_>, target: &Target) -> Option<Kind> {
-    let mut kind = None;
-    for owner in listener_owners(view, target) {
-        let listeners = view.get(&DeclaredListeners { owner });
-        for listener in listeners.iter().filter(|listener| target.covers(&listener.name)) {
-            kind = match listener.protocol? {
-                Protocol::Http | Protocol::Https | Protocol::Http3 => return None,
-                Protocol::Tls | Protocol::Tcp => Some(Kind::TcpRoute),
-                Protocol::Udp => kind.or(Some(Kind::UdpRoute)),
-            };
-        }
-    }
-    kind
 }
 
 /// Query: whether all backends of a route are dynamic resolvers.

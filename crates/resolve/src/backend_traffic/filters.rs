@@ -11,7 +11,7 @@ use portcullis_model::{
     FaultInjection, Filter, RequestBuffer, SamplingFraction,
 };
 
-use super::stack::CombinedSpec;
+use super::combined_spec::CombinedSpec;
 use crate::policies::Validator;
 
 pub(super) fn fault(

@@ -15,7 +15,7 @@ use portcullis_model::{
     RateLimitUnit,
 };
 
-use super::stack::CombinedSpec;
+use super::combined_spec::CombinedSpec;
 use crate::backends::rate_limit_cluster;
 use crate::causes::RATE_LIMIT_SERVICE_MISSING;
 use crate::origin::origin;

@@ -11,7 +11,7 @@ use portcullis_model::{
     ResponseSource,
 };
 
-use super::stack::CombinedSpec;
+use super::combined_spec::CombinedSpec;
 use crate::custom_response::custom_response;
 use crate::policies::Validator;
 

@@ -25,13 +25,13 @@ const DEFAULT_STATUS: u16 = 503;
 const DEFAULT_RETRIES: u32 = 2;
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct PolicyRetry {
-    pub(super) retry: Retry,
+pub(crate) struct PolicyRetry {
+    pub(crate) retry: Retry,
     /// The timeout of each attempt.
-    pub(super) timeout: Option<Duration>,
+    pub(crate) timeout: Option<Duration>,
 }
 
-pub(super) fn retry(validator: &mut Validator<'_>, path: &FieldPath, source: &api::Retry) -> PolicyRetry {
+pub(crate) fn retry(validator: &mut Validator<'_>, path: &FieldPath, source: &api::Retry) -> PolicyRetry {
     let (triggers, codes) = match &source.retry_on {
         Some(retry_on) => conditions(validator, &path.field("retryOn"), retry_on),
         None => (DEFAULT_TRIGGERS.to_vec(), vec![DEFAULT_STATUS]),

@@ -7,17 +7,17 @@ use portcullis_api::FieldPath;
 use portcullis_api::backend_traffic_policy::PolicyMergeType;
 use portcullis_api::duration::Duration as ApiDuration;
 use portcullis_api::envoy_proxy::RoutingType;
-use portcullis_model::{Failure, FailureReason, Filter, RuleOptions, TrafficPolicy};
+use portcullis_model::{Failure, Filter, RuleOptions, TrafficPolicy};
 
+use super::combined_spec::CombinedSpec;
 use super::retry::{PolicyRetry, retry};
 use super::rule_options::rule_options;
-use super::stack::{CombinedSpec, PolicyStack};
 use super::{filters, rate_limits, response_override};
 use crate::backends::Routing;
 use crate::cluster_settings::{admission_control, traffic_policy};
 use crate::finding::Finding;
 use crate::memo::Query;
-use crate::policies::Validator;
+use crate::policies::{PolicyStack, Validator};
 use crate::view::View;
 
 /// Query: the settings of a stack of policies.
@@ -48,12 +48,8 @@ impl Query for SettingsOf {
     type Value = ResolvedSettings;
 
     fn compute(&self, view: &View<'_>) -> ResolvedSettings {
-        let failure = || Failure {
-            status: 500,
-            reason: FailureReason::FilterUnresolved,
-            message: format!("{} is invalid", self.stack.policy).into(),
-        };
-        let combined = match self.stack.combine(view) {
+        let failure = || self.stack.failure();
+        let combined = match CombinedSpec::of(view, &self.stack) {
             Ok(combined) => combined,
             Err(finding) => return ResolvedSettings { settings: Err(failure()), findings: vec![finding] },
         };
@@ -111,9 +107,6 @@ fn all_filters(validator: &mut Validator<'_>, path: &FieldPath, combined: &Combi
             .map(|source| filters::bandwidth_limit(validator, &path.field("bandwidthLimit"), source)),
     );
     all.extend(filters::compression(validator, path, combined));
-    let supported = validator.view.engine().capabilities.filters;
-    for kind in all.iter().map(Filter::kind).filter(|kind| !supported.contains(*kind)) {
-        validator.invalid::<()>(path, format_args!("this engine has no {kind} filter"));
-    }
+    validator.require_filters(path, &all);
     all
 }

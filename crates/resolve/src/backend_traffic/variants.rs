@@ -13,13 +13,13 @@ use portcullis_model::{
 };
 
 use super::settings::{Settings, SettingsOf};
-use super::stack::PolicyStack;
 use crate::backends::{ClusterOf, EndpointsOf, cannot_check_l4_names, with_routing};
 use crate::causes::POLICY_INVALID;
 use crate::cluster_settings::{for_protocol, health_check_log, set_default_host};
 use crate::envoy_proxy::ProxyConfigOf;
 use crate::finding::Finding;
 use crate::memo::Query;
+use crate::policies::{PolicyStack, RoutePlace};
 use crate::view::View;
 
 /// What the traffic policy of a cluster depends on.
@@ -34,32 +34,25 @@ pub(super) struct Variant {
     gateway: Option<ObjectKey>,
 }
 
-/// Where a rule is served.
-pub(super) struct RulePlace<'a> {
-    pub(super) route: &'a ObjectKey,
-    pub(super) index: usize,
-    /// The first exact hostname of the route, or else that of the listener.
-    pub(super) host: Option<&'a Arc<str>>,
-    pub(super) gateway: &'a ObjectKey,
-}
-
 impl Variant {
+    /// The variant for the rule with this index.
     pub(super) fn new(
-        view: &View<'_>,
         stack: &PolicyStack,
         traffic: &TrafficPolicy,
-        place: &RulePlace<'_>,
+        place: &RoutePlace<'_>,
+        index: usize,
     ) -> Variant {
         let counts_per_rule = traffic.circuit_breaker.is_some() || traffic.admission_control.is_some();
         let check = traffic.health_check.as_ref();
         let needs_host =
             check.is_some_and(|check| matches!(&check.probe, Probe::Http(probe) if probe.host.is_none()));
         let needs_gateway = matches!(traffic.load_balancer, LoadBalancer::DynamicModule(_))
-            || (check.is_some_and(|check| check.log.is_none()) && default_log(view, place.gateway).is_some());
+            || (check.is_some_and(|check| check.log.is_none())
+                && default_log(place.view, &place.gateway).is_some());
         Variant {
             stack: stack.clone(),
-            rule: counts_per_rule.then(|| (place.route.clone(), place.index)),
-            host: place.host.filter(|_| needs_host).cloned(),
+            rule: counts_per_rule.then(|| (place.route.clone(), index)),
+            host: if needs_host { place.host() } else { None },
             gateway: needs_gateway.then(|| place.gateway.clone()),
         }
     }
@@ -138,7 +131,7 @@ impl Query for VariantCluster {
 
 /// Whether health checks could reach a blocked address through a DNS name, which Envoy does not check for them. As with
 /// L4 routes, only a Backend may have such names.
-pub(super) fn may_reach_blocked_addresses(view: &View<'_>, key: &EndpointsKey) -> bool {
+pub(crate) fn may_reach_blocked_addresses(view: &View<'_>, key: &EndpointsKey) -> bool {
     let has_names = || {
         view.get(&EndpointsOf { key: key.clone() })
             .endpoints

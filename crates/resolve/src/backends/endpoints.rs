@@ -16,6 +16,7 @@ use portcullis_model::{
 use super::hints::Distribution;
 use super::routing::{RATE_LIMIT_SERVICE, Routing};
 use super::services::{find_port, uses_transport};
+use super::url_hosts;
 use crate::memo::Query;
 use crate::view::View;
 
@@ -45,6 +46,9 @@ impl Query for EndpointsOf {
         let mut endpoints = match &*origin.kind {
             "XBackend" => super::xbackend::endpoints(view, &object(Kind::XBackend)),
             "Backend" => backend_endpoints(view, &object(Kind::Backend)),
+            url_hosts::HTTP | url_hosts::HTTPS => {
+                url_hosts::address(&self.key).map(Endpoint::ready).into_iter().collect()
+            }
             _ => Routing::of(view, &self.key).map_or_else(Vec::new, |routing| {
                 service_endpoints(view, &object(Kind::Service), &self.key, routing)
             }),

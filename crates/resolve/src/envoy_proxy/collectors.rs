@@ -4,7 +4,6 @@ use portcullis_api::cluster_settings::ClusterSettings;
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_api::envoy_proxy::telemetry::sinks::{SinkBackend, SinkHeader};
 use portcullis_api::envoy_proxy::telemetry::tracing::TracingProviderType;
-use portcullis_api::references::BackendRef;
 use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_model::{ClusterKey, HeaderName, HeaderValue};
 
@@ -12,6 +11,7 @@ use super::backend_settings;
 use super::effect::FieldEffect;
 use crate::backends::{self, RouteProtocol};
 use crate::causes::{FIELD_NOT_SUPPORTED_YET, INVALID_ENVOY_PROXY_VALUE, TELEMETRY_BACKEND_UNUSABLE};
+use crate::cluster_settings::service_settings;
 use crate::finding::Finding;
 use crate::view::View;
 
@@ -35,24 +35,13 @@ pub(super) fn cluster(
 ) -> Option<ClusterKey> {
     let mut usable = backends.iter().filter(|backend| backend.weight > 0);
     let plain = usable
-        .find_map(|backend| backends::resolve_as(view, proxy, &reference(backend), route_protocol).1.ok())?;
-    Some(ClusterKey { variant: settings.map(|settings| backend_settings::variant(proxy, settings)), ..plain })
+        .find_map(|backend| backends::resolve_as(view, proxy, &backend.into(), route_protocol).1.ok())?;
+    Some(ClusterKey { variant: settings.map(|settings| service_settings::variant(proxy, settings)), ..plain })
 }
 
 /// The `backendSettings` of every collector.
 pub(super) fn all_backend_settings(spec: &EnvoyProxySpec) -> impl Iterator<Item = &ClusterSettings> {
     collectors(spec).into_iter().filter_map(|collector| collector.settings)
-}
-
-fn reference(backend: &SinkBackend) -> BackendRef {
-    BackendRef {
-        group: backend.group.clone(),
-        kind: backend.kind.clone(),
-        name: backend.name.clone(),
-        namespace: backend.namespace.clone(),
-        port: backend.port,
-        weight: backend.weight,
-    }
 }
 
 /// Reports backends that are unusable or unused. They affect only telemetry.
@@ -92,7 +81,7 @@ fn collector_findings(view: &View<'_>, proxy: &ObjectKey, collector: &Collector<
     let mut chosen = false;
     for (index, backend) in collector.backends.iter().enumerate() {
         let path = collector.path.field("backendRefs").index(index);
-        let (_, resolved) = backends::resolve_as(view, proxy, &reference(backend), collector.route_protocol);
+        let (_, resolved) = backends::resolve_as(view, proxy, &backend.into(), collector.route_protocol);
         if backend.fallback == Some(true) {
             let path = path.field("fallback");
             let message = format!(

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use portcullis_api::ObjectKey;
 use portcullis_model::{
-    Action, ClusterKey, Failure, FailureReason, Forward, L4Route, ListenerFilters, Route, Rule, SharedList,
-    Target,
+    Action, ClusterKey, Failure, FailureReason, Filter, Forward, L4Route, ListenerFilters, Route, Rule,
+    SharedList, Target,
 };
 
 use crate::backends::ClusterOf;
@@ -55,8 +55,7 @@ impl BlockedBackends<'_> {
     }
 
     fn block_rule(&self, rule: &Arc<Rule>) -> Arc<Rule> {
-        let mirrored = rule.mirrors().map(|mirror| &mirror.cluster);
-        if mirrored.chain(rule.auths().map(|auth| &auth.cluster)).any(|cluster| self.is_blocked(cluster)) {
+        if rule.filters.iter().flat_map(Filter::clusters).any(|cluster| self.is_blocked(cluster)) {
             let action = Action::Fail(failure());
             return Arc::new(Rule { filters: Vec::new(), action, ..(**rule).clone() });
         }

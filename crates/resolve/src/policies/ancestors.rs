@@ -11,7 +11,7 @@ use portcullis_api::status::{Condition, ControllerName, MAX_ANCESTORS, PolicyAnc
 use portcullis_api::xbackend::MAX_BACKEND_ANCESTORS;
 use portcullis_api::{Kind, ObjectKey};
 
-use super::Target;
+use super::targets::{Target, all_targets};
 use crate::attachment::{AttachPoints, Attachments};
 use crate::gateway_classes::Class;
 use crate::gateways::ManagedGateway;
@@ -136,7 +136,7 @@ pub(crate) fn reference(object: &ObjectKey) -> Option<ParentRef> {
     })
 }
 
-/// Query: the managed Gateways that use a backend, through a route or a listener filter.
+/// Query: the managed Gateways that use a backend, through a route, a listener filter or a policy.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct GatewaysUsing {
     backend: ObjectKey,
@@ -163,6 +163,13 @@ impl Query for GatewaysUsing {
             let Some(gateway) = gateway else { continue };
             if let Some(info) = view.get(&ManagedGateway { key: gateway.clone() }).as_ref() {
                 gateways.insert((gateway, info.class.controller.clone()));
+            }
+        }
+        let kinds = [Kind::SecurityPolicy, Kind::EnvoyExtensionPolicy];
+        for policy in kinds.into_iter().flat_map(|kind| view.referring(kind, &self.backend)) {
+            for ancestor in all_targets(view, &policy).iter().flat_map(|target| ancestors_of(view, target)) {
+                gateways
+                    .extend(parent_of(view, &ancestor.object).map(|gateway| (gateway, ancestor.controller)));
             }
         }
         gateways

@@ -9,14 +9,14 @@ use portcullis_model::{Failure, FailureReason, TlsVersion};
 
 use super::protection::{ProtectedTraffic, protecting_kinds};
 use super::targets::{PolicyAttachment, attachments, has_section};
-use crate::causes::{POLICY_NOT_ENFORCED, PORT_SETTINGS_OF_OLDER_SET};
+use crate::causes::PORT_SETTINGS_OF_OLDER_SET;
 use crate::client_traffic::{client_policy, is_displaced};
 use crate::finding::{Conditions, condition};
 use crate::listeners::{DeclaredListener, parent_of};
 use crate::memo::{Barrier, Query};
 use crate::view::View;
 
-/// An unenforced security policy on an object, or on one of its listeners or rules.
+/// A security-relevant policy that cannot be enforced on an object, or on one of its listeners or rules.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct PolicyBlock {
     /// Names the policy.
@@ -160,11 +160,12 @@ impl Query for BlocksOn {
     }
 }
 
-/// Whether the policy's own module enforces all that its author wrote. A rejected edit of TLS settings may be stricter
-/// than the last valid version, which stays in effect.
+/// Whether the policy's own module enforces all that its author wrote. A rejected edit may be stricter than the last valid
+/// version, which stays in effect. In a ClientTrafficPolicy, only the TLS settings matter for that.
 fn is_enforced(view: &View<'_>, policy: &ObjectKey) -> bool {
-    policy.kind == Kind::ClientTrafficPolicy
-        && view.admission_error(policy).is_none_or(|error| error.written.pointer("/spec/tls").is_none())
+    view.admission_error(policy).is_none_or(|error| {
+        policy.kind == Kind::ClientTrafficPolicy && error.written.pointer("/spec/tls").is_none()
+    })
 }
 
 /// Tells the owner of a listener or route why its traffic is blocked. The condition is written only while True.
@@ -172,6 +173,6 @@ pub(crate) fn report_blocks(conditions: &mut Conditions, blocks: &[PolicyBlock])
     let messages: BTreeSet<&str> = blocks.iter().map(|block| &*block.message).collect();
     if !messages.is_empty() {
         let message = messages.into_iter().collect::<Vec<_>>().join("; ");
-        conditions.set_true(condition::POLICY_NOT_APPLIED, POLICY_NOT_ENFORCED.reason, message);
+        conditions.set_true(condition::POLICY_NOT_APPLIED, "NotEnforced", message);
     }
 }

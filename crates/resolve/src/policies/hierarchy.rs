@@ -12,9 +12,13 @@ use portcullis_api::{Kind, Object, ObjectKey};
 
 use super::precedence::winner;
 use super::targets::Target;
-use crate::listeners::parent_of;
+use crate::listeners::{DeclaredListeners, Protocol, parent_of};
 use crate::memo::{Barrier, Query};
 use crate::view::View;
+
+/// The policy kinds that can target routes, in the order in which they are applied.
+pub(super) const ROUTE_POLICY_KINDS: [Kind; 3] =
+    [Kind::SecurityPolicy, Kind::EnvoyExtensionPolicy, Kind::BackendTrafficPolicy];
 
 /// A policy together with a target on which it wins.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -59,6 +63,8 @@ impl AppliedPolicy {
 pub(super) fn has_merge_type(view: &View<'_>, policy: &ObjectKey) -> bool {
     match view.object(policy) {
         Some(Object::BackendTrafficPolicy(policy)) => policy.spec.merge_type.is_some(),
+        Some(Object::SecurityPolicy(policy)) => policy.spec.merge_type.is_some(),
+        Some(Object::EnvoyExtensionPolicy(policy)) => policy.spec.merge_type.is_some(),
         _ => false,
     }
 }
@@ -135,4 +141,20 @@ impl Query for AnyPolicy {
     fn compute(&self, view: &View<'_>) -> bool {
         view.has_any(self.kind)
     }
+}
+
+/// If a Gateway or ListenerSet target has only L4 listeners: TCPRoute, or UDPRoute if they are all UDP.
+pub(crate) fn l4_route_kind(view: &View<'_>, target: &Target) -> Option<Kind> {
+    let mut kind = None;
+    for owner in listener_owners(view, target) {
+        let listeners = view.get(&DeclaredListeners { owner });
+        for listener in listeners.iter().filter(|listener| target.covers(&listener.name)) {
+            kind = match listener.protocol? {
+                Protocol::Http | Protocol::Https | Protocol::Http3 => return None,
+                Protocol::Tls | Protocol::Tcp => Some(Kind::TcpRoute),
+                Protocol::Udp => kind.or(Some(Kind::UdpRoute)),
+            };
+        }
+    }
+    kind
 }

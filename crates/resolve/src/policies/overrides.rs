@@ -10,7 +10,7 @@ use std::fmt;
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::SharedMap;
 
-use super::hierarchy::{AttachedPolicy, has_merge_type, listener_policies};
+use super::hierarchy::{AttachedPolicy, ROUTE_POLICY_KINDS, any_exists, has_merge_type, listener_policies};
 use super::precedence::winner;
 use super::targets::{Target, sections};
 use crate::aggregate::{Aggregate, AggregateOf};
@@ -19,9 +19,6 @@ use crate::engine::Engine;
 use crate::listener_sets::{SetAttachment, SetAttachmentOf};
 use crate::memo::Query;
 use crate::view::View;
-
-/// The enforced policy kinds that can target routes.
-const ROUTE_POLICY_KINDS: [Kind; 1] = [Kind::BackendTrafficPolicy];
 
 /// The first few of a list of targets, for a message.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -152,7 +149,7 @@ impl Query for RelationsOf {
     fn compute(&self, view: &View<'_>) -> RouteRelations {
         // For each listener owner and listener policy: whether the route merges into that policy.
         let mut relations: BTreeMap<(ObjectKey, AttachedPolicy), bool> = BTreeMap::new();
-        for kind in ROUTE_POLICY_KINDS {
+        for kind in ROUTE_POLICY_KINDS.into_iter().filter(|kind| any_exists(view, *kind)) {
             let own: Vec<ObjectKey> = policies_on(view, kind, &self.route).map(|own| own.policy).collect();
             if own.is_empty() {
                 continue;

@@ -1,9 +1,10 @@
 //! Which policy each effective field came from, for `explain` and `status`.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, LazyLock};
 
 use portcullis_api::field_path::leaves;
-use portcullis_api::{FieldPath, Object, ObjectKey};
+use portcullis_api::{FieldPath, Kind, Object, ObjectKey, constraints};
 use portcullis_model::{EffectiveField, EffectivePolicy};
 use serde_json::Value;
 
@@ -15,6 +16,8 @@ pub(crate) fn settings(view: &View<'_>, policy: &ObjectKey) -> Value {
     match view.object(policy) {
         Some(Object::BackendTrafficPolicy(policy)) => policy.spec.settings(),
         Some(Object::ClientTrafficPolicy(policy)) => policy.spec.settings(),
+        Some(Object::SecurityPolicy(policy)) => policy.spec.settings(),
+        Some(Object::EnvoyExtensionPolicy(policy)) => policy.spec.settings(),
         object => object
             .and_then(Object::policy)
             .map_or(Value::Null, |spec| spec.settings.clone().into_iter().collect()),
@@ -22,7 +25,7 @@ pub(crate) fn settings(view: &View<'_>, policy: &ObjectKey) -> Value {
 }
 
 /// Attributes each field of `effective` to the first of `in_effect` that sets it. Both lists of policies begin with
-/// the most specific.
+/// the most specific. A field that has its default is left out, unless it replaces another value.
 pub(crate) fn provenance(
     view: &View<'_>,
     effective: &Value,
@@ -39,11 +42,17 @@ pub(crate) fn provenance(
         // The most specific policy that sets the field wins. The remaining setters may be overridden.
         let (first, own_value) = setters.next()?;
         // A list that differs from the winner's includes the parent policy's entries, so it does not override those.
-        let replaced = setters.filter(|(policy, _)| own_value == value || !in_effect.contains(policy));
+        let replaced: Vec<_> =
+            setters.filter(|(policy, _)| own_value == value || !in_effect.contains(policy)).collect();
+        if is_default(first.kind, &path.to_string(), value)
+            && replaced.iter().all(|(_, other)| *other == value)
+        {
+            return None;
+        }
         Some(EffectiveField {
-            overrides: replaced.map(|(policy, _)| origin(policy)).collect(),
+            overrides: replaced.into_iter().map(|(policy, _)| origin(policy)).collect(),
+            value: shown_value(first.kind, &path, value).to_string().into(),
             path: path.to_string().into(),
-            value: value.to_string().into(),
             origin: origin(first),
         })
     };
@@ -55,4 +64,53 @@ pub(crate) fn provenance(
         fields,
         overridden: overridden.iter().map(origin).collect(),
     }
+}
+
+/// Fields whose values may be secret or long. `[]` stands for every item of a list.
+const HIDDEN_FIELDS: &[&str] = &[
+    "authorization.rules[].cel",
+    "authorization.rules[].principal.headers[].values",
+    "dynamicModule[].config",
+    "extAuth.contextExtensions[].value",
+    "jwt.providers[].localJWKS.inline",
+    "jwt.providers[].remoteJWKS.uri",
+    "lua[].filterContext",
+    "lua[].inline",
+    "wasm[].code.http.url",
+    "wasm[].config",
+];
+
+/// A value without its hidden fields, and without the defaults in the items of its lists.
+fn shown_value(kind: Kind, path: &FieldPath, value: &Value) -> Value {
+    fn shown(kind: Kind, path: &str, value: &Value) -> Value {
+        match value {
+            _ if HIDDEN_FIELDS.contains(&path) => "(hidden)".into(),
+            Value::Array(items) => items.iter().map(|item| shown(kind, &format!("{path}[]"), item)).collect(),
+            Value::Object(fields) => {
+                let fields = fields.iter().map(|(name, value)| (name, format!("{path}.{name}"), value));
+                let written = fields.filter(|(_, path, value)| !is_default(kind, path, value));
+                written.map(|(name, path, value)| (name.clone(), shown(kind, &path, value))).collect()
+            }
+            scalar => scalar.clone(),
+        }
+    }
+    shown(kind, &path.to_string(), value)
+}
+
+/// Whether the CRD has this default for the field at a path below `spec`.
+fn is_default(kind: Kind, path: &str, value: &Value) -> bool {
+    static DEFAULTS: LazyLock<BTreeMap<Kind, BTreeMap<String, Value>>> = LazyLock::new(|| {
+        let of_kind = |kind| {
+            let defaults = constraints(kind, "v1alpha1").into_iter().filter(|line| line.keyword == "default");
+            defaults
+                .filter_map(|line| Some((line.path.strip_prefix("spec.")?.to_owned(), line.value)))
+                .collect()
+        };
+        Kind::ALL
+            .iter()
+            .filter(|kind| kind.is_envoy_gateway_policy())
+            .map(|kind| (*kind, of_kind(*kind)))
+            .collect()
+    });
+    DEFAULTS.get(&kind).and_then(|defaults| defaults.get(path)) == Some(value)
 }

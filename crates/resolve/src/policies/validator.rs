@@ -8,8 +8,8 @@ use std::time::Duration;
 use portcullis_api::duration::Duration as ApiDuration;
 use portcullis_api::envoy_proxy::telemetry::metrics::{self as api, StringMatchType};
 use portcullis_api::quantity::ByteQuantity;
-use portcullis_api::{FieldPath, ObjectKey, Severity};
-use portcullis_model::{FormatString, HeaderName, HeaderValue, Pattern, StringMatch};
+use portcullis_api::{FieldPath, ObjectKey};
+use portcullis_model::{Filter, FormatString, HeaderName, HeaderValue, Pattern, StringMatch};
 
 use crate::causes::{Cause, POLICY_DEPRECATED_FIELD, POLICY_FIELD_IGNORED, POLICY_INVALID};
 use crate::engine::Source;
@@ -43,7 +43,15 @@ impl<'a> Validator<'a> {
 
     /// Whether any finding is an error.
     pub(crate) fn has_errors(&self) -> bool {
-        self.findings.iter().any(|finding| finding.cause.rule.severity == Severity::Error)
+        self.error_count() > 0
+    }
+
+    pub(super) fn error_count(&self) -> usize {
+        self.findings.iter().filter(|finding| finding.is_error()).count()
+    }
+
+    pub(crate) fn add(&mut self, findings: impl IntoIterator<Item = Finding>) {
+        self.findings.extend(findings);
     }
 
     pub(crate) fn finish(self) -> Vec<Finding> {
@@ -79,6 +87,14 @@ impl<'a> Validator<'a> {
     pub(crate) fn deprecated(&mut self, path: &FieldPath, replacement: &str) {
         let message = format!("{path} is deprecated: use {replacement}");
         self.findings.push(Finding::new(&POLICY_DEPRECATED_FIELD, path.clone(), message));
+    }
+
+    /// Reports the filters that the engine does not have.
+    pub(crate) fn require_filters(&mut self, path: &FieldPath, filters: &[Filter]) {
+        let supported = self.view.engine().capabilities.filters;
+        for kind in filters.iter().map(Filter::kind).filter(|kind| !supported.contains(*kind)) {
+            self.invalid::<()>(path, format_args!("this engine has no {kind} filter"));
+        }
     }
 
     /// An integer that must be in a range.

@@ -1,5 +1,5 @@
-//! Routes and rules that keep their matches but fail closed: rejected ones, and those under an unenforced security
-//! policy.
+//! Routes and rules that keep their matches but fail closed: rejected ones, and those under a security-relevant
+//! policy that cannot be enforced.
 
 use std::sync::Arc;
 

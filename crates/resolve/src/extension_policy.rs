@@ -1,0 +1,26 @@
+//! Converts an EnvoyExtensionPolicy's settings to filters, with one module for each kind of extension. Attachment,
+//! merging and status are in [`policies`](crate::policies).
+
+mod dynamic_module;
+mod ext_proc;
+mod lua;
+mod wasm;
+
+use portcullis_api::FieldPath;
+use portcullis_api::extension_policy::EnvoyExtensionPolicySpec;
+use portcullis_model::Filter;
+
+use crate::policies::PolicyContext;
+
+/// The filters for HTTP and gRPC rules. Those of one kind run in this order, and the model orders the kinds.
+pub(crate) fn filters(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    spec: &EnvoyExtensionPolicySpec,
+) -> Vec<Filter> {
+    let mut filters = cx.each(&path.field("lua"), &spec.lua, lua::filter);
+    filters.extend(cx.each(&path.field("extProc"), &spec.ext_proc, ext_proc::filter));
+    filters.extend(cx.each(&path.field("wasm"), &spec.wasm, wasm::filter));
+    filters.extend(cx.each(&path.field("dynamicModule"), &spec.dynamic_module, dynamic_module::filter));
+    filters
+}

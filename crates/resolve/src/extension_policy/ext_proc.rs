@@ -1,0 +1,11 @@
+//! Converts `ExtProc`.
+
+use portcullis_api::FieldPath;
+use portcullis_api::extension_policy::ext_proc::ExtProc;
+use portcullis_model::Filter;
+
+use crate::policies::PolicyContext;
+
+pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, _source: &ExtProc) -> Option<Filter> {
+    cx.invalid(path, "this is not supported yet")
+}

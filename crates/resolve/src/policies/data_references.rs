@@ -1,0 +1,127 @@
+//! Reads the Secrets and ConfigMaps that a SecurityPolicy or EnvoyExtensionPolicy refers to.
+//!
+//! The ReferenceGrant is checked first, so that an unpermitted reference reveals nothing about its target.
+
+use std::collections::BTreeMap;
+
+use portcullis_api::references::{LocalObjectKeyRef, LocalObjectRef, SecretObjectRef};
+use portcullis_api::{FieldPath, Kind, Object, ObjectKey};
+
+use super::PolicyContext;
+use crate::grants::{Referrer, permits};
+use crate::origin::namespace_or;
+
+/// The values of a Secret or ConfigMap, by key.
+type ObjectData = BTreeMap<String, Vec<u8>>;
+
+const SECRET_OR_CONFIG_MAP: &[Kind] = &[Kind::Secret, Kind::ConfigMap];
+
+impl PolicyContext<'_> {
+    /// All values of a Secret.
+    pub(crate) fn secret(&mut self, path: &FieldPath, reference: &SecretObjectRef) -> Option<ObjectData> {
+        let object = self.referenced(path, reference, &[Kind::Secret])?;
+        self.data(path, &object)
+    }
+
+    /// The value of a key of a Secret, which must not be empty.
+    pub(crate) fn secret_value(
+        &mut self,
+        path: &FieldPath,
+        reference: &SecretObjectRef,
+        key: &str,
+    ) -> Option<Vec<u8>> {
+        let object = self.referenced(path, reference, &[Kind::Secret])?;
+        let value = self.data(path, &object)?.remove(key).filter(|value| !value.is_empty());
+        value.or_else(|| self.missing_key(path, &object, key))
+    }
+
+    /// All values of a Secret or ConfigMap.
+    pub(crate) fn object_data(
+        &mut self,
+        path: &FieldPath,
+        reference: &SecretObjectRef,
+    ) -> Option<ObjectData> {
+        let object = self.referenced(path, reference, SECRET_OR_CONFIG_MAP)?;
+        self.data(path, &object)
+    }
+
+    /// The text under a key of a ConfigMap, or else under its first key.
+    pub(crate) fn config_map_text(
+        &mut self,
+        path: &FieldPath,
+        reference: &LocalObjectRef,
+        key: &str,
+    ) -> Option<String> {
+        let LocalObjectRef { group, kind, name } = reference.clone();
+        let reference = SecretObjectRef { group, kind, name, namespace: None };
+        let object = self.referenced(path, &reference, &[Kind::ConfigMap])?;
+        let mut data = self.data(path, &object)?;
+        let value = data.remove(key).or_else(|| data.into_values().next());
+        value.and_then(|value| String::from_utf8(value).ok()).or_else(|| self.missing_key(path, &object, key))
+    }
+
+    /// The value of a key of a Secret or ConfigMap, to be sent to a service. A policy that inherits the reference also
+    /// chooses that service, so it must be permitted to read the Secret itself.
+    pub(crate) fn key_value(&mut self, path: &FieldPath, reference: &LocalObjectKeyRef) -> Option<Vec<u8>> {
+        let LocalObjectKeyRef { group, kind, name, key } = reference.clone();
+        let reference = SecretObjectRef { group, kind, name, namespace: None };
+        let object = self.referenced(path, &reference, SECRET_OR_CONFIG_MAP)?;
+        if object.kind == Kind::Secret {
+            let chooses_service = self.author(&FieldPath::of("spec").field("extAuth"));
+            self.require_grant(path, &chooses_service, &object)?;
+        }
+        self.data(path, &object)?.remove(&*key).or_else(|| self.missing_key(path, &object, &key))
+    }
+
+    /// The object that a reference names, if it has one of these kinds and the policy may read it.
+    fn referenced(
+        &mut self,
+        path: &FieldPath,
+        reference: &SecretObjectRef,
+        kinds: &[Kind],
+    ) -> Option<ObjectKey> {
+        // The CRDs accept `v1` for the core group.
+        let group = if reference.group == "v1" { "" } else { reference.group.as_str() };
+        let kind = Kind::of(group, reference.kind.as_str());
+        let Some(kind) = kind.filter(|kind| kinds.contains(kind)) else {
+            let names: Vec<&str> = kinds.iter().map(|kind| kind.as_str()).collect();
+            return self.invalid(path, format_args!("must refer to a {}", names.join(" or ")));
+        };
+        let author = self.author(path);
+        let namespace = namespace_or(reference.namespace.as_ref(), &author.namespace);
+        let object = ObjectKey::new(kind, namespace, reference.name.shared());
+        self.require_grant(path, &author, &object).map(|()| object)
+    }
+
+    fn require_grant(&mut self, path: &FieldPath, policy: &ObjectKey, object: &ObjectKey) -> Option<()> {
+        if permits(
+            self.view,
+            &Referrer::of(policy),
+            "",
+            object.kind.as_str(),
+            &object.namespace,
+            &object.name,
+        ) {
+            return Some(());
+        }
+        self.invalid(path, format_args!("the reference to {object} is not permitted by a ReferenceGrant"))
+    }
+
+    fn data(&mut self, path: &FieldPath, object: &ObjectKey) -> Option<ObjectData> {
+        match self.view.object(object) {
+            Some(Object::Secret(secret)) => Some(
+                secret.data.iter().map(|(key, value)| (key.to_string(), value.expose().to_vec())).collect(),
+            ),
+            Some(Object::ConfigMap(map)) => {
+                let texts = map.data.iter().flatten().map(|(key, text)| (key, text.as_bytes()));
+                let bytes = map.binary_data.iter().flatten().map(|(key, bytes)| (key, bytes.0.as_slice()));
+                Some(texts.chain(bytes).map(|(key, value)| (key.clone(), value.to_vec())).collect())
+            }
+            _ => self.invalid(path, format_args!("{object} does not exist")),
+        }
+    }
+
+    fn missing_key<T>(&mut self, path: &FieldPath, object: &ObjectKey, key: &str) -> Option<T> {
+        self.invalid(path, format_args!("{object} has no value under the key {key}"))
+    }
+}

@@ -1,0 +1,94 @@
+//! Converts a SecurityPolicy's settings to filters, with one module for each. Attachment, merging and status are in
+//! [`policies`](crate::policies).
+
+mod api_key_auth;
+mod authorization;
+mod basic_auth;
+mod cors;
+mod csrf;
+mod ext_auth;
+mod jwt;
+mod oidc;
+
+use portcullis_api::security_policy::SecurityPolicySpec;
+use portcullis_api::{FieldPath, Kind, Object, ObjectKey};
+use portcullis_model::{Filter, L4Route};
+
+use crate::causes::POLICY_REMOVES_PROTECTION;
+use crate::finding::Finding;
+use crate::policies::PolicyContext;
+use crate::view::View;
+
+/// The filters for HTTP and gRPC rules. The model decides their order.
+pub(crate) fn filters(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    spec: &SecurityPolicySpec,
+) -> Vec<Filter> {
+    let tokens = spec.jwt.as_ref();
+    let filters = [
+        spec.cors.as_ref().and_then(|source| cors::filter(cx, &path.field("cors"), source)),
+        spec.csrf.as_ref().and_then(|source| csrf::filter(cx, &path.field("csrf"), source)),
+        spec.ext_auth.as_ref().and_then(|source| ext_auth::filter(cx, &path.field("extAuth"), source)),
+        spec.api_key_auth
+            .as_ref()
+            .and_then(|source| api_key_auth::filter(cx, &path.field("apiKeyAuth"), source)),
+        spec.basic_auth.as_ref().and_then(|source| basic_auth::filter(cx, &path.field("basicAuth"), source)),
+        spec.oidc.as_ref().and_then(|source| oidc::filter(cx, &path.field("oidc"), source, tokens)),
+        tokens.and_then(|source| jwt::filter(cx, &path.field("jwt"), source)),
+        spec.authorization
+            .as_ref()
+            .and_then(|source| authorization::filter(cx, &path.field("authorization"), source, tokens)),
+    ];
+    filters.into_iter().flatten().collect()
+}
+
+/// The authorization of a TLSRoute, TCPRoute or UDPRoute, if the policy has one.
+pub(crate) fn l4_filter(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    spec: &SecurityPolicySpec,
+    route_kind: Kind,
+) -> Option<Filter> {
+    authorization::l4_filter(cx, &path.field("authorization"), spec.authorization.as_ref()?, route_kind)
+}
+
+/// Gives a route the result of [`l4_filter`].
+pub(crate) fn apply_to_l4(route: &mut L4Route, filter: &Filter) {
+    authorization::apply_to_l4(route, filter);
+}
+
+/// Whether an authorization rule matches clients by GeoIP.
+pub(crate) fn matches_locations(spec: &SecurityPolicySpec) -> bool {
+    let rules = spec.authorization.iter().flat_map(|authorization| &authorization.rules);
+    rules
+        .filter_map(|rule| rule.principal.as_ref())
+        .any(|principal| !principal.client_ip_geo_locations.is_empty())
+}
+
+/// The warning for a policy that replaces a wider one, and so drops its authentication or its authorization.
+pub(crate) fn removed_protection(
+    view: &View<'_>,
+    policy: &ObjectKey,
+    replaced: &ObjectKey,
+) -> Option<Finding> {
+    let (Object::SecurityPolicy(own), Object::SecurityPolicy(wider)) =
+        (view.object(policy)?, view.object(replaced)?)
+    else {
+        return None;
+    };
+    let protection = if authenticates(&wider.spec) && !authenticates(&own.spec) {
+        "authentication"
+    } else if wider.spec.authorization.is_some() && own.spec.authorization.is_none() {
+        "authorization"
+    } else {
+        return None;
+    };
+    let message = format!("this policy has no {protection}, and replaces {replaced}, which has");
+    Some(Finding::new(&POLICY_REMOVES_PROTECTION, FieldPath::of("spec"), message))
+}
+
+const fn authenticates(spec: &SecurityPolicySpec) -> bool {
+    let SecurityPolicySpec { api_key_auth, basic_auth, ext_auth, jwt, oidc, .. } = spec;
+    api_key_auth.is_some() || basic_auth.is_some() || ext_auth.is_some() || jwt.is_some() || oidc.is_some()
+}

@@ -1,0 +1,11 @@
+//! Converts `BasicAuth`.
+
+use portcullis_api::FieldPath;
+use portcullis_api::security_policy::basic_auth::BasicAuth;
+use portcullis_model::Filter;
+
+use crate::policies::PolicyContext;
+
+pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, _source: &BasicAuth) -> Option<Filter> {
+    cx.invalid(path, "this is not supported yet")
+}

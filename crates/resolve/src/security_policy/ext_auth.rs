@@ -1,0 +1,11 @@
+//! Converts `ExtAuth`.
+
+use portcullis_api::FieldPath;
+use portcullis_api::security_policy::ext_auth::ExtAuth;
+use portcullis_model::Filter;
+
+use crate::policies::PolicyContext;
+
+pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, _source: &ExtAuth) -> Option<Filter> {
+    cx.invalid(path, "this is not supported yet")
+}
