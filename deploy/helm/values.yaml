@@ -43,6 +43,9 @@ embedded:
   # CIDRs from which each Gateway gets its own address, such as [192.0.2.0/28]. Defaults to the node's addresses.
   addressPool: []
 
+# Applies EnvoyPatchPolicies to Envoy fleets. Whoever can write such a policy controls the Envoys, and can read their keys.
+enableEnvoyPatchPolicy: false
+
 # Global rate limits, which are counted by an instance of Envoy's rate limit service that you run.
 rateLimit:
   # Its gRPC address, as HOST:PORT. Without one, policies with a global rate limit are invalid.

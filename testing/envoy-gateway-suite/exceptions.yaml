@@ -38,11 +38,6 @@ skipped:
   - WasmHTTPCodeSource
   - WasmOCIImageCodeSource
 
-- reason: Patches xDS resources by Envoy Gateway's names for them.
-  tests:
-  - EnvoyPatchPolicy
-  - EnvoyPatchPolicyXDSNameSchemeV2
-
 - reason: Queries Prometheus for Envoy's statistics, by Envoy Gateway's cluster names and pod labels.
   tests:
   - BackendHealthCheckActiveHTTP
@@ -124,6 +119,12 @@ failing:
   engines: [native, envoy]
   tests:
   - GatewayInvalidParameterTest
+
+- reason: Patches xDS resources, which the native proxy does not have.
+  engines: [native]
+  tests:
+  - EnvoyPatchPolicy
+  - EnvoyPatchPolicyXDSNameSchemeV2
 
 - reason: Connects with TLS 1.1, which rustls does not implement.
   engines: [native]

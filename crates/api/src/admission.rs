@@ -16,7 +16,6 @@ mod earlier_releases;
 mod identify;
 mod later_releases;
 mod metadata;
-mod policies;
 mod protections;
 mod prune;
 pub mod rules;
@@ -93,10 +92,9 @@ fn admit_with(status: Status, value: Value) -> AdmissionResult {
     let key = key_of(kind, &fields);
     let document = key.is_none().then(|| Box::new(identify::document(&fields)));
     ctx.role = Role::of(kind, &fields);
-    let object = match (served(kind, identity.version), policies::served(kind)) {
-        (Some(served), _) => admit_crd(kind, served, status, fields, &mut ctx),
-        (None, Some(served)) => policies::admit(served, status, fields, &mut ctx),
-        (None, None) => core_kinds::admit(kind, fields, &mut ctx),
+    let object = match served(kind, identity.version) {
+        Some(served) => admit_crd(kind, served, status, fields, &mut ctx),
+        None => core_kinds::admit(kind, fields, &mut ctx),
     };
     let object = object.filter(|_| !ctx.has_error());
     let mut diagnostics = ctx.diagnostics.into_vec();

@@ -43,6 +43,7 @@ pub mod listener_set;
 pub mod merge;
 pub mod names;
 pub mod object;
+pub mod patch_policy;
 mod patterns;
 pub mod policy;
 pub mod port;

@@ -17,6 +17,7 @@ use crate::{
     merge::{Merge, MergeKeys},
     names::{Group, KindName},
     object::Object,
+    patch_policy::EnvoyPatchPolicySpec,
     references::PolicyTargetRef,
     resource::resource,
     schema::{Field, ObjectType, ReadError, Schema, SchemaType, object, read_field, write_field},
@@ -62,7 +63,7 @@ resource! {
 resource! {
     /// Patches to the generated Envoy configuration.
     pub struct EnvoyPatchPolicy: EnvoyPatchPolicy {
-        spec: PolicySpec,
+        spec: EnvoyPatchPolicySpec,
         status: PolicyStatus,
     }
 }
@@ -70,7 +71,7 @@ resource! {
 /// The fields of a spec that name its targets.
 pub(crate) const TARGET_FIELDS: [&str; 3] = ["targetRef", "targetRefs", "targetSelectors"];
 
-/// The targets of any of Envoy Gateway's policies, and the settings of the kinds without a typed spec.
+/// The targets of any of Envoy Gateway's policies.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct PolicySpec {
     /// The deprecated single target.
@@ -79,8 +80,6 @@ pub struct PolicySpec {
     pub target_refs: Vec<PolicyTargetRef>,
     /// Targets by label.
     pub target_selectors: Vec<TargetSelector>,
-    /// Every other field, as written. Empty for the kinds that have a typed spec.
-    pub settings: BTreeMap<String, Value>,
 }
 
 object! {
@@ -153,13 +152,11 @@ impl ObjectType for PolicySpec {
             target_ref: read_field(fields, "targetRef")?,
             target_refs: read_field(fields, "targetRefs")?,
             target_selectors: read_field(fields, "targetSelectors")?,
-            settings: BTreeMap::new(),
         })
     }
 }
 
 impl SchemaType for PolicySpec {
-    /// The fields that all kinds share; admission adds those of each kind.
     fn schema() -> Schema {
         let targets = vec![
             Field::of::<Option<PolicyTargetRef>>("targetRef"),
@@ -171,12 +168,11 @@ impl SchemaType for PolicySpec {
 
     fn read(value: Value) -> Result<Self, ReadError> {
         let Value::Object(mut fields) = value else { return Err(ReadError::mismatch("an object", &value)) };
-        let targets = Self::take(&mut fields)?;
-        Ok(Self { settings: fields.into_iter().collect(), ..targets })
+        Self::take(&mut fields)
     }
 
     fn write(&self) -> Option<Value> {
-        let mut fields = self.settings.clone().into_iter().collect();
+        let mut fields = Map::new();
         write_field(&mut fields, "targetRef", self.target_ref.write());
         write_field(&mut fields, "targetRefs", self.target_refs.write());
         write_field(&mut fields, "targetSelectors", self.target_selectors.write());
@@ -192,7 +188,7 @@ impl Object {
             Self::ClientTrafficPolicy(policy) => Some(&policy.spec.targets),
             Self::BackendTrafficPolicy(policy) => Some(&policy.spec.targets),
             Self::EnvoyExtensionPolicy(policy) => Some(&policy.spec.targets),
-            Self::EnvoyPatchPolicy(policy) => Some(&policy.spec),
+            Self::EnvoyPatchPolicy(policy) => Some(&policy.spec.targets),
             _ => None,
         }
     }

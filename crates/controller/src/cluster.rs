@@ -41,6 +41,8 @@ pub struct ClusterController {
     pub candidate: Candidate,
     /// The settings of global rate limits.
     pub rate_limits: GlobalRateLimits,
+    /// Whether EnvoyPatchPolicies are enabled.
+    pub applies_patches: bool,
     /// Where the addresses of Gateways come from.
     pub addresses: AddressConfig,
     /// The `controllerName`s of other GatewayClasses to serve, besides the engine's own.
@@ -109,7 +111,10 @@ impl ClusterController {
             }
             FleetEngine::Native => Engine::native_fleets(config.upstreams.clone()),
         };
-        let engine = engine.with_controller_names(&self.controller_names);
+        let engine = Engine {
+            applies_patches: self.applies_patches,
+            ..engine.with_controller_names(&self.controller_names)
+        };
         let (fleets, changes) = Fleets::new(config.engine.clone());
         fleets.share_nacks(config, client.clone(), self.candidate.identity.clone(), election.leading());
         let controllers = engine.controllers();

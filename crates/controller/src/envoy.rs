@@ -42,6 +42,8 @@ pub(crate) struct EnvoyReports {
 
 struct State {
     translator: Translator,
+    /// The last model, to translate it again if Envoy rejects a patch.
+    model: Arc<Model>,
     nacks: Nacks,
     changes: UnboundedSender<Vec<Change>>,
     /// The addresses already reported as out of range after the port offset.
@@ -58,13 +60,14 @@ impl LocalEnvoy {
         let port_offset = settings.port_offset;
         let state = State {
             translator: Translator::new(settings),
+            model: Arc::default(),
             nacks: Nacks::default(),
             changes,
             out_of_range: BTreeSet::new(),
             reports,
         };
         let state = Arc::new(Mutex::new(state));
-        tokio::spawn(process_events(events, Arc::clone(&state), port_offset));
+        tokio::spawn(process_events(events, server.clone(), Arc::clone(&state), port_offset));
         (
             Arc::new(Self { server, port_offset, state, relays: Mutex::default() }),
             EnvoyReports { reports: reports_rx, nacks },
@@ -92,11 +95,8 @@ impl DataPlane for LocalEnvoy {
     fn apply(&self, model: &Arc<Model>) {
         // A panic during an update leaves the previous snapshot, which the next model replaces.
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        let snapshot = state.translator.update(&self.relays().model(model)).clone();
-        let mut changes = state.nacks.publish(None, Some(&snapshot));
-        changes.extend(state.nacks.set_over_limit("", rules_over_limit(model)));
-        state.send(changes);
-        self.server.publish(Audience::Everyone, Arc::new(snapshot));
+        state.model = self.relays().model(model);
+        state.publish(&self.server);
         let is_out_of_range = |address: &&BindAddress| address.port.checked_add(self.port_offset).is_none();
         let out_of_range: BTreeSet<BindAddress> =
             model.ports.keys().filter(is_out_of_range).copied().collect();
@@ -109,6 +109,18 @@ impl DataPlane for LocalEnvoy {
 }
 
 impl State {
+    fn publish(&mut self, server: &Server) {
+        let snapshot = self.translator.update(&self.model).clone();
+        let mut changes = self.nacks.publish(None, Some(&snapshot));
+        changes.extend(self.nacks.set_unsent(
+            "",
+            &rules_over_limit(&self.model),
+            self.translator.patch_failures(),
+        ));
+        self.send(changes);
+        server.publish(Audience::Everyone, Arc::new(snapshot));
+    }
+
     /// Sends changes to the control loop, which may have ended.
     fn send(&self, changes: Vec<Change>) {
         if !changes.is_empty() {
@@ -118,9 +130,18 @@ impl State {
 }
 
 /// Converts xDS events to reports, and logs NACKs.
-async fn process_events(mut events: UnboundedReceiver<Event>, state: Arc<Mutex<State>>, port_offset: u16) {
+async fn process_events(
+    mut events: UnboundedReceiver<Event>,
+    server: Server,
+    state: Arc<Mutex<State>>,
+    port_offset: u16,
+) {
     while let Some(event) = events.recv().await {
         let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
+        if state.translator.withdraws_patch(&event) {
+            state.publish(&server);
+            continue;
+        }
         for report in reports_of(&event, port_offset) {
             let _ = state.reports.send(report);
         }

@@ -7,7 +7,7 @@ use portcullis_ads::{DroppedRule, Event, NackReason, ResourceType, Snapshot};
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::Origin;
 use portcullis_store::{Change, Report};
-use portcullis_xds::RuleOverLimit;
+use portcullis_xds::{PatchFailure, RuleOverLimit};
 
 use crate::active_reports::ActiveReports;
 
@@ -27,8 +27,8 @@ pub(crate) struct Nacks {
     rejected: HashMap<ResourceId, Messages>,
     /// Rules that were dropped from route tables, which serve without them.
     dropped: HashMap<ResourceId, Messages>,
-    /// Rules that exceed Envoy's limits and are not sent, by `node.cluster`.
-    over_limit: HashMap<Arc<str>, Messages>,
+    /// Rules that exceed Envoy's limits and patches that do not apply, by `node.cluster`.
+    unsent: HashMap<Arc<str>, Messages>,
     /// The NACKs that other controllers received.
     peers: Vec<NackMessages>,
     reported: ActiveReports,
@@ -94,15 +94,22 @@ impl Nacks {
         self.report()
     }
 
-    /// Sets the rules of a `node.cluster` that exceed Envoy's limits. Returns the reports that changed.
-    pub(crate) fn set_over_limit(&mut self, cluster: &str, rules: Vec<RuleOverLimit>) -> Vec<Change> {
-        let messages: Messages =
-            rules.into_iter().map(|rule| (rule.route.clone(), rule.to_string().into())).collect();
-        if messages.is_empty() && self.over_limit.remove(cluster).is_none() {
+    /// Sets the rules of a `node.cluster` that exceed Envoy's limits, and its patches that do not apply. Returns the
+    /// reports that changed.
+    pub(crate) fn set_unsent(
+        &mut self,
+        cluster: &str,
+        rules: &[RuleOverLimit],
+        patches: &[PatchFailure],
+    ) -> Vec<Change> {
+        let rules = rules.iter().map(|rule| (rule.route.clone(), rule.to_string().into()));
+        let patches = patches.iter().map(|patch| (patch.policy.clone(), Arc::clone(&patch.message)));
+        let messages: Messages = rules.chain(patches).collect();
+        if messages.is_empty() && self.unsent.remove(cluster).is_none() {
             return Vec::new();
         }
         if !messages.is_empty() {
-            self.over_limit.insert(cluster.into(), messages);
+            self.unsent.insert(cluster.into(), messages);
         }
         self.report()
     }
@@ -111,7 +118,7 @@ impl Nacks {
     pub(crate) fn local(&self) -> NackMessages {
         let mut by_object = NackMessages::new();
         for (origin, messages) in
-            self.rejected.values().chain(self.dropped.values()).chain(self.over_limit.values()).flatten()
+            self.rejected.values().chain(self.dropped.values()).chain(self.unsent.values()).flatten()
         {
             by_object.entry(origin.clone()).or_default().insert(Arc::clone(messages));
         }

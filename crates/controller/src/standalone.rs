@@ -47,6 +47,8 @@ pub struct Standalone {
     pub overrides: ProcessOverrides,
     /// The settings of global rate limits.
     pub rate_limits: GlobalRateLimits,
+    /// Whether EnvoyPatchPolicies are enabled.
+    pub applies_patches: bool,
 }
 
 /// The manifests as they were at startup, and the watcher for later changes.
@@ -153,6 +155,7 @@ impl Standalone {
         data_plane: Arc<dyn DataPlane>,
         mut loaded: LoadResult,
     ) -> Result<Reconciler, FatalError> {
+        let engine = Engine { applies_patches: self.applies_patches, ..engine };
         let (engine, data_plane) = self.rate_limits.attach(engine, data_plane, self.takeover.is_some())?;
         let echo_backends = self.echo.map(EchoBackends::new);
         let objects = loaded.take_changes();

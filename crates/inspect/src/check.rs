@@ -5,10 +5,9 @@ use std::path::PathBuf;
 use jiff::Timestamp;
 use portcullis_api::{Diagnostic, Severity};
 use portcullis_controller::{FatalError, bootstrap};
-use portcullis_resolve::RateLimitService;
 
 use crate::lint;
-use crate::offline::{ForCluster, Offline};
+use crate::offline::{ForCluster, Offline, ServingOptions};
 use crate::render::{Paint, diagnostics_text, tally};
 
 /// The result of a check.
@@ -22,10 +21,10 @@ pub struct Report {
 
 impl Report {
     /// Checks manifests for `portcullis run`; for Envoy if `envoy` is set or a GatewayClass selects it.
-    pub fn for_files(paths: &[PathBuf], envoy: bool, rate_limit_service: Option<RateLimitService>) -> Self {
+    pub fn for_files(paths: &[PathBuf], envoy: bool, options: ServingOptions) -> Self {
         let offline =
             if envoy { Offline::read_for(bootstrap::engine(), paths) } else { Offline::read(paths) };
-        let offline = offline.with_rate_limit_service(rate_limit_service);
+        let offline = offline.with_options(options);
         Self::new(findings(&offline, Timestamp::now().as_second()), &offline)
     }
 
@@ -33,13 +32,9 @@ impl Report {
     ///
     /// # Errors
     /// If no placeholder certificate can be generated.
-    pub fn for_cluster(
-        paths: &[PathBuf],
-        envoy: bool,
-        rate_limit_service: Option<RateLimitService>,
-    ) -> Result<Self, FatalError> {
+    pub fn for_cluster(paths: &[PathBuf], envoy: bool, options: ServingOptions) -> Result<Self, FatalError> {
         let mut cluster = ForCluster::read(paths, envoy)?;
-        cluster.offline = cluster.offline.with_rate_limit_service(rate_limit_service);
+        cluster.offline = cluster.offline.with_options(options);
         let found = cluster.adjust(findings(&cluster.offline, Timestamp::now().as_second()));
         Ok(Self::new(sorted(found), &cluster.offline))
     }

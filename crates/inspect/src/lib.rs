@@ -18,4 +18,4 @@ pub mod rules;
 pub mod translate;
 
 pub use effective_policies::EffectivePolicies;
-pub use offline::Offline;
+pub use offline::{Offline, ServingOptions};

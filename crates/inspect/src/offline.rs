@@ -5,6 +5,7 @@ mod consequences;
 mod for_cluster;
 pub(crate) mod over_limit;
 mod parents;
+mod patches;
 mod references;
 #[cfg(test)]
 pub(crate) mod sample;
@@ -36,6 +37,15 @@ pub struct Offline {
     pub admission: Vec<Diagnostic>,
     /// The resolution of the accepted objects.
     pub resolver: Resolver,
+}
+
+/// The options of a serving process that change what objects resolve to.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ServingOptions {
+    /// The service that counts global rate limits.
+    pub rate_limit_service: Option<RateLimitService>,
+    /// Whether EnvoyPatchPolicies are enabled.
+    pub applies_patches: bool,
 }
 
 impl Offline {
@@ -83,11 +93,17 @@ impl Offline {
         Self { store, sources: loaded.sources, admission: loaded.diagnostics, resolver }
     }
 
-    /// The same objects, resolved for an engine that has this rate limit service.
+    /// The same objects, resolved for a process with these options.
     #[must_use]
-    pub fn with_rate_limit_service(mut self, service: Option<RateLimitService>) -> Self {
-        if service.is_some() {
-            let engine = Engine { rate_limit_service: service, ..self.resolver.engine().clone() };
+    pub fn with_options(mut self, options: ServingOptions) -> Self {
+        if options == ServingOptions::default() {
+            return self;
+        }
+        let ServingOptions { rate_limit_service, applies_patches } = options;
+        let engine = Engine { rate_limit_service, applies_patches, ..self.resolver.engine().clone() };
+        self.resolver = Resolver::new(engine.clone(), &self.store);
+        if applies_patches && engine.is_envoy() {
+            self.store.apply(patches::reports(&self.resolver.resolved().model));
             self.resolver = Resolver::new(engine, &self.store);
         }
         self

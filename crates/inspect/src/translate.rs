@@ -9,18 +9,15 @@ use portcullis_ads::{JsonError, ResourceType, Snapshot};
 use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_controller::{FatalError, bootstrap, metric_sinks};
 use portcullis_fleet::bootstrap::MetricSink;
-use portcullis_resolve::{Engine, RateLimitService, process_metric_collectors, process_settings};
+use portcullis_resolve::{Engine, process_metric_collectors, process_settings};
 use portcullis_xds::{Settings, Translator};
 use serde_json::{Map, Value, json};
 
-use crate::{Offline, render};
+use crate::{Offline, ServingOptions, render};
 
 /// The engine-neutral model.
-pub fn to_model(
-    paths: &[PathBuf],
-    rate_limit_service: Option<RateLimitService>,
-) -> Result<(Value, Offline), FatalError> {
-    let offline = Offline::read_for(Engine { rate_limit_service, ..Engine::native_from_files() }, paths);
+pub fn to_model(paths: &[PathBuf], options: ServingOptions) -> Result<(Value, Offline), FatalError> {
+    let offline = Offline::read_for(Engine::native_from_files(), paths).with_options(options);
     let json = serde_json::to_value(&*offline.resolver.resolved().model);
     Ok((json.map_err(|error| FatalError::new(error.to_string()))?, offline))
 }
@@ -29,9 +26,9 @@ pub fn to_model(
 pub fn to_xds(
     paths: &[PathBuf],
     port_offset: u16,
-    rate_limit_service: Option<RateLimitService>,
+    options: ServingOptions,
 ) -> Result<(Value, Offline), FatalError> {
-    let offline = Offline::read_for(Engine { rate_limit_service, ..bootstrap::engine() }, paths);
+    let offline = Offline::read_for(bootstrap::engine(), paths).with_options(options);
     let mut translator = Translator::new(Settings { port_offset, ..Settings::default() });
     let json = xds(translator.update(&offline.resolver.resolved().model));
     Ok((json.map_err(|error| FatalError::new(error.to_string()))?, offline))

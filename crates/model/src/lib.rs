@@ -82,7 +82,7 @@ pub use l4_route::{L4Route, L4Routes, Transport};
 pub use listener::{Listener, ListenerChange, ListenerId, ListenerProtocol, Port, RouteOrder};
 pub use listener_options::{
     Exposition, ListenerOptions, LogService, LogServiceKind, MetricSink, RequestIdUse, Sampler,
-    SamplingFraction, SpanNames, Statistics, Tag, Tracer, Tracing,
+    SamplingFraction, SpanNames, Statistics, Tag, Tracer, Tracing, XdsPatch, XdsPatchSet,
 };
 pub use matching::{CallMatch, CookieMatch, HeaderMatch, Match, PathMatch, QueryMatch, ValueMatch};
 pub use origin::{Age, Origin, QualifiedName, RuleId};

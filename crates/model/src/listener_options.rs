@@ -3,12 +3,16 @@
 mod log_service;
 mod metric_sink;
 mod tracing;
+mod xds_patch;
+
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 pub use log_service::{LogService, LogServiceKind};
 pub use metric_sink::MetricSink;
 pub use tracing::{Sampler, SamplingFraction, SpanNames, Tag, Tracer, Tracing};
+pub use xds_patch::{XdsPatch, XdsPatchSet};
 
 use crate::{AccessLog, ClusterKey, ContentCoding, FilterMove};
 
@@ -30,6 +34,9 @@ pub struct ListenerOptions {
     pub tracing: Option<Tracing>,
     /// How the request ID interacts with tracing.
     pub request_id: RequestIdUse,
+    /// The patches of its Gateway. Only Envoy has any, and they may differ between the listeners of a port.
+    #[serde(skip)]
+    pub patches: Vec<Arc<XdsPatchSet>>,
 }
 
 impl ListenerOptions {

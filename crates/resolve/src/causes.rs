@@ -268,8 +268,8 @@ causes! {
         "write + or * in place of large counted repetitions such as {1,1000}, here or in other routes of the namespace";
     // Envoy Gateway's policies.
     POLICY_NO_EFFECT = "PC0450" Warning "NotEnforced",
-        "an Envoy Gateway policy is not supported yet and has no effect",
-        "check that the traffic does not need it; its targets are served as if it did not exist";
+        "an EnvoyPatchPolicy has no effect, because the native proxy has no xDS resources to patch",
+        "use the Envoy engine, or check that the traffic does not need it";
     POLICY_NO_TARGET = "PC0451" Warning "",
         "a policy's target, or the section of it that the policy names, does not exist",
         "correct the name; targets are in the policy's namespace, and a section is a listener or a named rule";
@@ -348,6 +348,15 @@ causes! {
     DOWNLOAD_SKIPPED = "PC0494" Info "",
         "this command sends no requests, so it has not checked something that the policy downloads",
         "no action needed: run and controller download it, and report a failure in the policy's status";
+    PATCHES_DISABLED = "PC0495" Warning "Disabled",
+        "EnvoyPatchPolicy is disabled, so the policy has no effect",
+        "start Portcullis with --enable-envoy-patch-policy, if everyone who can write such a policy may control Envoy";
+    PATCH_RESOURCE_NOT_FOUND = "PC0496" Error "ResourceNotFound",
+        "a patch names a resource that does not exist, so none of the policy's patches is applied",
+        "use Envoy Gateway's name for the resource, or the name that `portcullis translate --to xds` shows";
+    PATCH_FAILED = "PC0497" Error "Invalid",
+        "a patch does not apply or Envoy rejects its result, so none of the policy's patches is applied",
+        "compare the patch with the output of `portcullis translate --to xds`";
     // Backends and grants.
     BACKEND_NOT_FOUND = "PC0501" Error "BackendNotFound",
         "the backend does not exist",

@@ -36,6 +36,8 @@ pub struct Engine {
     pub assume_bound: bool,
     /// The service that counts global rate limits. Without one, a policy that has such a limit is invalid.
     pub rate_limit_service: Option<RateLimitService>,
+    /// Whether EnvoyPatchPolicies are enabled. Only Envoy can apply them.
+    pub applies_patches: bool,
 }
 
 /// An instance of Envoy's rate limit service, reached by gRPC in plaintext.
@@ -279,6 +281,7 @@ impl Engine {
             placement: Placement::Machine,
             assume_bound: false,
             rate_limit_service: None,
+            applies_patches: false,
         }
     }
 

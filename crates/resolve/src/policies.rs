@@ -22,6 +22,7 @@ mod filter_policy;
 mod hierarchy;
 mod ignored_fields;
 mod overrides;
+mod patches;
 mod precedence;
 mod protection;
 mod provenance;
@@ -32,7 +33,6 @@ mod stack;
 mod status;
 mod target_state;
 mod targets;
-mod unenforced;
 mod validator;
 
 use portcullis_api::{Kind, ObjectKey};
@@ -50,6 +50,7 @@ pub(crate) use hierarchy::{
 };
 pub use ignored_fields::IgnoredField;
 pub(crate) use ignored_fields::{IGNORED_BY_ENVOY, IGNORED_BY_NATIVE, ignored_fields};
+pub(crate) use patches::PatchesOf;
 pub(crate) use precedence::{creation_order, effective_policy, winner};
 pub(crate) use provenance::{provenance, settings};
 pub(crate) use route_variants::{PolicyEffects, RoutePlace, RouteVariants};
@@ -65,6 +66,6 @@ pub(crate) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
         Kind::BackendTrafficPolicy => backend_traffic::outcome(view, key),
         Kind::SecurityPolicy | Kind::EnvoyExtensionPolicy => filter_policy::outcome(view, key),
         Kind::ClientTrafficPolicy => client_traffic::outcome(view, key),
-        _ => unenforced::outcome(view, key),
+        _ => patches::outcome(view, key),
     }
 }

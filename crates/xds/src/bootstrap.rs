@@ -3,7 +3,6 @@
 //! Source: Envoy Gateway's documentation of `ProxyBootstrap`.
 
 mod any;
-mod patch;
 mod protected;
 
 use portcullis_ads::{JsonError, descriptor};
@@ -11,7 +10,7 @@ use prost_reflect::prost::Message;
 use prost_reflect::{DynamicMessage, SerializeOptions};
 use serde_json::Value;
 
-pub use patch::PatchOperation;
+use crate::patch_operation::PatchOperation;
 
 /// The bootstrap's message type.
 const BOOTSTRAP: &str = "envoy.config.bootstrap.v3.Bootstrap";
@@ -58,7 +57,11 @@ pub fn changed(default: &Value, change: &BootstrapChange) -> Result<Value, Boots
         BootstrapChange::Merge(value) => merged(&before, &from_json(value)?)?,
         BootstrapChange::Patch(operations) => {
             let mut json = to_json(&before)?;
-            patch::apply(&mut json, operations)?;
+            for (index, operation) in operations.iter().enumerate() {
+                operation
+                    .apply(&mut json)
+                    .map_err(|error| BootstrapError::Patch { index, cause: error.to_string() })?;
+            }
             from_json(&json)?
         }
     };

@@ -4,7 +4,7 @@
 //! resources.
 //!
 //! Read in this order: [`Translator`] (the entry point), then the modules `listeners`, `routes`, `filters` (one module per
-//! filter) and `clusters`. `recovery` rebuilds the resources that Envoy rejects.
+//! filter) and `clusters`. `recovery` rebuilds the resources that Envoy rejects, and `patches` applies EnvoyPatchPolicies.
 #![forbid(unsafe_code)]
 
 mod access_log;
@@ -21,6 +21,8 @@ mod limits;
 mod listeners;
 mod names;
 mod over_limit;
+mod patch_operation;
+mod patches;
 mod rate_limit_service;
 mod recovery;
 mod routes;
@@ -31,11 +33,13 @@ mod tls;
 mod translate;
 mod values;
 
-pub use bootstrap::{BootstrapChange, BootstrapError, PatchOperation, changed as changed_bootstrap};
+pub use bootstrap::{BootstrapChange, BootstrapError, changed as changed_bootstrap};
 pub use clusters::static_cluster;
 pub use deprecated::*;
 pub use limits::LIST_COPIES;
 pub use over_limit::{RuleOverLimit, rules_over_limit};
+pub use patch_operation::PatchOperation;
+pub use patches::PatchFailure;
 pub use rate_limit_service::rate_limit_config;
 pub use settings::Settings;
 pub use translate::Translator;

@@ -8,11 +8,12 @@ mod tests;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use portcullis_ads::{Resource, ResourceType, Snapshot};
+use portcullis_ads::{Event, NackReason, Resource, ResourceType, Snapshot};
 use portcullis_model::{BindAddress, Certificate, Endpoints, HostPattern, Model, Origin, Port, Transport};
 
 use crate::backends::Backends;
 use crate::endpoints::EndpointLayout;
+use crate::patches::{PatchFailure, Patcher};
 use crate::routes::{
     self, Scheme, TableSource, UpstreamRecorder, UsedCluster, UsedClusters, VirtualHostCache,
 };
@@ -24,8 +25,10 @@ use cached::{CachedResource, ResourceInput};
 #[derive(Debug)]
 pub struct Translator {
     settings: Settings,
+    /// Without patches.
     snapshot: Snapshot,
     previous: Cache,
+    patcher: Patcher,
 }
 
 /// The previous resources and their inputs.
@@ -50,7 +53,12 @@ impl Translator {
     /// A translator with an empty cache.
     #[must_use]
     pub fn new(settings: Settings) -> Translator {
-        Translator { settings, snapshot: Snapshot::default(), previous: Cache::default() }
+        Translator {
+            settings,
+            snapshot: Snapshot::default(),
+            previous: Cache::default(),
+            patcher: Patcher::default(),
+        }
     }
 
     /// The resources of a model.
@@ -94,7 +102,22 @@ impl Translator {
         }
         self.snapshot.put_modules(tables.values().flat_map(|cached| cached.modules.clone()).collect());
         self.previous = Cache { listeners, tables, secrets, clusters };
-        &self.snapshot
+        self.patcher.update(model, &self.snapshot)
+    }
+
+    /// The EnvoyPatchPolicies that the last update left out.
+    #[must_use]
+    pub fn patch_failures(&self) -> &[PatchFailure] {
+        self.patcher.failures()
+    }
+
+    /// Handles an event of the xDS server. Returns whether Envoy has rejected a patched resource, which the next update
+    /// replaces by one without that policy's patches.
+    pub fn withdraws_patch(&mut self, event: &Event) -> bool {
+        let Event::Refused { kind, resource, reason: NackReason::Invalid, message, .. } = event else {
+            return false;
+        };
+        self.patcher.reject(*kind, resource, message)
     }
 
     /// The listeners and route tables, reusing those whose input is unchanged.

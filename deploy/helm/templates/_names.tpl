@@ -72,6 +72,7 @@ subjects:
 {{- end }}
 {{- $arguments = append $arguments "--node=$(NODE_NAME)" }}
 {{- end }}
+{{- if .Values.enableEnvoyPatchPolicy }}{{ $arguments = append $arguments "--enable-envoy-patch-policy" }}{{ end }}
 {{- with .Values.rateLimit }}
 {{- with .service }}{{ $arguments = append $arguments (printf "--rate-limit-service=%s" .) }}{{ end }}
 {{- with .timeout }}{{ $arguments = append $arguments (printf "--rate-limit-timeout=%s" .) }}{{ end }}

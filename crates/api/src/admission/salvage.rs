@@ -13,7 +13,7 @@ use std::sync::Arc;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use serde_json::{Map, Value, json};
 
-use super::{defaults, policies, prune};
+use super::{defaults, prune};
 use crate::{
     kind::Kind,
     label_selector::LabelSelector,
@@ -63,7 +63,7 @@ pub fn salvage_targets(key: &ObjectKey, written: &Value) -> Vec<(ObjectKey, Opti
 }
 
 fn schema_of(kind: Kind) -> Option<&'static ServedVersion> {
-    policies::served(kind).or_else(|| served(kind, kind.versions().first()?))
+    served(kind, kind.versions().first()?)
 }
 
 fn repaired(served: &ServedVersion, written: &Value) -> Value {

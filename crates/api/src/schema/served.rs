@@ -19,7 +19,9 @@ use crate::{
     l4_route::{TcpRoute, UdpRoute},
     listener_set::ListenerSet,
     object::Object,
-    policy::{BackendTrafficPolicy, ClientTrafficPolicy, EnvoyExtensionPolicy, SecurityPolicy},
+    policy::{
+        BackendTrafficPolicy, ClientTrafficPolicy, EnvoyExtensionPolicy, EnvoyPatchPolicy, SecurityPolicy,
+    },
     reference_grant::ReferenceGrant,
     route::MAX_RULES,
     tls_route::{MAX_SERVER_NAMES, TlsRoute},
@@ -90,8 +92,7 @@ fn build_served_version(kind: Kind, version: &'static str) -> Option<ServedVersi
         Kind::XTelemetryPolicy => ServedVersion::of::<XTelemetryPolicy>,
         Kind::SecurityPolicy => ServedVersion::of::<SecurityPolicy>,
         Kind::EnvoyExtensionPolicy => ServedVersion::of::<EnvoyExtensionPolicy>,
-        // This policy has only a partial schema, which is in `admission::policies`.
-        Kind::EnvoyPatchPolicy => return None,
+        Kind::EnvoyPatchPolicy => ServedVersion::of::<EnvoyPatchPolicy>,
         Kind::Service
         | Kind::EndpointSlice
         | Kind::Secret

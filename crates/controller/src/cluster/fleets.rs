@@ -86,7 +86,12 @@ impl Fleets {
         };
         let state = Arc::new(Mutex::new(state));
         let deadline_changed = Arc::new(Notify::new());
-        tokio::spawn(process_events(events, Arc::clone(&state), Arc::clone(&deadline_changed)));
+        tokio::spawn(process_events(
+            events,
+            server.clone(),
+            Arc::clone(&state),
+            Arc::clone(&deadline_changed),
+        ));
         (Arc::new(Self { server, translation, state, deadline_changed }), receiver)
     }
 
@@ -164,7 +169,7 @@ impl Fleets {
         };
         let moved: Vec<Origin> = state.fleets.keys().filter(has_moved).cloned().collect();
         let now = Instant::now();
-        let changes = moved.iter().flat_map(|fleet| self.publish(&mut state, fleet, now)).collect();
+        let changes = moved.iter().flat_map(|fleet| state.publish(&self.server, fleet, now)).collect();
         state.send(changes);
     }
 
@@ -215,11 +220,11 @@ impl DataPlane for Fleets {
             self.server.withdraw(&Audience::Cluster(Arc::clone(&published.name)));
             changes.extend(state.acks.withdraw(&published.name));
             changes.extend(state.nacks.publish(Some(&published.name), None));
-            changes.extend(state.nacks.set_over_limit(&published.name, Vec::new()));
+            changes.extend(state.nacks.set_unsent(&published.name, &[], &[]));
         }
         for (fleet, ports) in model.fleets.iter() {
             if self.set_model(&mut state, fleet, ports, model) {
-                changes.extend(self.publish(&mut state, fleet, now));
+                changes.extend(state.publish(&self.server, fleet, now));
             }
         }
         self.deadline_changed.notify_one();
@@ -251,34 +256,46 @@ impl Fleets {
         }
         is_new || !same
     }
+}
 
+impl State {
     /// Publishes a fleet's snapshot, with a variant for each pod that prefers other endpoints.
-    fn publish(&self, state: &mut State, fleet: &Origin, now: Instant) -> Vec<Change> {
-        let (Some(published), Some(owner)) = (state.fleets.get_mut(fleet), object_key(fleet)) else {
+    fn publish(&mut self, server: &Server, fleet: &Origin, now: Instant) -> Vec<Change> {
+        let (Some(published), Some(owner)) = (self.fleets.get_mut(fleet), object_key(fleet)) else {
             return Vec::new();
         };
         let Some(model) = published.model.of_fleet(fleet).map(Arc::new) else { return Vec::new() };
         let over_limit = published.translator.over_limit(&model);
         let snapshot = Arc::new(published.translator.update(&model));
         let no_pods = PodLocations::new();
-        let pods = state.pods.get(&owner).unwrap_or(&no_pods);
+        let pods = self.pods.get(&owner).unwrap_or(&no_pods);
         let variants = published.local_snapshots.update(&published.translator, (&model, &snapshot), pods);
         let name = Arc::clone(&published.name);
         let audience = Audience::Cluster(Arc::clone(&name));
-        let generation = self.server.publish_with_variants(audience, Arc::clone(&snapshot), variants);
-        let mut changes = state.nacks.publish(Some(&name), Some(&snapshot));
-        changes.extend(state.nacks.set_over_limit(&name, over_limit));
-        changes.extend(state.acks.publish((&name, &owner), (generation, &snapshot), now));
+        let generation = server.publish_with_variants(audience, Arc::clone(&snapshot), variants);
+        let mut changes = self.nacks.publish(Some(&name), Some(&snapshot));
+        changes.extend(self.nacks.set_unsent(&name, &over_limit, published.translator.patch_failures()));
+        changes.extend(self.acks.publish((&name, &owner), (generation, &snapshot), now));
         changes
     }
-}
 
-impl State {
-    fn handle_event(&mut self, event: &Event) {
+    fn handle_event(&mut self, server: &Server, event: &Event) {
+        if let Some(fleet) = self.fleet_withdrawing_patch(event) {
+            let changes = self.publish(server, &fleet, Instant::now());
+            return self.send(changes);
+        }
         log_nack(event);
         let mut changes = self.acks.handle_event(event, Instant::now());
         changes.extend(self.nacks.handle_event(event));
         self.send(changes);
+    }
+
+    /// The fleet of the proxy, if the event is its rejection of a patch.
+    fn fleet_withdrawing_patch(&mut self, event: &Event) -> Option<Origin> {
+        let Event::Refused { node, .. } = event else { return None };
+        let (fleet, published) =
+            self.fleets.iter_mut().find(|(_, published)| published.name == node.cluster)?;
+        published.translator.withdraws_patch(event).then(|| fleet.clone())
     }
 
     /// Sends changes to the control loop, which may have ended, and NACKs to other controllers.
@@ -296,6 +313,7 @@ impl State {
 /// Converts xDS events and absence timeouts to store changes.
 async fn process_events(
     mut events: UnboundedReceiver<Event>,
+    server: Server,
     state: Arc<Mutex<State>>,
     deadline_changed: Arc<Notify>,
 ) {
@@ -304,7 +322,7 @@ async fn process_events(
         let next = locked().acks.next_deadline();
         tokio::select! {
             event = events.recv() => match event {
-                Some(event) => locked().handle_event(&event),
+                Some(event) => locked().handle_event(&server, &event),
                 None => return,
             },
             () = deadline_changed.notified() => {}

@@ -6,12 +6,12 @@ use super::*;
 
 fn model(path: &str) -> Value {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../examples").join(path);
-    to_model(&[path], None).unwrap().0
+    to_model(&[path], ServingOptions::default()).unwrap().0
 }
 
 fn translated(path: &str) -> Value {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../examples").join(path);
-    to_xds(&[path], 0, None).unwrap().0
+    to_xds(&[path], 0, ServingOptions::default()).unwrap().0
 }
 
 #[test]

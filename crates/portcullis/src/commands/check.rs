@@ -9,7 +9,7 @@ use portcullis_inspect::check::Report;
 use portcullis_inspect::render::{Paint, diagnostics_json, sarif};
 
 use crate::exit::Outcome;
-use crate::options::RateLimitOptions;
+use crate::options::ResolutionOptions;
 use crate::output;
 
 /// Validate manifests: report what an API server would reject, what would not take effect, and likely mistakes
@@ -37,7 +37,7 @@ pub(crate) struct Check {
     #[arg(long = "for", value_name = "TARGET", default_value = "files")]
     target: Target,
     #[command(flatten)]
-    rate_limits: RateLimitOptions,
+    resolution: ResolutionOptions,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -59,8 +59,8 @@ enum Format {
 impl Check {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
         let report = match self.target {
-            Target::Files => Report::for_files(&self.paths, self.envoy, self.rate_limits.service()),
-            Target::Cluster => Report::for_cluster(&self.paths, self.envoy, self.rate_limits.service())?,
+            Target::Files => Report::for_files(&self.paths, self.envoy, self.resolution.settings()),
+            Target::Cluster => Report::for_cluster(&self.paths, self.envoy, self.resolution.settings())?,
         };
         match self.output {
             Format::Text => output::print(&report.text(self.notes, Paint::stdout()))?,

@@ -13,8 +13,8 @@ use portcullis_proxy::ProxyOptions;
 use crate::exit::Outcome;
 use crate::logs::LogOptions;
 use crate::options::{
-    AccessOptions, DataPlaneMode, DataPlaneOptions, EngineName, FleetOptions, RateLimitServingOptions,
-    UpstreamOptions, values,
+    AccessOptions, DataPlaneMode, DataPlaneOptions, EngineName, FleetOptions, PatchOptions,
+    RateLimitServingOptions, UpstreamOptions, values,
 };
 
 /// Run as a Kubernetes controller: serve the cluster's Gateways, in this process or with fleets of proxies, and
@@ -56,6 +56,8 @@ pub(crate) struct Controller {
     #[command(flatten)]
     rate_limits: RateLimitServingOptions,
     #[command(flatten)]
+    patches: PatchOptions,
+    #[command(flatten)]
     logs: LogOptions,
 }
 
@@ -71,6 +73,7 @@ impl Controller {
             access: self.access.access(),
             candidate: self.candidate(),
             rate_limits: self.rate_limits.settings(),
+            applies_patches: self.patches.is_enabled,
             addresses,
             controller_names: self.access.controller_names(),
         };

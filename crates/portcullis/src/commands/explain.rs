@@ -9,7 +9,7 @@ use portcullis_inspect::explain::{ConnectionQuery, Query, RequestQuery};
 use portcullis_inspect::render::Paint;
 
 use crate::exit::{self, Outcome};
-use crate::options::{AccessOptions, LocalityOptions, RateLimitOptions};
+use crate::options::{AccessOptions, LocalityOptions, ResolutionOptions};
 use crate::output::{self, Output};
 
 /// Show the listener, route, rule, filters and endpoints that a request would reach, and why other rules lose
@@ -54,7 +54,7 @@ pub(crate) struct Explain {
     #[arg(short, long, value_name = "FORMAT", default_value = "text")]
     output: Output,
     #[command(flatten)]
-    rate_limits: RateLimitOptions,
+    resolution: ResolutionOptions,
 }
 
 impl Explain {
@@ -63,10 +63,8 @@ impl Explain {
         let query = self.query(method, url)?;
         let paths: Vec<PathBuf> =
             self.from.iter().cloned().chain(extra_paths.iter().map(PathBuf::from)).collect();
-        let offline = self
-            .access
-            .read_cluster_or(&paths, self.envoy)?
-            .with_rate_limit_service(self.rate_limits.service());
+        let offline =
+            self.access.read_cluster_or(&paths, self.envoy)?.with_options(self.resolution.settings());
         let report = query.explain(&offline, self.admin)?;
         match self.output {
             Output::Text => output::print(&report.text(Paint::stdout()))?,

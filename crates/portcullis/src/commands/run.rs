@@ -14,7 +14,7 @@ use portcullis_xds::Settings;
 
 use crate::exit::Outcome;
 use crate::logs::{self, LogOptions};
-use crate::options::{DataPlaneOptions, RateLimitServingOptions, values};
+use crate::options::{DataPlaneOptions, PatchOptions, RateLimitServingOptions, values};
 use crate::output;
 
 /// Serve Gateways from manifest files, and reload them when they change
@@ -49,6 +49,8 @@ pub(crate) struct Run {
     data_plane: DataPlaneOptions,
     #[command(flatten)]
     rate_limits: RateLimitServingOptions,
+    #[command(flatten)]
+    patches: PatchOptions,
     #[command(flatten)]
     logs: LogOptions,
 }
@@ -91,6 +93,7 @@ impl Run {
             proxy_protocol_ports: self.data_plane.proxy_protocol_ports().to_vec(),
             overrides: self.data_plane.overrides(),
             rate_limits: self.rate_limits.settings(),
+            applies_patches: self.patches.is_enabled,
         }
     }
 

@@ -8,7 +8,7 @@ use portcullis_inspect::EffectivePolicies;
 use portcullis_inspect::render::{Paint, statuses_json_with_policies, statuses_text_with_policies};
 
 use crate::exit::{self, Outcome};
-use crate::options::{AccessOptions, RateLimitOptions};
+use crate::options::{AccessOptions, ResolutionOptions};
 use crate::output;
 
 /// Show the status that each object would get in a cluster, assuming that every port can be bound
@@ -30,7 +30,7 @@ pub(crate) struct Status {
     #[arg(short, long, value_name = "FORMAT", default_value = "text")]
     output: Format,
     #[command(flatten)]
-    rate_limits: RateLimitOptions,
+    resolution: ResolutionOptions,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -42,10 +42,8 @@ enum Format {
 
 impl Status {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
-        let offline = self
-            .access
-            .read_cluster_or(&self.paths, self.envoy)?
-            .with_rate_limit_service(self.rate_limits.service());
+        let offline =
+            self.access.read_cluster_or(&self.paths, self.envoy)?.with_options(self.resolution.settings());
         let items = conditions::snapshot(offline.resolver.resolved());
         let policies = EffectivePolicies::of(&offline.resolver.resolved().model);
         match self.output {

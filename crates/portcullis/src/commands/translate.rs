@@ -7,7 +7,7 @@ use portcullis_controller::FatalError;
 use portcullis_inspect::translate;
 
 use crate::exit::{self, Outcome};
-use crate::options::{RateLimitOptions, values};
+use crate::options::{ResolutionOptions, values};
 use crate::output;
 
 /// Print the configuration that a data plane would receive, with private keys redacted
@@ -32,7 +32,7 @@ pub(crate) struct Translate {
     #[arg(short, long, value_name = "FORMAT", default_value = "yaml")]
     output: Format,
     #[command(flatten)]
-    rate_limits: RateLimitOptions,
+    resolution: ResolutionOptions,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -52,8 +52,8 @@ impl Translate {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
         let (json, offline) = match self.to {
             Form::Bootstrap => translate::to_bootstrap(&self.paths)?,
-            Form::Model => translate::to_model(&self.paths, self.rate_limits.service())?,
-            Form::Xds => translate::to_xds(&self.paths, self.port_offset, self.rate_limits.service())?,
+            Form::Model => translate::to_model(&self.paths, self.resolution.settings())?,
+            Form::Xds => translate::to_xds(&self.paths, self.port_offset, self.resolution.settings())?,
         };
         match self.output {
             Format::Yaml => output::print_yaml(&json)?,

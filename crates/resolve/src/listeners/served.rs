@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::{
-    BindAddress, Failure, FailureReason, L4Routes, Listener, ListenerFilters, ListenerId, ListenerProtocol,
-    Origin, Ports, Target, TlsServer, Transport,
+    BindAddress, Failure, FailureReason, L4Routes, Listener, ListenerFilters, ListenerId, ListenerOptions,
+    ListenerProtocol, Origin, Ports, Target, TlsServer, Transport,
 };
 
 use super::blocked_backends::BlockedBackends;
@@ -26,7 +26,7 @@ use crate::gateways::{ClientCertificate, FleetOf, GroupOf, IsServed};
 use crate::memo::Query;
 use crate::origin::origin;
 use crate::policies::UnappliedPolicies;
-use crate::policies::{self, PolicyBlock};
+use crate::policies::{self, PatchesOf, PolicyBlock};
 use crate::routes::ServedRoute;
 use crate::view::View;
 
@@ -101,13 +101,28 @@ impl Query for ServedListener {
             route_order: settings.route_order,
             access_logs: Arc::clone(&settings.access_logs),
             // `tuning` is the model's name for the listener options from the EnvoyProxy.
-            tuning: Arc::clone(&settings.listener_options),
+            tuning: with_patches(view, &self.gateway, &settings.listener_options),
             routes: blocked_backends.block_http(attached.http.clone()),
             grpc_routes: blocked_backends.block_http(attached.grpc.clone()),
             client: client_policy(view, &self.owner, index)
                 .map(|policy| Arc::clone(&policy.options))
                 .unwrap_or_default(),
         }))
+    }
+}
+
+/// The options with the Gateway's patches.
+fn with_patches(
+    view: &View<'_>,
+    gateway: &ObjectKey,
+    options: &Arc<ListenerOptions>,
+) -> Arc<ListenerOptions> {
+    let patches = view.engine().applies_patches.then(|| view.get(&PatchesOf { gateway: gateway.clone() }));
+    match patches.filter(|patches| !patches.is_empty()) {
+        Some(patches) => {
+            Arc::new(ListenerOptions { patches: patches.to_vec(), ..ListenerOptions::clone(options) })
+        }
+        None => Arc::clone(options),
     }
 }
 

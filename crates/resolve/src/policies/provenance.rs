@@ -18,9 +18,7 @@ pub(crate) fn settings(view: &View<'_>, policy: &ObjectKey) -> Value {
         Some(Object::ClientTrafficPolicy(policy)) => policy.spec.settings(),
         Some(Object::SecurityPolicy(policy)) => policy.spec.settings(),
         Some(Object::EnvoyExtensionPolicy(policy)) => policy.spec.settings(),
-        object => object
-            .and_then(Object::policy)
-            .map_or(Value::Null, |spec| spec.settings.clone().into_iter().collect()),
+        _ => Value::Null,
     }
 }
 

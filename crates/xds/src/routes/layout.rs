@@ -42,10 +42,15 @@ struct Host<'i> {
 }
 
 impl<'i> Layout<'i> {
-    /// The virtual hosts for these hostnames.
-    pub(super) fn new(hostnames: impl Iterator<Item = &'i HostPattern>, index: &'i Index<'i>) -> Layout<'i> {
+    /// The virtual hosts for these hostnames. With `prefers_lists`, all are route lists if the limit allows.
+    pub(super) fn new(
+        hostnames: impl Iterator<Item = &'i HostPattern>,
+        index: &'i Index<'i>,
+        prefers_lists: bool,
+    ) -> Layout<'i> {
         let hosts = hostnames.map(|hostname| Host { hostname, routes: index.covering(hostname) });
-        let (mut lists, mut trees): (Vec<_>, Vec<_>) = hosts.partition(Host::needs_list);
+        let (mut lists, mut trees): (Vec<_>, Vec<_>) =
+            hosts.partition(|host| prefers_lists || host.needs_list());
         let mut copies = 0_usize;
         let exceeds_limit = lists.iter().any(|host| {
             copies = copies.saturating_add(host.list_copies());

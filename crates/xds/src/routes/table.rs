@@ -18,6 +18,7 @@ use super::{
 };
 use crate::ambiguous_paths::CheckedListeners;
 use crate::listeners::upgrades;
+use crate::patches::needs_route_lists;
 use crate::values::boolean;
 
 /// Headers that the connection manager adds and that backends must not get.
@@ -98,7 +99,7 @@ impl Table<'_> {
 
 fn layout<'i>(listener: &'i Listener, index: &'i Index<'i>, port_hostnames: &Hostnames<'_>) -> Layout<'i> {
     let hostnames = routable_hostnames(listener, index.hostnames(), port_hostnames).into_iter();
-    Layout::new(hostnames.filter(|hostname| domain(hostname).is_some()), index)
+    Layout::new(hostnames.filter(|hostname| domain(hostname).is_some()), index, needs_route_lists(listener))
 }
 
 /// The route and index of each rule of a listener that has a match that responds 500, because route lists would be

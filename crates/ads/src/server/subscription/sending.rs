@@ -122,6 +122,9 @@ impl Subscription {
             .quarantined
             .get(name)
             .is_some_and(|quarantine| quarantine.rejected.version == complete_table.version);
+        if complete_table.table.is_none() {
+            self.tables.remove(name); // the search in an earlier version says nothing about this one
+        }
         let Some(recovery) = complete_table.table.as_ref().filter(|_| !is_rejected) else {
             return complete_table;
         };

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use portcullis_ads::{Resource, ResourceType, Snapshot};
+use portcullis_ads::{Event, Resource, ResourceType, Snapshot};
 use portcullis_model::{Endpoints, Locality, Model};
 use portcullis_wire::NativeTranslator;
-use portcullis_xds::{RuleOverLimit, Settings, Translator, rules_over_limit};
+use portcullis_xds::{PatchFailure, RuleOverLimit, Settings, Translator, rules_over_limit};
 
 /// The proxy that fleets run.
 #[derive(Clone, Debug)]
@@ -51,6 +51,22 @@ impl FleetTranslator {
         match self {
             Self::Envoy(_) => rules_over_limit(model),
             Self::Native(_) => Vec::new(),
+        }
+    }
+
+    /// The EnvoyPatchPolicies that the latest snapshot is without.
+    pub(super) fn patch_failures(&self) -> &[PatchFailure] {
+        match self {
+            Self::Envoy(translator) => translator.patch_failures(),
+            Self::Native(_) => &[],
+        }
+    }
+
+    /// Whether the event is the rejection of a patch, which the next snapshot is without.
+    pub(super) fn withdraws_patch(&mut self, event: &Event) -> bool {
+        match self {
+            Self::Envoy(translator) => translator.withdraws_patch(event),
+            Self::Native(_) => false,
         }
     }
 

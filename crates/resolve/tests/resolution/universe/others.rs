@@ -252,8 +252,8 @@ pub(super) fn ancestors(_: &'static str, picks: &mut Picks<'_>) -> Value {
 
 /// An engine's rejection of an object.
 pub(super) fn engine_rejection(_: &'static str, picks: &mut Picks<'_>) -> Value {
-    let object = *picks.of(&["HTTPRoute/r", "Gateway/gw", "ListenerSet/a"]);
-    json!({format!("{object} refused"): picks.value(json!([["no such filter"], []]))})
+    let object = *picks.of(&["HTTPRoute/r", "Gateway/gw", "ListenerSet/a", "EnvoyPatchPolicy/patch"]);
+    json!({format!("{object} refused"): picks.value(json!([["no such filter"], ["no such resource: a"], []]))})
 }
 
 /// A fleet's reports. Engines without fleets ignore them.

@@ -121,6 +121,7 @@ async fn start_controller(cluster: &mut Cluster, engine: Engine, program: &Path)
     command.arg(format!("--rate-limit-xds-listen={}", rate_limit_xds_address(cluster)));
     // A call that times out is not counted, and a busy test machine exceeds the default.
     command.arg("--rate-limit-timeout=5s");
+    command.arg("--enable-envoy-patch-policy");
     cluster.run(CONTROLLER, &mut command)?;
     cluster.await_class(CONTROLLER, "envoy-gateway").await
 }

@@ -1,1 +1,176 @@
-//! EnvoyPatchPolicy.
+//! EnvoyPatchPolicy with a real Envoy: patches as they are written for Envoy Gateway, and those that fail.
+
+use portcullis_e2e::program::output;
+use portcullis_e2e::{Case, Engine, Engines, echo, manifests};
+use portcullis_testkit::wait_for;
+use serde_json::{Value, json};
+
+const ENABLE: &str = "--enable-envoy-patch-policy";
+const LISTENER: &str = "type.googleapis.com/envoy.config.listener.v3.Listener";
+const ROUTES: &str = "type.googleapis.com/envoy.config.route.v3.RouteConfiguration";
+const CLUSTER: &str = "type.googleapis.com/envoy.config.cluster.v3.Cluster";
+const MANAGER: &str = "/default_filter_chain/filters/0/typed_config";
+
+fn patch(resource_type: &str, name: &str, operation: &Value) -> Value {
+    json!({"type": resource_type, "name": name, "operation": operation})
+}
+
+fn add(resource_type: &str, name: &str, path: &str, value: &Value) -> Value {
+    patch(resource_type, name, &json!({"op": "add", "path": path, "value": value}))
+}
+
+fn policy(name: &str, priority: i32, patches: &[Value]) -> String {
+    let target = json!({"group": "gateway.networking.k8s.io", "kind": "Gateway", "name": "web"});
+    let policy = json!({
+        "apiVersion": "gateway.envoyproxy.io/v1alpha1",
+        "kind": "EnvoyPatchPolicy",
+        "metadata": {"name": name},
+        "spec": {"targetRef": target, "type": "JSONPatch", "priority": priority, "jsonPatches": patches},
+    });
+    format!("---\n{policy}\n")
+}
+
+/// Sets a response header on every route.
+fn marker(name: &str, value: &str) -> Value {
+    let header =
+        json!({"header": {"key": name, "value": value}, "append_action": "OVERWRITE_IF_EXISTS_OR_ADD"});
+    add(ROUTES, "default/web/http", "/virtual_hosts/0/response_headers_to_add/-", &header)
+}
+
+/// The routes `/one` and `/two` share a backend. With the others, a virtual host would be a match tree.
+fn gateway(port: u16) -> String {
+    let others = (0..40).map(|number| manifests::route(&format!("other-{number}"), ""));
+    let routes: String =
+        ["one", "two"].map(|name| manifests::route(name, "")).into_iter().chain(others).collect();
+    manifests::http_gateway(port) + &echo::service("app") + &routes
+}
+
+fn start(policies: impl Fn(u16) -> String) -> Option<Engines> {
+    Engines::start_each(&[Engine::Envoy], |_| vec![ENABLE], |_, port| gateway(port) + &policies(port))
+}
+
+#[test]
+fn patches_apply_by_envoy_gateways_names_and_in_order_of_priority() {
+    let other_backend = echo::spawn(|_| echo::response(200, "", "added cluster"));
+    let address = json!({"socket_address": {"address": "127.0.0.1", "port_value": other_backend}});
+    let endpoints = json!([{"lb_endpoints": [{"endpoint": {"address": address}}]}]);
+    let cluster =
+        json!({"name": "added", "load_assignment": {"cluster_name": "added", "endpoints": endpoints}});
+    let route = json!({"match": {"path": "/added"}, "route": {"cluster": "added"}});
+    let is_404 =
+        json!({"status_code_filter": {"comparison": {"value": {"default_value": 404, "runtime_key": "k"}}}});
+    let replies = json!({"mappers": [{"filter": is_404, "status_code": 406}]});
+    let on_two = json!({
+        "op": "add",
+        "jsonPath": "..routes[?(@.name=='httproute/default/two/rule/0/match/0/*')]",
+        "path": "/route/host_rewrite_literal",
+        "value": "patched.test",
+    });
+    let no_requests = json!({"thresholds": [{"max_pending_requests": 0}]});
+    let Some(engines) = start(|port| {
+        let patches = [
+            add(LISTENER, "default/web/http", &format!("{MANAGER}/local_reply_config"), &replies),
+            add(LISTENER, &format!("tcp-{port}"), &format!("{MANAGER}/via"), &json!("patched")),
+            add(CLUSTER, "added", "", &cluster),
+            add(ROUTES, &format!("http-{port}"), "/virtual_hosts/0/routes/0", &route),
+            patch(ROUTES, "default/web/http", &on_two),
+            add(CLUSTER, "httproute/default/one/rule/0", "/circuit_breakers", &no_requests),
+            marker("x-last", "a"),
+        ];
+        policy("a", 1, &patches) + &policy("b", -1, &[marker("x-last", "b")])
+    }) else {
+        return;
+    };
+    engines.check(&[
+        Case::get("a listener, by its Gateway listener's name", "/absent").status(406),
+        Case::get("a listener, by its port", "/two").backend_header("via", "patched"),
+        Case::get("an added route and cluster", "/added").response_body("added cluster"),
+        Case::get("a route, by its name", "/two").backend_header("host", "patched.test"),
+        Case::get("no other route", "/other-0").backend_header("host", "a.test"),
+        Case::get("a rule's cluster", "/one").status(503),
+        Case::get("not that of a rule with the same backend", "/two").backend("app"),
+        Case::get("the highest priority value applies last", "/two").response_header("x-last", "a"),
+    ]);
+}
+
+/// Each faulty policy also has a valid patch, which must not apply. Route changes still reach Envoy.
+#[test]
+fn a_policy_that_envoy_rejects_is_reported_and_changes_nothing() {
+    let duplicate_host = json!({"name": "again", "domains": ["*"]});
+    let faults = [
+        (
+            "listener",
+            add(LISTENER, "default/web/http", &format!("{MANAGER}/http_filters/0"), &json!({"name": "none"})),
+        ),
+        ("routes", add(ROUTES, "default/web/http", "/virtual_hosts/-", &duplicate_host)),
+        ("cluster", add(CLUSTER, "httproute/default/one/rule/0", "/connect_timeout", &json!("0s"))),
+    ];
+    let faulty = faults
+        .iter()
+        .map(|(name, fault)| policy(name, 0, &[marker(&format!("x-{name}"), "1"), fault.clone()]));
+    let policies = faulty.collect::<String>() + &policy("valid", 1, &[marker("x-valid", "1")]);
+    let Some(engines) = start(|_| "# policies".to_owned()) else { return };
+    engines.replace_in_manifests("# policies", &policies);
+    let served = |path| {
+        let case =
+            Case::get("only the valid policy applies", path).backend("app").response_header("x-valid", "1");
+        faults.iter().fold(case, |case, (name, _)| case.no_response_header(&format!("x-{name}")))
+    };
+    engines.eventually(&served("/one"));
+    for (name, kind) in [("listener", "Listener"), ("routes", "Routes"), ("cluster", "Cluster")] {
+        let parts = [
+            format!("EnvoyPatchPolicy/default/{name}"),
+            format!("Programmed=False/Invalid: Envoy rejected {kind} "),
+        ];
+        let is_logged =
+            || engines.log(Engine::Envoy).lines().any(|line| parts.iter().all(|part| line.contains(part)));
+        wait_for(&format!("a log line with {parts:?}"), || is_logged().then_some(()).ok_or("there is none"));
+    }
+    engines.replace_in_manifests("value: /two", "value: /moved");
+    engines.eventually(&served("/moved"));
+}
+
+/// The conditions of each policy, as `Type=Status/Reason`, and the codes and exit code of `check`.
+fn verdicts(policy: &str, options: &[&str]) -> (Vec<String>, Vec<String>, Option<i32>) {
+    let file = tempfile::NamedTempFile::with_suffix(".yaml").unwrap();
+    std::fs::write(&file, gateway(8080) + policy).unwrap();
+    let run = |command| output([command, "-o", "json", file.path().to_str().unwrap()].iter().chain(options));
+    let status: Value = serde_json::from_slice(&run("status").stdout).unwrap();
+    let item =
+        status["items"].as_array().unwrap().iter().find(|item| item["kind"] == "EnvoyPatchPolicy").unwrap();
+    let conditions = item["status"]["ancestors"][0]["conditions"].as_array().unwrap().iter();
+    let text = |one: &Value| format!("{}={}/{}", one["type"], one["status"], one["reason"]).replace('"', "");
+    let check = run("check");
+    let report = String::from_utf8(check.stdout).unwrap();
+    let codes = ["PC0450", "PC0495", "PC0496", "PC0497"].into_iter().filter(|code| report.contains(code));
+    (conditions.map(text).collect(), codes.map(str::to_owned).collect(), check.status.code())
+}
+
+#[test]
+fn status_and_check_say_why_a_policy_has_no_effect() {
+    let (valid, on) = (marker("x-a", "1"), &["--envoy", ENABLE][..]);
+    let remove_absent = patch(LISTENER, "tcp-8080", &json!({"op": "remove", "path": "/absent"}));
+    let not_programmed = |reason| format!("Accepted=True/Accepted Programmed=False/{reason}");
+    for (patch, options, conditions, code, exit_code) in [
+        (&valid, on, "Accepted=True/Accepted Programmed=True/Programmed".to_owned(), "", 0),
+        (&valid, &["--envoy"], "Accepted=False/Disabled".to_owned(), "PC0495", 0),
+        (&valid, &[ENABLE], "Accepted=False/NotEnforced".to_owned(), "PC0450", 0),
+        (
+            &add(LISTENER, "default/web/other", "/a", &json!(1)),
+            on,
+            not_programmed("ResourceNotFound"),
+            "PC0496",
+            1,
+        ),
+        (&add(LISTENER, "tcp-8080", "/no_such_field", &json!(1)), on, not_programmed("Invalid"), "PC0497", 1),
+        (&add(LISTENER, "tcp-8080", "/name", &json!("renamed")), on, not_programmed("Invalid"), "PC0497", 1),
+        (&remove_absent, on, not_programmed("Invalid"), "PC0497", 1),
+    ] {
+        let (found, codes, exit) = verdicts(&policy("p", 0, std::slice::from_ref(patch)), options);
+        assert_eq!(
+            (found.join(" "), codes.join(" ").as_str(), exit),
+            (conditions, code, Some(exit_code)),
+            "{patch}"
+        );
+    }
+}

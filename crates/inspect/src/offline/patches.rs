@@ -1,0 +1,23 @@
+//! Finds the EnvoyPatchPolicies that do not apply, as a running gateway would. Only Envoy can tell which it rejects.
+
+use std::sync::Arc;
+
+use portcullis_controller::object_key;
+use portcullis_model::Model;
+use portcullis_store::{Change, Report};
+use portcullis_xds::{Settings, Translator};
+
+/// The engine's report on each such policy.
+pub(super) fn reports(model: &Arc<Model>) -> Vec<Change> {
+    let fleets = model.fleets.keys().filter_map(|fleet| model.of_fleet(fleet).map(Arc::new));
+    let mut reports = Vec::new();
+    for model in fleets.chain([Arc::clone(model)]) {
+        let mut translator = Translator::new(Settings::default());
+        translator.update(&model);
+        reports.extend(translator.patch_failures().iter().filter_map(|failure| {
+            let messages = [Arc::clone(&failure.message)].into();
+            Some(Change::Report(Report::EngineRefused(object_key(&failure.policy)?, messages)))
+        }));
+    }
+    reports
+}

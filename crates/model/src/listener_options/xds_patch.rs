@@ -1,0 +1,41 @@
+//! Patches to Envoy's resources, from EnvoyPatchPolicies.
+
+use std::sync::Arc;
+
+use crate::{Age, Origin};
+
+/// The patches of one policy. They apply all together, or not at all.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct XdsPatchSet {
+    /// The policy.
+    pub origin: Origin,
+    /// Sets apply by priority, the lowest first, then by age and name.
+    pub priority: i32,
+    /// The policy's age.
+    pub age: Age,
+    /// The patches, in order.
+    pub patches: Vec<XdsPatch>,
+}
+
+impl XdsPatchSet {
+    /// How an engine's message starts if a set names a resource that does not exist.
+    pub const NOT_FOUND: &str = "no such resource: ";
+}
+
+/// One JSON Patch operation (RFC 6902) on one resource.
+#[derive(Clone, PartialEq, Eq)]
+pub struct XdsPatch {
+    /// The resource's type URL.
+    pub type_url: Arc<str>,
+    /// Its name here or in Envoy Gateway.
+    pub name: Arc<str>,
+    /// The operation as JSON text, with the fields of Envoy Gateway's `JSONPatchOperation`.
+    pub operation: Arc<str>,
+}
+
+impl std::fmt::Debug for XdsPatch {
+    /// Without the operation, which may hold a key.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} {}", self.type_url, self.name)
+    }
+}

@@ -1,0 +1,153 @@
+//! JSON Patch (RFC 6902) as Envoy Gateway extends it: a JSONPath (RFC 9535) may select the targets, and `add` creates
+//! missing parents.
+
+use std::sync::LazyLock;
+
+use regex::Regex;
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+use serde_json_path::JsonPath;
+
+/// One operation.
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PatchOperation {
+    /// `add`, `remove`, `replace`, `move`, `copy` or `test`.
+    pub op: String,
+    /// The target as a JSON Pointer, relative to the matches of `json_path` if that is set.
+    pub path: Option<String>,
+    /// The targets as a JSONPath.
+    pub json_path: Option<String>,
+    /// The source, for `move` and `copy`.
+    pub from: Option<String>,
+    /// The value, for `add`, `replace` and `test`.
+    pub value: Option<Value>,
+}
+
+/// Why an operation does not apply.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum OperationError {
+    #[error("{0}: {1}")]
+    JsonPath(String, serde_json_path::ParseError),
+    #[error("{0} matches nothing")]
+    NoMatch(String),
+    #[error(transparent)]
+    Incomplete(#[from] serde_json::Error),
+    #[error(transparent)]
+    Failed(json_patch::PatchErrorKind),
+}
+
+impl PatchOperation {
+    /// The value, if this adds a whole document.
+    pub(crate) fn added_document(&self) -> Option<&Value> {
+        let has_target = [&self.path, &self.json_path].into_iter().flatten().any(|target| !target.is_empty());
+        self.value.as_ref().filter(|_| self.op == "add" && !has_target)
+    }
+
+    /// Applies it to each of its targets. After an error, the document may be partly changed.
+    pub(crate) fn apply(&self, document: &mut Value) -> Result<(), OperationError> {
+        for target in self.targets(document)? {
+            if self.op == "add" {
+                add_parents(document, &target);
+            }
+            let mut fields =
+                Map::from_iter([("op".to_owned(), json!(self.op)), ("path".to_owned(), json!(target))]);
+            fields.extend(self.from.as_ref().map(|from| ("from".to_owned(), json!(from))));
+            fields.extend(self.value.clone().map(|value| ("value".to_owned(), value)));
+            let operation = serde_json::from_value(fields.into())?;
+            json_patch::patch(document, &[operation]).map_err(|error| OperationError::Failed(error.kind))?;
+        }
+        Ok(())
+    }
+
+    /// The targets as JSON Pointers, in reverse order, so that removing one does not shift the others.
+    fn targets(&self, document: &Value) -> Result<Vec<String>, OperationError> {
+        let relative = self.path.as_deref().unwrap_or_default();
+        let Some(expression) = self.json_path.as_ref().filter(|expression| !expression.is_empty()) else {
+            return Ok(vec![relative.to_owned()]);
+        };
+        let path = JsonPath::parse(&standard_json_path(expression))
+            .map_err(|error| OperationError::JsonPath(expression.clone(), error))?;
+        let separator = if relative.is_empty() || relative.starts_with('/') { "" } else { "/" };
+        let found = path.query_located(document);
+        let pointers =
+            found.locations().map(|found| format!("{}{separator}{relative}", found.to_json_pointer()));
+        let mut pointers: Vec<String> = pointers.collect();
+        pointers.reverse();
+        if pointers.is_empty() { Err(OperationError::NoMatch(expression.clone())) } else { Ok(pointers) }
+    }
+}
+
+/// Rewrites what Envoy Gateway's JSONPath library accepts beyond the RFC: no leading `$`, and `@.field =~ 'regex'`.
+fn standard_json_path(expression: &str) -> String {
+    static REGEX_OPERATOR: LazyLock<Option<Regex>> =
+        LazyLock::new(|| Regex::new(r#"(@[\w.]*)\s*=~\s*('[^']*'|"[^"]*")"#).ok());
+    let root = match expression.bytes().next() {
+        Some(b'$') => "",
+        Some(b'.' | b'[') => "$",
+        _ => "$.",
+    };
+    let rewritten =
+        REGEX_OPERATOR.as_ref().map(|operator| operator.replace_all(expression, "search($1, $2)"));
+    format!("{root}{}", rewritten.as_deref().unwrap_or(expression))
+}
+
+/// Creates the missing members on the way to a pointer's target: a list before an index, otherwise an object. Protobuf
+/// JSON omits empty lists and messages.
+fn add_parents(document: &mut Value, pointer: &str) {
+    let tokens: Vec<&str> = pointer.split('/').skip(1).collect();
+    let mut parent = document;
+    for (token, next) in tokens.iter().zip(tokens.iter().skip(1)) {
+        let empty = if *next == "-" || next.parse::<usize>().is_ok() { json!([]) } else { json!({}) };
+        let child = match parent {
+            Value::Object(fields) => {
+                Some(fields.entry(token.replace("~1", "/").replace("~0", "~")).or_insert(empty))
+            }
+            Value::Array(items) => token.parse().ok().and_then(|index: usize| {
+                items.extend((index == items.len()).then_some(empty));
+                items.get_mut(index)
+            }),
+            _ => None,
+        };
+        let Some(child) = child else { return };
+        parent = child;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn patched(operation: Value) -> Result<Value, String> {
+        let mut document = json!({"routes": [{"name": "a/0"}, {"name": "b/0"}]});
+        let operation: PatchOperation = serde_json::from_value(operation).unwrap();
+        operation.apply(&mut document).map(|()| document).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn add_creates_missing_parents() {
+        let added = patched(json!({"op": "add", "path": "/routes/1/a~1b/list/0/x", "value": 1})).unwrap();
+        assert_eq!(added["routes"][1], json!({"name": "b/0", "a/b": {"list": [{"x": 1}]}}));
+        let beyond_the_end = patched(json!({"op": "add", "path": "/routes/3/x", "value": 1}));
+        assert_eq!(beyond_the_end, Err("path is invalid".to_owned()));
+    }
+
+    #[test]
+    fn json_paths_are_read_in_envoy_gateways_dialect() {
+        for expression in [
+            "$.routes[1]",
+            "routes[?(@.name=='b/0')]",
+            "..routes[?match(@.name, 'b/.*')]",
+            "..routes[?(@.name =~ '^b')]",
+        ] {
+            let added = patched(json!({"op": "add", "jsonPath": expression, "path": "x", "value": 1}));
+            assert_eq!(
+                added,
+                Ok(json!({"routes": [{"name": "a/0"}, {"name": "b/0", "x": 1}]})),
+                "{expression}"
+            );
+        }
+        let nothing = patched(json!({"op": "remove", "jsonPath": "..other"}));
+        assert_eq!(nothing, Err("..other matches nothing".to_owned()));
+    }
+}

@@ -1,0 +1,135 @@
+//! The resources that one policy changes, as JSON until all its patches have applied.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::sync::Arc;
+
+use portcullis_ads::{JsonError, Resource, ResourceType, Snapshot};
+use portcullis_model::{Model, XdsPatch, XdsPatchSet};
+use serde_json::Value;
+
+use super::encoding::encode;
+use super::targets::{PatchScope, PatchTarget};
+use super::{layout, rule_clusters};
+use crate::patch_operation::{OperationError, PatchOperation};
+
+/// Resources by type and name.
+pub(super) type Resources = BTreeMap<(ResourceType, Arc<str>), Arc<Resource>>;
+
+/// Why a policy's patches do not apply.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum PatchError {
+    #[error("{prefix}{0:?} {1}", prefix = XdsPatchSet::NOT_FOUND)]
+    NotFound(ResourceType, Arc<str>),
+    #[error("{0} is not a type that can be patched")]
+    UnknownType(Arc<str>),
+    #[error("spec.jsonPatches[{0}]: {1}")]
+    Operation(usize, OperationError),
+    #[error("{0:?} {1:?} cannot be added, because the name is empty or in use")]
+    NameTaken(ResourceType, String),
+    #[error("{0:?} {1} cannot be renamed")]
+    Renamed(ResourceType, Arc<str>),
+    #[error(transparent)]
+    Json(#[from] JsonError),
+}
+
+pub(super) struct Draft<'d> {
+    unpatched: &'d Snapshot,
+    /// What earlier policies have changed.
+    earlier: &'d Resources,
+    documents: BTreeMap<(ResourceType, Arc<str>), Value>,
+}
+
+impl<'d> Draft<'d> {
+    pub(super) fn new(unpatched: &'d Snapshot, earlier: &'d Resources) -> Draft<'d> {
+        Draft { unpatched, earlier, documents: BTreeMap::new() }
+    }
+
+    /// The resources that the set changes or adds.
+    pub(super) fn apply(mut self, set: &XdsPatchSet, model: &Model) -> Result<Resources, PatchError> {
+        let scope = PatchScope::of(set, model);
+        for (index, patch) in set.patches.iter().enumerate() {
+            self.apply_patch(index, patch, &scope)?;
+        }
+        let mut resources = Resources::new();
+        for ((kind, name), document) in self.documents {
+            if name_of(kind, &document) != &*name {
+                return Err(PatchError::Renamed(kind, name));
+            }
+            let body = encode(kind, &name, &document)?;
+            let resource = Resource::encoded(kind, Arc::clone(&name), body, vec![set.origin.clone()]);
+            resources.insert((kind, name), Arc::new(resource));
+        }
+        Ok(resources)
+    }
+
+    fn apply_patch(
+        &mut self,
+        index: usize,
+        patch: &XdsPatch,
+        scope: &PatchScope<'_>,
+    ) -> Result<(), PatchError> {
+        let kind = ResourceType::ENVOY.into_iter().find(|kind| kind.url() == &*patch.type_url);
+        let kind = kind.ok_or_else(|| PatchError::UnknownType(Arc::clone(&patch.type_url)))?;
+        let failed = |error| PatchError::Operation(index, error);
+        let operation: PatchOperation =
+            serde_json::from_str(&patch.operation).map_err(|error| failed(error.into()))?;
+        if let Some(document) = operation.added_document() {
+            return self.add(kind, document.clone());
+        }
+        let targets = match kind {
+            _ if self.contains(kind, &patch.name) => vec![PatchTarget::Whole(Arc::clone(&patch.name))],
+            ResourceType::Cluster => rule_clusters::targets(self, scope, &patch.name)?,
+            _ => scope.targets(kind, &patch.name),
+        };
+        if targets.is_empty() {
+            return Err(PatchError::NotFound(kind, Arc::clone(&patch.name)));
+        }
+        for target in &targets {
+            let document = self.document(kind, target.name())?;
+            layout::edit(target, document, |view| operation.apply(view)).map_err(failed)?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn add(&mut self, kind: ResourceType, document: Value) -> Result<(), PatchError> {
+        let name: Arc<str> = name_of(kind, &document).into();
+        if name.is_empty() || self.contains(kind, &name) {
+            return Err(PatchError::NameTaken(kind, name.to_string()));
+        }
+        self.documents.insert((kind, name), document);
+        Ok(())
+    }
+
+    pub(super) fn contains(&self, kind: ResourceType, name: &Arc<str>) -> bool {
+        self.documents.contains_key(&(kind, Arc::clone(name))) || self.resource(kind, name).is_ok()
+    }
+
+    /// A resource to change.
+    pub(super) fn document(&mut self, kind: ResourceType, name: &Arc<str>) -> Result<&mut Value, PatchError> {
+        let resource = self.resource(kind, name);
+        Ok(match self.documents.entry((kind, Arc::clone(name))) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => entry.insert(resource?.json_with_keys()?),
+        })
+    }
+
+    /// A copy of a resource, which stays as it is.
+    pub(super) fn copy(&self, kind: ResourceType, name: &Arc<str>) -> Result<Value, PatchError> {
+        match self.documents.get(&(kind, Arc::clone(name))) {
+            Some(document) => Ok(document.clone()),
+            None => Ok(self.resource(kind, name)?.json_with_keys()?),
+        }
+    }
+
+    fn resource(&self, kind: ResourceType, name: &Arc<str>) -> Result<&'d Arc<Resource>, PatchError> {
+        let found = self.earlier.get(&(kind, Arc::clone(name))).or_else(|| self.unpatched.get(kind, name));
+        found.ok_or_else(|| PatchError::NotFound(kind, Arc::clone(name)))
+    }
+}
+
+fn name_of(kind: ResourceType, document: &Value) -> &str {
+    let fields: &[&str] =
+        if kind == ResourceType::Endpoints { &["cluster_name", "clusterName"] } else { &["name"] };
+    fields.iter().find_map(|field| document.get(field)?.as_str()).unwrap_or_default()
+}

@@ -1,0 +1,122 @@
+//! Finds our resources by Envoy Gateway's names for them, in both of its naming schemes.
+//!
+//! Source: Envoy Gateway v1.9.1, "Envoy Patch Policy" and its runtime flag `XDSNameSchemeV2`.
+
+use std::sync::Arc;
+
+use portcullis_ads::ResourceType;
+use portcullis_model::{BindAddress, Listener, ListenerProtocol, Model, Origin, Transport, XdsPatchSet};
+
+use crate::names;
+
+/// A resource to patch, and how the patch sees it.
+pub(super) enum PatchTarget<'m> {
+    /// As it is.
+    Whole(Arc<str>),
+    /// A listener, with its plaintext HTTP chain as the default filter chain.
+    Listener(Arc<str>),
+    /// A route table, with only the virtual hosts of these listeners.
+    Routes { name: Arc<str>, listeners: Vec<&'m Listener>, is_scheme_v2: bool },
+}
+
+impl PatchTarget<'_> {
+    pub(super) fn name(&self) -> &Arc<str> {
+        let (PatchTarget::Whole(name) | PatchTarget::Listener(name) | PatchTarget::Routes { name, .. }) =
+            self;
+        name
+    }
+}
+
+/// The listeners of the Gateways that a policy targets, by address.
+pub(super) struct PatchScope<'m>(pub(super) Vec<(&'m BindAddress, Vec<&'m Listener>)>);
+
+impl<'m> PatchScope<'m> {
+    pub(super) fn of(set: &XdsPatchSet, model: &'m Model) -> PatchScope<'m> {
+        let has_set =
+            |listener: &&Listener| listener.tuning.patches.iter().any(|own| own.origin == set.origin);
+        let ports = model.ports.iter().map(|(address, port)| {
+            (address, port.listeners.iter().map(AsRef::as_ref).filter(has_set).collect::<Vec<_>>())
+        });
+        PatchScope(ports.filter(|(_, listeners)| !listeners.is_empty()).collect())
+    }
+
+    /// What a name stands for. A Gateway with several addresses has a resource for each.
+    pub(super) fn targets(&self, kind: ResourceType, name: &str) -> Vec<PatchTarget<'m>> {
+        let ports = self.0.iter();
+        match kind {
+            ResourceType::Listener => ports
+                .filter(|(address, listeners)| is_listener_name(name, address, listeners))
+                .map(|(address, _)| PatchTarget::Listener(names::listener(address)))
+                .collect(),
+            ResourceType::Routes => {
+                ports.filter_map(|(address, listeners)| route_table(name, address, listeners)).collect()
+            }
+            ResourceType::Secret => {
+                let servers = ports.flat_map(|(_, listeners)| listeners).filter_map(|one| one.protocol.tls());
+                let mut origins = servers.flat_map(|server| &server.certificates).map(|one| one.origin());
+                let origin = origins.find(|origin| qualified(origin) == name);
+                origin.map(|origin| PatchTarget::Whole(names::certificate(origin))).into_iter().collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+}
+
+/// `tcp-80`, or the name of any of the port's listeners. That of a QUIC listener ends in `-quic`.
+fn is_listener_name(name: &str, address: &BindAddress, listeners: &[&Listener]) -> bool {
+    let is_quic =
+        |listener: &&Listener| address.transport == Transport::Udp && listener.protocol.tls().is_some();
+    let (transport, name) = match name.strip_suffix("-quic") {
+        _ if !listeners.iter().any(is_quic) => (address.transport, name),
+        Some(name) => (Transport::Udp, name),
+        None => return false,
+    };
+    name == format!("{transport}-{}", address.port) || listeners.iter().any(|one| listener_name(one) == name)
+}
+
+/// The table of a TLS listener has its name. That of a port's plaintext listeners is `http-80`, or has any of theirs.
+fn route_table<'m>(name: &str, address: &BindAddress, listeners: &[&'m Listener]) -> Option<PatchTarget<'m>> {
+    let is_plaintext = |listener: &&Listener| matches!(listener.protocol, ListenerProtocol::Http);
+    let is_scheme_v2 = name == format!("http-{}", address.port);
+    let is_named = |listener: &&Listener| {
+        if is_scheme_v2 { is_plaintext(listener) } else { listener_name(listener) == name }
+    };
+    let named = listeners.iter().copied().find(is_named)?;
+    let name = table_name(address, named)?;
+    let listeners = if is_plaintext(&named) {
+        listeners.iter().copied().filter(is_plaintext).collect()
+    } else {
+        vec![named]
+    };
+    Some(PatchTarget::Routes { name, listeners, is_scheme_v2 })
+}
+
+/// Our name for a listener's route table. `None` if it has none at this address.
+pub(super) fn table_name(address: &BindAddress, listener: &Listener) -> Option<Arc<str>> {
+    match (address.transport, &listener.protocol) {
+        (Transport::Tcp, ListenerProtocol::Http) => Some(names::plaintext_routes(address)),
+        (Transport::Tcp, ListenerProtocol::Https(_) | ListenerProtocol::Http3(_)) => {
+            Some(names::tls_routes(address, listener))
+        }
+        _ => None,
+    }
+}
+
+/// `namespace/gateway/listener`, with the ListenerSet's namespace and name before the listener's if it has one.
+pub(super) fn listener_name(listener: &Listener) -> String {
+    let id = &listener.id;
+    match id.gateway == id.owner {
+        true => format!("{}/{}", qualified(&id.gateway), id.name),
+        false => format!("{}/{}/{}", qualified(&id.gateway), qualified(&id.owner), id.name),
+    }
+}
+
+fn qualified(origin: &Origin) -> String {
+    format!("{}/{}", origin.namespace, origin.name)
+}
+
+/// Whether a listener's virtual hosts must have route lists and not match trees, because patches expect those.
+pub(crate) fn needs_route_lists(listener: &Listener) -> bool {
+    let mut patches = listener.tuning.patches.iter().flat_map(|set| &set.patches);
+    patches.any(|patch| &*patch.type_url == ResourceType::Routes.url())
+}
