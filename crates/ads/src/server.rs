@@ -4,6 +4,7 @@
 //! traffic. A rejected resource is identified ([`nack`], [`nack_candidates`], and for single rules
 //! [`crate::recovery`]), quarantined, and reported as an [`Event`].
 
+mod accept;
 mod event;
 mod fallback;
 mod modules;

@@ -11,6 +11,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::{Sleep, sleep};
 use tonic::transport::server::Connected;
 
+use super::accept::next_connection;
 use crate::limits;
 
 /// The length of the client connection preface (RFC 9113 §3.4).
@@ -74,15 +75,7 @@ pub(crate) async fn accept(
     connections: mpsc::Sender<io::Result<LimitedConnection>>,
 ) {
     let permits = Arc::new(Semaphore::new(max));
-    while let Ok(permit) = Arc::clone(&permits).acquire_owned().await {
-        let stream = match listener.accept().await {
-            Ok((stream, _)) => stream,
-            Err(error) => {
-                tracing::warn!(%error, "cannot accept an xDS connection");
-                sleep(limits::ACCEPT_PAUSE).await;
-                continue;
-            }
-        };
+    while let Some((stream, permit)) = next_connection(&listener, &permits, &connections).await {
         let connection = LimitedConnection {
             stream,
             missing_preface_bytes: PREFACE_BYTES,

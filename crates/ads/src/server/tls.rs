@@ -9,11 +9,12 @@ use rustls::ServerConfig;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, mpsc, watch};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tonic::transport::server::Connected;
 
+use super::accept::next_connection;
 use super::peer::Peer;
 use crate::limits;
 
@@ -76,20 +77,7 @@ pub(crate) async fn accept(
     connections: mpsc::Sender<io::Result<Connection>>,
 ) {
     let handshakes = Arc::new(Semaphore::new(limits::MAX_HANDSHAKES));
-    loop {
-        let Ok(permit) = Arc::clone(&handshakes).acquire_owned().await else { return };
-        let accepted = tokio::select! {
-            accepted = listener.accept() => accepted,
-            () = connections.closed() => return,
-        };
-        let stream = match accepted {
-            Ok((stream, _)) => stream,
-            Err(error) => {
-                tracing::warn!(%error, "cannot accept an xDS connection");
-                sleep(limits::ACCEPT_PAUSE).await;
-                continue;
-            }
-        };
+    while let Some((stream, permit)) = next_connection(&listener, &handshakes, &connections).await {
         let acceptor = TlsAcceptor::from(Arc::clone(&config.borrow()));
         let connections = connections.clone();
         tokio::spawn(async move {
@@ -102,7 +90,6 @@ pub(crate) async fn accept(
 }
 
 async fn handshake(acceptor: TlsAcceptor, stream: TcpStream) -> Option<TlsStream<TcpStream>> {
-    let _ = stream.set_nodelay(true);
     let peer = stream.peer_addr();
     match timeout(limits::HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await {
         Ok(Ok(stream)) => return Some(stream),

@@ -1,0 +1,34 @@
+//! The accept loop of the TCP servers.
+
+use std::sync::Arc;
+
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::time::sleep;
+
+use crate::limits;
+
+/// Waits for a permit, and then for a connection. `None` once the receiver of `connections` is dropped.
+pub(super) async fn next_connection<T>(
+    listener: &TcpListener,
+    permits: &Arc<Semaphore>,
+    connections: &mpsc::Sender<T>,
+) -> Option<(TcpStream, OwnedSemaphorePermit)> {
+    let accepted = async {
+        let permit = Arc::clone(permits).acquire_owned().await.ok()?;
+        loop {
+            match listener.accept().await {
+                Ok((stream, _)) => {
+                    let _ = stream.set_nodelay(true);
+                    return Some((stream, permit));
+                }
+                Err(error) => tracing::warn!(%error, "cannot accept an xDS connection"),
+            }
+            sleep(limits::ACCEPT_PAUSE).await;
+        }
+    };
+    tokio::select! {
+        accepted = accepted => accepted,
+        () = connections.closed() => None,
+    }
+}
