@@ -8,7 +8,7 @@
 //! [`mod@provenance`] records the result. [`status`] writes their conditions, from [`target_state`] and [`overrides`].
 //! [`route_variants`] applies the [`stack`] of each kind to a route. A kind's own module, such as [`backend_traffic`],
 //! converts its settings with a [`Validator`]. SecurityPolicy and EnvoyExtensionPolicy share [`filter_policy`] and a
-//! [`PolicyContext`].
+//! [`PolicyContext`]. EnvoyPatchPolicy has rules of its own, in [`patches`].
 //!
 //! A security-relevant policy ([`protection`]) that admission rejects, or that names a section that does not exist,
 //! blocks the traffic of its whole target ([`blocks`]). Precedence is not considered, since its intent is unknown.
