@@ -100,6 +100,12 @@ impl ActiveFilters {
         self.0.as_ref().is_some_and(|states| states.redirect.is_some())
     }
 
+    /// Whether the response hooks apply the listener's late response headers, because `filterOrder` has moved those.
+    #[must_use]
+    pub fn applies_late_headers(&self) -> bool {
+        self.0.as_ref().is_some_and(|states| !states.stopped && states.has_late_headers())
+    }
+
     /// Ready when the first `received` bytes of the request body may be sent to the backend.
     #[inline]
     pub fn poll_request_progress(&mut self, cx: &mut Context<'_>, received: u64) -> Poll<()> {
@@ -213,7 +219,15 @@ impl ActiveFilters {
 
 impl FilterStates {
     pub(crate) fn push(&mut self, state: FilterState) {
+        // The chain of a recomputed route has the listener's filters again.
+        if matches!(state, FilterState::LateHeaders(_)) && self.has_late_headers() {
+            return;
+        }
         self.entries.push(Entry { state, body: BodyStage::default() });
+    }
+
+    fn has_late_headers(&self) -> bool {
+        self.entries.iter().any(|entry| matches!(entry.state, FilterState::LateHeaders(_)))
     }
 
     fn poll_request_progress(&mut self, cx: &mut Context<'_>, received: u64) -> Poll<()> {

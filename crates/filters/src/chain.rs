@@ -4,13 +4,14 @@
 //! Header modifiers, URL rewrites and mirrors need no hooks: they form the `RouterStep`, which applies after all other
 //! filters, when the request is forwarded or redirected.
 
-use portcullis_model::{ClusterKey, Filter, FilterKind, PathError, Retry};
+use portcullis_model::{ClusterKey, Filter, FilterKind, FilterOrder, Listener, PathError, Retry};
 
-use crate::active::ActiveFilters;
+use crate::active::{ActiveFilters, FilterStates};
 use crate::context::{ChainScope, CompileContext, Services};
 use crate::filter::Stop;
 use crate::grpc_web::GrpcWebFilter;
 use crate::host::{Host, ServiceId};
+use crate::implied;
 use crate::registry::CompiledFilter;
 use crate::router::RouterStep;
 
@@ -19,7 +20,8 @@ use crate::router::RouterStep;
 pub struct Chain {
     filters: Box<[CompiledFilter]>,
     /// The configuration of each of a rule's `filters`, to recognize it in the chain of a recomputed route.
-    configs: Box<[Filter]>,
+    /// `None` for those that the listener implies.
+    configs: Box<[Option<Filter>]>,
     router: RouterStep,
     services: Services,
     redirects_internally: bool,
@@ -61,10 +63,13 @@ impl Chain {
             match CompiledFilter::compile(filter, &mut context)? {
                 Some(hooks) => {
                     compiled.push(hooks);
-                    configs.push(filter.clone());
+                    configs.push(Some(filter.clone()));
                 }
                 None => router.add(filter, &mut context.services)?,
             }
+        }
+        if scope.rule.is_some() && !compiled.is_empty() {
+            insert_implied(&mut compiled, &mut configs, scope.listener);
         }
         let redirects_internally = compiled.iter().any(CompiledFilter::redirects_internally);
         Ok(Chain {
@@ -137,15 +142,53 @@ impl Chain {
             states.original_request = Some(Box::new(host.request().clone()));
         }
         for (index, filter) in self.filters.iter().enumerate() {
-            if states.passed.iter().any(|passed| self.configs.get(index) == Some(passed)) {
+            if self.is_passed(index, states) {
                 continue;
             }
-            filter.on_request(host, states).await?;
+            if let Err(stop) = filter.on_request(host, states).await {
+                self.on_local_reply(index, host, states);
+                return Err(stop);
+            }
             if host.has_route_changed()? {
-                states.passed.extend(self.configs.iter().take(index + 1).cloned());
+                states.passed.extend(self.configs.iter().take(index + 1).flatten().cloned());
                 break;
             }
         }
         Ok(())
+    }
+
+    /// Whether the request passed this filter in another rule, before its route was recomputed.
+    fn is_passed(&self, index: usize, states: &FilterStates) -> bool {
+        matches!(self.configs.get(index), Some(Some(config)) if states.passed.contains(config))
+    }
+
+    /// Adds the states of the filter that ended the request, and of those that follow it.
+    #[cold]
+    fn on_local_reply(&self, ended_at: usize, host: &mut impl Host, states: &mut FilterStates) {
+        for (index, filter) in self.filters.iter().enumerate().skip(ended_at) {
+            if !self.is_passed(index, states)
+                && let Some(state) = filter.on_local_reply(host)
+            {
+                states.push(state);
+            }
+        }
+    }
+}
+
+/// Puts the filters that the listener implies among those of a rule.
+fn insert_implied(
+    compiled: &mut Vec<CompiledFilter>,
+    configs: &mut Vec<Option<Filter>>,
+    listener: &Listener,
+) {
+    let order = FilterOrder::new(&listener.tuning.filter_order);
+    let mut implied = implied::filters(listener, &order);
+    implied.sort_by_key(|(position, _)| *position);
+    for (position, filter) in implied {
+        let follows =
+            |config: &Option<Filter>| config.as_ref().is_some_and(|it| order.position(it.kind()) > position);
+        let index = configs.iter().position(follows).unwrap_or(configs.len());
+        compiled.insert(index, filter);
+        configs.insert(index, None);
     }
 }

@@ -42,6 +42,12 @@ pub(crate) trait HttpFilter: Sized {
         response_edits: &mut HeaderEdits,
     ) -> Result<Next<Self::State>, Stop>;
 
+    /// Called in place of the request hooks, or after them, if this or an earlier filter ends the request. Returns the
+    /// state whose response hooks see that reply, as all of Envoy's filters do.
+    fn on_local_reply(&self, _host: &mut impl Host) -> Option<Self::State> {
+        None
+    }
+
     /// Called with the whole body after [`Next::BufferBody`]. Returns the state for the response hooks, if any.
     async fn on_request_body(
         &self,
@@ -141,6 +147,19 @@ impl Response<'_> {
             self.remove_length();
             self.chunk_limit.get_or_insert(usize::MAX);
         }
+    }
+
+    /// Changes the status. The body is dropped if the new one allows none.
+    pub(crate) fn set_status(&mut self, status: u16) {
+        match [self.head.status(), status].map(|status| matches!(status, 204 | 304)) {
+            [true, false] => {
+                self.head.fields.remove_known(Known::ContentLength);
+                *self.framing = Framing::Length(0); // the new status implies a body
+            }
+            [false, true] => self.set_body(BodyChunk::last(Bytes::new())),
+            _ => {}
+        }
+        self.head.set_status(status);
     }
 
     /// Puts a chunk before what is left of the body. A last chunk is the whole body. Has no effect without a body.

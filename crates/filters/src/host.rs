@@ -44,6 +44,9 @@ pub trait Host: BodySource {
     /// When the recomputed route is invalid, or there is none.
     fn has_route_changed(&mut self) -> Result<bool, Stop>;
 
+    /// Whether the proxy is shutting down.
+    fn is_draining(&self) -> bool;
+
     /// A uniformly distributed number, for sampling.
     fn random(&self) -> u64;
 
@@ -135,6 +138,8 @@ pub trait Host: BodySource {
 pub struct ConnectionInfo<'c> {
     /// The port that the client connected to.
     pub port: u16,
+    /// The client's address according to the connection, whatever its requests' headers say.
+    pub peer: SocketAddr,
     /// Whether it has TLS.
     pub is_tls: bool,
     /// The SNI of its handshake.

@@ -34,6 +34,7 @@ mod grpc_web;
 mod header_edits;
 mod header_mutations;
 mod host;
+mod implied;
 mod jwt;
 mod limits;
 mod lua;
@@ -62,6 +63,7 @@ pub use host::{
     CallFailed, ConnectionInfo, DeferredSubrequest, Formatter, Host, Reservation, ServiceId, StreamingCall,
     Subrequest, Subresponse, Timer,
 };
+pub use implied::{health_check_reply, is_health_check};
 pub use metadata::DynamicMetadata;
 pub use response_override::InternalRedirect;
 pub use router::{CompiledRedirect, InvalidRewrite, RouterStep, replace_host, rewritten};

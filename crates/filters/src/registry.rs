@@ -58,6 +58,12 @@ macro_rules! register {
                 }
             }
 
+            pub(crate) fn on_local_reply(&self, host: &mut impl Host) -> Option<FilterState> {
+                match self {
+                    $(Self::$variant(filter) => filter.on_local_reply(host).map(FilterState::$variant),)*
+                }
+            }
+
             pub(crate) async fn on_request(&self, host: &mut impl Host, states: &mut FilterStates) -> Result<(), Stop> {
                 match self {
                     $(Self::$variant(filter) => run_request_hooks(&**filter, host, states, FilterState::$variant).await,)*
@@ -124,6 +130,8 @@ register! {
     }
     options: {
         GrpcWeb(crate::grpc_web::GrpcWebFilter),
+        HealthCheck(crate::implied::HealthCheckFilter),
+        LateHeaders(crate::implied::LateHeadersFilter),
     }
 }
 

@@ -21,6 +21,19 @@ pub enum Version {
     Http3,
 }
 
+impl Version {
+    /// Its name, as in access logs.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Version::Http10 => "HTTP/1.0",
+            Version::Http11 => "HTTP/1.1",
+            Version::Http2 => "HTTP/2",
+            Version::Http3 => "HTTP/3",
+        }
+    }
+}
+
 /// The methods common to request and response heads.
 macro_rules! head {
     ($head:ident) => {

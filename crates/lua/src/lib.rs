@@ -15,7 +15,7 @@ mod host;
 mod interpreter;
 mod json;
 mod limits;
-mod pattern;
+pub mod pattern;
 mod stream;
 #[cfg(test)]
 mod tests;

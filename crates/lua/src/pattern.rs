@@ -11,20 +11,24 @@ const MAX_DEPTH: usize = 200;
 
 /// Why matching did not finish.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum PatternError {
+pub enum PatternError {
     /// With LuaJIT's message.
     Malformed(&'static str),
+    /// No steps are left.
     OutOfSteps,
 }
 
 /// A match. Offsets count from 0.
-pub(crate) struct Match {
-    pub(crate) range: Range<usize>,
-    pub(crate) captures: Vec<Capture>,
+pub struct Match {
+    /// What the whole pattern matched.
+    pub range: Range<usize>,
+    /// In the order of their opening parentheses.
+    pub captures: Vec<Capture>,
 }
 
 /// What a pair of parentheses captured.
-pub(crate) enum Capture {
+pub enum Capture {
+    /// A part of the subject.
     Text(Range<usize>),
     /// `()`.
     Position(usize),
@@ -43,8 +47,11 @@ pub(crate) fn find_plain(subject: &[u8], text: &[u8], start: usize) -> Option<Ma
     Some(Match { range: start..start + text.len(), captures: Vec::new() })
 }
 
-/// The first match from `start` on.
-pub(crate) fn find(
+/// The first match from `start` on. Takes a step for each byte that it tries.
+///
+/// # Errors
+/// When it reaches a malformed part of the pattern, or has no steps left.
+pub fn find(
     subject: &[u8],
     pattern: &[u8],
     start: usize,

@@ -294,7 +294,7 @@ fn prepare(
     start_logging(ctx, head, record); // rejected requests are logged too
     valid?;
     detected?;
-    Ok(client_options::check_path(ctx, options, head)?)
+    Ok(client_options::check_path(ctx, options, head, record)?)
 }
 
 fn start_logging(ctx: &ConnectionContext<'_>, head: &mut RequestHead, record: &mut Record) {

@@ -122,6 +122,8 @@ pub struct Capabilities {
     pub log_subjects: BTreeSet<LogSubject>,
     /// Whether access log formats support Envoy's full set of operators.
     pub envoy_log_operators: bool,
+    /// Whether Lua scripts have Envoy's whole API, and can be given access to files and environment variables.
+    pub whole_lua_api: bool,
     /// Whether Zipkin and Datadog tracing are supported in addition to OpenTelemetry.
     pub every_telemetry_format: bool,
     /// Validates a modified bootstrap. `None` if the bootstrap cannot be modified.
@@ -229,6 +231,7 @@ impl Capabilities {
             features: NATIVE_FEATURES.iter().copied().collect(),
             log_subjects: BTreeSet::from([LogSubject::Everything, LogSubject::Requests]),
             envoy_log_operators: false,
+            whole_lua_api: false,
             every_telemetry_format: false,
             bootstrap: None,
             envoy_proxy: envoy_proxy::native(),
@@ -253,6 +256,7 @@ impl Capabilities {
         envoy.filters_fallback_backends = false;
         envoy.log_subjects.extend([LogSubject::Connections, LogSubject::Attempts]);
         envoy.envoy_log_operators = true;
+        envoy.whole_lua_api = true;
         envoy.every_telemetry_format = true;
         envoy.envoy_proxy = envoy_proxy::envoy();
         envoy.ignored_policy_fields = IGNORED_BY_ENVOY;

@@ -16,6 +16,7 @@ tests:
   process: testing/e2e/tests/e2e/envoy_process.rs
   telemetry: testing/e2e/tests/e2e/envoy_telemetry.rs
   open telemetry: testing/e2e/tests/e2e/open_telemetry.rs
+  lua: testing/e2e/tests/e2e/extensions/lua.rs
   log: testing/e2e/tests/e2e/log.rs
 rows:
 - fields: [backendTLS.clientCertificateRef]
@@ -43,9 +44,12 @@ rows:
   whole: true
   native: PC0350
   envoy: "traffic: a dynamic module must be among the EnvoyProxy's dynamicModules"
-- fields: [lua, luaValidation]
+- fields: [lua.validationType, luaValidation]
+  native: "lua: the_validation_type_decides_what_is_accepted_and_whether_envoy_has_a_sandbox"
+  envoy: "lua: the_validation_type_decides_what_is_accepted_and_whether_envoy_has_a_sandbox"
+- fields: [lua.strictValidation]
   native: PC0350
-  envoy: PC0353
+  envoy: "lua: envoy_gives_scripts_only_the_allowed_files_and_variables"
 - fields: [extraArgs]
   native: PC0350
   envoy: "process: envoy_starts_and_stops_as_the_envoy_proxy_configures"

@@ -44,12 +44,7 @@ pub struct RequestEntry<'r> {
 
 impl RequestEntry<'_> {
     pub(crate) fn protocol(&self) -> &'static str {
-        match self.version {
-            Version::Http10 => "HTTP/1.0",
-            Version::Http11 => "HTTP/1.1",
-            Version::Http2 => "HTTP/2",
-            Version::Http3 => "HTTP/3",
-        }
+        self.version.as_str()
     }
 }
 

@@ -22,6 +22,7 @@ mod ext_proc;
 mod external_auth;
 mod fault;
 mod headers;
+mod implied;
 mod jwt;
 mod lua;
 pub(crate) mod mirror;

@@ -4,7 +4,7 @@ mod authority;
 mod authorization;
 mod chains;
 mod client_certificate;
-mod client_filters;
+pub(crate) mod client_filters;
 mod client_ip;
 pub(crate) mod connection_auth;
 mod connection_limit;

@@ -37,7 +37,7 @@ use portcullis_ads::{ModuleMap, Resource};
 use portcullis_model::{
     BackendTlsDefaults, Certificate, ClientValidation, Cluster, ClusterKey, CredentialInjection, DnsOptions,
     HostPattern, Listener, LoadBalancer, Locality, ModuleCode, Origin, Rule, Statistics, UpstreamProtocol,
-    WeightedBackend,
+    UpstreamScope, WeightedBackend,
 };
 
 use crate::backends::Backends;
@@ -105,17 +105,16 @@ pub(crate) fn refresh_clusters(used: &mut UsedClusters, backends: &Backends<'_>)
             has_same_client_certificate(&used.cluster, current)
                 && by_address(&used.cluster) == by_address(current)
                 && hides_load_reports(&used.cluster) == hides_load_reports(current)
-                && sni_resolution(&used.cluster) == sni_resolution(current)
+                && dynamic_resolution(&used.cluster) == dynamic_resolution(current)
         };
         let current = backends.cluster(&used.cluster).filter(is_compatible).cloned();
         current.map(|current| used.cluster = current).is_some()
     })
 }
 
-/// The DNS options of a dynamic resolver for TLS passthrough, which its listener repeats. `None` for other clusters.
-fn sni_resolution(cluster: &Cluster) -> Option<DnsOptions> {
-    (cluster.is_dynamic_resolver && cluster.key.protocol == UpstreamProtocol::Tls)
-        .then_some(cluster.policy.dns)
+/// The DNS options of a dynamic resolver, which a filter may repeat. `None` for other clusters.
+fn dynamic_resolution(cluster: &Cluster) -> Option<DnsOptions> {
+    cluster.is_dynamic_resolver.then_some(cluster.policy.dns)
 }
 
 /// Whether the load reports of a cluster's endpoints are removed from responses.
@@ -246,11 +245,11 @@ impl<'m> UpstreamRecorder<'m> {
         clusters.any(|cluster| hashes_source_address(&cluster.policy.load_balancer))
     }
 
-    /// The DNS options of the backend that connects to each client's server name, if there is one.
-    pub(crate) fn sni_resolution(&self, backends: &[WeightedBackend]) -> Option<DnsOptions> {
+    /// The DNS options of the backend that connects to the host or server name that each client names, if there is one.
+    pub(crate) fn dynamic_resolution(&self, backends: &[WeightedBackend]) -> Option<DnsOptions> {
         let mut keys =
             backends.iter().filter(|backend| backend.weight > 0).filter_map(WeightedBackend::cluster);
-        keys.find_map(|key| sni_resolution(self.backends.model.clusters.get(key)?))
+        keys.find_map(|key| dynamic_resolution(self.backends.model.clusters.get(key)?))
     }
 
     fn use_cluster_variant(&self, key: &ClusterKey, listener: &Listener, variant: ClusterVariant) -> String {
@@ -353,6 +352,8 @@ pub(crate) struct RuleContext<'m> {
     pub(crate) tls: bool,
     pub(crate) listener: &'m Listener,
     pub(crate) upstreams: &'m UpstreamRecorder<'m>,
+    /// The addresses that backends may have.
+    pub(crate) upstream_scope: &'m UpstreamScope,
 }
 
 impl RuleContext<'_> {

@@ -146,13 +146,7 @@ impl Translator {
                 let build = |input: &ResourceInput,
                              upstreams: &UpstreamRecorder<'_>,
                              hosts: &mut VirtualHostCache| {
-                    Some(table(
-                        &name,
-                        input,
-                        Scheme { tls, port_offset: settings.port_offset },
-                        upstreams,
-                        hosts,
-                    ))
+                    Some(table(&name, input, tls, settings, upstreams, hosts))
                 };
                 let cached = CachedResource::update(tables.remove(&name), input, backends, locality, build);
                 new_tables.extend(cached.map(|cached| (name, cached)));
@@ -229,12 +223,15 @@ impl UsedCluster {
 fn table(
     name: &Arc<str>,
     input: &ResourceInput,
-    scheme: Scheme,
+    tls: bool,
+    settings: &Settings,
     upstreams: &UpstreamRecorder<'_>,
     hosts: &mut VirtualHostCache,
 ) -> Arc<Resource> {
     let (listeners, port_hostnames) = (input.listeners.clone(), Arc::clone(&input.port_hostnames));
-    let mut source = TableSource { listeners, port_hostnames, scheme, clusters: Vec::new() };
+    let (scheme, upstream_scope) =
+        (Scheme { tls, port_offset: settings.port_offset }, settings.upstreams.clone());
+    let mut source = TableSource { listeners, port_hostnames, scheme, upstream_scope, clusters: Vec::new() };
     let table = source.table(name, upstreams, hosts);
     source.clusters = upstreams.clusters();
     Arc::new(table.with_table_recovery(Arc::new(source)))

@@ -93,6 +93,16 @@ pub fn http_gateway(port: u16) -> String {
     gateway(&format!("{{name: http, protocol: HTTP, port: {port}}}"))
 }
 
+/// An [`http_gateway`] with an EnvoyProxy. `settings` is the content of a YAML flow mapping.
+#[must_use]
+pub fn with_envoy_proxy(port: u16, settings: &str) -> String {
+    format!(
+        "{}  infrastructure: {{parametersRef: {{group: gateway.envoyproxy.io, kind: EnvoyProxy, name: web}}}}\n---\n\
+         apiVersion: gateway.envoyproxy.io/v1alpha1\nkind: EnvoyProxy\nmetadata: {{name: web}}\nspec: {{{settings}}}\n",
+        http_gateway(port)
+    )
+}
+
 /// An HTTPRoute of the Gateway. `rules` is the content of a YAML flow sequence.
 #[must_use]
 pub fn route_with_rules(name: &str, rules: &str) -> String {

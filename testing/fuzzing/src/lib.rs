@@ -21,6 +21,7 @@ mod heads;
 mod http2_targets;
 mod http3;
 mod load_reports;
+mod lua_patterns;
 mod multiplexed;
 mod resolve;
 mod routing;
@@ -48,6 +49,7 @@ pub const TARGETS: [Target; 15] = [
     Target { name: "http2_targets", body: http2_targets::run },
     Target { name: "http3", body: http3::run },
     Target { name: "load_reports", body: load_reports::run },
+    Target { name: "lua_patterns", body: lua_patterns::run },
     Target { name: "multiplexed", body: multiplexed::run },
     Target { name: "resolve", body: resolve::run },
     Target { name: "routing", body: routing::run },

@@ -11,6 +11,9 @@ use crate::process::{self, Failure};
 /// How the names of licence files start, in upper case.
 const PREFIXES: [&str; 5] = ["COPYING", "COPYRIGHT", "LICENCE", "LICENSE", "NOTICE"];
 
+/// Build dependencies that hold the source of a C library in the binary.
+const LINKED_SOURCES: [&str; 1] = ["luajit-src"];
+
 /// The part of `cargo metadata` that is used.
 #[derive(Deserialize)]
 struct Metadata {
@@ -48,7 +51,9 @@ fn linked_packages() -> Result<Vec<Package>, Failure> {
     let linked: BTreeSet<&str> = tree.lines().collect();
     let metadata = cargo("metadata --locked --format-version 1 --filter-platform host-tuple")?;
     let Metadata { mut packages } = serde_json::from_str(&metadata).map_err(Failure::other)?;
-    packages.retain(|package| linked.contains(format!("{} v{}", package.name, package.version).as_str()));
+    packages.retain(|Package { name, version, .. }| {
+        linked.contains(format!("{name} v{version}").as_str()) || LINKED_SOURCES.contains(&name.as_str())
+    });
     Ok(packages)
 }
 

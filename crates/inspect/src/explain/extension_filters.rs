@@ -1,7 +1,7 @@
 //! Describes the filters that come from EnvoyExtensionPolicies. The effective policy lists their settings in full.
 
-pub(super) fn lua(_filter: &portcullis_model::LuaScript) -> String {
-    "runs a Lua script".to_owned()
+pub(super) fn lua(script: &portcullis_model::LuaScript) -> String {
+    format!("runs the Lua script {}", script.name)
 }
 
 pub(super) fn ext_proc(_filter: &portcullis_model::ExternalProcessor) -> String {

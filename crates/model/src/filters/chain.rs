@@ -121,6 +121,30 @@ impl Listener {
             backend: backend.map(|backend| order.sort(&backend.filters)).unwrap_or_default(),
         }
     }
+
+    /// Whether its options enable a filter for all its requests.
+    #[must_use]
+    pub fn implies(&self, filter: ImpliedFilter) -> bool {
+        match filter {
+            ImpliedFilter::HealthCheck => self.client.health_check_path.is_some(),
+            ImpliedFilter::HeaderMutation => !self.client.headers.late_response.is_empty(),
+            ImpliedFilter::GrpcWeb => self.client.grpc_web,
+            ImpliedFilter::GrpcStats => self.tuning.statistics.calls,
+            ImpliedFilter::GeoIp | ImpliedFilter::DynamicForwardProxy => false, // rules imply these
+        }
+    }
+
+    /// Whether it [`implies`](Listener::implies) a filter that `filterOrder` puts among the filters of its rules.
+    #[must_use]
+    pub fn moves(&self, filter: ImpliedFilter) -> bool {
+        filter.is_named_in(&self.tuning.filter_order) && self.implies(filter)
+    }
+
+    /// The filters that it [`moves`](Listener::moves), in no particular order.
+    pub fn moved_filters(&self) -> impl Iterator<Item = ImpliedFilter> {
+        use ImpliedFilter::{GrpcStats, GrpcWeb, HeaderMutation, HealthCheck};
+        [HealthCheck, HeaderMutation, GrpcWeb, GrpcStats].into_iter().filter(|filter| self.moves(*filter))
+    }
 }
 
 /// The order of filter kinds: Envoy Gateway's default, as changed by `EnvoyProxy.filterOrder`.

@@ -5,12 +5,14 @@ use std::net::SocketAddr;
 use std::pin::Pin;
 use std::time::Instant;
 
-use portcullis_filters::LocalReply;
+use portcullis_filters::{LocalReply, health_check_reply, is_health_check};
 use portcullis_http1::{Framing, Known, RequestHead, TargetForm, Version};
-use portcullis_model::{ClientIpSource, ClientOptions, NormalizedPath, PathOptions, UnderscoreAction};
+use portcullis_model::{
+    ClientIpSource, ClientOptions, ImpliedFilter, NormalizedPath, PathOptions, UnderscoreAction,
+};
 use portcullis_routing::is_grpc;
 
-use super::{ConnectionContext, RequestError};
+use super::{ConnectionContext, RequestError, route};
 use crate::error::{ProxyError, Stage};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
@@ -84,6 +86,7 @@ pub(super) fn check_path(
     ctx: &ConnectionContext<'_>,
     options: &ClientOptions,
     head: &mut RequestHead,
+    record: &Record,
 ) -> Result<Option<Box<LocalReply>>, ProxyError> {
     if options.path != PathOptions::default()
         && head.form() != TargetForm::Authority
@@ -91,11 +94,17 @@ pub(super) fn check_path(
     {
         return Ok(Some(redirect));
     }
-    let is_health_check = |path: &str| head.path() == path.as_bytes() && head.query().is_none();
-    Ok(options.health_check_path.as_deref().is_some_and(is_health_check).then(|| {
-        let status = if ctx.worker.shared.phase() > Phase::Serving { 503 } else { 200 };
-        Box::new(LocalReply::new(status, Reason::HealthCheck))
-    }))
+    let is_answered_here = is_health_check(options, head) && !is_health_check_in_chain(ctx, head, record);
+    Ok(is_answered_here.then(|| Box::new(health_check_reply(ctx.worker.shared.phase() > Phase::Serving))))
+}
+
+/// Whether `filterOrder` has moved the health check among the filters of the rule that matches it.
+fn is_health_check_in_chain(ctx: &ConnectionContext<'_>, head: &RequestHead, record: &Record) -> bool {
+    // With a record of its own, because a health check is logged without a listener.
+    route::lookup(ctx, head, &mut Record::new(record.client, head.version())).is_ok_and(|(matched, _)| {
+        matched.listener.listener().moves(ImpliedFilter::HealthCheck)
+            && matched.entry.compiled().policy.filters.request_hooks().is_some()
+    })
 }
 
 /// Route matching and its check for ambiguous paths see the result, and so does the backend.

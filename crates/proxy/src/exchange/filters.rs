@@ -29,6 +29,7 @@ use crate::budget::Reservation;
 use crate::error::{ProxyError, Stage};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
+use crate::shared::Phase;
 use crate::tables::BoundChain;
 use crate::tables::rule::{CompiledTarget, RoutePolicy};
 use crate::telemetry::Record;
@@ -194,6 +195,7 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
         let client = self.ctx.client;
         ConnectionInfo {
             port: client.destination.port(),
+            peer: client.address,
             is_tls: client.tls_listener.is_some(),
             server_name: client.server_name.as_deref(),
             is_mutual_tls: client.client_auth.as_ref().is_some_and(|auth| auth.is_verified()),
@@ -218,6 +220,10 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
             .map_err(|RequestError { error, status }| Stop::Error { status, reason: error.reason })?;
         self.route = changed.map_or(RouteState::Unchanged, RouteState::Changed);
         Ok(changed.is_some())
+    }
+
+    fn is_draining(&self) -> bool {
+        self.ctx.worker.shared.phase() > Phase::Serving
     }
 
     fn random(&self) -> u64 {

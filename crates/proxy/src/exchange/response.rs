@@ -64,7 +64,9 @@ pub(super) fn poll_send_head<D: Downstream>(
         head.fields.set(name.as_str().as_bytes(), record.debug_header().as_bytes());
     }
     advertise_http3(head, ctx);
-    if let Some(listener) = ctx.options() {
+    if let Some(listener) = ctx.options()
+        && !filters.active.applies_late_headers()
+    {
         mutate_response(&listener.headers.late_response, ctx.client, scratch, record);
     }
     record.set_response(&scratch.response);

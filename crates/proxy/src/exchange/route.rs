@@ -127,7 +127,7 @@ fn changed_path(path: Cow<'_, str>) -> Option<String> {
 }
 
 /// The rule, and the canonical path if it is not the one received.
-fn lookup<'s>(
+pub(super) fn lookup<'s>(
     ctx: &ConnectionContext<'s>,
     head: &RequestHead,
     record: &mut Record,

@@ -54,6 +54,8 @@ pub(crate) fn native() -> BTreeMap<&'static str, FieldEffect> {
     let effect = |path: &str| match path {
         "geoIP"
         | "ipFamily"
+        | "lua.validationType"
+        | "luaValidation"
         | "mergeGateways"
         | "mergeType"
         | "preserveRouteOrder"
@@ -64,7 +66,7 @@ pub(crate) fn native() -> BTreeMap<&'static str, FieldEffect> {
         | "telemetry.accessLog.settings[].sinks[].openTelemetry"
         | "telemetry.accessLog.settings[].type"
         | "telemetry.healthCheckLog" => FieldEffect::Takes,
-        "bootstrap" | "dynamicModules" | "extraArgs" | "lua" | "luaValidation" => FieldEffect::OtherEngine,
+        "bootstrap" | "dynamicModules" | "extraArgs" | "lua.strictValidation" => FieldEffect::OtherEngine,
         "backendTLS.fingerprints" => FieldEffect::NotYet,
         "routingType" => FieldEffect::OfProcess,
         path if path.starts_with("backendTLS.") => FieldEffect::Takes,
@@ -83,7 +85,7 @@ pub(crate) fn envoy() -> BTreeMap<&'static str, FieldEffect> {
     for (path, effect) in &mut effects {
         *effect = match (*path, *effect) {
             ("dynamicModules", _) => FieldEffect::Takes,
-            ("lua" | "luaValidation", _) => FieldEffect::ForPolicies,
+            ("lua.strictValidation", _) => FieldEffect::Takes,
             (path, _) if ENVOY_PROCESS_FIELDS.contains(&path) || PROCESS_FIELDS.contains(&path) => {
                 FieldEffect::Takes
             }
@@ -135,7 +137,7 @@ mod tests {
         let native_effects = native();
         let rejected = native_effects.iter().filter(|(_, effect)| **effect == FieldEffect::OtherEngine);
         let rejected: Vec<&str> = rejected.map(|(path, _)| *path).collect();
-        assert_eq!(rejected, ["bootstrap", "dynamicModules", "extraArgs", "lua", "luaValidation"]);
+        assert_eq!(rejected, ["bootstrap", "dynamicModules", "extraArgs", "lua.strictValidation"]);
         assert!(envoy().values().all(|effect| *effect != FieldEffect::OtherEngine));
         assert_eq!(envoy().get("preserveRouteOrder"), Some(&FieldEffect::Takes));
     }

@@ -1,11 +1,66 @@
-//! Converts `Lua`.
+//! `lua`: a script, validated as the Gateway's EnvoyProxy says.
+
+use std::sync::Arc;
 
 use portcullis_api::FieldPath;
+use portcullis_api::envoy_proxy::EnvoyProxySpec;
+use portcullis_api::envoy_proxy::lua::LuaValidation;
 use portcullis_api::extension_policy::lua::Lua;
-use portcullis_model::Filter;
+use portcullis_api::field_path::Step;
+use portcullis_model::{Filter, LuaScript, ScriptAccess};
+use serde_json::Value;
 
 use crate::policies::PolicyContext;
 
-pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, _source: &Lua) -> Option<Filter> {
-    cx.invalid(path, "this is not supported yet")
+/// The key of a ConfigMap that holds the script.
+const CONFIG_MAP_KEY: &str = "lua";
+
+pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, lua: &Lua) -> Option<Filter> {
+    let source_path = path.field(if lua.value_ref.is_some() { "valueRef" } else { "inline" });
+    let source = match &lua.value_ref {
+        Some(reference) => cx.config_map_text(&source_path, reference, CONFIG_MAP_KEY)?.into(),
+        None => cx.required(&source_path, lua.inline.clone())?,
+    };
+    let context = match &lua.filter_context {
+        None => None,
+        Some(context @ Value::Object(_)) => Some(context.to_string().into()),
+        Some(_) => return cx.invalid(&path.field("filterContext"), "it must be an object"),
+    };
+    let (validation, access) = settings(cx.envoy_proxy().as_ref());
+    let author = cx.author(path);
+    let Some(Step::Index(index)) = path.steps().last() else {
+        return cx.invalid(path, "it is not in a list");
+    };
+    let name = format!("{}/{}/{index}", author.namespace, author.name).into();
+    let script = LuaScript { name, source, context, access };
+    let outcome = match validation {
+        // Without a Gateway, nothing says what the script may do.
+        _ if cx.gateway().is_none() => portcullis_lua::check_syntax(&script.source),
+        LuaValidation::Disabled => Ok(()),
+        LuaValidation::InsecureSyntax => portcullis_lua::check_syntax(&script.source),
+        LuaValidation::Strict | LuaValidation::Other(_) => {
+            portcullis_lua::validate(&script, cx.view.engine().capabilities.whole_lua_api)
+        }
+    };
+    match outcome {
+        Ok(()) => Some(Filter::Lua(Arc::new(script))),
+        Err(error) => cx.invalid(&source_path, error),
+    }
+}
+
+/// How scripts are validated, and what they may access on Envoy.
+fn settings(envoy_proxy: Option<&EnvoyProxySpec>) -> (LuaValidation, ScriptAccess) {
+    let lua = envoy_proxy.and_then(|spec| spec.lua.as_ref());
+    let validation = lua.and_then(|lua| lua.validation_type.clone());
+    let validation =
+        validation.or_else(|| envoy_proxy?.lua_validation.clone()).unwrap_or(LuaValidation::Strict);
+    let access = match (&validation, lua.and_then(|lua| lua.strict_validation.as_ref())) {
+        (LuaValidation::InsecureSyntax | LuaValidation::Disabled, _) => ScriptAccess::Unrestricted,
+        (_, Some(allowed)) => ScriptAccess::Sandboxed {
+            paths: allowed.allowed_paths.iter().map(|path| path.trim_end_matches('/').into()).collect(),
+            variables: allowed.allowed_env_vars.clone(),
+        },
+        (_, None) => ScriptAccess::default(),
+    };
+    (validation, access)
 }

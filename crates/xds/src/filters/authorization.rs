@@ -29,6 +29,11 @@ use crate::values::any;
 const NAME: &str = "rule/authorization/2/rbac";
 const PATH: &str = ":path";
 
+/// Whether this is one of the filters that `filterOrder` moves as `geoip`: the lookup, and the removal of forged results.
+pub(super) fn is_geo_ip_lookup(filter: &EnvoyFilter) -> bool {
+    filter.name.contains("/geoip")
+}
+
 impl Translate for &AuthorizationRules {
     fn http_filters(&self, _: usize, _: &Rule, _: &RuleContext<'_>) -> Vec<EnvoyFilter> {
         let rbac = Rbac { matcher: Some(matcher(self, rbac_action)), ..Rbac::default() };

@@ -21,10 +21,12 @@ use envoy_types::pb::envoy::extensions::filters::network::http_connection_manage
     HttpFilter, http_filter,
 };
 use envoy_types::pb::google::protobuf::Any;
-use portcullis_model::{Action, FilterKind, FilterOrder, ListenerFilters, Rule};
+use portcullis_model::{Action, FilterKind, FilterOrder, ImpliedFilter, Listener, ListenerFilters, Rule};
 
-use super::{dynamic_rewrite, external_auth, route_guard, session, translator};
+use super::authorization::is_geo_ip_lookup;
+use super::{dynamic_rewrite, external_auth, implied, route_guard, session, translator};
 use crate::ambiguous_paths;
+use crate::listeners::client_filters::LATE_HEADERS_FALLBACK;
 use crate::routes::RuleContext;
 use crate::values::any;
 
@@ -82,6 +84,11 @@ impl EnvoyFilter {
         }
     }
 
+    /// This filter as an entry of [`filters_in_order`].
+    fn at(self, position: usize) -> ((usize, String), EnvoyFilter) {
+        ((position, self.name.clone()), self)
+    }
+
     fn extension(&self) -> TypedExtensionConfig {
         TypedExtensionConfig { name: self.name.clone(), typed_config: Some(self.config.config.clone()) }
     }
@@ -122,7 +129,11 @@ pub(crate) fn for_virtual_host<'r>(
     if rules.clone().any(Rule::is_protected) {
         chain.extend(ambiguous_paths::in_chain(context.listener));
     }
-    let rule_filters: BTreeMap<_, _> = rules.flat_map(|rule| filters_in_order(rule, context)).collect();
+    let mut rule_filters: BTreeMap<_, _> = rules.flat_map(|rule| filters_in_order(rule, context)).collect();
+    rule_filters.extend(implied_in_order(context.listener));
+    if context.listener.moves(ImpliedFilter::HeaderMutation) {
+        configs.extend([disable(LATE_HEADERS_FALLBACK)]);
+    }
     for filter in rule_filters.into_values() {
         if filter.name == route_guard::MARKER {
             chain.insert(0, filter.extension());
@@ -136,7 +147,22 @@ pub(crate) fn for_virtual_host<'r>(
 
 /// The configuration of a rule's routes: it enables the rule's filters, and adds those of [`Scope::Route`].
 pub(crate) fn for_rule(rule: &Rule, context: &RuleContext<'_>) -> PerFilterConfig {
-    let filters: Vec<EnvoyFilter> = filters_in_order(rule, context).into_values().collect();
+    for_route(filters_in_order(rule, context).into_values().collect(), context)
+}
+
+/// The configuration of the routes that respond to CORS preflights for a rule. They have its filters that precede CORS.
+pub(crate) fn for_preflights(rule: &Rule, context: &RuleContext<'_>) -> PerFilterConfig {
+    let order = FilterOrder::new(&context.listener.tuning.filter_order);
+    let cors = order.position(FilterKind::Cors);
+    if rule.filters.iter().all(|filter| order.position(filter.kind()) >= cors) {
+        return PerFilterConfig::new();
+    }
+    let earlier =
+        filters_in_order(rule, context).into_iter().take_while(|((position, _), _)| *position < cors);
+    for_route(earlier.map(|(_, filter)| filter).collect(), context)
+}
+
+fn for_route(filters: Vec<EnvoyFilter>, context: &RuleContext<'_>) -> PerFilterConfig {
     // A route's chain runs after the virtual host's, and a filter that is in both runs only in the route's. Filters
     // are not repeated if a listener filter may still change the route, because that could reorder another rule's filters.
     let is_route_final = is_route_final(context);
@@ -149,22 +175,33 @@ pub(crate) fn for_rule(rule: &Rule, context: &RuleContext<'_>) -> PerFilterConfi
 
 /// The configuration of a route that bypasses the chain.
 pub(crate) fn disabled() -> PerFilterConfig {
-    [(PLACEHOLDER.to_owned(), any(&FilterConfig { disabled: true, ..FilterConfig::default() }))].into()
+    [disable(PLACEHOLDER)].into()
+}
+
+/// Disables a filter of the connection manager.
+fn disable(name: &str) -> (String, Any) {
+    (name.to_owned(), any(&FilterConfig { disabled: true, ..FilterConfig::default() }))
 }
 
 /// The Envoy filters of a rule, keyed by their position in the model's chain and their name. A rule that fails has none.
 fn filters_in_order(rule: &Rule, context: &RuleContext<'_>) -> BTreeMap<(usize, String), EnvoyFilter> {
     let mut filters_in_order = BTreeMap::new();
-    if rule.filter_kinds().is_empty() || matches!(rule.action, Action::Fail(_)) {
+    let moves = &context.listener.tuning.filter_order;
+    if (rule.filter_kinds().is_empty() && moves.is_empty()) || matches!(rule.action, Action::Fail(_)) {
         return filters_in_order;
     }
-    let listener_options = &context.listener.tuning;
-    let order = FilterOrder::new(&listener_options.filter_order);
+    let order = FilterOrder::new(moves);
     for same_kind in order.sort(&rule.filters).chunk_by(|one, next| one.kind() == next.kind()) {
         for (index, filter) in same_kind.iter().enumerate() {
-            let position = order.position(filter.kind());
-            let filters = translator(filter).http_filters(index, rule, context).into_iter();
-            filters_in_order.extend(filters.map(|filter| ((position, filter.name.clone()), filter)));
+            for part in translator(filter).http_filters(index, rule, context) {
+                let position = match filter.kind() {
+                    FilterKind::Authorization if is_geo_ip_lookup(&part) => {
+                        order.implied_position(ImpliedFilter::GeoIp)
+                    }
+                    kind => order.position(kind),
+                };
+                filters_in_order.extend([part.at(position)]);
+            }
         }
     }
     // These depend on the backends' filters too.
@@ -173,9 +210,19 @@ fn filters_in_order(rule: &Rule, context: &RuleContext<'_>) -> BTreeMap<(usize, 
         (FilterKind::DynamicRewrite, dynamic_rewrite::check::filters(rule, context)),
     ] {
         let position = order.position(kind);
-        filters_in_order.extend(filters.into_iter().map(|filter| ((position, filter.name.clone()), filter)));
+        filters_in_order.extend(filters.into_iter().map(|filter| filter.at(position)));
     }
+    let position = order.implied_position(ImpliedFilter::DynamicForwardProxy);
+    filters_in_order.extend(implied::dynamic_forward_proxy(rule, context).map(|filter| filter.at(position)));
+    filters_in_order.extend(implied_in_order(context.listener));
     filters_in_order
+}
+
+/// The filters that a listener implies, with the keys of [`filters_in_order`].
+fn implied_in_order(listener: &Listener) -> impl Iterator<Item = ((usize, String), EnvoyFilter)> {
+    implied::for_listener(listener).map(|(implied, filter)| {
+        filter.at(FilterOrder::new(&listener.tuning.filter_order).implied_position(implied))
+    })
 }
 
 fn with_chain(mut configs: PerFilterConfig, filters: Vec<TypedExtensionConfig>) -> PerFilterConfig {

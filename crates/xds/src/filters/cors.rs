@@ -4,7 +4,7 @@
 //! Each match of a rule with CORS becomes preflight routes, which precede all others of the virtual host, and the
 //! rule's own routes. Both exist twice: for allowed origins, and for all others.
 //!
-//! Preflight routes run none of the rule's filters, so `filterOrder` cannot put ExternalAuth before them.
+//! Preflight routes run only those of the rule's filters that precede CORS in the filter order.
 
 use std::mem::take;
 use std::sync::Arc;

@@ -1,7 +1,31 @@
 //! Lua scripts, as Envoy's `lua` filter.
 
-use portcullis_model::LuaScript;
+use envoy_types::pb::envoy::extensions::filters::http::lua::v3::lua_per_route::Override;
+use envoy_types::pb::envoy::extensions::filters::http::lua::v3::{Lua, LuaPerRoute};
+use portcullis_model::{LuaScript, Rule};
 
 use super::Translate;
+use super::chain::EnvoyFilter;
+use crate::routes::RuleContext;
+use crate::values::{any, boolean, json_struct, text};
 
-impl Translate for &LuaScript {}
+impl Translate for &LuaScript {
+    fn http_filters(&self, index: usize, _: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+        // By default a changed header selects another route, whose earlier filters the request has not passed.
+        let idle = Lua { clear_route_cache: Some(boolean(false)), ..Lua::default() };
+        let filter_context = self.context.as_deref().and_then(|json| serde_json::from_str(json).ok());
+        let settings = LuaPerRoute {
+            r#override: Some(Override::SourceCode(text(portcullis_lua::for_envoy(self)))),
+            filter_context: filter_context.as_ref().map(json_struct),
+            ..LuaPerRoute::default()
+        };
+        // The index is padded, because scripts run in the order of their filters' names.
+        vec![EnvoyFilter::with_settings(
+            &format!("lua/{index:02}"),
+            &self.name,
+            any(&idle),
+            any(&settings),
+            context,
+        )]
+    }
+}

@@ -161,7 +161,7 @@ fn with_client_identity(
     let tls_listener = server.map(|_| names::tls_listener(listener));
     manager.early_header_mutation_extensions =
         vec![early_mutations(options, tls_listener.as_deref(), &certificate)];
-    manager.http_filters.splice(..0, client_filters::for_options(options, certificate.leftover_header()));
+    manager.http_filters.splice(..0, client_filters::before_chain(listener, certificate.leftover_header()));
     manager
 }
 

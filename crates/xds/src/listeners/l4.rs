@@ -74,7 +74,7 @@ pub(super) fn network_filters(
         name: "envoy.filters.network.tcp_proxy".to_owned(),
         config_type: Some(filter::ConfigType::TypedConfig(any(&proxy))),
     };
-    let Some(dns) = upstreams.sni_resolution(&route.backends) else {
+    let Some(dns) = upstreams.dynamic_resolution(&route.backends) else {
         return connection_limit::before(proxy, listener);
     };
     let mut filters = connection_limit::before(sni_resolver(&dns, settings), listener);

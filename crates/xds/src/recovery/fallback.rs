@@ -128,6 +128,7 @@ pub(crate) fn table(rejected: &TableSource, last_good: Option<&TableSource>) -> 
         listeners,
         port_hostnames: Arc::clone(&rejected.port_hostnames),
         scheme: rejected.scheme,
+        upstream_scope: rejected.upstream_scope.clone(),
         clusters,
     })
 }
@@ -213,6 +214,7 @@ mod tests {
                 listeners: vec![listener.protocol(https(Some(AllowValidOnly), is_pinned)).build()],
                 port_hostnames: Arc::default(),
                 scheme: Scheme { tls: true, port_offset: 0 },
+                upstream_scope: portcullis_model::UpstreamScope::default(),
                 clusters: Vec::new(),
             }
         });

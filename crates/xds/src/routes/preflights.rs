@@ -13,7 +13,7 @@ use portcullis_routing::Ordered as RankedMatch;
 use super::matching::{header, normalized_path, normalized_prefix, path_match_regex};
 use super::proto::Route;
 use super::{RuleContext, rule};
-use crate::filters::cors;
+use crate::filters::{chain, cors};
 use crate::values::{matcher, regex};
 
 const OPTIONS: &str = "OPTIONS";
@@ -24,14 +24,19 @@ pub(super) fn routes(ranked: &[RankedMatch<'_>], context: &RuleContext<'_>) -> V
         let (earlier, rest) = ranked.split_at(index);
         let Some((requested, later)) = rest.split_first() else { return Vec::new() };
         match responding_cors(requested.rule) {
-            Some(cors) => {
-                let routes = cors::preflights(cors, requested.matched, &rule::name(requested));
-                routes.into_iter().map(|route| rule::exempt(route, context)).collect()
-            }
+            Some(_) => responses(requested, context),
             None => routes_without_cors(earlier, requested, later, context),
         }
     });
     each.collect()
+}
+
+/// The routes that respond to the preflights for a match. None unless its rule has CORS.
+pub(super) fn responses(ranked: &RankedMatch<'_>, context: &RuleContext<'_>) -> Vec<Route> {
+    let Some(cors) = responding_cors(ranked.rule) else { return Vec::new() };
+    let filters = chain::for_preflights(ranked.rule, context);
+    let finish = |route| rule::exempt(Route { typed_per_filter_config: filters.clone(), ..route }, context);
+    cors::preflights(cors, ranked.matched, &rule::name(ranked)).into_iter().map(finish).collect()
 }
 
 /// The indexes of the matches that affect preflights: those with CORS, and those without it whose paths overlap a

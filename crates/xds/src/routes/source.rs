@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use portcullis_ads::Resource;
-use portcullis_model::{Cluster, HostPattern, Listener, Locality, Model, Origin, Route, RuleId};
+use portcullis_model::{
+    Cluster, HostPattern, Listener, Locality, Model, Origin, Route, RuleId, UpstreamScope,
+};
 
 use super::table::Table;
 use super::{RuleVersions, Scheme, UpstreamRecorder, VirtualHostCache};
@@ -25,6 +27,7 @@ pub(crate) struct TableSource {
     /// For a TLS table, the hostnames of all listeners that share its port.
     pub(crate) port_hostnames: Arc<[HostPattern]>,
     pub(crate) scheme: Scheme,
+    pub(crate) upstream_scope: UpstreamScope,
     /// The clusters that it uses.
     pub(crate) clusters: Vec<Arc<Cluster>>,
 }
@@ -81,7 +84,13 @@ impl TableSource {
         upstreams: &UpstreamRecorder<'_>,
         hosts: &mut VirtualHostCache,
     ) -> Resource {
-        let table = Table { listeners, tls_hostnames: &self.port_hostnames, scheme: self.scheme, widened };
+        let table = Table {
+            listeners,
+            tls_hostnames: &self.port_hostnames,
+            scheme: self.scheme,
+            upstream_scope: &self.upstream_scope,
+            widened,
+        };
         let table = table.build(name, upstreams, hosts);
         let origins = listeners.iter().flat_map(|listener| origins(listener)).collect();
         encode(Arc::clone(name), &table, origins)

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use portcullis_model::{HostPattern, Listener, Origin};
+use portcullis_model::{HostPattern, Listener, Origin, UpstreamScope};
 use prost::Message;
 use prost::bytes::Bytes;
 
@@ -40,6 +40,7 @@ pub(super) struct Table<'t> {
     /// For a TLS table, the hostnames of all TLS listeners of the port.
     pub(super) tls_hostnames: &'t [HostPattern],
     pub(super) scheme: Scheme,
+    pub(super) upstream_scope: &'t UpstreamScope,
     pub(super) widened: &'t WidenedRules,
 }
 
@@ -89,7 +90,9 @@ impl Table<'_> {
             let pattern = *group.hostnames.first()?;
             Some(update.host(pattern, group, upstreams, |upstreams| {
                 let Scheme { tls, port_offset } = self.scheme;
-                let context = RuleContext { hostname: pattern, port_offset, tls, listener, upstreams };
+                let upstream_scope = self.upstream_scope;
+                let context =
+                    RuleContext { hostname: pattern, port_offset, tls, listener, upstreams, upstream_scope };
                 encoded(&virtual_host::build(group, &context, self.widened))
             }))
         };

@@ -16,10 +16,10 @@ use portcullis_routing::Ordered as RankedMatch;
 use super::predicate::{self, Conditions, Predicate};
 use super::{HostMatches, Step, first_of, hostnames, path_matcher, radix};
 use crate::filters::cors;
+use crate::routes::RuleContext;
 use crate::routes::matching::{header, normalized_path, normalized_prefix};
-use crate::routes::preflights::responding_cors;
-use crate::routes::proto::{OnMatch, Route};
-use crate::routes::{RuleContext, rule};
+use crate::routes::preflights::{responding_cors, responses};
+use crate::routes::proto::OnMatch;
 use crate::values::exact;
 
 /// The fan-out when a sequence of matches with and without CORS is split.
@@ -65,8 +65,7 @@ fn respond_if_cors(matches: &[&RankedMatch<'_>], context: &RuleContext<'_>) -> O
 /// then appears in at most `PARTS - 1` guards on each level of the recursion.
 fn respond_in_parts(runs: &[&[&RankedMatch<'_>]], context: &RuleContext<'_>) -> Option<OnMatch> {
     if let [run] = runs {
-        let routes = run.iter().flat_map(|ranked| responses(ranked));
-        return path_matcher(&routes.map(|route| rule::exempt(route, context)).collect::<Vec<_>>());
+        return path_matcher(&run.iter().flat_map(|ranked| responses(ranked, context)).collect::<Vec<_>>());
     }
     let (mut steps, mut earlier) = (Vec::new(), Vec::new());
     for part in runs.chunks(runs.len().div_ceil(PARTS).max(1)) {
@@ -81,11 +80,6 @@ fn respond_in_parts(runs: &[&[&RankedMatch<'_>]], context: &RuleContext<'_>) -> 
 
 fn has_cors(ranked: &RankedMatch<'_>) -> bool {
     responding_cors(ranked.rule).is_some()
-}
-
-fn responses(ranked: &RankedMatch<'_>) -> Vec<Route> {
-    let routes = |cors| cors::preflights(cors, ranked.matched, &rule::name(ranked));
-    responding_cors(ranked.rule).map(routes).unwrap_or_default()
 }
 
 /// The predicate that a request announces one of these matches without CORS. `None` if all have CORS.

@@ -1,0 +1,113 @@
+//! A listener's health check, late response headers and gRPC-Web as filters of a rule's chain. They are there only if
+//! `filterOrder` names them. Otherwise the proxy applies them before or after the chain.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use portcullis_http1::RequestHead;
+use portcullis_model::{ClientOptions, FilterOrder, ImpliedFilter, Listener, Reason};
+
+use crate::chain::CompileError;
+use crate::context::CompileContext;
+use crate::filter::{HttpFilter, LocalReply, Next, Response, ResponseHooks, Stop};
+use crate::grpc_web::GrpcWebFilter;
+use crate::header_edits::HeaderEdits;
+use crate::header_mutations::ExpandedMutations;
+use crate::host::Host;
+use crate::registry::CompiledFilter;
+
+/// The listener's filters that `filterOrder` names, each with its position in `order`.
+pub(crate) fn filters(listener: &Listener, order: &FilterOrder) -> Vec<(usize, CompiledFilter)> {
+    let compile = |filter| {
+        let options = Arc::clone(&listener.client);
+        let compiled = match filter {
+            ImpliedFilter::HealthCheck => CompiledFilter::HealthCheck(Box::new(HealthCheckFilter(options))),
+            ImpliedFilter::HeaderMutation => {
+                CompiledFilter::LateHeaders(Box::new(LateHeadersFilter(options)))
+            }
+            ImpliedFilter::GrpcWeb => CompiledFilter::GrpcWeb(Box::new(GrpcWebFilter)),
+            // Authorization and the router do the lookups, and only Envoy has the statistics.
+            ImpliedFilter::GeoIp | ImpliedFilter::DynamicForwardProxy | ImpliedFilter::GrpcStats => {
+                return None;
+            }
+        };
+        Some((order.implied_position(filter), compiled))
+    };
+    listener.moved_filters().filter_map(compile).collect()
+}
+
+/// Whether a request is for the listener's health check path.
+#[must_use]
+pub fn is_health_check(options: &ClientOptions, head: &RequestHead) -> bool {
+    options
+        .health_check_path
+        .as_deref()
+        .is_some_and(|path| head.path() == path.as_bytes() && head.query().is_none())
+}
+
+/// The result of a health check.
+#[must_use]
+pub fn health_check_reply(is_draining: bool) -> LocalReply {
+    LocalReply::new(if is_draining { 503 } else { 200 }, Reason::HealthCheck)
+}
+
+#[derive(Debug)]
+pub(crate) struct HealthCheckFilter(Arc<ClientOptions>);
+
+impl HttpFilter for HealthCheckFilter {
+    type Config = Arc<ClientOptions>;
+    type State = Infallible;
+
+    fn compile(options: &Arc<ClientOptions>, _: &mut CompileContext<'_>) -> Result<Self, CompileError> {
+        Ok(HealthCheckFilter(Arc::clone(options)))
+    }
+
+    async fn on_request_head(
+        &self,
+        host: &mut impl Host,
+        _: &mut HeaderEdits,
+    ) -> Result<Next<Infallible>, Stop> {
+        if is_health_check(&self.0, host.request()) {
+            return Err(health_check_reply(host.is_draining()).into());
+        }
+        Ok(Next::Continue)
+    }
+}
+
+/// It is also its own state for a request.
+#[derive(Clone, Debug)]
+pub(crate) struct LateHeadersFilter(Arc<ClientOptions>);
+
+impl HttpFilter for LateHeadersFilter {
+    type Config = Arc<ClientOptions>;
+    type State = LateHeadersFilter;
+
+    fn compile(options: &Arc<ClientOptions>, _: &mut CompileContext<'_>) -> Result<Self, CompileError> {
+        Ok(LateHeadersFilter(Arc::clone(options)))
+    }
+
+    async fn on_request_head(&self, _: &mut impl Host, _: &mut HeaderEdits) -> Result<Next<Self>, Stop> {
+        Ok(Next::ContinueWith(self.clone()))
+    }
+
+    fn on_local_reply(&self, _: &mut impl Host) -> Option<Self> {
+        Some(self.clone())
+    }
+}
+
+impl ResponseHooks for LateHeadersFilter {
+    fn poll_response_head(
+        &mut self,
+        _: &mut Context<'_>,
+        response: &mut Response<'_>,
+    ) -> Poll<Result<(), Stop>> {
+        ExpandedMutations::new(
+            &self.0.headers.late_response,
+            response.context.formatter,
+            Some(response.head),
+        )
+        .apply(&mut response.head.fields);
+        Poll::Ready(Ok(()))
+    }
+}
