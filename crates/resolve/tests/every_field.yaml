@@ -7,6 +7,7 @@
 # A row's test must mention each nested field by name, unless the row is `whole`: then they are passed on unchanged.
 tests:
   access logs: testing/e2e/tests/e2e/access_logs.rs
+  authorization: testing/e2e/tests/e2e/security/authorization.rs
   cases: crates/resolve/tests/cases/envoy_proxies.yaml
   tuning: crates/resolve/tests/cases/envoy_tuning.yaml
   traffic: crates/resolve/tests/cases/backend_traffic_settings.yaml
@@ -58,8 +59,8 @@ rows:
   native: "tuning: filterOrder reaches the model on the native engine too, and a cycle is InvalidParameters"
   envoy: "tuning: filters are moved by filterOrder one after the other"
 - fields: [geoIP]
-  native: PC0353
-  envoy: PC0353
+  native: "authorization: locations_come_from_the_geo_ip_databases_and_fail_closed_without_them"
+  envoy: "authorization: locations_come_from_the_geo_ip_databases_and_fail_closed_without_them"
 - fields: [ipFamily]
   native: "cases: ipFamily filters the default addresses but not those that a Gateway requests"
   native fleets: "fleets: Service settings"

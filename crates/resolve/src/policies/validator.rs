@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use portcullis_api::duration::Duration as ApiDuration;
 use portcullis_api::envoy_proxy::telemetry::metrics::{self as api, StringMatchType};
+use portcullis_api::http_route::PathMatchType;
 use portcullis_api::quantity::ByteQuantity;
 use portcullis_api::{FieldPath, ObjectKey};
-use portcullis_model::{Filter, FormatString, HeaderName, HeaderValue, Pattern, StringMatch};
+use portcullis_model::{Filter, FormatString, HeaderName, HeaderValue, PathMatch, Pattern, StringMatch};
 
 use crate::causes::{Cause, POLICY_DEPRECATED_FIELD, POLICY_FIELD_IGNORED, POLICY_INVALID};
 use crate::engine::Source;
@@ -190,6 +191,23 @@ impl<'a> Validator<'a> {
     pub(crate) fn pattern(&mut self, path: &FieldPath, text: &str) -> Option<Pattern> {
         self.within_budget(path, text)?;
         Pattern::new(text).map_or_else(|error| self.invalid(path, error), Some)
+    }
+
+    /// The `type` and `value` of the object at `path`.
+    pub(crate) fn path_match(
+        &mut self,
+        path: &FieldPath,
+        kind: &PathMatchType,
+        value: &Arc<str>,
+    ) -> Option<PathMatch> {
+        match kind {
+            PathMatchType::Exact => Some(PathMatch::Exact(Arc::clone(value))),
+            PathMatchType::PathPrefix => Some(PathMatch::Prefix(value.trim_end_matches('/').into())),
+            PathMatchType::RegularExpression => {
+                self.pattern(&path.field("value"), value).map(PathMatch::Regex)
+            }
+            PathMatchType::Other(other) => self.unknown(&path.field("type"), other),
+        }
     }
 
     pub(crate) fn string_match(

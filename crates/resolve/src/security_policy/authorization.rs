@@ -1,27 +1,202 @@
-//! Converts `Authorization`.
+//! Converts `SecurityPolicy.spec.authorization`, for HTTP rules and for L4 routes.
 
-use portcullis_api::FieldPath;
-use portcullis_api::security_policy::authorization::Authorization;
-use portcullis_model::Filter;
+mod geo_ip;
+
+use std::sync::Arc;
+
+use ipnet::IpNet;
+use portcullis_api::security_policy::authorization::{self as api, JwtClaimValueType};
+use portcullis_api::security_policy::jwt::Jwt;
+use portcullis_api::{FieldPath, Kind};
+use portcullis_model::{
+    AuthorizationAction, AuthorizationRule, AuthorizationRules, CelCondition, ClaimCondition, ClientNetworks,
+    Filter, GeoIpDatabases, HeaderPrincipal, Invertible, JwtPrincipal, L4Route, PathMatch,
+};
 
 use crate::policies::PolicyContext;
 
+/// The filter for HTTP rules. `jwt` has the providers that principals may name.
 pub(super) fn filter(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
-    _source: &Authorization,
-    _jwt: Option<&portcullis_api::security_policy::jwt::Jwt>,
+    source: &api::Authorization,
+    jwt: Option<&Jwt>,
 ) -> Option<Filter> {
-    cx.invalid(path, "this is not supported yet")
+    let rules = source.rules.iter().enumerate();
+    let rules: Vec<_> = rules.map(|(index, rule)| self::rule(cx, path, index, rule, jwt)).collect();
+    let default_action = match &source.default_action {
+        Some(source) => action(cx, &path.field("defaultAction"), source)?,
+        None => AuthorizationAction::Deny,
+    };
+    // Leaving out an invalid rule could let its requests pass.
+    let rules: Vec<AuthorizationRule> = rules.into_iter().collect::<Option<_>>()?;
+    let has_locations = rules.iter().any(|rule| !rule.locations.is_empty());
+    let geo_ip = if has_locations { geo_ip::databases(cx, path, &rules)? } else { GeoIpDatabases::new() };
+    Some(Filter::Authorization(Arc::new(AuthorizationRules { rules, default_action, geo_ip })))
 }
 
+/// The filter for an L4 route, whose rules can only match the client's address.
 pub(super) fn l4_filter(
     cx: &mut PolicyContext<'_>,
     path: &FieldPath,
-    _source: &Authorization,
-    _route_kind: portcullis_api::Kind,
+    source: &api::Authorization,
+    route_kind: Kind,
 ) -> Option<Filter> {
-    cx.invalid(path, "this is not supported yet")
+    let mut rules = source.rules.iter().enumerate();
+    if let Some((index, field)) = rules.find_map(|(index, rule)| Some((index, http_only_field(rule)?))) {
+        let path = path.field("rules").index(index).fields(field);
+        return cx.invalid(&path, format_args!("a {route_kind} can only be authorized by clientCIDRs"));
+    }
+    filter(cx, path, source, None)
 }
 
-pub(super) fn apply_to_l4(_route: &mut portcullis_model::L4Route, _filter: &Filter) {}
+pub(super) fn apply_to_l4(route: &mut L4Route, filter: &Filter) {
+    if let Filter::Authorization(rules) = filter {
+        route.authorization = Some(Arc::clone(rules));
+    }
+}
+
+fn http_only_field(rule: &api::AuthorizationRule) -> Option<&'static str> {
+    let has = |is_set: fn(&api::Principal) -> bool| rule.principal.as_ref().is_some_and(is_set);
+    let fields = [
+        ("cel", rule.cel.is_some()),
+        ("operation", rule.operation.is_some()),
+        ("principal.jwt", has(|principal| principal.jwt.is_some())),
+        ("principal.headers", has(|principal| !principal.headers.is_empty())),
+        ("principal.clientIPGeoLocations", has(|principal| !principal.client_ip_geo_locations.is_empty())),
+    ];
+    fields.into_iter().find_map(|(field, is_set)| is_set.then_some(field))
+}
+
+fn rule(
+    cx: &mut PolicyContext<'_>,
+    block: &FieldPath,
+    index: usize,
+    source: &api::AuthorizationRule,
+    jwt: Option<&Jwt>,
+) -> Option<AuthorizationRule> {
+    let path = block.field("rules").index(index);
+    let mut rule = AuthorizationRule {
+        name: source.name.clone().unwrap_or_else(|| format!("rules[{index}]").into()),
+        action: action(cx, &path.field("action"), &source.action)?,
+        ..AuthorizationRule::default()
+    };
+    if let Some(principal) = &source.principal {
+        add_principal(cx, &path.field("principal"), principal, jwt, &mut rule)?;
+    }
+    if let Some(operation) = &source.operation {
+        rule.methods = operation.methods.iter().map(|method| method.as_str().into()).collect();
+        if let Some(matched) = &operation.path {
+            rule.path = Some(path_condition(cx, &path.fields("operation.path"), matched)?);
+        }
+    }
+    if let Some(text) = &source.cel {
+        rule.cel = Some(expression(cx, &path.field("cel"), text)?);
+    }
+    Some(rule)
+}
+
+fn action(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    source: &api::AuthorizationAction,
+) -> Option<AuthorizationAction> {
+    match source {
+        api::AuthorizationAction::Allow => Some(AuthorizationAction::Allow),
+        api::AuthorizationAction::Deny => Some(AuthorizationAction::Deny),
+        api::AuthorizationAction::Other(other) => cx.unknown(path, other),
+    }
+}
+
+fn add_principal(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    source: &api::Principal,
+    jwt: Option<&Jwt>,
+    rule: &mut AuthorizationRule,
+) -> Option<()> {
+    let networks = every(cx, &path.field("clientCIDRs"), &source.client_cidrs, |cx, path, text| {
+        let (text, network) = (text.as_str(), text.as_str().parse::<IpNet>());
+        network.ok().or_else(|| cx.invalid(path, format_args!("{text:?} is not a CIDR")))
+    })?;
+    rule.client_networks = (!networks.is_empty()).then(|| ClientNetworks::from(networks));
+    rule.headers = every(cx, &path.field("headers"), &source.headers, |cx, path, header| {
+        let name = cx.header_name(&path.field("name"), &header.name)?;
+        Some(HeaderPrincipal { name, values: header.values.clone() })
+    })?;
+    rule.locations = source.client_ip_geo_locations.iter().map(geo_ip::location).collect();
+    if let Some(principal) = &source.jwt {
+        rule.jwt = Some(jwt_principal(cx, &path.field("jwt"), principal, jwt)?);
+    }
+    Some(())
+}
+
+/// Converts all items of a list, or none.
+fn every<S, T>(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    items: &[S],
+    convert: impl Fn(&mut PolicyContext<'_>, &FieldPath, &S) -> Option<T>,
+) -> Option<Vec<T>> {
+    Some(cx.each(path, items, |cx, path, item| convert(cx, path, item)))
+        .filter(|all| all.len() == items.len())
+}
+
+fn jwt_principal(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    source: &api::JwtPrincipal,
+    jwt: Option<&Jwt>,
+) -> Option<JwtPrincipal> {
+    let provider = Arc::clone(&source.provider);
+    // A Deny rule for a misspelt provider would never match.
+    if !jwt.iter().flat_map(|jwt| &jwt.providers).any(|known| known.name == provider) {
+        return cx.invalid(&path.field("provider"), format_args!("spec.jwt has no provider {provider:?}"));
+    }
+    let claims = every(cx, &path.field("claims"), &source.claims, claim)?;
+    Some(JwtPrincipal { provider, claims, scopes: source.scopes.clone() })
+}
+
+fn claim(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::JwtClaim) -> Option<ClaimCondition> {
+    let is_list = match &source.value_type {
+        None | Some(JwtClaimValueType::String) => false,
+        Some(JwtClaimValueType::StringArray) => true,
+        Some(JwtClaimValueType::Other(other)) => return cx.unknown(&path.field("valueType"), other),
+    };
+    if source.name.split('.').any(str::is_empty) {
+        return cx.invalid(
+            &path.field("name"),
+            "dots separate the keys of nested claims, and no key may be empty",
+        );
+    }
+    let keys = source.name.split('.').map(Arc::from).collect();
+    Some(ClaimCondition { path: keys, is_list, values: source.values.clone() })
+}
+
+fn path_condition(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    source: &api::PathMatch,
+) -> Option<Invertible<PathMatch>> {
+    let condition = cx.path_match(path, &source.match_type, &source.value)?;
+    // No request would match, and a Deny rule would have no effect.
+    if let PathMatch::Exact(text) | PathMatch::Prefix(text) = &condition {
+        let problem = portcullis_model::canonical_path(text).err().map(|error| error.to_string());
+        if let Some(problem) =
+            problem.or_else(|| text.contains('?').then(|| "the path has a query".to_owned()))
+        {
+            return cx.invalid(&path.field("value"), problem);
+        }
+    }
+    Some(Invertible { condition, invert: source.invert == Some(true) })
+}
+
+fn expression(cx: &mut PolicyContext<'_>, path: &FieldPath, text: &str) -> Option<CelCondition> {
+    let condition = CelCondition::new(text).map_or_else(|error| cx.invalid(path, error), Some)?;
+    match condition.compiled() {
+        Err(error) if !cx.view.engine().is_envoy() => {
+            cx.invalid(path, format_args!("on the native engine, {error}"))
+        }
+        _ => Some(condition),
+    }
+}

@@ -87,7 +87,6 @@ name: a field without effect says so, and why
 given:
   - {GatewayClass: tuned, parametersRef: {group: gateway.envoyproxy.io, kind: EnvoyProxy, namespace: default, name: p}}
   - EnvoyProxy: p
-    geoIP: {provider: {type: MaxMind, maxMind: {cityDbSource: {local: {path: /city.mmdb}}}}}
     mergeBackends: {}
     provider: {type: Kubernetes, kubernetes: {envoyService: {type: NodePort}}}
     shutdown: {drainTimeout: 30s}
@@ -95,7 +94,7 @@ given:
 expect:
   EnvoyProxy/p:
     ancestors: [{ref: tuned, Accepted: True/Accepted, Warning: True/DeprecatedField ~ spec.telemetry.tracing.provider.host}]
-    findings: [PC0353, PC0355, PC0354, PC0352, PC0363, PC0357, PC0354]
+    findings: [PC0355, PC0354, PC0352, PC0363, PC0357, PC0354]
 ---
 name: a value equal to the default is not reported
 given:

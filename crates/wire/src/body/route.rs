@@ -79,3 +79,53 @@ impl RouteBody {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use portcullis_model::{AuthorizationRule, CelCondition, ClientNetworks, Target};
+    use portcullis_testkit::model::origin;
+
+    use super::*;
+    use crate::cbor;
+    use crate::unsupported::failure;
+
+    /// What a proxy without authorization rules decodes of a route.
+    #[derive(Deserialize)]
+    struct OlderRouteBody {
+        carries: RouteTraffic,
+    }
+
+    #[test]
+    fn a_proxy_that_cannot_see_the_rules_of_an_l4_route_sees_no_backend() {
+        let backend = WeightedBackend {
+            origin: origin("Service", "db"),
+            port: Some(80),
+            weight: 1,
+            target: Target::Fail(failure()),
+            filters: Vec::new(),
+            is_fallback: false,
+        };
+        let rule = AuthorizationRule {
+            client_networks: Some(ClientNetworks::from(vec!["192.0.2.0/24".parse().unwrap()])),
+            cel: Some(CelCondition::new("source.port > 0").unwrap()),
+            ..AuthorizationRule::default()
+        };
+        let rules = Arc::new(AuthorizationRules { rules: vec![rule], ..AuthorizationRules::default() });
+        let route = L4Route {
+            origin: origin("TCPRoute", "db"),
+            age: Age::UNKNOWN,
+            hostnames: vec![HostPattern::Any],
+            backends: vec![backend.clone()],
+            authorization: Some(Arc::clone(&rules)),
+            effective_policy: None,
+        };
+        let mut bytes = Vec::new();
+        ciborium::into_writer(&RouteBody::from_l4_route(&route, Vec::new()), &mut bytes).unwrap();
+        assert_eq!(
+            cbor::read::<OlderRouteBody>(&bytes).unwrap().carries,
+            RouteTraffic::Connections(Vec::new())
+        );
+        let authorized = cbor::read::<RouteBody>(&bytes).unwrap().authorized;
+        assert_eq!(authorized, Some(AuthorizedBackends { rules, backends: vec![backend] }));
+    }
+}

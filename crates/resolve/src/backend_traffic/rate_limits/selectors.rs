@@ -7,7 +7,6 @@ use portcullis_api::FieldPath;
 use portcullis_api::backend_traffic_policy::rate_limit::{
     self as api, SourceSelectorType, ValueSelectorType,
 };
-use portcullis_api::http_route::PathMatchType;
 use portcullis_model::{ClientSelector, Invertible, PathMatch, SourceSelector, ValueMatch, ValueSelector};
 
 use crate::policies::Validator;
@@ -82,13 +81,7 @@ fn path_selector(
     path: &FieldPath,
     source: &api::PathSelector,
 ) -> Option<Invertible<PathMatch>> {
-    let value = &source.value;
-    let condition = match &source.match_type {
-        PathMatchType::Exact => PathMatch::Exact(Arc::clone(value)),
-        PathMatchType::PathPrefix => PathMatch::Prefix(value.trim_end_matches('/').into()),
-        PathMatchType::RegularExpression => PathMatch::Regex(validator.pattern(&path.field("value"), value)?),
-        PathMatchType::Other(other) => return validator.unknown(&path.field("type"), other),
-    };
+    let condition = validator.path_match(path, &source.match_type, &source.value)?;
     Some(Invertible { condition, invert: source.invert })
 }
 

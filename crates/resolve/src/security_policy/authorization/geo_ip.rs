@@ -1,0 +1,91 @@
+//! Converts `clientIPGeoLocations`, and checks that the listener and its EnvoyProxy have what they need.
+
+use portcullis_api::FieldPath;
+use portcullis_api::envoy_proxy::geo_ip::MaxMindDatabases;
+use portcullis_api::security_policy::authorization::ClientIpGeoLocation;
+use portcullis_model::{
+    AuthorizationRule, ClientIpSource, ClientOptions, GeoCondition, GeoDatabase, GeoField, GeoIpDatabases,
+    GeoLocation,
+};
+
+use crate::policies::PolicyContext;
+
+pub(super) fn location(source: &ClientIpGeoLocation) -> GeoLocation {
+    let values = [
+        (GeoField::Country, source.country.as_ref().map(|code| code.as_str().into())),
+        (GeoField::Region, source.region.as_ref().map(|code| code.as_str().into())),
+        (GeoField::City, source.city.clone()),
+        (GeoField::Asn, source.asn.map(|number| number.to_string().into())),
+        (GeoField::Isp, source.isp.clone()),
+    ];
+    let flags = source.anonymous.iter().flat_map(|flags| {
+        [
+            (GeoField::Anonymous, flags.is_anonymous),
+            (GeoField::Vpn, flags.is_vpn),
+            (GeoField::Hosting, flags.is_hosting),
+            (GeoField::Tor, flags.is_tor),
+            (GeoField::Proxy, flags.is_proxy),
+        ]
+    });
+    let values = values.into_iter().filter_map(|(field, value)| Some(GeoCondition::Equals(field, value?)));
+    values.chain(flags.filter_map(|(field, flag)| Some(GeoCondition::Flag(field, flag?)))).collect()
+}
+
+/// The Gateway's databases, which must have every field that the rules read. Empty if the policy has no target to check.
+pub(super) fn databases(
+    cx: &mut PolicyContext<'_>,
+    path: &FieldPath,
+    rules: &[AuthorizationRule],
+) -> Option<GeoIpDatabases> {
+    if cx.gateway().is_none() {
+        return Some(GeoIpDatabases::new());
+    }
+    if let Some(problem) = cx.client_options().as_deref().and_then(detection_problem) {
+        return cx.invalid(path, format_args!("clientIPGeoLocations {problem}"));
+    }
+    let provider = cx.envoy_proxy().and_then(|proxy| proxy.geo_ip?.provider.max_mind);
+    let databases = provider.as_ref().map(paths).unwrap_or_default();
+    let mut fields = rules.iter().flat_map(|rule| &rule.locations).flatten().map(GeoCondition::field);
+    if let Some(missing) = fields.find(|field| field.source(&databases).is_none()) {
+        let names: Vec<&str> = missing.databases().iter().copied().map(field_name).collect();
+        let names = names.join(" or ");
+        return cx
+            .invalid(path, format_args!("clientIPGeoLocations needs {names} in the EnvoyProxy's geoIP"));
+    }
+    Some(databases)
+}
+
+/// As in Envoy Gateway, the listener must say where the client's address is. Behind a load balancer, all clients would
+/// otherwise be in its location.
+fn detection_problem(options: &ClientOptions) -> Option<&'static str> {
+    let mut fields = options.effective_policy.iter().flat_map(|policy| &policy.fields);
+    if !fields.any(|field| field.path.starts_with("clientIPDetection.")) {
+        return Some("needs a ClientTrafficPolicy with clientIPDetection");
+    }
+    matches!(options.client_ip.source, ClientIpSource::TrustedCidrs(_))
+        .then_some("cannot be used with clientIPDetection.xForwardedFor.trustedCIDRs")
+}
+
+fn paths(source: &MaxMindDatabases) -> GeoIpDatabases {
+    let sources = [
+        (GeoDatabase::City, &source.city),
+        (GeoDatabase::Country, &source.country),
+        (GeoDatabase::Asn, &source.asn),
+        (GeoDatabase::Isp, &source.isp),
+        (GeoDatabase::AnonymousIp, &source.anonymous_ip),
+    ];
+    sources
+        .into_iter()
+        .filter_map(|(kind, file)| Some((kind, file.as_ref()?.local.path.as_str().into())))
+        .collect()
+}
+
+fn field_name(database: GeoDatabase) -> &'static str {
+    match database {
+        GeoDatabase::City => "cityDbSource",
+        GeoDatabase::Country => "countryDbSource",
+        GeoDatabase::Asn => "asnDbSource",
+        GeoDatabase::Isp => "ispDbSource",
+        GeoDatabase::AnonymousIp => "anonymousIpDbSource",
+    }
+}

@@ -1,0 +1,54 @@
+# What makes the `authorization` of a SecurityPolicy invalid. The end-to-end tests check what the rules do.
+name: a rule that could never match is invalid, since a Deny rule would have no effect
+given:
+  - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {Service: app, ports: [80]}
+  - {HTTPRoute: r, parentRefs: [{name: gw}], rules: [{backendRefs: [{name: app, port: 80}]}]}
+  - SecurityPolicy: p
+    targetRefs: &r [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: r}]
+    authorization: {rules: [{action: Deny, principal: {jwt: {provider: typo, scopes: [a]}}}]}
+expect:
+  SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: False/Invalid ~ spec.jwt has no provider "typo"}]}
+then:
+  - given: [{SecurityPolicy: p, targetRefs: *r, authorization: {rules: [{action: Deny, cel: "true", operation: {path: {value: admin}}}]}}]
+    expect: {SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: False/Invalid ~ the path does not begin with a slash}]}}
+  - given: [{SecurityPolicy: p, targetRefs: *r, authorization: {rules: [{action: Deny, cel: "true", operation: {path: {value: "/a?b"}}}]}}]
+    expect: {SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: False/Invalid ~ the path has a query}]}}
+  - given: [{SecurityPolicy: p, targetRefs: *r, authorization: {rules: [{action: Deny, cel: "request.method =="}]}}]
+    expect: {SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: False/Invalid ~ the expression cannot be parsed}]}}
+  - given: [{SecurityPolicy: p, targetRefs: *r, authorization: {rules: [{action: Deny, cel: "response.code == 200"}]}}]
+    expect: {SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: False/Invalid ~ the attribute response.code is not supported}]}}
+---
+name: the rules of a TCPRoute can match only the client's address
+given:
+  - {Gateway: gw, listeners: [{name: tcp, port: 81, protocol: TCP}]}
+  - {Service: app, ports: [80]}
+  - {TCPRoute: t, parentRefs: [{name: gw}], rules: [{backendRefs: [{name: app, port: 80}]}]}
+  - SecurityPolicy: p
+    targetRefs: &t [{group: gateway.networking.k8s.io, kind: TCPRoute, name: t}]
+    authorization: {rules: [{action: Allow, principal: &office {clientCIDRs: [192.0.2.0/24]}}]}
+expect:
+  SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: True/Accepted}]}
+then:
+  - given: [{SecurityPolicy: p, targetRefs: *t, authorization: {rules: [{action: Allow, principal: *office, operation: {methods: [GET]}}]}}]
+    expect: {SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: False/Invalid ~ can only be authorized by clientCIDRs}]}}
+---
+name: locations need client IP detection without trustedCIDRs, and a database with their fields
+given:
+  - {GatewayClass: geo, parametersRef: {group: gateway.envoyproxy.io, kind: EnvoyProxy, namespace: default, name: geo}}
+  - {EnvoyProxy: geo, geoIP: {provider: {type: MaxMind, maxMind: {asnDbSource: &file {local: {path: /a.mmdb}}}}}}
+  - {Gateway: gw, gatewayClassName: geo, listeners: [{name: web, port: 80, protocol: HTTP}]}
+  - {Service: app, ports: [80]}
+  - {HTTPRoute: r, parentRefs: [{name: gw}], rules: [{backendRefs: [{name: app, port: 80}]}]}
+  - SecurityPolicy: p
+    targetRefs: &gw [{group: gateway.networking.k8s.io, kind: Gateway, name: gw}]
+    authorization: {rules: [{action: Allow, principal: {clientIPGeoLocations: [{country: SE}]}}]}
+expect:
+  SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: False/Invalid ~ needs a ClientTrafficPolicy with clientIPDetection}]}
+then:
+  - given: [{ClientTrafficPolicy: c, targetRefs: *gw, clientIPDetection: {xForwardedFor: {trustedCIDRs: [10.0.0.0/8]}}}]
+    expect: {SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: False/Invalid ~ trustedCIDRs}]}}
+  - given: [{ClientTrafficPolicy: c, targetRefs: *gw, clientIPDetection: {directSourceIP: {}}}]
+    expect: {SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: False/Invalid ~ needs countryDbSource or cityDbSource}]}}
+  - given: [{EnvoyProxy: geo, geoIP: {provider: {type: MaxMind, maxMind: {cityDbSource: *file}}}}]
+    expect: {SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: True/Accepted}]}}
