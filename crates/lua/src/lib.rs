@@ -37,5 +37,5 @@ const SANDBOX: &str = include_str!("lua/sandbox.lua");
 #[cfg(panic = "abort")]
 const _: () = assert!(
     option_env!("TARGET_FLAGS").is_some(),
-    "with panic = \"abort\", build with TARGET_FLAGS=-DLUAJIT_UNWIND_INTERNAL in the environment"
+    "with panic = \"abort\", build with TARGET_FLAGS=-DLUAJIT_NO_UNWIND in the environment"
 );
