@@ -35,7 +35,9 @@ skipped:
   - ExtProc
   - LuaHTTP
   - UsageRateLimit
-  - WasmHTTPCodeSource
+
+- reason: Builds its image with a Docker daemon, and pushes it to a registry whose image the test cluster does not have.
+  tests:
   - WasmOCIImageCodeSource
 
 - reason: Queries Prometheus for Envoy's statistics, by Envoy Gateway's cluster names and pod labels.
@@ -110,6 +112,11 @@ skipped:
 
 # Run, and must fail. `native` is the native proxy wherever it runs; `embedded` and `fleet` name one place.
 failing:
+- reason: Only Envoy runs Wasm modules. The native proxy fails closed.
+  engines: [native]
+  tests:
+  - WasmHTTPCodeSource
+
 - reason: Expects `%UPSTREAM_HOST%` to be expanded in a ResponseHeaderModifier. In Gateway API's own filters, `%` is text.
   engines: [native, envoy]
   tests:

@@ -10,7 +10,7 @@ use crate::origin::origin;
 use crate::view::View;
 
 /// The key that holds CA certificates in a ConfigMap or Secret.
-const CA_KEY: &str = "ca.crt";
+pub(crate) const CA_KEY: &str = "ca.crt";
 
 /// The kind with this group and name, if it can hold CA certificates and the cluster serves it.
 pub(crate) fn kind_of(view: &View<'_>, group: &str, kind: &str) -> Option<Kind> {

@@ -345,7 +345,7 @@ causes! {
     DOWNLOAD_PENDING = "PC0493" Error "Pending",
         "the controller is still downloading something that the policy needs",
         "no action needed: the policy takes effect when the download ends";
-    DOWNLOAD_SKIPPED = "PC0494" Info "",
+    DOWNLOAD_SKIPPED = "PC0494" Info "NotDownloaded",
         "this command sends no requests, so it has not checked something that the policy downloads",
         "no action needed: run and controller download it, and report a failure in the policy's status";
     PATCHES_DISABLED = "PC0495" Warning "Disabled",

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use portcullis_api::FieldPath;
-use portcullis_model::Trust;
+use portcullis_model::{ModuleCode, Trust};
 use portcullis_store::{Content, DownloadOutcome, DownloadRequest, DownloadSource, ServerTrust};
 use url::{Host, Url};
 
@@ -38,6 +38,18 @@ pub(crate) fn document(
     })
 }
 
+/// The code of a Wasm module or a dynamic module. `None` if its download is pending or has failed.
+pub(crate) fn module_code(
+    validator: &mut Validator<'_>,
+    path: &FieldPath,
+    request: DownloadRequest,
+) -> Option<ModuleCode> {
+    Some(match download(validator, path, request)? {
+        Download::Done(content) => ModuleCode::new(Arc::clone(content.sha256()), Arc::clone(content.bytes())),
+        Download::Skipped => ModuleCode::not_downloaded(),
+    })
+}
+
 /// A request without checksum and credentials.
 pub(crate) fn request(namespace: Arc<str>, source: DownloadSource, trust: &Trust) -> DownloadRequest {
     let trust = match trust {
@@ -49,7 +61,7 @@ pub(crate) fn request(namespace: Arc<str>, source: DownloadSource, trust: &Trust
 }
 
 /// Asks for a download, and reports at `path` if there is no result.
-pub(crate) fn download(
+fn download(
     validator: &mut Validator<'_>,
     path: &FieldPath,
     request: DownloadRequest,

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use portcullis_api::Kind;
 use portcullis_model::{
-    CipherSuite, Curve, EndpointAddress, FilterKinds, LogSubject, Named, SignatureScheme, TlsVersion,
-    UpstreamScope,
+    CipherSuite, Curve, EndpointAddress, FilterKind, FilterKinds, LogSubject, Named, SignatureScheme,
+    TlsVersion, UpstreamScope,
 };
 
 use crate::envoy_proxy::{self, BootstrapValidator, FieldEffect};
@@ -216,7 +216,7 @@ impl Capabilities {
                 Kind::TcpRoute,
                 Kind::UdpRoute,
             ]),
-            filters: FilterKinds::ALL,
+            filters: FilterKinds::ALL.without(FilterKind::Wasm).without(FilterKind::DynamicModule),
             tls_versions: BTreeSet::from([TlsVersion::V1_2, TlsVersion::V1_3]),
             cipher_suites: tls.cipher_suites.into_iter().collect(),
             curves: Curve::NAMES.iter().map(|(_, curve)| *curve).collect(),
@@ -245,6 +245,7 @@ impl Capabilities {
     #[must_use]
     pub fn envoy() -> Capabilities {
         let mut envoy = Capabilities::native();
+        envoy.filters = FilterKinds::ALL;
         envoy.tls_versions.extend([TlsVersion::V1_0, TlsVersion::V1_1]);
         envoy.cipher_suites.extend(CipherSuite::NAMES.iter().map(|(_, suite)| *suite));
         envoy.selects_ed25519 = false;

@@ -14,6 +14,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"path/filepath"
 	"strings"
 )
 
@@ -29,9 +30,11 @@ func main() {
 	log.Fatal(servers[os.Args[1]]())
 }
 
-// serveStaticFiles passes the readiness probe that every run waits for. The file is empty.
+// serveStaticFiles serves the Wasm module that lies beside this program. Every run waits for it.
 func serveStaticFiles() error {
-	http.HandleFunc("/wasm/envoy_filter_http_wasm_example.wasm", func(http.ResponseWriter, *http.Request) {})
+	http.HandleFunc("/wasm/envoy_filter_http_wasm_example.wasm", func(w http.ResponseWriter, r *http.Request) {
+		http.ServeFile(w, r, filepath.Join(filepath.Dir(os.Args[0]), "plugin.wasm"))
+	})
 	return http.ListenAndServe(":8080", nil)
 }
 

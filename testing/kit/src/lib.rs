@@ -8,6 +8,7 @@
 //! - [`jwt`]: keys that sign JSON Web Tokens, and a JWKS server.
 //! - [`geo_ip`]: small MaxMind databases.
 //! - [`file_server`]: a mock file server and OCI registry.
+//! - [`modules`]: a Wasm module and a dynamic module for Envoy.
 //! - [`passthrough`]: a client and a backend for TLS passthrough to a dynamic resolver.
 //! - [`ports`]: free ports that no other test process is given.
 //! - [`workspace`]: the workspace's root and target directory.
@@ -30,6 +31,7 @@ pub mod file_server;
 pub mod geo_ip;
 pub mod jwt;
 pub mod model;
+pub mod modules;
 pub mod passthrough;
 pub mod ports;
 pub mod wait;

@@ -102,3 +102,33 @@ impl tower::Service<Request<Body>> for ModuleService {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use http_body_util::BodyExt;
+    use portcullis_model::ModuleCode;
+    use tower::Service;
+
+    use super::*;
+    use crate::{Server, Snapshot};
+
+    #[tokio::test]
+    async fn a_proxy_gets_only_the_modules_of_its_own_fleet() {
+        let (server, _events) = Server::new();
+        for fleet in ["own", "other"] {
+            let mut snapshot = Snapshot::default();
+            snapshot.put_modules(
+                [(fleet.into(), ModuleCode::new(fleet.into(), b"code".as_slice().into()))].into(),
+            );
+            server.publish(Audience::Cluster(fleet.into()), Arc::new(snapshot));
+        }
+        let mut service =
+            ModuleService::new(Arc::clone(&server.shared), Arc::new(|_, node| &*node.cluster == "own"));
+        for (digest, status, body) in [("own", 200, "code"), ("other", 404, ""), ("absent", 404, "")] {
+            let request = Request::get(format!("/{MODULE_SERVICE}/{digest}")).body(Body::empty()).unwrap();
+            let response = service.call(request).await.unwrap();
+            assert_eq!(response.status(), status, "{digest}");
+            assert_eq!(response.into_body().collect().await.unwrap().to_bytes(), body, "{digest}");
+        }
+    }
+}

@@ -8,10 +8,13 @@ pub(super) fn ext_proc(_filter: &portcullis_model::ExternalProcessor) -> String 
     "has an external service process the request and response".to_owned()
 }
 
-pub(super) fn wasm(_filter: &portcullis_model::WasmModule) -> String {
-    "runs a Wasm module".to_owned()
+pub(super) fn wasm(module: &portcullis_model::WasmModule) -> String {
+    let download = if module.code.is_downloaded() { "" } else { " (not downloaded by this command)" };
+    let on_failure = if module.fail_open { "is bypassed" } else { "blocks requests" };
+    format!("runs the Wasm module {}{download}, which {on_failure} if it fails", module.name)
 }
 
-pub(super) fn dynamic_module(_filter: &portcullis_model::DynamicModuleFilter) -> String {
-    "runs a filter of one of Envoy's dynamic modules".to_owned()
+pub(super) fn dynamic_module(filter: &portcullis_model::DynamicModuleFilter) -> String {
+    let terminal = if filter.is_terminal { ", which responds itself" } else { "" };
+    format!("runs the filter {:?} of the dynamic module {}{terminal}", filter.filter_name, filter.name)
 }

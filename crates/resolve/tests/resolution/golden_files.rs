@@ -138,7 +138,9 @@ fn found_conditions(resolved: &Resolved, kind: Kind) -> BTreeSet<String> {
         Status::Backend(status) => json!(status),
         _ => Value::Null,
     };
-    statuses.flat_map(|(key, status)| conditions(key, &as_json(status))).collect()
+    // Envoy Gateway's tests mock its downloads, and these skip them.
+    let found = statuses.flat_map(|(key, status)| conditions(key, &as_json(status)));
+    found.filter(|condition| !condition.ends_with("/NotDownloaded")).collect()
 }
 
 /// Each condition of a status as `OBJECT at ANCESTOR: Type=Status/Reason`.

@@ -35,12 +35,14 @@ impl Translate for &WasmModule {
             capability_restriction_config: self.is_isolated.then(capabilities::isolated),
         };
         // `FailReload` fails closed too, but replaces a VM that has crashed, so that one request cannot disable it for good.
-        let failure_policy = if self.fail_open { FailurePolicy::FailOpen } else { FailurePolicy::FailReload };
+        let failure_policy =
+            if self.fail_open { FailurePolicy::Unspecified } else { FailurePolicy::FailReload };
         let plugin = PluginConfig {
             name: format!("{id}/{}", self.name),
             root_id: self.root_id.to_string(),
             vm_config: Some(vm_config),
             configuration: Some(any(&StringValue { value: self.config.to_string() })),
+            fail_open: self.fail_open,
             failure_policy: failure_policy.into(),
         };
         let config = any(&Wasm { config: Some(plugin) });

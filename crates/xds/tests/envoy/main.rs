@@ -26,3 +26,4 @@ mod serving;
 mod sessions;
 mod slow_clients;
 mod traffic_policy;
+mod wasm;

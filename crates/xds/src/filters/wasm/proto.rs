@@ -28,6 +28,9 @@ pub(super) struct PluginConfig {
     pub(super) vm_config: Option<VmConfig>,
     #[prost(message, optional, tag = "4")]
     pub(super) configuration: Option<Any>,
+    /// Deprecated, but with the failure policy `FAIL_OPEN`, Envoy 1.40 still fails the request that crashes the module.
+    #[prost(bool, tag = "5")]
+    pub(super) fail_open: bool,
     #[prost(int32, tag = "7")]
     pub(super) failure_policy: i32,
 }

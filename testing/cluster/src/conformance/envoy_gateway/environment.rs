@@ -7,12 +7,12 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use portcullis_golang::{Module, Output, Program, rate_limit_service};
+use portcullis_golang::{ENVOY_GATEWAY, Module, Output, Program, rate_limit_service};
 use portcullis_testkit::workspace;
 use serde_json::json;
 use tempfile::TempDir;
 
-use super::DRIVER;
+use super::{DRIVER, SUITE_VERSION};
 use crate::{
     Cluster, Error, Networking, Options,
     cluster::start::Additions,
@@ -77,6 +77,9 @@ impl Environment {
 fn images(folder: &Path) -> Result<Vec<(&'static str, serde_json::Value)>, Error> {
     let backends = folder.join("backends");
     fs::copy(build_backends()?, &backends).map_err(Error::file(&backends))?;
+    // The tests pin the static file server's module by its digest, which is that of the module for the OCI test.
+    let module = ENVOY_GATEWAY.at(SUITE_VERSION).folder()?.join("test/e2e/testdata/wasm/plugin.wasm");
+    fs::copy(&module, folder.join("plugin.wasm")).map_err(Error::file(&module))?;
     Ok(vec![
         ("*/echoserver:*", json!({"command": [echo_basic()?]})),
         ("coredns/coredns", json!({"command": [backends, "dns"]})),

@@ -1,1 +1,86 @@
-//! Dynamic modules.
+//! `EnvoyExtensionPolicy.spec.dynamicModule`. `testing/kit` says what the module does.
+
+use std::fs;
+
+use portcullis_e2e::manifests::{self, policy, route};
+use portcullis_e2e::{Case, Engine, Engines, echo};
+use portcullis_testkit::file_server::{FileServer, sha256};
+use portcullis_testkit::modules::build_dynamic_module;
+
+use super::wasm::{start, wait_for_log};
+
+/// The route `/name`, with a policy that has this filter.
+fn with_filter(name: &str, fields: &str) -> String {
+    route(name, "")
+        + &policy("EnvoyExtensionPolicy", "HTTPRoute", name, &format!("dynamicModule: [{{{fields}}}]"))
+}
+
+/// The Gateway, and its EnvoyProxy with these modules.
+fn gateway(port: u16, modules: &str) -> String {
+    let parameters = "{group: gateway.envoyproxy.io, kind: EnvoyProxy, name: modules}";
+    format!(
+        "{}  infrastructure: {{parametersRef: {parameters}}}\n---\napiVersion: gateway.envoyproxy.io/v1alpha1\n\
+         kind: EnvoyProxy\nmetadata: {{name: modules}}\nspec: {{dynamicModules: [{modules}]}}\n",
+        manifests::http_gateway(port)
+    )
+}
+
+#[test]
+fn registered_modules_run_and_others_close_their_rules() {
+    let (folder, server) = (tempfile::tempdir().unwrap(), FileServer::start());
+    let library = build_dynamic_module(folder.path());
+    let remote = |name: &str, code: &[u8]| {
+        let url = server.file(&format!("/{name}.so"), code);
+        format!(
+            "{{name: {name}, source: {{type: Remote, remote: {{url: '{url}', sha256: '{}'}}}}}}",
+            sha256(code)
+        )
+    };
+    // Envoy caches a remote module in TMPDIR by its digest, so each run has one of its own.
+    let unique = [fs::read(&library).unwrap(), library.to_string_lossy().as_bytes().to_vec()].concat();
+    let modules = [
+        format!("{{name: local, doNotClose: true, source: {{local: {{path: '{}'}}}}}}", library.display()),
+        format!("{{name: absent, source: {{local: {{path: '{}/absent.so'}}}}}}", folder.path().display()),
+        remote("remote", &unique),
+        remote("text", b"text"),
+    ];
+    let routes = [
+        with_filter("local", "name: local, filterName: first, config: {a: 1}"),
+        with_filter("remote", "name: remote, filterName: second, config: 2"),
+        with_filter("unregistered", "name: other"),
+        with_filter("absent", "name: absent"),
+        with_filter("text", "name: text"),
+        with_filter("unknown", "name: local, filterName: unknown"),
+        route("plain", ""),
+        echo::service("app"),
+    ];
+    let yaml = |_, port| gateway(port, &modules.join(",")) + &routes.concat();
+    let Some(envoy) = Engines::start_each(&[Engine::Envoy], |_| Vec::new(), yaml) else { return };
+    envoy.eventually(
+        &Case::get("a remote module is downloaded", "/remote").response_header("x-module", "second 2"),
+    );
+    envoy.eventually(
+        &Case::get("a local one is loaded", "/local").response_header("x-module", r#"first {"a":1}"#),
+    );
+    envoy.check(&[
+        Case::get("other rules have no module", "/plain").no_response_header("x-module"),
+        Case::get("the EnvoyProxy must register it", "/unregistered").status(500),
+        Case::get("its file must exist", "/absent").status(500),
+        Case::get("and be a library", "/text").status(500),
+        Case::get("which accepts the filter", "/unknown").status(500),
+    ]);
+    wait_for_log(&envoy, Engine::Envoy, "the Gateway's EnvoyProxy has no module other in dynamicModules");
+    let _ =
+        fs::remove_file(std::env::temp_dir().join(format!("envoy_dynamic_module_{}.so", sha256(&unique))));
+}
+
+#[test]
+fn the_native_engine_fails_closed() {
+    let native = start(Engine::Native, &with_filter("local", "name: local")).unwrap();
+    native.check(&[Case::get("the rule is closed", "/local").status(500)]);
+    wait_for_log(
+        &native,
+        Engine::Native,
+        "spec.dynamicModule[0]: only the Envoy engine loads dynamic modules",
+    );
+}
