@@ -32,9 +32,7 @@ skipped:
 
 - reason: EnvoyExtensionPolicy is not implemented.
   tests:
-  - ExtProc
   - LuaHTTP
-  - UsageRateLimit
 
 - reason: Builds its image with a Docker daemon, and pushes it to a registry whose image the test cluster does not have.
   tests:
@@ -103,6 +101,10 @@ skipped:
   - HTTPRouteDualStack
   - ZoneAwareRouting
 
+- reason: Reaches its processor on a Unix socket in a `hostPath` volume of the proxy's pod. Pods of the test node share no directories.
+  tests:
+  - ExtProc/http_route_with_uds_ext_proc
+
 - reason: Sends requests for hosts on the internet.
   tests:
   - BackendTLS/with_a_backend_TLS_Policy_using_Truststore
@@ -121,6 +123,13 @@ failing:
   engines: [native, envoy]
   tests:
   - GatewayWithEnvoyProxy
+
+- reason: >-
+    Expects `%DYNAMIC_METADATA()%` to be expanded in a RequestHeaderModifier, where `%` is text, and the attribute `xds.route_name` to be
+    Envoy Gateway's name for the route.
+  engines: [native, envoy]
+  tests:
+  - ExtProc/http_route_with_ext_proc
 
 - reason: Expects no listener statuses on a Gateway with invalid parameters. Portcullis reports every listener.
   engines: [native, envoy]

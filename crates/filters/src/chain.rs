@@ -167,7 +167,7 @@ impl Chain {
     fn on_local_reply(&self, ended_at: usize, host: &mut impl Host, states: &mut FilterStates) {
         for (index, filter) in self.filters.iter().enumerate().skip(ended_at) {
             if !self.is_passed(index, states)
-                && let Some(state) = filter.on_local_reply(host)
+                && let Some(state) = filter.on_local_reply(host, index == ended_at)
             {
                 states.push(state);
             }

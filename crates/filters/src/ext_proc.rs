@@ -1,31 +1,141 @@
-//! External processing.
+//! External processing: a gRPC service is sent the parts of a request and its response, and may change them.
+//!
+//! Requests and responses are treated alike. [`head`] holds a head back while the processor sees it, and a buffered
+//! body with it. [`streamed`] handles a body after its head has been sent. Both share one [`call`].
+//!
+//! Source: `envoy.service.ext_proc.v3`, and the behaviour of Envoy's `ext_proc` filter as Envoy Gateway configures it.
 
-use std::convert::Infallible;
+mod attributes;
+mod call;
+mod chunk;
+mod head;
+mod message;
+mod metadata;
+mod mode;
+mod mutation;
+mod streamed;
+
+use std::cell::RefCell;
+use std::future::poll_fn;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 
 use portcullis_model::{ExternalProcessor, Reason};
 
+use self::attributes::Attributes;
+use self::call::{Direction, ProcessorCall, SharedCall};
+use self::head::HeadProcessing;
+use self::message::HostedRequest;
 use crate::chain::CompileError;
 use crate::context::CompileContext;
-use crate::filter::{HttpFilter, Next, Stop};
+use crate::filter::{HttpFilter, Next, Response, ResponseHooks, Stop};
+use crate::grpc;
 use crate::header_edits::HeaderEdits;
-use crate::host::Host;
+use crate::host::{Host, ServiceId};
+
+const METHOD: &str = "/envoy.service.ext_proc.v3.ExternalProcessor/Process";
 
 #[derive(Debug)]
-pub(crate) struct ExtProcFilter;
+pub(crate) struct ExtProcFilter {
+    config: Arc<ExternalProcessor>,
+    service: ServiceId,
+    request_attributes: Attributes,
+    response_attributes: Arc<Attributes>,
+}
+
+/// The state of a request whose response is to be processed. `None` once its head has been.
+pub(crate) struct PendingResponse(Option<Box<ResponseProcessing>>);
+
+struct ResponseProcessing {
+    call: SharedCall,
+    head: HeadProcessing,
+    attributes: Arc<Attributes>,
+    /// Whether the response that the processor is being sent is a local reply. `None` until there is one.
+    is_local: Option<bool>,
+}
 
 impl HttpFilter for ExtProcFilter {
     type Config = ExternalProcessor;
-    type State = Infallible;
+    type State = PendingResponse;
 
-    fn compile(_: &ExternalProcessor, _: &mut CompileContext<'_>) -> Result<Self, CompileError> {
-        Ok(ExtProcFilter)
+    fn compile(config: &ExternalProcessor, context: &mut CompileContext<'_>) -> Result<Self, CompileError> {
+        Ok(ExtProcFilter {
+            config: Arc::new(config.clone()),
+            service: context.services.add(&config.cluster),
+            request_attributes: Attributes::new(config.request.as_ref(), context.scope.rule),
+            response_attributes: Arc::new(Attributes::new(config.response.as_ref(), context.scope.rule)),
+        })
     }
 
     async fn on_request_head(
         &self,
-        _: &mut impl Host,
+        host: &mut impl Host,
         _: &mut HeaderEdits,
-    ) -> Result<Next<Infallible>, Stop> {
-        Err(Stop::Error { status: 500, reason: Reason::FilterUnresolved })
+    ) -> Result<Next<PendingResponse>, Stop> {
+        let call = self.new_call(host)?;
+        call.borrow_mut().add_attributes(Direction::Request, self.request_attributes.of_request(host));
+        let mut head = HeadProcessing::new(Direction::Request, host);
+        let processed = poll_fn(|cx| match host.poll_disconnected(cx) {
+            Poll::Ready(stop) => Poll::Ready(Err(stop)),
+            Poll::Pending => head.poll(cx, &call, &mut HostedRequest(&mut *host)),
+        });
+        processed.await?;
+        Ok(self.pending_response(call, host).map_or(Next::Continue, Next::ContinueWith))
+    }
+
+    fn on_local_reply(&self, host: &mut impl Host, is_own: bool) -> Option<PendingResponse> {
+        if is_own {
+            return None;
+        }
+        self.pending_response(self.new_call(host).ok()?, host)
+    }
+}
+
+impl ExtProcFilter {
+    fn new_call(&self, host: &mut impl Host) -> Result<SharedCall, Stop> {
+        let failed = Stop::Error { status: self.config.status_on_error, reason: Reason::ExtProcFailed };
+        let head = grpc::call(&self.config.authority, METHOD, []).map_err(|_| failed)?;
+        let stream = host.streaming_call(self.service, head);
+        Ok(Rc::new(RefCell::new(ProcessorCall::new(Arc::clone(&self.config), stream, host))))
+    }
+
+    /// `None` if the processor wants nothing of the response. The call then ends with the request's body.
+    fn pending_response(&self, call: SharedCall, host: &mut impl Host) -> Option<PendingResponse> {
+        if !call.borrow().wants(Direction::Response) {
+            return None;
+        }
+        call.borrow_mut().add_attributes(Direction::Response, self.response_attributes.of_request(host));
+        let head = HeadProcessing::new(Direction::Response, host);
+        let attributes = Arc::clone(&self.response_attributes);
+        Some(PendingResponse(Some(Box::new(ResponseProcessing { call, head, attributes, is_local: None }))))
+    }
+}
+
+impl ResponseHooks for PendingResponse {
+    fn poll_response_head(
+        &mut self,
+        cx: &mut Context<'_>,
+        response: &mut Response<'_>,
+    ) -> Poll<Result<(), Stop>> {
+        let Some(processing) = &mut self.0 else { return Poll::Ready(Ok(())) };
+        let outcome = ready!(processing.poll(cx, response));
+        self.0 = None;
+        Poll::Ready(outcome)
+    }
+}
+
+impl ResponseProcessing {
+    fn poll(&mut self, cx: &mut Context<'_>, response: &mut Response<'_>) -> Poll<Result<(), Stop>> {
+        match self.is_local.replace(response.context.is_local) {
+            None => {
+                let attributes = self.attributes.of_response(response);
+                self.call.borrow_mut().add_attributes(Direction::Response, attributes);
+            }
+            // An error replaces the response that was held back. The protocol has no place for a second one.
+            Some(was_local) if was_local != response.context.is_local => return Poll::Ready(Ok(())),
+            Some(_) => {}
+        }
+        self.head.poll(cx, &self.call, response)
     }
 }

@@ -6,7 +6,6 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use portcullis_http1::{Fields, Framing, Known, RequestHead, ResponseHead};
 use portcullis_model::Reason;
-use portcullis_routing::is_grpc;
 
 use crate::body::{BodyFilter, BodyFilters, BodySource};
 use crate::chain::CompileError;
@@ -43,8 +42,8 @@ pub(crate) trait HttpFilter: Sized {
     ) -> Result<Next<Self::State>, Stop>;
 
     /// Called in place of the request hooks, or after them, if this or an earlier filter ends the request. Returns the
-    /// state whose response hooks see that reply, as all of Envoy's filters do.
-    fn on_local_reply(&self, _host: &mut impl Host) -> Option<Self::State> {
+    /// state whose response hooks see that reply, as all of Envoy's filters do. `is_own`: this filter ended it.
+    fn on_local_reply(&self, _host: &mut impl Host, _is_own: bool) -> Option<Self::State> {
         None
     }
 
@@ -149,8 +148,11 @@ impl Response<'_> {
         }
     }
 
-    /// Changes the status. The body is dropped if the new one allows none.
+    /// Changes the status. The body is dropped if the new one allows none. Has no effect on the start of a tunnel.
     pub(crate) fn set_status(&mut self, status: u16) {
+        if self.framing() == Framing::Tunnel {
+            return;
+        }
         match [self.head.status(), status].map(|status| matches!(status, 204 | 304)) {
             [true, false] => {
                 self.head.fields.remove_known(Known::ContentLength);
@@ -292,12 +294,21 @@ impl LocalReply {
         reason: Reason,
         message: &str,
     ) -> Option<LocalReply> {
-        let content_type = request.fields.known_value(Known::ContentType).filter(|value| is_grpc(value))?;
+        Some(LocalReply::grpc_status(grpc::content_type(request)?, grpc_status, reason, message.as_bytes()))
+    }
+
+    /// A trailers-only response. `message` must be percent-encoded.
+    pub(crate) fn grpc_status(
+        content_type: &[u8],
+        grpc_status: u32,
+        reason: Reason,
+        message: &[u8],
+    ) -> LocalReply {
         let mut reply = LocalReply::new(200, reason);
         reply.headers.push_known(Known::ContentType, content_type);
         reply.headers.push_known(Known::GrpcStatus, grpc_status.to_string().as_bytes());
-        reply.headers.push(b"grpc-message", message.as_bytes());
-        Some(reply)
+        reply.headers.push(b"grpc-message", message);
+        reply
     }
 }
 

@@ -1,9 +1,10 @@
-//! gRPC for the proxy itself: error statuses for clients, and unary calls to services.
+//! gRPC for the proxy itself: error statuses for clients, and the messages of calls to services.
 
 use bytes::Bytes;
 use portcullis_http1::{
     Fields, HeadError, HeadLimits, Known, PseudoFields, RequestHead, ResponseHead, Version,
 };
+use portcullis_routing::is_grpc;
 
 /// Bytes before each message: the compression flag and the message length.
 const PREFIX: usize = 5;
@@ -33,6 +34,11 @@ pub const fn error_status(status: u16) -> (u16, u8) {
         429 | 500 | 502 | 503 => (200, UNAVAILABLE),
         _ => (200, UNKNOWN),
     }
+}
+
+/// The Content-Type of a request, if it is a gRPC call.
+pub(crate) fn content_type(request: &RequestHead) -> Option<&[u8]> {
+    request.fields.known_value(Known::ContentType).filter(|value| is_grpc(value))
 }
 
 /// The request head of a call.
@@ -68,6 +74,29 @@ pub fn framed(message: &impl prost::Message) -> Bytes {
 pub fn frame(message: &[u8]) -> Bytes {
     let length = u32::try_from(message.len()).unwrap_or(u32::MAX).to_be_bytes();
     [&[0][..], &length, message].concat().into()
+}
+
+/// A message is compressed, exceeds a limit, or cannot be decoded.
+#[derive(Debug, PartialEq, Eq)]
+pub struct InvalidMessage;
+
+/// The first message of a stream, and the bytes of `input` that it takes up. `None` until it is complete.
+///
+/// # Errors
+/// When it is invalid, or announces more than `limit` bytes.
+pub fn next_message<M: prost::Message + Default>(
+    input: &[u8],
+    limit: usize,
+) -> Result<Option<(M, usize)>, InvalidMessage> {
+    let Some(([is_compressed, length @ ..], rest)) = input.split_first_chunk::<PREFIX>() else {
+        return Ok(None);
+    };
+    let length = u32::from_be_bytes(*length) as usize;
+    if *is_compressed != 0 || length > limit {
+        return Err(InvalidMessage);
+    }
+    let Some(message) = rest.get(..length) else { return Ok(None) };
+    Ok(Some((M::decode(message).map_err(|_| InvalidMessage)?, PREFIX + length)))
 }
 
 /// The response message of a unary call. `None` if the call failed.

@@ -148,8 +148,9 @@ pub struct ConnectionInfo<'c> {
     pub is_mutual_tls: bool,
 }
 
-/// Sends a [`Subrequest`] in the background when it is called. The response is discarded.
-pub type DeferredSubrequest = Box<dyn FnOnce()>;
+/// Sends a [`Subrequest`] in the background when it is called, with the body that it is given then. The response is
+/// discarded.
+pub type DeferredSubrequest = Box<dyn FnOnce(Bytes)>;
 
 /// A bidirectional streaming gRPC call. Dropping it ends the proxy's side, after what has been sent.
 pub trait StreamingCall {

@@ -91,7 +91,7 @@ impl HttpFilter for LateHeadersFilter {
         Ok(Next::ContinueWith(self.clone()))
     }
 
-    fn on_local_reply(&self, _: &mut impl Host) -> Option<Self> {
+    fn on_local_reply(&self, _: &mut impl Host, _: bool) -> Option<Self> {
         Some(self.clone())
     }
 }

@@ -21,3 +21,23 @@ pub(crate) const GEO_IP_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The largest GeoIP database, in bytes. It is held in memory.
 pub(crate) const MAX_GEO_IP_BYTES: u64 = 1 << 30;
+
+/// The largest message of an external processor is twice the buffer limit, but at least this many bytes. It is gRPC's
+/// default.
+pub(crate) const MIN_PROCESSOR_MESSAGE_LIMIT: usize = 4 << 20;
+
+/// The bytes of a full-duplex body that may wait for their recipient before no more is read from the processor.
+pub(crate) const PROCESSOR_BACKLOG_BYTES: usize = 64 << 10;
+
+/// The encoded size of the dynamic metadata that an external processor may write for one request, in bytes.
+pub(crate) const MAX_PROCESSOR_METADATA_BYTES: usize = 256 << 10;
+
+/// The headers that one message of an external processor may set or remove. Each change scans all headers.
+pub(crate) const MAX_HEADER_MUTATIONS: usize = 1000;
+
+/// A body in `Streamed` mode whose Content-Length is at most this is sent in one message, while its head waits.
+pub(crate) const SMALL_STREAMED_BODY_BYTES: usize = 16 << 10;
+
+/// How long a full-duplex processor may be silent once it has been sent everything. It is the default
+/// `stream_idle_timeout` of Envoy.
+pub(crate) const DUPLEX_TIMEOUT: Duration = Duration::from_secs(300);

@@ -68,7 +68,7 @@ impl HttpFilter for LuaFilter {
         })
     }
 
-    fn on_local_reply(&self, host: &mut impl Host) -> Option<Self::State> {
+    fn on_local_reply(&self, host: &mut impl Host, _: bool) -> Option<Self::State> {
         let handles_response = self.script.interpreter().is_ok_and(|it| it.handles(Phase::Response));
         handles_response.then(|| self.response_script(self.stream_info(host), host))
     }

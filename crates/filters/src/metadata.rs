@@ -1,5 +1,7 @@
 //! A request's dynamic metadata: what filters record for later filters, as in Envoy.
 
+pub(crate) mod proto;
+
 use std::cell::RefCell;
 use std::rc::Rc;
 

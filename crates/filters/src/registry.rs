@@ -58,9 +58,9 @@ macro_rules! register {
                 }
             }
 
-            pub(crate) fn on_local_reply(&self, host: &mut impl Host) -> Option<FilterState> {
+            pub(crate) fn on_local_reply(&self, host: &mut impl Host, is_own: bool) -> Option<FilterState> {
                 match self {
-                    $(Self::$variant(filter) => filter.on_local_reply(host).map(FilterState::$variant),)*
+                    $(Self::$variant(filter) => filter.on_local_reply(host, is_own).map(FilterState::$variant),)*
                 }
             }
 

@@ -278,8 +278,8 @@ limits! {
         "Request body bytes buffered until the response starts, for retries and for requests that an HTTP/2 \
          endpoint did not process. Enough for most gRPC calls. Larger requests are not retried.";
     copied_bytes: Bytes = Bytes(64 << 20), "copied-bytes",
-        "Total body bytes per worker buffered for retries and mirrors. Beyond it, further requests are neither \
-         retried nor mirrored.";
+        "Total body bytes per worker buffered for retries, mirrors and filters. Beyond it, further requests are \
+         neither retried nor mirrored, and fail if a filter needs their body.";
     upstream_h2_streams: usize = 100, "upstream-h2-streams",
         "Concurrent streams per HTTP/2 connection to an endpoint, or the endpoint's limit if that is lower. Further \
          requests open another connection. RFC 9113 recommends that endpoints allow at least 100.";

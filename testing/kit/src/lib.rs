@@ -5,6 +5,7 @@
 //! - [`wait`]: polling for a condition that has no event to await.
 //! - [`backend`]: mock backends on loopback.
 //! - [`dns`]: a DNS server with fault injection.
+//! - [`ext_proc`]: an external processor, served by tonic.
 //! - [`jwt`]: keys that sign JSON Web Tokens, and a JWKS server.
 //! - [`geo_ip`]: small MaxMind databases.
 //! - [`file_server`]: a mock file server and OCI registry.
@@ -27,6 +28,7 @@
 pub mod backend;
 pub mod certificates;
 pub mod dns;
+pub mod ext_proc;
 pub mod file_server;
 pub mod geo_ip;
 pub mod jwt;

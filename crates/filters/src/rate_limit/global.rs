@@ -7,30 +7,38 @@ use std::borrow::Cow;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use bytes::Bytes;
 use envoy_types::pb::envoy::extensions::common::ratelimit::v3::RateLimitDescriptor;
-use envoy_types::pb::envoy::extensions::common::ratelimit::v3::rate_limit_descriptor::Entry;
+use envoy_types::pb::envoy::extensions::common::ratelimit::v3::rate_limit_descriptor::{
+    Entry, RateLimitOverride,
+};
 use envoy_types::pb::envoy::service::ratelimit::v3::rate_limit_response::rate_limit::Unit;
 use envoy_types::pb::envoy::service::ratelimit::v3::rate_limit_response::{Code, DescriptorStatus};
 use envoy_types::pb::envoy::service::ratelimit::v3::{RateLimitRequest, RateLimitResponse};
+use envoy_types::pb::envoy::r#type::v3::RateLimitUnit as OverrideUnit;
 use envoy_types::pb::google::protobuf::UInt64Value;
 use portcullis_http1::RequestHead;
 use portcullis_model::{
-    ClientSelector, GlobalRateLimit, GlobalRateLimitRule, RATE_LIMIT_DOMAIN, RateLimitCost, RateLimitUnit,
-    Reason,
+    ClientSelector, GlobalRateLimit, GlobalRateLimitRule, MetadataKey, RATE_LIMIT_DOMAIN, RateLimitCost,
+    RateLimitUnit, Reason,
 };
 use prost::Message;
+use serde_json::Value;
 
 use super::selector::select;
 use super::{Quota, sends_headers, too_many_requests};
 use crate::chain::CompileError;
 use crate::context::{ChainScope, CompileContext};
 use crate::filter::{HttpFilter, Next, ResponseHooks, Stop};
-use crate::grpc;
 use crate::header_edits::HeaderEdits;
 use crate::host::{DeferredSubrequest, Host, ServiceId, Subrequest};
+use crate::{DynamicMetadata, grpc};
 
 const METHOD: &str = "/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit";
 const FAILED: Stop = Stop::Error { status: 500, reason: Reason::RateLimitFailed };
+
+/// The highest cost that Envoy accepts.
+const MAX_COST: f64 = 1e9;
 
 #[derive(Debug)]
 pub(crate) struct GlobalRateLimitFilter {
@@ -47,9 +55,11 @@ struct CompiledRule {
     /// The keys and values of its descriptor. The values that are `None` come from the request.
     entries: Box<[(String, Option<String>)]>,
     /// The hits added to the counter when the request is checked.
-    request_cost: u64,
+    request_cost: RateLimitCost,
     /// The hits added by a second call, once the response has ended.
-    response_cost: Option<u64>,
+    response_cost: Option<RateLimitCost>,
+    /// The dynamic metadata that may replace the service's limit.
+    limit_metadata: Option<MetadataKey>,
     /// Whether responses report this rule's quota in rate limit headers.
     sends_headers: bool,
 }
@@ -60,8 +70,19 @@ struct Counter<'f> {
     entries: Vec<Entry>,
 }
 
-/// The call that adds the costs of the response, once that has ended.
-pub(crate) struct ResponseCost(Option<DeferredSubrequest>);
+/// The call that adds the costs of the response, once that has ended and its metadata is known.
+pub(crate) struct ResponseCost {
+    charges: Vec<Charge>,
+    metadata: DynamicMetadata,
+    send: Option<DeferredSubrequest>,
+}
+
+/// A cost to add to a counter.
+struct Charge {
+    entries: Vec<Entry>,
+    cost: RateLimitCost,
+    limit_metadata: Option<MetadataKey>,
+}
 
 impl HttpFilter for GlobalRateLimitFilter {
     type Config = GlobalRateLimit;
@@ -82,11 +103,18 @@ impl HttpFilter for GlobalRateLimitFilter {
         response_edits: &mut HeaderEdits,
     ) -> Result<Next<ResponseCost>, Stop> {
         let client = host.client_address().ip();
-        let counters: Vec<_> =
+        let mut counters: Vec<_> =
             self.rules.iter().filter_map(|rule| rule.counter(host.request(), client)).collect();
-        let Some(check) = self.call(&counters, |rule| Some(rule.request_cost))? else {
-            return Ok(Next::Continue);
-        };
+        let metadata = host.metadata();
+        let charges =
+            counters.iter().filter_map(|counter| Some(counter.charge(counter.rule.response_cost.as_ref()?)));
+        let charges: Vec<_> = charges.collect();
+        let send = if charges.is_empty() { None } else { Some(host.defer(self.call(Bytes::new())?)) };
+        let mut response_cost = ResponseCost { charges, metadata: metadata.clone(), send };
+        counters.retain(|counter| hits(&counter.rule.request_cost, &metadata).is_some());
+        let charges = counters.iter().map(|counter| counter.charge(&counter.rule.request_cost));
+        let Some(check) = request_body(charges, &metadata) else { return Ok(response_cost.into_next()) };
+        let check = self.call(check)?;
         let outcome = match should_rate_limit(host, check).await? {
             Some(response) => {
                 add_headers(&counters, &response.statuses, response_edits);
@@ -98,69 +126,98 @@ impl HttpFilter for GlobalRateLimitFilter {
             None if self.fail_closed => Err(FAILED),
             None => Ok(()),
         };
-        let Some(charge) = self.call(&counters, |rule| rule.response_cost)? else {
-            return outcome.map(|()| Next::Continue);
-        };
-        let send = host.defer(charge);
         if let Err(stop) = outcome {
-            send(); // as in Envoy, a rejection is a response too
+            response_cost.on_complete(None); // as in Envoy, a rejection is a response too
             return Err(stop);
         }
-        Ok(Next::ContinueWith(ResponseCost(Some(send))))
+        Ok(response_cost.into_next())
+    }
+}
+
+impl ResponseCost {
+    fn into_next(self) -> Next<ResponseCost> {
+        if self.send.is_some() { Next::ContinueWith(self) } else { Next::Continue }
     }
 }
 
 impl ResponseHooks for ResponseCost {
     fn on_complete(&mut self, _status: Option<u16>) {
-        if let Some(send) = self.0.take() {
-            send();
+        if let Some((send, body)) = self.send.take().zip(request_body(self.charges.drain(..), &self.metadata))
+        {
+            send(body);
         }
     }
 }
 
 impl GlobalRateLimitFilter {
-    /// The call that adds a cost to each counter whose rule has one. `None` if none has.
-    fn call(
-        &self,
-        counters: &[Counter<'_>],
-        cost: impl Fn(&CompiledRule) -> Option<u64>,
-    ) -> Result<Option<Subrequest>, Stop> {
-        let descriptor = |counter: &Counter<'_>| {
-            Some(RateLimitDescriptor {
-                hits_addend: Some(UInt64Value { value: cost(counter.rule)? }),
-                entries: counter.entries.clone(),
-                ..RateLimitDescriptor::default()
-            })
-        };
-        let descriptors: Vec<_> = counters.iter().filter_map(descriptor).collect();
-        if descriptors.is_empty() {
-            return Ok(None);
-        }
-        let request = RateLimitRequest { domain: RATE_LIMIT_DOMAIN.to_owned(), descriptors, hits_addend: 0 };
-        Ok(Some(Subrequest {
+    fn call(&self, body: Bytes) -> Result<Subrequest, Stop> {
+        Ok(Subrequest {
             service: self.service,
             head: grpc::call("ratelimit", METHOD, []).map_err(|_| FAILED)?,
-            body: grpc::framed(&request),
+            body,
             timeout: Some(self.timeout),
             failure_reason: Reason::RateLimitFailed,
-        }))
+        })
     }
+}
+
+impl Counter<'_> {
+    fn charge(&self, cost: &RateLimitCost) -> Charge {
+        Charge {
+            entries: self.entries.clone(),
+            cost: cost.clone(),
+            limit_metadata: self.rule.limit_metadata.clone(),
+        }
+    }
+}
+
+/// The message that adds these costs. As in Envoy, a cost that the metadata lacks is left out. `None` if all are.
+fn request_body(charges: impl Iterator<Item = Charge>, metadata: &DynamicMetadata) -> Option<Bytes> {
+    let descriptor = |charge: Charge| {
+        Some(RateLimitDescriptor {
+            hits_addend: Some(UInt64Value { value: hits(&charge.cost, metadata)? }),
+            limit: charge.limit_metadata.and_then(|entry| limit_override(&lookup(metadata, &entry)?)),
+            entries: charge.entries,
+            ..RateLimitDescriptor::default()
+        })
+    };
+    let descriptors: Vec<_> = charges.filter_map(descriptor).collect();
+    let request = RateLimitRequest { domain: RATE_LIMIT_DOMAIN.to_owned(), descriptors, hits_addend: 0 };
+    (!request.descriptors.is_empty()).then(|| grpc::framed(&request))
+}
+
+/// `None` unless the metadata holds a number in range, which may be written as a string.
+fn hits(cost: &RateLimitCost, metadata: &DynamicMetadata) -> Option<u64> {
+    let value = match cost {
+        RateLimitCost::Number(number) => return Some(*number),
+        RateLimitCost::Metadata(entry) => lookup(metadata, entry)?,
+    };
+    let number = value.as_f64().or_else(|| value.as_str()?.parse().ok())?;
+    (0.0..=MAX_COST).contains(&number).then_some(number as u64)
+}
+
+/// Reads an object such as `{"requests_per_unit": 42, "unit": "HOUR"}`.
+fn limit_override(limit: &Value) -> Option<RateLimitOverride> {
+    Some(RateLimitOverride {
+        requests_per_unit: limit.get("requests_per_unit")?.as_f64()? as u32,
+        unit: OverrideUnit::from_str_name(limit.get("unit")?.as_str()?)?.into(),
+    })
+}
+
+fn lookup(metadata: &DynamicMetadata, entry: &MetadataKey) -> Option<Value> {
+    metadata.get([&*entry.namespace, &*entry.key])
 }
 
 impl CompiledRule {
     fn new(rule: &GlobalRateLimitRule, scope: ChainScope<'_>) -> CompiledRule {
         let name = rule.counter_name(&scope.listener.id, scope.rule);
         let entries = rule.limit.selector.descriptor(&name).into_iter();
-        // There is no dynamic metadata, so a cost from it is the default. Resolution warns about that.
-        let number = |cost: &RateLimitCost| match cost {
-            RateLimitCost::Number(number) => Some(*number),
-            RateLimitCost::Metadata(_) => None,
-        };
         CompiledRule {
             selector: rule.limit.selector.clone(),
             entries: entries.map(|entry| (entry.key.clone(), entry.value().map(str::to_owned))).collect(),
-            request_cost: number(&rule.request_cost).unwrap_or(1),
-            response_cost: rule.response_cost.as_ref().and_then(number),
+            request_cost: rule.request_cost.clone(),
+            response_cost: rule.response_cost.clone(),
+            limit_metadata: rule.limit_metadata.clone(),
             sends_headers: sends_headers(Some(&rule.limit), scope.listener),
         }
     }

@@ -14,7 +14,10 @@ pub fn rewritten<'p>(change: &'p PathRewrite, path: &'p str, prefix_len: Option<
     match change {
         PathRewrite::Full(whole) => Cow::Borrowed(whole.as_str()),
         PathRewrite::Prefix(replacement) => {
-            let rest = prefix_len.and_then(|len| path.get(len..)).filter(|rest| *rest != "*");
+            // An extension may have changed the path since it matched.
+            let rest = prefix_len
+                .and_then(|len| path.get(len..))
+                .filter(|rest| rest.is_empty() || rest.starts_with('/'));
             let Some(rest) = rest else { return Cow::Borrowed(path) };
             let replacement = replacement.as_str();
             match (replacement.strip_suffix('/').unwrap_or(replacement), rest) {

@@ -4,8 +4,19 @@ pub(super) fn lua(script: &portcullis_model::LuaScript) -> String {
     format!("runs the Lua script {}", script.name)
 }
 
-pub(super) fn ext_proc(_filter: &portcullis_model::ExternalProcessor) -> String {
-    "has an external service process the request and response".to_owned()
+pub(super) fn ext_proc(filter: &portcullis_model::ExternalProcessor) -> String {
+    let parts = [("request", &filter.request), ("response", &filter.response)].map(|(name, options)| {
+        let body = options.as_ref()?.body.map(|mode| format!(" and body ({mode:?})"));
+        Some(format!("the {name} headers{}", body.unwrap_or_default()))
+    });
+    let parts: Vec<String> = parts.into_iter().flatten().collect();
+    let sent = if parts.is_empty() { "nothing".to_owned() } else { parts.join(" and ") };
+    let outcome = match (filter.shadow_mode, filter.fail_open) {
+        (true, _) => "it only observes".to_owned(),
+        (false, true) => "if it fails, the request continues".to_owned(),
+        (false, false) => format!("if it fails, the response is {}", filter.status_on_error),
+    };
+    format!("sends {sent} to the external processor {}; {outcome}", filter.origin)
 }
 
 pub(super) fn wasm(module: &portcullis_model::WasmModule) -> String {

@@ -359,16 +359,16 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
     }
 
     fn defer(&self, subrequest: Subrequest) -> DeferredSubrequest {
-        let Subrequest { service, head, body, timeout, failure_reason } = subrequest;
+        let Subrequest { service, head, timeout, failure_reason, .. } = subrequest;
         let (worker, backend) = (Rc::clone(self.ctx.worker), self.hooks.bound.service(service).cloned());
         let timeout = timeout.unwrap_or(worker.shared.options.limits.auth_timeout);
-        let send = async move {
+        let send = move |body| async move {
             let Some(backend) = backend else { return };
             if let Err(error) = call(&worker, &backend, (head, body), timeout).await {
                 tracing::debug!(reason = failure_reason.as_str(), error, "a call after the response failed");
             }
         };
-        Box::new(move || drop(tokio::task::spawn_local(send)))
+        Box::new(move |body| drop(tokio::task::spawn_local(send(body))))
     }
 }
 

@@ -5,10 +5,11 @@ use std::io::Write;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use portcullis_model::Retry;
+use portcullis_model::{Retry, RetryTrigger};
 use portcullis_proxy::Bytes;
 
 use crate::support::backend::{Connection, closed_port, header_values};
+use crate::support::http2::send_raw;
 use crate::support::{Backend, Gateway, Rules, TestProxy};
 
 fn retry(codes: &[u16], attempts: u32) -> Retry {
@@ -88,6 +89,20 @@ fn a_grpc_server_that_is_not_available_is_retried() {
     });
     let running = TestProxy::start(&gateway_with(retry(&[], 3), &backend));
     assert_eq!(running.client().get("a", "/").header("grpc-status"), Some("5"));
+}
+
+/// A second head would become a part of the first response's body.
+#[test]
+fn a_response_that_has_started_is_not_retried() {
+    let backend = Backend::scripted(|connection| {
+        connection.request();
+        connection.write("HTTP/1.1 200 OK\r\nContent-Length: 1000\r\n\r\npart");
+    });
+    let mut retry = retry(&[], 2);
+    retry.options.triggers = Some(vec![RetryTrigger::Reset]);
+    let running = TestProxy::start(&gateway_with(retry, &backend));
+    send_raw(running.address(), b"GET / HTTP/1.1\r\nHost: a\r\n\r\n");
+    assert_eq!(backend.connections(), 1);
 }
 
 /// A status in `codes` is retried for every method, with the same body and framing.

@@ -53,21 +53,6 @@ pub(crate) const IGNORED_BY_NATIVE: &[IgnoredField] = &[
         "the native proxy uses rendezvous hashing, which has no table",
     )
     .except("65537"),
-    IgnoredField::new(
-        BACKEND_TRAFFIC,
-        "rateLimit.global.rules[].cost.request.metadata",
-        "the native proxy has no dynamic metadata, so a request costs 1",
-    ),
-    IgnoredField::new(
-        BACKEND_TRAFFIC,
-        "rateLimit.global.rules[].cost.response.metadata",
-        "the native proxy has no dynamic metadata, so a response costs nothing",
-    ),
-    IgnoredField::new(
-        BACKEND_TRAFFIC,
-        "rateLimit.global.rules[].limit.fromMetadata",
-        "the native proxy has no dynamic metadata, so requests and unit apply",
-    ),
     CLIENT_IDLE_PING,
     IgnoredField::new(CLIENT_TRAFFIC, "http1.preserveHeaderCase", "the native proxy always keeps the case")
         .except("true"),

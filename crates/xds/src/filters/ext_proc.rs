@@ -1,7 +1,129 @@
 //! External processing, as Envoy's `ext_proc` filter.
 
-use portcullis_model::ExternalProcessor;
+use envoy_types::pb::envoy::config::common::mutation_rules::v3::HeaderMutationRules;
+use envoy_types::pb::envoy::config::core::v3::GrpcService;
+use envoy_types::pb::envoy::config::core::v3::grpc_service::{EnvoyGrpc, TargetSpecifier};
+use envoy_types::pb::envoy::extensions::filters::http::ext_proc::v3::ext_proc_per_route::Override;
+use envoy_types::pb::envoy::extensions::filters::http::ext_proc::v3::external_processor::RouteCacheAction;
+use envoy_types::pb::envoy::extensions::filters::http::ext_proc::v3::metadata_options::MetadataNamespaces;
+use envoy_types::pb::envoy::extensions::filters::http::ext_proc::v3::processing_mode::{
+    BodySendMode as EnvoyBodyMode, HeaderSendMode,
+};
+use envoy_types::pb::envoy::extensions::filters::http::ext_proc::v3::{
+    ExtProcOverrides, ExtProcPerRoute, ExternalProcessor as ExtProcFilter, HeaderForwardingRules,
+    MetadataOptions, ProcessingMode,
+};
+use envoy_types::pb::envoy::r#type::matcher::v3::ListStringMatcher;
+use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
+use envoy_types::pb::envoy::r#type::v3::HttpStatus;
+use portcullis_model::{BodySendMode, ExternalProcessor, ProcessingOptions, Rule};
 
 use super::Translate;
+use super::chain::{EnvoyFilter, Scope, SwitchedConfig, is_route_final};
+use crate::names;
+use crate::routes::RuleContext;
+use crate::values::{any, duration, matcher, regex};
 
-impl Translate for &ExternalProcessor {}
+/// The headers that other filters of the translation rely on. A processor neither sees nor changes them.
+const INTERNAL_PREFIX: &str = "x-portcullis-";
+const HOP_BY_HOP: &str = "connection|http2-settings|keep-alive|proxy-connection|te|transfer-encoding|upgrade";
+
+impl Translate for &ExternalProcessor {
+    fn http_filters(&self, index: usize, _: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+        let cluster = context.cluster(&self.cluster);
+        let name = format!("rule/ext_proc/{index:02}/{}", names::digest(&(self, &cluster)));
+        let config = any(&filter(self, cluster));
+        if is_route_final(context) {
+            let config = SwitchedConfig { config, per_route: None, per_host: None };
+            return vec![EnvoyFilter { name, scope: Scope::Route, config }];
+        }
+        let switch = |state| Some(any(&ExtProcPerRoute { r#override: Some(state) }));
+        let per_route = switch(Override::Overrides(ExtProcOverrides::default()));
+        let config = SwitchedConfig { config, per_route, per_host: switch(Override::Disabled(true)) };
+        vec![EnvoyFilter { name, scope: Scope::VirtualHost, config }]
+    }
+}
+
+fn filter(processor: &ExternalProcessor, cluster_name: String) -> ExtProcFilter {
+    let target =
+        EnvoyGrpc { cluster_name, authority: processor.authority.to_string(), ..EnvoyGrpc::default() };
+    let attributes = |options: &Option<ProcessingOptions>| {
+        options.iter().flat_map(|options| &options.attributes).map(ToString::to_string).collect()
+    };
+    let internal = matcher(MatchPattern::Prefix(INTERNAL_PREFIX.to_owned()));
+    ExtProcFilter {
+        grpc_service: Some(GrpcService {
+            target_specifier: Some(TargetSpecifier::EnvoyGrpc(target)),
+            ..GrpcService::default()
+        }),
+        processing_mode: Some(processing_mode(processor)),
+        allow_mode_override: processor.allow_mode_override,
+        request_attributes: attributes(&processor.request),
+        response_attributes: attributes(&processor.response),
+        message_timeout: Some(duration(processor.message_timeout)),
+        // Otherwise an observer's failure would fail the requests that it happens to overtake.
+        failure_mode_allow: processor.fail_open || processor.shadow_mode,
+        status_on_error: Some(HttpStatus { code: processor.status_on_error.into() }),
+        observability_mode: processor.shadow_mode,
+        metadata_options: Some(metadata_options(processor)),
+        mutation_rules: Some(mutation_rules(processor)),
+        forward_rules: Some(HeaderForwardingRules {
+            allowed_headers: None,
+            disallowed_headers: Some(ListStringMatcher { patterns: vec![internal] }),
+        }),
+        // Matched again, the request could reach a rule whose protections have not run.
+        route_cache_action: RouteCacheAction::Retain.into(),
+        ..ExtProcFilter::default()
+    }
+}
+
+fn processing_mode(processor: &ExternalProcessor) -> ProcessingMode {
+    let (request_header_mode, request_body_mode, request_trailer_mode) = modes(processor.request.as_ref());
+    let (response_header_mode, response_body_mode, response_trailer_mode) =
+        modes(processor.response.as_ref());
+    ProcessingMode {
+        request_header_mode,
+        request_body_mode,
+        request_trailer_mode,
+        response_header_mode,
+        response_body_mode,
+        response_trailer_mode,
+    }
+}
+
+/// The modes of the headers, the body and the trailers.
+fn modes(options: Option<&ProcessingOptions>) -> (i32, i32, i32) {
+    let send = |is_sent| if is_sent { HeaderSendMode::Send } else { HeaderSendMode::Skip };
+    let body = match options.and_then(|options| options.body) {
+        None => EnvoyBodyMode::None,
+        Some(BodySendMode::Streamed) => EnvoyBodyMode::Streamed,
+        Some(BodySendMode::Buffered) => EnvoyBodyMode::Buffered,
+        Some(BodySendMode::BufferedPartial) => EnvoyBodyMode::BufferedPartial,
+        Some(BodySendMode::FullDuplexStreamed) => EnvoyBodyMode::FullDuplexStreamed,
+    };
+    (send(options.is_some()).into(), body.into(), send(body == EnvoyBodyMode::FullDuplexStreamed).into())
+}
+
+fn metadata_options(processor: &ExternalProcessor) -> MetadataOptions {
+    let [forwarding_namespaces, receiving_namespaces] =
+        [&processor.accessible_namespaces, &processor.writable_namespaces].map(|names| {
+            Some(MetadataNamespaces {
+                untyped: names.iter().map(ToString::to_string).collect(),
+                typed: Vec::new(),
+            })
+        });
+    MetadataOptions { forwarding_namespaces, receiving_namespaces, ..MetadataOptions::default() }
+}
+
+/// Envoy's defaults also protect the host, the method and `x-envoy-*`. Content-Length is left to a processor only if it
+/// can change a buffered body, where Envoy demands that it corrects the length.
+fn mutation_rules(processor: &ExternalProcessor) -> HeaderMutationRules {
+    let mut directions = [&processor.request, &processor.response].into_iter().flatten();
+    let may_buffer = processor.allow_mode_override
+        || directions.any(|options| options.body == Some(BodySendMode::Buffered));
+    let length = if may_buffer { "" } else { "|content-length" };
+    HeaderMutationRules {
+        disallow_expression: Some(regex(format!("{INTERNAL_PREFIX}.*|{HOP_BY_HOP}{length}"))),
+        ..HeaderMutationRules::default()
+    }
+}

@@ -18,7 +18,7 @@ pub(crate) use sync::{host_path_of, keep_updated};
 pub(crate) enum Kind {
     /// Files projected from API objects, updated when those change.
     Files(Vec<Projection>),
-    /// An `emptyDir`.
+    /// An `emptyDir`, or a `hostPath` of the type `DirectoryOrCreate`, which is not created on the real host.
     Empty,
     /// A `hostPath`.
     Host(PathBuf),
@@ -30,6 +30,9 @@ pub(crate) fn kind(volume: &Volume) -> Option<Kind> {
         return Some(Kind::Empty);
     }
     if let Some(host) = &volume.host_path {
+        if host.type_.as_deref() == Some("DirectoryOrCreate") {
+            return Some(Kind::Empty);
+        }
         return Some(Kind::Host(PathBuf::from(&host.path)));
     }
     projections(volume).map(Kind::Files)

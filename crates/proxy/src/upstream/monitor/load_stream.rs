@@ -4,11 +4,12 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use portcullis_filters::grpc;
 use portcullis_model::{BackendUtilization, OutOfBandReports};
 use prost::Message;
 use tokio::time::{sleep, timeout};
 
-use super::client::{self, GRPC_PREFIX, MAX_RESPONSE_BYTES, ProbeClient, ProbeError};
+use super::client::{self, MAX_RESPONSE_BYTES, ProbeClient, ProbeError};
 use crate::clock::Clock;
 use crate::upstream::cluster::Target;
 use crate::upstream::load_report::LoadReport;
@@ -83,15 +84,8 @@ async fn receive(
 
 /// Removes the first message from the input, if it is complete.
 fn take_report(input: &mut Vec<u8>) -> Result<Option<LoadReport>, ProbeError> {
-    let Some(([is_compressed, length @ ..], rest)) = input.split_first_chunk::<GRPC_PREFIX>() else {
-        return Ok(None);
-    };
-    let length = u32::from_be_bytes(*length) as usize;
-    if *is_compressed != 0 || length > MAX_RESPONSE_BYTES {
-        return Err(ProbeError::Malformed);
-    }
-    let Some(message) = rest.get(..length) else { return Ok(None) };
-    let report = LoadReport::decode(message).map_err(|_| ProbeError::Malformed)?;
-    input.drain(..GRPC_PREFIX + length);
+    let message = grpc::next_message(input, MAX_RESPONSE_BYTES).map_err(|_| ProbeError::Malformed)?;
+    let Some((report, length)) = message else { return Ok(None) };
+    input.drain(..length);
     Ok(Some(report))
 }

@@ -1,0 +1,355 @@
+//! One request's call to a processor. It carries the messages of both directions, whose bodies may stream at once.
+//!
+//! Once the call has ended without failing the request, nothing more is sent, and every wait for a reply gives `None`:
+//! the request continues unprocessed.
+
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::{Duration, Instant};
+
+use bytes::{Buf, Bytes, BytesMut};
+use envoy_types::pb::envoy::config::core::v3::HeaderMap;
+use envoy_types::pb::envoy::extensions::filters::http::ext_proc::v3::ProcessingMode;
+use envoy_types::pb::envoy::extensions::filters::http::ext_proc::v3::processing_mode::HeaderSendMode;
+use envoy_types::pb::envoy::service::ext_proc::v3::processing_request::Request;
+use envoy_types::pb::envoy::service::ext_proc::v3::processing_response::Response;
+use envoy_types::pb::envoy::service::ext_proc::v3::{
+    CommonResponse, HeaderMutation, HttpBody, HttpHeaders, HttpTrailers, ProcessingRequest,
+    ProcessingResponse, ProtocolConfiguration,
+};
+use portcullis_model::{ExternalProcessor, ProcessingOptions, Reason};
+use serde_json::{Map, Value};
+
+use super::metadata::MetadataAccess;
+use super::mode::{SendMode, encode_body_mode};
+use super::mutation;
+use crate::filter::Stop;
+use crate::grpc;
+use crate::host::{CallFailed, Host, StreamingCall, Timer};
+use crate::limits::{MIN_PROCESSOR_MESSAGE_LIMIT, PROCESSOR_BACKLOG_BYTES};
+use crate::metadata::proto::to_struct;
+
+/// The key of the attributes in a message.
+const FILTER_NAME: &str = "envoy.filters.http.ext_proc";
+
+pub(super) type SharedCall = Rc<RefCell<ProcessorCall>>;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Direction {
+    Request,
+    Response,
+}
+
+/// A message of the processor about one part of a request or response.
+pub(super) enum Reply {
+    Headers(CommonResponse),
+    Body(CommonResponse),
+    Trailers(HeaderMutation),
+}
+
+pub(super) struct ProcessorCall {
+    config: Arc<ExternalProcessor>,
+    /// `None` once the call has ended.
+    stream: Option<Box<dyn StreamingCall>>,
+    has_sent: bool,
+    /// The start of the processor's next messages.
+    input: BytesMut,
+    /// The largest message of the processor, in bytes.
+    message_limit: usize,
+    request: DirectionState,
+    response: DirectionState,
+    metadata: MetadataAccess,
+    /// The request's Content-Type, if it is a gRPC call.
+    grpc_content_type: Option<Bytes>,
+}
+
+struct DirectionState {
+    mode: SendMode,
+    /// For the next message.
+    attributes: Map<String, Value>,
+    /// Whether the processor may send a reply.
+    expects_reply: bool,
+    /// The replies that were read while the other direction waited for one, and their encoded sizes.
+    replies: VecDeque<(Reply, usize)>,
+    reply_bytes: usize,
+    timer: Box<dyn Timer>,
+    deadline: Option<Instant>,
+}
+
+impl ProcessorCall {
+    pub(super) fn new(
+        config: Arc<ExternalProcessor>,
+        stream: Box<dyn StreamingCall>,
+        host: &mut impl Host,
+    ) -> ProcessorCall {
+        ProcessorCall {
+            stream: Some(stream),
+            has_sent: false,
+            input: BytesMut::new(),
+            message_limit: host.buffer_limit().saturating_mul(2).max(MIN_PROCESSOR_MESSAGE_LIMIT),
+            request: DirectionState::new(config.request.as_ref(), host.timer()),
+            response: DirectionState::new(config.response.as_ref(), host.timer()),
+            metadata: MetadataAccess::new(host.metadata()),
+            grpc_content_type: grpc::content_type(host.request()).map(Bytes::copy_from_slice),
+            config,
+        }
+    }
+
+    pub(super) fn config(&self) -> &ExternalProcessor {
+        &self.config
+    }
+
+    /// What is still to be sent of a direction.
+    pub(super) fn mode(&self, direction: Direction) -> SendMode {
+        match direction {
+            _ if self.stream.is_none() => SendMode::default(),
+            Direction::Request => self.request.mode,
+            Direction::Response => self.response.mode,
+        }
+    }
+
+    pub(super) fn wants(&self, direction: Direction) -> bool {
+        self.mode(direction) != SendMode::default()
+    }
+
+    pub(super) fn add_attributes(&mut self, direction: Direction, attributes: Map<String, Value>) {
+        self.state(direction).attributes.extend(attributes);
+    }
+
+    pub(super) fn send_headers(&mut self, direction: Direction, headers: HeaderMap, end_of_stream: bool) {
+        let headers = HttpHeaders { headers: Some(headers), end_of_stream, ..HttpHeaders::default() };
+        self.send(direction, headers, [Request::RequestHeaders, Request::ResponseHeaders]);
+    }
+
+    pub(super) fn send_body(&mut self, direction: Direction, data: &[u8], end_of_stream: bool) {
+        let body = HttpBody { body: data.to_vec(), end_of_stream, ..HttpBody::default() };
+        self.send(direction, body, [Request::RequestBody, Request::ResponseBody]);
+    }
+
+    pub(super) fn send_trailers(&mut self, direction: Direction, trailers: HeaderMap) {
+        let trailers = HttpTrailers { trailers: Some(trailers) };
+        self.send(direction, trailers, [Request::RequestTrailers, Request::ResponseTrailers]);
+    }
+
+    fn send<P>(&mut self, direction: Direction, part: P, [of_request, of_response]: [fn(P) -> Request; 2]) {
+        let state = self.state(direction);
+        state.expects_reply = true;
+        let attributes = Some(std::mem::take(&mut state.attributes)).filter(|values| !values.is_empty());
+        let is_first = !std::mem::replace(&mut self.has_sent, true);
+        let message = ProcessingRequest {
+            request: Some(if direction == Direction::Request { of_request(part) } else { of_response(part) }),
+            attributes: attributes.iter().map(|values| (FILTER_NAME.to_owned(), to_struct(values))).collect(),
+            metadata_context: Some(self.metadata.read(&self.config.accessible_namespaces)),
+            observability_mode: self.config.shadow_mode,
+            protocol_config: is_first.then(|| ProtocolConfiguration {
+                request_body_mode: encode_body_mode(self.request.mode.body).into(),
+                response_body_mode: encode_body_mode(self.response.mode.body).into(),
+                ..ProtocolConfiguration::default()
+            }),
+            ..ProcessingRequest::default()
+        };
+        if let Some(stream) = &mut self.stream {
+            stream.send(grpc::framed(&message));
+        }
+    }
+
+    /// Ready when the processor has taken most of what was sent.
+    pub(super) fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        self.stream.as_mut().map_or(Poll::Ready(()), |stream| stream.poll_ready(cx))
+    }
+
+    /// The same for shadow mode: it discards the processor's messages, and gives up on a slow one.
+    pub(super) fn poll_observer_ready(&mut self, cx: &mut Context<'_>, direction: Direction) -> Poll<()> {
+        while self
+            .stream
+            .as_mut()
+            .is_some_and(|stream| matches!(stream.poll_receive(cx), Poll::Ready(Ok(Some(_)))))
+        {}
+        if self.poll_ready(cx).is_pending() {
+            let timeout = self.config.message_timeout;
+            ready!(self.state(direction).poll_timeout(cx, timeout));
+            self.abort(Reason::ExtProcTimeout);
+        }
+        self.state(direction).deadline = None;
+        Poll::Ready(())
+    }
+
+    /// The processor's next reply about a direction. `None` if the request continues without the processor.
+    pub(super) fn poll_reply(
+        &mut self,
+        cx: &mut Context<'_>,
+        direction: Direction,
+        timeout: Option<Duration>,
+    ) -> Poll<Result<Option<Reply>, Stop>> {
+        loop {
+            if let Some(reply) = self.state(direction).take_reply(cx) {
+                return Poll::Ready(Ok(Some(reply)));
+            }
+            if self.stream.is_none() {
+                return Poll::Ready(Ok(None));
+            }
+            if self.request.is_backlogged()
+                || self.response.is_backlogged()
+                || self.poll_message(cx)?.is_pending()
+            {
+                let Some(timeout) = timeout else { return Poll::Pending };
+                ready!(self.state(direction).poll_timeout(cx, timeout));
+                self.fail(Reason::ExtProcTimeout)?;
+            } else if self.state(direction).replies.is_empty() && self.has_replies() {
+                cx.waker().wake_by_ref(); // the other direction may already have been polled
+            }
+        }
+    }
+
+    /// Ends the call after a failure. That fails the request too, unless the policy fails open.
+    pub(super) fn fail(&mut self, reason: Reason) -> Result<(), Stop> {
+        let error = self.reject(reason);
+        if self.config.fail_open { Ok(()) } else { Err(error) }
+    }
+
+    /// Ends the call after a failure that the request cannot survive, such as half of a mutation.
+    pub(super) fn reject(&mut self, reason: Reason) -> Stop {
+        self.abort(reason);
+        let status = if reason == Reason::ExtProcTimeout { 504 } else { self.config.status_on_error };
+        Stop::Error { status, reason }
+    }
+
+    fn abort(&mut self, reason: Reason) {
+        if let Some(stream) = self.stream.take() {
+            stream.abort(reason);
+        }
+    }
+
+    fn state(&mut self, direction: Direction) -> &mut DirectionState {
+        match direction {
+            Direction::Request => &mut self.request,
+            Direction::Response => &mut self.response,
+        }
+    }
+
+    fn has_replies(&self) -> bool {
+        !self.request.replies.is_empty() || !self.response.replies.is_empty()
+    }
+
+    /// Ready when it has handled a message, or the end of the call.
+    fn poll_message(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Stop>> {
+        while let Some(stream) = &mut self.stream {
+            match grpc::next_message(&self.input, self.message_limit) {
+                Ok(Some((message, length))) => {
+                    self.input.advance(length);
+                    return Poll::Ready(self.on_message(message, length));
+                }
+                Ok(None) => match ready!(stream.poll_receive(cx)) {
+                    Ok(Some(data)) => self.input.extend_from_slice(&data),
+                    Ok(None) if self.input.is_empty() => self.stream = None,
+                    Ok(None) | Err(CallFailed) => self.fail(Reason::ExtProcFailed)?,
+                },
+                Err(_) => self.fail(Reason::ExtProcFailed)?,
+            }
+        }
+        Poll::Ready(Ok(()))
+    }
+
+    fn on_message(&mut self, message: ProcessingResponse, length: usize) -> Result<(), Stop> {
+        use Direction::{Request as OfRequest, Response as OfResponse};
+        if !self
+            .metadata
+            .write(&self.config.writable_namespaces, message.dynamic_metadata.unwrap_or_default())
+        {
+            return self.fail(Reason::ExtProcFailed);
+        }
+        let (direction, reply) = match message.response {
+            Some(Response::RequestHeaders(to)) => {
+                (OfRequest, Reply::Headers(to.response.unwrap_or_default()))
+            }
+            Some(Response::ResponseHeaders(to)) => {
+                (OfResponse, Reply::Headers(to.response.unwrap_or_default()))
+            }
+            Some(Response::RequestBody(to)) => (OfRequest, Reply::Body(to.response.unwrap_or_default())),
+            Some(Response::ResponseBody(to)) => (OfResponse, Reply::Body(to.response.unwrap_or_default())),
+            Some(Response::RequestTrailers(to)) => {
+                (OfRequest, Reply::Trailers(to.header_mutation.unwrap_or_default()))
+            }
+            Some(Response::ResponseTrailers(to)) => {
+                (OfResponse, Reply::Trailers(to.header_mutation.unwrap_or_default()))
+            }
+            Some(Response::ImmediateResponse(response)) => {
+                self.stream = None;
+                let reply = mutation::immediate_reply(response, self.grpc_content_type.as_deref());
+                return Err(reply.map_or_else(|_| self.reject(Reason::ExtProcFailed), Stop::from));
+            }
+            // Envoy ignores a request for more time unless `max_message_timeout` is set, which no policy can do.
+            None if message.override_message_timeout.is_some() => return Ok(()),
+            None | Some(Response::StreamedImmediateResponse(_)) => return self.fail(Reason::ExtProcFailed),
+        };
+        let state = self.state(direction);
+        let is_duplex = state.mode.is_duplex();
+        if !std::mem::replace(&mut state.expects_reply, is_duplex) {
+            return self.fail(Reason::ExtProcFailed);
+        }
+        if let (Reply::Headers(_), Some(mode)) = (&reply, message.mode_override) {
+            self.override_mode(direction, mode);
+        }
+        let state = self.state(direction);
+        state.reply_bytes += length;
+        state.replies.push_back((reply, length));
+        Ok(())
+    }
+
+    /// Changes what is sent from now on. A body that is already being sent keeps its mode.
+    fn override_mode(&mut self, after: Direction, mode: ProcessingMode) {
+        if !self.config.allow_mode_override || self.request.mode.is_duplex() || self.response.mode.is_duplex()
+        {
+            return;
+        }
+        if after == Direction::Request {
+            self.request.mode.change(
+                HeaderSendMode::Default,
+                mode.request_body_mode(),
+                mode.request_trailer_mode(),
+            );
+        }
+        self.response.mode.change(
+            mode.response_header_mode(),
+            mode.response_body_mode(),
+            mode.response_trailer_mode(),
+        );
+    }
+}
+
+impl DirectionState {
+    fn new(options: Option<&ProcessingOptions>, timer: Box<dyn Timer>) -> DirectionState {
+        let body = options.and_then(|options| options.body);
+        DirectionState {
+            mode: SendMode { headers: options.is_some(), body, trailers: false },
+            attributes: Map::new(),
+            expects_reply: false,
+            replies: VecDeque::new(),
+            reply_bytes: 0,
+            timer,
+            deadline: None,
+        }
+    }
+
+    fn take_reply(&mut self, cx: &Context<'_>) -> Option<Reply> {
+        if self.is_backlogged() {
+            cx.waker().wake_by_ref(); // the other direction has stopped reading
+        }
+        let (reply, length) = self.replies.pop_front()?;
+        (self.reply_bytes, self.deadline) = (self.reply_bytes - length, None);
+        Some(reply)
+    }
+
+    /// Only a full-duplex body can have more than one reply waiting.
+    fn is_backlogged(&self) -> bool {
+        self.replies.len() > 1 && self.reply_bytes > PROCESSOR_BACKLOG_BYTES
+    }
+
+    /// Ready when `timeout` has passed since the first call after the last reply.
+    fn poll_timeout(&mut self, cx: &mut Context<'_>, timeout: Duration) -> Poll<()> {
+        self.timer.poll_until(cx, *self.deadline.get_or_insert_with(|| Instant::now() + timeout))
+    }
+}

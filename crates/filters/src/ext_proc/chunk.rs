@@ -1,0 +1,93 @@
+//! One chunk of a body on its way through the processor: its data, then any trailers, each with one reply.
+
+use std::task::{Context, Poll, ready};
+
+use envoy_types::pb::envoy::service::ext_proc::v3::HeaderMutation;
+use portcullis_model::Reason;
+
+use super::call::{Direction, ProcessorCall, Reply};
+use super::message::header_map;
+use super::mutation::{InvalidMutation, mutate_headers, replacement};
+use crate::filter::{BodyChunk, Stop};
+
+pub(super) struct ChunkProcessing {
+    direction: Direction,
+    chunk: BodyChunk,
+    awaited: Awaited,
+    /// From the reply to the data. It applies only if the head is still held back.
+    header_mutation: HeaderMutation,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Awaited {
+    Body,
+    Trailers,
+    Nothing,
+}
+
+impl ChunkProcessing {
+    /// Sends the first message, if there is any.
+    pub(super) fn start(
+        call: &mut ProcessorCall,
+        direction: Direction,
+        chunk: BodyChunk,
+        sends_data: bool,
+    ) -> ChunkProcessing {
+        let header_mutation = HeaderMutation::default();
+        let mut processing = ChunkProcessing { direction, chunk, awaited: Awaited::Body, header_mutation };
+        if !(sends_data && send_data(call, direction, &processing.chunk)) {
+            processing.send_trailers(call);
+        }
+        processing
+    }
+
+    /// The processed chunk, and the changes to the head that came with it.
+    pub(super) fn poll(
+        &mut self,
+        cx: &mut Context<'_>,
+        call: &mut ProcessorCall,
+    ) -> Poll<Result<(BodyChunk, HeaderMutation), Stop>> {
+        while self.awaited != Awaited::Nothing {
+            let timeout = call.config().message_timeout;
+            let Some(reply) = ready!(call.poll_reply(cx, self.direction, Some(timeout)))? else { break };
+            self.on_reply(reply, call)?;
+        }
+        Poll::Ready(Ok((std::mem::take(&mut self.chunk), std::mem::take(&mut self.header_mutation))))
+    }
+
+    fn on_reply(&mut self, reply: Reply, call: &mut ProcessorCall) -> Result<(), Stop> {
+        let applied = match (std::mem::replace(&mut self.awaited, Awaited::Nothing), reply) {
+            (Awaited::Body, Reply::Body(response)) => replacement(response.body_mutation).map(|data| {
+                self.chunk.data = data.unwrap_or_else(|| self.chunk.data.clone());
+                self.header_mutation = response.header_mutation.unwrap_or_default();
+                self.send_trailers(call);
+            }),
+            (Awaited::Trailers, Reply::Trailers(mutation)) => {
+                mutate_headers(&mutation, self.chunk.trailers.get_or_insert_default())
+            }
+            _ => return call.fail(Reason::ExtProcFailed),
+        };
+        applied.map_err(|InvalidMutation| call.reject(Reason::ExtProcFailed))
+    }
+
+    fn send_trailers(&mut self, call: &mut ProcessorCall) {
+        let is_sent = call.mode(self.direction).trailers && send_trailers(call, self.direction, &self.chunk);
+        self.awaited = if is_sent { Awaited::Trailers } else { Awaited::Nothing };
+    }
+}
+
+/// Sends a chunk's data. False if that would tell the processor nothing.
+pub(super) fn send_data(call: &mut ProcessorCall, direction: Direction, chunk: &BodyChunk) -> bool {
+    let end_of_stream = chunk.whole_length().is_some();
+    let is_sent = end_of_stream || !chunk.data.is_empty();
+    if is_sent {
+        call.send_body(direction, &chunk.data, end_of_stream);
+    }
+    is_sent
+}
+
+/// Sends a chunk's trailers. False if it has none.
+pub(super) fn send_trailers(call: &mut ProcessorCall, direction: Direction, chunk: &BodyChunk) -> bool {
+    let trailers = chunk.trailers.as_ref().filter(|trailers| !trailers.is_empty());
+    trailers.inspect(|trailers| call.send_trailers(direction, header_map(Vec::new(), trailers))).is_some()
+}

@@ -1,0 +1,198 @@
+//! What happens while a head is held back: the processor sees the headers, and then the body if that is buffered.
+
+use std::rc::Rc;
+use std::task::{Context, Poll, ready};
+
+use envoy_types::pb::envoy::service::ext_proc::v3::CommonResponse;
+use envoy_types::pb::envoy::service::ext_proc::v3::common_response::ResponseStatus;
+use portcullis_model::{BodySendMode, Reason};
+
+use super::call::{Direction, ProcessorCall, Reply, SharedCall};
+use super::chunk::ChunkProcessing;
+use super::message::HttpMessage;
+use super::mutation::{InvalidMutation, mutate_headers, replacement};
+use super::streamed::{DuplexBody, DuplexSender, ObservedBody, StreamedBody};
+use crate::body::BodyBuffer;
+use crate::filter::{BodyChunk, Stop};
+use crate::host::Host;
+use crate::limits::{DUPLEX_TIMEOUT, SMALL_STREAMED_BODY_BYTES};
+
+pub(super) struct HeadProcessing {
+    direction: Direction,
+    step: Step,
+    buffer: BodyBuffer,
+}
+
+enum Step {
+    Start,
+    /// Waiting for the reply to the headers.
+    Headers,
+    /// The same, while the body is sent too: a full-duplex processor may want all of it before it replies.
+    DuplexHeaders(DuplexSender),
+    /// Collecting the body. The flag allows the part beyond the buffer to pass unprocessed.
+    Buffering {
+        is_partial: bool,
+    },
+    /// Waiting for the replies to the buffered body.
+    Body(Box<ChunkProcessing>),
+    Done,
+}
+
+/// What the steps work on.
+struct StepContext<'s, M> {
+    direction: Direction,
+    shared: &'s SharedCall,
+    call: &'s mut ProcessorCall,
+    message: &'s mut M,
+    buffer: &'s mut BodyBuffer,
+}
+
+impl HeadProcessing {
+    pub(super) fn new(direction: Direction, host: &impl Host) -> HeadProcessing {
+        HeadProcessing { direction, step: Step::Start, buffer: BodyBuffer::new(host) }
+    }
+
+    /// Ready when the head may be sent on.
+    pub(super) fn poll(
+        &mut self,
+        cx: &mut Context<'_>,
+        shared: &SharedCall,
+        message: &mut impl HttpMessage,
+    ) -> Poll<Result<(), Stop>> {
+        let (direction, buffer) = (self.direction, &mut self.buffer);
+        let mut context = StepContext { direction, shared, call: &mut shared.borrow_mut(), message, buffer };
+        loop {
+            self.step = match &mut self.step {
+                Step::Start => context.start()?,
+                Step::Headers => ready!(context.poll_headers(cx))?,
+                Step::DuplexHeaders(sender) => ready!(context.poll_duplex_headers(cx, sender))?,
+                Step::Buffering { is_partial } => ready!(context.poll_buffer(cx, *is_partial))?,
+                Step::Body(processing) => ready!(context.poll_body(cx, processing))?,
+                Step::Done => return Poll::Ready(Ok(())),
+            };
+        }
+    }
+}
+
+impl<M: HttpMessage> StepContext<'_, M> {
+    fn start(&mut self) -> Result<Step, Stop> {
+        let (mode, has_body) = (self.call.mode(self.direction), self.has_body());
+        if !mode.headers {
+            return self.start_body();
+        }
+        self.call.send_headers(self.direction, self.message.headers(), !has_body);
+        if self.call.config().shadow_mode {
+            if has_body && mode.body.is_some() {
+                self.message
+                    .stream_body(Box::new(ObservedBody::new(Rc::clone(self.shared), self.direction)))?;
+            }
+            return Ok(Step::Done);
+        }
+        let is_duplex = has_body && mode.is_duplex();
+        Ok(if is_duplex { Step::DuplexHeaders(DuplexSender::new(self.direction)) } else { Step::Headers })
+    }
+
+    fn poll_headers(&mut self, cx: &mut Context<'_>) -> Poll<Result<Step, Stop>> {
+        // As in Envoy, the message timeout does not apply in full-duplex mode.
+        let is_duplex = self.call.mode(self.direction).is_duplex();
+        let timeout = if is_duplex { DUPLEX_TIMEOUT } else { self.call.config().message_timeout };
+        Poll::Ready(match ready!(self.call.poll_reply(cx, self.direction, Some(timeout)))? {
+            Some(Reply::Headers(response)) => match self.apply(response)? {
+                ResponseStatus::Continue => self.start_body(),
+                ResponseStatus::ContinueAndReplace => Ok(Step::Done),
+            },
+            Some(_) => self.call.fail(Reason::ExtProcFailed).map(|()| Step::Done),
+            None => Ok(Step::Done),
+        })
+    }
+
+    /// The body has left for the processor, so the request cannot continue without it.
+    fn poll_duplex_headers(
+        &mut self,
+        cx: &mut Context<'_>,
+        sender: &mut DuplexSender,
+    ) -> Poll<Result<Step, Stop>> {
+        match ready!(sender.poll_reply(cx, self.call, self.message))? {
+            Reply::Headers(response) if response.status() == ResponseStatus::Continue => {
+                self.apply(response)?
+            }
+            _ => return Poll::Ready(Err(self.call.reject(Reason::ExtProcFailed))),
+        };
+        let body = DuplexBody::new(Rc::clone(self.shared), sender.clone());
+        Poll::Ready(self.message.stream_body(Box::new(body)).map(|()| Step::Done))
+    }
+
+    /// Applies a reply to the headers.
+    fn apply(&mut self, response: CommonResponse) -> Result<ResponseStatus, Stop> {
+        let status = response.status();
+        let body = response.body_mutation.filter(|_| status == ResponseStatus::ContinueAndReplace);
+        let body = mutate_headers(&response.header_mutation.unwrap_or_default(), self.message)
+            .and_then(|()| replacement(body))
+            .map_err(|InvalidMutation| self.call.reject(Reason::ExtProcFailed))?;
+        if let Some(body) = body {
+            self.message.set_body(BodyChunk::last(body))?;
+        }
+        Ok(status)
+    }
+
+    fn start_body(&mut self) -> Result<Step, Stop> {
+        // Envoy usually has a small body by now, and then lets the reply to it change the head.
+        let small = SMALL_STREAMED_BODY_BYTES.min(self.buffer.limit()) as u64;
+        let is_small = self.message.body_length().is_some_and(|length| length <= small);
+        match self.call.mode(self.direction).body {
+            _ if !self.has_body() => {}
+            None => self.stream(false)?,
+            Some(BodySendMode::Streamed) if !is_small => self.stream(true)?,
+            Some(BodySendMode::Streamed | BodySendMode::Buffered) => {
+                return Ok(Step::Buffering { is_partial: false });
+            }
+            Some(BodySendMode::BufferedPartial) => return Ok(Step::Buffering { is_partial: true }),
+            Some(BodySendMode::FullDuplexStreamed) => {
+                let body = DuplexBody::new(Rc::clone(self.shared), DuplexSender::new(self.direction));
+                self.message.stream_body(Box::new(body))?;
+            }
+        }
+        Ok(Step::Done)
+    }
+
+    fn poll_buffer(&mut self, cx: &mut Context<'_>, is_partial: bool) -> Poll<Result<Step, Stop>> {
+        let chunk = ready!(self.buffer.poll_fill(cx, self.message))?;
+        if !chunk.is_last && !is_partial {
+            let status = if self.direction == Direction::Request { 413 } else { 500 };
+            return Poll::Ready(Err(Stop::Error { status, reason: Reason::BodyTooLarge }));
+        }
+        Poll::Ready(Ok(Step::Body(Box::new(ChunkProcessing::start(self.call, self.direction, chunk, true)))))
+    }
+
+    fn poll_body(
+        &mut self,
+        cx: &mut Context<'_>,
+        processing: &mut ChunkProcessing,
+    ) -> Poll<Result<Step, Stop>> {
+        let (chunk, mutation) = ready!(processing.poll(cx, self.call))?;
+        let is_whole = chunk.is_last;
+        self.message.set_body(chunk)?;
+        mutate_headers(&mutation, self.message)
+            .map_err(|InvalidMutation| self.call.reject(Reason::ExtProcFailed))?;
+        if !is_whole {
+            self.stream(false)?;
+        }
+        Poll::Ready(Ok(Step::Done))
+    }
+
+    /// Has the processor see the rest of the body, or only its trailers, if it wants those.
+    fn stream(&mut self, sends_data: bool) -> Result<(), Stop> {
+        if !sends_data && !self.call.mode(self.direction).trailers {
+            return Ok(());
+        }
+        self.message.stream_body(Box::new(StreamedBody::new(
+            Rc::clone(self.shared),
+            self.direction,
+            sends_data,
+        )))
+    }
+
+    fn has_body(&mut self) -> bool {
+        self.message.body_length() != Some(0)
+    }
+}

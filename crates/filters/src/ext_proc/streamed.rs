@@ -1,0 +1,161 @@
+//! The ways in which a processor sees a body after its head has been sent.
+
+use std::task::{Context, Poll, ready};
+
+use envoy_types::pb::envoy::service::ext_proc::v3::body_mutation::Mutation;
+use portcullis_http1::Fields;
+use portcullis_model::Reason;
+
+use super::call::{Direction, ProcessorCall, Reply, SharedCall};
+use super::chunk::{ChunkProcessing, send_data, send_trailers};
+use super::mutation::{InvalidMutation, mutate_headers};
+use crate::body::{BodyFilter, BodySource};
+use crate::filter::{BodyChunk, Stop};
+use crate::limits::DUPLEX_TIMEOUT;
+
+/// Each chunk waits for the processor's reply, and the next is not read until then.
+pub(super) struct StreamedBody {
+    call: SharedCall,
+    direction: Direction,
+    /// Otherwise only the trailers are sent.
+    sends_data: bool,
+    processing: Option<ChunkProcessing>,
+}
+
+impl StreamedBody {
+    pub(super) fn new(call: SharedCall, direction: Direction, sends_data: bool) -> StreamedBody {
+        StreamedBody { call, direction, sends_data, processing: None }
+    }
+}
+
+impl BodyFilter for StreamedBody {
+    fn poll_chunk(
+        &mut self,
+        cx: &mut Context<'_>,
+        source: &mut dyn BodySource,
+    ) -> Poll<Result<BodyChunk, Stop>> {
+        let call = &mut *self.call.borrow_mut();
+        let processing = match &mut self.processing {
+            Some(processing) => processing,
+            None => {
+                let chunk = ready!(source.poll_chunk(cx))?;
+                self.processing.insert(ChunkProcessing::start(call, self.direction, chunk, self.sends_data))
+            }
+        };
+        let (chunk, _) = ready!(processing.poll(cx, call))?;
+        self.processing = None;
+        Poll::Ready(Ok(chunk))
+    }
+
+    fn keeps_length(&self) -> bool {
+        !self.sends_data
+    }
+}
+
+/// The processor is sent the body as fast as it reads, and sends back another.
+pub(super) struct DuplexBody {
+    call: SharedCall,
+    sender: DuplexSender,
+}
+
+/// The half of a [`DuplexBody`] that already runs while the head is held back.
+#[derive(Clone)]
+pub(super) struct DuplexSender {
+    direction: Direction,
+    has_sent_end: bool,
+    /// Those that were sent. The reply to them ends the new body.
+    trailers: Option<Fields>,
+}
+
+impl DuplexSender {
+    pub(super) fn new(direction: Direction) -> DuplexSender {
+        DuplexSender { direction, has_sent_end: false, trailers: None }
+    }
+
+    /// Sends what has arrived of the body, and waits for the next reply. It is an error if the call ends first,
+    /// because what was sent has not been kept.
+    pub(super) fn poll_reply(
+        &mut self,
+        cx: &mut Context<'_>,
+        call: &mut ProcessorCall,
+        source: &mut dyn BodySource,
+    ) -> Poll<Result<Reply, Stop>> {
+        while !self.has_sent_end
+            && call.wants(self.direction)
+            && call.poll_ready(cx).is_ready()
+            && let Poll::Ready(chunk) = source.poll_chunk(cx)?
+        {
+            send_data(call, self.direction, &chunk);
+            if send_trailers(call, self.direction, &chunk) {
+                self.trailers = chunk.trailers;
+            }
+            self.has_sent_end = chunk.is_last;
+        }
+        let reply = ready!(call.poll_reply(cx, self.direction, self.has_sent_end.then_some(DUPLEX_TIMEOUT)))?;
+        Poll::Ready(reply.ok_or_else(|| call.reject(Reason::ExtProcFailed)))
+    }
+}
+
+impl DuplexBody {
+    pub(super) fn new(call: SharedCall, sender: DuplexSender) -> DuplexBody {
+        DuplexBody { call, sender }
+    }
+}
+
+impl BodyFilter for DuplexBody {
+    fn poll_chunk(
+        &mut self,
+        cx: &mut Context<'_>,
+        source: &mut dyn BodySource,
+    ) -> Poll<Result<BodyChunk, Stop>> {
+        let call = &mut *self.call.borrow_mut();
+        let chunk = match ready!(self.sender.poll_reply(cx, call, source))? {
+            Reply::Body(response) => match response.body_mutation.and_then(|mutation| mutation.mutation) {
+                Some(Mutation::StreamedResponse(part)) => {
+                    Ok(BodyChunk { data: part.body.into(), is_last: part.end_of_stream, trailers: None })
+                }
+                _ => Err(InvalidMutation),
+            },
+            Reply::Trailers(mutation) => {
+                let mut trailers = self.sender.trailers.take().unwrap_or_default();
+                mutate_headers(&mutation, &mut trailers).map(|()| BodyChunk {
+                    is_last: true,
+                    trailers: Some(trailers),
+                    ..BodyChunk::default()
+                })
+            }
+            Reply::Headers(_) => Err(InvalidMutation),
+        };
+        Poll::Ready(chunk.map_err(|InvalidMutation| call.reject(Reason::ExtProcFailed)))
+    }
+}
+
+/// In shadow mode, the processor is sent a copy of each chunk.
+pub(super) struct ObservedBody {
+    call: SharedCall,
+    direction: Direction,
+}
+
+impl ObservedBody {
+    pub(super) fn new(call: SharedCall, direction: Direction) -> ObservedBody {
+        ObservedBody { call, direction }
+    }
+}
+
+impl BodyFilter for ObservedBody {
+    fn poll_chunk(
+        &mut self,
+        cx: &mut Context<'_>,
+        source: &mut dyn BodySource,
+    ) -> Poll<Result<BodyChunk, Stop>> {
+        let call = &mut *self.call.borrow_mut();
+        ready!(call.poll_observer_ready(cx, self.direction));
+        let chunk = ready!(source.poll_chunk(cx))?;
+        send_data(call, self.direction, &chunk);
+        Poll::Ready(Ok(chunk))
+    }
+
+    fn keeps_length(&self) -> bool {
+        true
+    }
+}
