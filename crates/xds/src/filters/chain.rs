@@ -162,7 +162,8 @@ pub(crate) fn for_preflights(rule: &Rule, context: &RuleContext<'_>) -> PerFilte
     for_route(earlier.map(|(_, filter)| filter).collect(), context)
 }
 
-fn for_route(filters: Vec<EnvoyFilter>, context: &RuleContext<'_>) -> PerFilterConfig {
+fn for_route(mut filters: Vec<EnvoyFilter>, context: &RuleContext<'_>) -> PerFilterConfig {
+    filters.sort_by_key(route_guard::is_guard);
     // A route's chain runs after the virtual host's, and a filter that is in both runs only in the route's. Filters
     // are not repeated if a listener filter may still change the route, because that could reorder another rule's filters.
     let is_route_final = is_route_final(context);

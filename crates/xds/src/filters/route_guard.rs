@@ -4,7 +4,8 @@
 //! route then changes to a rule with other filters, RBAC denies the request:
 //!
 //! - A module may change headers, after which Envoy matches again. It could thus send requests to any backend of the
-//!   listener, past that rule's authentication. So every module is followed by a [`guard`].
+//!   listener, past that rule's authentication. So the chain ends with a [`guard`]. Right after the module would not do:
+//!   it can still change headers while a later filter holds the request.
 //! - Where the route is not final, an earlier filter could move a request to a rule whose modules were never created. There
 //!   the chain starts with a [`marker`] of the first rule, for a later [`marker_check`].
 
@@ -27,6 +28,8 @@ use crate::names;
 use crate::routes::RuleContext;
 use crate::values::{any, exact};
 
+/// How the name of a guard begins.
+const GUARD_PREFIX: &str = "rule/route_guard/";
 /// The name of the filter that must be the first of its chain.
 pub(super) const MARKER: &str = "portcullis.first_rule";
 /// The key of the marker in the dynamic metadata of that name.
@@ -38,18 +41,23 @@ pub(super) fn guarded(name: &str, config: Any, rule: &Rule, context: &RuleContex
     let in_chain: Vec<&Filter> =
         rule.filters.iter().filter(|filter| filter.kind().envoy_name().is_some()).collect();
     let digest = names::digest(&(&context.listener.id, in_chain));
-    let mut filters = vec![filter(format!("rule/{name}"), Scope::Route, config, None), guard(name, &digest)];
+    let mut filters = vec![filter(format!("rule/{name}"), Scope::Route, config, None), guard(&digest)];
     if !is_route_final(context) {
         filters.extend([marker(&digest), marker_check(&digest)]);
     }
     filters
 }
 
+/// Whether a filter must be the last of its route's chain.
+pub(super) fn is_guard(filter: &EnvoyFilter) -> bool {
+    filter.name.starts_with(GUARD_PREFIX)
+}
+
 /// Denies every request, except on the routes that turn it off. It is named for the digest of the rule's filters, so those
 /// are the routes of rules with the same ones.
-fn guard(module: &str, digest: &str) -> EnvoyFilter {
+fn guard(digest: &str) -> EnvoyFilter {
     let (deny_all, off) = (rbac(RbacRules::default()), RbacPerRoute::default());
-    filter(format!("rule/{module}/guard/{digest}"), Scope::Route, any(&deny_all), Some(any(&off)))
+    filter(format!("{GUARD_PREFIX}{digest}"), Scope::Route, any(&deny_all), Some(any(&off)))
 }
 
 /// Records the digest of the rule's filters. Every request has the header.

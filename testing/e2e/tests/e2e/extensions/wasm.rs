@@ -6,6 +6,9 @@ use portcullis_testkit::file_server::{FileServer, sha256};
 use portcullis_testkit::modules::WASM_FILTER;
 use portcullis_testkit::{TestCa, wait_for};
 
+/// What is logged when a rule is closed for a download that has not ended.
+const PENDING: &str = "is being downloaded";
+
 fn module(version: &str) -> Vec<u8> {
     wat::parse_str(WASM_FILTER.replace("\"v1\"", &format!("\"{version}\""))).unwrap()
 }
@@ -63,7 +66,7 @@ fn modules_run_in_order_with_their_settings_and_cannot_leave_their_rule() {
     ];
     let Some(envoy) = start(Engine::Envoy, &yaml.concat()) else { return };
     envoy.eventually(&Case::get("Envoy has fetched the modules", "/plain"));
-    assert!(!envoy.log(Engine::Envoy).contains("PC0493"), "the first configuration waits for the downloads");
+    assert!(!envoy.log(Engine::Envoy).contains(PENDING), "the first configuration waits for the downloads");
     envoy.check(&[
         Case::get("all settings reach the module", "/all")
             .backend_header("x-config", r#"{"a":1}"#)
@@ -129,6 +132,10 @@ fn a_module_that_cannot_be_downloaded_or_loaded_harms_only_its_own_rules() {
         Case::get("or served without its module", "/refusing-open").no_backend_header("x-version"),
     ]);
     wait_for_log(&envoy, Engine::Envoy, "Unable to create Wasm plugin");
+
+    envoy.replace_in_manifests(&late, &server.hang("/silent.wasm"));
+    envoy.eventually(&Case::get("a pending download closes its rule", "/late").status(500));
+    wait_for_log(&envoy, Engine::Envoy, PENDING);
 }
 
 #[test]
@@ -158,7 +165,7 @@ fn the_pull_policy_decides_whether_an_edit_downloads_again() {
                 .backend_header("x-version", version),
         );
     }
-    assert!(!envoy.log(Engine::Envoy).contains("PC0493"), "the old module serves until the new one is there");
+    assert!(!envoy.log(Engine::Envoy).contains(PENDING), "the old module serves until the new one is there");
 }
 
 #[test]
