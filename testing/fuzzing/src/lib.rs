@@ -38,7 +38,7 @@ pub struct Target {
 }
 
 /// Every fuzz target.
-pub const TARGETS: [Target; 15] = [
+pub const TARGETS: [Target; 16] = [
     Target { name: "assembly", body: assembly::run },
     Target { name: "challenges", body: challenges::run },
     Target { name: "chunks", body: chunks::run },
