@@ -1,10 +1,10 @@
-# External processing: a gRPC service sees every upload before the backend does. The --echo server is no such service,
-# so this shows what happens while the processor is down: uploads fail, and other requests do not.
+# External processing: a gRPC service sees every upload before the backend does. The --echo server never replies as
+# one, so this shows what happens while the processor hangs: uploads time out, and other requests are served.
 #
 #   portcullis run examples/ext-proc.yaml --echo --port-offset 18000
 #
 #   $ curl -s -o /dev/null -w '%{http_code}\n' -d report http://localhost:18080/uploads
-#   503
+#   504
 #   $ curl -s http://localhost:18080/ | grep -m1 service
 #     "service": "default/app",
 

@@ -67,7 +67,7 @@ where
             while let Ok(Some(message)) = messages.message().await {
                 match handle(message) {
                     Reaction::Send(replies) => {
-                        replies.into_iter().for_each(|reply| drop(sender.send(Ok(reply))))
+                        replies.into_iter().for_each(|reply| drop(sender.send(Ok(reply))));
                     }
                     Reaction::End => return,
                     Reaction::Fail => return drop(sender.send(Err(Status::internal("as the test asked")))),

@@ -75,8 +75,8 @@ pub(super) async fn forward<D: Downstream>(
             Err(error) => {
                 let has_response = down.response_started() || filters.active.holds_response();
                 let next = attempts.after_failure(error, &scratch.outgoing, has_response);
-                // A stale pooled connection is not a failure of the backend.
-                if !matches!(next, Ok(Next::Reconnect)) {
+                // Neither a stale pooled connection nor a filter's decision is a failure of the backend.
+                if !matches!(next, Ok(Next::Reconnect)) && !filters.is_stopped() {
                     let target = record.endpoint.as_ref().map(|endpoint| &*endpoint.target);
                     attempts.cluster.log_failure(target, error.reason, &ctx.worker.shared.options);
                 }

@@ -4,7 +4,8 @@
 //!   `request_body`.
 //! - `PART+NAME=VALUE`, `PART,NAME=VALUE`, `PART-NAME`: sets, appends or removes a header in that reply.
 //! - `PART>TEXT`: replaces the body. Without this, it puts a body in upper case.
-//! - `buffer`, `trailers`: changes the mode. `NAMESPACE/KEY#NUMBER`: writes metadata.
+//! - `buffer`, `trailers`: changes the mode.
+//! - `NAMESPACE/KEY#NUMBER`: writes metadata. `quota`: writes a limit of 42 per hour.
 //!
 //! It adds its name to `x-processors` in both directions, and reports what it has been sent in `x-seen`,
 //! `x-attributes` and `x-metadata`.
@@ -35,7 +36,7 @@ use portcullis_testkit::ext_proc::{self, Reaction};
 pub(super) fn service(name: &'static str, observed: Option<Sender<String>>) -> String {
     let address = ext_proc::spawn(move || {
         let mut call = Call { name, observed: observed.clone(), ..Call::default() };
-        move |message| call.react(message)
+        move |message| call.react(&message)
     });
     manifests::service(name, address.port())
 }
@@ -54,7 +55,7 @@ struct Call {
 }
 
 impl Call {
-    fn react(&mut self, message: ProcessingRequest) -> Reaction {
+    fn react(&mut self, message: &ProcessingRequest) -> Reaction {
         self.protocol = message.protocol_config.unwrap_or(self.protocol);
         let request = message.request.clone().unwrap();
         let part = part_name(&request);
@@ -74,7 +75,7 @@ impl Call {
                 Reaction::Send(vec![reply(Response::ResponseTrailers(TrailersResponse::default()))])
             }
             _ if message.observability_mode => self.observe(request),
-            _ => Reaction::Send(self.replies(part, request, &message)),
+            _ => Reaction::Send(self.replies(part, request, message)),
         }
     }
 
@@ -211,11 +212,18 @@ impl Call {
         let namespaces = self.instructions.split(' ').filter_map(|word| {
             let ((namespace, _), (path, number)) = word.split_once('/').zip(word.split_once('#'))?;
             let fields = [entry(&path[namespace.len() + 1..], Kind::NumberValue(number.parse().ok()?))];
-            let entries = Kind::StructValue(Struct { fields: fields.into_iter().collect() });
+            let entries = object(fields);
             ((namespace == "late") == (part == "response_headers")).then(|| entry(namespace, entries))
         });
-        Struct { fields: namespaces.collect() }
+        let unit = entry("unit", Kind::StringValue("HOUR".to_owned()));
+        let limit = object([entry("requests_per_unit", Kind::NumberValue(42.0)), unit]);
+        let quota = (self.instructions == "quota").then(|| entry("early", object([entry("limit", limit)])));
+        Struct { fields: namespaces.chain(quota).collect() }
     }
+}
+
+fn object(entries: impl IntoIterator<Item = (String, Value)>) -> Kind {
+    Kind::StructValue(Struct { fields: entries.into_iter().collect() })
 }
 
 fn part_name(request: &Request) -> &'static str {
