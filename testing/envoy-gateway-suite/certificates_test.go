@@ -29,7 +29,7 @@ var (
 // withRenewedCertificates returns a copy of the manifests in which the tests' expired certificates
 // are valid again. They keep their names and keys. All others stay as they are, because tests
 // compare them byte for byte.
-func withRenewedCertificates(t *testing.T, manifests fs.FS) fs.FS {
+func withRenewedCertificates(t *testing.T, manifests fs.FS) fstest.MapFS {
 	paths, err := fs.Glob(manifests, "*/*.yaml")
 	if err != nil {
 		t.Fatalf("cannot list the manifests: %v", err)

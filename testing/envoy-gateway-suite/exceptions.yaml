@@ -25,7 +25,6 @@ skipped:
   - JWTBackendRemoteJWKS
   - LocalJWKSInline
   - LocalJWKSValueRef
-  - OIDC
   - OptionalJWT
   - RateLimitBasedJwtClaims
   - TCPRouteAuthzWithClientIP

@@ -9,6 +9,7 @@
 package suite
 
 import (
+	"bytes"
 	"flag"
 	"fmt"
 	"io/fs"
@@ -16,6 +17,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 	"time"
 
 	"github.com/envoyproxy/gateway/test/e2e"
@@ -91,6 +93,15 @@ func classOf(test suite.ConformanceTest) string {
 	return defaultClass
 }
 
+// withHTTPSIssuers changes the scheme of OIDC issuers, because newer CRDs than the tests' require https. The policies
+// in question name their endpoints, so nothing is requested from the issuer.
+func withHTTPSIssuers(manifests fstest.MapFS) fs.FS {
+	for _, file := range manifests {
+		file.Data = bytes.ReplaceAll(file.Data, []byte(`issuer: "http://keycloak`), []byte(`issuer: "https://keycloak`))
+	}
+	return manifests
+}
+
 func newSuite(t *testing.T) *suite.ConformanceTestSuite {
 	client, restConfig := kubetest.NewClient(t)
 	s, err := suite.NewConformanceTestSuite(suite.ConformanceOptions{
@@ -98,7 +109,7 @@ func newSuite(t *testing.T) *suite.ConformanceTestSuite {
 		Clientset:         kubernetes.NewForConfigOrDie(restConfig),
 		RestConfig:        restConfig,
 		GatewayClassName:  defaultClass,
-		ManifestFS:        []fs.FS{withRenewedCertificates(t, e2e.Manifests)},
+		ManifestFS:        []fs.FS{withHTTPSIssuers(withRenewedCertificates(t, e2e.Manifests))},
 		SupportedFeatures: sets.New(features.SupportGateway, tests.ClusterTrustBundleFeature),
 		TimeoutConfig:     timeouts(),
 		// The tests link the conformance library of Gateway API v1.4.1.

@@ -48,6 +48,9 @@ const RATE_LIMIT_XDS_PORT: u16 = 18_001;
 const SERVE_BETA_TRUST_BUNDLES: &str =
     "--runtime-config=certificates.k8s.io/v1beta1/clustertrustbundles=true";
 
+/// Shell functions in place of the programs with which a Job creates a user and a client. The stand-in has both already.
+const KEYCLOAK_TOOLS: &str = "/opt/keycloak/bin/kcadm.sh() { :; }\n/opt/keycloak/bin/kcreg.sh() { :; }\n";
+
 /// A cluster in which the controller has accepted the suite's GatewayClass.
 pub(super) struct Environment {
     pub(super) cluster: Cluster,
@@ -80,12 +83,19 @@ fn images(folder: &Path) -> Result<Vec<(&'static str, serde_json::Value)>, Error
     // The tests pin the static file server's module by its digest, which is that of the module for the OCI test.
     let module = ENVOY_GATEWAY.at(SUITE_VERSION).folder()?.join("test/e2e/testdata/wasm/plugin.wasm");
     fs::copy(&module, folder.join("plugin.wasm")).map_err(Error::file(&module))?;
+    let keycloak_tools = folder.join("keycloak-tools.sh");
+    fs::write(&keycloak_tools, KEYCLOAK_TOOLS).map_err(Error::file(&keycloak_tools))?;
     Ok(vec![
         ("*/echoserver:*", json!({"command": [echo_basic()?]})),
         ("coredns/coredns", json!({"command": [backends, "dns"]})),
         ("envoyproxy/gateway-grpc-ext-proc", json!({"command": [backends, "ext-proc"]})),
         ("envoyproxy/gateway-preserve-case-backend", json!({"command": [backends, "preserve-case"]})),
         ("envoyproxy/gateway-static-file-server", json!({"command": [backends, "static-files"]})),
+        (
+            "quay.io/keycloak/keycloak:*",
+            json!({"command": [backends, "keycloak"], "env": {"BASH_ENV": keycloak_tools}}),
+        ),
+        ("curlimages/curl:*", json!({"command": ["curl"]})),
         ("envoyproxy/ratelimit", json!({"command": [rate_limit_service()?]})),
         ("redis", json!({"command": ["redis-server"]})),
     ])
