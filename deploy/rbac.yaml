@@ -125,3 +125,28 @@ subjects:
   - kind: ServiceAccount
     name: portcullis
     namespace: portcullis
+---
+# The Secret with the key of OIDC sessions. RBAC cannot limit `create` to one name.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: portcullis-oidc-key
+  namespace: portcullis
+rules:
+  - apiGroups: [""]
+    resources: [secrets]
+    verbs: [create]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: portcullis-oidc-key
+  namespace: portcullis
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: portcullis-oidc-key
+subjects:
+  - kind: ServiceAccount
+    name: portcullis
+    namespace: portcullis

@@ -23,6 +23,7 @@ use tokio::task::JoinSet;
 
 use crate::envoy::bootstrap;
 use crate::native;
+use crate::oidc_key::{KeySecret, KeySource, KeyUpdates};
 use crate::reconciler::{ApplyResult, DataPlane, Reconciler};
 use crate::signals::{SignalAction, Signals};
 use crate::{FatalError, GlobalRateLimits};
@@ -83,7 +84,7 @@ impl ClusterController {
         let (engine, data_plane) = self.rate_limits.attach(engine, data_plane, false)?;
         let zone_lookup = spawn_zone_lookup(locality, &client, &proxy);
         let mut control_loop =
-            ControlLoop::new(&self.addresses, false, engine, data_plane, client, watcher, election.leading());
+            ControlLoop::new(self, false, engine, data_plane, client, watcher, election.leading());
         let mut engines = Engines::Embedded(Arc::clone(&proxy), reports);
         let outcome = control_loop.run_until_shutdown(&mut engines, &mut signals).await;
         // Release the lease first, so that another controller can write while this one drains.
@@ -122,7 +123,7 @@ impl ClusterController {
         let data_plane = Arc::clone(&fleets) as Arc<dyn DataPlane>;
         let (engine, data_plane) = self.rate_limits.attach(engine, data_plane, false)?;
         let mut control_loop =
-            ControlLoop::new(&self.addresses, true, engine, data_plane, client, watcher, election.leading());
+            ControlLoop::new(self, true, engine, data_plane, client, watcher, election.leading());
         control_loop.objects = Some(objects);
         let mut engines = Engines::Fleets { health, fleets: Arc::clone(&fleets), changes };
         let outcome = control_loop.run_until_shutdown(&mut engines, &mut signals).await;
@@ -214,6 +215,7 @@ impl Engines {
 struct ControlLoop {
     watcher: ClusterWatcher,
     reconciler: Reconciler,
+    oidc_key: KeyUpdates,
     statuses: Statuses,
     gateways: Gateways,
     xbackend_services: XBackendServiceWriter,
@@ -226,7 +228,7 @@ struct ControlLoop {
 
 impl ControlLoop {
     fn new(
-        addresses: &AddressConfig,
+        config: &ClusterController,
         has_fleets: bool,
         engine: Engine,
         data_plane: Arc<dyn DataPlane>,
@@ -235,15 +237,20 @@ impl ControlLoop {
         leading: watch::Receiver<bool>,
     ) -> Self {
         let controllers = engine.controllers();
-        let reconciler = Reconciler::new(engine, data_plane, 0, None, SourceMap::default());
+        // The Secret is named after the Lease, which all replicas of an installation share.
+        let Candidate { namespace, name, .. } = &config.candidate;
+        let (secret, oidc_key) = KeySecret::new(client.clone(), namespace, &format!("{name}-oidc"));
+        let key_source = KeySource::Secret(Box::new(secret));
+        let reconciler = Reconciler::new(engine, data_plane, 0, None, SourceMap::default(), key_source);
         let reconnect_grace = if has_fleets { fleets::RECONNECT_GRACE } else { Duration::ZERO };
         let statuses = Statuses::start(client.clone(), controllers.clone(), leading.clone(), reconnect_grace);
         let own_name = controllers.first().cloned().unwrap_or_default();
         let xbackend_services = XBackendServiceWriter::new(client.clone(), own_name, leading.clone());
-        let gateways = Gateways::new(addresses, has_fleets, &controllers, client, leading.clone());
+        let gateways = Gateways::new(&config.addresses, has_fleets, &controllers, client, leading.clone());
         Self {
             watcher,
             reconciler,
+            oidc_key,
             statuses,
             gateways,
             xbackend_services,
@@ -279,6 +286,7 @@ impl ControlLoop {
                     }
                 }
                 changes = self.reconciler.downloaded() => self.reconcile(changes, false).await?,
+                Some(report) = self.oidc_key.next() => self.reconcile(vec![report], false).await?,
                 overdue = self.statuses.overdue() => self.statuses.update_desired(&self.reconciler, overdue),
                 // A new leader must recheck everything.
                 Ok(()) = self.leading.changed() => self.reconcile(Vec::new(), true).await?,

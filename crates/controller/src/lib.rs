@@ -18,6 +18,7 @@ mod error;
 mod mtls;
 mod nacks;
 mod native;
+mod oidc_key;
 mod overrides;
 mod rate_limits;
 mod reconciler;

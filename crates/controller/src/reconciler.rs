@@ -19,6 +19,7 @@ use tokio::time::Instant;
 use crate::FatalError;
 use crate::conditions::ConditionTracker;
 use crate::echo::EchoBackends;
+use crate::oidc_key::KeySource;
 pub(crate) use bind_errors::{cause, message as bind_message};
 use change_log::{ChangeLog, should_log};
 
@@ -40,6 +41,7 @@ pub(crate) struct Reconciler {
     resolver: Resolver,
     data_plane: Arc<dyn DataPlane>,
     downloader: Downloader,
+    oidc_key: KeySource,
     /// Added to each listener's port when it is bound.
     port_offset: u16,
     /// The positions of objects in their files, for logged diagnostics.
@@ -72,6 +74,7 @@ impl Reconciler {
         port_offset: u16,
         echo_backends: Option<EchoBackends>,
         sources: SourceMap,
+        oidc_key: KeySource,
     ) -> Self {
         let store = Store::new();
         let downloader = Downloader::new(engine.upstreams.clone());
@@ -81,6 +84,7 @@ impl Reconciler {
             resolver,
             data_plane,
             downloader,
+            oidc_key,
             port_offset,
             sources,
             statuses: ConditionTracker::default(),
@@ -111,6 +115,9 @@ impl Reconciler {
         {
             let adjusted = echo_backends.sync(&self.store).await?;
             set.merge(self.store.apply(adjusted));
+        }
+        if let Some(report) = self.oidc_key.load_if_needed(&self.store, &set).await {
+            set.merge(self.store.apply([report]));
         }
         let mut result = ApplyResult::default();
         let mut is_unpublished = !self.started;

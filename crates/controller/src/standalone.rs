@@ -23,6 +23,7 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use crate::address::default_addresses;
 use crate::echo::EchoBackends;
 use crate::native;
+use crate::oidc_key::KeySource;
 use crate::reconciler::{DataPlane, Reconciler};
 use crate::signals::{SignalAction, Signals};
 use crate::systemd;
@@ -41,6 +42,8 @@ pub struct Standalone {
     pub echo: Option<SocketAddr>,
     /// The Unix socket for hot restarts. Native engine only.
     pub takeover: Option<PathBuf>,
+    /// The directory for the key of OIDC sessions. It is created when a policy needs it.
+    pub state_dir: Option<PathBuf>,
     /// The listener ports that expect a PROXY protocol header.
     pub proxy_protocol_ports: Vec<u16>,
     /// Settings that take precedence over an EnvoyProxy.
@@ -159,8 +162,9 @@ impl Standalone {
         let (engine, data_plane) = self.rate_limits.attach(engine, data_plane, self.takeover.is_some())?;
         let echo_backends = self.echo.map(EchoBackends::new);
         let objects = loaded.take_changes();
+        let oidc_key = KeySource::Directory(self.state_dir.clone());
         let mut reconciler =
-            Reconciler::new(engine, data_plane, self.port_offset, echo_backends, loaded.sources);
+            Reconciler::new(engine, data_plane, self.port_offset, echo_backends, loaded.sources, oidc_key);
         let addresses = Change::Report(store::Report::DefaultAddresses(default_addresses(&self.bind)));
         reconciler.apply(std::iter::once(addresses).chain(objects).collect()).await?;
         Ok(reconciler)

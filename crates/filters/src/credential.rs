@@ -38,17 +38,16 @@ pub(crate) fn inject(config: &CredentialInjection, headers: &mut Fields) {
     action.apply(headers, config.header.as_str().as_bytes(), config.credential.expose().as_bytes());
 }
 
-/// A request as command operators may see it: with a placeholder in the headers that its rule or a backend injects.
+/// A request as command operators may see it: with a placeholder in the headers to which filters add credentials.
 #[must_use]
 pub fn with_redacted_credentials<'h>(head: &'h RequestHead, rule: &Rule) -> Cow<'h, RequestHead> {
     let mut head = Cow::Borrowed(head);
     for filter in rule.filters.iter().chain(rule.backends().iter().flat_map(|backend| &backend.filters)) {
-        if let Filter::Credential(injection) = filter {
-            HeaderAction::Set.apply(
-                &mut head.to_mut().fields,
-                injection.header.as_str().as_bytes(),
-                b"redacted",
-            );
+        let mut redact = |name: &str| head.to_mut().fields.set(name.as_bytes(), b"redacted");
+        match filter {
+            Filter::Credential(injection) => redact(injection.header.as_str()),
+            Filter::Oidc(oidc) => oidc.token_headers().for_each(redact),
+            _ => {}
         }
     }
     head

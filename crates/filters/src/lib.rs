@@ -46,6 +46,7 @@ mod request_buffer;
 mod request_values;
 mod response_override;
 mod router;
+mod sealing;
 mod state;
 #[cfg(test)]
 mod tests;
@@ -67,4 +68,5 @@ pub use implied::{health_check_reply, is_health_check};
 pub use metadata::DynamicMetadata;
 pub use response_override::InternalRedirect;
 pub use router::{CompiledRedirect, InvalidRewrite, RouterStep, replace_host, rewritten};
+pub use sealing::SealingKey;
 pub use state::{SharedState, StateKey, StateRegistry};

@@ -41,3 +41,12 @@ pub(crate) const SMALL_STREAMED_BODY_BYTES: usize = 16 << 10;
 /// How long a full-duplex processor may be silent once it has been sent everything. It is the default
 /// `stream_idle_timeout` of Envoy.
 pub(crate) const DUPLEX_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// The bytes of an OIDC token in one cookie. Browsers allow 4,096 for the name and the value (RFC 6265 §6.1).
+pub(crate) const COOKIE_PART_BYTES: usize = 3800;
+
+/// The longest OIDC token, in bytes.
+pub(crate) const MAX_OIDC_TOKEN_BYTES: usize = 16 << 10;
+
+/// The most cookies that one OIDC token is split over. They hold the longest one, encrypted and in base64.
+pub(crate) const MAX_COOKIE_PARTS: usize = 6;

@@ -1,31 +1,216 @@
-//! OIDC authentication.
+//! Login with OpenID Connect: the authorization code flow with PKCE (OpenID Connect Core 1.0 §3.1, RFC 7636).
+//!
+//! The proxy stores nothing. A login in progress ([`login`]) and the tokens that result from it ([`session`]) are in the
+//! browser's cookies ([`cookies`]), so any replica can serve any request. [`tokens`] talks to the provider, and [`urls`]
+//! builds the redirects. Paths, statuses and cookie names are those of Envoy's `oauth2` filter.
+
+mod cookies;
+mod keys;
+mod login;
+mod session;
+mod tokens;
+mod urls;
 
 use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::SystemTime;
 
-use portcullis_model::{OidcAuthentication, Reason};
+use portcullis_http1::{Known, RequestHead};
+use portcullis_model::{HeaderName, OidcAuthentication, Reason, StringMatch};
 
+use self::cookies::SetCookies;
+use self::keys::{CookieKeys, CookieSecret};
+use self::login::Login;
+use self::session::Session;
+use self::tokens::{Grant, TokenEndpoint};
 use crate::chain::CompileError;
 use crate::context::CompileContext;
-use crate::filter::{HttpFilter, Next, Stop};
-use crate::header_edits::HeaderEdits;
+use crate::filter::{HttpFilter, LocalReply, Next, Stop};
+use crate::header_edits::{HeaderAction, HeaderEdits};
 use crate::host::Host;
+use crate::request_values::{query_parameter, set_trusted_header};
+use crate::state::SharedState;
 
+/// The body of every 401, as in Envoy. The reason code tells the cause.
+const FAILURE_MESSAGE: &str = "OAuth flow failed.";
+
+/// A compiled OIDC filter.
 #[derive(Debug)]
-pub(crate) struct OidcFilter;
+pub(crate) struct OidcFilter {
+    config: Arc<OidcAuthentication>,
+    keys: Arc<SharedState<CookieSecret>>,
+    token_endpoint: TokenEndpoint,
+}
+
+/// What logins and sessions are read and written with, for one request.
+struct SessionContext<'f> {
+    config: &'f OidcAuthentication,
+    keys: &'f CookieKeys,
+    /// The cookie domain, or else the request's host. Cookies are invalid for any other.
+    domain: String,
+    /// Seconds since the Unix epoch.
+    now: u64,
+}
 
 impl HttpFilter for OidcFilter {
-    type Config = OidcAuthentication;
+    type Config = Arc<OidcAuthentication>;
     type State = Infallible;
 
-    fn compile(_: &OidcAuthentication, _: &mut CompileContext<'_>) -> Result<Self, CompileError> {
-        Ok(OidcFilter)
+    fn compile(config: &Self::Config, context: &mut CompileContext<'_>) -> Result<Self, CompileError> {
+        let secret = CookieSecret(config.cookies.key.clone());
+        let service =
+            context.services.add_with_retry(&config.provider.cluster, config.provider.retry.as_ref());
+        Ok(OidcFilter {
+            config: Arc::clone(config),
+            keys: context.scope.registry.get_or_insert(secret.clone(), || CookieKeys::derive(&secret)),
+            token_endpoint: TokenEndpoint(service),
+        })
     }
 
     async fn on_request_head(
         &self,
-        _: &mut impl Host,
-        _: &mut HeaderEdits,
+        host: &mut impl Host,
+        response_edits: &mut HeaderEdits,
     ) -> Result<Next<Infallible>, Stop> {
-        Err(Stop::Error { status: 500, reason: Reason::FilterUnresolved })
+        let request = host.request();
+        if matches_any(&self.config.pass_through, request) {
+            self.remove_client_tokens(request);
+            return Ok(Next::Continue);
+        }
+        let cx = self.context(request)?;
+        if request.path() == self.config.logout_path.as_bytes() {
+            return Err(log_out(&cx, request).into());
+        }
+        // The rare paths are boxed, so that their futures do not enlarge that of every request.
+        if request.path() == self.config.callback_path.as_bytes() {
+            return Err(Box::pin(self.finish_login(&cx, host)).await?.into());
+        }
+        let session = match Session::read(&cx, request) {
+            Some(session) => session,
+            None => Box::pin(self.renew_session(&cx, host, response_edits)).await?,
+        };
+        self.forward_tokens(&session, host.request());
+        Ok(Next::Continue)
     }
+}
+
+impl OidcFilter {
+    fn context(&self, request: &RequestHead) -> Result<SessionContext<'_>, Stop> {
+        let host = || String::from_utf8_lossy(request.host().unwrap_or_default()).to_ascii_lowercase();
+        Ok(SessionContext {
+            config: &self.config,
+            keys: Option::as_ref(&self.keys).ok_or_else(internal_error)?,
+            domain: self.config.cookies.domain.as_deref().map_or_else(host, str::to_owned),
+            now: SystemTime::UNIX_EPOCH.elapsed().map_or(0, |time| time.as_secs()),
+        })
+    }
+
+    /// Exchanges the request's refresh token for a new session. If that is not possible, the user has to log in.
+    async fn renew_session(
+        &self,
+        cx: &SessionContext<'_>,
+        host: &mut impl Host,
+        response_edits: &mut HeaderEdits,
+    ) -> Result<Session, Stop> {
+        if let Some(refresh_token) = session::refresh_token(cx, host.request())
+            && let Ok(tokens) = self.token_endpoint.request(cx, host, Grant::Refresh(&refresh_token)).await?
+        {
+            let mut cookies = SetCookies::new(&self.config.cookies);
+            session::write(cx, &tokens, host.request(), &mut cookies).ok_or_else(internal_error)?;
+            for line in cookies.into_lines() {
+                response_edits.push(HeaderAction::Append, b"set-cookie", line.as_bytes());
+            }
+            return Ok(Session::from(tokens));
+        }
+        Err(start_login(cx, host.request()).ok_or_else(internal_error)?.into())
+    }
+
+    /// Responds to the callback from the provider.
+    async fn finish_login(&self, cx: &SessionContext<'_>, host: &mut impl Host) -> Result<LocalReply, Stop> {
+        let mut cookies = SetCookies::new(&self.config.cookies);
+        let request = host.request();
+        let Some(login) = Login::read(cx, request) else {
+            return Ok(unauthorized(request, Reason::OidcBadCallback));
+        };
+        login.delete_cookies(cx, &mut cookies);
+        let code = query_parameter(request, "code").filter(|_| query_parameter(request, "error").is_none());
+        let Some(code) = code.and_then(|code| String::from_utf8(code).ok()) else {
+            return Ok(cookies.add_to(unauthorized(request, Reason::OidcBadCallback)));
+        };
+        let redirect_uri = urls::redirect_uri(&self.config, request);
+        let grant = Grant::Code { code: &code, login: &login, redirect_uri: &redirect_uri };
+        let reply = match self.token_endpoint.request(cx, host, grant).await? {
+            Ok(tokens) => {
+                session::write(cx, &tokens, host.request(), &mut cookies).ok_or_else(internal_error)?;
+                redirect(&login.return_url, Reason::OidcLogin)
+            }
+            Err(reason) => unauthorized(host.request(), reason),
+        };
+        Ok(cookies.add_to(reply))
+    }
+
+    /// Removes the cookies and the header that a backend trusts to come from this filter.
+    fn remove_client_tokens(&self, request: &mut RequestHead) {
+        cookies::remove_all(&self.config.cookies.names, request);
+        if let Some(header) = &self.config.id_token_header {
+            set_trusted_header(request, header, None);
+        }
+    }
+
+    /// Gives the backend the session's tokens in plain text: as cookies, and in the configured headers.
+    fn forward_tokens(&self, session: &Session, request: &mut RequestHead) {
+        self.remove_client_tokens(request);
+        let names = &self.config.cookies.names;
+        cookies::add_to_request(request, &names.access_token, &session.access_token);
+        if self.config.forward_access_token {
+            request.fields.set(b"authorization", format!("Bearer {}", session.access_token).as_bytes());
+        }
+        let Some(id_token) = &session.id_token else { return };
+        cookies::add_to_request(request, &names.id_token, id_token);
+        if let Some(header) = self.config.id_token_header.as_ref().map(HeaderName::as_str) {
+            let scheme = if header == "authorization" { "Bearer " } else { "" };
+            request.fields.push(header.as_bytes(), format!("{scheme}{id_token}").as_bytes());
+        }
+    }
+}
+
+/// The response to a request without a session. `None` if the system has no random numbers.
+fn start_login(cx: &SessionContext<'_>, request: &RequestHead) -> Option<LocalReply> {
+    if matches_any(&cx.config.deny_redirect, request) {
+        return Some(unauthorized(request, Reason::OidcLoginRequired));
+    }
+    let (login, mut cookies) = (Login::start(request)?, SetCookies::new(&cx.config.cookies));
+    let state = login.write(cx, &mut cookies)?;
+    let location = urls::authorization(cx.config, request, &login, &state);
+    Some(cookies.add_to(redirect(&location, Reason::OidcLoginRequired)))
+}
+
+fn log_out(cx: &SessionContext<'_>, request: &RequestHead) -> LocalReply {
+    let mut cookies = SetCookies::new(&cx.config.cookies);
+    session::delete(cx, request, &mut cookies);
+    let location = urls::after_logout(cx.config, request, session::id_token(cx, request).as_deref());
+    cookies.add_to(redirect(&location, Reason::OidcLogout))
+}
+
+/// Whether any of the headers is present and matches. As in Envoy, repeated headers are joined with commas.
+fn matches_any(conditions: &[(HeaderName, StringMatch)], request: &RequestHead) -> bool {
+    conditions.iter().any(|(name, condition)| {
+        let values: Vec<&[u8]> = request.fields.get_all(name.as_str().as_bytes()).collect();
+        !values.is_empty() && condition.matches(&values.join(&b','))
+    })
+}
+
+fn redirect(location: &str, reason: Reason) -> LocalReply {
+    let mut reply = LocalReply::new(302, reason);
+    reply.headers.push_known(Known::Location, location.as_bytes());
+    reply.headers.push(b"cache-control", b"no-store");
+    reply
+}
+
+fn unauthorized(request: &RequestHead, reason: Reason) -> LocalReply {
+    LocalReply::error(request, 401, reason, FAILURE_MESSAGE)
+}
+
+fn internal_error() -> Stop {
+    Stop::Error { status: 500, reason: Reason::Internal }
 }

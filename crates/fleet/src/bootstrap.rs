@@ -48,6 +48,9 @@ pub fn runtime() -> Map<String, Value> {
     let keys = [
         // By default Envoy drops the bytes by which a chunk exceeds its size, and forwards the rest as complete.
         ("envoy.reloadable_features.strict_chunk_parsing", Value::from(true)),
+        // By default the cookies of OIDC sessions are encrypted with AES-CBC, which is not authenticated.
+        ("envoy.reloadable_features.oauth2_use_gcm_encryption", Value::from(true)),
+        ("envoy.reloadable_features.oauth2_legacy_cbc_decrypt_compat", Value::from(false)),
         // We validate regular expressions ourselves. Envoy's limit would reject some that the API allows.
         ("re2.max_program_size.error_level", Value::from(u32::MAX)),
         // Repeated headers are matched as one comma-joined value (RFC 9110 §5.3).

@@ -338,6 +338,9 @@ causes! {
     POLICY_PARTLY_FOR_HTTP = "PC0484" Warning "",
         "the policy's target has TLS, TCP or UDP listeners, on which only authorization by client address can be enforced",
         "limit the policy to the HTTP listeners with sectionName, and give the others a policy of their own";
+    OIDC_KEY_UNAVAILABLE = "PC0487" Error "Invalid",
+        "the key for the cookies of OIDC sessions cannot be read or created",
+        "from files, set --state-dir to a writable directory; in a cluster, apply the current RBAC manifests";
     // Downloads.
     DOWNLOAD_FAILED = "PC0492" Error "Invalid",
         "the controller cannot download something that the policy needs, and keeps trying",

@@ -69,15 +69,15 @@ fn cookie(
     Ok(SessionCarrier::Cookie { name, path, permanent })
 }
 
-/// The hash is FNV-1a rather than the standard library's, because the name must not change between releases.
 fn cookie_name(owner: &dyn Display) -> Arc<str> {
+    format!("session-{:08x}", stable_hash(&owner.to_string())).into()
+}
+
+/// FNV-1a rather than the standard library's hash, because the names of cookies must not change between releases.
+pub(crate) fn stable_hash(text: &str) -> u32 {
     const OFFSET_BASIS: u32 = 0x811c_9dc5;
     const PRIME: u32 = 0x0100_0193;
-    let hash = owner
-        .to_string()
-        .bytes()
-        .fold(OFFSET_BASIS, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(PRIME));
-    format!("session-{hash:08x}").into()
+    text.bytes().fold(OFFSET_BASIS, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(PRIME))
 }
 
 fn header(source: Option<&api::SessionHeader>) -> Result<SessionCarrier, CarrierError> {

@@ -293,6 +293,12 @@ impl<'a> View<'a> {
         self.store.download(key)
     }
 
+    /// The key for OIDC cookies, or why there is none. `None` until it is reported.
+    pub(crate) fn oidc_key(&self) -> Option<&'a Result<portcullis_store::OidcKey, Arc<str>>> {
+        self.memo.record_input(Input::Report(ReportKey::OidcKey));
+        self.store.oidc_key()
+    }
+
     /// Whether the cluster serves a kind.
     pub(crate) fn is_served(&self, kind: Kind) -> bool {
         self.memo.record_input(Input::Report(ReportKey::Unserved));

@@ -7,6 +7,7 @@
 //! - additional routes.
 
 mod api_key_auth;
+mod authentication;
 pub(crate) mod authorization;
 mod basic_auth;
 mod body_limits;

@@ -115,6 +115,11 @@ pub(crate) fn weighted_udp_cluster(route: &Origin) -> Arc<str> {
     format!("shared:{route}").into()
 }
 
+/// The name of one of the Secrets of a policy's OIDC filter.
+pub(crate) fn oidc_secret(policy: &Origin, purpose: &str) -> Arc<str> {
+    format!("oidc:{policy}:{purpose}").into()
+}
+
 /// The name of the Secret of an injected credential.
 pub(crate) fn credential(secret: &Origin) -> Arc<str> {
     format!("credential:{secret}").into()

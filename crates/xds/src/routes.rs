@@ -33,11 +33,12 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use envoy_types::pb::envoy::extensions::transport_sockets::tls::v3::SdsSecretConfig;
 use portcullis_ads::{ModuleMap, Resource};
 use portcullis_model::{
-    BackendTlsDefaults, Certificate, ClientValidation, Cluster, ClusterKey, CredentialInjection, DnsOptions,
-    HostPattern, Listener, LoadBalancer, Locality, ModuleCode, Origin, Rule, Statistics, UpstreamProtocol,
-    UpstreamScope, WeightedBackend,
+    BackendTlsDefaults, Certificate, ClientValidation, Cluster, ClusterKey, Credential, CredentialInjection,
+    DnsOptions, HostPattern, Listener, LoadBalancer, Locality, ModuleCode, Origin, Rule, Statistics,
+    UpstreamProtocol, UpstreamScope, WeightedBackend,
 };
 
 use crate::backends::Backends;
@@ -52,7 +53,7 @@ pub(crate) use cache::VirtualHostCache;
 pub(crate) use hosts::{Hostnames, domain, routable_hostnames};
 pub(crate) use matching::{is_grpc_call, path_regex_with_query};
 pub(crate) use misdirected::LISTENER_HEADER;
-pub(crate) use retry::default_policy as default_retries;
+pub(crate) use retry::{default_policy as default_retries, service_retries};
 pub(crate) use rule::header_with_operators;
 pub(crate) use source::{Replacements, TableSource, WidenedRules};
 pub(crate) use split::fraction;
@@ -92,8 +93,8 @@ pub(crate) enum ClusterVariant {
 /// The clusters that a resource uses, with their names.
 pub(crate) type UsedClusters = Vec<(Arc<str>, UsedCluster)>;
 
-/// The Secrets of the credentials that a resource injects, by their origin.
-pub(crate) type UsedCredentials = BTreeMap<Origin, Arc<Resource>>;
+/// The Secrets of the credentials that a resource's filters use, by name.
+pub(crate) type UsedCredentials = BTreeMap<Arc<str>, Arc<Resource>>;
 
 /// Updates the clusters to those of a newer model. False if the resource that uses them must be rebuilt: one was
 /// removed, has a new name because its client certificate changed, or started or stopped hashing the client's
@@ -219,8 +220,15 @@ impl<'m> UpstreamRecorder<'m> {
 
     /// Records a credential as used.
     pub(crate) fn use_credential(&self, injection: &CredentialInjection) {
+        self.use_secret(names::credential(&injection.secret), &injection.credential, &injection.secret);
+    }
+
+    /// Records a secret value from `origin` as used, and returns the reference to it.
+    pub(crate) fn use_secret(&self, name: Arc<str>, value: &Credential, origin: &Origin) -> SdsSecretConfig {
+        let reference = secrets::reference_by_name(&name);
         let mut credentials = self.credentials.borrow_mut();
-        credentials.entry(injection.secret.clone()).or_insert_with(|| secrets::credential(injection));
+        credentials.entry(name).or_insert_with_key(|name| secrets::generic(Arc::clone(name), value, origin));
+        reference
     }
 
     /// The credentials used so far.

@@ -1,4 +1,4 @@
-//! Secrets: certificates with their keys, injected credentials, and the CAs of clients, which all listeners of a port refer to.
+//! Secrets: certificates with their keys, credentials of filters, and the CAs of clients, which all listeners of a port refer to.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use envoy_types::pb::envoy::extensions::transport_sockets::tls::v3::{
     CertificateValidationContext, GenericSecret, SdsSecretConfig, Secret, TlsCertificate, secret,
 };
 use portcullis_ads::Resource;
-use portcullis_model::{Certificate, CredentialInjection};
+use portcullis_model::{Certificate, Credential, CredentialInjection, Origin};
 use rustls::pki_types::PrivateKeyDer;
 
 use crate::names;
@@ -19,10 +19,7 @@ const LINE: usize = 64;
 
 /// The SDS reference to a certificate.
 pub(crate) fn reference(certificate: &Certificate) -> SdsSecretConfig {
-    SdsSecretConfig {
-        name: names::certificate(certificate.origin()).to_string(),
-        sds_config: Some(ads_config_source()),
-    }
+    reference_by_name(&names::certificate(certificate.origin()))
 }
 
 /// The resource of a certificate.
@@ -49,19 +46,20 @@ pub(crate) fn resource(certificate: &Certificate) -> Arc<Resource> {
 
 /// The SDS reference to an injected credential.
 pub(crate) fn credential_reference(injection: &CredentialInjection) -> SdsSecretConfig {
-    SdsSecretConfig {
-        name: names::credential(&injection.secret).to_string(),
-        sds_config: Some(ads_config_source()),
-    }
+    reference_by_name(&names::credential(&injection.secret))
 }
 
-/// The resource of an injected credential.
-pub(crate) fn credential(injection: &CredentialInjection) -> Arc<Resource> {
-    let value = bytes(injection.credential.expose().as_bytes().to_vec());
+/// The SDS reference to the Secret with this name.
+pub(crate) fn reference_by_name(name: &str) -> SdsSecretConfig {
+    SdsSecretConfig { name: name.to_owned(), sds_config: Some(ads_config_source()) }
+}
+
+/// The resource of a secret value that comes from `origin`.
+pub(crate) fn generic(name: Arc<str>, value: &Credential, origin: &Origin) -> Arc<Resource> {
+    let value = bytes(value.expose().as_bytes().to_vec());
     let generic = GenericSecret { secret: Some(value), ..GenericSecret::default() };
-    let name = names::credential(&injection.secret);
     let secret = Secret { name: name.to_string(), r#type: Some(secret::Type::GenericSecret(generic)) };
-    Arc::new(encode(name, &secret, vec![injection.secret.clone()]))
+    Arc::new(encode(name, &secret, vec![origin.clone()]))
 }
 
 /// The Secret for client validation. It is named after its content, so that a change of CAs changes the filter

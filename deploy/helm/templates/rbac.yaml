@@ -127,3 +127,29 @@ roleRef:
   kind: Role
   name: {{ include "portcullis.name" . }}-leader
 {{ include "portcullis.subjects" . }}
+---
+# The Secret with the key of OIDC sessions. RBAC cannot limit `create` to one name.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: {{ include "portcullis.name" . }}-oidc-key
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "portcullis.labels" . | nindent 4 }}
+rules:
+  - apiGroups: [""]
+    resources: [secrets]
+    verbs: [create]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: {{ include "portcullis.name" . }}-oidc-key
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "portcullis.labels" . | nindent 4 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: {{ include "portcullis.name" . }}-oidc-key
+{{ include "portcullis.subjects" . }}

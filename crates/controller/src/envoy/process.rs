@@ -41,11 +41,13 @@ impl StartOptions<'_> {
         options.observed_at = self.admin_address.map(portcullis_proxy::with_ipv4_fallback);
         options.metrics = Metrics { sinks: self.metric_sinks.clone(), ..Metrics::of(self.settings) };
         options.launcher = launcher()?;
+        let (log_level, component_log_level) = envoy_log_levels(self.settings);
+        options.component_log_level = component_log_level;
         if let Some(settings) = self.settings {
             options.extra_args = local_envoy.relays().arguments(&settings.extra_args);
             // The API server defaults this field, so the default value counts as unset.
             if settings.logging.as_ref().is_some_and(|logging| *logging != default_logging()) {
-                (options.log_level, options.component_log_level) = envoy_log_levels(Some(settings));
+                options.log_level = log_level;
             }
             if let Some(custom_bootstrap) = &settings.bootstrap {
                 let changed = bootstrap::changed(&options.canonical_bootstrap(), custom_bootstrap);

@@ -107,21 +107,26 @@ pub fn native_log_level(settings: Option<&EnvoyProxySpec>) -> Option<&str> {
     Some(if *level == LogLevel::Critical { "error" } else { level.as_str() })
 }
 
+/// Envoy's `misc` messages concern neither traffic nor configuration. Those of `oauth2` quote cookies and callback URLs.
+const DEFAULT_COMPONENT_LEVELS: [(&str, &str); 2] = [("misc", "error"), ("oauth2", "critical")];
+
 /// The values of Envoy's `--log-level` and `--component-log-level`.
 #[must_use]
 pub fn envoy_log_levels(settings: Option<&EnvoyProxySpec>) -> (String, String) {
     let levels = settings.and_then(|settings| settings.logging.as_ref()).map(|logging| &logging.level);
     let default = levels.and_then(|levels| levels.get("default")).unwrap_or(&LogLevel::Warn);
     let others = levels.into_iter().flatten().filter(|(component, _)| &***component != "default");
-    // Envoy's "misc" messages concern neither traffic nor configuration.
-    let misc_level =
-        levels.is_none_or(|levels| !levels.contains_key("misc")).then(|| "misc:error".to_owned());
     // Envoy refuses to start with both this option and component levels.
     let mut extra = settings.iter().flat_map(|settings| &settings.extra_args);
-    let misc_level =
-        misc_level.filter(|_| extra.all(|argument| &**argument != "--enable-fine-grain-logging"));
+    let allows_components = extra.all(|argument| &**argument != "--enable-fine-grain-logging");
+    let defaults = DEFAULT_COMPONENT_LEVELS
+        .into_iter()
+        .filter(|(component, _)| {
+            allows_components && levels.is_none_or(|levels| !levels.contains_key(*component))
+        })
+        .map(|(component, level)| format!("{component}:{level}"));
     let components = others.map(|(component, level)| format!("{component}:{level}"));
-    let components: Vec<String> = components.chain(misc_level).collect();
+    let components: Vec<String> = components.chain(defaults).collect();
     (default.as_str().to_owned(), components.join(","))
 }
 

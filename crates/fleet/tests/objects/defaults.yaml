@@ -80,7 +80,7 @@ expect:
                 - --log-level
                 - warn
                 - --component-log-level
-                - misc:error
+                - misc:error,oauth2:critical
                 - --drain-time-s
                 - "60"
                 - --cpuset-threads

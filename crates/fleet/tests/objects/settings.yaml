@@ -132,7 +132,7 @@ expect:
                 - --log-level
                 - info
                 - --component-log-level
-                - admin:off,upstream:debug,misc:error
+                - admin:off,upstream:debug,misc:error,oauth2:critical
                 - --drain-time-s
                 - "300"
                 - --concurrency

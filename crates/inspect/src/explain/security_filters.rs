@@ -12,8 +12,12 @@ pub(super) fn basic_auth(_filter: &portcullis_model::BasicAuthentication) -> Str
     "requires a user name and password".to_owned()
 }
 
-pub(super) fn oidc(_filter: &portcullis_model::OidcAuthentication) -> String {
-    "requires a login with an OpenID Connect provider".to_owned()
+pub(super) fn oidc(filter: &portcullis_model::OidcAuthentication) -> String {
+    let portcullis_model::OidcAuthentication { client_id, callback_path, logout_path, .. } = filter;
+    let exception = if filter.pass_through.is_empty() { "" } else { ", unless the request has a JWT" };
+    format!(
+        "requires a login as client {client_id}{exception}; responds to {callback_path} and {logout_path} itself"
+    )
 }
 
 pub(super) fn jwt(_filter: &portcullis_model::JwtAuthentication) -> String {

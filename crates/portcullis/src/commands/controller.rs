@@ -43,7 +43,8 @@ pub(crate) struct Controller {
     node_address: Vec<IpAddr>,
     #[command(flatten)]
     upstreams: UpstreamOptions,
-    /// The Lease for leader election (default: portcullis in the pod's namespace)
+    /// The Lease for leader election (default: portcullis in the pod's namespace); the key of OIDC sessions is in the
+    /// Secret NAME-oidc beside it
     #[arg(long, value_name = "NAMESPACE/NAME")]
     lease: Option<NamespacedName>,
     /// Where traffic is served

@@ -1,5 +1,6 @@
 //! `portcullis run`: a standalone gateway, configured from files.
 
+use std::env;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
@@ -42,6 +43,10 @@ pub(crate) struct Run {
     /// then listen on SOCKET for the next
     #[arg(long, value_name = "SOCKET")]
     takeover: Option<PathBuf>,
+    /// Where the key of OIDC sessions is kept; created when a SecurityPolicy needs it, and shared by replicas (default:
+    /// $STATE_DIRECTORY, $XDG_STATE_HOME/portcullis or ~/.local/state/portcullis)
+    #[arg(long, value_name = "DIRECTORY")]
+    state_dir: Option<PathBuf>,
     /// Serve with a local Envoy that Portcullis starts and configures: the path of its binary (1.40 or later)
     #[arg(long, value_name = "PROGRAM", conflicts_with = "takeover")]
     envoy: Option<PathBuf>,
@@ -90,6 +95,7 @@ impl Run {
             port_offset: self.port_offset,
             echo: self.echo.map(|address| address.0),
             takeover: self.takeover.clone(),
+            state_dir: self.state_dir.clone().or_else(default_state_dir),
             proxy_protocol_ports: self.data_plane.proxy_protocol_ports().to_vec(),
             overrides: self.data_plane.overrides(),
             rate_limits: self.rate_limits.settings(),
@@ -107,6 +113,14 @@ impl Run {
         logs::print(&banner(startup, is_native, Paint::stdout()))
             .map_err(|error| FatalError::new(format!("cannot start a thread: {error}")))
     }
+}
+
+/// The first directory of systemd's `StateDirectory=`, else that of the XDG Base Directory Specification.
+fn default_state_dir() -> Option<PathBuf> {
+    let variable = |name| env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
+    let of_systemd = variable("STATE_DIRECTORY").and_then(|list| env::split_paths(&list).next());
+    let of_user = variable("XDG_STATE_HOME").or_else(|| Some(variable("HOME")?.join(".local/state")));
+    of_systemd.or_else(|| Some(of_user?.join("portcullis")))
 }
 
 /// The validated options of the chosen engine.

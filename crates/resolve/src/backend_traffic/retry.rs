@@ -57,6 +57,21 @@ pub(crate) fn retry(validator: &mut Validator<'_>, path: &FieldPath, source: &ap
     }
 }
 
+/// The policy for the requests that a filter sends to a service. Envoy has neither statuses nor a timeout per attempt for those.
+pub(crate) fn service_retry(validator: &mut Validator<'_>, path: &FieldPath, source: &api::Retry) -> Retry {
+    let PolicyRetry { retry, timeout } = retry(validator, path, source);
+    if timeout.is_some() {
+        validator.ignored(&path.fields("perRetry.timeout"), "one timeout covers all attempts");
+    }
+    if source.retry_on.as_ref().is_some_and(|retry_on| !retry_on.http_status_codes.is_empty()) {
+        validator.ignored(&path.fields("retryOn.httpStatusCodes"), "use the trigger 5xx or gateway-error");
+    }
+    if retry.options.attempts_per_priority > 0 {
+        validator.ignored(&path.field("numAttemptsPerPriority"), "a service has no fallback");
+    }
+    Retry { codes: Vec::new(), ..retry }
+}
+
 /// The base interval and the maximum.
 fn backoff(
     validator: &mut Validator<'_>,

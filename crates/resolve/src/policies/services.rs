@@ -8,11 +8,11 @@ use portcullis_api::cluster_settings::ClusterSettings;
 use portcullis_api::port::PortNumber;
 use portcullis_api::references::BackendRef;
 use portcullis_api::{FieldPath, Kind, ObjectKey};
-use portcullis_model::{ClusterKey, Origin};
+use portcullis_model::{ClusterKey, Origin, Trust};
 
 use super::PolicyContext;
 use crate::backend_traffic::may_reach_blocked_addresses;
-use crate::backends::{self, RouteProtocol};
+use crate::backends::{self, ClusterOf, RouteProtocol};
 use crate::cluster_settings::service_settings;
 use crate::downloads::checked_url;
 
@@ -78,6 +78,12 @@ impl PolicyContext<'_> {
             source,
             ServiceCluster { cluster, origin, port: Some(port), authority },
         ))
+    }
+
+    /// The CAs with which a service's certificate is verified. `None` without TLS.
+    pub(crate) fn service_trust(&self, service: &ServiceCluster) -> Option<Trust> {
+        let key = ClusterKey { variant: None, ..service.cluster.clone() };
+        Some(self.view.get(&ClusterOf { key }).tls.as_ref()?.trust.clone())
     }
 
     /// Each reference with its path, and whether it is a fallback.

@@ -1,7 +1,163 @@
-//! OIDC authentication, as Envoy's `oauth2` filter.
+//! OIDC authentication, as Envoy's `oauth2` filter. The client secret and the key of the cookies are SDS Secrets.
 
-use portcullis_model::OidcAuthentication;
+use std::sync::Arc;
+
+use envoy_types::pb::envoy::config::core::v3::{HttpUri, http_uri};
+use envoy_types::pb::envoy::config::route::v3::HeaderMatcher;
+use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::{
+    HeaderMutation, HeaderMutationPerRoute,
+};
+use envoy_types::pb::envoy::extensions::filters::http::oauth2::v3::o_auth2_credentials::{
+    CookieNames, TokenFormation,
+};
+use envoy_types::pb::envoy::extensions::filters::http::oauth2::v3::{
+    CookieConfig, CookieConfigs, OAuth2, OAuth2Config, OAuth2Credentials, OAuth2PerRoute,
+    OAuth2TokenForwarding, cookie_config, o_auth2_config,
+};
+use envoy_types::pb::envoy::r#type::matcher::v3::{PathMatcher, path_matcher};
+use portcullis_model::{HeaderName, HostPattern, OidcAuthentication, Rule, SameSite, StringMatch};
 
 use super::Translate;
+use super::authentication::{remove_trusted_header, request_mutations};
+use super::chain::EnvoyFilter;
+use crate::names;
+use crate::routes::matching::header;
+use crate::routes::{RuleContext, service_retries};
+use crate::values::{any, boolean, duration, exact, string_match};
 
-impl Translate for &OidcAuthentication {}
+impl Translate for &OidcAuthentication {
+    fn http_filters(&self, _: usize, _: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+        let key = names::digest(self);
+        let filter = |step, idle, settings| EnvoyFilter::with_settings(step, &key, idle, settings, context);
+        // The `oauth2` filter replaces the ID token's header, but not its spellings with underscores.
+        let header =
+            self.id_token_header.as_ref().map(HeaderName::as_str).filter(|name| name.contains(['-', '_']));
+        let prepare = header.map(|name| {
+            let mutations = Some(request_mutations([remove_trusted_header(name)]));
+            filter(
+                "oauth2/0-prepare",
+                any(&HeaderMutation::default()),
+                any(&HeaderMutationPerRoute { mutations }),
+            )
+        });
+        let settings = any(&OAuth2PerRoute { config: Some(config(self, context)) });
+        prepare.into_iter().chain([filter("oauth2/1-check", any(&OAuth2::default()), settings)]).collect()
+    }
+}
+
+fn config(oidc: &OidcAuthentication, context: &RuleContext<'_>) -> OAuth2Config {
+    let provider = &oidc.provider;
+    let token_endpoint = HttpUri {
+        uri: provider.token_endpoint.to_string(),
+        timeout: Some(duration(provider.timeout)),
+        http_upstream_type: Some(http_uri::HttpUpstreamType::Cluster(context.cluster(&provider.cluster))),
+    };
+    let id_token_header = oidc.id_token_header.as_ref().map(|name| name.as_str().to_owned());
+    OAuth2Config {
+        token_endpoint: Some(token_endpoint),
+        retry_policy: provider.retry.as_ref().map(service_retries),
+        authorization_endpoint: provider.authorization_endpoint.to_string(),
+        end_session_endpoint: provider
+            .end_session_endpoint
+            .as_deref()
+            .map(end_session_endpoint)
+            .unwrap_or_default(),
+        credentials: Some(credentials(oidc, context)),
+        auth_type: o_auth2_config::AuthType::BasicAuth.into(),
+        auth_scopes: strings(&oidc.scopes),
+        resources: strings(&oidc.resources),
+        redirect_uri: oidc.redirect_url.as_str().to_owned(),
+        allowed_redirect_domains: redirect_domains(oidc, context.hostname).unwrap_or_default(),
+        redirect_path_matcher: Some(exact_path(&oidc.callback_path)),
+        signout_path: Some(exact_path(&oidc.logout_path)),
+        forward_bearer_token: oidc.forward_access_token,
+        forward_id_token: id_token_header.map(|header| OAuth2TokenForwarding { header }),
+        preserve_authorization_header: !oidc.sets_authorization(),
+        pass_through_matcher: header_matchers(&oidc.pass_through),
+        deny_redirect_matcher: header_matchers(&oidc.deny_redirect),
+        use_refresh_token: Some(boolean(oidc.refresh_token_ttl.is_some())),
+        default_expires_in: oidc.default_token_ttl.map(duration),
+        default_refresh_token_expires_in: oidc.refresh_token_ttl.map(duration),
+        csrf_token_expires_in: Some(duration(oidc.login_ttl)),
+        code_verifier_token_expires_in: Some(duration(oidc.login_ttl)),
+        cookie_configs: Some(cookie_configs(oidc)),
+        disable_token_encryption: !oidc.cookies.encrypt_tokens,
+        ..OAuth2Config::default()
+    }
+}
+
+/// Envoy always appends `?id_token_hint=`, which would become part of the last parameter of a query.
+fn end_session_endpoint(url: &str) -> String {
+    if url.contains('?') { format!("{url}&") } else { url.to_owned() }
+}
+
+fn credentials(oidc: &OidcAuthentication, context: &RuleContext<'_>) -> OAuth2Credentials {
+    let secret = |purpose, value| {
+        context.upstreams.use_secret(names::oidc_secret(&oidc.policy, purpose), value, &oidc.policy)
+    };
+    let cookies = &oidc.cookies.names;
+    OAuth2Credentials {
+        client_id: oidc.client_id.to_string(),
+        token_secret: Some(secret("client-secret", &oidc.client_secret)),
+        token_formation: Some(TokenFormation::HmacSecret(secret("cookie-key", &oidc.cookies.key))),
+        cookie_domain: oidc.cookies.domain.as_deref().unwrap_or_default().to_owned(),
+        cookie_names: Some(CookieNames {
+            bearer_token: cookies.access_token.to_string(),
+            oauth_hmac: cookies.hmac.to_string(),
+            oauth_expires: cookies.expires.to_string(),
+            id_token: cookies.id_token.to_string(),
+            refresh_token: cookies.refresh_token.to_string(),
+            oauth_nonce: cookies.nonce.to_string(),
+            code_verifier: cookies.code_verifier.to_string(),
+        }),
+    }
+}
+
+fn cookie_configs(oidc: &OidcAuthentication) -> CookieConfigs {
+    let same_site = match oidc.cookies.same_site {
+        None => cookie_config::SameSite::Disabled,
+        Some(SameSite::Lax) => cookie_config::SameSite::Lax,
+        Some(SameSite::Strict) => cookie_config::SameSite::Strict,
+        Some(SameSite::None) => cookie_config::SameSite::None,
+    };
+    let on_path = |path: &str| {
+        Some(CookieConfig { same_site: same_site.into(), path: path.to_owned(), partitioned: false })
+    };
+    CookieConfigs {
+        bearer_token_cookie_config: on_path("/"),
+        oauth_hmac_cookie_config: on_path("/"),
+        oauth_expires_cookie_config: on_path("/"),
+        id_token_cookie_config: on_path("/"),
+        refresh_token_cookie_config: on_path("/"),
+        oauth_nonce_cookie_config: on_path(&oidc.callback_path),
+        code_verifier_cookie_config: on_path(&oidc.callback_path),
+    }
+}
+
+/// The hosts that a login may return to. Envoy does not sign the URL in `state`, and checks it against this list instead. It
+/// checks the host of the redirect URL too. `None` if any host is possible.
+fn redirect_domains(oidc: &OidcAuthentication, hostname: &HostPattern) -> Option<Vec<String>> {
+    if *hostname == HostPattern::Any {
+        return None;
+    }
+    let mut domains = vec![hostname.to_string()];
+    domains.extend(oidc.cookies.domain.iter().flat_map(|domain| [domain.to_string(), format!("*.{domain}")]));
+    let (authority, _) = oidc.redirect_url.as_str().split_once("://")?.1.split_once('/')?;
+    if !authority.eq_ignore_ascii_case("%REQ(:authority)%") {
+        let host = authority.split(':').next().filter(|_| !authority.contains(['%', '[']))?;
+        domains.push(host.to_owned());
+    }
+    Some(domains)
+}
+
+fn exact_path(path: &str) -> PathMatcher {
+    PathMatcher { rule: Some(path_matcher::Rule::Path(exact(path))) }
+}
+
+fn header_matchers(conditions: &[(HeaderName, StringMatch)]) -> Vec<HeaderMatcher> {
+    conditions.iter().map(|(name, condition)| header(name.as_str(), string_match(condition))).collect()
+}
+
+fn strings(texts: &[Arc<str>]) -> Vec<String> {
+    texts.iter().map(ToString::to_string).collect()
+}

@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use envoy_types::pb::envoy::config::core::v3 as core;
 use envoy_types::pb::envoy::config::route::v3::RetryPolicy;
 use envoy_types::pb::envoy::config::route::v3::retry_policy::{
     RetryBackOff, RetryHostPredicate, retry_host_predicate,
@@ -48,6 +49,17 @@ pub(crate) fn default_policy() -> RetryPolicy {
 /// The policy to set on a rule's routes. `None` for the default policy, which is set on the clusters.
 pub(super) fn route_policy(rule: &Rule) -> Option<RetryPolicy> {
     (!is_default(rule)).then(|| policy(rule.retry.as_ref(), &rule.timeouts))
+}
+
+/// The policy for the requests that a filter sends to a service. It has no list of statuses.
+pub(crate) fn service_retries(retry: &Retry) -> core::RetryPolicy {
+    let RetryBackOff { base_interval, max_interval } = back_off(retry.backoff, retry.options.max_backoff);
+    core::RetryPolicy {
+        retry_on: policy(Some(retry), &Timeouts::default()).retry_on,
+        num_retries: Some(number(retry.attempts)),
+        retry_back_off: Some(core::BackoffStrategy { base_interval, max_interval }),
+        ..core::RetryPolicy::default()
+    }
 }
 
 /// If a rule has both `retry` and a `backendRequest` timeout, puts copies of its routes first that match idempotent

@@ -4,7 +4,7 @@
 //! their metadata, and formats that read the header prefer that. No listener then depends on which routes have credentials.
 
 use envoy_types::pb::google::protobuf::value::Kind;
-use portcullis_model::{Field, FormatString, Operator, Part, Rule};
+use portcullis_model::{Field, Filter, FormatString, Operator, Part, Rule};
 use serde_json::json;
 
 use crate::ambiguous_paths::Metadata;
@@ -13,9 +13,10 @@ const HEADER: &str = "authorization";
 const NAMESPACE: &str = "portcullis.credentials";
 const PLACEHOLDER: &str = "redacted";
 
-/// A route's metadata, with the placeholder if its rule injects the header.
+/// A route's metadata, with the placeholder if its rule injects the header or forwards an OIDC token in it.
 pub(crate) fn with_placeholder(metadata: Option<Metadata>, rule: &Rule) -> Option<Metadata> {
-    if !super::injected_headers(rule).contains(HEADER) {
+    let forwards_token = |filter: &Filter| matches!(filter, Filter::Oidc(oidc) if oidc.sets_authorization());
+    if !super::injected_headers(rule).contains(HEADER) && !rule.filters.iter().any(forwards_token) {
         return metadata;
     }
     let placeholder = (HEADER.to_owned(), Kind::StringValue(PLACEHOLDER.to_owned()));

@@ -1,0 +1,98 @@
+//! The key for the cookies of OIDC sessions. All replicas share it, and it outlives them: it is in a [`file`](mod@file) or
+//! in a [`secret`], and is created when the first policy needs it.
+
+mod file;
+mod secret;
+
+use std::path::PathBuf;
+
+use aws_lc_rs::rand;
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use portcullis_api::{Kind, Object};
+use portcullis_store::{Change, ChangeSet, OidcKey, Report, Store};
+use serde::{Deserialize, Serialize};
+
+pub(crate) use secret::{KeySecret, KeyUpdates};
+
+/// The name of the file, and of the entry in the Secret.
+const NAME: &str = "oidc-key.json";
+
+/// The version of [`StoredKey`].
+const VERSION: u32 = 1;
+
+/// Where the key is kept.
+pub(crate) enum KeySource {
+    /// In this state directory, if there is one.
+    Directory(Option<PathBuf>),
+    /// In a Secret.
+    Secret(Box<KeySecret>),
+}
+
+impl KeySource {
+    /// The report of the key, if a changed policy needs the key and the store lacks it.
+    pub(crate) async fn load_if_needed(&mut self, store: &Store, changes: &ChangeSet) -> Option<Change> {
+        if store.oidc_key().is_some_and(Result::is_ok) {
+            return None;
+        }
+        let policies = changes.objects.iter().filter(|key| key.kind == Kind::SecurityPolicy);
+        policies.filter_map(|key| store.get(key)).find(|policy| uses_oidc(policy))?;
+        Some(report(match self {
+            KeySource::Directory(Some(directory)) => file::read_or_create(directory),
+            KeySource::Directory(None) => Err("there is no state directory".to_owned()),
+            KeySource::Secret(secret) => secret.start().await?,
+        }))
+    }
+}
+
+fn uses_oidc(object: &Object) -> bool {
+    matches!(object, Object::SecurityPolicy(policy) if policy.spec.oidc.is_some())
+}
+
+fn report(key: Result<OidcKey, String>) -> Change {
+    Change::Report(Report::OidcKey(key.map_err(Into::into)))
+}
+
+/// The stored format.
+#[derive(Deserialize, Serialize)]
+struct StoredKey {
+    version: u32,
+    /// 32 random bytes in base64.
+    key: String,
+}
+
+/// A new key in the stored format.
+fn generate() -> Result<String, String> {
+    let mut key = OidcKey([0; _]);
+    rand::fill(&mut key.0).map_err(|_| "the system has no random numbers")?;
+    let stored = StoredKey { version: VERSION, key: BASE64_STANDARD.encode(key.0) };
+    serde_json::to_string(&stored).map_err(|error| error.to_string())
+}
+
+/// Reads the stored format. Errors do not quote the content.
+fn parse(content: &[u8]) -> Result<OidcKey, String> {
+    let stored: StoredKey =
+        serde_json::from_slice(content).map_err(|_| "expected JSON with a version and a key")?;
+    if stored.version != VERSION {
+        return Err(format!("version {} is not supported", stored.version));
+    }
+    let key = BASE64_STANDARD.decode(stored.key).ok().and_then(|bytes| bytes.try_into().ok());
+    key.map(OidcKey).ok_or_else(|| "the key must be 32 bytes in base64".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn version_1_is_read_and_anything_else_is_an_error() {
+        let key = "AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=";
+        for (content, expected) in [
+            (format!(r#"{{"version": 1, "key": "{key}"}}"#), Ok(OidcKey([1; 32]))),
+            (format!(r#"{{"version": 2, "key": "{key}"}}"#), Err("version 2 is not supported")),
+            (r#"{"version": 1, "key": "AQEB"}"#.to_owned(), Err("the key must be 32 bytes in base64")),
+            (format!(r#""{key}""#), Err("expected JSON with a version and a key")),
+        ] {
+            assert_eq!(parse(content.as_bytes()), expected.map_err(str::to_owned), "{content}");
+        }
+    }
+}

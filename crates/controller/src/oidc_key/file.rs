@@ -1,0 +1,38 @@
+//! The OIDC key in a state directory, which several processes may share.
+
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::Path;
+
+use portcullis_store::OidcKey;
+use tempfile::NamedTempFile;
+
+use super::{NAME, generate, parse};
+
+/// The key in this directory. A file that is invalid is never replaced, because a later release may have written it.
+pub(super) fn read_or_create(directory: &Path) -> Result<OidcKey, String> {
+    let path = directory.join(NAME);
+    let content = match fs::read(&path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => {
+            create(directory, &path).and_then(|()| fs::read(&path))
+        }
+        read => read,
+    };
+    let key = content.map_err(|error| error.to_string()).and_then(|content| parse(&content));
+    key.map_err(|error| format!("{}: {error}", path.display()))
+}
+
+/// Creates the file, readable by its owner only. It appears whole, and if processes race, the first one's key stays.
+fn create(directory: &Path, path: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
+    let mut file = NamedTempFile::new_in(directory)?;
+    writeln!(file, "{}", generate().map_err(io::Error::other)?)?;
+    file.as_file().sync_all()?;
+    match file.persist_noclobber(path) {
+        Ok(_) => tracing::info!(path = %path.display(), "created the key for OIDC sessions"),
+        Err(failure) if failure.error.kind() == ErrorKind::AlreadyExists => {}
+        Err(failure) => return Err(failure.error),
+    }
+    File::open(directory)?.sync_all()
+}

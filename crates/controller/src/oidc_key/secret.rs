@@ -1,0 +1,97 @@
+//! The OIDC key in a Secret. Every controller watches it, and creates it if it is missing: the API server lets only one
+//! succeed. So deleting the Secret replaces the key.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use portcullis_cluster::{Client, ManagedSecret, ObservedSecret};
+use portcullis_store::{Change, OidcKey};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use super::{NAME, generate, parse, report};
+
+/// How long the control loop waits for the key when it is first needed. Resolving without it would close routes that
+/// proxies are serving.
+const FIRST_READ_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time between attempts to create the Secret.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+
+type KeyResult = Result<OidcKey, String>;
+
+/// The Secret, and its watch once the key is needed.
+pub(crate) struct KeySecret {
+    secret: ManagedSecret,
+    /// Names the Secret in messages.
+    subject: String,
+    latest: watch::Sender<Option<KeyResult>>,
+    task: JoinSet<()>,
+}
+
+/// The changes of a [`KeySecret`].
+pub(crate) struct KeyUpdates(watch::Receiver<Option<KeyResult>>);
+
+impl KeySecret {
+    /// Sends no request yet.
+    pub(crate) fn new(client: Client, namespace: &str, name: &str) -> (KeySecret, KeyUpdates) {
+        let (latest, updates) = watch::channel(None);
+        let secret = ManagedSecret::new(client, namespace, name);
+        let subject = format!("Secret {namespace}/{name}");
+        (KeySecret { secret, subject, latest, task: JoinSet::new() }, KeyUpdates(updates))
+    }
+
+    /// Starts the watch and returns its first result. `None` if it was already started, or the API server is slow.
+    pub(super) async fn start(&mut self) -> Option<KeyResult> {
+        if !self.task.is_empty() {
+            return None;
+        }
+        let mut updates = self.latest.subscribe();
+        self.task.spawn(maintain(self.secret.clone(), self.subject.clone(), self.latest.clone()));
+        timeout(FIRST_READ_TIMEOUT, updates.changed()).await.ok()?.ok()?;
+        self.latest.borrow().clone()
+    }
+}
+
+impl KeyUpdates {
+    /// The report of the next change. Cancel safe.
+    pub(crate) async fn next(&mut self) -> Option<Change> {
+        self.0.changed().await.ok()?;
+        self.0.borrow().clone().map(report)
+    }
+}
+
+/// Publishes the key whenever the Secret changes.
+async fn maintain(secret: ManagedSecret, subject: String, latest: watch::Sender<Option<KeyResult>>) {
+    let mut watch = secret.watch();
+    loop {
+        let observed = watch.borrow_and_update().clone();
+        if let Some(observed) = &observed {
+            let key = match observed {
+                Some(observed) => key_of(observed),
+                None => create(&secret).await,
+            };
+            latest.send_replace(Some(key.map_err(|error| format!("{subject}: {error}"))));
+        }
+        tokio::select! {
+            changed = watch.changed() => if changed.is_err() { return },
+            () = sleep(RETRY_INTERVAL), if observed == Some(None) => {}
+        }
+    }
+}
+
+/// Creates the Secret, and returns its key, which may be that of a faster controller.
+async fn create(secret: &ManagedSecret) -> KeyResult {
+    let written = secret.write(None, &BTreeMap::from([(NAME, generate()?)])).await;
+    if written.is_ok() {
+        tracing::info!("created the key for OIDC sessions");
+    }
+    match secret.read().await? {
+        Some(observed) => key_of(&observed),
+        None => Err(written.err().unwrap_or_else(|| "it was deleted".to_owned())),
+    }
+}
+
+fn key_of(observed: &ObservedSecret) -> KeyResult {
+    parse(observed.data().get(NAME).ok_or_else(|| format!("it has no entry {NAME}"))?)
+}

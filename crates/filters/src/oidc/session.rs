@@ -1,0 +1,103 @@
+//! A session: a cookie for each token, one for the expiry, and one with the signature that ties them together.
+//!
+//! The refresh token is not part of the signature, because it outlives the other cookies. It is always encrypted.
+
+use portcullis_http1::RequestHead;
+
+use super::SessionContext;
+use super::cookies::{SetCookies, read_split};
+use super::tokens::Tokens;
+use crate::request_values::cookie;
+
+/// The tokens of a valid session.
+pub(super) struct Session {
+    pub(super) access_token: String,
+    pub(super) id_token: Option<String>,
+}
+
+impl From<Tokens> for Session {
+    fn from(tokens: Tokens) -> Session {
+        Session { access_token: tokens.access.value, id_token: tokens.id.map(|token| token.value) }
+    }
+}
+
+impl Session {
+    /// `None` if the request's session is missing, expired, changed, or that of another policy or domain.
+    pub(super) fn read(cx: &SessionContext<'_>, request: &RequestHead) -> Option<Session> {
+        let names = &cx.config.cookies.names;
+        let signature = cookie(request, &names.hmac)?;
+        let expires = str::from_utf8(cookie(request, &names.expires)?).ok()?;
+        if expires.parse::<u64>().ok()? <= cx.now {
+            return None;
+        }
+        let access_token = read_token(cx, request, &names.access_token)?;
+        let id_token = id_token(cx, request);
+        let signed = [expires, &access_token, id_token.as_deref().unwrap_or_default()];
+        cx.verify(signed, signature).then_some(Session { access_token, id_token })
+    }
+}
+
+/// The request's ID token, whether or not its session is valid.
+pub(super) fn id_token(cx: &SessionContext<'_>, request: &RequestHead) -> Option<String> {
+    read_token(cx, request, &cx.config.cookies.names.id_token)
+}
+
+/// The request's refresh token, if it has not expired and the policy refreshes sessions.
+pub(super) fn refresh_token(cx: &SessionContext<'_>, request: &RequestHead) -> Option<String> {
+    cx.config.refresh_token_ttl?;
+    let name = &cx.config.cookies.names.refresh_token;
+    cx.open_unexpired(name, &read_split(request, name)?)
+}
+
+fn read_token(cx: &SessionContext<'_>, request: &RequestHead, name: &str) -> Option<String> {
+    let value = read_split(request, name)?;
+    if cx.config.cookies.encrypt_tokens { cx.open(name, &value) } else { String::from_utf8(value).ok() }
+}
+
+/// Sets the cookies of a new session. `None` if the system has no random numbers.
+pub(super) fn write(
+    cx: &SessionContext<'_>,
+    tokens: &Tokens,
+    request: &RequestHead,
+    cookies: &mut SetCookies<'_>,
+) -> Option<()> {
+    let names = &cx.config.cookies.names;
+    let expires = cx.now.saturating_add(tokens.access.lifetime).to_string();
+    let id_token = tokens.id.as_ref().map_or("", |token| &token.value);
+    let signature = cx.sign([&expires, &tokens.access.value, id_token]);
+    cookies.set(&names.hmac, &signature, "/", tokens.access.lifetime);
+    cookies.set(&names.expires, &expires, "/", tokens.access.lifetime);
+    for (name, token) in [(&names.access_token, Some(&tokens.access)), (&names.id_token, tokens.id.as_ref())]
+    {
+        match token {
+            Some(token) if cx.config.cookies.encrypt_tokens => {
+                cookies.set_split(request, name, &cx.seal(name, &token.value)?, token.lifetime);
+            }
+            Some(token) => cookies.set_split(request, name, &token.value, token.lifetime),
+            None => cookies.delete_split(request, name),
+        }
+    }
+    let name = &names.refresh_token;
+    match &tokens.refresh {
+        Some(token) => {
+            cookies.set_split(
+                request,
+                name,
+                &cx.seal_for(token.lifetime, name, &token.value)?,
+                token.lifetime,
+            );
+        }
+        // A refresh need not replace its token (RFC 6749 §6). After a login, the token may be another user's.
+        None if tokens.is_refreshed => {}
+        None => cookies.delete_split(request, name),
+    }
+    Some(())
+}
+
+/// Deletes the cookies of the request's session.
+pub(super) fn delete(cx: &SessionContext<'_>, request: &RequestHead, cookies: &mut SetCookies<'_>) {
+    let names = &cx.config.cookies.names;
+    for name in [&names.hmac, &names.expires, &names.access_token, &names.id_token, &names.refresh_token] {
+        cookies.delete_split(request, name);
+    }
+}

@@ -1,0 +1,172 @@
+//! Requests to the provider's token endpoint (RFC 6749 §4.1.3 and §6), and the checks of its responses.
+
+use aws_lc_rs::constant_time;
+use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD, Engine as _};
+use portcullis_http1::{HeadLimits, Known, PseudoFields, RequestHead, Version};
+use portcullis_model::{OidcAuthentication, Reason};
+use serde_json::Value;
+
+use super::SessionContext;
+use super::login::Login;
+use crate::filter::Stop;
+use crate::host::{Host, ServiceId, Subrequest};
+use crate::limits::MAX_OIDC_TOKEN_BYTES;
+
+/// How far the provider's clock may be behind the proxy's, in seconds.
+const CLOCK_SKEW: u64 = 60;
+
+/// The service that issues tokens.
+#[derive(Debug)]
+pub(super) struct TokenEndpoint(pub(super) ServiceId);
+
+/// What is exchanged for tokens.
+#[derive(Clone, Copy)]
+pub(super) enum Grant<'g> {
+    Code { code: &'g str, login: &'g Login, redirect_uri: &'g str },
+    Refresh(&'g str),
+}
+
+/// The tokens of one response.
+pub(super) struct Tokens {
+    pub(super) access: Token,
+    pub(super) id: Option<Token>,
+    pub(super) refresh: Option<Token>,
+    /// Whether they result from a refresh rather than a login.
+    pub(super) is_refreshed: bool,
+}
+
+pub(super) struct Token {
+    /// Safe to put into a cookie or a header.
+    pub(super) value: String,
+    /// In seconds.
+    pub(super) lifetime: u64,
+}
+
+impl TokenEndpoint {
+    /// The tokens, or why there are none. The outer error is that the client is gone.
+    pub(super) async fn request(
+        &self,
+        cx: &SessionContext<'_>,
+        host: &mut impl Host,
+        grant: Grant<'_>,
+    ) -> Result<Result<Tokens, Reason>, Stop> {
+        let (body, failure_reason) = (grant.form(), Reason::OidcProviderFailed);
+        let Some(head) = request_head(cx.config, body.len()) else { return Ok(Err(failure_reason)) };
+        let timeout = Some(cx.config.provider.timeout);
+        match host
+            .send(Subrequest { service: self.0, head, body: body.into(), timeout, failure_reason })
+            .await
+        {
+            Ok(response) if response.head.status() == 200 => {
+                Ok(Tokens::parse(cx, &response.body, grant).ok_or(Reason::OidcInvalidToken))
+            }
+            Err(Stop::ClientFailed) => Err(Stop::ClientFailed),
+            Ok(_) | Err(_) => Ok(Err(failure_reason)),
+        }
+    }
+}
+
+impl Grant<'_> {
+    fn form(self) -> String {
+        let mut form = form_urlencoded::Serializer::new(String::new());
+        match self {
+            Grant::Code { code, login, redirect_uri } => form.extend_pairs([
+                ("grant_type", "authorization_code"),
+                ("code", code),
+                ("redirect_uri", redirect_uri),
+                ("code_verifier", &login.code_verifier),
+            ]),
+            Grant::Refresh(token) => {
+                form.extend_pairs([("grant_type", "refresh_token"), ("refresh_token", token)])
+            }
+        };
+        form.finish()
+    }
+}
+
+fn request_head(config: &OidcAuthentication, body_length: usize) -> Option<RequestHead> {
+    let (scheme, rest) = config.provider.token_endpoint.split_once("://")?;
+    let (authority, path) = rest.split_at_checked(rest.find('/')?)?;
+    let [scheme, authority, path] = [scheme, authority, path].map(|part| Some(part.as_bytes()));
+    let mut head = RequestHead::new();
+    head.start_multiplexed(Version::Http11, PseudoFields { method: b"POST", scheme, authority, path })
+        .ok()?;
+    // Not percent-encoded first, although RFC 6749 §2.3.1 says so: Envoy does not, and one Secret must work on both engines.
+    let credentials = [config.client_id.as_bytes(), b":", config.client_secret.expose().as_bytes()].concat();
+    head.fields.push(b"authorization", format!("Basic {}", BASE64_STANDARD.encode(credentials)).as_bytes());
+    head.fields.push(b"accept", b"application/json");
+    head.fields.push_known(Known::ContentType, b"application/x-www-form-urlencoded");
+    head.fields.push_known(Known::ContentLength, body_length.to_string().as_bytes());
+    head.finish_multiplexed(HeadLimits { block: usize::MAX, fields: usize::MAX }, false).ok()?;
+    Some(head)
+}
+
+impl Tokens {
+    /// `None` if the response is malformed or any of its tokens is unacceptable.
+    fn parse(cx: &SessionContext<'_>, body: &[u8], grant: Grant<'_>) -> Option<Tokens> {
+        let response: Value = serde_json::from_slice(body).ok()?;
+        let text = |name: &str| response.get(name).and_then(Value::as_str).filter(|text| !text.is_empty());
+        let lifetime = seconds(&response, "expires_in").filter(|seconds| *seconds > 0);
+        let lifetime = lifetime.or(cx.config.default_token_ttl.map(|ttl| ttl.as_secs()))?;
+        let access = Token::new(text("access_token")?, lifetime)?;
+        let is_refreshed = matches!(grant, Grant::Refresh(_));
+        let id = match text("id_token") {
+            Some(token) => Some(id_token(cx, token, grant)?),
+            // A provider without a discovery document may speak plain OAuth 2.0, which has no ID tokens.
+            None if is_refreshed || cx.config.provider.issuer.is_none() => None,
+            None => return None,
+        };
+        let refresh = match text("refresh_token").zip(cx.config.refresh_token_ttl) {
+            Some((token, default)) => {
+                let expires = claims(token).and_then(|claims| seconds(&claims, "exp")).filter(|exp| *exp > 0);
+                Some(Token::new(token, expires.map_or(default.as_secs(), |exp| exp.saturating_sub(cx.now)))?)
+            }
+            None => None,
+        };
+        Some(Tokens { access, id, refresh, is_refreshed })
+    }
+}
+
+impl Token {
+    /// `None` if the value is too long, or could end a cookie or a header.
+    fn new(value: &str, lifetime: u64) -> Option<Token> {
+        let is_safe = value.bytes().all(|byte| byte.is_ascii_graphic() && !b"\";".contains(&byte));
+        (is_safe && value.len() <= MAX_OIDC_TOKEN_BYTES).then(|| Token { value: value.to_owned(), lifetime })
+    }
+}
+
+/// An ID token, if it is for this client and this login.
+///
+/// Source: OpenID Connect Core 1.0 §3.1.3.7 and §12.2. The signature needs no check, because the token comes straight from
+/// the token endpoint.
+fn id_token(cx: &SessionContext<'_>, token: &str, grant: Grant<'_>) -> Option<Token> {
+    let claims = claims(token)?;
+    let text = |name: &str| claims.get(name).and_then(Value::as_str);
+    let client_id = &*cx.config.client_id;
+    let has_issuer = cx.config.provider.issuer.as_deref().is_none_or(|issuer| text("iss") == Some(issuer));
+    let has_audience = match claims.get("aud")? {
+        Value::Array(audiences) => audiences.iter().any(|audience| audience == client_id),
+        audience => audience == client_id,
+    };
+    let has_nonce = match grant {
+        Grant::Code { login, .. } => {
+            constant_time::verify_slices_are_equal(text("nonce")?.as_bytes(), login.nonce.as_bytes()).is_ok()
+        }
+        Grant::Refresh(_) => true,
+    };
+    let expires = seconds(&claims, "exp").filter(|exp| exp.saturating_add(CLOCK_SKEW) > cx.now)?;
+    // The browser has to keep the cookie at least until it is back with the first request.
+    let lifetime = expires.saturating_sub(cx.now).max(CLOCK_SKEW);
+    Token::new(token, lifetime).filter(|_| has_issuer && has_audience && has_nonce)
+}
+
+/// The unverified claims of a token, if it is a JWT.
+fn claims(token: &str) -> Option<Value> {
+    serde_json::from_slice(&BASE64_URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?).ok()
+}
+
+/// A field with whole seconds. Some providers send a fraction, or a string.
+fn seconds(object: &Value, field: &str) -> Option<u64> {
+    let value = object.get(field)?;
+    value.as_f64().map(|number| number as u64).or_else(|| value.as_str()?.parse().ok())
+}
