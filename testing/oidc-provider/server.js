@@ -1,4 +1,4 @@
-// An OpenID provider for the end-to-end tests: the certified `oidc-provider` package, with a login page that submits itself.
+// An OpenID provider for the end-to-end tests: the certified `oidc-provider` package, with minimal pages for login and logout.
 //
 //   node server.js SETTINGS
 //
@@ -8,6 +8,8 @@
 import { generateKeyPairSync, randomUUID } from "node:crypto";
 import { createServer } from "node:https";
 import process from "node:process";
+import { text } from "node:stream/consumers";
+import { URL, URLSearchParams } from "node:url";
 
 import Provider from "oidc-provider";
 
@@ -16,20 +18,15 @@ import Provider from "oidc-provider";
  * @property {string} issuer The provider's URL, with the port to listen on.
  * @property {string} certificate In PEM.
  * @property {string} key In PEM.
+ * @property {{name: string, password: string}} user
  * @property {import("oidc-provider").ClientMetadata[]} clients
  */
 
 /** @type {Settings} */
 const settings = JSON.parse(process.argv[2]);
 
-const USER = "ada";
 const HOUR = 3600;
-
-/**
- * A page that submits its form, as a user would.
- * @param {string} form
- */
-const selfSubmitting = (form) => `<!doctype html>${form}<script>document.forms[0].submit()</script>`;
+const LOGIN_PAGE = '<!doctype html><form method="post"><input name="username"><input name="password"></form>';
 
 const signingKey = generateKeyPairSync("rsa", { modulusLength: 2048 }).privateKey.export({ format: "jwk" });
 
@@ -46,26 +43,30 @@ const provider = new Provider(settings.issuer, {
     devInteractions: { enabled: false },
     rpInitiatedLogout: {
       enabled: true,
+      // The user is not asked to confirm.
       logoutSource: (context, form) => {
-        context.body = selfSubmitting(form.replace("</form>", '<input type="hidden" name="logout" value="yes"></form>'));
+        const confirmed = form.replace("</form>", '<input type="hidden" name="logout" value="yes"></form>');
+        context.body = `<!doctype html>${confirmed}<script>document.forms[0].submit()</script>`;
       },
     },
   },
 });
 
-// The login page. Submitting it logs the user in, who consents to the requested scopes.
+// The login page. A user who logs in also consents to the requested scopes.
 provider.use(async (context, next) => {
   if (!context.path.startsWith("/interaction/")) {
     return next();
   }
-  if (context.method === "GET") {
-    context.body = selfSubmitting('<form method="post"></form>');
+  const form = new URLSearchParams(await text(context.req));
+  const accountId = settings.user.name;
+  if (form.get("username") !== accountId || form.get("password") !== settings.user.password) {
+    context.body = LOGIN_PAGE;
     return;
   }
   const { params } = await provider.interactionDetails(context.req, context.res);
-  const grant = new provider.Grant({ accountId: USER, clientId: String(params.client_id) });
+  const grant = new provider.Grant({ accountId, clientId: String(params.client_id) });
   grant.addOIDCScope(String(params.scope));
-  const result = { login: { accountId: USER }, consent: { grantId: await grant.save() } };
+  const result = { login: { accountId }, consent: { grantId: await grant.save() } };
   context.status = 303;
   context.redirect(await provider.interactionResult(context.req, context.res, result));
 });

@@ -5,6 +5,7 @@
 
 mod failures;
 mod go;
+mod javascript;
 mod portability;
 
 use std::path::PathBuf;
@@ -64,8 +65,9 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     if options.quick {
         return step("unit tests", || nextest("quick", Build::Debug));
     }
-    step("tools", || tools::need(&[CURL, GO, IP, OPENSSL, H2LOAD, NC]))?;
+    step("tools", || tools::need(&[CHROMIUM, CURL, GO, IP, tools::NPM, OPENSSL, H2LOAD, NC]))?;
     step("Go format and vet", go::lint)?;
+    step("JavaScript types and lints", javascript::lint)?;
     step("licences, bans, sources", check_dependencies)?;
     step("tests", || nextest("default", Build::Debug))?;
     if portcullis_cluster_testing::is_possible() {
@@ -102,7 +104,7 @@ type Step = (&'static str, fn() -> Result<(), Failure>);
 
 /// What `--all` adds. From the instruction counts on, the suites run against the static `dist` binary.
 fn extended() -> Result<(), Failure> {
-    step("browser", || tools::need(&[CHROMIUM]))?;
+    step("Java", || tools::need(&[tools::MAVEN]))?;
     step("servers", || tools::need(&[NGINX, NGINX_DAV, LITMUS, FCGIWRAP, GUNICORN, tools::REDIS]))?;
     step("container tools", || tools::need(&[tools::RUNC, tools::BUILDAH, tools::SETCAP]))?;
     step("dist build", || static_binary::build().map(drop).map_err(Failure::from))?;

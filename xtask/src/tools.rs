@@ -40,6 +40,10 @@ pub(crate) const VALGRIND: Tool = Tool { program: "valgrind", package: "valgrind
 pub(crate) const OPENSSL: Tool = Tool { program: "openssl", package: "openssl" };
 /// A browser.
 pub(crate) const CHROMIUM: Tool = Tool { program: "chromium", package: "chromium" };
+/// For the OpenID provider of tests. It brings Node.js, of which ESLint needs 20.19 or later.
+pub(crate) const NPM: Tool = Tool { program: "npm", package: "npm" };
+/// For downloading Keycloak. It brings Java, of which Keycloak needs 17 or later.
+pub(crate) const MAVEN: Tool = Tool { program: "mvn", package: "maven" };
 /// A benchmark peer.
 pub(crate) const HAPROXY: Tool = Tool { program: "haproxy", package: "haproxy" };
 /// A benchmark peer, and the backend of all benchmarks.

@@ -96,13 +96,14 @@ const MAY_USE: &[(&str, &[&str])] = &[
 ];
 
 /// Test-only crates.
-const TESTS: [&str; 8] = [
+const TESTS: [&str; 9] = [
     "portcullis-cluster-testing",
     "portcullis-e2e",
     "portcullis-envoy",
     "portcullis-fuzzing",
     "portcullis-golang",
     "portcullis-instructions",
+    "portcullis-oidc-provider",
     "portcullis-referee",
     "portcullis-testkit",
 ];

@@ -188,6 +188,8 @@ fn may_be_unused(permission: &Permission) -> bool {
     match &**verb {
         // Only used without streaming lists, or to confirm what a lagging watch reports.
         "list" | "get" => true,
+        // Only OIDC needs it. `tests/cluster/controller/oidc_key.rs` uses it.
+        "create" if resource == "secrets" => true,
         // These CRDs are not installed.
         "watch" | "update" if group == "gateway.envoyproxy.io" => true,
         // The profiles create no objects of these kinds.

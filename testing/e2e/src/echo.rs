@@ -1,6 +1,6 @@
 //! Mock HTTP/1.1 servers, and among them the echo backend, which responds with the request that it received.
 
-use std::io::Write;
+use std::io::{Read, Write};
 
 use crate::http::{Connection, Response, joined_header};
 use crate::manifests;
@@ -43,13 +43,18 @@ impl Request {
 pub fn spawn(respond: impl Fn(&Request) -> String + Send + Sync + 'static) -> u16 {
     let address = portcullis_testkit::backend::spawn(move |socket| {
         let _ = socket.set_nodelay(true);
-        let mut connection = Connection::over(&socket);
-        while let Ok((head, body)) = connection.receive_request() {
-            let Some(request) = Request::new(&head, &String::from_utf8_lossy(&body)) else { return };
-            let _ = (&socket).write_all(respond(&request).as_bytes());
-        }
+        serve(socket, &respond);
     });
     address.port()
+}
+
+/// Sends what `respond` returns for each request of a connection.
+pub fn serve(stream: impl Read + Write, respond: impl Fn(&Request) -> String) {
+    let mut connection = Connection::over(stream);
+    while let Ok((head, body)) = connection.receive_request() {
+        let Some(request) = Request::new(&head, &String::from_utf8_lossy(&body)) else { return };
+        let _ = connection.send(respond(&request).as_bytes());
+    }
 }
 
 /// The bytes of a response. Each line of `headers` ends in CRLF.

@@ -35,7 +35,8 @@ fn header_values<'h>(head: &'h str, name: &str) -> impl Iterator<Item = &'h str>
 }
 
 /// The values of a header in a request or response head, joined by commas.
-pub(crate) fn joined_header(head: &str, name: &str) -> Option<String> {
+#[must_use]
+pub fn joined_header(head: &str, name: &str) -> Option<String> {
     let values: Vec<&str> = header_values(head, name).collect();
     (!values.is_empty()).then(|| values.join(","))
 }

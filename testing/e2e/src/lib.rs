@@ -12,6 +12,7 @@
     reason = "a test fails by panicking"
 )]
 
+mod browser;
 mod case;
 pub mod collector;
 pub mod configured_gateway;
@@ -26,6 +27,7 @@ pub mod transcript;
 pub mod translated;
 pub mod verdict;
 
+pub use browser::Browser;
 pub use case::Case;
 pub use collector::{CollectedRequest, Collector};
 pub use deprecated::*;

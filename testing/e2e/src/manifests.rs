@@ -135,6 +135,17 @@ pub fn secured_route(name: &str, settings: &str) -> String {
     route(name, "") + &policy("SecurityPolicy", "HTTPRoute", name, settings)
 }
 
+/// A [`service`] whose endpoint has a certificate for `hostname` from this CA, with its BackendTLSPolicy.
+#[must_use]
+pub fn tls_service(name: &str, port: u16, hostname: &str, ca: &crate::TestCa) -> String {
+    let policy = format!(
+        "---\napiVersion: gateway.networking.k8s.io/v1\nkind: BackendTLSPolicy\nmetadata: {{name: {name}}}\nspec:\n  \
+         targetRefs: [{{group: '', kind: Service, name: {name}}}]\n  \
+         validation: {{hostname: {hostname}, caCertificateRefs: [{{group: '', kind: ConfigMap, name: {name}}}]}}\n"
+    );
+    service(name, port) + &config_map(name, &[("ca.crt", &ca.pem())]) + &policy
+}
+
 /// A Secret with these keys and values.
 #[must_use]
 pub fn secret(name: &str, entries: &[(&str, &str)]) -> String {

@@ -25,6 +25,7 @@ mod listener_filters;
 mod many;
 mod migration;
 mod native_fleets;
+mod oidc_key;
 mod other_controllers;
 mod outages;
 mod policies;

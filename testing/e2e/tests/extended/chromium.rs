@@ -1,18 +1,14 @@
 //! A real browser: Chromium loads a page over HTTPS, fetches resources and uses a WebSocket, over HTTP/3, HTTP/2
 //! and HTTP/1.1.
 
-use std::env;
 use std::fs;
 use std::net::SocketAddr;
-use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
-use base64::prelude::{BASE64_STANDARD, Engine as _};
-use portcullis_e2e::{Backend, Portcullis, TestCa, manifests, ports, program};
+use portcullis_e2e::{Backend, Browser, Portcullis, TestCa, manifests, ports, program};
 use portcullis_testkit::CertAndKey;
 use serde_json::{Value, json};
-use sha2::{Digest, Sha256};
 
 /// A page that fetches resources, exchanges a WebSocket message, and reports the results over the WebSocket.
 const PAGE: &str = r#"<!doctype html>
@@ -33,17 +29,6 @@ const PAGE: &str = r#"<!doctype html>
   });
 </script>
 "#;
-
-/// Whether Chromium is installed. `cargo xtask test --all` installs it. If it is missing, prints a notice so that
-/// the test is skipped.
-fn is_usable() -> bool {
-    if Command::new("chromium").arg("--version").stdout(Stdio::null()).status().is_ok_and(|it| it.success()) {
-        return true;
-    }
-    assert!(env::var("CI").as_deref() != Ok("true"), "chromium is not installed");
-    eprintln!("skipped: chromium is not installed");
-    false
-}
 
 /// A WebSocket echo backend that also reports JSON messages to the test.
 fn backend(received: Sender<Value>) -> SocketAddr {
@@ -79,54 +64,17 @@ fn resources(port: u16, pair: &CertAndKey, pages: SocketAddr, websockets: Socket
     resources + "---\n" + &pair.secret("pair")
 }
 
-/// A browser that shows one page. It exits when dropped.
-struct Browser(Child, #[expect(dead_code, reason = "its profile goes with it")] tempfile::TempDir);
-
-impl Browser {
-    /// It trusts this certificate's key in addition to the system's CAs.
-    fn open(url: &str, port: u16, trusted: &CertAndKey) -> Browser {
-        let key = trusted.public_key_info();
-        let key = BASE64_STANDARD.encode(Sha256::digest(key));
-        let profile = tempfile::tempdir().unwrap();
-        let child = Command::new("chromium")
-            .args([
-                "--headless=new",
-                "--no-sandbox",
-                "--disable-gpu",
-                "--disable-dev-shm-usage",
-                "--no-first-run",
-            ])
-            .args(["--disable-background-networking", "--host-resolver-rules=MAP *.test 127.0.0.1"])
-            .arg(format!("--ignore-certificate-errors-spki-list={key}"))
-            .arg(format!("--origin-to-force-quic-on=three.test:{port}")) // Alt-Svc would only apply to the next visit
-            .arg(format!("--user-data-dir={}", profile.path().display()))
-            .arg(url)
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .unwrap();
-        Browser(child, profile)
-    }
-}
-
-impl Drop for Browser {
-    fn drop(&mut self) {
-        // On SIGTERM it also stops its child processes.
-        let _ = Command::new("kill").args(["-TERM", &self.0.id().to_string()]).status();
-        let _ = self.0.wait();
-    }
-}
-
 /// Loads the page from a host and returns its report.
 fn page_report(reports: &Receiver<Value>, host: &str, port: u16, trusted: &CertAndKey) -> Value {
-    let _browser = Browser::open(&format!("https://{host}:{port}/"), port, trusted);
+    let force_quic = format!("--origin-to-force-quic-on=three.test:{port}"); // Alt-Svc would only apply to the next visit
+    let mut browser = Browser::start("MAP *.test 127.0.0.1", trusted, &[&force_quic]);
+    browser.navigate(&format!("https://{host}:{port}/"));
     reports.recv_timeout(Duration::from_secs(60)).unwrap_or_else(|_| panic!("no report from {host}"))
 }
 
 #[test]
 fn a_browser_loads_pages_and_uses_websockets() {
-    if !is_usable() {
+    if !Browser::is_usable() {
         return;
     }
     program::binary(); // builds it outside the timeouts

@@ -18,6 +18,7 @@ mod global_rate_limits;
 mod grpc_go;
 mod h2spec;
 mod http3;
+mod keycloak;
 mod memory;
 mod one_bad_object;
 mod real_programs;

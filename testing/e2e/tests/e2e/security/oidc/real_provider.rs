@@ -1,0 +1,63 @@
+//! The [`browser_login`](super::browser_login) against the `oidc-provider` package.
+
+use std::io::{BufRead, BufReader};
+use std::process::{Child, Command, Stdio};
+
+use portcullis_e2e::{Browser, Engine};
+use serde_json::json;
+
+use super::browser_login::{CLIENT_ID, CLIENT_SECRET, PASSWORD, Site, USER};
+
+/// The provider's process. It exits when its standard input closes.
+struct Provider(Child);
+
+impl Provider {
+    fn start(site: &Site, issuer: &str) -> Provider {
+        let settings = json!({
+            "issuer": issuer,
+            "certificate": site.certificate.certificate,
+            "key": site.certificate.key,
+            "user": {"name": USER, "password": PASSWORD},
+            "clients": [{
+                "client_id": CLIENT_ID,
+                "client_secret": CLIENT_SECRET,
+                "grant_types": ["authorization_code", "refresh_token"],
+                "redirect_uris": [site.redirect_url()],
+                "post_logout_redirect_uris": [site.post_logout_url()],
+            }],
+        });
+        let script = portcullis_oidc_provider::install().unwrap().join("server.js");
+        let mut node = Command::new("node");
+        node.arg(script).arg(settings.to_string()).stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut provider = Provider(node.spawn().unwrap());
+        let mut lines = BufReader::new(provider.0.stdout.as_mut().unwrap()).lines();
+        assert!(lines.any(|line| line.unwrap() == "listening"), "the provider did not start");
+        provider
+    }
+}
+
+impl Drop for Provider {
+    fn drop(&mut self) {
+        let _ = self.0.wait(); // closes its standard input first
+    }
+}
+
+fn check_login(engine: Engine) {
+    if !Browser::is_usable() {
+        return;
+    }
+    let site = Site::new();
+    let issuer = format!("https://localhost:{}", site.provider_port);
+    let _provider = Provider::start(&site, &issuer);
+    site.check_login(engine, &issuer);
+}
+
+#[test]
+fn a_browser_logs_in_refreshes_and_logs_out_natively() {
+    check_login(Engine::Native);
+}
+
+#[test]
+fn a_browser_logs_in_refreshes_and_logs_out_on_envoy() {
+    check_login(Engine::Envoy);
+}

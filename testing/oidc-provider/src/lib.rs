@@ -1,0 +1,42 @@
+//! The OpenID provider that tests run: `server.js`, which configures the npm package `oidc-provider`.
+#![forbid(unsafe_code)]
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::path::PathBuf;
+use std::process::Command;
+use std::{fs, io};
+
+use portcullis_golang::{cache_folder, lock_directory};
+
+const FILES: [(&str, &str); 5] = [
+    ("eslint.config.js", include_str!("../eslint.config.js")),
+    ("package-lock.json", include_str!("../package-lock.json")),
+    ("package.json", include_str!("../package.json")),
+    ("server.js", include_str!("../server.js")),
+    ("tsconfig.json", include_str!("../tsconfig.json")),
+];
+
+/// A directory in the cache with these sources and the packages that their lock file pins.
+///
+/// # Errors
+/// If npm is missing or cannot install the packages.
+pub fn install() -> io::Result<PathBuf> {
+    let mut hasher = DefaultHasher::new();
+    FILES.hash(&mut hasher);
+    let directory = cache_folder().join("oidc-provider").join(format!("{:016x}", hasher.finish()));
+    let _lock = lock_directory(&directory).map_err(io::Error::other)?;
+    let marker = directory.join("installed");
+    if marker.exists() {
+        return Ok(directory);
+    }
+    for (name, content) in FILES {
+        fs::write(directory.join(name), content)?;
+    }
+    let arguments = ["ci", "--include=dev", "--ignore-scripts", "--no-audit", "--no-fund"];
+    let output = Command::new("npm").args(arguments).current_dir(&directory).output()?;
+    if !output.status.success() {
+        return Err(io::Error::other(format!("npm ci: {}", String::from_utf8_lossy(&output.stderr))));
+    }
+    fs::write(marker, "")?;
+    Ok(directory)
+}
