@@ -1,7 +1,7 @@
 // Command backends stands in for images that Envoy Gateway's tests use. Its first argument selects
 // one; the container's own arguments follow and are ignored.
 //
-//	backends static-files|preserve-case|keycloak|dns
+//	backends ext-proc|static-files|preserve-case|keycloak|dns
 //
 // Each does only what the tests that are run need.
 package main
@@ -20,13 +20,14 @@ import (
 
 func main() {
 	servers := map[string]func() error{
+		"ext-proc":      serveExtProc,
 		"static-files":  serveStaticFiles,
 		"preserve-case": servePreserveCase,
 		"keycloak":      serveKeycloak,
 		"dns":           serveDNS,
 	}
 	if len(os.Args) < 2 || servers[os.Args[1]] == nil {
-		log.Fatal("usage: backends static-files|preserve-case|keycloak|dns")
+		log.Fatal("usage: backends ext-proc|static-files|preserve-case|keycloak|dns")
 	}
 	log.Fatal(servers[os.Args[1]]())
 }
