@@ -138,7 +138,7 @@ fn fetch_without_redirects(browser: &mut Browser) -> String {
 /// The bearer token in the request that the echo backend shows.
 #[track_caller]
 fn access_token(page: &str) -> String {
-    let header = joined_header(page, "authorization").unwrap_or_else(|| panic!("no token in {page:?}"));
+    let Some(header) = joined_header(page, "authorization") else { panic!("no token in {page:?}") };
     header.strip_prefix("Bearer ").unwrap().to_owned()
 }
 
