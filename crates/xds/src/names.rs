@@ -89,6 +89,7 @@ pub(crate) fn cluster(
         ClusterVariant::Retries => "?retries",
         ClusterVariant::SingleUse => "?single-use",
         ClusterVariant::Mirror => "?mirror",
+        ClusterVariant::PreferHttp1 => "?http1",
     });
     name.into()
 }

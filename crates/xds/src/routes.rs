@@ -88,6 +88,8 @@ pub(crate) enum ClusterVariant {
     SingleUse,
     /// For mirrored requests, from which it removes what Envoy adds.
     Mirror,
+    /// It uses HTTP/2 only if the backend's settings ask for it.
+    PreferHttp1,
 }
 
 /// The clusters that a resource uses, with their names.
@@ -372,6 +374,11 @@ impl RuleContext<'_> {
     /// The name of the cluster variant whose connections are not reused.
     pub(crate) fn single_use_cluster(&self, key: &ClusterKey) -> String {
         self.upstreams.use_cluster_variant(key, self.listener, ClusterVariant::SingleUse)
+    }
+
+    /// The name of the cluster variant that does not offer HTTP/2 by default.
+    pub(crate) fn http1_cluster(&self, key: &ClusterKey) -> String {
+        self.upstreams.use_cluster_variant(key, self.listener, ClusterVariant::PreferHttp1)
     }
 
     /// The name of the cluster variant for mirrored requests.

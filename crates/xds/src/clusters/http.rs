@@ -56,7 +56,10 @@ fn protocol(used: &UsedCluster, tls: Option<&UpstreamTls>) -> UpstreamProtocolOp
     let http1 = used.http1.protocol_options();
     let http2 = connection_options::http2(default_http2(is_http2), &policy.http2);
     // Envoy cannot omit ALPN. With a fixed protocol it offers that one alone.
-    let negotiates_alpn = tls.is_some_and(|tls| !tls.alpn.as_ref().is_some_and(Vec::is_empty));
+    let negotiates_alpn = tls.is_some_and(|tls| match &tls.alpn {
+        Some(protocols) => !protocols.is_empty(),
+        None => used.variant != ClusterVariant::PreferHttp1,
+    });
     let explicit = |config| {
         UpstreamProtocolOptions::ExplicitHttpConfig(ExplicitHttpConfig { protocol_config: Some(config) })
     };

@@ -47,10 +47,13 @@ impl Translate for &OidcAuthentication {
 
 fn config(oidc: &OidcAuthentication, context: &RuleContext<'_>) -> OAuth2Config {
     let provider = &oidc.provider;
+    // Over HTTP/2, Envoy's token requests have `:scheme: http`, even with TLS. Keycloak takes its issuer from that, and then
+    // refuses its own refresh tokens.
+    let cluster = context.http1_cluster(&provider.cluster);
     let token_endpoint = HttpUri {
         uri: provider.token_endpoint.to_string(),
         timeout: Some(duration(provider.timeout)),
-        http_upstream_type: Some(http_uri::HttpUpstreamType::Cluster(context.cluster(&provider.cluster))),
+        http_upstream_type: Some(http_uri::HttpUpstreamType::Cluster(cluster)),
     };
     let id_token_header = oidc.id_token_header.as_ref().map(|name| name.as_str().to_owned());
     OAuth2Config {
