@@ -10,7 +10,6 @@ skipped:
   - AuthzWithClientIPTrustedCIDRs
   - AuthzWithDefaultActions
   - AuthzWithHTTPMethodAndHeader
-  - AuthzWithJWTClaimsScopes
   - BasicAuth
   - CORSFromSecurityPolicy
   - DynamicResolverBackend/host_rewrite_to_header_with_custom_dns_cache
@@ -21,12 +20,6 @@ skipped:
   - HTTPBackendExtAuth
   - HTTPExtAuth
   - HTTPExtAuthTimeout
-  - JWT
-  - JWTBackendRemoteJWKS
-  - LocalJWKSInline
-  - LocalJWKSValueRef
-  - OptionalJWT
-  - RateLimitBasedJwtClaims
   - TCPRouteAuthzWithClientIP
 
 - reason: EnvoyExtensionPolicy is not implemented.

@@ -13,6 +13,9 @@ static DESCRIPTORS: &[u8] = include_bytes!("envoy.binpb");
 /// The placeholder for a private key or a credential.
 pub const REDACTED: &str = "[redacted]";
 
+/// The placeholder for a key set. Envoy accepts it, but nobody can sign for its key.
+const REDACTED_KEY_SET: &str = r#"{"keys":[{"kid":"[redacted]","kty":"OKP","crv":"Ed25519","x":"redacted-redacted-redacted-redacted-redactA"}]}"#;
+
 /// Why a message cannot be converted to or from JSON.
 #[derive(Debug, thiserror::Error)]
 pub enum JsonError {
@@ -89,6 +92,11 @@ fn pool() -> Result<&'static DescriptorPool, JsonError> {
     pool.as_ref().ok_or_else(|| JsonError::Unknown("a valid encoding".to_owned()))
 }
 
+/// Whether an inline key set, as we write it, has more than public keys.
+fn has_hmac_secret(source: &Value) -> bool {
+    source.get("inline_string").and_then(Value::as_str).is_some_and(|keys| keys.contains(r#""kty":"oct""#))
+}
+
 /// Replaces every private key and credential with a placeholder.
 fn redact(json: &mut Value) {
     match json {
@@ -98,6 +106,8 @@ fn redact(json: &mut Value) {
                     *value = serde_json::json!({ "inline_string": REDACTED });
                 } else if name == "generic_secret" {
                     *value = serde_json::json!({ "secret": { "inline_string": REDACTED } });
+                } else if name == "local_jwks" && has_hmac_secret(value) {
+                    *value = serde_json::json!({ "inline_string": REDACTED_KEY_SET });
                 } else {
                     redact(value);
                 }

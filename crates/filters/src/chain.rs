@@ -4,9 +4,12 @@
 //! Header modifiers, URL rewrites and mirrors need no hooks: they form the `RouterStep`, which applies after all other
 //! filters, when the request is forwarded or redirected.
 
+use std::sync::Arc;
+
 use portcullis_model::{ClusterKey, Filter, FilterKind, FilterOrder, Listener, PathError, Retry};
 
 use crate::active::{ActiveFilters, FilterStates};
+use crate::background::BackgroundFetch;
 use crate::context::{ChainScope, CompileContext, Services};
 use crate::filter::Stop;
 use crate::grpc_web::GrpcWebFilter;
@@ -39,6 +42,9 @@ pub enum CompileError {
     /// A configured header name is invalid.
     #[error("invalid header name {0:?}")]
     HeaderName(String),
+    /// A configured URL is not a valid request target.
+    #[error("invalid URL")]
+    Url,
     /// A backend has a filter that must run before the backend is selected.
     #[error("a backend cannot have a {0} filter")]
     NotForBackends(FilterKind),
@@ -108,6 +114,12 @@ impl Chain {
     #[must_use]
     pub fn retry(&self, service: ServiceId) -> Option<&Retry> {
         self.services.retries.iter().find(|(other, _)| *other == service).map(|(_, retry)| retry)
+    }
+
+    /// The documents that its filters need fetched ahead of requests, each with the service that has it.
+    #[must_use]
+    pub fn background_fetches(&self) -> &[(ServiceId, Arc<dyn BackgroundFetch>)] {
+        &self.services.fetches
     }
 
     /// Whether [`on_request`](Chain::on_request) has anything to do.

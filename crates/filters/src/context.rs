@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use portcullis_model::{ClusterKey, Listener, ListenerId, Origin, Retry, RuleId};
 
+use crate::background::BackgroundFetch;
 use crate::host::ServiceId;
 use crate::state::StateRegistry;
 
@@ -54,6 +55,8 @@ pub(crate) struct Services {
     pub(crate) clusters: Vec<ClusterKey>,
     /// The retry policies of the few that have one.
     pub(crate) retries: Vec<(ServiceId, Retry)>,
+    /// What the proxy fetches from some of them ahead of requests.
+    pub(crate) fetches: Vec<(ServiceId, Arc<dyn BackgroundFetch>)>,
 }
 
 impl Services {

@@ -1,31 +1,133 @@
-//! JWT authentication.
+//! JWT authentication. Statuses, messages and the order of checks are those of Envoy's `jwt_authn` filter.
+//!
+//! Read in this order: [`token`] (parsing), [`provider`] (finding and checking tokens), [`verifier`] (signatures and
+//! their cache), [`remote`] (fetched keys).
+
+mod error;
+mod provider;
+mod remote;
+mod token;
+mod verifier;
 
 use std::convert::Infallible;
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-use portcullis_model::{JwtAuthentication, Reason};
+use portcullis_http1::RequestHead;
+use portcullis_model::{JWT_METADATA_NAMESPACE, JwtAuthentication, JwtProvider, JwtRequirement};
 
+use self::error::TokenError;
+use self::provider::ProviderKeys;
+use self::token::Claims;
 use crate::chain::CompileError;
 use crate::context::CompileContext;
 use crate::filter::{HttpFilter, Next, Stop};
 use crate::header_edits::HeaderEdits;
 use crate::host::Host;
+use crate::limits::JWKS_WAIT;
+use crate::request_values::set_trusted_header;
 
 #[derive(Debug)]
-pub(crate) struct JwtFilter;
+pub(crate) struct JwtFilter {
+    config: Arc<JwtAuthentication>,
+    /// In the order of the providers.
+    keys: Box<[ProviderKeys]>,
+}
+
+/// The provider that accepted a request, with the token's claims, or else the error of each provider in order.
+type Outcome<'f> = Result<(&'f JwtProvider, Claims), Vec<TokenError>>;
 
 impl HttpFilter for JwtFilter {
-    type Config = JwtAuthentication;
+    type Config = Arc<JwtAuthentication>;
     type State = Infallible;
 
-    fn compile(_: &JwtAuthentication, _: &mut CompileContext<'_>) -> Result<Self, CompileError> {
-        Ok(JwtFilter)
+    fn compile(config: &Self::Config, context: &mut CompileContext<'_>) -> Result<Self, CompileError> {
+        let keys = config.providers.iter().map(|provider| ProviderKeys::compile(&provider.jwks, context));
+        Ok(JwtFilter { config: Arc::clone(config), keys: keys.collect::<Result<_, _>>()? })
     }
 
     async fn on_request_head(
         &self,
-        _: &mut impl Host,
+        host: &mut impl Host,
         _: &mut HeaderEdits,
     ) -> Result<Next<Infallible>, Stop> {
-        Err(Stop::Error { status: 500, reason: Reason::FilterUnresolved })
+        for name in self.config.claim_headers() {
+            set_trusted_header(host.request(), name, None);
+        }
+        let mut outcome = self.authenticate(host.request());
+        if let Err(errors) = &outcome
+            && errors.iter().any(TokenError::lacks_key)
+            && Box::pin(self.await_keys(host, errors)).await?
+        {
+            outcome = self.authenticate(host.request());
+        }
+        let outcome = outcome
+            .map_err(TokenError::most_specific)
+            .and_then(|(provider, claims)| publish(host, provider, claims));
+        match (outcome, self.config.requirement) {
+            (Ok(()), _)
+            | (Err(_), JwtRequirement::FailOpen)
+            | (Err(TokenError::Missing), JwtRequirement::Optional) => {}
+            (Err(error), _) => return Err(error.reply(host.request()).into()),
+        }
+        if self.config.recomputes_route() {
+            host.recompute_route();
+        }
+        Ok(Next::Continue)
+    }
+}
+
+impl JwtFilter {
+    fn authenticate(&self, request: &RequestHead) -> Outcome<'_> {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        let mut errors = Vec::new();
+        for (provider, keys) in self.config.providers.iter().zip(&self.keys) {
+            match provider::authenticate(provider, keys, request, now) {
+                Ok(claims) => return Ok((provider, claims)),
+                Err(error) => errors.push(error),
+            }
+        }
+        Err(errors)
+    }
+
+    /// Waits a short time for the fetches that may bring a missing key. Returns whether there were any.
+    async fn await_keys(&self, host: &mut impl Host, errors: &[TokenError]) -> Result<bool, Stop> {
+        let lacking = self.keys.iter().zip(errors).filter(|(_, error)| error.lacks_key());
+        let remotes = lacking.filter_map(|(keys, _)| keys.remote());
+        let pending: Vec<_> = remotes.filter(|remote| remote.request_fetch()).collect();
+        let (timer, deadline) = (host.timer(), Instant::now() + JWKS_WAIT);
+        for remote in &pending {
+            let fetched_or_expired = async {
+                tokio::select! {
+                    () = remote.fetched() => {}
+                    () = poll_fn(|cx| timer.poll_until(cx, deadline)) => {}
+                }
+            };
+            host.wait_for(fetched_or_expired).await?;
+        }
+        Ok(!pending.is_empty())
+    }
+}
+
+/// Passes verified claims on: to the backend in headers, and to later filters in dynamic metadata.
+fn publish(host: &mut impl Host, provider: &JwtProvider, claims: Claims) -> Result<(), TokenError> {
+    let values = provider.claim_headers.iter().map(|copied| claims.header_value(&copied.claim));
+    let values: Vec<_> = values.collect::<Result<_, _>>()?;
+    for (copied, value) in provider.claim_headers.iter().zip(values) {
+        if let Some(value) = value {
+            host.request().fields.push(copied.header.as_str().as_bytes(), value.as_bytes());
+        }
+    }
+    host.metadata().set(JWT_METADATA_NAMESPACE, &provider.name, claims.into_metadata());
+    Ok(())
+}
+
+/// Parses a token and reads its claims as the filter would, for fuzzing.
+#[doc(hidden)]
+pub fn fuzz_token(input: &[u8]) {
+    if let Ok(token::Token { claims, .. }) = token::Token::parse(input) {
+        let _ = (claims.check_time(0), claims.audiences().count(), claims.header_value("a.b"));
+        drop(claims.into_metadata());
     }
 }

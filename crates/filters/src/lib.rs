@@ -15,6 +15,7 @@ mod active;
 mod api_key_auth;
 mod attributes;
 mod authorization;
+mod background;
 mod bandwidth_limit;
 mod basic_auth;
 mod body;
@@ -52,6 +53,7 @@ mod state;
 mod tests;
 
 pub use active::ActiveFilters;
+pub use background::{BackgroundFetch, FetchSettings};
 pub use body::{BodyBuffer, BodyFilter, BodyFilters, BodySource};
 pub use chain::{Chain, CompileError};
 pub use context::ChainScope;
@@ -65,6 +67,7 @@ pub use host::{
     Subrequest, Subresponse, Timer,
 };
 pub use implied::{health_check_reply, is_health_check};
+pub use jwt::fuzz_token;
 pub use metadata::DynamicMetadata;
 pub use response_override::InternalRedirect;
 pub use router::{CompiledRedirect, InvalidRewrite, RouterStep, replace_host, rewritten};

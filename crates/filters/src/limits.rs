@@ -50,3 +50,15 @@ pub(crate) const MAX_OIDC_TOKEN_BYTES: usize = 16 << 10;
 
 /// The most cookies that one OIDC token is split over. They hold the longest one, encrypted and in base64.
 pub(crate) const MAX_COOKIE_PARTS: usize = 6;
+
+/// The longest realm of a Basic or Bearer challenge, in bytes before escaping. The realm is the request's URL.
+pub(crate) const MAX_REALM_BYTES: usize = 512;
+
+/// The verified JSON Web Tokens that a proxy remembers, 40 bytes each. They are allocated when a rule first needs them.
+pub(crate) const JWT_CACHE_ENTRIES: usize = 1 << 15;
+
+/// The largest remote key set, in bytes. Those of large providers have some 15 KiB.
+pub(crate) const MAX_JWKS_BYTES: usize = 1 << 20;
+
+/// How long a request waits for a fetch of a key set that may have its token's key.
+pub(crate) const JWKS_WAIT: Duration = Duration::from_secs(3);

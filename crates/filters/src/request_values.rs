@@ -4,6 +4,8 @@ use portcullis_http1::{Known, RequestHead};
 use portcullis_model::HeaderName;
 use portcullis_routing::decoded;
 
+use crate::limits::MAX_REALM_BYTES;
+
 /// The value of the first cookie with this name, without enclosing quotes.
 pub(crate) fn cookie<'r>(request: &'r RequestHead, name: &str) -> Option<&'r [u8]> {
     portcullis_routing::cookie(request.fields.known_values(Known::Cookie), name)
@@ -99,6 +101,17 @@ pub(crate) fn request_target(request: &RequestHead) -> Vec<u8> {
 pub(crate) fn request_url(request: &RequestHead) -> Vec<u8> {
     let scheme = request.fields.known_value(Known::XForwardedProto).unwrap_or(b"http");
     [scheme, b"://", request.authority().unwrap_or_default(), &request_target(request)].concat()
+}
+
+/// A `WWW-Authenticate` value for this scheme, whose realm is the request's URL as in Envoy.
+pub(crate) fn realm_challenge(scheme: &str, request: &RequestHead) -> Vec<u8> {
+    let mut value = format!("{scheme} realm=\"").into_bytes();
+    for byte in request_url(request).into_iter().take(MAX_REALM_BYTES) {
+        value.extend(matches!(byte, b'"' | b'\\').then_some(b'\\'));
+        value.push(byte);
+    }
+    value.push(b'"');
+    value
 }
 
 #[cfg(test)]

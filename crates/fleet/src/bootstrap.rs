@@ -55,6 +55,8 @@ pub fn runtime() -> Map<String, Value> {
         ("re2.max_program_size.error_level", Value::from(u32::MAX)),
         // Repeated headers are matched as one comma-joined value (RFC 9110 §5.3).
         ("envoy.reloadable_features.match_headers_individually", Value::from(false)),
+        // By default a JWT filter removes its claim headers also on the routes of other policies.
+        ("envoy.reloadable_features.jwt_authn_sanitize_payload_headers_filter_wide", Value::from(false)),
         // A gRPC call that times out gets DEADLINE_EXCEEDED. Clients would retry UNAVAILABLE.
         ("envoy.reloadable_features.grpc_timeout_returns_deadline_exceeded", Value::from(true)),
     ];

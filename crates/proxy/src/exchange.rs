@@ -40,7 +40,7 @@ use portcullis_filters::LocalReply;
 use portcullis_http1::{Fields, Framing, Method, RequestHead, ResponseHead, TargetForm};
 use portcullis_model::ClientOptions;
 
-pub(crate) use call::call;
+pub(crate) use call::{call, send};
 pub(crate) use identity::Client;
 pub(crate) use outgoing::Outgoing;
 

@@ -11,7 +11,7 @@
 //! 2. I/O primitives: `budget`, `buffers`, `http2`, `stream`, `timer`, `tunnel`
 //! 3. Sockets, TLS, load balancing and connection pools: `listen`, `tls`, `upstream`
 //! 4. The compiled configuration and shared state: `shared`, `tables`, `view`
-//! 5. One request and the worker state that it uses: `exchange`, `scratch`, `telemetry`, `worker`
+//! 5. One request and the worker state that it uses: `exchange`, `fetch`, `scratch`, `telemetry`, `worker`
 //! 6. Downstream connections: `accept`, `connection`, `l4`, `quic`
 //! 7. Threads and the public API: `admin`, `control`, `deprecated`, `inherited`, `proxy`, `runtime`
 #![forbid(unsafe_code)]
@@ -26,6 +26,7 @@ mod control;
 mod deprecated;
 mod error;
 mod exchange;
+mod fetch;
 mod http2;
 mod inherited;
 mod l4;

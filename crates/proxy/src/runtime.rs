@@ -19,7 +19,7 @@ use crate::shared::ProxyState;
 use crate::telemetry::export;
 use crate::upstream::Cluster;
 use crate::worker::Worker;
-use crate::{accept, quic};
+use crate::{accept, fetch, quic};
 
 /// How often expired upstream connections are closed.
 const POOL_CLEANUP_INTERVAL: Duration = Duration::from_secs(1);
@@ -145,6 +145,7 @@ async fn run_commands(worker: Rc<Worker>, mut commands: mpsc::UnboundedReceiver<
             Command::Refresh(clusters) => {
                 drop(worker.config());
                 worker.pools.refresh_all(&clusters);
+                fetch::start_new(&worker);
                 worker.refreshed.notify_waiters();
             }
             Command::Drain => {

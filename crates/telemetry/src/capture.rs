@@ -7,7 +7,9 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use portcullis_http1::{RequestHead, ResponseHead};
-use portcullis_model::{AccessLog, Field, FormatString, LogService, LogServiceKind, Operator, Part, Port};
+use portcullis_model::{
+    AccessLog, Field, FormatString, LogService, LogServiceKind, Operator, Part, Port, SecretParameters,
+};
 
 use crate::access_log::conditions::header_operators;
 use crate::entry::TlsFingerprints;
@@ -153,6 +155,18 @@ impl<C> RequestCapture<C> {
         if let Ok(index) = self.plan.request.binary_search_by(|name| (**name).cmp("x-request-id")) {
             // The ID encodes the sampling decision, which may just have changed.
             self.store(index, head.fields.get(b"x-request-id"));
+        }
+    }
+
+    /// Cuts the captured query off at the first credential.
+    pub fn redact(&mut self, secrets: &SecretParameters) {
+        let index = self.plan.request.binary_search_by(|name| (**name).cmp(":path")).ok();
+        if let Some(range) = index.and_then(|index| self.ranges.get_mut(index)?.as_mut()) {
+            range.end =
+                range.start + secrets.loggable_length(self.text.get(range.clone()).unwrap_or_default());
+        }
+        if let Some(rule) = self.trace.as_mut().and_then(|trace| trace.rule.as_mut()) {
+            rule.capture.redact(secrets);
         }
     }
 

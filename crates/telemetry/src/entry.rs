@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::time::Instant;
 
 use portcullis_http1::{RequestHead, Version};
-use portcullis_model::{ClusterKey, Listener, Origin, Reason, RuleId};
+use portcullis_model::{ClusterKey, Listener, Origin, Reason, RuleId, SecretParameters};
 
 /// A finished HTTP request.
 #[derive(Clone, Copy)]
@@ -73,6 +73,11 @@ impl RequestSummary {
             path,
             user_agent: text(head.fields.get(b"user-agent").unwrap_or_default()),
         }
+    }
+
+    /// Cuts the query off at the first credential.
+    pub fn redact(&mut self, secrets: &SecretParameters) {
+        self.path.truncate(secrets.loggable_length(self.path.as_bytes())); // the cut follows an ASCII `=`
     }
 }
 

@@ -17,6 +17,7 @@
 //!   listener and takes effect on open connections.
 //! - Where a Gateway listener has ExternalAuth, they are in the filter chain of each virtual host with a protected
 //!   rule ([`in_chain`]), where Envoy supports no gate.
+//! - Where a rule has routes recomputed, the chain has them too, because the gate sees only the first match.
 
 mod path_condition;
 mod proto;
@@ -106,9 +107,9 @@ fn may_be_ambiguous() -> Predicate {
     Predicate { match_type: Some(MatchType::NotMatcher(Box::new(Predicate { match_type: Some(ordinary) }))) }
 }
 
-/// The filters to put after a listener's own in the chain of a virtual host that has a protected rule.
+/// The filters to put after those that may change the route, in the chain of a virtual host that has a protected rule.
 pub(crate) fn in_chain(listener: &Listener) -> impl Iterator<Item = TypedExtensionConfig> {
-    (filter_name(listener) == IN_CHAIN_FILTER).then(|| filters(IN_CHAIN_FILTER)).into_iter().flatten()
+    filters(filter_name(listener))
 }
 
 /// One filter for each variant, without a script of its own.

@@ -30,10 +30,12 @@ pub(crate) mod mirror;
 mod module_source;
 mod oidc;
 mod rate_limit;
+pub(crate) mod recompute;
 pub(crate) mod redirect;
 mod response_override;
 mod rewrite;
 mod route_guard;
+mod secret_parameters;
 pub(crate) mod session;
 pub(crate) mod wasm;
 

@@ -361,6 +361,8 @@ pub(crate) struct RuleContext<'m> {
     /// Whether requests arrive over TLS.
     pub(crate) tls: bool,
     pub(crate) listener: &'m Listener,
+    /// Whether any rule of the virtual host has routes recomputed.
+    pub(crate) recomputes_routes: bool,
     pub(crate) upstreams: &'m UpstreamRecorder<'m>,
     /// The addresses that backends may have.
     pub(crate) upstream_scope: &'m UpstreamScope,

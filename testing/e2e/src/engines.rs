@@ -71,8 +71,11 @@ impl Engines {
             let (file, ip) = (running.file(engine), engine.ip().to_string());
             fs::write(&file, manifests(engine, running.port)).unwrap();
             let mut arguments: Vec<&OsStr> = vec!["run".as_ref(), file.as_os_str()];
-            let options = ["--bind", &ip, "--workers", "1"].into_iter().chain(options(engine));
-            arguments.extend(options.map(OsStr::new));
+            let mut options = options(engine);
+            if !options.contains(&"--workers") {
+                options.extend(["--workers", "1"]);
+            }
+            arguments.extend(["--bind", &ip].into_iter().chain(options).map(OsStr::new));
             if engine == Engine::Envoy {
                 arguments.extend(["--envoy".as_ref(), envoy.as_os_str()]);
             }

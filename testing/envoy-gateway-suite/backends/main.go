@@ -1,5 +1,5 @@
 // Command backends stands in for images that Envoy Gateway's tests use. Its first argument selects
-// one; the container's own arguments follow and are ignored.
+// one; the container's own arguments follow, and most ignore them.
 //
 //	backends ext-proc|static-files|preserve-case|keycloak|dns
 //
@@ -9,6 +9,7 @@ package main
 import (
 	"bufio"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"log"
 	"net"
@@ -32,12 +33,26 @@ func main() {
 	log.Fatal(servers[os.Args[1]]())
 }
 
-// serveStaticFiles serves the Wasm module that lies beside this program. Every run waits for it.
+// serveStaticFiles serves the Wasm module and the key set that lie beside this program. Every run
+// waits for the module. The flags are those of the original image.
 func serveStaticFiles() error {
-	http.HandleFunc("/wasm/envoy_filter_http_wasm_example.wasm", func(w http.ResponseWriter, r *http.Request) {
-		http.ServeFile(w, r, filepath.Join(filepath.Dir(os.Args[0]), "plugin.wasm"))
-	})
-	return http.ListenAndServe(":8080", nil)
+	flags := flag.NewFlagSet("static-files", flag.ExitOnError)
+	port := flags.String("port", "8080", "the port")
+	certPath := flags.String("certPath", "", "a folder with tls.crt and tls.key, to serve HTTPS")
+	if err := flags.Parse(os.Args[2:]); err != nil {
+		return err
+	}
+	for path, file := range map[string]string{
+		"/wasm/envoy_filter_http_wasm_example.wasm": "plugin.wasm",
+		"/jwt/jwks.json": "jwks.json",
+	} {
+		file := filepath.Join(filepath.Dir(os.Args[0]), file)
+		http.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) { http.ServeFile(w, r, file) })
+	}
+	if *certPath == "" {
+		return http.ListenAndServe(":"+*port, nil)
+	}
+	return http.ListenAndServeTLS(":"+*port, filepath.Join(*certPath, "tls.crt"), filepath.Join(*certPath, "tls.key"), nil)
 }
 
 // servePreserveCase responds with the request's headers as a JSON object. It does not use

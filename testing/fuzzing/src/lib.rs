@@ -20,6 +20,7 @@ mod flows;
 mod heads;
 mod http2_targets;
 mod http3;
+mod jwt;
 mod load_reports;
 mod lua_patterns;
 mod multiplexed;
@@ -48,6 +49,7 @@ pub const TARGETS: [Target; 16] = [
     Target { name: "heads", body: heads::run },
     Target { name: "http2_targets", body: http2_targets::run },
     Target { name: "http3", body: http3::run },
+    Target { name: "jwt", body: jwt::run },
     Target { name: "load_reports", body: load_reports::run },
     Target { name: "lua_patterns", body: lua_patterns::run },
     Target { name: "multiplexed", body: multiplexed::run },

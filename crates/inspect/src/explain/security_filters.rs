@@ -20,8 +20,16 @@ pub(super) fn oidc(filter: &portcullis_model::OidcAuthentication) -> String {
     )
 }
 
-pub(super) fn jwt(_filter: &portcullis_model::JwtAuthentication) -> String {
-    "requires a JSON Web Token".to_owned()
+pub(super) fn jwt(filter: &portcullis_model::JwtAuthentication) -> String {
+    use portcullis_model::JwtRequirement;
+    let action = match filter.requirement {
+        JwtRequirement::Required => "requires a JSON Web Token",
+        JwtRequirement::Optional => "allows no token, or a valid JSON Web Token",
+        JwtRequirement::FailOpen => "rejects nothing, but reads a valid JSON Web Token",
+    };
+    let providers: Vec<&str> = filter.providers.iter().map(|provider| &*provider.name).collect();
+    let rematch = if filter.recomputes_route() { ", then matches rules again" } else { "" };
+    format!("{action} of {}{rematch}", providers.join(" or "))
 }
 
 pub(super) fn authorization(filter: &portcullis_model::AuthorizationRules) -> String {

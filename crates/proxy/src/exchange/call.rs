@@ -1,4 +1,4 @@
-//! gRPC calls that the proxy makes itself, through the same forwarding path as requests.
+//! Requests and gRPC calls that the proxy makes itself, through the same forwarding path as clients' requests.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -16,33 +16,38 @@ use crate::tables::rule::{Backend, RoutePolicy};
 use crate::telemetry::Record;
 use crate::worker::Worker;
 
-/// Makes a unary call and returns the response message. Unless it succeeds within the timeout, the error is a message for the log.
-pub(crate) async fn call(
+/// Sends a request and returns the whole response, whose body is empty if it exceeds `limit` bytes. The error is a
+/// message for the log.
+pub(crate) async fn send(
     worker: &Rc<Worker>,
-    backend: &Backend,
+    route: (&RoutePolicy, &Backend),
     (head, body): (RequestHead, Bytes),
-    timeout: Duration,
-) -> Result<Vec<u8>, String> {
+    limit: usize,
+) -> Result<Subresponse, &'static str> {
     let (timer, client) = (worker.timer(), Client::internal());
     let ctx = ConnectionContext { worker, timer: &timer, client: &client, served: None };
     let mut scratch = worker.scratches.take();
     scratch.request = head;
-    let mut caller = SubrequestClient::new(None, body, READ_BUFFER_BYTES);
+    let mut caller = SubrequestClient::new(None, body, limit);
     let mut record = Record::new(client.address, Version::Http2);
-    let policy = RoutePolicy { request_timeout: Some(timeout), ..RoutePolicy::default() };
-    let forwarded = forward(
-        &ctx,
-        &mut scratch,
-        &mut caller,
-        &mut record,
-        &mut RequestFilters::default(),
-        (&policy, backend),
-        None,
-    )
-    .await;
+    let filters = &mut RequestFilters::default();
+    let forwarded = forward(&ctx, &mut scratch, &mut caller, &mut record, filters, route, None).await;
     forwarded.map_err(|failed| failed.error.reason.as_str())?;
     worker.scratches.give_back(scratch);
-    let Subresponse { head, body, trailers } = caller.into_response().ok_or("no response")?;
+    caller.into_response().ok_or("no response")
+}
+
+/// Makes a unary gRPC call and returns the response message. Unless it succeeds within the timeout, the error is a
+/// message for the log.
+pub(crate) async fn call(
+    worker: &Rc<Worker>,
+    backend: &Backend,
+    request: (RequestHead, Bytes),
+    timeout: Duration,
+) -> Result<Vec<u8>, String> {
+    let policy = RoutePolicy { request_timeout: Some(timeout), ..RoutePolicy::default() };
+    let Subresponse { head, body, trailers } =
+        send(worker, (&policy, backend), request, READ_BUFFER_BYTES).await?;
     grpc::reply(&head, &trailers, &body).map(<[u8]>::to_vec).ok_or_else(|| {
         let received = |name: &[u8]| {
             String::from_utf8_lossy(trailers.get(name).or(head.fields.get(name)).unwrap_or(b"-"))

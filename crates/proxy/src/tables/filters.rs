@@ -7,6 +7,7 @@ use portcullis_model::{Filter, Listener, ListenerChange, ListenerFilters};
 use portcullis_routing::ByListener;
 
 use super::clusters::Clusters;
+use super::fetchers::{SharedFetcher, fetchers};
 use super::rule::{Backend, DirectResponse};
 use crate::reason::Reason;
 use crate::upstream::GatewayTls;
@@ -21,6 +22,8 @@ pub(crate) struct Filters(Option<Box<BoundChain>>);
 pub(crate) struct BoundChain {
     pub(crate) chain: Chain,
     services: Box<[Arc<Backend>]>,
+    /// Keeps the chain's background fetches running.
+    fetchers: Box<[SharedFetcher]>,
 }
 
 impl Filters {
@@ -35,7 +38,9 @@ impl Filters {
         if filters.peek().is_none() {
             return Ok(Filters(None));
         }
-        Ok(Filters::bind(Chain::compile(filters, scope)?, clusters, gateway))
+        let mut bound = BoundChain::new(Chain::compile(filters, scope)?, clusters, gateway);
+        bound.fetchers = fetchers(&bound, scope.registry);
+        Ok(Filters(Some(Box::new(bound))))
     }
 
     /// Compiles the filters of a backend.
@@ -48,13 +53,7 @@ impl Filters {
         if filters.iter().all(|filter| matches!(filter, Filter::Session(_))) {
             return Ok(Filters(None));
         }
-        Ok(Filters::bind(Chain::for_backend(filters)?, clusters, gateway))
-    }
-
-    fn bind(chain: Chain, clusters: &Clusters, gateway: &GatewayTls) -> Filters {
-        let services =
-            chain.services().iter().map(|key| Arc::new(Backend::plain(key, clusters, gateway))).collect();
-        Filters(Some(Box::new(BoundChain { chain, services })))
+        Ok(Filters(Some(Box::new(BoundChain::new(Chain::for_backend(filters)?, clusters, gateway)))))
     }
 
     /// The chain, unless it is empty.
@@ -77,10 +76,19 @@ impl Filters {
 }
 
 impl BoundChain {
+    fn new(chain: Chain, clusters: &Clusters, gateway: &GatewayTls) -> BoundChain {
+        let services =
+            chain.services().iter().map(|key| Arc::new(Backend::plain(key, clusters, gateway))).collect();
+        BoundChain { chain, services, fetchers: Box::default() }
+    }
+
     /// The chain that translates gRPC-Web. It has no settings, so all listeners share it.
     pub(crate) fn grpc_web() -> &'static BoundChain {
-        static CHAIN: LazyLock<BoundChain> =
-            LazyLock::new(|| BoundChain { chain: Chain::grpc_web(), services: Box::default() });
+        static CHAIN: LazyLock<BoundChain> = LazyLock::new(|| BoundChain {
+            chain: Chain::grpc_web(),
+            services: Box::default(),
+            fetchers: Box::default(),
+        });
         &CHAIN
     }
 

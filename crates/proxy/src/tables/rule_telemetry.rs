@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use portcullis_filters::{SharedState, StateKey, StateRegistry};
-use portcullis_model::{Action, FilterKind, Rule};
+use portcullis_model::{Action, FilterKind, Rule, SecretParameters};
 use portcullis_telemetry::{RouteCounters, RuleTracer};
 
 /// What a rule adds to the record of its requests.
@@ -13,6 +13,7 @@ pub(crate) struct RuleTelemetry {
     pub(crate) tracer: Option<Arc<RuleTracer>>,
     /// Whether its responses may have command operators.
     pub(crate) has_operators: bool,
+    pub(crate) secret_parameters: Option<SecretParameters>,
 }
 
 /// A `routeStatName`. Rules with the same name share their counters.
@@ -32,7 +33,8 @@ impl RuleTelemetry {
         let tracer = options.and_then(|options| options.tracing.as_ref()).map(RuleTracer::new).map(Arc::new);
         let has_operators = matches!(rule.action, Action::Respond(_))
             || rule.filter_kinds().contains(FilterKind::ResponseOverride);
-        (counters.is_some() || tracer.is_some() || has_operators)
-            .then(|| Box::new(RuleTelemetry { counters, tracer, has_operators }))
+        let secret_parameters = SecretParameters::of(rule);
+        (secret_parameters.is_some() || counters.is_some() || tracer.is_some() || has_operators)
+            .then(|| Box::new(RuleTelemetry { counters, tracer, has_operators, secret_parameters }))
     }
 }

@@ -105,7 +105,7 @@ impl Record {
         }
     }
 
-    /// Applies the matched rule's own statistics and tracing.
+    /// Applies the matched rule's own statistics and tracing, and hides the credentials in its query.
     #[inline(never)]
     pub(crate) fn apply_rule(
         &mut self,
@@ -118,6 +118,10 @@ impl Record {
         if let (Some(tracer), Some(log_context)) = (&telemetry.tracer, &mut self.log_context) {
             log_context.capture.apply_rule(tracer, head, client.scheme.as_str(), &|| worker.random());
             self.refresh_request_id(head);
+        }
+        if let Some(secrets) = &telemetry.secret_parameters {
+            self.summary.iter_mut().for_each(|summary| summary.redact(secrets));
+            self.log_context.iter_mut().for_each(|log_context| log_context.capture.redact(secrets));
         }
     }
 

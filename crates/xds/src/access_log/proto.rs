@@ -10,7 +10,7 @@ use envoy_types::pb::envoy::config::core::v3::DataSource;
 use envoy_types::pb::google::protobuf::{Value, value};
 use portcullis_model::LogFormat;
 
-use crate::filters::credential::redacting;
+use crate::filters::credential::redacting_log;
 use crate::values::{encoded_as, text};
 
 /// `envoy.extensions.access_loggers.file.v3.FileAccessLog`
@@ -43,10 +43,10 @@ struct Fields {
 /// A logger that appends to a file.
 pub(super) fn file(path: &Arc<str>, format: &LogFormat) -> FileLog {
     let format = match format {
-        LogFormat::Text(line) => Format { json: None, text: Some(text(redacting(line))) },
+        LogFormat::Text(line) => Format { json: None, text: Some(text(redacting_log(line))) },
         LogFormat::Json(fields) => {
             let value = |text: &str| Value { kind: Some(value::Kind::StringValue(text.to_owned())) };
-            let fields = fields.iter().map(|(key, format)| (key.to_string(), value(&redacting(format))));
+            let fields = fields.iter().map(|(key, format)| (key.to_string(), value(&redacting_log(format))));
             Format { json: Some(Fields { fields: fields.collect() }), text: None }
         }
     };

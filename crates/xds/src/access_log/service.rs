@@ -12,7 +12,7 @@ use envoy_types::pb::opentelemetry::proto::common::v1::{AnyValue, KeyValue, KeyV
 use portcullis_model::{HeaderName, Listener, LogService, LogServiceKind};
 
 use super::EntryKind;
-use crate::filters::credential::redacting;
+use crate::filters::credential::redacting_log;
 use crate::routes::UpstreamRecorder;
 use crate::telemetry::grpc;
 use crate::values::any;
@@ -53,9 +53,9 @@ pub(super) fn logger(
                 log_name: service.name.to_string(),
                 grpc_service: Some(grpc(&service.cluster, headers, listener, upstreams)),
                 resource_attributes: key_value_list(resource),
-                body: body.as_ref().map(|body| value(&redacting(body))),
+                body: body.as_ref().map(|body| value(&redacting_log(body))),
                 attributes: key_value_list(
-                    &attributes.iter().map(|(key, one)| (key, redacting(one))).collect(),
+                    &attributes.iter().map(|(key, one)| (key, redacting_log(one))).collect(),
                 ),
                 ..OpenTelemetryAccessLogConfig::default()
             };

@@ -8,7 +8,8 @@
 //! Below, a *listener filter* is an ExternalAuth filter of a Gateway listener, not an Envoy listener filter. It may
 //! change which rule matches, after Envoy has created the request's filters. So a virtual host has the filters of all
 //! its rules, disabled, and each route enables its own. Where there is no listener filter, filters that protect
-//! nothing are created only by their own routes ([`EnvoyFilter::with_settings`]).
+//! nothing are created only by their own routes ([`EnvoyFilter::with_settings`]). A rule that has routes recomputed
+//! ([`recompute`]) has the same effect on its virtual host as a listener filter.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +25,9 @@ use envoy_types::pb::google::protobuf::Any;
 use portcullis_model::{Action, FilterKind, FilterOrder, ImpliedFilter, Listener, ListenerFilters, Rule};
 
 use super::authorization::is_geo_ip_lookup;
-use super::{dynamic_rewrite, external_auth, implied, route_guard, session, translator};
+use super::{
+    dynamic_rewrite, external_auth, implied, recompute, route_guard, secret_parameters, session, translator,
+};
 use crate::ambiguous_paths;
 use crate::listeners::client_filters::LATE_HEADERS_FALLBACK;
 use crate::routes::RuleContext;
@@ -94,9 +97,9 @@ impl EnvoyFilter {
     }
 }
 
-/// Whether a request keeps the route that it first matches: its listener has no filter that could change it.
-pub(super) fn is_route_final(context: &RuleContext<'_>) -> bool {
-    context.listener.filters.is_empty()
+/// Whether a request keeps the route that it first matches: no filter of its listener or virtual host could change it.
+pub(crate) fn is_route_final(context: &RuleContext<'_>) -> bool {
+    context.listener.filters.is_empty() && !context.recomputes_routes
 }
 
 /// The key of settings whose state belongs to one rule.
@@ -114,7 +117,8 @@ pub(crate) fn placeholder() -> HttpFilter {
     }
 }
 
-/// The chain of a virtual host: its listener's filters (enabled), the path check, then its rules' filters (disabled).
+/// The chain of a virtual host: its listener's filters (enabled), routing filters (disabled), the path check, then its
+/// rules' filters (disabled).
 pub(crate) fn for_virtual_host<'r>(
     rules: impl Iterator<Item = &'r Rule> + Clone,
     context: &RuleContext<'_>,
@@ -122,11 +126,18 @@ pub(crate) fn for_virtual_host<'r>(
     // `Ask` holds the listener's ExternalAuth filters. Otherwise the listener fails every request.
     let ListenerFilters::Ask(auths) = &context.listener.filters else { return PerFilterConfig::new() };
     let (mut chain, mut configs) = (Vec::new(), PerFilterConfig::new());
+    chain.extend(secret_parameters::filter(rules.clone()));
     for filter in external_auth::for_listener(auths, context) {
         chain.push(filter.extension());
         configs.extend(filter.config.per_route.map(|config| (filter.name, config)));
     }
-    if rules.clone().any(Rule::is_protected) {
+    let routing_filters: BTreeMap<_, _> =
+        rules.clone().flat_map(|rule| routing_filters(rule, context)).collect();
+    for filter in routing_filters.into_values() {
+        chain.push(filter.extension());
+        configs.extend(filter.config.per_host.map(|config| (filter.name, config)));
+    }
+    if !is_route_final(context) && rules.clone().any(Rule::is_protected) {
         chain.extend(ambiguous_paths::in_chain(context.listener));
     }
     let mut rule_filters: BTreeMap<_, _> = rules.flat_map(|rule| filters_in_order(rule, context)).collect();
@@ -147,7 +158,11 @@ pub(crate) fn for_virtual_host<'r>(
 
 /// The configuration of a rule's routes: it enables the rule's filters, and adds those of [`Scope::Route`].
 pub(crate) fn for_rule(rule: &Rule, context: &RuleContext<'_>) -> PerFilterConfig {
-    for_route(filters_in_order(rule, context).into_values().collect(), context)
+    let routing_filters = routing_filters(rule, context).map(|(_, filter)| filter);
+    let filters = routing_filters.chain(filters_in_order(rule, context).into_values());
+    let mut configs = for_route(filters.collect(), context);
+    configs.extend(secret_parameters::route_config(rule));
+    configs
 }
 
 /// The configuration of the routes that respond to CORS preflights for a rule. They have its filters that precede CORS.
@@ -192,7 +207,9 @@ fn filters_in_order(rule: &Rule, context: &RuleContext<'_>) -> BTreeMap<(usize, 
         return filters_in_order;
     }
     let order = FilterOrder::new(moves);
-    for same_kind in order.sort(&rule.filters).chunk_by(|one, next| one.kind() == next.kind()) {
+    let (mut sorted, routing_oidc) = (order.sort(&rule.filters), recompute::routing_oidc(rule, &order));
+    sorted.retain(|filter| routing_oidc.is_none() || filter.kind() != FilterKind::Oidc);
+    for same_kind in sorted.chunk_by(|one, next| one.kind() == next.kind()) {
         for (index, filter) in same_kind.iter().enumerate() {
             for part in translator(filter).http_filters(index, rule, context) {
                 let position = match filter.kind() {
@@ -203,6 +220,8 @@ fn filters_in_order(rule: &Rule, context: &RuleContext<'_>) -> BTreeMap<(usize, 
                 };
                 filters_in_order.extend([part.at(position)]);
             }
+            let guard = filter.recomputes_route().then(|| recompute::guard(filter.kind(), routing_oidc));
+            filters_in_order.extend(guard.map(|guard| guard.at(order.position(filter.kind()))));
         }
     }
     // These depend on the backends' filters too.
@@ -217,6 +236,14 @@ fn filters_in_order(rule: &Rule, context: &RuleContext<'_>) -> BTreeMap<(usize, 
     filters_in_order.extend(implied::dynamic_forward_proxy(rule, context).map(|filter| filter.at(position)));
     filters_in_order.extend(implied_in_order(context.listener));
     filters_in_order
+}
+
+/// The filters that precede the recomputation of a rule's route, with keys like those of [`filters_in_order`].
+fn routing_filters(
+    rule: &Rule,
+    context: &RuleContext<'_>,
+) -> impl Iterator<Item = ((usize, String), EnvoyFilter)> + use<> {
+    recompute::routing_filters(rule, context).into_iter().map(|(position, filter)| filter.at(position))
 }
 
 /// The filters that a listener implies, with the keys of [`filters_in_order`].

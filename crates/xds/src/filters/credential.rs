@@ -13,7 +13,7 @@ use envoy_types::pb::envoy::extensions::filters::http::credential_injector::v3::
 use envoy_types::pb::envoy::extensions::http::injected_credentials::generic::v3::Generic;
 use portcullis_model::{Action, CredentialInjection, Filter, Rule, WeightedBackend};
 
-pub(crate) use redaction::{redacting, redacting_header, with_placeholder};
+pub(crate) use redaction::{redacting, redacting_header, redacting_log, with_placeholder};
 
 use super::Translate;
 use super::chain::{EnvoyFilter, Scope, SwitchedConfig, is_route_final};

@@ -84,7 +84,7 @@ fn filters(auth: &ExternalAuth, index: usize, owner: Owner, context: &RuleContex
 }
 
 /// A filter that applies these header mutations on the routes that enable it.
-fn header_mutation(mutations: Mutations) -> SwitchedConfig {
+pub(super) fn header_mutation(mutations: Mutations) -> SwitchedConfig {
     let per_route = Some(any(&HeaderMutationPerRoute { mutations: Some(mutations) }));
     SwitchedConfig { config: any(&HeaderMutation::default()), per_route, per_host: None }
 }

@@ -1,7 +1,171 @@
-//! JWT authentication, as Envoy's `jwt_authn` filter.
+//! JWT authentication, as Envoy's `jwt_authn` filter, after one that removes the client's claim headers.
+//!
+//! Each instance of `jwt_authn` fetches its own keys, so it is in the virtual host's chain, where rules share it.
 
-use portcullis_model::JwtAuthentication;
+use std::collections::{BTreeMap, BTreeSet};
+
+use envoy_types::pb::envoy::config::core::v3::HttpUri;
+use envoy_types::pb::envoy::config::core::v3::http_uri::HttpUpstreamType;
+use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::Mutations;
+use envoy_types::pb::envoy::extensions::filters::http::jwt_authn::v3 as envoy;
+use envoy_types::pb::envoy::extensions::filters::http::jwt_authn::v3::jwt_provider::{
+    JwksSourceSpecifier, NormalizePayload,
+};
+use envoy_types::pb::envoy::extensions::filters::http::jwt_authn::v3::jwt_requirement::RequiresType;
+use envoy_types::pb::envoy::extensions::filters::http::jwt_authn::v3::per_route_config::RequirementSpecifier;
+use envoy_types::pb::google::protobuf::Empty;
+use portcullis_model::{
+    ClaimHeader, HeaderName, JWT_SCOPE_CLAIMS, JwksSource, JwtAuthentication, JwtProvider, JwtRequirement,
+    RemoteJwks, Rule, TokenLocation,
+};
 
 use super::Translate;
+use super::authentication::remove_trusted_header;
+use super::chain::{EnvoyFilter, Scope, SwitchedConfig};
+use super::external_auth::header_mutation;
+use crate::listeners::header_mutations;
+use crate::names;
+use crate::routes::{RuleContext, service_retries};
+use crate::values::{any, duration, encoded_as, text};
 
-impl Translate for &JwtAuthentication {}
+/// The name of a filter's only requirement. The filter does nothing on routes that do not name it.
+const REQUIREMENT: &str = "required";
+
+/// `JwtAuthentication` of Envoy's API, with sorted maps for a deterministic encoding.
+#[derive(Clone, PartialEq, prost::Message)]
+struct JwtAuthn {
+    #[prost(btree_map = "string, message", tag = "1")]
+    providers: BTreeMap<String, envoy::JwtProvider>,
+    #[prost(btree_map = "string, message", tag = "5")]
+    requirement_map: BTreeMap<String, envoy::JwtRequirement>,
+}
+
+encoded_as!(JwtAuthn, "envoy.extensions.filters.http.jwt_authn.v3", "JwtAuthentication");
+
+impl Translate for &JwtAuthentication {
+    fn http_filters(&self, _: usize, _: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+        let requirement_specifier = Some(RequirementSpecifier::RequirementName(REQUIREMENT.to_owned()));
+        let authentication = SwitchedConfig {
+            config: any(&config(self, context)),
+            per_route: Some(any(&envoy::PerRouteConfig { requirement_specifier })),
+            per_host: None,
+        };
+        let digest = names::digest(self);
+        let named = |(part, config)| EnvoyFilter {
+            name: format!("rule/jwt/{digest}/{part}"),
+            scope: Scope::VirtualHost,
+            config,
+        };
+        claim_header_removal(self).into_iter().chain([authentication]).enumerate().map(named).collect()
+    }
+}
+
+/// `jwt_authn` itself removes only the headers of the providers that it tries, and only in one spelling.
+fn claim_header_removal(jwt: &JwtAuthentication) -> Option<SwitchedConfig> {
+    let names: BTreeSet<_> = jwt.claim_headers().map(HeaderName::as_str).collect();
+    let request_mutations = header_mutations::list(names.into_iter().map(remove_trusted_header));
+    (!request_mutations.is_empty())
+        .then(|| header_mutation(Mutations { request_mutations, ..Mutations::default() }))
+}
+
+fn config(jwt: &JwtAuthentication, context: &RuleContext<'_>) -> JwtAuthn {
+    let main = jwt.providers.iter().map(|one| (one.name.to_string(), provider(one, context)));
+    // These come last, so that a token which any provider verifies causes no fetch.
+    let fallbacks = jwt
+        .providers
+        .iter()
+        .filter_map(|one| Some((format!("{} (new keys)", one.name), provider_for_new_keys(one, context)?)));
+    let providers: Vec<_> = main.chain(fallbacks).collect();
+    let tolerance = match jwt.requirement {
+        JwtRequirement::Required => None,
+        JwtRequirement::Optional => Some(RequiresType::AllowMissing(Empty {})),
+        JwtRequirement::FailOpen => Some(RequiresType::AllowMissingOrFailed(Empty {})),
+    };
+    let alternatives = providers.iter().map(|(name, _)| RequiresType::ProviderName(name.clone()));
+    let requirement = any_of(alternatives.chain(tolerance));
+    JwtAuthn {
+        providers: providers.into_iter().collect(),
+        requirement_map: [(REQUIREMENT.to_owned(), requirement)].into(),
+    }
+}
+
+/// Envoy rejects a list of fewer than two alternatives.
+fn any_of(alternatives: impl Iterator<Item = RequiresType>) -> envoy::JwtRequirement {
+    let requirement = |kind| envoy::JwtRequirement { requires_type: Some(kind) };
+    match <[_; 1]>::try_from(alternatives.map(requirement).collect::<Vec<_>>()) {
+        Ok([only]) => only,
+        Err(requirements) => {
+            requirement(RequiresType::RequiresAny(envoy::JwtRequirementOrList { requirements }))
+        }
+    }
+}
+
+fn provider(source: &JwtProvider, context: &RuleContext<'_>) -> envoy::JwtProvider {
+    let keys = match &source.jwks {
+        JwksSource::Local(keys) => JwksSourceSpecifier::LocalJwks(text(keys.expose())),
+        JwksSource::Remote(remote) => JwksSourceSpecifier::RemoteJwks(remote_jwks(remote, context)),
+    };
+    let space_delimited_claims = JWT_SCOPE_CLAIMS.map(str::to_owned).into();
+    let mut provider = envoy::JwtProvider {
+        issuer: source.issuer.as_deref().unwrap_or_default().to_owned(),
+        audiences: source.audiences.iter().map(ToString::to_string).collect(),
+        jwks_source_specifier: Some(keys),
+        forward: true,
+        payload_in_metadata: source.name.to_string(),
+        normalize_payload_in_metadata: Some(NormalizePayload { space_delimited_claims }),
+        jwt_cache_config: Some(envoy::JwtCacheConfig::default()),
+        claim_to_headers: source.claim_headers.iter().map(claim_to_header).collect(),
+        ..envoy::JwtProvider::default()
+    };
+    for location in &source.locations {
+        match location {
+            TokenLocation::Header { name, prefix } => provider
+                .from_headers
+                .push(envoy::JwtHeader { name: name.as_str().to_owned(), value_prefix: prefix.to_string() }),
+            TokenLocation::QueryParameter(name) => provider.from_params.push(name.to_string()),
+            TokenLocation::Cookie(name) => provider.from_cookies.push(name.to_string()),
+        }
+    }
+    provider
+}
+
+/// Envoy does not fetch again for an unknown key ID. This copy of a provider gets the tokens that the original rejects,
+/// and fetches on demand if its own keys are not recent. `None` if the original's are as recent.
+fn provider_for_new_keys(source: &JwtProvider, context: &RuleContext<'_>) -> Option<envoy::JwtProvider> {
+    let JwksSource::Remote(remote) = &source.jwks else { return None };
+    (remote.cache_duration > RemoteJwks::UNKNOWN_KEY_INTERVAL).then(|| {
+        let on_demand = envoy::RemoteJwks {
+            cache_duration: Some(duration(RemoteJwks::UNKNOWN_KEY_INTERVAL)),
+            async_fetch: None,
+            ..remote_jwks(remote, context)
+        };
+        let jwks_source_specifier = Some(JwksSourceSpecifier::RemoteJwks(on_demand));
+        envoy::JwtProvider { jwks_source_specifier, jwt_cache_config: None, ..provider(source, context) }
+    })
+}
+
+fn remote_jwks(remote: &RemoteJwks, context: &RuleContext<'_>) -> envoy::RemoteJwks {
+    envoy::RemoteJwks {
+        http_uri: Some(HttpUri {
+            // The cluster decides whether TLS is used.
+            uri: format!("http://{}{}", remote.authority, remote.target),
+            timeout: Some(duration(remote.timeout)),
+            http_upstream_type: Some(HttpUpstreamType::Cluster(context.cluster(&remote.cluster))),
+        }),
+        cache_duration: Some(duration(remote.cache_duration)),
+        async_fetch: Some(envoy::JwksAsyncFetch {
+            // Otherwise a server that does not respond would hold up all routes of a starting Envoy.
+            fast_listener: true,
+            failed_refetch_duration: Some(duration(remote.failed_refetch_duration)),
+        }),
+        retry_policy: remote.retry.as_ref().map(service_retries),
+    }
+}
+
+fn claim_to_header(ClaimHeader { claim, header }: &ClaimHeader) -> envoy::JwtClaimToHeader {
+    envoy::JwtClaimToHeader {
+        header_name: header.as_str().to_owned(),
+        claim_name: claim.to_string(),
+        ..envoy::JwtClaimToHeader::default()
+    }
+}

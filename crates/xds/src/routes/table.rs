@@ -17,6 +17,7 @@ use super::{
     rule, tree, virtual_host,
 };
 use crate::ambiguous_paths::CheckedListeners;
+use crate::filters::recompute;
 use crate::listeners::upgrades;
 use crate::patches::needs_route_lists;
 use crate::values::boolean;
@@ -91,8 +92,18 @@ impl Table<'_> {
             Some(update.host(pattern, group, upstreams, |upstreams| {
                 let Scheme { tls, port_offset } = self.scheme;
                 let upstream_scope = self.upstream_scope;
-                let context =
-                    RuleContext { hostname: pattern, port_offset, tls, listener, upstreams, upstream_scope };
+                let routes = group.routes.iter().flat_map(|host| host.routes());
+                let recomputes_routes =
+                    routes.flat_map(|route| &route.rules).any(|rule| recompute::is_requested(rule));
+                let context = RuleContext {
+                    hostname: pattern,
+                    port_offset,
+                    tls,
+                    listener,
+                    recomputes_routes,
+                    upstreams,
+                    upstream_scope,
+                };
                 encoded(&virtual_host::build(group, &context, self.widened))
             }))
         };

@@ -75,8 +75,8 @@ fn routing(
     if let ListenerFilters::Fail(failure) = &listener.filters {
         return (first.into_iter().chain([rule::catch_all(failure.status)]).collect(), None);
     }
-    // Filters run only for requests that have a route, so listener filters need a catch-all route.
-    let last = (!listener.filters.is_empty()).then(|| rule::not_found(context));
+    // Filters run only for requests that have a route, so those that change it need a catch-all route.
+    let last = (!chain::is_route_final(context)).then(|| rule::not_found(context));
     let connect = tunnels::connect_routes(first.as_ref(), hosts, context);
     if group.is_list || (group.hostnames.len() == 1 && all.len() <= MAX_LIST_ROUTES) {
         let routes = list(all, context);

@@ -83,6 +83,9 @@ fn images(folder: &Path) -> Result<Vec<(&'static str, serde_json::Value)>, Error
     // The tests pin the static file server's module by its digest, which is that of the module for the OCI test.
     let module = ENVOY_GATEWAY.at(SUITE_VERSION).folder()?.join("test/e2e/testdata/wasm/plugin.wasm");
     fs::copy(&module, folder.join("plugin.wasm")).map_err(Error::file(&module))?;
+    // The tests' tokens are signed for the key set of Envoy Gateway's example.
+    let jwks = ENVOY_GATEWAY.at(SUITE_VERSION).folder()?.join("examples/kubernetes/jwt/jwks.json");
+    fs::copy(&jwks, folder.join("jwks.json")).map_err(Error::file(&jwks))?;
     let keycloak_tools = folder.join("keycloak-tools.sh");
     fs::write(&keycloak_tools, KEYCLOAK_TOOLS).map_err(Error::file(&keycloak_tools))?;
     Ok(vec![

@@ -4,6 +4,7 @@ mod browser_login;
 mod client;
 mod flow;
 mod forgeries;
+mod jwt_cookie;
 mod key;
 mod mock_provider;
 mod real_provider;

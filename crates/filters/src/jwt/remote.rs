@@ -1,0 +1,148 @@
+//! Key sets that are fetched in the background. The last good one stays in use until another replaces it.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use portcullis_http1::{HeadError, HeadLimits, PseudoFields, RequestHead, Version};
+use portcullis_model::{ClusterKey, KeySet, RemoteJwks};
+use tokio::sync::{Notify, watch};
+
+use super::verifier::{SharedCache, TokenCache, Verifier};
+use crate::background::{BackgroundFetch, FetchSettings};
+use crate::chain::CompileError;
+use crate::limits::MAX_JWKS_BYTES;
+use crate::state::{SharedState, StateKey, StateRegistry};
+
+/// The fetches of a key set on one schedule.
+pub(super) struct JwksFetch {
+    settings: FetchSettings,
+    keys: Arc<SharedState<JwksAddress>>,
+}
+
+/// The key of a [`JwksFetch`].
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct FetchKey(RemoteJwks);
+
+pub(super) type SharedFetch = Arc<SharedState<FetchKey>>;
+
+impl StateKey for FetchKey {
+    type State = JwksFetch;
+}
+
+/// What fetched keys belong to. It lacks the schedule, so that editing that during an outage keeps the keys.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct JwksAddress {
+    cluster: ClusterKey,
+    authority: Arc<str>,
+    target: Arc<str>,
+}
+
+impl StateKey for JwksAddress {
+    type State = RemoteKeys;
+}
+
+/// The keys that were last fetched from an address.
+pub(super) struct RemoteKeys {
+    state: watch::Sender<KeysState>,
+    wanted: Notify,
+    cache: SharedCache,
+}
+
+struct KeysState {
+    verifier: Option<Arc<Verifier>>,
+    /// Whether requests that lack a key wait for the next fetch to end: the first one, or one that they asked for.
+    is_awaited: bool,
+    /// When a request last asked for a fetch.
+    requested_at: Option<Instant>,
+}
+
+/// The fetches for these settings, which all rules that have them share.
+pub(super) fn shared_fetch(
+    remote: &RemoteJwks,
+    registry: &StateRegistry,
+) -> Result<SharedFetch, CompileError> {
+    let RemoteJwks { cluster, authority, target, .. } = remote.clone();
+    // The query is left out of the log, because it may hold a key.
+    let description = format!("JWKS {authority}{}", target.split('?').next().unwrap_or_default());
+    let settings = FetchSettings {
+        description,
+        head: request(remote).map_err(|_| CompileError::Url)?,
+        timeout: remote.timeout,
+        max_bytes: MAX_JWKS_BYTES,
+        interval: remote.cache_duration,
+        failure_interval: remote.failed_refetch_duration,
+    };
+    let cache = TokenCache::shared(registry);
+    let keys = registry.get_or_insert(JwksAddress { cluster, authority, target }, || RemoteKeys {
+        state: watch::Sender::new(KeysState { verifier: None, is_awaited: true, requested_at: None }),
+        wanted: Notify::new(),
+        cache,
+    });
+    Ok(registry.get_or_insert(FetchKey(remote.clone()), || JwksFetch { settings, keys }))
+}
+
+fn request(remote: &RemoteJwks) -> Result<RequestHead, HeadError> {
+    let (authority, path) = (Some(remote.authority.as_bytes()), Some(remote.target.as_bytes()));
+    let mut head = RequestHead::new();
+    head.start_multiplexed(
+        Version::Http11,
+        PseudoFields { method: b"GET", scheme: Some(b"http"), authority, path },
+    )?;
+    // Some providers' firewalls reject requests without one.
+    head.fields.push(b"user-agent", b"portcullis");
+    head.finish_multiplexed(HeadLimits { block: usize::MAX, fields: usize::MAX }, true)?;
+    Ok(head)
+}
+
+impl JwksFetch {
+    pub(super) fn keys(&self) -> &RemoteKeys {
+        &self.keys
+    }
+}
+
+impl RemoteKeys {
+    /// `None` until a fetch has succeeded.
+    pub(super) fn verifier(&self) -> Option<Arc<Verifier>> {
+        self.state.borrow().verifier.clone()
+    }
+
+    /// Asks for a fetch because a token's key is unknown, and returns whether there is one to wait for. Anyone can send
+    /// such tokens, so the rate is limited. Without any keys, fetches are being repeated anyway.
+    pub(super) fn request_fetch(&self) -> bool {
+        self.state.send_if_modified(|state| {
+            let is_due = state.requested_at.is_none_or(|at| at.elapsed() >= RemoteJwks::UNKNOWN_KEY_INTERVAL);
+            if is_due && state.verifier.is_some() {
+                (state.is_awaited, state.requested_at) = (true, Some(Instant::now()));
+                self.wanted.notify_one();
+            }
+            false // waiting requests care only about the end of the fetch
+        });
+        self.state.borrow().is_awaited
+    }
+
+    /// Completes when the awaited fetch has ended.
+    pub(super) async fn fetched(&self) {
+        let _ = self.state.subscribe().wait_for(|state| !state.is_awaited).await; // `self` keeps the channel open
+    }
+}
+
+impl BackgroundFetch for SharedState<FetchKey> {
+    fn settings(&self) -> &FetchSettings {
+        &self.settings
+    }
+
+    fn wanted(&self) -> &Notify {
+        &self.keys.wanted
+    }
+
+    fn on_success(&self, body: &[u8]) -> Result<(), String> {
+        let keys = KeySet::parse(body).map_err(|error| error.to_string())?;
+        let verifier = Arc::new(Verifier::new(keys, Arc::clone(&self.keys.cache)));
+        self.keys.state.send_modify(|state| (state.verifier, state.is_awaited) = (Some(verifier), false));
+        Ok(())
+    }
+
+    fn on_failure(&self) {
+        self.keys.state.send_modify(|state| state.is_awaited = false);
+    }
+}

@@ -1,0 +1,173 @@
+//! Tokens in the compact serialization (RFC 7515 §7.1), and their claims (RFC 7519 §4).
+
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use portcullis_model::{HeaderValue, JWT_SCOPE_CLAIMS, SignatureAlgorithm};
+use serde::Deserialize;
+use serde_json::{Map, Number, Value};
+
+use super::error::TokenError;
+
+/// How far the issuer's clock may be from the proxy's, in seconds. It is Envoy's default.
+const CLOCK_SKEW_SECONDS: f64 = 60.0;
+
+/// A token whose signature has not been verified.
+pub(super) struct Token<'t> {
+    pub(super) algorithm: SignatureAlgorithm,
+    pub(super) key_id: Option<String>,
+    /// The header and payload as they were sent.
+    pub(super) signed: &'t str,
+    /// In base64url, without padding.
+    pub(super) signature: &'t str,
+    pub(super) claims: Claims,
+}
+
+/// A payload whose registered claims have the right types.
+pub(super) struct Claims(Map<String, Value>);
+
+impl<'t> Token<'t> {
+    pub(super) fn parse(text: &'t [u8]) -> Result<Token<'t>, TokenError> {
+        let text = str::from_utf8(text).map_err(|_| TokenError::NotThreeParts)?;
+        let (signed, signature) = text.rsplit_once('.').ok_or(TokenError::NotThreeParts)?;
+        let (header, payload) = signed.split_once('.').ok_or(TokenError::NotThreeParts)?;
+        if payload.contains('.') || [header, payload, signature].contains(&"") {
+            return Err(TokenError::NotThreeParts);
+        }
+        // `crit` lists extensions that a recipient must understand (RFC 7515 §4.1.11), and none is implemented.
+        let header = object(header).filter(|header| !header.contains_key("crit"));
+        let mut header = header.ok_or(TokenError::InvalidHeader)?;
+        let algorithm = header.get("alg").and_then(|name| SignatureAlgorithm::deserialize(name).ok());
+        let algorithm = algorithm.ok_or(TokenError::UnsupportedAlgorithm)?;
+        let key_id = match header.remove("kid") {
+            None => None,
+            Some(Value::String(id)) => Some(id).filter(|id| !id.is_empty()),
+            Some(_) => return Err(TokenError::InvalidHeader),
+        };
+        let claims = object(payload).and_then(Claims::new).ok_or(TokenError::InvalidPayload)?;
+        Ok(Token { algorithm, key_id, signed, signature: signature.trim_end_matches('='), claims })
+    }
+}
+
+/// Decodes a part. Some issuers pad theirs, and Envoy accepts that.
+fn object(part: &str) -> Option<Map<String, Value>> {
+    serde_json::from_slice(&URL_SAFE_NO_PAD.decode(part.trim_end_matches('=')).ok()?).ok()
+}
+
+impl Claims {
+    fn new(payload: Map<String, Value>) -> Option<Claims> {
+        let has_right_type = |(name, value): (&String, &Value)| match (name.as_str(), value) {
+            ("iss" | "sub" | "jti", _) => value.is_string(),
+            ("exp" | "nbf" | "iat", _) => value.as_f64().is_some_and(|seconds| seconds >= 0.0),
+            ("aud", Value::Array(audiences)) => audiences.iter().all(Value::is_string),
+            ("aud", _) => value.is_string(),
+            _ => true,
+        };
+        payload.iter().all(has_right_type).then_some(Claims(payload))
+    }
+
+    pub(super) fn issuer(&self) -> Option<&str> {
+        self.0.get("iss")?.as_str()
+    }
+
+    pub(super) fn audiences(&self) -> impl Iterator<Item = &str> {
+        let audiences = match self.0.get("aud") {
+            Some(Value::Array(several)) => &several[..],
+            Some(one) => std::slice::from_ref(one),
+            None => &[],
+        };
+        audiences.iter().filter_map(Value::as_str)
+    }
+
+    /// Checks `nbf` and `exp`, which are both optional. `now` is in seconds since the epoch.
+    pub(super) fn check_time(&self, now: u64) -> Result<(), TokenError> {
+        let seconds_until = |claim: &str| Some(self.0.get(claim)?.as_f64()? - now as f64);
+        if seconds_until("nbf").is_some_and(|seconds| seconds > CLOCK_SKEW_SECONDS) {
+            return Err(TokenError::NotYetValid);
+        }
+        if seconds_until("exp").is_some_and(|seconds| seconds < -CLOCK_SKEW_SECONDS) {
+            return Err(TokenError::Expired);
+        }
+        Ok(())
+    }
+
+    /// The claim at a dotted path, as Envoy writes it in a header. `None` if it is absent, null or empty.
+    pub(super) fn header_value(&self, path: &str) -> Result<Option<HeaderValue>, TokenError> {
+        let mut names = path.split('.');
+        let outermost = names.next().and_then(|name| self.0.get(name));
+        let text = match names.fold(outermost, |value, name| value?.get(name)) {
+            None | Some(Value::Null) => return Ok(None),
+            Some(Value::String(text)) if text.is_empty() => return Ok(None),
+            Some(Value::String(text)) => text.clone(),
+            Some(Value::Bool(value)) => value.to_string(),
+            Some(Value::Number(number)) => number_text(number),
+            Some(list_or_object) => STANDARD.encode(list_or_object.to_string()),
+        };
+        HeaderValue::new(text.as_bytes()).map(Some).ok_or(TokenError::InvalidClaimHeader)
+    }
+
+    /// The claims for dynamic metadata, with scopes as lists.
+    pub(super) fn into_metadata(mut self) -> Value {
+        for claim in JWT_SCOPE_CLAIMS {
+            if let Some(value) = self.0.get_mut(claim)
+                && let Some(scopes) = value.as_str()
+            {
+                *value = scopes.split(' ').filter(|scope| !scope.is_empty()).collect();
+            }
+        }
+        self.0.into()
+    }
+}
+
+fn number_text(number: &Number) -> String {
+    match number.as_f64().filter(|_| number.is_f64()) {
+        Some(float) if float.fract() == 0.0 => format!("{float:.0}"),
+        Some(float) => format!("{float:.6}"),
+        None => number.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn parse(header: &Value, payload: &Value) -> Result<Claims, TokenError> {
+        let [header, payload] = [header, payload].map(|part| URL_SAFE_NO_PAD.encode(part.to_string()));
+        Token::parse(format!("{header}.{payload}.c2ln").as_bytes()).map(|token| token.claims)
+    }
+
+    fn claims(payload: &Value) -> Claims {
+        parse(&json!({"alg": "RS256"}), payload).unwrap()
+    }
+
+    #[test]
+    fn malformed_headers_and_registered_claims_are_rejected() {
+        for (header, expected) in [
+            (json!([]), TokenError::InvalidHeader),
+            (json!({"alg": "RS256", "kid": 1}), TokenError::InvalidHeader),
+            (json!({"alg": "RS256", "crit": ["b64"]}), TokenError::InvalidHeader),
+            (json!({"alg": "None"}), TokenError::UnsupportedAlgorithm),
+            (json!({}), TokenError::UnsupportedAlgorithm),
+        ] {
+            assert_eq!(parse(&header, &json!({})).err(), Some(expected), "{header}");
+        }
+        for payload in [json!({"exp": "1"}), json!({"exp": null}), json!({"nbf": -1}), json!({"aud": [1]})] {
+            let error = parse(&json!({"alg": "RS256"}), &payload).err();
+            assert_eq!(error, Some(TokenError::InvalidPayload), "{payload}");
+        }
+    }
+
+    #[test]
+    fn clocks_may_differ_by_sixty_seconds() {
+        let claims = claims(&json!({"nbf": 1000, "exp": 2000}));
+        let expected = [Err(TokenError::NotYetValid), Ok(()), Ok(()), Err(TokenError::Expired)];
+        assert_eq!([939, 940, 2060, 2061].map(|now| claims.check_time(now)), expected);
+    }
+
+    #[test]
+    fn scopes_become_lists() {
+        let metadata = claims(&json!({"scope": "a  b", "scp": ["c d"], "name": "e f"})).into_metadata();
+        assert_eq!(metadata, json!({"scope": ["a", "b"], "scp": ["c d"], "name": "e f"}));
+    }
+}

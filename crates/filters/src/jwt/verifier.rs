@@ -1,0 +1,167 @@
+//! Verifies signatures with a key set, and remembers the tokens that passed.
+
+use std::sync::{Arc, Mutex};
+
+use aws_lc_rs::signature::{ECDSA_P521_SHA512_FIXED, UnparsedPublicKey};
+use aws_lc_rs::{constant_time, digest};
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use jsonwebtoken::{Algorithm, DecodingKey};
+use portcullis_model::{KeyMaterial, KeySet, SignatureAlgorithm};
+
+use super::error::TokenError;
+use super::token::Token;
+use crate::limits::JWT_CACHE_ENTRIES;
+use crate::state::{SharedState, StateKey, StateRegistry, lock};
+
+type Digest = [u8; digest::SHA256_OUTPUT_LEN];
+
+/// A key set, ready for use.
+pub(super) struct Verifier {
+    keys: KeySet,
+    /// Part of every cache entry, so that a token is verified again when the key set changes.
+    keys_digest: digest::Digest,
+    cache: SharedCache,
+}
+
+/// The key of a local key set's [`Verifier`].
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct VerifierKey(KeySet);
+
+pub(super) type SharedVerifier = Arc<SharedState<VerifierKey>>;
+
+impl StateKey for VerifierKey {
+    type State = Verifier;
+}
+
+impl Verifier {
+    pub(super) fn new(keys: KeySet, cache: SharedCache) -> Verifier {
+        Verifier { keys_digest: digest::digest(&digest::SHA256, keys.expose().as_bytes()), keys, cache }
+    }
+
+    pub(super) fn shared(keys: &KeySet, registry: &StateRegistry) -> SharedVerifier {
+        let cache = TokenCache::shared(registry);
+        registry.get_or_insert(VerifierKey(keys.clone()), || Verifier::new(keys.clone(), cache))
+    }
+
+    pub(super) fn verify(&self, token: &Token<'_>) -> Result<(), TokenError> {
+        let matching =
+            self.keys.keys().iter().filter(|key| key.matches(token.algorithm, token.key_id.as_deref()));
+        let mut matching = matching.peekable();
+        matching.peek().ok_or(TokenError::NoMatchingKey)?;
+        let entry = self.cache_entry(token);
+        if self.cache.contains(&entry) {
+            return Ok(());
+        }
+        if !matching.any(|key| is_signed_by(token, &key.material).unwrap_or(false)) {
+            return Err(TokenError::WrongSignature);
+        }
+        self.cache.insert(entry);
+        Ok(())
+    }
+
+    fn cache_entry(&self, token: &Token<'_>) -> Digest {
+        let mut context = digest::Context::new(&digest::SHA256);
+        for part in [self.keys_digest.as_ref(), token.signed.as_bytes(), b".", token.signature.as_bytes()] {
+            context.update(part);
+        }
+        let mut entry = Digest::default();
+        entry.copy_from_slice(context.finish().as_ref());
+        entry
+    }
+}
+
+/// `None` if the signature or key is malformed.
+fn is_signed_by(token: &Token<'_>, key: &KeyMaterial) -> Option<bool> {
+    let message = token.signed.as_bytes();
+    let algorithm = match token.algorithm {
+        SignatureAlgorithm::Rs256 => Algorithm::RS256,
+        SignatureAlgorithm::Rs384 => Algorithm::RS384,
+        SignatureAlgorithm::Rs512 => Algorithm::RS512,
+        SignatureAlgorithm::Ps256 => Algorithm::PS256,
+        SignatureAlgorithm::Ps384 => Algorithm::PS384,
+        SignatureAlgorithm::Ps512 => Algorithm::PS512,
+        SignatureAlgorithm::Es256 => Algorithm::ES256,
+        SignatureAlgorithm::Es384 => Algorithm::ES384,
+        SignatureAlgorithm::EdDsa => Algorithm::EdDSA,
+        SignatureAlgorithm::Hs256 => Algorithm::HS256,
+        SignatureAlgorithm::Hs384 => Algorithm::HS384,
+        SignatureAlgorithm::Hs512 => Algorithm::HS512,
+        // `jsonwebtoken` lacks this one.
+        SignatureAlgorithm::Es512 => {
+            let KeyMaterial::Ecdsa { point, .. } = key else { return None };
+            let signature = URL_SAFE_NO_PAD.decode(token.signature).ok()?;
+            return Some(
+                UnparsedPublicKey::new(&ECDSA_P521_SHA512_FIXED, point).verify(message, &signature).is_ok(),
+            );
+        }
+    };
+    let key = match key {
+        KeyMaterial::Rsa { modulus, exponent } => DecodingKey::from_rsa_raw_components(modulus, exponent),
+        KeyMaterial::Ecdsa { point, .. } => DecodingKey::from_ec_der(point),
+        KeyMaterial::Ed25519(key) => DecodingKey::from_ed_der(key),
+        KeyMaterial::Hmac(secret) => DecodingKey::from_secret(secret).ok()?,
+    };
+    jsonwebtoken::crypto::verify(token.signature, message, &key, algorithm).ok()
+}
+
+/// The digests of tokens with a valid signature. It holds no tokens or claims, and needs no expiry, because claims
+/// are checked on every request. A digest has one possible slot, and evicts what was there.
+pub(super) struct TokenCache(Box<[Mutex<Digest>]>);
+
+/// The key of the proxy's only [`TokenCache`].
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct TokenCacheKey;
+
+pub(super) type SharedCache = Arc<SharedState<TokenCacheKey>>;
+
+impl StateKey for TokenCacheKey {
+    type State = TokenCache;
+}
+
+impl TokenCache {
+    pub(super) fn shared(registry: &StateRegistry) -> SharedCache {
+        let empty = || TokenCache((0..JWT_CACHE_ENTRIES).map(|_| Mutex::default()).collect());
+        registry.get_or_insert(TokenCacheKey, empty)
+    }
+
+    fn contains(&self, entry: &Digest) -> bool {
+        self.slot(entry)
+            .is_some_and(|slot| constant_time::verify_slices_are_equal(&*lock(slot), entry).is_ok())
+    }
+
+    fn insert(&self, entry: Digest) {
+        if let Some(slot) = self.slot(&entry) {
+            *lock(slot) = entry;
+        }
+    }
+
+    fn slot(&self, entry: &Digest) -> Option<&Mutex<Digest>> {
+        self.0.get(usize::from_le_bytes(*entry.first_chunk()?) % JWT_CACHE_ENTRIES)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use portcullis_testkit::jwt::{Algorithm, SigningKey, jwks};
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_valid_tokens_are_cached_and_only_for_their_key_set() {
+        let registry = StateRegistry::default();
+        let keys = [(); 2].map(|()| SigningKey::generate(Algorithm::EdDsa, "same"));
+        let [own, other] = keys
+            .each_ref()
+            .map(|key| Verifier::shared(&KeySet::parse(jwks(&[key]).as_bytes()).unwrap(), &registry));
+        let text = keys[0].sign(&json!({}));
+        let token = Token::parse(text.as_bytes()).unwrap();
+
+        assert!(!own.cache.contains(&own.cache_entry(&token)));
+        assert_eq!(own.verify(&token), Ok(()));
+        assert!(own.cache.contains(&own.cache_entry(&token)));
+        assert_eq!(other.verify(&token), Err(TokenError::WrongSignature));
+        assert!(!other.cache.contains(&other.cache_entry(&token)));
+    }
+}

@@ -1,0 +1,72 @@
+//! Runs the background fetches of filters, such as those of key sets.
+//!
+//! They use the ordinary upstream path, so TLS, load balancing, retries and the rules for addresses apply. The first
+//! worker runs all of them, so a document is fetched once per proxy.
+
+use std::rc::Rc;
+
+use bytes::Bytes;
+use portcullis_filters::BackgroundFetch;
+use tokio::time::timeout;
+
+use crate::exchange;
+use crate::tables::FetchTask;
+use crate::tables::rule::{Backend, RoutePolicy};
+use crate::worker::Worker;
+
+/// Starts the fetches that a new configuration has added.
+pub(crate) fn start_new(worker: &Rc<Worker>) {
+    if worker.index != 0 {
+        return;
+    }
+    for FetchTask { fetch, backend, policy, stopped } in worker.shared.config().take_fetch_tasks() {
+        let worker = Rc::clone(worker);
+        tokio::task::spawn_local(async move {
+            tokio::select! {
+                biased;
+                _ = stopped => {}
+                () = repeat(&worker, &*fetch, (&policy, &backend)) => {}
+            }
+        });
+    }
+}
+
+/// Fetches forever. A failure is logged only if its cause differs from the last one's.
+async fn repeat(worker: &Rc<Worker>, fetch: &dyn BackgroundFetch, route: (&RoutePolicy, &Backend)) {
+    let settings = fetch.settings();
+    let document = settings.description.as_str();
+    let mut last_failure = None;
+    loop {
+        let failure = fetch_once(worker, fetch, route).await.err();
+        match &failure {
+            Some(cause) if failure != last_failure => tracing::warn!(document, cause, "a fetch failed"),
+            None if last_failure.is_some() => tracing::info!(document, "fetches succeed again"),
+            _ => {}
+        }
+        let pause = if failure.is_some() {
+            fetch.on_failure();
+            settings.failure_interval
+        } else {
+            settings.interval
+        };
+        last_failure = failure;
+        let _ = timeout(pause, fetch.wanted().notified()).await; // fetch in either case
+    }
+}
+
+async fn fetch_once(
+    worker: &Rc<Worker>,
+    fetch: &dyn BackgroundFetch,
+    route: (&RoutePolicy, &Backend),
+) -> Result<(), String> {
+    let settings = fetch.settings();
+    let request = (settings.head.clone(), Bytes::new());
+    let response = exchange::send(worker, route, request, settings.max_bytes).await?;
+    match response.head.status() {
+        200 if response.body.is_empty() => {
+            Err(format!("the body is empty or over {} bytes", settings.max_bytes))
+        }
+        200 => fetch.on_success(&response.body),
+        status => Err(format!("status {status}")),
+    }
+}

@@ -1,0 +1,67 @@
+//! Ties the background fetches of filters to the chains that need them.
+//!
+//! All chains with the same fetch and cluster share one [`Fetcher`], also across configurations. It holds the task until
+//! a worker takes it, and ends the task when the last of these chains is dropped.
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use portcullis_filters::{BackgroundFetch, SharedState, StateKey, StateRegistry};
+use tokio::sync::oneshot;
+
+use super::rule::{Backend, CompiledTarget, RoutePolicy};
+use super::{BoundChain, Config};
+
+pub(super) type SharedFetcher = Arc<SharedState<FetcherKey>>;
+
+/// The addresses of a fetch and a cluster. They cannot be reused while the fetcher exists, because its task holds both.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct FetcherKey {
+    fetch: usize,
+    cluster: usize,
+}
+
+impl StateKey for FetcherKey {
+    type State = Fetcher;
+}
+
+pub(super) struct Fetcher {
+    unstarted: Mutex<Option<FetchTask>>,
+    _stop: oneshot::Sender<()>,
+}
+
+/// A series of fetches for a worker to run.
+pub(crate) struct FetchTask {
+    pub(crate) fetch: Arc<dyn BackgroundFetch>,
+    pub(crate) backend: Arc<Backend>,
+    pub(crate) policy: RoutePolicy,
+    /// Completes when no chain needs the fetches any more.
+    pub(crate) stopped: oneshot::Receiver<()>,
+}
+
+/// The fetchers of a chain.
+pub(super) fn fetchers(bound: &BoundChain, registry: &StateRegistry) -> Box<[SharedFetcher]> {
+    let fetchers = bound.chain.background_fetches().iter().filter_map(|(service, fetch)| {
+        let backend = bound.service(*service)?;
+        let CompiledTarget::Cluster(cluster) = &backend.target else { return None };
+        let key = FetcherKey { fetch: Arc::as_ptr(fetch).addr(), cluster: Arc::as_ptr(cluster).addr() };
+        Some(registry.get_or_insert(key, || {
+            let policy = RoutePolicy {
+                request_timeout: Some(fetch.settings().timeout),
+                retry: bound.chain.retry(*service).cloned().map(Box::new),
+                ..RoutePolicy::default()
+            };
+            let (stop, stopped) = oneshot::channel();
+            let task = FetchTask { fetch: Arc::clone(fetch), backend: Arc::clone(backend), policy, stopped };
+            Fetcher { unstarted: Mutex::new(Some(task)), _stop: stop }
+        }))
+    });
+    fetchers.collect()
+}
+
+impl Config {
+    /// Takes the tasks that no worker has started yet.
+    pub(crate) fn take_fetch_tasks(&self) -> impl Iterator<Item = FetchTask> {
+        let fetchers = self.registry.all::<FetcherKey>().into_iter();
+        fetchers.filter_map(|fetcher| fetcher.unstarted.lock().unwrap_or_else(PoisonError::into_inner).take())
+    }
+}

@@ -1,0 +1,71 @@
+//! `recomputeRoute`: only verified claims choose a rule, and that rule's own protections apply.
+
+use portcullis_e2e::{Case, Engines, echo, manifests};
+use portcullis_testkit::jwt::{Algorithm, SigningKey};
+use serde_json::json;
+
+use super::{bearer, provider};
+
+/// A route for requests with this `x-role` and path prefix, and its policy. `filters` are those of its rule.
+fn role_route(name: &str, (role, prefix): (&str, &str), filters: &str, settings: &str) -> String {
+    let matches = format!("{{path: {{value: {prefix}}}, headers: [{{name: x-role, value: {role}}}]}}");
+    let rule =
+        format!("{{matches: [{matches}], filters: [{filters}], backendRefs: [{{name: {name}, port: 80}}]}}");
+    let policy = manifests::policy("SecurityPolicy", "HTTPRoute", name, settings);
+    manifests::route_with_rules(name, &rule) + &policy + &echo::service(name)
+}
+
+/// ExternalAuth precedes JWT in the filter chain.
+const EXTERNAL_AUTH: &str =
+    "{type: ExternalAuth, externalAuth: {protocol: HTTP, http: {}, backendRef: {name: auth, port: 80}}}";
+
+fn jwt(key: &SigningKey, claim: &str, fields: &str) -> String {
+    let routing = format!("recomputeRoute: true, claimToHeaders: [{{claim: {claim}, header: x-role}}]");
+    format!("jwt: {{providers: [{}], {fields}}}", provider("p", &[key], &routing))
+}
+
+#[test]
+fn claims_choose_the_rule_and_its_protections_apply() {
+    let key = SigningKey::generate(Algorithm::EdDsa, "k");
+    let (required, optional) = (jwt(&key, "role", ""), jwt(&key, "role", "optional: true"));
+    let default_rules = "{matches: [{path: {value: /}}], backendRefs: [{name: app, port: 80}]}, \
+        {matches: [{path: {value: /members}}], backendRefs: [{name: missing, port: 80}]}";
+    let auth_port =
+        echo::spawn(|request| echo::response(if request.target == "/ok" { 200 } else { 402 }, "", ""));
+    let yaml = [
+        manifests::route_with_rules("default", default_rules),
+        manifests::policy("SecurityPolicy", "HTTPRoute", "default", &optional),
+        role_route("users", ("user", "/"), "", &optional),
+        role_route("members", ("user", "/members"), "", &required),
+        role_route(
+            "denied",
+            ("user", "/denied"),
+            "",
+            &format!("{required}, authorization: {{defaultAction: Deny}}"),
+        ),
+        role_route("admins", ("admin", "/"), EXTERNAL_AUTH, &required),
+        role_route("other-claim", ("moved", "/"), "", &jwt(&key, "group", "")),
+        manifests::service("auth", auth_port),
+    ];
+    let Some(engines) = Engines::start(&yaml.concat()) else { return };
+    let token = |role: &str| key.sign(&json!({"role": role, "group": "user"}));
+    let as_role = |name: &str, target: &str, role: &str| bearer(name, target, &token(role));
+    engines.check(&[
+        as_role("a claim chooses the rule", "/", "user").backend("users").backend_header("x-role", "user"),
+        as_role("no rule for the claim", "/", "guest").backend("app").backend_header("x-role", "guest"),
+        as_role("away from a rule with an invalid backend", "/members", "user").backend("members"),
+        as_role("to a rule with an invalid backend", "/members", "guest").status(500),
+        as_role("the client's header does not count", "/", "guest").header("x-role", "user").backend("app"),
+        bearer("nor without the claim", "/", &key.sign(&json!({}))).header("x-role", "user").backend("app"),
+        Case::get("nor without a token", "/")
+            .header("x-role", "user")
+            .backend("app")
+            .no_backend_header("x-role"),
+        Case::get("the first rule needs a token", "/members").header("x-role", "user").status(401),
+        as_role("a later protection of the new rule", "/denied", "user").status(403),
+        as_role("an ambiguous path for the new rules", "//denied", "user").status(400),
+        as_role("an earlier protection of the new rule", "/", "admin").status(402),
+        as_role("which can be passed", "/ok", "admin").backend("admins"),
+        as_role("the rule may change only once", "/", "moved").status(500),
+    ]);
+}
