@@ -8,7 +8,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
-use std::time::{Instant, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use maxminddb::PathElement::{Index, Key};
 use maxminddb::{MaxMindDbError, PathElement};
@@ -23,6 +23,8 @@ use crate::limits::{GEO_IP_CHECK_INTERVAL, MAX_GEO_IP_BYTES};
 use crate::state::{SharedState, StateKey, StateRegistry, lock};
 
 const FAILED: Stop = Stop::Error { status: 500, reason: Reason::GeoIpFailed };
+/// How often a request looks whether the first check of a file, which another request started, has ended.
+const FIRST_CHECK_POLL: Duration = Duration::from_millis(5);
 
 type Reader = maxminddb::Reader<Vec<u8>>;
 
@@ -58,7 +60,10 @@ struct DatabaseFile {
 #[derive(Default)]
 struct CachedDatabase {
     reader: Option<Arc<Reader>>,
+    /// When the last check began.
     checked_at: Option<Instant>,
+    /// Whether any check has ended.
+    is_checked: bool,
 }
 
 /// A file's time of modification and size.
@@ -75,13 +80,16 @@ impl GeoIp {
         GeoIp { configured: config.geo_ip.clone(), files: files.collect() }
     }
 
-    /// The databases for a request. Waits only if one of them is due to be read.
+    /// The databases for a request. Waits only if it has to check one of them, or for the first check.
     pub(super) async fn records(&self, host: &mut impl Host) -> Result<GeoRecords<'_>, Stop> {
         let mut readers = Vec::with_capacity(self.files.len());
         for (database, file) in &self.files {
             if file.claim_check() {
                 let file = Arc::clone(file);
                 host.run_blocking(move || file.check(&file.key().0)).await?;
+            }
+            while !file.is_checked() {
+                host.sleep(FIRST_CHECK_POLL).await?;
             }
             readers.push((*database, lock(&file.cached).reader.clone().ok_or(FAILED)?));
         }
@@ -94,16 +102,18 @@ impl GeoIp {
 }
 
 impl DatabaseFile {
-    /// Whether the caller has to [`check`](Self::check) the file. Until the first check has ended, every request does,
-    /// and so waits for it. After that only one does in each interval.
+    /// Whether the caller has to [`check`](Self::check) the file. One request does in each interval.
     fn claim_check(&self) -> bool {
         let mut cached = lock(&self.cached);
-        let Some(checked_at) = &mut cached.checked_at else { return true };
-        let is_due = checked_at.elapsed() >= GEO_IP_CHECK_INTERVAL;
+        let is_due = cached.checked_at.is_none_or(|at| at.elapsed() >= GEO_IP_CHECK_INTERVAL);
         if is_due {
-            *checked_at = Instant::now();
+            cached.checked_at = Some(Instant::now());
         }
         is_due
+    }
+
+    fn is_checked(&self) -> bool {
+        lock(&self.cached).is_checked
     }
 
     /// Reads the file if it has changed.
@@ -115,7 +125,7 @@ impl DatabaseFile {
         });
         let mut cached = lock(&self.cached);
         cached.reader = reader.map(Arc::new).or(cached.reader.take());
-        cached.checked_at = Some(Instant::now());
+        cached.is_checked = true;
     }
 }
 
@@ -202,8 +212,9 @@ mod tests {
             reader.lookup([192, 0, 2, 1].into()).unwrap().decode_path::<String>(&[Key("isp")]).unwrap()
         };
         assert!(file.claim_check());
+        assert!(!file.claim_check() && !file.is_checked());
         assert_eq!(isp_after_check(), None);
-        assert!(!file.claim_check());
+        assert!(file.is_checked());
         for isp in ["first", "second"] {
             std::fs::write(&path, database(&[("192.0.2.1", json!({"isp": isp}))])).unwrap();
             assert_eq!(isp_after_check().as_deref(), Some(isp));

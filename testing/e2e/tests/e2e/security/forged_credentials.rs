@@ -1,8 +1,9 @@
 //! Requests that try to get past each kind of protection without its credentials. Forged tokens, cookies and states are in
 //! the tests of `jwt` and `oidc`.
 
-use portcullis_e2e::{Case, Engines, echo, manifests};
+use portcullis_e2e::{Case, Engine, Engines, echo, manifests};
 use portcullis_testkit::jwt::{Algorithm, SigningKey, jwks};
+use tempfile::TempDir;
 
 /// The user `ann` with the password `secret`.
 const HTPASSWD: &str = "ann:{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ=";
@@ -11,6 +12,9 @@ const ANN: &str = "Basic YW5uOnNlY3JldA==";
 /// `root:guess`
 const ROOT: &str = "Basic cm9vdDpndWVzcw==";
 
+const APP: &str = "backendRefs: [{name: app, port: 80}]";
+const REDIRECT: &str =
+    "filters: [{type: RequestRedirect, requestRedirect: {hostname: b.test, statusCode: 301}}]";
 const CORS: &str = "filters: [{type: CORS, cors: {allowOrigins: ['*'], allowMethods: ['*']}}]";
 const SECURITY: &str = "SecurityPolicy";
 const EXTENSION: &str = "EnvoyExtensionPolicy";
@@ -63,22 +67,27 @@ fn guards() -> Vec<Guard> {
     guards.map(guard).into()
 }
 
-/// Each guard has the routes `/name` and, with a CORS filter, `/name-cors`. All other paths are open, with a CORS filter.
-fn start(guards: &[Guard], more: &str) -> Option<Engines> {
-    let guarded = guards.iter().flat_map(|guard| {
-        [(guard.name.to_owned(), ""), (format!("{}-cors", guard.name), CORS)].map(|(name, fields)| {
-            manifests::route(&name, fields)
-                + &manifests::policy(guard.policy_kind, "HTTPRoute", &name, &guard.settings)
-        })
+/// Each guard covers `/name`, `/name-cors` with a CORS filter, and the redirect `/name-moved`. All other paths are open,
+/// with a CORS filter.
+fn start(guards: &[Guard], more: &str, state: &TempDir) -> Option<Engines> {
+    let guarded = guards.iter().map(|Guard { name, policy_kind, settings, .. }| {
+        let rule =
+            |suffix, fields: &str| format!("{{matches: [{{path: {{value: /{name}{suffix}}}}}], {fields}}}");
+        let rules = [rule("", APP), rule("-cors", &format!("{APP}, {CORS}")), rule("-moved", REDIRECT)];
+        manifests::route_with_rules(name, &rules.join(", "))
+            + &manifests::policy(policy_kind, "HTTPRoute", name, settings)
     });
     let shared = [
-        manifests::route_with_rules("open", &format!("{{backendRefs: [{{name: app, port: 80}}], {CORS}}}")),
+        manifests::route_with_rules("open", &format!("{{{APP}, {CORS}}}")),
         manifests::service("denier", echo::spawn(|_| echo::response(403, "", ""))),
         manifests::secret("credentials", &[(".htpasswd", HTPASSWD), ("client-secret", "secret")]),
         manifests::secret("keys", &[("ann", "valid")]),
+        echo::service("app"),
         more.to_owned(),
     ];
-    Engines::start(&guarded.chain(shared).collect::<String>())
+    let yaml: String = guarded.chain(shared).collect();
+    let options = |_| vec!["--state-dir", state.path().to_str().unwrap()];
+    Engines::start_each(&Engine::ALL, options, |_, port| manifests::http_gateway(port) + &yaml)
 }
 
 fn other_spellings(guard: &Guard) -> Vec<Case> {
@@ -123,6 +132,17 @@ fn preflights(guard: &Guard) -> Vec<Case> {
     cases
 }
 
+/// Requests that the proxy does not simply forward.
+fn redirects_and_upgrades(guard: &Guard) -> Vec<Case> {
+    let (name, status) = (guard.name, guard.status);
+    let redirect = Case::new(&format!("a redirect: {name}"), "POST", &format!("/{name}-moved"));
+    let upgrade = Case::new(&format!("an upgrade: {name}"), "POST", &format!("/{name}"));
+    vec![
+        redirect.status(status),
+        upgrade.header("connection", "upgrade").header("upgrade", "websocket").status(status),
+    ]
+}
+
 fn duplicated_headers() -> Vec<Case> {
     let twice = |rule: &str, target, name: &str, values: [&str; 2]| {
         Case::new(rule, "POST", target).header(name, values[0]).header(name, values[1])
@@ -150,9 +170,12 @@ fn duplicated_headers() -> Vec<Case> {
 
 #[test]
 fn no_protection_is_bypassed_by_paths_preflights_or_duplicated_headers() {
-    let guards = guards();
-    let Some(engines) = start(&guards, "") else { return };
-    let each_guard = guards.iter().flat_map(|guard| [other_spellings(guard), preflights(guard)]).flatten();
+    let (guards, state) = (guards(), tempfile::tempdir().unwrap());
+    let Some(engines) = start(&guards, "", &state) else { return };
+    let each_guard = guards
+        .iter()
+        .flat_map(|guard| [other_spellings(guard), preflights(guard), redirects_and_upgrades(guard)])
+        .flatten();
     let open = Case::get("an ambiguous path that nothing guards", "//open/a%2Fb").backend("app");
     engines.check(&each_guard.chain(duplicated_headers()).chain([open]).collect::<Vec<_>>());
 }
@@ -168,7 +191,8 @@ fn a_client_cannot_choose_its_address() {
     ];
     let policy =
         manifests::policy("ClientTrafficPolicy", "Gateway", "web", &format!("clientIPDetection: {{{peer}}}"));
-    let Some(engines) = start(&guards, &policy) else { return };
+    let state = tempfile::tempdir().unwrap();
+    let Some(engines) = start(&guards, &policy, &state) else { return };
     let claiming = |rule, header, value| Case::get(rule, "/rules").header(header, value).status(403);
     let forwarded_for = |rule, value| claiming(rule, "x-forwarded-for", value);
     let other_headers = [
