@@ -5,20 +5,14 @@
 skipped:
 - reason: SecurityPolicy is not implemented, so the routes that it targets are closed.
   tests:
-  - APIKeyAuth
   - AuthzWithClientIP
   - AuthzWithClientIPTrustedCIDRs
   - AuthzWithDefaultActions
   - AuthzWithHTTPMethodAndHeader
-  - BasicAuth
-  - CORSFromSecurityPolicy
   - DynamicResolverBackend/host_rewrite_to_header_with_custom_dns_cache
   - DynamicResolverBackend/host_rewrite_to_loopback_address_at_the_default_port_should_be_blocked
   - FailedSecurityPolicyDirectResponse
-  - GRPCExtAuth
   - GRPCExtAuthTimeout
-  - HTTPBackendExtAuth
-  - HTTPExtAuth
   - HTTPExtAuthTimeout
   - TCPRouteAuthzWithClientIP
 

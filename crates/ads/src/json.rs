@@ -3,7 +3,7 @@
 use std::sync::OnceLock;
 
 use prost_reflect::{DescriptorPool, DynamicMessage, MessageDescriptor, SerializeOptions};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::resource::Resource;
 
@@ -97,19 +97,27 @@ fn has_hmac_secret(source: &Value) -> bool {
     source.get("inline_string").and_then(Value::as_str).is_some_and(|keys| keys.contains(r#""kty":"oct""#))
 }
 
-/// Replaces every private key and credential with a placeholder.
+/// Replaces every private key and credential with a placeholder. Envoy still accepts an htpasswd file that is a comment, and
+/// API keys that are distinct.
 fn redact(json: &mut Value) {
     match json {
         Value::Object(fields) => {
             for (name, value) in fields {
-                if name == "private_key" {
-                    *value = serde_json::json!({ "inline_string": REDACTED });
-                } else if name == "generic_secret" {
-                    *value = serde_json::json!({ "secret": { "inline_string": REDACTED } });
-                } else if name == "local_jwks" && has_hmac_secret(value) {
-                    *value = serde_json::json!({ "inline_string": REDACTED_KEY_SET });
-                } else {
-                    redact(value);
+                match (name.as_str(), value) {
+                    ("private_key", value) => *value = json!({ "inline_string": REDACTED }),
+                    ("generic_secret", value) => *value = json!({ "secret": { "inline_string": REDACTED } }),
+                    ("local_jwks", value) if has_hmac_secret(value) => {
+                        *value = json!({ "inline_string": REDACTED_KEY_SET })
+                    }
+                    ("users", value) => *value = json!({ "inline_string": format!("# {REDACTED}") }),
+                    ("credentials", Value::Array(api_keys)) => {
+                        let keys = api_keys.iter_mut().filter_map(|credential| credential.get_mut("key"));
+                        keys.enumerate().for_each(|(index, key)| *key = format!("{REDACTED} {index}").into());
+                    }
+                    ("context_extensions", Value::Object(extensions)) => {
+                        extensions.values_mut().for_each(|value| *value = REDACTED.into());
+                    }
+                    (_, value) => redact(value),
                 }
             }
         }

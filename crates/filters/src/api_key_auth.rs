@@ -1,31 +1,97 @@
 //! API key authentication.
 
+use std::borrow::Cow;
+use std::collections::HashMap;
 use std::convert::Infallible;
+use std::hash::{Hash, Hasher};
+use std::sync::Arc;
 
-use portcullis_model::{ApiKeyAuthentication, Reason};
+use aws_lc_rs::digest::{SHA256, digest};
+use portcullis_http1::RequestHead;
+use portcullis_model::{ApiKeyAuthentication, ApiKeySource, Reason};
 
 use crate::chain::CompileError;
 use crate::context::CompileContext;
-use crate::filter::{HttpFilter, Next, Stop};
+use crate::filter::{HttpFilter, LocalReply, Next, Stop};
 use crate::header_edits::HeaderEdits;
 use crate::host::Host;
+use crate::request_values::{
+    cookie, query_parameter, remove_cookie, remove_query_parameter, set_trusted_header,
+};
+use crate::state::{SharedState, StateKey};
+
+/// The body that Envoy sends, whether the key is missing or wrong.
+const MESSAGE: &str = "Client authentication failed.";
 
 #[derive(Debug)]
-pub(crate) struct ApiKeyAuthFilter;
+pub(crate) struct ApiKeyAuthFilter(Arc<SharedState<KeyIndex>>);
+
+/// Names the index of a configuration's keys, which all its rules share.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct KeyIndex(Arc<ApiKeyAuthentication>);
+
+impl Hash for KeyIndex {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.0.secrets.hash(state);
+    }
+}
+
+impl StateKey for KeyIndex {
+    /// Client IDs by the SHA-256 of their keys. The time of a lookup depends only on digests, so it reveals no key.
+    type State = HashMap<Box<[u8]>, Arc<str>>;
+}
 
 impl HttpFilter for ApiKeyAuthFilter {
-    type Config = ApiKeyAuthentication;
+    type Config = Arc<ApiKeyAuthentication>;
     type State = Infallible;
 
-    fn compile(_: &ApiKeyAuthentication, _: &mut CompileContext<'_>) -> Result<Self, CompileError> {
-        Ok(ApiKeyAuthFilter)
+    fn compile(config: &Self::Config, context: &mut CompileContext<'_>) -> Result<Self, CompileError> {
+        let index = || {
+            let hashed = |key: &str| Box::from(digest(&SHA256, key.as_bytes()).as_ref());
+            config.keys.iter().map(|entry| (hashed(entry.key.expose()), Arc::clone(&entry.client))).collect()
+        };
+        Ok(ApiKeyAuthFilter(context.scope.registry.get_or_insert(KeyIndex(Arc::clone(config)), index)))
     }
 
     async fn on_request_head(
         &self,
-        _: &mut impl Host,
+        host: &mut impl Host,
         _: &mut HeaderEdits,
     ) -> Result<Next<Infallible>, Stop> {
-        Err(Stop::Error { status: 500, reason: Reason::FilterUnresolved })
+        let (KeyIndex(config), request) = (self.0.key(), host.request());
+        let key = config.sources.iter().find_map(|source| read(request, source));
+        let Some(client) = key.and_then(|key| self.0.get(digest(&SHA256, &key).as_ref())) else {
+            return Err(LocalReply::error(request, 401, Reason::ApiKeyDenied, MESSAGE).into());
+        };
+        if config.sanitize {
+            config.sources.iter().for_each(|source| remove(request, source));
+        }
+        if let Some(name) = &config.client_id_header {
+            set_trusted_header(request, name, Some(client.as_bytes()));
+        }
+        Ok(Next::Continue)
+    }
+}
+
+/// The first value of a source, unless it is empty.
+fn read<'r>(request: &'r RequestHead, source: &ApiKeySource) -> Option<Cow<'r, [u8]>> {
+    let value: Cow<'r, [u8]> = match source {
+        ApiKeySource::Header(name) => {
+            let value = request.fields.get(name.as_str().as_bytes())?;
+            value.strip_prefix(b"Bearer ").unwrap_or(value).into()
+        }
+        ApiKeySource::Query(name) => query_parameter(request, name)?.into(),
+        ApiKeySource::Cookie(name) => cookie(request, name)?.into(),
+    };
+    Some(value).filter(|value| !value.is_empty())
+}
+
+fn remove(request: &mut RequestHead, source: &ApiKeySource) {
+    match source {
+        ApiKeySource::Header(name) => {
+            request.fields.remove(name.as_str().as_bytes());
+        }
+        ApiKeySource::Query(name) => remove_query_parameter(request, name),
+        ApiKeySource::Cookie(name) => remove_cookie(request, name),
     }
 }

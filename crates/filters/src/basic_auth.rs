@@ -1,31 +1,88 @@
-//! Basic authentication.
+//! Basic authentication (RFC 7617), with the responses of Envoy's filter.
+
+mod passwords;
 
 use std::convert::Infallible;
+use std::sync::Arc;
 
+use base64::Engine as _;
+use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
+use portcullis_http1::RequestHead;
 use portcullis_model::{BasicAuthentication, Reason};
 
+use self::passwords::Passwords;
 use crate::chain::CompileError;
 use crate::context::CompileContext;
-use crate::filter::{HttpFilter, Next, Stop};
+use crate::filter::{HttpFilter, LocalReply, Next, Stop};
 use crate::header_edits::HeaderEdits;
 use crate::host::Host;
+use crate::request_values::{realm_challenge, set_trusted_header};
+
+const MISSING: &str = "User authentication failed. Missing username and password.";
+const OTHER_SCHEME: &str = "User authentication failed. Expected 'Basic' authentication scheme.";
+const MALFORMED: &str = "User authentication failed. Invalid basic credential format.";
+const MISMATCH: &str = "User authentication failed. Invalid username/password combination.";
+
+const BASE64: GeneralPurpose = GeneralPurpose::new(
+    &base64::alphabet::STANDARD,
+    GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
+);
 
 #[derive(Debug)]
-pub(crate) struct BasicAuthFilter;
+pub(crate) struct BasicAuthFilter {
+    config: Arc<BasicAuthentication>,
+    passwords: Passwords,
+}
+
+/// What a client claims. It has no `Debug`, so that it cannot be logged.
+pub(crate) struct Login {
+    pub(crate) user: Vec<u8>,
+    pub(crate) password: Vec<u8>,
+}
 
 impl HttpFilter for BasicAuthFilter {
-    type Config = BasicAuthentication;
+    type Config = Arc<BasicAuthentication>;
     type State = Infallible;
 
-    fn compile(_: &BasicAuthentication, _: &mut CompileContext<'_>) -> Result<Self, CompileError> {
-        Ok(BasicAuthFilter)
+    fn compile(config: &Self::Config, context: &mut CompileContext<'_>) -> Result<Self, CompileError> {
+        Ok(BasicAuthFilter {
+            config: Arc::clone(config),
+            passwords: Passwords::new(config, context.scope.registry),
+        })
     }
 
     async fn on_request_head(
         &self,
-        _: &mut impl Host,
+        host: &mut impl Host,
         _: &mut HeaderEdits,
     ) -> Result<Next<Infallible>, Stop> {
-        Err(Stop::Error { status: 500, reason: Reason::FilterUnresolved })
+        let login = login(host.request()).map_err(|message| challenge(host.request(), message))?;
+        if !self.passwords.verify(host, &login).await? {
+            return Err(challenge(host.request(), MISMATCH));
+        }
+        if let Some(name) = &self.config.username_header {
+            set_trusted_header(host.request(), name, Some(&login.user));
+        }
+        Ok(Next::Continue)
     }
+}
+
+/// The credentials in the request's Authorization header, or the body of the response that rejects it.
+pub(crate) fn login(request: &RequestHead) -> Result<Login, &'static str> {
+    let mut values = request.fields.get_all(b"authorization");
+    let encoded = values.next().ok_or(MISSING)?.strip_prefix(b"Basic ").ok_or(OTHER_SCHEME)?;
+    if values.next().is_some() {
+        return Err(MALFORMED); // the backend might read the other one
+    }
+    let decoded = BASE64.decode(encoded).map_err(|_| MALFORMED)?;
+    let mut parts = decoded.splitn(2, |byte| *byte == b':').map(<[u8]>::to_vec);
+    let (user, password) = parts.next().zip(parts.next()).ok_or(MALFORMED)?;
+    Ok(Login { user, password })
+}
+
+/// The 401 response. Its realm is the request's URL.
+fn challenge(request: &RequestHead, message: &'static str) -> Stop {
+    let mut reply = LocalReply::error(request, 401, Reason::BasicAuthDenied, message);
+    reply.headers.push(b"www-authenticate", &realm_challenge("Basic", request));
+    reply.into()
 }

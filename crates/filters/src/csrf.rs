@@ -1,31 +1,74 @@
-//! CSRF protection.
+//! CSRF protection: a mutating request must come from the host that it is sent to, or from an allowed origin.
 
 use std::convert::Infallible;
+use std::sync::Arc;
 
+use portcullis_http1::{Known, RequestHead};
 use portcullis_model::{CsrfProtection, Reason};
 
 use crate::chain::CompileError;
 use crate::context::CompileContext;
-use crate::filter::{HttpFilter, Next, Stop};
+use crate::filter::{HttpFilter, LocalReply, Next, Stop};
 use crate::header_edits::HeaderEdits;
 use crate::host::Host;
 
+/// The body that Envoy sends.
+const MESSAGE: &str = "Invalid origin";
+
 #[derive(Debug)]
-pub(crate) struct CsrfFilter;
+pub(crate) struct CsrfFilter(Arc<CsrfProtection>);
 
 impl HttpFilter for CsrfFilter {
-    type Config = CsrfProtection;
+    type Config = Arc<CsrfProtection>;
     type State = Infallible;
 
-    fn compile(_: &CsrfProtection, _: &mut CompileContext<'_>) -> Result<Self, CompileError> {
-        Ok(CsrfFilter)
+    fn compile(config: &Arc<CsrfProtection>, _: &mut CompileContext<'_>) -> Result<Self, CompileError> {
+        Ok(CsrfFilter(Arc::clone(config)))
     }
 
     async fn on_request_head(
         &self,
-        _: &mut impl Host,
+        host: &mut impl Host,
         _: &mut HeaderEdits,
     ) -> Result<Next<Infallible>, Stop> {
-        Err(Stop::Error { status: 500, reason: Reason::FilterUnresolved })
+        if self.allows(host.request()) {
+            return Ok(Next::Continue);
+        }
+        if self.0.shadow_share.samples(host.random()) {
+            let origin = String::from_utf8_lossy(source_host(host.request()).unwrap_or_default());
+            tracing::debug!(?origin, "a request from an invalid origin passes in CSRF shadow mode");
+            return Ok(Next::Continue);
+        }
+        Err(LocalReply::error(host.request(), 403, Reason::CsrfDenied, MESSAGE).into())
     }
+}
+
+impl CsrfFilter {
+    fn allows(&self, request: &RequestHead) -> bool {
+        let is_mutating = matches!(request.method_name(), b"POST" | b"PUT" | b"DELETE" | b"PATCH");
+        let is_allowed = |source: &[u8]| {
+            Some(source) == request.authority()
+                || self.0.additional_origins.iter().any(|glob| glob.matches(source))
+        };
+        !is_mutating || source_host(request).is_some_and(is_allowed)
+    }
+}
+
+/// The host and port of the request's Origin, or else of its Referer. `None` if it has neither, or several origins.
+pub(crate) fn source_host(request: &RequestHead) -> Option<&[u8]> {
+    let mut origins = request.fields.known_values(Known::Origin);
+    let origin = origins.next().filter(|origin| !origin.is_empty());
+    if origins.next().is_some() {
+        return None;
+    }
+    let url = origin.or_else(|| request.fields.get(b"referer"))?;
+    Some(host_and_port(url)).filter(|host| !host.is_empty())
+}
+
+/// As in Envoy, a text that is not a URL, such as `null`, is its own host.
+fn host_and_port(url: &[u8]) -> &[u8] {
+    let mut parts = url.splitn(2, |byte| *byte == b':');
+    let Some(rest) = parts.nth(1).and_then(|rest| rest.strip_prefix(b"//")) else { return url };
+    let authority = rest.split(|byte| matches!(byte, b'/' | b'?' | b'#' | b'\\')).next().unwrap_or_default();
+    authority.rsplit(|byte| *byte == b'@').next().unwrap_or_default()
 }

@@ -1,14 +1,19 @@
-//! The ExternalAuth filter: a request passes only if an authorization service allows it.
+//! External authorization: a request passes only if a service allows it. The ExternalAuth filter and a SecurityPolicy's `extAuth`
+//! differ in the latter's options, and so in what happens when the check fails.
 
 mod grpc;
 mod http;
 mod query;
 
 use std::convert::Infallible;
+use std::sync::Arc;
 
 use bytes::Bytes;
+use envoy_types::pb::google::protobuf::Struct;
 use portcullis_http1::{Fields, Framing, RequestHead};
-use portcullis_model::{AuthProtocol, ExternalAuth, HeaderName, HeaderValue, Reason, canonical_path};
+use portcullis_model::{
+    AuthProtocol, ExtAuthOptions, ExternalAuth, HeaderName, HeaderValue, Reason, canonical_path,
+};
 
 use self::query::QueryChanges;
 use crate::chain::CompileError;
@@ -16,8 +21,11 @@ use crate::context::CompileContext;
 use crate::filter::{HttpFilter, LocalReply, Next, Stop};
 use crate::header_edits::{HeaderAction, HeaderEdits};
 use crate::host::{Host, ServiceId, Subrequest};
+use crate::request_values::{request_target, set_trusted_header};
 
-/// A compiled ExternalAuth filter.
+/// The namespace of the dynamic metadata that a gRPC service returns.
+const METADATA_NAMESPACE: &str = "envoy.filters.http.ext_authz";
+
 #[derive(Debug)]
 pub(crate) struct ExternalAuthFilter {
     service: ServiceId,
@@ -25,6 +33,8 @@ pub(crate) struct ExternalAuthFilter {
     request_headers: Vec<HeaderName>,
     /// In bytes; 0 if the body is not sent to the service.
     body_limit: usize,
+    copies_all_headers: bool,
+    options: Option<Arc<ExtAuthOptions>>,
 }
 
 /// The service's decision.
@@ -41,6 +51,7 @@ struct Mutations {
     query: QueryChanges,
     /// They apply to local replies too.
     response_headers: Vec<HeaderChange>,
+    metadata: Option<Struct>,
 }
 
 #[derive(Debug)]
@@ -58,14 +69,18 @@ impl HttpFilter for ExternalAuthFilter {
         let mut protocol = config.protocol.clone();
         if let AuthProtocol::Http { path_prefix, .. } = &mut protocol
             && !path_prefix.is_empty()
+            && config.options.is_none()
         {
             *path_prefix = canonical_path(path_prefix)?.trim_end_matches('/').into();
         }
+        let retry = config.options.as_ref().and_then(|options| options.retry.as_ref());
         Ok(ExternalAuthFilter {
-            service: context.services.add(&config.cluster),
+            service: context.services.add_with_retry(&config.cluster, retry),
             protocol,
             request_headers: config.request_headers.clone(),
             body_limit: config.body_limit as usize,
+            copies_all_headers: config.copies_all_headers(),
+            options: config.options.clone(),
         })
     }
 
@@ -98,35 +113,69 @@ impl ExternalAuthFilter {
         response_edits: &mut HeaderEdits,
         body: Bytes,
     ) -> Result<(), Stop> {
+        let subrequest = self.check_request(host, body)?;
+        let mutations = match (self.decide(host, subrequest).await, &self.options) {
+            (Ok(Decision::Allow(mutations)), _) => mutations,
+            (Ok(Decision::Deny(reply)), _) => return Err(reply.into()),
+            (Err(Stop::Error { .. }), Some(options)) if options.fail_open => Mutations::default(),
+            (Err(Stop::Error { .. }), Some(options)) => return Err(failure(host.request(), options).into()),
+            (Err(stop), _) => return Err(stop),
+        };
+        if let AuthProtocol::Http { response_headers, .. } = &self.protocol {
+            // Even if the service sets none, because rules and backends trust them to come from it.
+            for name in response_headers.iter().filter(|name| http::is_listable(name)) {
+                set_trusted_header(host.request(), name, None);
+            }
+        }
+        mutations.apply(host.request(), response_edits);
+        if let Some(metadata) = &mutations.metadata {
+            host.metadata().merge(METADATA_NAMESPACE, metadata);
+        }
+        if self.options.as_ref().is_some_and(|options| options.recompute_route) {
+            host.recompute_route();
+        }
+        Ok(())
+    }
+
+    fn check_request(&self, host: &mut impl Host, body: Bytes) -> Result<Subrequest, Stop> {
         let client = host.client_address();
-        let (request, allowed) = (&*host.request(), &self.request_headers);
+        let (request, allowed, options) = (&*host.request(), &self.request_headers, self.options.as_deref());
         let built = match &self.protocol {
             AuthProtocol::Http { path_prefix, .. } => {
-                http::check_request(request, path_prefix, allowed, body.len()).map(|head| (head, body))
+                let target = match options.and_then(|options| options.path_override.as_ref()) {
+                    Some(target) => target.as_bytes().to_vec(),
+                    None => [path_prefix.as_bytes(), &request_target(request)].concat(),
+                };
+                http::check_request(request, &target, allowed, body.len()).map(|head| (head, body))
             }
-            AuthProtocol::Grpc => grpc::check_request(request, client, allowed, &body),
+            AuthProtocol::Grpc => grpc::check_request(request, client, allowed, &body, options),
         };
         let (head, body) = built.map_err(|_| Stop::Error { status: 400, reason: Reason::BadRequest })?;
-        let subrequest = Subrequest {
-            service: self.service,
-            head,
-            body,
-            timeout: None,
-            failure_reason: Reason::AuthFailed,
-        };
+        let timeout = options.map(|options| options.timeout);
+        Ok(Subrequest { service: self.service, head, body, timeout, failure_reason: Reason::AuthFailed })
+    }
+
+    /// The service's decision. [`Stop::Error`] means that the check failed.
+    async fn decide(&self, host: &mut impl Host, subrequest: Subrequest) -> Result<Decision, Stop> {
         let response = host.send(subrequest).await?;
         let decision = match &self.protocol {
-            AuthProtocol::Http { response_headers, .. } => Some(http::decision(response, response_headers)),
+            // As in Envoy. The ExternalAuth filter passes such a response to the client instead.
+            AuthProtocol::Http { .. } if self.options.is_some() && response.head.status() >= 500 => None,
+            AuthProtocol::Http { response_headers, .. } => Some(http::decision(
+                response,
+                (!self.copies_all_headers).then_some(response_headers.as_slice()),
+            )),
             AuthProtocol::Grpc => grpc::decision(&response),
         };
-        match decision.ok_or(Stop::Error { status: 503, reason: Reason::AuthFailed })? {
-            Decision::Allow(mutations) => {
-                mutations.apply(host.request(), response_edits);
-                Ok(())
-            }
-            Decision::Deny(reply) => Err(reply.into()),
-        }
+        decision.ok_or(Stop::Error { status: 503, reason: Reason::AuthFailed })
     }
+}
+
+/// The empty response to a request whose check failed.
+fn failure(request: &RequestHead, options: &ExtAuthOptions) -> LocalReply {
+    let (_, grpc_status) = crate::grpc::error_status(options.status_on_error);
+    LocalReply::trailers_only(request, grpc_status.into(), Reason::AuthFailed, "")
+        .unwrap_or_else(|| LocalReply::new(options.status_on_error, Reason::AuthFailed))
 }
 
 impl Decision {

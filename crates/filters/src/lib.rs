@@ -30,6 +30,7 @@ mod ext_proc;
 mod external_auth;
 mod fault;
 mod filter;
+mod fuzzing;
 pub mod grpc;
 mod grpc_web;
 mod header_edits;
@@ -60,6 +61,7 @@ pub use context::ChainScope;
 pub use credential::with_redacted_credentials;
 pub use custom_response::CompiledResponse;
 pub use filter::{BodyChunk, LocalReply, ResponseContext, Stop};
+pub use fuzzing::credentials_are_consistent;
 pub use grpc_web::is_grpc_web;
 pub use header_mutations::ExpandedMutations;
 pub use host::{

@@ -62,3 +62,9 @@ pub(crate) const MAX_JWKS_BYTES: usize = 1 << 20;
 
 /// How long a request waits for a fetch of a key set that may have its token's key.
 pub(crate) const JWKS_WAIT: Duration = Duration::from_secs(3);
+
+/// The bcrypt verifications that a proxy runs at once. Each keeps a core busy for up to about a second.
+pub(crate) const MAX_BCRYPT_THREADS: usize = 2;
+
+/// The requests that may wait for bcrypt for one htpasswd file; further ones get 503. It is more than a browser sends at once.
+pub(crate) const MAX_BCRYPT_QUEUE: usize = 256;

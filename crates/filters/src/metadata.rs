@@ -5,6 +5,7 @@ pub(crate) mod proto;
 use std::cell::RefCell;
 use std::rc::Rc;
 
+use envoy_types::pb::google::protobuf::Struct;
 use serde_json::{Map, Value};
 
 /// JSON objects by namespace, such as `envoy.filters.http.jwt_authn`. Clones refer to the same metadata, so a filter's
@@ -18,6 +19,13 @@ impl DynamicMetadata {
         let mut namespaces = self.0.borrow_mut();
         if let Value::Object(fields) = namespaces.entry(namespace).or_insert_with(|| Map::new().into()) {
             fields.insert(key.to_owned(), value);
+        }
+    }
+
+    /// Sets the keys of a namespace that a gRPC service has sent.
+    pub(crate) fn merge(&self, namespace: &str, fields: &Struct) {
+        for (key, value) in &fields.fields {
+            self.set(namespace, key, proto::to_json(value.clone()));
         }
     }
 

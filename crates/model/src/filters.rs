@@ -208,6 +208,7 @@ impl Filter {
     #[must_use]
     pub fn recomputes_route(&self) -> bool {
         matches!(self, Filter::Jwt(jwt) if jwt.recomputes_route())
+            || matches!(self, Filter::Auth(auth) if auth.recomputes_route())
     }
 
     /// The fixed Host that the filter sets on requests, if any.

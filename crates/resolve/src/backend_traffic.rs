@@ -21,7 +21,7 @@ use crate::listeners::parent_of;
 use crate::outcome::Outcome;
 use crate::policies::{PolicyStack, PolicyUse, policy_outcome};
 use crate::view::View;
-pub(crate) use retry::{retry, service_retry};
+pub(crate) use retry::service_retry;
 pub(crate) use routes::TrafficApplier;
 use settings::SettingsOf;
 pub(crate) use variants::may_reach_blocked_addresses;

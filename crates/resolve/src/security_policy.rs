@@ -18,6 +18,7 @@ use crate::causes::POLICY_REMOVES_PROTECTION;
 use crate::finding::Finding;
 use crate::policies::PolicyContext;
 use crate::view::View;
+pub(crate) use ext_auth::describe_route;
 
 /// The filters for HTTP and gRPC rules. The model decides their order.
 pub(crate) fn filters(

@@ -10,7 +10,7 @@
 mod telemetry;
 
 use portcullis_model::{
-    Action, ClientMode, ClusterKey, Filter, FilterKind, FilterKinds, ListenerFilters, Rule, Target,
+    Action, ClientMode, ClusterKey, Filter, FilterKind, FilterKinds, ListenerFilters, Origins, Rule, Target,
     UpstreamName, WeightedBackend,
 };
 
@@ -20,6 +20,17 @@ use crate::unsupported::{failing_rule, failure};
 /// Whether a proxy with these filters knows traffic policies. They were added together with local rate limits.
 pub(crate) fn knows_policies(supported: FilterKinds) -> bool {
     supported.contains(FilterKind::LocalRateLimit)
+}
+
+/// Whether a proxy with these filters would misread one of the rule's. A SecurityPolicy's `extAuth` and `cors` use kinds that the
+/// first release has, with settings that were added together with Basic authentication.
+fn lacks_settings(rule: &Rule, supported: FilterKinds) -> bool {
+    let is_from_policy = |filter: &Filter| match filter {
+        Filter::Auth(auth) => auth.options.is_some(),
+        Filter::Cors(cors) => matches!(cors.origins, Origins::Globs(_)),
+        _ => false,
+    };
+    !supported.contains(FilterKind::BasicAuth) && rule.filters.iter().any(is_from_policy)
 }
 
 /// Whether a rule may be served without a filter of this kind: it neither authorizes nor modifies requests.
@@ -72,11 +83,13 @@ pub(crate) fn has_variants(backends: &[WeightedBackend]) -> bool {
 /// The rule to send to a proxy that supports only these filters. `None` if the rule needs no change.
 pub(crate) fn downgrade_rule(rule: &Rule, supported: FilterKinds) -> Option<Rule> {
     let missing: FilterKinds = rule.filter_kinds().iter().filter(|kind| !supported.contains(*kind)).collect();
-    if missing.is_empty() && knows_policies(supported) {
+    let lacks_feature =
+        lacks_settings(rule, supported) || (!knows_policies(supported) && uses_route_filter_features(rule));
+    if missing.is_empty() && knows_policies(supported) && !lacks_feature {
         return None;
     }
     let (route, index) = (&rule.id.route, rule.id.index);
-    if !missing.iter().all(is_optional) || (!knows_policies(supported) && uses_route_filter_features(rule)) {
+    if !missing.iter().all(is_optional) || lacks_feature {
         tracing::warn!(%route, index, ?missing, "a proxy lacks a feature of this rule and responds 500; upgrade it");
         return Some(failing_rule(rule.id.clone(), rule.matches.clone()));
     }

@@ -20,7 +20,7 @@ pub(crate) mod custom_response;
 mod dynamic_module;
 pub(crate) mod dynamic_rewrite;
 mod ext_proc;
-mod external_auth;
+pub(crate) mod external_auth;
 mod fault;
 mod headers;
 mod implied;

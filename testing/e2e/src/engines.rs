@@ -156,10 +156,12 @@ impl Engines {
 }
 
 impl Drop for Engines {
-    /// Shows the logs if the test fails.
+    /// Shows the warnings and errors if the test fails.
     fn drop(&mut self) {
         for (engine, _) in self.processes.iter().filter(|_| std::thread::panicking()) {
-            eprintln!("--- log of {engine:?}\n{}", self.log(*engine));
+            let log = self.log(*engine);
+            let problems: Vec<&str> = log.lines().filter(|line| !line.contains(" INFO ")).collect();
+            eprintln!("--- log of {engine:?}\n{}", problems.join("\n"));
         }
     }
 }

@@ -2,6 +2,7 @@
 // one; the container's own arguments follow, and most ignore them.
 //
 //	backends ext-proc|static-files|preserve-case|keycloak|dns
+//	/envoy-ext-auth
 //
 // Each does only what the tests that are run need.
 package main
@@ -20,6 +21,9 @@ import (
 )
 
 func main() {
+	if os.Args[0] == "/envoy-ext-auth" { // its pod names the command
+		log.Fatal(serveExtAuth())
+	}
 	servers := map[string]func() error{
 		"ext-proc":      serveExtProc,
 		"static-files":  serveStaticFiles,

@@ -15,6 +15,7 @@ mod assembly;
 mod challenges;
 mod chunks;
 mod client_hello;
+mod credentials;
 mod edits;
 mod flows;
 mod heads;
@@ -44,6 +45,7 @@ pub const TARGETS: [Target; 16] = [
     Target { name: "challenges", body: challenges::run },
     Target { name: "chunks", body: chunks::run },
     Target { name: "client_hello", body: client_hello::run },
+    Target { name: "credentials", body: credentials::run },
     Target { name: "edits", body: edits::run },
     Target { name: "flows", body: flows::run },
     Target { name: "heads", body: heads::run },

@@ -2,6 +2,7 @@
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use envoy_types::pb::envoy::service::discovery::v3::DeltaDiscoveryRequest;
 use portcullis_ads::{
@@ -9,10 +10,10 @@ use portcullis_ads::{
     UpdateHandler, Versions,
 };
 use portcullis_model::{
-    Action, Age, AuthProtocol, BindAddress, Cluster, ClusterKey, Compression, ContentCoding, CustomResponse,
-    Endpoints, EndpointsKey, ExternalAuth, Filter, FilterKind, FilterKinds, Forward, HeaderMutations,
-    HostPattern, Listener, ListenerFilters, Match, Model, PathMatch, Port, Route, Rule, RuleId, Target,
-    Timeouts, Transport, UpstreamProtocol, WeightedBackend,
+    Action, Age, AuthProtocol, BindAddress, Cluster, ClusterKey, Compression, ContentCoding, Cors,
+    CustomResponse, Endpoints, EndpointsKey, ExtAuthOptions, ExternalAuth, Filter, FilterKind, FilterKinds,
+    Forward, HeaderMutations, HostPattern, Listed, Listener, ListenerFilters, Match, Model, Origins,
+    PathMatch, Port, Route, Rule, RuleId, Target, Timeouts, Transport, UpstreamProtocol, WeightedBackend,
 };
 use portcullis_testkit::model::origin;
 use portcullis_testkit::{ListenerBuilder, TestCa};
@@ -150,6 +151,39 @@ async fn received_by(server: &Server, filters: FilterKinds) -> Arc<Listener> {
         ended = server.serve_tls(socket, watch::channel(Arc::new(tls.unwrap())).1, Arc::new(|_, _| true)) => panic!("{ended:?}"),
         never = client.run(&mut proxy) => match never {},
         listener = listeners.recv() => listener.unwrap(),
+    }
+}
+
+/// It knows ExternalAuth and CORS, but would ignore or fail to decode a policy's settings for them.
+#[tokio::test]
+async fn a_proxy_that_predates_security_policies_is_sent_500_for_their_ext_auth_and_cors() {
+    let options = ExtAuthOptions {
+        timeout: Duration::from_secs(1),
+        fail_open: false,
+        status_on_error: 403,
+        recompute_route: false,
+        path_override: None,
+        authority: "app".into(),
+        context_extensions: [].into(),
+        route_metadata: None,
+        retry: None,
+    };
+    let cors = Cors {
+        origins: Origins::Globs(Vec::new()),
+        credentials: false,
+        methods: Listed::All,
+        request_headers: Listed::All,
+        exposed_headers: Listed::All,
+        max_age: None,
+    };
+    for filter in [Filter::Auth(ExternalAuth { options: Some(options.into()), ..auth() }), Filter::Cors(cors)]
+    {
+        let published = listener(vec![filter]);
+        let server = server_with(Arc::clone(&published), cluster());
+        let older = received_by(&server, FilterKinds::ALL.without(FilterKind::BasicAuth)).await;
+        let action = &older.routes.first().unwrap().rules.first().unwrap().action;
+        assert!(matches!(action, Action::Fail(failure) if failure.status == 500), "{action:?}");
+        assert_eq!(received_by(&server, FilterKinds::ALL).await, published);
     }
 }
 

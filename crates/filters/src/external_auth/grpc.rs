@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
+use std::time::SystemTime;
 
 use bytes::Bytes;
 use envoy_types::pb::envoy::config::core::v3::header_value_option::HeaderAppendAction;
@@ -12,15 +13,19 @@ use envoy_types::pb::envoy::service::auth::v3::check_response::HttpResponse;
 use envoy_types::pb::envoy::service::auth::v3::{
     AttributeContext, CheckRequest, CheckResponse, DeniedHttpResponse, OkHttpResponse,
 };
+use envoy_types::pb::google::protobuf::Timestamp;
 use portcullis_http1::{Fields, Framing, HeadError, Known, KnownSet, RequestHead, Version};
-use portcullis_model::{HeaderName, HeaderValue};
+use portcullis_model::{ExtAuthOptions, HeaderName, HeaderValue, RouteMetadata};
 use prost::Message;
+use serde_json::{Map, Value, json};
 
 use super::query::QueryChanges;
 use super::{Decision, HeaderChange, Mutations};
 use crate::grpc;
 use crate::header_edits::HeaderAction;
 use crate::host::Subresponse;
+use crate::metadata::proto::to_struct;
+use crate::request_values::request_target;
 
 /// The head and body of the Check call.
 pub(super) fn check_request(
@@ -28,14 +33,50 @@ pub(super) fn check_request(
     client: SocketAddr,
     allowed_headers: &[HeaderName],
     body: &Bytes,
+    options: Option<&ExtAuthOptions>,
 ) -> Result<(RequestHead, Bytes), HeadError> {
-    let attributes = AttributeContext {
-        source: Some(peer(client)),
-        request: Some(Request { http: Some(http_request(request, allowed_headers, body)), time: None }),
-        ..AttributeContext::default()
-    };
-    let head = grpc::call("authorization", "/envoy.service.auth.v3.Authorization/Check", [])?;
+    let mut http = http_request(request, allowed_headers, body);
+    let mut attributes = AttributeContext { source: Some(peer(client)), ..AttributeContext::default() };
+    if let Some(options) = options {
+        if allowed_headers.is_empty() {
+            add_pseudo_headers(&mut http);
+        }
+        let extensions = options.context_extensions.iter();
+        attributes.context_extensions =
+            extensions.map(|(name, value)| (name.to_string(), value.expose().to_owned())).collect();
+        attributes.route_metadata_context = options.route_metadata.as_ref().map(route_metadata);
+    }
+    attributes.request = Some(Request { http: Some(http), time: options.and_then(|_| now()) });
+    let authority = options.map_or("authorization", |options| &options.authority);
+    let head = grpc::call(authority, "/envoy.service.auth.v3.Authorization/Check", [])?;
     Ok((head, grpc::framed(&CheckRequest { attributes: Some(attributes) })))
+}
+
+/// Services that were written for Envoy may read these in place of the fields.
+fn add_pseudo_headers(http: &mut HttpRequest) {
+    let values = [
+        (":authority", &http.host),
+        (":method", &http.method),
+        (":path", &http.path),
+        (":scheme", &http.scheme),
+    ];
+    http.headers.extend(values.map(|(name, value)| (name.to_owned(), value.clone())));
+}
+
+fn route_metadata(source: &RouteMetadata) -> core::Metadata {
+    let mut resource: Map<String, Value> =
+        source.fields.iter().map(|(key, value)| (key.to_string(), Value::from(&**value))).collect();
+    if !source.annotations.is_empty() {
+        resource.insert("annotations".to_owned(), json!(source.annotations));
+    }
+    let fields = Map::from_iter([("resources".to_owned(), json!([resource]))]);
+    let filter_metadata = [(RouteMetadata::NAMESPACE.to_owned(), to_struct(&fields))].into();
+    core::Metadata { filter_metadata, ..core::Metadata::default() }
+}
+
+fn now() -> Option<Timestamp> {
+    let time = SystemTime::UNIX_EPOCH.elapsed().ok()?;
+    Some(Timestamp { seconds: time.as_secs().try_into().ok()?, nanos: time.subsec_nanos().try_into().ok()? })
 }
 
 fn peer(client: SocketAddr) -> Peer {
@@ -51,16 +92,11 @@ fn peer(client: SocketAddr) -> Peer {
 fn http_request(request: &RequestHead, allowed_headers: &[HeaderName], body: &Bytes) -> HttpRequest {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let known = |known| text(request.fields.known_value(known).unwrap_or_default());
-    let mut path = text(request.path());
-    if let Some(query) = request.query() {
-        path.push('?');
-        path.push_str(&text(query));
-    }
     HttpRequest {
         id: known(Known::XRequestId),
         method: text(request.method_name()),
         headers: headers(&request.fields, allowed_headers),
-        path,
+        path: text(&request_target(request)),
         host: text(request.authority().unwrap_or_default()),
         scheme: known(Known::XForwardedProto),
         size: match request.framing() {
@@ -101,11 +137,14 @@ fn headers(fields: &Fields, allowed: &[HeaderName]) -> HashMap<String, String> {
 /// The service's decision. `None` if the call failed or its response is invalid.
 pub(super) fn decision(response: &Subresponse) -> Option<Decision> {
     let message = grpc::reply(&response.head, &response.trailers, &response.body)?;
-    let CheckResponse { status, http_response, .. } = CheckResponse::decode(message).ok()?;
+    let CheckResponse { status, http_response, dynamic_metadata: metadata } =
+        CheckResponse::decode(message).ok()?;
     let is_ok = status.is_none_or(|status| status.code == 0);
     match (is_ok, http_response) {
-        (true, Some(HttpResponse::OkResponse(ok))) => mutations(&ok).map(Decision::Allow),
-        (true, _) => Some(Decision::Allow(Mutations::default())),
+        (true, Some(HttpResponse::OkResponse(ok))) => {
+            Some(Decision::Allow(Mutations { metadata, ..mutations(&ok)? }))
+        }
+        (true, _) => Some(Decision::Allow(Mutations { metadata, ..Mutations::default() })),
         (false, Some(HttpResponse::DeniedResponse(denied))) => Some(denial(denied)),
         (false, _) => Some(denial(DeniedHttpResponse::default())),
     }
@@ -131,6 +170,7 @@ fn mutations(ok: &OkHttpResponse) -> Option<Mutations> {
             removed: ok.query_parameters_to_remove.clone(),
         },
         response_headers: changes(&ok.response_headers_to_add, HeaderAction::Append),
+        metadata: None,
     })
 }
 

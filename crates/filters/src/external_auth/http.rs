@@ -25,26 +25,20 @@ const RESPONSE_METADATA: KnownSet = KnownSet::of(&[
     Known::Via,
 ]);
 
-/// The head of the check request: the client's method, host, path and allowed headers.
+/// The head of the check request: the client's method, host and allowed headers, with this path and query.
 ///
 /// Source: HTTPAuthConfig: Host, method, path, Content-Length and Authorization are always sent.
 pub(super) fn check_request(
     request: &RequestHead,
-    path_prefix: &str,
+    target: &[u8],
     allowed_headers: &[HeaderName],
     body_length: usize,
 ) -> Result<RequestHead, HeadError> {
-    let mut path = path_prefix.as_bytes().to_vec();
-    path.extend_from_slice(request.path());
-    if let Some(query) = request.query() {
-        path.push(b'?');
-        path.extend_from_slice(query);
-    }
     let pseudo = PseudoFields {
         method: request.method_name(),
         scheme: Some(b"http"),
         authority: request.authority().or_else(|| request.fields.known_value(Known::Host)),
-        path: Some(&path),
+        path: Some(target),
     };
     let mut check = RequestHead::new();
     check.start_multiplexed(Version::Http11, pseudo)?;
@@ -65,11 +59,13 @@ pub(super) fn check_request(
 /// Headers that decide a request's destination and length.
 const PROTECTED: KnownSet = KnownSet::of(&[Known::Host, Known::ContentLength]);
 
-/// The service's decision. The listed response headers, or all if none is listed, are copied to the request. The client's headers
-/// with listed names are removed even if the response lacks them, because rules and backends trust them to come from the service.
+/// The service's decision. The listed response headers, or all if there is no list, are copied to the request.
 ///
 /// Source: HTTPAuthConfig.allowedResponseHeaders.
-pub(super) fn decision(Subresponse { head, body, .. }: Subresponse, listed: &[HeaderName]) -> Decision {
+pub(super) fn decision(
+    Subresponse { head, body, .. }: Subresponse,
+    listed: Option<&[HeaderName]>,
+) -> Decision {
     if head.status() != 200 {
         return Decision::deny(head.status(), head.fields, body);
     }
@@ -84,22 +80,21 @@ pub(super) fn decision(Subresponse { head, body, .. }: Subresponse, listed: &[He
             copied.push(HeaderChange { name, value, action: HeaderAction::Append });
         }
     }
-    let replaced = copied.iter().map(|change| &change.name);
-    let reserved = listed.iter().filter(|name| is_listable(Known::from_name(name.as_str().as_bytes())));
-    let removed_headers = replaced.chain(reserved).cloned().collect();
+    let removed_headers = copied.iter().map(|change| change.name.clone()).collect();
     Decision::Allow(Mutations { removed_headers, request_headers: copied, ..Mutations::default() })
 }
 
 /// Whether a header of the service's response is copied to the request.
-fn is_copied(name: &HeaderName, known: Option<Known>, listed: &[HeaderName]) -> bool {
+fn is_copied(name: &HeaderName, known: Option<Known>, listed: Option<&[HeaderName]>) -> bool {
     let is_in = |set: KnownSet| known.is_some_and(|known| set.contains(known));
     match listed {
-        [] => !is_in(RESPONSE_METADATA) && !is_in(KnownSet::NOT_FORWARDED),
-        listed => is_listable(known) && listed.contains(name),
+        None => !is_in(RESPONSE_METADATA) && !is_in(KnownSet::NOT_FORWARDED),
+        Some(listed) => is_listable(name) && listed.contains(name),
     }
 }
 
 /// Whether listing a header has an effect. Hop-by-hop headers, Host and Content-Length are never copied.
-fn is_listable(known: Option<Known>) -> bool {
+pub(super) fn is_listable(name: &HeaderName) -> bool {
+    let known = Known::from_name(name.as_str().as_bytes());
     !known.is_some_and(|known| KnownSet::NOT_FORWARDED.union(PROTECTED).contains(known))
 }

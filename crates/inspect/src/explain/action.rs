@@ -91,7 +91,11 @@ pub(super) fn view_of_auth(auth: &ExternalAuth, path: &str) -> FilterView {
         object: Object::of(&auth.origin),
         port: auth.port,
         path: match &auth.protocol {
-            AuthProtocol::Http { path_prefix, .. } => Some(format!("{path_prefix}{path}")),
+            AuthProtocol::Http { path_prefix, .. } => {
+                let path_override =
+                    auth.options.as_ref().and_then(|options| options.path_override.as_deref());
+                Some(path_override.map_or_else(|| format!("{path_prefix}{path}"), str::to_owned))
+            }
             AuthProtocol::Grpc => None,
         },
     }

@@ -1,15 +1,25 @@
 //! Describes the filters that come from SecurityPolicies. The effective policy lists their settings in full.
 
-pub(super) fn csrf(_filter: &portcullis_model::CsrfProtection) -> String {
-    "rejects mutating requests from other origins".to_owned()
+pub(super) fn csrf(filter: &portcullis_model::CsrfProtection) -> String {
+    let additional = filter.additional_origins.iter().map(portcullis_model::OriginGlob::as_str);
+    let hosts = ["the request's host"].into_iter().chain(additional).collect::<Vec<_>>().join(", ");
+    let shadow = filter.shadow_share.percent();
+    let shadow = if shadow > 0.0 { format!("; {shadow} % pass in shadow mode") } else { String::new() };
+    format!("requires mutating requests to come from {hosts}{shadow}")
 }
 
-pub(super) fn api_key_auth(_filter: &portcullis_model::ApiKeyAuthentication) -> String {
-    "requires an API key".to_owned()
+pub(super) fn api_key_auth(filter: &portcullis_model::ApiKeyAuthentication) -> String {
+    use portcullis_model::ApiKeySource::{Cookie, Header, Query};
+    let sources = filter.sources.iter().map(|source| match source {
+        Header(name) => format!("header {}", name.as_str()),
+        Query(name) => format!("query parameter {name}"),
+        Cookie(name) => format!("cookie {name}"),
+    });
+    format!("requires an API key in {}", sources.collect::<Vec<_>>().join(" or "))
 }
 
-pub(super) fn basic_auth(_filter: &portcullis_model::BasicAuthentication) -> String {
-    "requires a user name and password".to_owned()
+pub(super) fn basic_auth(filter: &portcullis_model::BasicAuthentication) -> String {
+    format!("requires a user name and password from {}", filter.secret)
 }
 
 pub(super) fn oidc(filter: &portcullis_model::OidcAuthentication) -> String {

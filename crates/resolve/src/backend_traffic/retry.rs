@@ -31,7 +31,7 @@ pub(crate) struct PolicyRetry {
     pub(crate) timeout: Option<Duration>,
 }
 
-pub(crate) fn retry(validator: &mut Validator<'_>, path: &FieldPath, source: &api::Retry) -> PolicyRetry {
+pub(super) fn retry(validator: &mut Validator<'_>, path: &FieldPath, source: &api::Retry) -> PolicyRetry {
     let (triggers, codes) = match &source.retry_on {
         Some(retry_on) => conditions(validator, &path.field("retryOn"), retry_on),
         None => (DEFAULT_TRIGGERS.to_vec(), vec![DEFAULT_STATUS]),

@@ -4,12 +4,14 @@
 
 use std::collections::BTreeMap;
 
+use portcullis_api::names::{Namespace, ObjectName};
 use portcullis_api::references::{LocalObjectKeyRef, LocalObjectRef, SecretObjectRef};
 use portcullis_api::{FieldPath, Kind, Object, ObjectKey};
+use portcullis_model::Origin;
 
 use super::PolicyContext;
 use crate::grants::{Referrer, permits};
-use crate::origin::namespace_or;
+use crate::origin::{namespace_or, origin};
 
 /// The values of a Secret or ConfigMap, by key.
 type ObjectData = BTreeMap<String, Vec<u8>>;
@@ -71,6 +73,20 @@ impl PolicyContext<'_> {
             self.require_grant(path, &chooses_service, &object)?;
         }
         self.data(path, &object)?.remove(&*key).or_else(|| self.missing_key(path, &object, &key))
+    }
+
+    /// The Secret that the reference at `path` names, whether or not it may be read.
+    pub(crate) fn secret_origin(
+        &self,
+        path: &FieldPath,
+        namespace: Option<&Namespace>,
+        name: &ObjectName,
+    ) -> Origin {
+        origin(&ObjectKey::new(
+            Kind::Secret,
+            namespace_or(namespace, &self.author(path).namespace),
+            name.shared(),
+        ))
     }
 
     /// The object that a reference names, if it has one of these kinds and the policy may read it.

@@ -138,6 +138,16 @@ impl<'a> Validator<'a> {
             .or_else(|| self.invalid(path, format_args!("{name:?} is not a valid header name")))
     }
 
+    /// An optional header that carries a credential or an identity, which a filter may remove or set. An empty name is none.
+    pub(crate) fn identity_header(&mut self, path: &FieldPath, name: Option<&str>) -> Option<HeaderName> {
+        let name = self.header_name(path, name.filter(|name| !name.is_empty())?)?;
+        if name.is_hop_by_hop_or_framing() || name.as_str() == "host" {
+            return self
+                .invalid(path, format_args!("{} cannot carry a credential or an identity", name.as_str()));
+        }
+        Some(name)
+    }
+
     /// The value is never shown, since it may be a credential.
     pub(crate) fn header_value(&mut self, path: &FieldPath, value: &str) -> Option<HeaderValue> {
         HeaderValue::new(value.as_bytes()).or_else(|| self.invalid(path, "the value has control characters"))

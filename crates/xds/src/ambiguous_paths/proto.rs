@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use envoy_types::pb::google::protobuf::value::Kind;
 use envoy_types::pb::google::protobuf::{Any, Value};
+use prost::Message;
 
 /// `envoy.config.core.v3.Metadata`
 #[derive(Clone, PartialEq, prost::Message)]
@@ -15,8 +16,9 @@ pub(crate) struct Metadata {
 /// `google.protobuf.Struct`
 #[derive(Clone, PartialEq, prost::Message)]
 struct Fields {
-    #[prost(btree_map = "string, message", tag = "1")]
-    fields: BTreeMap<String, Value>,
+    /// Each is an encoded `google.protobuf.Value`.
+    #[prost(btree_map = "string, bytes", tag = "1")]
+    fields: BTreeMap<String, Vec<u8>>,
 }
 
 /// `envoy.config.route.v3.VirtualHost`, with `typed_per_filter_config` alone.
@@ -28,13 +30,19 @@ pub(super) struct HostFilters {
 
 impl Metadata {
     /// Adds these fields under a namespace, such as a filter's name.
-    pub(crate) fn with(
+    pub(crate) fn with(self, namespace: &str, fields: impl IntoIterator<Item = (String, Kind)>) -> Metadata {
+        let fields =
+            fields.into_iter().map(|(name, kind)| (name, Value { kind: Some(kind) }.encode_to_vec()));
+        self.with_encoded(namespace, fields)
+    }
+
+    /// Like [`Self::with`], for values that are already encoded.
+    pub(crate) fn with_encoded(
         mut self,
         namespace: &str,
-        fields: impl IntoIterator<Item = (String, Kind)>,
+        fields: impl IntoIterator<Item = (String, Vec<u8>)>,
     ) -> Metadata {
-        let fields = fields.into_iter().map(|(name, kind)| (name, Value { kind: Some(kind) }));
-        self.filter_metadata.insert(namespace.to_owned(), Fields { fields: fields.collect() });
+        self.filter_metadata.insert(namespace.to_owned(), Fields { fields: fields.into_iter().collect() });
         self
     }
 }

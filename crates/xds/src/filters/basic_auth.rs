@@ -1,7 +1,54 @@
 //! Basic authentication, as Envoy's `basic_auth` filter.
 
-use portcullis_model::BasicAuthentication;
+use envoy_types::pb::envoy::extensions::filters::http::basic_auth::v3::{BasicAuth, BasicAuthPerRoute};
+use portcullis_model::{BasicAuthentication, PasswordHash, Rule};
 
 use super::Translate;
+use super::authentication::{Authentication, CREDENTIAL_HEADER, IDENTITY_HEADER};
+use super::chain::{EnvoyFilter, is_route_final};
+use crate::names;
+use crate::routes::RuleContext;
+use crate::values::{any, text};
 
-impl Translate for &BasicAuthentication {}
+/// An htpasswd file without users. Envoy rejects an empty one.
+const NO_USERS: &str = "#\n";
+/// The placeholder credential, `none:password`, and its htpasswd entry.
+const PLACEHOLDER: &str = "Basic bm9uZTpwYXNzd29yZA==";
+const PLACEHOLDER_USER: &str = "none:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=";
+
+impl Translate for &BasicAuthentication {
+    fn http_filters(&self, _index: usize, _rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+        // Only `users` can be set per route.
+        let (users, authentication_header, forward_username_header) = match &self.username_header {
+            _ if !is_route_final(context) => (PLACEHOLDER_USER, CREDENTIAL_HEADER, IDENTITY_HEADER),
+            Some(_) => (NO_USERS, "", IDENTITY_HEADER),
+            None => (NO_USERS, "", ""),
+        };
+        let idle = BasicAuth {
+            users: Some(text(users.to_owned())),
+            authentication_header: authentication_header.to_owned(),
+            forward_username_header: forward_username_header.to_owned(),
+            ..BasicAuth::default()
+        };
+        let authentication = Authentication {
+            kind: "basic_auth",
+            key: names::digest(&(&self.secret, &self.username_header)),
+            idle: any(&idle),
+            settings: any(&BasicAuthPerRoute { users: Some(text(htpasswd(self))) }),
+            placeholder: PLACEHOLDER,
+            credential_source: Some("authorization"),
+            sanitizer: None,
+            identity_header: self.username_header.as_ref(),
+        };
+        authentication.filters(context)
+    }
+}
+
+/// Resolution lets no bcrypt entry through for this engine.
+fn htpasswd(config: &BasicAuthentication) -> String {
+    let lines = config.users.iter().filter_map(|user| match &user.hash {
+        PasswordHash::Sha1(hash) => Some(format!("{}:{{SHA}}{}\n", user.name.expose(), hash.expose())),
+        PasswordHash::Bcrypt(_) => None,
+    });
+    lines.fold(NO_USERS.to_owned(), |file, line| file + &line)
+}

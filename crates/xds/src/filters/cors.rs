@@ -6,19 +6,21 @@
 //!
 //! Preflight routes run only those of the rule's filters that precede CORS in the filter order.
 
+mod denials;
+
 use std::mem::take;
 use std::sync::Arc;
 
 use envoy_types::pb::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
 use envoy_types::pb::envoy::config::route::v3::{DirectResponseAction, HeaderMatcher, RouteMatch};
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
-use portcullis_model::{Cors, HeaderName, Listed, Match, OriginGlob, OriginPattern, Origins};
+use portcullis_model::{Cors, HeaderName, Listed, Match, OriginGlob, OriginPattern, Origins, Rule};
 
 use super::Translate;
-use super::external_auth::denials;
-use crate::routes::header_with_operators;
+use super::chain::{EnvoyFilter, Scope};
 use crate::routes::matching::{header, regex_escape, route_match, with_header_match};
 use crate::routes::proto::{Action, Route};
+use crate::routes::{RuleContext, header_with_operators};
 use crate::values::{exact, matcher, regex};
 
 const ORIGIN: &str = "origin";
@@ -29,6 +31,17 @@ const GATEWAY_HEADERS: [&str; 3] =
     ["access-control-allow-origin", "access-control-allow-credentials", "access-control-expose-headers"];
 
 impl Translate for &Cors {
+    fn http_filters(&self, _index: usize, rule: &Rule, _context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+        if !rule.has_access_control() || rule.backends().iter().any(|backend| backend.weight > 0) {
+            return Vec::new();
+        }
+        vec![EnvoyFilter {
+            name: denials::NAME.to_owned(),
+            scope: Scope::VirtualHost,
+            config: denials::filter(),
+        }]
+    }
+
     fn expand_routes(&self, rule_routes: Vec<Route>) -> Vec<Route> {
         routes(self, rule_routes)
     }
@@ -62,7 +75,7 @@ fn routes(cors: &Cors, rule_routes: Vec<Route>) -> Vec<Route> {
 }
 
 /// If the route has the [`denials`] filter, moves its response header changes there, so that they apply to
-/// ExternalAuth denials too.
+/// denials too.
 fn apply_to_denials(mut route: Route) -> Route {
     if let Some(filter_config) = route.typed_per_filter_config.get_mut(denials::NAME) {
         let removed = take(&mut route.response_headers_to_remove);
@@ -205,6 +218,7 @@ fn add_preflight_headers(cors: &Cors, route: &mut Route) {
     );
 }
 
+/// A list as a header value. A token may contain `%`, which would start a command operator.
 fn joined<T>(list: &[T], text: impl Fn(&T) -> &str) -> String {
-    list.iter().map(text).collect::<Vec<_>>().join(", ")
+    list.iter().map(text).collect::<Vec<_>>().join(", ").replace('%', "%%")
 }

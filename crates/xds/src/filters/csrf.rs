@@ -1,7 +1,33 @@
 //! CSRF protection, as Envoy's `csrf` filter.
 
-use portcullis_model::CsrfProtection;
+use envoy_types::pb::envoy::extensions::filters::http::csrf::v3::CsrfPolicy;
+use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
+use envoy_types::pb::envoy::r#type::v3::fractional_percent::DenominatorType;
+use portcullis_model::{CsrfProtection, Rule};
 
 use super::Translate;
+use super::chain::EnvoyFilter;
+use super::cors::glob_expression;
+use crate::listeners::tracing::millionths;
+use crate::names;
+use crate::routes::{RuleContext, fraction};
+use crate::values::{any, matcher, regex};
 
-impl Translate for &CsrfProtection {}
+const MILLION: u32 = 1_000_000;
+
+impl Translate for &CsrfProtection {
+    fn http_filters(&self, _index: usize, _rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+        let share = |numerator| Some(fraction(numerator, DenominatorType::Million));
+        let origins = self.additional_origins.iter().map(glob_expression);
+        let settings = CsrfPolicy {
+            filter_enabled: share(MILLION.saturating_sub(millionths(self.shadow_share).numerator)),
+            // Requests that are not enforced are still counted.
+            shadow_enabled: share(MILLION),
+            additional_origins: origins
+                .map(|origin| matcher(MatchPattern::SafeRegex(regex(origin))))
+                .collect(),
+        };
+        let idle = CsrfPolicy { filter_enabled: share(0), ..CsrfPolicy::default() };
+        vec![EnvoyFilter::with_settings("csrf", &names::digest(self), any(&idle), any(&settings), context)]
+    }
+}

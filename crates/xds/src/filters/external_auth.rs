@@ -1,8 +1,8 @@
-//! ExternalAuth, as Envoy's `ext_authz` filter and the filters that prepare and clean up after its check request.
+//! External authorization, as Envoy's `ext_authz` filter and the filters that prepare and clean up after its check request.
 
 mod check;
 mod claims;
-pub(super) mod denials;
+mod context;
 mod single_use;
 
 use envoy_types::pb::envoy::extensions::filters::http::ext_authz::v3::ExtAuthzPerRoute;
@@ -10,8 +10,10 @@ use envoy_types::pb::envoy::extensions::filters::http::ext_authz::v3::ext_authz_
 use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::{
     HeaderMutation, HeaderMutationPerRoute, Mutations,
 };
-use portcullis_model::{Action, ExternalAuth, Rule};
+use portcullis_model::{ExternalAuth, Rule};
 use sha2::{Digest, Sha256};
+
+pub(crate) use context::with_route_metadata;
 
 use super::Translate;
 use super::chain::{EnvoyFilter, Scope, SwitchedConfig};
@@ -29,15 +31,8 @@ enum Owner {
 }
 
 impl Translate for &ExternalAuth {
-    fn http_filters(&self, index: usize, rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
-        let mut filters = filters(self, index, Owner::Rule, context);
-        let forwards =
-            matches!(&rule.action, Action::Forward(to) if to.backends.iter().any(|one| one.weight > 0));
-        if rule.cors().is_some() && !forwards {
-            let (name, config) = (denials::NAME.to_owned(), denials::filter());
-            filters.push(EnvoyFilter { name, scope: Scope::VirtualHost, config });
-        }
-        filters
+    fn http_filters(&self, index: usize, _rule: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+        filters(self, index, Owner::Rule, context)
     }
 }
 
@@ -64,9 +59,11 @@ fn filters(auth: &ExternalAuth, index: usize, owner: Owner, context: &RuleContex
         (None, vec![pooled])
     };
     let disabled = |disabled| any(&ExtAuthzPerRoute { r#override: Some(Override::Disabled(disabled)) });
+    let enabled =
+        auth.options.as_deref().and_then(context::with_extensions).unwrap_or_else(|| disabled(false));
     let checks = checks.iter().map(|check| SwitchedConfig {
         config: any(check),
-        per_route: Some(disabled(false)),
+        per_route: Some(enabled.clone()),
         per_host: Some(disabled(true)),
     });
     let parts = detection

@@ -38,6 +38,7 @@ pub(super) fn routes(ranked: &RankedMatch<'_>, context: &RuleContext<'_>) -> Vec
     let envoy_match = route_match(ranked.matched);
     let typed_per_filter_config = chain::for_rule(rule, context);
     let metadata = credential::with_placeholder(ambiguous_paths::rule_metadata(rule, context.listener), rule);
+    let metadata = filters::external_auth::with_route_metadata(metadata, rule);
     let stat_name = rule.options.as_ref().and_then(|options| options.stat_name.as_deref());
     let base = Route {
         name: name(ranked),

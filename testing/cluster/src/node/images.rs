@@ -31,6 +31,9 @@ pub(crate) struct Program {
     /// Values that a container's own environment overrides.
     #[serde(default)]
     pub(crate) env: BTreeMap<String, String>,
+    /// Files of the host, by their paths in the container, for pods that name their own command.
+    #[serde(default)]
+    pub(crate) files: BTreeMap<String, PathBuf>,
     /// The image to run under runc. Its configuration replaces the other fields.
     #[serde(default)]
     pub(crate) runc: Option<store::Source>,
@@ -40,7 +43,7 @@ impl From<&Image> for Program {
     fn from(Image { config, .. }: &Image) -> Self {
         let variables = config.env.iter().filter_map(|variable| variable.split_once('='));
         let env = variables.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-        Self { command: config.entrypoint.clone(), args: config.cmd.clone(), env, runc: None }
+        Self { command: config.entrypoint.clone(), args: config.cmd.clone(), env, ..Self::default() }
     }
 }
 

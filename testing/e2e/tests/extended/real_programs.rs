@@ -1,9 +1,10 @@
-//! Real clients and servers on either side of both engines: git, WebDAV, and Node.js and Python application servers.
+//! Real clients and servers on either side of both engines: git, WebDAV, oauth2-proxy, and Node.js and Python application servers.
 //!
 //! `cargo xtask test --all` installs the programs.
 
 mod app_servers;
 mod git;
+mod oauth2_proxy;
 mod webdav;
 
 use std::fs;

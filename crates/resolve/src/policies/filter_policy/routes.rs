@@ -32,6 +32,7 @@ impl FilterApplier<'_> {
                 Err(failure) => (rule.filters, rule.action) = (Vec::new(), Action::Fail(failure.clone())),
             }
         }
+        security_policy::describe_route(self.place.view, self.place.route, rule);
         rule.options = Some(Arc::clone(&self.place.view.get(&OptionsOf { policies })));
     }
 

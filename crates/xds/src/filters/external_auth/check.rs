@@ -13,17 +13,17 @@ use envoy_types::pb::envoy::extensions::filters::http::ext_authz::v3::{
 use envoy_types::pb::envoy::r#type::matcher::v3::ListStringMatcher;
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use envoy_types::pb::envoy::r#type::v3::HttpStatus;
-use portcullis_model::{AuthProtocol, ExternalAuth, HeaderName};
+use portcullis_model::{AuthProtocol, ExternalAuth, HeaderName, RouteMetadata};
 
 use super::{Owner, claims};
 use crate::listeners::upgrades::ORIGINAL_UPGRADE_HEADER;
-use crate::routes::LISTENER_HEADER;
+use crate::routes::{LISTENER_HEADER, service_retries};
 use crate::values::{boolean, duration, exact, matcher, regex};
 
-/// How long the service may take to respond.
+/// How long the service of an ExternalAuth filter may take to respond.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// The status when the service fails or times out.
-const STATUS_ON_ERROR: i32 = 503;
+/// The status when that service fails or times out.
+const STATUS_ON_ERROR: u16 = 503;
 
 /// Headers that no service may change: the host, framing and hop-by-hop headers.
 pub(super) const IMMUTABLE_HEADERS: [&str; 10] = [
@@ -53,17 +53,25 @@ const RESPONSE_METADATA: [&str; 8] = [
 /// The `ext_authz` filter for a service in this cluster.
 pub(super) fn config(auth: &ExternalAuth, cluster: String, owner: Owner) -> ExtAuthz {
     let allowed_headers = auth.request_headers.iter().map(|name| exact(name.as_str()));
+    let options = auth.options.as_deref();
+    let status_on_error = options.map_or(STATUS_ON_ERROR, |options| options.status_on_error);
+    let route_metadata = options.and_then(|options| options.route_metadata.as_ref());
     ExtAuthz {
         services: Some(service(auth, cluster)),
         transport_api_version: 2, // V3
-        // Rules are matched against the request as modified by a listener's services.
+        // Rules are matched against the request as modified by a listener's services. For a policy's, see `recompute`.
         clear_route_cache: owner == Owner::Listener,
-        failure_mode_allow: false,
-        status_on_error: Some(HttpStatus { code: STATUS_ON_ERROR }),
+        failure_mode_allow: options.is_some_and(|options| options.fail_open),
+        status_on_error: Some(HttpStatus { code: status_on_error.into() }),
+        route_metadata_context_namespaces: route_metadata
+            .iter()
+            .map(|_| RouteMetadata::NAMESPACE.to_owned())
+            .collect(),
         with_request_body: (auth.body_limit > 0).then_some(BufferSettings {
             max_request_bytes: auth.body_limit,
             allow_partial_message: false,
-            pack_as_bytes: auth.protocol == AuthProtocol::Grpc,
+            // Services that were written for Envoy Gateway read `body`, not `raw_body`.
+            pack_as_bytes: auth.protocol == AuthProtocol::Grpc && options.is_none(),
         }),
         allowed_headers: (allowed_headers.len() > 0)
             .then(|| ListStringMatcher { patterns: allowed_headers.collect() }),
@@ -72,18 +80,14 @@ pub(super) fn config(auth: &ExternalAuth, cluster: String, owner: Owner) -> ExtA
         }),
         // Otherwise client input that a service echoes could contain a line break, and inject a header or request.
         validate_mutations: true,
-        decoder_header_mutation_rules: Some(mutation_rules(&auth.protocol)),
+        decoder_header_mutation_rules: Some(mutation_rules(auth)),
         ..ExtAuthz::default()
     }
 }
 
-fn mutation_rules(protocol: &AuthProtocol) -> HeaderMutationRules {
-    let names = match protocol {
-        AuthProtocol::Http { response_headers, .. } if response_headers.is_empty() => {
-            [&IMMUTABLE_HEADERS[..], &RESPONSE_METADATA].concat()
-        }
-        _ => IMMUTABLE_HEADERS.into(),
-    };
+fn mutation_rules(auth: &ExternalAuth) -> HeaderMutationRules {
+    let unlisted: &[&str] = if auth.copies_all_headers() { &RESPONSE_METADATA } else { &[] };
+    let names = [&IMMUTABLE_HEADERS[..], unlisted].concat();
     HeaderMutationRules {
         allow_envoy: Some(boolean(true)),
         disallow_system: Some(boolean(true)),
@@ -93,12 +97,17 @@ fn mutation_rules(protocol: &AuthProtocol) -> HeaderMutationRules {
 }
 
 fn service(auth: &ExternalAuth, cluster: String) -> Services {
+    let options = auth.options.as_deref();
+    let timeout = Some(duration(options.map_or(TIMEOUT, |options| options.timeout)));
+    let retry_policy = options.and_then(|options| options.retry.as_ref()).map(service_retries);
+    let path_override = options.and_then(|options| options.path_override.as_deref());
     match &auth.protocol {
         AuthProtocol::Grpc => Services::GrpcService(GrpcService {
-            timeout: Some(duration(TIMEOUT)),
+            timeout,
+            retry_policy,
             target_specifier: Some(TargetSpecifier::EnvoyGrpc(EnvoyGrpc {
                 cluster_name: cluster,
-                authority: auth.origin.name.to_string(),
+                authority: options.map_or(&auth.origin.name, |options| &options.authority).to_string(),
                 ..EnvoyGrpc::default()
             })),
             ..GrpcService::default()
@@ -106,19 +115,20 @@ fn service(auth: &ExternalAuth, cluster: String) -> Services {
         AuthProtocol::Http { path_prefix, response_headers } => Services::HttpService(HttpService {
             server_uri: Some(HttpUri {
                 uri: format!("http://{}", auth.origin.name),
-                timeout: Some(duration(TIMEOUT)),
+                timeout,
                 http_upstream_type: Some(HttpUpstreamType::Cluster(cluster)),
             }),
             path_prefix: path_prefix.to_string(),
+            path_override: path_override.unwrap_or_default().to_owned(),
+            retry_policy,
             authorization_request: Some(AuthorizationRequest {
                 headers_to_add: claims::check_request_headers(auth),
                 ..AuthorizationRequest::default()
             }),
             authorization_response: Some(AuthorizationResponse {
-                allowed_upstream_headers: Some(allowed_upstream_headers(response_headers)),
+                allowed_upstream_headers: Some(allowed_upstream_headers(auth, response_headers)),
                 ..AuthorizationResponse::default()
             }),
-            ..HttpService::default()
         }),
     }
 }
@@ -127,9 +137,9 @@ fn service(auth: &ExternalAuth, cluster: String) -> Services {
 ///
 /// `:status` is always included, though never copied. Envoy matches the route again only if the response offers
 /// some header, and would otherwise keep the route that it chose from the client's values.
-fn allowed_upstream_headers(listed: &[HeaderName]) -> ListStringMatcher {
+fn allowed_upstream_headers(auth: &ExternalAuth, listed: &[HeaderName]) -> ListStringMatcher {
     let patterns = match listed {
-        [] => vec![matcher(MatchPattern::SafeRegex(regex(".+")))],
+        _ if auth.copies_all_headers() => vec![matcher(MatchPattern::SafeRegex(regex(".+")))],
         listed => listed.iter().map(HeaderName::as_str).chain([":status"]).map(exact).collect(),
     };
     ListStringMatcher { patterns }

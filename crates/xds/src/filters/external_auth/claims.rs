@@ -5,14 +5,12 @@
 //! it. A header that the service must see, such as an `Authorization` that it exchanges for another, is saved under
 //! a temporary name for the check request.
 
-use envoy_types::pb::envoy::config::common::mutation_rules::v3::{
-    HeaderMutation as Mutation, header_mutation::Action,
-};
+use envoy_types::pb::envoy::config::common::mutation_rules::v3::header_mutation::Action;
 use envoy_types::pb::envoy::config::core::v3::HeaderValue;
-use envoy_types::pb::envoy::extensions::filters::http::header_mutation::v3::Mutations;
 use portcullis_model::{AuthProtocol, ExternalAuth, HeaderName};
 
 use super::check::IMMUTABLE_HEADERS;
+use crate::filters::authentication::{remove_trusted_header, request_mutations};
 use crate::filters::chain::SwitchedConfig;
 use crate::routes::header_with_operators;
 
@@ -24,7 +22,7 @@ pub(super) fn before_check(auth: &ExternalAuth) -> Option<SwitchedConfig> {
             Action::Append(header_with_operators(&saved_name(name), &value_of(name))),
         ]
     });
-    mutation(saved.chain(service_headers(auth).map(|name| Action::Remove(name.to_owned()))))
+    mutation(saved.chain(service_headers(auth).map(remove_trusted_header)))
 }
 
 /// The saved values that the service must see, as headers of the check request.
@@ -63,7 +61,6 @@ fn value_of(name: &str) -> String {
 }
 
 fn mutation(actions: impl Iterator<Item = Action>) -> Option<SwitchedConfig> {
-    let request_mutations: Vec<Mutation> = actions.map(|action| Mutation { action: Some(action) }).collect();
-    (!request_mutations.is_empty())
-        .then(|| super::header_mutation(Mutations { request_mutations, ..Mutations::default() }))
+    let mutations = request_mutations(actions);
+    (!mutations.request_mutations.is_empty()).then(|| super::header_mutation(mutations))
 }

@@ -1,6 +1,6 @@
 //! Resolves a container's program, environment and mounts.
 
-use std::{collections::BTreeMap, fs, io};
+use std::{collections::BTreeMap, fs, io, path::PathBuf};
 
 use k8s_openapi::api::core::v1::{Container, VolumeMount};
 use tokio::time::sleep;
@@ -97,6 +97,12 @@ async fn launch<'a>(
     let pod = run.pod.borrow().clone();
     let environment = environment(container, &pod, addresses, &run.inputs.borrow(), &variables)?;
     let mut mounts = if image.is_some() { resolver_files() } else { run.node.host_mounts.clone() };
+    let file = |(path, source): (&String, &PathBuf)| Mount {
+        source: source.clone(),
+        path: path.clone(),
+        options: "bind,ro",
+    };
+    mounts.extend(program.files.iter().map(file));
     mounts.extend(resolv_conf(run).map_err(WaitingReason::ResolvConf)?);
     mounts.extend(volume_mounts(run, container, &environment)?);
     Ok(Launch {

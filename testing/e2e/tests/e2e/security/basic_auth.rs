@@ -1,1 +1,98 @@
 //! Basic authentication.
+
+use std::thread;
+
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use portcullis_e2e::manifests::{route, secret, secured_route};
+use portcullis_e2e::{Case, Engine, Engines};
+
+use super::assert_not_disclosed;
+
+pub(super) const BASIC_AUTH: &str = "basicAuth: {users: {name: users}, forwardUsernameHeader: X-User}";
+
+/// The SHA-1 of `password`, and of `pass:word`.
+const ANN: &str = "W6ph5Mm5Pz8GgiULbPgzG37mj9g=";
+const BOB: &str = "JfOwpCDy5ASLqp0M24rdutzyYk8=";
+/// The bcrypt hash of `secret`, with the lowest cost.
+const BCRYPT: &str = "$2y$04$oRe47ybltVzZSpSnTjKk0O1SIvNri9V9rVJP4cqBbwLuTA43uNBhC";
+
+/// The Secret `users`, with `ann:password` and `bob:pass:word`.
+pub(super) fn users() -> String {
+    secret("users", &[(".htpasswd", &format!("# staff\r\nbob:{{SHA}}{BOB}\r\nann:{{SHA}}{ANN}\r\n"))])
+}
+
+/// A request with the credentials `user:password`.
+pub(super) fn login(name: &str, path: &str, credentials: &str) -> Case {
+    Case::get(name, path).header("authorization", &format!("Basic {}", BASE64_STANDARD.encode(credentials)))
+}
+
+#[test]
+fn a_request_needs_a_user_and_password_of_the_secret() {
+    let plain = secured_route("plain", "basicAuth: {users: {name: users}}");
+    let Some(engines) =
+        Engines::start(&[secured_route("a", BASIC_AUTH), plain, route("open", ""), users()].concat())
+    else {
+        return;
+    };
+    let denied = |case: Case, why: &str| {
+        case.status(401).response_body(&format!("User authentication failed. {why}."))
+    };
+    let with_header = |name, value| Case::get(name, "/a").header("authorization", value);
+    let (mismatch, malformed) = ("Invalid username/password combination", "Invalid basic credential format");
+    engines.check(&[
+        login("the user is named, and Authorization forwarded", "/a", "ann:password")
+            .header("x-user", "root")
+            .header("x_user", "root")
+            .backend_header("x-user", "ann")
+            .no_backend_header("x_user")
+            .no_backend_header("x-portcullis-identity")
+            .backend_header("authorization", "Basic YW5uOnBhc3N3b3Jk"),
+        login("a password may have a colon", "/a", "bob:pass:word").backend_header("x-user", "bob"),
+        login("no header unless asked", "/plain", "ann:password").no_backend_header("x-user"),
+        denied(Case::get("no credentials", "/a?q=\"1"), "Missing username and password")
+            .response_header("www-authenticate", r#"Basic realm="http://a.test/a?q=\"1""#),
+        denied(login("another user's password", "/a", "bob:password"), mismatch),
+        denied(login("an unknown user with the first one's password", "/a", "eve:password"), mismatch),
+        denied(login("the hash is no password", "/a", &format!("ann:{ANN}")), mismatch),
+        denied(login("no colon", "/a", "ann"), malformed),
+        denied(
+            login("two headers", "/a", "ann:password").header("authorization", "Basic ZXZlOg=="),
+            malformed,
+        ),
+        denied(with_header("not base64", "Basic !"), malformed),
+        denied(
+            with_header("another scheme", "Bearer YW5uOnBhc3N3b3Jk"),
+            "Expected 'Basic' authentication scheme",
+        ),
+        Case::get("other routes are open", "/open").backend("app"),
+    ]);
+    assert_not_disclosed(&engines, &[ANN, BOB, "YW5uOnBhc3N3b3Jk"]);
+
+    engines.replace_in_manifests("ann:{SHA}", "amy:{SHA}");
+    engines.eventually(&login("a removed user is locked out", "/a", "ann:password").status(401));
+}
+
+#[test]
+fn bcrypt_is_verified_natively_and_closes_the_route_on_envoy() {
+    let users = secret("users", &[(".htpasswd", &format!("ann:{BCRYPT}\nbob:{{SHA}}{BOB}"))]);
+    let Some(engines) = Engines::start(&(secured_route("a", BASIC_AUTH) + &users)) else { return };
+    let native = |name, credentials| login(name, "/a", credentials).only(Engine::Native);
+    thread::scope(|scope| {
+        for _ in 0..8 {
+            scope.spawn(|| engines.check(&[native("first logins wait their turn", "ann:secret")]));
+        }
+    });
+    engines.check(&[
+        native("a cached login", "ann:secret").backend_header("x-user", "ann"),
+        native("the cache admits no other password", "ann:secret2").status(401),
+        native("nor another user", "eve:secret").status(401),
+        native("SHA-1 beside bcrypt", "bob:pass:word"),
+        login("Envoy serves nobody", "/a", "bob:pass:word").only(Engine::Envoy).status(500),
+    ]);
+    let log = engines.log(Engine::Envoy);
+    assert!(log.contains("has bcrypt hashes, which Envoy cannot verify"), "{log}");
+
+    engines.replace_in_manifests(BCRYPT, &format!("{{SHA}}{ANN}"));
+    engines.eventually(&login("a new password works", "/a", "ann:password"));
+    engines.check(&[login("and the cached one no longer does", "/a", "ann:secret").status(401)]);
+}

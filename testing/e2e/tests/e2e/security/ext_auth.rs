@@ -1,1 +1,150 @@
-//! External authorization from a SecurityPolicy.
+//! External authorization from a SecurityPolicy, with an HTTP service.
+
+mod grpc;
+
+use std::collections::HashSet;
+use std::sync::Mutex;
+
+use portcullis_e2e::manifests::{self, policy, route, route_with_rules, secured_route};
+use portcullis_e2e::{Case, Engines, echo, ports};
+
+/// The Service `auth`, which decides by the Authorization header. It describes the check request in `x-check`.
+fn auth_service() -> String {
+    let failed_once = Mutex::new(HashSet::new());
+    let port = echo::spawn(move |check| {
+        let [host, cookie, other] =
+            ["host", "cookie", "x-other"].map(|name| check.header(name).unwrap_or_default());
+        let echo::Request { method, target, body, .. } = check;
+        let seen = format!("x-check: {method} {host}{target} cookie={cookie} other={other} body={body}\r\n");
+        match check.header("authorization").as_deref() {
+            Some("ann") => echo::response(200, &format!("{seen}x-user: ann\r\nx-unlisted: 1\r\n"), ""),
+            Some("anonymous") => echo::response(200, "", ""),
+            Some("broken") => echo::response(500, "", "stack trace"),
+            Some("silent") => String::new(),
+            Some("flaky") => {
+                // Every second request fails.
+                let mut failed = failed_once.lock().unwrap();
+                let fails = !failed.remove(target) && failed.insert(target.clone());
+                echo::response(if fails { 503 } else { 200 }, "", "")
+            }
+            _ => echo::response(302, "location: /login\r\n", "log in"),
+        }
+    });
+    manifests::service("auth", port)
+}
+
+/// `extAuth` with this Service, and further fields for `http` and for itself.
+fn ext_auth(service: &str, http: &str, fields: &str) -> String {
+    let http =
+        format!("backendRefs: [{{name: {service}, port: 80}}], headersToBackend: [X-User, x-check], {http}");
+    format!("extAuth: {{http: {{{http}}}, {fields}}}")
+}
+
+fn by(user: &str, name: &str, path: &str) -> Case {
+    Case::get(name, path).header("authorization", user)
+}
+
+#[test]
+fn the_service_sees_and_sets_only_what_the_policy_lists() {
+    let own_filter = "filters: [{type: ExternalAuth, externalAuth: {protocol: HTTP, backendRef: {name: second, port: 80}, http: {}}}]";
+    let second = echo::spawn(|check| {
+        echo::response(if check.target == "/both/no" { 401 } else { 200 }, "x-second: 1\r\n", "")
+    });
+    let manifests = [
+        secured_route("a", &ext_auth("auth", "path: /check/", "headersToExtAuth: [Cookie]")),
+        secured_route("fixed", &ext_auth("auth", "pathOverride: '/verify?app=1'", "")),
+        secured_route("body", &ext_auth("auth", "", "bodyToExtAuth: {maxRequestBytes: 8}, failOpen: true")),
+        secured_route("unlisted", "extAuth: {http: {backendRef: {name: auth, port: 80}}}"),
+        route("both", own_filter) + &policy("SecurityPolicy", "HTTPRoute", "both", &ext_auth("auth", "", "")),
+        auth_service() + &manifests::service("second", second),
+    ];
+    let Some(engines) = Engines::start(&manifests.concat()) else { return };
+    let post = |name, body| Case::new(name, "POST", "/body").header("authorization", "ann").body(body);
+    engines.check(&[
+        by("ann", "the prefix is sent as written", "/a?q=1")
+            .header("cookie", "s=1")
+            .header("x-other", "1")
+            .header("x-user", "root")
+            .backend_header("x-check", "GET a.test/check//a?q=1 cookie=s=1 other= body=")
+            .backend_header("x-user", "ann")
+            .no_backend_header("x-unlisted")
+            .backend_target("/a?q=1"),
+        by("anonymous", "the client cannot supply a listed header", "/a")
+            .header("x-user", "root")
+            .header("x_user", "root")
+            .no_backend_header("x-user")
+            .no_backend_header("x_user"),
+        Case::get("a denial is the service's response", "/a")
+            .status(302)
+            .response_header("location", "/login")
+            .response_body("log in"),
+        by("ann", "pathOverride", "/fixed/x?q=1")
+            .backend_header("x-check", "GET a.test/verify?app=1 cookie= other= body="),
+        post("the body goes to both", "hello")
+            .backend_header("x-check", "POST a.test/body cookie= other= body=hello")
+            .backend_body("hello"),
+        post("a larger body is rejected despite failOpen", "123456789").status(413),
+        by("ann", "without a list nothing is copied", "/unlisted").no_backend_header("x-user"),
+        by("ann", "the route's filter runs too", "/both")
+            .backend_header("x-user", "ann")
+            .backend_header("x-second", "1"),
+        by("ann", "the filter may deny", "/both/no").status(401),
+        Case::get("and so may the policy", "/both").status(302),
+    ]);
+}
+
+#[test]
+fn a_failed_check_is_refused_unless_the_policy_fails_open() {
+    let retry = "backendSettings: {retry: {numRetries: 1, retryOn: {triggers: [gateway-error]}}}";
+    let manifests = [
+        secured_route("a", &ext_auth("auth", "", "")),
+        secured_route("hasty", &ext_auth("auth", "", "timeout: 50ms, statusOnError: 504")),
+        secured_route("down", &ext_auth("down", "", "")),
+        secured_route("open", &ext_auth("auth", "", "failOpen: true")),
+        secured_route("open-down", &ext_auth("down", "", "failOpen: true")),
+        secured_route("missing", &ext_auth("missing", "", "")),
+        secured_route("open-missing", &ext_auth("missing", "", "failOpen: true")),
+        secured_route("retried", &ext_auth("auth", retry, "")),
+        auth_service() + &manifests::service("down", ports::free()),
+    ];
+    let Some(engines) = Engines::start(&manifests.concat()) else { return };
+    engines.check(&[
+        by("ann", "an unreachable service", "/down").status(403).response_body(""),
+        by("broken", "a 5xx is a failure", "/a").status(403).response_body(""),
+        by("silent", "timeout and statusOnError", "/hasty").status(504),
+        by("broken", "failOpen", "/open").header("x-user", "root").backend("app").no_backend_header("x-user"),
+        by("ann", "failOpen without a service", "/open-down").backend("app"),
+        Case::get("a denial is no failure", "/open").status(302),
+        by("ann", "a Service that does not exist", "/missing").status(500),
+        by("ann", "failOpen skips an invalid extAuth", "/open-missing").backend("app"),
+        by("flaky", "a retry", "/retried").backend("app"),
+    ]);
+}
+
+#[test]
+fn recompute_route_matches_the_headers_that_the_service_sets() {
+    let routes = |name: &str, fields| {
+        let path = format!("path: {{value: /{name}}}");
+        let rules = format!(
+            "{{matches: [{{{path}, headers: [{{name: x-user, value: ann}}]}}], backendRefs: [{{name: vip, port: 80}}]}}, \
+             {{matches: [{{{path}}}], backendRefs: [{{name: app, port: 80}}]}}"
+        );
+        route_with_rules(name, &rules)
+            + &policy("SecurityPolicy", "HTTPRoute", name, &ext_auth("auth", "", fields))
+    };
+    let manifests = [
+        routes("again", "recomputeRoute: true, failOpen: true"),
+        routes("once", ""),
+        auth_service() + &echo::service("vip"),
+    ];
+    let Some(engines) = Engines::start(&manifests.concat()) else { return };
+    engines.check(&[
+        by("ann", "the service's header selects the rule", "/again")
+            .backend("vip")
+            .backend_header("x-user", "ann"),
+        by("anonymous", "the client's does not", "/again").header("x-user", "ann").backend("app"),
+        by("broken", "not even if the check fails open", "/again").header("x-user", "ann").backend("app"),
+        Case::get("a denial", "/again").header("x-user", "ann").status(302),
+        by("ann", "by default the rule stays", "/once").backend("app"),
+    ]);
+}

@@ -1,0 +1,130 @@
+//! Verifies passwords against the hashes of an htpasswd file.
+//!
+//! bcrypt is slow by design, and anyone can make the proxy run it. So it runs off the workers, once at a time for each file and a
+//! few times at once in all. Guessing at one file then delays the logins of another by one verification at most, and a user
+//! whose password has been verified not at all.
+
+use std::hash::{Hash, Hasher};
+use std::sync::{Arc, OnceLock};
+
+use aws_lc_rs::constant_time::verify_slices_are_equal;
+use aws_lc_rs::digest::{Digest, SHA1_FOR_LEGACY_USE_ONLY, SHA256, digest};
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use portcullis_model::{BasicAuthentication, PasswordHash, Reason, SecretText};
+use tokio::sync::Semaphore;
+
+use super::Login;
+use crate::filter::Stop;
+use crate::host::Host;
+use crate::limits::{MAX_BCRYPT_QUEUE, MAX_BCRYPT_THREADS};
+use crate::state::{SharedState, StateKey, StateRegistry};
+
+const OVERFLOW: Stop = Stop::Error { status: 503, reason: Reason::BasicAuthOverflow };
+
+/// The users of one file.
+#[derive(Debug)]
+pub(super) struct Passwords {
+    file: Arc<SharedState<PasswordFile>>,
+    threads: Arc<SharedState<BcryptThreads>>,
+}
+
+/// Names the state of a file, which all its rules share. Any change of the file empties the cache.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct PasswordFile(Arc<BasicAuthentication>);
+
+impl Hash for PasswordFile {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.0.secret.hash(state);
+    }
+}
+
+impl StateKey for PasswordFile {
+    type State = FileState;
+}
+
+struct FileState {
+    /// For each user, the [`fingerprint`] of the password that bcrypt has accepted.
+    verified: Box<[OnceLock<Digest>]>,
+    /// The places of the requests that wait for `turn`.
+    queue: Semaphore,
+    /// One permit.
+    turn: Arc<Semaphore>,
+}
+
+/// Names the proxy's permits to run bcrypt.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct BcryptThreads;
+
+impl StateKey for BcryptThreads {
+    type State = Arc<Semaphore>;
+}
+
+impl Passwords {
+    pub(super) fn new(config: &Arc<BasicAuthentication>, registry: &StateRegistry) -> Passwords {
+        let state = || FileState {
+            verified: config.users.iter().map(|_| OnceLock::new()).collect(),
+            queue: Semaphore::new(MAX_BCRYPT_QUEUE),
+            turn: Arc::new(Semaphore::new(1)),
+        };
+        Passwords {
+            file: registry.get_or_insert(PasswordFile(Arc::clone(config)), state),
+            threads: registry.get_or_insert(BcryptThreads, || Arc::new(Semaphore::new(MAX_BCRYPT_THREADS))),
+        }
+    }
+
+    /// Whether the user exists and has this password.
+    pub(super) async fn verify(&self, host: &mut impl Host, login: &Login) -> Result<bool, Stop> {
+        let users = &self.file.key().0.users;
+        let index = users.binary_search_by(|user| user.name.expose().as_bytes().cmp(&login.user)).ok();
+        // An unknown user costs as much as the first one, so that the time does not tell which users exist.
+        let Some(user) = users.get(index.unwrap_or(0)) else { return Ok(false) };
+        let matches = match &user.hash {
+            PasswordHash::Sha1(hash) => {
+                let actual = BASE64_STANDARD.encode(digest(&SHA1_FOR_LEGACY_USE_ONLY, &login.password));
+                verify_slices_are_equal(actual.as_bytes(), hash.expose().as_bytes()).is_ok()
+            }
+            PasswordHash::Bcrypt(hash) => {
+                let cache = index.and_then(|index| self.file.verified.get(index));
+                // Boxed, so that other filters do not pay for the size of this future.
+                Box::pin(self.verify_bcrypt(host, hash, &login.password, cache)).await?
+            }
+        };
+        Ok(matches && index.is_some())
+    }
+
+    async fn verify_bcrypt(
+        &self,
+        host: &mut impl Host,
+        hash: &SecretText,
+        password: &[u8],
+        cache: Option<&OnceLock<Digest>>,
+    ) -> Result<bool, Stop> {
+        let actual = fingerprint(hash, password);
+        let is_cached = || {
+            let cached = cache.and_then(OnceLock::get);
+            cached.is_some_and(|cached| verify_slices_are_equal(cached.as_ref(), actual.as_ref()).is_ok())
+        };
+        if is_cached() {
+            return Ok(true);
+        }
+        let _place = self.file.queue.try_acquire().map_err(|_| OVERFLOW)?;
+        let turn = host.wait_for(Arc::clone(&self.file.turn).acquire_owned()).await?;
+        if is_cached() {
+            return Ok(true); // a browser sends many requests at once
+        }
+        let thread = host.wait_for(Arc::clone(&**self.threads).acquire_owned()).await?;
+        let (hash, password) = (hash.clone(), password.to_vec());
+        // The work holds the permits, because it goes on if the client disconnects.
+        let work = move || (bcrypt::verify(password, hash.expose()).unwrap_or(false), turn, thread);
+        let (matches, _turn, _thread) = host.run_blocking(work).await?;
+        if let Some(cache) = cache.filter(|_| matches) {
+            cache.get_or_init(|| actual);
+        }
+        Ok(matches)
+    }
+}
+
+/// What the cache keeps in place of a password. The bcrypt hash salts it.
+fn fingerprint(hash: &SecretText, password: &[u8]) -> Digest {
+    digest(&SHA256, &[hash.expose().as_bytes(), password].concat())
+}

@@ -1,0 +1,91 @@
+//! oauth2-proxy as the service of a SecurityPolicy's `extAuth`.
+
+use std::fs;
+use std::path::PathBuf;
+
+use portcullis_e2e::manifests::{self, route_with_rules, secured_route};
+use portcullis_e2e::{Case, Engine, Engines, echo, ports};
+use portcullis_golang::cache_folder;
+
+use super::{Process, are_installed, command, run_ok};
+
+const VERSION: &str = "7.15.1";
+
+/// conda-forge's build, which is downloaded once. `None` if the test is to be skipped.
+fn program() -> Option<PathBuf> {
+    let home = cache_folder().join(format!("tools/oauth2-proxy-{VERSION}"));
+    let program = home.join("bin/oauth2-proxy");
+    if !program.exists() {
+        are_installed(&["micromamba"]).then_some(())?;
+        let create =
+            ["create", "--quiet", "--yes", "--override-channels", "--channel", "conda-forge", "--prefix"];
+        run_ok(command("micromamba").args(create).arg(&home).arg(format!("oauth2-proxy={VERSION}")));
+    }
+    Some(program)
+}
+
+/// The configuration that docs/tasks/external-auth.md describes. Users sign in with a password, so `provider` is only linked to.
+fn configuration(port: u16, provider: &str) -> String {
+    format!(
+        r#"
+        http_address = "127.0.0.1:{port}"
+        upstreams = ["static://200"]
+        set_xauthrequest = true
+        skip_provider_button = true
+        provider = "oidc"
+        skip_oidc_discovery = true
+        oidc_issuer_url = "{provider}"
+        login_url = "{provider}/authorize"
+        redeem_url = "{provider}/token"
+        oidc_jwks_url = "{provider}/jwks"
+        client_id = "gateway"
+        client_secret = "secret"
+        cookie_secret = "0123456789abcdef0123456789abcdef"
+        cookie_secure = false
+        email_domains = ["*"]
+        htpasswd_file = "htpasswd"
+        "#
+    )
+}
+
+fn routes() -> String {
+    let ext_auth = "extAuth: {headersToExtAuth: [cookie], \
+                    http: {backendRefs: [{name: oauth2-proxy, port: 80}], headersToBackend: [x-auth-request-user]}}";
+    let own_pages = "{matches: [{path: {value: /oauth2}}], backendRefs: [{name: oauth2-proxy, port: 80}]}";
+    secured_route("app", ext_auth) + &route_with_rules("oauth2", own_pages)
+}
+
+#[test]
+fn a_session_of_oauth2_proxy_opens_the_route() {
+    let Some(program) = program() else { return };
+    let (folder, port) = (tempfile::tempdir().unwrap(), ports::free());
+    let provider = format!("http://127.0.0.1:{}", echo::spawn(|_| echo::response(404, "", "")));
+    fs::write(folder.path().join("htpasswd"), "ann:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=\n").unwrap();
+    fs::write(folder.path().join("config"), configuration(port, &provider)).unwrap();
+    let mut server = command(program.to_str().unwrap());
+    let _server = Process::serve(server.args(["--config", "config"]).current_dir(folder.path()), port);
+    let Some(engines) = Engines::start(&(routes() + &manifests::service("oauth2-proxy", port))) else {
+        return;
+    };
+
+    for engine in Engine::ALL {
+        let anonymous = engines.send(engine, &Case::get("no session", "/app/page"));
+        assert_eq!(anonymous.status, 302, "{engine:?}");
+        assert!(anonymous.header("location").unwrap().starts_with(&format!("{provider}/authorize?")));
+        assert!(anonymous.header("set-cookie").unwrap().starts_with("_oauth2_proxy_csrf="));
+
+        let sign_in = Case::new("sign in", "POST", "/oauth2/sign_in")
+            .header("content-type", "application/x-www-form-urlencoded")
+            .body("username=ann&password=password");
+        let signed_in = engines.send(engine, &sign_in);
+        let session = signed_in.header("set-cookie").unwrap().split(';').next().unwrap();
+        let with_cookie =
+            |name, cookie: &str| Case::get(name, "/app/page").header("cookie", cookie).only(engine);
+        engines.check(&[
+            with_cookie("a session", session)
+                .header("x-auth-request-user", "root")
+                .backend_header("x-auth-request-user", "ann"),
+            with_cookie("a tampered session", &session.replacen('=', "=AAAA", 1)).status(302),
+        ]);
+    }
+}
