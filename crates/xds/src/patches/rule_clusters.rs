@@ -93,7 +93,7 @@ fn for_each_cluster(json: &mut Value, owner: &str, is_inside: bool, visit: &mut 
     let is_inside = is_inside || is_owner;
     match json {
         Value::Array(items) => {
-            items.iter_mut().for_each(|item| for_each_cluster(item, owner, is_inside, visit))
+            items.iter_mut().for_each(|item| for_each_cluster(item, owner, is_inside, visit));
         }
         Value::Object(fields) => {
             // A weighted cluster has its name in `name`.
