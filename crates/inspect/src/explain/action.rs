@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use portcullis_model::{
-    Action, AuthProtocol, Cors, DynamicRewrite, Endpoint, EndpointState, Endpoints, ExternalAuth, Failure,
-    Filter, FilterChain, HeaderModifier, HostSource, Listed, Listener, Locality, Model, Origins, PathRewrite,
-    Redirect, RedirectPortTooHigh, Retry, Rule, Selection, Substitution, Target, Timeouts, WeightedBackend,
+    Action, AuthProtocol, Compression, Cors, DynamicRewrite, Endpoint, EndpointState, Endpoints,
+    ExternalAuth, Failure, Filter, FilterChain, HeaderModifier, HostSource, Listed, Listener, Locality,
+    Model, Origins, PathRewrite, Redirect, RedirectPortTooHigh, Retry, RewriteUrl, Rule, Selection,
+    Substitution, Target, Timeouts, WeightedBackend,
 };
 use portcullis_proxy::{CompiledRedirect, Reason, rewritten};
 use portcullis_routing::{HeaderSource, Matched, Request};
@@ -218,16 +219,7 @@ impl Url<'_> {
         match filter {
             Filter::RequestHeaders(modifier) => FilterView::RequestHeaderModifier(headers(modifier)),
             Filter::ResponseHeaders(modifier) => FilterView::ResponseHeaderModifier(headers(modifier)),
-            Filter::Rewrite(rewrite) => FilterView::UrlRewrite {
-                host: rewrite.hostname.as_ref().map(|hostname| Change {
-                    before: self.authority.to_owned(),
-                    after: hostname.as_str().to_owned(),
-                }),
-                path: rewrite
-                    .path
-                    .as_ref()
-                    .map(|change| Change { before: self.path.to_owned(), after: self.rewritten(change) }),
-            },
+            Filter::Rewrite(rewrite) => self.rewrite_view(rewrite),
             Filter::Mirror(mirror) => FilterView::RequestMirror {
                 object: Object::of(&mirror.origin),
                 port: mirror.port,
@@ -235,20 +227,8 @@ impl Url<'_> {
             },
             Filter::Auth(auth) => view_of_auth(auth, self.path),
             Filter::Cors(cors) => FilterView::Cors(cors_view(cors, query)),
-            Filter::Compression(compression) => FilterView::Compression {
-                codings: compression
-                    .compressors
-                    .iter()
-                    .map(|offer| offer.coding.token().to_owned())
-                    .collect(),
-                min_length: compression.compressors.iter().map(|offer| offer.min_length).min().unwrap_or(0),
-            },
-            Filter::DynamicRewrite(rewrite) => FilterView::UrlRewrite {
-                host: self
-                    .dynamic_host(rewrite, query)
-                    .map(|after| Change { before: self.authority.to_owned(), after }),
-                path: self.dynamic_path(rewrite).map(|after| Change { before: self.path.to_owned(), after }),
-            },
+            Filter::Compression(compression) => compression_view(compression),
+            Filter::DynamicRewrite(rewrite) => self.dynamic_rewrite_view(rewrite, query),
             Filter::ResponseOverride(filter) => {
                 FilterView::ResponseOverride { summary: policy_filters::response_override(filter) }
             }
@@ -287,6 +267,28 @@ impl Url<'_> {
             Filter::DynamicModule(filter) => {
                 FilterView::DynamicModule { summary: extension_filters::dynamic_module(filter) }
             }
+        }
+    }
+
+    fn rewrite_view(&self, rewrite: &RewriteUrl) -> FilterView {
+        FilterView::UrlRewrite {
+            host: rewrite.hostname.as_ref().map(|hostname| Change {
+                before: self.authority.to_owned(),
+                after: hostname.as_str().to_owned(),
+            }),
+            path: rewrite
+                .path
+                .as_ref()
+                .map(|change| Change { before: self.path.to_owned(), after: self.rewritten(change) }),
+        }
+    }
+
+    fn dynamic_rewrite_view(&self, rewrite: &DynamicRewrite, query: &RequestQuery) -> FilterView {
+        FilterView::UrlRewrite {
+            host: self
+                .dynamic_host(rewrite, query)
+                .map(|after| Change { before: self.authority.to_owned(), after }),
+            path: self.dynamic_path(rewrite).map(|after| Change { before: self.path.to_owned(), after }),
         }
     }
 
@@ -356,6 +358,13 @@ impl Url<'_> {
 fn origin(query: &RequestQuery) -> Option<&[u8]> {
     let origin = query.headers.iter().find(|(name, _)| name.as_str() == "origin");
     origin.map(|(_, origin)| origin.as_bytes())
+}
+
+fn compression_view(compression: &Compression) -> FilterView {
+    FilterView::Compression {
+        codings: compression.compressors.iter().map(|offer| offer.coding.token().to_owned()).collect(),
+        min_length: compression.compressors.iter().map(|offer| offer.min_length).min().unwrap_or(0),
+    }
 }
 
 fn cors_view(cors: &Cors, query: &RequestQuery) -> CorsView {
