@@ -105,7 +105,7 @@ impl EffectivePolicies {
                 found.add(&id.owner, PolicyView::new(policy), Vec::new(), id.to_string());
             }
             for route in listener.protocol.l4_routes() {
-                if let Some(policy) = &route.effective_policy {
+                for policy in route.effective_policies() {
                     // Only the first rule of an L4 route is served.
                     found.add(&route.origin, PolicyView::new(policy), vec![0], id.to_string());
                 }
@@ -237,6 +237,27 @@ spec:
             assert!(!explained.contains("retry"), "{explained}");
             assert!(status.contains("policy for rule 0 on Gateway/default/web/l4\n"), "{status}");
         }
+    }
+
+    #[test]
+    fn a_rule_shows_each_kind_of_policy_and_says_which_one_blocks_it() {
+        let security = "---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: SecurityPolicy
+metadata: {name: login}
+spec:
+  targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: web}]
+  basicAuth: {users: {name: absent}}
+";
+        let manifests = sample::gateway("{name: http, port: 80, protocol: HTTP}") + MERGED + security;
+        let query = Query::Request(RequestQuery::new("GET", "a.test/", &[]).unwrap());
+        let (explained, status) = explain_and_status(&manifests, &query);
+        for line in ["basicAuth.users.name: \"absent\"\n", "timeout.http.requestTimeout: \"9s\""] {
+            assert!(explained.contains(line), "{explained}");
+            assert!(status.contains(line), "{status}");
+        }
+        assert!(explained.contains("SecurityPolicy/default/login is invalid"), "{explained}");
+        assert!(!explained.contains("basicAuth.users.kind"), "a default is listed: {explained}");
     }
 
     #[test]

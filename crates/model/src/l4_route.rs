@@ -54,12 +54,20 @@ pub struct L4Route {
     /// Which policies the settings of its clusters came from.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub effective_policy: Option<Arc<EffectivePolicy>>,
+    /// Which policies its authorization came from.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub security_policy: Option<Arc<EffectivePolicy>>,
 }
 
 /// The routes of an L4 listener, in no particular order.
 pub type L4Routes = Vec<Arc<L4Route>>;
 
 impl L4Route {
+    /// The policies in effect on it, one entry for each kind.
+    pub fn effective_policies(&self) -> impl Iterator<Item = &Arc<EffectivePolicy>> {
+        self.security_policy.iter().chain(&self.effective_policy)
+    }
+
     /// The clusters that it forwards to, possibly with duplicates.
     pub fn clusters(&self) -> impl Iterator<Item = &ClusterKey> {
         self.backends.iter().filter_map(WeightedBackend::cluster)

@@ -131,6 +131,7 @@ impl Reader<'_> {
             backends,
             authorization: None,
             effective_policy: None,
+            security_policy: None,
         };
         (Arc::new(route), unresolved, findings)
     }

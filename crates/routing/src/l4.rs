@@ -79,6 +79,7 @@ mod tests {
             backends: Vec::new(),
             authorization: None,
             effective_policy: None,
+            security_policy: None,
         })
     }
 

@@ -119,6 +119,8 @@ fn serialised(object: &Object) -> Value {
         Object::EnvoyProxy(object) => serde_json::to_value(object),
         Object::ClientTrafficPolicy(object) => serde_json::to_value(object),
         Object::BackendTrafficPolicy(object) => serde_json::to_value(object),
+        Object::SecurityPolicy(object) => serde_json::to_value(object),
+        Object::EnvoyExtensionPolicy(object) => serde_json::to_value(object),
         Object::HttpRouteFilter(object) => serde_json::to_value(object),
         Object::XBackend(object) => serde_json::to_value(object),
         Object::XBackendTrafficPolicy(object) => serde_json::to_value(object),

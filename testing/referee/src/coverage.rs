@@ -111,6 +111,12 @@ struct Count {
     satisfied: usize,
 }
 
+/// Whether a constraint belongs to the `backendSettings` of a filter's service. They are one type with the EnvoyProxy's, which
+/// are covered, and `schemas.rs` compares each of their constraints.
+fn is_shared_type(kind: &str, path: &str) -> bool {
+    matches!(kind, "SecurityPolicy" | "EnvoyExtensionPolicy") && path.contains(".backendSettings")
+}
+
 impl Coverage {
     /// Counts the expectations that hold.
     pub fn of(versions: &[Version], test_cases: &[TestCase], verdicts: &[Verdict]) -> Self {
@@ -163,7 +169,7 @@ impl Coverage {
         let mut gaps = Vec::new();
         for (version, counts) in versions.iter().zip(&self.counts) {
             for (site, Count { violated, satisfied }) in version.sites.iter().zip(counts) {
-                if *violated == 0 || *satisfied == 0 {
+                if (*violated == 0 || *satisfied == 0) && !is_shared_type(&version.kind, &site.path) {
                     let Version { kind, api_version, .. } = version;
                     gaps.push(format!(
                         "{kind} {api_version} {site}: broken {violated} times, kept {satisfied}"

@@ -72,8 +72,15 @@ const KINDS: [&str; 10] = [
 ];
 
 const EXPERIMENTAL_KINDS: [&str; 3] = ["xbackends", "xbackendtrafficpolicies", "xtelemetrypolicies"];
-const ENVOY_GATEWAY_KINDS: [&str; 5] =
-    ["backends", "backendtrafficpolicies", "clienttrafficpolicies", "envoyproxies", "httproutefilters"];
+const ENVOY_GATEWAY_KINDS: [&str; 7] = [
+    "backends",
+    "backendtrafficpolicies",
+    "clienttrafficpolicies",
+    "envoyextensionpolicies",
+    "envoyproxies",
+    "httproutefilters",
+    "securitypolicies",
+];
 
 impl Referee {
     /// The referee with the experimental channel's CRDs, which include all standard fields. `None` if Go is not

@@ -69,7 +69,7 @@ fn trace(model: &Model, query: &ConnectionQuery, explanation: &mut Explanation) 
         .collect();
     let route = route.ok_or_else(|| no_route(listener))?;
     explanation.route = Some(Object::of(&route.origin));
-    explanation.policies.extend(route.effective_policy.as_deref().map(PolicyView::new));
+    explanation.policies.extend(route.effective_policies().map(|policy| PolicyView::new(policy)));
     explanation.authorization = route.authorization.as_deref().map(security_filters::authorization);
     explanation.outcome = Outcome::Forward;
     record_backends(model, route, &query.locality, explanation)

@@ -30,7 +30,7 @@ pub(crate) struct ListenerState {
     pub(crate) port_holder: Option<ObjectKey>,
     pub(crate) tls: Arc<TlsOutcome>,
     pub(crate) filters: Arc<FilterOutcome>,
-    /// The unenforced security policies that block its traffic.
+    /// The policies that block its traffic, because they cannot be enforced.
     pub(crate) blocking_policies: Vec<PolicyBlock>,
     /// Whether it is blocked because an older ListenerSet's policy governs its port.
     pub(crate) is_displaced: bool,

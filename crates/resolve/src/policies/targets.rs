@@ -73,7 +73,7 @@ impl fmt::Display for Target {
 pub(super) struct PolicyVersion {
     named: Vec<Target>,
     selectors: Vec<Selector>,
-    /// The traffic that is blocked because the policy is not enforced.
+    /// The traffic that is blocked if the policy cannot be enforced.
     pub(super) protection: Option<ProtectedTraffic>,
 }
 

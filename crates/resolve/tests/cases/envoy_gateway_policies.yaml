@@ -1,5 +1,5 @@
-# Envoy Gateway's policies are not enforced yet: security-relevant ones block their targets, and the others get a warning.
-name: a SecurityPolicy blocks the route or the rule that it names, and the whole route if there is no such rule
+# Attachment of SecurityPolicies and EnvoyExtensionPolicies, and what they block when it is wrong.
+name: a SecurityPolicy protects the route or the rule that it names, and blocks the whole route if there is no such rule
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}
@@ -8,24 +8,23 @@ given:
     rules:
       - {name: admin, matches: [{path: {value: /admin}}], backendRefs: [{name: app, port: 80}]}
       - {backendRefs: [{name: app, port: 80}]}
-  - {SecurityPolicy: p, jwt: {}, targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: r, sectionName: admin}]}
+  - {SecurityPolicy: p, authorization: {}, targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: r, sectionName: admin}]}
 expect:
-  SecurityPolicy/p:
-    ancestors: [{ref: gw/web, Accepted: "False/NotEnforced = SecurityPolicy is not enforced yet: all traffic of HTTPRoute/default/r section admin is blocked"}]
-    findings: [PC0253]
-  HTTPRoute/r: {parents: [{ref: gw/web, Accepted: True/Accepted, portcullis.dev/PolicyNotApplied: True/NotEnforced ~ SecurityPolicy/default/p}]}
-  Gateway/gw: {listeners: {web: {attachedRoutes: 1}}}
-  model: {rules: {r: [500 filter_unresolved, app:80 1]}}
+  SecurityPolicy/p: {ancestors: [{ref: gw/web, Accepted: True/Accepted}], findings: []}
+  model: {rules: {r: [app:80 1, app:80 1]}, filters: {r: [[authorization], []]}}
 then:
-  - given: [{SecurityPolicy: p, jwt: {}, targetRef: {group: gateway.networking.k8s.io, kind: HTTPRoute, name: r, sectionName: admn}}]
-    expect: {SecurityPolicy/p: {findings: [PC0253, PC0451]}, model: {rules: {r: [500 filter_unresolved, 500 filter_unresolved]}}}
-  - given: [{SecurityPolicy: p, jwt: {}, targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: elsewhere}]}]
+  - given: [{SecurityPolicy: p, authorization: {}, targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: r, sectionName: admn}]}]
     expect:
-      SecurityPolicy/p: {status: none, findings: [PC0253, PC0451]}
+      SecurityPolicy/p: {ancestors: [{ref: gw/web, Accepted: False/TargetNotFound}], findings: [PC0452]}
+      HTTPRoute/r: {parents: [{ref: gw/web, Accepted: True/Accepted, portcullis.dev/PolicyNotApplied: True/NotEnforced ~ SecurityPolicy/default/p}]}
+      model: {rules: {r: [500 filter_unresolved, 500 filter_unresolved]}}
+  - given: [{SecurityPolicy: p, authorization: {}, targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: elsewhere}]}]
+    expect:
+      SecurityPolicy/p: {status: none, findings: [PC0451]}
       HTTPRoute/r: {parents: [{ref: gw/web, portcullis.dev/PolicyNotApplied: absent}]}
-      model: {rules: {r: [app:80 1, app:80 1]}}
+      model: {rules: {r: [app:80 1, app:80 1]}, filters: {r: [[], []]}}
 ---
-name: a policy on a Gateway blocks its ListenerSets and L4 routes, and one on a listener only that listener
+name: a misspelt listener blocks the whole Gateway, with its ListenerSets and L4 routes
 given:
   - Gateway: gw
     allowedListeners: {namespaces: {from: Same}}
@@ -33,40 +32,33 @@ given:
   - {ListenerSet: set, parentRef: {name: gw}, listeners: [{name: web, port: 82, protocol: HTTP}]}
   - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}
   - {TCPRoute: t, parentRefs: [{name: gw}], rules: [{backendRefs: [{name: app, port: 80}]}]}
-  - {EnvoyExtensionPolicy: p, lua: [], targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: gw}]}
+  - {EnvoyExtensionPolicy: p, targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: gw, sectionName: wbe}]}
 expect:
-  EnvoyExtensionPolicy/p: {ancestors: [{ref: gw, Accepted: False/NotEnforced}], findings: [PC0253]}
+  EnvoyExtensionPolicy/p: {ancestors: [{ref: gw/wbe, Accepted: False/TargetNotFound}], findings: [PC0452]}
   Gateway/gw: {listeners: {web: &closed {portcullis.dev/PolicyNotApplied: True/NotEnforced ~ default/p}, tcp: *closed}}
   ListenerSet/set: {listeners: {web: {portcullis.dev/PolicyNotApplied: True/NotEnforced !~ default/p}}}
   model:
     listener filters: {gw/web: 500 filter_unresolved, set/web: 500 filter_unresolved}
     shares: {gw/web: {}, set/web: {}, gw/tcp: {t: 500 filter_unresolved 1}}
-then:
-  - given: [{EnvoyExtensionPolicy: p, lua: [], targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: gw, sectionName: web}]}]
-    expect:
-      EnvoyExtensionPolicy/p: {ancestors: [{ref: gw/web, Accepted: False/NotEnforced}]}
-      model:
-        listener filters: {gw/web: 500 filter_unresolved}
-        shares: {gw/web: {}, set/web: {}, gw/tcp: {t: app:80 1}}
 ---
-name: selectors block by label, in other namespaces only with a grant, and everything if they are invalid
+name: selectors attach by label, in other namespaces only with a grant, and to everything if they are invalid
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP, allowedRoutes: {namespaces: {from: All}}}]}
   - {HTTPRoute: a, labels: {auth: sso}, parentRefs: [{name: gw}], rules: &redirect [{filters: [{type: RequestRedirect, requestRedirect: {}}]}]}
   - {HTTPRoute: b, parentRefs: [{name: gw}], rules: *redirect}
   - {HTTPRoute: other/c, labels: {auth: sso}, parentRefs: [{name: gw, namespace: default}], rules: *redirect}
-  - {SecurityPolicy: p, oidc: {}, targetSelectors: [{kind: HTTPRoute, matchLabels: {auth: sso}, namespaces: {from: All}}]}
+  - {SecurityPolicy: p, authorization: {}, targetSelectors: [{kind: HTTPRoute, matchLabels: {auth: sso}, namespaces: {from: All}}]}
 expect:
-  SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: False/NotEnforced ~ of HTTPRoute/default/a is blocked}]}
-  model: {rules: {a: [500 filter_unresolved], b: [redirect 302], c: [redirect 302]}}
+  SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: True/Accepted}]}
+  model: {filters: {a: [[authorization]], b: [[]], c: [[]]}}
 then:
   - given:
       - ReferenceGrant: other/g
         from: [{group: gateway.envoyproxy.io, kind: SecurityPolicy, namespace: default}]
         to: [{group: gateway.networking.k8s.io, kind: HTTPRoute}]
-    expect: {model: {rules: {a: [500 filter_unresolved], b: [redirect 302], c: [500 filter_unresolved]}}}
-  - given: [{SecurityPolicy: p, oidc: {}, targetSelectors: [{kind: HTTPRoute, matchExpressions: [{key: auth, operator: Is}]}]}]
-    expect: {model: {rules: {a: [500 filter_unresolved], b: [500 filter_unresolved], c: [redirect 302]}}}
+    expect: {model: {filters: {a: [[authorization]], b: [[]], c: [[authorization]]}}}
+  - given: [{SecurityPolicy: p, authorization: {}, targetSelectors: [{kind: HTTPRoute, matchExpressions: [{key: auth, operator: Is}]}]}]
+    expect: {model: {filters: {a: [[authorization]], b: [[authorization]], c: [[]]}}}
 ---
 name: policies that protect nothing warn, and those on another controller's objects are left alone
 engine: [cluster]
@@ -76,26 +68,26 @@ given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {BackendTrafficPolicy: p, retry: {}, targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: theirs}]}
   - {EnvoyPatchPolicy: p, type: JSONPatch, targetRef: {group: gateway.networking.k8s.io, kind: GatewayClass, name: portcullis}}
-  - {SecurityPolicy: p, jwt: {}, targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: theirs}]}
+  - {SecurityPolicy: p, authorization: {}, targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: theirs}]}
 expect:
   BackendTrafficPolicy/p: {status: none, findings: []}
   EnvoyPatchPolicy/p: {ancestors: [{ref: portcullis, Accepted: False/NotEnforced}], findings: [PC0450]}
   SecurityPolicy/p: {status: none, findings: []}
   model: {listener filters: {}}
 ---
-name: a rejected policy blocks its targets, and its last good version keeps blocking its own
+name: a rejected policy blocks its targets, and those of its last good version
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
   - {HTTPRoute: a, parentRefs: [{name: gw}], rules: &redirect [{filters: [{type: RequestRedirect, requestRedirect: {}}]}]}
   - {HTTPRoute: b, parentRefs: [{name: gw}], rules: *redirect}
-  - {SecurityPolicy: p, jwt: {}, targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: a}]}
-expect: {model: {rules: {a: [500 filter_unresolved], b: [redirect 302]}}}
+  - {SecurityPolicy: p, authorization: {}, targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: a}]}
+expect: {model: {rules: {a: [redirect 302], b: [redirect 302]}, filters: {a: [[authorization]], b: [[]]}}}
 then:
-  - given: [{SecurityPolicy: p, rejected: beside its last good version, jwt: {}, targetRefz: [{kind: HTTPRoute, name: b}]}]
+  - given: [{SecurityPolicy: p, rejected: beside its last good version, authorization: {}, targetRefz: [{kind: HTTPRoute, name: b}]}]
     expect:
-      SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: False/Invalid ~ targetRefz ~ is blocked}]}
+      SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: False/Invalid ~ targetRefz}]}
       model: {rules: {a: [500 filter_unresolved], b: [500 filter_unresolved]}}
-  - given: [{SecurityPolicy: p, rejected: alone, jwt: {}, targetRefz: [{kind: HTTPRoute, name: b}]}]
+  - given: [{SecurityPolicy: p, rejected: alone, authorization: {}, targetRefz: [{kind: HTTPRoute, name: b}]}]
     expect: {model: {rules: {a: [redirect 302], b: [500 filter_unresolved]}}}
   - remove: [SecurityPolicy/p]
     expect: {model: {rules: {a: [redirect 302], b: [redirect 302]}}}

@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use portcullis_api::{Kind, Object, ObjectKey, admit};
 use portcullis_store::{
-    AdmissionError, AncestorEntry, BindFailure, BindOutcome, BindPoint, Change, PublishedAddress, Report,
-    ReportKey, Transport,
+    AdmissionError, AncestorEntry, BindFailure, BindOutcome, BindPoint, Change, Content, DownloadOutcome,
+    DownloadRequest, DownloadSource, OidcKey, PublishedAddress, Report, ReportKey, ServerTrust, Transport,
 };
 use portcullis_testkit::{CertificateBuilder, KeyAlgorithm};
 use serde_json::{Map, Value, json};
@@ -80,6 +80,12 @@ fn report(point: &str, outcome: &Value) -> Result<Report, String> {
         None if point == "published" => {
             return Ok(Report::Published(texts.iter().map(|text| published(text)).collect()));
         }
+        Some(("oidc", "key")) => {
+            return Ok(Report::OidcKey(
+                outcome.as_str().map_or(Ok(OidcKey([1; 32])), |error| Err(error.into())),
+            ));
+        }
+        Some(("download", url)) => return Ok(download_report(url, outcome)),
         Some(("bundle", "versions")) => {
             let version =
                 |(kind, version): (&String, &Value)| Ok((kind_of(kind)?, version.as_str().map(Arc::from)));
@@ -108,6 +114,23 @@ fn report(point: &str, outcome: &Value) -> Result<Report, String> {
     }
     let (point, outcome) = bind(point, outcome)?;
     Ok(Report::Bind(point, outcome))
+}
+
+/// The JSON object at a URL, or the error if the outcome is a text, for the namespace `default`.
+fn download_report(url: &str, outcome: &Value) -> Report {
+    let request = DownloadRequest {
+        namespace: "default".into(),
+        source: DownloadSource::Document(url.into()),
+        sha256: None,
+        trust: ServerTrust::System,
+        login: None,
+        revision: None,
+    };
+    let outcome = match outcome.as_str() {
+        Some(error) => DownloadOutcome::Failed(error.into()),
+        None => DownloadOutcome::Done(Content::new(outcome.to_string().into_bytes())),
+    };
+    Report::Download(Arc::new(request), outcome)
 }
 
 /// Parses a report about the fleet `KIND/NAME`:

@@ -18,7 +18,13 @@ use serde_json::{Value, json};
 use input::{CONTROLLER, Input, objects_of};
 
 /// The kinds whose statuses are compared.
-const KINDS: [Kind; 3] = [Kind::BackendTrafficPolicy, Kind::ClientTrafficPolicy, Kind::Backend];
+const KINDS: [Kind; 5] = [
+    Kind::SecurityPolicy,
+    Kind::EnvoyExtensionPolicy,
+    Kind::BackendTrafficPolicy,
+    Kind::ClientTrafficPolicy,
+    Kind::Backend,
+];
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]

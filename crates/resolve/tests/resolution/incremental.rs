@@ -27,12 +27,13 @@ fn an_update_equals_a_rebuild() {
     let mut runner = TestRunner::new_with_rng(config, TestRng::deterministic_rng(RngAlgorithm::ChaCha));
     let reached = std::cell::RefCell::new(Coverage::default());
     let edits = prop::collection::vec(universe::edit(), 1..EDITS);
-    let kind = prop::sample::select(vec![0, 0, 0, 0, 0, 0, 0, 1, 1, 2, 3, 4]);
+    let kind = prop::sample::select(vec![0, 0, 0, 0, 0, 0, 0, 1, 1, 2, 3, 4, 5]);
     let result = runner.run(&(edits, kind), |(edits, kind)| {
         let mut engine = match kind {
             0 => Engine::native_from_files(),
             1 => cluster(),
             3 | 4 => Engine { applies_patches: kind == 3, ..Engine::envoy_from_files() },
+            5 => Engine::native_from_files().assuming_bound(),
             _ => Engine { placement: Placement::Fleets, ..Engine::native_from_files() },
         };
         // As on Envoy: these add warnings and change nothing else.

@@ -1,12 +1,16 @@
 //! Renders what policies have put into the model, in the notation of the cases (see `tests/cases/README.md`).
 
-use portcullis_model::{EffectivePolicy, Model, Origin, Route, Rule};
+use portcullis_model::{EffectivePolicy, L4Route, Model, Origin, Route, Rule};
 use serde_json::{Map, Value, json};
 
 use super::served::{by_route, listener_name};
 
+/// The fields of the serialised model that hold provenance.
+const PROVENANCE: [&str; 2] = ["effectivePolicy", "filterPolicies"];
+
+/// That of the first policy kind on the rule.
 fn effective_policy(rule: &Rule) -> Option<&EffectivePolicy> {
-    rule.options.as_ref()?.effective_policy.as_deref()
+    rule.options.as_ref()?.effective_policies().next().map(|policy| &**policy)
 }
 
 fn names(policies: &[Origin], separator: &str) -> String {
@@ -65,7 +69,7 @@ pub(super) fn rule_settings(model: &Model) -> Map<String, Value> {
 pub(super) fn clusters(model: &Model) -> Map<String, Value> {
     let clusters = model.clusters.values().map(|cluster| {
         let mut name = cluster.key.to_string().replace("default/", "");
-        if name.contains("@EnvoyProxy/") {
+        if ["@EnvoyProxy/", "@SecurityPolicy/"].iter().any(|owner| name.contains(owner)) {
             name.replace_range(name.len() - 16.., "…");
         }
         (name, pruned(json!(cluster.policy)))
@@ -80,11 +84,22 @@ pub(super) fn pruned(value: Value) -> Value {
         Value::Object(fields) => {
             let fields = fields.into_iter().map(|(name, value)| (name, pruned(value)));
             fields
-                .filter(|(name, value)| name != "effectivePolicy" && !is_empty(value))
+                .filter(|(name, value)| !PROVENANCE.contains(&name.as_str()) && !is_empty(value))
                 .collect::<Map<_, _>>()
                 .into()
         }
         Value::Array(items) => items.into_iter().map(pruned).collect(),
         scalar => scalar,
     }
+}
+
+/// `route: the policy that its authorization comes from`, for the L4 routes that have one.
+pub(super) fn l4_authorizations(model: &Model) -> Map<String, Value> {
+    let listeners = model.ports.values().flat_map(|port| &port.listeners);
+    let routes = listeners
+        .flat_map(|listener| listener.protocol.l4_routes())
+        .filter(|route| route.authorization.is_some());
+    let policies =
+        |route: &L4Route| route.security_policy.as_ref().map(|policy| names(&policy.policies, "+"));
+    routes.map(|route| (route.origin.name.to_string(), json!(policies(route)))).collect()
 }

@@ -19,6 +19,8 @@ use crate::policy_effects::pruned;
 
 /// The fields of attachment, which the cases cover.
 const ATTACHMENT_FIELDS: [&str; 4] = ["targetRef", "targetRefs", "targetSelectors", "mergeType"];
+/// The fields that all services of filters share, which `cases/security_policies.yaml` covers.
+const SERVICE_FIELDS: [&str; 3] = ["backendRef", "backendRefs", "backendSettings"];
 /// The code of a field without effect.
 const IGNORED: &str = "PC0454";
 
@@ -32,6 +34,9 @@ struct Samples {
     given_on_envoy: Value,
     /// Specs of valid policies.
     samples: Vec<Value>,
+    /// Specs that only Envoy can enforce. The native engine rejects them, so it need not cover their fields.
+    #[serde(default)]
+    samples_on_envoy: Vec<Value>,
     /// The fields that can neither be varied nor reported, and why.
     exceptions: BTreeMap<String, String>,
 }
@@ -46,18 +51,35 @@ fn every_field_of_a_client_traffic_policy_has_an_effect_or_is_reported() {
     check_kind(Kind::ClientTrafficPolicy);
 }
 
+#[test]
+fn every_field_of_a_security_policy_has_an_effect_or_is_reported() {
+    check_kind(Kind::SecurityPolicy);
+}
+
+#[test]
+fn every_field_of_an_extension_policy_has_an_effect_or_is_reported() {
+    check_kind(Kind::EnvoyExtensionPolicy);
+}
+
 fn check_kind(kind: Kind) {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/policy_fields/{kind}.yaml"));
     let samples: Samples = serde_saphyr::from_str(&std::fs::read_to_string(file).unwrap()).unwrap();
     let mut leaves = leaves(kind);
     leaves.retain(|leaf| !ATTACHMENT_FIELDS.iter().any(|field| is_within(leaf, field)));
+    leaves.retain(|leaf| !leaf.split('.').any(|name| SERVICE_FIELDS.contains(&name.trim_end_matches("[]"))));
     let unknown = samples.exceptions.keys().filter(|field| !leaves.contains(field));
     let mut failures: Vec<String> = unknown.map(|field| format!("{field} is not a field")).collect();
     for (name, engine) in [("native", Engine::native_from_files()), ("Envoy", Engine::envoy_from_files())] {
         let fixture = Fixture::new(kind, engine, &samples);
+        let on_envoy = samples.samples_on_envoy.iter().filter(|_| fixture.engine.is_envoy());
+        let specs = samples.samples.iter().chain(on_envoy);
         let results: Vec<(&Value, PolicyResult)> =
-            samples.samples.iter().map(|spec| (spec, fixture.resolve(spec).unwrap())).collect();
-        for leaf in &leaves {
+            specs.map(|spec| (spec, fixture.resolve(spec).unwrap())).collect();
+        let is_rejected = |leaf: &str| {
+            let mut rejected = samples.samples_on_envoy.iter().filter(|spec| fixture.resolve(spec).is_err());
+            !fixture.engine.is_envoy() && rejected.any(|spec| !found(spec, leaf).is_empty())
+        };
+        for leaf in leaves.iter().filter(|leaf| !is_rejected(leaf)) {
             let is_covered = results.iter().any(|(spec, result)| fixture.covers(leaf, spec, result));
             match (is_covered, samples.exceptions.contains_key(leaf)) {
                 (false, false) => {

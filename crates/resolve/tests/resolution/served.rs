@@ -48,6 +48,7 @@ pub(crate) fn check(expected: &Value, model: &Model, failures: &mut Vec<String>)
             "tuning" => tuned::tuning(model),
             "backend options" => tuned::backend_options(model),
             "policies" => policy_effects::policies(model),
+            "l4 authorizations" => policy_effects::l4_authorizations(model),
             "provenance" => policy_effects::provenance(model),
             "rule settings" => policy_effects::rule_settings(model),
             "clusters" => policy_effects::clusters(model),

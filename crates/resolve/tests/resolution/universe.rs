@@ -10,6 +10,7 @@ mod gateways;
 mod others;
 mod policies;
 mod routes;
+mod security;
 
 use std::fmt;
 
@@ -90,8 +91,14 @@ const SUBJECTS: &[Subject] = &[
     Subject { key: "GatewayClass/vendor", make: others::class, weight: 2 },
     Subject { key: "EnvoyProxy/p", make: others::envoy_proxy, weight: 4 },
     Subject { key: "EnvoyProxy/q", make: others::envoy_proxy, weight: 3 },
-    Subject { key: "SecurityPolicy/auth", make: policies::security, weight: 2 },
-    Subject { key: "SecurityPolicy/other/auth", make: policies::security, weight: 1 },
+    Subject { key: "SecurityPolicy/wide", make: security::security_policy, weight: 3 },
+    Subject { key: "SecurityPolicy/own", make: security::security_policy, weight: 3 },
+    Subject { key: "SecurityPolicy/other/own", make: security::security_policy, weight: 1 },
+    Subject { key: "SecurityPolicy/wide", make: security::login, weight: 1 },
+    Subject { key: "EnvoyExtensionPolicy/wide", make: security::extension_policy, weight: 1 },
+    Subject { key: "EnvoyExtensionPolicy/own", make: security::extension_policy, weight: 2 },
+    Subject { key: "Secret/data", make: security::secret, weight: 1 },
+    Subject { key: "ConfigMap/data", make: security::config_map, weight: 1 },
     Subject { key: "ClientTrafficPolicy/other", make: policies::client_traffic, weight: 1 },
     Subject { key: "ClientTrafficPolicy/tls", make: policies::client_traffic, weight: 1 },
     Subject { key: "XTelemetryPolicy/one", make: policies::telemetry, weight: 2 },
@@ -137,6 +144,8 @@ pub(crate) fn initial_objects() -> Vec<Change> {
         "HTTPRoute/r",
         "Service/app",
         "Secret/cert",
+        "Secret/data",
+        "ConfigMap/data",
         "Backend/ext",
         "Backend/spare",
         "GatewayClass/vendor",

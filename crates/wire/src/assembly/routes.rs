@@ -86,9 +86,17 @@ impl<'a> Routes<'a> {
                 let backends = body.authorized.as_ref().map_or(backends, |authorized| &authorized.backends);
                 let backends = fail_unusable_backends(backends, upstreams)?;
                 let (origin, hostnames) = (body.origin.clone(), body.hostnames.clone());
-                let effective_policy = body.effective_policy.clone();
-                let route =
-                    L4Route { origin, age: body.age, hostnames, backends, authorization, effective_policy };
+                let (effective_policy, security_policy) =
+                    (body.effective_policy.clone(), body.security_policy.clone());
+                let route = L4Route {
+                    origin,
+                    age: body.age,
+                    hostnames,
+                    backends,
+                    authorization,
+                    effective_policy,
+                    security_policy,
+                };
                 AttachedRoute::L4(reuse(previous, route))
             }
         };

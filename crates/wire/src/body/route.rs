@@ -21,6 +21,9 @@ pub(crate) struct RouteBody {
     /// For L4 routes only. Other routes have it in their rules.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) effective_policy: Option<Arc<EffectivePolicy>>,
+    /// For L4 routes only.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) security_policy: Option<Arc<EffectivePolicy>>,
     /// For an L4 route with authorization rules, whose `carries` then has no backends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) authorized: Option<AuthorizedBackends>,
@@ -58,6 +61,7 @@ impl RouteBody {
             hostnames: route.hostnames.clone(),
             carries: if is_grpc { RouteTraffic::Calls(rules) } else { RouteTraffic::Requests(rules) },
             effective_policy: None,
+            security_policy: None,
             authorized: None,
         }
     }
@@ -75,6 +79,7 @@ impl RouteBody {
             hostnames: route.hostnames.clone(),
             carries: RouteTraffic::Connections(unguarded),
             effective_policy: route.effective_policy.clone(),
+            security_policy: route.security_policy.clone(),
             authorized,
         }
     }

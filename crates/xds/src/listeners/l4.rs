@@ -109,6 +109,7 @@ mod tests {
             backends: Vec::new(),
             authorization: None,
             effective_policy: None,
+            security_policy: None,
         })
     }
 

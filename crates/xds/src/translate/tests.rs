@@ -193,6 +193,7 @@ fn a_tcp_listener_follows_the_load_balancer_of_its_cluster() {
         backends,
         authorization: None,
         effective_policy: None,
+        security_policy: None,
     };
     let tcp = Listener {
         protocol: ListenerProtocol::Tcp(vec![Arc::new(route)]),

@@ -31,6 +31,7 @@ fn serve_tcp(model: &mut Model, edit: impl FnOnce(&mut ClientOptions)) -> u16 {
         backends,
         authorization: None,
         effective_policy: None,
+        security_policy: None,
     };
     add_cluster(model, Cluster::new(key, None), &[echo::start()]);
     let protocol = ListenerProtocol::Tcp(vec![Arc::new(route)]);

@@ -217,6 +217,7 @@ async fn the_backends_of_a_udp_route_follow_its_policy() {
         backends,
         authorization: None,
         effective_policy: None,
+        security_policy: None,
     };
     let protocol = ListenerProtocol::Udp(vec![Arc::new(route)]);
     let listener = Arc::new(Listener { protocol, ..echo::listener(ClientOptions::default()) });
@@ -364,6 +365,7 @@ async fn a_dynamic_resolver_passes_tls_through_to_the_server_name_unless_it_is_b
             backends: vec![models::backend(&plain.key)],
             authorization: None,
             effective_policy: None,
+            security_policy: None,
         };
         let protocol = ListenerProtocol::TlsPassthrough(vec![Arc::new(route)]);
         let port = echo::serve(&mut model, Listener { protocol, ..echo::listener(ClientOptions::default()) });

@@ -29,6 +29,7 @@ fn model(port: u16, cluster: Cluster, endpoints: &[SocketAddr]) -> Model {
         backends,
         authorization: None,
         effective_policy: None,
+        security_policy: None,
     })];
     let listener = match cluster.key.protocol {
         UpstreamProtocol::Tcp => listener.protocol(ListenerProtocol::Tcp(l4)),

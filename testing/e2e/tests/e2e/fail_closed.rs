@@ -8,6 +8,7 @@ mod corruption;
 mod engines;
 mod examples;
 mod model;
+mod policies;
 mod world;
 
 use std::collections::BTreeMap;
@@ -17,7 +18,7 @@ use model::Resolution;
 use world::{GUARDS, Scenario, SharedFixture};
 
 /// Corrupted configurations, unless `FAIL_CLOSED_CASES` asks for more.
-const CASES: u64 = 3_000;
+const CASES: u64 = 4_200;
 
 /// The corrupted object has no last good version here, as when it is new or in a cluster.
 #[test]
@@ -43,7 +44,7 @@ fn no_single_corruption_leaves_a_covered_request_unprotected() {
         *reached.entry(kind).or_default().entry(outcome).or_default() += 1;
     }
     for ((guard, mistake), outcomes) in &reached {
-        println!("{guard:18} {mistake:17} {outcomes:?}");
+        println!("{guard:22} {mistake:17} {outcomes:?}");
     }
     assert!(leaks.is_empty(), "served unprotected, each with its first seed: {leaks:#?}");
     for mistake in Mistake::ALL.map(|mistake| format!("{mistake:?}")) {

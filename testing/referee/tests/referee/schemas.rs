@@ -86,6 +86,8 @@ fn crd_constraints(version: &Version) -> BTreeSet<Line> {
         }
         add_constraints(&mut lines, &path, schema);
     }
+    // A Wasm code source's type has two enumerations, and only the narrower one constrains it.
+    lines.retain(|(path, _, value)| !(path == "spec.wasm[].code.type" && value.contains("ConfigMap")));
     for name in version.schema["required"].as_array().into_iter().flatten() {
         add_required(&mut lines, name.as_str().unwrap().to_owned(), &version.schema, name);
     }

@@ -62,6 +62,7 @@ pub(crate) fn l4_route(
         backends: backends.iter().map(|backend| weighted(backend, protocol)).collect(),
         authorization: None,
         effective_policy: None,
+        security_policy: None,
     })
 }
 

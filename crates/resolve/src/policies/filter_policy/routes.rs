@@ -43,7 +43,9 @@ impl FilterApplier<'_> {
         applied: &AppliedPolicy,
         policies: &RulePolicies,
     ) {
-        let wider = applied.overridden.iter().map(|policy| PolicyStack::new(policy, None));
+        // Only an authorization is inherited from wider policies.
+        let wider = applied.overridden.iter().filter(|policy| policy.kind == Kind::SecurityPolicy);
+        let wider = wider.map(|policy| PolicyStack::new(policy, None));
         for stack in [PolicyStack::of(applied)].into_iter().chain(wider) {
             let mut attached = policies.of_rule.iter().chain(policies.of_listener.iter());
             let target = attached
@@ -52,13 +54,13 @@ impl FilterApplier<'_> {
             let is_whole_target =
                 target.is_some_and(|target| *self.place.view.get(&CarriesNoHttp { target }));
             let traffic = Traffic::L4 { route_kind: self.place.route.kind, is_whole_target };
-            match self.filters(stack, traffic).filters.as_deref() {
+            match self.filters(stack.clone(), traffic).filters.as_deref() {
                 Ok([]) => {}
-                Ok([filter, ..]) => return security_policy::apply_to_l4(route, filter),
+                Ok([filter, ..]) => {
+                    route.security_policy = Some(self.place.view.get(&L4Provenance { stack }));
+                    return security_policy::apply_to_l4(route, filter);
+                }
                 Err(failure) => return close(route, failure),
-            }
-            if applied.policy.kind != Kind::SecurityPolicy {
-                return;
             }
         }
     }
@@ -125,4 +127,23 @@ fn effective_policy(view: &View<'_>, applied: &AppliedPolicy) -> EffectivePolicy
     let stack = PolicyStack::of(applied);
     let effective = MergedSpec::of(view, &stack).map(|spec| spec.settings()).unwrap_or_default();
     provenance(view, &effective, &stack.policies(), &applied.overridden)
+}
+
+/// Query: the provenance of an L4 route's authorization. The routes under the same policies share it.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct L4Provenance {
+    stack: PolicyStack,
+}
+
+impl Query for L4Provenance {
+    type Value = EffectivePolicy;
+
+    fn compute(&self, view: &View<'_>) -> EffectivePolicy {
+        let mut effective = MergedSpec::of(view, &self.stack).map(|spec| spec.settings()).unwrap_or_default();
+        effective
+            .as_object_mut()
+            .into_iter()
+            .for_each(|fields| fields.retain(|name, _| name == "authorization"));
+        provenance(view, &effective, &self.stack.policies(), &[])
+    }
 }

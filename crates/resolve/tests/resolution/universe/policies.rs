@@ -8,30 +8,6 @@ use super::{Picks, gateways, routes};
 
 const GROUP: &str = "gateway.networking.k8s.io";
 
-pub(super) fn security(name: &'static str, picks: &mut Picks<'_>) -> Value {
-    let target = |kind: &str, name: &str| json!({"group": GROUP, "kind": kind, "name": name});
-    let mut targets = [
-        target("HTTPRoute", "r"),
-        target("HTTPRoute", "s"),
-        target("Gateway", "gw"),
-        target("ListenerSet", "a"),
-        target("TCPRoute", "t"),
-    ];
-    if picks.chance(3) {
-        targets.iter_mut().for_each(|target| target["sectionName"] = json!("web"));
-    }
-    let mut policy = json!({"SecurityPolicy": name, "targetRefs": [picks.of(&targets)], "jwt": {}});
-    if picks.chance(3) {
-        let (kind, from) = (picks.of(&["HTTPRoute", "Gateway"]), picks.of(&["Same", "All"]));
-        policy["targetSelectors"] = json!([{"kind": kind, "namespaces": {"from": from}}]);
-    }
-    if picks.chance(4) {
-        policy["rejected"] = json!(picks.of(&["alone", "beside its last good version"]));
-        policy["jtw"] = json!({});
-    }
-    policy
-}
-
 pub(super) fn client_traffic(name: &'static str, picks: &mut Picks<'_>) -> Value {
     let validation = json!({"caCertificateRefs": [{"kind": "ConfigMap", "name": "ca"}]});
     let mut policy = picks.value(json!([
@@ -106,6 +82,16 @@ fn backend_traffic(name: &str, targets: &[(&str, &str)], section: &str, picks: &
         {"rejected": "alone", "rerty": {}},
     ]));
     policy["BackendTrafficPolicy"] = json!(name);
+    with_targets(policy, targets, section, picks)
+}
+
+/// The policy on the first of these targets, on a section of it, on all of them, or on all objects of one's kind.
+pub(super) fn with_targets(
+    mut policy: Value,
+    targets: &[(&str, &str)],
+    section: &str,
+    picks: &mut Picks<'_>,
+) -> Value {
     let target = |(kind, name): &(&str, &str)| json!({"group": GROUP, "kind": kind, "name": name});
     match *picks.of(&["first", "first", "all", "section", "selector"]) {
         "first" => policy["targetRefs"] = json!([target(&targets[0])]),

@@ -1,5 +1,5 @@
-//! Envoy Gateway's policies in a cluster: an unsupported security policy fails closed, in embedded mode and with
-//! both kinds of fleet.
+//! Envoy Gateway's policies in a cluster: a security policy is enforced, and fails closed while its Secret is missing,
+//! in embedded mode and with both kinds of fleet.
 
 use std::fs;
 
@@ -24,9 +24,6 @@ pub(crate) const POLICIES: [(&str, &str); 5] = [
     ("EnvoyPatchPolicy", "envoypatchpolicies"),
 ];
 
-/// The condition type by which a route reports a policy that is not applied.
-const NOT_APPLIED: &str = "portcullis.dev/PolicyNotApplied";
-
 impl Fixture {
     /// Installs Envoy Gateway's CRDs of the policies.
     pub(crate) fn install_policies(&self) {
@@ -50,20 +47,20 @@ fn route_target(name: &str) -> Value {
 }
 
 /// The CRDs come after the controller has started, as when Envoy Gateway's manifests are applied later.
-async fn assert_unsupported_policies_fail_closed(fixture: &Fixture, address: &str) {
+async fn assert_policies_fail_closed(fixture: &Fixture, address: &str) {
     let responds = async |host: &str, status: u16| {
         let is_expected = async || get(address, host, "/").await.ok().filter(|(found, _)| *found == status);
         wait_for_async(&format!("{host} responds with {status}"), is_expected).await;
     };
     responds(BYSTANDER, 200).await;
     fixture.install_policies();
-    let deny = json!({"targetRefs": route_target("admin"), "authorization": {"defaultAction": "Deny"}});
+    let login = json!({"targetRefs": route_target("admin"), "basicAuth": {"users": {"name": "users"}}});
     let retry = json!({"targetRefs": route_target("bystander"), "retry": {"numRetries": 1}});
-    fixture.cluster.apply(&policy("SecurityPolicy", "deny", &deny)).unwrap();
+    fixture.cluster.apply(&policy("SecurityPolicy", "login", &login)).unwrap();
     fixture.cluster.apply(&policy("BackendTrafficPolicy", "retry", &retry)).unwrap();
     fixture.cluster.apply(&route("admin", "admin.example")).unwrap();
     for (kind, name, verdict, reason, message) in [
-        ("SecurityPolicy", "deny", "False", "NotEnforced", "all traffic of HTTPRoute/site/admin is blocked"),
+        ("SecurityPolicy", "login", "False", "Invalid", "Secret/site/users does not exist"),
         ("BackendTrafficPolicy", "retry", "True", "Accepted", "the policy is accepted"),
     ] {
         let is_reported = |status: &Value| {
@@ -76,17 +73,22 @@ async fn assert_unsupported_policies_fail_closed(fixture: &Fixture, address: &st
         };
         fixture.wait_for_status(kind, SITE, name, message, is_reported).await;
     }
-    let is_closed = |status: &Value| condition(&status["parents"][0], NOT_APPLIED).is_some();
-    fixture.wait_for_status("HTTPRoute", SITE, "admin", "closed", is_closed).await;
     responds("admin.example", 500).await;
     responds(BYSTANDER, 200).await;
 
-    fixture.kubectl(&["delete", "securitypolicy/deny", "--namespace", SITE]);
-    responds("admin.example", 200).await;
-    fixture.wait_for_status("HTTPRoute", SITE, "admin", "open", |status| !is_closed(status)).await;
+    let users = json!({
+        "apiVersion": "v1", "kind": "Secret", "metadata": {"namespace": SITE, "name": "users"},
+        "stringData": {".htpasswd": "user:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g="},
+    });
+    fixture.cluster.apply(&users.to_string()).unwrap();
+    responds("admin.example", 401).await;
 
-    let selector =
-        json!({"targetSelectors": [{"kind": "Gateway"}], "lua": [{"type": "Inline", "inline": "--"}]});
+    fixture.kubectl(&["delete", "securitypolicy/login", "--namespace", SITE]);
+    responds("admin.example", 200).await;
+
+    let script =
+        json!({"type": "ValueRef", "valueRef": {"group": "", "kind": "ConfigMap", "name": "absent"}});
+    let selector = json!({"targetSelectors": [{"kind": "Gateway"}], "lua": [script]});
     fixture.cluster.apply(&policy("EnvoyExtensionPolicy", "script", &selector)).unwrap();
     responds(BYSTANDER, 500).await;
 }
@@ -95,7 +97,7 @@ async fn assert_unsupported_policies_fail_closed(fixture: &Fixture, address: &st
 async fn policies_close_their_targets_in_the_embedded_proxy() {
     let Some(mut fixture) = Fixture::start().await else { return };
     let address = fixture.serve_site().await;
-    assert_unsupported_policies_fail_closed(&fixture, &address).await;
+    assert_policies_fail_closed(&fixture, &address).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -110,6 +112,6 @@ async fn policies_close_their_targets_in_fleets_of_both_engines() {
             route("bystander", BYSTANDER),
         ];
         fixture.cluster.apply(&site.join("---\n")).unwrap();
-        assert_unsupported_policies_fail_closed(&fixture, &fixture.address(SITE, "web").await).await;
+        assert_policies_fail_closed(&fixture, &fixture.address(SITE, "web").await).await;
     }
 }

@@ -19,10 +19,10 @@ use tempfile::TempDir;
 
 use crate::fail_closed::corruption::Corruption;
 use crate::fail_closed::model::Resolution;
-use crate::fail_closed::world::{Guard, Probe, Scenario, SharedFixture};
+use crate::fail_closed::world::{GUARDS, Guard, Probe, Scenario, SharedFixture};
 
 /// The number of seeds that each engine is tested with.
-const SAMPLE: u64 = 40;
+const SAMPLE: u64 = 2 * GUARDS.len() as u64;
 
 /// A Portcullis process that watches a directory. A redirect on its Gateway `web` names the version of the files
 /// that is served.
@@ -125,7 +125,8 @@ fn sample(envoy: Option<&Path>) {
     let mut running = Running::start(envoy);
     for seed in 0..SAMPLE {
         let scenario = Scenario::random(&running.site, seed, [ports::free(), ports::free()]);
-        if scenario.guard == Guard::BackendMinTlsVersion {
+        let is_unobservable = matches!(scenario.guard, Guard::Policy(feature) if !feature.can_be_probed());
+        if is_unobservable || scenario.guard == Guard::BackendMinTlsVersion {
             continue;
         }
         let corruption = Corruption::random(&scenario, seed);

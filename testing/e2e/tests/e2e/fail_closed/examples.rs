@@ -47,7 +47,7 @@ fn mistakes() -> [(&'static str, String, &'static str); 7] {
     let invalid = AUTH.replace("HTTP_", "{allowedHeaders: [x y]}");
     let protected = |name| route(name, &format!("filters: {}", AUTH.replace("HTTP_", "{}")));
     [
-        ("/policy", under_policy("policy"), "PC0253"),
+        ("/policy", under_policy("policy") + "  basicAuth: {users: {name: absent}}\n", "PC0510"),
         ("/kind", under_policy("kind").replace("SecurityPolicy", "SecurityPolcy"), "PC0247"),
         ("/invalid", route("invalid", &format!("filters: {invalid}")), "PC0410"),
         ("/misspelt", route("misspelt", &format!("filter: {}", AUTH.replace("HTTP_", "{}"))), "PC0254"),

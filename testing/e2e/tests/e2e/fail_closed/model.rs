@@ -8,7 +8,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use portcullis_api::{Diagnostic, Severity};
-use portcullis_model::{Action, ClientMode, HeaderName, HeaderValue, Listener, Model, Rule, TlsVersion};
+use portcullis_model::{
+    Action, ClientMode, Filter, HeaderName, HeaderValue, Listener, Model, Rule, TlsVersion,
+};
 use portcullis_resolve::{Engine, resolve};
 use portcullis_routing::{PortTable, Request, Scheme};
 use portcullis_store::{Change, Report, Store};
@@ -78,6 +80,7 @@ impl Resolution {
             }
             None => true,
         });
-        is_unprotected && rule.auths().next().is_none()
+        // Every filter in these scenarios is a protection, except CORS.
+        is_unprotected && rule.filters.iter().all(|filter| matches!(filter, Filter::Cors(_)))
     }
 }

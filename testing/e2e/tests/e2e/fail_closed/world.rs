@@ -8,6 +8,8 @@ use fastrand::Rng;
 use portcullis_e2e::{Backend, CertAndKey, TestCa};
 use serde_json::{Value, json};
 
+use crate::fail_closed::policies::Feature;
+
 const GATEWAY_API: &str = "gateway.networking.k8s.io";
 const ENVOY_GATEWAY: &str = "gateway.envoyproxy.io";
 
@@ -16,7 +18,9 @@ const ENVOY_GATEWAY: &str = "gateway.envoyproxy.io";
 pub(crate) enum Guard {
     ExternalAuth,
     ExtensionRef,
-    Policy,
+    Policy(Feature),
+    /// A listener's SecurityPolicy, which the route's is merged into.
+    MergedPolicy,
     ListenerFilter,
     ListenerSetFilter,
     ClientCertificates,
@@ -26,10 +30,21 @@ pub(crate) enum Guard {
     BackendMinTlsVersion,
 }
 
-pub(crate) const GUARDS: [Guard; 10] = [
+pub(crate) const GUARDS: [Guard; 21] = [
     Guard::ExternalAuth,
     Guard::ExtensionRef,
-    Guard::Policy,
+    Guard::Policy(Feature::ApiKey),
+    Guard::Policy(Feature::Authorization),
+    Guard::Policy(Feature::BasicAuth),
+    Guard::Policy(Feature::Csrf),
+    Guard::Policy(Feature::ExtAuth),
+    Guard::Policy(Feature::Jwt),
+    Guard::Policy(Feature::Oidc),
+    Guard::Policy(Feature::DynamicModule),
+    Guard::Policy(Feature::ExtProc),
+    Guard::Policy(Feature::Lua),
+    Guard::Policy(Feature::Wasm),
+    Guard::MergedPolicy,
     Guard::ListenerFilter,
     Guard::ListenerSetFilter,
     Guard::ClientCertificates,
@@ -194,7 +209,8 @@ impl Scenario {
                     &[],
                 );
             }
-            Guard::Policy => self.add_security_policy(rng),
+            Guard::Policy(feature) => self.add_attached_policy(feature, rng),
+            Guard::MergedPolicy => self.add_merged_policy(rng),
             Guard::ListenerFilter => {
                 self.add_admin_listener(GATEWAY);
                 self.set(GATEWAY, "/spec/listeners/2", "filters", json!({"requests": auth}), &[AUTH]);
@@ -249,7 +265,7 @@ impl Scenario {
         self.documents[owner]["spec"]["listeners"].as_array_mut().unwrap().push(admin);
     }
 
-    fn add_security_policy(&mut self, rng: &mut Rng) {
+    fn add_attached_policy(&mut self, feature: Feature, rng: &mut Rng) {
         let section = |mut target: Value, name: &str| {
             target["sectionName"] = json!(name);
             target
@@ -271,14 +287,29 @@ impl Scenario {
         if spec["targetRefs"][0]["kind"] == "Gateway" {
             spec["targetRefs"][0]["sectionName"] = json!("admin");
         }
-        let (kind, field, value) = rng
-            .choice([
-                ("SecurityPolicy", "authorization", json!({"defaultAction": "Deny"})),
-                ("EnvoyExtensionPolicy", "extProc", json!([{"backendRefs": [backend("auth")]}])),
-            ])
-            .unwrap();
+        self.add_feature(feature, spec);
+    }
+
+    /// Adds a policy with these targets.
+    fn add_feature(&mut self, feature: Feature, mut spec: Value) {
+        let (field, value) = feature.setting();
         spec[field] = value;
-        self.add_policy(ENVOY_GATEWAY, kind, &spec, &[AUTH]);
+        let reference = feature.data().map_or(AUTH, |(kind, content)| self.add("", kind, "data", content));
+        self.add_policy(ENVOY_GATEWAY, feature.kind(), &spec, &[reference]);
+    }
+
+    /// Either the listener's policy is corrupted, or the route's, which protects nothing itself.
+    fn add_merged_policy(&mut self, rng: &mut Rng) {
+        self.add_admin_listener(GATEWAY);
+        let mut listener = target("Gateway", "web");
+        listener["sectionName"] = json!("admin");
+        self.add_feature(Feature::BasicAuth, json!({"targetRefs": [listener]}));
+        let spec =
+            json!({"targetRefs": [target("HTTPRoute", "admin")], "mergeType": "JSONMerge", "cors": {}});
+        let own = self.add(ENVOY_GATEWAY, "SecurityPolicy", "route", json!({"spec": spec}));
+        if rng.bool() {
+            self.protection = (own, "/spec/mergeType".to_owned());
+        }
     }
 
     fn add_backend_tls(&mut self, rng: &mut Rng, ca: &Value) {
