@@ -2,6 +2,7 @@
 
 mod endpoints;
 mod external;
+mod groups;
 mod hints;
 mod protocols;
 mod routing;
@@ -31,6 +32,7 @@ use crate::origin::{namespace_or, origin};
 use crate::view::View;
 pub(crate) use endpoints::{EndpointsOf, address};
 pub(crate) use external::backend_outcome;
+pub(crate) use groups::{can_group, group_cluster};
 pub(crate) use protocols::RouteProtocol;
 pub(crate) use routing::{Routing, rate_limit_cluster, with_routing};
 pub(crate) use services::cannot_check_l4_names;
@@ -191,7 +193,8 @@ impl Query for ResolvedBackendOf {
     }
 }
 
-/// Query: a cluster's connection settings. For a variant, those of the plain cluster that it is derived from.
+/// Query: a cluster's connection settings. For a variant, those of the plain cluster that it is derived from;
+/// for a group, those of its first member.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ClusterOf {
     pub(crate) key: ClusterKey,
@@ -201,7 +204,11 @@ impl Query for ClusterOf {
     type Value = Arc<Cluster>;
 
     fn compute(&self, view: &View<'_>) -> Arc<Cluster> {
-        let plain = routing::plain_key(&self.key);
+        let first_member = groups::members(&self.key.endpoints).next();
+        let plain = first_member.map_or_else(
+            || routing::plain_key(&self.key),
+            |member| ClusterKey::new(member, self.key.protocol),
+        );
         if plain != self.key {
             return Arc::new(Cluster {
                 key: self.key.clone(),

@@ -16,7 +16,7 @@ use portcullis_model::{
 use super::hints::Distribution;
 use super::routing::{RATE_LIMIT_SERVICE, Routing};
 use super::services::{find_port, uses_transport};
-use super::url_hosts;
+use super::{groups, url_hosts};
 use crate::memo::Query;
 use crate::view::View;
 
@@ -49,6 +49,7 @@ impl Query for EndpointsOf {
             url_hosts::HTTP | url_hosts::HTTPS => {
                 url_hosts::address(&self.key).map(Endpoint::ready).into_iter().collect()
             }
+            groups::GROUP => groups::endpoints(view, &self.key),
             _ => Routing::of(view, &self.key).map_or_else(Vec::new, |routing| {
                 service_endpoints(view, &object(Kind::Service), &self.key, routing)
             }),

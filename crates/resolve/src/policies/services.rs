@@ -20,9 +20,9 @@ use crate::downloads::checked_url;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ServiceCluster {
     pub(crate) cluster: ClusterKey,
-    /// The object that the reference names.
+    /// The object that the first reference names.
     pub(crate) origin: Origin,
-    /// The port that the reference names.
+    /// The port that it names.
     pub(crate) port: Option<u16>,
     /// The `:authority` of gRPC calls.
     pub(crate) authority: Arc<str>,
@@ -33,8 +33,8 @@ const ROUTE_FIELDS: &[&str] =
     &["timeout.http.streamIdleTimeout", "timeout.http.maxStreamDuration", "loadBalancer.dynamicModule"];
 
 impl PolicyContext<'_> {
-    /// The service in the `backendRefs` of the block at `path`. All references must resolve. The first that has a
-    /// weight and is not a fallback is used.
+    /// The service in the `backendRefs` of the block at `path`. All references must resolve. Their endpoints share the
+    /// calls, except those of a backend that is a fallback or is connected to differently than the first.
     pub(crate) fn service(
         &mut self,
         path: &FieldPath,
@@ -44,17 +44,31 @@ impl PolicyContext<'_> {
         let mut backends = Vec::new();
         for (path, reference, is_fallback) in self.backend_references(path, source) {
             let service = self.backend(&path, &reference, protocol)?;
-            backends.extend((reference.weight > 0).then_some((is_fallback, path, service)));
+            backends.extend((reference.weight > 0).then_some((is_fallback, reference.weight, path, service)));
         }
         backends.sort_by_key(|(is_fallback, ..)| *is_fallback);
         let mut backends = backends.into_iter();
-        let Some((_, used, service)) = backends.next() else {
+        let Some((has_only_fallbacks, first_weight, first_path, first)) = backends.next() else {
             return self.invalid(&path.field("backendRefs"), "needs a backend with a weight above 0");
         };
-        for (_, path, _) in backends {
-            self.ignored(&path, format_args!("every call goes to {used}"));
+        let mut others = Vec::new();
+        for (is_fallback, weight, path, service) in backends {
+            if is_fallback && !has_only_fallbacks {
+                self.ignored(&path, "a service that a filter calls has no fallback");
+            } else if !backends::can_group(self.view, &first.cluster, &service.cluster) {
+                self.ignored(
+                    &path,
+                    format_args!("its protocol or TLS settings differ from those of {first_path}"),
+                );
+            } else {
+                if weight != first_weight {
+                    self.ignored(&path.field("weight"), "all endpoints share the calls equally");
+                }
+                others.push(service.cluster);
+            }
         }
-        Some(self.with_settings(path, source, service))
+        let cluster = backends::group_cluster(&first.cluster, &others);
+        Some(self.with_settings(path, source, ServiceCluster { cluster, ..first }))
     }
 
     /// Like [`Self::service`] over HTTP. Without `backendRefs` it is the host of the URL, whose certificate is verified

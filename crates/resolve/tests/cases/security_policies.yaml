@@ -98,11 +98,11 @@ then:
   - given: [{SecurityPolicy: p, basicAuth: {users: {name: absent}}, targetRefs: *r}]
     expect: {model: {rules: {r: [500 filter_unresolved]}, filters: {r: [[]]}}}
 ---
-name: a service's backendSettings make a variant of its cluster, and further backendRefs are reported
+name: a service's backendSettings make a variant of its cluster, and its backendRefs share one
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP}]}
-  - {Service: auth, ports: [80]}
-  - {Service: spare, ports: [80]}
+  - {Service: auth, ports: [80], endpoints: ["10.1.0.1:80"]}
+  - {Service: spare, ports: [80], endpoints: ["10.1.0.2:80"]}
   - {HTTPRoute: r, parentRefs: [{name: gw}], rules: [{filters: [{type: RequestRedirect, requestRedirect: {}}]}]}
   - SecurityPolicy: p
     targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: r}]
@@ -113,6 +113,24 @@ given:
 expect:
   SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: True/Accepted, Warning: "True/IgnoredField ~ backendRefs[0] has no effect"}]}
   model: {clusters: {"http2:Service/auth:80@SecurityPolicy/p/…": {connectTimeout: 1s}}}
+then:
+  - given:
+      - SecurityPolicy: p
+        targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: r}]
+        extAuth: {grpc: {backendRefs: [{name: auth, port: 80}, {name: spare, port: 80}]}}
+    expect:
+      SecurityPolicy/p: {findings: []}
+      model: {endpoints: {"Service~default~auth~80+Service~default~spare~80:0": ["10.1.0.1:80", "10.1.0.2:80"]}}
+  - given: [{Service: spare, ports: [80], endpoints: ["10.1.0.3:80"]}]
+    expect: {model: {endpoints: {"Service~default~auth~80+Service~default~spare~80:0": ["10.1.0.1:80", "10.1.0.3:80"]}}}
+  - given:
+      - BackendTLSPolicy: tls
+        targetRefs: [{group: "", kind: Service, name: spare}]
+        validation: {hostname: spare.test, wellKnownCACertificates: System}
+    expect:
+      BackendTLSPolicy/tls: {ancestors: [{ref: gw, Accepted: True/Accepted}]}
+      SecurityPolicy/p: {findings: [PC0454]}
+      model: {endpoints: {"auth:80": ["10.1.0.1:80"]}}
 ---
 name: a URL without backendRefs is a cluster of its host, which obeys the rules for backend addresses
 engine: [blocked-addresses]

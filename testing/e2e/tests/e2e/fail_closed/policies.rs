@@ -86,7 +86,7 @@ impl Feature {
             Feature::ApiKey => secret("client", "key"),
             Feature::BasicAuth => secret(".htpasswd", "user:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g="),
             Feature::Oidc => secret("client-secret", "secret"),
-            Feature::Jwt => config_map("jwks", &jwks(&[&SigningKey::generate(Algorithm::ES256, "key")])),
+            Feature::Jwt => config_map("jwks", &jwks(&[&SigningKey::generate(Algorithm::Es256, "key")])),
             Feature::Lua => config_map("lua", SCRIPT),
             _ => None,
         }
