@@ -19,7 +19,9 @@ impl Pattern {
     }
 
     fn regex(&self) -> Option<&Regex> {
-        self.compiled.get_or_init(|| Regex::new(self.source).ok()).as_ref()
+        // In Go, these classes have only ASCII characters.
+        let source = || self.source.replace(r"\w", "[0-9A-Za-z_]").replace(r"\d", "[0-9]");
+        self.compiled.get_or_init(|| Regex::new(&source()).ok()).as_ref()
     }
 
     /// Whether the pattern occurs in `text`; as in Go, it is anchored only where it says so.

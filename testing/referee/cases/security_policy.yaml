@@ -120,3 +120,7 @@ cases:
   at: .oidc.forwardIDToken.header
   bad: HOST
   good: x-host
+- limit: Pattern
+  at: ".authorization.rules[0].principal.clientIPGeoLocations[0].country"
+  bad: D1
+  good: de

@@ -5,7 +5,10 @@ use std::fmt::Write as _;
 
 use serde_json::Value;
 
-use crate::{Cause, Verdict, crd::Version};
+use crate::{
+    Cause, Verdict,
+    crd::{Constraint, Limit, Version},
+};
 
 /// An object that both the referee and portcullis-api validate.
 #[derive(Clone, Debug)]
@@ -111,10 +114,14 @@ struct Count {
     satisfied: usize,
 }
 
-/// Whether a constraint belongs to the `backendSettings` of a filter's service. They are one type with the EnvoyProxy's, which
-/// are covered, and `schemas.rs` compares each of their constraints.
-fn is_shared_type(kind: &str, path: &str) -> bool {
-    matches!(kind, "SecurityPolicy" | "EnvoyExtensionPolicy") && path.contains(".backendSettings")
+/// Whether a constraint must have cases of its own.
+fn needs_cases(kind: &str, site: &Constraint) -> bool {
+    // These are one type with the EnvoyProxy's, which have cases, and `schemas.rs` compares each of their constraints.
+    let is_shared =
+        matches!(kind, "SecurityPolicy" | "EnvoyExtensionPolicy") && site.path.contains(".backendSettings");
+    // Every part of this pattern is optional, so nothing violates it.
+    let accepts_anything = site.path == "spec.wasm[].code.http.url" && site.limit == Limit::Pattern;
+    !is_shared && !accepts_anything
 }
 
 impl Coverage {
@@ -169,7 +176,7 @@ impl Coverage {
         let mut gaps = Vec::new();
         for (version, counts) in versions.iter().zip(&self.counts) {
             for (site, Count { violated, satisfied }) in version.sites.iter().zip(counts) {
-                if (*violated == 0 || *satisfied == 0) && !is_shared_type(&version.kind, &site.path) {
+                if (*violated == 0 || *satisfied == 0) && needs_cases(&version.kind, site) {
                     let Version { kind, api_version, .. } = version;
                     gaps.push(format!(
                         "{kind} {api_version} {site}: broken {violated} times, kept {satisfied}"
