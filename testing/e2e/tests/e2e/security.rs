@@ -11,6 +11,7 @@ mod forged_credentials;
 mod jwt;
 mod listener_filters;
 mod oidc;
+mod secrets;
 
 use portcullis_e2e::{Engine, Engines, program};
 

@@ -1,0 +1,242 @@
+//! No secret or token appears in a log, status, metric, admin route or command's output, on either engine.
+//!
+//! Every planted secret contains [`MARKER`]. Outputs are searched for it as text, in base64, in hexadecimal and as a list of
+//! numbers.
+
+use std::fs;
+use std::path::Path;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
+use portcullis_e2e::program::output;
+use portcullis_e2e::{Case, Engine, Engines, echo, manifests};
+use portcullis_testkit::jwt::{SigningKey, jwks, unix_time};
+use portcullis_testkit::wait_for;
+use serde_json::json;
+
+const MARKER: &str = "PLANTEDSECRET";
+const PASSWORD: &str = "PLANTEDSECRET-password";
+/// The SHA-1 of [`PASSWORD`] in base64. It is the one secret that cannot contain the marker.
+const PASSWORD_HASH: &str = "8o+XbeGzp3b8yVr814H3xl0YNTQ=";
+const API_KEY: &str = "PLANTEDSECRET-api-key";
+const SIGNING_SECRET: &[u8] = b"PLANTEDSECRET-signing-secret-32b";
+
+const CREDENTIAL_INJECTION: &str = "---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: HTTPRouteFilter
+metadata: {name: injection}
+spec: {credentialInjection: {credential: {valueRef: {name: injected}}}}
+";
+
+#[test]
+fn no_output_has_a_planted_secret() {
+    let (folder, key) = (tempfile::tempdir().unwrap(), SigningKey::from_secret(SIGNING_SECRET, "k"));
+    let access_log = |engine: Engine| folder.path().join(format!("{engine:?}.json"));
+    let builtin_log = folder.path().join("builtin.log");
+    let builtin_option = format!("--access-log=text={}", builtin_log.display());
+    let state_option = format!("--state-dir={}", folder.path().display());
+    let options = |engine| match engine {
+        Engine::Native => vec!["--log", "trace", &state_option, &builtin_option],
+        Engine::Envoy => vec!["--log", "trace", &state_option],
+    };
+    let routes = valid_policies(&key) + &invalid_policies() + &echo::service("app");
+    let Some(engines) = Engines::start_each(&Engine::ALL, options, |engine, port| {
+        let sink = format!("{{type: File, file: {{path: {}}}}}", access_log(engine).display());
+        let settings = format!("telemetry: {{accessLog: {{settings: [{{sinks: [{sink}]}}]}}}}");
+        // Above `info`, Envoy's own log has all request headers.
+        manifests::with_envoy_proxy(port, &format!("{settings}, logging: {{level: {{default: info}}}}"))
+            + &routes
+    }) else {
+        return;
+    };
+    engines.check(&requests(&key));
+    Engine::ALL.into_iter().for_each(|engine| log_in(&engines, engine));
+    engines.check(&[Case::get("the last request", "/last").status(404)]);
+
+    let mut outputs = vec![("the built-in access log".to_owned(), complete_log(&builtin_log))];
+    for engine in Engine::ALL {
+        let log = complete_log(&access_log(engine));
+        assert!(log.contains(r#""/jwt?a=1&access_token=""#), "{engine:?} logs the rest of a query: {log}");
+        let own = [("access log".to_owned(), log), ("log".to_owned(), engines.log(engine))].into_iter();
+        let all = own.chain(admin_routes(&engines, engine)).chain(commands(&engines, engine));
+        outputs.extend(all.map(|(name, text)| (format!("{engine:?}: {name}"), text)));
+    }
+    let leaks: Vec<String> =
+        outputs.iter().filter_map(|(name, text)| Some(format!("{name}: {}", leak(text)?))).collect();
+    assert!(leaks.is_empty(), "\n{}", leaks.join("\n"));
+}
+
+#[test]
+fn the_search_finds_the_marker_in_any_encoding() {
+    for secret in ["", "a", "ab"].map(|start| format!("{start}{MARKER}z")) {
+        let (numbers, hex) = (format!("{:?}", secret.as_bytes()), hex(&secret));
+        for text in [STANDARD.encode(&secret), numbers, hex, secret] {
+            assert!(leak(&text).is_some(), "{text}");
+        }
+    }
+}
+
+/// The text around the first secret in an output.
+fn leak(text: &str) -> Option<String> {
+    // In base64, the characters at both ends also depend on what surrounds the marker.
+    let in_base64 = (0..3).map(|offset| {
+        let encoded = STANDARD_NO_PAD.encode(" ".repeat(offset) + MARKER);
+        encoded[4..encoded.len() - 1].to_owned()
+    });
+    let numbers = format!("{:?}", MARKER.as_bytes()).trim_matches(['[', ']']).to_owned();
+    let mut spellings = in_base64.chain([MARKER.to_owned(), PASSWORD_HASH.to_owned(), hex(MARKER), numbers]);
+    let at = spellings.find_map(|spelling| text.find(&spelling))?;
+    Some(
+        String::from_utf8_lossy(&text.as_bytes()[at.saturating_sub(200)..text.len().min(at + 60)])
+            .into_owned(),
+    )
+}
+
+fn hex(text: &str) -> String {
+    text.bytes().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// A route for each kind of secret.
+fn valid_policies(key: &SigningKey) -> String {
+    let sources = "extractFrom: [{headers: [x-key]}, {params: [key]}, {cookies: [key]}]";
+    let context = "{name: c, type: ValueRef, valueRef: {group: '', kind: Secret, name: context, key: value}}";
+    let from_config_map = "{type: ValueRef, valueRef: {group: '', kind: ConfigMap, name: keys}}";
+    let injection = "{type: ExtensionRef, extensionRef: {group: gateway.envoyproxy.io, kind: HTTPRouteFilter, name: injection}}";
+    [
+        manifests::secured_route("basic", "basicAuth: {users: {name: users}}"),
+        manifests::secret("users", &[(".htpasswd", &format!("ann:{{SHA}}{PASSWORD_HASH}"))]),
+        manifests::secured_route("key", &format!("apiKeyAuth: {{credentialRefs: [{{name: keys}}], {sources}}}")),
+        manifests::secret("keys", &[("client", API_KEY)]),
+        manifests::secured_route("jwt", &jwt(&format!("{{inline: '{}'}}", jwks(&[key])))),
+        manifests::secured_route("jwt-map", &jwt(from_config_map)),
+        manifests::config_map("keys", &[("jwks", &jwks(&[key]))]),
+        manifests::secured_route(
+            "auth",
+            &format!("extAuth: {{grpc: {{backendRefs: [{{name: app, port: 80}}]}}, contextExtensions: [{context}]}}"),
+        ),
+        manifests::secret("context", &[("value", "PLANTEDSECRET-context")]),
+        manifests::route("injected", &format!("filters: [{injection}]")) + CREDENTIAL_INJECTION,
+        manifests::secret("injected", &[("credential", "Bearer PLANTEDSECRET-injected")]),
+        oidc(),
+    ]
+    .concat()
+}
+
+fn jwt(local_jwks: &str) -> String {
+    format!("jwt: {{providers: [{{name: p, localJWKS: {local_jwks}}}]}}")
+}
+
+/// A route with OIDC, and a token endpoint that accepts any code. The code ends with the login's nonce.
+fn oidc() -> String {
+    let port = echo::spawn(|request| {
+        let code = request.body.split('&').find_map(|pair| pair.strip_prefix("code=PLANTEDSECRET-")).unwrap();
+        let claims = json!({"iss": "https://idp.test", "aud": "web", "sub": MARKER, "nonce": code, "exp": unix_time() + 600});
+        let tokens = json!({
+            "access_token": "PLANTEDSECRET-access",
+            "refresh_token": "PLANTEDSECRET-refresh",
+            "id_token": SigningKey::from_secret(SIGNING_SECRET, "k").sign(&claims),
+            "token_type": "Bearer",
+            "expires_in": 600,
+        });
+        echo::response(200, "content-type: application/json\r\n", &tokens.to_string())
+    });
+    let settings = format!(
+        "oidc: {{clientID: web, clientSecret: {{name: client}}, redirectURL: 'http://a.test/oidc/callback', \
+         logoutPath: /oidc/logout, forwardAccessToken: true, provider: {{issuer: 'https://idp.test', \
+         authorizationEndpoint: 'https://idp.test/login', tokenEndpoint: 'http://127.0.0.1:{port}/token'}}}}"
+    );
+    manifests::secured_route("oidc", &settings)
+        + &manifests::secret("client", &[("client-secret", "PLANTEDSECRET-client")])
+}
+
+/// Policies whose secrets are malformed, since error messages tend to quote their input.
+fn invalid_policies() -> String {
+    let keys = "apiKeyAuth: {credentialRefs: [{name: repeated}], extractFrom: [{headers: [x-key]}]}";
+    [
+        manifests::secured_route("bad-basic", "basicAuth: {users: {name: plaintext}}"),
+        manifests::secret("plaintext", &[(".htpasswd", "ann:PLANTEDSECRET\nPLANTEDSECRET")]),
+        manifests::secured_route("bad-key", keys),
+        manifests::secret("repeated", &[("one", API_KEY), ("other", API_KEY)]),
+        manifests::secured_route("bad-jwt", &jwt("{inline: PLANTEDSECRET}")),
+    ]
+    .concat()
+}
+
+/// Valid and invalid credentials of each kind.
+fn requests(key: &SigningKey) -> Vec<Case> {
+    let basic = |name: &str, password: &str| {
+        Case::get(name, "/basic")
+            .header("authorization", &format!("Basic {}", STANDARD.encode(format!("ann:{password}"))))
+    };
+    let (token, expired) = (key.sign(&json!({"sub": MARKER})), key.sign(&json!({"sub": MARKER, "exp": 1})));
+    vec![
+        basic("a password", PASSWORD),
+        basic("a wrong password", MARKER).status(401),
+        Case::get("an API key", "/key").header("x-key", API_KEY),
+        Case::get("in a cookie", "/key").header("cookie", &format!("key={API_KEY}")),
+        Case::get("in the query", &format!("/key?key={API_KEY}")),
+        Case::get("a wrong API key", &format!("/key?key={MARKER}")).status(401),
+        Case::get("a token", "/jwt-map").header("authorization", &format!("Bearer {token}")),
+        Case::get("in the query", &format!("/jwt?a=1&access_token={token}")),
+        Case::get("an expired token", &format!("/jwt?access_token={expired}")).status(401),
+        Case::get("a malformed token", "/jwt")
+            .header("authorization", &format!("Bearer {MARKER}"))
+            .status(401),
+        Case::get("a failed check", "/auth").header("authorization", MARKER).status(403),
+        Case::get("an injected credential", "/injected"),
+        Case::get("a forged callback", &format!("/oidc/callback?code={MARKER}&state=x")).status(401),
+        Case::get("a malformed htpasswd file", "/bad-basic").status(500),
+        Case::get("a repeated API key", "/bad-key").status(500),
+        Case::get("a malformed key set", "/bad-jwt").status(500),
+    ]
+}
+
+/// Logs in with OIDC, uses the session, and logs out.
+fn log_in(engines: &Engines, engine: Engine) {
+    let mut cookies = Vec::new();
+    let mut get = |target: &str, status: u16| {
+        let response = engines.send(engine, &Case::get(target, target).header("cookie", &cookies.join("; ")));
+        assert_eq!(response.status, status, "{engine:?}: {target}");
+        let set = response.head.lines().filter_map(|line| line.strip_prefix("set-cookie: "));
+        cookies.extend(set.map(|cookie| cookie.split(';').next().unwrap().to_owned()));
+        response.header("location").unwrap_or_default().to_owned()
+    };
+    let location = get("/oidc", 302);
+    let parameter =
+        |name: &str| location.split(['?', '&']).find_map(|pair| pair.strip_prefix(name)).unwrap_or_default();
+    get(&format!("/oidc/callback?state={}&code={MARKER}-{}", parameter("state="), parameter("nonce=")), 302);
+    get("/oidc", 200);
+    get("/oidc/logout", 302);
+}
+
+/// An access log, once it has the last request.
+fn complete_log(path: &Path) -> String {
+    wait_for("the last line of an access log", || {
+        fs::read_to_string(path).ok().filter(|log| log.contains("/last"))
+    })
+}
+
+/// The name and body of each admin route.
+fn admin_routes(engines: &Engines, engine: Engine) -> [(String, String); 4] {
+    ["/metrics", "/endpoints", "/readyz", "/livez"]
+        .map(|path| (path.to_owned(), engines.process(engine).admin_get(path).unwrap().text()))
+}
+
+/// Each command that reads the manifests, and what it prints.
+fn commands(engines: &Engines, engine: Engine) -> Vec<(String, String)> {
+    let (option, form) = if engine == Engine::Envoy { ("--envoy", "xds") } else { ("", "model") };
+    let mut lines = vec![format!("translate --to {form}"), format!("check {option}")];
+    for format in ["text", "json"] {
+        lines.push(format!("status {option} -o {format}"));
+        let explain =
+            |route| format!("explain {option} -o {format} http://a.test:{}/{route} --from", engines.port);
+        lines.extend(["basic", "key", "jwt", "auth", "injected", "oidc", "bad-jwt"].map(explain));
+    }
+    let file = engines.file(engine);
+    let run = |line: String| {
+        let output = output(line.split_whitespace().chain(file.to_str()));
+        assert!(!output.stdout.is_empty(), "{line}: {}", String::from_utf8_lossy(&output.stderr));
+        (line, String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+    };
+    lines.into_iter().map(run).collect()
+}
