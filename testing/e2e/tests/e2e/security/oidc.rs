@@ -8,6 +8,9 @@ mod jwt_cookie;
 mod key;
 mod mock_provider;
 mod real_provider;
+mod validation;
+
+use std::net::TcpListener;
 
 use portcullis_e2e::{Engine, Engines, echo, manifests};
 use portcullis_testkit::jwt::{Algorithm, SigningKey, jwks};
@@ -29,32 +32,45 @@ const FULL: &str = "full.example.test";
 const TWIN: &str = "twin.example.test";
 /// Also takes bearer tokens, has unencrypted cookies, and does not refresh.
 const API: &str = "api.test";
+/// Verifies the ID token with `jwt`, which matches the route again, and admits only the user `ada`.
+const CLAIMS: &str = "claims.test";
+/// Its token endpoint accepts connections and never responds.
+const STALLED: &str = "stalled.test";
 
 /// Both engines with a route and a policy for each of the hosts above.
 struct Fixture {
     engines: Engines,
     provider: MockProvider,
-    /// Signs the bearer tokens that [`API`] accepts.
+    /// Signs the tokens that [`API`] and [`CLAIMS`] accept.
     signing_key: SigningKey,
     _state: TempDir,
+    _stalled: TcpListener,
 }
 
 impl Fixture {
     fn start() -> Option<Fixture> {
         let (provider, state) = (MockProvider::start(), tempfile::tempdir().unwrap());
         let signing_key = SigningKey::generate(Algorithm::Es256, "key");
+        let stalled = TcpListener::bind("127.0.0.1:0").unwrap();
+        let mut with_timeout = full_settings(&provider);
+        with_timeout["provider"]["tokenEndpoint"] =
+            format!("http://{}/", stalled.local_addr().unwrap()).into();
+        with_timeout["provider"]["backendSettings"] =
+            json!({"timeout": {"http": {"requestTimeout": "100ms"}}});
         let yaml = [
             common_manifests(&provider),
             protected_hosts("plain", &[PLAIN, ALIAS], &json!({"oidc": plain_settings(&provider)})),
             protected_hosts("full", &[FULL], &json!({"oidc": full_settings(&provider)})),
             protected_hosts("twin", &[TWIN], &json!({"oidc": full_settings(&provider)})),
             protected_hosts("api", &[API], &api_policy(&provider, &signing_key)),
+            protected_hosts("claims", &[CLAIMS], &claims_policy(&provider, &signing_key)),
+            protected_hosts("stalled", &[STALLED], &json!({"oidc": with_timeout})),
         ];
         let options = |_| vec!["--state-dir", state.path().to_str().unwrap()];
         let engines = Engines::start_each(&Engine::ALL, options, |_, port| {
             manifests::http_gateway(port) + &yaml.concat()
         })?;
-        Some(Fixture { engines, provider, signing_key, _state: state })
+        Some(Fixture { engines, provider, signing_key, _state: state, _stalled: stalled })
     }
 
     fn client(&self, engine: Engine, host: &'static str) -> Client<'_> {
@@ -135,4 +151,18 @@ fn api_policy(provider: &MockProvider, key: &SigningKey) -> Value {
     let keys = json!({"type": "Inline", "inline": jwks(&[key])});
     let providers = json!([{"name": "api", "localJWKS": keys, "extractFrom": {"headers": headers}}]);
     json!({"oidc": oidc, "jwt": {"optional": true, "providers": providers}})
+}
+
+fn claims_policy(provider: &MockProvider, key: &SigningKey) -> Value {
+    let mut oidc = plain_settings(provider);
+    oidc["cookieNames"] = json!({"idToken": "identity"});
+    let jwt = json!({"providers": [{
+        "name": "login",
+        "localJWKS": {"type": "Inline", "inline": jwks(&[key])},
+        "extractFrom": {"cookies": ["identity"]},
+        "claimToHeaders": [{"claim": "sub", "header": "x-user"}],
+        "recomputeRoute": true,
+    }]});
+    let principal = json!({"jwt": {"provider": "login", "claims": [{"name": "sub", "values": ["ada"]}]}});
+    json!({"oidc": oidc, "jwt": jwt, "authorization": {"rules": [{"action": "Allow", "principal": principal}]}})
 }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::client::{Parameters, attributes, claims, location, parameters, tokens};
-use super::{API, CLIENT_SECRET, FULL, Fixture, PLAIN};
+use super::{API, CLAIMS, CLIENT_SECRET, FULL, Fixture, PLAIN, STALLED};
 
 #[test]
 fn sessions_begin_are_refreshed_and_end_as_configured() {
@@ -22,6 +22,7 @@ fn sessions_begin_are_refreshed_and_end_as_configured() {
         logout_deletes_the_cookies,
         a_failed_token_request_is_retried_or_gives_401,
         bearer_tokens_and_browsers_share_a_url,
+        the_id_tokens_claims_decide_who_is_admitted,
         large_tokens_are_split_natively,
     ]);
 }
@@ -200,6 +201,8 @@ fn a_failed_token_request_is_retried_or_gives_401(fixture: &Fixture, engine: Eng
             "{host}, {failures} failures"
         );
     }
+    // The test's client gives up before the default timeout has passed.
+    assert_eq!(fixture.client(engine, STALLED).log_in_with(|_| {}).status, 401);
     let without_lifetime = |tokens: &mut Value| drop(tokens.as_object_mut().unwrap().remove("expires_in"));
     assert_eq!(fixture.client(engine, PLAIN).log_in_with(without_lifetime).status, 401);
 }
@@ -227,6 +230,22 @@ fn bearer_tokens_and_browsers_share_a_url(fixture: &Fixture, engine: Engine) {
     assert_eq!(client.get("/").status, 200);
     assert_eq!(client.cookie("AccessToken"), "the-access-token", "disableTokenEncryption");
     assert!(!client.cookies.keys().any(|name| name.starts_with("RefreshToken")), "refreshToken is false");
+}
+
+fn the_id_tokens_claims_decide_who_is_admitted(fixture: &Fixture, engine: Engine) {
+    for (user, status) in [("ada", 200), ("eve", 403)] {
+        let mut client = fixture.client(engine, CLAIMS);
+        let login = client.start_login("/");
+        let mut claims = claims(&login);
+        claims["sub"] = user.into();
+        let mut tokens = tokens(&claims);
+        tokens["id_token"] = fixture.signing_key.sign(&claims).into();
+        client.finish_login(&login, tokens);
+        let response = client.get("/");
+        assert_eq!(response.status, status, "{user}");
+        let forwarded = echo::received(&response).and_then(|request| request.header("x-user"));
+        assert_eq!(forwarded.as_deref(), (status == 200).then_some(user));
+    }
 }
 
 fn large_tokens_are_split_natively(fixture: &Fixture, engine: Engine) {
