@@ -215,7 +215,7 @@ fn body_from(bytes: &LuaString) -> mlua::Result<Bytes> {
     Ok(Bytes::copy_from_slice(&bytes))
 }
 
-#[expect(clippy::cognitive_complexity, reason = "a level must be a constant, so each has its own macro call")]
+#[allow(clippy::cognitive_complexity, reason = "a level must be a constant, so each has its own macro call")]
 fn log(script: &str, level: &str, text: &str) {
     match level {
         "Trace" => tracing::trace!(script, text, "script log"),

@@ -175,9 +175,6 @@ causes! {
     FIELD_NOT_SUPPORTED_YET = "PC0352" Warning "",
         "a field of the EnvoyProxy has no effect yet",
         "remove the field, or leave it until it is supported";
-    FIELD_NEEDS_UNSUPPORTED_POLICY = "PC0353" Info "",
-        "a field of the EnvoyProxy has no effect, because only policies that are not supported yet use it",
-        "no action needed";
     FIELD_NEEDS_DEDICATED_PROXY = "PC0354" Info "",
         "a field of the EnvoyProxy applies to a whole proxy, and has no effect where Gateways share one",
         "use the command-line options of portcullis to configure its process";

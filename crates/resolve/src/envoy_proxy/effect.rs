@@ -14,7 +14,7 @@ pub enum FieldEffect {
     OtherEngine,
     /// It is not supported yet.
     NotYet,
-    /// Only policies use it, and those are not supported yet.
+    /// Only a policy that the engine lacks uses it. Neither of the two engines has such a field.
     ForPolicies,
     /// It applies only to fleets: groups of proxy pods that are dedicated to one Gateway.
     ForFleets,

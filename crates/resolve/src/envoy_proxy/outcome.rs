@@ -14,7 +14,7 @@ use super::{access_logs, bootstrap, collectors, fields, logging, options, upstre
 use crate::causes::{
     Cause, ENVOY_PROXY_UNUSED, FIELD_ALWAYS_IN_EFFECT, FIELD_DEPRECATED, FIELD_IGNORED_BY_ENGINE,
     FIELD_NEEDS_DEDICATED_PROXY, FIELD_NEEDS_GATEWAY_CLASS, FIELD_NEEDS_OTHER_ENGINE,
-    FIELD_NEEDS_UNSUPPORTED_POLICY, FIELD_NOT_SUPPORTED_YET, INVALID_ENVOY_PROXY_VALUE,
+    FIELD_NOT_SUPPORTED_YET, INVALID_ENVOY_PROXY_VALUE,
 };
 use crate::engine::Placement;
 use crate::finding::{Conditions, Finding, condition, messages};
@@ -98,10 +98,7 @@ fn field_finding(effect: FieldEffect, for_other_controller: bool, path: FieldPat
             (&FIELD_IGNORED_BY_ENGINE, "has no effect on this engine")
         }
         FieldEffect::OtherEngine => (&FIELD_NEEDS_OTHER_ENGINE, "is not supported by this engine"),
-        FieldEffect::NotYet => (&FIELD_NOT_SUPPORTED_YET, "has no effect yet"),
-        FieldEffect::ForPolicies => {
-            (&FIELD_NEEDS_UNSUPPORTED_POLICY, "has no effect: the policies that use it are not supported yet")
-        }
+        FieldEffect::NotYet | FieldEffect::ForPolicies => (&FIELD_NOT_SUPPORTED_YET, "has no effect yet"),
         FieldEffect::ForFleets => {
             (&FIELD_NEEDS_DEDICATED_PROXY, "has no effect: this proxy serves all Gateways in one process")
         }

@@ -14,7 +14,7 @@ use super::paths::concrete_paths;
 use crate::given::{defaults, key_of, objects};
 
 /// Codes of fields without effect.
-const WITHOUT_EFFECT: [&str; 5] = ["PC0350", "PC0351", "PC0352", "PC0353", "PC0354"];
+const WITHOUT_EFFECT: [&str; 4] = ["PC0350", "PC0351", "PC0352", "PC0354"];
 /// Codes of objects that cannot be used.
 const REFUSED: [&str; 2] = ["PC0350", "PC0358"];
 

@@ -39,8 +39,7 @@ fn words(run: FieldEffect, fleets: FieldEffect) -> &'static [&'static str] {
         (Takes, _) | (OfProcess, OfProcess) => &["yes"],
         (OfProcess, _) => &["at startup", "proxy-wide"],
         (OtherEngine, _) => &["rejected"],
-        (NotYet, _) => &["no"],
-        (ForPolicies, _) => &["needs a policy"],
+        (NotYet | ForPolicies, _) => &["no"],
         (ForFleets, _) => &["fleets only"],
         (Always, _) => &["always on"],
     }
