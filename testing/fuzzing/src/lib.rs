@@ -40,7 +40,7 @@ pub struct Target {
 }
 
 /// Every fuzz target.
-pub const TARGETS: [Target; 16] = [
+pub const TARGETS: [Target; 18] = [
     Target { name: "assembly", body: assembly::run },
     Target { name: "challenges", body: challenges::run },
     Target { name: "chunks", body: chunks::run },

@@ -114,7 +114,7 @@ fn valid_policies(key: &SigningKey) -> String {
             "auth",
             &format!("extAuth: {{grpc: {{backendRefs: [{{name: app, port: 80}}]}}, contextExtensions: [{context}]}}"),
         ),
-        manifests::secret("context", &[("value", "PLANTEDSECRET-context")]),
+        manifests::secret("context", &[("value", &STANDARD.encode("PLANTEDSECRET-context"))]),
         manifests::route("injected", &format!("filters: [{injection}]")) + CREDENTIAL_INJECTION,
         manifests::secret("injected", &[("credential", "Bearer PLANTEDSECRET-injected")]),
         oidc(),
