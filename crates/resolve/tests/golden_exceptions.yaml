@@ -41,30 +41,56 @@
   reason: Where only ListenerSets share a port, the oldest keeps its policy. Otherwise a newer set could close its traffic.
   files: [clienttrafficpolicy-listenerset-wide-same-port-prefix-name-conflict]
 - kind: Backend
-  reason: A Backend has a status only while a route or listener of a managed Gateway uses it, since the status names no controller.
+  reason: A Backend has a status only while a route, listener or policy of a managed Gateway uses it, since the status names no controller.
   files:
   - backend-with-localhost-host-infra
-  - envoyextensionpolicy-failopen
-  - envoyextensionpolicy-with-extproc-with-mixed-backendrefs
-  - envoyextensionpolicy-with-extproc-with-multiple-backendrefs
-  - envoyextensionpolicy-with-extproc-with-retries
-  - envoyextensionpolicy-with-extproc-with-traffic-features
   - envoyproxy-otel-backend-custom-ca
   - envoyproxy-otel-backend-tls
   - envoyproxy-otel-backend-tls-per-resource-secret
   - envoyproxy-otel-backendtlspolicy
-  - envoyproxy-priority-backend
   - envoyproxy-tracing-backend-uds
-  - securitypolicy-with-extauth-backend
-  - securitypolicy-with-extauth-body
-  - securitypolicy-with-extauth-recomputation
-  - securitypolicy-with-jwt-backendcluster
-  - securitypolicy-with-merge-needs-fieldowner
-  - securitypolicy-with-oidc-backendcluster
-  - securitypolicy-with-oidc-backendrefs
 - kind: Backend
   reason: Backends need no switch here.
   files: [backend-invalid-feature-disabled]
 - kind: Backend
   reason: Whether a backend may be on loopback depends on --allow-backend, and this test allows every address.
   files: [httproute-attaching-to-listener-with-backend-backendref]
+- kind: SecurityPolicy
+  reason: When it truncates the ancestors, Envoy Gateway's output has no Accepted condition in the overridden entry.
+  files: [securitypolicy-status-conditions-truncated]
+- kind: SecurityPolicy
+  reason: We also warn that weights have no effect, and several warnings have the reason Warnings.
+  files: [securitypolicy-with-extauth-weighted-backendrefs]
+- kind: SecurityPolicy
+  reason: The key set has no usable key. Envoy Gateway leaves it to Envoy to reject it.
+  files: [securitypolicy-with-jwt-local-jwks]
+- kind: SecurityPolicy
+  reason: ServiceImport is not supported.
+  files: [securitypolicy-with-jwt-serviceimport, securitypolicy-with-oidc-serviceimport]
+- kind: SecurityPolicy
+  reason: A policy with only HTTP settings on a TCP listener is invalid here. Envoy Gateway accepts it, and serves the listener without it.
+  files: [securitypolicy-with-merge-tcp-invalid]
+- kind: SecurityPolicy
+  reason: Pseudo-headers in denyRedirect are not supported.
+  files: [securitypolicy-with-oidc-deny-redirect]
+- kind: EnvoyExtensionPolicy
+  reason: When it truncates the ancestors, Envoy Gateway's output has no Accepted condition in the overridden entry.
+  files: [envoyextensionpolicy-status-conditions-truncated]
+- kind: EnvoyExtensionPolicy
+  reason: Backends and Lua need no switch here.
+  files: [backend-invalid-feature-disabled, envoyextensionpolicy-lua-feature-disabled]
+- kind: EnvoyExtensionPolicy
+  reason: The script fails only when its response handler runs, on an undefined global. Envoy Gateway's validation finds that, and ours does not.
+  files: [envoyextensionpolicy-with-invalid-lua]
+- kind: EnvoyExtensionPolicy
+  reason: Two policies of the input have the same name, so the second replaces the first.
+  files: [envoyextensionpolicy-with-lua-configmap]
+- kind: EnvoyExtensionPolicy
+  reason: The pull secret is not JSON, which Envoy Gateway's mocked download does not notice.
+  files: [envoyextensionpolicy-with-wasm]
+- kind: EnvoyExtensionPolicy
+  reason: The same pull secret, and in a cluster only a policy in the Gateway's namespace may read its proxies' environment.
+  files: [envoyextensionpolicy-with-wasm-env-vars]
+- kind: EnvoyExtensionPolicy
+  reason: A policy that targets both a Gateway and its route does not override itself here.
+  files: [envoyextensionpolicy-with-wasm-targetrefs]

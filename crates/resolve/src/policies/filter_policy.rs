@@ -124,7 +124,7 @@ impl FiltersOf {
             cx.unknown::<()>(&path.field("mergeType"), other);
         }
         if let Traffic::L4 { is_whole_target: true, .. } = self.traffic {
-            for field in http_only_fields(cx.view, &self.stack.policy) {
+            for field in http_only_fields(&spec.settings()) {
                 cx.report(
                     &POLICY_NOT_ENFORCED,
                     &field,
@@ -168,8 +168,7 @@ impl Query for FiltersOf {
 }
 
 /// The top-level fields of a policy that cannot apply to L4 routes.
-fn http_only_fields(view: &View<'_>, policy: &ObjectKey) -> Vec<FieldPath> {
-    let settings = super::settings(view, policy);
+fn http_only_fields(settings: &Value) -> Vec<FieldPath> {
     let names = settings.as_object().into_iter().flatten().map(|(name, _)| name);
     names.filter(|name| *name != "authorization").map(|name| FieldPath::of("spec").field(name)).collect()
 }

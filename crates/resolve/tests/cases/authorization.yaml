@@ -6,6 +6,7 @@ given:
   - {HTTPRoute: r, parentRefs: [{name: gw}], rules: [{backendRefs: [{name: app, port: 80}]}]}
   - SecurityPolicy: p
     targetRefs: &r [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: r}]
+    jwt: {providers: [{name: login, remoteJWKS: {uri: "https://login.test/keys"}}]}
     authorization: {rules: [{action: Deny, principal: {jwt: {provider: typo, scopes: [a]}}}]}
 expect:
   SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: False/Invalid ~ spec.jwt has no provider "typo"}]}

@@ -61,7 +61,7 @@ then:
 name: a merged policy cannot send its parent's Secret to a service of its own
 given:
   - {Gateway: gw, listeners: [{name: web, port: 80, protocol: HTTP, allowedRoutes: {namespaces: {from: All}}}]}
-  - {Secret: token, stringData: {value: a}}
+  - {Secret: token, stringData: {value: YQ==}}
   - {Service: auth, ports: [80]}
   - {Service: other/auth, ports: [80]}
   - {HTTPRoute: other/r, parentRefs: [{name: gw, namespace: default}], rules: [{filters: [{type: RequestRedirect, requestRedirect: {}}]}]}
@@ -112,7 +112,7 @@ given:
         backendSettings: {timeout: {tcp: {connectTimeout: 1s}}}
 expect:
   SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: True/Accepted, Warning: "True/IgnoredField ~ backendRefs[0] has no effect"}]}
-  model: {clusters: {"http2:Service/auth:80@SecurityPolicy/p/…": {connectTimeout: 1s}}}
+  model: {clusters: {"http2:Service/auth:80@SecurityPolicy/p/…": {connectTimeout: 1000ms}}}
 then:
   - given:
       - SecurityPolicy: p
@@ -120,9 +120,9 @@ then:
         extAuth: {grpc: {backendRefs: [{name: auth, port: 80}, {name: spare, port: 80}]}}
     expect:
       SecurityPolicy/p: {findings: []}
-      model: {endpoints: {"Service~default~auth~80+Service~default~spare~80:0": ["10.1.0.1:80", "10.1.0.2:80"]}}
+      model: {endpoints: {"Service~default~auth~80+Service~default~spare~80": ["10.1.0.1:80", "10.1.0.2:80"]}}
   - given: [{Service: spare, ports: [80], endpoints: ["10.1.0.3:80"]}]
-    expect: {model: {endpoints: {"Service~default~auth~80+Service~default~spare~80:0": ["10.1.0.1:80", "10.1.0.3:80"]}}}
+    expect: {model: {endpoints: {"Service~default~auth~80+Service~default~spare~80": ["10.1.0.1:80", "10.1.0.3:80"]}}}
   - given:
       - BackendTLSPolicy: tls
         targetRefs: [{group: "", kind: Service, name: spare}]
@@ -174,3 +174,5 @@ then:
       model: {shares: *closed}
   - given: [{SecurityPolicy: wide, csrf: {}, targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: gw, sectionName: tcp}]}]
     expect: {SecurityPolicy/wide: {findings: [PC0253]}, model: {shares: *closed}}
+  - given: [{SecurityPolicy: own, authorization: {}, mergeType: JSONMerge, targetRefs: *t}]
+    expect: {SecurityPolicy/own: {findings: [PC0253]}, model: {shares: *closed}}

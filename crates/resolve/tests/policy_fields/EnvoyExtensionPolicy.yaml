@@ -7,11 +7,28 @@ given:
 - {ConfigMap: scriptx, data: {lua: "function envoy_on_response(response) end"}}
 - {ConfigMap: ca, authority: [ca.test]}
 - {Secret: login, type: kubernetes.io/dockerconfigjson, stringData: {.dockerconfigjson: '{"auths": {"a.test": {"auth": "YTpi"}}}'}}
+- {ConfigMap: cax, authority: [other.test]}
+- {ConfigMap: defaultx/ca, authority: [other.test]}
+- {Secret: loginx, type: kubernetes.io/dockerconfigjson, stringData: &none {.dockerconfigjson: "{}"}}
+- {Secret: defaultx/login, type: kubernetes.io/dockerconfigjson, stringData: *none}
+- ReferenceGrant: defaultx/all
+  from: [{group: gateway.envoyproxy.io, kind: EnvoyExtensionPolicy, namespace: default}]
+  to: [{group: "", kind: Secret}, {group: "", kind: ConfigMap}]
 given_on_envoy:
 - {Gateway: gw, listeners: *listeners, infrastructure: {parametersRef: {group: gateway.envoyproxy.io, kind: EnvoyProxy, name: modules}}}
 - EnvoyProxy: modules
   dynamicModules: [{name: a, source: {local: {path: /a.so}}}, {name: ax, source: {local: {path: /ax.so}}}]
-exceptions: {}
+exceptions:
+  lua[].type: Another value makes the policy invalid.
+  wasm[].code.type: The same.
+  lua[].valueRef.group: The same.
+  lua[].valueRef.kind: The same.
+  wasm[].code.image.pullSecretRef.group: The same.
+  wasm[].code.image.pullSecretRef.kind: The same.
+  wasm[].code.http.tls.caCertificateRef.group: The same.
+  wasm[].code.http.tls.caCertificateRef.kind: The same.
+  wasm[].code.image.tls.caCertificateRef.group: The same.
+  wasm[].code.image.tls.caCertificateRef.kind: The same.
 samples:
 - lua:
   - {type: Inline, inline: *script, filterContext: {a: b}}

@@ -25,7 +25,24 @@ given:
 - ReferenceGrant: defaultx/all
   from: [{group: gateway.envoyproxy.io, kind: SecurityPolicy, namespace: default}]
   to: [{group: "", kind: Secret}]
-exceptions: {}
+exceptions:
+  apiKeyAuth.credentialRefs[].group: Another value makes the policy invalid.
+  apiKeyAuth.credentialRefs[].kind: The same.
+  basicAuth.users.group: The same.
+  basicAuth.users.kind: The same.
+  extAuth.contextExtensions[].valueRef.group: The same.
+  extAuth.contextExtensions[].valueRef.kind: The same.
+  jwt.providers[].localJWKS.valueRef.group: The same.
+  jwt.providers[].localJWKS.valueRef.kind: The same.
+  oidc.clientIDRef.group: The same.
+  oidc.clientIDRef.kind: The same.
+  oidc.clientSecret.group: The same.
+  oidc.clientSecret.kind: The same.
+  extAuth.contextExtensions[].type: The same.
+  jwt.providers[].localJWKS.type: The same.
+  jwt.providers[].localJWKS.inline: The same.
+  oidc.clientSecret.name: The serialised model hides the secret.
+  oidc.clientSecret.namespace: The same.
 samples:
 - apiKeyAuth:
     credentialRefs: [&secret {group: "", kind: Secret, name: data, namespace: default}]
@@ -65,7 +82,7 @@ samples:
 - jwt: {failOpen: true, providers: [&provider {name: a, localJWKS: {inline: *keys}}]}
 - jwt: {providers: [*provider]}
   oidc:
-    provider: &endpoints
+    provider:
       issuer: https://a.test
       authorizationEndpoint: https://a.test/login
       tokenEndpoint: https://a.test/token
@@ -88,7 +105,7 @@ samples:
     csrfTokenTTL: 1s
     disableTokenEncryption: true
     passThroughAuthHeader: true
-- oidc: {provider: *endpoints, clientIDRef: *secret, clientSecret: *secret}
+- oidc: {provider: {issuer: "https://a.test"}, clientIDRef: *secret, clientSecret: *secret}
 - jwt: {providers: [*provider, {name: ax, localJWKS: {inline: *keys}}]}
   authorization:
     defaultAction: Deny

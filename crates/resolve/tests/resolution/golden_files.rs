@@ -144,9 +144,24 @@ fn found_conditions(resolved: &Resolved, kind: Kind) -> BTreeSet<String> {
         Status::Backend(status) => json!(status),
         _ => Value::Null,
     };
-    // Envoy Gateway's tests mock its downloads, and these skip them.
-    let found = statuses.flat_map(|(key, status)| conditions(key, &as_json(status)));
-    found.filter(|condition| !condition.ends_with("/NotDownloaded")).collect()
+    statuses.flat_map(|(key, status)| conditions(key, &without_skipped_downloads(as_json(status)))).collect()
+}
+
+/// Envoy Gateway's tests mock its downloads, and these skip them, which adds a warning.
+fn without_skipped_downloads(mut status: Value) -> Value {
+    let entries = status.get_mut("ancestors").and_then(Value::as_array_mut).into_iter().flatten();
+    for conditions in entries.filter_map(|entry| entry["conditions"].as_array_mut()) {
+        conditions.retain(|condition| condition["reason"] != "NotDownloaded");
+        for condition in conditions.iter_mut().filter(|condition| condition["reason"] == "Warnings") {
+            let mut warnings = condition["message"].as_str().unwrap().split("; ");
+            if warnings
+                .all(|warning| warning.ends_with("was not downloaded") || warning.contains("is deprecated"))
+            {
+                condition["reason"] = json!("DeprecatedField");
+            }
+        }
+    }
+    status
 }
 
 /// Each condition of a status as `OBJECT at ANCESTOR: Type=Status/Reason`.

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use portcullis_api::{Kind, constraints};
 use portcullis_model::Model;
-use portcullis_resolve::{Engine, RateLimitService, resolve};
+use portcullis_resolve::{Engine, RateLimitService, Resolver};
 use portcullis_store::{Change, Store};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -104,6 +104,7 @@ struct Fixture {
 
 /// What a valid policy comes to.
 struct PolicyResult {
+    /// The model, and the downloads that it needs.
     model: Value,
     /// The paths below `spec` that are reported as having no effect.
     ignored: Vec<String>,
@@ -139,7 +140,8 @@ impl Fixture {
             json!([{"group": "gateway.networking.k8s.io", "kind": "Gateway", "name": "gw"}]);
         let mut store = self.store.clone();
         store.apply(given::objects(&policy)?.into_iter().map(Change::Put));
-        let resolved = resolve(&store, &self.engine);
+        let resolver = Resolver::new(self.engine.clone(), &store);
+        let resolved = resolver.resolved();
         let diagnostics = resolved
             .diagnostics
             .get(&given::key_of(&format!("{}/p", self.kind))?)
@@ -150,7 +152,8 @@ impl Fixture {
         }
         let ignored = diagnostics.iter().filter(|diagnostic| diagnostic.rule.code == IGNORED);
         let ignored = ignored.map(|diagnostic| diagnostic.path.to_string().replacen("spec.", "", 1));
-        Ok(PolicyResult { model: without_provenance(&resolved.model), ignored: ignored.collect() })
+        let model = json!([without_provenance(&resolved.model), format!("{:?}", resolver.downloads())]);
+        Ok(PolicyResult { model, ignored: ignored.collect() })
     }
 
     /// Whether a sample shows that a field is reported, or has an effect.

@@ -13,7 +13,7 @@ use crate::listeners::{DeclaredListeners, Protocol, parent_of};
 use crate::outcome::Outcome;
 use crate::policies::{
     AttachedPolicy, PolicyStack, PolicyUse, listener_owners, listener_policies, policy_outcome,
-    section_policies,
+    section_policies, settings,
 };
 use crate::security_policy;
 use crate::view::View;
@@ -80,7 +80,7 @@ fn l4_warnings(view: &View<'_>, key: &ObjectKey, findings: &[Finding]) -> Vec<Fi
         let message = format!("{path} does not apply to the target's TLS, TCP and UDP listeners");
         warning(path, message)
     };
-    http_only_fields(view, key).into_iter().map(unprotected).collect()
+    http_only_fields(&settings(view, key)).into_iter().map(unprotected).collect()
 }
 
 /// The listeners of a route under one ancestor, or those of a Gateway or ListenerSet on which the policy wins.
