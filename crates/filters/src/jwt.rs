@@ -52,6 +52,8 @@ impl HttpFilter for JwtFilter {
         host: &mut impl Host,
         _: &mut HeaderEdits,
     ) -> Result<Next<Infallible>, Stop> {
+        // Before the route was recomputed, another policy's provider of the same name may have stored claims.
+        host.metadata().remove(JWT_METADATA_NAMESPACE);
         for name in self.config.claim_headers() {
             set_trusted_header(host.request(), name, None);
         }

@@ -29,6 +29,11 @@ impl DynamicMetadata {
         }
     }
 
+    /// Removes a namespace.
+    pub(crate) fn remove(&self, namespace: &str) {
+        self.0.borrow_mut().remove(namespace);
+    }
+
     /// A copy of the value at a path, which starts with the namespace.
     #[must_use]
     pub fn get<'k>(&self, path: impl IntoIterator<Item = &'k str>) -> Option<Value> {

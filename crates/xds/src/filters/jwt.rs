@@ -44,20 +44,34 @@ encoded_as!(JwtAuthn, "envoy.extensions.filters.http.jwt_authn.v3", "JwtAuthenti
 
 impl Translate for &JwtAuthentication {
     fn http_filters(&self, _: usize, _: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
-        let requirement_specifier = Some(RequirementSpecifier::RequirementName(REQUIREMENT.to_owned()));
-        let authentication = SwitchedConfig {
-            config: any(&config(self, context)),
-            per_route: Some(any(&envoy::PerRouteConfig { requirement_specifier })),
-            per_host: None,
-        };
-        let digest = names::digest(self);
-        let named = |(part, config)| EnvoyFilter {
-            name: format!("rule/jwt/{digest}/{part}"),
-            scope: Scope::VirtualHost,
-            config,
-        };
-        claim_header_removal(self).into_iter().chain([authentication]).enumerate().map(named).collect()
+        filters(self, &config(self, context))
     }
+}
+
+/// The filters that only choose the route. They store no claims, because the new rule's authorization would take them for
+/// those of its own provider of the same name.
+pub(super) fn routing_filters(jwt: &JwtAuthentication, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
+    let mut config = config(jwt, context);
+    for provider in config.providers.values_mut() {
+        provider.payload_in_metadata.clear();
+    }
+    filters(jwt, &config)
+}
+
+fn filters(jwt: &JwtAuthentication, config: &JwtAuthn) -> Vec<EnvoyFilter> {
+    let requirement_specifier = Some(RequirementSpecifier::RequirementName(REQUIREMENT.to_owned()));
+    let authentication = SwitchedConfig {
+        config: any(config),
+        per_route: Some(any(&envoy::PerRouteConfig { requirement_specifier })),
+        per_host: None,
+    };
+    let digest = names::digest(jwt);
+    let named = |(part, config)| EnvoyFilter {
+        name: format!("rule/jwt/{digest}/{part}"),
+        scope: Scope::VirtualHost,
+        config,
+    };
+    claim_header_removal(jwt).into_iter().chain([authentication]).enumerate().map(named).collect()
 }
 
 /// `jwt_authn` itself removes only the headers of the providers that it tries, and only in one spelling.

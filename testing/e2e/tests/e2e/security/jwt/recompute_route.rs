@@ -69,3 +69,22 @@ fn claims_choose_the_rule_and_its_protections_apply() {
         as_role("the rule may change only once", "/", "moved").status(500),
     ]);
 }
+
+#[test]
+fn the_new_rule_does_not_trust_claims_from_another_provider_of_the_same_name() {
+    let [first_key, own_key] = ["first", "own"].map(|id| SigningKey::generate(Algorithm::EdDsa, id));
+    let own = provider("p", &[&own_key], "extractFrom: {headers: [{name: x-token}]}");
+    let rule = "{action: Allow, principal: {jwt: {provider: p, claims: [{name: role, values: [admin]}]}}}";
+    let settings = format!("jwt: {{providers: [{own}], optional: true}}, authorization: {{rules: [{rule}]}}");
+    let yaml = [
+        manifests::route_with_rules("default", "{backendRefs: [{name: app, port: 80}]}"),
+        manifests::policy("SecurityPolicy", "HTTPRoute", "default", &jwt(&first_key, "role", "")),
+        role_route("admins", ("admin", "/"), "", &settings),
+    ];
+    let Some(engines) = Engines::start(&yaml.concat()) else { return };
+    let [first_token, own_token] = [&first_key, &own_key].map(|key| key.sign(&json!({"role": "admin"})));
+    engines.check(&[
+        bearer("only the first rule's token", "/", &first_token).status(403),
+        bearer("its own token too", "/", &first_token).header("x-token", &own_token).backend("admins"),
+    ]);
+}
