@@ -23,6 +23,12 @@ impl HeaderName {
         &self.0
     }
 
+    /// Whether the names are equal, or differ only in `-` and `_`. A filter that sets a header removes all its aliases.
+    #[must_use]
+    pub fn is_alias_of(&self, other: &HeaderName) -> bool {
+        self.0.replace('_', "-") == other.0.replace('_', "-")
+    }
+
     /// Whether the header is hop-by-hop or frames the message (RFC 9110 §7.6.1, RFC 9112 §6). Only the sender
     /// writes those; filters cannot.
     #[must_use]

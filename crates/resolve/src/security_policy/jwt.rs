@@ -52,9 +52,8 @@ pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api:
 
 /// Claim headers are removed before tokens are read, in all spellings with `-` and `_`.
 fn carries_tokens(jwt: &JwtAuthentication, header: &HeaderName) -> bool {
-    let folded = |name: &HeaderName| name.as_str().replace('_', "-");
     jwt.providers.iter().flat_map(|provider| &provider.locations).any(|location| match location {
-        TokenLocation::Header { name, .. } => folded(name) == folded(header),
+        TokenLocation::Header { name, .. } => name.is_alias_of(header),
         TokenLocation::Cookie(_) => header.as_str() == "cookie",
         TokenLocation::QueryParameter(_) => false,
     })

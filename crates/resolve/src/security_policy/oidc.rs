@@ -225,7 +225,9 @@ fn pass_through(
     if jwt.is_some_and(|jwt| jwt.fail_open == Some(true)) {
         return cx.invalid(path, "with spec.jwt.failOpen, any request with the header would pass");
     }
-    if let Some((name, _)) = conditions.iter().find(|(name, _)| Some(name) == id_token_header) {
+    // It is removed before the JWT filter runs, which would then see a request without a token.
+    let is_removed = |name: &HeaderName| id_token_header.is_some_and(|header| header.is_alias_of(name));
+    if let Some((name, _)) = conditions.iter().find(|(name, _)| is_removed(name)) {
         return cx.invalid(
             path,
             format_args!("a JWT provider reads {}, which forwardIDToken sets", name.as_str()),
