@@ -169,12 +169,15 @@ pub(crate) fn for_rule(rule: &Rule, context: &RuleContext<'_>) -> PerFilterConfi
 pub(crate) fn for_preflights(rule: &Rule, context: &RuleContext<'_>) -> PerFilterConfig {
     let order = FilterOrder::new(&context.listener.tuning.filter_order);
     let cors = order.position(FilterKind::Cors);
+    // A preflight has the query of the request that it announces.
+    let mut configs: PerFilterConfig = secret_parameters::route_config(rule).into_iter().collect();
     if rule.filters.iter().all(|filter| order.position(filter.kind()) >= cors) {
-        return PerFilterConfig::new();
+        return configs;
     }
     let earlier =
         filters_in_order(rule, context).into_iter().take_while(|((position, _), _)| *position < cors);
-    for_route(earlier.map(|(_, filter)| filter).collect(), context)
+    configs.extend(for_route(earlier.map(|(_, filter)| filter).collect(), context));
+    configs
 }
 
 fn for_route(mut filters: Vec<EnvoyFilter>, context: &RuleContext<'_>) -> PerFilterConfig {
