@@ -5,7 +5,7 @@
 use std::borrow::Cow;
 
 use portcullis_cel::{Attribute, AttributeValue};
-use portcullis_http1::{RequestHead, Version};
+use portcullis_http1::RequestHead;
 
 use crate::host::Host;
 
@@ -21,7 +21,7 @@ pub(crate) fn value(host: &mut impl Host, attribute: &Attribute) -> Option<Attri
         Attribute::RequestHeader(name) => text(&header(host.request(), name)?),
         Attribute::UrlPath => text(host.request().path()),
         Attribute::Query => text(host.request().query().unwrap_or_default()),
-        Attribute::Protocol => text(protocol(host.request().version()).as_bytes()),
+        Attribute::Protocol => text(host.request().version().as_str().as_bytes()),
         Attribute::SourceAddress => AttributeValue::Text(client.to_string()),
         Attribute::SourcePort => AttributeValue::Number(client.port().into()),
         Attribute::DestinationPort => AttributeValue::Number(host.connection().port.into()),
@@ -49,14 +49,5 @@ pub(crate) fn header<'r>(request: &'r RequestHead, name: &str) -> Option<Cow<'r,
                 list
             }))
         }
-    }
-}
-
-fn protocol(version: Version) -> &'static str {
-    match version {
-        Version::Http10 => "HTTP/1.0",
-        Version::Http11 => "HTTP/1.1",
-        Version::Http2 => "HTTP/2",
-        Version::Http3 => "HTTP/3",
     }
 }

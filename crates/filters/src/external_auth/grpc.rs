@@ -14,7 +14,7 @@ use envoy_types::pb::envoy::service::auth::v3::{
     AttributeContext, CheckRequest, CheckResponse, DeniedHttpResponse, OkHttpResponse,
 };
 use envoy_types::pb::google::protobuf::Timestamp;
-use portcullis_http1::{Fields, Framing, HeadError, Known, KnownSet, RequestHead, Version};
+use portcullis_http1::{Fields, Framing, HeadError, Known, KnownSet, RequestHead};
 use portcullis_model::{ExtAuthOptions, HeaderName, HeaderValue, RouteMetadata};
 use prost::Message;
 use serde_json::{Map, Value, json};
@@ -104,13 +104,7 @@ fn http_request(request: &RequestHead, allowed_headers: &[HeaderName], body: &By
             Framing::Length(length) => i64::try_from(length).unwrap_or(i64::MAX),
             _ => -1,
         },
-        protocol: match request.version() {
-            Version::Http10 => "HTTP/1.0",
-            Version::Http11 => "HTTP/1.1",
-            Version::Http2 => "HTTP/2",
-            Version::Http3 => "HTTP/3",
-        }
-        .to_owned(),
+        protocol: request.version().as_str().to_owned(),
         // Envoy fills one of these two, depending on its configuration. With both filled, either kind of service works.
         body: std::str::from_utf8(body).unwrap_or_default().to_owned(),
         raw_body: body.to_vec(),
