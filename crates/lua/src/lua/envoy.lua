@@ -64,6 +64,21 @@ local function restrict_methods(unavailable)
   end
 end
 
+-- Envoy refuses to change or list headers while an iterator over them is unfinished, and `fail_response` does both. So
+-- scripts iterate over a copy.
+local function pairs_of_copy(object)
+  if type(object) ~= "userdata" then return pairs(object) end
+  local keys, values, index = {}, {}, 0
+  for key, value in pairs(object) do
+    keys[#keys + 1] = key
+    values[#keys] = value
+  end
+  return function()
+    index = index + 1
+    return keys[index], values[index]
+  end
+end
+
 local globals, abort, unavailable = setmetatable({}, { __index = _G }), nil, nil
 if SCRIPT.paths then
   local system = { open = io.open, lines = io.lines, getenv = os.getenv }
@@ -71,6 +86,7 @@ if SCRIPT.paths then
   limit_instructions(abort)
   restrict_methods(unavailable)
 end
+globals.pairs = pairs_of_copy
 local is_loaded, load_failure = pcall(metered, function()
   assert(load(SCRIPT.source, "=script", "t", globals))()
 end)

@@ -214,6 +214,14 @@ fn a_script_that_fails_gives_500_and_the_log_says_why() {
 }
 
 #[test]
+fn a_script_that_fails_while_it_iterates_over_headers_hides_the_response() {
+    let code = "handle:body()
+        for name in pairs(handle:headers()) do if name == 'x-backend' then error('in a loop') end end";
+    let Some(engines) = Engines::start(&on_response("loop", code)) else { return };
+    engines.check(&[Case::get("it is hidden", "/loop").status(500).no_response_header("x-backend")]);
+}
+
+#[test]
 fn the_validation_type_decides_what_is_accepted_and_whether_envoy_has_a_sandbox() {
     let routes = [
         on_request("syntax", "if"),
