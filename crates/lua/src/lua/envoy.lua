@@ -1,7 +1,7 @@
 -- Runs a script on Envoy: in the sandbox, unless it is trusted, and so that an error fails the request. Envoy itself
 -- would log the error and continue. envoy.rs defines `SCRIPT` and `sandbox`.
 
-local sub = string.sub
+local find, lower, sub = string.find, string.lower, string.sub
 local HOOK_INTERVAL = 1000
 
 -- The instructions that each call in progress has used, by coroutine.
@@ -42,6 +42,36 @@ local function buffer_instead_of_streaming(methods)
   end
 end
 
+local HEADER_NAME = "^:?[%w!#$%%&'*+.^_`|~-]+$"
+local FRAMING = { ["content-length"] = true, ["transfer-encoding"] = true }
+
+-- Envoy would cut a name at a NUL, and send line breaks as they are.
+local function check_header(name, value)
+  if not find(name, HEADER_NAME) then error("invalid header name", 0) end
+  if find(value, "[%z\r\n]") then error("invalid header value for " .. name, 0) end
+end
+
+-- With a false length, a part of the body would be read as another message. `setBytes` sets the length itself.
+local function keep_framing(methods)
+  for _, method in ipairs({ "add", "replace" }) do
+    local set_header = methods[method]
+    methods[method] = function(headers, name, value)
+      check_header(name, value)
+      if not FRAMING[lower(name)] then set_header(headers, name, value) end
+    end
+  end
+end
+
+local function check_replies(methods)
+  local respond = methods.respond
+  function methods.respond(handle, fields, body)
+    for name, values in next, fields do
+      for _, value in next, type(values) == "table" and values or { values } do check_header(name, value) end
+    end
+    return respond(handle, fields, body)
+  end
+end
+
 -- These reach the backends of other routes, select a route whose protections were skipped, change how Envoy connects,
 -- and create metrics without bound.
 local DENIED = { httpCall = true, clearRouteCache = true, filterState = true, stats = true }
@@ -59,6 +89,8 @@ local function restrict_methods(unavailable)
         end
       end
       if methods.bodyChunks then buffer_instead_of_streaming(methods) end
+      if methods.replace then keep_framing(methods) end
+      if methods.respond then check_replies(methods) end
       metatable.__index = methods
     end
   end

@@ -110,6 +110,7 @@ fn scripts_read_and_replace_bodies_and_trailers() {
             "local n = 0 for chunk in handle:bodyChunks() do n = n + chunk:length() end handle:headers():add('x-length', n)",
         ),
         responding("trailers", "handle:trailers()"),
+        on_request("length", "handle:headers():replace('Content-Length', '0')"),
     ];
     let Some(engines) = Engines::start(&routes.concat()) else { return };
     let large = "a".repeat(300_000);
@@ -131,6 +132,7 @@ fn scripts_read_and_replace_bodies_and_trailers() {
             .backend_header("x-length", "4")
             .backend_body("abcd"),
         Case::new("no trailers are nil", "POST", "/trailers").body("a").response_body("nil"),
+        Case::new("a false length is ignored", "POST", "/length").body("abc").backend_body("abc"),
     ]);
 }
 
