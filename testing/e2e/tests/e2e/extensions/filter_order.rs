@@ -258,12 +258,13 @@ fn chain(owner: &Value) -> Vec<&Value> {
     filters.as_array().into_iter().flatten().collect()
 }
 
-/// The name in `filterOrder` of a filter. `None` for the filters of three general types that only assist another.
+/// The name in `filterOrder` of a filter. `None` for those that only assist another.
 fn order_name(filter: &Value) -> Option<&str> {
     let (name, type_url) = (filter["name"].as_str()?, filter["typed_config"]["@type"].as_str()?);
     let kind = type_url.split_once("filters.http.")?.1.split('.').next()?;
     let is_named = match kind {
         "header_mutation" => name == "envoy.filters.http.header_mutation",
+        "body_size_limit" | "header_to_metadata" => false,
         "lua" => name.starts_with("rule/lua/"),
         "rbac" => name.starts_with("rule/authorization/"),
         _ => true,
@@ -297,6 +298,8 @@ fn every_filter_is_in_envoys_chain_and_moves() {
     let Some(engines) = Engines::start_each(&[Engine::Envoy], options, manifests) else { return };
     let mut expected: Vec<&str> = DEFAULT_ORDER.rsplit(' ').filter(|name| *name != "cors").collect();
     assert_eq!(expected.remove(0), "dynamic_forward_proxy");
+    let rbac = expected.iter().position(|name| *name == "rbac").unwrap();
+    expected.swap(rbac, rbac + 1); // the location is never looked up after authorization
     wait_for("the reversed chain", || {
         let host = virtual_host(&engines).unwrap_or_default();
         let (all, mut dynamic) = (running_filters(&host, "/all/"), running_filters(&host, "/dynamic/"));
