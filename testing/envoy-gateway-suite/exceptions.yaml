@@ -3,23 +3,6 @@
 
 # Not run.
 skipped:
-- reason: SecurityPolicy is not implemented, so the routes that it targets are closed.
-  tests:
-  - AuthzWithClientIP
-  - AuthzWithClientIPTrustedCIDRs
-  - AuthzWithDefaultActions
-  - AuthzWithHTTPMethodAndHeader
-  - DynamicResolverBackend/host_rewrite_to_header_with_custom_dns_cache
-  - DynamicResolverBackend/host_rewrite_to_loopback_address_at_the_default_port_should_be_blocked
-  - FailedSecurityPolicyDirectResponse
-  - GRPCExtAuthTimeout
-  - HTTPExtAuthTimeout
-  - TCPRouteAuthzWithClientIP
-
-- reason: EnvoyExtensionPolicy is not implemented.
-  tests:
-  - LuaHTTP
-
 - reason: Builds its image with a Docker daemon, and pushes it to a registry whose image the test cluster does not have.
   tests:
   - WasmOCIImageCodeSource

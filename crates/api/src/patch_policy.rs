@@ -5,9 +5,8 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use crate::{
-    cel::policy_targets as rules,
     envoy_proxy::bootstrap::JsonPatch,
-    policy::PolicySpec,
+    references::LocalObjectRef,
     schema::{SchemaType, object, open_enum},
 };
 
@@ -22,12 +21,9 @@ object! {
         pub json_patches as "jsonPatches": Vec<ResourcePatch>,
         /// Policies apply by priority, the lowest first. If absent, 0.
         pub priority: Option<i32>,
+        /// A Gateway, or a GatewayClass that merges its Gateways.
+        pub target_ref as "targetRef": LocalObjectRef,
     }
-    inline {
-        /// A Gateway, or a GatewayClass that merges its Gateways. The CRD has only `targetRef`.
-        pub targets: PolicySpec,
-    }
-    rules &[&rules::SOME_TARGET]
 }
 
 open_enum! {

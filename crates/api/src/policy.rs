@@ -181,14 +181,13 @@ impl SchemaType for PolicySpec {
 }
 
 impl Object {
-    /// The targets, if this is one of Envoy Gateway's policies.
+    /// The targets, if this is one of Envoy Gateway's policies other than EnvoyPatchPolicy, which has just one.
     pub fn policy(&self) -> Option<&PolicySpec> {
         match self {
             Self::SecurityPolicy(policy) => Some(&policy.spec.targets),
             Self::ClientTrafficPolicy(policy) => Some(&policy.spec.targets),
             Self::BackendTrafficPolicy(policy) => Some(&policy.spec.targets),
             Self::EnvoyExtensionPolicy(policy) => Some(&policy.spec.targets),
-            Self::EnvoyPatchPolicy(policy) => Some(&policy.spec.targets),
             _ => None,
         }
     }

@@ -125,6 +125,7 @@ pub(crate) fn visit_parents(object: &Object, own_namespace: &str, visit: &mut dy
         }
         Object::XBackendTrafficPolicy(policy) => targets.visit_all(&policy.spec.target_refs),
         Object::XTelemetryPolicy(policy) => targets.visit_all(&policy.spec.target_refs),
+        Object::EnvoyPatchPolicy(policy) => targets.visit_all([&policy.spec.target_ref]),
         Object::EndpointSlice(slice) => {
             let labels = slice.metadata.labels.as_ref();
             if let Some(service) = labels.and_then(|labels| labels.get(SERVICE_NAME)) {

@@ -121,6 +121,7 @@ fn serialised(object: &Object) -> Value {
         Object::BackendTrafficPolicy(object) => serde_json::to_value(object),
         Object::SecurityPolicy(object) => serde_json::to_value(object),
         Object::EnvoyExtensionPolicy(object) => serde_json::to_value(object),
+        Object::EnvoyPatchPolicy(object) => serde_json::to_value(object),
         Object::HttpRouteFilter(object) => serde_json::to_value(object),
         Object::XBackend(object) => serde_json::to_value(object),
         Object::XBackendTrafficPolicy(object) => serde_json::to_value(object),

@@ -72,11 +72,12 @@ const KINDS: [&str; 10] = [
 ];
 
 const EXPERIMENTAL_KINDS: [&str; 3] = ["xbackends", "xbackendtrafficpolicies", "xtelemetrypolicies"];
-const ENVOY_GATEWAY_KINDS: [&str; 7] = [
+const ENVOY_GATEWAY_KINDS: [&str; 8] = [
     "backends",
     "backendtrafficpolicies",
     "clienttrafficpolicies",
     "envoyextensionpolicies",
+    "envoypatchpolicies",
     "envoyproxies",
     "httproutefilters",
     "securitypolicies",

@@ -183,7 +183,7 @@ mod tests {
             ),
             ((Kind::SecurityPolicy, json!({"cors": {}})), "PC0251 spec"),
             ((Kind::BackendTrafficPolicy, json!({"retry": {}})), "PC0251 spec"),
-            ((Kind::EnvoyPatchPolicy, json!({"type": "JSONPatch"})), "PC0251 spec"),
+            ((Kind::EnvoyPatchPolicy, json!({"type": "JSONPatch"})), "PC0205 spec.targetRef"),
             ((Kind::HttpRouteFilter, json!({"match": []})), "PC0254 spec.match"),
         ] {
             assert_eq!(diagnostics(kind, &spec), [expected], "{kind} {spec}");

@@ -29,7 +29,7 @@ fn is_in_gateway_api(target: Node<'_>) -> bool {
     target.text_of("group") == GATEWAY_API
 }
 
-pub(crate) static SOME_TARGET: CelRule = CelRule {
+pub(super) static SOME_TARGET: CelRule = CelRule {
     rule: &REQUIRED_TOGETHER,
     message: "one of targetRef and targetRefs is required, unless targetSelectors is set",
     expression_hash: "28f9e643",

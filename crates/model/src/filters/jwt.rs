@@ -137,15 +137,6 @@ impl JwtAuthentication {
         })
     }
 
-    /// The headers that any provider reads tokens from, each with the prefix of the token.
-    pub fn token_headers(&self) -> impl Iterator<Item = (&HeaderName, &str)> {
-        let locations = self.providers.iter().flat_map(|provider| &provider.locations);
-        locations.filter_map(|location| match location {
-            TokenLocation::Header { name, prefix } => Some((name, &**prefix)),
-            TokenLocation::QueryParameter(_) | TokenLocation::Cookie(_) => None,
-        })
-    }
-
     /// The headers that any provider copies claims to, possibly with duplicates.
     pub fn claim_headers(&self) -> impl Iterator<Item = &HeaderName> {
         self.providers.iter().flat_map(|provider| &provider.claim_headers).map(|copied| &copied.header)

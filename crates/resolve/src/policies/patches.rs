@@ -41,8 +41,7 @@ impl Query for PatchesOf {
         let target = patch_target(view, &self.gateway).map(|object| Target::new(object, None));
         let Some(target) = target else { return Vec::new() };
         let attached = attachments(view, Kind::EnvoyPatchPolicy, &target.object).into_iter();
-        let policies: BTreeSet<ObjectKey> =
-            attached.filter(|one| one.section.is_none()).map(|one| one.policy).collect();
+        let policies: BTreeSet<ObjectKey> = attached.map(|one| one.policy).collect();
         let accepted = policies.iter().filter(|policy| rejection(view, policy, &target).is_none());
         accepted.filter_map(|policy| patch_set(view, policy).map(Arc::new)).collect()
     }
@@ -97,8 +96,8 @@ fn rejection(view: &View<'_>, key: &ObjectKey, target: &Target) -> Option<Findin
             .any(|class| class.merges_gateways),
         _ => patch_target(view, &target.object).as_ref() == Some(&target.object),
     };
-    if !is_patch_target || target.section.is_some() {
-        let expected = "a whole Gateway, or its GatewayClass if that merges Gateways";
+    if !is_patch_target {
+        let expected = "a Gateway, or its GatewayClass if that merges Gateways";
         return invalid("targetRef", format!("{target} cannot be patched: the target must be {expected}"));
     }
     None

@@ -94,8 +94,8 @@ impl PolicyVersion {
 /// The admitted version of a policy, then the rejected one. With files both can exist, because the last valid version
 /// is kept. A rejected version still attaches: its author wanted the targets protected.
 pub(super) fn versions(view: &View<'_>, key: &ObjectKey) -> impl Iterator<Item = PolicyVersion> + use<> {
-    let is_of_gateway_api = !key.kind.is_envoy_gateway_policy();
-    let (admitted, rejected) = if is_of_gateway_api {
+    let has_only_references = !key.kind.is_envoy_gateway_policy() || key.kind == Kind::EnvoyPatchPolicy;
+    let (admitted, rejected) = if has_only_references {
         let local = |references: &[LocalObjectRef]| {
             PolicyVersion::named(references.iter().filter_map(|one| Target::local(key, one)))
         };
@@ -104,6 +104,9 @@ pub(super) fn versions(view: &View<'_>, key: &ObjectKey) -> impl Iterator<Item =
                 policy.spec.target_refs.iter().filter_map(|one| Target::exact(key, one)),
             )),
             Some(Object::XBackendTrafficPolicy(policy)) => Some(local(&policy.spec.target_refs)),
+            Some(Object::EnvoyPatchPolicy(policy)) => {
+                Some(local(std::slice::from_ref(&policy.spec.target_ref)))
+            }
             Some(Object::XTelemetryPolicy(policy)) => Some(local(&policy.spec.target_refs)),
             _ => None,
         };

@@ -27,7 +27,11 @@ const DEFAULT_STATUS_ON_ERROR: u16 = 403;
 const ANNOTATION_PREFIX: &str = "gateway.envoyproxy.io/";
 
 pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::ExtAuth) -> Option<Filter> {
-    cx.fail_open(source.fail_open == Some(true), |cx| external_auth(cx, path, source).map(Filter::Auth))
+    // Without the filter, a client could supply the headers that the backend expects from the service.
+    let sets_headers = source.http.as_ref().is_some_and(|http| !http.headers_to_backend.is_empty());
+    cx.fail_open(source.fail_open == Some(true) && !sets_headers, |cx| {
+        external_auth(cx, path, source).map(Filter::Auth)
+    })
 }
 
 fn external_auth(

@@ -85,6 +85,8 @@ expect:
   SecurityPolicy/p: {ancestors: [{ref: gw, Accepted: False/Invalid ~ absent}]}
   model: {rules: {r: [redirect 302]}, filters: {r: [[csrf]]}}
 then:
+  - given: [{SecurityPolicy: p, extAuth: {failOpen: true, http: {backendRefs: [{name: absent, port: 80}], headersToBackend: [x-user]}}, targetRefs: *r}]
+    expect: {model: {rules: {r: [500 filter_unresolved]}}}
   - given: [{SecurityPolicy: p, csrf: {}, extAuth: {http: *absent}, targetRefs: *r}]
     expect: {model: {rules: {r: [500 filter_unresolved]}, filters: {r: [[]]}}}
 ---

@@ -122,6 +122,7 @@ mod tests {
             hostnames: vec![HostPattern::Any],
             backends: vec![backend.clone()],
             authorization: Some(Arc::clone(&rules)),
+            security_policy: None,
             effective_policy: None,
         };
         let mut bytes = Vec::new();

@@ -41,8 +41,6 @@ const DEPRECATED_FIELD: &str = "PC0357 spec.telemetry";
 /// A policy's `targetRef`, which Envoy Gateway has deprecated too.
 const DEPRECATED_TARGET_REF: &str = "PC0453 spec.targetRef";
 const ENVOY_GATEWAY_CONFIG: &str = "PC0202 EnvoyGateway of group gateway.envoyproxy.io is not read";
-/// The policy's target fails closed.
-const SECURITY_POLICY: &str = "PC0253 SecurityPolicy is not enforced yet";
 
 /// An example that is applied on top of the quick start, whose route must still be served.
 const fn on_quick_start(file: &'static str, allowed_diagnostics: &'static [&'static str]) -> Example {
@@ -114,15 +112,15 @@ pub(crate) const EXAMPLES: &[Example] = &[
     ),
     Example {
         prerequisites: &["kubernetes/grpc-routing.yaml"],
-        allowed_diagnostics: &[SECURITY_POLICY],
+        allowed_diagnostics: &[DEPRECATED_TARGET_REF],
         ..standalone("kubernetes/jwt/grpc-jwt.yaml", &[])
     },
     Example {
         probes: &[
-            Status(80, "www.example.com", "/foo", 500),
+            Status(80, "www.example.com", "/foo", 401),
             Http(80, "www.example.com", "/bar", "default/backend"),
         ],
-        ..on_quick_start("kubernetes/jwt/jwt.yaml", &[SECURITY_POLICY])
+        ..on_quick_start("kubernetes/jwt/jwt.yaml", &[DEPRECATED_TARGET_REF])
     },
     standalone(
         "kubernetes/merged-gateways.yaml",
