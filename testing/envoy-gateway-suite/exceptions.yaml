@@ -3,6 +3,11 @@
 
 # Not run.
 skipped:
+- reason: Skips itself (envoyproxy/gateway issue 8046).
+  tests:
+  - GRPCExtAuthTimeout
+  - HTTPExtAuthTimeout
+
 - reason: Builds its image with a Docker daemon, and pushes it to a registry whose image the test cluster does not have.
   tests:
   - WasmOCIImageCodeSource

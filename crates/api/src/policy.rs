@@ -174,7 +174,9 @@ impl SchemaType for PolicySpec {
     fn write(&self) -> Option<Value> {
         let mut fields = Map::new();
         write_field(&mut fields, "targetRef", self.target_ref.write());
-        write_field(&mut fields, "targetRefs", self.target_refs.write());
+        // A policy without any target is valid only with an empty list.
+        let has_no_target = self.target_ref.is_none() && self.target_selectors.is_empty();
+        write_field(&mut fields, "targetRefs", self.target_refs.write().or(has_no_target.then(|| json!([]))));
         write_field(&mut fields, "targetSelectors", self.target_selectors.write());
         Some(Value::Object(fields))
     }

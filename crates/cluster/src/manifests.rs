@@ -20,8 +20,12 @@ fn objects() -> Vec<Value> {
     objects
 }
 
+fn all(kind: &str) -> Vec<Value> {
+    objects().into_iter().filter(|object| object["kind"] == kind).collect()
+}
+
 fn object(kind: &str) -> Value {
-    let mut found: Vec<Value> = objects().into_iter().filter(|object| object["kind"] == kind).collect();
+    let mut found = all(kind);
     assert_eq!(found.len(), 1, "{kind}");
     found.remove(0)
 }
@@ -77,10 +81,11 @@ fn the_cluster_role_permits_what_the_controller_does_and_no_more() {
 }
 
 #[test]
-fn the_role_permits_the_lease_of_its_namespace() {
-    let mut needed = Permissions::new();
-    permit(&mut needed, "coordination.k8s.io", "leases", &["create", "get", "update"]);
-    assert_eq!(permissions(&object("Role")), needed);
+fn the_roles_permit_the_lease_and_the_oidc_key_of_their_namespace() {
+    let (mut lease, mut key) = (Permissions::new(), Permissions::new());
+    permit(&mut lease, "coordination.k8s.io", "leases", &["create", "get", "update"]);
+    permit(&mut key, "", "secrets", &["create"]);
+    assert_eq!(all("Role").iter().map(permissions).collect::<Vec<_>>(), [lease, key]);
 }
 
 #[test]
@@ -92,15 +97,17 @@ fn all_roles_are_bound_to_the_controllers_service_account() {
     let metadata = object("ServiceAccount")["metadata"].clone();
     assert_eq!((&metadata["name"], &metadata["namespace"]), (account, namespace));
     for (binding, role) in [("ClusterRoleBinding", "ClusterRole"), ("RoleBinding", "Role")] {
-        let bound = object(binding);
-        assert_eq!(
-            bound["subjects"],
-            json!([{"kind": "ServiceAccount", "name": account, "namespace": namespace}])
-        );
-        assert_eq!(
-            (&bound["roleRef"]["kind"], &bound["roleRef"]["name"]),
-            (&json!(role), &object(role)["metadata"]["name"])
-        );
+        assert_eq!(all(binding).len(), all(role).len());
+        for (bound, granted) in all(binding).iter().zip(all(role)) {
+            assert_eq!(
+                bound["subjects"],
+                json!([{"kind": "ServiceAccount", "name": account, "namespace": namespace}])
+            );
+            assert_eq!(
+                (&bound["roleRef"]["kind"], &bound["roleRef"]["name"]),
+                (&json!(role), &granted["metadata"]["name"])
+            );
+        }
     }
     let labels = &deployment["spec"]["template"]["metadata"]["labels"];
     assert_eq!(*labels, deployment["spec"]["selector"]["matchLabels"]);

@@ -84,10 +84,25 @@ fn outcome(explanation: &Value, observed: &Verdict) -> String {
             if let Some(reason) = explanation["reason"].as_str() {
                 all.push(format!("{status} {reason}"));
             }
+            all.extend(items(&explanation["filters"]).iter().filter_map(local_reply));
             all.iter().find(|one| **one == observed.outcome).cloned().unwrap_or_else(|| all.join(" or "))
         }
         _ => format!("{status} {}", text(&explanation["reason"])),
     }
+}
+
+/// How a listed filter may reply to a request without credentials. `explain` names such a filter, but does not check credentials or call services.
+fn local_reply(filter: &Value) -> Option<String> {
+    let reply = match text(&filter["type"]) {
+        "ApiKeyAuth" => "401 api_key_denied",
+        "BasicAuth" => "401 basic_auth_denied",
+        "Jwt" => "401 jwt_missing",
+        "Oidc" => "302 oidc_login_required",
+        "Authorization" => "403 access_denied",
+        "ExtProc" => "504 ext_proc_timeout",
+        _ => return None,
+    };
+    Some(reply.to_owned())
 }
 
 /// The possible outcomes for a backend: its Service and each endpoint, with the host and path that it would

@@ -52,7 +52,6 @@ samples_on_envoy:
     env: {hostKeys: [A]}
     code:
       type: HTTP
-      pullPolicy: Always
       http:
         url: https://a.test/a.wasm
         sha256: &digest "0000000000000000000000000000000000000000000000000000000000000000"
@@ -61,3 +60,5 @@ samples_on_envoy:
     code:
       type: Image
       image: {url: a.test/a, sha256: *digest, pullSecretRef: {group: "", kind: Secret, name: login, namespace: default}, tls: *tls}
+  # Code with a checksum is never pulled again.
+  - code: {type: HTTP, pullPolicy: Always, http: {url: https://a.test/b.wasm}}

@@ -7,6 +7,7 @@ use portcullis_ads::ResourceType;
 use portcullis_envoy::{Snapshot, refused};
 use portcullis_fleet::bootstrap::runtime;
 use portcullis_model::Model;
+use portcullis_testkit::geo_ip;
 use portcullis_xds::{Settings, Translator};
 use serde_json::Value;
 
@@ -17,13 +18,18 @@ use super::cases;
 fn envoy_accepts_the_configuration_of_every_case() {
     let Some(envoy) = portcullis_envoy::for_test() else { return };
     let (mut snapshots, mut seen, mut unserialisable) = (Vec::new(), HashSet::new(), 0);
+    // Envoy opens the GeoIP database that the cases name.
+    let database = format!("{}/accepted.mmdb", env!("CARGO_TARGET_TMPDIR"));
+    std::fs::write(&database, geo_ip::database(&[("192.0.2.1", serde_json::json!({}))])).unwrap();
     for (file, case) in cases::all() {
         for (step, model) in case.models_for_envoy().iter().enumerate() {
             let Some(resources) = resources(model) else {
                 unserialisable += 1;
                 continue;
             };
-            if seen.insert(resources.to_string()) {
+            let text = resources.to_string().replace("/a.mmdb", &database);
+            let resources = serde_json::from_str(&text).unwrap();
+            if seen.insert(text) {
                 let what = format!("{file}: {}, step {step}", case.name);
                 snapshots.push(Snapshot { what, resources });
             }

@@ -149,6 +149,7 @@ pub(crate) fn initial_objects() -> Vec<Change> {
         "Backend/ext",
         "Backend/spare",
         "GatewayClass/vendor",
+        "EnvoyPatchPolicy/patch",
     ];
     for subject in SUBJECTS.iter().filter(|subject| plain.contains(&subject.key)) {
         let object = (subject.make)(name(subject.key), &mut Picks { remaining: [].iter() });

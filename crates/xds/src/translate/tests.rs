@@ -117,10 +117,11 @@ fn unchanged_resources_are_not_encoded_again() {
 #[test]
 fn a_dynamic_resolver_changes_no_listener() {
     let (mut translator, mut model) = (Translator::new(Settings::default()), model());
-    translator.update(&Arc::new(model.clone()));
+    let listeners = translator.update(&Arc::new(model.clone())).all(ResourceType::Listener).cloned();
     let resolver = Cluster { is_dynamic_resolver: true, ..Cluster::new(cluster(1), None) };
     Arc::make_mut(&mut model.clusters).insert(cluster(1), Arc::new(resolver));
-    assert_eq!(count_encoded(&mut translator, &model), 1, "the cluster");
+    assert_eq!(count_encoded(&mut translator, &model), 2, "the cluster, and the table with its filter");
+    assert_eq!(translator.snapshot.all(ResourceType::Listener), listeners.as_ref());
     assert_equals_fresh_translation(&mut translator, &model);
 }
 

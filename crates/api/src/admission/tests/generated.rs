@@ -44,6 +44,8 @@ const TEXTS: &[&str] = &[
     "/city.mmdb",
     "YQ==",
     "registry.test/image:1",
+    "DE",
+    "request.path",
 ];
 
 fn any_text(text: &Text) -> BoxedStrategy<Value> {
@@ -147,6 +149,7 @@ fn written(object: &Object) -> Option<Value> {
         Object::BackendTrafficPolicy(object) => serde_json::to_value(&**object),
         Object::SecurityPolicy(object) => serde_json::to_value(&**object),
         Object::EnvoyExtensionPolicy(object) => serde_json::to_value(&**object),
+        Object::EnvoyPatchPolicy(object) => serde_json::to_value(&**object),
         Object::HttpRouteFilter(object) => serde_json::to_value(&**object),
         Object::XBackend(object) => serde_json::to_value(&**object),
         Object::XBackendTrafficPolicy(object) => serde_json::to_value(&**object),

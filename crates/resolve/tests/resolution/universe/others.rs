@@ -192,7 +192,7 @@ pub(super) fn envoy_proxy(name: &'static str, picks: &mut Picks<'_>) -> Value {
                 {"clientCertificateRef": {"name": "cert", "namespace": "other"}},
             ]),
         ),
-        (5, "extraArgs", json!([["-x"]])),
+        (2, "extraArgs", json!([["-x"]])),
         (5, "luaValidation", json!(["Strict"])),
         (
             5,
@@ -250,10 +250,13 @@ pub(super) fn ancestors(_: &'static str, picks: &mut Picks<'_>) -> Value {
     json!({"tls ancestors": entries})
 }
 
-/// An engine's rejection of an object.
+/// An engine's rejection of an object, and of a patch.
 pub(super) fn engine_rejection(_: &'static str, picks: &mut Picks<'_>) -> Value {
-    let object = *picks.of(&["HTTPRoute/r", "Gateway/gw", "ListenerSet/a", "EnvoyPatchPolicy/patch"]);
-    json!({format!("{object} refused"): picks.value(json!([["no such filter"], ["no such resource: a"], []]))})
+    let object = *picks.of(&["HTTPRoute/r", "Gateway/gw", "ListenerSet/a"]);
+    json!({
+        format!("{object} refused"): picks.value(json!([["no such filter"], []])),
+        "EnvoyPatchPolicy/patch refused": picks.value(json!([["no such field", "no such resource: a"], []])),
+    })
 }
 
 /// A fleet's reports. Engines without fleets ignore them.

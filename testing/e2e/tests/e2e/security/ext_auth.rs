@@ -104,6 +104,10 @@ fn a_failed_check_is_refused_unless_the_policy_fails_open() {
         secured_route("open-down", &ext_auth("down", "", "failOpen: true")),
         secured_route("missing", &ext_auth("missing", "", "")),
         secured_route("open-missing", &ext_auth("missing", "", "failOpen: true")),
+        secured_route(
+            "skipped",
+            "extAuth: {failOpen: true, http: {backendRefs: [{name: missing, port: 80}]}}",
+        ),
         secured_route("retried", &ext_auth("auth", retry, "")),
         auth_service() + &manifests::service("down", ports::free()),
     ];
@@ -116,7 +120,8 @@ fn a_failed_check_is_refused_unless_the_policy_fails_open() {
         by("ann", "failOpen without a service", "/open-down").backend("app"),
         Case::get("a denial is no failure", "/open").status(302),
         by("ann", "a Service that does not exist", "/missing").status(500),
-        by("ann", "failOpen skips an invalid extAuth", "/open-missing").backend("app"),
+        by("ann", "failOpen skips an invalid extAuth", "/skipped").backend("app"),
+        by("ann", "but not one that sets headers for the backend", "/open-missing").status(500),
         by("flaky", "a retry", "/retried").backend("app"),
     ]);
 }

@@ -41,6 +41,8 @@ const DEPRECATED_FIELD: &str = "PC0357 spec.telemetry";
 /// A policy's `targetRef`, which Envoy Gateway has deprecated too.
 const DEPRECATED_TARGET_REF: &str = "PC0453 spec.targetRef";
 const ENVOY_GATEWAY_CONFIG: &str = "PC0202 EnvoyGateway of group gateway.envoyproxy.io is not read";
+/// Keys are fetched ahead of any request.
+const LOCAL_JWKS: &[(&str, &str)] = &[("https://raw.githubusercontent.com", "http://127.0.0.1:BACKEND")];
 
 /// An example that is applied on top of the quick start, whose route must still be served.
 const fn on_quick_start(file: &'static str, allowed_diagnostics: &'static [&'static str]) -> Example {
@@ -113,6 +115,7 @@ pub(crate) const EXAMPLES: &[Example] = &[
     Example {
         prerequisites: &["kubernetes/grpc-routing.yaml"],
         allowed_diagnostics: &[DEPRECATED_TARGET_REF],
+        replacements: LOCAL_JWKS,
         ..standalone("kubernetes/jwt/grpc-jwt.yaml", &[])
     },
     Example {
@@ -120,6 +123,7 @@ pub(crate) const EXAMPLES: &[Example] = &[
             Status(80, "www.example.com", "/foo", 401),
             Http(80, "www.example.com", "/bar", "default/backend"),
         ],
+        replacements: LOCAL_JWKS,
         ..on_quick_start("kubernetes/jwt/jwt.yaml", &[DEPRECATED_TARGET_REF])
     },
     standalone(
