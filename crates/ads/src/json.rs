@@ -107,7 +107,7 @@ fn redact(json: &mut Value) {
                     ("private_key", value) => *value = json!({ "inline_string": REDACTED }),
                     ("generic_secret", value) => *value = json!({ "secret": { "inline_string": REDACTED } }),
                     ("local_jwks", value) if has_hmac_secret(value) => {
-                        *value = json!({ "inline_string": REDACTED_KEY_SET })
+                        *value = json!({ "inline_string": REDACTED_KEY_SET });
                     }
                     ("users", value) => *value = json!({ "inline_string": format!("# {REDACTED}") }),
                     ("credentials", Value::Array(api_keys)) => {

@@ -27,7 +27,7 @@ impl SecretParameters {
                     names.extend(auth.sources.iter().filter_map(|source| match source {
                         ApiKeySource::Query(name) => Some(Arc::clone(name)),
                         ApiKeySource::Header(_) | ApiKeySource::Cookie(_) => None,
-                    }))
+                    }));
                 }
                 // The authorization code of a callback (RFC 6749 §4.1.2).
                 Filter::Oidc(_) => names.extend([Arc::from("code")]),

@@ -128,11 +128,6 @@ mod tests {
             let listener = json!({"name": "a", "port": 80, "protocol": "HTTP", field: value});
             (Kind::Gateway, json!({"gatewayClassName": "c", "listeners": [listener]}))
         };
-        let policy = |kind, field: &str, value: Value| {
-            let target = json!({"group": "gateway.networking.k8s.io", "kind": "Gateway", "name": "g"});
-            (kind, json!({"targetRefs": [target], field: value}))
-        };
-        let wasm = json!({"type": "Image", "image": {"url": "a.test/filter"}});
         let cors = json!({"type": "CORS", "cors": {}, "note": 1});
         let auth = json!([{"type": "ExtensionRef", "extensionRef": {"group": "a.test", "kind": "Auth", "name": "a"}}]);
         let protected = |field: &str, value: Value| {
@@ -147,7 +142,6 @@ mod tests {
                 "PC0254 spec.rules[0].matches[0].path.typ",
             ),
             (rule(json!({"filters": auth, "timeout": {}})), "PC0204 spec.rules[0].timeout"),
-            (policy(Kind::ClientTrafficPolicy, "minVersion", json!("1.3")), "PC0254 spec.minVersion"),
             (rule(json!({"filter": []})), "PC0254 spec.rules[0].filter"),
             (rule(json!({"filters": [cors]})), "PC0254 spec.rules[0].filters[0].note"),
             (rule(json!({"externalAuth": {}})), "PC0254 spec.rules[0].externalAuth"),
@@ -160,6 +154,20 @@ mod tests {
             ((Kind::EnvoyProxy, json!({"backendTls": {}})), "PC0254 spec.backendTls"),
             ((Kind::EnvoyProxy, json!({"backendTLS": {"min": "1.3"}})), "PC0254 spec.backendTLS.min"),
             ((Kind::EnvoyProxy, json!({"filterOrdr": []})), "PC0204 spec.filterOrdr"),
+        ] {
+            assert_eq!(diagnostics(kind, &spec), [expected], "{kind} {spec}");
+        }
+    }
+
+    #[test]
+    fn an_unknown_field_of_a_policy_is_an_error_only_where_it_could_hide_a_protection() {
+        let policy = |kind, field: &str, value: Value| {
+            let target = json!({"group": "gateway.networking.k8s.io", "kind": "Gateway", "name": "g"});
+            (kind, json!({"targetRefs": [target], field: value}))
+        };
+        let wasm = json!({"type": "Image", "image": {"url": "a.test/filter"}});
+        for ((kind, spec), expected) in [
+            (policy(Kind::ClientTrafficPolicy, "minVersion", json!("1.3")), "PC0254 spec.minVersion"),
             (policy(Kind::SecurityPolicy, "colour", json!(1)), "PC0254 spec.colour"),
             (
                 policy(Kind::SecurityPolicy, "cors", json!({"allowOriginRegexes": []})),

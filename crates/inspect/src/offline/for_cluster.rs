@@ -35,6 +35,8 @@ const ROUTE_NOT_ALLOWED: &str = "PC0402";
 const ROUTE_NOT_SERVED: &str = "PC0405";
 /// A policy's target, or the section that it names, does not exist.
 const POLICY_TARGET_MISSING: &str = "PC0451";
+/// A value of a policy, or the object that it refers to, is invalid.
+const POLICY_INVALID: &str = "PC0510";
 /// The listener's TLS options exclude the certificate's key.
 const KEY_EXCLUDED: &str = "PC0608";
 
@@ -86,11 +88,13 @@ impl ForCluster {
         let code = finding.rule.code;
         let is_load_error = code.starts_with("PC01") || code.starts_with("PC02");
         let is_placeholder = |key: &ObjectKey| self.external.contains(key);
+        // A placeholder lacks what a policy reads from its Secret or ConfigMap. A missing grant is still an error.
+        let is_about_content = code == POLICY_INVALID && !finding.message.contains("ReferenceGrant");
         noise::is_noise(finding, &self.offline.store)
             || !is_load_error && finding.object.as_ref().is_some_and(is_placeholder)
             || code == POLICY_TARGET_MISSING
                 && self.external.is_policy_target_of(finding, &self.offline.store)
-            || (PARENT_MISSING.contains(&code) || code == KEY_EXCLUDED)
+            || (PARENT_MISSING.contains(&code) || code == KEY_EXCLUDED || is_about_content)
                 && self.external.is_target_of(finding, &self.offline.store)
     }
 

@@ -167,3 +167,15 @@ fn a_policy_may_target_a_route_that_a_chart_creates() {
     let found = check(&[CLASS, WEB, policy]);
     assert_eq!(found, [note]);
 }
+
+#[test]
+fn the_content_of_a_policys_external_secret_is_not_checked_but_its_grant_is() {
+    let errors = |users: &str| {
+        let policy = format!(
+            "apiVersion: gateway.envoyproxy.io/v1alpha1, kind: SecurityPolicy, metadata: {{name: p}}, spec: {{basicAuth: \
+             {{users: {users}}}, targetRefs: [{{group: gateway.networking.k8s.io, kind: Gateway, name: web}}]}}"
+        );
+        check(&[CLASS, WEB, &policy]).iter().filter(|line| line.starts_with("error")).count()
+    };
+    assert_eq!((errors("{name: users}"), errors("{name: users, namespace: other}")), (0, 1));
+}

@@ -272,7 +272,7 @@ fn l4_backend() -> u16 {
     let (tcp, udp) =
         (TcpListener::bind(("127.0.0.1", port)).unwrap(), UdpSocket::bind(("127.0.0.1", port)).unwrap());
     std::thread::spawn(move || {
-        tcp.incoming().flatten().for_each(|mut client| drop(client.write_all(b"hello")))
+        tcp.incoming().flatten().for_each(|mut client| drop(client.write_all(b"hello")));
     });
     std::thread::spawn(move || {
         let mut datagram = [0; 16];
