@@ -67,6 +67,8 @@ references!(
 references!(local LocalObjectRef, LocalObjectKeyRef);
 
 fn key(group: &str, kind: &str, namespace: &str, name: &str) -> Option<ObjectKey> {
+    // Envoy Gateway's policies may write `v1` for the core group.
+    let group = if group == "v1" { "" } else { group };
     Some(ObjectKey::new(Kind::of_reference(group, kind)?, namespace, name))
 }
 

@@ -91,7 +91,7 @@ fn images(folder: &Path) -> Result<Vec<(&'static str, serde_json::Value)>, Error
     Ok(vec![
         ("*/echoserver:*", json!({"command": [echo_basic()?]})),
         ("coredns/coredns", json!({"command": [backends, "dns"]})),
-        ("envoyproxy/gateway-grpc-ext-proc", json!({"command": [backends, "ext-proc"]})),
+        ("envoyproxy/gateway-grpc-ext-proc*", json!({"command": [backends, "ext-proc"]})),
         ("envoyproxy/gateway-envoy-ext-auth*", json!({"files": {"/envoy-ext-auth": backends}})),
         ("envoyproxy/gateway-preserve-case-backend", json!({"command": [backends, "preserve-case"]})),
         ("envoyproxy/gateway-static-file-server", json!({"command": [backends, "static-files"]})),
