@@ -25,6 +25,7 @@ skipped:
 
 - reason: Queries Prometheus for the rate limit service's counters, by Envoy Gateway's descriptor names.
   tests:
+  - RateLimitBasedJwtClaims
   - RateLimitCIDRMatch
   - RateLimitGlobalSharedCidrMatch
   - RateLimitGlobalSharedGatewayHeaderMatch

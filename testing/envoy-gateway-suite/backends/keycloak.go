@@ -88,7 +88,7 @@ func (p *oidcProvider) login(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if r.PostFormValue("username") != oidcUser || r.PostFormValue("password") != oidcPassword {
-		action := html.EscapeString(p.origin + r.URL.RequestURI())
+		action := html.EscapeString("http://" + r.Host + r.URL.RequestURI())
 		fmt.Fprintf(w, `<form id="kc-form-login" method="post" action="%s"></form>`, action)
 		return
 	}
