@@ -338,6 +338,8 @@ impl Pools {
         let shared = if endpoint.is_multiplexed(requirement) { endpoint.h2_pool.slot() } else { None };
         match (shared, endpoint.protocol(requirement)) {
             (Some(slot), _) => Some(Connected::Http2(slot)),
+            // Idle connections may be those of HTTP/1 clients, to an endpoint that also has HTTP/2.
+            (None, _) if requirement == ProtocolRequirement::Http2 && !endpoint.chooses_http1.get() => None,
             (None, UpstreamProtocol::Http1) => self.reuse_idle(endpoint).map(Connected::Http1),
             (None, _) => None,
         }
