@@ -92,9 +92,9 @@ impl ForCluster {
         let is_about_content = code == POLICY_INVALID && !finding.message.contains("ReferenceGrant");
         noise::is_noise(finding, &self.offline.store)
             || !is_load_error && finding.object.as_ref().is_some_and(is_placeholder)
-            || code == POLICY_TARGET_MISSING
+            || (code == POLICY_TARGET_MISSING || is_about_content)
                 && self.external.is_policy_target_of(finding, &self.offline.store)
-            || (PARENT_MISSING.contains(&code) || code == KEY_EXCLUDED || is_about_content)
+            || (PARENT_MISSING.contains(&code) || code == KEY_EXCLUDED)
                 && self.external.is_target_of(finding, &self.offline.store)
     }
 
