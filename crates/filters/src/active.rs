@@ -4,11 +4,12 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use portcullis_http1::{Fields, Framing, Known, RequestHead, ResponseHead};
-use portcullis_model::{Filter, Reason};
+use portcullis_model::Reason;
 
 use crate::body::{BodyFilters, BodySource};
 use crate::filter::{BodyChunk, Response, ResponseContext, ResponseHooks, Stop};
 use crate::header_edits::HeaderEdits;
+use crate::passed::PassedFilter;
 use crate::registry::FilterState;
 use crate::response_override::InternalRedirect;
 
@@ -37,7 +38,7 @@ pub(crate) struct FilterStates {
     /// The request as it entered a chain that may redirect it.
     pub(crate) original_request: Option<Box<RequestHead>>,
     /// The filters that the request passed before its route changed. They do not run again.
-    pub(crate) passed: Vec<Filter>,
+    pub(crate) passed: Vec<PassedFilter>,
     /// The `responseOverride` redirect, followed inside the proxy, that led to this request.
     redirect: Option<Box<InternalRedirect>>,
 }

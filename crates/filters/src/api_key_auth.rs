@@ -69,6 +69,7 @@ impl HttpFilter for ApiKeyAuthFilter {
         if let Some(name) = &config.client_id_header {
             set_trusted_header(request, name, Some(client.as_bytes()));
         }
+        host.trusted_headers().note(&config.client_id_header);
         Ok(Next::Continue)
     }
 }

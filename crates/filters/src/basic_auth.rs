@@ -63,6 +63,7 @@ impl HttpFilter for BasicAuthFilter {
         if let Some(name) = &self.config.username_header {
             set_trusted_header(host.request(), name, Some(&login.user));
         }
+        host.trusted_headers().note(&self.config.username_header);
         Ok(Next::Continue)
     }
 }

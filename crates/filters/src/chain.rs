@@ -15,6 +15,7 @@ use crate::filter::Stop;
 use crate::grpc_web::GrpcWebFilter;
 use crate::host::{Host, ServiceId};
 use crate::implied;
+use crate::passed::{PassedFilter, RuleFilter};
 use crate::registry::CompiledFilter;
 use crate::router::RouterStep;
 
@@ -24,10 +25,11 @@ pub struct Chain {
     filters: Box<[CompiledFilter]>,
     /// The configuration of each of a rule's `filters`, to recognize it in the chain of a recomputed route.
     /// `None` for those that the listener implies.
-    configs: Box<[Option<Filter>]>,
+    configs: Box<[Option<RuleFilter>]>,
     router: RouterStep,
     services: Services,
     redirects_internally: bool,
+    recomputes_route: bool,
 }
 
 /// Why a filter cannot run. Its requests must then fail.
@@ -69,7 +71,7 @@ impl Chain {
             match CompiledFilter::compile(filter, &mut context)? {
                 Some(hooks) => {
                     compiled.push(hooks);
-                    configs.push(Some(filter.clone()));
+                    configs.push(Some(filter));
                 }
                 None => router.add(filter, &mut context.services)?,
             }
@@ -78,12 +80,14 @@ impl Chain {
             insert_implied(&mut compiled, &mut configs, scope.listener);
         }
         let redirects_internally = compiled.iter().any(CompiledFilter::redirects_internally);
+        let recomputes_route = configs.iter().flatten().any(|filter| filter.recomputes_route());
         Ok(Chain {
             filters: compiled.into(),
-            configs: configs.into(),
+            configs: configs.into_iter().map(|filter| RuleFilter::new(scope.rule?, filter?)).collect(),
             router,
             services: context.services,
             redirects_internally,
+            recomputes_route,
         })
     }
 
@@ -153,32 +157,43 @@ impl Chain {
             // Before any filter adds a credential, which is not meant for the redirect's backend.
             states.original_request = Some(Box::new(host.request().clone()));
         }
+        let mut passed = Vec::new();
         for (index, filter) in self.filters.iter().enumerate() {
-            if self.is_passed(index, states) {
+            if let Some(earlier) = self.passed_earlier(index, states) {
+                earlier.restore_headers(host.request());
                 continue;
+            }
+            if self.recomputes_route {
+                host.trusted_headers().start();
             }
             if let Err(stop) = filter.on_request(host, states).await {
                 self.on_local_reply(index, host, states);
                 return Err(stop);
             }
+            if self.recomputes_route
+                && let Some(Some(config)) = self.configs.get(index)
+            {
+                passed.push(PassedFilter::new(config, host.trusted_headers().finish(), host.request()));
+            }
             if host.has_route_changed()? {
-                states.passed.extend(self.configs.iter().take(index + 1).flatten().cloned());
+                states.passed.append(&mut passed);
                 break;
             }
         }
         Ok(())
     }
 
-    /// Whether the request passed this filter in another rule, before its route was recomputed.
-    fn is_passed(&self, index: usize, states: &FilterStates) -> bool {
-        matches!(self.configs.get(index), Some(Some(config)) if states.passed.contains(config))
+    /// This filter, if the request passed it in another rule before its route was recomputed.
+    fn passed_earlier<'s>(&self, index: usize, states: &'s FilterStates) -> Option<&'s PassedFilter> {
+        let config = self.configs.get(index)?.as_ref()?;
+        states.passed.iter().find(|passed| passed.has_config_of(config))
     }
 
     /// Adds the states of the filter that ended the request, and of those that follow it.
     #[cold]
     fn on_local_reply(&self, ended_at: usize, host: &mut impl Host, states: &mut FilterStates) {
         for (index, filter) in self.filters.iter().enumerate().skip(ended_at) {
-            if !self.is_passed(index, states)
+            if self.passed_earlier(index, states).is_none()
                 && let Some(state) = filter.on_local_reply(host, index == ended_at)
             {
                 states.push(state);
@@ -190,7 +205,7 @@ impl Chain {
 /// Puts the filters that the listener implies among those of a rule.
 fn insert_implied(
     compiled: &mut Vec<CompiledFilter>,
-    configs: &mut Vec<Option<Filter>>,
+    configs: &mut Vec<Option<&Filter>>,
     listener: &Listener,
 ) {
     let order = FilterOrder::new(&listener.tuning.filter_order);
@@ -198,7 +213,7 @@ fn insert_implied(
     implied.sort_by_key(|(position, _)| *position);
     for (position, filter) in implied {
         let follows =
-            |config: &Option<Filter>| config.as_ref().is_some_and(|it| order.position(it.kind()) > position);
+            |config: &Option<&Filter>| config.is_some_and(|it| order.position(it.kind()) > position);
         let index = configs.iter().position(follows).unwrap_or(configs.len());
         compiled.insert(index, filter);
         configs.insert(index, None);

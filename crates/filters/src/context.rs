@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use portcullis_model::{ClusterKey, Listener, ListenerId, Origin, Retry, RuleId};
+use portcullis_model::{ClusterKey, Listener, ListenerId, Origin, Retry, Rule, RuleId};
 
 use crate::background::BackgroundFetch;
 use crate::host::ServiceId;
@@ -16,7 +16,7 @@ pub struct ChainScope<'c> {
     /// The listener whose requests pass the chain.
     pub listener: &'c Listener,
     /// The rule that it belongs to. `None` for the listener's own chain.
-    pub rule: Option<&'c RuleId>,
+    pub rule: Option<&'c Arc<Rule>>,
 }
 
 /// Identifies a chain across configurations, as a part of a [`StateKey`](crate::StateKey).
@@ -33,12 +33,16 @@ enum RuleKey {
     Index(usize),
 }
 
-impl ChainScope<'_> {
+impl<'c> ChainScope<'c> {
+    pub(crate) fn rule_id(&self) -> Option<&'c RuleId> {
+        self.rule.map(|rule| &rule.id)
+    }
+
     pub(crate) fn key(&self) -> ChainKey {
         let rule_key = |id: &RuleId| id.name.clone().map_or(RuleKey::Index(id.index), RuleKey::Name);
         ChainKey {
             listener: self.listener.id.clone(),
-            rule: self.rule.map(|id| (id.route.clone(), rule_key(id))),
+            rule: self.rule_id().map(|id| (id.route.clone(), rule_key(id))),
         }
     }
 }

@@ -63,8 +63,8 @@ impl HttpFilter for ExtProcFilter {
         Ok(ExtProcFilter {
             config: Arc::new(config.clone()),
             service: context.services.add(&config.cluster),
-            request_attributes: Attributes::new(config.request.as_ref(), context.scope.rule),
-            response_attributes: Arc::new(Attributes::new(config.response.as_ref(), context.scope.rule)),
+            request_attributes: Attributes::new(config.request.as_ref(), context.scope.rule_id()),
+            response_attributes: Arc::new(Attributes::new(config.response.as_ref(), context.scope.rule_id())),
         })
     }
 

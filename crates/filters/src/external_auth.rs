@@ -21,7 +21,7 @@ use crate::context::CompileContext;
 use crate::filter::{HttpFilter, LocalReply, Next, Stop};
 use crate::header_edits::{HeaderAction, HeaderEdits};
 use crate::host::{Host, ServiceId, Subrequest};
-use crate::request_values::{request_target, set_trusted_header};
+use crate::request_values::set_trusted_header;
 
 /// The namespace of the dynamic metadata that a gRPC service returns.
 const METADATA_NAMESPACE: &str = "envoy.filters.http.ext_authz";
@@ -125,9 +125,12 @@ impl ExternalAuthFilter {
             // Even if the service sets none, because rules and backends trust them to come from it.
             for name in response_headers.iter().filter(|name| http::is_listable(name)) {
                 set_trusted_header(host.request(), name, None);
+                host.trusted_headers().note([name]);
             }
         }
         mutations.apply(host.request(), response_edits);
+        let changed = mutations.request_headers.iter().map(|change| &change.name);
+        host.trusted_headers().note(changed.chain(&mutations.removed_headers));
         if let Some(metadata) = &mutations.metadata {
             host.metadata().merge(METADATA_NAMESPACE, metadata);
         }
@@ -144,7 +147,7 @@ impl ExternalAuthFilter {
             AuthProtocol::Http { path_prefix, .. } => {
                 let target = match options.and_then(|options| options.path_override.as_ref()) {
                     Some(target) => target.as_bytes().to_vec(),
-                    None => [path_prefix.as_bytes(), &request_target(request)].concat(),
+                    None => [path_prefix.as_bytes(), &request.path_and_query()].concat(),
                 };
                 http::check_request(request, &target, allowed, body.len()).map(|head| (head, body))
             }

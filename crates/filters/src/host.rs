@@ -11,7 +11,7 @@ use bytes::Bytes;
 use portcullis_http1::{Fields, RequestHead, ResponseHead};
 use portcullis_model::{FormatString, Reason};
 
-use crate::{BodyChunk, BodyFilter, BodySource, DynamicMetadata, Stop};
+use crate::{BodyChunk, BodyFilter, BodySource, DynamicMetadata, Stop, TrustedHeaders};
 
 /// The proxy's side of one request, as the request hooks see it.
 ///
@@ -34,6 +34,9 @@ pub trait Host: BodySource {
 
     /// The request's dynamic metadata.
     fn metadata(&mut self) -> DynamicMetadata;
+
+    /// Where an authentication filter names the request headers that the backend trusts to come from it.
+    fn trusted_headers(&mut self) -> &mut TrustedHeaders;
 
     /// Has the request matched again once this filter is done with it, like Envoy's clearing of the route cache.
     fn recompute_route(&mut self);

@@ -57,6 +57,7 @@ impl HttpFilter for JwtFilter {
         for name in self.config.claim_headers() {
             set_trusted_header(host.request(), name, None);
         }
+        host.trusted_headers().note(self.config.claim_headers());
         let mut outcome = self.authenticate(host.request());
         if let Err(errors) = &outcome
             && errors.iter().any(TokenError::lacks_key)

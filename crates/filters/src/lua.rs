@@ -45,7 +45,7 @@ impl HttpFilter for LuaFilter {
     type State = Box<ResponseScript>;
 
     fn compile(script: &Arc<LuaScript>, context: &mut CompileContext<'_>) -> Result<Self, CompileError> {
-        let route_name = context.scope.rule.map(|id| format!("{}/{}", id.route, id.index));
+        let route_name = context.scope.rule_id().map(|id| format!("{}/{}", id.route, id.index));
         let script = SharedScript::new(script, context.scope.registry);
         Ok(LuaFilter { script, route_name: route_name.unwrap_or_default().into() })
     }

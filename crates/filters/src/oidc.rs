@@ -40,6 +40,7 @@ pub(crate) struct OidcFilter {
     config: Arc<OidcAuthentication>,
     keys: Arc<SharedState<CookieSecret>>,
     token_endpoint: TokenEndpoint,
+    access_token_header: Option<HeaderName>,
 }
 
 /// What logins and sessions are read and written with, for one request.
@@ -64,6 +65,7 @@ impl HttpFilter for OidcFilter {
             config: Arc::clone(config),
             keys: context.scope.registry.get_or_insert(secret.clone(), || CookieKeys::derive(&secret)),
             token_endpoint: TokenEndpoint(service),
+            access_token_header: HeaderName::new("authorization").filter(|_| config.forward_access_token),
         })
     }
 
@@ -72,6 +74,7 @@ impl HttpFilter for OidcFilter {
         host: &mut impl Host,
         response_edits: &mut HeaderEdits,
     ) -> Result<Next<Infallible>, Stop> {
+        host.trusted_headers().note(&self.config.id_token_header);
         let request = host.request();
         if matches_any(&self.config.pass_through, request) {
             self.remove_client_tokens(request);
@@ -90,6 +93,7 @@ impl HttpFilter for OidcFilter {
             None => Box::pin(self.renew_session(&cx, host, response_edits)).await?,
         };
         self.forward_tokens(&session, host.request());
+        host.trusted_headers().note(&self.access_token_header);
         Ok(Next::Continue)
     }
 }
@@ -162,8 +166,10 @@ impl OidcFilter {
         self.remove_client_tokens(request);
         let names = &self.config.cookies.names;
         cookies::add_to_request(request, &names.access_token, &session.access_token);
-        if self.config.forward_access_token {
-            request.fields.set(b"authorization", format!("Bearer {}", session.access_token).as_bytes());
+        if let Some(header) = &self.access_token_header {
+            request
+                .fields
+                .set(header.as_str().as_bytes(), format!("Bearer {}", session.access_token).as_bytes());
         }
         let Some(id_token) = &session.id_token else { return };
         cookies::add_to_request(request, &names.id_token, id_token);

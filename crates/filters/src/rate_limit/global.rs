@@ -210,7 +210,7 @@ fn lookup(metadata: &DynamicMetadata, entry: &MetadataKey) -> Option<Value> {
 
 impl CompiledRule {
     fn new(rule: &GlobalRateLimitRule, scope: ChainScope<'_>) -> CompiledRule {
-        let name = rule.counter_name(&scope.listener.id, scope.rule);
+        let name = rule.counter_name(&scope.listener.id, scope.rule_id());
         let entries = rule.limit.selector.descriptor(&name).into_iter();
         CompiledRule {
             selector: rule.limit.selector.clone(),

@@ -10,7 +10,8 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use portcullis_filters::{
     ActiveFilters, BodyBuffer, BodyChunk, BodyFilter, BodySource, ConnectionInfo, DeferredSubrequest,
-    DynamicMetadata, Host, ServiceId, Stop, StreamingCall, Subrequest, Subresponse, is_grpc_web,
+    DynamicMetadata, Host, ServiceId, Stop, StreamingCall, Subrequest, Subresponse, TrustedHeaders,
+    is_grpc_web,
 };
 use portcullis_http1::{Framing, Known, RequestHead, ResponseHead, Version};
 
@@ -140,8 +141,19 @@ pub(super) async fn run_request_hooks<'a, D: Downstream>(
     let chain = &hooks.bound.chain;
     let deadline = receive_deadline(ctx, record);
     let (metadata, body, route) = (&mut filters.metadata, &mut filters.request_body, RouteState::Unchanged);
-    let mut host =
-        FilterHost { ctx, scratch, down, record, metadata, body, hooks, route, client_error: None };
+    let trusted_headers = TrustedHeaders::default();
+    let mut host = FilterHost {
+        ctx,
+        scratch,
+        down,
+        record,
+        metadata,
+        body,
+        hooks,
+        route,
+        trusted_headers,
+        client_error: None,
+    };
     let outcome = until(ctx, deadline, pin!(chain.on_request(&mut host, &mut filters.active))).await;
     let Some(outcome) = outcome else { return Err(receive_timeout(scratch).into()) };
     match outcome {
@@ -178,6 +190,7 @@ struct FilterHost<'a, 'r, D> {
     body: &'r mut Option<Box<FilteredRequestBody>>,
     hooks: RequestHooks<'a>,
     route: RouteState<'a>,
+    trusted_headers: TrustedHeaders,
     /// The details of [`Stop::ClientFailed`].
     client_error: Option<ProxyError>,
 }
@@ -208,6 +221,10 @@ impl<D: Downstream> Host for FilterHost<'_, '_, D> {
 
     fn metadata(&mut self) -> DynamicMetadata {
         self.metadata.get_or_insert_default().clone()
+    }
+
+    fn trusted_headers(&mut self) -> &mut TrustedHeaders {
+        &mut self.trusted_headers
     }
 
     fn recompute_route(&mut self) {

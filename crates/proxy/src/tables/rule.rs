@@ -98,13 +98,13 @@ struct Count(AtomicU32);
 impl CompiledRule {
     pub(crate) fn compile(
         listener: &Listener,
-        rule: &Rule,
+        rule: &Arc<Rule>,
         (clusters, registry): (&Clusters, &StateRegistry),
         port_offset: u16,
         workers: usize,
     ) -> CompiledRule {
         let gateway = GatewayTls::for_listener(listener);
-        let scope = ChainScope { registry, listener, rule: Some(&rule.id) };
+        let scope = ChainScope { registry, listener, rule: Some(rule) };
         let mut chain = listener.filter_chain(rule, None).rule;
         if !matches!(rule.action, Action::Forward(_)) {
             // As in Envoy Gateway, only requests for a backend are limited.

@@ -5,6 +5,7 @@ use portcullis_testkit::jwt::{Algorithm, SigningKey};
 use serde_json::json;
 
 use super::{bearer, provider};
+use crate::security::basic_auth::{BASIC_AUTH, login, users};
 
 /// A route for requests with this `x-role` and path prefix, and its policy. `filters` are those of its rule.
 fn role_route(name: &str, (role, prefix): (&str, &str), filters: &str, settings: &str) -> String {
@@ -87,4 +88,31 @@ fn the_new_rule_does_not_trust_claims_from_another_provider_of_the_same_name() {
         bearer("only the first rule's token", "/", &first_token).status(403),
         bearer("its own token too", "/", &first_token).header("x-token", &own_token).backend("admins"),
     ]);
+}
+
+#[test]
+fn a_claim_does_not_replace_the_identity_from_a_filter_that_both_rules_have() {
+    let key = SigningKey::generate(Algorithm::EdDsa, "k");
+    let routing = "recomputeRoute: true, extractFrom: {headers: [{name: x-token}]}, \
+        claimToHeaders: [{claim: role, header: x-role}, {claim: sub, header: x-user}]";
+    let jwt = format!("jwt: {{providers: [{}]}}", provider("p", &[&key], routing));
+    let api_key = "apiKeyAuth: {credentialRefs: [{name: keys}], extractFrom: [{headers: [x-key]}], \
+        sanitize: true, forwardClientIDHeader: x-user}";
+    let external = "extAuth: {http: {backendRefs: [{name: auth, port: 80}], headersToBackend: [x-user]}}";
+    let mut yaml = users() + &manifests::secret("keys", &[("ann", "ann-key")]);
+    yaml += &manifests::service("auth", echo::spawn(|_| echo::response(200, "x-user: ann\r\n", "")));
+    let filters = [("basic", BASIC_AUTH), ("key", api_key), ("external", external)];
+    for (name, shared) in filters {
+        yaml += &manifests::secured_route(name, &format!("{shared}, {jwt}"));
+        yaml += &role_route(&format!("{name}-admins"), ("admin", &format!("/{name}")), "", shared);
+    }
+    let Some(engines) = Engines::start(&yaml) else { return };
+    let token = key.sign(&json!({"role": "admin", "sub": "root"}));
+    engines.check(&filters.map(|(name, _)| {
+        login(name, &format!("/{name}"), "ann:password")
+            .header("x-key", "ann-key")
+            .header("x-token", &token)
+            .backend(&format!("{name}-admins"))
+            .backend_header("x-user", "ann")
+    }));
 }

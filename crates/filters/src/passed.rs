@@ -1,0 +1,85 @@
+//! The filters that a request has passed before its route was recomputed.
+//!
+//! They do not run again in the new rule: an API key may have been removed, and a rate limit would count twice. But
+//! other filters of either rule may have overwritten the headers that they set for the backend, so those are restored.
+
+use std::sync::Arc;
+
+use portcullis_http1::RequestHead;
+use portcullis_model::{Filter, HeaderName, Rule};
+
+use crate::request_values::set_trusted_header;
+
+/// Collects the names of the request headers that an authentication filter sets or removes. It does nothing unless the
+/// filter's chain may recompute the route.
+#[derive(Debug, Default)]
+pub struct TrustedHeaders(Option<Vec<HeaderName>>);
+
+impl TrustedHeaders {
+    pub(crate) fn start(&mut self) {
+        self.0 = Some(Vec::new());
+    }
+
+    pub(crate) fn note<'n>(&mut self, names: impl IntoIterator<Item = &'n HeaderName>) {
+        if let Some(noted) = &mut self.0 {
+            for name in names {
+                if !noted.contains(name) {
+                    noted.push(name.clone());
+                }
+            }
+        }
+    }
+
+    pub(crate) fn finish(&mut self) -> Vec<HeaderName> {
+        self.0.take().unwrap_or_default()
+    }
+}
+
+/// The configuration of a filter, shared with the model.
+#[derive(Clone, Debug)]
+pub(crate) struct RuleFilter {
+    rule: Arc<Rule>,
+    index: usize,
+}
+
+impl RuleFilter {
+    /// `None` unless `filter` is borrowed from `rule`.
+    pub(crate) fn new(rule: &Arc<Rule>, filter: &Filter) -> Option<RuleFilter> {
+        let index = rule.filters.iter().position(|own| std::ptr::eq(own, filter))?;
+        Some(RuleFilter { rule: Arc::clone(rule), index })
+    }
+
+    fn config(&self) -> Option<&Filter> {
+        self.rule.filters.get(self.index)
+    }
+}
+
+/// A filter that a request has passed.
+pub(crate) struct PassedFilter {
+    filter: RuleFilter,
+    /// Its [`TrustedHeaders`], each with the values that it left.
+    headers: Vec<(HeaderName, Vec<Vec<u8>>)>,
+}
+
+impl PassedFilter {
+    pub(crate) fn new(filter: &RuleFilter, names: Vec<HeaderName>, request: &RequestHead) -> PassedFilter {
+        let with_values = |name: HeaderName| {
+            let values = request.fields.get_all(name.as_str().as_bytes()).map(<[u8]>::to_vec).collect();
+            (name, values)
+        };
+        PassedFilter { filter: filter.clone(), headers: names.into_iter().map(with_values).collect() }
+    }
+
+    pub(crate) fn has_config_of(&self, other: &RuleFilter) -> bool {
+        self.filter.config() == other.config()
+    }
+
+    pub(crate) fn restore_headers(&self, request: &mut RequestHead) {
+        self.headers.iter().for_each(|(name, _)| set_trusted_header(request, name, None));
+        for (name, values) in &self.headers {
+            for value in values {
+                request.fields.push(name.as_str().as_bytes(), value);
+            }
+        }
+    }
+}
