@@ -13,6 +13,8 @@ use envoy_types::pb::envoy::extensions::filters::http::ext_proc::v3::{
     ExtProcOverrides, ExtProcPerRoute, ExternalProcessor as ExtProcFilter, HeaderForwardingRules,
     MetadataOptions, ProcessingMode,
 };
+use envoy_types::pb::envoy::extensions::filters::http::lua::v3::lua_per_route::Override as LuaOverride;
+use envoy_types::pb::envoy::extensions::filters::http::lua::v3::{Lua, LuaPerRoute};
 use envoy_types::pb::envoy::r#type::matcher::v3::ListStringMatcher;
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use envoy_types::pb::envoy::r#type::v3::HttpStatus;
@@ -22,26 +24,56 @@ use super::Translate;
 use super::chain::{EnvoyFilter, Scope, SwitchedConfig, is_route_final};
 use crate::names;
 use crate::routes::RuleContext;
-use crate::values::{any, duration, matcher, regex};
+use crate::values::{any, boolean, duration, matcher, regex, text};
 
 /// The headers that other filters of the translation rely on. A processor neither sees nor changes them.
 const INTERNAL_PREFIX: &str = "x-portcullis-";
 const HOP_BY_HOP: &str = "connection|http2-settings|keep-alive|proxy-connection|te|transfer-encoding|upgrade";
+const CONTENT_LENGTH: &str = include_str!("ext_proc/content_length.lua");
 
 impl Translate for &ExternalProcessor {
     fn http_filters(&self, index: usize, _: &Rule, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
-        let cluster = context.cluster(&self.cluster);
-        let name = format!("rule/ext_proc/{index:02}/{}", names::digest(&(self, &cluster)));
-        let config = any(&filter(self, cluster));
-        if is_route_final(context) {
-            let config = SwitchedConfig { config, per_route: None, per_host: None };
-            return vec![EnvoyFilter { name, scope: Scope::Route, config }];
+        let mut filters = vec![processor_filter(self, index, context)];
+        if may_set_length(self) {
+            let steps = [("1-before", "record, correct"), ("3-after", "correct, record")];
+            filters.extend(steps.map(|(step, hooks)| length_filter(index, step, hooks, context)));
         }
-        let switch = |state| Some(any(&ExtProcPerRoute { r#override: Some(state) }));
-        let per_route = switch(Override::Overrides(ExtProcOverrides::default()));
-        let config = SwitchedConfig { config, per_route, per_host: switch(Override::Disabled(true)) };
-        vec![EnvoyFilter { name, scope: Scope::VirtualHost, config }]
+        filters
     }
+}
+
+fn processor_filter(processor: &ExternalProcessor, index: usize, context: &RuleContext<'_>) -> EnvoyFilter {
+    let cluster = context.cluster(&processor.cluster);
+    let name = format!("rule/ext_proc/{index:02}/2-process/{}", names::digest(&(processor, &cluster)));
+    let config = any(&filter(processor, cluster));
+    if is_route_final(context) {
+        let config = SwitchedConfig { config, per_route: None, per_host: None };
+        return EnvoyFilter { name, scope: Scope::Route, config };
+    }
+    let switch = |state| Some(any(&ExtProcPerRoute { r#override: Some(state) }));
+    let per_route = switch(Override::Overrides(ExtProcOverrides::default()));
+    let config = SwitchedConfig { config, per_route, per_host: switch(Override::Disabled(true)) };
+    EnvoyFilter { name, scope: Scope::VirtualHost, config }
+}
+
+/// One of the two scripts that keep Content-Length true. Envoy checks it only in a reply that changes a buffered body,
+/// and frames the message by it. `hooks` are the script's functions for the request and for the response.
+fn length_filter(index: usize, step: &str, hooks: &str, context: &RuleContext<'_>) -> EnvoyFilter {
+    const SCRIPT: &str = "script";
+    let source = text(format!("{CONTENT_LENGTH}envoy_on_request, envoy_on_response = {hooks}\n"));
+    let idle = Lua {
+        source_codes: [(SCRIPT.to_owned(), source)].into(),
+        clear_route_cache: Some(boolean(false)),
+        ..Lua::default()
+    };
+    let on = LuaPerRoute { r#override: Some(LuaOverride::Name(SCRIPT.to_owned())), ..LuaPerRoute::default() };
+    EnvoyFilter::with_settings(
+        &format!("ext_proc/{index:02}/{step}"),
+        "length",
+        any(&idle),
+        any(&on),
+        context,
+    )
 }
 
 fn filter(processor: &ExternalProcessor, cluster_name: String) -> ExtProcFilter {
@@ -115,13 +147,16 @@ fn metadata_options(processor: &ExternalProcessor) -> MetadataOptions {
     MetadataOptions { forwarding_namespaces, receiving_namespaces, ..MetadataOptions::default() }
 }
 
-/// Envoy's defaults also protect the host, the method and `x-envoy-*`. Content-Length is left to a processor only if it
-/// can change a buffered body, where Envoy demands that it corrects the length.
-fn mutation_rules(processor: &ExternalProcessor) -> HeaderMutationRules {
+/// Content-Length is left to a processor only if it can change a buffered body, where Envoy demands that it corrects the
+/// length. That holds for both directions, since they have the same mutation rules.
+fn may_set_length(processor: &ExternalProcessor) -> bool {
     let mut directions = [&processor.request, &processor.response].into_iter().flatten();
-    let may_buffer = processor.allow_mode_override
-        || directions.any(|options| options.body == Some(BodySendMode::Buffered));
-    let length = if may_buffer { "" } else { "|content-length" };
+    processor.allow_mode_override || directions.any(|options| options.body == Some(BodySendMode::Buffered))
+}
+
+/// Envoy's defaults also protect the host, the method and `x-envoy-*`.
+fn mutation_rules(processor: &ExternalProcessor) -> HeaderMutationRules {
+    let length = if may_set_length(processor) { "" } else { "|content-length" };
     HeaderMutationRules {
         disallow_expression: Some(regex(format!("{INTERNAL_PREFIX}.*|{HOP_BY_HOP}{length}"))),
         ..HeaderMutationRules::default()

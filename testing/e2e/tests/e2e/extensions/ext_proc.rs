@@ -255,9 +255,13 @@ fn a_processor_sees_and_changes_bodies() {
     let overridable = "processingMode: {request: {}, response: {}, allowModeOverride: true}";
     yaml += &(processed("override", overridable) + &route_to("trailers", "download"));
     yaml += &policy("trailers", &[item("a", overridable)]);
+    yaml += &manifests::service("body", echo::spawn(|request| echo::response(200, "", &request.body)));
+    yaml += &route_to("mixed", "body");
+    yaml += &policy("mixed", &[item("a", "processingMode: {request: {}, response: {body: Buffered}}")]);
     let Some(engines) = Engines::start(&yaml) else { return };
     engines.check(&request_body_cases());
     engines.check(&response_body_cases());
+    engines.check(&false_length_cases());
     for engine in Engine::ALL {
         check_partial_bodies(&engines, engine);
         check_trailers(&engines, engine);
@@ -344,6 +348,20 @@ fn response_body_cases() -> Vec<Case> {
         ]);
     }
     cases
+}
+
+/// The backend would take the rest of a body for another request, and the client for another response.
+fn false_length_cases() -> Vec<Case> {
+    let (request, response) = ("request_headers+content-length=1", "response_headers+content-length=1");
+    vec![
+        post("a false length of a request, if the response is buffered", "/mixed", request, "abc")
+            .response_body("ABC"),
+        post("or the mode may be overridden", "/override", request, "abc").backend_body("abc"),
+        get("of a request without a body", "/override", request).backend_body(""),
+        get("of a response", "/trailers", response)
+            .response_header("content-length", "3")
+            .response_body("xxx"),
+    ]
 }
 
 /// At least the buffer limit is processed, and the rest passes unchanged. Where it starts depends on the reads.
