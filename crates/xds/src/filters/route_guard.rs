@@ -8,6 +8,8 @@
 //!   it can still change headers while a later filter holds the request.
 //! - Where the route is not final, an earlier filter could move a request to a rule whose modules were never created. There
 //!   the chain starts with a [`marker`] of the first rule, for a later [`marker_check`].
+//! - It could also move a request away from a rule, whose modules would still run but whose authentication would not. A
+//!   module may respond itself, so there it is also preceded by a [`guard`].
 
 use envoy_types::pb::envoy::config::rbac::v3::{
     Permission, Policy, Principal, Rbac as RbacRules, SourcedMetadata, permission, principal,
@@ -28,7 +30,7 @@ use crate::names;
 use crate::routes::RuleContext;
 use crate::values::{any, exact};
 
-/// How the name of a guard begins.
+/// How the name of the last guard begins.
 const GUARD_PREFIX: &str = "rule/route_guard/";
 /// The name of the filter that must be the first of its chain.
 pub(super) const MARKER: &str = "portcullis.first_rule";
@@ -41,9 +43,14 @@ pub(super) fn guarded(name: &str, config: Any, rule: &Rule, context: &RuleContex
     let in_chain: Vec<&Filter> =
         rule.filters.iter().filter(|filter| filter.kind().envoy_name().is_some()).collect();
     let digest = names::digest(&(&context.listener.id, in_chain));
-    let mut filters = vec![filter(format!("rule/{name}"), Scope::Route, config, None), guard(&digest)];
+    let module = filter(format!("rule/{name}/1-module"), Scope::Route, config, None);
+    let mut filters = vec![module, guard(GUARD_PREFIX, &digest)];
     if !is_route_final(context) {
-        filters.extend([marker(&digest), marker_check(&digest)]);
+        filters.extend([
+            marker(&digest),
+            marker_check(&digest),
+            guard(&format!("rule/{name}/0-guard/"), &digest),
+        ]);
     }
     filters
 }
@@ -55,9 +62,9 @@ pub(super) fn is_guard(filter: &EnvoyFilter) -> bool {
 
 /// Denies every request, except on the routes that turn it off. It is named for the digest of the rule's filters, so those
 /// are the routes of rules with the same ones.
-fn guard(digest: &str) -> EnvoyFilter {
+fn guard(prefix: &str, digest: &str) -> EnvoyFilter {
     let (deny_all, off) = (rbac(RbacRules::default()), RbacPerRoute::default());
-    filter(format!("{GUARD_PREFIX}{digest}"), Scope::Route, any(&deny_all), Some(any(&off)))
+    filter(format!("{prefix}{digest}"), Scope::Route, any(&deny_all), Some(any(&off)))
 }
 
 /// Records the digest of the rule's filters. Every request has the header.

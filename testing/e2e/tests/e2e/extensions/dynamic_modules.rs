@@ -3,7 +3,7 @@
 use std::fs;
 
 use portcullis_e2e::manifests::{self, policy, route};
-use portcullis_e2e::{Case, Engine, Engines, echo};
+use portcullis_e2e::{Case, Engine, Engines, echo, program};
 use portcullis_testkit::file_server::{FileServer, sha256};
 use portcullis_testkit::modules::build_dynamic_module;
 
@@ -72,6 +72,54 @@ fn registered_modules_run_and_others_close_their_rules() {
     wait_for_log(&envoy, Engine::Envoy, "the Gateway's EnvoyProxy has no module other in dynamicModules");
     let _ =
         fs::remove_file(std::env::temp_dir().join(format!("envoy_dynamic_module_{}.so", sha256(&unique))));
+}
+
+/// The lines of Envoy's configuration for these manifests, without indentation.
+fn translated(yaml: &str) -> Vec<String> {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("manifests.yaml");
+    fs::write(&file, yaml.to_owned() + &manifests::service("app", 8080)).unwrap();
+    let output = program::output(["translate", "--to", "xds", file.to_str().unwrap()]);
+    String::from_utf8(output.stdout).unwrap().lines().map(|line| line.trim().to_owned()).collect()
+}
+
+#[test]
+fn each_flag_of_a_dynamic_module_reaches_envoy() {
+    let flags = ["do_not_close: true", "load_globally: true", "terminal_filter: true"];
+    for (of_module, of_filter, expected) in [
+        ("", "", [false, false, false]),
+        ("doNotClose: true", "", [true, false, false]),
+        ("loadGlobally: true", "", [false, true, false]),
+        ("", "terminalFilter: true", [false, false, true]),
+    ] {
+        let module = format!("{{name: m, source: {{local: {{path: /m.so}}}}, {of_module}}}");
+        let lines = translated(&(gateway(80, &module) + &with_filter("a", &format!("name: m, {of_filter}"))));
+        let has = |text: &str| lines.iter().any(|line| line == text);
+        assert_eq!((has("filename: /m.so"), flags.map(has)), (true, expected), "{of_module}{of_filter}");
+    }
+}
+
+/// The rule `/a` has a module that responds. `x-backend: auth`, from its authorization service, moves a request to an open rule.
+#[test]
+fn a_request_that_leaves_a_rule_does_not_reach_its_module() {
+    let folder = tempfile::tempdir().unwrap();
+    let library = build_dynamic_module(folder.path());
+    let module = format!("{{name: m, source: {{local: {{path: '{}'}}}}}}", library.display());
+    let auth = "extAuth: {recomputeRoute: true, http: {backendRefs: [{name: auth, port: 80}], headersToBackend: [x-backend]}}";
+    let matches = "[{path: {value: /a/moved}, headers: [{name: x-backend, value: auth}]}]";
+    let yaml = [
+        with_filter("a", "name: m, filterName: terminal, terminalFilter: true"),
+        policy("SecurityPolicy", "HTTPRoute", "a", auth),
+        manifests::route_with_rules(
+            "open",
+            &format!("{{matches: {matches}, backendRefs: [{{name: app, port: 80}}]}}"),
+        ),
+        echo::service("app") + &echo::service("auth"),
+    ];
+    let manifests = |_, port| gateway(port, &module) + &yaml.concat();
+    let Some(envoy) = Engines::start_each(&[Engine::Envoy], |_| Vec::new(), manifests) else { return };
+    envoy.eventually(&Case::get("a request that stays", "/a").status(201));
+    envoy.check(&[Case::get("one that is moved", "/a/moved").status(403)]);
 }
 
 #[test]
