@@ -51,7 +51,7 @@ expect: {SecurityPolicy/other/own: {findings: []}, model: {filters: {r: [[csrf, 
 then:
   # The reference inherits the parent's namespace field, but not the parent's permissions.
   - given: [{SecurityPolicy: other/own, basicAuth: {users: {name: users}}, mergeType: JSONMerge, targetRefs: *r}]
-    expect: {SecurityPolicy/other/own: {findings: [PC0510]}, model: {rules: {r: [500 filter_unresolved]}}}
+    expect: {SecurityPolicy/other/own: {findings: [PC0524]}, model: {rules: {r: [500 filter_unresolved]}}}
   - given:
       - ReferenceGrant: g
         from: [{group: gateway.envoyproxy.io, kind: SecurityPolicy, namespace: other}]
@@ -74,7 +74,7 @@ given:
 expect: {SecurityPolicy/other/own: {findings: []}, model: {rules: {r: [redirect 302]}}}
 then:
   - given: [{SecurityPolicy: other/own, extAuth: {grpc: *auth}, mergeType: StrategicMerge, targetRefs: *r}]
-    expect: {SecurityPolicy/other/own: {findings: [PC0510]}, model: {rules: {r: [500 filter_unresolved]}}}
+    expect: {SecurityPolicy/other/own: {findings: [PC0524]}, model: {rules: {r: [500 filter_unresolved]}}}
 ---
 name: a broken part that fails open makes the policy invalid, and the rest is enforced
 given:
@@ -178,3 +178,12 @@ then:
     expect: {SecurityPolicy/wide: {findings: [PC0253]}, model: {shares: *closed}}
   - given: [{SecurityPolicy: own, authorization: {}, mergeType: JSONMerge, targetRefs: *t}]
     expect: {SecurityPolicy/own: {findings: [PC0253]}, model: {shares: *closed}}
+---
+name: a SecurityPolicy cannot target a TLSRoute, and closes it
+given:
+  - {Gateway: gw, listeners: [{name: tls, port: 443, protocol: TLS, tls: {mode: Passthrough}}]}
+  - {Service: app, ports: [80], endpoints: ["10.1.0.1:80"]}
+  - {TLSRoute: t, hostnames: [a.test], parentRefs: [{name: gw}], rules: [{backendRefs: [{name: app, port: 80}]}]}
+  - {SecurityPolicy: own, authorization: {}, targetRefs: [{group: gateway.networking.k8s.io, kind: TLSRoute, name: t}], rejected: alone}
+expect:
+  model: {shares: {gw/tls: {t: 500 filter_unresolved 1}}}

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use portcullis_e2e::{Case, Engine, Engines, echo, manifests};
 use portcullis_testkit::jwt::{Algorithm, SigningKey, jwks};
-use portcullis_testkit::{geo_ip, ports};
+use portcullis_testkit::{geo_ip, passthrough, ports};
 use serde_json::{Value, json};
 
 /// The client's address is the last entry of X-Forwarded-For.
@@ -343,5 +343,39 @@ fn a_denied_client_of_an_l4_route_never_hears_from_the_backend() {
             std::io::ErrorKind::WouldBlock,
             "{engine:?}"
         );
+    }
+}
+
+#[test]
+fn a_tls_route_has_the_authorization_of_its_listener_or_is_closed() {
+    let backend = TcpListener::bind("127.0.0.1:0").unwrap();
+    let allow = |principal: &str| {
+        format!("authorization: {{rules: [{{action: Allow, principal: {{{principal}}}}}]}}")
+    };
+    let listeners = [
+        ("allowed", allow("clientCIDRs: [127.0.0.0/8]"), true),
+        ("denied", allow("clientCIDRs: [192.0.2.0/24]"), false),
+        ("http-only", allow("headers: [{name: a, values: [b]}]"), false),
+    ];
+    let mut yaml = manifests::service("app", backend.local_addr().unwrap().port());
+    yaml += "---\napiVersion: gateway.networking.k8s.io/v1\nkind: TLSRoute\nmetadata: {name: r}\nspec:\n  \
+        {parentRefs: [{name: web}], hostnames: [allowed, denied, http-only], rules: [{backendRefs: [{name: app, port: 80}]}]}\n";
+    for (name, settings, _) in &listeners {
+        yaml += &manifests::policy("SecurityPolicy", "Gateway", name, settings)
+            .replace(&format!("name: {name}}}]"), &format!("name: web, sectionName: {name}}}]"));
+    }
+    let manifests = |_, port| {
+        let fields = format!("protocol: TLS, port: {port}, tls: {{mode: Passthrough}}");
+        let listeners =
+            listeners.each_ref().map(|(name, ..)| format!("{{name: {name}, hostname: {name}, {fields}}}"));
+        manifests::gateway(&listeners.join(", ")) + &yaml
+    };
+    let Some(engines) = Engines::start_each(&Engine::ALL, |_| Vec::new(), manifests) else { return };
+    for engine in Engine::ALL {
+        for (name, _, expected) in &listeners {
+            let is_forwarded =
+                passthrough::is_forwarded(engines.address(engine), &passthrough::hello(name), &backend);
+            assert_eq!(is_forwarded, *expected, "{engine:?}: {name}");
+        }
     }
 }

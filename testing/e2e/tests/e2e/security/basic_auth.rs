@@ -1,10 +1,13 @@
 //! Basic authentication.
 
+use std::io::Write as _;
+use std::net::TcpStream;
 use std::thread;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use portcullis_e2e::manifests::{route, secret, secured_route};
-use portcullis_e2e::{Case, Engine, Engines};
+use portcullis_e2e::{Case, Engine, Engines, echo, manifests};
+use portcullis_testkit::wait_for;
 
 use super::assert_not_disclosed;
 
@@ -95,4 +98,32 @@ fn bcrypt_is_verified_natively_and_closes_the_route_on_envoy() {
     engines.replace_in_manifests(BCRYPT, &format!("{{SHA}}{ANN}"));
     engines.eventually(&login("a new password works", "/a", "ann:password"));
     engines.check(&[login("and the cached one no longer does", "/a", "ann:secret").status(401)]);
+}
+
+#[test]
+fn guesses_beyond_the_bcrypt_queue_get_503_and_cached_logins_pass() {
+    // The queue has 256 places. It takes many seconds to verify the others.
+    const GUESSES: usize = 400;
+    let users =
+        secret("users", &[(".htpasswd", &format!("ann:{BCRYPT}\nbob:{}", BCRYPT.replace("$04$", "$11$")))]);
+    let yaml = secured_route("a", BASIC_AUTH) + &users + &echo::service("app");
+    let manifests = |_, port| manifests::http_gateway(port) + &yaml;
+    let native = Engines::start_each(&[Engine::Native], |_| Vec::new(), manifests).unwrap();
+    native.check(&[login("a first login", "/a", "ann:secret")]);
+
+    let credentials = BASE64_STANDARD.encode("bob:guess");
+    let request = format!("GET /a HTTP/1.1\r\nhost: a.test\r\nauthorization: Basic {credentials}\r\n\r\n");
+    let guess = |_| {
+        let mut client = TcpStream::connect(native.address(Engine::Native)).unwrap();
+        client.write_all(request.as_bytes()).unwrap();
+        client.set_nonblocking(true).unwrap();
+        client
+    };
+    let clients: Vec<_> = (0..GUESSES).map(guess).collect();
+    let is_refused = |client: &TcpStream| {
+        let mut start = [0; 12];
+        client.peek(&mut start).is_ok() && start == *b"HTTP/1.1 503"
+    };
+    wait_for("a guess is refused", || clients.iter().any(is_refused).then_some(()).ok_or("none is"));
+    native.check(&[login("a cached login needs no place", "/a", "ann:secret")]);
 }
