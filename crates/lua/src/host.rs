@@ -183,8 +183,8 @@ impl<'l> HostFunctions<'l> {
 
     fn add_utilities(&self, log_name: Option<Arc<str>>) -> mlua::Result<()> {
         self.add("log", move |_, state, (level, message): (String, LuaString)| {
-            state.charge(LOG_STEPS)?;
             if let Some(script) = &log_name {
+                state.charge(LOG_STEPS)?;
                 log(script, &level, &printable(&message.as_bytes()));
             }
             Ok(())

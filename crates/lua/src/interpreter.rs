@@ -10,7 +10,7 @@ use portcullis_model::{LuaScript, ScriptAccess};
 
 use crate::error::printable;
 use crate::host::{CallState, HostFunctions};
-use crate::limits::HOOK_INTERVAL;
+use crate::limits::{HOOK_INTERVAL, VALIDATION_STEP_BYTES};
 use crate::{Body, Limits, Phase, Reply, SANDBOX, ScriptError, Stream};
 
 const LIBRARY: &str = include_str!("lua/library.lua");
@@ -31,6 +31,14 @@ pub struct Interpreter {
     on_response: Option<Function>,
     /// The first limit that a call exceeded.
     exceeded_limit: OnceCell<ScriptError>,
+}
+
+/// Why a script is loaded.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    Traffic,
+    /// Its log messages are discarded, and its steps are weighted by its memory.
+    Validation,
 }
 
 /// A call of one of a script's functions.
@@ -61,13 +69,13 @@ impl Interpreter {
     /// # Errors
     /// When the script is invalid, or its top level fails.
     pub fn load(script: &LuaScript, limits: Limits) -> Result<Rc<Interpreter>, ScriptError> {
-        Interpreter::load_with_log(script, limits, Some(Arc::clone(&script.name)))
+        Interpreter::load_for(Purpose::Traffic, script, limits)
     }
 
-    pub(crate) fn load_with_log(
+    pub(crate) fn load_for(
+        purpose: Purpose,
         script: &LuaScript,
         limits: Limits,
-        log_name: Option<Arc<str>>,
     ) -> Result<Rc<Interpreter>, ScriptError> {
         // Without the `jit` library the compiler stays off.
         let libraries = StdLib::BIT | StdLib::MATH | StdLib::OS | StdLib::STRING | StdLib::TABLE;
@@ -75,9 +83,10 @@ impl Interpreter {
         let state = Rc::new(RefCell::new(CallState::new(None, Limits::DEFAULT)));
         let context = script.context.as_deref().and_then(|json| serde_json::from_str(json).ok());
         let context = context.unwrap_or_else(|| serde_json::Map::new().into());
+        let log_name = (purpose == Purpose::Traffic).then(|| Arc::clone(&script.name));
         let host = HostFunctions::create(&lua, &state, log_name, context)?;
         let (globals, run) = create_sandbox(&lua, &host, &script.access)?;
-        enforce_limits(&lua, &state, limits)?;
+        enforce_limits(&lua, &state, limits, purpose)?;
         let top_level = compile(&lua, &script.source, globals.clone())?;
 
         let exceeded_limit = OnceCell::new();
@@ -213,15 +222,33 @@ fn create_sandbox(lua: &Lua, host: &Table, access: &ScriptAccess) -> mlua::Resul
     lua.load(STREAM_HANDLE).set_name("=stream_handle").call((host, sandbox, list(paths)?, list(variables)?))
 }
 
-fn enforce_limits(lua: &Lua, state: &Rc<RefCell<CallState>>, limits: Limits) -> mlua::Result<()> {
+fn enforce_limits(
+    lua: &Lua,
+    state: &Rc<RefCell<CallState>>,
+    limits: Limits,
+    purpose: Purpose,
+) -> mlua::Result<()> {
     // mlua panics if it cannot grow its stack of references, as at the memory limit. It never shrinks it.
     drop((0..RESERVED_REFERENCES).map(|_| lua.create_table()).collect::<mlua::Result<Vec<_>>>()?);
     lua.set_memory_limit(limits.memory_bytes)?;
     let state = Rc::clone(state);
-    lua.set_global_hook(HookTriggers::new().every_nth_instruction(HOOK_INTERVAL), move |_, _| {
-        state.try_borrow_mut().map_err(mlua::Error::runtime)?.charge(HOOK_INTERVAL.into())?;
-        Ok(VmState::Continue)
-    })
+    let charge = move |steps| {
+        state.try_borrow_mut().map_err(mlua::Error::runtime)?.charge(steps).map(|()| VmState::Continue)
+    };
+    let every = |instructions| HookTriggers::new().every_nth_instruction(instructions);
+    match purpose {
+        Purpose::Traffic => {
+            lua.set_global_hook(every(HOOK_INTERVAL), move |_, _| charge(HOOK_INTERVAL.into()))
+        }
+        Purpose::Validation => {
+            lua.gc_collect()?;
+            let sandbox_bytes = lua.used_memory();
+            // At every instruction, or a large value could come and go between two calls of the hook.
+            lua.set_global_hook(every(1), move |lua, _| {
+                charge(1 + (lua.used_memory().saturating_sub(sandbox_bytes) / VALIDATION_STEP_BYTES) as u64)
+            })
+        }
+    }
 }
 
 /// The error for the results of `run`.

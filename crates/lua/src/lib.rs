@@ -27,7 +27,7 @@ pub use header_map::HeaderMap;
 pub use interpreter::{Call, Interpreter, Progress};
 pub use limits::Limits;
 pub use stream::{Body, Metadata, Phase, Reply, Stream, StreamInfo};
-pub use validation::{check_syntax, validate};
+pub use validation::{Coverage, check_syntax, validate};
 
 /// The sandbox, which both engines run.
 const SANDBOX: &str = include_str!("lua/sandbox.lua");

@@ -21,7 +21,16 @@ impl Limits {
         Limits { steps: 10_000_000, time: Duration::from_secs(1), memory_bytes: 32 << 20 };
 }
 
-/// Instructions between two checks of the limits.
+/// The limits of each call during validation, which delays all other changes of the configuration. No clock is read, so
+/// the result does not depend on the machine or its load. The steps are weighted: see [`VALIDATION_STEP_BYTES`].
+pub(crate) const VALIDATION_LIMITS: Limits =
+    Limits { steps: 100_000, time: Duration::MAX, ..Limits::DEFAULT };
+
+/// During validation an instruction costs a further step for each this many bytes of the script's memory. That bounds
+/// the work of comparisons, `string.rep` and the like, which grows with the size of their values.
+pub(crate) const VALIDATION_STEP_BYTES: usize = 2 << 10;
+
+/// Instructions between two checks of the limits in a proxy.
 pub(crate) const HOOK_INTERVAL: u32 = 100;
 
 /// The bytes of the thread's stack that a call may use. LuaJIT does not limit recursion through its C functions, such

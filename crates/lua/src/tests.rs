@@ -8,7 +8,7 @@ use std::time::Duration;
 use portcullis_model::{LuaScript, ScriptAccess};
 
 use crate::validation::sample;
-use crate::{Body, Interpreter, Limits, Phase, Progress, ScriptError, check_syntax, validate};
+use crate::{Body, Coverage, Interpreter, Limits, Phase, Progress, ScriptError, check_syntax, validate};
 
 /// With time to spare, so that a busy machine does not decide which limit is exceeded.
 const LIMITS: Limits = Limits { steps: 200_000, time: Duration::from_secs(600), memory_bytes: 4 << 20 };
@@ -78,6 +78,7 @@ fn the_step_limit_cannot_be_evaded() {
         "('a'):rep(40):match(('a?'):rep(40) .. ('a'):rep(40))",
         "('a'):rep(5000):gsub('a*b', '')",
         "for _ in ('('):rep(5000):gmatch('%b()') do end",
+        "local list = {('a'):rep(7000):byte(1, -1)} for _ = 1, 100 do table.sort(list, math.randomseed) end",
         "table.insert({}, -2^31, 0)",
         "table.move({}, 1, 2^31 - 2, 2)",
         "while true do handle:logTrace('') end",
@@ -201,6 +202,29 @@ fn validation_reports_the_errors_that_do_not_depend_on_the_request() {
         assert_eq!(messages, [native, envoy].map(|message| message.map(str::to_owned)), "{body}");
     }
     assert_eq!(validate(&script("local a = 1"), true), Err(ScriptError::NoEntryPoint));
+}
+
+#[test]
+fn validation_stops_after_a_fixed_amount_of_work() {
+    let long = "local text = ('a'):rep(2^20)";
+    for (body, expected) in [
+        ("for _ = 1, 10000 do end", Coverage::Complete),
+        ("for _ = 1, 100 do handle:logInfo('a') end", Coverage::Complete),
+        (&format!("{long} text:upper()"), Coverage::Complete),
+        ("while true do end", Coverage::Partial),
+        ("while true do pcall(function() while true do end end) end", Coverage::Partial),
+        ("('a'):rep(200):find('.-.-.-.-.-.-b')", Coverage::Partial),
+        // These have few instructions, but slow ones.
+        ("for _ = 1, 200 do string.rep('a', 2^20) end", Coverage::Partial),
+        (&format!("{long} for _ = 1, 200 do text:upper() end"), Coverage::Partial),
+        (&format!("{long} for _ = 1, 200 do local _ = text < text end"), Coverage::Partial),
+        (&format!("for _ = 1, 200 do tonumber('{}') end", "1".repeat(1 << 20)), Coverage::Partial),
+    ] {
+        assert_eq!(validate(&on_request(body), false), Ok(expected), "{body:.80}");
+    }
+    let top_level = script("function envoy_on_request() end while true do end");
+    assert_eq!(validate(&top_level, false), Ok(Coverage::Partial));
+    assert_eq!(validate(&on_request("string.rep('a', 2^30)"), false), Err(ScriptError::Memory));
 }
 
 #[test]

@@ -7,8 +7,18 @@ use mlua::{Lua, LuaOptions, StdLib};
 use portcullis_model::LuaScript;
 use serde_json::{Map, Value};
 
-use crate::interpreter::compile;
-use crate::{Body, Interpreter, Limits, Metadata, Phase, Progress, ScriptError, Stream, StreamInfo};
+use crate::interpreter::{Purpose, compile};
+use crate::limits::VALIDATION_LIMITS;
+use crate::{Body, Interpreter, Metadata, Phase, Progress, ScriptError, Stream, StreamInfo};
+
+/// How much of a script was checked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Coverage {
+    /// All that was to be checked.
+    Complete,
+    /// It used up the steps of validation. That is no error, since a proxy allows far more.
+    Partial,
+}
 
 /// Compiles a script without running it.
 ///
@@ -32,9 +42,16 @@ pub fn check_syntax(source: &str) -> Result<(), ScriptError> {
 ///
 /// # Errors
 /// When the script fails otherwise.
-pub fn validate(script: &LuaScript, is_for_envoy: bool) -> Result<(), ScriptError> {
+pub fn validate(script: &LuaScript, is_for_envoy: bool) -> Result<Coverage, ScriptError> {
+    match run_samples(script, is_for_envoy) {
+        Err(ScriptError::Steps(_)) => check_syntax(&script.source).map(|()| Coverage::Partial),
+        outcome => outcome.map(|()| Coverage::Complete),
+    }
+}
+
+fn run_samples(script: &LuaScript, is_for_envoy: bool) -> Result<(), ScriptError> {
     let is_allowed = |error: &ScriptError| is_for_envoy && matches!(error, ScriptError::EnvoyOnly(_));
-    let interpreter = match Interpreter::load_with_log(script, Limits::DEFAULT, None) {
+    let interpreter = match Interpreter::load_for(Purpose::Validation, script, VALIDATION_LIMITS) {
         Err(error) if is_allowed(&error) => return check_syntax(&script.source),
         loaded => loaded?,
     };

@@ -338,6 +338,9 @@ causes! {
     OIDC_KEY_UNAVAILABLE = "PC0487" Error "Invalid",
         "the key for the cookies of OIDC sessions cannot be read or created",
         "from files, set --state-dir to a writable directory; in a cluster, apply the current RBAC manifests";
+    LUA_PARTLY_VALIDATED = "PC0488" Warning "",
+        "a Lua script ran too long to be validated to its end, and is used as it is",
+        "check it for endless loops: requests get 500 if it exceeds the proxy's limits";
     // Downloads.
     DOWNLOAD_FAILED = "PC0492" Error "Invalid",
         "the controller cannot download something that the policy needs, and keeps trying",
@@ -427,6 +430,9 @@ causes! {
     SLICE_FQDN_BLOCKED = "PC0523" Error "UnsupportedValue",
         "a TCP, TLS or UDP route cannot use an EndpointSlice of type FQDN, because there Envoy cannot block names that resolve to loopback or link-local addresses",
         "use a Backend or the native engine, or allow every address with --allow-backend 0.0.0.0/0 and ::/0";
+    POLICY_REF_NOT_PERMITTED = "PC0524" Error "Invalid",
+        "no ReferenceGrant permits the policy's reference into another namespace, so the policy cannot be enforced",
+        "create a ReferenceGrant in the referenced namespace";
     // TLS.
     INVALID_CERTIFICATE_REF = "PC0601" Error "InvalidCertificateRef",
         "a certificate of the listener cannot be used",

@@ -94,8 +94,9 @@ local function ascending(one, other)
   return one < other
 end
 
+-- `is_less` may be a library function, which executes no instruction.
 function table.sort(list, is_less)
-  sort(list, is_less or ascending)
+  sort(list, is_less and function(one, other) return is_less(one, other) end or ascending)
 end
 
 function table.insert(list, ...)

@@ -1,5 +1,6 @@
 //! `lua`: a script, validated as the Gateway's EnvoyProxy says.
 
+use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use portcullis_api::FieldPath;
@@ -7,15 +8,20 @@ use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_api::envoy_proxy::lua::LuaValidation;
 use portcullis_api::extension_policy::lua::Lua;
 use portcullis_api::field_path::Step;
+use portcullis_lua::{Coverage, ScriptError};
 use portcullis_model::{Filter, LuaScript, ScriptAccess};
 use serde_json::Value;
 
+use crate::causes::LUA_PARTLY_VALIDATED;
+use crate::memo::Query;
 use crate::policies::PolicyContext;
+use crate::view::View;
 
 /// The key of a ConfigMap that holds the script.
 const CONFIG_MAP_KEY: &str = "lua";
 
 pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, lua: &Lua) -> Option<Filter> {
+    super::check_code_is_allowed(cx, path)?;
     let source_path = path.field(if lua.value_ref.is_some() { "valueRef" } else { "inline" });
     let source = match &lua.value_ref {
         Some(reference) => cx.config_map_text(&source_path, reference, CONFIG_MAP_KEY)?.into(),
@@ -33,18 +39,59 @@ pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, lua: &Lua) ->
     };
     let name = format!("{}/{}/{index}", author.namespace, author.name).into();
     let script = LuaScript { name, source, context, access };
-    let outcome = match validation {
+    let check = match validation {
         // Without a Gateway, nothing says what the script may do.
-        _ if cx.gateway().is_none() => portcullis_lua::check_syntax(&script.source),
-        LuaValidation::Disabled => Ok(()),
-        LuaValidation::InsecureSyntax => portcullis_lua::check_syntax(&script.source),
-        LuaValidation::Strict | LuaValidation::Other(_) => {
-            portcullis_lua::validate(&script, cx.view.engine().capabilities.whole_lua_api)
-        }
+        _ if cx.gateway().is_none() => ScriptCheck::Syntax,
+        LuaValidation::Disabled => return Some(Filter::Lua(Arc::new(script))),
+        LuaValidation::InsecureSyntax => ScriptCheck::Syntax,
+        LuaValidation::Strict | LuaValidation::Other(_) => ScriptCheck::Run,
     };
-    match outcome {
-        Ok(()) => Some(Filter::Lua(Arc::new(script))),
-        Err(error) => cx.invalid(&source_path, error),
+    let unnamed = LuaScript { name: Arc::default(), ..script.clone() };
+    match &*cx.view.get(&ScriptValidation { script: unnamed, check }) {
+        Ok(Coverage::Complete) => {}
+        Ok(Coverage::Partial) => {
+            cx.report(
+                &LUA_PARTLY_VALIDATED,
+                &source_path,
+                "the script ran too long to be validated to its end",
+            );
+        }
+        Err(error) => return cx.invalid(&source_path, error),
+    }
+    Some(Filter::Lua(Arc::new(script)))
+}
+
+/// Validates a script. It reads no object, so it runs once for as long as any policy has that script.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct ScriptValidation {
+    script: LuaScript,
+    check: ScriptCheck,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum ScriptCheck {
+    Syntax,
+    Run,
+}
+
+impl Hash for ScriptValidation {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (&self.script.source, &self.script.context).hash(state);
+    }
+}
+
+impl Query for ScriptValidation {
+    type Value = Result<Coverage, ScriptError>;
+
+    fn compute(&self, view: &View<'_>) -> Self::Value {
+        match self.check {
+            ScriptCheck::Syntax => {
+                portcullis_lua::check_syntax(&self.script.source).map(|()| Coverage::Complete)
+            }
+            ScriptCheck::Run => {
+                portcullis_lua::validate(&self.script, view.engine().capabilities.whole_lua_api)
+            }
+        }
     }
 }
 

@@ -69,3 +69,22 @@ fn a_policy_replaces_only_the_rules_that_it_governs() {
     assert!(Arc::ptr_eq(&old[0].rules[1], &new[0].rules[1]));
     assert!(Arc::ptr_eq(&old[1], &new[1]));
 }
+
+/// The script's error has the time at which it ran.
+#[test]
+fn a_lua_script_is_validated_once_while_its_policy_changes() {
+    let (mut store, mut resolver) = fixture();
+    let script =
+        json!({"type": "Inline", "inline": "function envoy_on_request(h) error(h:timestampString(1)) end"});
+    let [old, new] = ["a", "b"].map(|name| {
+        let target = json!({"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "name": name});
+        let route = json!({"HTTPRoute": name, "parentRefs": [{"name": "gw"}]});
+        let policy = json!({"EnvoyExtensionPolicy": "p", "targetRefs": [target], "lua": [script]});
+        let changes = store.apply([route, policy].iter().flat_map(put));
+        resolver.update(&store, &changes);
+        let diagnostics = &resolver.resolved().diagnostics[&given::key_of("EnvoyExtensionPolicy/p").unwrap()];
+        diagnostics[0].message.clone()
+    });
+    assert!(old.contains("script:1: "), "{old}");
+    assert_eq!(old, new);
+}
