@@ -46,6 +46,9 @@ embedded:
 # Applies EnvoyPatchPolicies to Envoy fleets. Whoever can write such a policy controls the Envoys, and can read their keys.
 enableEnvoyPatchPolicy: false
 
+# Treats the Lua scripts and Wasm modules of policies as invalid. Set it if teams that do not trust each other share a Gateway.
+disableLuaAndWasm: false
+
 # Global rate limits, which are counted by an instance of Envoy's rate limit service that you run.
 rateLimit:
   # Its gRPC address, as HOST:PORT. Without one, policies with a global rate limit are invalid.

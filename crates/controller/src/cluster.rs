@@ -15,7 +15,7 @@ use portcullis_cluster::{
 };
 use portcullis_files::SourceMap;
 use portcullis_model::Locality;
-use portcullis_proxy::{ClusterSync, Drain, Inherited, ProxyHandle, ProxyOptions, Report};
+use portcullis_proxy::{ClusterSync, Drain, InheritedFds, ProxyHandle, ProxyOptions, Report};
 use portcullis_resolve::{Engine, Status};
 use portcullis_store::{Change, ChangeSet, Store};
 use tokio::sync::{mpsc, watch};
@@ -44,6 +44,8 @@ pub struct ClusterController {
     pub rate_limits: GlobalRateLimits,
     /// Whether EnvoyPatchPolicies are enabled.
     pub applies_patches: bool,
+    /// Whether the Lua scripts and Wasm modules of policies are refused.
+    pub refuses_lua_and_wasm: bool,
     /// Where the addresses of Gateways come from.
     pub addresses: AddressConfig,
     /// The `controllerName`s of other GatewayClasses to serve, besides the engine's own.
@@ -73,12 +75,15 @@ impl ClusterController {
     /// # Errors
     /// If there is no cluster to connect to, or the proxy cannot start.
     pub async fn run_embedded(&self, options: ProxyOptions, drain: Drain) -> Result<(), FatalError> {
-        let engine = Engine::native_in_cluster(options.upstreams.clone())
-            .with_controller_names(&self.controller_names);
+        let engine = Engine {
+            refuses_lua_and_wasm: self.refuses_lua_and_wasm,
+            ..Engine::native_in_cluster(options.upstreams.clone())
+                .with_controller_names(&self.controller_names)
+        };
         let locality = options.locality.clone();
         let client = connect(&self.access).await?;
         let mut signals = Signals::listen()?;
-        let (proxy, reports) = native::start(options, Inherited::default())?;
+        let (proxy, reports) = native::start(options, InheritedFds::default())?;
         let (watcher, election) = self.start_watcher_and_election(&client, &proxy);
         let data_plane = Arc::clone(&proxy) as Arc<dyn DataPlane>;
         let (engine, data_plane) = self.rate_limits.attach(engine, data_plane, false)?;
@@ -104,7 +109,7 @@ impl ClusterController {
         let mut signals = Signals::listen()?;
         // This proxy only serves the controller's own health and metrics.
         let (health, _) =
-            native::start(ProxyOptions { workers: 1, access_log: None, ..options }, Inherited::default())?;
+            native::start(ProxyOptions { workers: 1, access_log: None, ..options }, InheritedFds::default())?;
         let (watcher, election) = self.start_watcher_and_election(&client, &health);
         let engine = match config.engine {
             FleetEngine::Envoy(_) => {
@@ -114,6 +119,7 @@ impl ClusterController {
         };
         let engine = Engine {
             applies_patches: self.applies_patches,
+            refuses_lua_and_wasm: self.refuses_lua_and_wasm,
             ..engine.with_controller_names(&self.controller_names)
         };
         let (fleets, changes) = Fleets::new(config.engine.clone());

@@ -15,7 +15,7 @@ use portcullis_api::envoy_proxy::EnvoyProxySpec;
 use portcullis_files::{LoadResult, Watcher};
 use portcullis_fleet::cluster::native_log_level;
 use portcullis_model::{BindAddress, Model};
-use portcullis_proxy::{Drain, Inherited, ProxyHandle, ProxyOptions, Report};
+use portcullis_proxy::{Drain, InheritedFds, ProxyHandle, ProxyOptions, Report};
 use portcullis_resolve::{Engine, process_settings};
 use portcullis_store::{self as store, Change, Store};
 use tokio::sync::mpsc::UnboundedReceiver;
@@ -52,6 +52,8 @@ pub struct Standalone {
     pub rate_limits: GlobalRateLimits,
     /// Whether EnvoyPatchPolicies are enabled.
     pub applies_patches: bool,
+    /// Whether the Lua scripts and Wasm modules of policies are refused.
+    pub refuses_lua_and_wasm: bool,
 }
 
 /// The manifests as they were at startup, and the watcher for later changes.
@@ -158,7 +160,11 @@ impl Standalone {
         data_plane: Arc<dyn DataPlane>,
         mut loaded: LoadResult,
     ) -> Result<Reconciler, FatalError> {
-        let engine = Engine { applies_patches: self.applies_patches, ..engine };
+        let engine = Engine {
+            applies_patches: self.applies_patches,
+            refuses_lua_and_wasm: self.refuses_lua_and_wasm,
+            ..engine
+        };
         let (engine, data_plane) = self.rate_limits.attach(engine, data_plane, self.takeover.is_some())?;
         let echo_backends = self.echo.map(EchoBackends::new);
         let objects = loaded.take_changes();
@@ -198,7 +204,7 @@ impl Standalone {
     }
 
     /// The listening sockets from systemd and from a previous process, and the connection to that process.
-    async fn inherit(&self) -> Result<(Option<Predecessor>, Inherited), FatalError> {
+    async fn inherit(&self) -> Result<(Option<Predecessor>, InheritedFds), FatalError> {
         let mut sockets = systemd::sockets()?;
         let received = match &self.takeover {
             Some(path) => takeover::request(path).await?,
@@ -206,10 +212,10 @@ impl Standalone {
         };
         let unusable = |error| FatalError::new(format!("cannot use an inherited socket: {error}"));
         let Some(received) = received else {
-            return Ok((None, Inherited::new(sockets).map_err(unusable)?));
+            return Ok((None, InheritedFds::new(sockets).map_err(unusable)?));
         };
         sockets.extend(received.sockets);
-        let inherited = Inherited::new(sockets).map_err(unusable)?;
+        let inherited = InheritedFds::new(sockets).map_err(unusable)?;
         Ok((Some(received.predecessor), inherited.with_quic_identity(received.identity)))
     }
 

@@ -46,67 +46,41 @@ pub struct ServingOptions {
     pub rate_limit_service: Option<RateLimitService>,
     /// Whether EnvoyPatchPolicies are enabled.
     pub applies_patches: bool,
+    /// Whether the Lua scripts and Wasm modules of policies are refused.
+    pub refuses_lua_and_wasm: bool,
 }
 
 impl Offline {
-    /// Reads the objects of a cluster once.
+    /// Reads the objects of a cluster once, for a controller that also serves the classes with these `controllerName`s.
     ///
     /// # Errors
     /// If the cluster cannot be reached, or listed within 30 seconds.
-    pub fn read_cluster(access: &ConnectOptions) -> Result<Self, FatalError> {
-        cluster::read(access, &[])
-    }
-
-    /// Like [`Offline::read_cluster`], for a controller that also serves the classes with these `controllerName`s.
-    ///
-    /// # Errors
-    /// As [`Offline::read_cluster`].
-    pub fn read_cluster_with_controllers(
+    pub fn read_cluster(
         access: &ConnectOptions,
-        names: &[Arc<str>],
+        controller_names: &[Arc<str>],
+        options: ServingOptions,
     ) -> Result<Self, FatalError> {
-        cluster::read(access, names)
+        cluster::read(access, controller_names, options)
     }
 
-    /// Reads files and directories, for the engine that their GatewayClasses select.
-    pub fn read(paths: &[PathBuf]) -> Self {
-        Self::read_by(paths, |store| {
-            if selects_envoy(store) { bootstrap::engine() } else { Engine::native_from_files() }
+    /// Reads files and directories, for Envoy if `envoy` is set or a GatewayClass selects it.
+    pub fn read(paths: &[PathBuf], envoy: bool, options: ServingOptions) -> Self {
+        Self::read_by(paths, options, |store| {
+            if envoy || selects_envoy(store) { bootstrap::engine() } else { Engine::native_from_files() }
         })
     }
 
-    /// Reads files and directories for Envoy, whatever their GatewayClasses select.
-    pub fn read_for_envoy(paths: &[PathBuf]) -> Self {
-        Self::read_for(bootstrap::engine(), paths)
-    }
-
     /// Reads files and directories for a given engine.
-    pub(crate) fn read_for(engine: Engine, paths: &[PathBuf]) -> Self {
-        Self::read_by(paths, |_| engine)
+    pub(crate) fn read_for(engine: Engine, paths: &[PathBuf], options: ServingOptions) -> Self {
+        Self::read_by(paths, options, |_| engine)
     }
 
-    fn read_by(paths: &[PathBuf], engine: impl FnOnce(&Store) -> Engine) -> Self {
+    fn read_by(paths: &[PathBuf], options: ServingOptions, engine: impl FnOnce(&Store) -> Engine) -> Self {
         let mut loaded = portcullis_files::load(paths);
         let mut store = Store::new();
         store.apply(loaded.take_changes());
-        let resolver = Resolver::new(engine(&store).assuming_bound(), &store);
+        let resolver = resolve(engine(&store), options, &mut store);
         Self { store, sources: loaded.sources, admission: loaded.diagnostics, resolver }
-    }
-
-    /// The same objects, resolved for a process with these options.
-    #[must_use]
-    pub fn with_options(mut self, options: ServingOptions) -> Self {
-        if options == ServingOptions::default() {
-            return self;
-        }
-        let ServingOptions { rate_limit_service, applies_patches } = options;
-        let engine = Engine { rate_limit_service, applies_patches, ..self.resolver.engine().clone() };
-        self.resolver = Resolver::new(engine.clone(), &self.store);
-        if applies_patches && engine.is_envoy() {
-            self.store.apply(patches::reports(&self.resolver.resolved().model));
-            self.resolver = Resolver::new(engine, &self.store);
-        }
-        self
     }
 
     /// Reads a manifest through a temporary file, whose path is returned.
@@ -114,7 +88,7 @@ impl Offline {
     pub(crate) fn of(text: &str) -> (Self, PathBuf) {
         let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
         std::fs::write(file.path(), text).unwrap();
-        (Self::read(&[file.path().to_owned()]), file.path().to_owned())
+        (Self::read(&[file.path().to_owned()], false, ServingOptions::default()), file.path().to_owned())
     }
 
     /// The number of accepted objects that are defined in files, which excludes implicit Namespaces.
@@ -144,6 +118,19 @@ impl Offline {
     }
 }
 
+/// Resolves a store as a process with these options would, and adds the reports of the patches that do not apply.
+fn resolve(engine: Engine, options: ServingOptions, store: &mut Store) -> Resolver {
+    let ServingOptions { rate_limit_service, applies_patches, refuses_lua_and_wasm } = options;
+    let engine = Engine { rate_limit_service, applies_patches, refuses_lua_and_wasm, ..engine };
+    let mut resolver = Resolver::new(engine.assuming_bound(), store);
+    let has_patches = store.list(Kind::EnvoyPatchPolicy).next().is_some();
+    if has_patches && applies_patches && resolver.engine().is_envoy() {
+        let changes = store.apply(patches::reports(&resolver.resolved().model));
+        resolver.update(store, &changes);
+    }
+    resolver
+}
+
 /// Whether any GatewayClass selects Envoy.
 fn selects_envoy(store: &Store) -> bool {
     store.list(Kind::GatewayClass).any(|class| {
@@ -169,7 +156,7 @@ mod tests {
                          {controllerName: portcullis.dev/gateway-controller, parametersRef: \
                          {group: gateway.envoyproxy.io, kind: EnvoyProxy, name: p}}}";
             std::fs::write(&file, format!("{proxy}\n---\n{class}\n")).unwrap();
-            let found = Offline::read_for(bootstrap::engine(), &[file]).diagnostics();
+            let found = Offline::read(&[file], true, ServingOptions::default()).diagnostics();
             let refused = found.iter().find(|found| found.rule.code == "PC0358");
             refused.map(|found| found.message.clone())
         };

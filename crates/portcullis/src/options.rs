@@ -2,9 +2,9 @@
 
 mod cluster;
 mod data_plane;
+mod extensions;
 mod fleet;
 mod locality;
-mod patches;
 mod rate_limit;
 mod resolution;
 mod upstreams;
@@ -12,9 +12,9 @@ pub(crate) mod values;
 
 pub(crate) use cluster::AccessOptions;
 pub(crate) use data_plane::DataPlaneOptions;
+pub(crate) use extensions::ExtensionOptions;
 pub(crate) use fleet::{DataPlaneMode, EngineName, FleetOptions};
 pub(crate) use locality::LocalityOptions;
-pub(crate) use patches::PatchOptions;
 use rate_limit::RateLimitOptions;
 pub(crate) use rate_limit::RateLimitServingOptions;
 pub(crate) use resolution::ResolutionOptions;

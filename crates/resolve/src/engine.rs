@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use portcullis_api::Kind;
 use portcullis_model::{
-    CipherSuite, Curve, EndpointAddress, FilterKind, FilterKinds, LogSubject, Named, SignatureScheme,
+    CipherSuite, Curve, EndpointAddress, FilterKind, FilterKinds, LogSubject, NamedTlsValue, SignatureScheme,
     TlsVersion, UpstreamScope,
 };
 
@@ -38,6 +38,8 @@ pub struct Engine {
     pub rate_limit_service: Option<RateLimitService>,
     /// Whether EnvoyPatchPolicies are enabled. Only Envoy can apply them.
     pub applies_patches: bool,
+    /// Whether the Lua scripts and Wasm modules of policies are refused.
+    pub refuses_lua_and_wasm: bool,
 }
 
 /// An instance of Envoy's rate limit service, reached by gRPC in plaintext.
@@ -287,6 +289,7 @@ impl Engine {
             assume_bound: false,
             rate_limit_service: None,
             applies_patches: false,
+            refuses_lua_and_wasm: false,
         }
     }
 

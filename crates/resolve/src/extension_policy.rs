@@ -24,3 +24,11 @@ pub(crate) fn filters(
     filters.extend(cx.each(&path.field("dynamicModule"), &spec.dynamic_module, dynamic_module::filter));
     filters
 }
+
+/// Reports a script or Wasm module as invalid if the operator has disabled them.
+fn check_code_is_allowed(cx: &mut PolicyContext<'_>, path: &FieldPath) -> Option<()> {
+    if cx.view.engine().refuses_lua_and_wasm {
+        return cx.invalid(path, "Lua and Wasm are disabled by --disable-lua-and-wasm");
+    }
+    Some(())
+}

@@ -73,6 +73,7 @@ subjects:
 {{- $arguments = append $arguments "--node=$(NODE_NAME)" }}
 {{- end }}
 {{- if .Values.enableEnvoyPatchPolicy }}{{ $arguments = append $arguments "--enable-envoy-patch-policy" }}{{ end }}
+{{- if .Values.disableLuaAndWasm }}{{ $arguments = append $arguments "--disable-lua-and-wasm" }}{{ end }}
 {{- with .Values.rateLimit }}
 {{- with .service }}{{ $arguments = append $arguments (printf "--rate-limit-service=%s" .) }}{{ end }}
 {{- with .timeout }}{{ $arguments = append $arguments (printf "--rate-limit-timeout=%s" .) }}{{ end }}

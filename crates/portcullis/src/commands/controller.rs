@@ -13,7 +13,7 @@ use portcullis_proxy::ProxyOptions;
 use crate::exit::Outcome;
 use crate::logs::LogOptions;
 use crate::options::{
-    AccessOptions, DataPlaneMode, DataPlaneOptions, EngineName, FleetOptions, PatchOptions,
+    AccessOptions, DataPlaneMode, DataPlaneOptions, EngineName, ExtensionOptions, FleetOptions,
     RateLimitServingOptions, UpstreamOptions, values,
 };
 
@@ -57,7 +57,7 @@ pub(crate) struct Controller {
     #[command(flatten)]
     rate_limits: RateLimitServingOptions,
     #[command(flatten)]
-    patches: PatchOptions,
+    extensions: ExtensionOptions,
     #[command(flatten)]
     logs: LogOptions,
 }
@@ -74,7 +74,8 @@ impl Controller {
             access: self.access.access(),
             candidate: self.candidate(),
             rate_limits: self.rate_limits.settings(),
-            applies_patches: self.patches.is_enabled,
+            applies_patches: self.extensions.enable_envoy_patch_policy,
+            refuses_lua_and_wasm: self.extensions.disable_lua_and_wasm,
             addresses,
             controller_names: self.access.controller_names(),
         };

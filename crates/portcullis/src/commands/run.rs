@@ -15,7 +15,7 @@ use portcullis_xds::Settings;
 
 use crate::exit::Outcome;
 use crate::logs::{self, LogOptions};
-use crate::options::{DataPlaneOptions, PatchOptions, RateLimitServingOptions, values};
+use crate::options::{DataPlaneOptions, ExtensionOptions, RateLimitServingOptions, values};
 use crate::output;
 
 /// Serve Gateways from manifest files, and reload them when they change
@@ -55,7 +55,7 @@ pub(crate) struct Run {
     #[command(flatten)]
     rate_limits: RateLimitServingOptions,
     #[command(flatten)]
-    patches: PatchOptions,
+    extensions: ExtensionOptions,
     #[command(flatten)]
     logs: LogOptions,
 }
@@ -99,7 +99,8 @@ impl Run {
             proxy_protocol_ports: self.data_plane.proxy_protocol_ports().to_vec(),
             overrides: self.data_plane.overrides(),
             rate_limits: self.rate_limits.settings(),
-            applies_patches: self.patches.is_enabled,
+            applies_patches: self.extensions.enable_envoy_patch_policy,
+            refuses_lua_and_wasm: self.extensions.disable_lua_and_wasm,
         }
     }
 

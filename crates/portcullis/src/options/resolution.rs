@@ -3,21 +3,22 @@
 use clap::Args;
 use portcullis_inspect::ServingOptions;
 
-use super::{PatchOptions, RateLimitOptions};
+use super::{ExtensionOptions, RateLimitOptions};
 
 #[derive(Args, Debug)]
 pub(crate) struct ResolutionOptions {
     #[command(flatten)]
     rate_limits: RateLimitOptions,
     #[command(flatten)]
-    patches: PatchOptions,
+    extensions: ExtensionOptions,
 }
 
 impl ResolutionOptions {
     pub(crate) fn settings(&self) -> ServingOptions {
         ServingOptions {
             rate_limit_service: self.rate_limits.service(),
-            applies_patches: self.patches.is_enabled,
+            applies_patches: self.extensions.enable_envoy_patch_policy,
+            refuses_lua_and_wasm: self.extensions.disable_lua_and_wasm,
         }
     }
 }

@@ -29,6 +29,7 @@ pub(super) fn filter(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api:
 }
 
 fn module(cx: &mut PolicyContext<'_>, path: &FieldPath, source: &api::Wasm) -> Option<WasmModule> {
+    super::check_code_is_allowed(cx, path)?;
     let is_isolated = cx.view.engine().source != Source::Files;
     let host_env_keys = source.env.as_ref().map(|env| env.host_keys.clone()).unwrap_or_default();
     if is_isolated && !host_env_keys.is_empty() {

@@ -294,3 +294,27 @@ fn envoy_gives_scripts_only_the_allowed_files_and_variables() {
         Case::get("Envoy's objects cannot be freed", "/finalizer").header("x-name", "1").response_body("nil"),
     ]);
 }
+
+#[test]
+fn an_operator_can_disable_lua_and_wasm_whatever_the_envoy_proxy_says() {
+    let wasm = "wasm: [{code: {type: HTTP, http: {url: 'http://127.0.0.1:1/m.wasm'}}}]";
+    let yaml = [
+        responding("lua", "1"),
+        manifests::route("wasm", "") + &manifests::policy("EnvoyExtensionPolicy", "HTTPRoute", "wasm", wasm),
+        manifests::route("plain", "") + &echo::service("app"),
+    ];
+    let manifests = |_, port| with_envoy_proxy(port, "luaValidation: Disabled") + &yaml.concat();
+    let Some(engines) = Engines::start_each(&Engine::ALL, |_| vec!["--disable-lua-and-wasm"], manifests)
+    else {
+        return;
+    };
+    engines.check(&[
+        Case::get("a script closes its rule", "/lua").status(500),
+        Case::get("so does a module", "/wasm").status(500),
+        Case::get("other rules are served", "/plain").backend("app"),
+    ]);
+    for (engine, field) in [(Engine::Native, "lua"), (Engine::Envoy, "lua"), (Engine::Envoy, "wasm")] {
+        let message = format!("spec.{field}[0]: Lua and Wasm are disabled by --disable-lua-and-wasm");
+        super::wasm::wait_for_log(&engines, engine, &message);
+    }
+}
