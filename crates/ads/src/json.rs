@@ -16,6 +16,8 @@ pub const REDACTED: &str = "[redacted]";
 /// The placeholder for a key set. Envoy accepts it, but nobody can sign for its key.
 const REDACTED_KEY_SET: &str = r#"{"keys":[{"kid":"[redacted]","kty":"OKP","crv":"Ed25519","x":"redacted-redacted-redacted-redacted-redactA"}]}"#;
 
+const STRING_TYPE: &str = "type.googleapis.com/google.protobuf.StringValue";
+
 /// Why a message cannot be converted to or from JSON.
 #[derive(Debug, thiserror::Error)]
 pub enum JsonError {
@@ -97,6 +99,12 @@ fn has_hmac_secret(source: &Value) -> bool {
     source.get("inline_string").and_then(Value::as_str).is_some_and(|keys| keys.contains(r#""kty":"oct""#))
 }
 
+/// Whether an `Any` holds a string that is not empty.
+fn has_text(any: &Value) -> bool {
+    let text = |field| any.get(field).and_then(Value::as_str).unwrap_or_default();
+    text("@type") == STRING_TYPE && !text("value").is_empty()
+}
+
 /// Replaces every private key and credential with a placeholder. Envoy still accepts an htpasswd file that is a comment, and
 /// API keys that are distinct.
 fn redact(json: &mut Value) {
@@ -116,6 +124,15 @@ fn redact(json: &mut Value) {
                     }
                     ("context_extensions", Value::Object(extensions)) => {
                         extensions.values_mut().for_each(|value| *value = REDACTED.into());
+                    }
+                    // The configuration of a Wasm module, and of a dynamic module.
+                    ("configuration" | "filter_config", value) if has_text(value) => {
+                        *value = json!({ "@type": STRING_TYPE, "value": REDACTED });
+                    }
+                    ("uri", Value::String(uri)) => {
+                        if let Some((start, _)) = uri.split_once('?') {
+                            *uri = format!("{start}?{REDACTED}");
+                        }
                     }
                     (_, value) => redact(value),
                 }

@@ -1,10 +1,9 @@
 //! Credential injection. On a rule it is a filter of the chain; on a backend it is part of the router's step.
 
-use std::borrow::Cow;
 use std::convert::Infallible;
 
-use portcullis_http1::{Fields, RequestHead};
-use portcullis_model::{CredentialInjection, Filter, Rule};
+use portcullis_http1::Fields;
+use portcullis_model::CredentialInjection;
 
 use crate::chain::CompileError;
 use crate::context::CompileContext;
@@ -36,19 +35,4 @@ impl HttpFilter for CredentialFilter {
 pub(crate) fn inject(config: &CredentialInjection, headers: &mut Fields) {
     let action = if config.overwrite { HeaderAction::Set } else { HeaderAction::AddIfAbsent };
     action.apply(headers, config.header.as_str().as_bytes(), config.credential.expose().as_bytes());
-}
-
-/// A request as command operators may see it: with a placeholder in the headers to which filters add credentials.
-#[must_use]
-pub fn with_redacted_credentials<'h>(head: &'h RequestHead, rule: &Rule) -> Cow<'h, RequestHead> {
-    let mut head = Cow::Borrowed(head);
-    for filter in rule.filters.iter().chain(rule.backends().iter().flat_map(|backend| &backend.filters)) {
-        let mut redact = |name: &str| head.to_mut().fields.set(name.as_bytes(), b"redacted");
-        match filter {
-            Filter::Credential(injection) => redact(injection.header.as_str()),
-            Filter::Oidc(oidc) => oidc.token_headers().for_each(redact),
-            _ => {}
-        }
-    }
-    head
 }

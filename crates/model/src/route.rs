@@ -52,8 +52,28 @@ impl Rule {
     /// The kinds of its own filters and of its backends' filters.
     #[must_use]
     pub fn filter_kinds(&self) -> FilterKinds {
-        let of_backends = self.backends().iter().flat_map(|backend| &backend.filters);
-        self.filters.iter().chain(of_backends).map(Filter::kind).collect()
+        self.all_filters().map(Filter::kind).collect()
+    }
+
+    fn all_filters(&self) -> impl Iterator<Item = &Filter> {
+        self.filters.iter().chain(self.backends().iter().flat_map(|backend| &backend.filters))
+    }
+
+    /// The request headers into which it or any of its backends injects a credential, possibly with duplicates.
+    pub fn injected_headers(&self) -> impl Iterator<Item = &str> {
+        self.all_filters().filter_map(|filter| match filter {
+            Filter::Credential(injection) => Some(injection.header.as_str()),
+            _ => None,
+        })
+    }
+
+    /// The request headers that command operators must not reveal: those with injected credentials or OIDC tokens.
+    pub fn secret_headers(&self) -> impl Iterator<Item = &str> {
+        let tokens = self.filters.iter().filter_map(|filter| match filter {
+            Filter::Oidc(oidc) => Some(oidc.token_headers()),
+            _ => None,
+        });
+        self.injected_headers().chain(tokens.flatten())
     }
 
     /// Its backends. Empty unless it forwards requests.

@@ -3,16 +3,25 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::{ApiKeySource, Filter, Rule, TokenLocation};
+use crate::{Action, ApiKeySource, Filter, Rule, TokenLocation};
 
-/// The names of the query parameters that a rule's filters read credentials from.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SecretParameters(BTreeSet<Arc<str>>);
+/// The query parameters in which a rule's clients may send credentials.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SecretParameters {
+    /// Those with these names, and those whose names have a percent-escape, since filters decode names.
+    Named(BTreeSet<Arc<str>>),
+    /// Any, because their names are not known.
+    All,
+}
 
 impl SecretParameters {
     /// Those of a rule. `None` if it has none.
     #[must_use]
     pub fn of(rule: &Rule) -> Option<SecretParameters> {
+        // A rule that fails has lost the filters that would name them, but its clients still send credentials.
+        if matches!(rule.action, Action::Fail(_)) {
+            return Some(SecretParameters::All);
+        }
         let mut names = BTreeSet::new();
         for filter in &rule.filters {
             match filter {
@@ -34,22 +43,22 @@ impl SecretParameters {
                 _ => {}
             }
         }
-        (!names.is_empty()).then_some(SecretParameters(names))
-    }
-
-    /// The names, sorted.
-    pub fn names(&self) -> impl Iterator<Item = &str> {
-        self.0.iter().map(|name| &**name)
+        (!names.is_empty()).then_some(SecretParameters::Named(names))
     }
 
     /// How many bytes of a path and query may be logged: all, or those before the first secret value.
     #[must_use]
     pub fn loggable_length(&self, target: &[u8]) -> usize {
-        let mut length = 0;
-        for part in target.split_inclusive(|byte| matches!(byte, b'?' | b'&')) {
-            let is_named =
-                |name: &&str| part.strip_prefix(name.as_bytes()).is_some_and(|rest| rest.starts_with(b"="));
-            match self.names().find(is_named) {
+        let SecretParameters::Named(names) = self else {
+            return target.iter().position(|byte| *byte == b'?').map_or(target.len(), |at| at + 1);
+        };
+        let is_secret =
+            |name: &&[u8]| name.contains(&b'%') || names.iter().any(|one| one.as_bytes() == *name);
+        let mut parts = target.split_inclusive(|byte| matches!(byte, b'?' | b'&'));
+        let mut length = parts.next().map_or(0, <[u8]>::len);
+        for part in parts {
+            let name = part.iter().position(|byte| *byte == b'=').and_then(|at| part.get(..at));
+            match name.filter(is_secret) {
                 Some(name) => return length + name.len() + 1,
                 None => length += part.len(),
             }
@@ -64,11 +73,14 @@ mod tests {
 
     #[test]
     fn a_logged_target_ends_before_the_first_secret_value() {
-        let parameters = SecretParameters(["key".into(), "code".into()].into());
-        for (target, logged) in [
-            ("/a?key=1&b=2", "/a?key="),
-            ("/a?b=2&code=3&key=1", "/a?b=2&code="),
-            ("/key=1?monkey=1&keys=2&key", "/key=1?monkey=1&keys=2&key"),
+        let named = SecretParameters::Named(["key".into(), "code".into()].into());
+        for (parameters, target, logged) in [
+            (&named, "/a?key=1&b=2", "/a?key="),
+            (&named, "/a?b=2&code=3&key=1", "/a?b=2&code="),
+            (&named, "/key=1?monkey=1&keys=2&key", "/key=1?monkey=1&keys=2&key"),
+            (&named, "/%20=?a=%20&k%65y=1", "/%20=?a=%20&k%65y="),
+            (&SecretParameters::All, "/a?b=2?c", "/a?"),
+            (&SecretParameters::All, "/a&b=2", "/a&b=2"),
         ] {
             assert_eq!(&target[..parameters.loggable_length(target.as_bytes())], logged);
         }

@@ -13,7 +13,7 @@ use serde::{Serialize, Serializer};
 use crate::{
     Age, Alpn, BindAddress, CaBundle, CaSet, CelCondition, Certificate, CipherSuite, ClusterKey, Curve,
     EndpointAddress, EndpointsKey, FormatString, HeaderValue, HostPattern, ListenerId, LogSubject, Model,
-    Named, Origin, OriginPattern, Pattern, Ports, SignatureScheme, Transport,
+    NamedTlsValue, Origin, OriginPattern, Pattern, Ports, SignatureScheme, Transport,
 };
 
 /// The placeholder for a private key or a credential.
@@ -22,6 +22,14 @@ pub(crate) const REDACTED: &str = "[redacted]";
 /// For `skip_serializing_if`. Omitting defaults keeps what older proxies receive unchanged while a feature is unused.
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
+}
+
+/// For `serialize_with`: a request target whose query people must not see.
+pub(crate) fn with_secret_query<S: Serializer>(target: &str, to: S) -> Result<S::Ok, S::Error> {
+    match target.split_once('?').filter(|_| to.is_human_readable()) {
+        Some((path, _)) => to.collect_str(&format_args!("{path}?{REDACTED}")),
+        None => to.serialize_str(target),
+    }
 }
 
 macro_rules! as_displayed {

@@ -39,6 +39,7 @@ use bytes::Bytes;
 use portcullis_filters::LocalReply;
 use portcullis_http1::{Fields, Framing, Method, RequestHead, ResponseHead, TargetForm};
 use portcullis_model::ClientOptions;
+use portcullis_model::SecretParameters;
 
 pub(crate) use call::{call, send};
 pub(crate) use identity::Client;
@@ -116,7 +117,7 @@ pub(crate) fn has_body(method: Method, status: u16) -> bool {
 }
 
 /// How an exchange ended.
-pub(crate) enum Ended {
+pub(crate) enum ExchangeOutcome {
     /// With a response.
     Responded,
     /// With a 101: both connections now form a tunnel.
@@ -153,7 +154,7 @@ pub(crate) async fn run<D: Downstream>(
     scratch: &mut Scratch,
     down: &mut D,
     record: &mut Record,
-) -> Result<Ended, ProxyError> {
+) -> Result<ExchangeOutcome, ProxyError> {
     if ctx.worker.shared.access_log.is_some() {
         record.summary = Some(RequestSummary::of(&scratch.request));
     }
@@ -215,12 +216,12 @@ async fn handle<D: Downstream>(
     down: &mut D,
     record: &mut Record,
     filters: &mut RequestFilters,
-) -> Result<Ended, RequestError> {
+) -> Result<ExchangeOutcome, RequestError> {
     if !filters.active.follows_redirect()
         && let Some(reply) = prepare(ctx, &mut scratch.request, record)?
     {
         send_local(ctx, scratch, down, record, filters, LocalResponse::Reply(reply)).await?;
-        return Ok(Ended::Responded);
+        return Ok(ExchangeOutcome::Responded);
     }
     // The hooks' futures are boxed, so that they do not enlarge the task of every connection.
     if let Some(bound) = listener_chain(ctx, scratch, record)? {
@@ -228,7 +229,7 @@ async fn handle<D: Downstream>(
         if let HooksOutcome::Replied =
             Box::pin(run_request_hooks(ctx, scratch, down, record, filters, hooks)).await?
         {
-            return Ok(Ended::Responded);
+            return Ok(ExchangeOutcome::Responded);
         }
     }
     let matched = route::route(ctx, &mut scratch.request, record)?;
@@ -241,7 +242,7 @@ async fn handle<D: Downstream>(
     }
     if entry.compiled().policy.filters.request_hooks().is_some() {
         let hooks = Box::pin(reroute::run_rule_hooks(ctx, scratch, down, record, filters, matched));
-        let Some(last) = hooks.await? else { return Ok(Ended::Responded) };
+        let Some(last) = hooks.await? else { return Ok(ExchangeOutcome::Responded) };
         (entry, prefix_len) = (last.entry, last.prefix_len);
     }
     let CompiledRule { policy, action, .. } = entry.compiled();
@@ -266,13 +267,13 @@ async fn handle<D: Downstream>(
                 ended => return ended,
             }
             let Some(replacement) = filters.take_response() else {
-                return Ok(Ended::Responded); // the caller follows the redirect
+                return Ok(ExchangeOutcome::Responded); // the caller follows the redirect
             };
             replacement.with_router(router)
         }
     };
     send_local(ctx, scratch, down, record, filters, local).await?;
-    Ok(Ended::Responded)
+    Ok(ExchangeOutcome::Responded)
 }
 
 /// Prepares a request for filters and route matching. Returns a reply if the listener responds itself.
@@ -320,6 +321,9 @@ fn listener_chain<'s>(
     match served.listener_filters.get(listener) {
         None => Ok(None),
         Some(Ok(filters)) => Ok(filters.request_hooks()),
-        Some(Err(response)) => Err(response.into()),
+        Some(Err(response)) => {
+            record.redact_query(&SecretParameters::All);
+            Err(response.into())
+        }
     }
 }

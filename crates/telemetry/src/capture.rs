@@ -170,6 +170,15 @@ impl<C> RequestCapture<C> {
         }
     }
 
+    /// Replaces a request header in what was captured for the matched rule's spans, which filters may already have set.
+    pub fn replace_for_rule(&mut self, name: &str, value: &[u8]) {
+        if let Some(rule) = self.trace.as_mut().and_then(|trace| trace.rule.as_mut())
+            && let Ok(index) = rule.capture.plan.request.binary_search_by(|one| (**one).cmp(name))
+        {
+            rule.capture.store(index, Some(value));
+        }
+    }
+
     /// Captures the response head.
     pub fn response(&mut self, head: &ResponseHead) {
         let plan = Arc::clone(&self.plan);

@@ -77,7 +77,7 @@ impl RequestSummary {
 
     /// Cuts the query off at the first credential.
     pub fn redact(&mut self, secrets: &SecretParameters) {
-        self.path.truncate(secrets.loggable_length(self.path.as_bytes())); // the cut follows an ASCII `=`
+        self.path.truncate(secrets.loggable_length(self.path.as_bytes())); // the cut follows ASCII
     }
 }
 

@@ -35,7 +35,7 @@ pub(crate) mod redirect;
 mod response_override;
 mod rewrite;
 mod route_guard;
-mod secret_parameters;
+pub(crate) mod secret_parameters;
 pub(crate) mod session;
 pub(crate) mod wasm;
 

@@ -1,5 +1,6 @@
 //! Forwards Envoy's log into ours.
 
+use std::borrow::Cow;
 use std::collections::VecDeque;
 
 use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader};
@@ -19,9 +20,10 @@ pub(crate) async fn forward(stream: impl AsyncRead + Unpin) -> Vec<String> {
     while let Ok(Some(line)) = lines.next_segment().await {
         let line = String::from_utf8_lossy(&line);
         let (level, component, message) = split_line(&line);
-        emit(level, component, message);
+        let message = redact(component, message);
+        emit(level, component, &message);
         if matches!(level, "error" | "critical" | "") && !message.is_empty() {
-            last_errors.push_back(message.to_owned());
+            last_errors.push_back(message.into_owned());
             if last_errors.len() > limits::LAST_ERROR_LINES {
                 last_errors.pop_front();
             }
@@ -38,6 +40,15 @@ fn split_line(line: &str) -> (&str, &str, &str) {
         (Some(level), Some(component), Some(message)) => (level, component, message),
         _ => ("", "", line),
     }
+}
+
+/// Envoy quotes the URL of a key set that it cannot fetch, whose query may have a token.
+fn redact<'m>(component: &str, message: &'m str) -> Cow<'m, str> {
+    let Some((start, query)) = message.split_once('?').filter(|_| component == "jwt") else {
+        return message.into();
+    };
+    let (_, rest) = query.split_once(' ').unwrap_or_default();
+    format!("{start}?[redacted] {rest}").into()
 }
 
 fn emit(level: &str, component: &str, message: &str) {

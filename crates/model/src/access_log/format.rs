@@ -93,6 +93,22 @@ impl FormatString {
     pub fn parts(&self) -> &[Part] {
         &self.parts
     }
+
+    /// The text as written, except for the operators for which `replacement` returns another text.
+    pub fn replace_operators(&self, replacement: impl Fn(&Part) -> Option<String>) -> String {
+        let mut operators = self.parts.iter().filter(|part| matches!(part, Part::Operator { .. }));
+        let (mut result, mut rest) = (String::new(), self.as_str());
+        while let Some((before, from)) = rest.split_once('%') {
+            let (replaced, after) = match Command::read(from) {
+                Some((_, after)) => (operators.next().and_then(&replacement), after),
+                None => (None, from.strip_prefix('%').unwrap_or(from)),
+            };
+            let written = rest.get(before.len()..rest.len() - after.len()).unwrap_or_default();
+            result.extend([before, replaced.as_deref().unwrap_or(written)]);
+            rest = after;
+        }
+        result + rest
+    }
 }
 
 /// The text between two percent signs.
@@ -158,6 +174,15 @@ mod tests {
         );
         assert_eq!(parts(""), []);
         assert_eq!(parts("plain\n"), [Part::Literal("plain\n".into())]);
+    }
+
+    #[test]
+    fn replacing_operators_keeps_the_rest_as_written() {
+        let format = FormatString::new("%%PROTOCOL%% %START_TIME(%Y)%%PROTOCOL:4%%REQ(A)% é").unwrap();
+        let replaced = format.replace_operators(|part| {
+            matches!(part, Part::Operator { operator: Operator::Protocol, .. }).then(|| "new".to_owned())
+        });
+        assert_eq!(replaced, "%%PROTOCOL%% %START_TIME(%Y)%new%REQ(A)% é");
     }
 
     /// The argument of START_TIME contains percent signs.

@@ -81,7 +81,8 @@ pub struct RemoteJwks {
     pub cluster: ClusterKey,
     /// The request's Host.
     pub authority: Arc<str>,
-    /// The request's path and query.
+    /// The request's path and query. Human-readable serialization redacts the query, which may have a token.
+    #[serde(serialize_with = "crate::serial::with_secret_query")]
     pub target: Arc<str>,
     /// The time allowed for a fetch.
     #[serde(with = "crate::serial::time")]

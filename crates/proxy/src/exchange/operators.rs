@@ -2,7 +2,7 @@
 //!
 //! Command operators are the placeholders of Envoy's access log formats, such as `%REQ(user-agent)%`.
 
-use portcullis_filters::{ExpandedMutations, Formatter, with_redacted_credentials};
+use portcullis_filters::{ExpandedMutations, Formatter};
 use portcullis_http1::{RequestHead, ResponseHead};
 use portcullis_model::{ClientHeaderOptions, FormatString, HeaderMutations, HeaderValue, Part};
 use portcullis_telemetry::InFlightRequest;
@@ -20,11 +20,10 @@ pub(super) struct RequestFormatter<'r> {
 
 impl Formatter for RequestFormatter<'_> {
     fn expand(&self, format: &FormatString, response: Option<&ResponseHead>, absent: &str) -> String {
-        let redacted =
-            self.record.rule.as_ref().map(|entry| with_redacted_credentials(self.request, entry.rule()));
+        let redacted = self.record.redact_headers(self.request);
         let request = InFlightRequest {
             entry: self.record.entry(),
-            request: redacted.as_deref().unwrap_or(self.request),
+            request: &redacted,
             response,
             scheme: self.client.scheme.as_str(),
             server_name: self.client.server_name.as_deref(),

@@ -48,6 +48,7 @@ pub(super) fn rematch<'s>(
     earlier: RouteMatch<'s>,
 ) -> Result<Option<RouteMatch<'s>>, RequestError> {
     record.rule = None;
+    record.earlier_rules.push(Arc::clone(earlier.entry));
     let matched = route(ctx, head, record)?;
     if Arc::ptr_eq(matched.entry, earlier.entry) && matched.prefix_len == earlier.prefix_len {
         return Ok(None);

@@ -1,12 +1,13 @@
 //! The record of a request: the single source of its metrics, log lines, spans and debug header.
 
+use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Instant;
 
 use portcullis_http1::{Known, RequestHead, ResponseHead, Version};
-use portcullis_model::Listener;
+use portcullis_model::{Listener, SecretParameters};
 use portcullis_routing::Entry;
 use portcullis_telemetry::{RequestCapture, RequestEntry, RequestSummary, Trace, WorkerMetrics};
 
@@ -16,6 +17,9 @@ use crate::reason::Reason;
 use crate::tables::{CompiledRule, ExportChannel, PortLogs, RuleTelemetry, ServedPort};
 use crate::upstream::{Cluster, LocalTarget};
 use crate::worker::Worker;
+
+/// What command operators yield for a header to which a filter adds a credential.
+const PLACEHOLDER: &[u8] = b"redacted";
 
 /// A request in progress.
 pub(crate) struct Record {
@@ -28,6 +32,8 @@ pub(crate) struct Record {
     pub(crate) summary: Option<RequestSummary>,
     pub(crate) listener: Option<Arc<Listener>>,
     pub(crate) rule: Option<Arc<Entry<CompiledRule>>>,
+    /// The rules that have had the route recomputed. Their credentials are still in the request.
+    pub(crate) earlier_rules: Vec<Arc<Entry<CompiledRule>>>,
     /// The selected cluster; kept only for command operators.
     cluster: Option<Arc<Cluster>>,
     pub(crate) endpoint: Option<Rc<LocalTarget>>,
@@ -80,6 +86,7 @@ impl Record {
             summary: None,
             listener: None,
             rule: None,
+            earlier_rules: Vec::new(),
             cluster: None,
             endpoint: None,
             attempts: 0,
@@ -117,12 +124,35 @@ impl Record {
         self.has_operators |= telemetry.has_operators;
         if let (Some(tracer), Some(log_context)) = (&telemetry.tracer, &mut self.log_context) {
             log_context.capture.apply_rule(tracer, head, client.scheme.as_str(), &|| worker.random());
+            for earlier in &self.earlier_rules {
+                let capture = &mut log_context.capture;
+                earlier.rule().secret_headers().for_each(|name| capture.replace_for_rule(name, PLACEHOLDER));
+                let telemetry = earlier.compiled().telemetry.as_ref();
+                if let Some(secrets) = telemetry.and_then(|telemetry| telemetry.secret_parameters.as_ref()) {
+                    capture.redact(secrets);
+                }
+            }
             self.refresh_request_id(head);
         }
         if let Some(secrets) = &telemetry.secret_parameters {
-            self.summary.iter_mut().for_each(|summary| summary.redact(secrets));
-            self.log_context.iter_mut().for_each(|log_context| log_context.capture.redact(secrets));
+            self.redact_query(secrets);
         }
+    }
+
+    /// Cuts the logged query off at the first credential.
+    pub(crate) fn redact_query(&mut self, secrets: &SecretParameters) {
+        self.summary.iter_mut().for_each(|summary| summary.redact(secrets));
+        self.log_context.iter_mut().for_each(|log_context| log_context.capture.redact(secrets));
+    }
+
+    /// The request as command operators may see it: without the credentials that its rules' filters add.
+    pub(crate) fn redact_headers<'h>(&self, head: &'h RequestHead) -> Cow<'h, RequestHead> {
+        let mut head = Cow::Borrowed(head);
+        let rules = self.earlier_rules.iter().chain(&self.rule);
+        for name in rules.flat_map(|entry| entry.rule().secret_headers()) {
+            head.to_mut().fields.set(name.as_bytes(), PLACEHOLDER);
+        }
+        head
     }
 
     /// Copies the request ID again, if it is logged, because tracing may have marked it.

@@ -124,7 +124,9 @@ pub(crate) fn for_virtual_host<'r>(
     context: &RuleContext<'_>,
 ) -> PerFilterConfig {
     // `Ask` holds the listener's ExternalAuth filters. Otherwise the listener fails every request.
-    let ListenerFilters::Ask(auths) = &context.listener.filters else { return PerFilterConfig::new() };
+    let ListenerFilters::Ask(auths) = &context.listener.filters else {
+        return with_chain(PerFilterConfig::new(), vec![secret_parameters::filter_for_all()]);
+    };
     let (mut chain, mut configs) = (Vec::new(), PerFilterConfig::new());
     chain.extend(secret_parameters::filter(rules.clone()));
     for filter in external_auth::for_listener(auths, context) {
@@ -215,11 +217,15 @@ fn filters_in_order(rule: &Rule, context: &RuleContext<'_>) -> BTreeMap<(usize, 
     for same_kind in sorted.chunk_by(|one, next| one.kind() == next.kind()) {
         for (index, filter) in same_kind.iter().enumerate() {
             for part in translator(filter).http_filters(index, rule, context) {
-                let position = match filter.kind() {
-                    FilterKind::Authorization if is_geo_ip_lookup(&part) => {
+                let position = match filter {
+                    Filter::Authorization(_) if is_geo_ip_lookup(&part) => {
                         order.implied_position(ImpliedFilter::GeoIp)
                     }
-                    kind => order.position(kind),
+                    // It takes the router's place: no later filter would run.
+                    Filter::DynamicModule(module) if module.is_terminal => {
+                        order.position(FilterKind::Redirect)
+                    }
+                    _ => order.position(filter.kind()),
                 };
                 filters_in_order.extend([part.at(position)]);
             }

@@ -7,13 +7,13 @@
 
 mod redaction;
 
-use std::collections::BTreeSet;
-
 use envoy_types::pb::envoy::extensions::filters::http::credential_injector::v3::CredentialInjector;
 use envoy_types::pb::envoy::extensions::http::injected_credentials::generic::v3::Generic;
 use portcullis_model::{Action, CredentialInjection, Filter, Rule, WeightedBackend};
 
-pub(crate) use redaction::{redacting, redacting_header, redacting_log, with_placeholder};
+pub(crate) use redaction::{
+    HEADER, PLACEHOLDER, redacting, redacting_header, redacting_log, with_placeholder,
+};
 
 use super::Translate;
 use super::chain::{EnvoyFilter, Scope, SwitchedConfig, is_route_final};
@@ -45,16 +45,6 @@ pub(crate) fn for_cluster(
     let credential =
         |filter: &Filter| if let Filter::Credential(one) = filter { Some(one.clone()) } else { None };
     of_rule.chain(&backend.filters).filter_map(credential).collect()
-}
-
-/// The headers that a rule or any of its backends injects.
-pub(super) fn injected_headers(rule: &Rule) -> BTreeSet<&str> {
-    let filters = rule.filters.iter().chain(rule.backends().iter().flat_map(|backend| &backend.filters));
-    let headers = filters.filter_map(|filter| match filter {
-        Filter::Credential(injection) => Some(injection.header.as_str()),
-        _ => None,
-    });
-    headers.collect()
 }
 
 /// The filter's configuration. While Envoy lacks the Secret, it responds 401.

@@ -31,7 +31,7 @@ use portcullis_model::{
 };
 
 use super::chain::EnvoyFilter;
-use super::{Translate, credential, custom_response};
+use super::{Translate, custom_response};
 use crate::routes::{RuleContext, header_with_operators};
 use crate::values::{any, number};
 use crate::{header_matcher, names};
@@ -41,7 +41,7 @@ impl Translate for &ResponseOverride {
         if self.rules.is_empty() {
             return Vec::new();
         }
-        let credentials = credential::injected_headers(rule);
+        let credentials: BTreeSet<&str> = rule.injected_headers().collect();
         let matchers = self.rules.iter().map(|rule| FieldMatcher {
             predicate: Some(predicate(rule)),
             on_match: Some(header_matcher::action(policy(&rule.action, &credentials))),

@@ -1,4 +1,4 @@
-//! Keeps credentials in a query out of access logs.
+//! Keeps credentials in a query out of access logs and spans.
 //!
 //! Log formats belong to listeners, which must not depend on routes. So a filter stores the start of a path that has a
 //! credential in dynamic metadata, and formats that read the path prefer that ([`redacting_log`](super::credential::redacting_log)).
@@ -9,9 +9,13 @@ use envoy_types::pb::envoy::extensions::filters::http::header_to_metadata::v3::c
     KeyValuePair, Rule as HeaderRule,
 };
 use envoy_types::pb::envoy::r#type::matcher::v3::RegexMatchAndSubstitute;
+use envoy_types::pb::envoy::r#type::metadata::v3::{MetadataKey, MetadataKind, metadata_key, metadata_kind};
+use envoy_types::pb::envoy::r#type::tracing::v3::{CustomTag, custom_tag};
 use envoy_types::pb::google::protobuf::Any;
-use portcullis_model::{Rule, SecretParameters};
+use portcullis_model::{Filter, Rule, SecretParameters};
 
+use super::credential::{HEADER, PLACEHOLDER};
+use super::recompute;
 use crate::routes::matching::regex_escape;
 use crate::values::{any, extension, regex};
 
@@ -22,24 +26,62 @@ pub(super) const PATH_KEY: &str = "path";
 
 /// The filter, if any of these rules needs it. It must precede all filters that may deny a request.
 pub(super) fn filter<'r>(mut rules: impl Iterator<Item = &'r Rule>) -> Option<TypedExtensionConfig> {
-    rules.any(|rule| SecretParameters::of(rule).is_some()).then(|| extension(NAME, &Config::default()))
+    rules.any(|rule| secrets(rule).is_some()).then(|| extension(NAME, &Config::default()))
 }
 
-/// The filter's configuration on a rule's routes. It mirrors [`SecretParameters::loggable_length`].
+/// The filter of a listener that fails every request.
+pub(super) fn filter_for_all() -> TypedExtensionConfig {
+    extension(NAME, &Config { request_rules: vec![path_rule(&SecretParameters::All)], ..Config::default() })
+}
+
+/// The filter's configuration on a rule's routes.
 pub(super) fn route_config(rule: &Rule) -> Option<(String, Any)> {
-    let names: Vec<String> = SecretParameters::of(rule)?.names().map(regex_escape).collect();
+    let mut request_rules = vec![path_rule(&secrets(rule)?)];
+    // The token stays in the request if it moves to a route whose own metadata lacks the placeholder.
+    let forwards_token = |filter: &Filter| matches!(filter, Filter::Oidc(oidc) if oidc.sets_authorization());
+    if recompute::is_requested(rule) && rule.filters.iter().any(forwards_token) {
+        request_rules
+            .push(store(HEADER, KeyValuePair { value: PLACEHOLDER.to_owned(), ..KeyValuePair::default() }));
+    }
+    Some((NAME.to_owned(), any(&Config { request_rules, ..Config::default() })))
+}
+
+/// The span tag that overwrites Envoy's own `http.url`, if the query has a credential.
+pub(crate) fn url_tag() -> CustomTag {
+    use metadata_key::{PathSegment, path_segment::Segment};
+    let path = vec![PathSegment { segment: Some(Segment::Key(PATH_KEY.to_owned())) }];
+    let source = custom_tag::Metadata {
+        kind: Some(MetadataKind { kind: Some(metadata_kind::Kind::Request(metadata_kind::Request {})) }),
+        metadata_key: Some(MetadataKey { key: NAME.to_owned(), path }),
+        default_value: String::new(),
+    };
+    CustomTag { tag: "http.url".to_owned(), r#type: Some(custom_tag::Type::Metadata(source)) }
+}
+
+/// The filter runs before routes are recomputed, when the parameters of the final rule are not known.
+fn secrets(rule: &Rule) -> Option<SecretParameters> {
+    if recompute::is_requested(rule) { Some(SecretParameters::All) } else { SecretParameters::of(rule) }
+}
+
+/// Stores the path to log. It mirrors [`SecretParameters::loggable_length`].
+fn path_rule(secrets: &SecretParameters) -> HeaderRule {
+    let last_logged = match secrets {
+        SecretParameters::Named(names) => {
+            let names: Vec<String> = names.iter().map(|name| regex_escape(name)).collect();
+            format!("[?&](?:{}|[^?&=]*%[^?&=]*)=", names.join("|"))
+        }
+        SecretParameters::All => r"\?".to_owned(),
+    };
     // Every path matches as a whole. One without a credential leaves an empty string, for which Envoy sets no metadata.
     let start = RegexMatchAndSubstitute {
-        pattern: Some(regex(format!(r"^(\C*?[?&](?:{})=)?\C*", names.join("|")))),
+        pattern: Some(regex(format!(r"^(\C*?{last_logged})?\C*"))),
         substitution: r"\1".to_owned(),
     };
-    let entry = KeyValuePair {
-        metadata_namespace: NAME.to_owned(),
-        key: PATH_KEY.to_owned(),
-        regex_value_rewrite: Some(start),
-        ..KeyValuePair::default()
-    };
-    let rule =
-        HeaderRule { header: ":path".to_owned(), on_header_present: Some(entry), ..HeaderRule::default() };
-    Some((NAME.to_owned(), any(&Config { request_rules: vec![rule], ..Config::default() })))
+    store(PATH_KEY, KeyValuePair { regex_value_rewrite: Some(start), ..KeyValuePair::default() })
+}
+
+/// Stores a value that is constant or derived from the path.
+fn store(key: &str, value: KeyValuePair) -> HeaderRule {
+    let entry = KeyValuePair { metadata_namespace: NAME.to_owned(), key: key.to_owned(), ..value };
+    HeaderRule { header: ":path".to_owned(), on_header_present: Some(entry), ..HeaderRule::default() }
 }

@@ -18,7 +18,8 @@ use envoy_types::pb::google::protobuf::Any;
 use portcullis_model::{Listener, Sampler, SamplingFraction, Tag, Tracer, Tracing};
 use prost::{Message, Name};
 
-use crate::filters::credential::{redacting, redacting_header};
+use crate::filters::credential::{redacting_header, redacting_log};
+use crate::filters::secret_parameters;
 use crate::routes::UpstreamRecorder;
 use crate::telemetry::{collector, grpc};
 use crate::values::{any, boolean, encoded_as};
@@ -35,16 +36,19 @@ pub(super) fn for_listeners(
     let listener_options = &listener.tuning;
     let tracing = listener_options.tracing.as_ref()?;
     let names = tracing.span_names.as_ref();
+    let tags = tracing.tags.iter().map(|(name, tag)| custom_tag(name, tag));
+    // Of two tags with one name, Envoy uses the first.
+    let custom_tags = tags.chain([secret_parameters::url_tag()]).collect();
     Some(EnvoyTracing {
         client_sampling: Some(percent(tracing.client_share)),
         random_sampling: Some(percent(tracing.random_share)),
         overall_sampling: Some(percent(tracing.overall_share)),
-        custom_tags: tracing.tags.iter().map(|(name, tag)| custom_tag(name, tag)).collect(),
+        custom_tags,
         provider: Some(provider(tracing, listener, upstreams)),
         // Each upstream attempt gets its own span.
         spawn_upstream_span: Some(boolean(true)),
-        operation: names.map(|names| redacting(&names.request)).unwrap_or_default(),
-        upstream_operation: names.map(|names| redacting(&names.attempt)).unwrap_or_default(),
+        operation: names.map(|names| redacting_log(&names.request)).unwrap_or_default(),
+        upstream_operation: names.map(|names| redacting_log(&names.attempt)).unwrap_or_default(),
         ..EnvoyTracing::default()
     })
 }
@@ -67,7 +71,7 @@ pub(crate) fn custom_tag(name: &Arc<str>, tag: &Tag) -> CustomTag {
                 default_value: default.to_string(),
             }),
         },
-        Tag::Formatted(format) => Type::Value(redacting(format)),
+        Tag::Formatted(format) => Type::Value(redacting_log(format)),
     };
     CustomTag { tag: name.to_string(), r#type: Some(source) }
 }

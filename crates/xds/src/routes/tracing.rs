@@ -3,7 +3,7 @@
 use envoy_types::pb::envoy::config::route::v3::Tracing;
 use portcullis_model::{Listener, Rule};
 
-use crate::filters::credential::redacting;
+use crate::filters::credential::redacting_log;
 use crate::listeners::tracing::{custom_tag, millionths};
 
 /// The tracing of a rule's routes. `None` if it is the listener's.
@@ -18,7 +18,7 @@ pub(super) fn for_rule(rule: &Rule, listener: &Listener) -> Option<Tracing> {
         random_sampling: Some(millionths(own.random_share.unwrap_or(inherited.random_share))),
         overall_sampling: Some(millionths(own.overall_share.unwrap_or(inherited.overall_share))),
         custom_tags: own.tags.iter().map(|(name, tag)| custom_tag(name, tag)).collect(),
-        operation: names.map(|names| redacting(&names.request)).unwrap_or_default(),
-        upstream_operation: names.map(|names| redacting(&names.attempt)).unwrap_or_default(),
+        operation: names.map(|names| redacting_log(&names.request)).unwrap_or_default(),
+        upstream_operation: names.map(|names| redacting_log(&names.attempt)).unwrap_or_default(),
     })
 }

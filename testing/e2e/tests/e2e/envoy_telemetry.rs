@@ -5,7 +5,7 @@ use std::process::Command;
 
 use portcullis_e2e::configured_gateway::{self, ConfiguredGateway, tracing_settings};
 use portcullis_e2e::program::output;
-use portcullis_e2e::{Collector, http};
+use portcullis_e2e::{Collector, http, manifests};
 
 /// `None` if Envoy is unavailable.
 fn start_on_envoy(settings: &str, others: &str) -> Option<ConfiguredGateway> {
@@ -132,6 +132,21 @@ fn spans_go_to_datadog() {
     gateway.get_ten_times("/x", "");
     let calls = collector.until(|call| call.path.ends_with("/traces") && call.contains("for /x"));
     assert!(calls.last().unwrap().contains("shop"));
+}
+
+#[test]
+fn zipkin_and_datadog_get_no_credential_from_a_query() {
+    let policy = "apiKeyAuth: {credentialRefs: [{name: keys}], extractFrom: [{params: [key]}]}";
+    let route =
+        manifests::secured_route("key", policy) + &manifests::secret("keys", &[("client", "hunter2")]);
+    for provider in ["type: Zipkin", "type: Datadog"] {
+        let collector = Collector::http();
+        let manifests = collector.backend("collector") + &route;
+        let Some(gateway) = start_on_envoy(&tracing_settings(provider, ""), &manifests) else { return };
+        gateway.get_ten_times("/key?a=1&key=hunter2", "");
+        let calls = collector.until(|call| call.contains("/key?a=1"));
+        assert!(!calls.iter().any(|call| call.contains("hunter2")), "{provider}");
+    }
 }
 
 /// `translate --to xds` prints every telemetry extension that these settings configure.

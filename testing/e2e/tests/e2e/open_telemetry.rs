@@ -30,10 +30,15 @@ const CALLER: &str = "b7ad6b7169203331";
 
 /// The native proxy and then Envoy, each with a collector.
 fn engines(settings: &str) -> impl Iterator<Item = (ConfiguredGateway, Collector)> {
+    engines_with(settings, "")
+}
+
+fn engines_with(settings: &str, manifests: &str) -> impl Iterator<Item = (ConfiguredGateway, Collector)> {
     std::iter::once(None).chain(portcullis_envoy::for_test().map(Some)).map(move |envoy| {
         println!("served by {envoy:?}");
         let collector = Collector::grpc();
-        (ConfiguredGateway::start(envoy.as_deref(), settings, &collector.backend("collector")), collector)
+        let manifests = collector.backend("collector") + manifests;
+        (ConfiguredGateway::start(envoy.as_deref(), settings, &manifests), collector)
     })
 }
 
@@ -79,6 +84,22 @@ fn spans_have_the_configured_attributes() {
             ["asked", "place", "who", "none", "home", "http.method", "peer.address"].map(|name| &tags[name]),
             ["for /x", "here", "somebody", "nobody", "homeless", "GET", "127.0.0.1"]
         );
+    }
+}
+
+#[test]
+fn spans_end_a_query_before_its_credential() {
+    let settings = tracing_settings("type: OpenTelemetry", "tags: {asked: \"%REQ(:PATH)%\"}");
+    let policy = "apiKeyAuth: {credentialRefs: [{name: keys}], extractFrom: [{params: [key]}]}";
+    let route =
+        manifests::secured_route("key", policy) + &manifests::secret("keys", &[("client", "hunter2")]);
+    for (gateway, collector) in engines_with(&settings, &route) {
+        gateway.get_ten_times("/key?a=1&key=hunter2", "");
+        let (call, spans) = until(&collector, |span| span.number(KIND) == 2);
+        let tags = spans.iter().find(|span| span.number(KIND) == 2).unwrap().attributes(TAGS);
+        let url = tags["http.url"].trim_start_matches("http://a.test");
+        assert_eq!([url, &tags["asked"]], ["/key?a=1&key="; 2]);
+        assert!(!call.contains("hunter2"));
     }
 }
 

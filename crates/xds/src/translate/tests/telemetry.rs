@@ -56,7 +56,13 @@ fn traces_go_to_a_cluster() {
     assert_eq!(traced["client_sampling"], json!({}));
     assert_eq!(traced["random_sampling"], percent(25.0));
     assert_eq!(traced["overall_sampling"], percent(100.0));
-    assert_eq!(traced["custom_tags"], json!([{ "tag": "path", "value": "%REQ(:PATH)%" }]));
+    let path = concat!(
+        r#"%COALESCE({"operators":[{"command":"METADATA","param":"DYNAMIC:portcullis.secret_parameters:path"},"#,
+        r#"{"command":"REQ","param":":path"}]})%"#
+    );
+    let key = json!({ "key": "portcullis.secret_parameters", "path": [{ "key": "path" }] });
+    let url = json!({ "tag": "http.url", "metadata": { "kind": { "request": {} }, "metadata_key": key } });
+    assert_eq!(traced["custom_tags"], json!([{ "tag": "path", "value": path }, url]));
     assert_eq!((&traced["operation"], &traced["upstream_operation"]), (&json!("served"), &json!("tried")));
     let provider = &traced["provider"]["typed_config"];
     assert_eq!(provider["service_name"], "shop");

@@ -10,7 +10,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use portcullis_e2e::program::output;
 use portcullis_e2e::{Case, Engine, Engines, echo, manifests};
+use portcullis_testkit::file_server::FileServer;
 use portcullis_testkit::jwt::{SigningKey, jwks, unix_time};
+use portcullis_testkit::modules::WASM_FILTER;
 use portcullis_testkit::wait_for;
 use serde_json::json;
 
@@ -39,24 +41,33 @@ fn no_output_has_a_planted_secret() {
         Engine::Native => vec!["--log", "trace", &state_option, &builtin_option],
         Engine::Envoy => vec!["--log", "trace", &state_option],
     };
-    let routes = valid_policies(&key) + &invalid_policies() + &echo::service("app");
+    let server = FileServer::start();
+    let routes =
+        [valid_policies(&key), remote_sources(&server, &key), invalid_policies(), echo::service("app")]
+            .concat();
     let Some(engines) = Engines::start_each(&Engine::ALL, options, |engine, port| {
-        let sink = format!("{{type: File, file: {{path: {}}}}}", access_log(engine).display());
-        let settings = format!("telemetry: {{accessLog: {{settings: [{{sinks: [{sink}]}}]}}}}");
+        let settings = logging_to(&access_log(engine));
         // Above `info`, Envoy's own log has all request headers.
         manifests::with_envoy_proxy(port, &format!("{settings}, logging: {{level: {{default: info}}}}"))
             + &routes
     }) else {
         return;
     };
+    engines.eventually(&Case::get("Envoy has fetched the modules", "/injected"));
     engines.check(&requests(&key));
-    Engine::ALL.into_iter().for_each(|engine| log_in(&engines, engine));
+    for engine in Engine::ALL {
+        let cookies = log_in(&engines, engine);
+        let in_session = |target| Case::get(target, target).header("cookie", &cookies).only(engine);
+        engines.check(&[in_session("/oidc"), in_session("/oidc/logout").status(302)]);
+    }
     engines.check(&[Case::get("the last request", "/last").status(404)]);
 
     let mut outputs = vec![("the built-in access log".to_owned(), complete_log(&builtin_log))];
     for engine in Engine::ALL {
         let log = complete_log(&access_log(engine));
-        assert!(log.contains(r#""/jwt?a=1&access_token=""#), "{engine:?} logs the rest of a query: {log}");
+        for target in ["/jwt?a=1&access_token=", "/key?k%65y=", "/bad-key?"] {
+            assert!(log.contains(&format!("{target:?}")), "{engine:?} logs {target}: {log}");
+        }
         let own = [("access log".to_owned(), log), ("log".to_owned(), engines.log(engine))].into_iter();
         let all = own.chain(admin_routes(&engines, engine)).chain(commands(&engines, engine));
         outputs.extend(all.map(|(name, text)| (format!("{engine:?}: {name}"), text)));
@@ -64,6 +75,67 @@ fn no_output_has_a_planted_secret() {
     let leaks: Vec<String> =
         outputs.iter().filter_map(|(name, text)| Some(format!("{name}: {}", leak(text)?))).collect();
     assert!(leaks.is_empty(), "\n{}", leaks.join("\n"));
+}
+
+/// The request passes the OIDC filter of one rule, and is then served by another, which has no such filter.
+#[test]
+fn a_recomputed_route_hides_the_credentials_of_both_rules() {
+    let (folder, key) = (tempfile::tempdir().unwrap(), SigningKey::from_secret(SIGNING_SECRET, "k"));
+    let routing = format!(
+        "jwt: {{providers: [{{name: p, localJWKS: {{inline: '{}'}}, extractFrom: {{cookies: [id]}}, \
+         recomputeRoute: true, claimToHeaders: [{{claim: aud, header: x-audience}}]}}]}}",
+        jwks(&[&key])
+    );
+    let rule = "{matches: [{headers: [{name: x-audience, value: web}], path: {value: /oidc/moved}}], \
+        backendRefs: [{name: app, port: 80}]}";
+    let api_key = "apiKeyAuth: {credentialRefs: [{name: keys}], extractFrom: [{params: [key]}]}";
+    let late_header =
+        "headers: {lateResponseHeaders: {set: [{name: x-seen, value: '%REQ(authorization)%'}]}}";
+    let routes = [
+        oidc(&routing),
+        manifests::route_with_rules("moved", rule),
+        manifests::policy("SecurityPolicy", "HTTPRoute", "moved", api_key),
+        manifests::secret("keys", &[("client", API_KEY)]),
+        manifests::policy("ClientTrafficPolicy", "Gateway", "web", late_header),
+        echo::service("app"),
+    ];
+    let access_log = |engine: Engine| folder.path().join(format!("{engine:?}.json"));
+    let state_option = format!("--state-dir={}", folder.path().display());
+    let Some(engines) = Engines::start_each(
+        &Engine::ALL,
+        |_| vec![state_option.as_str()],
+        |engine, port| manifests::with_envoy_proxy(port, &logging_to(&access_log(engine))) + &routes.concat(),
+    ) else {
+        return;
+    };
+    for engine in Engine::ALL {
+        let cookies = log_in(&engines, engine);
+        let moved = Case::get("moved", &format!("/oidc/moved?key={API_KEY}")).header("cookie", &cookies);
+        let forwarded = moved.backend_header("authorization", "Bearer PLANTEDSECRET-access");
+        engines.check(&[forwarded.response_header("x-seen", "redacted").only(engine)]);
+    }
+    engines.check(&[Case::get("the last request", "/last").status(404)]);
+    assert_eq!(Engine::ALL.map(|engine| leak(&complete_log(&access_log(engine)))), [None, None]);
+}
+
+#[test]
+fn a_listener_that_fails_closed_logs_no_query() {
+    let folder = tempfile::tempdir().unwrap();
+    let access_log = |engine: Engine| folder.path().join(format!("{engine:?}.json"));
+    let invalid = "clientIPDetection: {xForwardedFor: {trustedCIDRs: [300.0.0.0/8]}}";
+    let routes =
+        manifests::route("key", "") + &manifests::policy("ClientTrafficPolicy", "Gateway", "web", invalid);
+    let Some(engines) = Engines::start_each(
+        &Engine::ALL,
+        |_| Vec::new(),
+        |engine, port| manifests::with_envoy_proxy(port, &logging_to(&access_log(engine))) + &routes,
+    ) else {
+        return;
+    };
+    engines.check(&[Case::get("any path", &format!("/last?key={API_KEY}")).status(500)]);
+    for log in Engine::ALL.map(|engine| complete_log(&access_log(engine))) {
+        assert!(log.contains(r#""/last?""#), "{log}");
+    }
 }
 
 #[test]
@@ -74,6 +146,12 @@ fn the_search_finds_the_marker_in_any_encoding() {
             assert!(leak(&text).is_some(), "{text}");
         }
     }
+}
+
+/// The EnvoyProxy's settings for an access log in the default format.
+fn logging_to(path: &Path) -> String {
+    let sink = format!("{{type: File, file: {{path: {}}}}}", path.display());
+    format!("telemetry: {{accessLog: {{settings: [{{sinks: [{sink}]}}]}}}}")
 }
 
 /// The text around the first secret in an output.
@@ -117,7 +195,42 @@ fn valid_policies(key: &SigningKey) -> String {
         manifests::secret("context", &[("value", &STANDARD.encode("PLANTEDSECRET-context"))]),
         manifests::route("injected", &format!("filters: [{injection}]")) + CREDENTIAL_INJECTION,
         manifests::secret("injected", &[("credential", "Bearer PLANTEDSECRET-injected")]),
-        oidc(),
+        oidc(""),
+    ]
+    .concat()
+}
+
+/// Routes that download something with a token in the URL or with a pull secret, and a module that is configured with a secret.
+fn remote_sources(server: &FileServer, key: &SigningKey) -> String {
+    let (module, query) = (wat::parse_str(WASM_FILTER).unwrap(), format!("?token={MARKER}"));
+    let url = server.file("/filter.wasm", &module) + &query;
+    let keys = server.file("/keys", jwks(&[key]).as_bytes()) + &query;
+    let with_password = keys.replace("://", &format!("://ann:{PASSWORD}@"));
+    server.image("filter", "v1", "application/wasm", &module);
+    server.require("/v2/", &format!("Basic {}", STANDARD.encode(format!("ann:{PASSWORD}"))), "Basic");
+    let logins = json!({"auths": {server.address.to_string(): {"username": "ann", "password": PASSWORD}}});
+
+    let remote_jwt = |uri: &str| format!("jwt: {{providers: [{{name: p, remoteJWKS: {{uri: '{uri}'}}}}]}}");
+    let wasm = |name: &str, code: &str| {
+        let settings = format!("wasm: [{{code: {code}, config: {{key: {API_KEY}}}}}]");
+        manifests::route(name, "") + &manifests::policy("EnvoyExtensionPolicy", "HTTPRoute", name, &settings)
+    };
+    let at = |url: &str| format!("{{type: HTTP, http: {{url: '{url}'}}}}");
+    let image = |name: &str| {
+        format!(
+            "{{type: Image, image: {{url: '{}/{name}:v1', pullSecretRef: {{name: pull}}}}}}",
+            server.address
+        )
+    };
+    [
+        manifests::secured_route("remote-jwt", &remote_jwt(&keys)),
+        manifests::secured_route("absent-keys", &remote_jwt(&server.url(&format!("/absent{query}")))),
+        manifests::secured_route("user-info", &remote_jwt(&with_password)),
+        wasm("wasm", &at(&url)),
+        wasm("absent-wasm", &at(&server.url(&format!("/absent.wasm{query}")))),
+        wasm("image", &image("filter")),
+        wasm("absent-image", &image("absent")),
+        manifests::secret("pull", &[(".dockerconfigjson", &logins.to_string())]),
     ]
     .concat()
 }
@@ -127,7 +240,7 @@ fn jwt(local_jwks: &str) -> String {
 }
 
 /// A route with OIDC, and a token endpoint that accepts any code. The code ends with the login's nonce.
-fn oidc() -> String {
+fn oidc(other_settings: &str) -> String {
     let port = echo::spawn(|request| {
         let code = request.body.split('&').find_map(|pair| pair.strip_prefix("code=PLANTEDSECRET-")).unwrap();
         let claims = json!({"iss": "https://idp.test", "aud": "web", "sub": MARKER, "nonce": code, "exp": unix_time() + 600});
@@ -143,7 +256,8 @@ fn oidc() -> String {
     let settings = format!(
         "oidc: {{clientID: web, clientSecret: {{name: client}}, redirectURL: 'http://a.test/oidc/callback', \
          logoutPath: /oidc/logout, forwardAccessToken: true, provider: {{issuer: 'https://idp.test', \
-         authorizationEndpoint: 'https://idp.test/login', tokenEndpoint: 'http://127.0.0.1:{port}/token'}}}}"
+         authorizationEndpoint: 'https://idp.test/login', tokenEndpoint: 'http://127.0.0.1:{port}/token'}}, \
+         cookieNames: {{idToken: id}}}}, {other_settings}"
     );
     manifests::secured_route("oidc", &settings)
         + &manifests::secret("client", &[("client-secret", "PLANTEDSECRET-client")])
@@ -176,6 +290,8 @@ fn requests(key: &SigningKey) -> Vec<Case> {
         Case::get("in a cookie", "/key").header("cookie", &format!("key={API_KEY}")),
         Case::get("in the query", &format!("/key?key={API_KEY}")),
         Case::get("a wrong API key", &format!("/key?key={MARKER}")).status(401),
+        Case::get("an API key with an escaped name", &format!("/key?k%65y={API_KEY}")),
+        Case::get("a token with an escaped name", &format!("/jwt?access%5Ftoken={token}")),
         Case::get("a token", "/jwt-map").header("authorization", &format!("Bearer {token}")),
         Case::get("in the query", &format!("/jwt?a=1&access_token={token}")),
         Case::get("an expired token", &format!("/jwt?access_token={expired}")).status(401),
@@ -186,13 +302,16 @@ fn requests(key: &SigningKey) -> Vec<Case> {
         Case::get("an injected credential", "/injected"),
         Case::get("a forged callback", &format!("/oidc/callback?code={MARKER}&state=x")).status(401),
         Case::get("a malformed htpasswd file", "/bad-basic").status(500),
-        Case::get("a repeated API key", "/bad-key").status(500),
-        Case::get("a malformed key set", "/bad-jwt").status(500),
+        Case::get("a repeated API key", &format!("/bad-key?key={API_KEY}")).status(500),
+        Case::get("a malformed key set", &format!("/bad-jwt?access_token={token}")).status(500),
+        Case::get("a password in a JWKS URL", "/user-info").status(500),
+        Case::get("a module from a URL with a token", "/wasm").only(Engine::Envoy),
+        Case::get("a module from a private registry", "/image").only(Engine::Envoy),
     ]
 }
 
-/// Logs in with OIDC, uses the session, and logs out.
-fn log_in(engines: &Engines, engine: Engine) {
+/// Logs in with OIDC. Returns the session's `Cookie` header.
+fn log_in(engines: &Engines, engine: Engine) -> String {
     let mut cookies = Vec::new();
     let mut get = |target: &str, status: u16| {
         let response = engines.send(engine, &Case::get(target, target).header("cookie", &cookies.join("; ")));
@@ -205,8 +324,7 @@ fn log_in(engines: &Engines, engine: Engine) {
     let parameter =
         |name: &str| location.split(['?', '&']).find_map(|pair| pair.strip_prefix(name)).unwrap_or_default();
     get(&format!("/oidc/callback?state={}&code={MARKER}-{}", parameter("state="), parameter("nonce=")), 302);
-    get("/oidc", 200);
-    get("/oidc/logout", 302);
+    cookies.join("; ")
 }
 
 /// An access log, once it has the last request.
@@ -230,7 +348,9 @@ fn commands(engines: &Engines, engine: Engine) -> Vec<(String, String)> {
         lines.push(format!("status {option} -o {format}"));
         let explain =
             |route| format!("explain {option} -o {format} http://a.test:{}/{route} --from", engines.port);
-        lines.extend(["basic", "key", "jwt", "auth", "injected", "oidc", "bad-jwt"].map(explain));
+        lines.extend(
+            ["basic", "key", "jwt", "auth", "injected", "oidc", "bad-jwt", "remote-jwt", "wasm"].map(explain),
+        );
     }
     let file = engines.file(engine);
     let run = |line: String| {
