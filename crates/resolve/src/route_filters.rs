@@ -58,27 +58,16 @@ impl Query for RouteFilterOf {
         let is_valid = !validator.has_errors();
         let mut findings = validator.finish();
         // The validator's causes speak of policies.
-        for finding in &mut findings {
+        for finding in findings.iter_mut().filter(|finding| finding.cause != &CREDENTIAL_NOT_REDACTED) {
             finding.cause = match finding.cause.rule.severity {
                 Severity::Error => &ROUTE_FILTER_INVALID,
                 _ => &ROUTE_FILTER_FIELD_IGNORED,
             };
         }
-        findings.extend(filter.credential.as_ref().and_then(|injection| unredacted_header(view, injection)));
         let errors = findings.iter().filter(|finding| finding.cause == &ROUTE_FILTER_INVALID);
         let filter = if is_valid { Ok(Arc::new(filter)) } else { Err(messages(errors)) };
         Some(ResolvedRouteFilter { filter, findings })
     }
-}
-
-/// The warning for a credential in a header that the engine cannot hide from command operators.
-fn unredacted_header(view: &View<'_>, injection: &CredentialInjection) -> Option<Finding> {
-    let header = injection.header.as_str();
-    (header != "authorization" && !view.engine().capabilities.redacts_any_credential).then(|| {
-        let path = FieldPath::of("spec").fields("credentialInjection.header");
-        let message = format!("{path}: %REQ({header})% reveals the credential on Envoy");
-        Finding::new(&CREDENTIAL_NOT_REDACTED, path, message)
-    })
 }
 
 /// The diagnostics of an HTTPRouteFilter, which has no status.
@@ -179,6 +168,10 @@ fn credential_injection(
         return validator
             .invalid(&path.field("header"), format_args!("{} cannot carry a credential", header.as_str()));
     }
+    if header.as_str() != "authorization" && !validator.view.engine().capabilities.redacts_any_credential {
+        let problem = format_args!("%REQ({})% reveals the credential on Envoy", header.as_str());
+        validator.report(&CREDENTIAL_NOT_REDACTED, &path.field("header"), problem);
+    }
     let path = path.fields("credential.valueRef");
     let key = secret_key(validator, &path, filter, &source.credential.value_ref)?;
     let Some(secret) = validator.view.secret(&key) else {
@@ -211,7 +204,9 @@ fn secret_key(
     }
     let namespace = namespace_or(reference.namespace.as_ref(), &filter.namespace);
     if !permits(validator.view, &Referrer::of(filter), group, kind, &namespace, name) {
-        return validator.not_permitted(path, format_args!("Secret {namespace}/{name}"));
+        let problem =
+            format_args!("the reference to Secret {namespace}/{name} is not permitted by a ReferenceGrant");
+        return validator.invalid(path, problem);
     }
     Some(ObjectKey::new(Kind::Secret, namespace, name))
 }
