@@ -7,6 +7,7 @@ mod failures;
 mod go;
 mod javascript;
 mod portability;
+mod python;
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -68,6 +69,7 @@ pub(crate) fn run(options: &Options) -> Result<(), Failure> {
     step("tools", || tools::need(&[CHROMIUM, CURL, GO, IP, tools::NPM, OPENSSL, H2LOAD, NC]))?;
     step("Go format and vet", go::lint)?;
     step("JavaScript types and lints", javascript::lint)?;
+    step("Python format and lints", python::lint)?;
     step("licences, bans, sources", check_dependencies)?;
     step("tests", || nextest("default", Build::Debug))?;
     if portcullis_cluster_testing::is_possible() {

@@ -81,7 +81,7 @@ pub(crate) fn need(tools: &[Tool]) -> Result<(), Failure> {
     process::run(install.args(&missing).env("DEBIAN_FRONTEND", "noninteractive").stdout(Stdio::null()))
 }
 
-/// Installs this version of a cargo subcommand into the cache and returns its path. Uses conda-forge's build if
+/// Installs this version of a program from crates.io into the cache and returns its path. Uses conda-forge's build if
 /// `micromamba` is installed, because compiling it takes several minutes.
 ///
 /// # Errors

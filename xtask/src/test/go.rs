@@ -1,22 +1,17 @@
 //! Formatting and `go vet` for the Go programs that tests use.
 
-use std::path::Path;
+use std::fs;
+use std::path::{Path, PathBuf};
 
 use crate::process::{self, Failure};
 
-/// The modules that import Kubernetes. `go vet` analyses every dependency, which takes minutes for these.
-const LARGE_MODULES: [&str; 6] = [
-    "testing/admission",
-    "testing/cluster/addons",
-    "testing/cluster/control-plane",
-    "testing/conformance",
-    "testing/envoy-gateway-suite",
-    "testing/helm",
-];
-
-/// The other modules that have code of ours.
-const SMALL_MODULES: [&str; 4] =
-    ["testing/bench/load", "testing/envoy-gateway-suite/backends", "testing/grpc", "testing/http3"];
+/// A module that has code of ours.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct GoModule {
+    folder: PathBuf,
+    /// Whether it imports Kubernetes. `go vet` analyses every dependency, which then takes minutes.
+    is_large: bool,
+}
 
 /// Checks the formatting of all Go files, and vets the small modules.
 pub(super) fn lint() -> Result<(), Failure> {
@@ -26,17 +21,55 @@ pub(super) fn lint() -> Result<(), Failure> {
     if !unformatted.is_empty() {
         return Err(Failure::Other(format!("not formatted with gofmt:\n{unformatted}")));
     }
-    SMALL_MODULES.into_iter().try_for_each(vet)
+    modules()?.iter().filter(|module| !module.is_large).try_for_each(vet)
 }
 
 /// Vets the modules that [`lint`] leaves out.
 pub(super) fn vet_large_modules() -> Result<(), Failure> {
-    LARGE_MODULES.into_iter().try_for_each(vet)
+    modules()?.iter().filter(|module| module.is_large).try_for_each(vet)
 }
 
-fn vet(module: &str) -> Result<(), Failure> {
+/// The modules under `testing`, except those that only pin the version of a program and have no Go file.
+fn modules() -> Result<Vec<GoModule>, Failure> {
+    let (mut modules, mut folders) = (Vec::new(), vec![process::root().join("testing")]);
+    while let Some(folder) = folders.pop() {
+        let entries = fs::read_dir(&folder).and_then(|all| all.map(|entry| Ok(entry?.path())).collect());
+        let entries: Vec<PathBuf> = entries.map_err(Failure::file(&folder))?;
+        let manifest = folder.join("go.mod");
+        let has_code = entries.iter().any(|path| path.extension().is_some_and(|extension| extension == "go"));
+        if has_code && entries.contains(&manifest) {
+            let is_large =
+                fs::read_to_string(&manifest).map_err(Failure::file(manifest))?.contains("k8s.io/");
+            modules.push(GoModule { folder, is_large });
+        }
+        folders.extend(entries.into_iter().filter(|path| path.is_dir() && !path.ends_with("node_modules")));
+    }
+    modules.sort();
+    Ok(modules)
+}
+
+fn vet(module: &GoModule) -> Result<(), Failure> {
     // With the flags of `portcullis_golang::Program`, so that the compiled dependencies are shared with its builds.
     let flags = ["-gcflags=all=-dwarf=false", "-trimpath", "-tags", portcullis_golang::ENVOY_GATEWAY_TAGS];
-    let mut vet = process::command("go", &["vet", "-C", module]);
+    let mut vet = process::command("go", &["vet", "-C", &module.folder.to_string_lossy()]);
     process::run(vet.args(flags).arg(".").env("GOTOOLCHAIN", "auto"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn go_modules_with_code_are_found_at_any_depth() {
+        let modules = modules().unwrap();
+        for (folder, is_large) in [
+            ("testing/h2spec", Some(false)),
+            ("testing/envoy-gateway-suite", Some(true)),
+            ("testing/envoy-gateway-suite/backends", Some(false)),
+            ("testing/ratelimit", None),
+        ] {
+            let found = modules.iter().find(|module| module.folder.ends_with(folder));
+            assert_eq!(found.map(|module| module.is_large), is_large, "{folder}");
+        }
+    }
 }

@@ -1,0 +1,16 @@
+//! Formatting and lints for the Python programs that tests use.
+
+use crate::process::{self, Failure};
+use crate::tools;
+
+const RUFF: &str = "0.16.9";
+
+/// Checks all Python files with the settings in `testing/ruff.toml`.
+pub(super) fn lint() -> Result<(), Failure> {
+    let ruff = tools::cargo_tool("ruff", RUFF)?;
+    let run = |arguments: &[&str]| {
+        process::run(process::command(&ruff.to_string_lossy(), arguments).args(["--no-cache", "testing"]))
+    };
+    run(&["format", "--check"])?;
+    run(&["check"])
+}
