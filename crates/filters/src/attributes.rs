@@ -34,13 +34,12 @@ pub(crate) fn value(host: &mut impl Host, attribute: &Attribute) -> Option<Attri
 
 /// A header, `:method`, `:authority` or `:path`, by its name in lower case. Repeated headers are joined by commas.
 pub(crate) fn header<'r>(request: &'r RequestHead, name: &str) -> Option<Cow<'r, [u8]>> {
-    match (name, request.query()) {
-        (":method", _) => Some(request.method_name().into()),
-        (":authority" | "host", _) => request.authority().map(Cow::Borrowed),
-        (":path", None) => Some(request.path().into()),
-        (":path", Some(query)) => Some([request.path(), b"?", query].concat().into()),
+    match name {
+        ":method" => Some(request.method_name().into()),
+        ":authority" | "host" => request.authority().map(Cow::Borrowed),
+        ":path" => Some(request.path_and_query()),
         // It is hop-by-hop, and so no longer among the fields.
-        ("upgrade", _) => request.upgrade().map(Cow::Borrowed),
+        "upgrade" => request.upgrade().map(Cow::Borrowed),
         _ => {
             let mut values = request.fields.get_all(name.as_bytes());
             let first = Cow::Borrowed(values.next()?);

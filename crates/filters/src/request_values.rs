@@ -1,7 +1,7 @@
 //! Reads and removes the parts of a request that carry credentials and identities: cookies, query parameters and headers.
 
 use portcullis_http1::{Known, RequestHead};
-use portcullis_model::HeaderName;
+use portcullis_model::{HeaderName, canonical_path};
 use portcullis_routing::decoded;
 
 use crate::limits::MAX_REALM_BYTES;
@@ -89,18 +89,21 @@ pub(crate) fn set_trusted_header(request: &mut RequestHead, name: &HeaderName, v
     }
 }
 
-/// The request's path and query.
-pub(crate) fn request_target(request: &RequestHead) -> Vec<u8> {
-    match request.query() {
-        Some(query) => [request.path(), b"?", query].concat(),
-        None => request.path().to_vec(),
+/// Replaces the path and query with a `:path` from an extension. `None` if that is not a valid origin-form target.
+pub(crate) fn set_target(request: &mut RequestHead, target: &str) -> Option<()> {
+    if !target.starts_with('/') || !target.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'#') {
+        return None;
     }
+    let (path, query) = target.split_once('?').map_or((target, None), |(path, query)| (path, Some(query)));
+    request.set_path(canonical_path(path).ok()?.as_bytes());
+    request.set_query(query.map(str::as_bytes));
+    Some(())
 }
 
 /// The URL that the client requested.
 pub(crate) fn request_url(request: &RequestHead) -> Vec<u8> {
     let scheme = request.fields.known_value(Known::XForwardedProto).unwrap_or(b"http");
-    [scheme, b"://", request.authority().unwrap_or_default(), &request_target(request)].concat()
+    [scheme, b"://", request.authority().unwrap_or_default(), &request.path_and_query()].concat()
 }
 
 /// A `WWW-Authenticate` value for this scheme, whose realm is the request's URL as in Envoy.
@@ -148,7 +151,7 @@ mod tests {
         {
             let mut head = request(target, &[]);
             remove_query_parameter(&mut head, "a");
-            assert_eq!(request_target(&head), expected.as_bytes(), "{target}");
+            assert_eq!(&*head.path_and_query(), expected.as_bytes(), "{target}");
         }
     }
 }

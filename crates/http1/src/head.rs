@@ -1,5 +1,7 @@
 //! Heads of requests and responses, one representation for every HTTP version.
 
+use std::borrow::Cow;
+
 use crate::connection::ConnectionOptions;
 use crate::fields::{Fields, Span};
 use crate::framing::Framing;
@@ -165,6 +167,15 @@ impl RequestHead {
     #[must_use]
     pub fn query(&self) -> Option<&[u8]> {
         self.target.query.map(|q| q.slice(&self.fields.text))
+    }
+
+    /// The path with the query, as in `:path`.
+    #[must_use]
+    pub fn path_and_query(&self) -> Cow<'_, [u8]> {
+        match self.query() {
+            Some(query) => [self.path(), b"?", query].concat().into(),
+            None => self.path().into(),
+        }
     }
 
     /// RFC 9112 §3.2.4: OPTIONS with an absolute target that has neither path nor query is forwarded as `*`.

@@ -52,12 +52,11 @@ pub(crate) fn request_header<'h>(
     scheme: &'h str,
     name: &str,
 ) -> Option<Cow<'h, [u8]>> {
-    Some(match (name, head.query()) {
-        (":path", Some(query)) => [head.path(), b"?", query].concat().into(),
-        (":path", None) => head.path().into(),
-        (":method", _) => head.method_name().into(),
-        (":authority" | "host", _) => head.authority()?.into(),
-        (":scheme", _) => scheme.as_bytes().into(),
+    Some(match name {
+        ":path" => head.path_and_query(),
+        ":method" => head.method_name().into(),
+        ":authority" | "host" => head.authority()?.into(),
+        ":scheme" => scheme.as_bytes().into(),
         _ => head.fields.get(name.as_bytes())?.into(),
     })
 }

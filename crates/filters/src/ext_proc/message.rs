@@ -4,13 +4,13 @@ use std::task::{Context, Poll};
 
 use envoy_types::pb::envoy::config::core::v3::{HeaderMap, HeaderValue};
 use portcullis_http1::{Fields, Framing, Known};
-use portcullis_model::canonical_path;
 
 use super::mutation::{InvalidMutation, MutableHeaders};
 use crate::attributes::header;
 use crate::body::{BodyFilter, BodySource};
 use crate::filter::{BodyChunk, Response, Stop};
 use crate::host::Host;
+use crate::request_values::set_target;
 
 pub(super) trait HttpMessage: BodySource + MutableHeaders {
     /// The headers and pseudo-headers, as the processor is sent them.
@@ -85,14 +85,8 @@ impl<H: Host> MutableHeaders for HostedRequest<'_, H> {
         if name != ":path" {
             return Ok(());
         }
-        let is_valid = |target: &&str| target.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'#');
-        let target = std::str::from_utf8(value).ok().filter(is_valid).ok_or(InvalidMutation)?;
-        let (path, query) =
-            target.split_once('?').map_or((target, None), |(path, query)| (path, Some(query)));
-        let request = self.0.request();
-        request.set_path(canonical_path(path).map_err(|_| InvalidMutation)?.as_bytes());
-        request.set_query(query.map(str::as_bytes));
-        Ok(())
+        let target = std::str::from_utf8(value).map_err(|_| InvalidMutation)?;
+        set_target(self.0.request(), target).ok_or(InvalidMutation)
     }
 }
 

@@ -25,7 +25,6 @@ use crate::grpc;
 use crate::header_edits::HeaderAction;
 use crate::host::Subresponse;
 use crate::metadata::proto::to_struct;
-use crate::request_values::request_target;
 
 /// The head and body of the Check call.
 pub(super) fn check_request(
@@ -96,7 +95,7 @@ fn http_request(request: &RequestHead, allowed_headers: &[HeaderName], body: &By
         id: known(Known::XRequestId),
         method: text(request.method_name()),
         headers: headers(&request.fields, allowed_headers),
-        path: text(&request_target(request)),
+        path: text(&request.path_and_query()),
         host: text(request.authority().unwrap_or_default()),
         scheme: known(Known::XForwardedProto),
         size: match request.framing() {

@@ -2,13 +2,13 @@
 
 use portcullis_http1::{Fields, Framing, Known, Method, RequestHead, ResponseHead, is_forbidden_trailer};
 use portcullis_lua::{Body, HeaderMap, Reply, ScriptError};
-use portcullis_model::{HeaderName, Reason, canonical_path};
+use portcullis_model::{HeaderName, Reason};
 
 use crate::filter::{BodyChunk, LocalReply, Response};
-use crate::request_values::request_target;
+use crate::request_values::set_target;
 
 pub(super) fn request_headers(head: &RequestHead, is_tls: bool) -> HeaderMap {
-    let target = request_target(head);
+    let target = head.path_and_query();
     let pseudo_headers: [(&[u8], &[u8]); 4] = [
         (b":authority", head.authority().unwrap_or_default()),
         (b":path", &target),
@@ -94,16 +94,6 @@ pub(super) fn change_request(head: &mut RequestHead, headers: &HeaderMap) -> Res
         ":method" => set_method(head, value),
         _ => None,
     })
-}
-
-fn set_target(head: &mut RequestHead, target: &str) -> Option<()> {
-    if !target.starts_with('/') || !target.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'#') {
-        return None;
-    }
-    let (path, query) = target.split_once('?').map_or((target, None), |(path, query)| (path, Some(query)));
-    head.set_path(canonical_path(path).ok()?.as_bytes());
-    head.set_query(query.map(str::as_bytes));
-    Some(())
 }
 
 /// HEAD and CONNECT decide how the response is framed, so the client and the backend must agree on them.

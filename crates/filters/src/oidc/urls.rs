@@ -4,11 +4,10 @@ use portcullis_http1::{Known, RequestHead};
 use portcullis_model::{OidcAuthentication, Operator, Part};
 
 use super::login::Login;
-use crate::request_values::request_target;
 
 /// The request's own URL. It is absolute, so that a path such as `//example.com` cannot lead to another host.
 pub(super) fn requested(request: &RequestHead) -> String {
-    origin(request) + &String::from_utf8_lossy(&request_target(request))
+    origin(request) + &String::from_utf8_lossy(&request.path_and_query())
 }
 
 fn origin(request: &RequestHead) -> String {
