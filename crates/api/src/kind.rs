@@ -9,6 +9,11 @@ pub const GATEWAY_API_EXPERIMENTAL: &str = "gateway.networking.x-k8s.io";
 /// The group of Envoy Gateway's extensions.
 pub const ENVOY_GATEWAY: &str = "gateway.envoyproxy.io";
 
+/// The API group that a reference's `group` stands for. Envoy Gateway's policies may write `v1` for the core group.
+pub fn canonical_group(group: &str) -> &str {
+    if group == "v1" { "" } else { group }
+}
+
 macro_rules! kinds {
     ($($(#[$meta:meta])* $kind:ident ($name:literal) = $group:expr, $plural:literal, $scope:ident, [$($version:literal),+];)+) => {
         /// A kind that we know.

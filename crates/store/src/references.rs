@@ -9,6 +9,7 @@ use portcullis_api::extension_policy::EnvoyExtensionPolicySpec;
 use portcullis_api::gateway::Gateway;
 use portcullis_api::grpc_route::GrpcFilter;
 use portcullis_api::http_filter::HttpFilter;
+use portcullis_api::kind::canonical_group;
 use portcullis_api::listener::Listener;
 use portcullis_api::references::{
     BackendObjectRef, BackendRef, LocalObjectKeyRef, LocalObjectRef, ObjectRef, ParentRef, PolicyTargetRef,
@@ -67,9 +68,7 @@ references!(
 references!(local LocalObjectRef, LocalObjectKeyRef);
 
 fn key(group: &str, kind: &str, namespace: &str, name: &str) -> Option<ObjectKey> {
-    // Envoy Gateway's policies may write `v1` for the core group.
-    let group = if group == "v1" { "" } else { group };
-    Some(ObjectKey::new(Kind::of_reference(group, kind)?, namespace, name))
+    Some(ObjectKey::new(Kind::of_reference(canonical_group(group), kind)?, namespace, name))
 }
 
 /// Passes the target of each reference to `visit`. `own_namespace` is that of the referring object.

@@ -134,6 +134,21 @@ fn references_to_and_from_an_envoy_proxy_are_indexed() {
 }
 
 #[test]
+fn a_reference_with_the_group_v1_is_indexed_as_one_to_the_core_group() {
+    let script =
+        json!({"type": "ValueRef", "valueRef": {"group": "v1", "kind": "ConfigMap", "name": "script"}});
+    let policy = json!({
+        "apiVersion": "gateway.envoyproxy.io/v1alpha1", "kind": "EnvoyExtensionPolicy",
+        "metadata": {"namespace": "web", "name": "p"},
+        "spec": {"targetRefs": [{"group": GROUP, "kind": "HTTPRoute", "name": "r"}], "lua": [script]},
+    });
+    let mut store = Store::new();
+    store.apply([Change::Put(portcullis_api::admit(policy).object.expect("it is admitted"))]);
+    let referrers = Bucket::referring(Kind::EnvoyExtensionPolicy, key(Kind::ConfigMap, "web", "script"));
+    assert_eq!(names(store.keys(&referrers)), ["p"]);
+}
+
+#[test]
 fn a_change_set_names_the_object_and_the_buckets_it_entered_or_left() {
     let mut store = Store::new();
     store.apply([Change::Put(route("r", "web", &["a"]))]);
