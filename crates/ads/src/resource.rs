@@ -121,6 +121,8 @@ pub struct Resource {
     pub body: Any,
     /// The objects that it was generated from, on which a rejection is reported.
     pub origins: Vec<Origin>,
+    /// Whether an EnvoyPatchPolicy changed or added it. If Envoy rejects it, the patch is withdrawn.
+    pub is_patched: bool,
     /// How to rebuild it without some rules, if it is a route table.
     pub(crate) table: Option<Arc<dyn RouteTableRecovery>>,
     /// How to rebuild it with changes, if it is an Envoy listener.
@@ -163,6 +165,7 @@ impl Resource {
             version: version.into(),
             body,
             origins,
+            is_patched: false,
             table: None,
             listener: None,
             downgrade: None,

@@ -7,7 +7,7 @@ use portcullis_ads::{DroppedRule, Event, NackReason, ResourceType, Snapshot};
 use portcullis_api::{Kind, ObjectKey};
 use portcullis_model::Origin;
 use portcullis_store::{Change, Report};
-use portcullis_xds::{PatchFailure, RuleOverLimit};
+use portcullis_xds::{PatchFailure, PatchFailureKind, RuleOverLimit};
 
 use crate::active_reports::ActiveReports;
 
@@ -29,6 +29,8 @@ pub(crate) struct Nacks {
     dropped: HashMap<ResourceId, Messages>,
     /// Rules that exceed Envoy's limits and patches that do not apply, by `node.cluster`.
     unsent: HashMap<Arc<str>, Messages>,
+    /// Patches of resources that do not exist, by `node.cluster`. Every controller finds these itself.
+    missing_resources: HashMap<Arc<str>, Messages>,
     /// The NACKs that other controllers received.
     peers: Vec<NackMessages>,
     reported: ActiveReports,
@@ -103,15 +105,17 @@ impl Nacks {
         patches: &[PatchFailure],
     ) -> Vec<Change> {
         let rules = rules.iter().map(|rule| (rule.route.clone(), rule.to_string().into()));
-        let patches = patches.iter().map(|patch| (patch.policy.clone(), Arc::clone(&patch.message)));
-        let messages: Messages = rules.chain(patches).collect();
-        if messages.is_empty() && self.unsent.remove(cluster).is_none() {
-            return Vec::new();
-        }
-        if !messages.is_empty() {
-            self.unsent.insert(cluster.into(), messages);
-        }
-        self.report()
+        let patches_of = |kind| {
+            let patches = patches.iter().filter(move |patch| patch.kind == kind);
+            patches.map(|patch| (patch.policy.clone(), Arc::clone(&patch.message)))
+        };
+        let unsent = rules.chain(patches_of(PatchFailureKind::Invalid)).collect();
+        let missing = patches_of(PatchFailureKind::ResourceMissing).collect();
+        let changed = [
+            replace_messages(&mut self.unsent, cluster, unsent),
+            replace_messages(&mut self.missing_resources, cluster, missing),
+        ];
+        if changed.contains(&true) { self.report() } else { Vec::new() }
     }
 
     /// The NACKs of this controller's own proxies.
@@ -139,8 +143,20 @@ impl Nacks {
         let report = |(origin, messages): (Origin, BTreeSet<_>)| {
             Some(Report::EngineRefused(object_key(&origin)?, messages.into_iter().collect()))
         };
-        self.reported.replace(by_object.into_iter().filter_map(report))
+        let missing = self.missing_resources.values().flatten().filter_map(|(policy, message)| {
+            Some(Report::PatchResourceMissing(object_key(policy)?, Arc::clone(message)))
+        });
+        self.reported.replace(by_object.into_iter().filter_map(report).chain(missing))
     }
+}
+
+/// Sets the messages of a `node.cluster`. Returns whether they changed.
+fn replace_messages(by_cluster: &mut HashMap<Arc<str>, Messages>, cluster: &str, messages: Messages) -> bool {
+    let changed = by_cluster.remove(cluster).unwrap_or_default() != messages;
+    if !messages.is_empty() {
+        by_cluster.insert(cluster.into(), messages);
+    }
+    changed
 }
 
 /// The prefix for the proxy's own error message.

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use jiff::Timestamp;
 use portcullis_api::{Diagnostic, Severity};
-use portcullis_controller::{FatalError, bootstrap};
+use portcullis_controller::FatalError;
 
 use crate::lint;
 use crate::offline::{ForCluster, Offline, ServingOptions};
@@ -22,9 +22,7 @@ pub struct Report {
 impl Report {
     /// Checks manifests for `portcullis run`; for Envoy if `envoy` is set or a GatewayClass selects it.
     pub fn for_files(paths: &[PathBuf], envoy: bool, options: ServingOptions) -> Self {
-        let offline =
-            if envoy { Offline::read_for(bootstrap::engine(), paths) } else { Offline::read(paths) };
-        let offline = offline.with_options(options);
+        let offline = Offline::read(paths, envoy, options);
         Self::new(findings(&offline, Timestamp::now().as_second()), &offline)
     }
 
@@ -33,8 +31,7 @@ impl Report {
     /// # Errors
     /// If no placeholder certificate can be generated.
     pub fn for_cluster(paths: &[PathBuf], envoy: bool, options: ServingOptions) -> Result<Self, FatalError> {
-        let mut cluster = ForCluster::read(paths, envoy)?;
-        cluster.offline = cluster.offline.with_options(options);
+        let cluster = ForCluster::read(paths, envoy, options)?;
         let found = cluster.adjust(findings(&cluster.offline, Timestamp::now().as_second()));
         Ok(Self::new(sorted(found), &cluster.offline))
     }

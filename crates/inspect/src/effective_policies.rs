@@ -184,7 +184,8 @@ spec:
     fn explain_and_status(manifests: &str, query: &Query) -> (String, String) {
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join("all.yaml"), manifests).unwrap();
-        let offline = crate::Offline::read(&[folder.path().to_owned()]);
+        let offline =
+            crate::Offline::read(&[folder.path().to_owned()], false, crate::ServingOptions::default());
         let resolved = offline.resolver.resolved();
         let explained = query.explain(&offline, None).unwrap().text(Paint::PLAIN);
         let policies = EffectivePolicies::of(&resolved.model);

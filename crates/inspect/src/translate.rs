@@ -17,7 +17,7 @@ use crate::{Offline, ServingOptions, render};
 
 /// The engine-neutral model.
 pub fn to_model(paths: &[PathBuf], options: ServingOptions) -> Result<(Value, Offline), FatalError> {
-    let offline = Offline::read_for(Engine::native_from_files(), paths).with_options(options);
+    let offline = Offline::read_for(Engine::native_from_files(), paths, options);
     let json = serde_json::to_value(&*offline.resolver.resolved().model);
     Ok((json.map_err(|error| FatalError::new(error.to_string()))?, offline))
 }
@@ -28,7 +28,7 @@ pub fn to_xds(
     port_offset: u16,
     options: ServingOptions,
 ) -> Result<(Value, Offline), FatalError> {
-    let offline = Offline::read_for(bootstrap::engine(), paths).with_options(options);
+    let offline = Offline::read_for(bootstrap::engine(), paths, options);
     let mut translator = Translator::new(Settings { port_offset, ..Settings::default() });
     let json = xds(translator.update(&offline.resolver.resolved().model));
     Ok((json.map_err(|error| FatalError::new(error.to_string()))?, offline))
@@ -36,7 +36,7 @@ pub fn to_xds(
 
 /// Envoy's bootstrap, wrapped in an EnvoyProxy.
 pub fn to_bootstrap(paths: &[PathBuf]) -> Result<(Value, Offline), FatalError> {
-    let (offline, engine) = (Offline::read_for(bootstrap::engine(), paths), bootstrap::engine());
+    let (offline, engine) = (Offline::read(paths, true, ServingOptions::default()), bootstrap::engine());
     let sinks = metric_sinks::of(&process_metric_collectors(&offline.store, &engine), &Settings::default());
     Ok((bootstrap_manifest(process_settings(&offline.store, &engine).as_deref(), sinks)?, offline))
 }

@@ -56,6 +56,12 @@ impl<'a> QualifiedName<'a> {
     }
 }
 
+impl fmt::Display for QualifiedName<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.namespace, self.name)
+    }
+}
+
 impl Ord for QualifiedName<'_> {
     fn cmp(&self, other: &QualifiedName<'_>) -> Ordering {
         if self.namespace == other.namespace {

@@ -263,6 +263,12 @@ impl<'a> View<'a> {
         self.store.engine_errors(object)
     }
 
+    /// The message about a resource that an EnvoyPatchPolicy names and that does not exist.
+    pub(crate) fn missing_patch_resource(&self, policy: &ObjectKey) -> Option<&'a Arc<str>> {
+        self.memo.record_input(Input::Report(ReportKey::PatchResourceMissing(policy.clone())));
+        self.store.missing_patch_resource(policy)
+    }
+
     /// The addresses of a Gateway that requests none: those assigned to it, else the engine's defaults, else the
     /// wildcard addresses.
     pub(crate) fn default_addresses(&self, gateway: &ObjectKey) -> Vec<IpAddr> {

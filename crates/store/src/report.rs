@@ -31,6 +31,8 @@ pub enum Report {
     /// An engine rejected the configuration generated from an object, with these distinct messages. It keeps
     /// serving the previous configuration.
     EngineRefused(ObjectKey, Arc<[Arc<str>]>),
+    /// An EnvoyPatchPolicy is left out because it names a resource that does not exist. The message says which.
+    PatchResourceMissing(ObjectKey, Arc<str>),
     /// The addresses for Gateways that have none of their own (`--bind`), in order of preference.
     DefaultAddresses(Arc<[IpAddr]>),
     /// The addresses allocated to a Gateway.
@@ -108,6 +110,8 @@ pub enum ReportKey {
     LoadBalancerError(ObjectKey),
     /// An engine's rejection of an object's configuration.
     EngineRefused(ObjectKey),
+    /// The missing resource of an EnvoyPatchPolicy.
+    PatchResourceMissing(ObjectKey),
     /// The default addresses.
     DefaultAddresses,
     /// The addresses allocated to a Gateway.
@@ -231,6 +235,7 @@ impl Report {
             Self::FleetWildcards(fleet, _) => ReportKey::FleetWildcards(fleet.clone()),
             Self::LoadBalancerError(fleet, _) => ReportKey::LoadBalancerError(fleet.clone()),
             Self::EngineRefused(object, _) => ReportKey::EngineRefused(object.clone()),
+            Self::PatchResourceMissing(policy, _) => ReportKey::PatchResourceMissing(policy.clone()),
             Self::DefaultAddresses(_) => ReportKey::DefaultAddresses,
             Self::Allotted(gateway, _) => ReportKey::Allotted(gateway.clone()),
             Self::Taken(gateway, _) => ReportKey::Taken(gateway.clone()),

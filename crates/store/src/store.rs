@@ -144,6 +144,14 @@ impl Store {
         }
     }
 
+    /// The message about a resource that an EnvoyPatchPolicy names and that does not exist.
+    pub fn missing_patch_resource(&self, policy: &ObjectKey) -> Option<&Arc<str>> {
+        match self.report(&ReportKey::PatchResourceMissing(policy.clone())) {
+            Some(Report::PatchResourceMissing(_, message)) => Some(message),
+            _ => None,
+        }
+    }
+
     /// The addresses for Gateways that have none of their own, or `None` if not reported yet.
     pub fn default_addresses(&self) -> Option<&[IpAddr]> {
         match self.report(&ReportKey::DefaultAddresses) {

@@ -39,7 +39,7 @@ pub use deprecated::*;
 pub use limits::LIST_COPIES;
 pub use over_limit::{RuleOverLimit, rules_over_limit};
 pub use patch_operation::PatchOperation;
-pub use patches::PatchFailure;
+pub use patches::{PatchFailure, PatchFailureKind};
 pub use rate_limit_service::rate_limit_config;
 pub use settings::Settings;
 pub use translate::Translator;

@@ -36,6 +36,7 @@ use crate::names;
 use crate::routes::UpstreamRecorder;
 use crate::settings::Settings;
 use crate::values::{any, boolean, duration, encode, tcp};
+pub(crate) use l4::served_tcp_route;
 
 pub(crate) use source::ListenerSource;
 

@@ -30,8 +30,19 @@ const CONSTRAINT_ERROR: &str = "Proto constraint validation failed";
 pub struct PatchFailure {
     /// The policy.
     pub policy: Origin,
-    /// Why. It starts with [`XdsPatchSet::NOT_FOUND`] if a resource does not exist.
+    /// The category of the error.
+    pub kind: PatchFailureKind,
+    /// The error, for conditions and logs.
     pub message: Arc<str>,
+}
+
+/// Why a policy's patches are left out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PatchFailureKind {
+    /// A patch names a resource that does not exist.
+    ResourceMissing,
+    /// A patch does not apply, or Envoy rejected its result.
+    Invalid,
 }
 
 /// Patches successive snapshots.
@@ -78,15 +89,14 @@ impl Patcher {
 
     /// Records that Envoy rejected a resource. Returns whether it was patched.
     pub(crate) fn reject(&mut self, kind: ResourceType, resource: &Resource, message: &str) -> bool {
-        let is_patched = resource.origins.iter().any(|origin| &*origin.kind == "EnvoyPatchPolicy");
-        if is_patched {
+        if resource.is_patched {
             // Such an error starts with the whole resource.
             let message = message.rfind(CONSTRAINT_ERROR).and_then(|at| message.get(at..)).unwrap_or(message);
             let message = format!("Envoy rejected {kind:?} {}: {message}", resource.name);
             self.rejected.insert(Arc::clone(&resource.version), message.into());
             self.last = None;
         }
-        is_patched
+        resource.is_patched
     }
 
     fn run(&mut self, sets: Vec<Arc<XdsPatchSet>>, model: &Model, unpatched: &Snapshot) -> PatchRun {
@@ -94,13 +104,13 @@ impl Patcher {
         let (mut changed, mut failures) = (BTreeMap::new(), Vec::new());
         for set in &sets {
             let patched = Draft::new(unpatched, &changed).apply(set, model);
-            let message = match patched {
-                Err(error) => error.to_string().into(),
+            let (kind, message) = match patched {
+                Err(error) => (error.kind(), error.to_string().into()),
                 Ok(resources) => {
                     match resources.values().find_map(|one| rejected.get_key_value(&one.version)) {
                         Some((version, message)) => {
                             self.rejected.insert(Arc::clone(version), Arc::clone(message));
-                            Arc::clone(message)
+                            (PatchFailureKind::Invalid, Arc::clone(message))
                         }
                         None => {
                             changed.extend(resources);
@@ -109,7 +119,7 @@ impl Patcher {
                     }
                 }
             };
-            failures.push(PatchFailure { policy: set.origin.clone(), message });
+            failures.push(PatchFailure { policy: set.origin.clone(), kind, message });
         }
         let changed = changed.into_iter().map(|((kind, _), resource)| (kind, resource)).collect();
         PatchRun { sets, unpatched: unpatched.clone(), changed, failures }

@@ -9,11 +9,11 @@ use portcullis_cluster::{Batch, ClusterWatcher, ConnectOptions, Observation, Pro
 use portcullis_controller::{FatalError, bootstrap, connect, runtime};
 use portcullis_files::SourceMap;
 use portcullis_model::UpstreamScope;
-use portcullis_resolve::{ENVOY_CONTROLLER, Engine, NATIVE_CONTROLLER, Placement, Resolver, Source};
+use portcullis_resolve::{ENVOY_CONTROLLER, Engine, NATIVE_CONTROLLER, Placement, Source};
 use portcullis_store::{Change, Report, Store};
 use tokio::time::timeout;
 
-use super::{Offline, selects_envoy};
+use super::{Offline, ServingOptions, resolve, selects_envoy};
 
 /// How long the initial sync may take.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(30);
@@ -22,13 +22,13 @@ const SYNC_TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) fn read(
     access: &ConnectOptions,
     controller_names: &[std::sync::Arc<str>],
+    options: ServingOptions,
 ) -> Result<Offline, FatalError> {
     let batch = runtime()?.block_on(initial_sync(access))?;
     let mut store = Store::new();
     store.apply(batch.changes);
     store.apply(batch.seen.iter().filter_map(allocated_addresses));
-    let resolver =
-        Resolver::new(engine(&store).with_controller_names(controller_names).assuming_bound(), &store);
+    let resolver = resolve(engine(&store).with_controller_names(controller_names), options, &mut store);
     Ok(Offline { store, sources: SourceMap::default(), admission: Vec::new(), resolver })
 }
 
@@ -88,6 +88,8 @@ mod tests {
     use portcullis_api::ObjectKey;
     use portcullis_cluster::ObservedObject;
     use serde_json::{Value, json};
+
+    use portcullis_resolve::Resolver;
 
     use super::*;
 

@@ -17,11 +17,11 @@ use portcullis_api::listener::FromNamespaces;
 use portcullis_api::{Diagnostic, FieldPath, Kind, Object, ObjectKey};
 use portcullis_controller::{FatalError, bootstrap};
 use portcullis_model::UpstreamScope;
-use portcullis_resolve::{Engine, Resolver, Source};
+use portcullis_resolve::{Engine, Source};
 use portcullis_store::{Change, Store};
 
 use super::parents::named_listeners;
-use super::{Offline, selects_envoy};
+use super::{Offline, ServingOptions, resolve, selects_envoy};
 use crate::lint::EXTERNAL_OBJECT;
 use external::External;
 
@@ -51,7 +51,7 @@ pub(crate) struct ForCluster {
 
 impl ForCluster {
     /// Reads files and directories, for Envoy if `envoy` is set or a GatewayClass selects it.
-    pub(crate) fn read(paths: &[PathBuf], envoy: bool) -> Result<Self, FatalError> {
+    pub(crate) fn read(paths: &[PathBuf], envoy: bool, options: ServingOptions) -> Result<Self, FatalError> {
         let loaded = portcullis_files::load_with_kustomize_namespaces(paths);
         let mut store = Store::new();
         store.apply(loaded.objects.into_iter().map(Change::Put));
@@ -63,7 +63,7 @@ impl ForCluster {
         })?;
         store.apply(placeholders.into_iter().map(Change::Put));
         store.apply(addresses::reports(&store));
-        let resolver = Resolver::new(engine, &store);
+        let resolver = resolve(engine, options, &mut store);
         let offline = Offline { store, sources: loaded.sources, admission: loaded.diagnostics, resolver };
         Ok(Self { offline, external, absent })
     }
@@ -88,8 +88,8 @@ impl ForCluster {
         let code = finding.rule.code;
         let is_load_error = code.starts_with("PC01") || code.starts_with("PC02");
         let is_placeholder = |key: &ObjectKey| self.external.contains(key);
-        // A placeholder lacks what a policy reads from its Secret or ConfigMap. A missing grant is still an error.
-        let is_about_content = code == POLICY_INVALID && !finding.message.contains("ReferenceGrant");
+        // A placeholder lacks what a policy reads from its Secret or ConfigMap.
+        let is_about_content = code == POLICY_INVALID;
         noise::is_noise(finding, &self.offline.store)
             || !is_load_error && finding.object.as_ref().is_some_and(is_placeholder)
             || (code == POLICY_TARGET_MISSING || is_about_content)
@@ -154,5 +154,5 @@ fn engine(envoy: bool) -> Engine {
     } else {
         Engine::native_fleets(scope)
     };
-    Engine { source: Source::Files, ..fleets }.assuming_bound()
+    Engine { source: Source::Files, ..fleets }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use portcullis_controller::object_key;
 use portcullis_model::Model;
 use portcullis_store::{Change, Report};
-use portcullis_xds::{Settings, Translator};
+use portcullis_xds::{PatchFailureKind, Settings, Translator};
 
 /// The engine's report on each such policy.
 pub(super) fn reports(model: &Arc<Model>) -> Vec<Change> {
@@ -15,8 +15,11 @@ pub(super) fn reports(model: &Arc<Model>) -> Vec<Change> {
         let mut translator = Translator::new(Settings::default());
         translator.update(&model);
         reports.extend(translator.patch_failures().iter().filter_map(|failure| {
-            let messages = [Arc::clone(&failure.message)].into();
-            Some(Change::Report(Report::EngineRefused(object_key(&failure.policy)?, messages)))
+            let (policy, message) = (object_key(&failure.policy)?, Arc::clone(&failure.message));
+            Some(Change::Report(match failure.kind {
+                PatchFailureKind::ResourceMissing => Report::PatchResourceMissing(policy, message),
+                PatchFailureKind::Invalid => Report::EngineRefused(policy, [message].into()),
+            }))
         }));
     }
     reports

@@ -17,11 +17,6 @@ pub struct XdsPatchSet {
     pub patches: Vec<XdsPatch>,
 }
 
-impl XdsPatchSet {
-    /// How an engine's message starts if a set names a resource that does not exist.
-    pub const NOT_FOUND: &str = "no such resource: ";
-}
-
 /// One JSON Patch operation (RFC 6902) on one resource.
 #[derive(Clone, PartialEq, Eq)]
 pub struct XdsPatch {

@@ -63,8 +63,7 @@ impl Explain {
         let query = self.query(method, url)?;
         let paths: Vec<PathBuf> =
             self.from.iter().cloned().chain(extra_paths.iter().map(PathBuf::from)).collect();
-        let offline =
-            self.access.read_cluster_or(&paths, self.envoy)?.with_options(self.resolution.settings());
+        let offline = self.access.read_cluster_or(&paths, self.envoy, self.resolution.settings())?;
         let report = query.explain(&offline, self.admin)?;
         match self.output {
             Output::Text => output::print(&report.text(Paint::stdout()))?,

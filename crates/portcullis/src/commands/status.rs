@@ -42,8 +42,7 @@ enum Format {
 
 impl Status {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
-        let offline =
-            self.access.read_cluster_or(&self.paths, self.envoy)?.with_options(self.resolution.settings());
+        let offline = self.access.read_cluster_or(&self.paths, self.envoy, self.resolution.settings())?;
         let items = conditions::snapshot(offline.resolver.resolved());
         let policies = EffectivePolicies::of(&offline.resolver.resolved().model);
         match self.output {

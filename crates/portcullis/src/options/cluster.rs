@@ -7,7 +7,7 @@ use clap::Args;
 use portcullis_api::status::ControllerName;
 use portcullis_cluster::ConnectOptions;
 use portcullis_controller::FatalError;
-use portcullis_inspect::Offline;
+use portcullis_inspect::{Offline, ServingOptions};
 
 /// The cluster to read.
 #[derive(Args, Debug, Clone, Default)]
@@ -39,11 +39,15 @@ impl AccessOptions {
     }
 
     /// Reads the cluster if an option names one, and `paths` otherwise: for Envoy if `envoy` is set.
-    pub(crate) fn read_cluster_or(&self, paths: &[PathBuf], envoy: bool) -> Result<Offline, FatalError> {
+    pub(crate) fn read_cluster_or(
+        &self,
+        paths: &[PathBuf],
+        envoy: bool,
+        options: ServingOptions,
+    ) -> Result<Offline, FatalError> {
         match self.kubeconfig.is_some() || self.context.is_some() {
-            true => Offline::read_cluster_with_controllers(&self.access(), &self.controller_names()),
-            false if envoy => Ok(Offline::read_for_envoy(paths)),
-            false => Ok(Offline::read(paths)),
+            true => Offline::read_cluster(&self.access(), &self.controller_names(), options),
+            false => Ok(Offline::read(paths, envoy, options)),
         }
     }
 }

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use portcullis_api::kind::canonical_group;
 use portcullis_api::names::{Namespace, ObjectName};
 use portcullis_api::references::{LocalObjectKeyRef, LocalObjectRef, SecretObjectRef};
 use portcullis_api::{FieldPath, Kind, Object, ObjectKey};
@@ -96,9 +97,7 @@ impl PolicyContext<'_> {
         reference: &SecretObjectRef,
         kinds: &[Kind],
     ) -> Option<ObjectKey> {
-        // The CRDs accept `v1` for the core group.
-        let group = if reference.group == "v1" { "" } else { reference.group.as_str() };
-        let kind = Kind::of(group, reference.kind.as_str());
+        let kind = Kind::of(canonical_group(reference.group.as_str()), reference.kind.as_str());
         let Some(kind) = kind.filter(|kind| kinds.contains(kind)) else {
             let names: Vec<&str> = kinds.iter().map(|kind| kind.as_str()).collect();
             return self.invalid(path, format_args!("must refer to a {}", names.join(" or ")));
@@ -120,7 +119,7 @@ impl PolicyContext<'_> {
         ) {
             return Some(());
         }
-        self.invalid(path, format_args!("the reference to {object} is not permitted by a ReferenceGrant"))
+        self.not_permitted(path, object)
     }
 
     fn data(&mut self, path: &FieldPath, object: &ObjectKey) -> Option<ObjectData> {

@@ -143,14 +143,11 @@ pub(super) fn outcome(view: &View<'_>, key: &ObjectKey) -> Outcome {
 
 /// Why the engine left the policy's patches out.
 fn failures(view: &View<'_>, key: &ObjectKey) -> Vec<Finding> {
-    let finding = |message: &Arc<str>| {
-        let cause = if message.starts_with(XdsPatchSet::NOT_FOUND) {
-            &PATCH_RESOURCE_NOT_FOUND
-        } else {
-            &PATCH_FAILED
-        };
+    let finding = |cause, message: &Arc<str>| {
         let one_line = message.split_whitespace().collect::<Vec<_>>().join(" ");
         Finding::new(cause, FieldPath::of("spec").field("jsonPatches"), one_line)
     };
-    view.engine_errors(key).iter().map(finding).collect()
+    let missing = view.missing_patch_resource(key).map(|message| finding(&PATCH_RESOURCE_NOT_FOUND, message));
+    let others = view.engine_errors(key).iter().map(|message| finding(&PATCH_FAILED, message));
+    missing.into_iter().chain(others).collect()
 }

@@ -13,6 +13,7 @@ use portcullis_model::{ClusterKey, Origin, Trust};
 use super::PolicyContext;
 use crate::backend_traffic::may_reach_blocked_addresses;
 use crate::backends::{self, ClusterOf, RouteProtocol};
+use crate::causes::{POLICY_REF_NOT_PERMITTED, REF_NOT_PERMITTED};
 use crate::cluster_settings::service_settings;
 use crate::downloads::checked_url;
 
@@ -125,7 +126,14 @@ impl PolicyContext<'_> {
         protocol: RouteProtocol,
     ) -> Option<ServiceCluster> {
         let (origin, cluster) = backends::resolve_as(self.view, &self.author(path), reference, protocol);
-        let cluster = cluster.map_or_else(|error| self.invalid(path, error.message), Some)?;
+        let cluster = match cluster {
+            Ok(cluster) => cluster,
+            Err(error) if *error.cause == REF_NOT_PERMITTED => {
+                self.report(&POLICY_REF_NOT_PERMITTED, path, error.message);
+                return None;
+            }
+            Err(error) => return self.invalid(path, error.message),
+        };
         let port = reference.port.map(PortNumber::get);
         Some(ServiceCluster { cluster, authority: self.authority(&origin, port).into(), origin, port })
     }

@@ -12,7 +12,9 @@ use portcullis_api::quantity::ByteQuantity;
 use portcullis_api::{FieldPath, ObjectKey};
 use portcullis_model::{Filter, FormatString, HeaderName, HeaderValue, PathMatch, Pattern, StringMatch};
 
-use crate::causes::{Cause, POLICY_DEPRECATED_FIELD, POLICY_FIELD_IGNORED, POLICY_INVALID};
+use crate::causes::{
+    Cause, POLICY_DEPRECATED_FIELD, POLICY_FIELD_IGNORED, POLICY_INVALID, POLICY_REF_NOT_PERMITTED,
+};
 use crate::engine::Source;
 use crate::envoy_proxy::envoy_only_operators;
 use crate::finding::Finding;
@@ -66,6 +68,13 @@ impl<'a> Validator<'a> {
     /// Reports a value that makes the policy invalid. Returns `None`, for the caller to pass on.
     pub(crate) fn invalid<T>(&mut self, path: &FieldPath, problem: impl Display) -> Option<T> {
         self.report(&POLICY_INVALID, path, problem);
+        None
+    }
+
+    /// Reports a reference into another namespace that has no ReferenceGrant.
+    pub(crate) fn not_permitted<T>(&mut self, path: &FieldPath, target: impl Display) -> Option<T> {
+        let problem = format_args!("the reference to {target} is not permitted by a ReferenceGrant");
+        self.report(&POLICY_REF_NOT_PERMITTED, path, problem);
         None
     }
 

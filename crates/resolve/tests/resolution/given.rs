@@ -141,6 +141,7 @@ fn download_report(url: &str, outcome: &Value) -> Report {
 /// - `KIND/NAME load balancer: text`: its load balancer's error
 /// - `KIND/NAME IP:port: …`: the result of a bind
 /// - `KIND/NAME refused: [text…]`: the engine's errors, for an object of any kind
+/// - `EnvoyPatchPolicy/NAME misses: text`: the resource that does not exist
 fn fleet_report(fleet: &str, what: &str, outcome: &Value) -> Result<Report, String> {
     let fleet = key_of(fleet)?;
     let texts = outcome.as_array().into_iter().flatten().filter_map(Value::as_str);
@@ -149,6 +150,7 @@ fn fleet_report(fleet: &str, what: &str, outcome: &Value) -> Result<Report, Stri
         "reached" => Report::FleetAddresses(fleet, texts.map(published).collect()),
         "binds" => Report::FleetWildcards(fleet, texts.filter_map(|ip| ip.parse().ok()).collect()),
         "load balancer" => Report::LoadBalancerError(fleet, outcome.as_str().unwrap_or_default().into()),
+        "misses" => Report::PatchResourceMissing(fleet, outcome.as_str().unwrap_or_default().into()),
         "refused" => Report::EngineRefused(fleet, texts.map(Arc::from).collect()),
         point => {
             let (point, outcome) = bind(point, outcome)?;

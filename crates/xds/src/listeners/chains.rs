@@ -85,8 +85,7 @@ impl PortContext<'_> {
             }
             ListenerProtocol::TlsPassthrough(routes) => self.chains_by_sni(listener, routes, |chain| chain),
             ListenerProtocol::Tcp(routes) => {
-                let table = l4::table(routes);
-                let route = l4::select_route(&table, &HostPattern::Any);
+                let route = l4::served_tcp_route(routes);
                 let chain = FilterChain {
                     name: names::listener_id(&listener.id),
                     filters: l4::network_filters(listener, route, self.upstreams, self.settings),

@@ -40,6 +40,13 @@ pub(super) fn select_route<'t>(table: &'t L4Table<()>, pattern: &HostPattern) ->
     Some(&table.lookup(name.as_deref())?.route)
 }
 
+/// The one route of a TCP listener that gets its connections.
+pub(crate) fn served_tcp_route(routes: &L4Routes) -> Option<&Arc<L4Route>> {
+    let table = table(routes);
+    let selected = select_route(&table, &HostPattern::Any)?;
+    routes.iter().find(|route| Arc::ptr_eq(route, selected))
+}
+
 /// The network filters that forward connections. Empty, which closes connections, if there is no route or backend.
 pub(super) fn network_filters(
     listener: &Arc<Listener>,

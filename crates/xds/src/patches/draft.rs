@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::encoding::encode;
 use super::targets::{PatchScope, PatchTarget};
-use super::{layout, rule_clusters};
+use super::{PatchFailureKind, layout, rule_clusters};
 use crate::patch_operation::{OperationError, PatchOperation};
 
 /// Resources by type and name.
@@ -19,7 +19,7 @@ pub(super) type Resources = BTreeMap<(ResourceType, Arc<str>), Arc<Resource>>;
 /// Why a policy's patches do not apply.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum PatchError {
-    #[error("{prefix}{0:?} {1}", prefix = XdsPatchSet::NOT_FOUND)]
+    #[error("no such resource: {0:?} {1}")]
     NotFound(ResourceType, Arc<str>),
     #[error("{0} is not a type that can be patched")]
     UnknownType(Arc<str>),
@@ -31,6 +31,15 @@ pub(super) enum PatchError {
     Renamed(ResourceType, Arc<str>),
     #[error(transparent)]
     Json(#[from] JsonError),
+}
+
+impl PatchError {
+    pub(super) fn kind(&self) -> PatchFailureKind {
+        match self {
+            PatchError::NotFound(..) => PatchFailureKind::ResourceMissing,
+            _ => PatchFailureKind::Invalid,
+        }
+    }
 }
 
 pub(super) struct Draft<'d> {
@@ -53,11 +62,12 @@ impl<'d> Draft<'d> {
         }
         let mut resources = Resources::new();
         for ((kind, name), document) in self.documents {
-            if name_of(kind, &document) != &*name {
+            if resource_name(kind, &document) != &*name {
                 return Err(PatchError::Renamed(kind, name));
             }
             let body = encode(kind, &name, &document)?;
-            let resource = Resource::encoded(kind, Arc::clone(&name), body, vec![set.origin.clone()]);
+            let mut resource = Resource::encoded(kind, Arc::clone(&name), body, vec![set.origin.clone()]);
+            resource.is_patched = true;
             resources.insert((kind, name), Arc::new(resource));
         }
         Ok(resources)
@@ -93,7 +103,7 @@ impl<'d> Draft<'d> {
     }
 
     pub(super) fn add(&mut self, kind: ResourceType, document: Value) -> Result<(), PatchError> {
-        let name: Arc<str> = name_of(kind, &document).into();
+        let name: Arc<str> = resource_name(kind, &document).into();
         if name.is_empty() || self.contains(kind, &name) {
             return Err(PatchError::NameTaken(kind, name.to_string()));
         }
@@ -128,7 +138,7 @@ impl<'d> Draft<'d> {
     }
 }
 
-fn name_of(kind: ResourceType, document: &Value) -> &str {
+fn resource_name(kind: ResourceType, document: &Value) -> &str {
     let fields: &[&str] =
         if kind == ResourceType::Endpoints { &["cluster_name", "clusterName"] } else { &["name"] };
     fields.iter().find_map(|field| document.get(field)?.as_str()).unwrap_or_default()

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use portcullis_model::Listener;
 use serde_json::Value;
 
-use super::targets::{PatchTarget, listener_name};
+use super::targets::{ChainName, PatchTarget, listener_name};
 use crate::names;
 
 /// Runs `patch` on the target's view of a document.
@@ -16,9 +16,23 @@ pub(super) fn edit<T>(
 ) -> T {
     match target {
         PatchTarget::Whole(_) => patch(document),
-        PatchTarget::Listener(name) => edit_listener(name, document, patch),
+        PatchTarget::Listener { name, chains } => {
+            rename_chains(document, chains, |chain| (&chain.ours, &chain.envoy_gateways));
+            let result = edit_listener(name, document, patch);
+            rename_chains(document, chains, |chain| (&chain.envoy_gateways, &chain.ours));
+            result
+        }
         PatchTarget::Routes { listeners, is_scheme_v2, .. } => {
             edit_table(listeners, *is_scheme_v2, document, patch)
+        }
+    }
+}
+
+/// Renames filter chains. `direction` selects the old and the new name.
+fn rename_chains(listener: &mut Value, names: &[ChainName], direction: fn(&ChainName) -> (&str, &str)) {
+    for chain in listener.get_mut("filter_chains").and_then(Value::as_array_mut).into_iter().flatten() {
+        if let Some((_, new)) = names.iter().map(direction).find(|(old, _)| *old == name_of(chain)) {
+            set(chain, "name", new.into());
         }
     }
 }

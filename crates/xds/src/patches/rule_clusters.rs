@@ -13,7 +13,8 @@ use serde_json::Value;
 
 use super::draft::{Draft, PatchError};
 use super::layout::{name_of, set};
-use super::targets::{PatchScope, PatchTarget, table_name};
+use super::targets::{PatchScope, PatchTarget, route_name, table_name};
+use crate::listeners::served_tcp_route;
 use crate::names;
 
 /// Where a rule refers to its clusters.
@@ -68,11 +69,9 @@ pub(super) fn targets<'m>(
 /// Finds a rule of an HTTPRoute or a GRPCRoute, or a TCPRoute, whose rule has the index -1.
 fn locate<'m>(rule: &str, address: &BindAddress, listener: &'m Listener) -> Option<RuleLocation<'m>> {
     let (route, index) = rule.rsplit_once("/rule/")?;
-    let is_route = |origin: &Origin| {
-        route == format!("{}/{}/{}", origin.kind.to_ascii_lowercase(), origin.namespace, origin.name)
-    };
+    let is_route = |origin: &Origin| route == route_name(origin);
     if let ListenerProtocol::Tcp(routes) = &listener.protocol {
-        let route = routes.iter().find(|route| is_route(&route.origin) && index == "-1")?;
+        let route = served_tcp_route(routes).filter(|route| is_route(&route.origin) && index == "-1")?;
         let resource = (ResourceType::Listener, names::listener(address));
         return Some(RuleLocation {
             resource,

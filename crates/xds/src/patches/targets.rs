@@ -7,22 +7,30 @@ use std::sync::Arc;
 use portcullis_ads::ResourceType;
 use portcullis_model::{BindAddress, Listener, ListenerProtocol, Model, Origin, Transport, XdsPatchSet};
 
+use crate::listeners::served_tcp_route;
 use crate::names;
 
 /// A resource to patch, and how the patch sees it.
 pub(super) enum PatchTarget<'m> {
     /// As it is.
     Whole(Arc<str>),
-    /// A listener, with its plaintext HTTP chain as the default filter chain.
-    Listener(Arc<str>),
+    /// A listener, with its plaintext HTTP chain as the default filter chain, and these chains renamed.
+    Listener { name: Arc<str>, chains: Vec<ChainName> },
     /// A route table, with only the virtual hosts of these listeners.
     Routes { name: Arc<str>, listeners: Vec<&'m Listener>, is_scheme_v2: bool },
 }
 
+/// The two names of a filter chain.
+pub(super) struct ChainName {
+    pub(super) ours: String,
+    pub(super) envoy_gateways: String,
+}
+
 impl PatchTarget<'_> {
     pub(super) fn name(&self) -> &Arc<str> {
-        let (PatchTarget::Whole(name) | PatchTarget::Listener(name) | PatchTarget::Routes { name, .. }) =
-            self;
+        let (PatchTarget::Whole(name)
+        | PatchTarget::Listener { name, .. }
+        | PatchTarget::Routes { name, .. }) = self;
         name
     }
 }
@@ -46,7 +54,10 @@ impl<'m> PatchScope<'m> {
         match kind {
             ResourceType::Listener => ports
                 .filter(|(address, listeners)| is_listener_name(name, address, listeners))
-                .map(|(address, _)| PatchTarget::Listener(names::listener(address)))
+                .map(|(address, listeners)| PatchTarget::Listener {
+                    name: names::listener(address),
+                    chains: listeners.iter().copied().filter_map(chain_name).collect(),
+                })
                 .collect(),
             ResourceType::Routes => {
                 ports.filter_map(|(address, listeners)| route_table(name, address, listeners)).collect()
@@ -54,7 +65,7 @@ impl<'m> PatchScope<'m> {
             ResourceType::Secret => {
                 let servers = ports.flat_map(|(_, listeners)| listeners).filter_map(|one| one.protocol.tls());
                 let mut origins = servers.flat_map(|server| &server.certificates).map(|one| one.origin());
-                let origin = origins.find(|origin| qualified(origin) == name);
+                let origin = origins.find(|origin| origin.qualified_name().to_string() == name);
                 origin.map(|origin| PatchTarget::Whole(names::certificate(origin))).into_iter().collect()
             }
             _ => Vec::new(),
@@ -72,6 +83,21 @@ fn is_listener_name(name: &str, address: &BindAddress, listeners: &[&Listener]) 
         None => return false,
     };
     name == format!("{transport}-{}", address.port) || listeners.iter().any(|one| listener_name(one) == name)
+}
+
+/// The chain of an HTTPS listener has the listener's name there, and that of a TCP listener its route's.
+fn chain_name(listener: &Listener) -> Option<ChainName> {
+    let envoy_gateways = match &listener.protocol {
+        ListenerProtocol::Https(_) | ListenerProtocol::Http3(_) => listener_name(listener),
+        ListenerProtocol::Tcp(routes) => route_name(&served_tcp_route(routes)?.origin),
+        _ => return None,
+    };
+    Some(ChainName { ours: names::listener_id(&listener.id), envoy_gateways })
+}
+
+/// `httproute/shop/cart`.
+pub(super) fn route_name(route: &Origin) -> String {
+    format!("{}/{}", route.kind.to_ascii_lowercase(), route.qualified_name())
 }
 
 /// The table of a TLS listener has its name. That of a port's plaintext listeners is `http-80`, or has any of theirs.
@@ -106,13 +132,9 @@ pub(super) fn table_name(address: &BindAddress, listener: &Listener) -> Option<A
 pub(super) fn listener_name(listener: &Listener) -> String {
     let id = &listener.id;
     match id.gateway == id.owner {
-        true => format!("{}/{}", qualified(&id.gateway), id.name),
-        false => format!("{}/{}/{}", qualified(&id.gateway), qualified(&id.owner), id.name),
+        true => format!("{}/{}", id.gateway.qualified_name(), id.name),
+        false => format!("{}/{}/{}", id.gateway.qualified_name(), id.owner.qualified_name(), id.name),
     }
-}
-
-fn qualified(origin: &Origin) -> String {
-    format!("{}/{}", origin.namespace, origin.name)
 }
 
 /// Whether a listener's virtual hosts must have route lists and not match trees, because patches expect those.

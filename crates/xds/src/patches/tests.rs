@@ -67,6 +67,7 @@ fn only_the_faulty_one_of_several_policies_stays_withdrawn() {
     }
     assert_eq!(sent, ["faulty valid", "faulty", "valid", "valid"]);
     let message = format!("Envoy rejected Listener {NAME}: no").into();
-    assert_eq!(patcher.failures(), [PatchFailure { policy: origin("EnvoyPatchPolicy", "faulty"), message }]);
+    let policy = origin("EnvoyPatchPolicy", "faulty");
+    assert_eq!(patcher.failures(), [PatchFailure { policy, kind: PatchFailureKind::Invalid, message }]);
     assert!(!patcher.reject(ResourceType::Listener, &listener(&unpatched), "no"));
 }

@@ -16,7 +16,7 @@ fn check(documents: &[&str]) -> Vec<String> {
 }
 
 fn check_path(path: &std::path::Path) -> Vec<String> {
-    let cluster = ForCluster::read(&[path.to_owned()], false).unwrap();
+    let cluster = ForCluster::read(&[path.to_owned()], false, ServingOptions::default()).unwrap();
     let mut found = cluster.offline.diagnostics();
     found.extend(lint(&cluster.offline.store, cluster.offline.resolver.resolved(), 0));
     let found = cluster.adjust(found).into_iter().filter(|finding| finding.rule.code != "PC0722");
@@ -175,7 +175,8 @@ fn the_content_of_a_policys_external_secret_is_not_checked_but_its_grant_is() {
             "apiVersion: gateway.envoyproxy.io/v1alpha1, kind: SecurityPolicy, metadata: {{name: p}}, spec: {{basicAuth: \
              {{users: {users}}}, targetRefs: [{{group: gateway.networking.k8s.io, kind: Gateway, name: web}}]}}"
         );
-        check(&[CLASS, WEB, &policy]).iter().filter(|line| line.starts_with("error")).count()
+        let found = check(&[CLASS, WEB, &policy]);
+        found.iter().filter_map(|line| line.strip_prefix("error")?.split(' ').next()).collect::<String>()
     };
-    assert_eq!((errors("{name: users}"), errors("{name: users, namespace: other}")), (0, 1));
+    assert_eq!([errors("{name: users}"), errors("{name: users, namespace: other}")], ["", "[PC0524]"]);
 }

@@ -255,7 +255,8 @@ pub(super) fn engine_rejection(_: &'static str, picks: &mut Picks<'_>) -> Value 
     let object = *picks.of(&["HTTPRoute/r", "Gateway/gw", "ListenerSet/a"]);
     json!({
         format!("{object} refused"): picks.value(json!([["no such filter"], []])),
-        "EnvoyPatchPolicy/patch refused": picks.value(json!([["no such field", "no such resource: a"], []])),
+        "EnvoyPatchPolicy/patch refused": picks.value(json!([["no such field"], []])),
+        format!("EnvoyPatchPolicy/{} misses", picks.of(&["patch", "other"])): "no such resource: a",
     })
 }
 

@@ -1,8 +1,11 @@
 //! EnvoyPatchPolicy with a real Envoy: patches as they are written for Envoy Gateway, and those that fail.
 
+use std::net::{SocketAddr, TcpStream};
+
 use portcullis_e2e::program::output;
-use portcullis_e2e::{Case, Engine, Engines, echo, manifests};
+use portcullis_e2e::{Case, Engine, Engines, TestCa, echo, http, manifests, ports};
 use portcullis_testkit::wait_for;
+use rustls::{ClientConnection, StreamOwned};
 use serde_json::{Value, json};
 
 const ENABLE: &str = "--enable-envoy-patch-policy";
@@ -91,6 +94,83 @@ fn patches_apply_by_envoy_gateways_names_and_in_order_of_priority() {
         Case::get("not that of a rule with the same backend", "/two").backend("app"),
         Case::get("the highest priority value applies last", "/two").response_header("x-last", "a"),
     ]);
+}
+
+/// Adds a field to the first network filter of the chain with this name.
+fn add_to_chain(listener: &str, chain: &str, field: &str, value: &str) -> Value {
+    let json_path = format!("$.filter_chains[?(@.name=='{chain}')]");
+    let path = format!("/filters/0/typed_config/{field}");
+    patch(LISTENER, listener, &json!({"op": "add", "jsonPath": json_path, "path": path, "value": value}))
+}
+
+#[test]
+fn patches_reach_only_the_named_https_listener_of_a_port() {
+    let ca = TestCa::default();
+    let header = json!({"header": {"key": "x-host", "value": "patched"}});
+    let patches = [
+        add(LISTENER, "default/web/z", "/filter_chains/0/filters/0/typed_config/via", &json!("by-index")),
+        add_to_chain("default/web/z", "default/web/a", "via", "by-name"),
+        add(ROUTES, "default/web/a", "/virtual_hosts/0/request_headers_to_add/-", &header),
+    ];
+    let manifests = |_, port| {
+        let tls = "tls: {certificateRefs: [{name: pair}]}";
+        let listeners = ["z", "a", "m"].map(|name| {
+            format!("{{name: {name}, protocol: HTTPS, port: {port}, hostname: {name}.test, {tls}}}")
+        });
+        let secret = format!("---\n{}", ca.issue(&["z.test", "a.test", "m.test"]).secret("pair"));
+        let gateway = manifests::gateway(&listeners.join(", "));
+        [gateway, secret, echo::service("app"), manifests::route("one", ""), policy("p", 0, &patches)]
+            .concat()
+    };
+    let Some(engines) = Engines::start_each(&[Engine::Envoy], |_| vec![ENABLE], manifests) else { return };
+    for (host, via, marker) in [
+        ("z.test", Some("by-index"), None),
+        ("a.test", Some("by-name"), Some("patched")),
+        ("m.test", None, None),
+    ] {
+        let tls = ClientConnection::new(ca.client(&[]), host.try_into().unwrap()).unwrap();
+        let stream = StreamOwned::new(tls, TcpStream::connect(engines.address(Engine::Envoy)).unwrap());
+        let request = echo::received(&http::Connection::over(stream).get(host, "/one").unwrap()).unwrap();
+        let found = ["via", "x-host"].map(|name| request.header(name));
+        assert_eq!(found.each_ref().map(Option::as_deref), [via, marker], "{host}");
+    }
+}
+
+/// All routes share a backend. `unserved` loses its listener to `open`, so no cluster has its name.
+#[test]
+fn a_patch_of_a_tcp_routes_cluster_changes_no_other_route() {
+    let route = |(name, listener)| {
+        format!(
+            "---\napiVersion: gateway.networking.k8s.io/v1\nkind: TCPRoute\nmetadata: {{name: {name}}}\nspec: \
+             {{parentRefs: [{{name: web, sectionName: {listener}}}], rules: [{{backendRefs: [{{name: app, port: 80}}]}}]}}\n"
+        )
+    };
+    let close = |route| {
+        let no_connections = json!({"thresholds": [{"max_connections": 0}]});
+        add(CLUSTER, &format!("tcproute/default/{route}/rule/-1"), "/circuit_breakers", &no_connections)
+    };
+    let other_port = ports::free();
+    let manifests = |_, port| {
+        let listeners = format!(
+            "{{name: a, protocol: TCP, port: {port}}}, {{name: b, protocol: TCP, port: {other_port}}}"
+        );
+        let rename = add_to_chain("default/web/a", "tcproute/default/closed", "stat_prefix", "patched");
+        manifests::gateway(&listeners)
+            + &echo::service("app")
+            + &[("closed", "a"), ("open", "b"), ("unserved", "b")].map(route).concat()
+            + &policy("closed", 0, &[rename, close("closed")])
+            + &policy("unserved", 0, &[close("unserved")])
+    };
+    let Some(engines) = Engines::start_each(&[Engine::Envoy], |_| vec![ENABLE], manifests) else { return };
+    let patched = engines.address(Engine::Envoy);
+    let status = |address| {
+        let mut connection = http::Connection::open(address).unwrap();
+        connection.get("a.test", "/").ok().map(|response| response.status)
+    };
+    assert_eq!([patched, SocketAddr::new(patched.ip(), other_port)].map(status), [None, Some(200)]);
+    let reason =
+        "Programmed=False/ResourceNotFound: no such resource: Cluster tcproute/default/unserved/rule/-1";
+    wait_for(reason, || engines.log(Engine::Envoy).contains(reason).then_some(()).ok_or("it is not logged"));
 }
 
 /// Each faulty policy also has a valid patch, which must not apply. Route changes still reach Envoy.
