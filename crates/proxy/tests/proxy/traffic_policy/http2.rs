@@ -11,6 +11,9 @@ use super::connections::connecting;
 use super::*;
 use crate::support::http2::{Http2, frame, run};
 use crate::support::http2_backend::Http2Backend;
+use crate::support::model::upstream_tls;
+use crate::support::tls::Ca;
+use crate::support::tls_backend::TlsBackend;
 
 const REQUEST: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
 
@@ -136,4 +139,23 @@ fn the_protocol_of_the_client_replaces_that_of_the_backend() {
     assert_eq!(start(&h2c(http1.address), &policy).send(REQUEST).body, "one");
     let running = start(&http(&[http2.address]), &policy);
     run(async { assert_eq!(Http2::connect(running.address()).await.get("a", "/").await.body, "two") });
+}
+
+/// The proxy has one worker, so the second client finds the idle connection of the first.
+#[test]
+fn an_http2_client_does_not_reuse_the_connection_of_an_http1_client() {
+    let ca = Ca::new();
+    let backend = TlsBackend::named("web", &ca.server(&["b.test"]));
+    let gateway = http(&[backend.address]).tls("web", upstream_tls(&ca, "b.test"));
+    let policy = TrafficPolicy { use_client_protocol: true, ..TrafficPolicy::default() };
+    let (running, _) = start_with_clock(&gateway, &policy);
+    assert_eq!(running.send(REQUEST).body, "web");
+    backend.handshake();
+    let get =
+        || run(async { assert_eq!(Http2::connect(running.address()).await.get("a", "/").await.body, "web") });
+    get();
+    assert!(!backend.no_more_connections(), "the endpoint was not offered HTTP/2");
+    // The endpoint has now chosen HTTP/1 although it was offered both.
+    get();
+    assert!(backend.no_more_connections());
 }
