@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use portcullis_proxy::{Drain, Inherited, Proxy, ProxyHandle, ProxyOptions, Report, StartError};
+use portcullis_proxy::{Drain, InheritedFds, Proxy, ProxyHandle, ProxyOptions, Report, StartError};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::FatalError;
@@ -11,7 +11,7 @@ use crate::signals::Signals;
 /// Starts the proxy, and a thread that forwards its bind reports.
 pub(crate) fn start(
     options: ProxyOptions,
-    inherited: Inherited,
+    inherited: InheritedFds,
 ) -> Result<(Arc<ProxyHandle>, mpsc::UnboundedReceiver<Report>), FatalError> {
     if !options.proxy_protocol_ports.is_empty() && options.trusted_proxies.is_empty() {
         tracing::warn!(

@@ -15,7 +15,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use portcullis_ads::{Client, Node};
-use portcullis_proxy::{Drain, Inherited, ProxyHandle, ProxyOptions};
+use portcullis_proxy::{Drain, InheritedFds, ProxyHandle, ProxyOptions};
 
 use crate::FatalError;
 use crate::native;
@@ -50,7 +50,7 @@ impl RemoteProxy {
     pub async fn run(&self, options: ProxyOptions) -> Result<(), FatalError> {
         let mut signals = Signals::listen()?;
         let has_session_key = options.session_key.is_some();
-        let (proxy, reports) = native::start(options, Inherited::default())?;
+        let (proxy, reports) = native::start(options, InheritedFds::default())?;
         let _session_key = (!has_session_key).then(|| session_key::follow(&self.certificates, &proxy));
         let state_file = StateFile::open(&self.state_dir, &self.cluster)?;
         let bindings = Bindings::follow(reports);

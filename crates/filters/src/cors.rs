@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 
 use portcullis_http1::{Known, RequestHead};
-use portcullis_model::{Cors, HeaderName, Listed, Origins, Reason};
+use portcullis_model::{Cors, HeaderName, ListOrWildcard, Origins, Reason};
 
 use crate::chain::CompileError;
 use crate::context::CompileContext;
@@ -49,9 +49,9 @@ impl HttpFilter for CorsFilter {
     fn compile(config: &Cors, _: &mut CompileContext<'_>) -> Result<CorsFilter, CompileError> {
         let exposed_headers = match &config.exposed_headers {
             // With credentials, `*` is a literal header name instead of a wildcard (Fetch standard).
-            Listed::All if config.credentials => Box::default(),
-            Listed::All => b"*".as_slice().into(),
-            Listed::Only(names) => joined(names.iter().map(HeaderName::as_str)),
+            ListOrWildcard::All if config.credentials => Box::default(),
+            ListOrWildcard::All => b"*".as_slice().into(),
+            ListOrWildcard::Only(names) => joined(names.iter().map(HeaderName::as_str)),
         };
         Ok(CorsFilter {
             methods: AllowList::new(&config.methods, |method| method),
@@ -120,10 +120,10 @@ impl CorsFilter {
 }
 
 impl AllowList {
-    fn new<T>(list: &Listed<T>, text: impl Fn(&T) -> &str) -> AllowList {
+    fn new<T>(list: &ListOrWildcard<T>, text: impl Fn(&T) -> &str) -> AllowList {
         match list {
-            Listed::All => AllowList::Echo,
-            Listed::Only(list) => AllowList::Fixed(joined(list.iter().map(text))),
+            ListOrWildcard::All => AllowList::Echo,
+            ListOrWildcard::Only(list) => AllowList::Fixed(joined(list.iter().map(text))),
         }
     }
 }

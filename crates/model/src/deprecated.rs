@@ -13,6 +13,14 @@ pub type Tuning = ListenerOptions;
 #[deprecated(note = "renamed to `SamplingFraction`")]
 pub type Share = SamplingFraction;
 
+#[doc(hidden)]
+#[deprecated(note = "renamed to `ListOrWildcard`")]
+pub type Listed<T> = crate::ListOrWildcard<T>;
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `NamedTlsValue`")]
+pub use crate::NamedTlsValue as Named;
+
 impl CaSet {
     #[doc(hidden)]
     #[deprecated(note = "renamed to `is_pinned`")]

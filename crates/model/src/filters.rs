@@ -43,7 +43,7 @@ pub use basic_auth::{BasicAuthUser, BasicAuthentication, PasswordHash};
 pub use body_limits::{BandwidthLimit, RequestBuffer};
 pub use chain::{FilterChain, FilterMove, FilterOrder, FilterPlace, ImpliedFilter};
 pub use compression::{Compression, Compressor, ContentCoding};
-pub use cors::{Cors, Listed, OriginGlob, OriginPattern, Origins};
+pub use cors::{Cors, ListOrWildcard, OriginGlob, OriginPattern, Origins};
 pub use credential::{Credential, CredentialInjection, SecretText};
 pub use csrf::CsrfProtection;
 pub use custom_response::{

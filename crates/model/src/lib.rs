@@ -101,8 +101,8 @@ pub use shared_list::{Difference, Items, SharedList};
 pub use shared_map::SharedMap;
 pub use string_match::StringMatch;
 pub use tls::{
-    Alpn, CertificateChecks, CipherSuite, ClientMode, ClientValidation, Curve, Named, SanKind, SanMatch,
-    SignatureScheme, TlsOptions, TlsServer, TlsVersion,
+    Alpn, CertificateChecks, CipherSuite, ClientMode, ClientValidation, Curve, NamedTlsValue, SanKind,
+    SanMatch, SignatureScheme, TlsOptions, TlsServer, TlsVersion,
 };
 pub use topology::{Hints, Locality, Selection};
 pub use traffic_policy::{

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 pub use certificate_checks::{CertificateChecks, SanKind, SanMatch};
-pub use names::Named;
+pub use names::NamedTlsValue;
 
 use crate::serial::is_default;
 use crate::{CaSet, Certificate};

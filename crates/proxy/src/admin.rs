@@ -16,7 +16,7 @@ use portcullis_model::Exposition;
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 
-use crate::inherited::Inherited;
+use crate::inherited::InheritedFds;
 use crate::listen::dual_stack::{bind_dual_stack, with_ipv4_fallback};
 use crate::proxy::StartError;
 use crate::shared::{Phase, ProxyState};
@@ -47,7 +47,7 @@ impl AdminSocket {
 }
 
 /// Binds the admin address, unless a socket for it was inherited.
-pub(crate) fn bind(address: SocketAddr, inherited: &mut Inherited) -> Result<AdminSocket, StartError> {
+pub(crate) fn bind(address: SocketAddr, inherited: &mut InheritedFds) -> Result<AdminSocket, StartError> {
     let mut bind = || {
         let listener = match inherited.take(with_ipv4_fallback(address)).pop() {
             Some(listener) => listener,

@@ -17,7 +17,7 @@ use portcullis_model::{BindAddress, Locality, Model, Transport};
 use tokio::sync::oneshot;
 
 use crate::admin::{self, AdminSocket};
-use crate::inherited::{Inherited, distribute};
+use crate::inherited::{InheritedFds, distribute};
 use crate::listen::OpenPort;
 use crate::listen::bind::{BindFailure, bind_datagrams, bind_set};
 use crate::proxy::Report;
@@ -43,7 +43,7 @@ struct State {
     workers: Vec<WorkerHandle>,
     bindings: HashMap<BindAddress, Binding>,
     /// Sockets from systemd or the previous process that no binding uses yet.
-    inherited: Inherited,
+    inherited: InheritedFds,
     /// Reports the result of binding an address, whenever it changes.
     reporter: Sender<Report>,
     draining: bool,
@@ -84,7 +84,7 @@ struct QuicPort {
 impl Control {
     pub(crate) fn start(
         shared: &Arc<ProxyState>,
-        mut inherited: Inherited,
+        mut inherited: InheritedFds,
         reporter: Sender<Report>,
     ) -> io::Result<Control> {
         // A previous process passes on its QUIC secret, so that both can read the same connection IDs.
@@ -269,7 +269,7 @@ impl Control {
 
     /// Closes inherited sockets that the configuration does not use.
     pub(crate) fn close_unclaimed(&self) {
-        self.state().inherited = Inherited::default();
+        self.state().inherited = InheritedFds::default();
     }
 
     /// Stops accepting connections.
@@ -279,7 +279,7 @@ impl Control {
         // Stop retrying binds, and do not keep sockets open that the workers close.
         state.bindings.clear();
         state.draining_quic.clear();
-        state.inherited = Inherited::default();
+        state.inherited = InheritedFds::default();
         state.workers.iter().for_each(|worker| worker.send(Command::Drain));
     }
 }

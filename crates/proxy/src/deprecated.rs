@@ -3,7 +3,9 @@
 use std::io;
 use std::net::SocketAddr;
 
-use crate::{DrainingRelays, FlowInsertion, HandoverError, HandoverState, Identity, Inherited, ProxyHandle};
+use crate::{
+    DrainingRelays, FlowInsertion, HandoverError, HandoverState, Identity, InheritedFds, ProxyHandle,
+};
 
 #[doc(hidden)]
 #[deprecated(note = "renamed to `HandoverState`")]
@@ -20,6 +22,10 @@ pub type NoEstate = HandoverError;
 #[doc(hidden)]
 #[deprecated(note = "renamed to `FlowInsertion`")]
 pub type Begun<F> = FlowInsertion<F>;
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `InheritedFds`")]
+pub type Inherited = InheritedFds;
 
 impl ProxyHandle {
     #[doc(hidden)]
@@ -47,11 +53,11 @@ impl ProxyHandle {
     }
 }
 
-impl Inherited {
+impl InheritedFds {
     #[doc(hidden)]
     #[deprecated(note = "renamed to `with_quic_identity`")]
     #[must_use]
-    pub fn identified(self, identity: Identity) -> Inherited {
+    pub fn identified(self, identity: Identity) -> InheritedFds {
         self.with_quic_identity(identity)
     }
 }

@@ -14,7 +14,7 @@ use crate::quic::Identity;
 /// Sockets passed to a proxy at startup. It uses them instead of binding; unused ones wait for a configuration with
 /// their address.
 #[derive(Debug, Default)]
-pub struct Inherited {
+pub struct InheritedFds {
     listeners: BySocket<TcpListener>,
     datagrams: BySocket<UdpSocket>,
     identity: Option<Identity>,
@@ -22,13 +22,13 @@ pub struct Inherited {
 
 type BySocket<S> = HashMap<SocketAddr, Vec<S>, foldhash::fast::RandomState>;
 
-impl Inherited {
+impl InheritedFds {
     /// Adopts listening TCP sockets and bound UDP sockets. Duplicates, as from both a service manager and the
     /// previous process, are ignored.
     ///
     /// Fails if a descriptor is neither.
-    pub fn new(sockets: impl IntoIterator<Item = OwnedFd>) -> io::Result<Inherited> {
-        let mut inherited = Inherited::default();
+    pub fn new(sockets: impl IntoIterator<Item = OwnedFd>) -> io::Result<InheritedFds> {
+        let mut inherited = InheritedFds::default();
         let mut known = HashSet::new();
         for socket in sockets {
             if !known.insert(platform::socket_identity(&socket)?) {
@@ -56,8 +56,8 @@ impl Inherited {
     /// and tokens. The previous process keeps receiving QUIC packets until
     /// [`crate::ProxyHandle::take_over_quic`].
     #[must_use]
-    pub fn with_quic_identity(self, identity: Identity) -> Inherited {
-        Inherited { identity: Some(identity), ..self }
+    pub fn with_quic_identity(self, identity: Identity) -> InheritedFds {
+        InheritedFds { identity: Some(identity), ..self }
     }
 
     /// Takes the QUIC identity, if there is one.
@@ -103,7 +103,7 @@ mod tests {
         let datagrams = UdpSocket::bind(addresses[1]).unwrap();
         let again = sockets[0].try_clone().unwrap();
         let sockets = sockets.into_iter().chain([again]).map(OwnedFd::from).chain([datagrams.into()]);
-        let mut inherited = Inherited::new(sockets).unwrap();
+        let mut inherited = InheritedFds::new(sockets).unwrap();
         assert_eq!(inherited.take(addresses[1]).len(), 1);
         assert_eq!(inherited.take(addresses[1]).len(), 0);
         assert_eq!(inherited.take(addresses[0]).len(), 1);

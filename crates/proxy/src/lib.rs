@@ -54,7 +54,7 @@ pub use clock::Clock;
 pub use connection::http2::http2_with_encoded_targets;
 pub use connection::http3::{Http3Part, http3_head, http3_parts, http3_trailers};
 pub use deprecated::*;
-pub use inherited::Inherited;
+pub use inherited::InheritedFds;
 pub use l4::udp::{FlowInsertion, FlowTable, FlowsFull};
 pub use l4::{ClientHello, ClientHelloReader, NoClientHello};
 pub use limits::{Bytes, LimitError, LimitInfo, LimitValue, Limits};

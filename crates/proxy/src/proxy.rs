@@ -13,7 +13,7 @@ use portcullis_telemetry::{BuiltinLog, ConfiguredLogs, LogWriter, OpenLogError};
 
 use crate::admin;
 use crate::control::{Control, ControlThread};
-use crate::inherited::Inherited;
+use crate::inherited::InheritedFds;
 use crate::listen::bind::BindFailure;
 use crate::options::{Drain, ProxyOptions, SessionKey};
 use crate::quic::{DrainingRelays, HandoverState};
@@ -76,7 +76,7 @@ impl Proxy {
     /// Fails if the admin address cannot be bound, the access log cannot be opened, or a thread cannot be started.
     pub fn start(
         mut options: ProxyOptions,
-        mut inherited: Inherited,
+        mut inherited: InheritedFds,
     ) -> Result<(ProxyHandle, Receiver<Report>), StartError> {
         options.workers = options.workers.max(1);
         crate::platform::raise_descriptor_limit();

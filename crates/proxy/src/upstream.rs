@@ -43,7 +43,7 @@ pub(crate) use pinned::{PinnedConnections, authenticates_connection};
 pub(crate) use policy::{
     ActiveRequest, ClusterPolicy, ClusterState, PolicyRequest, RetryRefusal, RetryWindows,
 };
-pub(crate) use pool::{Connected, ConnectionSlot, LocalTarget, Pools, ProtocolRequirement};
+pub(crate) use pool::{ConnectionSlot, LocalTarget, Pools, ProtocolRequirement, UpstreamConnection};
 pub(crate) use services::UpstreamServices;
 pub(crate) use settings::ConnectionSettings;
 pub(crate) use tls::{GatewayTls, TlsClient};

@@ -18,7 +18,7 @@ use std::os::unix::fs::FileExt;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use portcullis_proxy::{Inherited, Proxy, ProxyOptions};
+use portcullis_proxy::{InheritedFds, Proxy, ProxyOptions};
 use rustix::process::{Resource, Rlimit, setrlimit};
 
 use holder::Holder;
@@ -80,7 +80,7 @@ fn accepting_pauses_without_descriptors_and_then_resumes() {
     let log = Log::start();
     let mut options = ProxyOptions { workers: 1, ..ProxyOptions::default() };
     options.limits.accept_pause = Duration::from_millis(20);
-    let (proxy, reports) = Proxy::start(options, Inherited::default()).unwrap();
+    let (proxy, reports) = Proxy::start(options, InheritedFds::default()).unwrap();
     proxy.apply(&holder::model());
     let address = reports.recv_timeout(Duration::from_secs(10)).unwrap().result.unwrap();
     holder.open(address, CONNECTIONS, "silent");

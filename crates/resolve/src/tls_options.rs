@@ -11,7 +11,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use portcullis_api::spelling::nearest_within;
-use portcullis_model::{Alpn, CipherSuite, Named, TlsOptions, TlsVersion};
+use portcullis_model::{Alpn, CipherSuite, NamedTlsValue, TlsOptions, TlsVersion};
 
 use crate::engine::Capabilities;
 use crate::listeners::Protocol;

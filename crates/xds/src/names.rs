@@ -15,6 +15,7 @@ use crate::connection_options::Http1Format;
 use crate::endpoints::EndpointLayout;
 use crate::limits::TLS_TABLES;
 use crate::routes::ClusterVariant;
+use crate::values::hex;
 
 /// A cluster without endpoints. Requests to it get 503.
 pub(crate) const NO_ENDPOINTS: &str = "portcullis/no-endpoints";
@@ -108,7 +109,7 @@ pub(crate) fn digest(part: &impl Serialize) -> String {
     /// Enough to make collisions infeasible.
     const BYTES: usize = 16;
     let digest = Sha256::digest(serde_json::to_vec(part).unwrap_or_default());
-    digest.iter().take(BYTES).map(|byte| format!("{byte:02x}")).collect()
+    hex(digest.get(..BYTES).unwrap_or_default())
 }
 
 /// The weighted cluster for all backends of a route.

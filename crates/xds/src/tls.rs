@@ -15,7 +15,7 @@ use envoy_types::pb::envoy::extensions::transport_sockets::tls::v3::{
 };
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
 use portcullis_model::{
-    CaSet, Certificate, CertificateChecks, ClientMode, ClientValidation, HostPattern, Named, SanKind,
+    CaSet, Certificate, CertificateChecks, ClientMode, ClientValidation, HostPattern, NamedTlsValue, SanKind,
     SanMatch, SessionResumption, SubjectName, TlsOptions, TlsServer, TlsVersion, Trust, UpstreamName,
     UpstreamTls,
 };
@@ -200,7 +200,7 @@ fn parameters(options: &TlsOptions) -> TlsParameters {
     }
 }
 
-fn names<T: Named>(values: &[T]) -> Vec<String> {
+fn names<T: NamedTlsValue>(values: &[T]) -> Vec<String> {
     values.iter().map(|value| value.as_str().to_owned()).collect()
 }
 

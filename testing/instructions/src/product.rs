@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use portcullis_api::Object;
 use portcullis_model::Model;
-use portcullis_proxy::{Inherited, Proxy, ProxyHandle, ProxyOptions};
+use portcullis_proxy::{InheritedFds, Proxy, ProxyHandle, ProxyOptions};
 use portcullis_resolve::{Engine, Resolver};
 use portcullis_store::{Change, Store};
 
@@ -40,7 +40,7 @@ impl Product {
         store.apply(objects::gateway(port)?.into_iter().chain(objects).map(Change::Put));
         let resolver = Resolver::new(Engine::native_from_files().assuming_bound(), &store);
         let options = ProxyOptions { workers: 1, admin: None, ..ProxyOptions::default() };
-        let (proxy, reports) = Proxy::start(options, Inherited::default())?;
+        let (proxy, reports) = Proxy::start(options, InheritedFds::default())?;
         drop((socket, reserved));
         proxy.apply(&resolver.resolved().model);
         ensure(reports.try_iter().all(|report| report.result.is_ok()), "a port cannot be bound")?;

@@ -12,7 +12,7 @@ use portcullis_ads::{
 use portcullis_model::{
     Action, Age, AuthProtocol, BindAddress, Cluster, ClusterKey, Compression, ContentCoding, Cors,
     CustomResponse, Endpoints, EndpointsKey, ExtAuthOptions, ExternalAuth, Filter, FilterKind, FilterKinds,
-    Forward, HeaderMutations, HostPattern, Listed, Listener, ListenerFilters, Match, Model, Origins,
+    Forward, HeaderMutations, HostPattern, ListOrWildcard, Listener, ListenerFilters, Match, Model, Origins,
     PathMatch, Port, Route, Rule, RuleId, Target, Timeouts, Transport, UpstreamProtocol, WeightedBackend,
 };
 use portcullis_testkit::model::origin;
@@ -171,9 +171,9 @@ async fn a_proxy_that_predates_security_policies_is_sent_500_for_their_ext_auth_
     let cors = Cors {
         origins: Origins::Globs(Vec::new()),
         credentials: false,
-        methods: Listed::All,
-        request_headers: Listed::All,
-        exposed_headers: Listed::All,
+        methods: ListOrWildcard::All,
+        request_headers: ListOrWildcard::All,
+        exposed_headers: ListOrWildcard::All,
         max_age: None,
     };
     for filter in [Filter::Auth(ExternalAuth { options: Some(options.into()), ..auth() }), Filter::Cors(cors)]

@@ -13,13 +13,13 @@ use crate::filter::{BodyChunk, Stop};
 pub(super) struct ChunkProcessing {
     direction: Direction,
     chunk: BodyChunk,
-    awaited: Awaited,
+    awaited: ExpectedReply,
     /// From the reply to the data. It applies only if the head is still held back.
     header_mutation: HeaderMutation,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Awaited {
+enum ExpectedReply {
     Body,
     Trailers,
     Nothing,
@@ -34,7 +34,8 @@ impl ChunkProcessing {
         sends_data: bool,
     ) -> ChunkProcessing {
         let header_mutation = HeaderMutation::default();
-        let mut processing = ChunkProcessing { direction, chunk, awaited: Awaited::Body, header_mutation };
+        let mut processing =
+            ChunkProcessing { direction, chunk, awaited: ExpectedReply::Body, header_mutation };
         if !(sends_data && send_data(call, direction, &processing.chunk)) {
             processing.send_trailers(call);
         }
@@ -47,7 +48,7 @@ impl ChunkProcessing {
         cx: &mut Context<'_>,
         call: &mut ProcessorCall,
     ) -> Poll<Result<(BodyChunk, HeaderMutation), Stop>> {
-        while self.awaited != Awaited::Nothing {
+        while self.awaited != ExpectedReply::Nothing {
             let timeout = call.config().message_timeout;
             let Some(reply) = ready!(call.poll_reply(cx, self.direction, Some(timeout)))? else { break };
             self.on_reply(reply, call)?;
@@ -56,13 +57,13 @@ impl ChunkProcessing {
     }
 
     fn on_reply(&mut self, reply: Reply, call: &mut ProcessorCall) -> Result<(), Stop> {
-        let applied = match (std::mem::replace(&mut self.awaited, Awaited::Nothing), reply) {
-            (Awaited::Body, Reply::Body(response)) => replacement(response.body_mutation).map(|data| {
+        let applied = match (std::mem::replace(&mut self.awaited, ExpectedReply::Nothing), reply) {
+            (ExpectedReply::Body, Reply::Body(response)) => replacement(response.body_mutation).map(|data| {
                 self.chunk.data = data.unwrap_or_else(|| self.chunk.data.clone());
                 self.header_mutation = response.header_mutation.unwrap_or_default();
                 self.send_trailers(call);
             }),
-            (Awaited::Trailers, Reply::Trailers(mutation)) => {
+            (ExpectedReply::Trailers, Reply::Trailers(mutation)) => {
                 mutate_headers(&mutation, self.chunk.trailers.get_or_insert_default())
             }
             _ => return call.fail(Reason::ExtProcFailed),
@@ -72,7 +73,7 @@ impl ChunkProcessing {
 
     fn send_trailers(&mut self, call: &mut ProcessorCall) {
         let is_sent = call.mode(self.direction).trailers && send_trailers(call, self.direction, &self.chunk);
-        self.awaited = if is_sent { Awaited::Trailers } else { Awaited::Nothing };
+        self.awaited = if is_sent { ExpectedReply::Trailers } else { ExpectedReply::Nothing };
     }
 }
 

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use portcullis_model::{
     Action, AuthProtocol, Compression, Cors, DynamicRewrite, Endpoint, EndpointState, Endpoints,
-    ExternalAuth, Failure, Filter, FilterChain, HeaderModifier, HostSource, Listed, Listener, Locality,
-    Model, Origins, PathRewrite, Redirect, RedirectPortTooHigh, Retry, RewriteUrl, Rule, Selection,
+    ExternalAuth, Failure, Filter, FilterChain, HeaderModifier, HostSource, ListOrWildcard, Listener,
+    Locality, Model, Origins, PathRewrite, Redirect, RedirectPortTooHigh, Retry, RewriteUrl, Rule, Selection,
     Substitution, Target, Timeouts, WeightedBackend,
 };
 use portcullis_proxy::{CompiledRedirect, Reason, rewritten};
@@ -368,10 +368,10 @@ fn compression_view(compression: &Compression) -> FilterView {
 }
 
 fn cors_view(cors: &Cors, query: &RequestQuery) -> CorsView {
-    fn listed<T>(list: &Listed<T>, text: impl Fn(&T) -> &str) -> Vec<String> {
+    fn listed<T>(list: &ListOrWildcard<T>, text: impl Fn(&T) -> &str) -> Vec<String> {
         match list {
-            Listed::All => vec!["*".to_owned()],
-            Listed::Only(list) => list.iter().map(|one| text(one).to_owned()).collect(),
+            ListOrWildcard::All => vec!["*".to_owned()],
+            ListOrWildcard::Only(list) => list.iter().map(|one| text(one).to_owned()).collect(),
         }
     }
     CorsView {

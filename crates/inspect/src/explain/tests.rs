@@ -7,9 +7,10 @@ use portcullis_model::{
     Action, Age, AuthProtocol, BindAddress, Cluster, ClusterKey, Cors, Endpoint, EndpointAddress,
     EndpointState, Endpoints, EndpointsKey, ExternalAuth, Failure, FailureReason, Filter, FilterMove,
     FilterPlace, Forward, HeaderMatch, HeaderModifier, HeaderName, HeaderValue, HostPattern, Hostname,
-    Listed, Listener, ListenerFilters, ListenerProtocol, Locality, Match, Model, Origin, OriginPattern,
-    Origins, PathMatch, PathRewrite, Port, Redirect, ReplacementPath, RewriteUrl, Route, Rule, RuleId,
-    Target, Timeouts, TlsOptions, TlsServer, Transport, UpstreamProtocol, ValueMatch, WeightedBackend,
+    ListOrWildcard, Listener, ListenerFilters, ListenerProtocol, Locality, Match, Model, Origin,
+    OriginPattern, Origins, PathMatch, PathRewrite, Port, Redirect, ReplacementPath, RewriteUrl, Route, Rule,
+    RuleId, Target, Timeouts, TlsOptions, TlsServer, Transport, UpstreamProtocol, ValueMatch,
+    WeightedBackend,
 };
 use portcullis_testkit::{CertAndKey, ListenerBuilder};
 use serde_json::{Value, json};
@@ -230,9 +231,9 @@ fn a_preflight_is_matched_by_the_method_it_announces() {
     announced.filters = vec![Filter::Cors(Cors {
         origins: Origins::Matching(vec![OriginPattern::new("https://*.b.test").unwrap()]),
         credentials: false,
-        methods: Listed::All,
-        request_headers: Listed::Only(vec![]),
-        exposed_headers: Listed::Only(vec![]),
+        methods: ListOrWildcard::All,
+        request_headers: ListOrWildcard::Only(vec![]),
+        exposed_headers: ListOrWildcard::Only(vec![]),
         max_age: Some(5),
     })];
     let model =
@@ -659,9 +660,9 @@ fn filters_are_listed_in_the_order_in_which_they_run() {
         Filter::Cors(Cors {
             origins: Origins::Any,
             credentials: false,
-            methods: Listed::All,
-            request_headers: Listed::All,
-            exposed_headers: Listed::All,
+            methods: ListOrWildcard::All,
+            request_headers: ListOrWildcard::All,
+            exposed_headers: ListOrWildcard::All,
             max_age: Some(5),
         }),
     ];

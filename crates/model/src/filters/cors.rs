@@ -19,11 +19,11 @@ pub struct Cors {
     /// `*`.
     pub credentials: bool,
     /// The allowed methods, in addition to GET, HEAD and POST.
-    pub methods: Listed<Arc<str>>,
+    pub methods: ListOrWildcard<Arc<str>>,
     /// The allowed request headers, in addition to the CORS-safelisted ones.
-    pub request_headers: Listed<HeaderName>,
+    pub request_headers: ListOrWildcard<HeaderName>,
     /// The response headers that scripts may read.
-    pub exposed_headers: Listed<HeaderName>,
+    pub exposed_headers: ListOrWildcard<HeaderName>,
     /// How long browsers may cache a preflight response, in seconds. `None` leaves that to them.
     pub max_age: Option<u32>,
 }
@@ -31,7 +31,7 @@ pub struct Cors {
 /// A list, or the wildcard.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Listed<T> {
+pub enum ListOrWildcard<T> {
     /// Everything: `*`.
     All,
     /// Only these. May be empty.
@@ -172,15 +172,15 @@ mod tests {
 
     fn allows(pattern: &str, origin: &str) -> bool {
         let origins = Origins::Matching(vec![OriginPattern::new(pattern).unwrap()]);
-        let none = || Listed::Only(Vec::new());
+        let none = || ListOrWildcard::Only(Vec::new());
         let (methods, request_headers, exposed_headers) = (no_methods(), none(), none());
         let cors =
             Cors { origins, credentials: false, methods, request_headers, exposed_headers, max_age: Some(5) };
         cors.allows(origin.as_bytes())
     }
 
-    fn no_methods() -> Listed<Arc<str>> {
-        Listed::Only(Vec::new())
+    fn no_methods() -> ListOrWildcard<Arc<str>> {
+        ListOrWildcard::Only(Vec::new())
     }
 
     /// HTTPCORSFilter.allowOrigins: a wildcard is a greedy match to the left, over any number of labels.

@@ -10,8 +10,8 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::{
     Age, Alpn, CelCondition, CipherSuite, ClusterKey, Curve, EndpointAddress, EndpointsKey, FormatString,
-    HeaderName, HeaderValue, HostPattern, Hostname, LogSubject, Named, Origin, OriginPattern, Pattern,
-    ReplacementPath, SignatureScheme, Transport, UpstreamProtocol,
+    HeaderName, HeaderValue, HostPattern, Hostname, LogSubject, NamedTlsValue, Origin, OriginPattern,
+    Pattern, ReplacementPath, SignatureScheme, Transport, UpstreamProtocol,
 };
 
 /// Deserializes a type from a string, with a function that returns the value or an error message.

@@ -3,7 +3,7 @@
 use super::{Alpn, CipherSuite, Curve, SignatureScheme};
 
 /// Values that have names: those of RFC 7301 and RFC 8446, of OpenSSL for suites, of BoringSSL for groups.
-pub trait Named: Copy + PartialEq + 'static {
+pub trait NamedTlsValue: Copy + PartialEq + 'static {
     /// Every value with its name.
     const NAMES: &'static [(&'static str, Self)];
 
@@ -20,11 +20,11 @@ pub trait Named: Copy + PartialEq + 'static {
     }
 }
 
-impl Named for Alpn {
+impl NamedTlsValue for Alpn {
     const NAMES: &'static [(&'static str, Alpn)] = &[("h2", Alpn::H2), ("http/1.1", Alpn::Http11)];
 }
 
-impl Named for CipherSuite {
+impl NamedTlsValue for CipherSuite {
     const NAMES: &'static [(&'static str, CipherSuite)] = &[
         ("ECDHE-ECDSA-AES128-GCM-SHA256", CipherSuite::EcdheEcdsaAes128GcmSha256),
         ("ECDHE-RSA-AES128-GCM-SHA256", CipherSuite::EcdheRsaAes128GcmSha256),
@@ -43,7 +43,7 @@ impl Named for CipherSuite {
     ];
 }
 
-impl Named for Curve {
+impl NamedTlsValue for Curve {
     const NAMES: &'static [(&'static str, Curve)] = &[
         ("X25519MLKEM768", Curve::X25519MlKem768),
         ("X25519", Curve::X25519),
@@ -53,7 +53,7 @@ impl Named for Curve {
     ];
 }
 
-impl Named for SignatureScheme {
+impl NamedTlsValue for SignatureScheme {
     const NAMES: &'static [(&'static str, SignatureScheme)] = &[
         ("ecdsa_secp256r1_sha256", SignatureScheme::EcdsaSecp256r1Sha256),
         ("ecdsa_secp384r1_sha384", SignatureScheme::EcdsaSecp384r1Sha384),

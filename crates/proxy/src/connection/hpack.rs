@@ -10,7 +10,7 @@ const MAX_SHIFT: u32 = 56;
 
 /// An integer or string is truncated or invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Malformed;
+pub(super) struct DecodingError;
 
 /// A string as it was sent.
 #[derive(Clone, Copy)]
@@ -21,16 +21,16 @@ pub(super) struct CodedString<'s> {
 
 impl CodedString<'_> {
     /// Passes each decoded byte to `visit`.
-    pub(super) fn for_each(self, visit: impl FnMut(u8)) -> Result<(), Malformed> {
+    pub(super) fn for_each(self, visit: impl FnMut(u8)) -> Result<(), DecodingError> {
         if self.is_huffman {
-            return huffman::decode(self.bytes, visit).ok_or(Malformed);
+            return huffman::decode(self.bytes, visit).ok_or(DecodingError);
         }
         self.bytes.iter().copied().for_each(visit);
         Ok(())
     }
 
     /// Appends the decoded string.
-    pub(super) fn decode(self, into: &mut Vec<u8>) -> Result<(), Malformed> {
+    pub(super) fn decode(self, into: &mut Vec<u8>) -> Result<(), DecodingError> {
         if self.is_huffman {
             return self.for_each(|byte| into.push(byte));
         }
@@ -63,14 +63,14 @@ impl<'s> Reader<'s> {
         self.rest.first().copied().unwrap_or_default()
     }
 
-    fn byte(&mut self) -> Result<u8, Malformed> {
-        let (first, rest) = self.rest.split_first().ok_or(Malformed)?;
+    fn byte(&mut self) -> Result<u8, DecodingError> {
+        let (first, rest) = self.rest.split_first().ok_or(DecodingError)?;
         self.rest = rest;
         Ok(*first)
     }
 
     /// Reads an integer with a prefix of `bits` bits. Also returns its first byte.
-    pub(super) fn integer(&mut self, bits: u8) -> Result<(u8, u64), Malformed> {
+    pub(super) fn integer(&mut self, bits: u8) -> Result<(u8, u64), DecodingError> {
         let first = self.byte()?;
         let mask = u8::MAX >> (8 - bits);
         let mut value = u64::from(first & mask);
@@ -84,20 +84,20 @@ impl<'s> Reader<'s> {
                 return Ok((first, value));
             }
         }
-        Err(Malformed)
+        Err(DecodingError)
     }
 
     /// A string whose length is in the low bits of a byte; the bit above says that it is Huffman-coded.
-    pub(super) fn coded_string(&mut self, bits: u8) -> Result<CodedString<'s>, Malformed> {
+    pub(super) fn coded_string(&mut self, bits: u8) -> Result<CodedString<'s>, DecodingError> {
         let (first, length) = self.integer(bits)?;
-        let length = usize::try_from(length).map_err(|_| Malformed)?;
-        let (bytes, rest) = self.rest.split_at_checked(length).ok_or(Malformed)?;
+        let length = usize::try_from(length).map_err(|_| DecodingError)?;
+        let (bytes, rest) = self.rest.split_at_checked(length).ok_or(DecodingError)?;
         self.rest = rest;
         Ok(CodedString { is_huffman: first & (1 << bits) != 0, bytes })
     }
 
     /// Reads such a string and appends it, decoded.
-    pub(super) fn string(&mut self, bits: u8, into: &mut Vec<u8>) -> Result<(), Malformed> {
+    pub(super) fn string(&mut self, bits: u8, into: &mut Vec<u8>) -> Result<(), DecodingError> {
         self.coded_string(bits)?.decode(into)
     }
 }
@@ -135,7 +135,7 @@ mod tests {
             assert_eq!(written, bytes);
             assert_eq!(Reader::new(bytes).integer(bits), Ok((bytes[0], value as u64)));
         }
-        assert_eq!(Reader::new(&[0xff; 12]).integer(8), Err(Malformed), "an unterminated integer");
+        assert_eq!(Reader::new(&[0xff; 12]).integer(8), Err(DecodingError), "an unterminated integer");
     }
 
     proptest! {

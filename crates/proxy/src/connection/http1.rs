@@ -13,7 +13,7 @@ use self::head::Next;
 use super::{Connection, http2, linger};
 use crate::buffers::InBuf;
 use crate::error::{ProxyError, Stage};
-use crate::exchange::{ConnectionContext, Downstream, Ended, run};
+use crate::exchange::{ConnectionContext, Downstream, ExchangeOutcome, run};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
 use crate::stream::Stream;
@@ -52,7 +52,7 @@ pub(super) async fn serve(connection: Connection, stream: Stream, input: InBuf, 
         let ended = exchange(&connection, &mut http1, &mut scratch, &mut record).await;
         record.count(&connection.worker.metrics);
         connection.worker.scratches.give_back(scratch);
-        if let Ok(Ended::Switched(endpoint, from_endpoint)) = ended {
+        if let Ok(ExchangeOutcome::Switched(endpoint, from_endpoint)) = ended {
             return Box::pin(run_tunnel(&connection, http1, endpoint, from_endpoint, record)).await;
         }
         log(&connection, &record);
@@ -73,7 +73,7 @@ async fn exchange(
     http1: &mut Http1,
     scratch: &mut Scratch,
     record: &mut Record,
-) -> Result<Ended, ProxyError> {
+) -> Result<ExchangeOutcome, ProxyError> {
     let Connection { worker, client, address, timer, policy } = connection;
     policy.count_request();
     let config = worker.config();

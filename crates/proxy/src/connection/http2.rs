@@ -28,7 +28,7 @@ use super::http1::NO_TIMEOUT;
 use super::resets::ResetCounter;
 use super::{Connection, ConnectionPolicy, PREFACE, linger};
 use crate::buffers::InBuf;
-use crate::exchange::{Client, ConnectionContext, Ended, run};
+use crate::exchange::{Client, ConnectionContext, ExchangeOutcome, run};
 use crate::http2::Keepalive;
 use crate::limits::Limits;
 use crate::reason::Reason;
@@ -335,7 +335,7 @@ async fn stream(shared: &SharedConnectionState, request: Request<RecvStream>, re
         match ended {
             Ok(ended) => {
                 worker.scratches.give_back(scratch);
-                if let Ended::Switched(endpoint, received) = ended {
+                if let ExchangeOutcome::Switched(endpoint, received) = ended {
                     drop(config);
                     Box::pin(run_tunnel(worker, http2, endpoint, received, &mut record)).await;
                 } else if record.status >= 400 && http2.is_uploading() {

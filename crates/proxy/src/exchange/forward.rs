@@ -19,7 +19,7 @@ use super::endpoint::{Endpoint, Http1, Http2};
 use super::filters::RequestFilters;
 use super::relay::{Relay, RelayOutcome};
 use super::upgrades::accept_connect;
-use super::{ConnectionContext, Downstream, Ended, RequestError};
+use super::{ConnectionContext, Downstream, ExchangeOutcome, RequestError};
 use crate::buffers::InBuf;
 use crate::error::{ProxyError, Replay, Stage};
 use crate::reason::Reason;
@@ -30,7 +30,7 @@ use crate::telemetry::Record;
 use crate::timer::with_timeout;
 use crate::tunnel::TunnelStart;
 use crate::upstream::{
-    Connected, ConnectionSlot, LocalTarget, ProtocolRequirement, Upstream, UpstreamStream,
+    ConnectionSlot, LocalTarget, ProtocolRequirement, Upstream, UpstreamConnection, UpstreamStream,
     authenticates_connection,
 };
 
@@ -43,7 +43,7 @@ pub(super) async fn forward<D: Downstream>(
     filters: &mut RequestFilters,
     (rule, backend): (&RoutePolicy, &Backend),
     prefix_len: Option<usize>,
-) -> Result<Ended, RequestError> {
+) -> Result<ExchangeOutcome, RequestError> {
     let cluster = match &backend.target {
         CompiledTarget::Cluster(cluster) => cluster,
         CompiledTarget::Fail(response) => {
@@ -110,7 +110,7 @@ async fn attempt<D: Downstream>(
     record: &mut Record,
     filters: &mut RequestFilters,
     attempts: &Attempts<'_>,
-) -> Result<Option<Ended>, ProxyError> {
+) -> Result<Option<ExchangeOutcome>, ProxyError> {
     if attempts.policy().is_some() {
         scratch.outgoing.keep_for_replay();
     }
@@ -157,9 +157,9 @@ fn reuse(
     ctx: &ConnectionContext<'_>,
     target: &LocalTarget,
     requirement: ProtocolRequirement,
-) -> Option<Connected> {
+) -> Option<UpstreamConnection> {
     match ctx.client.pinned.take(target.target.id) {
-        Some(pinned) => Some(Connected::Http1(pinned)),
+        Some(pinned) => Some(UpstreamConnection::Http1(pinned)),
         None => ctx.worker.pools.reuse(target, requirement),
     }
 }
@@ -181,16 +181,16 @@ impl Exchange<'_> {
         down: &mut D,
         record: &mut Record,
         filters: &mut RequestFilters,
-        connected: Connected,
-    ) -> Result<Option<Ended>, ProxyError> {
+        connected: UpstreamConnection,
+    ) -> Result<Option<ExchangeOutcome>, ProxyError> {
         let worker = self.ctx.worker;
         let limits = &worker.shared.options.limits;
         match connected {
-            Connected::Http1(upstream) if filters.terminates_connect => {
+            UpstreamConnection::Http1(upstream) if filters.terminates_connect => {
                 Box::pin(accept_connect(self.ctx, scratch, down, record, filters, self.routers)).await?;
                 return Ok(Some(self.switched(upstream.stream, InBuf::new(&worker.buffers))));
             }
-            Connected::Http1(upstream) => {
+            UpstreamConnection::Http1(upstream) => {
                 let endpoint = Http1::new(upstream, limits);
                 let (endpoint, outcome) = self.relay(scratch, down, record, filters, endpoint).await?;
                 if outcome.retry {
@@ -205,7 +205,7 @@ impl Exchange<'_> {
                     self.release(endpoint.upstream, &scratch.request);
                 }
             }
-            Connected::Http2(slot) => {
+            UpstreamConnection::Http2(slot) => {
                 let endpoint =
                     Http2::new(slot, Rc::clone(&self.target), self.attempts.picker.policy().cloned(), limits);
                 // Boxed, so that it does not enlarge the task of every connection.
@@ -222,12 +222,12 @@ impl Exchange<'_> {
                 }
             }
         }
-        Ok(Some(Ended::Responded))
+        Ok(Some(ExchangeOutcome::Responded))
     }
 
-    fn switched(&self, stream: UpstreamStream, from_endpoint: InBuf) -> Ended {
+    fn switched(&self, stream: UpstreamStream, from_endpoint: InBuf) -> ExchangeOutcome {
         let timeouts = self.attempts.options.as_ref().map(|options| options.tunnel_timeouts(self.ctx));
-        Ended::Switched(stream, TunnelStart { from_endpoint, timeouts })
+        ExchangeOutcome::Switched(stream, TunnelStart { from_endpoint, timeouts })
     }
 
     /// Keeps a connection for reuse. Once it has carried a client's NTLM or Negotiate credentials, it is pinned to
@@ -309,7 +309,7 @@ async fn connect<D: Downstream>(
     endpoint: &LocalTarget,
     attempts: &Attempts<'_>,
     deadlines: &Deadlines,
-) -> Result<Connected, ProxyError> {
+) -> Result<UpstreamConnection, ProxyError> {
     let permit = match attempts.picker.policy() {
         None => None,
         Some(_) => match Box::pin(reserve(ctx, down, endpoint, attempts, deadlines)).await? {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use portcullis_model::{
-    Alpn, CipherSuite, Curve, ListenerId, Named, TlsOptions, TlsServer, TlsVersion, Transport,
+    Alpn, CipherSuite, Curve, ListenerId, NamedTlsValue, TlsOptions, TlsServer, TlsVersion, Transport,
 };
 use rustls::crypto::aws_lc_rs::{cipher_suite, default_provider, kx_group};
 use rustls::crypto::{CryptoProvider, SupportedKxGroup};

@@ -12,7 +12,7 @@ use x509_parser::public_key::PublicKey;
 
 /// What is not supported about a certificate.
 #[derive(thiserror::Error)]
-pub(crate) enum Unsupported {
+pub(crate) enum UnsupportedCertificate {
     #[error("it is X.509 v1, so it has no subjectAltName to verify")]
     NoNames,
     #[error("an RSA key in the chain has {0} bits, and 2048 to 8192 are supported")]
@@ -22,14 +22,14 @@ pub(crate) enum Unsupported {
 }
 
 /// rustls prints the `Debug` form of a foreign error.
-impl fmt::Debug for Unsupported {
+impl fmt::Debug for UnsupportedCertificate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
     }
 }
 
-impl From<Unsupported> for Error {
-    fn from(cause: Unsupported) -> Error {
+impl From<UnsupportedCertificate> for Error {
+    fn from(cause: UnsupportedCertificate) -> Error {
         CertificateError::Other(OtherError(Arc::new(cause))).into()
     }
 }
@@ -51,16 +51,16 @@ pub(crate) fn clarify(
     cause.map_or(error, Error::from)
 }
 
-fn rsa_key_size(der: &[u8]) -> Option<Unsupported> {
+fn rsa_key_size(der: &[u8]) -> Option<UnsupportedCertificate> {
     let (_, certificate) = X509Certificate::from_der(der).ok()?;
     let PublicKey::RSA(key) = certificate.public_key().parsed().ok()? else { return None };
-    (!(2048..=8192).contains(&key.key_size())).then(|| Unsupported::RsaKeySize(key.key_size()))
+    (!(2048..=8192).contains(&key.key_size())).then(|| UnsupportedCertificate::RsaKeySize(key.key_size()))
 }
 
-fn weak_digest(der: &[u8]) -> Option<Unsupported> {
+fn weak_digest(der: &[u8]) -> Option<UnsupportedCertificate> {
     let (_, certificate) = X509Certificate::from_der(der).ok()?;
     let is_weak =
         [OID_PKCS1_SHA1WITHRSA, OID_PKCS1_MD5WITHRSAENC].contains(certificate.signature_algorithm.oid());
     // A root's own signature is never checked.
-    (is_weak && certificate.subject() != certificate.issuer()).then_some(Unsupported::WeakDigest)
+    (is_weak && certificate.subject() != certificate.issuer()).then_some(UnsupportedCertificate::WeakDigest)
 }

@@ -108,7 +108,7 @@ pub(crate) enum ProtocolRequirement {
 }
 
 /// A connection for a request.
-pub(crate) enum Connected {
+pub(crate) enum UpstreamConnection {
     Http1(Upstream),
     Http2(StreamSlot),
 }
@@ -328,19 +328,19 @@ impl Pools {
         &self,
         endpoint: &LocalTarget,
         requirement: ProtocolRequirement,
-    ) -> Option<Connected> {
+    ) -> Option<UpstreamConnection> {
         if endpoint.needs_extended_connect(requirement) {
             return match endpoint.h2_pool.tunnel() {
-                TunnelSlot::StreamSlot(slot) => Some(Connected::Http2(slot)),
+                TunnelSlot::StreamSlot(slot) => Some(UpstreamConnection::Http2(slot)),
                 TunnelSlot::Unsupported | TunnelSlot::Unknown => None,
             };
         }
         let shared = if endpoint.is_multiplexed(requirement) { endpoint.h2_pool.slot() } else { None };
         match (shared, endpoint.protocol(requirement)) {
-            (Some(slot), _) => Some(Connected::Http2(slot)),
+            (Some(slot), _) => Some(UpstreamConnection::Http2(slot)),
             // Idle connections may be those of HTTP/1 clients, to an endpoint that also has HTTP/2.
             (None, _) if requirement == ProtocolRequirement::Http2 && !endpoint.chooses_http1.get() => None,
-            (None, UpstreamProtocol::Http1) => self.reuse_idle(endpoint).map(Connected::Http1),
+            (None, UpstreamProtocol::Http1) => self.reuse_idle(endpoint).map(UpstreamConnection::Http1),
             (None, _) => None,
         }
     }
@@ -371,7 +371,7 @@ impl Pools {
         permit: Option<ConnectionPermit>,
         timer: &Timer,
         timeout: Duration,
-    ) -> Result<Connected, ProxyError> {
+    ) -> Result<UpstreamConnection, ProxyError> {
         timer.set(timeout);
         let request = ConnectRequest { requirement, client: endpoint.client.as_ref(), permit };
         let connected = if endpoint.needs_extended_connect(requirement) {
@@ -380,7 +380,7 @@ impl Pools {
             with_timeout(timer, Box::pin(self.connect_shared(endpoint, request, timer))).await
         } else {
             let stream = with_timeout(timer, self.open(endpoint, request)).await;
-            stream.map(|stream| Ok(Connected::Http1(Upstream::new(stream?))))
+            stream.map(|stream| Ok(UpstreamConnection::Http1(Upstream::new(stream?))))
         };
         timer.clear();
         connected.unwrap_or_else(|| Err(connect::failed(Reason::ConnectTimeout)))
@@ -434,10 +434,10 @@ impl Pools {
         endpoint: &LocalTarget,
         request: ConnectRequest<'_>,
         timer: &Timer,
-    ) -> Result<Connected, ProxyError> {
+    ) -> Result<UpstreamConnection, ProxyError> {
         loop {
             if let Some(slot) = endpoint.h2_pool.slot() {
-                return Ok(Connected::Http2(slot));
+                return Ok(UpstreamConnection::Http2(slot));
             }
             let opener = match endpoint.open_or_wait() {
                 OpenDecision::Open(opener) => opener,
@@ -457,10 +457,10 @@ impl Pools {
         endpoint: &LocalTarget,
         request: ConnectRequest<'_>,
         timer: &Timer,
-    ) -> Result<Connected, ProxyError> {
+    ) -> Result<UpstreamConnection, ProxyError> {
         let unsupported = connect::failed(Reason::Unsupported);
         match endpoint.h2_pool.tunnel() {
-            TunnelSlot::StreamSlot(slot) => return Ok(Connected::Http2(slot)),
+            TunnelSlot::StreamSlot(slot) => return Ok(UpstreamConnection::Http2(slot)),
             TunnelSlot::Unsupported => return Err(unsupported),
             TunnelSlot::Unknown => {}
         }
@@ -471,7 +471,7 @@ impl Pools {
         }
         let settings = (&self.http2, endpoint.target.settings.as_ref());
         let slot = endpoint.h2_pool.establish(stream, settings, timer.new_timer(), true).await?;
-        if slot.supports_extended_connect() { Ok(Connected::Http2(slot)) } else { Err(unsupported) }
+        if slot.supports_extended_connect() { Ok(UpstreamConnection::Http2(slot)) } else { Err(unsupported) }
     }
 
     /// Opens a connection that may be shared, and remembers whether it turned out to be HTTP/1.
@@ -480,7 +480,7 @@ impl Pools {
         endpoint: &LocalTarget,
         request: ConnectRequest<'_>,
         timer: &Timer,
-    ) -> Result<Connected, ProxyError> {
+    ) -> Result<UpstreamConnection, ProxyError> {
         let protocol = endpoint.protocol(request.requirement);
         let stream =
             self.open(endpoint, ConnectRequest { requirement: ProtocolRequirement::Any, ..request }).await?;
@@ -493,10 +493,14 @@ impl Pools {
         };
         endpoint.chooses_http1.set(!http2);
         if !http2 {
-            return Ok(Connected::Http1(Upstream::new(stream)));
+            return Ok(UpstreamConnection::Http1(Upstream::new(stream)));
         }
         let settings = (&self.http2, endpoint.target.settings.as_ref());
-        endpoint.h2_pool.establish(stream, settings, timer.new_timer(), false).await.map(Connected::Http2)
+        endpoint
+            .h2_pool
+            .establish(stream, settings, timer.new_timer(), false)
+            .await
+            .map(UpstreamConnection::Http2)
     }
 
     /// Returns a connection to the pool after a complete request and response.
@@ -575,7 +579,7 @@ mod tests {
             .connect(&endpoint, ProtocolRequirement::Any, None, &timer, Duration::from_secs(5))
             .await
             .unwrap();
-        let Connected::Http1(upstream) = connected else { panic!("not HTTP/1") };
+        let UpstreamConnection::Http1(upstream) = connected else { panic!("not HTTP/1") };
         pools.give_back(&endpoint, upstream);
         (pools, endpoint, listener.accept().unwrap().0)
     }

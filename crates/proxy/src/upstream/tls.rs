@@ -9,7 +9,7 @@ mod verifier;
 use std::io;
 use std::sync::Arc;
 
-use portcullis_model::{Alpn, EndpointAddress, Named, UpstreamProtocol, UpstreamTls};
+use portcullis_model::{Alpn, EndpointAddress, NamedTlsValue, UpstreamProtocol, UpstreamTls};
 use rustix::net::RecvFlags;
 use rustls::ClientConfig;
 use rustls::crypto::CryptoProvider;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use portcullis_model::{
-    AuthProtocol, Cors, ExternalAuth, Filter, HeaderName, Listed, Mirror, MirrorShare, Origins,
+    AuthProtocol, Cors, ExternalAuth, Filter, HeaderName, ListOrWildcard, Mirror, MirrorShare, Origins,
 };
 
 use crate::support::backend::{Connection, closed_port, header_values};
@@ -234,9 +234,9 @@ fn a_preflight_request_skips_authorization() {
     let cors = Cors {
         origins: Origins::Any,
         credentials: false,
-        methods: Listed::All,
-        request_headers: Listed::All,
-        exposed_headers: Listed::All,
+        methods: ListOrWildcard::All,
+        request_headers: ListOrWildcard::All,
+        exposed_headers: ListOrWildcard::All,
         max_age: Some(5),
     };
     let filters = vec![Filter::Auth(auth()), Filter::Cors(cors)];

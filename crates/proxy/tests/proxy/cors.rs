@@ -1,19 +1,19 @@
 //! CORS: the proxy responds to preflight requests and adds CORS headers to responses.
 
 use portcullis_model::{
-    Cors, Filter, HeaderMatch, HeaderModifier, HeaderName, Listed, OriginPattern, Origins, ValueMatch,
+    Cors, Filter, HeaderMatch, HeaderModifier, HeaderName, ListOrWildcard, OriginPattern, Origins, ValueMatch,
 };
 
 use crate::support::client::TestResponse;
 use crate::support::model::{forward, prefix};
 use crate::support::{Backend, Gateway, Rules, TestProxy};
 
-fn none<T>() -> Listed<T> {
-    Listed::Only(Vec::new())
+fn none<T>() -> ListOrWildcard<T> {
+    ListOrWildcard::Only(Vec::new())
 }
 
-fn names(names: &[&str]) -> Listed<HeaderName> {
-    Listed::Only(names.iter().map(|name| HeaderName::new(name).unwrap()).collect())
+fn names(names: &[&str]) -> ListOrWildcard<HeaderName> {
+    ListOrWildcard::Only(names.iter().map(|name| HeaderName::new(name).unwrap()).collect())
 }
 
 fn origins(patterns: &[&str]) -> Origins {
@@ -53,7 +53,7 @@ fn cors_headers(response: &TestResponse) -> Vec<(&str, &str)> {
 fn a_preflight_request_gets_what_the_filter_lists() {
     let (backend, running) = start(Cors {
         credentials: true,
-        methods: Listed::Only(vec!["GET".into(), "OPTIONS".into()]),
+        methods: ListOrWildcard::Only(vec!["GET".into(), "OPTIONS".into()]),
         request_headers: names(&["x-1", "x-2"]),
         exposed_headers: names(&["x-3", "x-4"]),
         max_age: Some(3600),
@@ -97,9 +97,9 @@ fn with_credentials_the_requested_value_is_echoed() {
     let everything = |credentials| Cors {
         origins: Origins::Any,
         credentials,
-        methods: Listed::All,
-        request_headers: Listed::All,
-        exposed_headers: Listed::All,
+        methods: ListOrWildcard::All,
+        request_headers: ListOrWildcard::All,
+        exposed_headers: ListOrWildcard::All,
         max_age: Some(5),
     };
     let request_fields = "Origin: https://x.test:1234\r\nAccess-Control-Request-Method: PUT\r\n";

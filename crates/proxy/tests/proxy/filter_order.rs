@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use portcullis_model::{
-    Cors, Filter, FilterMove, FilterPlace, Listed, ListenerOptions, Model, Origins, Port,
+    Cors, Filter, FilterMove, FilterPlace, ListOrWildcard, ListenerOptions, Model, Origins, Port,
 };
 
 use crate::auth::{auth, echo_backend, responding};
@@ -33,9 +33,9 @@ fn moving_a_filter_changes_which_requests_and_replies_it_sees() {
     let cors = Filter::Cors(Cors {
         origins: Origins::Any,
         credentials: false,
-        methods: Listed::All,
-        request_headers: Listed::All,
-        exposed_headers: Listed::All,
+        methods: ListOrWildcard::All,
+        request_headers: ListOrWildcard::All,
+        exposed_headers: ListOrWildcard::All,
         max_age: Some(5),
     });
     let rules = Rules::new().to("/", "web").filters(vec![compression(), Filter::Auth(auth()), cors]);

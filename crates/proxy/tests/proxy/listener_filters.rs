@@ -3,7 +3,7 @@
 //! `ListenerFilters::Ask` is a listener's list of ExternalAuth filters.
 
 use portcullis_model::{
-    CallMatch, Cors, ExternalAuth, Failure, FailureReason, Filter, HeaderMatch, HeaderName, Listed,
+    CallMatch, Cors, ExternalAuth, Failure, FailureReason, Filter, HeaderMatch, HeaderName, ListOrWildcard,
     ListenerFilters, Match, Origins, PathMatch, ValueMatch,
 };
 
@@ -122,9 +122,9 @@ fn filters_run_on_every_request_and_those_of_rules_again() {
     let cors = Cors {
         origins: Origins::Any,
         credentials: false,
-        methods: Listed::All,
-        request_headers: Listed::All,
-        exposed_headers: Listed::All,
+        methods: ListOrWildcard::All,
+        request_headers: ListOrWildcard::All,
+        exposed_headers: ListOrWildcard::All,
         max_age: Some(5),
     };
     let rules = Rules::new().to("/twice", "web").filters(vec![Filter::Auth(auth_filter("auth"))]);

@@ -19,7 +19,9 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use portcullis_model::{BindAddress, Model, Transport};
-use portcullis_proxy::{Drain, DrainingRelays, Inherited, Limits, Proxy, ProxyHandle, ProxyOptions, Report};
+use portcullis_proxy::{
+    Drain, DrainingRelays, InheritedFds, Limits, Proxy, ProxyHandle, ProxyOptions, Report,
+};
 
 pub(crate) use backend::{Backend, header_values};
 pub(crate) use client::Client;
@@ -71,7 +73,7 @@ impl TestProxy {
 
     /// Starts a proxy without a configuration.
     pub(crate) fn unconfigured(options: ProxyOptions) -> TestProxy {
-        let (proxy, reports) = Proxy::start(options, Inherited::default()).unwrap();
+        let (proxy, reports) = Proxy::start(options, InheritedFds::default()).unwrap();
         TestProxy { proxy, reports, bound: Vec::new() }
     }
 
@@ -80,7 +82,7 @@ impl TestProxy {
     pub(crate) fn hand_over_to(&self, gateway: &Gateway, options: ProxyOptions) -> TestProxy {
         let mut handover = self.proxy.prepare_handover().unwrap();
         let sockets = std::mem::take(&mut handover.sockets);
-        let inherited = Inherited::new(sockets).unwrap().with_quic_identity(handover.identity.clone());
+        let inherited = InheritedFds::new(sockets).unwrap().with_quic_identity(handover.identity.clone());
         let (proxy, reports) = Proxy::start(options, inherited).unwrap();
         let mut next = TestProxy { proxy, reports, bound: Vec::new() };
         next.apply(&gateway.model());

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use portcullis_api::cors::{Cors, CorsMethod, CorsOrigin};
 use portcullis_api::header::HeaderName as ApiHeaderName;
-use portcullis_model::{self as model, Filter, Listed, OriginPattern, Origins};
+use portcullis_model::{self as model, Filter, ListOrWildcard, OriginPattern, Origins};
 
 use super::headers::header_name;
 use super::{Context, FilterDefinition, FilterError, Scope, Step};
@@ -35,20 +35,20 @@ fn origins(source: &[CorsOrigin]) -> Result<Origins, FilterError> {
     source.iter().map(pattern).collect::<Result<_, _>>().map(Origins::Matching)
 }
 
-fn methods(source: &[CorsMethod]) -> Result<Listed<Arc<str>>, FilterError> {
+fn methods(source: &[CorsMethod]) -> Result<ListOrWildcard<Arc<str>>, FilterError> {
     if source.contains(&CorsMethod::Any) {
-        return Ok(Listed::All);
+        return Ok(ListOrWildcard::All);
     }
     let method = |method: &CorsMethod| match method {
         CorsMethod::Other(other) => Err(FilterError::value(format!("CORS method {other} is not supported"))),
         known => Ok(known.as_str().into()),
     };
-    source.iter().map(method).collect::<Result<_, _>>().map(Listed::Only)
+    source.iter().map(method).collect::<Result<_, _>>().map(ListOrWildcard::Only)
 }
 
-fn headers(source: &[ApiHeaderName]) -> Result<Listed<model::HeaderName>, FilterError> {
+fn headers(source: &[ApiHeaderName]) -> Result<ListOrWildcard<model::HeaderName>, FilterError> {
     if source.iter().any(|name| name.as_str() == "*") {
-        return Ok(Listed::All);
+        return Ok(ListOrWildcard::All);
     }
-    source.iter().map(|name| header_name(name.as_str())).collect::<Result<_, _>>().map(Listed::Only)
+    source.iter().map(|name| header_name(name.as_str())).collect::<Result<_, _>>().map(ListOrWildcard::Only)
 }

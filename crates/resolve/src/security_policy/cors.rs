@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use portcullis_api::FieldPath;
 use portcullis_api::security_policy::cors as api;
-use portcullis_model::{Cors, Filter, HeaderName, Listed, OriginGlob, Origins};
+use portcullis_model::{Cors, Filter, HeaderName, ListOrWildcard, OriginGlob, Origins};
 
 use crate::policies::PolicyContext;
 
@@ -27,11 +27,11 @@ fn listed<T>(
     path: &FieldPath,
     items: &[Arc<str>],
     convert: impl FnMut(&mut PolicyContext<'_>, &FieldPath, &Arc<str>) -> Option<T>,
-) -> Listed<T> {
+) -> ListOrWildcard<T> {
     if items.iter().any(|item| &**item == "*") {
-        Listed::All
+        ListOrWildcard::All
     } else {
-        Listed::Only(cx.each(path, items, convert))
+        ListOrWildcard::Only(cx.each(path, items, convert))
     }
 }
 

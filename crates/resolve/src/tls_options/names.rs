@@ -1,6 +1,6 @@
 //! The names of options and of their values.
 
-use portcullis_model::{Alpn, CipherSuite, Curve, Named, SignatureScheme, TlsVersion};
+use portcullis_model::{Alpn, CipherSuite, Curve, NamedTlsValue, SignatureScheme, TlsVersion};
 
 pub(super) const ALPN: &str = "alpn-protocols";
 pub(super) const CIPHERS: &str = "ciphers";
@@ -26,7 +26,7 @@ pub(super) fn version(name: &str) -> Option<TlsVersion> {
 }
 
 /// A type of option value that may have valid names which neither engine supports.
-pub(super) trait OptionValue: Named {
+pub(super) trait OptionValue: NamedTlsValue {
     /// Valid names that neither engine supports.
     const UNSUPPORTED: &'static [&'static str] = &[];
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use portcullis_api::backend::{BackendTls, TlsVersion};
 use portcullis_api::client_traffic_policy::tls::ClientTls;
 use portcullis_api::envoy_proxy::upstream_tls::UpstreamTls;
-use portcullis_model::{Alpn, InheritedTls, Named};
+use portcullis_model::{Alpn, InheritedTls, NamedTlsValue};
 
 use super::PREFIXES;
 use super::names::{CIPHERS, CURVES, MAXIMUM, MINIMUM, SIGNATURES};

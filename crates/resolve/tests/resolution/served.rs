@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use portcullis_model::{
     Action, AuthProtocol, Cors, Endpoint, EndpointState, EndpointsKey, ExternalAuth, Filter, HeaderModifier,
-    HeaderName, HeaderValue, HostPattern, Listed, ListenerFilters, Match, Mirror, MirrorShare, Model,
+    HeaderName, HeaderValue, HostPattern, ListOrWildcard, ListenerFilters, Match, Mirror, MirrorShare, Model,
     Origins, PathMatch, PathRewrite, Ports, Route, RouteOrder, Rule, SubjectName, TlsServer, Transport,
     Trust, UpstreamName, UpstreamProtocol, ValueMatch, WeightedBackend,
 };
@@ -268,8 +268,10 @@ fn listener_filters(model: &Model) -> Map<String, Value> {
 fn cors_text(cors: &Cors) -> String {
     let origins = match &cors.origins {
         Origins::Any => "*".to_owned(),
-        Origins::Globs(globs) => listed(&Listed::Only(globs.clone()), |glob| glob.as_str().to_owned()),
-        Origins::Matching(patterns) => listed(&Listed::Only(patterns.clone()), ToString::to_string),
+        Origins::Globs(globs) => {
+            listed(&ListOrWildcard::Only(globs.clone()), |glob| glob.as_str().to_owned())
+        }
+        Origins::Matching(patterns) => listed(&ListOrWildcard::Only(patterns.clone()), ToString::to_string),
     };
     let credentials = if cors.credentials { "with" } else { "without" };
     let methods = listed(&cors.methods, ToString::to_string);
@@ -281,10 +283,10 @@ fn cors_text(cors: &Cors) -> String {
     )
 }
 
-fn listed<T>(list: &Listed<T>, text: impl Fn(&T) -> String) -> String {
+fn listed<T>(list: &ListOrWildcard<T>, text: impl Fn(&T) -> String) -> String {
     match list {
-        Listed::All => "*".to_owned(),
-        Listed::Only(list) => format!("[{}]", list.iter().map(text).collect::<Vec<_>>().join(" ")),
+        ListOrWildcard::All => "*".to_owned(),
+        ListOrWildcard::Only(list) => format!("[{}]", list.iter().map(text).collect::<Vec<_>>().join(" ")),
     }
 }
 

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use envoy_types::pb::envoy::config::route::v3::header_matcher::HeaderMatchSpecifier;
 use envoy_types::pb::envoy::config::route::v3::{DirectResponseAction, HeaderMatcher, RouteMatch};
 use envoy_types::pb::envoy::r#type::matcher::v3::string_matcher::MatchPattern;
-use portcullis_model::{Cors, HeaderName, Listed, Match, OriginGlob, OriginPattern, Origins, Rule};
+use portcullis_model::{Cors, HeaderName, ListOrWildcard, Match, OriginGlob, OriginPattern, Origins, Rule};
 
 use super::Translate;
 use super::chain::{EnvoyFilter, Scope};
@@ -179,9 +179,9 @@ fn add_allow_headers(cors: &Cors, route: Route) -> Route {
         add.push(header_with_operators("access-control-allow-credentials", "true"));
     }
     let exposed = match &cors.exposed_headers {
-        Listed::All if cors.credentials => String::new(),
-        Listed::All => "*".to_owned(),
-        Listed::Only(names) => joined(names, HeaderName::as_str),
+        ListOrWildcard::All if cors.credentials => String::new(),
+        ListOrWildcard::All => "*".to_owned(),
+        ListOrWildcard::Only(names) => joined(names, HeaderName::as_str),
     };
     if !exposed.is_empty() {
         add.push(header_with_operators("access-control-expose-headers", &exposed));
@@ -198,12 +198,12 @@ fn add_allow_headers(cors: &Cors, route: Route) -> Route {
 /// Adds the headers specific to a preflight response.
 fn add_preflight_headers(cors: &Cors, route: &mut Route) {
     let methods = match &cors.methods {
-        Listed::All => format!("%REQ({REQUEST_METHOD})%"),
-        Listed::Only(methods) => joined(methods, |method| method),
+        ListOrWildcard::All => format!("%REQ({REQUEST_METHOD})%"),
+        ListOrWildcard::Only(methods) => joined(methods, |method| method),
     };
     let headers = match &cors.request_headers {
-        Listed::All => format!("%REQ({REQUEST_HEADERS})%"),
-        Listed::Only(names) => joined(names, HeaderName::as_str),
+        ListOrWildcard::All => format!("%REQ({REQUEST_HEADERS})%"),
+        ListOrWildcard::Only(names) => joined(names, HeaderName::as_str),
     };
     let add = &mut route.response_headers_to_add;
     for (name, value) in

@@ -18,7 +18,7 @@ pub(crate) use context::with_route_metadata;
 use super::Translate;
 use super::chain::{EnvoyFilter, Scope, SwitchedConfig};
 use crate::routes::RuleContext;
-use crate::values::any;
+use crate::values::{any, hex};
 
 /// Bytes of the configuration's digest in a filter name.
 const NAME_BYTES: usize = 8;
@@ -49,7 +49,7 @@ pub(super) fn for_listener(auths: &[ExternalAuth], context: &RuleContext<'_>) ->
 fn filters(auth: &ExternalAuth, index: usize, owner: Owner, context: &RuleContext<'_>) -> Vec<EnvoyFilter> {
     let pooled = check::config(auth, context.cluster(&auth.cluster), owner);
     let digest = Sha256::digest(any(&pooled).value);
-    let hex: String = digest.iter().take(NAME_BYTES).map(|byte| format!("{byte:02x}")).collect();
+    let hex = hex(digest.get(..NAME_BYTES).unwrap_or_default());
     // NTLM and Negotiate credentials need a second `ext_authz` filter, whose connections are not reused, and a
     // `detection` filter that selects one of the two.
     let (detection, checks) = if single_use::is_needed(auth) {

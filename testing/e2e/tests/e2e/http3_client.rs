@@ -27,12 +27,12 @@ pub(crate) struct Client {
     runtime: Runtime,
     config: quinn::ClientConfig,
     server: SocketAddr,
-    connected: Option<Connected>,
+    connected: Option<Http3Connection>,
     /// How many GOAWAYs it received.
     pub(crate) goaways: usize,
 }
 
-struct Connected {
+struct Http3Connection {
     endpoint: Endpoint,
     requests: SendRequest<h3_quinn::OpenStreams, Bytes>,
 }
@@ -80,7 +80,7 @@ impl Client {
             let connection = h3::client::new(h3_quinn::Connection::new(quic)).await;
             let (mut driver, requests) = connection.map_err(|error| format!("beginning: {error}"))?;
             tokio::spawn(async move { poll_fn(|cx| driver.poll_close(cx)).await });
-            Ok::<_, String>(Connected { endpoint, requests })
+            Ok::<_, String>(Http3Connection { endpoint, requests })
         };
         let connected = self.runtime.block_on(async { tokio::time::timeout(TIMEOUT, connecting).await });
         self.connected = Some(connected.map_err(|_| "connecting takes too long")??);
@@ -160,7 +160,7 @@ impl Client {
 
     /// Closes the connection.
     pub(crate) fn close(&mut self) {
-        if let Some(Connected { endpoint, requests }) = self.connected.take() {
+        if let Some(Http3Connection { endpoint, requests }) = self.connected.take() {
             drop(requests);
             // 0x100 is H3_NO_ERROR.
             endpoint.close(quinn::VarInt::from_u32(0x100), b"");

@@ -22,7 +22,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use self::frames::{BlockError, Frame, HeaderBlock, MAX_PAYLOAD};
 use self::table::DynamicTable;
 use crate::connection::PREFACE;
-use crate::connection::hpack::Malformed;
+use crate::connection::hpack::DecodingError;
 use crate::limits::Limits;
 
 /// `h2` accepts a header block of this many frames, however low the head limit is.
@@ -49,7 +49,8 @@ impl<S: AsyncRead + Unpin> AsyncRead for EncodeTargets<S> {
         let before = buf.filled().len();
         loop {
             if this.output.is_empty() && !this.encoder.input.is_empty() {
-                this.output = this.encoder.next_output().map_err(|Malformed| io::ErrorKind::InvalidData)?;
+                this.output =
+                    this.encoder.next_output().map_err(|DecodingError| io::ErrorKind::InvalidData)?;
             }
             if !this.output.is_empty() {
                 // Unlike advancing, this frees the buffer with its last bytes.
@@ -119,7 +120,7 @@ impl TargetEncoder {
     ///
     /// An invalid header block is passed on for `h2` to reject. Once there is a table, `h2` would misread it, so it
     /// is an error, and the connection must be closed.
-    fn next_output(&mut self) -> Result<Bytes, Malformed> {
+    fn next_output(&mut self) -> Result<Bytes, DecodingError> {
         let mut input = std::mem::take(&mut self.input);
         let output = self.take_output(&mut input);
         if !input.is_empty() {
@@ -128,7 +129,7 @@ impl TargetEncoder {
         output
     }
 
-    fn take_output(&mut self, input: &mut BytesMut) -> Result<Bytes, Malformed> {
+    fn take_output(&mut self, input: &mut BytesMut) -> Result<Bytes, DecodingError> {
         let unchanged = self.skip_unchanged(input);
         if unchanged > 0 {
             return Ok(Bytes::copy_from_slice(&input.split_to(unchanged)));
@@ -147,9 +148,9 @@ impl TargetEncoder {
                 input.advance(size);
                 Ok(frames.into())
             }
-            None if had_table => Err(Malformed),
+            None if had_table => Err(DecodingError),
             None => {
-                (self.table, self.skip) = (None, Frame::parse(input).ok_or(Malformed)?.size());
+                (self.table, self.skip) = (None, Frame::parse(input).ok_or(DecodingError)?.size());
                 self.take_output(input)
             }
         }
@@ -168,7 +169,7 @@ pub fn http2_with_encoded_targets(frames: &[u8], piece: usize) -> Vec<u8> {
             match encoder.next_output() {
                 Ok(more) if more.is_empty() => break,
                 Ok(more) => output.extend_from_slice(&more),
-                Err(Malformed) => return output,
+                Err(DecodingError) => return output,
             }
         }
     }

@@ -9,7 +9,7 @@ mod table;
 pub(super) use instructions::DecoderStream;
 pub(super) use table::write_field;
 
-use crate::connection::hpack::{Malformed, Reader};
+use crate::connection::hpack::{DecodingError, Reader};
 
 /// Why a section cannot be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,8 +20,8 @@ pub(super) enum Error {
     TooLarge,
 }
 
-impl From<Malformed> for Error {
-    fn from(_: Malformed) -> Error {
+impl From<DecodingError> for Error {
+    fn from(_: DecodingError) -> Error {
         Error::Malformed
     }
 }

@@ -15,7 +15,7 @@ use super::receive::{Part, ReceiveError, RequestReceiver};
 use super::section::{self, Rejection};
 use crate::buffers::InBuf;
 use crate::error::ProxyError;
-use crate::exchange::{ConnectionContext, Ended, run};
+use crate::exchange::{ConnectionContext, ExchangeOutcome, run};
 use crate::reason::Reason;
 use crate::scratch::Scratch;
 use crate::telemetry::Record;
@@ -69,7 +69,7 @@ async fn serve(shared: &Rc<SharedConnectionState>, send: SendStream, receive: Re
             match ended {
                 Ok(ended) => {
                     worker.scratches.give_back(scratch);
-                    if let Ended::Switched(endpoint, received) = ended {
+                    if let ExchangeOutcome::Switched(endpoint, received) = ended {
                         Box::pin(run_tunnel(shared, &mut http3, endpoint, received, &mut record)).await;
                     }
                 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use portcullis_model::CircuitBreaker;
 
-use super::{Connected, LocalTarget, Pools, ProtocolRequirement};
+use super::{LocalTarget, Pools, ProtocolRequirement, UpstreamConnection};
 use crate::error::ProxyError;
 use crate::reason::Reason;
 use crate::upstream::connect;
@@ -20,7 +20,7 @@ const RECHECK_INTERVAL: Duration = Duration::from_millis(10);
 /// What a request got under the limits.
 pub(crate) enum ConnectionSlot {
     /// A connection that became available while it waited.
-    Existing(Connected),
+    Existing(UpstreamConnection),
     /// The right to open one. It has a permit if the cluster has a circuit breaker.
     New(Option<ConnectionPermit>),
 }

@@ -6,7 +6,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use super::{Connected, LocalTarget, Pools, ProtocolRequirement};
+use super::{LocalTarget, Pools, ProtocolRequirement, UpstreamConnection};
 use crate::timer::Timer;
 use crate::upstream::connection::UpstreamStream;
 use crate::upstream::picker::EndpointPicker;
@@ -63,8 +63,8 @@ impl Pools {
         let (permit, endpoint) = (planned.permit.take(), &planned.endpoint);
         let connected = self.connect(endpoint, requirement, permit, timer, timeout).await;
         match connected {
-            Ok(Connected::Http1(upstream)) => self.keep_idle(endpoint, upstream),
-            Ok(Connected::Http2(slot)) => slot.release_unused(),
+            Ok(UpstreamConnection::Http1(upstream)) => self.keep_idle(endpoint, upstream),
+            Ok(UpstreamConnection::Http2(slot)) => slot.release_unused(),
             Err(_) => {}
         }
     }

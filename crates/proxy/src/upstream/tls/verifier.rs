@@ -11,7 +11,7 @@ use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 
 use super::{names, system};
 use crate::tls::schemes::Schemes;
-use crate::tls::unsupported::{Unsupported, clarify};
+use crate::tls::unsupported::{UnsupportedCertificate, clarify};
 use crate::tls::x509_v1::V1Certificate;
 
 /// Verifies a backend's certificate according to its [`UpstreamTls`].
@@ -57,7 +57,7 @@ impl ServerCertVerifier for Verifier {
     ) -> Result<ServerCertVerified, Error> {
         let Some(roots) = &self.roots else { return Ok(ServerCertVerified::assertion()) };
         let parsed = ParsedCertificate::try_from(leaf).map_err(|error| match V1Certificate::parse(leaf) {
-            Some(_) => Unsupported::NoNames.into(),
+            Some(_) => UnsupportedCertificate::NoNames.into(),
             None => error,
         })?;
         if !self.is_pinned_leaf(leaf, now) {

@@ -3,7 +3,7 @@
 
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 
-use portcullis_proxy::{Inherited, Proxy, ProxyOptions};
+use portcullis_proxy::{InheritedFds, Proxy, ProxyOptions};
 use quinn::ConnectionError;
 
 use super::{connect, gateway};
@@ -209,7 +209,7 @@ fn one_socket_serves_all_workers() {
         .listener("a.test", http3(ca.https(&["a.test"])), Rules::new().to("/", "web"))
         .backend("web", &[backend.address]);
     let (given, port) = free_socket();
-    let inherited = Inherited::new([given.into()]).unwrap();
+    let inherited = InheritedFds::new([given.into()]).unwrap();
     let (proxy, reports) = Proxy::start(options_at(port, 3), inherited).unwrap();
     let mut running = TestProxy { proxy, reports, bound: Vec::new() };
     running.apply(&gateway.model());

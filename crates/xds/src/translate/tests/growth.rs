@@ -2,8 +2,8 @@
 //! `docs/internals/envoy-translation.md`.
 
 use portcullis_model::{
-    CaBundle, CaSet, ClientMode, ClientValidation, Cors, Filter, HeaderMatch, HeaderName, Listed, Origins,
-    Pattern, QueryMatch, TlsServer, ValueMatch,
+    CaBundle, CaSet, ClientMode, ClientValidation, Cors, Filter, HeaderMatch, HeaderName, ListOrWildcard,
+    Origins, Pattern, QueryMatch, TlsServer, ValueMatch,
 };
 
 // The fixtures (`model`, `route`, `listener`, `address`) take a number that selects the Gateway, port and Service.
@@ -42,9 +42,9 @@ fn with_cors(rule: &mut Rule) {
     rule.filters.push(Filter::Cors(Cors {
         origins: Origins::Any,
         credentials: false,
-        methods: Listed::All,
-        request_headers: Listed::All,
-        exposed_headers: Listed::All,
+        methods: ListOrWildcard::All,
+        request_headers: ListOrWildcard::All,
+        exposed_headers: ListOrWildcard::All,
         max_age: Some(5),
     }));
 }

@@ -5,7 +5,7 @@
 //! here, and references to them are written out as literals.
 
 use super::table::{DynamicTable, Entry, EntryName, Location, MAX_TABLE_SIZE, locate};
-use crate::connection::hpack::{self, CodedString, Malformed, Reader};
+use crate::connection::hpack::{self, CodedString, DecodingError, Reader};
 use crate::http2::{encode_target, may_need_encoding};
 
 /// A request has at most this many pseudo-headers, and they come first (RFC 9113 §8.3, RFC 8441 §4).
@@ -25,7 +25,7 @@ enum Name<'a> {
 }
 
 impl<'a> Representation<'a> {
-    fn read(reader: &mut Reader<'a>) -> Result<Representation<'a>, Malformed> {
+    fn read(reader: &mut Reader<'a>) -> Result<Representation<'a>, DecodingError> {
         // The high bits select the form: 1 indexed, 01 literal with indexing, 001 size update, else other literals.
         let (bits, is_inserted) = match reader.first() {
             0x80.. => return Ok(Representation::Indexed(reader.integer(7)?.1)),
@@ -66,7 +66,7 @@ pub(super) fn needs_encoding(block: &[u8]) -> bool {
                 let mut found = false;
                 return value.for_each(|byte| found |= may_need_encoding(byte)).is_ok() && found;
             }
-            Ok(Representation::Indexed(4 | 5)) | Err(Malformed) => return false,
+            Ok(Representation::Indexed(4 | 5)) | Err(DecodingError) => return false,
             Ok(Representation::SizeUpdate(_)) => {}
             Ok(_) => fields += 1,
         }
@@ -80,7 +80,7 @@ pub(super) fn rewrite(
     block: &[u8],
     table: &mut Option<Box<DynamicTable>>,
     limit: usize,
-) -> Result<Vec<u8>, Malformed> {
+) -> Result<Vec<u8>, DecodingError> {
     let (mut reader, mut out) = (Reader::new(block), Vec::with_capacity(block.len()));
     while !reader.is_empty() {
         let start = reader.rest();
@@ -106,18 +106,18 @@ pub(super) fn rewrite(
                 }
             }
             Representation::SizeUpdate(_) if table.is_none() => out.extend_from_slice(original),
-            Representation::SizeUpdate(size) if size > MAX_TABLE_SIZE as u64 => return Err(Malformed),
+            Representation::SizeUpdate(size) if size > MAX_TABLE_SIZE as u64 => return Err(DecodingError),
             // Entries of the table may refer to names in the table of `h2`, so that must not shrink.
             Representation::SizeUpdate(_) => {}
         }
         if out.len() > limit {
-            return Err(Malformed);
+            return Err(DecodingError);
         }
     }
     Ok(out)
 }
 
-fn entry_name(name: Name<'_>, table: Option<&DynamicTable>) -> Result<EntryName, Malformed> {
+fn entry_name(name: Name<'_>, table: Option<&DynamicTable>) -> Result<EntryName, DecodingError> {
     Ok(match name {
         Name::Literal(text) => EntryName::literal(text, name.is_path()),
         Name::Indexed(index) => match locate(table, index)? {
@@ -128,7 +128,7 @@ fn entry_name(name: Name<'_>, table: Option<&DynamicTable>) -> Result<EntryName,
 }
 
 /// The encoded target, if it differs.
-fn changed_target(value: CodedString<'_>) -> Result<Option<Vec<u8>>, Malformed> {
+fn changed_target(value: CodedString<'_>) -> Result<Option<Vec<u8>>, DecodingError> {
     let mut target = Vec::new();
     value.decode(&mut target)?;
     Ok(Some(encode_target(&target)).filter(|encoded| *encoded != target))

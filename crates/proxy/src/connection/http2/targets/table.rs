@@ -9,7 +9,7 @@
 
 use std::collections::VecDeque;
 
-use crate::connection::hpack::{self, CodedString, Malformed};
+use crate::connection::hpack::{self, CodedString, DecodingError};
 
 /// The largest size of a dynamic table, in bytes. The proxy does not change `SETTINGS_HEADER_TABLE_SIZE`.
 pub(super) const MAX_TABLE_SIZE: usize = 4096;
@@ -46,14 +46,14 @@ pub(super) enum Location<'t> {
     InDecoder(usize),
 }
 
-pub(super) fn locate(table: Option<&DynamicTable>, index: u64) -> Result<Location<'_>, Malformed> {
-    let index = usize::try_from(index).map_err(|_| Malformed)?;
+pub(super) fn locate(table: Option<&DynamicTable>, index: u64) -> Result<Location<'_>, DecodingError> {
+    let index = usize::try_from(index).map_err(|_| DecodingError)?;
     let Some((table, age)) = table.zip(index.checked_sub(FIRST_DYNAMIC)) else {
         return Ok(Location::InDecoder(index));
     };
     match table.entries.get(age) {
         Some(entry) => Ok(Location::Here(entry)),
-        None if table.has_evicted => Err(Malformed),
+        None if table.has_evicted => Err(DecodingError),
         None => Ok(Location::InDecoder(index - table.entries.len())),
     }
 }
