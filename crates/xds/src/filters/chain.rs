@@ -22,7 +22,9 @@ use envoy_types::pb::envoy::extensions::filters::network::http_connection_manage
     HttpFilter, http_filter,
 };
 use envoy_types::pb::google::protobuf::Any;
-use portcullis_model::{Action, FilterKind, FilterOrder, ImpliedFilter, Listener, ListenerFilters, Rule};
+use portcullis_model::{
+    Action, Filter, FilterKind, FilterOrder, ImpliedFilter, Listener, ListenerFilters, Rule,
+};
 
 use super::authorization::is_geo_ip_lookup;
 use super::{
@@ -223,7 +225,7 @@ fn filters_in_order(rule: &Rule, context: &RuleContext<'_>) -> BTreeMap<(usize, 
                     }
                     // It takes the router's place: no later filter would run.
                     Filter::DynamicModule(module) if module.is_terminal => {
-                        order.position(FilterKind::Redirect)
+                        order.position(FilterKind::Rewrite)
                     }
                     _ => order.position(filter.kind()),
                 };
