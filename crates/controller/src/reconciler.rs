@@ -2,6 +2,7 @@
 
 mod bind_errors;
 mod change_log;
+mod deferred_edits;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -22,6 +23,7 @@ use crate::echo::EchoBackends;
 use crate::oidc_key::KeySource;
 pub(crate) use bind_errors::{cause, message as bind_message};
 use change_log::{ChangeLog, should_log};
+use deferred_edits::DeferredEdits;
 
 /// An engine that serves the model.
 pub(crate) trait DataPlane: Send + Sync {
@@ -41,6 +43,7 @@ pub(crate) struct Reconciler {
     resolver: Resolver,
     data_plane: Arc<dyn DataPlane>,
     downloader: Downloader,
+    deferred_edits: DeferredEdits,
     oidc_key: KeySource,
     /// Added to each listener's port when it is bound.
     port_offset: u16,
@@ -84,6 +87,7 @@ impl Reconciler {
             resolver,
             data_plane,
             downloader,
+            deferred_edits: DeferredEdits::default(),
             oidc_key,
             port_offset,
             sources,
@@ -107,7 +111,10 @@ impl Reconciler {
         changes: Vec<Change>,
         derive_changes: impl FnOnce(&Store, &ChangeSet) -> Vec<Change>,
     ) -> Result<ApplyResult, FatalError> {
+        self.deferred_edits.observe(&changes, &self.store, &self.resolver);
         let mut set = self.store.apply(changes);
+        let ready = self.deferred_edits.take_ready(&self.store);
+        set.merge(self.store.apply(ready));
         let derived = derive_changes(&self.store, &set);
         set.merge(self.store.apply(derived));
         if let Some(echo_backends) = &mut self.echo_backends
@@ -129,12 +136,15 @@ impl Reconciler {
             let mut reports = self.resolver.last_good_parameters(&self.store, &set);
             result.changes.merge(set);
             is_unpublished |= changed.model;
-            let downloads = self.sync_downloads(startup_deadline).await;
-            // With results at hand, this model may close rules that the next one serves.
-            if downloads.is_empty() && std::mem::take(&mut is_unpublished) {
+            let mut follow_up = self.deferred_edits.defer(&self.store, &self.resolver, &self.downloader);
+            if follow_up.is_empty() {
+                follow_up = self.sync_downloads(startup_deadline).await;
+            }
+            // Before these changes, the model may close rules that the next one serves.
+            if follow_up.is_empty() && std::mem::take(&mut is_unpublished) {
                 reports.extend(self.update_data_plane());
             }
-            reports.extend(downloads);
+            reports.extend(follow_up);
             set = self.store.apply(reports);
         }
         self.log_changes(&result.changed_objects);
@@ -144,7 +154,7 @@ impl Reconciler {
     /// Starts the downloads that resolution asks for, and returns the results at hand. At startup it waits for them: proxies
     /// may be serving what an earlier process downloaded, and would respond 500 until this one has it too.
     async fn sync_downloads(&mut self, startup_deadline: Option<Instant>) -> Vec<Change> {
-        let mut changes = self.downloader.sync(self.resolver.downloads());
+        let mut changes = self.downloader.sync(self.deferred_edits.with_downloads(self.resolver.downloads()));
         if let Some(deadline) = startup_deadline {
             changes.extend(self.downloader.first_results(deadline).await);
         }

@@ -96,6 +96,12 @@ impl Downloader {
         changes
     }
 
+    /// Whether the content is at hand, from this download or from one that it would replace.
+    #[must_use]
+    pub fn has_content(&self, key: &DownloadKey) -> bool {
+        self.entries.iter().any(|(other, entry)| entry.stored.is_some() && is_same_content(other, key))
+    }
+
     /// Waits for results. Safe to cancel.
     pub async fn next(&mut self) -> Vec<Change> {
         // The channel cannot close, since `self` has a sender.

@@ -11,11 +11,12 @@ use std::sync::Arc;
 
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
-use portcullis_api::{Diagnostic, ObjectKey};
+use portcullis_api::{Diagnostic, ObjectKey, Severity};
 use portcullis_model::{EndpointsKey, Model};
 use portcullis_store::{Bucket, Change, ChangeSet, DownloadKey, ReportKey, Store};
 
 use crate::backends::EndpointsOf;
+use crate::causes::DOWNLOAD_PENDING;
 use crate::client_traffic;
 use crate::engine::Engine;
 use crate::gateway_classes;
@@ -139,6 +140,14 @@ impl Resolver {
     #[must_use]
     pub fn downloads(&self) -> Arc<BTreeSet<DownloadKey>> {
         self.memo.downloads()
+    }
+
+    /// Whether a policy has errors, and all of them are downloads whose first attempt has not ended.
+    #[must_use]
+    pub fn lacks_only_downloads(&self, policy: &ObjectKey) -> bool {
+        let diagnostics = self.resolved.diagnostics.get(policy).into_iter().flat_map(|all| all.iter());
+        let mut errors = diagnostics.filter(|found| found.severity() == Severity::Error).peekable();
+        errors.peek().is_some() && errors.all(|error| *error.rule == DOWNLOAD_PENDING.rule)
     }
 
     /// The total number of query executions: a machine-independent measure of what changes cost.

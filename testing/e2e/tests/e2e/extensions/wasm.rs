@@ -132,9 +132,30 @@ fn a_module_that_cannot_be_downloaded_or_loaded_harms_only_its_own_rules() {
         Case::get("or served without its module", "/refusing-open").no_backend_header("x-version"),
     ]);
     wait_for_log(&envoy, Engine::Envoy, "Unable to create Wasm plugin");
+}
 
-    envoy.replace_in_manifests(&late, &server.hang("/silent.wasm"));
-    envoy.eventually(&Case::get("a pending download closes its rule", "/late").status(500));
+#[test]
+fn an_edit_waits_for_its_download_unless_it_changes_the_targets() {
+    let server = FileServer::start();
+    let (first, silent) = (server.file("/first.wasm", &module("v1")), server.hang("/silent.wasm"));
+    let yaml = with_modules("old", &at(&first, "")) + &route("new", "") + &route("before", "");
+    let Some(envoy) = start(Engine::Envoy, &yaml) else { return };
+    envoy.eventually(&Case::get("the first version", "/old").backend_header("x-version", "v1"));
+
+    envoy.replace_in_manifests(&first, &silent);
+    wait_for_log(&envoy, Engine::Envoy, "serving the previous version");
+    envoy.replace_in_manifests("/before", "/after");
+    envoy.eventually(&Case::get("other changes take effect", "/after"));
+    envoy.check(&[Case::get("the working version is served", "/old").backend_header("x-version", "v1")]);
+
+    let second = server.file("/second.wasm", &module("v2"));
+    envoy.replace_in_manifests(&silent, &second);
+    envoy.eventually(&Case::get("until the new one is there", "/old").backend_header("x-version", "v2"));
+    assert!(!envoy.log(Engine::Envoy).contains(PENDING), "no rule was closed");
+
+    let spec = |target, url| format!("name: {target}}}], wasm: [{}", at(url, ""));
+    envoy.replace_in_manifests(&spec("old", &second), &spec("new", &silent));
+    envoy.eventually(&Case::get("a pending download closes a new target", "/new").status(500));
     wait_for_log(&envoy, Engine::Envoy, PENDING);
 }
 

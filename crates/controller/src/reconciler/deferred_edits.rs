@@ -1,0 +1,104 @@
+//! Defers an edit of a policy that needs a new download, so that the working version is served until the first attempt ends.
+//!
+//! An edit that changes the policy's targets is never deferred: a new target would be served without the policy meanwhile.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use portcullis_api::policy::PolicySpec;
+use portcullis_api::{Object, ObjectKey, Severity};
+use portcullis_downloads::Downloader;
+use portcullis_resolve::Resolver;
+use portcullis_store::{Change, DownloadKey, Store};
+
+/// The edits that wait for downloads.
+#[derive(Default)]
+pub(super) struct DeferredEdits {
+    /// The working versions of the policies that were edited since the last resolution.
+    working: BTreeMap<ObjectKey, Object>,
+    deferred: BTreeMap<ObjectKey, DeferredEdit>,
+}
+
+struct DeferredEdit {
+    edited: Object,
+    /// The downloads of the policy's namespace, with the edit applied.
+    downloads: Vec<DownloadKey>,
+}
+
+impl DeferredEdits {
+    /// Notes what `changes` are about to replace in the store. They supersede deferred edits of the same objects.
+    pub(super) fn observe(&mut self, changes: &[Change], store: &Store, resolver: &Resolver) {
+        for change in changes {
+            let (key, edited) = match change {
+                Change::Put(edited) if targets(edited).is_some() => (edited.key(), Some(edited)),
+                Change::Remove(key) => (key.clone(), None),
+                Change::Put(_) | Change::Report(_) | Change::Retract(_) => continue,
+            };
+            self.deferred.remove(&key);
+            self.working.remove(&key);
+            if let Some((current, edited)) = store.get(&key).zip(edited)
+                && targets(current) == targets(edited)
+                && !has_errors(resolver, &key)
+            {
+                self.working.insert(key, current.clone());
+            }
+        }
+    }
+
+    /// Defers the observed edits that resolution has found to lack only downloads. Returns the changes that undo them.
+    pub(super) fn defer(
+        &mut self,
+        store: &Store,
+        resolver: &Resolver,
+        downloader: &Downloader,
+    ) -> Vec<Change> {
+        let mut undo = Vec::new();
+        for (key, working) in std::mem::take(&mut self.working) {
+            let Some(edited) = store.get(&key).filter(|_| resolver.lacks_only_downloads(&key)) else {
+                continue;
+            };
+            let wanted = resolver.downloads();
+            let downloads: Vec<DownloadKey> =
+                wanted.iter().filter(|download| download.namespace == key.namespace).cloned().collect();
+            if downloads
+                .iter()
+                .any(|download| store.download(download).is_none() && !downloader.has_content(download))
+            {
+                tracing::info!("{key}: serving the previous version until the downloads of the new one end");
+                self.deferred.insert(key, DeferredEdit { edited: edited.clone(), downloads });
+                undo.push(Change::Put(working));
+            }
+        }
+        undo
+    }
+
+    /// The downloads that resolution wants, and those of the deferred edits.
+    pub(super) fn with_downloads(&self, wanted: Arc<BTreeSet<DownloadKey>>) -> Arc<BTreeSet<DownloadKey>> {
+        if self.deferred.is_empty() {
+            return wanted;
+        }
+        let deferred = self.deferred.values().flat_map(|edit| &edit.downloads);
+        Arc::new(wanted.iter().chain(deferred).cloned().collect())
+    }
+
+    /// Takes the edits whose downloads have all succeeded or failed.
+    pub(super) fn take_ready(&mut self, store: &Store) -> Vec<Change> {
+        let has_result = |download: &DownloadKey| store.download(download).is_some();
+        let ready = self.deferred.extract_if(.., |_, edit| edit.downloads.iter().all(has_result));
+        ready.map(|(_, edit)| Change::Put(edit.edited)).collect()
+    }
+}
+
+/// The targets of a policy whose kind has downloads.
+fn targets(object: &Object) -> Option<&PolicySpec> {
+    match object {
+        Object::SecurityPolicy(policy) => Some(&policy.spec.targets),
+        Object::EnvoyExtensionPolicy(policy) => Some(&policy.spec.targets),
+        _ => None,
+    }
+}
+
+fn has_errors(resolver: &Resolver, policy: &ObjectKey) -> bool {
+    let diagnostics = resolver.resolved().diagnostics.get(policy);
+    diagnostics.is_some_and(|diagnostics| diagnostics.iter().any(|found| found.severity() == Severity::Error))
+}
