@@ -35,7 +35,11 @@ const MESSAGE_TIMEOUT: Duration = Duration::from_secs(5);
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The connection to the old process.
-pub(crate) struct Predecessor(UnixStream);
+pub(crate) struct Predecessor {
+    stream: UnixStream,
+    /// The socket that it listens on.
+    path: PathBuf,
+}
 
 /// What the new process receives from the old one.
 pub(crate) struct InheritedSockets {
@@ -59,7 +63,8 @@ pub(crate) async fn request(path: &Path) -> Result<Option<InheritedSockets>, Fat
     let received = received.await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
     let (identity, sockets) = received.map_err(|error| request_failed(path, &error))?;
     tracing::info!(sockets = sockets.len(), "taking over");
-    Ok(Some(InheritedSockets { predecessor: Predecessor(stream), sockets, identity }))
+    let predecessor = Predecessor { stream, path: path.to_path_buf() };
+    Ok(Some(InheritedSockets { predecessor, sockets, identity }))
 }
 
 fn is_not_listening(error: &io::Error) -> bool {
@@ -79,9 +84,9 @@ impl Predecessor {
     /// its sockets and the path. Returns the relays to its QUIC connections, which are lost if it does not respond.
     pub(crate) async fn release(mut self, quic: &[SocketAddr]) -> DrainingRelays {
         let handshake = timeout(MESSAGE_TIMEOUT, async {
-            self.0.write_all(&[SERVING]).await?;
-            message::write(&mut self.0, &serde_json::to_vec(quic)?).await?;
-            let (payload, relay_sockets) = message::receive(&mut self.0).await?;
+            self.stream.write_all(&[SERVING]).await?;
+            message::write(&mut self.stream, &serde_json::to_vec(quic)?).await?;
+            let (payload, relay_sockets) = message::receive(&mut self.stream).await?;
             DrainingRelays::from_parts(&payload, relay_sockets).map_err(io::Error::other)
         });
         match handshake.await {
@@ -91,6 +96,8 @@ impl Predecessor {
             }
             Err(_) => tracing::warn!("timed out waiting for the old process to confirm the takeover"),
         }
+        // A process that hangs or is being killed still listens there, and this one could not.
+        let _ = fs::remove_file(&self.path);
         DrainingRelays::default()
     }
 }
@@ -181,4 +188,22 @@ async fn send_relays(
 ) -> io::Result<()> {
     let (payload, relay_sockets) = relays.map_err(io::Error::other)?;
     timeout(MESSAGE_TIMEOUT, message::send(stream, &payload, &relay_sockets)).await?
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_socket_is_taken_from_an_old_process_that_does_not_confirm() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("takeover.sock");
+        let old = UnixListener::bind(&path).unwrap();
+        let stream = UnixStream::connect(&path).await.unwrap();
+        drop(old.accept().await.unwrap());
+        assert!(TakeoverListener::listen(&path).is_err(), "the old process still listens");
+
+        Predecessor { stream, path: path.clone() }.release(&[]).await;
+        assert_eq!(TakeoverListener::listen(&path).map(|listener| listener.path).ok(), Some(path));
+    }
 }
