@@ -101,7 +101,7 @@ fn each_flag_of_a_dynamic_module_reaches_envoy() {
 
 /// The rule `/a` has a module that responds. `x-backend: auth`, from its authorization service, moves a request to an open rule.
 #[test]
-fn a_request_that_leaves_a_rule_does_not_reach_its_module() {
+fn a_request_that_is_denied_or_leaves_a_rule_does_not_reach_its_module() {
     let folder = tempfile::tempdir().unwrap();
     let library = build_dynamic_module(folder.path());
     let module = format!("{{name: m, source: {{local: {{path: '{}'}}}}}}", library.display());
@@ -110,6 +110,8 @@ fn a_request_that_leaves_a_rule_does_not_reach_its_module() {
     let yaml = [
         with_filter("a", "name: m, filterName: terminal, terminalFilter: true"),
         policy("SecurityPolicy", "HTTPRoute", "a", auth),
+        with_filter("denied", "name: m, filterName: terminal, terminalFilter: true"),
+        policy("SecurityPolicy", "HTTPRoute", "denied", "authorization: {defaultAction: Deny}"),
         manifests::route_with_rules(
             "open",
             &format!("{{matches: {matches}, backendRefs: [{{name: app, port: 80}}]}}"),
@@ -119,7 +121,10 @@ fn a_request_that_leaves_a_rule_does_not_reach_its_module() {
     let manifests = |_, port| gateway(port, &module) + &yaml.concat();
     let Some(envoy) = Engines::start_each(&[Engine::Envoy], |_| Vec::new(), manifests) else { return };
     envoy.eventually(&Case::get("a request that stays", "/a").status(201));
-    envoy.check(&[Case::get("one that is moved", "/a/moved").status(403)]);
+    envoy.check(&[
+        Case::get("one that is moved", "/a/moved").status(403),
+        Case::get("authorization precedes a module that responds", "/denied").status(403),
+    ]);
 }
 
 #[test]
