@@ -11,6 +11,7 @@ mod modules;
 mod nack;
 mod nack_candidates;
 mod nack_history;
+mod nack_message;
 mod peer;
 mod plaintext;
 mod published;

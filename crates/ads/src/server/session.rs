@@ -32,6 +32,7 @@ use portcullis_model::FilterKinds;
 
 use super::event::{Generation, NackReason};
 use super::nack::Nack;
+use super::nack_message::without_configuration;
 use super::references::{Reference, references};
 use super::subscription::{Batch, ChangeKind, Lookup, Nonce, Quarantined, Tables, TooManyNames};
 use super::version::VersionedSnapshot;
@@ -173,7 +174,9 @@ impl Session {
             Some(error) if kind.engine() == Engine::Native => {
                 subscription.handle_partial_nack(nonce, &error.message, now)
             }
-            Some(error) => (Vec::new(), subscription.handle_nack(nonce, &error.message, now)),
+            Some(error) => {
+                (Vec::new(), subscription.handle_nack(nonce, &without_configuration(&error.message), now))
+            }
             None => subscription.handle_ack(nonce),
         };
         if !applied.is_empty() {

@@ -13,12 +13,17 @@ pub(crate) const FORMAT: &str = "%l\t%n\t%v";
 /// The `tracing` target of the forwarded events.
 const TARGET: &str = "envoy";
 
-/// Forwards every line until the stream ends. Returns the last few error messages.
+/// What protobuf puts before the text form of a message. Envoy quotes invalid configuration this way, with its credentials.
+const DUMP_MARKER: &str = "goo.gle/debug";
+
+/// Forwards every line but quoted configuration, until the stream ends. Returns the last few error messages.
 pub(crate) async fn forward(stream: impl AsyncRead + Unpin) -> Vec<String> {
     let mut last_errors = VecDeque::new();
     let mut lines = BufReader::new(stream).split(b'\n');
+    let mut quote = QuotedConfiguration::default();
     while let Ok(Some(line)) = lines.next_segment().await {
         let line = String::from_utf8_lossy(&line);
+        let Some(line) = quote.remove_from(&line) else { continue };
         let (level, component, message) = split_line(&line);
         let message = redact(component, message);
         emit(level, component, &message);
@@ -30,6 +35,34 @@ pub(crate) async fn forward(stream: impl AsyncRead + Unpin) -> Vec<String> {
         }
     }
     last_errors.into()
+}
+
+/// Joins the lines before and after quoted configuration: what was rejected, and why.
+#[derive(Default)]
+struct QuotedConfiguration {
+    /// The start of the message, while its quote lasts.
+    start: Option<String>,
+}
+
+impl QuotedConfiguration {
+    /// The line to forward, if any.
+    fn remove_from<'l>(&mut self, line: &'l str) -> Option<Cow<'l, str>> {
+        let line: Cow<'l, str> = match (self.start.take(), line.strip_prefix(": ")) {
+            (Some(start), Some(reason)) => format!("{start}{reason}").into(),
+            (Some(start), None) if split_line(line).0.is_empty() => {
+                self.start = Some(start);
+                return None;
+            }
+            (Some(start), None) => {
+                let (level, component, message) = split_line(&start);
+                emit(level, component, message);
+                line.into()
+            }
+            (None, _) => line.into(),
+        };
+        self.start = line.split_once(DUMP_MARKER).map(|(start, _)| start.to_owned());
+        self.start.is_none().then_some(line)
+    }
 }
 
 /// Splits a line into level, component and message. A line that does not match the format continues a multi-line
@@ -70,6 +103,13 @@ fn emit_detail(level: &str, component: &str, message: &str) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn quoted_configuration_is_left_out() {
+        let quote = "error\tconfig\trejected: goo.gle/debugstr  \ncredentials {\n  key: \"secret\"\n}\n";
+        let text = format!("{quote}: too short\n{quote}error\tmain\tnext\n");
+        assert_eq!(forward(text.as_bytes()).await, ["rejected: too short", "next"]);
+    }
 
     #[tokio::test]
     async fn the_last_errors_are_kept() {

@@ -8,6 +8,8 @@ use portcullis_testkit::wait_for;
 use rustls::{ClientConnection, StreamOwned};
 use serde_json::{Value, json};
 
+use super::wasm::wait_for_log;
+
 const ENABLE: &str = "--enable-envoy-patch-policy";
 const LISTENER: &str = "type.googleapis.com/envoy.config.listener.v3.Listener";
 const ROUTES: &str = "type.googleapis.com/envoy.config.route.v3.RouteConfiguration";
@@ -208,6 +210,23 @@ fn a_policy_that_envoy_rejects_is_reported_and_changes_nothing() {
     }
     engines.replace_in_manifests("value: /two", "value: /moved");
     engines.eventually(&served("/moved"));
+}
+
+/// Envoy quotes the whole route table, with the credentials in it, if one field violates a constraint.
+#[test]
+fn a_rejection_gives_its_reason_and_quotes_no_credentials() {
+    let keys = "apiKeyAuth: {credentialRefs: [{name: keys}], extractFrom: [{headers: [x-key]}]}";
+    let guard = manifests::policy("SecurityPolicy", "Gateway", "web", keys)
+        + &manifests::secret("keys", &[("ann", "planted-key")]);
+    let Some(engines) = start(|_| format!("{guard}# policies")) else { return };
+    engines.eventually(&Case::get("the key is in use", "/one").header("x-key", "planted-key"));
+    let nameless = json!([{"header": {"key": "", "value": "1"}}]);
+    let patch = add(ROUTES, "default/web/http", "/response_headers_to_add", &nameless);
+    engines.replace_in_manifests("# policies", &policy("nameless", 0, &[patch]));
+    for text in ["Programmed=False/Invalid: Envoy rejected Routes", "value length must be at least 1"] {
+        wait_for_log(&engines, Engine::Envoy, text);
+    }
+    assert!(!engines.log(Engine::Envoy).contains("planted-key"));
 }
 
 /// The conditions of each policy, as `Type=Status/Reason`, and the codes and exit code of `check`.
