@@ -447,7 +447,7 @@ fn a_websocket_over_http2_is_an_upgrade_to_its_backend() {
             assert!(data.unwrap().is_empty());
         }
     });
-    assert!(running.metrics().contains("portcullis_tunnels_total 1"), "{}", running.metrics());
+    running.assert_metric("portcullis_tunnels_total 1");
 }
 
 #[test]

@@ -124,6 +124,11 @@ impl TestProxy {
         admin(self.proxy.admin().unwrap(), "/metrics").1
     }
 
+    /// Waits until the metrics have this text. A request is counted after its response is sent.
+    pub(crate) fn assert_metric(&self, text: &str) {
+        eventually(|| self.metrics().contains(text).then_some(()));
+    }
+
     pub(crate) fn client(&self) -> Client {
         Client::connect(self.address())
     }

@@ -194,7 +194,7 @@ fn the_keys_of_an_ejected_endpoint_go_where_they_would_without_it() {
     assert_eq!(distinct(&backends_of_users(&running)), ["a", "b"], "failed connects try another endpoint");
     let without = start(&http(&[a.address, b.address]), &hash_by_user());
     assert_eq!(backends_of_users(&running), backends_of_users(&without));
-    assert!(running.metrics().contains("\nportcullis_upstream_connect_failures_total 5\n"));
+    running.assert_metric("\nportcullis_upstream_connect_failures_total 5\n");
 }
 
 #[test]

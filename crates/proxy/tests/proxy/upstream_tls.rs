@@ -152,7 +152,7 @@ fn a_backend_in_plaintext_gets_no_request() {
     let ca = Ca::new();
     let running = TestProxy::start(&Gateway::to(backend.address).tls("web", tls(&ca, "b.test")));
     assert_eq!(get(&running).0, 503);
-    assert!(running.metrics().contains("reason=\"upstream_tls\"} 1"));
+    running.assert_metric("reason=\"upstream_tls\"} 1");
 }
 
 /// With `BackendTLSPolicyValidation.subjectAltNames`, the hostname is used only for SNI.

@@ -84,7 +84,7 @@ fn a_websocket_is_a_stream_to_an_endpoint_of_http2() {
         assert_eq!((response.status(), &response.body[..]), (403, &b"no"[..]));
     });
     assert_eq!((backend.connections(), backend.streams()), (1, 3));
-    assert!(running.metrics().contains("portcullis_tunnels_total 2\n"), "{}", running.metrics());
+    running.assert_metric("portcullis_tunnels_total 2\n");
 }
 
 /// If the endpoint's settings do not enable it, the response is 501 and the connection is still used for other

@@ -10,7 +10,7 @@ use super::{connect, gateway};
 use crate::support::http3::{Http3, request};
 use crate::support::tls::{Ca, http3};
 use crate::support::udp_relay::UdpRelay;
-use crate::support::{Backend, Gateway, Rules, TestProxy, eventually};
+use crate::support::{Backend, Gateway, Rules, TestProxy};
 
 /// RFC 9114 §8.1.
 const NO_ERROR: u64 = 0x100;
@@ -32,10 +32,6 @@ fn free_port() -> u16 {
 /// Options that make successive processes listen on the same port.
 fn options_at(port: u16, workers: usize) -> ProxyOptions {
     ProxyOptions { workers, port_offset: port, ..TestProxy::options() }
-}
-
-fn assert_metric(running: &TestProxy, line: &str) {
-    eventually(|| running.metrics().contains(line).then_some(()));
 }
 
 /// Asserts that the process exits cleanly and that the client is notified.
@@ -72,7 +68,7 @@ fn a_connection_stays_in_the_process_that_accepted_it() {
             drained.push(last.drain());
             last = next;
         }
-        assert_metric(&last, ONE_CONNECTION);
+        last.assert_metric(ONE_CONNECTION);
         release.send(()).unwrap();
         assert_eq!(response.join().unwrap().text(), "late");
         drained.push(last.drain());
@@ -104,7 +100,7 @@ fn a_client_can_migrate_while_the_old_process_drains() {
     assert!(response.body == body.as_bytes(), "{} of {length} bytes", response.body.len());
     assert!(moves > 10, "{moves}");
     assert_drains(old, &client);
-    assert_metric(&new, NO_CONNECTION);
+    new.assert_metric(NO_CONNECTION);
 }
 
 /// The takeover happens while the client still uses its own initial connection ID. The rest of its ClientHello, and
@@ -120,7 +116,7 @@ fn a_handshake_completes_in_the_process_that_started_it() {
     std::thread::scope(|scope| {
         let connected = scope.spawn(|| Http3::connect(udp_relay.address, "a.test", config).unwrap());
         let (first, second) = (udp_relay.passed(), udp_relay.held());
-        assert_metric(&old, ONE_CONNECTION);
+        old.assert_metric(ONE_CONNECTION);
         let new = old.hand_over_to(&gateway, options_at(port, 3));
         udp_relay.open();
         for datagram in [&first, &second, &first, &second] {
@@ -128,7 +124,7 @@ fn a_handshake_completes_in_the_process_that_started_it() {
         }
         let client = connected.join().unwrap();
         assert_eq!(client.get("a.test", "/").text(), "web");
-        assert_metric(&new, NO_CONNECTION);
+        new.assert_metric(NO_CONNECTION);
         assert_drains(old, &client);
     });
 }
@@ -158,8 +154,8 @@ fn a_retry_token_is_valid_in_the_next_process() {
             with_token.iter().for_each(|datagram| udp_relay.inject(datagram));
             let client = connected.join().unwrap();
             assert_eq!(client.get("a.test", "/").text(), "web");
-            assert_metric(&new, "portcullis_quic_retries_total 0\n");
-            assert_metric(&new, if old_is_alive { NO_CONNECTION } else { ONE_CONNECTION });
+            new.assert_metric("portcullis_quic_retries_total 0\n");
+            new.assert_metric(if old_is_alive { NO_CONNECTION } else { ONE_CONNECTION });
             drop((client, old));
         });
     }

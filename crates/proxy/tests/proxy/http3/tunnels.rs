@@ -114,7 +114,7 @@ fn a_websocket_is_a_stream_to_an_endpoint_of_http2() {
     let mut refused = open_websocket(&client, "/forbidden");
     assert_eq!((refused.head().0, refused.data(2), refused.frame()), (403, "no".to_owned(), Ok(None)));
     assert_eq!((backend.connections(), backend.streams()), (1, 2));
-    assert!(running.metrics().contains("portcullis_tunnels_total 1\n"));
+    running.assert_metric("portcullis_tunnels_total 1\n");
 }
 
 /// No extended CONNECT is sent to an HTTP/2 endpoint whose settings do not enable it.
