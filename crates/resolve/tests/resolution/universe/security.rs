@@ -49,7 +49,7 @@ pub(super) fn security_policy(name: &'static str, picks: &mut Picks<'_>) -> Valu
 
 pub(super) fn extension_policy(name: &'static str, picks: &mut Picks<'_>) -> Value {
     let script = json!({"type": "ValueRef", "valueRef": {"group": "", "kind": "ConfigMap", "name": "data"}});
-    let endless = json!({"type": "Inline", "inline": "while true do end"});
+    let endless = json!({"type": "Inline", "inline": "function envoy_on_request() while true do end end"});
     let mut processor = service(picks);
     processor["failOpen"] = json!(picks.chance(2));
     let module = json!({"code": {"type": "HTTP", "http": {"url": "https://login.test/a.wasm"}}, "failOpen": picks.chance(2)});
