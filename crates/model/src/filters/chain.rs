@@ -198,6 +198,15 @@ impl FilterOrder {
         self.index(Slot::Kind(kind))
     }
 
+    /// The position of a filter: that of its kind, except that a terminal module takes the router's place.
+    #[must_use]
+    pub fn filter_position(&self, filter: &Filter) -> usize {
+        match filter {
+            Filter::DynamicModule(module) if module.is_terminal => self.0.len(),
+            _ => self.position(filter.kind()),
+        }
+    }
+
     /// The position of an implied filter, which is comparable with that of a kind.
     #[must_use]
     pub fn implied_position(&self, filter: ImpliedFilter) -> usize {
@@ -216,7 +225,7 @@ impl FilterOrder {
     #[must_use]
     pub fn sort<'m>(&self, filters: &'m [Filter]) -> Vec<&'m Filter> {
         let mut sorted: Vec<&Filter> = filters.iter().collect();
-        sorted.sort_by_key(|filter| self.position(filter.kind()));
+        sorted.sort_by_key(|filter| self.filter_position(filter));
         sorted
     }
 }

@@ -223,11 +223,7 @@ fn filters_in_order(rule: &Rule, context: &RuleContext<'_>) -> BTreeMap<(usize, 
                     Filter::Authorization(_) if is_geo_ip_lookup(&part) => {
                         order.implied_position(ImpliedFilter::GeoIp)
                     }
-                    // It takes the router's place: no later filter would run.
-                    Filter::DynamicModule(module) if module.is_terminal => {
-                        order.position(FilterKind::Rewrite)
-                    }
-                    _ => order.position(filter.kind()),
+                    _ => order.filter_position(filter),
                 };
                 filters_in_order.extend([part.at(position)]);
             }
