@@ -74,3 +74,22 @@ metadata: {namespace: default, name: stored}
 spec:
   targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: a}]
   tracing: {}
+---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: SecurityPolicy
+metadata: {namespace: default, name: stored}
+spec:
+  targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: a}]
+---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: EnvoyExtensionPolicy
+metadata: {namespace: default, name: stored}
+spec:
+  targetRefs: [{group: gateway.networking.k8s.io, kind: Gateway, name: a}]
+---
+apiVersion: gateway.envoyproxy.io/v1alpha1
+kind: EnvoyPatchPolicy
+metadata: {namespace: default, name: stored}
+spec:
+  targetRef: {group: gateway.networking.k8s.io, kind: Gateway, name: a}
+  type: JSONPatch
