@@ -21,12 +21,14 @@ mod sinks;
 mod trace;
 mod writer;
 
-pub use access_log::{AccessLogFormat, AccessLogOptions, BuiltinLog, ConfiguredLogs, OpenLogError};
+pub use access_log::{AccessLogFormat, AccessLogOptions, BuiltinLog, ConfiguredLogs, OpenLogError, json_fields};
 pub use capture::{CapturePlan, RequestCapture};
 pub use entry::{L4Protocol, RequestEntry, RequestSummary, SessionEntry, TlsFingerprints};
 pub use in_flight::InFlightRequest;
 pub use metrics::{
-    Counter, MetricFamily, MetricSources, RouteCounters, WorkerMetrics, XdsMetrics, encode_prometheus,
+    ControllerMetrics, Counter, Decision, Decisions, Durations, MetricFamily, MetricSources, RequestOutcome,
+    RouteCounters, SeriesSlot, StatusWriteMetrics, Traffic, TrafficCounters, TrafficKey, TrafficRegistry,
+    TrafficTotals, WorkerMetrics, XdsMetrics, encode_prometheus,
 };
 pub use otlp::{Batch, Collector, ExportQueue, ExportTarget, Exporter, MetricReader};
 pub use request_id::RequestId;

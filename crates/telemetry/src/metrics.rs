@@ -1,16 +1,26 @@
 //! Metrics: per-worker counters, which are summed into metric families only when they are scraped or exported.
 
 mod catalog;
+mod controller;
 mod counters;
 mod family;
+mod histogram;
 mod prometheus;
 mod route;
+mod traffic;
 mod xds;
 
 pub use catalog::MetricSources;
+pub use controller::{ControllerMetrics, StatusWriteMetrics};
 pub use counters::{Counter, WorkerMetrics};
 pub use family::MetricFamily;
-pub(crate) use family::{Durations, MetricValue, Series};
+use family::series;
+pub(crate) use family::{Labels, MetricValue, Series};
+pub use histogram::Durations;
 pub use prometheus::encode_prometheus;
 pub use route::RouteCounters;
+pub use traffic::{
+    Decision, Decisions, RequestOutcome, SeriesSlot, Traffic, TrafficCounters, TrafficKey, TrafficRegistry,
+    TrafficTotals,
+};
 pub use xds::XdsMetrics;

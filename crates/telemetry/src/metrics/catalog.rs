@@ -8,9 +8,8 @@ use std::time::Duration;
 use portcullis_http1::Version;
 use portcullis_model::{EndpointsKey, Origin, Reason};
 
-use super::counters::DURATION_BUCKETS;
 use super::route::STATUS_CLASSES;
-use super::{Durations, MetricFamily, MetricValue, Series, WorkerMetrics, XdsMetrics};
+use super::{Durations, MetricFamily, MetricValue, Series, WorkerMetrics, XdsMetrics, series};
 use crate::entry::L4Protocol;
 use crate::writer::process_log_lost;
 
@@ -89,11 +88,9 @@ impl MetricFamily {
     /// A controller's gauge of how stale its view of the cluster may be.
     #[must_use]
     pub fn cluster_staleness(staleness: Duration) -> MetricFamily {
-        MetricFamily {
-            name: "portcullis_cluster_staleness_seconds".to_owned(),
-            help: "Time since the most outdated watch of the API server was up to date; 0 while all are open.",
-            value: MetricValue::Gauge(vec![series(&[], staleness.as_secs())]),
-        }
+        let help =
+            "Time since the most outdated watch of the API server was up to date; 0 while all are open.";
+        MetricFamily::gauge("cluster_staleness_seconds", help, staleness.as_secs())
     }
 }
 
@@ -102,17 +99,13 @@ struct Catalog<'s> {
     sources: &'s MetricSources<'s>,
 }
 
-fn series(labels: &[(&'static str, &str)], value: u64) -> Series {
-    (labels.iter().map(|&(name, value)| (name, value.to_owned())).collect(), value)
-}
-
 impl Catalog<'_> {
     fn sum(&self, read: impl Fn(&WorkerMetrics) -> u64) -> u64 {
         self.sources.workers.iter().map(|metrics| read(metrics)).sum()
     }
 
     fn add(&mut self, name: &str, help: &'static str, value: MetricValue) {
-        self.families.push(MetricFamily { name: format!("portcullis_{name}"), help, value });
+        self.families.push(MetricFamily::new(name, help, value));
     }
 
     fn count(&mut self, name: &str, help: &'static str, count: u64) {
@@ -159,16 +152,12 @@ impl Catalog<'_> {
                 series(&[("version", label)], self.sum(|worker| worker.versions(version)))
             });
         self.add("requests_by_protocol", "Requests by HTTP version.", MetricValue::Counter(versions.into()));
-        let durations = MetricValue::Durations(Durations {
-            buckets: (0..=DURATION_BUCKETS.len())
-                .map(|bucket| self.sum(|worker| worker.durations(bucket)))
-                .collect(),
-            micros: self.sum(|worker| worker.duration_sum_micros.get()),
-        });
+        let workers = self.sources.workers.iter().map(|worker| worker.durations.read());
+        let durations = workers.fold(Durations::default(), |sum, one| sum.combine(&one, u64::wrapping_add));
         self.add(
             "request_duration_seconds",
             "Time from receiving the request head to the end of the response.",
-            durations,
+            MetricValue::Durations(vec![series(&[], durations)]),
         );
     }
 

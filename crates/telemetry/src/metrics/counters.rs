@@ -6,10 +6,8 @@ use std::time::Duration;
 use portcullis_http1::Version;
 use portcullis_model::Reason;
 
+use super::histogram::DurationHistogram;
 use crate::entry::L4Protocol;
-
-/// Upper bounds of the request duration buckets, in milliseconds. One more bucket holds the rest.
-pub(crate) const DURATION_BUCKETS: [u64; 12] = [1, 2, 5, 10, 25, 50, 100, 250, 500, 1000, 5000, 30_000];
 
 /// A counter with one writer: no atomic read-modify-write.
 #[derive(Debug, Default)]
@@ -57,8 +55,7 @@ pub struct WorkerMetrics {
     pub quic_retries: Counter,
     statuses: [Counter; 6],
     versions: [Counter; 4],
-    durations: [Counter; DURATION_BUCKETS.len() + 1],
-    pub(crate) duration_sum_micros: Counter,
+    pub(super) durations: DurationHistogram,
     /// Request body bytes.
     pub bytes_received: Counter,
     /// Response body bytes.
@@ -125,9 +122,7 @@ impl WorkerMetrics {
         count(&self.ended.0, reason as usize, 1);
         count(&self.statuses, usize::from(status / 100), 1);
         count(&self.versions, version as usize, 1);
-        let millis = u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX);
-        count(&self.durations, DURATION_BUCKETS.partition_point(|end| *end < millis), 1);
-        self.duration_sum_micros.add(u64::try_from(elapsed.as_micros()).unwrap_or(0));
+        self.durations.observe(elapsed);
     }
 
     pub(crate) fn requests_ended(&self, reason: Reason) -> u64 {
@@ -156,15 +151,10 @@ impl WorkerMetrics {
     pub(crate) fn versions(&self, version: Version) -> u64 {
         read(&self.versions, version as usize)
     }
-
-    /// Requests in a bucket of durations.
-    pub(crate) fn durations(&self, bucket: usize) -> u64 {
-        read(&self.durations, bucket)
-    }
 }
 
 #[inline]
-fn count(counters: &[Counter], index: usize, by: u64) {
+pub(super) fn count(counters: &[Counter], index: usize, by: u64) {
     if let Some(counter) = counters.get(index) {
         counter.add(by);
     }
@@ -186,6 +176,6 @@ mod tests {
         assert_eq!((metrics.statuses(4), metrics.statuses(0), metrics.statuses(2)), (1, 1, 0));
         assert_eq!((metrics.versions(Version::Http2), metrics.versions(Version::Http11)), (1, 1));
         assert_eq!(metrics.requests_ended(Reason::NoRule), 1);
-        assert_eq!((metrics.durations(1), metrics.durations(DURATION_BUCKETS.len())), (1, 1));
+        assert_eq!(metrics.durations.read().buckets, [0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
     }
 }

@@ -1,6 +1,8 @@
 //! A snapshot of the metrics, summed over the workers and independent of the output format.
 
-use super::counters::DURATION_BUCKETS;
+use std::collections::HashMap;
+
+use super::Durations;
 
 /// A metric with all its series.
 #[derive(Debug)]
@@ -12,6 +14,16 @@ pub struct MetricFamily {
 }
 
 impl MetricFamily {
+    /// `name` lacks the prefix `portcullis_`.
+    pub(crate) fn new(name: &str, help: &'static str, value: MetricValue) -> MetricFamily {
+        MetricFamily { name: format!("portcullis_{name}"), help, value }
+    }
+
+    /// A gauge without labels.
+    pub(crate) fn gauge(name: &str, help: &'static str, value: u64) -> MetricFamily {
+        MetricFamily::new(name, help, MetricValue::Gauge(vec![series(&[], value)]))
+    }
+
     /// The name as Prometheus shows it.
     pub(crate) fn full_name(&self) -> String {
         let suffix = if matches!(self.value, MetricValue::Counter(_)) { "_total" } else { "" };
@@ -19,40 +31,22 @@ impl MetricFamily {
     }
 }
 
+/// Names and values of labels.
+pub(crate) type Labels = Vec<(&'static str, String)>;
+
 /// Labels and a value.
-pub(crate) type Series = (Vec<(&'static str, String)>, u64);
+pub(crate) type Series<T = u64> = (Labels, T);
+
+pub(super) fn series<T>(labels: &[(&'static str, &str)], value: T) -> Series<T> {
+    (labels.iter().map(|&(name, value)| (name, value.to_owned())).collect(), value)
+}
 
 /// The type and current value of a metric.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum MetricValue {
     Counter(Vec<Series>),
     Gauge(Vec<Series>),
-    Durations(Durations),
-}
-
-/// A histogram of durations.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Durations {
-    /// The count of each bucket, not cumulative. The last bucket has no upper bound.
-    pub(crate) buckets: Vec<u64>,
-    pub(super) micros: u64,
-}
-
-impl Durations {
-    /// The upper bounds of the buckets, in seconds.
-    pub(crate) fn bounds() -> impl Iterator<Item = f64> {
-        DURATION_BUCKETS.into_iter().map(|millis| millis as f64 / 1e3)
-    }
-
-    /// The number of observations.
-    pub(crate) fn count(&self) -> u64 {
-        self.buckets.iter().sum()
-    }
-
-    /// The sum of all observations.
-    pub(crate) fn seconds(&self) -> f64 {
-        self.micros as f64 / 1e6
-    }
+    Durations(Vec<Series<Durations>>),
 }
 
 impl MetricValue {
@@ -60,27 +54,23 @@ impl MetricValue {
     pub(crate) fn since(&self, earlier: &MetricValue) -> MetricValue {
         match (self, earlier) {
             (MetricValue::Counter(now), MetricValue::Counter(previous)) => {
-                let delta = |(labels, value): &Series| {
-                    let before = previous
-                        .iter()
-                        .find(|(other_labels, _)| other_labels == labels)
-                        .map_or(0, |(_, before)| *before);
-                    (labels.clone(), value.saturating_sub(before))
-                };
-                MetricValue::Counter(now.iter().map(delta).collect())
+                MetricValue::Counter(deltas(now, previous, |now, previous| now.saturating_sub(*previous)))
             }
             (MetricValue::Durations(now), MetricValue::Durations(previous)) => {
-                MetricValue::Durations(Durations {
-                    buckets: now
-                        .buckets
-                        .iter()
-                        .zip(&previous.buckets)
-                        .map(|(now, previous)| now.saturating_sub(*previous))
-                        .collect(),
-                    micros: now.micros.saturating_sub(previous.micros),
-                })
+                let subtract =
+                    |now: &Durations, previous: &Durations| now.combine(previous, u64::saturating_sub);
+                MetricValue::Durations(deltas(now, previous, subtract))
             }
             (now, _) => now.clone(),
         }
     }
+}
+
+/// Subtracts from each series the previous one with the same labels.
+fn deltas<T: Clone>(now: &[Series<T>], previous: &[Series<T>], subtract: fn(&T, &T) -> T) -> Vec<Series<T>> {
+    let previous: HashMap<&Labels, &T> = previous.iter().map(|(labels, value)| (labels, value)).collect();
+    let delta = |(labels, value): &Series<T>| {
+        (labels.clone(), previous.get(labels).map_or_else(|| value.clone(), |before| subtract(value, before)))
+    };
+    now.iter().map(delta).collect()
 }

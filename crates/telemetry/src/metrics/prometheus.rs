@@ -42,11 +42,14 @@ fn encode_family(family: &MetricFamily, encoder: &mut DescriptorEncoder<'_>) -> 
             let mut metric = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
             series.iter().try_for_each(|(labels, value)| metric.encode_family(labels)?.encode_gauge(value))
         }
-        MetricValue::Durations(durations) => {
-            let bounds = Durations::bounds().chain([f64::INFINITY]);
-            let buckets: Vec<(f64, u64)> = bounds.zip(durations.buckets.iter().copied()).collect();
+        MetricValue::Durations(series) => {
             let mut metric = encoder.encode_descriptor(name, help, None, MetricType::Histogram)?;
-            metric.encode_histogram::<NoLabelSet>(durations.seconds(), durations.count(), &buckets, None)
+            series.iter().try_for_each(|(labels, durations)| {
+                let bounds = Durations::bounds().chain([f64::INFINITY]);
+                let buckets: Vec<(f64, u64)> = bounds.zip(durations.buckets).collect();
+                let (sum, count) = (durations.seconds(), durations.count());
+                metric.encode_family(labels)?.encode_histogram::<NoLabelSet>(sum, count, &buckets, None)
+            })
         }
     }
 }

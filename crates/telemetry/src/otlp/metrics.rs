@@ -82,8 +82,9 @@ impl MetricReader {
             MetricValue::Gauge(series) => {
                 Data::Gauge(Gauge { data_points: number_points(series, start, now)? })
             }
-            MetricValue::Durations(durations) => {
-                let data_points = vec![histogram_point(durations, start, now)];
+            MetricValue::Durations(series) if series.is_empty() => return None,
+            MetricValue::Durations(series) => {
+                let data_points = series.into_iter().map(|one| histogram_point(one, start, now)).collect();
                 Data::Histogram(Histogram { data_points, aggregation_temporality })
             }
         };
@@ -103,13 +104,14 @@ fn number_points(series: Vec<Series>, start: u64, now: u64) -> Option<Vec<Number
     (!series.is_empty()).then(|| series.into_iter().map(point).collect())
 }
 
-fn histogram_point(durations: Durations, start: u64, now: u64) -> HistogramDataPoint {
+fn histogram_point((labels, durations): Series<Durations>, start: u64, now: u64) -> HistogramDataPoint {
     HistogramDataPoint {
         start_time_unix_nano: start,
         time_unix_nano: now,
         count: durations.count(),
         sum: Some(durations.seconds()),
-        bucket_counts: durations.buckets,
+        attributes: labels.into_iter().map(|(name, value)| attribute(name, value)).collect(),
+        bucket_counts: durations.buckets.into(),
         explicit_bounds: Durations::bounds().collect(),
         ..HistogramDataPoint::default()
     }

@@ -1,0 +1,96 @@
+//! HTTP traffic by Gateway, route and backend.
+//!
+//! A *series* here is all counters of one such combination. `registry` creates, caps and frees them, `counters` is
+//! what a worker writes, and `families` turns readings into metrics.
+
+mod counters;
+mod families;
+mod registry;
+
+use portcullis_model::Origin;
+
+use super::histogram::{Durations, combine};
+pub use counters::{Decision, Decisions, RequestOutcome, TrafficCounters};
+pub use registry::{SeriesSlot, TrafficRegistry};
+
+/// What a series counts the requests of.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum TrafficKey {
+    /// One backend of a route, as attached to one Gateway.
+    Route {
+        /// The Gateway, also if the listener is a ListenerSet's.
+        gateway: Origin,
+        /// The HTTPRoute or GRPCRoute.
+        route: Origin,
+        /// The object and port that the `backendRef` names. `None` for requests that ended before a backend was
+        /// selected, such as those that were redirected or denied.
+        backend: Option<(Origin, Option<u16>)>,
+    },
+    /// Everything that the limit on series left without one of its own.
+    Overflow,
+}
+
+/// A reading of a series.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Traffic {
+    /// Which series it is.
+    pub key: TrafficKey,
+    /// Its counts since its first request.
+    pub totals: TrafficTotals,
+}
+
+/// The counts of a series, summed over the workers.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TrafficTotals {
+    /// Requests by the first digit of their status; index 0 is those without a response.
+    pub responses: [u64; 6],
+    /// The time from each request's head to the end of its response.
+    pub durations: Durations,
+    /// Request body bytes.
+    pub received_bytes: u64,
+    /// Response body bytes.
+    pub sent_bytes: u64,
+    /// Attempts that followed a failed one.
+    pub retries: u64,
+    /// Decisions of authentication and authorization, in the order of [`Decision::ALL`].
+    pub auth: [u64; Decision::ALL.len()],
+    /// Decisions of rate limits, in the same order.
+    pub rate_limit: [u64; Decision::ALL.len()],
+}
+
+impl TrafficTotals {
+    /// The number of finished requests.
+    #[must_use]
+    pub fn requests(&self) -> u64 {
+        self.responses.iter().sum()
+    }
+
+    /// The number of responses with a 5xx status.
+    #[must_use]
+    pub fn errors(&self) -> u64 {
+        self.responses[5]
+    }
+
+    /// Adds the counts of another series or worker.
+    pub fn add(&mut self, other: &TrafficTotals) {
+        *self = self.combine(other, u64::wrapping_add);
+    }
+
+    /// The increase since an earlier reading; never negative.
+    #[must_use]
+    pub fn since(&self, earlier: &TrafficTotals) -> TrafficTotals {
+        self.combine(earlier, u64::saturating_sub)
+    }
+
+    fn combine(&self, other: &TrafficTotals, operation: fn(u64, u64) -> u64) -> TrafficTotals {
+        TrafficTotals {
+            responses: combine(self.responses, other.responses, operation),
+            durations: self.durations.combine(&other.durations, operation),
+            received_bytes: operation(self.received_bytes, other.received_bytes),
+            sent_bytes: operation(self.sent_bytes, other.sent_bytes),
+            retries: operation(self.retries, other.retries),
+            auth: combine(self.auth, other.auth, operation),
+            rate_limit: combine(self.rate_limit, other.rate_limit, operation),
+        }
+    }
+}

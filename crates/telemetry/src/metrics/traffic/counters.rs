@@ -1,0 +1,172 @@
+//! One worker's counters of one series, and what a request adds to them.
+
+use std::time::Duration;
+
+use portcullis_model::{FilterKind, Reason};
+
+use super::TrafficTotals;
+use crate::metrics::Counter;
+use crate::metrics::counters::count;
+use crate::metrics::histogram::DurationHistogram;
+
+/// What authentication, authorization or a rate limit decided about a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Decision {
+    /// The request went on. That includes failing open.
+    Allowed,
+    /// The request was rejected.
+    Denied,
+    /// The request was rejected because no decision was possible, as when a service is down.
+    Error,
+}
+
+impl Decision {
+    /// Every decision.
+    pub const ALL: [Decision; 3] = [Decision::Allowed, Decision::Denied, Decision::Error];
+
+    /// The value of the `decision` label.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Decision::Allowed => "allowed",
+            Decision::Denied => "denied",
+            Decision::Error => "error",
+        }
+    }
+
+    /// The decision of a filter that ended a request for this reason. `None` if it made none.
+    fn of_ending(reason: Reason) -> Option<Decision> {
+        match reason {
+            Reason::OidcLogin | Reason::OidcLogout | Reason::ClientClosed => None,
+            Reason::AuthFailed
+            | Reason::BasicAuthOverflow
+            | Reason::GeoIpFailed
+            | Reason::JwksUnavailable
+            | Reason::OidcProviderFailed
+            | Reason::RateLimitFailed
+            | Reason::Internal => Some(Decision::Error),
+            _ => Some(Decision::Denied),
+        }
+    }
+}
+
+/// The decisions about one request. Of several filters of a category, the last one that ran decides.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Decisions {
+    /// Authentication and authorization.
+    pub auth: Option<Decision>,
+    /// Local and global rate limits.
+    pub rate_limit: Option<Decision>,
+}
+
+impl Decisions {
+    /// Records the result of a filter's request hooks. `ending` is the reason with which it ended the request, if it did.
+    #[inline]
+    pub fn record(&mut self, filter: FilterKind, ending: Option<Reason>) {
+        use FilterKind::{
+            ApiKeyAuth, Auth, Authorization, BasicAuth, GlobalRateLimit, Jwt, LocalRateLimit, Oidc,
+        };
+        let decision = match filter {
+            ApiKeyAuth | Auth | Authorization | BasicAuth | Jwt | Oidc => &mut self.auth,
+            LocalRateLimit | GlobalRateLimit => &mut self.rate_limit,
+            _ => return,
+        };
+        *decision = ending.map_or(Some(Decision::Allowed), Decision::of_ending);
+    }
+}
+
+/// What a series counts of a finished request.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RequestOutcome {
+    /// 0 if there was no response.
+    pub status: u16,
+    /// The time from the request's head to the end of the response.
+    pub elapsed: Duration,
+    /// Request body bytes.
+    pub received: u64,
+    /// Response body bytes.
+    pub sent: u64,
+    /// Attempts that followed a failed one.
+    pub retries: u32,
+    /// What its rule's filters decided.
+    pub decisions: Decisions,
+}
+
+/// One worker's counters of a series. They are aligned so that no two workers write to the same cache line.
+#[derive(Debug, Default)]
+#[repr(align(128))]
+pub struct TrafficCounters {
+    responses: [Counter; 6],
+    received_bytes: Counter,
+    sent_bytes: Counter,
+    durations: DurationHistogram,
+    retries: Counter,
+    auth: [Counter; Decision::ALL.len()],
+    rate_limit: [Counter; Decision::ALL.len()],
+}
+
+impl TrafficCounters {
+    /// Counts a request. Only their worker may call this.
+    #[inline]
+    pub fn count(&self, request: &RequestOutcome) {
+        // RFC 9110 §15: a status above 599 is to be treated as a server error.
+        count(&self.responses, usize::from(request.status / 100).min(5), 1);
+        self.received_bytes.add(request.received);
+        self.sent_bytes.add(request.sent);
+        self.durations.observe(request.elapsed);
+        self.retries.add(request.retries.into());
+        if let Some(decision) = request.decisions.auth {
+            count(&self.auth, decision as usize, 1);
+        }
+        if let Some(decision) = request.decisions.rate_limit {
+            count(&self.rate_limit, decision as usize, 1);
+        }
+    }
+
+    pub(super) fn read(&self) -> TrafficTotals {
+        TrafficTotals {
+            responses: self.responses.each_ref().map(Counter::get),
+            durations: self.durations.read(),
+            received_bytes: self.received_bytes.get(),
+            sent_bytes: self.sent_bytes.get(),
+            retries: self.retries.get(),
+            auth: self.auth.each_ref().map(Counter::get),
+            rate_limit: self.rate_limit.each_ref().map(Counter::get),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The manual states this size.
+    #[test]
+    fn a_series_takes_256_bytes_per_worker() {
+        assert_eq!(size_of::<TrafficCounters>(), 256);
+    }
+
+    #[test]
+    fn the_last_filter_of_a_category_decides() {
+        use {Decision::*, FilterKind::*};
+        let cases = [
+            (vec![(Cors, Some(Reason::Preflight))], None, None),
+            (vec![(Jwt, None), (Authorization, Some(Reason::AccessDenied))], Some(Denied), None),
+            (vec![(Jwt, None), (LocalRateLimit, Some(Reason::RateLimited))], Some(Allowed), Some(Denied)),
+            (
+                vec![(LocalRateLimit, None), (GlobalRateLimit, Some(Reason::RateLimitFailed))],
+                None,
+                Some(Error),
+            ),
+            (vec![(Auth, Some(Reason::AuthFailed))], Some(Error), None),
+            (vec![(Oidc, Some(Reason::OidcLoginRequired))], Some(Denied), None),
+            (vec![(Oidc, Some(Reason::OidcLogout))], None, None),
+            (vec![(Jwt, None), (Auth, Some(Reason::ClientClosed))], None, None),
+        ];
+        for (results, auth, rate_limit) in cases {
+            let mut decisions = Decisions::default();
+            results.iter().for_each(|(filter, ending)| decisions.record(*filter, *ending));
+            assert_eq!(decisions, Decisions { auth, rate_limit }, "{results:?}");
+        }
+    }
+}

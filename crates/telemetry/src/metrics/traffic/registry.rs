@@ -1,0 +1,202 @@
+//! The series of a proxy: created by their first request, capped, and kept across configurations.
+//!
+//! A compiled rule keeps its series in [`SeriesSlot`]s, so only a slot's first request takes the registry's lock. A
+//! rule that is compiled again has empty slots, and finds the same series by their keys.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+
+use super::{Traffic, TrafficCounters, TrafficKey, TrafficTotals};
+
+/// The counters of each worker.
+type Series = Arc<[TrafficCounters]>;
+
+/// All series of a proxy.
+#[derive(Debug)]
+pub struct TrafficRegistry {
+    entries: Mutex<BTreeMap<TrafficKey, Entry>>,
+    limit: usize,
+    overflow: Series,
+    /// Starts at 1, and increases whenever series are removed, so that slots that overflowed try again.
+    epoch: AtomicU64,
+}
+
+#[derive(Debug)]
+struct Entry {
+    series: Series,
+    /// The generation of the configuration for which [`TrafficRegistry::prune`] last examined it.
+    examined_at: Option<u64>,
+}
+
+/// A rule's reference to one series. Empty until its first request.
+#[derive(Debug, Default)]
+pub struct SeriesSlot {
+    series: OnceLock<Series>,
+    /// The registry's epoch when it last had no room for this slot.
+    overflowed_at: AtomicU64,
+}
+
+impl TrafficRegistry {
+    /// A registry for at most `limit` series, besides the overflow series.
+    #[must_use]
+    pub fn new(workers: usize, limit: usize) -> TrafficRegistry {
+        TrafficRegistry {
+            entries: Mutex::default(),
+            limit,
+            overflow: new_series(workers),
+            epoch: AtomicU64::new(1),
+        }
+    }
+
+    /// Each worker's counters of a slot's series, or of the overflow series. `key` is called if the slot is empty.
+    #[inline]
+    pub fn counters<'s>(
+        &'s self,
+        slot: &'s SeriesSlot,
+        key: impl FnOnce() -> TrafficKey,
+    ) -> &'s [TrafficCounters] {
+        match slot.series.get() {
+            Some(series) => series,
+            None if slot.overflowed_at.load(Ordering::Relaxed) == self.epoch.load(Ordering::Relaxed) => {
+                &self.overflow
+            }
+            None => self.fill(slot, key()),
+        }
+    }
+
+    #[cold]
+    fn fill<'s>(&'s self, slot: &'s SeriesSlot, key: TrafficKey) -> &'s [TrafficCounters] {
+        let mut entries = self.entries();
+        if entries.len() >= self.limit && !entries.contains_key(&key) {
+            slot.overflowed_at.store(self.epoch.load(Ordering::Relaxed), Ordering::Relaxed);
+            return &self.overflow;
+        }
+        let workers = self.overflow.len();
+        let entry =
+            entries.entry(key).or_insert_with(|| Entry { series: new_series(workers), examined_at: None });
+        slot.series.get_or_init(|| Arc::clone(&entry.series))
+    }
+
+    /// Frees the series that the configuration no longer has.
+    ///
+    /// A series in a slot belongs to a rule that is still served, or still has requests. Of the others, `find_gone`
+    /// gets the keys, at most once per `generation` of the configuration, and returns those to free. It runs without
+    /// the lock.
+    pub fn prune(&self, generation: u64, find_gone: impl FnOnce(Vec<TrafficKey>) -> Vec<TrafficKey>) {
+        let mut candidates = Vec::new();
+        for (key, entry) in self.entries().iter_mut().filter(|(_, entry)| entry.is_unused()) {
+            if entry.examined_at.replace(generation) != Some(generation) {
+                candidates.push(key.clone());
+            }
+        }
+        if candidates.is_empty() {
+            return;
+        }
+        let gone = find_gone(candidates);
+        let mut entries = self.entries();
+        for key in gone {
+            match entries.get_mut(&key) {
+                Some(entry) if entry.is_unused() => {
+                    entries.remove(&key);
+                    self.epoch.fetch_add(1, Ordering::Relaxed);
+                }
+                Some(entry) => entry.examined_at = None,
+                None => {}
+            }
+        }
+    }
+
+    /// Reads every series that has had a request, in the order of their keys.
+    #[must_use]
+    pub fn read(&self) -> Vec<Traffic> {
+        let mut all: Vec<(TrafficKey, Series)> =
+            self.entries().iter().map(|(key, entry)| (key.clone(), Arc::clone(&entry.series))).collect();
+        all.push((TrafficKey::Overflow, Arc::clone(&self.overflow)));
+        let readings = all.into_iter().map(|(key, series)| {
+            let mut totals = TrafficTotals::default();
+            series.iter().for_each(|counters| totals.add(&counters.read()));
+            Traffic { key, totals }
+        });
+        readings.filter(|traffic| traffic.totals.requests() > 0).collect()
+    }
+
+    fn entries(&self) -> MutexGuard<'_, BTreeMap<TrafficKey, Entry>> {
+        self.entries.lock().unwrap_or_else(PoisonError::into_inner) // valid after every single change
+    }
+}
+
+impl Entry {
+    fn is_unused(&self) -> bool {
+        Arc::strong_count(&self.series) == 1
+    }
+}
+
+fn new_series(workers: usize) -> Series {
+    (0..workers).map(|_| TrafficCounters::default()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use portcullis_model::Origin;
+
+    use super::*;
+    use crate::RequestOutcome;
+
+    fn key(name: &str) -> TrafficKey {
+        let origin = |kind: &str| Origin { kind: kind.into(), namespace: "shop".into(), name: name.into() };
+        TrafficKey::Route { gateway: origin("Gateway"), route: origin("HTTPRoute"), backend: None }
+    }
+
+    fn count(registry: &TrafficRegistry, slot: &SeriesSlot, name: &str, worker: usize) {
+        registry.counters(slot, || key(name))[worker].count(&RequestOutcome::default());
+    }
+
+    fn requests(registry: &TrafficRegistry) -> Vec<(TrafficKey, u64)> {
+        registry.read().into_iter().map(|traffic| (traffic.key, traffic.totals.requests())).collect()
+    }
+
+    #[test]
+    fn only_the_first_request_of_a_slot_builds_a_key_even_if_it_overflows() {
+        let (registry, slots) = (TrafficRegistry::new(2, 1), <[SeriesSlot; 2]>::default());
+        assert_eq!(requests(&registry), []);
+        for (slot, name) in slots.iter().zip(["a", "b"]) {
+            count(&registry, slot, name, 0);
+            registry.counters(slot, || unreachable!())[1].count(&RequestOutcome::default());
+        }
+        assert_eq!(requests(&registry), [(key("a"), 2), (TrafficKey::Overflow, 2)]);
+    }
+
+    #[test]
+    fn a_series_outlives_its_slots_until_it_is_gone_and_then_makes_room() {
+        let (registry, waiting) = (TrafficRegistry::new(1, 1), SeriesSlot::default());
+        count(&registry, &SeriesSlot::default(), "a", 0);
+        count(&registry, &waiting, "b", 0);
+        registry.prune(1, |_| Vec::new());
+        registry.prune(1, |_| unreachable!("it was examined for this generation"));
+
+        let recompiled = SeriesSlot::default();
+        count(&registry, &recompiled, "a", 0);
+        registry.prune(2, |_| unreachable!("a slot holds it"));
+        assert_eq!(requests(&registry), [(key("a"), 2), (TrafficKey::Overflow, 1)]);
+
+        drop(recompiled);
+        registry.prune(2, |all| all);
+        count(&registry, &waiting, "b", 0);
+        assert_eq!(requests(&registry), [(key("b"), 1), (TrafficKey::Overflow, 1)]);
+    }
+
+    #[test]
+    fn a_series_that_gets_a_request_during_pruning_is_kept() {
+        let (registry, slot) = (TrafficRegistry::new(1, 1), SeriesSlot::default());
+        count(&registry, &SeriesSlot::default(), "a", 0);
+        registry.prune(1, |all| {
+            count(&registry, &slot, "a", 0);
+            all
+        });
+        assert_eq!(requests(&registry), [(key("a"), 2)]);
+        drop(slot);
+        registry.prune(1, |all| all);
+        assert_eq!(requests(&registry), []);
+    }
+}
