@@ -1,3 +1,4 @@
 import js from "@eslint/js";
 
-export default [js.configs.recommended];
+// tsc checks the dashboard's script for undefined names, and knows those of browsers.
+export default [js.configs.recommended, { files: ["dashboard.js"], rules: { "no-undef": "off" } }];

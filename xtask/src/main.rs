@@ -12,6 +12,7 @@ mod instructions;
 mod measure;
 mod mutants;
 mod process;
+mod screenshot;
 mod test;
 mod tools;
 
@@ -33,6 +34,8 @@ enum Task {
     Test(test::Options),
     /// Regenerate the generated pages in docs/.
     Docs,
+    /// Regenerate docs/dashboard.png, the screenshot in the README.
+    Screenshot,
     /// Regenerate the protobuf descriptors of Envoy's messages.
     Descriptors,
     /// Make the release archive and its checksum.
@@ -57,6 +60,7 @@ fn main() -> ExitCode {
     let done = match Arguments::parse().task {
         Task::Test(options) => test::run(&options),
         Task::Docs => bench::write_page().and_then(|()| test::write_docs()),
+        Task::Screenshot => screenshot::run(),
         Task::Descriptors => descriptors::run(),
         Task::Dist(options) => dist::run(&options),
         Task::Bench(options) => bench::run(&options),

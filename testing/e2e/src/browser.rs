@@ -13,6 +13,13 @@ use tempfile::TempDir;
 /// Chromium reads commands from descriptor 3 and responds on 4.
 const WITH_PIPES: &str = r#"exec chromium --remote-debugging-pipe "$@" 3<&0 4>&1 </dev/null >/dev/null"#;
 
+/// Runs before a page's own scripts, and is exempt from its Content-Security-Policy.
+const RECORD_ERRORS: &str = "
+    window.pageErrors = [];
+    addEventListener('securitypolicyviolation', (event) => pageErrors.push(`CSP: ${event.effectiveDirective}`));
+    addEventListener('error', (event) => pageErrors.push(event.message ?? `cannot load ${event.target.outerHTML}`), true);
+    addEventListener('unhandledrejection', (event) => pageErrors.push(String(event.reason)));";
+
 /// A headless browser with an empty profile. It exits when dropped.
 pub struct Browser {
     process: Child,
@@ -113,6 +120,50 @@ impl Browser {
     /// Deletes a cookie. With a leading dot, `domain` is that of a `Domain` attribute.
     pub fn delete_cookie(&mut self, domain: &str, name: &str) {
         self.call("Network.deleteCookies", &json!({"domain": domain, "name": name})).unwrap();
+    }
+
+    /// Makes later pages record what [`Self::page_errors`] returns.
+    pub fn record_page_errors(&mut self) {
+        self.call("Page.enable", &json!({})).unwrap();
+        self.call("Page.addScriptToEvaluateOnNewDocument", &json!({"source": RECORD_ERRORS})).unwrap();
+    }
+
+    /// The current page's violations of its Content-Security-Policy, uncaught exceptions and missing resources.
+    pub fn page_errors(&mut self) -> Vec<String> {
+        serde_json::from_value(self.evaluate("pageErrors").unwrap()).unwrap()
+    }
+
+    /// Sets the size of the viewport in CSS pixels, and the preferred colour scheme: `light` or `dark`.
+    pub fn emulate(&mut self, width: u32, height: u32, color_scheme: &str) {
+        let metrics = json!({"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false});
+        self.call("Emulation.setDeviceMetricsOverride", &metrics).unwrap();
+        let features = json!({"features": [{"name": "prefers-color-scheme", "value": color_scheme}]});
+        self.call("Emulation.setEmulatedMedia", &features).unwrap();
+        self.call("Emulation.setFocusEmulationEnabled", &json!({"enabled": true})).unwrap();
+    }
+
+    /// Presses and releases `Tab`, `Enter`, or the key of a character.
+    pub fn press(&mut self, key: &str) {
+        let (code, text) = match key {
+            "Tab" => (9, ""),
+            "Enter" => (13, "\r"),
+            character => (0, character),
+        };
+        for event in ["keyDown", "keyUp"] {
+            let parameters = json!({"type": event, "key": key, "windowsVirtualKeyCode": code, "text": text});
+            self.call("Input.dispatchKeyEvent", &parameters).unwrap();
+        }
+    }
+
+    /// Enters text into the element that has the focus.
+    pub fn type_text(&mut self, text: &str) {
+        self.call("Input.insertText", &json!({"text": text})).unwrap();
+    }
+
+    /// The viewport as a PNG image.
+    pub fn screenshot(&mut self) -> Vec<u8> {
+        let result = self.call("Page.captureScreenshot", &json!({"format": "png"})).unwrap();
+        BASE64_STANDARD.decode(result["data"].as_str().unwrap()).unwrap()
     }
 
     /// Sends a command and returns its result or error. Messages end in a NUL byte.

@@ -1,0 +1,250 @@
+// The live parts of the dashboard: refreshed sections, charts and the tap. Everything else works without this script.
+// Text from requests reaches the page only as text nodes.
+
+const REFRESH_INTERVAL_MS = 5000;
+const CHART_INTERVAL_MS = 1000;
+/** The least time that a chart's width stands for. It grows with the samples. */
+const MIN_CHART_SECONDS = 10;
+const MAX_TAP_ROWS = 200;
+/** The tap draws at most this often, however many requests arrive. */
+const TAP_DRAW_INTERVAL_MS = 200;
+
+/** @typedef {"rate" | "errors" | "latency"} Series */
+/** @typedef {{time: number} & Record<Series, number | null>} Sample */
+/**
+ * @typedef {object} TappedRequest
+ * @property {"request"} type
+ * @property {string} time
+ * @property {string | null} method
+ * @property {string | null} authority
+ * @property {string | null} path
+ * @property {number | null} status
+ * @property {string | null} reason
+ * @property {string | null} error
+ * @property {string | null} route
+ * @property {number | null} rule
+ * @property {string | null} backend
+ * @property {string | null} endpoint
+ * @property {number} duration_ms
+ * @property {{filter: string, outcome: string, policy: string | null}[]} filters
+ * @property {unknown[]} retries
+ */
+/** @typedef {TappedRequest | {type: "dropped", count: number} | {type: "end", reason: string}} TapLine */
+
+/**
+ * An element that the template guarantees.
+ * @param {string} selector
+ * @param {ParentNode} [parent]
+ */
+function find(selector, parent = document) {
+  return /** @type {HTMLElement} */ (parent.querySelector(selector));
+}
+
+/**
+ * @param {string} tag
+ * @param {Record<string, string>} attributes
+ * @param {(Node | string)[]} children
+ */
+function element(tag, attributes, ...children) {
+  const created = document.createElement(tag);
+  Object.entries(attributes).forEach(([name, value]) => created.setAttribute(name, value));
+  created.append(...children);
+  return created;
+}
+
+/** @param {number} ms */
+const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
+const { format: threeDigits } = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
+/** @param {number} ms */
+const duration = (ms) => (ms < 1000 ? `${threeDigits(ms)} ms` : `${threeDigits(ms / 1000)} s`);
+
+/**
+ * Runs `work` again and again while the tab is visible, and shows a notice while it fails.
+ * @param {number} intervalMs
+ * @param {() => Promise<void>} work
+ */
+async function poll(intervalMs, work) {
+  for (; ; await sleep(intervalMs)) {
+    if (document.hidden) continue;
+    find("#offline").hidden = await work().then(() => true, () => false);
+  }
+}
+
+/**
+ * This page as the server renders it now. Unlike fetch with DOMParser, XMLHttpRequest needs no Trusted Types policy.
+ * @returns {Promise<Document>}
+ */
+function currentPage() {
+  return new Promise((resolve, reject) => {
+    const request = new XMLHttpRequest();
+    request.open("GET", location.href);
+    request.responseType = "document";
+    request.timeout = 2 * REFRESH_INTERVAL_MS;
+    request.onloadend = () => (request.response ? resolve(request.response) : reject(new Error("no page")));
+    request.send();
+  });
+}
+
+/** Replaces the sections that have changed. Keyboard focus stays on its link, and selected text is left alone. */
+async function refresh() {
+  const page = await currentPage();
+  if (page.title !== document.title) return location.reload(); // The object was deleted, or has appeared.
+  for (const section of document.querySelectorAll("[data-refresh]")) {
+    const fresh = page.getElementById(section.id);
+    const selection = getSelection();
+    const isSelected = selection?.type === "Range" && selection.containsNode(section, true);
+    if (!fresh || fresh.isEqualNode(section) || isSelected) continue;
+    const focused = [...section.querySelectorAll("a")].find((link) => link === document.activeElement);
+    section.replaceWith(fresh);
+    [...fresh.querySelectorAll("a")].find((link) => link.href === focused?.href)?.focus({ preventScroll: true });
+  }
+}
+
+/** @type {Record<Series, (value: number) => string>} */
+const UNITS = { rate: (value) => `${threeDigits(value)}/s`, errors: (value) => `${threeDigits(value)}%`, latency: duration };
+
+/**
+ * Draws one series from 0 to its peak, in a box of 100 by 100. Samples without a value leave a gap.
+ * @param {HTMLElement} figure
+ * @param {Sample[]} samples
+ * @param {number} seconds The time that the width stands for.
+ */
+function drawChart(figure, samples, seconds) {
+  const series = /** @type {Series} */ (figure.dataset.series);
+  const last = samples[samples.length - 1];
+  const peak = Math.max(...samples.map((sample) => sample[series] ?? 0));
+  /** @type {number[][][]} */
+  const segments = [[]];
+  for (const sample of samples) {
+    const value = sample[series];
+    if (value === null) segments.push([]);
+    else segments.at(-1)?.push([100 - (100 * (last.time - sample.time)) / seconds, 97 - (90 * value) / (peak || 1)]);
+  }
+  const drawn = segments.filter((points) => points.length > 0);
+  // `h0` makes a single point visible.
+  find(".line", figure).setAttribute("d", drawn.map((points) => `M${points.join("L")}h0`).join(""));
+  find(".area", figure).setAttribute("d", drawn.map((points) => `M${points[0][0]},100L${points.join("L")}V100z`).join(""));
+  const value = last[series];
+  find(".value", figure).textContent = value === null ? "–" : UNITS[series](value);
+  find(".peak", figure).textContent = peak > 0 ? `peak ${UNITS[series](peak)}` : "";
+}
+
+/** @param {HTMLElement} charts */
+async function updateCharts(charts) {
+  const response = await fetch(charts.dataset.source ?? "", { signal: AbortSignal.timeout(2 * REFRESH_INTERVAL_MS) });
+  /** @type {Sample[]} */
+  const samples = await response.json();
+  if (samples.length === 0) return;
+  const seconds = Math.max(MIN_CHART_SECONDS, samples[samples.length - 1].time - samples[0].time);
+  const isIdle = samples.every((sample) => sample.rate === 0);
+  find("#chart-span").textContent = isIdle ? "no requests while this page was open" : `last ${Math.round(seconds)} s`;
+  charts.querySelectorAll("figure").forEach((figure) => drawChart(figure, samples, seconds));
+}
+
+/** @param {TappedRequest} request */
+function tapRow(request) {
+  /** @type {(label: string, className: string, ...children: (Node | string)[]) => HTMLElement} */
+  const cell = (label, className, ...children) => element("td", { "data-label": label, class: className }, ...children);
+  /** @param {string} id `Kind/namespace/name` */
+  const withoutKind = (id) => id.slice(id.indexOf("/") + 1);
+  const { status, route, backend } = request;
+  const target = element("code", {}, `${request.method ?? ""} ${request.authority ?? ""}${request.path ?? ""}`);
+  const routeLink = route && element("a", { href: `/ui/route?${new URLSearchParams({ id: route })}` }, withoutKind(route));
+  const decisions = [
+    ...request.filters.map(({ filter, outcome, policy }) => `${filter}: ${outcome}${policy ? ` (${withoutKind(policy)})` : ""}`),
+    request.retries.length > 0 && `retries: ${request.retries.length}`,
+    request.reason,
+    request.error,
+  ];
+  return element(
+    "tr",
+    {},
+    element("th", { scope: "row" }, target),
+    cell("Status", !status || status >= 500 ? "failing" : status >= 400 ? "degraded" : "healthy", `${status || "none"}`),
+    cell("Route", "", ...(routeLink ? [routeLink, " ", element("small", {}, `rule ${request.rule}`)] : [])),
+    cell("Backend", "", ...(backend ? [withoutKind(backend), " ", element("small", {}, request.endpoint ?? "")] : [])),
+    cell("Decisions", "", ...decisions.flatMap((text) => (text ? [element("div", {}, text)] : []))),
+    cell("Duration", "number", duration(request.duration_ms)),
+    cell("Time", "number", new Date(request.time).toLocaleTimeString(undefined, { hour12: false })),
+  );
+}
+
+/**
+ * The values of a stream that has one JSON value on each line.
+ * @param {ReadableStream<BufferSource>} body
+ * @returns {AsyncGenerator<TapLine>}
+ */
+async function* jsonLines(body) {
+  const reader = body.pipeThrough(new TextDecoderStream()).getReader();
+  let partial = "";
+  for (let chunk; !(chunk = await reader.read()).done; ) {
+    const lines = (partial + chunk.value).split("\n");
+    partial = lines.pop() ?? "";
+    yield* lines.filter(Boolean).map((line) => JSON.parse(line));
+  }
+}
+
+/**
+ * Shows the requests that match a query, newest first, until the stream ends. Returns why it ended.
+ * @param {URLSearchParams} filters
+ * @param {AbortSignal} signal
+ */
+async function streamTap(filters, signal) {
+  const response = await fetch(`/tap?${filters}`, { signal });
+  if (!response.ok || !response.body) return await response.text();
+  const [rows, state] = [find("#requests tbody"), find("#tap-state")];
+  /** @type {TappedRequest[]} */
+  const pending = [];
+  const draw = () => {
+    rows.prepend(...pending.splice(0).reverse().map(tapRow));
+    while (rows.childElementCount > MAX_TAP_ROWS) rows.lastElementChild?.remove();
+  };
+  const timer = setInterval(draw, TAP_DRAW_INTERVAL_MS);
+  let dropped = 0;
+  state.textContent = `Live. The last ${MAX_TAP_ROWS} requests appear here as they end, newest first.`;
+  try {
+    for await (const line of jsonLines(response.body)) {
+      if (line.type === "end") return `The tap has ended: ${line.reason}.`;
+      if (line.type === "request" && pending.push(line) > MAX_TAP_ROWS) pending.shift();
+      if (line.type === "dropped") state.textContent = `Live. ${(dropped += line.count)} requests came too fast to show.`;
+    }
+    return "The tap has ended.";
+  } finally {
+    clearInterval(timer);
+    draw();
+  }
+}
+
+/**
+ * Taps with the filters that the page was loaded with. A paused tap is closed, so that it costs the proxy nothing.
+ * @param {HTMLElement} form
+ */
+function startTap(form) {
+  const filters = new URLSearchParams([...form.querySelectorAll("input")].map((input) => [input.name, input.defaultValue]));
+  const toggle = find("#tap-toggle");
+  /** @type {AbortController | null} */
+  let running = null;
+  const run = async () => {
+    const { signal } = (running = new AbortController());
+    toggle.textContent = "Pause";
+    const ended = await streamTap(filters, signal).catch(() => (signal.aborted ? "Paused." : "The connection was lost."));
+    find("#tap-state").textContent = ended;
+    toggle.textContent = "Resume";
+    running = null;
+  };
+  toggle.addEventListener("click", () => (running ? running.abort() : run()));
+  addEventListener("pagehide", () => running?.abort());
+  run();
+}
+
+addEventListener("keydown", (event) => {
+  const isTyping = event.target instanceof Element && event.target.matches("input, textarea, select");
+  if (event.key !== "/" || isTyping || event.ctrlKey || event.metaKey) return;
+  event.preventDefault();
+  find("#find").focus();
+});
+
+const [charts, tapForm] = [document.getElementById("charts"), document.getElementById("tap")];
+if (charts) poll(CHART_INTERVAL_MS, () => updateCharts(charts));
+if (tapForm) startTap(tapForm);
+sleep(REFRESH_INTERVAL_MS).then(() => poll(REFRESH_INTERVAL_MS, refresh));

@@ -1,0 +1,235 @@
+//! The parts that several pages share. Each is a template that escapes its own values, which makes it [`HtmlSafe`].
+
+use std::cmp::Reverse;
+use std::collections::HashMap;
+
+use askama::Template;
+use askama::filters::HtmlSafe;
+use portcullis_inspect::overview::{
+    BackendId, BackendSummary, EndpointHealth, Health, Mode, Overview, PolicySummary, Problem,
+};
+use portcullis_model::{ListenerId, Origin};
+
+use crate::format::count;
+use crate::limits::{BACKEND_ENDPOINTS, UNGROUPED_PROBLEMS};
+use crate::pages::PageContext;
+use crate::paging::Excerpt;
+use crate::parameters::link;
+
+/// Health as a shape, a colour and a word, so that no one of them has to be perceived.
+#[derive(Clone, Copy, Debug, Template)]
+#[template(path = "components/badge.html")]
+pub(crate) struct HealthBadge {
+    /// Also the CSS class, and the ID of the icon.
+    pub(crate) name: &'static str,
+    /// Whether the word is visible, and not only for screen readers.
+    has_label: bool,
+}
+
+impl HealthBadge {
+    pub(crate) fn icon(health: Health) -> HealthBadge {
+        let name = match health {
+            Health::Healthy => "healthy",
+            Health::Degraded => "degraded",
+            Health::Failing => "failing",
+        };
+        HealthBadge { name, has_label: false }
+    }
+
+    pub(crate) fn labelled(health: Health) -> HealthBadge {
+        HealthBadge { has_label: true, ..HealthBadge::icon(health) }
+    }
+}
+
+/// A name that links to its page, if it has one.
+#[derive(Clone, Debug, Template)]
+#[template(path = "components/link.html")]
+pub(crate) struct NameLink {
+    pub(crate) text: String,
+    pub(crate) href: Option<String>,
+}
+
+impl NameLink {
+    /// Any object, with its kind.
+    pub(crate) fn object(overview: &Overview, object: &Origin) -> NameLink {
+        let id = object.to_string();
+        let page = if overview.route(object).is_some() {
+            Some(("/ui/route", "id"))
+        } else if overview.gateways.iter().any(|gateway| gateway.object == *object) {
+            Some(("/ui/gateway", "id"))
+        } else if overview.backends.iter().any(|backend| backend.id.object == *object) {
+            Some(("/ui/backends", "q"))
+        } else if overview.certificates.iter().any(|certificate| certificate.object == *object) {
+            Some(("/ui/certificates", "q"))
+        } else {
+            None
+        };
+        let name = if object.namespace.is_empty() {
+            object.name.to_string()
+        } else {
+            object.qualified_name().to_string()
+        };
+        NameLink {
+            text: format!("{} {name}", object.kind),
+            href: page.map(|(path, parameter)| link(path, [(parameter, id.as_str())])),
+        }
+    }
+
+    pub(crate) fn route(route: &Origin) -> NameLink {
+        NameLink::new(route.qualified_name().to_string(), "/ui/route", "id", &route.to_string())
+    }
+
+    pub(crate) fn gateway(gateway: &Origin) -> NameLink {
+        NameLink::new(gateway.qualified_name().to_string(), "/ui/gateway", "id", &gateway.to_string())
+    }
+
+    /// A listener, which links to its routes.
+    pub(crate) fn listener(id: &ListenerId) -> NameLink {
+        NameLink::new(
+            format!("{}/{}", id.owner.qualified_name(), id.name),
+            "/ui/routes",
+            "listener",
+            &id.to_string(),
+        )
+    }
+
+    /// A backend. One that does not exist has no page.
+    pub(crate) fn backend(overview: &Overview, id: &BackendId) -> NameLink {
+        let port = id.port.map(|port| format!(":{port}")).unwrap_or_default();
+        let href = overview.backend(id).map(|_| link("/ui/backends", [("q", id.to_string().as_str())]));
+        NameLink { text: format!("{}{port}", id.object.qualified_name()), href }
+    }
+
+    fn new(text: String, path: &str, parameter: &str, value: &str) -> NameLink {
+        NameLink { text, href: Some(link(path, [(parameter, value)])) }
+    }
+}
+
+/// Problems with their hints.
+#[derive(Debug, Template)]
+#[template(path = "components/problems.html")]
+pub(crate) struct ProblemList<'a> {
+    pub(crate) rows: Vec<ProblemRow<'a>>,
+}
+
+#[derive(Debug)]
+pub(crate) struct ProblemRow<'a> {
+    problem: &'a Problem,
+    badge: HealthBadge,
+    object: Option<NameLink>,
+    /// A link to the other problems with this code, if they are left out.
+    similar: Option<NameLink>,
+}
+
+impl<'a> ProblemList<'a> {
+    pub(crate) fn whole(overview: &Overview, problems: impl IntoIterator<Item = &'a Problem>) -> Self {
+        ProblemList {
+            rows: problems.into_iter().map(|problem| ProblemRow::new(overview, problem, 0)).collect(),
+        }
+    }
+
+    /// A long list shows only the first problem of each code, so that a thousand alike do not hide another.
+    pub(crate) fn grouped(overview: &Overview, mut problems: Vec<&'a Problem>) -> Self {
+        if problems.len() <= UNGROUPED_PROBLEMS {
+            return ProblemList::whole(overview, problems);
+        }
+        let mut counts: HashMap<&str, usize> = HashMap::new();
+        problems.retain(|problem| {
+            *counts.entry(problem.code).and_modify(|others| *others += 1).or_default() == 0
+        });
+        let others = |problem: &Problem| counts.get(problem.code).copied().unwrap_or_default();
+        let rows = problems.into_iter().map(|problem| ProblemRow::new(overview, problem, others(problem)));
+        ProblemList { rows: rows.collect() }
+    }
+}
+
+impl<'a> ProblemRow<'a> {
+    fn new(overview: &Overview, problem: &'a Problem, others: usize) -> Self {
+        let similar =
+            || NameLink::new(format!("{} more like this", count(others)), "/ui/problems", "q", problem.code);
+        ProblemRow {
+            problem,
+            badge: HealthBadge::icon(problem.health),
+            object: problem.object.as_ref().map(|object| NameLink::object(overview, object)),
+            similar: (others > 0).then(similar),
+        }
+    }
+}
+
+/// The endpoints of a backend with their states, the least healthy first.
+#[derive(Debug, Template)]
+#[template(path = "components/endpoints.html")]
+pub(crate) struct EndpointList<'a> {
+    endpoints: Excerpt<(HealthBadge, &'a str, &'static str)>,
+}
+
+impl<'a> EndpointList<'a> {
+    pub(crate) fn new(backend: &'a BackendSummary) -> Self {
+        let mut endpoints: Vec<_> = backend.endpoints.iter().collect();
+        endpoints.sort_by_key(|endpoint| Reverse(endpoint.state.health()));
+        let rows = endpoints
+            .into_iter()
+            .map(|one| (HealthBadge::icon(one.state.health()), one.address.as_str(), one.state.as_str()));
+        EndpointList { endpoints: Excerpt::new(rows, BACKEND_ENDPOINTS) }
+    }
+}
+
+/// Such as `2 of 3 ready`.
+pub(crate) fn readiness(backend: &BackendSummary) -> String {
+    let states = backend.endpoints.iter().map(|endpoint| endpoint.state);
+    let ready =
+        states.filter(|state| matches!(state, EndpointHealth::Ready | EndpointHealth::SlowStart)).count();
+    match backend.endpoints.len() {
+        0 => "no endpoints".to_owned(),
+        all => format!("{} of {} ready", count(ready), count(all)),
+    }
+}
+
+/// Effective policies, field by field.
+#[derive(Debug, Template)]
+#[template(path = "components/policies.html")]
+pub(crate) struct PolicyList<'a> {
+    pub(crate) policies: Vec<&'a PolicySummary>,
+}
+
+/// The charts that the script draws, or why there are none.
+#[derive(Debug, Template)]
+#[template(path = "components/charts.html")]
+pub(crate) struct TrafficCharts {
+    /// Where the script gets its samples.
+    source: String,
+    unavailable: Option<&'static str>,
+    has_overflow: bool,
+}
+
+impl TrafficCharts {
+    /// The charts of one route, or of all.
+    pub(crate) fn new(context: &PageContext<'_>, route: Option<&Origin>) -> TrafficCharts {
+        let id = route.map(ToString::to_string).unwrap_or_default();
+        let unavailable = match (&context.traffic, context.overview.mode) {
+            (None, Mode::Fleets) => {
+                Some("This controller carries no traffic. Each fleet's pods export their own metrics.")
+            }
+            (None, _) => Some("Envoy carries the traffic, and has the figures in its own statistics."),
+            (Some(_), _) if route.is_some_and(|route| !is_http_route(route)) => {
+                Some("Requests are counted for HTTPRoutes and GRPCRoutes only.")
+            }
+            (Some(_), _) => None,
+        };
+        let has_overflow =
+            route.is_some() && context.traffic.as_ref().is_some_and(|traffic| traffic.has_overflow);
+        TrafficCharts { source: link("/ui/traffic.json", [("id", id.as_str())]), unavailable, has_overflow }
+    }
+}
+
+/// Whether a route carries requests, as opposed to connections or datagrams.
+pub(crate) fn is_http_route(route: &Origin) -> bool {
+    matches!(&*route.kind, "HTTPRoute" | "GRPCRoute")
+}
+
+impl HtmlSafe for HealthBadge {}
+impl HtmlSafe for NameLink {}
+impl HtmlSafe for ProblemList<'_> {}
+impl HtmlSafe for EndpointList<'_> {}
+impl HtmlSafe for PolicyList<'_> {}
+impl HtmlSafe for TrafficCharts {}

@@ -1,0 +1,87 @@
+//! The read-only dashboard under `/ui/` on the admin address.
+//!
+//! It renders an [`Overview`](portcullis_inspect::overview::Overview) as HTML, and decides nothing about health or routing.
+//! It has no sockets: the caller checks who may see it. Templates escape every value, and the Content-Security-Policy
+//! allows only the embedded style sheet and script. Every list is paged or cut, so a page's size does not grow with the
+//! configuration.
+//!
+//! Read in this order: [`Dashboard`] (the paths), `pages` (one module per page, each with its file in `templates/`),
+//! `components` (what pages share), `parameters` and `paging` (search and pages), `traffic` (the charts' data), `response`
+//! (headers) and `limits`.
+#![forbid(unsafe_code)]
+
+mod components;
+mod format;
+mod limits;
+mod pages;
+mod paging;
+mod parameters;
+mod response;
+mod traffic;
+
+use std::sync::{Mutex, PoisonError};
+use std::time::Instant;
+
+use http::StatusCode;
+use portcullis_inspect::overview::Observer;
+
+use pages::PageContext;
+use parameters::Parameters;
+use response::Response;
+use traffic::{RouteTraffic, TrafficHistory};
+
+const STYLE_SHEET: &str = include_str!("../assets/dashboard.css");
+const SCRIPT: &str = include_str!("../assets/dashboard.js");
+const ICON: &str = include_str!("../assets/icon.svg");
+
+/// The dashboard of one process. It does no work between requests.
+pub struct Dashboard {
+    observer: Observer,
+    history: Mutex<TrafficHistory>,
+}
+
+impl Dashboard {
+    /// A dashboard that shows what `observer` sees.
+    #[must_use]
+    pub fn new(observer: Observer) -> Dashboard {
+        Dashboard { observer, history: Mutex::default() }
+    }
+
+    /// The response to a GET request for `/ui` or a path below it. `query` is without its `?`.
+    ///
+    /// Blocks while it reads the configuration, so do not call it on an async runtime's thread.
+    #[must_use]
+    pub fn respond(&self, path: &str, query: &str) -> http::Response<Vec<u8>> {
+        let parameters = Parameters::parse(query);
+        match path {
+            "/ui" => response::redirect("/ui/"),
+            "/ui/dashboard.css" => response::text(StatusCode::OK, response::CSS, STYLE_SHEET),
+            "/ui/dashboard.js" => response::text(StatusCode::OK, response::JAVASCRIPT, SCRIPT),
+            "/ui/icon.svg" => response::text(StatusCode::OK, response::SVG, ICON),
+            "/ui/traffic.json" => self.chart_data(&parameters),
+            _ => self.page(path, &parameters),
+        }
+    }
+
+    fn page(&self, path: &str, parameters: &Parameters) -> Response {
+        let Some(overview) = self.observer.overview() else { return pages::message::loading() };
+        let traffic = self.observer.traffic().map(|entries| RouteTraffic::new(&entries));
+        let has_tap = self.observer.has_tap();
+        pages::render(path, &PageContext { overview: &overview, traffic, has_tap, parameters })
+    }
+
+    /// Samples the traffic of the route `id`, or of all routes, and returns its recent samples.
+    fn chart_data(&self, parameters: &Parameters) -> Response {
+        let Some(entries) = self.observer.traffic() else {
+            return response::text(
+                StatusCode::NOT_FOUND,
+                response::TEXT,
+                "this process has no traffic figures\n",
+            );
+        };
+        let route = parameters.object("id");
+        let totals = traffic::sum(&entries, route.as_ref());
+        let mut history = self.history.lock().unwrap_or_else(PoisonError::into_inner);
+        response::json(&history.sample(route, totals, Instant::now()))
+    }
+}

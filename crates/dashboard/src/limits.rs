@@ -1,0 +1,28 @@
+//! How much a page shows, and how much the charts remember.
+
+use std::time::Duration;
+
+/// The rows of a paged list.
+pub(crate) const PAGE_ROWS: usize = 50;
+/// The names in a table cell, such as the routes of a backend. The rest are counted.
+pub(crate) const CELL_ITEMS: usize = 3;
+/// The endpoints that are listed for one backend, the least healthy first.
+pub(crate) const BACKEND_ENDPOINTS: usize = 10;
+/// The problems that a page lists before it shows only one for each code.
+pub(crate) const UNGROUPED_PROBLEMS: usize = 5;
+
+/// The Gateways on one page of the map.
+pub(crate) const MAP_GATEWAYS: usize = 5;
+/// The listeners of a Gateway on the map.
+pub(crate) const MAP_LISTENERS: usize = 6;
+/// The routes of a listener on the map.
+pub(crate) const MAP_ROUTES: usize = 5;
+
+/// How far back a chart goes.
+pub(crate) const CHART_WINDOW: Duration = Duration::from_secs(120);
+/// The least time between samples. It is below the script's interval of one second, so that jitter skips none.
+pub(crate) const MIN_SAMPLE_INTERVAL: Duration = Duration::from_millis(800);
+/// After this long without a sample a chart starts again: one point would otherwise average over the whole gap.
+pub(crate) const MAX_SAMPLE_INTERVAL: Duration = Duration::from_secs(15);
+/// The routes whose charts are remembered at once.
+pub(crate) const MAX_CHARTED_ROUTES: usize = 32;

@@ -1,0 +1,111 @@
+//! The pages, and the frame around them.
+
+mod backends;
+mod certificates;
+mod explain;
+mod gateway;
+mod map;
+pub(crate) mod message;
+mod overview;
+mod problems;
+mod route;
+mod routes;
+mod tap;
+
+use portcullis_inspect::overview::{Health, Mode, Overview};
+use portcullis_model::Origin;
+
+use crate::components::HealthBadge;
+use crate::format::count;
+use crate::parameters::Parameters;
+use crate::response::Response;
+use crate::traffic::{RequestCounts, RouteTraffic};
+
+/// The navigation: each section's name and path.
+const SECTIONS: [(&str, &str); 7] = [
+    ("Overview", "/ui/"),
+    ("Problems", "/ui/problems"),
+    ("Routes", "/ui/routes"),
+    ("Backends", "/ui/backends"),
+    ("Certificates", "/ui/certificates"),
+    ("Explain", "/ui/explain"),
+    ("Tap", "/ui/tap"),
+];
+
+/// What a page is made from.
+pub(crate) struct PageContext<'a> {
+    pub(crate) overview: &'a Overview,
+    /// `None` if this process carries no traffic.
+    pub(crate) traffic: Option<RouteTraffic>,
+    pub(crate) has_tap: bool,
+    pub(crate) parameters: &'a Parameters,
+}
+
+pub(crate) fn render(path: &str, context: &PageContext<'_>) -> Response {
+    match path {
+        "/ui/" => overview::render(context),
+        "/ui/problems" => problems::render(context),
+        "/ui/gateway" => gateway::render(context),
+        "/ui/routes" => routes::render(context),
+        "/ui/route" => route::render(context),
+        "/ui/backends" => backends::render(context),
+        "/ui/certificates" => certificates::render(context),
+        "/ui/explain" => explain::render(context),
+        "/ui/tap" => tap::render(context),
+        _ => message::not_found(context, "There is no such page."),
+    }
+}
+
+impl PageContext<'_> {
+    fn counts(&self, route: &Origin) -> RequestCounts {
+        self.traffic.as_ref().map(|traffic| traffic.of(route)).unwrap_or_default()
+    }
+
+    /// Orders routes by how much attention they need: by health, then errors, then requests.
+    fn urgency(&self, route: &Origin) -> (Health, u64, u64) {
+        let counts = self.counts(route);
+        (self.overview.health(route), counts.errors, counts.requests)
+    }
+
+    /// The frame of a page that is a section of its own.
+    fn layout(&self, section: &'static str) -> Layout {
+        let overview = self.overview;
+        let worst = overview.problems.first().map(|problem| HealthBadge::icon(problem.health).name);
+        let mode = match overview.mode {
+            Mode::Files => "from files",
+            Mode::Embedded => "embedded mode",
+            Mode::Fleets => "controller of fleets",
+        };
+        let time = overview.taken_at.strftime("%F %T UTC");
+        Layout {
+            title: section.to_owned(),
+            navigation: navigation(section, worst.map(|class| (class, count(overview.problems.len())))),
+            footer: format!("{} engine · {mode} · as of {time}", overview.engine),
+        }
+    }
+}
+
+/// The values of `layout.html`.
+struct Layout {
+    title: String,
+    navigation: Vec<NavigationItem>,
+    footer: String,
+}
+
+struct NavigationItem {
+    name: &'static str,
+    path: &'static str,
+    is_current: bool,
+    /// The CSS class of the worst problem, and the number of problems.
+    problems: Option<(&'static str, String)>,
+}
+
+fn navigation(current: &str, mut problems: Option<(&'static str, String)>) -> Vec<NavigationItem> {
+    let item = |(name, path)| NavigationItem {
+        name,
+        path,
+        is_current: name == current,
+        problems: problems.take_if(|_| name == "Problems"),
+    };
+    SECTIONS.into_iter().map(item).collect()
+}

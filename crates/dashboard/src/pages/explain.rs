@@ -1,0 +1,143 @@
+//! The explain form: where a request would go, and why the other rules lose.
+
+use askama::Template;
+use http::StatusCode;
+use portcullis_inspect::explain::{
+    Candidate, CandidateVerdict, ConnectionQuery, Explanation, Object, Outcome, Query, QueryError, Report,
+    RequestQuery,
+};
+use portcullis_inspect::overview::{Health, Overview};
+use portcullis_inspect::render::Paint;
+use portcullis_model::{Locality, Origin};
+
+use super::{Layout, PageContext};
+use crate::components::{HealthBadge, NameLink};
+use crate::limits::{BACKEND_ENDPOINTS, PAGE_ROWS};
+use crate::paging::{Excerpt, Pager, paginate};
+use crate::response::{self, Response};
+
+#[derive(Template)]
+#[template(path = "explain.html")]
+struct ExplainPage<'a> {
+    layout: Layout,
+    method: &'a str,
+    url: &'a str,
+    headers: &'a str,
+    port_offset: u16,
+    error: Option<String>,
+    request: Option<RequestResult<'a>>,
+    /// The explanation of a connection or datagram, as the command prints it.
+    connection: Option<String>,
+}
+
+struct RequestResult<'a> {
+    explanation: &'a Explanation,
+    badge: HealthBadge,
+    route: Option<NameLink>,
+    backends: Vec<BackendResult>,
+    not_served: Excerpt<String>,
+    losers: Vec<LosingRule<'a>>,
+    pager: Pager,
+}
+
+struct BackendResult {
+    name: NameLink,
+    /// Its share, and the request that it would get or the response in its place.
+    detail: String,
+    endpoints: Excerpt<String>,
+}
+
+struct LosingRule<'a> {
+    candidate: &'a Candidate,
+    route: NameLink,
+    also_matches: bool,
+}
+
+pub(super) fn render(context: &PageContext<'_>) -> Response {
+    let (overview, parameters) = (context.overview, context.parameters);
+    let method = Some(parameters.get("method")).filter(|method| !method.is_empty()).unwrap_or("GET");
+    let (url, headers) = (parameters.get("url"), parameters.get("headers"));
+    let query = (!url.is_empty()).then(|| parse(method, url, headers, overview.port_offset)).transpose();
+    let report = query.as_ref().ok().and_then(Option::as_ref).map(|query| overview.explain(query));
+    let page = ExplainPage {
+        layout: context.layout("Explain"),
+        method,
+        url,
+        headers,
+        port_offset: overview.port_offset,
+        error: query.as_ref().err().map(ToString::to_string),
+        request: report.as_ref().and_then(Report::http).map(|explanation| result(context, explanation)),
+        connection: report
+            .as_ref()
+            .filter(|report| report.http().is_none())
+            .map(|one| one.text(Paint::PLAIN)),
+    };
+    response::html(if query.is_ok() { StatusCode::OK } else { StatusCode::BAD_REQUEST }, &page)
+}
+
+/// `headers` has one header on each line.
+fn parse(method: &str, url: &str, headers: &str, port_offset: u16) -> Result<Query, QueryError> {
+    if let Some(connection) = ConnectionQuery::parse(url) {
+        return Ok(Query::Connection(connection?.at(port_offset, Locality::default())));
+    }
+    let headers: Vec<String> =
+        headers.lines().map(str::trim).filter(|line| !line.is_empty()).map(str::to_owned).collect();
+    Ok(Query::Request(RequestQuery::new(method, url, &headers)?.with_port_offset(port_offset)))
+}
+
+fn result<'a>(context: &PageContext<'_>, explanation: &'a Explanation) -> RequestResult<'a> {
+    let overview = context.overview;
+    let health = match (explanation.outcome, explanation.status) {
+        (Outcome::Reject, _) | (_, Some(500..)) => Health::Failing,
+        (_, Some(400..)) => Health::Degraded,
+        _ => Health::Healthy,
+    };
+    let also_matches = |candidate: &Candidate| candidate.verdict == CandidateVerdict::Lost;
+    let mut candidates: Vec<_> = explanation.candidates.iter().collect();
+    candidates.sort_by_key(|candidate| !also_matches(candidate));
+    let (candidates, pager) = paginate(candidates, PAGE_ROWS, context.parameters);
+    let loser = |candidate: &'a Candidate| LosingRule {
+        candidate,
+        route: object_link(overview, &candidate.route),
+        also_matches: also_matches(candidate),
+    };
+    RequestResult {
+        explanation,
+        badge: HealthBadge::icon(health),
+        route: explanation.route.as_ref().map(|route| object_link(overview, route)),
+        backends: backends(overview, explanation),
+        not_served: Excerpt::new(explanation.not_served.iter().map(ToString::to_string), PAGE_ROWS),
+        losers: candidates.into_iter().map(loser).collect(),
+        pager,
+    }
+}
+
+fn backends(overview: &Overview, explanation: &Explanation) -> Vec<BackendResult> {
+    let results = explanation.backends.iter().map(|backend| {
+        let share = if backend.fallback {
+            "fallback".to_owned()
+        } else {
+            format!("{}%", (backend.share * 10.0).round() / 10.0)
+        };
+        let detail = match (backend.status, &backend.message) {
+            (Some(status), Some(message)) => format!("{share}, fails with {status}: {message}"),
+            _ => format!("{share}, as {}{}", backend.host, backend.path),
+        };
+        let endpoints = backend.endpoints.iter().map(|endpoint| match endpoint.used {
+            true => endpoint.address.clone(),
+            false => format!("{} (not used)", endpoint.address),
+        });
+        let name = object_link(overview, &backend.object);
+        BackendResult { name, detail, endpoints: Excerpt::new(endpoints, BACKEND_ENDPOINTS) }
+    });
+    results.collect()
+}
+
+fn object_link(overview: &Overview, Object { kind, namespace, name }: &Object) -> NameLink {
+    let origin = Origin {
+        kind: kind.as_str().into(),
+        namespace: namespace.as_str().into(),
+        name: name.as_str().into(),
+    };
+    NameLink::object(overview, &origin)
+}

@@ -1,0 +1,92 @@
+//! One Gateway: its problems and listeners.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use askama::Template;
+use http::StatusCode;
+use portcullis_inspect::overview::{GatewaySummary, ListenerSummary, Overview};
+
+use super::{Layout, PageContext, message};
+use crate::components::{HealthBadge, NameLink, PolicyList, ProblemList};
+use crate::format::{count, plural};
+use crate::limits::PAGE_ROWS;
+use crate::paging::{Pager, paginate};
+use crate::response::{self, Response};
+
+#[derive(Template)]
+#[template(path = "gateway.html")]
+struct GatewayPage<'a> {
+    layout: Layout,
+    gateway: &'a GatewaySummary,
+    badge: HealthBadge,
+    problems: ProblemList<'a>,
+    search: &'a str,
+    total: String,
+    listeners: Vec<ListenerRow<'a>>,
+    pager: Pager,
+    policies: PolicyList<'a>,
+}
+
+struct ListenerRow<'a> {
+    listener: &'a ListenerSummary,
+    badge: HealthBadge,
+    name: NameLink,
+    routes: String,
+    certificates: Vec<NameLink>,
+}
+
+pub(super) fn render(context: &PageContext<'_>) -> Response {
+    let (overview, id) = (context.overview, context.parameters.object("id"));
+    let Some(gateway) = overview.gateways.iter().find(|gateway| Some(&gateway.object) == id.as_ref()) else {
+        return message::not_found(context, "This process serves no such Gateway.");
+    };
+    let search = context.parameters.search();
+    let mut listeners: Vec<_> =
+        gateway.listeners.iter().filter(|one| search.matches(|| texts(one))).collect();
+    listeners.sort_by_key(|listener| Reverse(listener.health));
+    let total = plural(listeners.len(), "listener");
+    let (listeners, pager) = paginate(listeners, PAGE_ROWS, context.parameters);
+    let policies = listeners.iter().flat_map(|listener| &listener.policies).collect();
+    let page = GatewayPage {
+        layout: Layout { title: gateway.object.qualified_name().to_string(), ..context.layout("Overview") },
+        gateway,
+        badge: HealthBadge::labelled(overview.health(&gateway.object)),
+        problems: problems(overview, gateway),
+        search: context.parameters.get("q"),
+        total,
+        listeners: listeners.into_iter().map(|listener| row(overview, listener)).collect(),
+        pager,
+        policies: PolicyList { policies },
+    };
+    response::html(StatusCode::OK, &page)
+}
+
+/// Those of the Gateway, its ListenerSets and their certificates.
+fn problems<'a>(overview: &'a Overview, gateway: &GatewaySummary) -> ProblemList<'a> {
+    let used = gateway
+        .listeners
+        .iter()
+        .flat_map(|listener| listener.certificates.iter().chain([&listener.id.owner]));
+    let objects: BTreeSet<_> = used.chain([&gateway.object]).collect();
+    let found = overview
+        .problems
+        .iter()
+        .filter(|one| one.object.as_ref().is_some_and(|object| objects.contains(object)));
+    ProblemList::grouped(overview, found.collect())
+}
+
+fn texts(listener: &ListenerSummary) -> Vec<String> {
+    let texts = [listener.id.to_string(), listener.protocol.clone(), listener.port.to_string()];
+    texts.into_iter().chain(listener.hostname.clone()).collect()
+}
+
+fn row<'a>(overview: &Overview, listener: &'a ListenerSummary) -> ListenerRow<'a> {
+    ListenerRow {
+        listener,
+        badge: HealthBadge::labelled(listener.health),
+        name: NameLink::listener(&listener.id),
+        routes: count(listener.attached_routes),
+        certificates: listener.certificates.iter().map(|secret| NameLink::object(overview, secret)).collect(),
+    }
+}

@@ -1,0 +1,157 @@
+//! The map: a tree from Gateways through listeners and routes to backends.
+//!
+//! Each level shows its least healthy nodes and counts the rest, so its size is the same for 50 routes as for 5,000.
+
+use std::cmp::Reverse;
+use std::collections::HashMap;
+
+use askama::Template;
+use askama::filters::HtmlSafe;
+use portcullis_inspect::overview::{
+    BackendShare, GatewaySummary, Health, ListenerSummary, Overview, RouteSummary, RuleAction,
+};
+use portcullis_model::ListenerId;
+
+use super::PageContext;
+use super::route::{action_text, backend_health, backend_shares};
+use crate::components::{HealthBadge, NameLink, readiness};
+use crate::format::{count, counter};
+use crate::limits::{CELL_ITEMS, MAP_GATEWAYS, MAP_LISTENERS, MAP_ROUTES};
+use crate::paging::{Pager, paginate};
+
+#[derive(Template)]
+#[template(path = "components/map.html")]
+pub(super) struct GatewayMap {
+    gateways: Vec<MapNode>,
+    pager: Pager,
+}
+
+#[derive(Template)]
+#[template(path = "components/node.html")]
+struct MapNode {
+    /// `None` for a node that is no object, such as a redirect or the count of hidden nodes.
+    badge: Option<HealthBadge>,
+    name: NameLink,
+    detail: String,
+    children: Vec<MapNode>,
+}
+
+impl HtmlSafe for GatewayMap {}
+impl HtmlSafe for MapNode {}
+
+type RoutesByListener<'a> = HashMap<&'a ListenerId, Vec<&'a RouteSummary>>;
+
+impl GatewayMap {
+    pub(super) fn new(context: &PageContext<'_>) -> GatewayMap {
+        let overview = context.overview;
+        let mut routes = RoutesByListener::new();
+        for route in overview.routes.iter() {
+            route.listeners.iter().for_each(|listener| routes.entry(listener).or_default().push(route));
+        }
+        let mut gateways: Vec<_> = overview.gateways.iter().collect();
+        gateways.sort_by_cached_key(|gateway| Reverse(overview.health(&gateway.object)));
+        let (gateways, pager) = paginate(gateways, MAP_GATEWAYS, context.parameters);
+        GatewayMap {
+            gateways: gateways.into_iter().map(|one| gateway_node(context, one, &routes)).collect(),
+            pager,
+        }
+    }
+}
+
+impl MapNode {
+    fn new(health: Health, name: NameLink, detail: String, children: Vec<MapNode>) -> MapNode {
+        MapNode { badge: Some(HealthBadge::icon(health)), name, detail, children }
+    }
+
+    fn note(text: String, href: Option<String>, detail: String) -> MapNode {
+        MapNode { badge: None, name: NameLink { text, href }, detail, children: Vec::new() }
+    }
+}
+
+/// Nodes for the first `limit` items, which are sorted worst first, and one that links to the rest.
+fn first_nodes<T>(
+    items: &[(Health, T)],
+    limit: usize,
+    parent: &NameLink,
+    node: impl Fn(&T) -> MapNode,
+) -> Vec<MapNode> {
+    let (shown, hidden) = items.split_at(limit.min(items.len()));
+    let mut nodes: Vec<MapNode> = shown.iter().map(|(_, item)| node(item)).collect();
+    if !hidden.is_empty() {
+        let detail = match hidden.iter().filter(|(health, _)| *health != Health::Healthy).count() {
+            0 => "all healthy".to_owned(),
+            unhealthy => format!("{} with problems", count(unhealthy)),
+        };
+        nodes.push(MapNode::note(format!("{} more", count(hidden.len())), parent.href.clone(), detail));
+    }
+    nodes
+}
+
+fn gateway_node(
+    context: &PageContext<'_>,
+    gateway: &GatewaySummary,
+    routes: &RoutesByListener<'_>,
+) -> MapNode {
+    let routes_of = |listener: &ListenerSummary| routes.get(&listener.id).map_or(&[][..], Vec::as_slice);
+    // A listener is ranked by its routes too, or a failing route could hide behind a healthy listener.
+    let worst = |listener: &ListenerSummary| {
+        routes_of(listener)
+            .iter()
+            .map(|route| context.overview.health(&route.object))
+            .fold(listener.health, Health::max)
+    };
+    let mut listeners: Vec<_> =
+        gateway.listeners.iter().map(|listener| (worst(listener), listener)).collect();
+    listeners.sort_by_key(|(health, _)| Reverse(*health));
+    let name = NameLink::gateway(&gateway.object);
+    let children =
+        first_nodes(&listeners, MAP_LISTENERS, &name, |one| listener_node(context, one, routes_of(one)));
+    MapNode::new(context.overview.health(&gateway.object), name, gateway.addresses.join(", "), children)
+}
+
+fn listener_node(context: &PageContext<'_>, listener: &ListenerSummary, routes: &[&RouteSummary]) -> MapNode {
+    let mut routes: Vec<_> =
+        routes.iter().map(|route| (context.overview.health(&route.object), *route)).collect();
+    routes.sort_by_cached_key(|(_, route)| Reverse(context.urgency(&route.object)));
+    let mut name = NameLink::listener(&listener.id);
+    if listener.id.owner == listener.id.gateway {
+        name.text = listener.id.name.to_string();
+    }
+    let mut children = first_nodes(&routes, MAP_ROUTES, &name, |route| route_node(context, route));
+    if children.is_empty() {
+        children.push(MapNode::note("no routes".to_owned(), None, String::new()));
+    }
+    let hostname = listener.hostname.as_deref().unwrap_or("any host");
+    MapNode::new(
+        listener.health,
+        name,
+        format!("{} :{} · {hostname}", listener.protocol, listener.port),
+        children,
+    )
+}
+
+fn route_node(context: &PageContext<'_>, route: &RouteSummary) -> MapNode {
+    let overview = context.overview;
+    let mut backends: Vec<_> =
+        backend_shares(route).map(|share| (backend_health(overview, share), share)).collect();
+    backends.sort_by_key(|(health, _)| Reverse(*health));
+    let name = NameLink::route(&route.object);
+    let mut children = first_nodes(&backends, CELL_ITEMS, &name, |share| backend_node(overview, share));
+    if children.is_empty() {
+        let action = route.rules.first().map(|rule| &rule.action);
+        let local = action.filter(|action| !matches!(action, RuleAction::Forward(_)));
+        children.extend(local.map(|action| MapNode::note(action_text(action), None, String::new())));
+    }
+    let mut detail = route.hostnames.first().cloned().unwrap_or_else(|| route.object.kind.to_string());
+    let errors = context.counts(&route.object).errors;
+    if errors > 0 {
+        detail = format!("{detail} · {} × 5xx", counter(errors));
+    }
+    MapNode::new(overview.health(&route.object), name, detail, children)
+}
+
+fn backend_node(overview: &Overview, share: &BackendShare) -> MapNode {
+    let detail = share.error.clone().or_else(|| overview.backend(&share.backend).map(readiness));
+    let name = NameLink::backend(overview, &share.backend);
+    MapNode::new(backend_health(overview, share), name, detail.unwrap_or_default(), Vec::new())
+}

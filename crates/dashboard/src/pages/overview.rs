@@ -1,0 +1,78 @@
+//! The first page: what is wrong, the traffic, and the map.
+
+use askama::Template;
+use http::StatusCode;
+use portcullis_inspect::overview::Health;
+
+use super::map::GatewayMap;
+use super::{Layout, PageContext};
+use crate::components::{HealthBadge, ProblemList, TrafficCharts};
+use crate::format::{count, plural};
+use crate::response::{self, Response};
+
+#[derive(Template)]
+#[template(path = "overview.html")]
+struct OverviewPage<'a> {
+    layout: Layout,
+    badge: HealthBadge,
+    headline: String,
+    has_live_health: bool,
+    tallies: [HealthTally; 4],
+    problems: ProblemList<'a>,
+    charts: TrafficCharts,
+    map: GatewayMap,
+}
+
+/// How many objects of a kind there are, and how many of them are not healthy.
+struct HealthTally {
+    total: String,
+    href: &'static str,
+    unhealthy: Vec<(HealthBadge, String)>,
+}
+
+impl HealthTally {
+    fn new(noun: &str, href: &'static str, healths: impl Iterator<Item = Health>) -> HealthTally {
+        let healths: Vec<Health> = healths.collect();
+        let tally = |health: Health| {
+            let number = healths.iter().filter(|one| **one == health).count();
+            (number > 0).then(|| (HealthBadge::icon(health), count(number)))
+        };
+        let unhealthy = [Health::Failing, Health::Degraded].into_iter().filter_map(tally).collect();
+        HealthTally { total: plural(healths.len(), noun), href, unhealthy }
+    }
+}
+
+pub(super) fn render(context: &PageContext<'_>) -> Response {
+    let overview = context.overview;
+    let page = OverviewPage {
+        layout: context.layout("Overview"),
+        badge: HealthBadge::icon(overview.problems.first().map_or(Health::Healthy, |worst| worst.health)),
+        headline: match overview.problems.len() {
+            0 => "No problems".to_owned(),
+            number => plural(number, "problem"),
+        },
+        has_live_health: overview.has_live_health,
+        tallies: [
+            HealthTally::new(
+                "Gateway",
+                "#map",
+                overview.gateways.iter().map(|one| overview.health(&one.object)),
+            ),
+            HealthTally::new(
+                "route",
+                "/ui/routes",
+                overview.routes.iter().map(|one| overview.health(&one.object)),
+            ),
+            HealthTally::new("backend", "/ui/backends", overview.backends.iter().map(|one| one.health)),
+            HealthTally::new(
+                "certificate",
+                "/ui/certificates",
+                overview.certificates.iter().map(|one| one.health),
+            ),
+        ],
+        problems: ProblemList::grouped(overview, overview.problems.iter().collect()),
+        charts: TrafficCharts::new(context, None),
+        map: GatewayMap::new(context),
+    };
+    response::html(StatusCode::OK, &page)
+}

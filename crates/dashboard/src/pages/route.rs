@@ -1,0 +1,131 @@
+//! One route: its problems, traffic, rules, endpoints and effective policies.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use askama::Template;
+use http::StatusCode;
+use portcullis_inspect::overview::{BackendShare, Health, Overview, RouteSummary, RuleAction, RuleSummary};
+
+use super::backends::BackendRow;
+use super::{Layout, PageContext, message};
+use crate::components::{HealthBadge, NameLink, PolicyList, ProblemList, TrafficCharts, is_http_route};
+use crate::limits::MAP_LISTENERS;
+use crate::paging::Excerpt;
+use crate::parameters::link;
+use crate::response::{self, Response};
+
+#[derive(Template)]
+#[template(path = "route.html")]
+struct RoutePage<'a> {
+    layout: Layout,
+    route: &'a RouteSummary,
+    badge: HealthBadge,
+    listeners: Excerpt<NameLink>,
+    explain_link: Option<String>,
+    tap_link: Option<String>,
+    problems: ProblemList<'a>,
+    charts: TrafficCharts,
+    rules: Vec<RuleRow<'a>>,
+    backends: Vec<BackendRow<'a>>,
+    policies: PolicyList<'a>,
+}
+
+struct RuleRow<'a> {
+    rule: &'a RuleSummary,
+    /// What a rule without backends does.
+    action: String,
+    /// Each backend with its share of the requests, and why it cannot be used.
+    backends: Vec<(HealthBadge, NameLink, String)>,
+}
+
+pub(super) fn render(context: &PageContext<'_>) -> Response {
+    let overview = context.overview;
+    let Some(route) = context.parameters.object("id").and_then(|id| overview.route(&id)) else {
+        return message::not_found(context, "This process serves no such route.");
+    };
+    let name = route.object.qualified_name().to_string();
+    let can_tap = context.has_tap && is_http_route(&route.object);
+    let backends = backend_shares(route).filter_map(|share| overview.backend(&share.backend));
+    let page = RoutePage {
+        route,
+        badge: HealthBadge::labelled(overview.health(&route.object)),
+        listeners: Excerpt::new(route.listeners.iter().map(NameLink::listener), MAP_LISTENERS),
+        explain_link: sample_url(overview, route).map(|url| link("/ui/explain", [("url", url.as_str())])),
+        tap_link: can_tap.then(|| link("/ui/tap", [("route", name.as_str())])),
+        problems: problems(overview, route),
+        charts: TrafficCharts::new(context, Some(&route.object)),
+        rules: route.rules.iter().map(|rule| rule_row(overview, rule)).collect(),
+        backends: backends.map(|backend| BackendRow::new(overview, backend)).collect(),
+        policies: PolicyList { policies: route.policies.iter().collect() },
+        layout: Layout { title: name, ..context.layout("Routes") },
+    };
+    response::html(StatusCode::OK, &page)
+}
+
+/// One reference to each backend of a route.
+pub(super) fn backend_shares(route: &RouteSummary) -> impl ExactSizeIterator<Item = &BackendShare> {
+    let shares = route.rules.iter().flat_map(shares_of);
+    shares.map(|share| (&share.backend, share)).collect::<BTreeMap<_, _>>().into_values()
+}
+
+fn shares_of(rule: &RuleSummary) -> &[BackendShare] {
+    match &rule.action {
+        RuleAction::Forward(shares) => shares,
+        RuleAction::Redirect { .. } | RuleAction::Respond { .. } | RuleAction::Fail { .. } => &[],
+    }
+}
+
+pub(super) fn backend_health(overview: &Overview, share: &BackendShare) -> Health {
+    let usable = overview.backend(&share.backend).filter(|_| share.error.is_none());
+    usable.map_or(Health::Failing, |backend| backend.health)
+}
+
+/// What a rule does instead of forwarding; empty if it forwards.
+pub(super) fn action_text(action: &RuleAction) -> String {
+    match action {
+        RuleAction::Forward(_) => String::new(),
+        RuleAction::Redirect { status } => format!("redirects with {status}"),
+        RuleAction::Respond { status } => format!("responds with {status}"),
+        RuleAction::Fail { status, message } => format!("fails with {status}: {message}"),
+    }
+}
+
+/// Those of the route and of its backends.
+fn problems<'a>(overview: &'a Overview, route: &RouteSummary) -> ProblemList<'a> {
+    let objects: BTreeSet<_> =
+        backend_shares(route).map(|share| &share.backend.object).chain([&route.object]).collect();
+    let found = overview
+        .problems
+        .iter()
+        .filter(|one| one.object.as_ref().is_some_and(|object| objects.contains(object)));
+    ProblemList::whole(overview, found)
+}
+
+fn rule_row<'a>(overview: &Overview, rule: &'a RuleSummary) -> RuleRow<'a> {
+    let shares = shares_of(rule);
+    let total: f64 = shares.iter().map(|share| f64::from(share.weight)).sum();
+    let backend = |share: &BackendShare| {
+        let percent = (1e3 * f64::from(share.weight) / total.max(1.0)).round() / 10.0;
+        let notes = (shares.len() > 1).then(|| format!("{percent}%")).into_iter().chain(share.error.clone());
+        let badge = HealthBadge::icon(backend_health(overview, share));
+        (badge, NameLink::backend(overview, &share.backend), notes.collect::<Vec<_>>().join(" · "))
+    };
+    RuleRow { rule, action: action_text(&rule.action), backends: shares.iter().map(backend).collect() }
+}
+
+/// A URL for the route's first listener and hostname, as a start for the explain form.
+fn sample_url(overview: &Overview, route: &RouteSummary) -> Option<String> {
+    let id = route.listeners.first()?;
+    let gateway = overview.gateways.iter().find(|gateway| gateway.object == id.gateway)?;
+    let listener = gateway.listeners.iter().find(|listener| listener.id == *id)?;
+    let host = route.hostnames.first().or(listener.hostname.as_ref()).map_or("localhost", String::as_str);
+    let (scheme, path) = match listener.protocol.as_str() {
+        "HTTP" => ("http", "/"),
+        "TLS" => ("tls", ""),
+        "TCP" => ("tcp", ""),
+        "UDP" => ("udp", ""),
+        _ => ("https", "/"),
+    };
+    let port = listener.port.checked_add(overview.port_offset)?;
+    Some(format!("{scheme}://{}:{port}{path}", host.replace('*', "www")))
+}

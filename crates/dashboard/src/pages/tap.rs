@@ -1,0 +1,32 @@
+//! The live tap. The page is only its form and table; the script reads `/tap` and fills in the rows.
+
+use askama::Template;
+use http::StatusCode;
+
+use super::{Layout, PageContext};
+use crate::response::{self, Response};
+
+/// The filters of `/tap`: the parameter, its label, and an example.
+const FILTERS: [(&str, &str, &str); 4] = [
+    ("host", "Host", "shop.example.com"),
+    ("route", "Route", "namespace/name"),
+    ("path", "Path prefix", "/api"),
+    ("status", "Status", "404 or 5xx"),
+];
+
+#[derive(Template)]
+#[template(path = "tap.html")]
+struct TapPage<'a> {
+    layout: Layout,
+    has_tap: bool,
+    /// Each of [`FILTERS`] with its value.
+    filters: [(&'static str, &'static str, &'static str, &'a str); 4],
+}
+
+pub(super) fn render(context: &PageContext<'_>) -> Response {
+    let filters = FILTERS.map(|(name, label, example)| (name, label, example, context.parameters.get(name)));
+    response::html(
+        StatusCode::OK,
+        &TapPage { layout: context.layout("Tap"), has_tap: context.has_tap, filters },
+    )
+}

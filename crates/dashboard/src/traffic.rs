@@ -1,0 +1,169 @@
+//! Traffic figures: totals by route, and the samples of the live charts.
+//!
+//! The proxy only counts. A sample is the difference between two readings, taken when a browser asks, so nothing is
+//! sampled while no chart is open.
+
+use std::collections::{HashMap, VecDeque};
+use std::time::{Duration, Instant};
+
+use portcullis_model::Origin;
+use portcullis_proxy::{Traffic, TrafficKey, TrafficTotals};
+use serde::Serialize;
+
+use crate::limits::{CHART_WINDOW, MAX_CHARTED_ROUTES, MAX_SAMPLE_INTERVAL, MIN_SAMPLE_INTERVAL};
+
+/// A route's requests since the process started.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct RequestCounts {
+    pub(crate) requests: u64,
+    /// Responses with a 5xx status.
+    pub(crate) errors: u64,
+}
+
+/// The counts of every route that has had traffic, over all its Gateways and backends.
+#[derive(Debug)]
+pub(crate) struct RouteTraffic {
+    routes: HashMap<Origin, RequestCounts>,
+    /// Whether some requests were counted without their route, because the limit on series was reached.
+    pub(crate) has_overflow: bool,
+}
+
+impl RouteTraffic {
+    pub(crate) fn new(entries: &[Traffic]) -> RouteTraffic {
+        let mut routes: HashMap<Origin, RequestCounts> = HashMap::new();
+        for entry in entries {
+            let Some(route) = route_of(entry) else { continue };
+            let counts = routes.entry(route.clone()).or_default();
+            counts.requests += entry.totals.requests();
+            counts.errors += entry.totals.errors();
+        }
+        let has_overflow =
+            entries.iter().any(|entry| route_of(entry).is_none() && entry.totals.requests() > 0);
+        RouteTraffic { routes, has_overflow }
+    }
+
+    pub(crate) fn of(&self, route: &Origin) -> RequestCounts {
+        self.routes.get(route).copied().unwrap_or_default()
+    }
+}
+
+fn route_of(entry: &Traffic) -> Option<&Origin> {
+    match &entry.key {
+        TrafficKey::Route { route, .. } => Some(route),
+        TrafficKey::Overflow => None,
+    }
+}
+
+/// The totals of one route, or of all.
+pub(crate) fn sum(entries: &[Traffic], route: Option<&Origin>) -> TrafficTotals {
+    let mut totals = TrafficTotals::default();
+    for entry in entries.iter().filter(|entry| route.is_none() || route_of(entry) == route) {
+        totals.add(&entry.totals);
+    }
+    totals
+}
+
+/// The traffic between two readings. An interval without requests has no error share and no latency.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+pub(crate) struct Sample {
+    /// When the interval ended, in seconds since the chart's first reading.
+    time: f64,
+    /// Requests per second.
+    rate: f64,
+    /// The percentage of 5xx responses.
+    errors: Option<f64>,
+    /// The 95th percentile of the duration, in milliseconds.
+    latency: Option<f64>,
+}
+
+/// The recent samples of the routes whose charts are open. The key `None` is all routes together.
+#[derive(Default)]
+pub(crate) struct TrafficHistory(HashMap<Option<Origin>, SampleSeries>);
+
+struct SampleSeries {
+    started_at: Instant,
+    read_at: Instant,
+    totals: TrafficTotals,
+    samples: VecDeque<Sample>,
+}
+
+impl TrafficHistory {
+    /// Records a reading, and returns the samples so far, oldest first.
+    pub(crate) fn sample(
+        &mut self,
+        route: Option<Origin>,
+        totals: TrafficTotals,
+        now: Instant,
+    ) -> Vec<Sample> {
+        self.0.retain(|_, series| now.duration_since(series.read_at) <= MAX_SAMPLE_INTERVAL);
+        if let Some(series) = self.0.get_mut(&route) {
+            series.record(totals, now);
+            return series.samples.iter().copied().collect();
+        }
+        if self.0.len() >= MAX_CHARTED_ROUTES
+            && let Some((stalest, _)) = self.0.iter().min_by_key(|(_, series)| series.read_at)
+        {
+            let stalest = stalest.clone();
+            self.0.remove(&stalest);
+        }
+        self.0
+            .insert(route, SampleSeries { started_at: now, read_at: now, totals, samples: VecDeque::new() });
+        Vec::new()
+    }
+}
+
+impl SampleSeries {
+    fn record(&mut self, totals: TrafficTotals, now: Instant) {
+        let interval = now.duration_since(self.read_at);
+        if interval < MIN_SAMPLE_INTERVAL {
+            return;
+        }
+        let added = totals.since(&self.totals);
+        let (time, requests) = (now.duration_since(self.started_at).as_secs_f64(), added.requests() as f64);
+        self.samples.push_back(Sample {
+            time,
+            rate: requests / interval.as_secs_f64(),
+            errors: (requests > 0.0).then(|| 100.0 * added.errors() as f64 / requests),
+            latency: added.durations.quantile(0.95).map(|latency: Duration| latency.as_secs_f64() * 1e3),
+        });
+        self.samples.retain(|sample| time - sample.time <= CHART_WINDOW.as_secs_f64());
+        (self.totals, self.read_at) = (totals, now);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn totals(successes: u64, errors: u64) -> TrafficTotals {
+        TrafficTotals { responses: [0, 0, successes, 0, 0, errors], ..TrafficTotals::default() }
+    }
+
+    #[test]
+    fn a_sample_is_the_difference_between_readings_and_a_gap_starts_again() {
+        let (mut history, start) = (TrafficHistory::default(), Instant::now());
+        let mut read = |millis, totals| history.sample(None, totals, start + Duration::from_millis(millis));
+        let busy = Sample { time: 2.0, rate: 20.0, errors: Some(25.0), latency: None };
+        let idle = Sample { time: 3.0, rate: 0.0, errors: None, latency: None };
+        assert_eq!(read(0, totals(100, 0)), []);
+        assert_eq!(read(2_000, totals(130, 10)), [busy]);
+        assert_eq!(read(2_100, totals(130, 10)), [busy], "a second browser adds no sample");
+        assert_eq!(read(3_000, totals(130, 10)), [busy, idle]);
+        assert_eq!(read(60_000, totals(900, 10)), []);
+    }
+
+    #[test]
+    fn the_history_is_bounded() {
+        let (mut history, start) = (TrafficHistory::default(), Instant::now());
+        for second in 0..200 {
+            let samples = history.sample(None, totals(0, 0), start + Duration::from_secs(second));
+            assert_eq!(samples.len() as u64, second.min(121));
+        }
+        for index in 0..100 {
+            let route =
+                Origin { kind: "HTTPRoute".into(), namespace: "a".into(), name: index.to_string().into() };
+            history.sample(Some(route), totals(0, 0), start + Duration::from_secs(200));
+        }
+        assert_eq!(history.0.len(), MAX_CHARTED_ROUTES);
+    }
+}

@@ -1,0 +1,227 @@
+//! The dashboard, driven in Chromium. Every page that a test opens must be free of CSP violations and script errors.
+
+mod session;
+
+use portcullis_e2e::{Engine, Engines, echo, http, manifests, ports};
+use portcullis_testkit::{CertificateBuilder, wait_for};
+use serde_json::json;
+
+use session::Session;
+
+/// Breaks out of text, of an attribute in either quotes, and of a `textarea`.
+const HOSTILE: &str = r#""'></textarea><img src=x id=injected onerror=alert(1)>"#;
+
+/// A gateway with a dead backend (`shop`), a shadowed rule (`cart-v2`), an expired certificate, and more.
+fn incidents(engines: &[Engine], more: &str) -> Option<Engines> {
+    let expired = CertificateBuilder::new(&["a.test"]).not_before(2020, 1, 1).not_after(2021, 1, 1);
+    let https = format!(
+        "name: https, protocol: HTTPS, port: {}, tls: {{certificateRefs: [{{name: old}}]}}",
+        ports::free()
+    );
+    let rest = [
+        manifests::prefix("shop", "/shop", ports::free()),
+        echo::service("app"),
+        manifests::route("cart", ""),
+        manifests::route("cart", "").replace("{name: cart}", "{name: cart-v2}"),
+        manifests::policy(
+            "BackendTrafficPolicy",
+            "HTTPRoute",
+            "cart",
+            "timeout: {http: {requestTimeout: 7s}}",
+        ),
+        format!("---\n{}{more}", expired.self_signed().secret("old")),
+    ];
+    let listeners = |port| format!("{{name: http, protocol: HTTP, port: {port}}}, {{{https}}}");
+    Engines::start_each(
+        engines,
+        |_| Vec::new(),
+        |_, port| manifests::gateway(&listeners(port)) + &rest.concat(),
+    )
+}
+
+fn send(engines: &Engines, path: &str) -> u16 {
+    http::get(engines.address(Engine::Native), "a.test", path).unwrap().status
+}
+
+#[test]
+fn three_incidents_are_on_the_first_page_and_lead_to_their_details() {
+    let engines = incidents(&[Engine::Native], "").unwrap();
+    let Some(mut session) = Session::start(&engines, Engine::Native) else { return };
+    assert_eq!(send(&engines, "/shop"), 503);
+    session.open("/ui/");
+    session.expect("h1", &["3 problems"]);
+    session.expect(".problems .tag", &["PC0710", "PC0730", "PC0701"]);
+    session.expect(
+        ".problems p a",
+        &["Secret default/old", "Service default/shop", "HTTPRoute default/cart-v2"],
+    );
+    assert_eq!(session.texts(".hint")[0], "Hint renew it: it is still served, and clients will reject it");
+    assert_eq!(
+        session.evaluate("document.querySelector('.problems').getBoundingClientRect().bottom < innerHeight"),
+        true
+    );
+    // Health is not told by colour alone.
+    let of_http = ".map > ul > li > ul > li:last-child .node";
+    let labels =
+        format!("[...document.querySelectorAll('{of_http} .badge')].map((badge) => badge.ariaLabel)");
+    let names = [
+        "http",
+        "default/shop",
+        "default/shop:80",
+        "default/cart-v2",
+        "default/app:80",
+        "default/cart",
+        "default/app:80",
+    ];
+    session.expect(&format!("{of_http} a"), &names);
+    assert_eq!(
+        session.evaluate(&labels),
+        json!(["healthy", "failing", "failing", "degraded", "healthy", "healthy", "healthy"])
+    );
+
+    session.follow("Secret default/old");
+    session.expect("tbody :is(.badge, time)", &["failing", "2021-01-01T00:00:00Z"]);
+    session.open("/ui/");
+    session.follow("Service default/shop");
+    session.expect("tbody td small", &["0 of 1 ready", "unreachable"]);
+    session.follow("default/shop");
+    session.expect(".problems .tag", &["PC0730"]);
+    wait_for("the chart of errors", || {
+        assert_eq!(send(&engines, "/shop"), 503);
+        assert_eq!(send(&engines, "/cart"), 200, "another route's requests are not in the chart");
+        session.texts("[data-series=errors] .value") == ["100%"]
+    });
+    session.open("/ui/route?id=HTTPRoute/default/cart");
+    session.expect(
+        ".policy tbody tr > *",
+        &["timeout.http.requestTimeout", "\"7s\"", "BackendTrafficPolicy/default/cart"],
+    );
+
+    explain_by_keyboard(&mut session, engines.port);
+
+    // An open page follows the configuration.
+    session.open("/ui/");
+    engines.replace_in_manifests(
+        "{name: cart-v2}\nspec: {parentRefs: [{name: web}], ",
+        "{name: cart-v2}\nspec: {",
+    );
+    session.expect(".problems .tag", &["PC0710", "PC0730"]);
+}
+
+/// The form's URL field has the focus.
+fn explain_by_keyboard(session: &mut Session, port: u16) {
+    session.open("/ui/explain");
+    session.expect(":focus[name=url]", &[""]);
+    session.submit(&format!("a.test:{port}/cart"), "/ui/explain?");
+    session.expect("#winner strong", &["HTTPRoute default/cart, rule 0"]);
+    let why = "matches too, but its route sorts later by namespace and name \
+               No request reaches it: HTTPRoute default/cart, rule 0 shadows it.";
+    session.expect("#losers [data-label=Reason]", &[why, "path: want prefix /shop, got /cart"]);
+}
+
+#[test]
+fn hostile_text_stays_text_on_every_page_at_any_width() {
+    let (text, long) = (json!(HOSTILE), "x".repeat(200));
+    let pattern = json!(format!("/{}", HOSTILE.replace("(1)", "")));
+    let rule = format!(
+        "{{matches: [{{path: {{type: RegularExpression, value: {pattern}}}, headers: [{{name: a, value: {text}}}]}}], \
+         backendRefs: [{{name: {text}, port: 80}}]}}"
+    );
+    let more =
+        manifests::route_with_rules(&long, &rule) + &manifests::route_with_rules(&text.to_string(), "{}");
+    let engines = incidents(&[Engine::Native], &more).unwrap();
+    let Some(mut session) = Session::start(&engines, Engine::Native) else { return };
+    let encoded: String = form_urlencoded::byte_serialize(HOSTILE.as_bytes()).collect();
+    let pages = [
+        "/ui/".to_owned(),
+        format!("/ui/problems?q={encoded}"),
+        format!("/ui/routes?q={encoded}"),
+        format!("/ui/routes?listener={encoded}"),
+        format!("/ui/route?id=HTTPRoute/default/{long}"),
+        format!("/ui/gateway?id=Gateway/default/web&q={encoded}"),
+        format!("/ui/backends?q={encoded}"),
+        format!("/ui/certificates?q={encoded}"),
+        format!("/ui/explain?url=a.test:{}/&headers=a:{encoded}", engines.port),
+        format!("/ui/explain?url=a.test&method={encoded}"),
+        format!("/ui/tap?path={encoded}"),
+    ];
+    let shown =
+        "document.body.textContent + [...document.querySelectorAll('input')].map((input) => input.value)";
+    for page in &pages {
+        session.open(page);
+        assert!(session.evaluate(shown).as_str().unwrap().contains(HOSTILE), "{page}");
+        assert_eq!(session.texts("#injected"), [""; 0], "{page}");
+        for (width, scheme, background) in
+            [(360, "dark", "rgb(15, 18, 24)"), (1280, "light", "rgb(245, 246, 248)")]
+        {
+            session.browser.emulate(width, 800, scheme);
+            let look = "[document.documentElement.scrollWidth <= innerWidth, getComputedStyle(document.body).backgroundColor]";
+            assert_eq!(session.evaluate(look), json!([true, background]), "{page} at {width} px");
+        }
+    }
+
+    session.open("/ui/tap?status=2xx");
+    wait_for("the tap to start", || session.texts("#tap-state")[0].starts_with("Live"));
+    let path = "/cart/\"'><svg/id=injected>";
+    assert_eq!((send(&engines, "/shop"), send(&engines, path)), (503, 200));
+    session.expect(
+        "#requests tbody :is(th, [data-label=Status], a)",
+        &[&format!("GET a.test{path}"), "200", "default/cart"],
+    );
+    assert_eq!(session.texts("#injected"), [""; 0]);
+    session.evaluate("document.querySelector('#tap-toggle').click()");
+    session.expect("#tap-state, #tap-toggle", &["Resume", "Paused."]);
+
+    // The policy is enforced, and a violation would have been noticed.
+    session.evaluate("document.body.setAttribute('style', 'color: red')");
+    wait_for("the violation", || session.browser.page_errors() == ["CSP: style-src-attr"]);
+}
+
+#[test]
+fn five_thousand_routes_are_paged_and_found_by_keyboard() {
+    let routes: String = (0..4_997).map(|index| manifests::route(&format!("r{index:04}"), "")).collect();
+    let engines = incidents(&[Engine::Native], &routes).unwrap();
+    let Some(mut session) = Session::start(&engines, Engine::Native) else { return };
+    session.open("/ui/");
+    session.expect(".problems .tag", &["PC0710", "PC0701"]);
+    session.expect(".is-note", &["4,995 more all healthy"; 2]);
+    session.browser.press("Tab");
+    session.expect(":focus", &["Skip to content"]);
+    session.follow("4,995 more");
+    session.expect(".pager span, tbody tr:first-child th a", &["default/cart-v2", "1–50 of 5,000"]);
+    session.follow("Next");
+    session.expect(".pager span, tbody tr:first-child th a", &["default/r0048", "51–100 of 5,000"]);
+    session.browser.press("/");
+    session.submit("/R4321", "/ui/routes?q=");
+    session.expect("tbody th a", &["default/r4321"]);
+    for path in
+        ["/ui/", "/ui/routes", "/ui/backends", &format!("/ui/explain?url=a.test:{}/r4321", engines.port)]
+    {
+        let response = http::get(engines.process(Engine::Native).admin, "localhost", path).unwrap();
+        assert_eq!((response.status, response.body.len() < 50_000), (200, true), "{path}");
+    }
+}
+
+#[test]
+fn with_envoy_the_pages_say_that_they_have_no_traffic() {
+    let Some(engines) = incidents(&[Engine::Envoy], "") else { return };
+    let Some(mut session) = Session::start(&engines, Engine::Envoy) else { return };
+    session.open("/ui/route?id=HTTPRoute/default/cart");
+    let reason =
+        "No traffic figures here. Envoy carries the traffic, and has the figures in its own statistics.";
+    session.expect("#traffic :is(p, figure), .controls a", &["Explain a request", reason]);
+    session.follow("Routes");
+    session.expect("thead th", &["Route", "Health", "Hostnames", "Matches", "Backends"]);
+    session.follow("Tap");
+    assert!(session.texts("main p")[0].starts_with("There is nothing to tap"));
+    for (path, status) in
+        [("/ui", 302), ("/ui/traffic.json", 404), ("/ui/route?id=x", 404), ("/ui/explain?url=ftp://a", 400)]
+    {
+        let response = http::get(engines.process(Engine::Envoy).admin, "localhost", path).unwrap();
+        assert_eq!(response.status, status, "{path}");
+        assert!(
+            response.header("content-security-policy").unwrap().starts_with("default-src 'none';"),
+            "{path}"
+        );
+    }
+}
