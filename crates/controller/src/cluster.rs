@@ -6,21 +6,24 @@ mod fleets;
 mod gateways;
 mod statuses;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use portcullis_cluster::{
     Batch, Candidate, Client, ClusterWatcher, ConnectError, ConnectOptions, FleetStatus, LeaderElection,
-    ReadProblem, XBackendServiceWriter,
+    ProblemSubject, ReadProblem, WriteCounts, XBackendServiceWriter,
 };
 use portcullis_files::SourceMap;
 use portcullis_model::Locality;
 use portcullis_proxy::{ClusterSync, Drain, InheritedFds, ProxyHandle, ProxyOptions, Report};
 use portcullis_resolve::{Engine, Status};
 use portcullis_store::{Change, ChangeSet, Store};
+use portcullis_telemetry::{MetricFamily, StatusWriteMetrics};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
+use crate::dashboard::{DashboardFactory, PageHandler, ProcessReader};
 use crate::envoy::bootstrap;
 use crate::native;
 use crate::oidc_key::{KeySecret, KeySource, KeyUpdates};
@@ -46,6 +49,8 @@ pub struct ClusterController {
     pub applies_patches: bool,
     /// Whether the Lua scripts and Wasm modules of policies are refused.
     pub refuses_lua_and_wasm: bool,
+    /// Creates the pages below `/ui/` on the admin address.
+    pub dashboard: DashboardFactory,
     /// Where the addresses of Gateways come from.
     pub addresses: AddressConfig,
     /// The `controllerName`s of other GatewayClasses to serve, besides the engine's own.
@@ -90,6 +95,9 @@ impl ClusterController {
         let zone_lookup = spawn_zone_lookup(locality, &client, &proxy);
         let mut control_loop =
             ControlLoop::new(self, false, engine, data_plane, client, watcher, election.leading());
+        let reader = ProcessReader::native(control_loop.reconciler.snapshot_reader(), &proxy);
+        proxy.serve_ui(PageHandler::new(self.dashboard, reader));
+        proxy.report_controller_metrics(control_loop.metrics_reader());
         let mut engines = Engines::Embedded(Arc::clone(&proxy), reports);
         let outcome = control_loop.run_until_shutdown(&mut engines, &mut signals).await;
         // Release the lease first, so that another controller can write while this one drains.
@@ -110,6 +118,7 @@ impl ClusterController {
         // This proxy only serves the controller's own health and metrics.
         let (health, _) =
             native::start(ProxyOptions { workers: 1, access_log: None, ..options }, InheritedFds::default())?;
+        health.disable_tap("a controller of fleets serves no requests: tap a pod of a native fleet instead");
         let (watcher, election) = self.start_watcher_and_election(&client, &health);
         let engine = match config.engine {
             FleetEngine::Envoy(_) => {
@@ -131,6 +140,9 @@ impl ClusterController {
         let mut control_loop =
             ControlLoop::new(self, true, engine, data_plane, client, watcher, election.leading());
         control_loop.objects = Some(objects);
+        let reader = ProcessReader::fleets(control_loop.reconciler.snapshot_reader());
+        health.serve_ui(PageHandler::new(self.dashboard, reader));
+        health.report_controller_metrics(control_loop.metrics_reader());
         let mut engines = Engines::Fleets { health, fleets: Arc::clone(&fleets), changes };
         let outcome = control_loop.run_until_shutdown(&mut engines, &mut signals).await;
         fleets.close();
@@ -228,6 +240,8 @@ struct ControlLoop {
     /// The Kubernetes objects of fleets, in fleet mode.
     objects: Option<FleetObjects>,
     leading: watch::Receiver<bool>,
+    /// What currently cannot be read.
+    unreadable: BTreeSet<ProblemSubject>,
     /// Changes buffered until the initial sync is complete; nothing is served or written before that.
     buffered: Option<Vec<Change>>,
 }
@@ -262,7 +276,21 @@ impl ControlLoop {
             xbackend_services,
             objects: None,
             leading,
+            unreadable: BTreeSet::new(),
             buffered: Some(Vec::new()),
+        }
+    }
+
+    /// A function that reads the controller's metrics, from any thread.
+    fn metrics_reader(&self) -> impl Fn() -> Vec<MetricFamily> + Send + Sync + use<> {
+        let reconciler = self.reconciler.metrics().reader();
+        let (writes, leading) = (self.statuses.write_counts(), self.leading.clone());
+        move || {
+            let WriteCounts { written, conflicts, failures, pending } = *writes.borrow();
+            let is_leader = *leading.borrow();
+            let writes =
+                StatusWriteMetrics { is_leader, written, conflicts, failures, pending: pending as u64 };
+            reconciler().into_iter().chain(writes.collect()).collect()
         }
     }
 
@@ -305,7 +333,14 @@ impl ControlLoop {
     }
 
     async fn apply_batch(&mut self, batch: Batch) -> Result<(), FatalError> {
-        batch.problems.iter().for_each(log);
+        for problem in batch.problems {
+            log(&problem);
+            match problem.message {
+                Some(_) => self.unreadable.insert(problem.subject),
+                None => self.unreadable.remove(&problem.subject),
+            };
+        }
+        self.reconciler.metrics().set_read_errors(self.unreadable.len());
         let reallocate = self.gateways.observe(&batch.seen);
         self.statuses.observe(batch.seen);
         let mut changes = batch.changes;

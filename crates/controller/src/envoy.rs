@@ -2,6 +2,7 @@
 //! reports.
 
 pub mod bootstrap;
+mod endpoints;
 pub(crate) mod log_relay;
 pub mod metric_sinks;
 mod process;
@@ -21,6 +22,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use crate::nacks::Nacks;
 use crate::reconciler::DataPlane;
+pub(crate) use endpoints::EnvoyEndpoints;
 use log_relay::LogRelays;
 pub(crate) use process::{EnvoyProcess, StartOptions};
 

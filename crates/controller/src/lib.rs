@@ -4,13 +4,15 @@
 //!
 //! Start with [`reconciler`], the step that all modes share. Then the three modes: [`Standalone`] (files), [`ClusterController`]
 //! (Kubernetes, with an embedded proxy or fleets) and [`RemoteProxy`] (one native proxy of a fleet). The engines are in [`native`]
-//! and [`envoy`]; [`takeover`] is the hot restart, and [`echo`] the demo backend.
+//! and [`envoy`]; [`takeover`] is the hot restart, and [`echo`] the demo backend. A dashboard sees the process
+//! through a [`ProcessReader`].
 #![forbid(unsafe_code)]
 
 mod active_reports;
 mod address;
 mod cluster;
 pub mod conditions;
+mod dashboard;
 mod duration;
 pub mod echo;
 mod envoy;
@@ -25,12 +27,14 @@ mod reconciler;
 mod remote_proxy;
 
 mod signals;
+mod snapshot;
 mod standalone;
 mod systemd;
 mod takeover;
 
 pub use address::reachable;
 pub use cluster::{AddressConfig, ClusterController, FleetConfig, FleetEngine, NamespacedName, connect};
+pub use dashboard::{DashboardFactory, PageRenderer, ProcessReader};
 pub use duration::parse_duration;
 pub use envoy::log_relay::QUEUE_BYTES as ENVOY_LOG_QUEUE_BYTES;
 pub use envoy::{bootstrap, metric_sinks};
@@ -41,4 +45,5 @@ pub use portcullis_resolve::RateLimitService;
 pub use rate_limits::GlobalRateLimits;
 pub use remote_proxy::RemoteProxy;
 pub use signals::runtime;
+pub use snapshot::Snapshot;
 pub use standalone::{Manifests, Standalone, Startup};

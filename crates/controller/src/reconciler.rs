@@ -3,15 +3,18 @@
 mod bind_errors;
 mod change_log;
 mod deferred_edits;
+mod metrics;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 
+use portcullis_acme::CertificateManager;
 use portcullis_api::{Diagnostic, ObjectKey};
 use portcullis_downloads::Downloader;
 use portcullis_downloads::limits::STARTUP_WAIT;
-use portcullis_files::SourceMap;
+use portcullis_files::{SourceMap, Update};
 use portcullis_model::{BindAddress, Model};
 use portcullis_resolve::{Engine, FleetSettings, Resolver, Status};
 use portcullis_store::{BindOutcome, BindPoint, Change, ChangeSet, Report, ReportKey, Store, Transport};
@@ -21,9 +24,11 @@ use crate::FatalError;
 use crate::conditions::ConditionTracker;
 use crate::echo::EchoBackends;
 use crate::oidc_key::KeySource;
+use crate::snapshot::{Snapshot, SnapshotReader, SnapshotRequests};
 pub(crate) use bind_errors::{cause, message as bind_message};
 use change_log::{ChangeLog, should_log};
 use deferred_edits::DeferredEdits;
+use metrics::MetricsRecorder;
 
 /// An engine that serves the model.
 pub(crate) trait DataPlane: Send + Sync {
@@ -43,12 +48,16 @@ pub(crate) struct Reconciler {
     resolver: Resolver,
     data_plane: Arc<dyn DataPlane>,
     downloader: Downloader,
+    certificates: CertificateManager,
     deferred_edits: DeferredEdits,
     oidc_key: KeySource,
     /// Added to each listener's port when it is bound.
     port_offset: u16,
     /// The positions of objects in their files, for logged diagnostics.
     sources: SourceMap,
+    /// The parse and admission diagnostics of the files.
+    admission: Arc<[Diagnostic]>,
+    snapshots: SnapshotRequests,
     statuses: ConditionTracker,
     echo_backends: Option<EchoBackends>,
     /// Whether the engine has received a first model, even an empty one.
@@ -59,6 +68,7 @@ pub(crate) struct Reconciler {
     bind_errors: BTreeMap<BindAddress, String>,
     /// The diagnostics that were logged, to avoid repeating them.
     logged: BTreeMap<ObjectKey, Vec<Diagnostic>>,
+    metrics: MetricsRecorder,
 }
 
 /// The effects of a batch of changes.
@@ -81,22 +91,27 @@ impl Reconciler {
     ) -> Self {
         let store = Store::new();
         let downloader = Downloader::new(engine.upstreams.clone());
+        let certificates = CertificateManager::new(None, engine.upstreams.clone());
         let resolver = Resolver::new(engine, &store);
         Self {
             store,
             resolver,
             data_plane,
             downloader,
+            certificates,
             deferred_edits: DeferredEdits::default(),
             oidc_key,
             port_offset,
             sources,
+            admission: Arc::default(),
+            snapshots: SnapshotRequests::new(),
             statuses: ConditionTracker::default(),
             echo_backends,
             started: false,
             served: BTreeSet::new(),
             bind_errors: BTreeMap::new(),
             logged: BTreeMap::new(),
+            metrics: MetricsRecorder::default(),
         }
     }
 
@@ -111,6 +126,7 @@ impl Reconciler {
         changes: Vec<Change>,
         derive_changes: impl FnOnce(&Store, &ChangeSet) -> Vec<Change>,
     ) -> Result<ApplyResult, FatalError> {
+        let began = Instant::now();
         self.deferred_edits.observe(&changes, &self.store, &self.resolver);
         let mut set = self.store.apply(changes);
         let ready = self.deferred_edits.take_ready(&self.store);
@@ -131,6 +147,7 @@ impl Reconciler {
         let startup_deadline = (!self.started).then(|| Instant::now() + STARTUP_WAIT);
         // Resolving can produce reports, which change the store again. Repeat until nothing changes.
         while !set.is_empty() || is_unpublished {
+            self.snapshots.invalidate();
             let changed = self.resolver.update(&self.store, &set);
             result.changed_objects.extend(changed.objects);
             let mut reports = self.resolver.last_good_parameters(&self.store, &set);
@@ -139,6 +156,7 @@ impl Reconciler {
             let mut follow_up = self.deferred_edits.defer(&self.store, &self.resolver, &self.downloader);
             if follow_up.is_empty() {
                 follow_up = self.sync_downloads(startup_deadline).await;
+                follow_up.extend(self.certificates.sync(self.resolver.acme_requests()));
             }
             // Before these changes, the model may close rules that the next one serves.
             if follow_up.is_empty() && std::mem::take(&mut is_unpublished) {
@@ -148,7 +166,15 @@ impl Reconciler {
             set = self.store.apply(reports);
         }
         self.log_changes(&result.changed_objects);
+        if !result.changes.is_empty() {
+            self.metrics.reconciled(began.elapsed());
+        }
         Ok(result)
+    }
+
+    /// Sets where automatic certificates are kept, and cancels the orders in progress. With `None`, none is ordered.
+    pub(crate) fn set_certificate_directory(&mut self, state_dir: Option<PathBuf>) {
+        self.certificates = CertificateManager::new(state_dir, self.resolver.engine().upstreams.clone());
     }
 
     /// Starts the downloads that resolution asks for, and returns the results at hand. At startup it waits for them: proxies
@@ -161,13 +187,47 @@ impl Reconciler {
         changes
     }
 
-    /// Waits for the results of downloads, which the caller must apply. Safe to cancel.
+    /// Waits for the results of downloads and ACME orders, which the caller must apply, and meanwhile replies to requests for snapshots. Safe
+    /// to cancel.
     pub(crate) async fn downloaded(&mut self) -> Vec<Change> {
-        self.downloader.next().await
+        loop {
+            tokio::select! {
+                changes = self.downloader.next() => return changes,
+                changes = self.certificates.next() => return changes,
+                // The reader may have stopped waiting.
+                Some(reply) = self.snapshots.next() => drop(reply.send(self.snapshot())),
+            }
+        }
+    }
+
+    /// A reader for another thread. It gets replies while the control loop is idle, in [`Self::downloaded`].
+    pub(crate) fn snapshot_reader(&self) -> SnapshotReader {
+        self.snapshots.reader()
+    }
+
+    /// Objects, statuses and the model are shared, so this copies only the maps that hold them.
+    fn snapshot(&self) -> Snapshot {
+        Snapshot {
+            store: self.store.clone(),
+            sources: self.sources.clone(),
+            admission: Arc::clone(&self.admission),
+            resolved: self.resolver.resolved().clone(),
+            engine: self.resolver.engine().clone(),
+            port_offset: self.port_offset,
+        }
+    }
+
+    /// Records the parse and admission diagnostics of the files, for snapshots.
+    pub(crate) fn set_admission(&mut self, diagnostics: Vec<Diagnostic>) {
+        self.metrics.set_read_errors(diagnostics.iter().filter(|diagnostic| diagnostic.is_error()).count());
+        self.admission = diagnostics.into();
+        self.snapshots.invalidate();
     }
 
     /// Logs a summary of changes from files, and applies them.
-    pub(crate) async fn reload(&mut self, changes: Vec<Change>) -> Result<ApplyResult, FatalError> {
+    pub(crate) async fn reload(&mut self, update: Update) -> Result<ApplyResult, FatalError> {
+        let Update { changes, diagnostics } = update;
+        self.set_admission(diagnostics);
         if let Some(summary) = change_log::summary(&changes, &self.store, &self.sources) {
             tracing::info!("reloaded: {summary}");
         }
@@ -228,6 +288,10 @@ impl Reconciler {
         self.store.bind(bind_point(address)) == Some(&BindOutcome::Bound)
     }
 
+    pub(crate) fn metrics(&self) -> &MetricsRecorder {
+        &self.metrics
+    }
+
     /// The current objects and reports.
     pub(crate) fn store(&self) -> &Store {
         &self.store
@@ -267,6 +331,7 @@ impl Reconciler {
             let status = resolved.statuses.get(object).map(Arc::as_ref);
             change_log.transitions(&self.statuses.track(object, status, &now), &logged_bind_errors);
             let findings = resolved.diagnostics.get(object).map(|findings| &**findings).unwrap_or_default();
+            self.metrics.set_diagnostics(object, findings);
             let current: Vec<Diagnostic> =
                 findings.iter().filter(|finding| should_log(finding)).cloned().collect();
             let before = match current.is_empty() {

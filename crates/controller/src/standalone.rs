@@ -21,6 +21,7 @@ use portcullis_store::{self as store, Change, Store};
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use crate::address::default_addresses;
+use crate::dashboard::{DashboardFactory, PageHandler, ProcessReader};
 use crate::echo::EchoBackends;
 use crate::native;
 use crate::oidc_key::KeySource;
@@ -42,7 +43,7 @@ pub struct Standalone {
     pub echo: Option<SocketAddr>,
     /// The Unix socket for hot restarts. Native engine only.
     pub takeover: Option<PathBuf>,
-    /// The directory for the key of OIDC sessions. It is created when a policy needs it.
+    /// The directory for automatic certificates and the key of OIDC sessions. It is created when one of them needs it.
     pub state_dir: Option<PathBuf>,
     /// The listener ports that expect a PROXY protocol header.
     pub proxy_protocol_ports: Vec<u16>,
@@ -54,6 +55,8 @@ pub struct Standalone {
     pub applies_patches: bool,
     /// Whether the Lua scripts and Wasm modules of policies are refused.
     pub refuses_lua_and_wasm: bool,
+    /// Creates the pages below `/ui/` on the admin address.
+    pub dashboard: DashboardFactory,
 }
 
 /// The manifests as they were at startup, and the watcher for later changes.
@@ -130,6 +133,9 @@ impl Standalone {
         let (proxy, mut reports) = native::start(options, inherited)?;
         let data_plane = Arc::clone(&proxy) as Arc<dyn DataPlane>;
         let mut reconciler = self.reconciler(Engine::native_from_files(), data_plane, loaded).await?;
+        proxy.report_controller_metrics(reconciler.metrics().reader());
+        let reader = ProcessReader::native(reconciler.snapshot_reader(), &proxy);
+        proxy.serve_ui(PageHandler::new(self.dashboard, reader));
         on_startup(&self.wait_for_binds(&mut reconciler, &mut reports, proxy.admin()).await?)?;
         let takeover_listener = self.complete_takeover(predecessor, &proxy).await?;
         let mut wait_for_takeover = pin!(wait_for_takeover(takeover_listener.as_ref(), &proxy));
@@ -145,10 +151,12 @@ impl Standalone {
                 // The new process is already accepting, so load balancers need no delay.
                 () = &mut wait_for_takeover => break Drain { delay: Duration::ZERO, ..self.overrides.drain(settings.as_deref()) },
                 Some(report) = reports.recv() => drop(reconciler.apply_bind_reports(vec![report]).await?),
-                changes = files.next() => drop(reconciler.reload(changes).await?),
+                update = files.next() => drop(reconciler.reload(update).await?),
                 changes = reconciler.downloaded() => drop(reconciler.apply(changes).await?),
             }
         };
+        // A draining process gets no challenges, and its locks would hold up its successor.
+        reconciler.set_certificate_directory(None);
         native::shutdown(&proxy, drain, &mut signals).await;
         Ok(())
     }
@@ -171,6 +179,8 @@ impl Standalone {
         let oidc_key = KeySource::Directory(self.state_dir.clone());
         let mut reconciler =
             Reconciler::new(engine, data_plane, self.port_offset, echo_backends, loaded.sources, oidc_key);
+        reconciler.set_admission(loaded.diagnostics);
+        reconciler.set_certificate_directory(self.state_dir.clone());
         let addresses = Change::Report(store::Report::DefaultAddresses(default_addresses(&self.bind)));
         reconciler.apply(std::iter::once(addresses).chain(objects).collect()).await?;
         Ok(reconciler)

@@ -1,5 +1,6 @@
 //! Envoy's bootstrap configuration: its node identity and its xDS server.
 
+mod dashboard;
 mod discovery;
 mod metric_sinks;
 mod metrics;
@@ -10,9 +11,11 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Map, Value, json};
 
+pub(crate) use dashboard::forward_dashboard;
 pub(crate) use metrics_listener::set_listener_address;
 
 pub use crate::deprecated::bootstrap::*;
+pub use dashboard::PEER_HEADER;
 pub use discovery::{AUTHORITY, CERTIFICATE, Discovery, RemoteDiscovery};
 pub use metric_sinks::MetricSink;
 pub use metrics::Metrics;

@@ -62,9 +62,17 @@ pub fn banner(startup: &Startup, is_native: bool, paint: Paint) -> String {
         samples(model, startup.port_offset, is_bound),
         progress,
         startup.echo_backends,
-        startup.admin.map(|admin| admin_urls(admin, is_native)),
+        startup.admin.map(|admin| format!("{}\n{}", dashboard_url(admin), admin_urls(admin, is_native))),
         paint,
     )
+}
+
+/// The line with the dashboard's URL. Browsers refuse to open the unspecified address.
+fn dashboard_url(admin: SocketAddr) -> String {
+    match admin.ip().is_unspecified() {
+        true => format!("Dashboard: http://localhost:{}/ui/", admin.port()),
+        false => format!("Dashboard: http://{admin}/ui/"),
+    }
 }
 
 /// The line with the admin URLs. Only the native proxy serves `/endpoints`.
@@ -117,6 +125,15 @@ fn announcement(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_dashboard_has_a_url_that_a_browser_opens() {
+        for (admin, host) in
+            [("127.0.0.1:9975", "127.0.0.1"), ("[::1]:9975", "[::1]"), ("[::]:9975", "localhost")]
+        {
+            assert_eq!(dashboard_url(admin.parse().unwrap()), format!("Dashboard: http://{host}:9975/ui/"));
+        }
+    }
 
     #[test]
     fn the_banner_of_envoy_does_not_list_endpoints() {

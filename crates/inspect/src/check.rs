@@ -1,14 +1,16 @@
 //! Validation of manifests: admission errors, resolution diagnostics and lint.
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use jiff::Timestamp;
 use portcullis_api::{Diagnostic, Severity};
 use portcullis_controller::FatalError;
 
-use crate::lint;
 use crate::offline::{ForCluster, Offline, ServingOptions};
+use crate::overview::backend_diagnostics;
 use crate::render::{Paint, diagnostics_text, tally};
+use crate::{admin, lint};
 
 /// The result of a check.
 #[derive(Debug)]
@@ -24,6 +26,29 @@ impl Report {
     pub fn for_files(paths: &[PathBuf], envoy: bool, options: ServingOptions) -> Self {
         let offline = Offline::read(paths, envoy, options);
         Self::new(findings(&offline, Timestamp::now().as_second()), &offline)
+    }
+
+    /// Checks manifests for `portcullis run` that are not in a file yet.
+    pub(crate) fn for_text(text: &str) -> Self {
+        let offline = Offline::read_text(text);
+        Self::new(findings(&offline, Timestamp::now().as_second()), &offline)
+    }
+
+    /// Like [`Self::for_files`], and also reports the backends that are down for the native proxy with this admin address.
+    ///
+    /// # Errors
+    /// If the admin endpoint cannot be queried.
+    pub fn for_running(
+        paths: &[PathBuf],
+        admin: SocketAddr,
+        options: ServingOptions,
+    ) -> Result<Self, FatalError> {
+        let live = admin::endpoints(admin)?;
+        let offline = Offline::read(paths, false, options);
+        let mut found = findings(&offline, Timestamp::now().as_second());
+        found.retain(|finding| *finding.rule != lint::NO_ENDPOINTS);
+        found.extend(backend_diagnostics(&offline, &live));
+        Ok(Self::new(sorted(found), &offline))
     }
 
     /// Checks manifests for a cluster, where something else may create the objects that they refer to.

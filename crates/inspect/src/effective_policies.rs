@@ -2,13 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use portcullis_model::{EffectiveField, EffectivePolicy, Model, Origin};
+use portcullis_model::{EffectiveField, EffectivePolicy, ListenerId, Model, Origin};
 use serde::Serialize;
 use serde_json::Value;
 
+use crate::overview::{PolicyField, PolicySummary, origin};
+
 /// An effective policy. Its JSON keys are a stable interface.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct PolicyView {
+pub struct PolicyView {
     /// The policy that applies, then those that it is merged into.
     policies: Vec<Origin>,
     fields: Vec<FieldView>,
@@ -39,12 +41,17 @@ impl PolicyView {
         PolicyView { policies: policy.policies.clone(), fields, overridden: policy.overridden.clone() }
     }
 
-    /// A heading, and an indented line for each field.
-    pub(crate) fn lines(&self) -> Vec<String> {
-        let mut heading = join(&self.policies, " merged into ");
-        if !self.overridden.is_empty() {
-            heading = format!("{heading}, in place of {}", join(&self.overridden, ", "));
+    /// The policies, and how they relate.
+    fn heading(&self) -> String {
+        let policies = join(&self.policies, " merged into ");
+        match self.overridden.is_empty() {
+            true => policies,
+            false => format!("{policies}, in place of {}", join(&self.overridden, ", ")),
         }
+    }
+
+    /// A heading, and an indented line for each field.
+    pub fn lines(&self) -> Vec<String> {
         let line = |FieldView { path, value, from, overrides }: &FieldView| {
             let source = (self.policies.len() > 1).then(|| format!("from {from}"));
             let replaced = (!overrides.is_empty()).then(|| format!("overrides {}", join(overrides, ", ")));
@@ -55,7 +62,7 @@ impl PolicyView {
                 format!("  {path}: {value} ({})", notes.join("; "))
             }
         };
-        std::iter::once(heading).chain(self.fields.iter().map(line)).collect()
+        std::iter::once(self.heading()).chain(self.fields.iter().map(line)).collect()
     }
 }
 
@@ -75,6 +82,20 @@ pub(crate) struct PolicyScope {
 }
 
 impl PolicyScope {
+    pub(crate) fn summary(&self) -> PolicySummary {
+        let field = |FieldView { path, value, from, .. }: &FieldView| PolicyField {
+            path: path.clone(),
+            value: value.to_string(),
+            from: from.to_string(),
+        };
+        let fields = self.policy.fields.iter().map(field).collect();
+        PolicySummary { scope: self.place(), heading: self.policy.heading(), fields }
+    }
+
+    pub(crate) fn covers(&self, listener: &ListenerId) -> bool {
+        self.listeners.contains(&listener.to_string())
+    }
+
     /// Where it applies, in words.
     pub(crate) fn place(&self) -> String {
         let listeners = self.listeners.join(", ");
@@ -139,12 +160,7 @@ impl EffectivePolicies {
     }
 
     pub(crate) fn on(&self, object: &portcullis_api::ObjectKey) -> &[PolicyScope] {
-        let origin = Origin {
-            kind: object.kind.as_str().into(),
-            namespace: object.namespace.clone(),
-            name: object.name.clone(),
-        };
-        self.0.get(&origin).map_or(&[], Vec::as_slice)
+        self.0.get(&origin(object)).map_or(&[], Vec::as_slice)
     }
 }
 

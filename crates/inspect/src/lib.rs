@@ -4,17 +4,26 @@
 //! Functions return values or text; printing is left to the caller.
 //!
 //! Start with [`Offline`] (files or a cluster, resolved once). Then [`check`] (diagnostics, with `lint`), [`explain`] (one request
-//! or connection), [`translate`] (what an engine would receive), [`banner`] (what `run` prints) and [`render`] (text, JSON, YAML, SARIF).
+//! or connection), [`translate`] (what an engine would receive), [`overview`] (what the dashboard shows),
+//! [`banner`] (what `run` prints) and [`render`] (text, JSON, YAML, SARIF).
+//! [`init`] generates a first configuration, and is the only module that writes files.
+//! [`tap`] shows the requests of a running proxy, through the client in `admin`.
+//! [`route_tests`] checks expectations about many requests.
 #![forbid(unsafe_code)]
 
+mod admin;
 pub mod banner;
 pub mod check;
 mod effective_policies;
 pub mod explain;
+pub mod init;
 mod lint;
 mod offline;
+pub mod overview;
 pub mod render;
+pub mod route_tests;
 pub mod rules;
+pub mod tap;
 pub mod translate;
 
 pub use effective_policies::EffectivePolicies;

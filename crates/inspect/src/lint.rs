@@ -5,17 +5,30 @@ mod rules;
 mod shadowed;
 mod unused;
 
+use std::sync::Arc;
+
 use portcullis_api::Diagnostic;
+use portcullis_model::Port;
 use portcullis_resolve::Resolved;
 use portcullis_store::Store;
 
-pub(crate) use rules::{EXTERNAL_OBJECT, NO_ENDPOINTS, OBJECT_PROBABLY_MISSING, RULES};
+pub(crate) use certificates::{EXPIRY_WARNING_SECONDS, is_automatic};
+pub(crate) use rules::{
+    BACKEND_DEGRADED, BACKEND_DOWN, CERTIFICATE_EXPIRED, EXTERNAL_OBJECT, NO_ENDPOINTS,
+    OBJECT_PROBABLY_MISSING, RULES,
+};
 
 /// Lints a resolved configuration. `now` is in seconds since the Unix epoch.
 pub(crate) fn lint(store: &Store, resolved: &Resolved, now: i64) -> Vec<Diagnostic> {
-    let mut found = certificates::lint(&resolved.model, now);
-    found.extend(shadowed::lint(&resolved.model));
+    let mut found = lint_ports(&resolved.model.ports.values().collect::<Vec<_>>(), now);
     found.extend(unused::lint(store, resolved));
+    found
+}
+
+/// The warnings about what these ports serve.
+pub(crate) fn lint_ports(ports: &[&Arc<Port>], now: i64) -> Vec<Diagnostic> {
+    let mut found = certificates::lint(ports, now);
+    found.extend(shadowed::lint(ports));
     found
 }
 

@@ -16,15 +16,16 @@ use std::sync::Arc;
 
 use portcullis_api::{Diagnostic, FieldPath, Kind, Object};
 use portcullis_cluster::ConnectOptions;
-use portcullis_controller::{FatalError, bootstrap};
-use portcullis_files::SourceMap;
+use portcullis_controller::{FatalError, Snapshot, bootstrap};
 use portcullis_files::limits::MAX_DIAGNOSTICS_PER_RULE;
-use portcullis_resolve::{ENVOY_CONTROLLER, Engine, RateLimitService, Resolver};
+use portcullis_files::{LoadResult, SourceMap};
+use portcullis_resolve::{ENVOY_CONTROLLER, Engine, RateLimitService, Resolved, Resolver};
 use portcullis_store::Store;
 
 use consequences::without_consequences;
 pub(crate) use for_cluster::ForCluster;
-pub(crate) use parents::UnservedRoute;
+pub use parents::UnservedRoute;
+pub(crate) use parents::unserved_routes;
 use references::References;
 
 /// A configuration, resolved as if every port could be bound.
@@ -75,8 +76,21 @@ impl Offline {
         Self::read_by(paths, options, |_| engine)
     }
 
+    /// Reads manifests that are not in a file yet, for the native engine.
+    pub(crate) fn read_text(text: &str) -> Self {
+        let loaded = portcullis_files::read("-".as_ref(), text.as_bytes());
+        Self::from_loaded(loaded, ServingOptions::default(), |_| Engine::native_from_files())
+    }
+
     fn read_by(paths: &[PathBuf], options: ServingOptions, engine: impl FnOnce(&Store) -> Engine) -> Self {
-        let mut loaded = portcullis_files::load(paths);
+        Self::from_loaded(portcullis_files::load(paths), options, engine)
+    }
+
+    fn from_loaded(
+        mut loaded: LoadResult,
+        options: ServingOptions,
+        engine: impl FnOnce(&Store) -> Engine,
+    ) -> Self {
         let mut store = Store::new();
         store.apply(loaded.take_changes());
         let resolver = resolve(engine(&store), options, &mut store);
@@ -97,25 +111,54 @@ impl Offline {
         self.store.objects().filter(|object| place(object).is_some()).count()
     }
 
-    /// All diagnostics with their positions: parsing and admission first, then resolution. Those caused by another
-    /// diagnostic are omitted.
+    /// All diagnostics with their positions; see [`diagnostics`].
     pub(crate) fn diagnostics(&self) -> Vec<Diagnostic> {
-        let references = References::new(&self.store, &self.admission);
-        let resolved = self.resolver.resolved().diagnostics.values().flat_map(|found| found.iter().cloned());
-        let mut resolved = without_consequences(resolved.collect(), &self.store);
-        if self.resolver.engine().is_envoy() {
-            resolved.extend(over_limit::diagnostics(&self.resolver.resolved().model));
-        }
-        // A spelling suggestion reads every object of a kind, so it is only computed for diagnostics under the cap.
-        let mut explained: HashMap<_, usize> = HashMap::new();
-        let resolved = resolved.into_iter().map(|found| self.sources.with_position(found)).map(|found| {
-            let file = found.position.as_ref().map(|position| Arc::clone(&position.file));
-            let count = explained.entry((file, found.rule.code)).or_default();
-            *count += 1;
-            if *count <= MAX_DIAGNOSTICS_PER_RULE { references.explain(found) } else { found }
-        });
-        self.admission.iter().cloned().chain(resolved).collect()
+        diagnostics(
+            &self.store,
+            &self.sources,
+            &self.admission,
+            self.resolver.resolved(),
+            self.resolver.engine(),
+        )
     }
+
+    /// A copy, as a running process would hand it to a view.
+    pub(crate) fn snapshot(&self) -> Snapshot {
+        Snapshot {
+            store: self.store.clone(),
+            sources: self.sources.clone(),
+            admission: self.admission.as_slice().into(),
+            resolved: self.resolver.resolved().clone(),
+            engine: self.resolver.engine().clone(),
+            port_offset: 0,
+        }
+    }
+}
+
+/// All diagnostics with their positions: parsing and admission first, then resolution. Those caused by another
+/// diagnostic are omitted.
+pub(crate) fn diagnostics(
+    store: &Store,
+    sources: &SourceMap,
+    admission: &[Diagnostic],
+    resolved: &Resolved,
+    engine: &Engine,
+) -> Vec<Diagnostic> {
+    let references = References::new(store, admission);
+    let found = resolved.diagnostics.values().flat_map(|found| found.iter().cloned());
+    let mut found = without_consequences(found.collect(), store);
+    if engine.is_envoy() {
+        found.extend(over_limit::diagnostics(&resolved.model));
+    }
+    // A spelling suggestion reads every object of a kind, so it is only computed for diagnostics under the cap.
+    let mut explained: HashMap<_, usize> = HashMap::new();
+    let found = found.into_iter().map(|found| sources.with_position(found)).map(|found| {
+        let file = found.position.as_ref().map(|position| Arc::clone(&position.file));
+        let count = explained.entry((file, found.rule.code)).or_default();
+        *count += 1;
+        if *count <= MAX_DIAGNOSTICS_PER_RULE { references.explain(found) } else { found }
+    });
+    admission.iter().cloned().chain(found).collect()
 }
 
 /// Resolves a store as a process with these options would, and adds the reports of the patches that do not apply.

@@ -14,7 +14,7 @@ use portcullis_fleet::host::{Envoy, Options, ShutdownTimeouts};
 use tempfile::TempDir;
 use tokio::net::UnixListener;
 
-use super::{LocalEnvoy, bootstrap};
+use super::{EnvoyEndpoints, LocalEnvoy, bootstrap};
 use crate::FatalError;
 
 /// The hidden subcommand of this binary that executes Envoy, tied to the lifetime of this process.
@@ -27,6 +27,8 @@ pub(crate) struct StartOptions<'s> {
     pub(crate) workers: Option<usize>,
     /// Where metrics and health checks are served.
     pub(crate) admin_address: Option<SocketAddr>,
+    /// Where Envoy forwards the admin address's `/ui` and `/tap`.
+    pub(crate) dashboard_address: Option<SocketAddr>,
     /// The EnvoyProxy that applies.
     pub(crate) settings: Option<&'s EnvoyProxySpec>,
     /// The metric sinks.
@@ -39,6 +41,7 @@ impl StartOptions<'_> {
         options.concurrency =
             self.workers.and_then(|workers| u32::try_from(workers).ok()).and_then(NonZeroU32::new);
         options.observed_at = self.admin_address.map(portcullis_proxy::with_ipv4_fallback);
+        options.dashboard_at = self.dashboard_address;
         options.metrics = Metrics { sinks: self.metric_sinks.clone(), ..Metrics::of(self.settings) };
         options.launcher = launcher()?;
         let (log_level, component_log_level) = envoy_log_levels(self.settings);
@@ -106,6 +109,11 @@ impl EnvoyProcess {
             Err(error) => FatalError::new(error.to_string()),
             Ok(()) => std::future::pending().await,
         }
+    }
+
+    /// A reader of the live state of its endpoints.
+    pub(crate) fn endpoints(&self) -> EnvoyEndpoints {
+        EnvoyEndpoints::new(self.envoy.admin().clone())
     }
 
     /// Makes Envoy reopen its access logs, for log rotation.

@@ -7,12 +7,15 @@ use std::time::Duration;
 
 use portcullis_fleet::cluster::DrainConfig;
 use portcullis_fleet::host::ShutdownTimeouts;
+use portcullis_http_server::AdminAccess;
 use portcullis_resolve::{process_metric_collectors, process_settings};
 use portcullis_xds::Settings;
 
 use super::files::Files;
 use super::{Manifests, Standalone, Startup};
 use crate::FatalError;
+use crate::dashboard::forwarded::ForwardedPort;
+use crate::dashboard::{PageHandler, ProcessReader};
 use crate::envoy::{
     EnvoyProcess, EnvoyReports, LocalEnvoy, StartOptions, bootstrap, metric_sinks, system_ca,
 };
@@ -31,6 +34,7 @@ impl Standalone {
         program: &Path,
         mut xds_settings: Settings,
         admin: Option<SocketAddr>,
+        admin_access: AdminAccess,
         on_startup: impl FnOnce(&Startup) -> Result<(), FatalError>,
     ) -> Result<(), FatalError> {
         xds_settings.system_authorities = system_ca::file().unwrap_or(xds_settings.system_authorities);
@@ -45,14 +49,20 @@ impl Standalone {
         let mut reconciler = self.reconciler(engine, data_plane, loaded).await?;
 
         let workers = self.overrides.workers(settings.as_deref());
+        let dashboard_port = if admin.is_some() { Some(ForwardedPort::bind().await?) } else { None };
         let start = StartOptions {
             program,
             workers,
             admin_address: admin,
+            dashboard_address: dashboard_port.as_ref().map(ForwardedPort::address),
             settings: settings.as_deref(),
             metric_sinks,
         };
         let running = EnvoyProcess::start(&start, &local_envoy).await?;
+        if let Some(port) = dashboard_port {
+            let reader = ProcessReader::envoy(reconciler.snapshot_reader(), running.endpoints());
+            port.serve(admin_access, PageHandler::new(self.dashboard, reader));
+        }
         tokio::select! {
             startup = self.wait_for_binds(&mut reconciler, &mut reports_rx.reports, admin) => on_startup(&startup?)?,
             exited = running.failed() => return Err(exited),
@@ -61,6 +71,7 @@ impl Standalone {
         systemd::serving();
         self.follow(&mut reconciler, &mut reports_rx, &mut files, &mut signals, &running).await?;
         systemd::stopping();
+        reconciler.set_certificate_directory(None); // ends the orders in progress
         // The EnvoyProxy's delay passes before the drain starts. Whatever the effective delay adds to it is the drain's
         // minimum duration.
         let drain = self.overrides.drain(settings.as_deref());
@@ -88,7 +99,7 @@ impl Standalone {
                 },
                 Some(report) = reports_rx.reports.recv() => drop(reconciler.apply_bind_reports(vec![report]).await?),
                 Some(changes) = reports_rx.nacks.recv() => drop(reconciler.apply(changes).await?),
-                changes = files.next() => drop(reconciler.reload(changes).await?),
+                update = files.next() => drop(reconciler.reload(update).await?),
                 changes = reconciler.downloaded() => drop(reconciler.apply(changes).await?),
             }
         }

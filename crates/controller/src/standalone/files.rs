@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 
 use portcullis_api::{Diagnostic, Severity};
-use portcullis_files::Watcher;
-use portcullis_store::Change;
+use portcullis_files::{Update, Watcher};
 
 /// The watched files.
 pub(super) struct Files {
@@ -23,12 +22,12 @@ impl Files {
     }
 
     /// The next changes. Never completes once nothing can change. Cancel safe.
-    pub(super) async fn next(&mut self) -> Vec<Change> {
+    pub(super) async fn next(&mut self) -> Update {
         while let Some(watcher) = &mut self.watcher {
             match watcher.next().await {
                 Some(update) => {
                     self.log_problems(&update.diagnostics);
-                    return update.changes;
+                    return update;
                 }
                 None => self.watcher = None,
             }

@@ -2,7 +2,6 @@
 //! its certificates.
 
 use std::net::SocketAddr;
-use std::path::Path;
 
 use serde_json::{Value, json};
 
@@ -25,7 +24,7 @@ pub(super) fn resources(bootstrap: &Bootstrap, discovery: &Value) -> Value {
     match bootstrap.observed_at {
         None => json!({ "clusters": [discovery] }),
         Some(address) => json!({
-            "clusters": [discovery, admin(&bootstrap.admin)],
+            "clusters": [discovery, static_cluster(ADMIN, &super::pipe(&bootstrap.admin))],
             "listeners": [{
                 "name": LISTENER,
                 "address": socket_address(address),
@@ -38,7 +37,7 @@ pub(super) fn resources(bootstrap: &Bootstrap, discovery: &Value) -> Value {
 }
 
 /// `[::]` accepts IPv4 too, as on the native proxy's admin endpoint.
-fn socket_address(address: SocketAddr) -> Value {
+pub(super) fn socket_address(address: SocketAddr) -> Value {
     let (ip, port) = (address.ip(), address.port());
     match ip.is_ipv6() && ip.is_unspecified() {
         true => json!({ "socket_address": { "address": ip, "port_value": port, "ipv4_compat": true } }),
@@ -51,8 +50,6 @@ fn socket_address(address: SocketAddr) -> Value {
 pub(crate) fn set_listener_address(bootstrap: &mut Value, address: Option<SocketAddr>) {
     let listeners = bootstrap.pointer_mut("/static_resources/listeners").and_then(Value::as_array_mut);
     let Some(listeners) = listeners else { return };
-    let is_metrics_listener =
-        |listener: &Value| listener.get("name").and_then(Value::as_str) == Some(LISTENER);
     match address {
         None => listeners.retain(|listener| !is_metrics_listener(listener)),
         Some(address) => {
@@ -65,15 +62,20 @@ pub(crate) fn set_listener_address(bootstrap: &mut Value, address: Option<Socket
     }
 }
 
-fn admin(socket: &Path) -> Value {
+pub(super) fn is_metrics_listener(listener: &Value) -> bool {
+    listener.get("name").and_then(Value::as_str) == Some(LISTENER)
+}
+
+/// A cluster with one endpoint.
+pub(super) fn static_cluster(name: &str, address: &Value) -> Value {
     json!({
-        "name": ADMIN,
+        "name": name,
         "type": "STATIC",
         "connect_timeout": "5s",
         "load_assignment": {
-            "cluster_name": ADMIN,
+            "cluster_name": name,
             "endpoints": [{ "lb_endpoints": [{
-                "endpoint": { "address": super::pipe(socket) },
+                "endpoint": { "address": address },
             }] }],
         },
     })

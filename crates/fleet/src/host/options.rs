@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use serde_json::{Map, Value};
 
-use crate::bootstrap::{Bootstrap, Discovery, IGNORE_UNKNOWN_FIELDS, Metrics, set_listener_address};
+use crate::bootstrap::{
+    Bootstrap, Discovery, IGNORE_UNKNOWN_FIELDS, Metrics, forward_dashboard, set_listener_address,
+};
 
 /// The placeholder for Envoy's directory in the canonical bootstrap.
 const PLACEHOLDER_DIRECTORY: &str = "/run/portcullis";
@@ -43,6 +45,9 @@ pub struct Options {
     /// The address of an unauthenticated listener that exposes only metrics and health (`/metrics`, `/readyz`,
     /// `/livez`), and nothing else of the admin endpoint. `None` disables it.
     pub observed_at: Option<SocketAddr>,
+    /// Where that listener forwards `/ui` and `/tap`, with its peer's address in
+    /// [`PEER_HEADER`](crate::bootstrap::PEER_HEADER).
+    pub dashboard_at: Option<SocketAddr>,
     /// Which metrics are kept, and how they are exported.
     pub metrics: Metrics,
     /// Runtime keys that extend or override [`runtime`](crate::bootstrap::runtime).
@@ -77,6 +82,7 @@ impl Options {
             component_log_level: String::new(),
             max_connections: MAX_CONNECTIONS,
             observed_at: None,
+            dashboard_at: None,
             metrics: Metrics::default(),
             runtime: Map::new(),
             changed_bootstrap: None,
@@ -111,6 +117,14 @@ impl Options {
 
     /// The final bootstrap that Envoy reads.
     pub(crate) fn final_bootstrap(&self, paths: &Paths) -> Value {
+        let mut bootstrap = self.bootstrap_with_changes(paths);
+        if let Some(address) = self.dashboard_at {
+            forward_dashboard(&mut bootstrap, address);
+        }
+        bootstrap
+    }
+
+    fn bootstrap_with_changes(&self, paths: &Paths) -> Value {
         let Some(mut changed) = self.changed_bootstrap.clone() else { return self.bootstrap(paths).json() };
         set_listener_address(&mut changed, self.observed_at);
         let placeholder = Paths::new(PLACEHOLDER_DIRECTORY).admin();

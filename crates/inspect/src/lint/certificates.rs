@@ -1,29 +1,35 @@
 //! Certificates that clients reject, or soon will.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use jiff::Timestamp;
 use portcullis_api::{Diagnostic, FieldPath, Kind, ObjectKey};
-use portcullis_model::{Certificate, HostPattern, Listener, Model};
+use portcullis_model::{Certificate, HostPattern, Listener, Origin, Port};
 
 use super::rules::{CERTIFICATE_EXPIRED, CERTIFICATE_EXPIRES_SOON, CERTIFICATE_HOSTNAME_MISMATCH};
 
 /// How long before expiry to warn, in seconds: 14 days. ACME clients renew 30 days before, so by then renewal has
 /// failed.
-const EXPIRY_WARNING_SECONDS: i64 = 14 * 24 * 60 * 60;
+pub(crate) const EXPIRY_WARNING_SECONDS: i64 = 14 * 24 * 60 * 60;
 
-pub(super) fn lint(model: &Model, now: i64) -> Vec<Diagnostic> {
+pub(super) fn lint(ports: &[&Arc<Port>], now: i64) -> Vec<Diagnostic> {
     // A listener appears once for each of its addresses.
     let (mut checked_expiry, mut checked_names) = (BTreeSet::new(), BTreeSet::new());
     let mut found = Vec::new();
-    for listener in model.ports.values().flat_map(|port| &port.listeners) {
+    for listener in ports.iter().flat_map(|port| &port.listeners) {
         let Some(tls) = listener.protocol.tls() else { continue };
         for certificate in &tls.certificates {
             if checked_names.insert((&listener.id, certificate.origin())) {
                 found.extend(check_hostname(listener, certificate));
             }
             if checked_expiry.insert(certificate.origin().clone()) {
-                found.extend(check_expiry(certificate, now));
+                let expiry = check_expiry(certificate, now);
+                found.extend(if is_automatic(certificate.origin()) {
+                    expiry.and_then(|expiry| of_automatic(listener, &expiry))
+                } else {
+                    expiry
+                });
             }
         }
     }
@@ -41,6 +47,24 @@ fn check_expiry(certificate: &Certificate, now: i64) -> Option<Diagnostic> {
     let when =
         Timestamp::from_second(not_after_seconds).map(|timestamp| timestamp.to_string()).unwrap_or_default();
     Some(about(certificate, Diagnostic::new(rule, certificate_field(), format!("{verb} at {when}"))))
+}
+
+/// Whether a certificate was obtained by ACME.
+pub(crate) fn is_automatic(certificate: &Origin) -> bool {
+    *certificate.kind != *Kind::Secret.as_str()
+}
+
+/// An ACME certificate has no Secret, so its expiry is reported on the listener's owner. It gets no early warning: it may
+/// be short-lived, and resolution reports a failed renewal.
+fn of_automatic(listener: &Listener, expiry: &Diagnostic) -> Option<Diagnostic> {
+    let owner = &listener.id.owner;
+    let kind = [Kind::Gateway, Kind::ListenerSet].into_iter().find(|kind| *kind.as_str() == *owner.kind)?;
+    (*expiry.rule == CERTIFICATE_EXPIRED).then(|| {
+        let message = format!("the ACME certificate of listener {} {}", listener.id.name, expiry.message);
+        Diagnostic::new(&CERTIFICATE_EXPIRED, FieldPath::of("spec").field("listeners"), message)
+            .with_hint("see the listener's Programmed condition for why it was not renewed")
+            .about(ObjectKey::new(kind, owner.namespace.clone(), owner.name.clone()))
+    })
 }
 
 /// A listener with an exact hostname presents its certificate for that name only.

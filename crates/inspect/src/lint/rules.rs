@@ -38,4 +38,8 @@ rules! {
         "no action is needed if something else creates it, such as a Helm chart, cert-manager or another repository";
     OBJECT_PROBABLY_MISSING = "PC0725" Warning: "a referenced object is not in these files, probably by mistake (check --for cluster)",
         "add the object or correct the reference, unless something else creates it";
+    BACKEND_DOWN = "PC0730" Error: "no endpoint of a backend is healthy, so its requests fail",
+        "check that the application is running, and listens on the address and port of its endpoints";
+    BACKEND_DEGRADED = "PC0731" Warning: "some endpoints of a backend are failing",
+        "check the instances that the message names; the others take their requests";
 }

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use portcullis_api::{Diagnostic, FieldPath, Kind, ObjectKey};
-use portcullis_model::{Model, RuleId};
+use portcullis_model::{Port, RuleId};
 use portcullis_routing::shadowed;
 
 use super::rules::SHADOWED;
 
 /// A match is reported only if it is shadowed on every listener that its route is attached to.
-pub(super) fn lint(model: &Model) -> Vec<Diagnostic> {
-    let mut listeners: Vec<_> = model.ports.values().flat_map(|port| &port.listeners).collect();
+pub(super) fn lint(ports: &[&Arc<Port>]) -> Vec<Diagnostic> {
+    let mut listeners: Vec<_> = ports.iter().flat_map(|port| &port.listeners).collect();
     listeners.sort_by_key(|listener| (listener.id.clone(), listener.port));
     listeners.dedup_by(|one, other| Arc::ptr_eq(one, other));
     let mut listener_counts: BTreeMap<&RuleId, usize> = BTreeMap::new();

@@ -6,6 +6,7 @@ use portcullis_api::field_path::Step;
 use portcullis_api::listener::Listener;
 use portcullis_api::{Diagnostic, Kind, Object, ObjectKey};
 use portcullis_model::HostPattern;
+use portcullis_resolve::Resolved;
 use portcullis_store::Store;
 use serde::Serialize;
 
@@ -18,7 +19,7 @@ const MAX_LISTED_ROUTES: usize = 10;
 
 /// A route that would be considered, if its listener were served.
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct UnservedRoute {
+pub struct UnservedRoute {
     route: String,
     message: String,
 }
@@ -31,24 +32,32 @@ impl fmt::Display for UnservedRoute {
 
 impl Offline {
     /// The routes for a host and listener port that are attached to listeners which are not served.
-    pub(crate) fn unserved_routes(&self, host: &str, port: Option<u16>) -> Vec<UnservedRoute> {
-        let matches_host = |hostname: &str| HostPattern::parse(hostname).matches(host);
-        let is_addressed = |(_, listener): &(usize, &Listener)| {
-            Some(listener.port.get()) == port && listener.hostname.as_deref().is_none_or(matches_host)
-        };
-        let findings = self.resolver.resolved().diagnostics.values().flat_map(|found| found.iter());
-        let routes =
-            findings.filter(|finding| NOT_SERVED.contains(&finding.rule.code)).filter_map(|finding| {
-                let route = finding.object.as_ref()?;
-                let hostnames = self.store.get(route)?.route_hostnames();
-                let is_for_host =
-                    hostnames.is_empty() || hostnames.iter().any(|hostname| matches_host(hostname));
-                let (_, listeners) = named_listeners(&self.store, finding)?;
-                (is_for_host && listeners.iter().any(is_addressed))
-                    .then(|| UnservedRoute { route: route.to_string(), message: finding.message.clone() })
-            });
-        routes.take(MAX_LISTED_ROUTES).collect()
+    pub fn unserved_routes(&self, host: &str, port: Option<u16>) -> Vec<UnservedRoute> {
+        unserved_routes(&self.store, self.resolver.resolved(), host, port)
     }
+}
+
+/// [`Offline::unserved_routes`] for any store and its resolution.
+pub(crate) fn unserved_routes(
+    store: &Store,
+    resolved: &Resolved,
+    host: &str,
+    port: Option<u16>,
+) -> Vec<UnservedRoute> {
+    let matches_host = |hostname: &str| HostPattern::parse(hostname).matches(host);
+    let is_addressed = |(_, listener): &(usize, &Listener)| {
+        Some(listener.port.get()) == port && listener.hostname.as_deref().is_none_or(matches_host)
+    };
+    let findings = resolved.diagnostics.values().flat_map(|found| found.iter());
+    let routes = findings.filter(|finding| NOT_SERVED.contains(&finding.rule.code)).filter_map(|finding| {
+        let route = finding.object.as_ref()?;
+        let hostnames = store.get(route)?.route_hostnames();
+        let is_for_host = hostnames.is_empty() || hostnames.iter().any(|hostname| matches_host(hostname));
+        let (_, listeners) = named_listeners(store, finding)?;
+        (is_for_host && listeners.iter().any(is_addressed))
+            .then(|| UnservedRoute { route: route.to_string(), message: finding.message.clone() })
+    });
+    routes.take(MAX_LISTED_ROUTES).collect()
 }
 
 /// For a finding at a route's `parentRef`: the parent, and the listeners that the reference names, with their indexes.

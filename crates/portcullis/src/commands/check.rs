@@ -1,5 +1,6 @@
 //! `portcullis check`: validates manifests.
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
@@ -9,8 +10,8 @@ use portcullis_inspect::check::Report;
 use portcullis_inspect::render::{Paint, diagnostics_json, sarif};
 
 use crate::exit::Outcome;
-use crate::options::ResolutionOptions;
-use crate::output;
+use crate::options::{ResolutionOptions, values};
+use crate::{output, progress};
 
 /// Validate manifests: report what an API server would reject, what would not take effect, and likely mistakes
 #[derive(Args, Debug)]
@@ -18,6 +19,7 @@ use crate::output;
 
 Examples:
   portcullis check /etc/portcullis
+  portcullis check /etc/portcullis --admin 127.0.0.1:9975
   kubectl kustomize overlays/prod | portcullis check --for cluster -
   portcullis check -o sarif deploy > portcullis.sarif")]
 pub(crate) struct Check {
@@ -36,12 +38,15 @@ pub(crate) struct Check {
     /// Where the manifests will be used
     #[arg(long = "for", value_name = "TARGET", default_value = "files")]
     target: Target,
+    /// Admin address of the native proxy that serves these files, to also report backends that are down
+    #[arg(long, value_name = "ADDR", value_parser = values::resolved_address, conflicts_with_all = ["envoy", "target"])]
+    admin: Option<SocketAddr>,
     #[command(flatten)]
     resolution: ResolutionOptions,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Target {
+pub(super) enum Target {
     /// With `portcullis run`: Gateways share this machine's addresses, and the files are the whole configuration
     Files,
     /// In a cluster: each Gateway has its own address, and Secrets, Services and other objects may be created
@@ -58,10 +63,15 @@ enum Format {
 
 impl Check {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
-        let report = match self.target {
-            Target::Files => Report::for_files(&self.paths, self.envoy, self.resolution.settings()),
-            Target::Cluster => Report::for_cluster(&self.paths, self.envoy, self.resolution.settings())?,
-        };
+        let report = progress::show_load(|| match (self.target, self.admin) {
+            (_, Some(admin)) => Report::for_running(&self.paths, admin, self.resolution.settings()),
+            (Target::Files, None) => {
+                Ok(Report::for_files(&self.paths, self.envoy, self.resolution.settings()))
+            }
+            (Target::Cluster, None) => {
+                Report::for_cluster(&self.paths, self.envoy, self.resolution.settings())
+            }
+        })?;
         match self.output {
             Format::Text => output::print(&report.text(self.notes, Paint::stdout()))?,
             Format::Json => output::print_json(&diagnostics_json(&report.diagnostics))?,

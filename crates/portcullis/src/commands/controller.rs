@@ -76,6 +76,7 @@ impl Controller {
             rate_limits: self.rate_limits.settings(),
             applies_patches: self.extensions.enable_envoy_patch_policy,
             refuses_lua_and_wasm: self.extensions.disable_lua_and_wasm,
+            dashboard: crate::dashboard::pages,
             addresses,
             controller_names: self.access.controller_names(),
         };

@@ -16,7 +16,7 @@ use portcullis_xds::Settings;
 use crate::exit::Outcome;
 use crate::logs::{self, LogOptions};
 use crate::options::{DataPlaneOptions, ExtensionOptions, RateLimitServingOptions, values};
-use crate::output;
+use crate::{output, progress};
 
 /// Serve Gateways from manifest files, and reload them when they change
 #[derive(Args, Debug)]
@@ -43,8 +43,8 @@ pub(crate) struct Run {
     /// then listen on SOCKET for the next
     #[arg(long, value_name = "SOCKET")]
     takeover: Option<PathBuf>,
-    /// Where the key of OIDC sessions is kept; created when a SecurityPolicy needs it, and shared by replicas (default:
-    /// $STATE_DIRECTORY, $XDG_STATE_HOME/portcullis or ~/.local/state/portcullis)
+    /// Where ACME accounts and certificates and the key of OIDC sessions are kept; created when one is needed, and shared by
+    /// replicas (default: $STATE_DIRECTORY, $XDG_STATE_HOME/portcullis or ~/.local/state/portcullis)
     #[arg(long, value_name = "DIRECTORY")]
     state_dir: Option<PathBuf>,
     /// Serve with a local Envoy that Portcullis starts and configures: the path of its binary (1.40 or later)
@@ -71,7 +71,7 @@ impl Run {
             }
             None => EngineOptions::Native(Box::new(self.data_plane.proxy(self.port_offset)?)),
         };
-        let manifests = Manifests::watch(&self.paths)?;
+        let manifests = progress::show_load(|| Manifests::watch(&self.paths))?;
         if manifests.diagnostics().iter().any(Diagnostic::is_error) {
             return Ok(reject(manifests.diagnostics()));
         }
@@ -82,8 +82,15 @@ impl Run {
                 runtime.block_on(gateway.run_native(manifests, *options, print_banner))?;
             }
             EngineOptions::Envoy(program, settings) => {
-                let admin = self.data_plane.admin();
-                runtime.block_on(gateway.run_envoy(manifests, program, *settings, admin, print_banner))?;
+                let (admin, access) = (self.data_plane.admin(), self.data_plane.admin_access());
+                runtime.block_on(gateway.run_envoy(
+                    manifests,
+                    program,
+                    *settings,
+                    admin,
+                    access,
+                    print_banner,
+                ))?;
             }
         }
         Ok(Outcome::Clean)
@@ -101,6 +108,7 @@ impl Run {
             rate_limits: self.rate_limits.settings(),
             applies_patches: self.extensions.enable_envoy_patch_policy,
             refuses_lua_and_wasm: self.extensions.disable_lua_and_wasm,
+            dashboard: crate::dashboard::pages,
         }
     }
 

@@ -1,5 +1,7 @@
 //! The admin endpoint's report of which endpoints currently take requests.
 
+use std::sync::{Arc, Weak};
+
 use portcullis_model::{EndpointState, EndpointsKey, Transport};
 use serde::{Deserialize, Serialize};
 
@@ -50,6 +52,43 @@ pub struct ReportedEndpoint {
     /// Whether it fails an active health check, or waits for its first.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unhealthy: bool,
+    /// The connections or requests that have failed since its last response, if any. Absent while it is ejected.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub consecutive_failures: Option<u64>,
+}
+
+/// Reads the [`EndpointsReport`] of a proxy in this process. It does not keep the proxy alive.
+#[derive(Clone, Debug)]
+pub struct EndpointsReader(Weak<ProxyState>);
+
+impl EndpointsReader {
+    pub(crate) fn new(shared: &Arc<ProxyState>) -> Self {
+        Self(Arc::downgrade(shared))
+    }
+
+    /// The current report. `None` once the proxy has stopped.
+    #[must_use]
+    pub fn read(&self) -> Option<EndpointsReport> {
+        self.0.upgrade().map(|shared| report(&shared))
+    }
+}
+
+impl ReportedBackend {
+    /// The report of the backend with this key.
+    #[must_use]
+    pub fn new(key: &EndpointsKey, endpoints: Vec<ReportedEndpoint>) -> Self {
+        Self {
+            kind: key.origin.kind.to_string(),
+            namespace: key.origin.namespace.to_string(),
+            name: key.origin.name.to_string(),
+            port: (key.port != 0).then_some(key.port),
+            protocol: match key.transport {
+                Transport::Tcp => "TCP".to_owned(),
+                Transport::Udp => "UDP".to_owned(),
+            },
+            endpoints,
+        }
+    }
 }
 
 /// The report of a proxy.
@@ -59,17 +98,7 @@ pub(crate) fn report(shared: &ProxyState) -> EndpointsReport {
 }
 
 fn backend(key: &EndpointsKey, endpoints: &[EndpointStatus]) -> ReportedBackend {
-    ReportedBackend {
-        kind: key.origin.kind.to_string(),
-        namespace: key.origin.namespace.to_string(),
-        name: key.origin.name.to_string(),
-        port: (key.port != 0).then_some(key.port),
-        protocol: match key.transport {
-            Transport::Tcp => "TCP".to_owned(),
-            Transport::Udp => "UDP".to_owned(),
-        },
-        endpoints: endpoints.iter().map(endpoint).collect(),
-    }
+    ReportedBackend::new(key, endpoints.iter().map(endpoint).collect())
 }
 
 fn endpoint(status: &EndpointStatus) -> ReportedEndpoint {
@@ -83,5 +112,6 @@ fn endpoint(status: &EndpointStatus) -> ReportedEndpoint {
         ejected_for_seconds: status.ejected,
         slow_start: status.warming,
         unhealthy: status.unhealthy,
+        consecutive_failures: (status.failures > 0 && status.ejected.is_none()).then_some(status.failures),
     }
 }

@@ -67,8 +67,10 @@ pub(crate) struct Health {
     pub(super) address: EndpointAddress,
     /// A [`HealthState`].
     state: AtomicU64,
-    /// Consecutive failures.
+    /// Consecutive failures that count toward the next ejection.
     failures: AtomicU32,
+    /// Failures since its last response. Unlike `failures`, it does not restart at the ejection threshold. Only reported.
+    failure_streak: AtomicU64,
     /// It fails its active health check, or is new and waits for its first.
     is_unhealthy: AtomicBool,
     policy: HealthPolicy,
@@ -97,6 +99,7 @@ impl Health {
             address: address.clone(),
             state: AtomicU64::new(state.pack()),
             failures: AtomicU32::new(0),
+            failure_streak: AtomicU64::new(0),
             is_unhealthy: AtomicBool::new(false),
             policy,
             slow_start: AtomicU64::new(policy.slow_start),
@@ -174,6 +177,9 @@ impl Health {
         if self.failures.load(Ordering::Relaxed) != 0 {
             self.failures.store(0, Ordering::Relaxed);
         }
+        if self.failure_streak.load(Ordering::Relaxed) != 0 {
+            self.failure_streak.store(0, Ordering::Relaxed);
+        }
     }
 
     /// Records an established L4 connection, or a reply to a UDP flow.
@@ -193,6 +199,7 @@ impl Health {
 
     /// Records a failure of the endpoint.
     pub(crate) fn failed(&self) {
+        self.failure_streak.fetch_add(1, Ordering::Relaxed);
         if let Some(detection) = &*self.detection.load() {
             return self.record_local_failure(detection);
         }

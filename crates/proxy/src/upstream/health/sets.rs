@@ -38,6 +38,8 @@ pub(crate) struct EndpointStatus {
     pub(crate) warming: bool,
     /// It fails its active health check, or waits for its first.
     pub(crate) unhealthy: bool,
+    /// Failures since its last response.
+    pub(crate) failures: u64,
 }
 
 impl EndpointStatus {
@@ -49,6 +51,7 @@ impl EndpointStatus {
             self.ejected = self.ejected.max(other.ejected);
             self.warming |= other.warming;
             self.unhealthy |= other.unhealthy;
+            self.failures = self.failures.max(other.failures);
         }
         is_same
     }
@@ -117,6 +120,7 @@ impl EndpointSets {
                 },
                 warming: matches!(state, HealthState::SlowStart { .. }),
                 unhealthy: member.health.is_unhealthy(),
+                failures: member.health.failure_streak.load(Ordering::Relaxed),
             }
         });
         statuses.collect()

@@ -111,10 +111,27 @@ async fn is_ready(admin: SocketAddrV4) -> bool {
     admin_get(admin, "/readyz").await.starts_with("HTTP/1.1 200")
 }
 
-async fn staleness(admin: SocketAddrV4) -> u64 {
+async fn metric(admin: SocketAddrV4, series: &str) -> u64 {
     let metrics = admin_get(admin, "/metrics").await;
-    let value = metrics.lines().find_map(|line| line.strip_prefix("portcullis_cluster_staleness_seconds "));
+    let value = metrics.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' '));
     value.unwrap().parse().unwrap()
+}
+
+async fn staleness(admin: SocketAddrV4) -> u64 {
+    metric(admin, "portcullis_cluster_staleness_seconds").await
+}
+
+/// The admin address is not loopback here, as on a pod.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_dashboard_shows_the_cluster_to_allowed_peers_only() {
+    let Some(mut fixture) = Fixture::shared().await else { return };
+    let allow = ["--admin-allow-from", "0.0.0.0/0", "--admin-allow-host", "admin"];
+    let open = start(&mut fixture, CONTROLLER, 9975, "", &allow);
+    fixture.serve_site().await;
+    let closed = start(&mut fixture, "standby", 9976, "", &[]);
+    wait_for_async("the route is shown", async || admin_get(open, "/ui/").await.contains("bystander")).await;
+    wait_for_async("the standby is ready", async || is_ready(closed).await).await;
+    assert!(admin_get(closed, "/ui/").await.starts_with("HTTP/1.1 403"));
 }
 
 /// The leader is cut off entirely. The standby's open connections freeze, but new ones work, as after a NAT gateway
@@ -128,6 +145,12 @@ async fn silent_connections_are_noticed_and_nobody_leads_with_stale_objects() {
     let standby = start(&mut fixture, "standby", 9976, &relays[1].url(), &[]);
     let healthy = start(&mut fixture, "healthy", 9977, "", &["--lease", "default/other"]);
     wait_for_async("all are ready", async || is_ready(standby).await && is_ready(healthy).await).await;
+    let written = r#"portcullis_status_writes_total{result="written"}"#;
+    assert_eq!(
+        [metric(leader, "portcullis_leader").await, metric(standby, "portcullis_leader").await],
+        [1, 0]
+    );
+    assert_eq!([metric(leader, written).await > 0, metric(standby, written).await > 0], [true, false]);
 
     relays[0].freeze(usize::MAX);
     relays[1].freeze(relays[1].accepted());

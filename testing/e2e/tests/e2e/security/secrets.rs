@@ -70,6 +70,7 @@ fn no_output_has_a_planted_secret() {
         }
         let own = [("access log".to_owned(), log), ("log".to_owned(), engines.log(engine))].into_iter();
         let all = own.chain(admin_routes(&engines, engine)).chain(commands(&engines, engine));
+        let all = all.chain(dashboard_pages(&engines, engine));
         outputs.extend(all.map(|(name, text)| (format!("{engine:?}: {name}"), text)));
     }
     let leaks: Vec<String> =
@@ -340,6 +341,34 @@ fn admin_routes(engines: &Engines, engine: Engine) -> [(String, String); 4] {
         .map(|path| (path.to_owned(), engines.process(engine).admin_get(path).unwrap().text()))
 }
 
+/// The routes whose policies are shown in detail.
+const INSPECTED_ROUTES: [&str; 9] =
+    ["basic", "key", "jwt", "auth", "injected", "oidc", "bad-jwt", "remote-jwt", "wasm"];
+
+/// The target and body of the dashboard's pages.
+fn dashboard_pages(engines: &Engines, engine: Engine) -> Vec<(String, String)> {
+    let lists = ["", "problems", "routes", "backends", "certificates", "gateway?id=Gateway/default/web"];
+    let of_route = |route| {
+        [
+            format!("route?id=HTTPRoute/default/{route}"),
+            format!("explain?url=http://a.test:{}/{route}", engines.port),
+        ]
+    };
+    let get = |page: String| {
+        let target = format!("/ui/{page}");
+        let response =
+            portcullis_e2e::http::get(engines.process(engine).admin, "localhost", &target).unwrap();
+        assert_eq!(response.status, 200, "{target}");
+        (target, response.text())
+    };
+    lists
+        .map(str::to_owned)
+        .into_iter()
+        .chain(INSPECTED_ROUTES.into_iter().flat_map(of_route))
+        .map(get)
+        .collect()
+}
+
 /// Each command that reads the manifests, and what it prints.
 fn commands(engines: &Engines, engine: Engine) -> Vec<(String, String)> {
     let (option, form) = if engine == Engine::Envoy { ("--envoy", "xds") } else { ("", "model") };
@@ -348,9 +377,7 @@ fn commands(engines: &Engines, engine: Engine) -> Vec<(String, String)> {
         lines.push(format!("status {option} -o {format}"));
         let explain =
             |route| format!("explain {option} -o {format} http://a.test:{}/{route} --from", engines.port);
-        lines.extend(
-            ["basic", "key", "jwt", "auth", "injected", "oidc", "bad-jwt", "remote-jwt", "wasm"].map(explain),
-        );
+        lines.extend(INSPECTED_ROUTES.map(explain));
     }
     let file = engines.file(engine);
     let run = |line: String| {

@@ -1,0 +1,222 @@
+//! The live state of a local Envoy's endpoints, from its `/clusters`, as the native proxy would report it.
+
+use std::collections::{BTreeMap, HashMap};
+use std::net::{IpAddr, SocketAddr};
+
+use portcullis_fleet::host::Admin;
+use portcullis_model::{ClusterKey, EndpointsKey, Model};
+use portcullis_proxy::{EndpointsReport, ReportedBackend, ReportedEndpoint};
+use serde::Deserialize;
+use tokio::runtime::Handle;
+
+/// The most clusters that Envoy is asked about. It lists them on the thread that also responds to `/readyz`.
+const MAX_CLUSTERS: usize = 1_000;
+
+/// Reads the endpoints of a local Envoy.
+pub(crate) struct EnvoyEndpoints {
+    admin: Admin,
+    runtime: Handle,
+    history: History,
+}
+
+impl EnvoyEndpoints {
+    /// Must be called on the control loop's runtime.
+    pub(crate) fn new(admin: Admin) -> Self {
+        Self { admin, runtime: Handle::current(), history: History::default() }
+    }
+
+    /// Blocks until Envoy responds. `None` if it does not, or if `model` has too many clusters.
+    pub(crate) fn read(&mut self, model: &Model) -> Option<EndpointsReport> {
+        if model.clusters.len() > MAX_CLUSTERS {
+            return None;
+        }
+        let (admin, (reply, response)) = (self.admin.clone(), std::sync::mpsc::channel());
+        self.runtime.spawn(async move { drop(reply.send(admin.get("/clusters?format=json").await)) });
+        let (_, body) = response.recv().ok()?.ok()?;
+        Some(self.history.report(serde_json::from_slice(&body).ok()?))
+    }
+}
+
+/// The part of `envoy.admin.v3.Clusters` that is used.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Clusters {
+    cluster_statuses: Vec<ClusterStatus>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct ClusterStatus {
+    name: String,
+    host_statuses: Vec<HostStatus>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct HostStatus {
+    address: Option<HostAddress>,
+    stats: Vec<Statistic>,
+    health_status: HealthFlags,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum HostAddress {
+    SocketAddress { address: IpAddr, port_value: u16 },
+    Pipe { path: String },
+    EnvoyInternalAddress {},
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Statistic {
+    name: String,
+    /// A decimal number; absent if it is 0.
+    value: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct HealthFlags {
+    failed_outlier_check: bool,
+    failed_active_health_check: bool,
+}
+
+impl ClusterStatus {
+    /// The backend of a cluster that was translated from the model. Its name is its key, and options after a `?`.
+    fn backend(&self) -> Option<EndpointsKey> {
+        let key = self.name.split('?').next()?;
+        ClusterKey::deserialize(serde_json::Value::from(key)).ok().map(|key| key.endpoints)
+    }
+}
+
+impl HostStatus {
+    fn address(&self) -> Option<String> {
+        match self.address.as_ref()? {
+            HostAddress::SocketAddress { address, port_value } => {
+                Some(SocketAddr::new(*address, *port_value).to_string())
+            }
+            HostAddress::Pipe { path } => Some(format!("unix:{path}")),
+            HostAddress::EnvoyInternalAddress {} => None,
+        }
+    }
+
+    fn statistic(&self, name: &str) -> u64 {
+        let found = self.stats.iter().find(|statistic| statistic.name == name);
+        found.and_then(|statistic| statistic.value.parse().ok()).unwrap_or_default()
+    }
+}
+
+/// An endpoint, summed over the clusters of its backend.
+#[derive(Clone, Copy, Default)]
+struct HostTotals {
+    connect_failures: u64,
+    /// Responses, and connections that were established and have ended.
+    successes: u64,
+    open_connections: u64,
+    is_ejected: bool,
+    is_unhealthy: bool,
+}
+
+impl HostTotals {
+    fn add(&mut self, host: &HostStatus) {
+        let (failed, open) = (host.statistic("cx_connect_fail"), host.statistic("cx_active"));
+        self.connect_failures += failed;
+        self.successes +=
+            host.statistic("rq_success") + host.statistic("cx_total").saturating_sub(failed + open);
+        self.open_connections += open;
+        self.is_ejected |= host.health_status.failed_outlier_check;
+        self.is_unhealthy |= host.health_status.failed_active_health_check;
+    }
+}
+
+/// The totals and consecutive failures of each endpoint at the previous reading. Envoy has only totals, so failures count as
+/// consecutive if nothing succeeded between two readings.
+#[derive(Default)]
+struct History(HashMap<(EndpointsKey, String), (HostTotals, u64)>);
+
+impl History {
+    fn report(&mut self, clusters: Clusters) -> EndpointsReport {
+        let mut backends: BTreeMap<EndpointsKey, BTreeMap<String, HostTotals>> = BTreeMap::new();
+        for cluster in clusters.cluster_statuses {
+            let Some(key) = cluster.backend() else { continue };
+            let hosts = backends.entry(key).or_default();
+            for (address, host) in
+                cluster.host_statuses.iter().filter_map(|host| Some((host.address()?, host)))
+            {
+                hosts.entry(address).or_default().add(host);
+            }
+        }
+        let previous = std::mem::take(&mut self.0);
+        let backends = backends.into_iter().map(|(key, hosts)| {
+            let endpoints = hosts.into_iter().map(|(address, totals)| {
+                let host = (key.clone(), address.clone());
+                let failures = consecutive_failures(previous.get(&host).copied().unwrap_or_default(), totals);
+                self.0.insert(host, (totals, failures));
+                endpoint(address, totals, failures)
+            });
+            ReportedBackend::new(&key, endpoints.collect())
+        });
+        EndpointsReport { backends: backends.collect() }
+    }
+}
+
+fn consecutive_failures((before, failures): (HostTotals, u64), now: HostTotals) -> u64 {
+    let new_failures = now.connect_failures.saturating_sub(before.connect_failures);
+    let has_succeeded = now.successes > before.successes || (new_failures == 0 && now.open_connections > 0);
+    if has_succeeded { 0 } else { failures + new_failures }
+}
+
+fn endpoint(address: String, totals: HostTotals, failures: u64) -> ReportedEndpoint {
+    let HostTotals { is_ejected, is_unhealthy, .. } = totals;
+    ReportedEndpoint {
+        address,
+        // Envoy is sent only the endpoints that it should use.
+        state: "ready".to_owned(),
+        used: !(is_ejected || is_unhealthy),
+        // Envoy does not report when an ejection ends.
+        ejected_for_seconds: is_ejected.then_some(0),
+        slow_start: false,
+        unhealthy: is_unhealthy,
+        consecutive_failures: (failures > 0 && !is_ejected).then_some(failures),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn failures_are_consecutive_until_something_succeeds() {
+        let mut history = History::default();
+        // Connection attempts, those that failed, those that are open, and responses.
+        for ([total, failed, open, responses], expected) in [
+            ([2, 2, 0, 0], Some(2)),
+            ([2, 2, 0, 0], Some(2)),
+            ([5, 5, 0, 0], Some(5)),
+            ([6, 5, 1, 0], None),
+            ([7, 6, 0, 9], None),
+            ([8, 7, 0, 9], Some(1)),
+        ] {
+            let stats = [
+                ("cx_total", total),
+                ("cx_connect_fail", failed),
+                ("cx_active", open),
+                ("rq_success", responses),
+            ]
+            .map(|(name, value): (_, u64)| json!({"name": name, "value": value.to_string()}));
+            let hosts = json!([{"address": {"socket_address": {"address": "::1", "port_value": 81}}, "stats": stats}]);
+            let clusters = json!({"cluster_statuses": [
+                {"name": "portcullis_admin", "host_statuses": [{"address": {"pipe": {"path": "/admin.sock"}}}]},
+                {"name": "http1:Service/default/shop:80?retries", "host_statuses": hosts},
+            ]});
+            let report = history.report(serde_json::from_value(clusters).unwrap());
+            let [backend] = &report.backends[..] else { panic!("{report:?}") };
+            let [endpoint] = &backend.endpoints[..] else { panic!("{report:?}") };
+            assert_eq!((&*backend.name, &*endpoint.address), ("shop", "[::1]:81"));
+            assert_eq!(endpoint.consecutive_failures, expected, "after {total} attempts");
+        }
+    }
+}

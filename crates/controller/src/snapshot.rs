@@ -1,0 +1,129 @@
+//! Copies of the control loop's state, for views on other threads.
+//!
+//! A copy is made only when a reader asks for one and something has changed since its last. While nobody reads, a change
+//! costs one increment.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
+
+use portcullis_api::Diagnostic;
+use portcullis_files::SourceMap;
+use portcullis_resolve::{Engine, Resolved};
+use portcullis_store::Store;
+
+/// How long a reader waits for a busy control loop, before it makes do with its previous copy.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A configuration and what it resolves to, at one moment. It includes Secrets, so it has no `Debug`.
+pub struct Snapshot {
+    /// The objects, and the engines' reports.
+    pub store: Store,
+    /// The positions of objects in their files.
+    pub sources: SourceMap,
+    /// The parse and admission diagnostics of the files.
+    pub admission: Arc<[Diagnostic]>,
+    /// What is served, with statuses and diagnostics.
+    pub resolved: Resolved,
+    /// The engine that it is resolved for.
+    pub engine: Engine,
+    /// Added to the port of every listener.
+    pub port_offset: u16,
+}
+
+/// Where a snapshot is sent.
+pub(crate) type Reply = mpsc::Sender<Snapshot>;
+
+/// The control loop's end: it counts changes, and receives the readers' requests.
+pub(crate) struct SnapshotRequests {
+    /// 0 until there is a configuration.
+    version: Arc<AtomicU64>,
+    sender: tokio::sync::mpsc::Sender<Reply>,
+    receiver: tokio::sync::mpsc::Receiver<Reply>,
+}
+
+impl SnapshotRequests {
+    pub(crate) fn new() -> Self {
+        let (sender, receiver) = tokio::sync::mpsc::channel(1);
+        Self { version: Arc::default(), sender, receiver }
+    }
+
+    /// Marks the readers' copies as outdated.
+    pub(crate) fn invalidate(&self) {
+        self.version.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// The next request. Cancel safe.
+    pub(crate) async fn next(&mut self) -> Option<Reply> {
+        self.receiver.recv().await
+    }
+
+    pub(crate) fn reader(&self) -> SnapshotReader {
+        let (version, requests) = (Arc::clone(&self.version), self.sender.clone());
+        SnapshotReader { version, requests, latest_version: 0, latest: None }
+    }
+}
+
+/// A view's end.
+pub(crate) struct SnapshotReader {
+    version: Arc<AtomicU64>,
+    requests: tokio::sync::mpsc::Sender<Reply>,
+    latest_version: u64,
+    latest: Option<Arc<Snapshot>>,
+}
+
+impl SnapshotReader {
+    /// The current state: the same allocation while nothing changes. Blocks for at most [`REPLY_TIMEOUT`].
+    pub(crate) fn read(&mut self) -> Option<Arc<Snapshot>> {
+        // Read before the copy is made, so that a change in between causes another copy instead of being missed.
+        let version = self.version.load(Ordering::Relaxed);
+        if version != self.latest_version
+            && let Some(snapshot) = self.request()
+        {
+            (self.latest_version, self.latest) = (version, Some(Arc::new(snapshot)));
+        }
+        self.latest.clone()
+    }
+
+    fn request(&self) -> Option<Snapshot> {
+        let (reply, snapshot) = mpsc::channel();
+        self.requests.try_send(reply).ok()?;
+        snapshot.recv_timeout(REPLY_TIMEOUT).ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn empty() -> Snapshot {
+        Snapshot {
+            store: Store::new(),
+            sources: SourceMap::default(),
+            admission: Arc::default(),
+            resolved: Resolved::default(),
+            engine: Engine::native_from_files(),
+            port_offset: 0,
+        }
+    }
+
+    #[test]
+    fn a_copy_is_made_once_per_change_and_outlives_the_control_loop() {
+        let mut requests = SnapshotRequests::new();
+        let mut reader = requests.reader();
+        assert!(reader.read().is_none(), "there is no configuration yet");
+        assert!(requests.receiver.is_empty());
+
+        (0..3).for_each(|_| requests.invalidate());
+        let first = std::thread::scope(|scope| {
+            scope.spawn(|| assert!(requests.receiver.blocking_recv().unwrap().send(empty()).is_ok()));
+            reader.read().unwrap()
+        });
+        assert!(Arc::ptr_eq(&first, &reader.read().unwrap()));
+        assert!(requests.receiver.is_empty());
+
+        requests.invalidate();
+        drop(requests);
+        assert!(Arc::ptr_eq(&first, &reader.read().unwrap()));
+    }
+}

@@ -1,0 +1,160 @@
+//! A whole gateway at a glance: what it serves, how healthy each part is, and what is wrong, worst first.
+//!
+//! An [`Overview`] is plain data without secrets. An [`Observer`] takes it from a running process, on request.
+//!
+//! Read in this order: `summary` (the types), `configuration` (what changes only with the configuration: `gateways`, `routes`,
+//! `certificates`), `backends` (live health), `problems`, `observer`.
+
+mod backends;
+mod certificates;
+mod configuration;
+mod gateways;
+mod observer;
+mod problems;
+mod routes;
+mod summary;
+#[cfg(test)]
+mod tests;
+
+use std::collections::HashMap;
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use portcullis_api::ObjectKey;
+use portcullis_model::Origin;
+use portcullis_proxy::EndpointsReport;
+use portcullis_resolve::{Engine, Placement, Source};
+
+use crate::explain::{Query, Report};
+use crate::{Offline, ServingOptions};
+pub(crate) use backends::diagnostics as backend_diagnostics;
+use configuration::Configuration;
+pub use observer::Observer;
+pub use summary::{
+    BackendId, BackendShare, BackendSummary, CertificateSummary, EndpointHealth, EndpointSummary,
+    GatewaySummary, Health, ListenerSummary, Mode, PolicyField, PolicySummary, Problem, RouteSummary,
+    RuleAction, RuleSummary,
+};
+
+/// The state of a gateway at one moment.
+#[derive(Clone)]
+pub struct Overview {
+    /// `native` or `Envoy`.
+    pub engine: &'static str,
+    /// How it runs.
+    pub mode: Mode,
+    /// Added to the port of every listener.
+    pub port_offset: u16,
+    /// Whether endpoint states come from a proxy. Otherwise they are those of the configuration.
+    pub has_live_health: bool,
+    /// When it was taken.
+    pub taken_at: Timestamp,
+    /// The Gateways that are managed here, sorted.
+    pub gateways: Arc<[GatewaySummary]>,
+    /// Their routes, sorted. The same allocation while the configuration is unchanged.
+    pub routes: Arc<[RouteSummary]>,
+    /// The backends, sorted.
+    pub backends: Vec<BackendSummary>,
+    /// The listeners' certificates, the first to expire first.
+    pub certificates: Vec<CertificateSummary>,
+    /// Errors and warnings, worst first.
+    pub problems: Vec<Problem>,
+    /// The objects that are not healthy.
+    unhealthy: HashMap<Origin, Health>,
+    configuration: Arc<Configuration>,
+    live: Option<EndpointsReport>,
+}
+
+impl Overview {
+    /// The overview of manifests, as if every port could be bound and every endpoint reached.
+    pub fn of_files(paths: &[PathBuf]) -> Overview {
+        Overview::of_offline(&Offline::read(paths, false, ServingOptions::default()))
+    }
+
+    /// Like [`Self::of_files`], for a configuration that is already resolved.
+    pub fn of_offline(offline: &Offline) -> Overview {
+        let now = Timestamp::now();
+        Overview::new(Arc::new(Configuration::new(Arc::new(offline.snapshot()), now)), None, now)
+    }
+
+    fn new(configuration: Arc<Configuration>, live: Option<EndpointsReport>, now: Timestamp) -> Overview {
+        let snapshot = &configuration.snapshot;
+        let backends =
+            backends::summaries(&snapshot.resolved.model, &configuration.backend_uses, live.as_ref());
+        let of_backends = backends::findings(&backends, &configuration.backend_uses, &snapshot.sources);
+        let problems =
+            problems::sorted(of_backends.iter().map(Problem::of).chain(configuration.problems.clone()));
+        let mut overview = Overview {
+            engine: if snapshot.engine.is_envoy() { "Envoy" } else { "native" },
+            mode: mode(&snapshot.engine),
+            port_offset: snapshot.port_offset,
+            has_live_health: live.is_some(),
+            taken_at: now,
+            gateways: Arc::clone(&configuration.gateways),
+            routes: Arc::clone(&configuration.routes),
+            backends,
+            certificates: configuration.certificates.clone(),
+            problems,
+            unhealthy: HashMap::new(),
+            configuration,
+            live,
+        };
+        overview.unhealthy = problems::unhealthy_objects(&overview);
+        overview
+    }
+
+    /// The health of any object. That of a route includes its backends, and that of a Gateway its listeners.
+    pub fn health(&self, object: &Origin) -> Health {
+        self.unhealthy.get(object).copied().unwrap_or(Health::Healthy)
+    }
+
+    /// The problems of one object, worst first.
+    pub fn problems_of<'a>(&'a self, object: &'a Origin) -> impl Iterator<Item = &'a Problem> {
+        self.problems.iter().filter(move |problem| problem.object.as_ref() == Some(object))
+    }
+
+    /// A route, if it is managed here.
+    pub fn route(&self, object: &Origin) -> Option<&RouteSummary> {
+        self.routes.get(self.routes.binary_search_by(|route| route.object.cmp(object)).ok()?)
+    }
+
+    /// A backend. `None` for one that cannot be used, such as a Service that does not exist.
+    pub fn backend(&self, id: &BackendId) -> Option<&BackendSummary> {
+        self.backends.get(self.backends.binary_search_by(|backend| backend.id.cmp(id)).ok()?)
+    }
+
+    /// What `portcullis explain` says about this configuration, with the live states of endpoints.
+    pub fn explain(&self, query: &Query) -> Report {
+        let Configuration { snapshot, explainer, .. } = &*self.configuration;
+        let report = query.explain_with(explainer, self.live.as_ref());
+        query.with_unserved_routes(report, &snapshot.store, &snapshot.resolved)
+    }
+}
+
+/// Omits the configuration that it was made from, which has Secrets.
+impl fmt::Debug for Overview {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Overview")
+            .field("gateways", &self.gateways)
+            .field("routes", &self.routes)
+            .field("backends", &self.backends)
+            .field("certificates", &self.certificates)
+            .field("problems", &self.problems)
+            .finish_non_exhaustive()
+    }
+}
+
+fn mode(engine: &Engine) -> Mode {
+    match (&engine.source, &engine.placement) {
+        (Source::Files, _) => Mode::Files,
+        (Source::Cluster(_), Placement::Machine) => Mode::Embedded,
+        (Source::Cluster(_), Placement::Fleets) => Mode::Fleets,
+    }
+}
+
+/// The model's name for an object.
+pub(crate) fn origin(key: &ObjectKey) -> Origin {
+    Origin { kind: key.kind.as_str().into(), namespace: key.namespace.clone(), name: key.name.clone() }
+}

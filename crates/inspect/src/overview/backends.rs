@@ -1,0 +1,175 @@
+//! Backends, the live health of their endpoints, and the diagnostics of those that are down.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::sync::Arc;
+
+use portcullis_api::{Diagnostic, FieldPath};
+use portcullis_controller::object_key;
+use portcullis_files::SourceMap;
+use portcullis_model::{ClusterKey, Endpoint, EndpointState, Model, Origin, WeightedBackend};
+use portcullis_proxy::{EndpointsReport, ReportedBackend, ReportedEndpoint};
+
+use super::configuration::ServedListeners;
+use super::{BackendId, BackendSummary, EndpointHealth, EndpointSummary, Health};
+use crate::Offline;
+use crate::lint::{BACKEND_DEGRADED, BACKEND_DOWN};
+
+/// The most endpoints that a message names.
+const MAX_LISTED: usize = 3;
+
+const NO_ENDPOINTS_HINT: &str = "in a cluster, check that the Service selects pods that are ready; with files, add an \
+                                 EndpointSlice with a ready address, or try run --echo";
+
+/// How routes use a backend.
+pub(super) struct BackendUse {
+    routes: Arc<[Origin]>,
+    /// Every reference has weight 0, as for a canary that is scaled to zero.
+    is_idle: bool,
+}
+
+/// The backends that routes refer to. Others are used by listeners or telemetry.
+pub(super) type BackendUses = HashMap<BackendId, BackendUse>;
+
+pub(super) fn uses(listeners: &ServedListeners<'_>) -> BackendUses {
+    let mut found: HashMap<BackendId, (BTreeSet<Origin>, bool)> = HashMap::new();
+    let mut add = |route: &Origin, cluster: &ClusterKey, backends: &[WeightedBackend]| {
+        let (routes, has_traffic) = found.entry(BackendId::from(&cluster.endpoints)).or_default();
+        routes.insert(route.clone());
+        // A cluster that is none of the backends belongs to a filter.
+        let weights = backends.iter().filter(|one| one.cluster() == Some(cluster)).map(|one| one.weight);
+        *has_traffic |= weights.max() != Some(0);
+    };
+    for listener in listeners.values() {
+        for rule in listener.routes.iter().chain(&listener.grpc_routes).flat_map(|route| &route.rules) {
+            rule.clusters().for_each(|cluster| add(&rule.id.route, cluster, rule.backends()));
+        }
+        for route in listener.protocol.l4_routes() {
+            route.clusters().for_each(|cluster| add(&route.origin, cluster, &route.backends));
+        }
+    }
+    let uses = found.into_iter().map(|(id, (routes, has_traffic))| {
+        (id, BackendUse { routes: routes.into_iter().collect(), is_idle: !has_traffic })
+    });
+    uses.collect()
+}
+
+/// The backends of a model, sorted. A backend's TCP and UDP endpoints are merged.
+pub(super) fn summaries(
+    model: &Model,
+    uses: &BackendUses,
+    live: Option<&EndpointsReport>,
+) -> Vec<BackendSummary> {
+    let mut reported: HashMap<BackendId, Vec<&ReportedEndpoint>> = HashMap::new();
+    for backend in live.iter().flat_map(|report| &report.backends) {
+        reported.entry(reported_id(backend)).or_default().extend(&backend.endpoints);
+    }
+    let mut configured: BTreeMap<BackendId, Vec<&Endpoint>> = BTreeMap::new();
+    for endpoints in model.endpoints.values() {
+        configured.entry(BackendId::from(&endpoints.key)).or_default().extend(&endpoints.endpoints);
+    }
+    // A forward proxy needs no endpoints.
+    let dynamic = model.clusters.values().filter(|cluster| cluster.is_dynamic_resolver);
+    let dynamic: HashSet<BackendId> =
+        dynamic.map(|cluster| BackendId::from(&cluster.key.endpoints)).collect();
+    let summaries = configured.into_iter().map(|(id, configured)| {
+        let endpoints = match reported.get(&id).filter(|reported| !reported.is_empty()) {
+            Some(reported) => merged(reported.iter().map(|one| (one.address.clone(), live_state(one)))),
+            None => merged(configured.iter().map(|one| (one.address.to_string(), configured_state(one)))),
+        };
+        let health = if dynamic.contains(&id) { Health::Healthy } else { health(&endpoints) };
+        let routes = uses.get(&id).map(|used| Arc::clone(&used.routes)).unwrap_or_default();
+        BackendSummary { id, health, endpoints, routes }
+    });
+    summaries.collect()
+}
+
+fn reported_id(backend: &ReportedBackend) -> BackendId {
+    let ReportedBackend { kind, namespace, name, port, .. } = backend;
+    let object = Origin { kind: (**kind).into(), namespace: (**namespace).into(), name: (**name).into() };
+    BackendId { object, port: *port }
+}
+
+/// Each address once, with its worst state.
+fn merged(states: impl Iterator<Item = (String, EndpointHealth)>) -> Vec<EndpointSummary> {
+    let mut worst: BTreeMap<String, EndpointHealth> = BTreeMap::new();
+    for (address, state) in states {
+        worst.entry(address).and_modify(|known| *known = state.max(*known)).or_insert(state);
+    }
+    worst.into_iter().map(|(address, state)| EndpointSummary { address, state }).collect()
+}
+
+fn configured_state(endpoint: &Endpoint) -> EndpointHealth {
+    match endpoint.state {
+        EndpointState::Ready => EndpointHealth::Ready,
+        EndpointState::Draining => EndpointHealth::Draining,
+    }
+}
+
+fn live_state(endpoint: &ReportedEndpoint) -> EndpointHealth {
+    match endpoint {
+        ReportedEndpoint { unhealthy: true, .. } => EndpointHealth::Unhealthy,
+        ReportedEndpoint { ejected_for_seconds: Some(_), .. } => EndpointHealth::Ejected,
+        ReportedEndpoint { consecutive_failures: Some(_), .. } => EndpointHealth::Unreachable,
+        ReportedEndpoint { state, .. } if state == "draining" => EndpointHealth::Draining,
+        ReportedEndpoint { slow_start: true, .. } => EndpointHealth::SlowStart,
+        ReportedEndpoint { .. } => EndpointHealth::Ready,
+    }
+}
+
+fn health(endpoints: &[EndpointSummary]) -> Health {
+    match failing(endpoints).count() {
+        all if all == endpoints.len() => Health::Failing,
+        0 => Health::Healthy,
+        _ => Health::Degraded,
+    }
+}
+
+fn failing(endpoints: &[EndpointSummary]) -> impl Iterator<Item = &EndpointSummary> {
+    endpoints.iter().filter(|endpoint| endpoint.state.health() == Health::Failing)
+}
+
+/// The diagnostics of the backends that are down or degraded on a running proxy, for `check`.
+pub(crate) fn diagnostics(offline: &Offline, live: &EndpointsReport) -> Vec<Diagnostic> {
+    let model = &offline.resolver.resolved().model;
+    let listeners = model.ports.values().flat_map(|port| &port.listeners);
+    let uses = uses(&listeners.map(|listener| (&listener.id, listener)).collect());
+    findings(&summaries(model, &uses, Some(live)), &uses, &offline.sources)
+}
+
+/// A diagnostic for each backend that should get traffic and is not healthy.
+pub(super) fn findings(
+    backends: &[BackendSummary],
+    uses: &BackendUses,
+    sources: &SourceMap,
+) -> Vec<Diagnostic> {
+    let is_used = |backend: &&BackendSummary| uses.get(&backend.id).is_none_or(|used| !used.is_idle);
+    let unhealthy = backends.iter().filter(|backend| backend.health != Health::Healthy).filter(is_used);
+    let diagnostics =
+        unhealthy.map(|backend| Diagnostic { object: object_key(&backend.id.object), ..finding(backend) });
+    diagnostics.map(|diagnostic| sources.with_position(diagnostic)).collect()
+}
+
+fn finding(backend: &BackendSummary) -> Diagnostic {
+    let BackendSummary { id, health, endpoints, routes } = backend;
+    let users = match &**routes {
+        [] => String::new(),
+        [route] => format!("; {route} uses it"),
+        [route, others @ ..] => format!("; {route} and {} more use it", others.len()),
+    };
+    if endpoints.is_empty() {
+        let message = format!("{id} has no ready endpoints{users}");
+        return Diagnostic::new(&BACKEND_DOWN, FieldPath::ROOT, message).with_hint(NO_ENDPOINTS_HINT);
+    }
+    let listed =
+        failing(endpoints).take(MAX_LISTED).map(|one| format!("{} is {}", one.address, one.state.as_str()));
+    let (listed, failing) = (listed.collect::<Vec<_>>().join(", "), failing(endpoints).count());
+    let more =
+        if failing > MAX_LISTED { format!(", and {} more", failing - MAX_LISTED) } else { String::new() };
+    let (rule, verdict) = match health {
+        Health::Failing => (&BACKEND_DOWN, "is down".to_owned()),
+        Health::Degraded | Health::Healthy => {
+            (&BACKEND_DEGRADED, format!("has lost {failing} of {} endpoints", endpoints.len()))
+        }
+    };
+    Diagnostic::new(rule, FieldPath::ROOT, format!("{id} {verdict}: {listed}{more}{users}"))
+}

@@ -1,0 +1,63 @@
+//! The part of an overview that is kept until the configuration changes, or a certificate's health does.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use jiff::Timestamp;
+use portcullis_controller::Snapshot;
+use portcullis_model::{Listener, ListenerId, Port};
+
+use super::backends::{self, BackendUses};
+use super::{
+    CertificateSummary, GatewaySummary, Problem, RouteSummary, certificates, gateways, problems, routes,
+};
+use crate::explain::Explainer;
+use crate::{EffectivePolicies, lint, offline};
+
+/// The listeners that are served, each once, however many addresses it has.
+pub(super) type ServedListeners<'m> = BTreeMap<&'m ListenerId, &'m Arc<Listener>>;
+
+/// What follows from one snapshot.
+pub(super) struct Configuration {
+    pub(super) snapshot: Arc<Snapshot>,
+    pub(super) gateways: Arc<[GatewaySummary]>,
+    pub(super) routes: Arc<[RouteSummary]>,
+    pub(super) backend_uses: BackendUses,
+    pub(super) certificates: Vec<CertificateSummary>,
+    /// What `check` reports, and what only a running engine does, such as a port that cannot be bound.
+    pub(super) problems: Vec<Problem>,
+    pub(super) explainer: Explainer,
+}
+
+impl Configuration {
+    pub(super) fn new(snapshot: Arc<Snapshot>, now: Timestamp) -> Configuration {
+        let Snapshot { store, sources, admission, resolved, engine, .. } = &*snapshot;
+        let model = &resolved.model;
+        let ports: Vec<&Arc<Port>> =
+            model.ports.values().chain(model.fleets.values().flat_map(|ports| ports.values())).collect();
+        let listeners: ServedListeners<'_> =
+            ports.iter().flat_map(|port| &port.listeners).map(|listener| (&listener.id, listener)).collect();
+        let mut found = offline::diagnostics(store, sources, admission, resolved, engine);
+        let warnings = lint::lint_ports(&ports, now.as_second());
+        found.extend(warnings.into_iter().map(|warning| sources.with_position(warning)));
+        let policies = EffectivePolicies::of(model);
+        Configuration {
+            gateways: gateways::summaries(&snapshot, &listeners, &policies, now).into(),
+            routes: routes::summaries(&snapshot, &listeners, &policies).into(),
+            backend_uses: backends::uses(&listeners),
+            certificates: certificates::summaries(&listeners, now),
+            problems: problems::of(&found),
+            explainer: Explainer::new(model),
+            snapshot,
+        }
+    }
+
+    /// Whether [`Self::new`] would give the same.
+    pub(super) fn is_current(&self, snapshot: &Arc<Snapshot>, now: Timestamp) -> bool {
+        let is_unchanged = |certificate: &CertificateSummary| {
+            certificate.health
+                == certificates::health(&certificate.object, certificate.not_after.as_second(), now)
+        };
+        Arc::ptr_eq(&self.snapshot, snapshot) && self.certificates.iter().all(is_unchanged)
+    }
+}

@@ -1,0 +1,72 @@
+//! Takes overviews of the running process. It has no thread or timer: while nobody asks, it does nothing.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use jiff::Timestamp;
+use portcullis_controller::ProcessReader;
+use portcullis_proxy::{Traffic, TrafficReader};
+
+use super::{Configuration, Overview};
+
+/// The least time for which an overview is reused.
+const MIN_LIFETIME: Duration = Duration::from_secs(1);
+/// An overview is reused for this many times as long as it took to make, so that a large configuration that keeps changing
+/// costs at most a fifth of a core.
+const LIFETIME_PER_COST: u32 = 4;
+
+/// The source of a dashboard's data.
+pub struct Observer {
+    state: Mutex<ObserverState>,
+    traffic: Option<TrafficReader>,
+}
+
+struct ObserverState {
+    process: ProcessReader,
+    /// The latest overview, and until when it is reused.
+    latest: Option<(Arc<Overview>, Instant)>,
+}
+
+impl Observer {
+    /// Observes the process that `process` reads.
+    pub fn new(process: ProcessReader) -> Observer {
+        Observer { traffic: process.traffic(), state: Mutex::new(ObserverState { process, latest: None }) }
+    }
+
+    /// A recent overview, or `None` until the first configuration is loaded. It blocks, so it must not be called on an async
+    /// runtime's own threads.
+    pub fn overview(&self) -> Option<Arc<Overview>> {
+        // A panic leaves the previous overview.
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let started = Instant::now();
+        if let Some((overview, _)) = state.latest.as_ref().filter(|(_, until)| started < *until) {
+            return Some(Arc::clone(overview));
+        }
+        let overview = Arc::new(state.take_overview()?);
+        let lifetime = MIN_LIFETIME.max(started.elapsed() * LIFETIME_PER_COST);
+        state.latest = Some((Arc::clone(&overview), Instant::now() + lifetime));
+        Some(overview)
+    }
+
+    /// The current totals by Gateway, route and backend. `None` unless requests pass through this process.
+    pub fn traffic(&self) -> Option<Vec<Traffic>> {
+        self.traffic.as_ref().map(TrafficReader::read)
+    }
+
+    /// Whether `/tap` streams requests, which it does if they pass through this process.
+    pub fn has_tap(&self) -> bool {
+        self.traffic.is_some()
+    }
+}
+
+impl ObserverState {
+    fn take_overview(&mut self) -> Option<Overview> {
+        let (snapshot, now) = (self.process.snapshot()?, Timestamp::now());
+        let live = self.process.endpoints(&snapshot);
+        let configuration = match self.latest.as_ref().map(|(overview, _)| &overview.configuration) {
+            Some(kept) if kept.is_current(&snapshot, now) => Arc::clone(kept),
+            _ => Arc::new(Configuration::new(snapshot, now)),
+        };
+        Some(Overview::new(configuration, live, now))
+    }
+}

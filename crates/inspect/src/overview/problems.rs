@@ -1,0 +1,79 @@
+//! Problems, their order, and the health of objects that follows from them.
+
+use std::cmp::Reverse;
+use std::collections::HashMap;
+
+use portcullis_api::{Diagnostic, Severity};
+use portcullis_model::Origin;
+
+use super::{BackendShare, Health, Overview, Problem, RuleAction, origin};
+use crate::lint::{BACKEND_DOWN, CERTIFICATE_EXPIRED};
+
+impl Problem {
+    pub(super) fn of(diagnostic: &Diagnostic) -> Problem {
+        // An expired certificate is only a warning for `check`, since it is still served, but clients reject it.
+        let is_failing = diagnostic.is_error() || *diagnostic.rule == CERTIFICATE_EXPIRED;
+        Problem {
+            health: if is_failing { Health::Failing } else { Health::Degraded },
+            code: diagnostic.rule.code,
+            summary: diagnostic.rule.summary,
+            message: diagnostic.message.clone(),
+            hint: diagnostic.hint().to_owned(),
+            object: diagnostic.object.as_ref().map(origin),
+            field: (!diagnostic.path.is_root()).then(|| diagnostic.path.to_string()),
+            position: diagnostic.position.as_ref().map(ToString::to_string),
+        }
+    }
+}
+
+/// The errors and warnings. Notes need no action.
+pub(super) fn of(diagnostics: &[Diagnostic]) -> Vec<Problem> {
+    diagnostics.iter().filter(|diagnostic| diagnostic.severity() > Severity::Info).map(Problem::of).collect()
+}
+
+/// Worst first. Outages that began without an edit come before errors in the configuration, which may be many and old.
+pub(super) fn sorted(problems: impl Iterator<Item = Problem>) -> Vec<Problem> {
+    let mut problems: Vec<Problem> = problems.collect();
+    let is_outage = |problem: &Problem| [BACKEND_DOWN.code, CERTIFICATE_EXPIRED.code].contains(&problem.code);
+    problems.sort_by_key(|problem| (Reverse(problem.health), !is_outage(problem), problem.code));
+    problems
+}
+
+/// The objects that have a problem, or depend on something that is not healthy.
+pub(super) fn unhealthy_objects(overview: &Overview) -> HashMap<Origin, Health> {
+    let by_problems =
+        overview.problems.iter().filter_map(|problem| Some((problem.object.as_ref()?, problem.health)));
+    let listeners = overview.gateways.iter().flat_map(|gateway| &gateway.listeners);
+    let by_listeners = listeners.flat_map(|listener| {
+        [(&listener.id.gateway, listener.health), (&listener.id.owner, listener.health)]
+    });
+    let by_rules = overview.routes.iter().flat_map(|route| {
+        route.rules.iter().map(move |rule| (&route.object, action_health(&rule.action, overview)))
+    });
+    let mut unhealthy: HashMap<Origin, Health> = HashMap::new();
+    for (object, health) in by_problems.chain(by_listeners).chain(by_rules) {
+        if health != Health::Healthy {
+            unhealthy.entry(object.clone()).and_modify(|known| *known = health.max(*known)).or_insert(health);
+        }
+    }
+    unhealthy
+}
+
+/// A rule fails if all of its traffic does.
+fn action_health(action: &RuleAction, overview: &Overview) -> Health {
+    let shares = match action {
+        RuleAction::Forward(shares) => shares,
+        RuleAction::Redirect { .. } | RuleAction::Respond { .. } => return Health::Healthy,
+        RuleAction::Fail { .. } => return Health::Failing,
+    };
+    let health = |share: &BackendShare| {
+        let backend = overview.backend(&share.backend).filter(|_| share.error.is_none());
+        backend.map_or(Health::Failing, |backend| backend.health)
+    };
+    let healths = || shares.iter().filter(|share| share.weight > 0).map(health);
+    match (healths().min(), healths().max()) {
+        (Some(Health::Healthy), Some(Health::Healthy)) => Health::Healthy,
+        (Some(Health::Failing) | None, _) => Health::Failing,
+        _ => Health::Degraded,
+    }
+}

@@ -1,0 +1,96 @@
+//! Routes and their rules.
+
+use std::collections::BTreeMap;
+
+use portcullis_api::{FieldPath, Object};
+use portcullis_controller::Snapshot;
+use portcullis_model::{Action, HostPattern, Listener, Origin, Rule, Target, WeightedBackend};
+
+use super::configuration::ServedListeners;
+use super::{BackendId, BackendShare, RouteSummary, RuleAction, RuleSummary, origin};
+use crate::EffectivePolicies;
+use crate::effective_policies::PolicyScope;
+use crate::explain::MatchView;
+
+/// The routes that have a status or a diagnostic, sorted. A cluster's other routes belong to other controllers.
+pub(super) fn summaries(
+    snapshot: &Snapshot,
+    listeners: &ServedListeners<'_>,
+    policies: &EffectivePolicies,
+) -> Vec<RouteSummary> {
+    let Snapshot { store, sources, resolved, .. } = snapshot;
+    let mut routes: BTreeMap<Origin, RouteSummary> = BTreeMap::new();
+    for key in resolved.statuses.keys().chain(resolved.diagnostics.keys()).filter(|key| key.kind.is_route()) {
+        let hostnames = store.get(key).map(Object::route_hostnames).unwrap_or_default();
+        routes.entry(origin(key)).or_insert_with_key(|object| RouteSummary {
+            object: object.clone(),
+            position: sources.locate(key, &FieldPath::ROOT).map(|position| position.to_string()),
+            hostnames: hostnames.iter().map(|hostname| hostname.as_str().to_owned()).collect(),
+            listeners: Vec::new(),
+            rules: Vec::new(),
+            policies: policies.on(key).iter().map(PolicyScope::summary).collect(),
+        });
+    }
+    listeners.values().for_each(|listener| attach(&mut routes, listener));
+    routes.into_values().collect()
+}
+
+/// Adds a listener to its routes. The first listener of a route supplies its rules.
+fn attach(routes: &mut BTreeMap<Origin, RouteSummary>, listener: &Listener) {
+    let mut attach = |route: &Origin, rules: &dyn Fn() -> Vec<RuleSummary>| {
+        let Some(summary) = routes.get_mut(route) else { return };
+        if summary.listeners.is_empty() {
+            summary.rules = rules();
+        }
+        summary.listeners.push(listener.id.clone());
+    };
+    for route in listener.routes.iter().chain(&listener.grpc_routes) {
+        attach(&route.origin, &|| route.rules.iter().map(|rule| http_rule(rule)).collect());
+    }
+    for route in listener.protocol.l4_routes() {
+        attach(&route.origin, &|| vec![l4_rule(&route.backends)]);
+    }
+}
+
+fn http_rule(rule: &Rule) -> RuleSummary {
+    let matches = (0..rule.matches.len()).filter_map(|index| MatchView::of(rule, index, &HostPattern::Any));
+    RuleSummary {
+        index: rule.id.index,
+        name: rule.id.name.as_deref().map(str::to_owned),
+        matches: matches.map(|matched| matched.to_string()).collect(),
+        filters: rule.filter_kinds().iter().map(|kind| kind.name().to_owned()).collect(),
+        action: match &rule.action {
+            Action::Forward(forward) => forward_to(&forward.backends),
+            Action::Redirect(redirect) => RuleAction::Redirect { status: redirect.status },
+            Action::Respond(response) => RuleAction::Respond { status: response.status.unwrap_or(200) },
+            Action::Fail(failure) => {
+                RuleAction::Fail { status: failure.status, message: failure.message.to_string() }
+            }
+        },
+    }
+}
+
+/// Only the first rule of an L4 route is served.
+fn l4_rule(backends: &[WeightedBackend]) -> RuleSummary {
+    RuleSummary {
+        index: 0,
+        name: None,
+        matches: Vec::new(),
+        filters: Vec::new(),
+        action: forward_to(backends),
+    }
+}
+
+fn forward_to(backends: &[WeightedBackend]) -> RuleAction {
+    let share = |backend: &WeightedBackend| {
+        let (id, error) = match &backend.target {
+            Target::Cluster(key) => (BackendId::from(&key.endpoints), None),
+            Target::Fail(failure) => (
+                BackendId { object: backend.origin.clone(), port: backend.port },
+                Some(failure.message.to_string()),
+            ),
+        };
+        BackendShare { backend: id, weight: backend.weight, error }
+    };
+    RuleAction::Forward(backends.iter().map(share).collect())
+}

@@ -1,0 +1,200 @@
+//! Tests of overviews, from manifests and made-up endpoint reports.
+
+use portcullis_testkit::CertificateBuilder;
+use serde_json::{Value, json};
+
+use super::*;
+use crate::explain::RequestQuery;
+use crate::offline::sample;
+
+const HTTP: &str = "{name: http, protocol: HTTP, port: 80}";
+const HTTPS: &str = "{name: https, protocol: HTTPS, port: 443, tls: {certificateRefs: [{name: cert}]}}";
+
+fn route(name: &str, rules: &str) -> String {
+    format!(
+        "apiVersion: gateway.networking.k8s.io/v1\nkind: HTTPRoute\nmetadata: {{name: {name}}}\n\
+         spec: {{parentRefs: [{{name: web}}], rules: [{rules}]}}\n---\n"
+    )
+}
+
+/// A Service with endpoints from 192.0.2.1 on.
+fn service(name: &str, endpoints: usize) -> String {
+    let endpoints: Value =
+        (1..=endpoints).map(|host| json!({"addresses": [format!("192.0.2.{host}")]})).collect();
+    format!(
+        "apiVersion: v1\nkind: Service\nmetadata: {{name: {name}}}\nspec: {{ports: [{{port: 80}}]}}\n---\n\
+         apiVersion: discovery.k8s.io/v1\nkind: EndpointSlice\naddressType: IPv4\nports: [{{port: 80}}]\n\
+         metadata: {{name: {name}, labels: {{kubernetes.io/service-name: {name}}}}}\nendpoints: {endpoints}\n---\n"
+    )
+}
+
+/// A Gateway whose route `shop` leads to the Service `shop`.
+fn shop(listeners: &str, endpoints: usize) -> String {
+    sample::gateway(listeners)
+        + &route("shop", "{backendRefs: [{name: shop, port: 80}]}")
+        + &service("shop", endpoints)
+}
+
+/// The Secret `cert`, which expires on 20 March 2030.
+fn secret() -> String {
+    CertificateBuilder::new(&["a.test"])
+        .not_before(2020, 1, 1)
+        .not_after(2030, 3, 20)
+        .self_signed()
+        .secret("cert")
+}
+
+fn object(kind: &str, name: &str) -> Origin {
+    Origin { kind: kind.into(), namespace: "default".into(), name: name.into() }
+}
+
+fn day(date: &str) -> Timestamp {
+    format!("{date}T12:00:00Z").parse().unwrap()
+}
+
+fn overview(manifests: &str, live: Option<EndpointsReport>, now: Timestamp) -> Overview {
+    let snapshot = Arc::new(Offline::of(manifests).0.snapshot());
+    Overview::new(Arc::new(Configuration::new(snapshot, now)), live, now)
+}
+
+fn codes(overview: &Overview) -> Vec<&'static str> {
+    overview.problems.iter().map(|problem| problem.code).collect()
+}
+
+/// The report of the Service `shop`, with these further fields for its endpoints.
+fn report(fields: &[Value]) -> EndpointsReport {
+    let endpoints = fields.iter().zip(1..).map(|(fields, host)| {
+        let mut endpoint = json!({"address": format!("192.0.2.{host}:80"), "state": "ready", "used": true});
+        endpoint.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+        endpoint
+    });
+    let backend = json!({"kind": "Service", "namespace": "default", "name": "shop", "port": 80, "protocol": "TCP",
+        "endpoints": endpoints.collect::<Value>()});
+    serde_json::from_value(json!({"backends": [backend]})).unwrap()
+}
+
+#[test]
+fn a_backend_is_down_when_no_endpoint_is_healthy() {
+    let (ready, refusing) = (json!({}), json!({"consecutiveFailures": 2}));
+    let (ejected, unhealthy) = (json!({"ejectedForSeconds": 9}), json!({"unhealthy": true}));
+    for (endpoints, health, problem) in [
+        (vec![ready.clone(), json!({"slowStart": true})], Health::Healthy, None),
+        (vec![], Health::Failing, Some(("PC0730", "has no ready endpoints"))),
+        (vec![refusing.clone()], Health::Failing, Some(("PC0730", "is down: 192.0.2.1:80 is unreachable"))),
+        (
+            vec![ejected.clone(), unhealthy, refusing.clone(), refusing],
+            Health::Failing,
+            Some((
+                "PC0730",
+                "is down: 192.0.2.1:80 is ejected, 192.0.2.2:80 is unhealthy, 192.0.2.3:80 is unreachable, and 1 more",
+            )),
+        ),
+        (
+            vec![ready, ejected],
+            Health::Degraded,
+            Some(("PC0731", "has lost 1 of 2 endpoints: 192.0.2.2:80 is ejected")),
+        ),
+    ] {
+        let overview = overview(&shop(HTTP, endpoints.len()), Some(report(&endpoints)), day("2030-01-01"));
+        let found: Vec<_> =
+            overview.problems.iter().map(|problem| (problem.code, problem.message.clone())).collect();
+        let expected = problem.map(|(code, verdict)| {
+            (code, format!("Service/default/shop:80 {verdict}; HTTPRoute/default/shop uses it"))
+        });
+        assert_eq!(found, Vec::from_iter(expected));
+        assert_eq!([overview.backends[0].health, overview.health(&object("HTTPRoute", "shop"))], [health; 2]);
+    }
+}
+
+#[test]
+fn a_backend_with_weight_0_needs_no_endpoints() {
+    let rule = "{backendRefs: [{name: shop, port: 80}, {name: canary, port: 80, weight: 0}]}";
+    let manifests =
+        sample::gateway(HTTP) + &route("shop", rule) + &service("shop", 1) + &service("canary", 0);
+    let overview = overview(&manifests, None, day("2030-01-01"));
+    assert_eq!(overview.problems, []);
+    assert_eq!(overview.health(&object("HTTPRoute", "shop")), Health::Healthy);
+}
+
+#[test]
+fn a_certificate_degrades_its_gateway_as_it_expires() {
+    let manifests = shop(HTTPS, 1) + &secret();
+    let first = overview(&manifests, None, day("2030-01-01")).configuration;
+    for (date, health, expected) in [
+        ("2030-03-01", Health::Healthy, &[][..]),
+        ("2030-03-10", Health::Degraded, &["PC0711"]),
+        ("2030-03-21", Health::Failing, &["PC0710"]),
+    ] {
+        let overview = overview(&manifests, None, day(date));
+        assert_eq!(codes(&overview), expected);
+        let (certificate, listener) = (&overview.certificates[0], &overview.gateways[0].listeners[0]);
+        assert_eq!(
+            [certificate.health, listener.health, overview.health(&object("Gateway", "web"))],
+            [health; 3]
+        );
+        assert_eq!(certificate.names, ["a.test"]);
+        assert_eq!(first.is_current(&first.snapshot, day(date)), health == Health::Healthy, "{date}");
+    }
+}
+
+#[test]
+fn a_short_lived_acme_certificate_is_healthy_until_it_expires() {
+    let (certificate, not_after) = (object("ACME", "a.test"), day("2030-03-20").as_second());
+    let health =
+        ["2030-03-19", "2030-03-21"].map(|date| certificates::health(&certificate, not_after, day(date)));
+    assert_eq!(health, [Health::Healthy, Health::Failing]);
+}
+
+#[test]
+fn outages_come_before_errors_and_those_before_warnings() {
+    let shadowed = route("twin", "{backendRefs: [{name: shop, port: 80}]}");
+    let dangling = route("typo", "{matches: [{path: {value: /t}}], backendRefs: [{name: shpo, port: 80}]}");
+    let overview = overview(&(shop(HTTPS, 0) + &shadowed + &dangling + &secret()), None, day("2031-01-01"));
+    assert_eq!(codes(&overview), ["PC0710", "PC0730", "PC0501", "PC0701"]);
+    assert!(overview.problems.iter().all(|problem| problem.position.is_some() && !problem.hint.is_empty()));
+}
+
+#[test]
+fn routes_show_their_rules_and_policies_but_no_secrets() {
+    let rules = "{name: cart, matches: [{path: {value: /cart}, method: GET}], backendRefs: [{name: shop, port: 80}], \
+                 filters: [{type: RequestHeaderModifier, requestHeaderModifier: {set: [{name: key, value: hunter2}]}}]}, \
+                 {filters: [{type: RequestRedirect, requestRedirect: {scheme: https}}]}";
+    let policy = "apiVersion: gateway.envoyproxy.io/v1alpha1\nkind: BackendTrafficPolicy\nmetadata: {name: slow}\nspec:\n  \
+                  targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: shop}]\n  \
+                  timeout: {http: {requestTimeout: 9s}}\n";
+    let manifests =
+        sample::gateway(&format!("{HTTP}, {HTTPS}")) + &route("shop", rules) + &service("shop", 1) + policy;
+    let overview =
+        overview(&manifests, Some(report(&[json!({"consecutiveFailures": 1})])), day("2030-01-01"));
+
+    let listeners =
+        overview.gateways[0].listeners.iter().map(|listener| (&*listener.id.name, listener.health));
+    assert_eq!(listeners.collect::<Vec<_>>(), [("http", Health::Healthy), ("https", Health::Failing)]);
+    let route = overview.route(&object("HTTPRoute", "shop")).unwrap();
+    let backend = BackendId { object: object("Service", "shop"), port: Some(80) };
+    assert_eq!(*overview.backend(&backend).unwrap().routes, [object("HTTPRoute", "shop")]);
+    assert_eq!(route.rules[0].matches, ["path prefix /cart, method GET"]);
+    assert_eq!(
+        route.rules[0].action,
+        RuleAction::Forward(vec![BackendShare { backend, weight: 1, error: None }])
+    );
+    assert_eq!(route.rules[1].action, RuleAction::Redirect { status: 302 });
+    let field = &route.policies[0].fields[0];
+    assert_eq!((&*field.path, &*field.value), ("timeout.http.requestTimeout", "\"9s\""));
+    assert!(!format!("{overview:?}").contains("hunter2"));
+
+    let explained = overview.explain(&Query::Request(RequestQuery::new("GET", "a.test/cart", &[]).unwrap()));
+    assert_eq!(explained.http().unwrap().backends[0].endpoints[0].consecutive_failures, Some(1));
+}
+
+#[test]
+fn fleets_are_summarized_and_linted_too() {
+    let file = tempfile::Builder::new().suffix(".yaml").tempfile().unwrap();
+    std::fs::write(file.path(), shop(HTTP, 1) + &route("twin", "{backendRefs: [{name: shop, port: 80}]}"))
+        .unwrap();
+    let engine = Engine::native_fleets(portcullis_model::UpstreamScope::Anywhere);
+    let offline = Offline::read_for(engine, &[file.path().to_owned()], ServingOptions::default());
+    let overview = Overview::of_offline(&offline);
+    assert_eq!((overview.mode, codes(&overview)), (Mode::Fleets, vec!["PC0701"]));
+    assert_eq!(overview.routes.iter().map(|route| route.listeners.len()).collect::<Vec<_>>(), [1, 1]);
+}
