@@ -7,6 +7,11 @@ use std::borrow::Cow;
 
 const BOM: char = '\u{feff}';
 
+/// The text of a file that is not a manifest, decoded as manifests are. `None` if it is not text.
+pub fn decode_text(bytes: &[u8]) -> Option<Cow<'_, str>> {
+    decode(bytes).ok()
+}
+
 /// The text, without BOMs at the start of the file or, in concatenated files, at the start of a line.
 pub(crate) fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, ParseError> {
     let text = match bytes {

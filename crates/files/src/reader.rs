@@ -6,6 +6,7 @@ use crate::contents::{self, Contents};
 use crate::io_error::describe_io_error;
 use crate::kustomize::{FolderNamespaces, Patches};
 use crate::limits::MAX_FILE_BYTES;
+use crate::progress::{self, LoadStage};
 use crate::rules::{POSSIBLY_TRUNCATED, UNREADABLE};
 use crate::sources::SourceMap;
 use crate::tree::{ScanCause, ScanResult, Tree, Watch};
@@ -65,8 +66,12 @@ impl Reader {
         let result = reader.tree.scan_roots(ScanCause::Changed, &|_| false, watch);
         reader.apply_scan(result);
         if let Some(path) = standard_input.first() {
-            reader.put_file(path, read_limited(io::stdin().lock(), 0).map(|bytes| (bytes, None)));
+            progress::report(LoadStage::AwaitingInput);
+            let bytes = read_limited(io::stdin().lock(), 0);
+            progress::report(LoadStage::Reading { done: 0, total: 1 });
+            reader.put_file(path, bytes.map(|bytes| (bytes, None)));
         }
+        progress::report(LoadStage::Finished);
         reader
     }
 
@@ -94,7 +99,8 @@ impl Reader {
         for path in &result.deleted {
             self.remove(path);
         }
-        for path in &result.changed {
+        for (done, path) in result.changed.iter().enumerate() {
+            progress::report(LoadStage::Reading { done, total: result.changed.len() });
             self.put_file(path, read(path));
         }
         RescanResult {
@@ -163,7 +169,7 @@ impl Reader {
     }
 }
 
-fn read(path: &Path) -> io::Result<(Vec<u8>, Option<FileId>)> {
+pub(crate) fn read(path: &Path) -> io::Result<(Vec<u8>, Option<FileId>)> {
     let file = File::open(path)?;
     let metadata = file.metadata()?;
     Ok((read_limited(file, metadata.len())?, Some((metadata.dev(), metadata.ino()))))

@@ -13,6 +13,8 @@ use portcullis_model::{
     Rule, Target, Transport, ValueMatch,
 };
 
+use crate::render::shell_word;
+
 /// A request that matches a rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Sample {
@@ -92,7 +94,7 @@ impl ListenerTarget<'_> {
         }
         for header in &matcher.headers {
             let ValueMatch::Exact(value) = &header.value else { return None };
-            let _ = write!(command, " -H {}", quoted(&format!("{}: {value}", header.name.as_str())));
+            let _ = write!(command, " -H {}", shell_word(&format!("{}: {value}", header.name.as_str())));
         }
         let host = self.host_name();
         let scheme = match self.listener.protocol {
@@ -106,7 +108,7 @@ impl ListenerTarget<'_> {
             let _ = write!(command, " --resolve {resolve}");
         }
         let url = format!("{scheme}://{host}:{}{}{}", self.port, path(&matcher.path)?, query(matcher)?);
-        let _ = write!(command, " {}", quoted(&url));
+        let _ = write!(command, " {}", shell_word(&url));
         Some(command)
     }
 
@@ -168,15 +170,6 @@ fn encoded(text: &str) -> String {
         }
     }
     encoded
-}
-
-/// Quoted for a POSIX shell, where that is needed.
-fn quoted(text: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "-._~/:[]=%@,+".contains(c);
-    if text.chars().all(plain) && !text.contains('[') {
-        return text.to_owned();
-    }
-    format!("'{}'", text.replace('\'', r"'\''"))
 }
 
 fn destination(model: &Model, rule: &Rule) -> String {

@@ -99,7 +99,7 @@ fn write_conditions(text: &mut String, holder: &Value, indent: &str, paint: Pain
 }
 
 /// `Gateway/edge/web`, with the section and port where the reference names one.
-fn reference_text(reference: &Value) -> String {
+pub(super) fn reference_text(reference: &Value) -> String {
     let kind = reference.get("kind").and_then(Value::as_str).unwrap_or("Gateway");
     let mut text = kind.to_owned();
     for field in ["namespace", "name"] {
@@ -116,16 +116,16 @@ fn reference_text(reference: &Value) -> String {
     text
 }
 
-fn addresses(status: &Value) -> Option<String> {
+pub(super) fn addresses(status: &Value) -> Option<String> {
     let addresses: Vec<&str> = list(status, "addresses").map(|address| string(address, "value")).collect();
     (!addresses.is_empty()).then(|| addresses.join(", "))
 }
 
-fn list<'a>(holder: &'a Value, field: &str) -> impl Iterator<Item = &'a Value> {
+pub(super) fn list<'a>(holder: &'a Value, field: &str) -> impl Iterator<Item = &'a Value> {
     holder.get(field).and_then(Value::as_array).into_iter().flatten()
 }
 
-fn string<'a>(holder: &'a Value, field: &str) -> &'a str {
+pub(super) fn string<'a>(holder: &'a Value, field: &str) -> &'a str {
     holder.get(field).and_then(Value::as_str).unwrap_or_default()
 }
 

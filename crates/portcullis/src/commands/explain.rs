@@ -11,6 +11,7 @@ use portcullis_inspect::render::Paint;
 use crate::exit::{self, Outcome};
 use crate::options::{AccessOptions, LocalityOptions, ResolutionOptions};
 use crate::output::{self, Output};
+use crate::progress;
 
 /// Show the listener, route, rule, filters and endpoints that a request would reach, and why other rules lose
 #[derive(Args, Debug)]
@@ -64,7 +65,7 @@ impl Explain {
         let paths: Vec<PathBuf> =
             self.from.iter().cloned().chain(extra_paths.iter().map(PathBuf::from)).collect();
         let offline = self.access.read_cluster_or(&paths, self.envoy, self.resolution.settings())?;
-        let report = query.explain(&offline, self.admin)?;
+        let report = progress::show("Explaining", || query.explain(&offline, self.admin))?;
         match self.output {
             Output::Text => output::print(&report.text(Paint::stdout()))?,
             Output::Json => output::print_json(

@@ -1,20 +1,25 @@
 //! `portcullis status`: the conditions of each object.
 
+use std::io::IsTerminal;
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 use portcullis_controller::{FatalError, conditions};
 use portcullis_inspect::EffectivePolicies;
-use portcullis_inspect::render::{Paint, statuses_json_with_policies, statuses_text_with_policies};
+use portcullis_inspect::overview::Overview;
+use portcullis_inspect::render::{
+    Paint, status_table, statuses_json_with_policies, statuses_text_with_policies,
+};
 
 use crate::exit::{self, Outcome};
 use crate::options::{AccessOptions, ResolutionOptions};
-use crate::output;
+use crate::{output, progress};
 
 /// Show the status that each object would get in a cluster, assuming that every port can be bound
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
   portcullis status examples/quickstart
+  portcullis status -o text examples/quickstart
   portcullis status -o json - < gateway.yaml
   portcullis status --context staging")]
 pub(crate) struct Status {
@@ -26,15 +31,17 @@ pub(crate) struct Status {
     envoy: bool,
     #[command(flatten)]
     access: AccessOptions,
-    /// Output format
-    #[arg(short, long, value_name = "FORMAT", default_value = "text")]
-    output: Format,
+    /// Output format: table has a row per object, problems first, and text has every condition (default: table on a
+    /// terminal, otherwise text)
+    #[arg(short, long, value_name = "FORMAT")]
+    output: Option<Format>,
     #[command(flatten)]
     resolution: ResolutionOptions,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Format {
+    Table,
     Text,
     Json,
     Yaml,
@@ -45,7 +52,12 @@ impl Status {
         let offline = self.access.read_cluster_or(&self.paths, self.envoy, self.resolution.settings())?;
         let items = conditions::snapshot(offline.resolver.resolved());
         let policies = EffectivePolicies::of(&offline.resolver.resolved().model);
-        match self.output {
+        let default = if std::io::stdout().is_terminal() { Format::Table } else { Format::Text };
+        match self.output.unwrap_or(default) {
+            Format::Table => {
+                let overview = progress::show("Looking for problems", || Overview::of_offline(&offline));
+                output::print(&status_table(&items, &overview.problems, Paint::stdout()))?;
+            }
             Format::Text => output::print(&statuses_text_with_policies(&items, &policies, Paint::stdout()))?,
             Format::Json => output::print_json(&statuses_json_with_policies(&items, &policies))?,
             Format::Yaml => output::print_yaml(&statuses_json_with_policies(&items, &policies))?,

@@ -8,7 +8,7 @@ use portcullis_inspect::translate;
 
 use crate::exit::{self, Outcome};
 use crate::options::{ResolutionOptions, values};
-use crate::output;
+use crate::{output, progress};
 
 /// Print the configuration that a data plane would receive, with private keys redacted
 #[derive(Args, Debug)]
@@ -50,11 +50,11 @@ enum Format {
 
 impl Translate {
     pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
-        let (json, offline) = match self.to {
-            Form::Bootstrap => translate::to_bootstrap(&self.paths)?,
-            Form::Model => translate::to_model(&self.paths, self.resolution.settings())?,
-            Form::Xds => translate::to_xds(&self.paths, self.port_offset, self.resolution.settings())?,
-        };
+        let (json, offline) = progress::show_load(|| match self.to {
+            Form::Bootstrap => translate::to_bootstrap(&self.paths),
+            Form::Model => translate::to_model(&self.paths, self.resolution.settings()),
+            Form::Xds => translate::to_xds(&self.paths, self.port_offset, self.resolution.settings()),
+        })?;
         match self.output {
             Format::Yaml => output::print_yaml(&json)?,
             Format::Json => output::print_json(&json)?,

@@ -9,6 +9,8 @@ use portcullis_cluster::ConnectOptions;
 use portcullis_controller::FatalError;
 use portcullis_inspect::{Offline, ServingOptions};
 
+use crate::progress;
+
 /// The cluster to read.
 #[derive(Args, Debug, Clone, Default)]
 pub(crate) struct AccessOptions {
@@ -46,8 +48,10 @@ impl AccessOptions {
         options: ServingOptions,
     ) -> Result<Offline, FatalError> {
         match self.kubeconfig.is_some() || self.context.is_some() {
-            true => Offline::read_cluster(&self.access(), &self.controller_names(), options),
-            false => Ok(Offline::read(paths, envoy, options)),
+            true => progress::show("Reading the cluster", || {
+                Offline::read_cluster(&self.access(), &self.controller_names(), options)
+            }),
+            false => Ok(progress::show_load(|| Offline::read(paths, envoy, options))),
         }
     }
 }

@@ -7,3 +7,4 @@ mod escapes;
 mod failures;
 mod process;
 mod statuses;
+mod terminal;

@@ -1,0 +1,122 @@
+//! Writes a set of new files: all of them or none, and never over an existing one.
+
+use std::fs::{self, Permissions};
+use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+use portcullis_controller::FatalError;
+use portcullis_files::describe_io_error;
+use tempfile::NamedTempFile;
+
+/// A file to write.
+pub(super) struct NewFile {
+    pub(super) name: &'static str,
+    /// What it holds, for the list that is printed.
+    pub(super) purpose: &'static str,
+    pub(super) text: String,
+    /// Its permissions, before the umask.
+    mode: u32,
+}
+
+impl NewFile {
+    pub(super) fn public(name: &'static str, purpose: &'static str, text: String) -> Self {
+        Self { name, purpose, text, mode: 0o644 }
+    }
+
+    /// A file that only its owner can ever read.
+    pub(super) fn private(name: &'static str, purpose: &'static str, text: String) -> Self {
+        Self { name, purpose, text, mode: 0o600 }
+    }
+}
+
+/// Writes the files to a directory that is new, or has only hidden entries such as `.git`.
+pub(super) fn write(directory: &Path, files: &[NewFile]) -> Result<(), FatalError> {
+    let failure = |error: io::Error| {
+        // The errors of `tempfile` name the temporary file.
+        let cause = if error.get_ref().is_some() { error.kind().into() } else { error };
+        FatalError::new(format!("cannot write to {}: {}", directory.display(), describe_io_error(&cause)))
+    };
+    if let Some(entry) = first_obstacle(directory, files).map_err(failure)? {
+        return Err(FatalError::new(format!("{} already exists; nothing was written", entry.display()))
+            .hint("name a new or empty directory: portcullis init DIRECTORY --host ..."));
+    }
+    let mut created = CreatedPaths::default();
+    created.write(directory, files).map_err(|error| {
+        created.remove();
+        failure(error)
+    })
+}
+
+/// The first entry that would be overwritten, or that `run` might read together with the new files.
+fn first_obstacle(directory: &Path, files: &[NewFile]) -> io::Result<Option<PathBuf>> {
+    let entries = match fs::read_dir(directory) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        entries => entries?,
+    };
+    let names = entries.map(|entry| Ok(entry?.file_name())).collect::<io::Result<Vec<_>>>()?;
+    let obstacles = names.into_iter().filter(|name| {
+        !name.as_encoded_bytes().starts_with(b".") || files.iter().any(|file| *name == file.name)
+    });
+    Ok(obstacles.min().map(|name| directory.join(name)))
+}
+
+/// What has been created so far, in order.
+#[derive(Default)]
+struct CreatedPaths {
+    directories: Vec<PathBuf>,
+    files: Vec<PathBuf>,
+}
+
+impl CreatedPaths {
+    /// No file gets its name before all are complete.
+    fn write(&mut self, directory: &Path, files: &[NewFile]) -> io::Result<()> {
+        let ancestors: Vec<&Path> =
+            directory.ancestors().filter(|path| !path.as_os_str().is_empty()).collect();
+        for path in ancestors.into_iter().rev().filter(|path| !path.exists()) {
+            fs::create_dir(path)?;
+            self.directories.push(path.to_owned());
+        }
+        let staged = files.iter().map(|file| stage(directory, file)).collect::<io::Result<Vec<_>>>()?;
+        for (temporary, file) in staged.into_iter().zip(files) {
+            let path = directory.join(file.name);
+            temporary.persist_noclobber(&path)?;
+            self.files.push(path);
+        }
+        Ok(())
+    }
+
+    /// Errors are ignored in favour of the one that made this necessary.
+    fn remove(&self) {
+        for file in &self.files {
+            let _ = fs::remove_file(file);
+        }
+        for directory in self.directories.iter().rev() {
+            let _ = fs::remove_dir(directory);
+        }
+    }
+}
+
+/// Writes a file under a hidden name, which `run` does not read. It is removed when dropped.
+fn stage(directory: &Path, file: &NewFile) -> io::Result<NamedTempFile> {
+    let permissions = Permissions::from_mode(file.mode);
+    let mut temporary = tempfile::Builder::new().permissions(permissions).tempfile_in(directory)?;
+    temporary.as_file_mut().write_all(file.text.as_bytes())?;
+    temporary.as_file().sync_all()?;
+    Ok(temporary)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failure_removes_the_files_and_directories_written_before_it() {
+        let root = tempfile::tempdir().unwrap();
+        let files = ["a.yaml", "b.yaml", "a.yaml"].map(|name| NewFile::public(name, "", String::new()));
+        let directory = root.path().join("new/deeper");
+        let error = write(&directory, &files).unwrap_err();
+        assert_eq!(error.to_string(), format!("cannot write to {}: file exists", directory.display()));
+        assert_eq!(fs::read_dir(root.path()).unwrap().count(), 0);
+    }
+}

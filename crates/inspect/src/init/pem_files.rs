@@ -1,0 +1,138 @@
+//! Reads and checks the user's PEM files. Only the certificates and the key are passed on, in canonical PEM.
+
+use std::fs::File;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+use jiff::Timestamp;
+use pem::{EncodeConfig, LineEnding, Pem};
+use portcullis_controller::FatalError;
+use portcullis_files::{decode_text, describe_io_error};
+use portcullis_model::{CaBundle, Certificate, CertificateError, HostPattern, Origin};
+use rustls_pki_types::{CertificateDer, PrivateKeyDer};
+
+use super::SiteHost;
+
+/// The most that is read of a file, in bytes: Kubernetes' limit for a whole Secret.
+const MAX_PEM_BYTES: usize = 1024 * 1024;
+
+/// The paths of a certificate chain and its private key. They may be the same.
+#[derive(Clone, Debug)]
+pub struct PemFiles {
+    /// The chain, leaf first.
+    pub certificate: PathBuf,
+    /// The key of the leaf.
+    pub key: PathBuf,
+}
+
+/// A certificate chain and its private key, in PEM.
+pub(super) struct PemIdentity {
+    pub(super) chain: String,
+    pub(super) key: String,
+}
+
+impl PemFiles {
+    /// Reads a chain and a key that belong together.
+    pub(super) fn read(&self) -> Result<PemIdentity, FatalError> {
+        self.parse().map(|certificate| encode_identity(&certificate))
+    }
+
+    /// Like [`Self::read`], if the certificate is for `host` and has not expired.
+    pub(super) fn read_for(&self, host: &SiteHost, now: Timestamp) -> Result<PemIdentity, FatalError> {
+        let (certificate, file) = (self.parse()?, self.certificate.display());
+        if !certificate.names().iter().any(|name| covers(name, host.as_str())) {
+            let names: Vec<String> = certificate.names().iter().map(ToString::to_string).collect();
+            let hint = match names.is_empty() {
+                true => "it has no DNS subjectAltName, and clients ignore the common name".to_owned(),
+                false => format!("its names are {}", names.join(", ")),
+            };
+            return Err(FatalError::new(format!("{file}: the certificate is not for {host}")).hint(hint));
+        }
+        match Timestamp::from_second(certificate.not_after()) {
+            Ok(expiry) if expiry <= now => {
+                Err(FatalError::new(format!("{file}: a certificate expired at {expiry}")))
+            }
+            _ => Ok(encode_identity(&certificate)),
+        }
+    }
+
+    fn parse(&self) -> Result<Certificate, FatalError> {
+        let chain = read(&self.certificate)?;
+        // A pipe can be read only once.
+        let key = if self.key == self.certificate { chain.clone() } else { read(&self.key)? };
+        Certificate::parse(unnamed(), &chain, &key).map_err(|error| FatalError::new(self.describe(&error)))
+    }
+
+    /// The error, with the name of the file that has it.
+    fn describe(&self, error: &CertificateError) -> String {
+        let (chain, key) = (self.certificate.display(), self.key.display());
+        match error {
+            CertificateError::NotCertificate(cause) => format!("{chain} holds no PEM certificate: {cause}"),
+            CertificateError::NotKey(cause) => format!("{key} holds no usable PEM private key: {cause}"),
+            CertificateError::NoCertificate => format!("{chain} {error}"),
+            CertificateError::NoKey => format!("{key} {error}"),
+            CertificateError::KeyMismatch => format!("{key} is not the key of the certificate in {chain}"),
+            CertificateError::UnsupportedKey => format!("{key}: {error}"),
+            CertificateError::MalformedCertificate(_)
+            | CertificateError::LeafNotFirst(_)
+            | CertificateError::RsaKeySize(_)
+            | CertificateError::CompressedKey => format!("{chain}: {error}"),
+        }
+    }
+}
+
+/// The CA certificates in a file.
+pub(super) fn read_ca_bundle(path: &Path) -> Result<String, FatalError> {
+    let bundle = CaBundle::parse(unnamed(), &read(path)?);
+    let bundle = bundle.map_err(|error| FatalError::new(format!("{}: {error}", path.display())))?;
+    Ok(encode_certificates(bundle.certificates()))
+}
+
+/// Unlike a listener's wildcard, a certificate's stands for exactly one label (RFC 9525 §6.3).
+fn covers(name: &HostPattern, host: &str) -> bool {
+    match name {
+        HostPattern::Exact(name) => name.as_str() == host,
+        HostPattern::Suffix(suffix) => host.split_once('.').is_some_and(|(_, rest)| rest == suffix.as_str()),
+        HostPattern::Any => false,
+    }
+}
+
+/// A file's text in UTF-8. Anything else is returned as it is, for the PEM parser to say what it is.
+fn read(path: &Path) -> Result<Vec<u8>, FatalError> {
+    let unreadable = |cause: &str| FatalError::new(format!("cannot read {}: {cause}", path.display()));
+    let mut bytes = Vec::new();
+    File::open(path)
+        .and_then(|file| file.take(MAX_PEM_BYTES as u64 + 1).read_to_end(&mut bytes))
+        .map_err(|error| unreadable(&describe_io_error(&error)))?;
+    if bytes.len() > MAX_PEM_BYTES {
+        return Err(unreadable("it is larger than 1 MiB"));
+    }
+    let text = decode_text(&bytes).map(|text| text.as_bytes().to_vec());
+    Ok(text.unwrap_or(bytes))
+}
+
+/// The parsers record the object that their input came from, and here there is none.
+fn unnamed() -> Origin {
+    Origin { kind: "".into(), namespace: "".into(), name: "".into() }
+}
+
+fn encode_identity(certificate: &Certificate) -> PemIdentity {
+    let key = certificate.private_key();
+    let label = match key {
+        PrivateKeyDer::Pkcs1(_) => "RSA PRIVATE KEY",
+        PrivateKeyDer::Sec1(_) => "EC PRIVATE KEY",
+        _ => "PRIVATE KEY",
+    };
+    PemIdentity {
+        chain: encode_certificates(certificate.certified_key().cert.iter()),
+        key: encode(label, key.secret_der()),
+    }
+}
+
+fn encode_certificates<'a>(certificates: impl Iterator<Item = &'a CertificateDer<'static>>) -> String {
+    certificates.map(|der| encode("CERTIFICATE", der)).collect()
+}
+
+fn encode(label: &str, der: &[u8]) -> String {
+    pem::encode_config(&Pem::new(label, der), EncodeConfig::new().set_line_ending(LineEnding::LF))
+}

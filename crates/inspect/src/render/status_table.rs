@@ -1,0 +1,138 @@
+//! Statuses as a table with one row per object, problems first.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write;
+
+use portcullis_controller::conditions::{ObjectStatus, is_healthy};
+use portcullis_telemetry::escape;
+use serde_json::Value;
+
+use super::Paint;
+use super::statuses::{addresses, list, reference_text, string};
+use crate::overview::{Health, Problem};
+
+/// How many healthy objects of a kind get a row. More would scroll the problems away.
+const MAX_HEALTHY_ROWS: usize = 10;
+/// How many listeners or parents a row names.
+const MAX_NAMED_PARTS: usize = 4;
+/// A longer name, in characters, shifts only its own row.
+const MAX_NAME_WIDTH: usize = 48;
+
+struct Row {
+    health: Health,
+    details: String,
+}
+
+/// Renders the table, then a hint for each kind of problem, and the totals. `problems` must be ordered worst first.
+pub fn status_table(items: &[ObjectStatus], problems: &[Problem], paint: Paint) -> String {
+    let rows = rows(items, problems);
+    if rows.is_empty() {
+        return "No object has a status.\n".to_owned();
+    }
+    let mut healthy: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut shown = Vec::new();
+    for (name, row) in &rows {
+        let count = healthy.entry(name.split('/').next().unwrap_or_default()).or_default();
+        *count += usize::from(row.health == Health::Healthy);
+        if *count <= MAX_HEALTHY_ROWS {
+            shown.push((name, row));
+        }
+    }
+    let widths = shown.iter().map(|(name, _)| name.chars().count());
+    let width = widths.max().unwrap_or_default().min(MAX_NAME_WIDTH);
+    let mut text = format!("{}\n", paint.faint(format!("{:<8}  {:<width$}  DETAILS", "STATE", "OBJECT")));
+    for (name, Row { health, details }) in shown {
+        let state = match health {
+            Health::Failing => paint.error("Failing"),
+            Health::Degraded => paint.warning("Degraded"),
+            Health::Healthy => paint.good("Healthy"),
+        };
+        let line = format!("{state:<8}  {:<width$}  {}", escape::line(name), escape::line(details));
+        let _ = writeln!(text, "{}", line.trim_end());
+    }
+    for (kind, count) in healthy.into_iter().filter(|(_, count)| *count > MAX_HEALTHY_ROWS) {
+        let _ = writeln!(text, "{:<8}  {kind}: {} more", paint.good("Healthy"), count - MAX_HEALTHY_ROWS);
+    }
+    text + "\n" + &hints(problems, paint) + &totals(&rows)
+}
+
+/// The rows by object name, worst first. An object without a status has a row if it has a problem.
+fn rows(items: &[ObjectStatus], problems: &[Problem]) -> Vec<(String, Row)> {
+    let mut by_object: BTreeMap<String, Vec<&Problem>> = BTreeMap::new();
+    for problem in problems {
+        let name = problem.object.as_ref().map(ToString::to_string).or_else(|| problem.position.clone());
+        by_object.entry(name.unwrap_or_else(|| "-".to_owned())).or_default().push(problem);
+    }
+    let mut rows = Vec::new();
+    for ObjectStatus { object, status } in items {
+        let (name, from_status) = (object.to_string(), status_row(status));
+        let row = match by_object.remove(&name).and_then(|problems| problem_row(&problems)) {
+            Some(row) => Row { health: row.health.max(from_status.health), ..row },
+            None => from_status,
+        };
+        rows.push((name, row));
+    }
+    rows.extend(by_object.into_iter().filter_map(|(name, problems)| Some((name, problem_row(&problems)?))));
+    rows.sort_by_key(|(_, row)| Reverse(row.health));
+    rows
+}
+
+fn problem_row(problems: &[&Problem]) -> Option<Row> {
+    let (worst, others) = problems.split_first()?;
+    let details = format!("{} {}{}", worst.code, worst.message, and_more(others.len()));
+    Some(Row { health: worst.health, details })
+}
+
+/// The worst condition of the object or of its parts, or else a summary.
+fn status_row(status: &Value) -> Row {
+    let parts = ["listeners", "parents", "ancestors"].into_iter().flat_map(|field| list(status, field));
+    let conditions = std::iter::once(status).chain(parts).flat_map(|holder| list(holder, "conditions"));
+    let worst = conditions.filter_map(condition_row).min_by_key(|row| Reverse(row.health));
+    worst.unwrap_or_else(|| Row { health: Health::Healthy, details: summary(status) })
+}
+
+fn condition_row(condition: &Value) -> Option<Row> {
+    let (kind, status) = (string(condition, "type"), string(condition, "status"));
+    let health = match (kind, status) {
+        _ if is_healthy(kind, status) => return None,
+        ("Accepted" | "Programmed" | "ResolvedRefs", "False") => Health::Failing,
+        _ => Health::Degraded,
+    };
+    let (reason, message) = (string(condition, "reason"), string(condition, "message"));
+    Some(Row { health, details: format!("{kind}={status} {reason}: {message}") })
+}
+
+/// The addresses and listeners, or the parents.
+fn summary(status: &Value) -> String {
+    let listeners = list(status, "listeners").map(|listener| {
+        let routes = listener.get("attachedRoutes").and_then(Value::as_i64).unwrap_or_default();
+        format!("{} ({routes} route{})", string(listener, "name"), if routes == 1 { "" } else { "s" })
+    });
+    let parents = list(status, "parents").filter_map(|entry| entry.get("parentRef"));
+    let ancestors = list(status, "ancestors").filter_map(|entry| entry.get("ancestorRef"));
+    let mut parts: Vec<String> = listeners.chain(parents.chain(ancestors).map(reference_text)).collect();
+    let more = and_more(parts.len().saturating_sub(MAX_NAMED_PARTS));
+    parts.truncate(MAX_NAMED_PARTS);
+    let addresses = addresses(status).map(|addresses| format!(" at {addresses}")).unwrap_or_default();
+    parts.join(", ") + &more + &addresses
+}
+
+fn and_more(count: usize) -> String {
+    if count == 0 { String::new() } else { format!(" (and {count} more)") }
+}
+
+/// The first hint of each code.
+fn hints(problems: &[Problem], paint: Paint) -> String {
+    let (mut text, mut codes) = (String::new(), BTreeSet::new());
+    for problem in problems.iter().filter(|problem| !problem.hint.is_empty() && codes.insert(problem.code)) {
+        let _ = writeln!(text, "{}: {}", paint.hint(problem.code), escape::line(&problem.hint));
+    }
+    text
+}
+
+fn totals(rows: &[(String, Row)]) -> String {
+    let count = |health| rows.iter().filter(|(_, row)| row.health == health).count();
+    let [failing, degraded, healthy] = [Health::Failing, Health::Degraded, Health::Healthy].map(count);
+    format!("{failing} failing, {degraded} degraded, {healthy} healthy. Use -o text for every condition.\n")
+}

@@ -1,0 +1,95 @@
+//! `portcullis init`: writes the manifests that serve one application over HTTPS.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use portcullis_controller::FatalError;
+use portcullis_inspect::init::{AcmeSettings, BackendAddress, CertificateSource, PemFiles, Site, SiteHost};
+use portcullis_inspect::render::Paint;
+
+use crate::exit::Outcome;
+use crate::options::values;
+use crate::output;
+
+/// Write a folder of manifests that serve one application over HTTPS, with a redirect from HTTP
+#[derive(Args, Debug)]
+#[command(
+    after_help = "Without --cert or --acme, the certificate comes from a new local CA. No server is contacted.
+
+Examples:
+  portcullis init --host app.localhost --to localhost:3000
+  portcullis init --host app.example.com --to localhost:3000 --acme --acme-email you@example.com
+  portcullis init /etc/portcullis --host app.example.com --to 10.0.0.5:8080 --cert fullchain.pem --key key.pem"
+)]
+pub(crate) struct Init {
+    /// The folder to write; it must be new or empty
+    #[arg(value_name = "DIRECTORY", default_value = "gateway")]
+    directory: PathBuf,
+    /// The DNS name that clients use
+    #[arg(long, value_name = "NAME")]
+    host: SiteHost,
+    /// Where the application serves plaintext HTTP; a port alone means localhost
+    #[arg(long, value_name = "[HOST:]PORT")]
+    to: BackendAddress,
+    /// The port that redirects to HTTPS
+    #[arg(long, value_name = "PORT", default_value_t = 80, value_parser = values::port)]
+    http_port: u16,
+    /// The port that serves HTTPS
+    #[arg(long, value_name = "PORT", default_value_t = 443, value_parser = values::port)]
+    https_port: u16,
+    /// Use this certificate chain: PEM, leaf first
+    #[arg(long, value_name = "FILE", requires = "key")]
+    cert: Option<PathBuf>,
+    /// The private key of --cert: PEM, without a passphrase
+    #[arg(long, value_name = "FILE", requires = "cert")]
+    key: Option<PathBuf>,
+    #[command(flatten)]
+    acme: AcmeOptions,
+}
+
+#[derive(Args, Debug)]
+#[group(conflicts_with_all = ["cert", "key"])]
+struct AcmeOptions {
+    /// Have `run` obtain and renew the certificate by ACME; this accepts the CA's terms of service
+    #[arg(long)]
+    acme: bool,
+    /// The directory URL of the ACME CA (default: that of Let's Encrypt)
+    #[arg(long, value_name = "URL", requires = "acme")]
+    acme_directory: Option<String>,
+    /// The contact address of the ACME account
+    #[arg(long, value_name = "ADDRESS", requires = "acme")]
+    acme_email: Option<String>,
+    /// How the CA validates the host: on port 80 or on port 443 (default: http-01)
+    #[arg(long, value_name = "TYPE", requires = "acme", value_parser = ["http-01", "tls-alpn-01"])]
+    acme_challenge: Option<String>,
+    /// The PEM certificates that verify a private ACME directory (default: the system's CAs)
+    #[arg(long, value_name = "FILE", requires = "acme_directory")]
+    acme_ca_bundle: Option<PathBuf>,
+}
+
+impl Init {
+    pub(crate) fn run(&self) -> Result<Outcome, FatalError> {
+        let site = Site {
+            host: self.host.clone(),
+            backend: self.to.clone(),
+            http_port: self.http_port,
+            https_port: self.https_port,
+            certificate: self.certificate(),
+        };
+        output::print(&site.write(&self.directory)?.text(Paint::stdout()))?;
+        Ok(Outcome::Clean)
+    }
+
+    fn certificate(&self) -> CertificateSource {
+        match self.cert.clone().zip(self.key.clone()) {
+            Some((certificate, key)) => CertificateSource::Files(PemFiles { certificate, key }),
+            None if self.acme.acme => CertificateSource::Acme(AcmeSettings {
+                directory: self.acme.acme_directory.clone(),
+                email: self.acme.acme_email.clone(),
+                challenge: self.acme.acme_challenge.clone(),
+                ca_bundle: self.acme.acme_ca_bundle.clone(),
+            }),
+            None => CertificateSource::LocalCa,
+        }
+    }
+}

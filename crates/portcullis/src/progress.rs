@@ -1,0 +1,67 @@
+//! A line of progress on standard error while a command works. It appears only on a terminal, and only if the work is slow.
+
+use std::io::IsTerminal;
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use indicatif::{ProgressBar, ProgressStyle};
+use portcullis_files::{LoadProgress, LoadStage};
+
+/// Work that is quicker than this shows nothing.
+const DELAY: Duration = Duration::from_secs(1);
+const REDRAW_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Shows `message` while `work` runs, which must print nothing.
+pub(crate) fn show<T>(message: &str, work: impl FnOnce() -> T) -> T {
+    show_with(|| Some(message.to_owned()), work)
+}
+
+/// Like [`show`], for work that loads manifests and then resolves them.
+pub(crate) fn show_load<T>(work: impl FnOnce() -> T) -> T {
+    let load = LoadProgress::of_this_thread();
+    show_with(|| describe(load.stage()), work)
+}
+
+fn describe(stage: LoadStage) -> Option<String> {
+    match stage {
+        LoadStage::Listing => Some("Looking for manifests".to_owned()),
+        LoadStage::Reading { done, total } => Some(format!("Reading file {} of {total}", done + 1)),
+        // The user may be typing, or the program before the pipe may ask for a password.
+        LoadStage::AwaitingInput => None,
+        LoadStage::Finished => Some("Resolving".to_owned()),
+    }
+}
+
+fn show_with<T>(message: impl Fn() -> Option<String> + Send, work: impl FnOnce() -> T) -> T {
+    if !std::io::stderr().is_terminal() {
+        return work();
+    }
+    thread::scope(|scope| {
+        let (_working, finished) = mpsc::channel();
+        // Without a thread, the work is done without progress.
+        let _ = thread::Builder::new().spawn_scoped(scope, move || draw(&finished, message));
+        work()
+    })
+}
+
+/// Redraws the line until the sender of `finished` is dropped, then erases it.
+fn draw(finished: &Receiver<()>, message: impl Fn() -> Option<String>) {
+    let (started, mut line) = (Instant::now(), None);
+    while finished.recv_timeout(REDRAW_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+        match message().filter(|_| started.elapsed() >= DELAY) {
+            Some(message) => line.get_or_insert_with(|| spinner(started)).set_message(message),
+            None => line = None,
+        }
+        if let Some(line) = &line {
+            line.tick();
+        }
+    }
+}
+
+/// A line that erases itself when it is dropped.
+fn spinner(started: Instant) -> ProgressBar {
+    let style = ProgressStyle::with_template("{spinner} {msg} ({elapsed})");
+    let style = style.unwrap_or_else(|_| ProgressStyle::default_spinner());
+    ProgressBar::new_spinner().with_style(style.tick_chars(r"-\|/ ")).with_elapsed(started.elapsed())
+}

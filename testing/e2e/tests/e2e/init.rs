@@ -1,0 +1,180 @@
+//! `init` and `secret`: the printed commands serve the application, and bad input leaves nothing behind.
+
+use std::fs;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::{Command, Output};
+
+use portcullis_e2e::transcript::Step;
+use portcullis_e2e::{Backend, CertAndKey, Portcullis, TestCa, http, ports, program};
+use portcullis_testkit::certificates::CertificateBuilder;
+use portcullis_testkit::wait_for;
+
+const HOST: &str = "app.example.com";
+
+/// Runs a command line in a folder.
+fn run_in(folder: &Path, line: &str) -> Output {
+    Command::new(program::binary()).args(line.split_whitespace()).current_dir(folder).output().unwrap()
+}
+
+/// The standard output of a command line that must succeed.
+#[track_caller]
+fn stdout_in(folder: &Path, line: &str) -> String {
+    let output = run_in(folder, line);
+    assert_eq!((output.status.code(), &*String::from_utf8_lossy(&output.stderr)), (Some(0), ""), "{line}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// The rest of the printed command that starts with this program.
+fn printed<'a>(text: &'a str, program: &str) -> &'a str {
+    text.lines().find_map(|line| line.strip_prefix("  ")?.strip_prefix(program)).unwrap()
+}
+
+fn curl(arguments: &str) -> String {
+    Step { command: format!("curl -sS --noproxy '*' {arguments} 2>&1"), answer: String::new() }.run()
+}
+
+fn write_pair(folder: &Path, name: &str, pair: &CertAndKey) {
+    fs::write(folder.join(format!("{name}.crt")), &pair.certificate).unwrap();
+    fs::write(folder.join(format!("{name}.key")), &pair.key).unwrap();
+}
+
+fn names(folder: &Path) -> Vec<String> {
+    let entries = fs::read_dir(folder).unwrap();
+    let mut names: Vec<String> =
+        entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
+    names.sort();
+    names
+}
+
+#[track_caller]
+fn assert_redirects(port: u16, https_port: u16) {
+    let response = http::get(SocketAddr::from((Ipv4Addr::LOCALHOST, port)), HOST, "/a?b=c").unwrap();
+    let location = format!("https://{HOST}:{https_port}/a?b=c");
+    assert_eq!((response.status, response.header("location")), (301, Some(&*location)));
+}
+
+#[test]
+fn the_printed_commands_serve_the_application_over_https_on_both_engines() {
+    let (folder, app) = (tempfile::tempdir().unwrap(), Backend::named("hello"));
+    let envoy = portcullis_envoy::for_test().map(|path| format!("--envoy {}", path.display()));
+    for (index, engine) in [Some(String::new()), envoy].into_iter().flatten().enumerate() {
+        let (site, port, https_port) = (folder.path().join(index.to_string()), ports::free(), ports::free());
+        let (path, to) = (site.display(), app.address.port());
+        let line = format!(
+            "init {path} --host {HOST} --to localhost:{to} --http-port {port} --https-port {https_port}"
+        );
+        let text = stdout_in(folder.path(), &line);
+        assert_eq!(
+            names(&site),
+            [".gitignore", "app.yaml", "ca.crt", "ca.key", "certificate.yaml", "gateway.yaml"]
+        );
+        for private in ["ca.key", "certificate.yaml"] {
+            assert_eq!(fs::metadata(site.join(private)).unwrap().permissions().mode() & 0o777, 0o600);
+        }
+        assert_eq!(stdout_in(&site, "check ."), "7 objects: nothing to report\n");
+        let _gateway =
+            Portcullis::documented(&format!("{} --bind 127.0.0.1 {engine}", printed(&text, "portcullis ")));
+        assert_eq!(curl(printed(&text, "curl ")), "hello", "{engine}");
+        assert_redirects(port, https_port);
+    }
+}
+
+#[test]
+fn pem_files_are_served_at_an_offset_and_secret_renews_them() {
+    let (folder, app) = (tempfile::tempdir().unwrap(), Backend::named("hello"));
+    let (folder, first, second) = (folder.path(), TestCa::default(), TestCa::default());
+    // Key and chain in one file, as PowerShell's `>` writes it.
+    let pair = first.intermediate().issue(&["*.example.com"]);
+    let text = format!("\u{feff}{}{}", pair.key, pair.certificate).replace('\n', "\r\n");
+    fs::write(folder.join("both.pem"), text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>())
+        .unwrap();
+    stdout_in(folder, &format!("init --host {HOST} --to {} --cert both.pem --key both.pem", app.address));
+    // The note says that a cluster would reject the loopback address.
+    assert_eq!(stdout_in(folder, "check gateway"), "7 objects: 1 note (use --notes to show notes)\n");
+
+    let offset = ports::free_offset(&[80, 443]);
+    let _gateway = Portcullis::run(&folder.join("gateway"), ["--port-offset", &offset.to_string()]);
+    let (port, roots) = (443 + offset, folder.join("roots.pem"));
+    let request =
+        format!("--cacert {} --resolve {HOST}:{port}:127.0.0.1 https://{HOST}:{port}/", roots.display());
+    fs::write(&roots, first.pem()).unwrap();
+    assert_eq!(curl(&request), "hello");
+    assert_redirects(80 + offset, port);
+
+    write_pair(folder, "new", &second.issue(&[HOST]));
+    let secret = stdout_in(folder, "secret app-certificate -n default --cert new.crt --key new.key");
+    portcullis_e2e::files::replace(&folder.join("gateway/certificate.yaml"), &secret);
+    fs::write(&roots, second.pem()).unwrap();
+    wait_for("the new certificate", || curl(&request) == "hello");
+}
+
+#[test]
+fn acme_settings_become_listener_options() {
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("ca.pem"), TestCa::default().pem()).unwrap();
+    let directory = format!("https://127.0.0.1:{}/dir", ports::free());
+    let acme =
+        format!("--acme-directory {directory} --acme-email a@example.com --acme-challenge tls-alpn-01");
+    stdout_in(folder.path(), &format!("init --host {HOST} --to 3000 --acme {acme} --acme-ca-bundle ca.pem"));
+    let site = folder.path().join("gateway");
+    assert_eq!(names(&site), ["acme-ca.yaml", "app.yaml", "gateway.yaml"]);
+    let gateway = fs::read_to_string(site.join("gateway.yaml")).unwrap();
+    let options: Vec<&str> =
+        gateway.lines().filter_map(|line| line.trim().strip_prefix("portcullis.dev/")).collect();
+    let directory = format!("acmeDirectory: \"{directory}\"");
+    assert_eq!(
+        options,
+        [
+            &directory,
+            "acmeEmail: \"a@example.com\"",
+            "acmeChallenge: \"tls-alpn-01\"",
+            "acmeCABundle: \"acme-ca\""
+        ]
+    );
+    assert_eq!(stdout_in(&site, "check ."), "7 objects: 1 note (use --notes to show notes)\n");
+}
+
+#[test]
+fn bad_input_is_named_and_nothing_is_written() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    write_pair(folder, "a", &CertAndKey::self_signed(&[HOST]));
+    write_pair(folder, "wide", &CertAndKey::self_signed(&["*.com", "example.com"]));
+    write_pair(folder, "old", &CertificateBuilder::new(&[HOST]).not_after(2020, 1, 1).self_signed());
+    fs::write(folder.join("huge.crt"), vec![b'a'; (1 << 20) + 1]).unwrap();
+    fs::create_dir(folder.join("used")).unwrap();
+    fs::write(folder.join("used/app.yaml"), "mine").unwrap();
+    let before = names(folder);
+    for (arguments, code, message) in [
+        ("--cert a.crt --key old.key", 1, "old.key is not the key of the certificate in a.crt"),
+        ("--cert wide.crt --key wide.key", 1, "wide.crt: the certificate is not for app.example.com"),
+        ("--cert old.crt --key old.key", 1, "old.crt: a certificate expired at 2020-01-01T00:00:00Z"),
+        ("--cert a.key --key a.crt", 1, "a.key holds no PEM certificate: it is a private key"),
+        ("--cert absent --key a.key", 1, "cannot read absent: no such file or directory"),
+        ("--cert huge.crt --key a.key", 1, "cannot read huge.crt: it is larger than 1 MiB"),
+        ("--cert a.crt", 2, "the following required arguments were not provided:"),
+        ("--cert a.crt --key a.key --acme", 2, "the argument '--cert <FILE>' cannot be used with"),
+        ("--acme --acme-directory nowhere", 2, ""),
+        ("--http-port 443", 2, "--http-port and --https-port are both 443"),
+        ("--http-port 3000", 2, "the application and the gateway would both use port 3000"),
+        ("used", 1, "used/app.yaml already exists; nothing was written"),
+        ("a.crt", 1, "cannot write to a.crt: not a directory"),
+    ] {
+        let output = run_in(folder, &format!("init --host {HOST} --to 3000 {arguments}"));
+        let error = String::from_utf8_lossy(&output.stderr);
+        assert!(error.starts_with(&format!("error: {message}")), "{arguments}: {error}");
+        assert_eq!((output.status.code(), &*output.stdout), (Some(code), &[][..]), "{arguments}");
+        assert_eq!(names(folder), before, "{arguments}");
+    }
+    assert_eq!(fs::read_to_string(folder.join("used/app.yaml")).unwrap(), "mine");
+    for (line, code) in [
+        ("init --host app.localhost --to 3000 --acme", 2),
+        ("secret www --cert a.crt --key old.key", 1),
+        ("secret Not_A_Name --cert a.crt --key a.key", 2),
+    ] {
+        let output = run_in(folder, line);
+        assert_eq!((output.status.code(), &*output.stdout), (Some(code), &[][..]), "{line}");
+    }
+}
