@@ -8,12 +8,15 @@ use std::time::Duration;
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
+use socket2::{SockRef, TcpKeepalive};
+use tokio::io::Interest;
 use tokio::net::TcpStream;
+use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use crate::idle::IdleTimeout;
 use crate::message::exchange;
-use crate::{Config, Handler};
+use crate::{Config, StreamingHandler};
 
 /// The HTTP/2 connection preface (RFC 9113 §3.4). No HTTP/1.1 method is named PRI.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
@@ -21,34 +24,74 @@ const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const PREFACE_WAIT: Duration = Duration::from_millis(100);
 /// The default of the `h2` crate. hyper's is 16 KiB, less than a gateway may forward to the echo backend.
 const HTTP2_MAX_HEADER_LIST_BYTES: u32 = 16 << 20;
+/// How often to check whether the client of a stream has left, while it has sent bytes that nobody reads.
+const CLOSE_POLL: Duration = Duration::from_secs(1);
+/// The silence before a TCP keepalive probe, and between probes. They find a stream's client that has vanished.
+const KEEPALIVE: Duration = Duration::from_secs(15);
+
+/// What the requests of a connection share.
+pub(crate) struct Connection<H> {
+    pub(crate) remote: SocketAddr,
+    pub(crate) config: Config,
+    pub(crate) handler: Arc<H>,
+    /// Whether a streaming response has begun.
+    pub(crate) is_streaming: watch::Sender<bool>,
+}
 
 pub(crate) async fn serve(
     stream: TcpStream,
     remote: SocketAddr,
     config: Config,
-    handler: Arc<impl Handler>,
+    handler: Arc<impl StreamingHandler>,
 ) -> io::Result<()> {
     stream.set_nodelay(true)?;
+    let (stream, (is_streaming, streaming)) = (Arc::new(stream), watch::channel(false));
+    let connection = Arc::new(Connection { remote, config, handler, is_streaming });
     let served = async {
-        if config.http2 && timeout(config.idle_timeout, starts_with_preface(&stream)).await?? {
-            serve_http2(stream, remote, config, handler).await.map_err(io::Error::other)
-        } else {
-            serve_http1(stream, remote, config, handler).await.map_err(io::Error::other)
-        }
+        let is_http2 = config.http2 && timeout(config.idle_timeout, starts_with_preface(&stream)).await??;
+        let io = IdleTimeout::new(Arc::clone(&stream), config.idle_timeout, streaming.clone());
+        let served =
+            if is_http2 { serve_http2(io, connection).await } else { serve_http1(io, connection).await };
+        served.map_err(io::Error::other)
     };
-    match config.max_connection_duration {
-        Some(limit) => timeout(limit, served).await?,
-        None => served.await,
+    tokio::select! {
+        biased;
+        served = served => served,
+        ended = supervise(&stream, config.max_connection_duration, streaming.clone()) => ended,
     }
 }
 
+/// Completes when the connection has reached its maximum duration or, once it streams, when the client has left.
+/// hyper would notice that only at the next write, which may never come.
+async fn supervise(
+    stream: &TcpStream,
+    max_duration: Option<Duration>,
+    mut streaming: watch::Receiver<bool>,
+) -> io::Result<()> {
+    let starts_streaming = async {
+        let _ = streaming.changed().await; // fails only when the connection has ended
+    };
+    match max_duration {
+        Some(limit) => timeout(limit, starts_streaming).await?,
+        None => starts_streaming.await,
+    }
+    SockRef::from(stream)
+        .set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE))?;
+    while stream.peek(&mut [0]).await? > 0 && !stream.ready(Interest::READABLE).await?.is_read_closed() {
+        sleep(CLOSE_POLL).await;
+    }
+    Ok(())
+}
+
 async fn serve_http1(
-    stream: TcpStream,
-    remote: SocketAddr,
-    config: Config,
-    handler: Arc<impl Handler>,
+    io: IdleTimeout,
+    connection: Arc<Connection<impl StreamingHandler>>,
 ) -> hyper::Result<()> {
-    let service = service_fn(|request| exchange(request, remote, config, Arc::clone(&handler)));
+    let config = connection.config;
+    let service = service_fn(move |request| {
+        let connection = Arc::clone(&connection);
+        async move { exchange(request, &connection).await }
+    });
     http1::Builder::new()
         .max_header_size(config.max_head_bytes)
         .max_headers(config.max_headers)
@@ -56,25 +99,23 @@ async fn serve_http1(
         .half_close(true)
         .auto_date_header(false)
         .header_read_timeout(None)
-        .serve_connection(TokioIo::new(IdleTimeout::new(stream, config.idle_timeout)), service)
+        .serve_connection(TokioIo::new(io), service)
         .await
 }
 
 async fn serve_http2(
-    stream: TcpStream,
-    remote: SocketAddr,
-    config: Config,
-    handler: Arc<impl Handler>,
+    io: IdleTimeout,
+    connection: Arc<Connection<impl StreamingHandler>>,
 ) -> hyper::Result<()> {
     let service = service_fn(move |request| {
-        let response = exchange(request, remote, config, Arc::clone(&handler));
-        async move { timeout(config.idle_timeout, response).await? }
+        let connection = Arc::clone(&connection);
+        async move { timeout(connection.config.idle_timeout, exchange(request, &connection)).await? }
     });
     http2::Builder::new(TokioExecutor::new())
         .max_concurrent_streams(None)
         .max_header_list_size(HTTP2_MAX_HEADER_LIST_BYTES)
         .auto_date_header(false)
-        .serve_connection(TokioIo::new(IdleTimeout::new(stream, config.idle_timeout)), service)
+        .serve_connection(TokioIo::new(io), service)
         .await
 }
 

@@ -1,30 +1,48 @@
 //! An idle timeout for a TCP stream.
 
 use std::io;
+use std::net::Shutdown;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
+use tokio::sync::watch;
 use tokio::time::{Instant, Sleep, sleep};
 
-/// A stream whose reads and writes fail once neither has made progress for `timeout`.
+/// A stream whose reads and writes fail once neither has made progress for `timeout`, unless it is `exempt`.
 pub(crate) struct IdleTimeout {
-    stream: TcpStream,
+    /// Shared, so that the connection can watch it for the client's close while hyper only writes.
+    stream: Arc<TcpStream>,
     timeout: Duration,
     deadline: Pin<Box<Sleep>>,
+    exempt: watch::Receiver<bool>,
 }
 
 impl IdleTimeout {
-    pub(crate) fn new(stream: TcpStream, timeout: Duration) -> Self {
-        Self { stream, timeout, deadline: Box::pin(sleep(timeout)) }
+    pub(crate) fn new(stream: Arc<TcpStream>, timeout: Duration, exempt: watch::Receiver<bool>) -> Self {
+        Self { stream, timeout, deadline: Box::pin(sleep(timeout)), exempt }
     }
 
-    fn track<T>(&mut self, cx: &mut Context<'_>, poll: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
-        if poll.is_ready() {
-            self.deadline.as_mut().reset(Instant::now() + self.timeout);
-            return poll;
+    /// Tries `operation` whenever `poll_ready` says that it may succeed.
+    fn poll_io(
+        &mut self,
+        cx: &mut Context<'_>,
+        poll_ready: fn(&TcpStream, &mut Context<'_>) -> Poll<io::Result<()>>,
+        mut operation: impl FnMut(&TcpStream) -> io::Result<usize>,
+    ) -> Poll<io::Result<usize>> {
+        while poll_ready(&self.stream, cx)?.is_ready() {
+            let result = operation(&self.stream);
+            if !result.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock) {
+                self.deadline.as_mut().reset(Instant::now() + self.timeout);
+                return Poll::Ready(result);
+            }
+        }
+        if *self.exempt.borrow() {
+            return Poll::Pending;
         }
         self.deadline.as_mut().poll(cx).map(|()| Err(io::ErrorKind::TimedOut.into()))
     }
@@ -36,22 +54,21 @@ impl AsyncRead for IdleTimeout {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let poll = Pin::new(&mut self.stream).poll_read(cx, buffer);
-        self.track(cx, poll)
+        ready!(self.poll_io(cx, TcpStream::poll_read_ready, |stream| stream.try_read_buf(buffer)))?;
+        Poll::Ready(Ok(()))
     }
 }
 
 impl AsyncWrite for IdleTimeout {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        let poll = Pin::new(&mut self.stream).poll_write(cx, bytes);
-        self.track(cx, poll)
+        self.poll_io(cx, TcpStream::poll_write_ready, |stream| stream.try_write(bytes))
     }
 
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
+    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
     }
 
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
+    fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(SockRef::from(&*self.stream).shutdown(Shutdown::Write))
     }
 }

@@ -1,11 +1,13 @@
 //! A small HTTP server on hyper, for the admin endpoint and the echo backend.
 //!
-//! It is not part of the data plane: a [`Handler`] gets a whole request and returns a whole response.
+//! It is not part of the data plane: a [`Handler`] gets a whole request and returns a whole response, and a
+//! [`StreamingHandler`] may return a stream.
 //!
-//! Start with [`serve`] and [`Config`]. `connection` picks the HTTP version, `message` converts requests and responses, and `idle`
-//! is the idle timeout.
+//! Start with [`serve`] and [`Config`]. `connection` picks the HTTP version, `message` converts requests and responses, `idle`
+//! is the idle timeout, and [`AdminAccess`] decides who may see the admin endpoint's private pages.
 #![forbid(unsafe_code)]
 
+mod access;
 mod connection;
 mod idle;
 mod message;
@@ -19,7 +21,8 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
-pub use message::{Request, Response, response};
+pub use access::{AccessDenied, AdminAccess, check_same_origin};
+pub use message::{Body, Request, Response, StreamingResponse, response};
 
 /// Produces the response to a request.
 pub trait Handler: Send + Sync + 'static {
@@ -27,7 +30,19 @@ pub trait Handler: Send + Sync + 'static {
     fn handle(&self, request: Request) -> impl Future<Output = Response> + Send;
 }
 
-/// Limits and timeouts.
+/// Produces a response whose body may be a stream. Every [`Handler`] is one.
+pub trait StreamingHandler: Send + Sync + 'static {
+    /// Handles one request.
+    fn respond(&self, request: Request) -> impl Future<Output = StreamingResponse> + Send;
+}
+
+impl<H: Handler> StreamingHandler for H {
+    async fn respond(&self, request: Request) -> StreamingResponse {
+        self.handle(request).await.map(Body::Whole)
+    }
+}
+
+/// Limits and timeouts. The timeouts no longer apply to a connection once it carries a [`Body::Stream`].
 #[derive(Clone, Copy, Debug)]
 pub struct Config {
     /// The largest HTTP/1 request head, in bytes. A larger one gets 431.
@@ -51,7 +66,12 @@ pub struct Config {
 /// Accepts and serves connections until `shutdown` completes; open connections then run to their end.
 ///
 /// Dropping the future closes all connections instead.
-pub async fn serve(listener: TcpListener, config: Config, handler: impl Handler, shutdown: impl Future) {
+pub async fn serve(
+    listener: TcpListener,
+    config: Config,
+    handler: impl StreamingHandler,
+    shutdown: impl Future,
+) {
     let (handler, mut shutdown) = (Arc::new(handler), pin!(shutdown));
     let mut connections = JoinSet::new();
     loop {

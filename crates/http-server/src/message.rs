@@ -1,24 +1,28 @@
 //! Requests and responses as handlers see them.
 
+use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
 
 use bytes::Bytes;
-use http::header::{CONTENT_LENGTH, CONTENT_TYPE, HOST};
+use futures::StreamExt;
+use futures::stream::BoxStream;
+use http::header::{CONNECTION, CONTENT_LENGTH, CONTENT_TYPE, HOST};
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, Version};
-use http_body_util::{BodyExt, Full};
-use hyper::body::Incoming;
+use http_body_util::combinators::UnsyncBoxBody;
+use http_body_util::{BodyExt, Full, StreamBody};
+use hyper::body::{Frame, Incoming};
 
-use crate::{Config, Handler};
+use crate::StreamingHandler;
+use crate::connection::Connection;
 
 /// A request whose body has been read.
 #[derive(Debug)]
 pub struct Request {
     /// Method, target and headers.
     pub head: Parts,
-    /// The start of the body, up to [`Config::buffered_body_bytes`].
+    /// The start of the body, up to [`Config::buffered_body_bytes`](crate::Config::buffered_body_bytes).
     pub body: Vec<u8>,
     /// The length of the whole body.
     pub body_bytes: u64,
@@ -31,6 +35,20 @@ pub struct Request {
 /// A response with its whole body.
 pub type Response = http::Response<Vec<u8>>;
 
+/// A response whose body may be a stream.
+pub type StreamingResponse = http::Response<Body>;
+
+/// The body of a [`StreamingResponse`].
+pub enum Body {
+    /// All of it, sent with `Content-Length`.
+    Whole(Vec<u8>),
+    /// Chunks that are sent as they come, and polled only as fast as the client reads. It is the last response of an
+    /// HTTP/1 connection, and is dropped as soon as the client closes either direction.
+    Stream(BoxStream<'static, Vec<u8>>),
+}
+
+type WireResponse = http::Response<UnsyncBoxBody<Bytes, Infallible>>;
+
 /// Builds a response. An invalid `status` becomes 500.
 pub fn response(status: u16, content_type: &'static str, body: impl Into<Vec<u8>>) -> Response {
     let mut response = Response::new(body.into());
@@ -42,10 +60,9 @@ pub fn response(status: u16, content_type: &'static str, body: impl Into<Vec<u8>
 /// Reads a request and produces its response.
 pub(crate) async fn exchange(
     request: http::Request<Incoming>,
-    remote: SocketAddr,
-    config: Config,
-    handler: Arc<impl Handler>,
-) -> io::Result<http::Response<Full<Bytes>>> {
+    connection: &Connection<impl StreamingHandler>,
+) -> io::Result<WireResponse> {
+    let Connection { remote, config, .. } = *connection;
     let (head, body) = request.into_parts();
     let is_head = head.method == Method::HEAD;
     if !has_valid_host_count(&head) {
@@ -60,7 +77,20 @@ pub(crate) async fn exchange(
             _ => Ok(finish(bad_request(&error.to_string()), is_head)),
         };
     }
-    Ok(finish(handler.handle(request).await, is_head))
+    let is_http1 = request.head.version != Version::HTTP_2;
+    let (mut head, body) = connection.handler.respond(request).await.into_parts();
+    Ok(match body {
+        Body::Whole(body) => finish(Response::from_parts(head, body), is_head),
+        Body::Stream(_) if is_head => WireResponse::from_parts(head, Full::default().boxed_unsync()),
+        Body::Stream(chunks) => {
+            connection.is_streaming.send_replace(true);
+            if is_http1 {
+                head.headers.insert(CONNECTION, HeaderValue::from_static("close"));
+            }
+            let frames = chunks.map(|chunk| Ok(Frame::data(Bytes::from(chunk))));
+            WireResponse::from_parts(head, StreamBody::new(frames).boxed_unsync())
+        }
+    })
 }
 
 /// RFC 9112 §3.2, which hyper leaves to the application.
@@ -73,7 +103,7 @@ fn has_valid_host_count(head: &Parts) -> bool {
 
 fn bad_request(cause: &str) -> Response {
     let mut response = response(400, "text/plain; charset=utf-8", format!("{cause}\n"));
-    response.headers_mut().insert(http::header::CONNECTION, HeaderValue::from_static("close"));
+    response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     response
 }
 
@@ -91,11 +121,12 @@ async fn read_body(mut body: Incoming, limit: usize, request: &mut Request) -> h
 }
 
 /// Sets `Content-Length` and drops a body that must not be sent (RFC 9110 §6.4.1).
-fn finish(mut response: Response, is_head: bool) -> http::Response<Full<Bytes>> {
+fn finish(mut response: Response, is_head: bool) -> WireResponse {
     let has_content = !matches!(response.status(), StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED);
     if has_content {
         let length = response.body().len();
         response.headers_mut().insert(CONTENT_LENGTH, length.into());
     }
-    response.map(|body| if has_content && !is_head { Full::from(body) } else { Full::default() })
+    response
+        .map(|body| if has_content && !is_head { Full::from(body) } else { Full::default() }.boxed_unsync())
 }

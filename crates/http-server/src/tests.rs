@@ -206,3 +206,56 @@ fn open_connections_outlive_a_shutdown() {
         assert!(read_to_end(stream).await.ends_with("/ 2 ok"));
     });
 }
+
+/// Streams what is sent to its channel.
+struct Chunks(std::sync::Mutex<Option<tokio::sync::mpsc::Receiver<Vec<u8>>>>);
+
+impl StreamingHandler for Chunks {
+    async fn respond(&self, _: Request) -> StreamingResponse {
+        let mut chunks = self.0.lock().unwrap().take().unwrap();
+        StreamingResponse::new(Body::Stream(Box::pin(futures::stream::poll_fn(move |cx| {
+            chunks.poll_recv(cx)
+        }))))
+    }
+}
+
+/// Requests a stream, and reads its head.
+async fn open_stream(config: Config) -> (TcpStream, tokio::sync::mpsc::Sender<Vec<u8>>) {
+    let (listener, address) = bind().await;
+    let (sender, chunks) = tokio::sync::mpsc::channel(1);
+    tokio::spawn(serve(listener, config, Chunks(Some(chunks).into()), pending::<()>()));
+    let mut stream = TcpStream::connect(address).await.unwrap();
+    stream.write_all(b"GET / HTTP/1.1\r\nHost: a\r\n\r\n").await.unwrap();
+    let expected = "HTTP/1.1 200 OK\r\nconnection: close\r\ntransfer-encoding: chunked\r\n\r\n";
+    let mut head = vec![0; expected.len()];
+    stream.read_exact(&mut head).await.unwrap();
+    assert_eq!(String::from_utf8(head).unwrap(), expected);
+    (stream, sender)
+}
+
+#[test]
+fn a_stream_outlasts_both_timeouts_even_if_the_client_does_not_read() {
+    run(async {
+        let limit = Duration::from_millis(300);
+        let config = Config { idle_timeout: limit, max_connection_duration: Some(limit), ..CONFIG };
+        let (stream, sender) = open_stream(config).await;
+        // Until the socket's buffers have been full for longer than the timeouts.
+        while let Ok(sent) = tokio::time::timeout(limit * 2, sender.send(vec![b'x'; 1 << 20])).await {
+            sent.unwrap();
+        }
+        drop(sender);
+        assert!(read_to_end(stream).await.ends_with("x\r\n0\r\n\r\n"));
+    });
+}
+
+#[test]
+fn a_silent_stream_is_dropped_when_its_client_leaves() {
+    for unread in ["", "stray bytes"] {
+        run(async {
+            let (mut stream, sender) = open_stream(CONFIG).await;
+            stream.write_all(unread.as_bytes()).await.unwrap();
+            drop(stream);
+            tokio::time::timeout(Duration::from_secs(30), sender.closed()).await.unwrap();
+        });
+    }
+}
